@@ -6,8 +6,8 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Approval is an action that needs a second person. A call that fails with
-// [cloakroom.ErrApproval] has filed one. Repeat the call once it is approved.
+// Approval is an action that needs a second person. A call that fails with [cloakroom.ErrApproval] has
+// created a request for approval. Repeat the call once it is approved.
 type Approval = sysapi.Approval
 
 // Approvals lists the actions that wait for a second person or have their approval.

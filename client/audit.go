@@ -28,7 +28,7 @@ type (
 	Readers = sysapi.Readers
 	// Reading sums up the reads of one person, of one kind, on one day in UTC.
 	Reading = sysapi.Reading
-	// HistoryEntry is a call about a person that showed no value.
+	// HistoryEntry is a call that concerned a person but returned none of their values.
 	HistoryEntry = sysapi.HistoryEntry
 	// SeenQuery asks whom a principal has read.
 	SeenQuery = sysapi.SeenQuery

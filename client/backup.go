@@ -25,8 +25,8 @@ type (
 // backupSilence is how long a node may take to send the next bytes of a backup.
 const backupSilence = 2 * time.Minute
 
-// Backup streams an encrypted backup from the operator port. The caller must close the stream. A stream
-// that the node ends early returns [cloakroom.ErrUnavailable] with the reason, and can be taken again.
+// Backup streams an encrypted backup from the operator port. The caller must close the stream. If the node ends the
+// stream early, reading returns [cloakroom.ErrUnavailable] with the reason, and the caller can start a new backup.
 func (c *Client) Backup(ctx context.Context, order BackupOrder) (io.ReadCloser, error) {
 	call, err := operatorCall(sysapi.BackupsTake, order)
 	if err != nil {
@@ -103,7 +103,8 @@ func (c *Client) ChangedSinceBackup(ctx context.Context, saved SavedBackup) (boo
 	return answer.Changed, err
 }
 
-// ReportBackupStore tells the cluster what a folder of backups holds, for the receipts about files. It needs level 4.
+// ReportBackupStore tells the cluster which backups a folder holds, so that [Client.FilesReceipt] can mention
+// them. It needs level 4.
 func (c *Client) ReportBackupStore(ctx context.Context, store BackupStore) error {
 	return invokeOnly(ctx, c, sysapi.BackupsReport, store)
 }

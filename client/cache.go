@@ -130,7 +130,7 @@ func (k *cache) err() error {
 func (k *cache) awaitStream() error {
 	select {
 	case <-k.answered:
-	case <-time.After(2 * k.cfg.Silence): // enough to get past one vanished node
+	case <-time.After(2 * k.cfg.Silence): // long enough to try a second node if the first is unreachable
 	}
 	return k.err()
 }

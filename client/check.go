@@ -35,9 +35,9 @@ func (c *Client) CheckKnown(ctx context.Context, issuer string, candidates []Can
 	return postCandidates[cloakroom.State](ctx, c, "check subjects", "/v1/subjects/check?known=true", "states", checkPage, issuer, candidates)
 }
 
-// TieSources is [Client.TieSource] for many people who have no source yet. It reports for
-// each whether the tie holds. For the others, TieSource completes the tie or says why it
-// cannot. Calling it again is safe.
+// TieSources is [Client.TieSource] for many people who have no source yet. It reports for each person
+// whether their source is now linked. For the others, call TieSource, which completes the link or says why
+// it cannot. Calling TieSources again is safe.
 func (c *Client) TieSources(ctx context.Context, issuer string, people []Candidate) ([]bool, error) {
 	for _, p := range people {
 		if err := (Source{Issuer: issuer, Subject: p.Subject}).check(); err != nil {

@@ -14,7 +14,7 @@ import (
 // DefaultProvisional is the usual value of [Subject.Provisional].
 const DefaultProvisional = 7 * 24 * time.Hour
 
-// Claimed is the answer of [Client.ClaimAll]. Each distinct id is in one list.
+// Claimed is the answer of [Client.ClaimAll]. Each distinct id is in exactly one list.
 type Claimed struct {
 	Claimed     []cloakroom.Pseudonym
 	ValueTaken  []cloakroom.Pseudonym // kept too, but another sign-up has taken over a unique value
@@ -22,7 +22,7 @@ type Claimed struct {
 	Unavailable []cloakroom.Pseudonym // claim them again later
 }
 
-// Claim keeps a provisional person. Call it after your database has committed their pseudonym. You can repeat it.
+// Claim makes a provisional person permanent. Call it after your database has committed their pseudonym. You can repeat it.
 //
 // The error matches [cloakroom.ErrNotFound] if the person is missing. It matches [cloakroom.ErrValueTaken] if they are
 // kept, but another sign-up has taken over a unique value.

@@ -195,7 +195,7 @@ func (e *endpoint) roundTrip(req *http.Request) (*http.Response, error) {
 	resp, err := e.transport.RoundTrip(req)
 	if err != nil {
 		if errors.Is(req.Context().Err(), context.DeadlineExceeded) {
-			e.closeIdle() // if the machine has vanished, each idle connection would time out another call
+			e.closeIdle() // if the machine is unreachable, each idle connection would make another call time out
 		}
 		return nil, err
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// A resolve of up to pageIDs ids is a page: a person is waiting for it. One
-	// node gets pageShare to answer before the next is asked too.
+	// A resolve of up to pageIDs ids is treated as a web page that somebody is waiting for. Its node has the
+	// time pageShare to answer before the client also asks the next node.
 	pageIDs   = 200
 	pageShare = 300 * time.Millisecond
 )
@@ -52,8 +52,8 @@ func nodeFailed(ctx context.Context, err error, took time.Duration) bool {
 	return !errors.Is(ctx.Err(), context.Canceled) || took >= pageShare
 }
 
-// isSlowQueueFull reports whether a node has refused a call because too many slow values wait there. The call may
-// ask another node, but later calls stay. Otherwise clients that were spread over the nodes would gather at one.
+// isSlowQueueFull reports whether a node has refused a call because its queue of slow values is full. That call may try
+// another node, but later calls keep their node. Otherwise clients that were spread over the nodes would all move to one.
 func isSlowQueueFull(err error) bool {
 	p, ok := errors.AsType[*Problem](err)
 	return ok && p.Name() == "overloaded" && strings.Contains(p.Detail, "slow values")

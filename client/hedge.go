@@ -8,10 +8,9 @@ import (
 	"time"
 )
 
-// hedged is the state of a call that is safe to repeat and may run on several nodes at once.
-// When a node has used up its share of the time, the next is asked too, and the
-// first answer wins. So a vanished node costs one share, and a slow one can
-// still answer.
+// hedged is the state of a call that is safe to repeat and may run on several nodes at once. When a node has used up its
+// share of the time, the client also asks the next node, and takes the first answer. An unreachable node thus delays the
+// call by one share, and a slow node can still answer.
 type hedged struct {
 	client   *Client
 	call     call
@@ -21,7 +20,7 @@ type hedged struct {
 	latest   *endpoint
 	busy     []*endpoint // nodes with a running attempt; each sends one outcome
 	attempts int
-	stay     bool // a node has only had a full slow queue, so later calls do not follow this one
+	stay     bool // a node refused only because its queue of slow values was full, so later calls keep their node
 }
 
 // outcome is how one attempt ended.

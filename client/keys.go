@@ -13,7 +13,7 @@ type KeysStatus = sysapi.KeysStatus
 // ShareSet describes one set of shares.
 type ShareSet = sysapi.ShareSet
 
-// RekeyOrder asks for new shares.
+// RekeyOrder is a request for new shares.
 type RekeyOrder = sysapi.RekeyOrder
 
 // RekeyStatus is the state of a [RekeyOrder].
@@ -22,7 +22,7 @@ type RekeyStatus = sysapi.RekeyStatus
 // ConfirmedShare is the answer to a custodian who has shown a new share.
 type ConfirmedShare = sysapi.ConfirmedShare
 
-// KeysStatus returns how far a rotation of the data key is, and which shares are in force.
+// KeysStatus returns the progress of a rotation of the data key, and which shares are valid.
 func (c *Client) KeysStatus(ctx context.Context) (KeysStatus, error) {
 	return invoke(ctx, c, sysapi.KeysShow, none)
 }
@@ -32,17 +32,17 @@ func (c *Client) RotateKeys(ctx context.Context) (KeysStatus, error) {
 	return invoke(ctx, c, sysapi.KeysRotate, none)
 }
 
-// OpenRekey opens an order for new shares at one node. If it is approved already, the answer has the new shares.
+// OpenRekey requests new shares at one node. If the request is approved already, the answer contains the new shares.
 func (c *Client) OpenRekey(ctx context.Context, order RekeyOrder) (RekeyStatus, error) {
 	return invoke(ctx, c, sysapi.RekeyOpen, order)
 }
 
-// ApproveRekey gives that node one current share for [RekeyStatus.Order]. It needs no token.
+// ApproveRekey approves [RekeyStatus.Order] with one current share, at the node that has the request. It needs no token.
 func (c *Client) ApproveRekey(ctx context.Context, order string, share []byte) (RekeyStatus, error) {
 	return invoke(ctx, c, sysapi.RekeyApprove.With(url.Values{"order": {order}}), share)
 }
 
-// CancelRekey drops an order for new shares, and new shares that not all custodians have confirmed yet.
+// CancelRekey cancels a request for new shares, and discards new shares that not all custodians have confirmed yet.
 func (c *Client) CancelRekey(ctx context.Context) error {
 	return invokeOnly(ctx, c, sysapi.RekeyCancel, none)
 }

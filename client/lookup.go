@@ -17,8 +17,8 @@ const (
 	refreshEvery   = 10 * time.Second // how often a client in use looks its names up and rebalances
 	staleAfter     = 30 * time.Second // after so long without a refresh, a call waits for the lookup
 	probeTimeout   = 2 * time.Second
-	connectTimeout = 1500 * time.Millisecond // at an address of a name while others are untried; TCP resends after 1 s
-	maxReroutes    = 16                      // of one call, because a name may have new addresses in every answer
+	connectTimeout = 1500 * time.Millisecond // for one address of a name while others are untried; TCP resends after 1 s
+	maxReroutes    = 16                      // limit for one call, because every DNS answer may contain new addresses
 
 	// A call waits until a lookup is lookupWait old, or shortLookupWait if it has other nodes to try.
 	lookupWait      = time.Second

@@ -20,7 +20,7 @@ type MintOptions struct {
 	TTL     time.Duration // 0: two minutes; at most ten
 	Purpose string        // "": [Config.Purpose]
 
-	// These are as in [Subject], and only for [Client.MintDeposit]. The claim also ends the grant.
+	// These are as in [Subject], and only for [Client.MintDeposit]. Claiming the person also invalidates the grant.
 	Domain      string
 	Provisional time.Duration
 

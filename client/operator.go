@@ -11,7 +11,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// none is the missing body of a call.
+// none is the type of an absent request or response body.
 var none sysapi.None
 
 // invoke makes a call of the operator port.
@@ -30,7 +30,7 @@ func invoke[Req, Resp any](ctx context.Context, c *Client, endpoint sysapi.Endpo
 	return resp, err
 }
 
-// invokeOnly is invoke for a call whose answer says nothing.
+// invokeOnly is invoke for a call whose answer the caller does not need.
 func invokeOnly[Req, Resp any](ctx context.Context, c *Client, endpoint sysapi.Endpoint[Req, Resp], req Req) error {
 	_, err := invoke(ctx, c, sysapi.Endpoint[Req, sysapi.None](endpoint), req)
 	return err

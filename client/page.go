@@ -17,7 +17,7 @@ type Page struct {
 	Unavailable []string          // no answer: ask again
 	Invalid     []InvalidID       // not pseudonyms
 	OverBudget  []string          // not read, because the budget is used up; only with [Config.PartialBudget]
-	RetryAfter  time.Duration     // until those in OverBudget fit; 0 if so many never do
+	RetryAfter  time.Duration     // the wait until the ids in OverBudget fit the budget; 0 if that many never fit
 }
 
 // InvalidID identifies an input that is not a pseudonym.

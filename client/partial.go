@@ -54,7 +54,7 @@ func (c *Client) sendResolve(ctx context.Context, to *endpoint, call *call) (ans
 	older, request := *call, *call.resolve
 	older.resolve, request.PartialBudget = &request, false
 	older.body = request.encode()
-	if answer, err = c.sendPartial(ctx, to, &older); err == nil && !known { // so the member was the cause
+	if answer, err = c.sendPartial(ctx, to, &older); err == nil && !known { // the older form succeeded, so the node does not know "partial_budget"
 		to.noBudgetSince.Store(new(time.Now()))
 	}
 	return answer, err
@@ -74,7 +74,7 @@ func (c *Client) sendPartial(ctx context.Context, to *endpoint, call *call) (*re
 	if !isBadRequest(err) {
 		return answer, err
 	}
-	if answer, err = c.sendStrict(ctx, to, *call); err == nil { // so the member was the cause
+	if answer, err = c.sendStrict(ctx, to, *call); err == nil { // the older form succeeded, so the node does not know "partial"
 		to.noPartialSince.Store(new(time.Now()))
 	}
 	return answer, err

@@ -17,10 +17,10 @@ type Receipt struct {
 	Statement      string    `json:"statement"`
 	Fields         []string  `json:"fields,omitempty"` // none: the whole person
 	BlockedSources int       `json:"blocked_sources,omitempty"`
-	// Unknown says that the id led to nobody, after a loss or a restore. The person may remain under another pseudonym.
+	// Unknown means that the cluster did not know the id, after a loss or a restore. The person may still have another pseudonym.
 	Unknown bool `json:"unknown,omitempty"`
-	// Backups is what a receipt about files states of the backups with a maximum age, if the cluster knows any.
-	// BackupsUntil is the time by which those that may have the person are due to be deleted, if there is one.
+	// Backups is the statement of a [Client.FilesReceipt] about backups with a maximum age, if the cluster knows of
+	// any. BackupsUntil, if set, is the time by which the backups that may contain the person are due to be deleted.
 	Backups      string    `json:"backups,omitempty"`
 	BackupsUntil time.Time `json:"backups_until,omitzero"`
 	// Compromised says that the signing key was stolen later. The thief can sign such a receipt too, with any date.

@@ -31,8 +31,8 @@ type FieldReport struct {
 	Purposes []string  `json:"purposes"`
 	Since    time.Time `json:"since,omitzero"`    // when it was collected; zero: not recorded
 	Expires  time.Time `json:"expires,omitzero"`  // zero: never
-	Expired  bool      `json:"expired,omitempty"` // only a legal hold keeps it
-	Retired  bool      `json:"retired,omitempty"` // only the report shows the field
+	Expired  bool      `json:"expired,omitempty"` // the value is still stored only because of a legal hold
+	Retired  bool      `json:"retired,omitempty"` // the field is retired, so only a report shows it
 }
 
 // SeenBy sums up the reads of one principal for one purpose.

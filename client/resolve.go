@@ -18,7 +18,7 @@ type Resolved struct {
 	Missing     []cloakroom.Pseudonym          // no such subject, or not for this caller
 	Unavailable []cloakroom.Pseudonym          // their shard could not answer in time: ask again
 	OverBudget  []cloakroom.Pseudonym          // not read, because the budget is used up; only with [Config.PartialBudget]
-	RetryAfter  time.Duration                  // until those in OverBudget fit; 0 if so many never do
+	RetryAfter  time.Duration                  // the wait until the ids in OverBudget fit the budget; 0 if that many never fit
 }
 
 // Resolve turns pseudonyms into values. It requests each distinct id once, and none that
@@ -54,7 +54,7 @@ func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Quer
 	}
 	cache, query, wanted := c.cache, "", ids
 	if cache != nil && q.cacheable() {
-		query = actor + q.key() // the cache serves only an actor whose read a node has recorded
+		query = actor + q.key() // each actor has its own entries, so that the audit log has every actor's read
 		wanted = cache.lookup(ids, query, people)
 	} else {
 		cache = nil

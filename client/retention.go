@@ -9,7 +9,7 @@ import (
 
 // SchemaPreview says which stored values a schema would end early or retire.
 type SchemaPreview struct {
-	Fields    []FieldPreview `json:"fields"`    // those whose retention has yet to reach stored values
+	Fields    []FieldPreview `json:"fields"`    // the fields whose retention does not apply to stored values yet
 	Estimated bool           `json:"estimated"` // the numbers come from a sample
 
 	Retired    []RetirePreview   `json:"retired,omitempty"`    // the live fields that it retires
@@ -34,7 +34,7 @@ type RestorableField struct {
 // FieldPreview counts the values of one field.
 type FieldPreview struct {
 	Name      string    `json:"name"`
-	From      time.Time `json:"from"`      // when the retention reaches stored values
+	From      time.Time `json:"from"`      // when the retention begins to apply to stored values
 	Stored    int       `json:"stored"`    // values that have not expired
 	Shortened int       `json:"shortened"` // those of them that would expire earlier
 	Hidden    int       `json:"hidden"`    // those of the shortened that would expire at From

@@ -80,7 +80,7 @@ func (c *Client) sendSequentially(ctx context.Context, call *call, nodes ring, t
 	}
 }
 
-// retries returns how often a call may be retried if it has so many addresses. Each further address of a name adds one.
+// retries returns the retry limit of a call, given the number of known addresses. Each further address of a name adds a retry.
 func (c *Client) retries(nodes int) int { return max(c.cfg.Retries, 0) + nodes - len(c.nodes) }
 
 func nothingSent(err error) bool {
@@ -88,8 +88,8 @@ func nothingSent(err error) bool {
 	return ok && e.NothingSent()
 }
 
-// moreTelling returns the error to report after two attempts. An address without the right server
-// must not hide what a node has answered, or that a request may have arrived.
+// moreTelling chooses which error of two attempts to report. A failure to connect or a wrong fingerprint
+// must not hide an earlier answer from a node, or the fact that an earlier request may have arrived.
 func moreTelling(earlier, later error) error {
 	if earlier != nil && !nothingSent(earlier) && (nothingSent(later) || errors.As(later, new(*FingerprintError))) {
 		return earlier
@@ -157,7 +157,7 @@ func (c *Client) backoff(err error, repeat bool, attempt, nodes int) (pause time
 	case p.Status == http.StatusGatewayTimeout:
 		pause, ok = step+c.jitter(step), repeat
 	case p.Type == "" && (p.Status == http.StatusBadGateway || p.Status == http.StatusServiceUnavailable):
-		pause, ok = step, several && repeat // a proxy has lost its node
+		pause, ok = step, several && repeat // a proxy could not reach its node
 	}
 	if attempt+1 < nodes {
 		pause = 0

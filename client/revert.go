@@ -24,8 +24,8 @@ type (
 	RevertedPerson = sysapi.RevertedPerson
 )
 
-// Revert sends a backup to the operator port, and gives up to 20,000 people their values back from it. Only ctx limits
-// its time. It makes one attempt, and is safe to repeat.
+// Revert sends a backup to the operator port, and restores the values of up to 20,000 people from it. Only
+// ctx limits how long it runs. It makes one attempt, and is safe to repeat.
 func (c *Client) Revert(ctx context.Context, order RevertOrder, backup io.Reader) (done Reverted, err error) {
 	line, err := json.Marshal(order)
 	if err != nil {

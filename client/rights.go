@@ -35,8 +35,8 @@ func (c *Client) Flags(ctx context.Context, id cloakroom.Pseudonym) (flags Flags
 	return flags, err
 }
 
-// SetFlags changes a person's flags and returns all of them. When it returns, they hold on
-// every node. It needs the action "rights". Calling it again is safe.
+// SetFlags changes a person's flags and returns all of them. When it returns, they are in effect on every
+// node. It needs the action "rights". Calling it again is safe.
 func (c *Client) SetFlags(ctx context.Context, id cloakroom.Pseudonym, change FlagChange) (flags Flags, err error) {
 	body, err := encode(change)
 	if err != nil {
@@ -84,7 +84,7 @@ func (c *Client) BlockSource(ctx context.Context, source Source, purpose string)
 	return c.setBlock(ctx, "block", source, purpose)
 }
 
-// UnblockSource lets a source get a new person again. It needs the action "rights".
+// UnblockSource allows a blocked source to create a person again. It needs the action "rights".
 func (c *Client) UnblockSource(ctx context.Context, source Source, purpose string) error {
 	return c.setBlock(ctx, "unblock", source, purpose)
 }

@@ -6,7 +6,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Seal is an order to seal the cluster, and how far it has come.
+// Seal describes an order to seal the cluster, and its progress.
 type Seal = sysapi.Seal
 
 // SealedNode says whether one node has obeyed an order to seal.

@@ -106,8 +106,8 @@ func randomID() (id cloakroom.Pseudonym) {
 	return id
 }
 
-// depositSealed creates a person under a pseudonym that follows from the idempotency key, so that a
-// repetition finds the same person.
+// depositSealed creates a person under a pseudonym that is derived from the idempotency key, so that a
+// repeated call finds the same person.
 func (c *Client) depositSealed(ctx context.Context, verb string, s Subject) (Deposited, error) {
 	if s.IdempotencyKey == "" {
 		s.IdempotencyKey = randomID().String()

@@ -22,8 +22,8 @@ type Subject struct {
 	TTL time.Duration
 	// FieldTTL overrides TTL for single fields, by name.
 	FieldTTL map[string]time.Duration
-	// Provisional is the time within which [Client.Claim] must name the person, or else they vanish.
-	// [DefaultProvisional] suits most. Zero stores an ordinary person.
+	// Provisional is the time within which you must call [Client.Claim] for the person, or else they expire.
+	// [DefaultProvisional] suits most applications. Zero stores an ordinary person.
 	Provisional time.Duration
 	// Fields are the values, by field name.
 	Fields Fields
@@ -349,8 +349,8 @@ func (c *Client) Erase(ctx context.Context, id cloakroom.Pseudonym) (receipt jso
 
 func subjectPath(id cloakroom.Pseudonym) string { return "/v1/subjects/" + id.String() }
 
-// FilesReceipt returns the signed statement that no file of the cluster holds an erased
-// subject any more. Until that is so it returns nil, and how many nodes have yet to report.
+// FilesReceipt returns the signed statement that no file of the cluster contains an erased subject any
+// more. Until that is true, it returns nil and the number of nodes that have yet to report.
 func (c *Client) FilesReceipt(ctx context.Context, id cloakroom.Pseudonym) (receipt json.RawMessage, missing int, err error) {
 	answer, err := c.do(ctx, &call{verb: "get receipt", method: http.MethodGet, path: subjectPath(id) + "/receipt", repeat: true})
 	if err != nil {

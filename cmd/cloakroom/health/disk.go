@@ -6,15 +6,15 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// A node whose disk has failed may hold the last copy in its memory. No advice may then lead to its restart.
+// A node whose disk has failed may hold the last copy of data in its memory. In that case, never advise a restart.
 
 // DiskFailed reports whether a node's folder was deleted, or its disk has failed or is frozen.
 func (c *Cluster) DiskFailed(name string) bool {
 	return slices.ContainsFunc(c.Nodes, func(n sysapi.NodeStatus) bool { return n.Name == name && n.DiskFailed() })
 }
 
-// mayHoldLastCopy reports whether a node's disk has failed, and one of its groups has no majority on sound disks.
-// A replica without a vote counts too, because the second node of two has only those.
+// mayHoldLastCopy reports whether a node's disk has failed, and one of its groups has no majority on working
+// disks. Replicas without a vote count too, because the second node of a two-node cluster has only such replicas.
 func (c *Cluster) mayHoldLastCopy(name string) bool {
 	for _, g := range c.groups() {
 		if !g.Majority && c.DiskFailed(name) && slices.ContainsFunc(g.Members, func(m sysapi.MemberStatus) bool { return m.Node == name }) {

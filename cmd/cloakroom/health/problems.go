@@ -47,7 +47,7 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 	}
 }
 
-// unheardBy lists the nodes, with their addresses, that a node does not hear and that have no finding about that.
+// unheardBy lists the nodes, with addresses, that the named node cannot reach, unless another finding already explains why.
 func (c *Cluster) unheardBy(name string) (list []string) {
 	for _, n := range c.Nodes {
 		if slices.Contains(c.checkup(name).Unheard, n.Name) && !c.Down(n.Name) && !slices.Contains(c.checkup(n.Name).ClosedTo, name) {
@@ -140,8 +140,8 @@ func (c *Cluster) canElect(g *sysapi.GroupStatus) bool {
 	return able > len(all)/2
 }
 
-// awaitsThirdNode reports whether a group has all that it gets in a cluster of two nodes: one voter, and a
-// replica without a vote.
+// awaitsThirdNode reports whether a group has all the replicas that a two-node cluster allows: one voter,
+// and one replica without a vote.
 func (c *Cluster) awaitsThirdNode(g *sysapi.GroupStatus) bool {
 	return c.Level >= 4 && c.Recovery == "continuous" && (c.Checkup == nil || c.replication() > 1) && c.members() == 2 &&
 		len(g.Members) == 2 && g.Members[0].State == "voter" && g.Members[1].State == "preparing"

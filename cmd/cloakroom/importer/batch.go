@@ -33,7 +33,7 @@ type item struct {
 	keyFrom, key int                 // in keys
 	id           cloakroom.Pseudonym // zero if the server generates it
 	inMap        bool
-	mayLink      bool // the row takes the pseudonym of the person whom its source leads to, if there is one
+	mayLink      bool // if the row's source belongs to a stored person, the row takes that person's pseudonym
 	settled      bool
 	scope        grantScope
 	subject      string       // of the source, or ""

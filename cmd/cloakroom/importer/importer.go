@@ -65,7 +65,7 @@ type Field struct {
 // Config says what to import and how. Server, File and Fields must be set.
 type Config struct {
 	Server Server
-	// Nodes take turns at the batches that have slow values. The default is Server alone.
+	// Nodes get the batches that have slow values, in turn. The default is Server alone.
 	Nodes  []Server
 	File   *rows.File
 	Fields []Field

@@ -12,7 +12,7 @@ import (
 	"cloakroom/client"
 )
 
-// errInMap means that a source leads to the person of another key.
+// errInMap means that a source belongs to a person whom the map lists under another key.
 var errInMap = errors.New("the map has this person")
 
 // check returns the states of a batch's candidates. It asks which sources are known if a row may be linked.
@@ -29,7 +29,7 @@ func (imp *Importer) check(ctx context.Context, b *batch, candidates []client.Ca
 	return imp.cfg.Server.Check(ctx, imp.cfg.Issuer, candidates)
 }
 
-// link gives rows the pseudonyms that a login would get. It returns the rows whose person the map has under another key.
+// link gives rows the pseudonyms that a login would get. It returns the rows whose person is in the map under another key.
 func (s *sender) link(ctx context.Context, b *batch, items []item) (rest []item, _ error) {
 	var mu sync.Mutex
 	var again []item // without their bad values
@@ -53,7 +53,7 @@ func (s *sender) link(ctx context.Context, b *batch, items []item) (rest []item,
 		case refused && len(refusal.Faults) > 0 && s.imp.cfg.SkipBadValues && s.dropValues(b, it, refusal.Faults):
 			again = append(again, *it)
 		case refused && len(refusal.Faults) > 0:
-			s.imp.inFlight.Add(1) // refuse takes it off
+			s.imp.inFlight.Add(1) // refuse decrements it again
 			return s.refuse(it, s.imp.column(refusal.Faults[0].Field), printable(refusal.Faults[0].Reason))
 		case errors.Is(err, cloakroom.ErrValueTaken), errors.Is(err, cloakroom.ErrMalformed),
 			errors.Is(err, cloakroom.ErrTooLarge), errors.Is(err, cloakroom.ErrBlocked):

@@ -10,7 +10,7 @@ var (
 	envValue = regexp.MustCompile(envTag + ` +("[^"]*"|'[^']*'|\S+)`)
 )
 
-// pitfalls are texts that mean something else than their writer probably thinks.
+// pitfalls are patterns that probably do not mean what the file's author intends.
 var pitfalls = []struct {
 	pattern *regexp.Regexp
 	hint    string

@@ -21,7 +21,7 @@ var (
 	cellError = regexp.MustCompile(`^#(N/[ABD]|NV|Н/Д|[¡¿]?[\p{Lu}/0]{3,}[!?]|#{3,})$`)
 	// floated matches a whole number as pandas writes it in a column with gaps.
 	floated = regexp.MustCompile(`^\d+\.0$`)
-	// rounded matches what a spreadsheet leaves of a long number.
+	// rounded matches a long number that a spreadsheet has rounded to scientific notation.
 	rounded = regexp.MustCompile(`^\d([.,]\d+)?[Ee]\+\d\d+$`)
 )
 

@@ -77,7 +77,7 @@ is missing, and exits with 1.`,
 		if toText != "" {
 			to = withinYears(to)
 		} else if changes {
-			to = time.Now().UTC().Truncate(dates.Day).AddDate(0, 0, 1) // the same all day, as an approval needs
+			to = time.Now().UTC().Truncate(dates.Day).AddDate(0, 0, 1) // constant for the whole day, so that a repeated command matches its approval
 		}
 		id, badSubject := idtext.ParseTyped([]byte(subject))
 		switch {
@@ -107,7 +107,7 @@ is missing, and exits with 1.`,
 	return env.JSONFlag(c)
 }
 
-// withinYears moves a time into the years that a node accepts. No log reaches beyond them.
+// withinYears clamps a time to the years that a node accepts. No log has entries outside them.
 func withinYears(t time.Time) time.Time {
 	first, last := time.Date(1900, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2999, 12, 31, 0, 0, 0, 0, time.UTC)
 	switch {

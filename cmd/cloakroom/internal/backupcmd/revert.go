@@ -159,7 +159,7 @@ func (r *reverter) send(ctx context.Context, server *client.Client, at backupsto
 	return err
 }
 
-// print writes what was passed over to standard output, and the totals to standard error.
+// print writes the skipped changes to standard output, and the totals to standard error.
 func (r *reverter) print() (err error) {
 	var reverted, cancelled, unchanged int
 	skipped, rows := map[string]int{}, []byte(changelist.Header+",reason\n")

@@ -91,8 +91,8 @@ type saver struct {
 	begun  backup.Header // of the latest attempt
 }
 
-// saveAttempts is how often a backup is begun. The node ends one early when the keys change, and another
-// command with the same folder may take its name or delete it.
+// saveAttempts limits how often a backup is started. The node aborts a backup when the keys change, and
+// another command that uses the same folder may take the backup's name or delete it.
 const saveAttempts = 3
 
 const savedVerdict = "The backup is saved and was read back."
@@ -162,7 +162,7 @@ func (s *saver) readBack(ctx context.Context, at backupstore.Location, written *
 	return cli.WithHint(fmt.Errorf("read back: %w", err), untouched+" Check the storage.")
 }
 
-// save stores one backup. It checks the stream on its way, so an incomplete one gets no name.
+// save stores one backup. It verifies the stream while writing, so an incomplete backup is never committed.
 func (s *saver) save(ctx context.Context, server *client.Client) (at backupstore.Location, a *backup.Archive, err error) {
 	stream, err := server.Backup(ctx, s.order)
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 const (
 	// DefaultMaxAge is the maximum age of the backups that a loop saves.
 	DefaultMaxAge = "30d"
-	// idleInterval is how often a loop saves without a change. Only a new backup lets the old ones be deleted.
+	// idleInterval is how often a loop saves although nothing has changed. Old backups can be deleted only after a new one.
 	idleInterval = 12 * time.Hour
 	// retryInterval is how soon a loop tries again after its first failure.
 	retryInterval = 15 * time.Second
@@ -125,7 +125,7 @@ func (r *series) loop(ctx context.Context, server *client.Client) {
 	}
 }
 
-// round saves, thins and reports. It returns nil and no error if the last backup is current.
+// round saves a backup, thins the folder, and reports it to the cluster. It returns nil, nil if the last backup is current.
 func (r *series) round(ctx context.Context, server *client.Client) (*description, error) {
 	ctx, cancel := context.WithCancel(ctx) // a context that never ends would keep every opened file in memory
 	defer cancel()

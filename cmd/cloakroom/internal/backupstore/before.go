@@ -9,8 +9,8 @@ import (
 	"cloakroom/internal/backup"
 )
 
-// Before returns the newest backup with people that l stands for, among those that have no write from t on.
-// The archive is from [backup.Skim]. Before warns of the files that it cannot use.
+// Before returns the newest backup at l that contains people and has no write from t on. The archive comes
+// from [backup.Skim]. Before warns of the files that it cannot use.
 func (l Location) Before(ctx context.Context, t time.Time, warn func(string)) (Location, *backup.Archive, error) {
 	list, err := l.all(ctx)
 	if err != nil {

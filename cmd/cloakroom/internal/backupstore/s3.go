@@ -30,11 +30,11 @@ import (
 )
 
 const (
-	// partBytes is the memory of an upload. S3 allows 10,000 parts, so a backup may have 156 GiB.
+	// partBytes is the size of an upload's buffer. S3 allows 10,000 parts, so a backup may have up to 156 GiB.
 	partBytes = 16 << 20
 	// retryTime is how long a request is repeated. A node waits two minutes for the reader of a backup.
 	retryTime = time.Minute
-	// stallTimeout ends a connection on which nothing moves.
+	// stallTimeout is how long a connection may transfer nothing before it fails.
 	stallTimeout = 30 * time.Second
 	// abortTimeout is how long an interrupted upload has to delete its parts.
 	abortTimeout = 10 * time.Second
@@ -111,7 +111,7 @@ func (c stallConn) Write(p []byte) (int, error) {
 // errNoAnswer is part of the error of a request that has failed for retryTime.
 var errNoAnswer = errors.New("the storage has failed for a minute")
 
-// do repeats a request about an object while its failure may pass.
+// do repeats a request for an object as long as its error is temporary.
 func (b *bucket) do(ctx context.Context, verb, name string, request func(key string) error) error {
 	for end, pause := time.Now().Add(retryTime), time.Second/4; ; pause = min(2*pause, 8*time.Second) {
 		err := request(b.prefix + name)
@@ -134,7 +134,7 @@ func (b *bucket) do(ctx context.Context, verb, name string, request func(key str
 	}
 }
 
-// mayPass reports whether the server was busy or broken, or the network has failed. Wrong settings do not pass.
+// mayPass reports whether an error is temporary: the server was busy or broken, or the network failed. Wrong settings are not.
 func mayPass(err error) bool {
 	if answer := minio.ToErrorResponse(err); answer.StatusCode != 0 {
 		status := answer.StatusCode // is 200 for an error in the body of a late answer
@@ -166,7 +166,7 @@ func (b *bucket) create(ctx context.Context, name string, write func(io.Writer) 
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 		defer cancel()
-		_ = b.do(ctx, "abort", name, func(key string) error { return b.client.AbortMultipartUpload(ctx, b.name, key, u.id) }) // the first error says more
+		_ = b.do(ctx, "abort", name, func(key string) error { return b.client.AbortMultipartUpload(ctx, b.name, key, u.id) }) // the upload's own error is more useful
 	}
 	return err
 }

@@ -87,14 +87,14 @@ func (t *Thinned) keep(a *backup.Archive) {
 	}
 }
 
-// Thin deletes backups with people that own has replaced. The caller has just read own back. Up to the maximum age, it
-// keeps all of the last hour, the last of each hour for a day, the last of each day, and the two before a large change.
+// Thin deletes older backups of people that the backup own supersedes. The caller has just verified own. Within the maximum age,
+// it keeps all of the last hour, the last of each hour for a day, the last of each day, and the two before a large change.
 func (s *Series) Thin(ctx context.Context, own *backup.Archive) (Thinned, error) {
 	return s.thinAt(ctx, own, own.Completed())
 }
 
-// MakeRoom is [Series.Thin] for a folder that had no room for the backup with the header h. The newest backup of the
-// same history replaces the older ones, after all its bytes were checked again.
+// MakeRoom is [Series.Thin] for a folder that had no room for the backup with the header h. It verifies the
+// newest stored backup of the same history again, and then deletes older backups that this one supersedes.
 func (s *Series) MakeRoom(ctx context.Context, h backup.Header) (deleted []string, _ error) {
 	list, err := s.entries(ctx, false, hasPeople)
 	i := slices.IndexFunc(list, func(e entry) bool {
@@ -157,8 +157,8 @@ func (s *Series) thinAt(ctx context.Context, own *backup.Archive, now time.Time)
 	return t, nil
 }
 
-// markLargeChanges marks the backups that a large change has followed, and reports which of older have a mark now.
-// It also compares the last few with each other, because nothing thins after a backup by hand or a kill.
+// markLargeChanges marks each backup that was followed by a large change, and reports which of older are marked. It
+// also compares the most recent ones with each other, because no thinning follows a manual backup or a killed command.
 func (s *Series) markLargeChanges(ctx context.Context, own *backup.Archive, older []entry, all []string) ([]bool, error) {
 	marked := make([]bool, len(older))
 	var lastMarked time.Time
@@ -170,7 +170,7 @@ func (s *Series) markLargeChanges(ctx context.Context, own *backup.Archive, olde
 		switch {
 		case slices.Contains(all, e.name+sparedSuffix):
 		case older[0].archive.Completed().Sub(next.Completed()) > time.Hour/2, // backups between the two may be deleted
-			next.Completed().Sub(lastMarked) < time.Hour, // a change that goes on must not fill the folder
+			next.Completed().Sub(lastMarked) < time.Hour, // a long-running change must not fill the folder with marked backups
 			!isLarge(next.ChangesSince(e.archive), e.archive.Subjects):
 			continue
 		default:
@@ -219,7 +219,7 @@ func (e entry) removeWithMark(ctx context.Context, marked bool) error {
 	return err
 }
 
-// replacedBy returns the backups that own replaces, the latest first, and enters the others in t. all lists the folder.
+// replacedBy returns the backups that own supersedes, newest first, and records the others in t. all is the folder's listing.
 func (s *Series) replacedBy(ctx context.Context, own *backup.Archive, all []string, t *Thinned) (older []entry, _ error) {
 	known := map[string]*backup.Archive{}
 	for _, e := range s.skimmed {

@@ -24,7 +24,7 @@ import (
 
 // store is a folder, or a prefix in a bucket.
 type store interface {
-	// create stores what write writes. Unless write succeeds, nothing gets the name. It replaces nothing.
+	// create stores the output of write under name, but only if write succeeds. It never replaces a file.
 	create(ctx context.Context, name string, write func(io.Writer) error) error
 	open(ctx context.Context, name string) (io.ReadSeekCloser, error)
 	list(ctx context.Context) ([]string, error)
@@ -61,7 +61,7 @@ func (l Location) String() string { return l.folder + l.name }
 // IsFolder reports whether l holds backups, instead of being one.
 func (l Location) IsFolder() bool { return l.name == "" }
 
-// Create stores what write writes. Unless write succeeds, nothing gets the name. It replaces nothing.
+// Create stores the output of write at l, but only if write succeeds. It never replaces a file.
 func (l Location) Create(ctx context.Context, write func(io.Writer) error) error {
 	return l.store.create(ctx, l.name, write)
 }
@@ -176,8 +176,8 @@ type Pruned struct {
 	Spared  []string `json:"spared,omitempty"` // the other backups that were not counted, each with the reason
 }
 
-// Prune deletes the backups that own, which is at l, has replaced, except for the newest keep-1. It neither counts nor
-// deletes a backup that may hold something that own lacks. So commands that run at once leave the newest backup.
+// Prune deletes the backups that the backup own, stored at l, supersedes, except for the newest keep-1. It neither counts
+// nor deletes a backup that may hold something that own lacks. Concurrent commands therefore never delete the newest backup.
 func (l Location) Prune(ctx context.Context, own *backup.Archive, keep int) (p Pruned, err error) {
 	kind := names.FindStringSubmatch(l.name)[1]
 	// Somebody who renames a backup wants to keep it.
@@ -206,8 +206,8 @@ func (l Location) Prune(ctx context.Context, own *backup.Archive, keep int) (p P
 	return p, err
 }
 
-// Newest returns the backups that l stands for. For a folder those are the newest with shards, and the one
-// with the newest directory. Where the newest may not be the best, it leaves the choice to a person.
+// Newest returns the backup l, or for a folder its newest backup with shards and its backup with the newest
+// directory. If the newest backup may not be the best one to restore, it leaves the choice to the user.
 func (l Location) Newest(ctx context.Context, warn func(string)) (found []Location, err error) {
 	if !l.IsFolder() {
 		return []Location{l}, nil
@@ -265,8 +265,8 @@ func choices(files []*backup.Archive) (text string) {
 	return text
 }
 
-// Sources returns the backups that the arguments of a restore name. stdin is the backup "-". Unless before is
-// zero, a folder also stands for its newest backup before that time.
+// Sources returns the backups that the arguments of a restore name. The argument "-" is read from stdin.
+// Unless before is zero, a folder also contributes its newest backup from before that time.
 func Sources(ctx context.Context, args []string, before time.Time, stdin io.Reader, warn func(string)) (sources []node.BackupSource, _ error) {
 	for _, arg := range args {
 		if arg == "-" {

@@ -19,7 +19,7 @@ import (
 // Header names the columns. A time comes last, so that a row that is cut short is malformed.
 const Header = "id,actions,fields,principal,first,last"
 
-// layout has microseconds, because a revert tells the damage from other writes by their exact times.
+// layout has microseconds, because a revert distinguishes the unwanted writes from others by their exact times.
 const layout = "2006-01-02T15:04:05.000000Z"
 
 // Format returns a row without its line end.

@@ -14,7 +14,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
 
-// NewShareSuffix makes the name of the file in which a share waits to replace the one in another file.
+// NewShareSuffix is appended to the name of a share file. The file with that name holds the new share during a rekey.
 const NewShareSuffix = ".new"
 
 // ReadFile returns the content of a file of at most 1 MiB, or of standard input for "-" and "".

@@ -32,7 +32,7 @@ func (p *Probe) Close() {
 	}
 }
 
-// ProbeResult is a report, and the answers that it rests on.
+// ProbeResult is a health report, together with the answers that it is based on.
 type ProbeResult struct {
 	Report  health.Report
 	Public  client.Public   // empty if the node did not answer, or is asked at its API port
@@ -45,8 +45,8 @@ const failureDetectionTime = 4 * time.Second
 // countTries limits how often Check asks again while the node counts duplicates.
 const countTries = 20
 
-// Check returns a health report. It asks again while the answer may be wrong for a moment.
-// It returns an error only if waiting would not help.
+// Check returns a health report. It asks again if the answer may be only briefly wrong. It returns an
+// error only if waiting would not help.
 func (p *Probe) Check(ctx context.Context) (health.Report, error) {
 	r, err := p.Once(ctx)
 	for try := 0; try < 3 && r.Report.OnlyElecting() && wait.For(ctx, connect.Pause/2) == nil; try++ {

@@ -22,8 +22,8 @@ type KnownServers struct {
 	local map[string]Identity // from localServers; used for addresses that the file lacks
 
 	lookUp func(addr string) []string // nodeAddresses; tests replace it
-	// onlyPinned refuses the other nodes of a name. It protects shares, because the disk of a removed
-	// node holds both the encrypted keyring and a certificate for the name.
+	// onlyPinned refuses the other nodes behind a shared DNS name. It protects shares, because the disk of a
+	// removed node holds both the encrypted keyring and a certificate for that name.
 	onlyPinned bool
 
 	mu      sync.Mutex
@@ -78,9 +78,9 @@ func ReadKnown() (*KnownServers, error) {
 }
 
 // Peer returns a function that verifies the server at addr, and saves its fingerprints. The server must
-// match the given fingerprint. Without one, it must be the node seen there before. At a new address, it
-// must be a node of this machine, or have a certificate for that address from a known cluster.
-// At a name for several nodes, every node passes that the same cluster has certified for that name.
+// match the given fingerprint. Without one, it must be the node seen there before. At a new address, it must
+// be a node of this machine, or have a certificate for that address from a known cluster. If addr is a DNS
+// name for several nodes, Peer accepts every node that has a certificate for it from the same cluster.
 func (k *KnownServers) Peer(addr, given string) func(node, cluster string) error {
 	several := false // remembered for the time when the name servers fail
 	return func(node, cluster string) error {

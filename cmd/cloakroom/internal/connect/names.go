@@ -38,8 +38,8 @@ func nodeAddresses(addr string) []string {
 	return ips
 }
 
-// keepOrder makes a client ask the addresses of a name in sorted order, beginning at number first, but ready
-// nodes before the others. So commands in a row reach the same node, and each sees what the last one did.
+// keepOrder makes a client try the addresses of a name in sorted order, starting at index first, with ready nodes
+// before the others. Consecutive commands then reach the same node, so each sees the changes of the previous one.
 func keepOrder(cfg *client.Config, first int) {
 	addr := Host(cfg.Addr)
 	cfg.KeepOrder = true
@@ -67,8 +67,8 @@ func orderedAddresses(ctx context.Context, host, port string, first int) ([]stri
 	}), nil
 }
 
-// The ranks of nodes that cannot serve. That of a ready node is its program's level, because a newer
-// program does more for a command, such as handing an audit log over.
+// These are the ranks of nodes that cannot serve. The rank of a ready node is the highest level that its
+// program supports, because a newer program does more for a command, such as handing over an audit log.
 const (
 	notReady    = -1
 	unreachable = -2

@@ -118,7 +118,7 @@ type changeError struct{ error }
 
 func (e changeError) Unwrap() error { return e.error }
 
-// call makes the named call with the token that the request names. The node decides whether that token may.
+// call makes the named call with the token that the request names. The node decides whether that token is allowed to.
 func (s *Server) call(ctx context.Context, name string, r *request) (result any, err error) {
 	switch name {
 	case "snapshot":
@@ -142,7 +142,7 @@ func (s *Server) call(ctx context.Context, name string, r *request) (result any,
 		}
 	}
 	if c.change {
-		ctx = context.WithoutCancel(ctx) // a page that closes must not leave it half done
+		ctx = context.WithoutCancel(ctx) // closing the page must not abort a change halfway
 	}
 	err = nodes.do(s.cfg.Tokens[r.As].Token, c.change, func(node *client.Client) (err error) {
 		result, err = c.run(ctx, node, r)

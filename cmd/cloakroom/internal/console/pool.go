@@ -87,13 +87,13 @@ func (p *pool) do(token client.Token, change bool, use func(*client.Client) erro
 	return first
 }
 
-// forget drops the clients of an address. If it is a name for several nodes, the next ones begin at a ready node.
+// forget drops the clients of an address. If it is a DNS name for several nodes, the next clients start at a ready node.
 func (p *pool) forget(address int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for key, c := range p.clients {
 		if key.address == address {
-			c.Close() // its calls go on
+			c.Close() // running calls continue
 			delete(p.clients, key)
 		}
 	}

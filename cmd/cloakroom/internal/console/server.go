@@ -195,7 +195,7 @@ type refusal struct {
 	Hint string `json:"hint,omitempty"`
 }
 
-// describe words an error for the page.
+// describe converts an error into a message for the page.
 func (s *Server) describe(err error) refusal {
 	f := refusal{Text: cli.ErrorText(err)}
 	if p, ok := errors.AsType[*client.Problem](err); ok {

@@ -58,11 +58,11 @@ const (
 	electionTime = 2 * time.Second
 )
 
-// watcher holds what one snapshot leaves for the next.
+// watcher holds the state that is kept between snapshots.
 type watcher struct {
 	mu      sync.Mutex // held during a snapshot
 	callers []caller
-	settled time.Time // when a report last had no election as its only problem
+	settled time.Time // the last time that a report was not just about a running election
 }
 
 // snapshot asks one node after the other, until one is ready.
@@ -126,7 +126,7 @@ func adviseForDevelopment(r *health.Report) {
 	}
 }
 
-// rankOf orders the answers of nodes by how much they tell.
+// rankOf ranks a node's answer by how much information it has.
 func rankOf(r *clustercmd.ProbeResult) int {
 	switch {
 	case r.Report.Has("unreachable"):
@@ -153,7 +153,7 @@ func advertised(nodes []client.Node) (list []string) {
 	return list[:min(len(list), 3)]
 }
 
-// ask learns from one node what the tokens may do, and then all that they may see of the cluster.
+// ask asks one node for the grants of the tokens, and then for all cluster state that those grants allow.
 func (s *Server) ask(ctx context.Context, address int) (clustercmd.ProbeResult, []client.Node) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()

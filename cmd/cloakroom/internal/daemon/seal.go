@@ -8,7 +8,7 @@ import (
 	"cloakroom/node"
 )
 
-// sealVariable carries an order to seal through the exec, in case the disk did not take it.
+// sealVariable passes an order to seal to the restarted process, in case the order could not be written to disk.
 const sealVariable = "CLOAKROOM_INTERNAL_SEAL"
 
 // restartWhenSealed makes the process replace itself after an order to seal, so that the node comes back sealed

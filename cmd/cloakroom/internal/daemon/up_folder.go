@@ -66,7 +66,7 @@ func (f *upFolder) Close() error { return f.lock.Close() }
 // Config returns the path of the node's configuration file.
 func (f *upFolder) Config() string { return f.path(configFile) }
 
-// Share returns the path of the share, which its owner may have moved away.
+// Share returns the default path of the share. Its owner may have moved the file elsewhere.
 func (f *upFolder) Share() string { return f.path(shareFile) }
 
 // Token returns the path of the token of app, operator, access or auditor.
@@ -148,8 +148,8 @@ func (f *upFolder) Restore(config []byte, cfg node.RestoreConfig) (*node.Prepare
 	return made, f.finish(config)
 }
 
-// Join is [upFolder.Found] for a node that joins a cluster. The folder gets no share and no tokens. Join keeps the
-// TLS key of an interrupted attempt under the same name, because the join token may have been spent on that key.
+// Join is [upFolder.Found] for a node that joins a cluster. The folder gets no share and no tokens. Join reuses the
+// TLS key of an interrupted attempt with the same node name, because the join token may already be bound to that key.
 func (f *upFolder) Join(ctx context.Context, config []byte, cfg node.Config) error {
 	cfg.Folder, cfg.KeepDumpable = f.path(foundingDir), true
 	cfg.AuditFile = filepath.Join(cfg.Folder, filepath.Base(cfg.AuditFile))

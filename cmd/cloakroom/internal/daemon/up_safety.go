@@ -32,7 +32,7 @@ import (
 
 const (
 	safetyFile = "up.json"
-	// defaultBackupEvery leaves a minute for the backup itself, so that a lost disk costs five minutes of writes.
+	// defaultBackupEvery leaves a minute for the backup itself, so that losing the disk loses at most five minutes of writes.
 	defaultBackupEvery = "4m"
 	noBackups          = "none"
 
@@ -41,7 +41,7 @@ const (
 	auditFileMiB     = 64
 )
 
-// safety is what --safe and the flags for backups have asked for. The folder keeps it in safetyFile.
+// safety holds the settings from --safe and the backup flags. They are saved in the folder's safetyFile.
 type safety struct {
 	Safe     bool   `json:"safe,omitempty"`
 	BackupTo string `json:"backup_to,omitempty"`
@@ -56,8 +56,8 @@ type safety struct {
 	saving bool // the backups have been started
 }
 
-// readSafety returns the saved settings with the flags applied. It tries a new place for backups, but not the saved
-// one, because the node must also start while that is away.
+// readSafety returns the saved settings with the flags applied. It tests a new destination for backups,
+// but not the saved one, because the node must also start while that destination is unreachable.
 func (f *upFolder) readSafety(ctx context.Context, flags upFlags) (*safety, error) {
 	s, asked := &safety{folder: f}, flags.safety
 	text, err := os.ReadFile(f.path(safetyFile))
@@ -152,8 +152,8 @@ func limitAuditLog(env *cli.Env, f *upFolder) error {
 	return wholefile.Replace(f.Config(), 0o600, text)
 }
 
-// start limits the application and starts the backups of a ready node. It only warns of a failure, because the
-// remedy needs a running node.
+// start applies the application's limits and starts the backups, once the node is ready. A failure is only
+// a warning, because fixing it needs a running node.
 func (s *safety) start(ctx context.Context, node *server, children *sync.WaitGroup) {
 	warn, dialer := backupcmd.Warner(node.env), connect.NewDialer(node.env)
 	dialer.Addr, dialer.Fingerprint = connect.LocalAddress(node.file.Operator.Listen), node.node.Fingerprint()
@@ -194,7 +194,7 @@ func (s *safety) start(ctx context.Context, node *server, children *sync.WaitGro
 	})
 }
 
-// limitApp changes the application's principals, of which each restore adds one. It keeps the budgets that they have.
+// limitApp restricts the application's principals. Each restore adds one such principal. Their existing budgets are kept.
 func (s *safety) limitApp(ctx context.Context, env *cli.Env, c *client.Client) error {
 	all, err := c.Principals(ctx)
 	if err != nil {
@@ -224,8 +224,8 @@ func (s *safety) limitApp(ctx context.Context, env *cli.Env, c *client.Client) e
 	return s.save()
 }
 
-// updateGrant returns once this node has the change. After a restart, the call itself would wait half a minute for the
-// lease of the node's last run.
+// updateGrant returns as soon as this node has applied the change. After a restart,
+// [client.Client.UpdateGrant] would wait half a minute for the lease of the node's previous run to expire.
 func updateGrant(ctx context.Context, c *client.Client, was client.Principal, change client.GrantChange) error {
 	short, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -240,8 +240,8 @@ func updateGrant(ctx context.Context, c *client.Client, was client.Principal, ch
 	return err
 }
 
-// createBackupToken makes a principal that can only take backups. Its name is new, because a restored cluster has
-// that of the lost folder.
+// createBackupToken creates a principal that can only take backups. It uses a new name, because a restored
+// cluster still has the principal whose token was in the lost folder.
 func createBackupToken(ctx context.Context, c *client.Client, path string) error {
 	asked, err := c.CreatePrincipal(ctx, client.Grant{Name: "backup-" + strings.ToLower(rand.Text()[:6]), Actions: []string{"backup"}})
 	if err != nil {

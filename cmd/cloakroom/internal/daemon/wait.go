@@ -94,7 +94,7 @@ func (s *server) answerProbes() (stop func(), err error) {
 		}
 	}()
 	return func() {
-		server.Close() // a probe comes again
+		server.Close() // the supervisor repeats an interrupted probe
 		<-done
 		_ = os.Remove(fingerprints.path)
 	}, nil

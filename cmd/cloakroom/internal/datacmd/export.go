@@ -187,8 +187,8 @@ func openList(env *cli.Env, path, contextColumn string) (_ *exporter.List, close
 	return list, in.Close, nil
 }
 
-// watchExport returns the exporter's Resolve. It reports the values that stay closed, and the progress if a
-// field is slow. For that it reads the whole list into memory. It deletes from empty each field that somebody has.
+// watchExport returns the exporter's Resolve. It reports sealed values that cannot be opened. If a field is slow, it
+// also reads the whole list into memory to report progress. It removes from empty each field for which it sees a value.
 func watchExport(r *resolver, list *exporter.List, closed *unopened, empty map[string]bool) exporter.ResolveFunc {
 	eta, done := newEstimate(closed.out, "people"), 0
 	return func(ctx context.Context, ids []cloakroom.Pseudonym, q client.Query) (*client.Resolved, int, error) {

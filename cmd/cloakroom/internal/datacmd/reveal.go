@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	revealFor    = 30 * time.Second // how long reveal keeps a name, and how long it leaves a failed cluster alone
+	revealFor    = 30 * time.Second // how long reveal caches a name, and how long it waits to retry after a failure
 	revealPeople = 200_000          // how many names it keeps
 	revealRunes  = 200              // how much of a name it shows
 )
@@ -83,7 +83,7 @@ any other refusal it stops, names the last line, and exits with 1.`,
 	return c
 }
 
-// revealer copies a log and replaces its markers. The ids of one read share a request, so it never waits for more input.
+// revealer copies a log and replaces its markers. It resolves the ids of each read in one request, and never waits for more input.
 type revealer struct {
 	field         string
 	pseudonyms    bool
@@ -146,7 +146,8 @@ func (r *revealer) copy(in io.Reader) error {
 	return nil
 }
 
-// write prints text with its names, and returns how much it has used. The rest depends on the next read.
+// write prints text with names in place of ids, and returns the bytes consumed. The rest may be an id that
+// continues in the next read.
 func (r *revealer) write(text []byte, last bool) (done int, _ error) {
 	if now := r.now(); !now.Before(r.namesExpire) || max(len(r.names), len(r.markers)) >= revealPeople {
 		r.names, r.markers = map[cloakroom.Pseudonym]shownName{}, map[[cloakroom.MarkerLen]byte]cloakroom.Pseudonym{}
@@ -178,7 +179,7 @@ func (r *revealer) write(text []byte, last bool) (done int, _ error) {
 	return done, err
 }
 
-// findMentions lists the ids in text[:done]. Unless text is the last, it leaves an end that may be a part of an id or of a CRLF.
+// findMentions lists the ids in text[:done]. Unless last is set, done excludes a tail that may be an incomplete id or CRLF.
 func (r *revealer) findMentions(text []byte, last bool) (done int) {
 	r.mentions, done = r.mentions[:0], len(text)
 	for !last && done > max(len(text)-cloakroom.PseudonymTextLen, 0) && (isAlphanumeric(text[done-1]) || text[done-1] == '-') {
@@ -231,7 +232,7 @@ func endsWord(text []byte, end int, last bool) bool {
 
 func isAlphanumeric(b byte) bool { return b|0x20-'a' < 26 || b-'0' < 10 }
 
-// lookUp reads the names that the mentions need. It returns only an error that waiting cannot cure.
+// lookUp resolves the names of the mentioned people. It returns only permanent errors.
 func (r *revealer) lookUp() error {
 	if r.now().Before(r.pausedUntil) {
 		return nil

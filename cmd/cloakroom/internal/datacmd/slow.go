@@ -132,7 +132,7 @@ func newEstimate(out io.Writer, noun string) *estimate {
 	return &estimate{out: out, noun: noun, began: time.Now()}
 }
 
-// update reports that done of total are finished, of which worked have taken time. A total of 0 is unknown.
+// update reports that done of total items are finished, of which worked needed actual work. A total of 0 means unknown.
 func (e *estimate) update(worked, done, total int) {
 	if worked == 0 || done == total || time.Since(e.printed) < 10*time.Second {
 		return

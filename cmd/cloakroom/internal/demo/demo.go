@@ -122,7 +122,7 @@ type statusError struct {
 
 func (e statusError) Error() string { return e.text }
 
-// explain words an error for the visitor. The client's errors hold no personal value.
+// explain converts an error into a message for the visitor. The client's errors hold no personal value.
 func explain(err error) statusError {
 	if refusal, ok := errors.AsType[statusError](err); ok {
 		return refusal

@@ -31,7 +31,7 @@ func (s *Shop) showNodes(w http.ResponseWriter, _ *http.Request) error {
 	return s.render(w, "nodes", s.nodes())
 }
 
-// changeNode kills or restarts a node. No public call can do that, so dev lends a function.
+// changeNode kills or restarts a node. The API cannot do that, so dev supplies a function for it.
 func (s *Shop) changeNode(w http.ResponseWriter, r *http.Request) error {
 	restart := r.PostFormValue("restart")
 	number, err := strconv.Atoi(cmp.Or(restart, r.PostFormValue("kill")))

@@ -17,11 +17,11 @@ import (
 
 const (
 	attemptTTL    = 30 * time.Minute // long enough to reset a password at the provider
-	attemptCookie = "attempt-"       // and the state, so that each tab has its own
+	attemptCookie = "attempt-"       // followed by the state, so that each tab has its own cookie
 	maxCookie     = 4000             // browsers drop a cookie of 4,096 bytes, and nginx refuses 8 kB of them
 )
 
-// attempt is a sign-in while the visitor is at the provider. It is in a cookie, which also binds it to the browser.
+// attempt is the state of a sign-in while the visitor is at the provider. It is kept in a cookie, which binds it to the browser.
 type attempt struct {
 	App string `json:"app"`
 	// These are from the application's request.
@@ -49,7 +49,7 @@ type attempt struct {
 	BasicScopes   bool   `json:"basic_scopes,omitempty"` // the provider has refused the scope groups
 }
 
-// oauthError is an error of RFC 6749, sections 4.1.2.1 and 5.2. Its text is ours, and never a provider's.
+// oauthError is an error of RFC 6749, sections 4.1.2.1 and 5.2. Its text always comes from the gateway, never from a provider.
 type oauthError struct {
 	status     int
 	code, text string
@@ -175,8 +175,8 @@ func (s *Server) toProvider(w http.ResponseWriter, r *http.Request, a *attempt) 
 		s.fail(w, r, a, badRequest("invalid_request", "The state, the nonce and the hints are too long: together they may have about 2,000 characters."))
 		return
 	}
-	// Abandoned attempts would add up. Browsers send the oldest cookie first (RFC 6265, section 5.4).
-	if p.EndSession != "true" { // or the provider's ID token takes this room
+	// Delete the cookies of abandoned attempts, which would pile up. Browsers send the oldest first (RFC 6265, section 5.4).
+	if p.EndSession != "true" { // otherwise the cookie with the provider's ID token needs this space
 		room += maxCookie / 2
 	}
 	for _, older := range slices.Backward(r.Cookies()) {

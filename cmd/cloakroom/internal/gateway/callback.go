@@ -13,7 +13,7 @@ import (
 	"cloakroom/client"
 )
 
-// callback takes the provider's answer. It sends the visitor back there at most once for each fault that another request can avoid.
+// callback handles the provider's answer. If a new request can avoid a fault, it redirects to the provider again, once per fault.
 func (s *Server) callback(w http.ResponseWriter, r *http.Request) {
 	var a attempt
 	answer := r.URL.Query()
@@ -138,11 +138,11 @@ func (s *Server) findPerson(ctx context.Context, app *Application, a *attempt, s
 		}
 		return known, err
 	}
-	// The claims follow in a call of their own: this one never updates, and would fail for one bad claim.
+	// A separate call stores the claims, because this call never updates a person, and would fail if one claim were invalid.
 	return writer.FindOrCreate(ctx, source, client.Subject{Domain: app.Domain, Fields: client.Fields{signInField: client.Text(noSignOuts)}})
 }
 
-// store finds or creates a person, and updates their values as far as the cluster takes them. It returns
+// store finds or creates a person, and updates those of their values that the cluster accepts. It returns
 // [cloakroom.ErrNotFound] for somebody who is restricted for the purpose sign-in.
 func (s *Server) store(ctx context.Context, app *Application, a *attempt, source client.Source, values client.Fields) (cloakroom.Pseudonym, error) {
 	writer := s.cluster(roleSignIn, app)
@@ -171,7 +171,7 @@ func (s *Server) store(ctx context.Context, app *Application, a *attempt, source
 			}
 		}
 	}
-	if isBadValue(err) || errors.Is(err, cloakroom.ErrHeld) { // nobody is told of a hold, not even the log
+	if isBadValue(err) || errors.Is(err, cloakroom.ErrHeld) { // a legal hold is never revealed, not even in the log
 		err = nil
 	}
 	return person.ID, err
@@ -184,14 +184,14 @@ func isBadValue(err error) bool {
 
 var errTryLater = &oauthError{http.StatusServiceUnavailable, "temporarily_unavailable", "Signing in is not possible now. Try again later."}
 
-// refuse gives visitor and application one answer for every reason.
+// refuse refuses a sign-in. The visitor and the application get the same answer whatever the reason is.
 func (s *Server) refuse(p *provider, reason string) *oauthError {
 	s.metrics.signIns.WithLabelValues("refused").Inc()
 	p.log.Info("a sign-in was refused", "reason", reason)
 	return &oauthError{http.StatusForbidden, "access_denied", "This account may not sign in here."}
 }
 
-// unmet refuses a sign-in that is not what the application has asked for.
+// unmet refuses a sign-in that does not meet the application's requirements.
 func (s *Server) unmet(code, text string) *oauthError {
 	s.metrics.signIns.WithLabelValues("refused").Inc()
 	return badRequest(code, text)

@@ -49,12 +49,12 @@ func (c claims) has(name, value string) bool {
 	return value != "" && (c.text(name) == value || slices.ContainsFunc(list, func(item any) bool { return scalar(item) == value }))
 }
 
-// denies reports whether a claim such as email_verified is there, and is not true.
+// denies reports whether a claim such as email_verified is present and not true.
 func (c claims) denies(name string) bool {
 	return c.get(name) != nil && !strings.EqualFold(c.text(name), "true") && c.text(name) != "1"
 }
 
-// withUserinfo adds the claims that the ID token lacks. Userinfo can mark any value as unverified, but can verify only its own.
+// withUserinfo adds the claims that the ID token lacks. Userinfo can mark any value as unverified, but only its own as verified.
 func (c claims) withUserinfo(info claims) claims {
 	all := maps.Clone(info)
 	maps.Copy(all, c)
@@ -84,7 +84,7 @@ func (p *Provider) unverified(c claims, name string) bool {
 		c.isEmail(name) && (c.denies("email_verified") || c.denies("xms_edov") || c.emailUnmarked() && p.AssumeVerified == "false")
 }
 
-// refusal returns why the claims admit nobody, or "".
+// refusal returns why a person with these claims may not sign in, or "".
 func (p *Provider) refusal(c claims) string {
 	switch claim := p.Admit.Claim; {
 	case p.unverified(c, p.SubjectClaim):
@@ -139,7 +139,7 @@ func (p *Provider) values(c claims) (fields client.Fields, unverified []string) 
 
 var emailInText = regexp.MustCompile(`\S@\S`)
 
-// name returns a claim, or for the claim name its best substitute. It never returns an address, which fewer readers may see.
+// name returns a claim, or the best substitute if the claim is "name". It never returns an address, which fewer readers may see.
 func (c claims) name(claim string) string {
 	text := func(claim string) string {
 		if emailInText.MatchString(c.text(claim)) {

@@ -132,7 +132,7 @@ func (r *keyring) live() (keys []*key, current *key) {
 	return keys, current
 }
 
-// The uses of encrypted tokens. Each has a key of its own, so that no token can stand for one of another kind.
+// The uses of encrypted tokens. Each use has its own key, so that a token of one kind is never accepted as another.
 const (
 	useAttempt = "attempt"
 	useCode    = "code"
@@ -146,7 +146,7 @@ func (k *key) derive(use string) []byte {
 	return must(hkdf.Key(sha256.New, k.Secret, nil, "cloakroom gateway 1 "+use, 32))
 }
 
-// encryption has no limit on the number of messages, unlike GCM with random nonces. Any visitor can cause one.
+// encryption has no limit on the number of messages, unlike GCM with random nonces. Any visitor can trigger an encryption.
 const encryption = jose.A128CBC_HS256
 
 // encrypt returns a JWT with the claims, which only gateways can read.

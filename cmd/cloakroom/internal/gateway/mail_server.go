@@ -23,14 +23,14 @@ import (
 const (
 	maxMailBytes   = 25 << 20
 	maxConnections = 256       // further ones wait
-	smallMailBytes = 256 << 10 // a larger mail needs a place among the large ones
+	smallMailBytes = 256 << 10 // a larger mail must first get a slot in Relay.large
 	maxLargeMails  = 4
 
 	maxRecipients = 100 // the least that RFC 5321 allows
 	mailTimeout   = 5 * time.Minute
 )
 
-// Relay is the SMTP server of a gateway. It has no queue: it accepts a mail when the upstream has.
+// Relay is the SMTP server of a gateway. It has no queue, and accepts a mail only after the upstream has accepted it.
 type Relay struct {
 	*Server
 	smtp     *smtp.Server
@@ -82,8 +82,8 @@ func (l idleListener) Accept() (net.Conn, error) {
 	return idleConn{conn, mailTimeout}, err
 }
 
-// idleConn closes itself when one read or write takes too long. After a timeout of its own, go-smtp would read the rest
-// of a mail as commands, and its client has none for sending the data.
+// idleConn closes itself when one read or write takes too long. After its own timeout, go-smtp would read
+// the rest of a mail as commands, and the client of go-smtp has no timeout for sending the data.
 type idleConn struct {
 	net.Conn
 	timeout time.Duration
@@ -101,7 +101,7 @@ func (c idleConn) within(transfer func([]byte) (int, error), b []byte) (int, err
 	return n, err
 }
 
-// mailReader makes a large mail wait for a place. Its sender waits too, because nobody reads the connection.
+// mailReader makes a large mail wait for a slot in Relay.large. Its sender waits too, because nobody reads the connection.
 type mailReader struct {
 	data   io.Reader
 	places chan struct{}

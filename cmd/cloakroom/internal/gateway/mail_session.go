@@ -22,7 +22,7 @@ import (
 // maxOtherPeople keeps one comment with invented markers from using up its recipients' budgets.
 const maxOtherPeople = 50
 
-// Every answer of the relay is its own text. Those of the upstream quote the address, and the application logs ours.
+// The relay never passes on the upstream's answers, because they quote the real address and the application would log it.
 var (
 	errNoLogin     = reply(530, 7, 0, "Log in with the id and the secret of the application")
 	errNoSender    = reply(550, 7, 1, "The address is not the from of one of this application's senders")
@@ -70,7 +70,7 @@ func (s *mailSession) Mail(from string, _ *smtp.MailOptions) error {
 	return nil
 }
 
-// Rcpt accepts an alias whose person can be written to. A refusal counts against the rate too.
+// Rcpt accepts an e-mail alias if its person can get mail. A refused recipient also counts against the rate limit.
 func (s *mailSession) Rcpt(alias string, _ *smtp.RcptOptions) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,7 +173,7 @@ func (s *mailSession) lookUp(id cloakroom.Pseudonym) (to mail.Address, _ *smtp.S
 	return to, nil
 }
 
-// readOthers adds the names that the recipient may see, on the recipient's record and budget.
+// readOthers adds the names that the recipient may see. The read is audited and budgeted with the recipient as the actor.
 func (s *mailSession) readOthers(template *mailtemplate.Template, recipient cloakroom.Pseudonym, names map[cloakroom.Pseudonym]string) *smtp.SMTPError {
 	people, field := template.People(), s.relay.cfg.Mail.NameField
 	people = slices.DeleteFunc(slices.Clone(people[:min(len(people), maxOtherPeople+1)]), func(id cloakroom.Pseudonym) bool { return id == recipient })

@@ -41,7 +41,7 @@ func (s *mailSession) deliver(to string, write func(w io.Writer, sevenBit bool) 
 			return s.upstreamFailed("RCPT", errors.New("the address needs SMTPUTF8"), errUpstreamRefused)
 		}
 		if err := s.upstream.Mail(envelope(s.sender.bounces.Address), options); err != nil {
-			return s.upstreamFailed("MAIL", err, errNoUpstream) // also after 5xx, because the operator can mend that
+			return s.upstreamFailed("MAIL", err, errNoUpstream) // also after 5xx, because the operator can fix that
 		}
 	}
 	if err := s.upstream.Rcpt(envelope(to), nil); err != nil {
@@ -66,7 +66,7 @@ func envelope(address string) string {
 	return strings.TrimSuffix((&mail.Address{Address: address}).String()[1:], ">")
 }
 
-// judge returns our answer for one of the upstream, or noAnswer if err is none.
+// judge translates the upstream's SMTP answer into the relay's own. It returns noAnswer if err is not an SMTP answer.
 func judge(err error, noAnswer *smtp.SMTPError) *smtp.SMTPError {
 	if answer, ok := errors.AsType[*smtp.SMTPError](err); !ok {
 		return noAnswer
@@ -89,7 +89,7 @@ func (s *mailSession) upstreamFailed(step string, err error, answer *smtp.SMTPEr
 	return answer
 }
 
-// hangUp closes the connection to the upstream. Only one that is between two commands can quit.
+// hangUp closes the connection to the upstream. QUIT can be sent only between two commands.
 func (s *mailSession) hangUp(quit bool) {
 	if s.upstream != nil && (!quit || s.upstream.Quit() != nil) {
 		_ = s.upstream.Close() // every mail has had its answer

@@ -14,7 +14,7 @@ import (
 	"cloakroom/client"
 )
 
-// freshFor is how long after the provider has checked a person they may erase themselves.
+// freshFor is how long after authenticating at the provider a person may erase themselves.
 const freshFor = 5 * time.Minute
 
 //go:embed page.html

@@ -26,10 +26,10 @@ const (
 	roleErase   = "erase"
 	roleEdit    = "edit"
 
-	whole = " whole" // after a role, it names the client that asks without partial_budget
+	whole = " whole" // suffix of a role; it names the role's client that does not use partial_budget
 )
 
-// Principal is one of the principals that the gateway calls the cluster as.
+// Principal is one of the principals with which the gateway calls the cluster.
 type Principal struct {
 	Grant     client.Grant
 	TokenFile string

@@ -39,7 +39,7 @@ type provider struct {
 	warnedUnmarked atomic.Bool
 }
 
-// discovered is what a provider's discovery document leads to.
+// discovered holds the endpoints and settings from a provider's discovery document.
 type discovered struct {
 	at       time.Time
 	oauth    *oauth2.Config

@@ -47,8 +47,8 @@ func (a *attempt) readClaimsParameter(text string) *oauthError {
 
 var idInText = regexp.MustCompile(`ck[a-z2-7]{26}|[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}`)
 
-// readLoginHint keeps markers, aliases and pseudonyms from the provider, which could link them to the person.
-// In a renewal, where the visitor cannot choose an account, the gateway enforces such a hint itself.
+// readLoginHint does not pass markers, e-mail aliases or pseudonyms to the provider, which could link them to
+// the person. In a renewal, where the visitor cannot choose an account, the gateway enforces such a hint itself.
 func (a *attempt) readLoginHint(hint string) {
 	found := idInText.FindString(strings.ToLower(hint))
 	if found == "" {
@@ -78,8 +78,8 @@ func (a *attempt) passedOn() url.Values {
 	return q
 }
 
-// exceedsMaxAge reports whether the provider has checked the person earlier than max_age allows, and before this attempt.
-// It compares two times of the provider, whose clock may differ from ours.
+// exceedsMaxAge reports whether the person last authenticated longer ago than max_age allows, and before this
+// attempt began. It compares two timestamps from the provider, whose clock may differ from the gateway's.
 func (a *attempt) exceedsMaxAge(c claims, now int64) bool {
 	limit, err := strconv.ParseInt(a.MaxAge, 10, 64)
 	age := cmp.Or(c.unixTime("iat"), now) - c.unixTime("auth_time")
@@ -91,12 +91,12 @@ func (c claims) unixTime(name string) int64 {
 	return int64(seconds)
 }
 
-// maxMethods and methodName keep a code short, and keep addresses and full names from the application.
+// maxMethods and methodName keep an authorization code short, and keep addresses and full names from reaching the application.
 const maxMethods = 8
 
 var methodName = regexp.MustCompile(`^[\w:/.#?=&%+~-]{1,128}$`)
 
-// methods returns the claims acr and amr, which say how the provider has checked the person.
+// methods returns the claims acr and amr, which say how the provider has authenticated the person.
 func (c claims) methods() (acr string, amr []string) {
 	list, _ := c["amr"].([]any)
 	for _, item := range slices.Concat(list, []any{c["amr"]}) { // a single method may come without a list

@@ -153,7 +153,7 @@ func (c *Config) rules(session *session) (rules []*Reader) {
 	return rules
 }
 
-// read asks for each field under the first rule that gives it and has budget left. The reader is the actor.
+// read resolves each field under the first rule that allows it and has budget left. The reader is the actor.
 func (s *Server) read(ctx context.Context, session *session, people *readings, req resolveRequest) (retryAfter time.Duration, _ error) {
 	ctx = client.WithActor(ctx, session.Person.String())
 	query := client.Query{Form: req.Form}

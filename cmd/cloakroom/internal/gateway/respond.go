@@ -29,7 +29,7 @@ func (s *Server) respond(w http.ResponseWriter, r *http.Request, a *attempt, par
 
 // fail ends an attempt. It tells the application if one has asked, and otherwise the visitor.
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, a *attempt, refusal *oauthError) {
-	if refusal.status == http.StatusBadRequest { // the text of any other hides its cause, which is logged already
+	if refusal.status == http.StatusBadRequest { // other refusals have a generic text, and their cause is logged already
 		s.logRefusal(r, a.App, refusal.text)
 	}
 	if a.RedirectURI == "" {

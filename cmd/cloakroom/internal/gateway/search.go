@@ -54,7 +54,7 @@ func (c *Config) checkSearch(key string, r *Reader) {
 	}
 }
 
-// search finds people by a part of their name. The reader's rules with search add up, and the reader is the actor.
+// search finds people by a part of their name, under all of the reader's rules that allow search. The reader is the actor.
 func (s *Server) search(w http.ResponseWriter, r *http.Request, app *Application) (*searchAnswer, error) {
 	var q struct {
 		Contains string `json:"contains"`

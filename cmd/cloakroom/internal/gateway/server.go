@@ -132,12 +132,12 @@ func (s *Server) MetricsHandler() http.Handler {
 	return mux
 }
 
-// probes returns a new mux with the two health checks. A provider that is away does not fail them: names still work.
+// probes returns a new mux with the two health checks. They pass even if a provider is unreachable, because names still resolve.
 func (s *Server) probes() *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, struct{}{}) })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		if _, err := s.clients[s.cfg.SchemaPrincipal().id].Keys(r.Context()); err != nil { // also proves a token
+		if _, err := s.clients[s.cfg.SchemaPrincipal().id].Keys(r.Context()); err != nil { // also checks that a token is valid
 			s.clusterFailed("probe", err)
 			writeProblem(w, errClusterAway)
 			return

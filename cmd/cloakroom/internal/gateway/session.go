@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	sessionCookie = "session-" // and the application's id
+	sessionCookie = "session-" // followed by the application's id
 	sessionIDLen  = 10
 
 	// signInField holds noSignOuts, and then the ids of the last maxSignOuts sessions that were signed out.
@@ -30,7 +30,7 @@ type session struct {
 	Person   cloakroom.Pseudonym `json:"person"`
 	Groups   []string            `json:"groups,omitempty"` // only those that rules name
 	Started  int64               `json:"started"`
-	AuthTime int64               `json:"auth_time,omitempty"` // when the provider checked the person, if it has said so
+	AuthTime int64               `json:"auth_time,omitempty"` // when the person authenticated at the provider, if it has said so
 }
 
 var (
@@ -38,7 +38,7 @@ var (
 	errClusterAway = cloakroom.Because(cloakroom.ErrUnavailable, "the cluster does not answer the gateway; its log has the cause")
 )
 
-// cookieName has a prefix with which browsers refuse a cookie that a sibling host sets, such as the application.
+// cookieName adds a prefix that makes browsers refuse the cookie if a sibling host, such as the application, sets it.
 func (s *Server) cookieName(name string) string {
 	if s.cfg.url.Scheme == "https" {
 		return "__Host-cloakroom-" + name
@@ -109,7 +109,7 @@ func signOuts(stored client.Found) []string {
 	return strings.Fields(strings.TrimPrefix(stored.Fields[signInField].Text(), noSignOuts))
 }
 
-// endSessions deletes the browser's session cookies, and makes copies of them useless as far as the cluster lets it.
+// endSessions deletes the browser's session cookies, and tries to record the sign-outs in the cluster, which invalidates copies.
 func (s *Server) endSessions(w http.ResponseWriter, r *http.Request, apps ...*Application) {
 	for _, app := range apps {
 		if session := s.readSession(r, app); session != nil {

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// hintCookie and a provider's name hold its ID token, without which some providers end no session.
+	// hintCookie, followed by a provider's name, is the cookie with its ID token. Some providers need that to end a session.
 	hintCookie = "hint-"
 	// maxHintCookie leaves room for a session and a code in the 4 kB of headers that nginx takes from a server.
 	maxHintCookie = 2300
@@ -33,7 +33,7 @@ func (s *Server) signOut(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	if isPost && r.Header.Get("Sec-Fetch-Site") == "cross-site" { // only a GET brings the cookies
+	if isPost && r.Header.Get("Sec-Fetch-Site") == "cross-site" { // browsers send the cookies only with a GET
 		http.Redirect(w, r, "/sign-out?"+r.Form.Encode(), http.StatusSeeOther)
 		return
 	}

@@ -136,8 +136,8 @@ func (s *Server) redeem(r *http.Request) (c code, _ *oauthError) {
 	return c, nil
 }
 
-// spend returns [cloakroom.ErrBudgetExceeded] if any gateway has spent the code before. The code is an actor with a budget
-// of one person, and each call reads a new random id. The cluster counts that exactly, and stores nobody for it.
+// spend marks a code as used, and returns [cloakroom.ErrBudgetExceeded] if any gateway has used it before. The code acts as an
+// actor with a budget of one person, and each call reads a new random id. The cluster counts that exactly, and stores no person.
 func (s *Server) spend(ctx context.Context, code string) error {
 	var nobody cloakroom.Pseudonym
 	rand.Read(nobody[:])
@@ -208,7 +208,7 @@ func (s *Server) claimsOf(session *session) map[string]any {
 	c := map[string]any{"sub": session.Person.String(), "name": marker, "given_name": marker, "preferred_username": marker,
 		"email": marker + "@" + s.cfg.AliasDomain, "email_verified": true}
 	if len(s.cfg.application(session.App).Groups) > 0 {
-		c["groups"] = append([]string{}, session.Groups...) // also if it is empty, so that the application takes a role away
+		c["groups"] = append([]string{}, session.Groups...) // also if it is empty, so that the application removes a role
 	}
 	return c
 }

@@ -34,7 +34,7 @@ func (s *setup) ensureAll(ctx context.Context) error {
 	return err
 }
 
-// ensure creates or updates one principal. A revoked name is never free again, so its successor gets a number.
+// ensure creates or updates one principal. A revoked name cannot be reused, so its successor gets a numbered name.
 func (s *setup) ensure(ctx context.Context, p gateway.Principal) (err error) {
 	base, state := p.Grant.Name, s.principal(p.Grant.Name).State
 	for n := 2; state == "revoked"; n++ {
@@ -63,8 +63,8 @@ func (s *setup) principal(name string) client.Principal {
 	return client.Principal{}
 }
 
-// create stores the token before it asks, so that a lost answer loses nothing. A successor never gets the token of the
-// revoked principal, which may have been stolen.
+// create stores the token before it requests the principal, so that the token survives a lost answer. A
+// successor never gets the token of the revoked principal, which may have been stolen.
 func (s *setup) create(ctx context.Context, p gateway.Principal, successor bool) error {
 	requests, err := s.access.Requests(ctx)
 	if err != nil {

@@ -24,7 +24,7 @@ import (
 // defaultRetention is how long a new field keeps the values of somebody who no longer signs in.
 const defaultRetention = 2 * dates.Year
 
-// completeSchema adds the fields, purposes and domains that the cluster lacks, or lists the commands that do.
+// completeSchema adds the fields, purposes and domains that the cluster lacks, or lists the commands that add them.
 func (s *setup) completeSchema(ctx context.Context) error {
 	if len(s.waiting) > 0 {
 		return nil // nobody can read the schema
@@ -123,7 +123,7 @@ func (s *setup) changeSchema(ctx context.Context, document []byte, hasFields boo
 	return s.withAPI(ctx, token, func(api *client.Client) error { return schemacmd.Sync(ctx, api, file, s.env.Out) })
 }
 
-// missingFields returns the declarations that give the schema the fields, purposes and search of cfg. They take nothing away.
+// missingFields returns the declarations that add the fields, purposes and search of cfg to the schema. They remove nothing.
 func missingFields(schema client.Schema, cfg *gateway.Config) (fields []client.SchemaField, _ error) {
 	wanted, live := cfg.Fields(), map[string]client.SchemaField{}
 	for _, f := range schema.Fields {
@@ -161,7 +161,7 @@ func missingFields(schema client.Schema, cfg *gateway.Config) (fields []client.S
 	return fields, nil
 }
 
-// retention returns the longest retention of the fields that the gateway writes, so that a new one keeps nobody longer.
+// retention returns the longest retention of the fields that the gateway writes, so that a new field extends nobody's expiry.
 func retention(live map[string]client.SchemaField, wanted []client.SchemaField) json.RawMessage {
 	var longest time.Duration
 	for _, want := range wanted {

@@ -17,9 +17,9 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// replaceShareFile replaces the only share of a cluster, which is in a file. The new share waits beside it
-// until the node's keyring file is encrypted to it. `cloakroom up` reads both files, so it starts after a
-// crash at any moment, and the same command then finishes the work.
+// replaceShareFile replaces the only share of a cluster, which is in a file. The new share is kept in a
+// second file until the node's keyring file is encrypted to it. `cloakroom up` reads both files, so it can
+// start after a crash at any moment. Repeating this command then finishes the work.
 func replaceShareFile(ctx context.Context, env *cli.Env, server *client.Client, path string) error {
 	pending := path + cli.NewShareSuffix
 	old, err := ReadShare(env, path)
@@ -43,7 +43,7 @@ func replaceShareFile(ctx context.Context, env *cli.Env, server *client.Client, 
 	if err != nil {
 		return err
 	}
-	// Older backups need the old share. Its name has the fingerprint that they ask for.
+	// Older backups need the old share. Its file name contains the fingerprint of the shares that those backups ask for.
 	kept := path + ".old-" + fingerprint
 	if _, err := os.Stat(kept); err != nil {
 		if err := cli.WriteNew(kept, old, []byte("\n")); err != nil {
@@ -76,7 +76,7 @@ func fetchOnlyShare(ctx context.Context, env *cli.Env, server *client.Client, pa
 	if err != nil {
 		return err
 	}
-	out, err := wholefile.Create(pending) // first, so that a folder without room or rights changes nothing
+	out, err := wholefile.Create(pending) // first, so that nothing changes if the folder is full or not writable
 	if err != nil {
 		return err
 	}

@@ -63,7 +63,7 @@ func (p *parser) parseHeader(header textproto.Header) error {
 			if key == "From" {
 				p.fromName = p.note(parseText(a.Name))
 			} else {
-				p.toNames[strings.ToLower(a.Address)] = parseText(a.Name) // not noted, because nobody sees the other recipients
+				p.toNames[strings.ToLower(a.Address)] = parseText(a.Name) // not added to People, because nobody sees the other recipients
 			}
 		}
 	}

@@ -218,8 +218,8 @@ func charsetReader(charset string, r io.Reader) (io.Reader, error) {
 	return known.NewDecoder().Reader(r), nil
 }
 
-// input remembers its first error, which the parsers above it would hide. It limits headers, and refuses the bytes with
-// which some servers can be made to see the end of the data in the middle of a mail.
+// input remembers its first error, which the parsers above it would hide. It limits the size of headers,
+// and refuses byte sequences that some servers mistake for the end of the data in the middle of a mail.
 type input struct {
 	r          io.Reader
 	err        error

@@ -100,7 +100,7 @@ func (t text) fill(c Copy) string {
 
 func asIs(s string) string { return s }
 
-// clean keeps a name on its line, and keeps it from turning the text after it.
+// clean removes line breaks and other control characters from a name, and the characters that could reverse the text after it.
 func clean(name string) string {
 	return strings.Map(func(r rune) rune {
 		switch {

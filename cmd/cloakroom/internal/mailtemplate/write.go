@@ -22,7 +22,7 @@ type Copy struct {
 	To    string       // the real address
 	Alias string       // the address to which the application wrote
 	Names map[cloakroom.Pseudonym]string
-	Label func(cloakroom.Pseudonym) string // stands for anybody else
+	Label func(cloakroom.Pseudonym) string // the placeholder for anybody else
 	Now   time.Time
 
 	Headers  map[string]string // further ones, in ASCII
