@@ -29,9 +29,9 @@ import (
 func newRoot(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "cloakroom",
-		Short: "Keep personal data apart, under pseudonyms",
-		Long: `Cloakroom takes personal data and hands out a random UUID, the pseudonym.
-Everything else stores the pseudonym; only Cloakroom turns it back.
+		Short: "Store personal data separately, under pseudonyms",
+		Long: `Cloakroom takes personal data and hands out a random UUID, the pseudonym. Your other
+systems store only the pseudonym, and only Cloakroom can turn it back into the data.
 
 To try it out:
 

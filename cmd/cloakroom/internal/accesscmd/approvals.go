@@ -18,8 +18,8 @@ func approvalsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "approvals",
 		Short: "List, approve and reject actions that need a second person",
-		Long: `Some actions need two people, such as a schema that allows more than before. The
-first attempt changes nothing and prints a hash. Another person with the action
+		Long: `Some actions need two people, such as applying a schema that allows more than before.
+The first attempt changes nothing and prints a hash. Another person with the action
 "access" reads the request and approves that hash. The first person then repeats the
 same command within 24 hours.
 
@@ -80,11 +80,12 @@ func confirmCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "confirm NAME",
 		Short: "Add a second person's approval to a principal that one person made",
-		Long: `With access.strict, a principal that one person made can only add new people. Confirm
-lets it replace, update and erase people and use its issuers, as far as its grant
-allows. It keeps its token. Another person must approve: see approvals --help.
+		Long: `With access.strict, a principal that one person created alone can only add new people.
+Confirm lets it replace, update and erase people and use its issuers, as far as its
+grant allows. It keeps its token. Another person must approve: see approvals --help.
 
-Before you turn access.strict on, confirm the principals that status lists.`,
+Before you turn access.strict on, confirm the principals that 'cloakroom status' lists
+under "need approval".`,
 		Args: cli.ValidArgs(wantPrincipal, cloakroom.ValidName),
 	}
 	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {

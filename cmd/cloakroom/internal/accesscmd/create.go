@@ -26,10 +26,9 @@ func createCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create NAME (--role ROLE | --action ACTION)",
 		Short: "Create a principal, or request one that needs approval",
-		Long: `Create requests a principal with the given grant. A grant that gives values, keys
-or further rights needs a second person's approval, and neither of you may know
-the token. The future holder therefore generates the token first and tells you its
-hash:
+		Long: `Create requests a principal with the given grant. A grant that gives access to values,
+keys or further rights needs a second person's approval, and neither of you may know the
+token. The future holder therefore generates the token first and tells you its hash:
 
   cloakroom principals token renderer.token
   cloakroom principals create renderer --role renderer --field display_name --purpose display --token-hash sha256:…
@@ -39,16 +38,17 @@ immediately, as do all grants in a single-person cluster. For those you can leav
 out --token-hash. The token then goes to standard output, or with --out into a file
 that only you can read. It is never shown again.
 
-With access.strict, update, erase and deposit with an issuer need a second person too.
-A depositor that one person made adds new people, but replaces nobody.
+With access.strict, a grant also needs a second person if it has the action update or
+erase, or the action deposit with an issuer. A principal that one person created can
+deposit new people, but cannot replace stored ones.
 
 ` + rolesHelp() + actionsHelp(),
 		Args: cli.ValidArgs(wantPrincipal, cloakroom.ValidName),
 	}
 	flags, wrap, applyRoles := c.Flags(), wrapFlags(c), grantFlags(c, &grant)
 	flags.StringVar(&grant.TokenHash, "token-hash", "", "hash of the token, which its holder gets from principals token")
-	flags.StringVar(&out, "out", "", "file to write the token to, which must not exist yet, or the code of --wrap")
-	flags.BoolVar(&grant.IfNotExists, "if-not-exists", false, "succeed if the principal is live with this grant, and with the token of --out or --token-hash")
+	flags.StringVar(&out, "out", "", "new file for the token, or with --wrap for the single-use code")
+	flags.BoolVar(&grant.IfNotExists, "if-not-exists", false, "succeed if an active principal already has this name and grant, and the token in --out or --token-hash")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		grant.Name = args[0]
 		switch err := applyRoles(true); {

@@ -17,9 +17,9 @@ func domainsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "domains",
 		Short: "List and create the domains that pseudonyms belong to",
-		Long: `A domain is the set of people and systems that share one pseudonym for a subject:
-two databases of different domains can't be joined on them. A grant names the
-domains it covers.`,
+		Long: `A person has a different pseudonym in each domain, so two databases in different domains
+cannot be joined on their pseudonyms. A grant lists the domains that the principal may
+use.`,
 	}
 	return connect.UseOperatorPort(cli.Group(c, domainsListCommand(env, dialer), domainsCreateCommand(env, dialer)))
 }

@@ -29,10 +29,10 @@ func principalsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "principals",
 		Short: "Manage who may do what: create, update, approve, list and revoke principals",
-		Long: `A principal is a caller: a service, an importer or a person. Its grant says what it
-may do. You need the action "access" to request a principal. A grant that gives
-values, keys or rights, or that changes stored people, takes effect after a second
-person with that action approves it.
+		Long: `A principal is a caller: a service, an importer or a person. Its grant says what it may
+do. You need the action "access" to request a principal. A grant that gives access to
+values, keys or rights, or that allows changing stored people, takes effect only after a
+second person with that action approves it.
 
 In a single-person cluster every grant takes effect immediately.`,
 	}
@@ -41,11 +41,12 @@ In a single-person cluster every grant takes effect immediately.`,
 		setStateCommand(env, dialer, "suspend", "suspended", "Block a principal until it is resumed",
 			`Suspend blocks a principal. Its token is refused like an unknown one until
 the principal is resumed.`, (*client.Client).SuspendPrincipal),
-		setStateCommand(env, dialer, "resume", "let in again", "Let a suspended principal in again",
-			`Resume lets a suspended principal in again, with the token it has. With access.strict, a
-grant that needs a second person needs one here too. See approvals --help.`, (*client.Client).ResumePrincipal),
-		setStateCommand(env, dialer, "revoke", "revoked", "End a principal permanently, or withdraw the request for one",
-			`Revoke ends a principal permanently; its name cannot be used again. If the
+		setStateCommand(env, dialer, "resume", "let in again", "Reactivate a suspended principal",
+			`Resume reactivates a suspended principal, which keeps its token. With access.strict,
+resuming needs a second person's approval if creating the grant would. See approvals
+--help.`, (*client.Client).ResumePrincipal),
+		setStateCommand(env, dialer, "revoke", "revoked", "Disable a principal permanently, or withdraw the request for one",
+			`Revoke disables a principal permanently, and its name cannot be used again. If the
 principal still waits for approval, the request is withdrawn.`, (*client.Client).RevokePrincipal)))
 }
 
@@ -119,7 +120,8 @@ func approveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "approve NAME HASH",
 		Short: "Approve a principal that somebody else asked for",
-		Long: `Approve puts another person's request into force. You cannot approve your own.
+		Long: `Approve creates the principal that another person has requested. You cannot approve your
+own request.
 
 Read the request first, with principals requests. HASH covers everything shown
 there, so it cannot approve a different request with the same name. Also confirm

@@ -18,17 +18,18 @@ func reinstateCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var shareFile string
 	c := &cobra.Command{
 		Use:   "reinstate NAME",
-		Short: "Bring an approver back with the custodians' shares",
-		Long: `Reinstate resumes a principal with the action access or custody when no approver is
-left who could. It needs no token. As many custodians as an unseal takes each give
-their share, with the same arguments, to the same node, within 15 minutes:
+		Short: "Reactivate a locked-out approver with the custodians' shares",
+		Long: `Reinstate resumes a principal with the action access or custody if no active approver is
+left to do that. It needs no token. Instead, as many custodians as are needed to unseal
+must each run it with their share. They must use the same arguments and the same node,
+within 15 minutes:
 
   age -d -i key.txt custodian-1.share.age | cloakroom principals reinstate access-2 --revoke access-1
 
---revoke ends the principal that locked the others out, so that it cannot do it again.
-With --token-hash, NAME gets that token, or is created with the action access if it is
-new. Its holder draws the token with 'cloakroom principals token FILE'. Ask the holder
-for the hash yourself.`,
+--revoke revokes the principal that locked the others out, so that it cannot do so
+again. With --token-hash, NAME gets that token, or is created with the action access if
+it is new. Its holder generates the token with 'cloakroom principals token FILE'. Ask
+the holder for the hash yourself.`,
 		Args: cli.WantArgs(1, wantPrincipal),
 	}
 	c.Flags().StringVar(&request.TokenHash, "token-hash", "", "`hash` of a new token for the approver")

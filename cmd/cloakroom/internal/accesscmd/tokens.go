@@ -20,9 +20,9 @@ import (
 // tokenCommands returns the subcommands of `principals` that replace bearer tokens.
 func tokenCommands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
 	return []*cobra.Command{rotateCommand(env, dialer), exchangeCommand(env, dialer),
-		setStateCommand(env, dialer, "end-old-tokens", "left with only its newest token", "End the tokens that a rotation has replaced",
-			`This ends all tokens of a principal but the newest, before their overlap is over.
-Check first that the newest one works.`, (*client.Client).EndOldTokens)}
+		setStateCommand(env, dialer, "end-old-tokens", "left with only its newest token", "Invalidate the tokens that a rotation has replaced",
+			`This invalidates all tokens of a principal except the newest, without waiting for the
+--overlap of their rotation to pass. Check first that the newest one works.`, (*client.Client).EndOldTokens)}
 }
 
 // wrapOptions are the flags that ask for a single-use code instead of a bearer token.
@@ -34,7 +34,7 @@ type wrapOptions struct {
 func wrapFlags(c *cobra.Command) *wrapOptions {
 	w := new(wrapOptions)
 	c.Flags().BoolVar(&w.wanted, "wrap", false, "write a single-use code to --out, which the service exchanges for its token")
-	c.Flags().DurationVar(&w.ttl, "wrap-ttl", 24*time.Hour, "how long the code can be exchanged once it is in force")
+	c.Flags().DurationVar(&w.ttl, "wrap-ttl", 24*time.Hour, "how long the code can be exchanged, from the time that it becomes valid")
 	return w
 }
 
@@ -87,7 +87,7 @@ func rotateCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var rotation client.Rotation
 	c := &cobra.Command{
 		Use:   "rotate NAME",
-		Short: "Give a principal a new token beside the old one",
+		Short: "Give a principal a new token; the old one works for a while",
 		Long: `Rotate gives a principal a new token. The old one works until --overlap is over.
 The name, the grant, the budgets and the idempotency keys stay the same. The holder
 generates the token and tells you its hash:
@@ -95,12 +95,12 @@ generates the token and tells you its hash:
   cloakroom principals token renderer-2.token
   cloakroom principals rotate renderer --token-hash sha256:…
 
-If the grant needs two people, so does a new token. Rotate then prints the command
-for the approver. Run it again after the approval.`,
+If the grant needs a second person's approval, so does a new token. Rotate then prints
+the command for the approver. Run it again after the approval.`,
 		Args: cli.ValidArgs(wantPrincipal, cloakroom.ValidName),
 	}
 	c.Flags().StringVar(&rotation.TokenHash, "token-hash", "", "hash of the new token, which its holder gets from principals token")
-	overlap := c.Flags().Duration("overlap", 24*time.Hour, "how long earlier tokens still work, up to 720h; 0 ends them immediately")
+	overlap := c.Flags().Duration("overlap", 24*time.Hour, "how long earlier tokens still work, up to 720h; 0 invalidates them immediately")
 	out, wrap := c.Flags().String("out", "", "file for the code of --wrap"), wrapFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := wrap.prepare(c, *out, &rotation.TokenHash, &rotation.Wrap); err != nil {

@@ -27,16 +27,16 @@ added instead.
   cloakroom principals update renderer --action resolve
   cloakroom principals update ward --actor-budget 200/24h
 
-These end a part: --issuer none, --expires never, --budget none, --actor-budget none,
---erase-budget none, --change-budget none, --require-actor=false.
---purpose any allows every purpose. A role changes only the actions.
+To remove a part of the grant, use --issuer none, --expires never, --budget none,
+--actor-budget none, --erase-budget none, --change-budget none or --require-actor=false.
+--purpose any allows every purpose. --role changes only the actions.
 
-You need the action access. A wider grant needs a second person if creating it would,
-and so does a looser budget or a shorter --erase-delay. The first attempt then says how
-to get the approval.
-The duties operate, access, custody and audit cannot be added or removed.
+You need the action access. Widening a grant needs a second person's approval if
+creating the wider grant would. A looser budget or a shorter --erase-delay needs
+approval too. The first attempt then says how to get it. The actions operate, access,
+custody and audit cannot be added or removed.
 
-The command returns when every node has applied the change. It needs level 2.`,
+The command returns when every node has applied the change. It needs cluster level 2.`,
 		Args: cli.ValidArgs(wantPrincipal, cloakroom.ValidName),
 	}
 	var g client.Grant
@@ -120,8 +120,8 @@ func budgetCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "budget NAME BUDGET...",
 		Short: "Change how many people a principal may read, change or erase",
-		Long: `Budget replaces the read budgets of a principal. Each limits the distinct people that it
-reads in any period of that length, in the whole cluster:
+		Long: `Budget replaces the read budgets of a principal. A budget such as 100/1m lets it read at
+most 100 different people in any minute, counted over the whole cluster:
 
   cloakroom principals budget reception 100/1m 2000/24h
   cloakroom principals budget nightly-export none
@@ -133,7 +133,7 @@ The flags replace its budgets for erasures and changes, which otherwise stay:
 You need the action access. A change that lets the principal do more also needs
 a second person's approval. Principals list shows the budgets and what was used.`,
 	}
-	c.Flags().BoolVar(&change.Unblock, "unblock", false, "let it read again after a recovery has counted its budgets as used up")
+	c.Flags().BoolVar(&change.Unblock, "unblock", false, "let it read again after a recovery, which treats its read budgets as used up")
 	var writes client.GrantChange
 	writeBudgetFlags(c, &writes.EraseBudgets, &writes.ChangeBudgets)
 	c.RunE = func(c *cobra.Command, args []string) error {

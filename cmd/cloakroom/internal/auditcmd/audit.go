@@ -84,11 +84,11 @@ func verifyCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 the cluster keeps. If the log was rotated, name all its files, in any order.
 They may be compressed with gzip or bzip2. Lines are counted from the oldest file on.
 
-Exit code 0: no entry was changed, removed or inserted between the first entry in
-the files and the last one that the cluster knows. Exit code 1: one was, and the
-output says where. Verify does not notice entries missing at the beginning, so
-check that the first has the number 1. It skips exact copies of recent entries
-after an empty line, which a node may write during a rotation.
+Exit code 0: no entry was changed, removed or inserted between the first entry in the
+files and the last one that the cluster knows. Exit code 1: an entry was changed,
+removed or inserted, and the output says where. Verify does not notice entries missing
+at the beginning, so check that the first has the number 1. It skips exact copies of
+recent entries after an empty line, which a node may write during a rotation.
 
 --heads reads the heads from a file that 'audit heads --json' wrote earlier. Verify
 then neither contacts nor trusts the cluster.`,

@@ -19,10 +19,11 @@ func canariesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "canaries",
 		Short: "Mark invented people, so that reading one raises an alarm",
-		Long: `A canary is an invented person whom nobody has a reason to read. Deposit the person
-like any other, put the pseudonym into your database, and mark it here. A caller who
-reads it gets the usual answer, and is reported or suspended. You need the action audit.
-With access.dual_control, a canary that suspends needs a second person too.`,
+		Long: `A canary is an invented person whom nobody has a reason to read. Deposit the person like
+any other, put the pseudonym into your database, and mark it here. A caller who reads it
+gets the usual answer, and is reported or suspended. You need the action audit. With
+access.dual_control, a canary that suspends its readers also needs a second person's
+approval.`,
 	}
 	return connect.UseOperatorPort(cli.Group(c, canariesAddCommand(env, dialer), canariesListCommand(env, dialer), canariesRemoveCommand(env, dialer)))
 }
@@ -36,7 +37,7 @@ func isCanaryName(text string) bool {
 func canariesAddCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	const want = "want a name for the canary (lower-case letters, digits, '_', '-' and '.'), then its pseudonym"
 	var canary client.Canary
-	c := &cobra.Command{Use: "add NAME ID", Short: "Mark a stored person as a canary, or change what it does", Args: cli.WantArgs(2, want)}
+	c := &cobra.Command{Use: "add NAME ID", Short: "Mark a stored person as a canary, or change a canary's settings", Args: cli.WantArgs(2, want)}
 	c.Flags().BoolVar(&canary.Suspend, "suspend", false, "also suspend a principal that reads it")
 	c.Flags().StringArrayVar(&canary.Spare, "spare", nil, "`principal` that is reported but not suspended; can be repeated")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -97,7 +98,7 @@ func canariesListCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 
 func canariesRemoveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	const want = "want the name of the canary, as `canaries list` shows it"
-	c := &cobra.Command{Use: "remove NAME", Short: "Remove the mark; the person stays stored", Args: cli.ValidArgs(want, isCanaryName)}
+	c := &cobra.Command{Use: "remove NAME", Short: "Stop treating a person as a canary; the person stays stored", Args: cli.ValidArgs(want, isCanaryName)}
 	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
 		if err := server.RemoveCanary(ctx, args[0]); err != nil {
 			return err

@@ -35,20 +35,23 @@ shows changes, erasures, holds, look-ups by source and auditors' queries. Add --
 to see only what was done for that actor.
 
 --principal lists everybody whom a principal has read, and --actor everybody whom an
-actor has read or changed. They need --from and --to, and a second person's approval:
-the first attempt says how. With --json, a long answer has several documents.
+actor has read or changed. Both need --from and --to, and a second person's approval.
+The first attempt says how to get it. With --json, a long answer is printed as several
+JSON documents.
 
-With --changes, they list whom it has written, erased or scheduled for erasure, as CSV
-that 'backup revert' reads. An action with "?" began, and may have taken effect.
---to is then optional.
+With --changes, they instead list the people whom the principal or actor has written,
+erased or scheduled for erasure, as CSV that 'backup revert' reads. An action marked
+with "?" began, but the log shows no outcome, so it may have taken effect. --to is
+optional with --changes.
 
 An actor is the person on whose behalf a service says that it calls. Cloakroom cannot
-check that. The actor must match letter by letter. A marker stands for its pseudonym,
-because the gateway names a reader by that. If a service sends the marker itself, add --exact.
+check that. --actor must match exactly. A marker in --actor is converted to its
+pseudonym, because the gateway uses the reader's pseudonym as the actor. If a service
+sends the marker itself as the actor, add --exact.
 
-A time is a day in UTC (2026-03-01), a moment (2026-03-01T09:30:00+01:00)
-or a duration before now (7d). A day in --to is included.
-Moments are widened to whole hours, except with --changes.
+A time is a day in UTC (2026-03-01), a timestamp (2026-03-01T09:30:00+01:00) or a
+duration before now (7d). A day in --to is included. The range is widened to whole
+hours, except with --changes.
 
 If a node does not answer or a log has a gap, query prints what it found, says what
 is missing, and exits with 1.`,

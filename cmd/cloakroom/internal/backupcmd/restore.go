@@ -20,14 +20,14 @@ func restoreCommand(env *cli.Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore BACKUP...",
 		Short: "Make the first node of a cluster from backups, in an empty folder",
-		Long: `Restore checks backups and copies them into the empty folder of a new node. That
-node may have any name and address. Once it runs and has the custodians' shares, it
-is the cluster, and other nodes can join it.
+		Long: `Restore checks backups and copies them into the empty folder of a new node. That node
+may have any name and address. Once it runs and the custodians have given their shares,
+it is the first node of the restored cluster, and other nodes can join it.
 
-The people come from the newest backup that has them, unless it has lost some that
-an older one has. Everything else comes from the newest of all, and every erasure in
-any of them holds. A folder or an S3 prefix stands for its newest backups, and - for
-standard input.
+The people are restored from the newest backup that contains people, unless that backup
+has lost some whom an older one still has. Everything else comes from the newest backup
+of any kind. The erasures in all given backups are applied. For a folder or an S3
+prefix, restore uses its newest backups. - means standard input.
 
   cloakroom backup restore /var/backups/cloakroom --config n1.yaml --cluster sha256:…
 
@@ -40,7 +40,7 @@ command until the node has become ready. For one node, see 'cloakroom up --resto
 	}
 	c.Flags().StringVar(&config, "config", "", "configuration file of the new node")
 	c.Flags().StringVar(&cluster, "cluster", "", "fingerprint of the cluster, as 'backup save' printed it")
-	c.Flags().StringVar(&before, "before", "", "take the people from the newest backup before this time; later erasures still hold")
+	c.Flags().StringVar(&before, "before", "", "take the people from the newest backup before this time; later erasures still apply")
 	return env.JSONFlag(c)
 }
 

@@ -53,19 +53,22 @@ func revertCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	r := reverter{env: env}
 	c := &cobra.Command{
 		Use:   "revert FILE|FOLDER|s3://BUCKET/PREFIX/ --list FILE",
-		Short: "Give chosen people their values back from a backup, in the running cluster",
-		Long: `Revert undoes the changes that 'audit query --changes' has listed. It gives the listed
-fields their values from the last backup before the first change, and cancels the
+		Short: "Restore the values of listed people from a backup, in the running cluster",
+		Long: `Revert undoes the changes that 'audit query --changes' has listed. It resets the listed
+fields to their values in the last backup before the first change, and cancels the
 listed scheduled erasures. It shows no value, and can be repeated. You need the action
-operate and, except for a dry run, the approval of a second person if there is one.
+operate. A second person must approve the revert, except for a dry run or in a
+single-person cluster.
 
   cloakroom audit query --principal app --changes --from 20m --to 5m > damage.csv
   cloakroom backup revert /var/backups/cloakroom --list damage.csv --dry-run
 
-It passes over fields that have other writes since the backup, and whatever was erased
-with a receipt. It prints these with the reason, as a list that it can read again.
+It skips fields that other writes have changed since the backup, and anything that was
+erased with a receipt. It prints what it skipped and why, in the format that --list
+reads.
 
-A list of plain pseudonyms needs --from and --to: the time of the changes to undo.`,
+If the list has only pseudonyms, give the period of the changes to undo with --from and
+--to.`,
 		Args: cli.WantArgs(1, "want the backup: a file, a folder, or s3://BUCKET/PREFIX/"),
 		RunE: func(c *cobra.Command, args []string) error {
 			source, err := backupstore.Parse(args[0])
@@ -80,7 +83,7 @@ A list of plain pseudonyms needs --from and --to: the time of the changes to und
 	}
 	c.Flags().StringVar(&r.list, "list", "-", "`file` with the people, - for standard input")
 	c.Flags().BoolVar(&r.order.DryRun, "dry-run", false, "say what would happen, and change nothing")
-	c.Flags().BoolVar(&r.order.Overwrite, "overwrite", false, "also revert fields that have other writes since the backup")
+	c.Flags().BoolVar(&r.order.Overwrite, "overwrite", false, "also revert fields that other writes have changed since the backup")
 	c.Flags().BoolVar(&r.order.AcceptGaps, "accept-gaps", false, "go on although gaps in the audit logs may hide other writes")
 	c.Flags().StringVar(&r.from, "from", "", "for plain pseudonyms: `time` at which the damage began")
 	c.Flags().StringVar(&r.to, "to", "", "for plain pseudonyms: `time` at which it ended")

@@ -33,20 +33,21 @@ func saveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "save FILE|FOLDER|s3://BUCKET/PREFIX/",
 		Short: "Write one encrypted, signed backup of a running cluster",
-		Long: `Save takes a backup while the cluster serves. It needs a token with the action
-backup or operate, and cannot read what it saves: only the custodians' shares open
-a backup. Exit code 0 means that the backup was stored and read back whole.
---timeout does not limit a backup. If a shard has no leader, save fails in a minute.
+		Long: `Save takes a backup while the cluster serves. It needs a token with the action backup or
+operate, and cannot read what it saves: only the custodians' shares open a backup. Exit
+code 0 means that the backup was stored, read back and found complete. --timeout does
+not limit a backup. If a shard has no leader, save fails within a minute.
 
 In a folder the backup gets a name with its time, and --keep deletes older ones. It
-spares those from before a loss, a recovery or a restore.
+keeps those from before a loss, a recovery or a restore.
 
   cloakroom backup save /var/backups/cloakroom --keep 14
 
---max-age thins the folder instead. It keeps all backups of the last hour, one an
-hour for a day, one a day, and those just before many people were changed or erased.
-With --every, the command keeps running. It saves if something has changed, and at
-least twice a day. After a failure it says why, and tries again.
+--max-age deletes backups by age instead. Up to that age, it keeps all backups of the
+last hour, one per hour for the last day, and one per day before that. It also keeps
+those from just before many people were changed or erased. With --every, the command
+keeps running. It saves if something has changed, and at least twice a day. After a
+failure it says why, and tries again.
 
   cloakroom backup save /var/backups/cloakroom --every 4m --max-age 30d
 
@@ -76,8 +77,8 @@ if needed AWS_REGION, AWS_SESSION_TOKEN and AWS_CA_BUNDLE.`,
 	c.Flags().BoolVar(&s.order.DirectoryOnly, "directory-only", false, "save only erasures, holds, principals and the schema, and no people")
 	c.Flags().BoolVar(&s.order.Audit, "audit", false, "add the audit logs of all nodes")
 	c.Flags().StringVar(&every, "every", "", "keep running, and look for changes this often, such as 4m")
-	c.Flags().StringVar(&maxAge, "max-age", "", "afterwards, thin the folder's backups, and delete those older than this (default with --every: "+DefaultMaxAge+")")
-	c.Flags().BoolVar(&s.child, "child", false, "run for 'cloakroom up': end with standard input, and adopt no new folder")
+	c.Flags().StringVar(&maxAge, "max-age", "", "afterwards, delete backups older than this, and keep fewer of the others as they age (default with --every: "+DefaultMaxAge+")")
+	c.Flags().BoolVar(&s.child, "child", false, "for 'cloakroom up': exit when standard input closes, and do not initialise a new backup folder")
 	c.Flags().Lookup("child").Hidden = true
 	return env.JSONFlag(connect.UseOperatorPort(c))
 }

@@ -189,7 +189,8 @@ func forgetCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Use:   "forget FOLDER",
 		Short: "Tell the cluster that a folder of backups is gone",
 		Long: `Forget removes what 'backup save --max-age' has reported about a folder or an S3 prefix,
-so that receipts and health no longer count on it. It deletes no backup: do that first.`,
+so that receipts and health no longer take that folder into account. It deletes no
+backup, so delete them yourself first.`,
 		Args: cli.WantArgs(1, "want the absolute path of the folder, or s3://BUCKET/PREFIX/"),
 		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
 			err := server.ReportBackupStore(ctx, client.BackupStore{Name: strings.TrimSuffix(args[0], "/") + "/"})

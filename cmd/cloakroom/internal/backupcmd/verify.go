@@ -26,12 +26,12 @@ func verifyCommand(env *cli.Env) *cobra.Command {
 	var shareFiles []string
 	c := &cobra.Command{
 		Use:   "verify BACKUP...",
-		Short: "Check a backup; with shares, open every record",
-		Long: `Verify checks every byte of a backup against its signed manifest. That needs no keys
-and no node. It chooses among several backups, or those of a folder or an S3 prefix,
-as restore does, and refuses what restore would refuse.
+		Short: "Check a backup; with shares, also decrypt every record",
+		Long: `Verify checks every byte of a backup against its signed manifest. That needs no keys and
+no node. Given several backups, a folder or an S3 prefix, it picks the backups that
+restore would use, and refuses those that restore would refuse.
 
-With enough shares it also decrypts every record, and shows none. Run that on a
+With enough shares it also decrypts every record, but prints no value. Run that on a
 machine that you trust with the keys:
 
   cloakroom backup verify backup.tar --share-file <(age -d -i key.txt custodian-1.share.age) --share-file -`,

@@ -23,23 +23,23 @@ var errHealthToken = cli.WithHint(errors.New("a question about the whole cluster
 func healthCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "health",
-		Short: "Say whether the cluster is well",
-		Long: `Health has the node at --addr ask all nodes and replicas how they are. It prints
+		Short: "Check whether the cluster is healthy",
+		Long: `Health makes the node at --addr collect the state of all nodes and replicas. It prints
 each problem and each warning, with what to do about it. It exits with
 
   0  if every node serves and every shard has all its replicas, even with warnings
   3  if there is a problem, or the node does not answer
   1  if it cannot ask, as with a wrong token or fingerprint
 
-With --wait it asks until the cluster is well, also while the node is down. Run
-that after each node of a rolling restart. After you start a new node, add --nodes,
-because a cluster is also well before that node has joined.
+With --wait it repeats the check until the cluster is healthy, even while the node is
+down. Run that after each node of a rolling restart. After you start a new node, add
+--nodes, because the cluster also counts as healthy before that node has joined.
 
 With --node it only asks whether that one node serves requests. This needs no
 token and no fingerprint, so it suits the health check of a container.`,
 	}
 	alone := c.Flags().Bool("node", false, "ask only about the node at --addr, without a token")
-	nodes := c.Flags().Uint("nodes", 0, "the cluster is well only with at least `N` nodes that are admitted, up and not draining")
+	nodes := c.Flags().Uint("nodes", 0, "the cluster is healthy only with at least `N` nodes that are admitted, up and not draining")
 	return env.JSONFlag(connect.UseOperatorOrDevPort(connect.AddWaitFlag(dialer, c, 0, "health takes no arguments: choose the node with --addr", func(ctx context.Context, w *connect.WaitFlag, _ []string) error {
 		if *alone && *nodes > 0 {
 			return cli.Usagef("give --node or --nodes, not both")

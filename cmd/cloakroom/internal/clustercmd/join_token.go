@@ -25,9 +25,9 @@ func joinTokenCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	create := &cobra.Command{
 		Use:   "create",
 		Short: "Make tokens with which nodes join the cluster",
-		Long: `Create makes a token with which one node can join, once, until it expires. It
-carries the addresses of the cluster and the fingerprint of its authority. Copy
-it to the new machine over a private channel:
+		Long: `Create makes a token with which one node can join, once, until it expires. It carries
+the addresses of the cluster and the fingerprint of its certificate authority. Copy it
+to the new machine over a private channel:
 
   cloakroom node run --config n2.yaml --join-token-file join.token
 
@@ -55,7 +55,7 @@ half of --ttl left. Any other token of this cluster is replaced by a new one.`,
 	flags.DurationVar(&ttl, "ttl", time.Hour, "how long a token is valid, from 1m to 168h")
 	flags.IntVar(&count, "count", 1, "number of tokens, one for each node")
 	flags.StringVar(&out, "out", "", "file to write the token to; it must not exist yet")
-	flags.BoolVar(&ifNotExists, "if-not-exists", false, "keep the files of --out whose tokens are still good, and write the others")
+	flags.BoolVar(&ifNotExists, "if-not-exists", false, "keep the files of --out whose tokens are still usable, and write the others")
 	return connect.UseOperatorPort(cli.Group(&cobra.Command{Use: "join-token", Short: "Make tokens with which nodes join a cluster"}, env.JSONFlag(create)))
 }
 

@@ -95,9 +95,9 @@ func nodesAdmitCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "admit NAME FINGERPRINT",
 		Short: "Give the cluster's keys to a waiting node",
-		Long: `Admit gives the cluster's keys to a node that joined with a token, or that was away
-for longer than cluster.handover_window. Take the fingerprint from that node's own
-log: anyone who copied the join token could have put another node in its place.
+		Long: `Admit gives the cluster's keys to a node that joined with a token, or that was down for
+longer than cluster.handover_window. Take the fingerprint from that node's own log:
+anyone who copied the join token could have put another node in its place.
 
 You need a custodian's token, or the operator's in a single-person cluster.`,
 		Args: cli.WantArgs(2, "want the name of the node and its fingerprint, as the node's log shows it"),
@@ -154,12 +154,12 @@ func nodesWipedCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "wiped NAME...",
 		Short: "Record that the disk of a removed node is wiped or destroyed",
-		Long: `A node that was removed as dead cannot report that its files are gone. Until you
-confirm that with this command, no erasure gets its receipt about files. The audit
-log records your confirmation.
+		Long: `A node that was removed as dead cannot report that its files are gone. Until you confirm
+that with this command, the cluster issues no receipt which states that an erased person
+is gone from the nodes' files. The audit log records your confirmation.
 
-After a recovery or a replacement, a running node may have the same name. The
-command then means that node's earlier disk. Do not wipe the one that it uses now.`,
+After a recovery or a replacement, a running node may have the same name. The command
+then refers to the disk of the earlier node. Do not wipe the disk of the running node.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 || slices.ContainsFunc(args, func(name string) bool { return !cloakroom.ValidName(name) }) {
 				return cli.Usagef(cli.WantNodeName)

@@ -18,16 +18,16 @@ func nodesSetAddressCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command
 	return env.JSONFlag(&cobra.Command{
 		Use:   "set-address NAME=HOST:PORT...",
 		Short: "Tell the cluster the new addresses of nodes",
-		Long: `Set-address lets nodes have the keys at new addresses. Give each address as that
-node's cluster.advertise has it. Run the command at a node that has the keys. If all
-nodes have moved, unseal one and run it there:
+		Long: `Set-address allows nodes that have moved to get the keys at their new addresses. Give
+each address exactly as in that node's cluster.advertise. Run the command at a node that
+has the keys. If all nodes have moved, unseal one and run it there:
 
   cloakroom nodes set-address n2=10.1.0.2:8202 n3=10.1.0.3:8202
 
-A stolen disk looks like a node that has moved. So an operator and a custodian must
-both run the command, at the same node. In a single-person cluster the operator is
-enough. It holds for one start of each node, within an hour. To take it back, name
-the registered address.`,
+To the cluster, a stolen disk looks like a node that has moved. An operator and a
+custodian must therefore both run the command, at the same node. In a single-person
+cluster the operator is enough. The permission is valid for one start of each node,
+within an hour. To withdraw it, run the command with the node's registered address.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			addresses, err := parseAddresses(args)

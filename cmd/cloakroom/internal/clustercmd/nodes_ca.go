@@ -19,17 +19,18 @@ func nodesCACommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var p256 bool
 	c := &cobra.Command{
 		Use:   "ca",
-		Short: "Print the certificates of the cluster's own authorities",
-		Long: `Ca prints the certificates with which services verify the API of every node that
-has 'api.tls: internal'. They hold no secret. The node that sends them is recognised
-by its fingerprint, as with every operator command.
+		Short: "Print the cluster's own CA certificates",
+		Long: `Ca prints the certificates with which services verify the API of every node that has
+'api.tls: internal'. They hold no secret. Like every operator command, ca verifies the
+node that sends them by its fingerprint.
 
   cloakroom nodes ca > ca.pem
   curl --cacert ca.pem https://n1.example.org:8200/readyz
 
-The address must be localhost or one that the node is configured with (api.advertise).
-The first certificate has an Ed25519 key. The second has a P-256 key, for Java 11, iOS
-and browsers. --p256 prints only the second, for tools that import one certificate.`,
+Services must call the API at localhost or at an address in the node's configuration
+(api.advertise). The first certificate has an Ed25519 key. The second has a P-256 key,
+for Java 11, iOS and browsers. --p256 prints only the second, for tools that import one
+certificate.`,
 		Args: cobra.NoArgs,
 		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client, _ []string) error {
 			text, err := server.CA(ctx)
@@ -39,7 +40,7 @@ and browsers. --p256 prints only the second, for tools that import one certifica
 			return printCA(env, text, p256)
 		}),
 	}
-	c.Flags().BoolVar(&p256, "p256", false, "print only the authority for callers that do not know Ed25519")
+	c.Flags().BoolVar(&p256, "p256", false, "print only the P-256 certificate, for callers that do not support Ed25519")
 	return env.JSONFlag(c)
 }
 

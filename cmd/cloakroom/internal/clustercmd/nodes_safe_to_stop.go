@@ -36,17 +36,17 @@ type stopAnswer struct {
 func nodesSafeToStopCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "safe-to-stop NAME",
-		Short: "Ask whether the cluster can do without one node",
+		Short: "Check whether the cluster stays available if a node stops",
 		Long: `Safe-to-stop exits with 0 if every shard keeps its majority without this one node.
-Otherwise it prints the reasons and exits with 3. It does not say that the cluster
-is well: "cloakroom health" does. In a rolling restart, run for each node:
+Otherwise it prints the reasons and exits with 3. To check whether the cluster is
+healthy, use "cloakroom health". In a rolling restart, run for each node:
 
   cloakroom nodes safe-to-stop n2 --wait
   (restart n2)
   cloakroom health --wait
 
-If waiting cannot help, as in a cluster of two nodes, --wait ends immediately and
-says what would.`,
+If waiting cannot help, as in a cluster of two nodes, --wait ends immediately and says
+what you must do.`,
 	}
 	return env.JSONFlag(connect.AddWaitFlag(dialer, c, 1, cli.WantNodeName, func(ctx context.Context, w *connect.WaitFlag, args []string) error {
 		if !cloakroom.ValidName(args[0]) {

@@ -64,23 +64,24 @@ run that version. You cannot undo this: the cluster then refuses older programs.
 the cluster keeps serving. "settings show" shows the progress. Until it is done,
 stopping all nodes still loses all subjects. You cannot undo this either.
 
-"settings set access.strict true" makes what cannot be taken back need two people.
-First look at "status", which lists the principals that lose rights by it. Turning it
-off again needs a second person.
+"settings set access.strict true" requires a second person's approval for changes that
+cannot be undone. First run "status", which lists the principals that would lose rights.
+Turning it off again needs a second person.
 
-"settings set access.dual_control true" stops custodians from standing in for an
-approver, and makes a canary that suspends need two people. It needs level 2 and
-access.strict. Turning it off again needs a second person. In a single-person cluster
-it needs level 4, and ends that mode for good: read docs/govern/access.md first.
+"settings set access.dual_control true" stops custodians from approving in place of a
+principal with the action access. A canary that suspends its readers then also needs a
+second person's approval. The setting needs cluster level 2 and access.strict. Turning
+it off again needs a second person. In a single-person cluster it needs level 4, and
+ends single-person mode permanently. Read docs/govern/access.md first.
 
 "settings set cluster.remove_dead true" removes each member that has been down for
 cluster.dead_after, once other nodes have rebuilt its replicas.
 
-"settings set keys.rotate_every 90d" rotates the data key by schedule, and "off"
-ends that. It needs level 2.
+"settings set keys.rotate_every 90d" rotates the data key every 90 days, and the value
+"off" stops that. It needs cluster level 2.
 
-cluster.handover_window can only be made shorter. A node that is away for longer needs a
-custodian when it comes back.`,
+cluster.handover_window can only be made shorter. If a node is down for longer, a
+custodian must admit it when it restarts.`,
 		Args: cli.WantArgs(2, "want the name of a setting and its new value; `cloakroom settings show` lists them"),
 	}
 	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {

@@ -21,7 +21,7 @@ import (
 func acceptLossCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "accept-loss [SHARD…]",
-		Short: "Give up the subjects that shards have lost",
+		Short: "Accept that shards have permanently lost subjects",
 		Long: `A shard that may have lost subjects answers "unavailable" for every id and source
 that it does not know. After accept-loss such an id is missing, like an erased one,
 and such a source gets a new pseudonym. A stopped shard with no copy on any node

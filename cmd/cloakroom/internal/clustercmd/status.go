@@ -20,9 +20,9 @@ func statusCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "Show the status of a node",
-		Long: `Status shows what the node at --addr knows. It exits with 0 even if the node is
-sealed. If an unsealed node cannot check your token yet, it shows what is public and
-exits with 3. Scripts that need a verdict use "cloakroom health".`,
+		Long: `Status shows what the node at --addr knows. It exits with 0 even if the node is sealed.
+If an unsealed node cannot check your token yet, it shows what is public and exits with
+3. To test the cluster's health in a script, use "cloakroom health".`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			err := showStatus(c.Context(), env, dialer, func(out io.Writer, document json.RawMessage) error { return cli.PrintJSON(out, document) }, overview)
@@ -76,8 +76,9 @@ func shardsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Use:   "list",
 		Short: "List the shards with their leaders and replicas",
 		Long: `List shows every shard as the node at --addr sees it: its leader, the role of that
-node's replica (leader, follower, catching-up, absent, parked), how many more nodes
-the shard can lose, and how many entries the replica is behind.`,
+node's replica (leader, follower, catching-up, absent, parked), how many more nodes the
+shard can lose, and how many entries the replica is behind. A parked replica is out of
+service until it is replaced.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return showStatus(c.Context(), env, dialer, printShards, shardRows)

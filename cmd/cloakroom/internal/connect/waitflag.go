@@ -57,7 +57,7 @@ func (w *WaitFlag) Set(text string) error {
 // of arguments is not n.
 func AddWaitFlag(dialer *Dialer, c *cobra.Command, n int, want string, run func(ctx context.Context, w *WaitFlag, args []string) error) *cobra.Command {
 	w := &WaitFlag{}
-	c.Flags().VarPF(w, "wait", "", "ask until the answer is yes, for 5 minutes or as in --wait=2m").NoOptDefVal = "true"
+	c.Flags().VarPF(w, "wait", "", "repeat the check until it passes, for up to 5 minutes or the given time, as in --wait=2m").NoOptDefVal = "true"
 	c.RunE = func(c *cobra.Command, args []string) error {
 		for i := len(args) - 1; i >= 0 && len(args) > n && w.bare; i-- {
 			if w.Set(args[i]) == nil {

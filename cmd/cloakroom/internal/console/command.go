@@ -46,16 +46,19 @@ func Command(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ui",
 		Short: "Serve the web console on this machine",
-		Long: `Ui serves the console on loopback, and prints its address. The console shows the
-cluster, joins and removes nodes, approves requests, and answers who has read whom.
+		Long: `Ui serves the console on loopback, and prints its address. In the console you can see
+the cluster's state, add and remove nodes, approve requests, and look up who has read
+whom.
 
 It calls the nodes as the other commands do, and the browser gets no token. Give
---token-file once for each of your tokens. The page offers what they may do.
+--token-file once for each of your tokens. The page offers the actions that these tokens
+allow.
 
   cloakroom ui --token-file operator.token --token-file auditor.token
 
-If --addr lists several nodes, separated by commas, the console goes on when one
-of them is down. The address signs in one page, and the command then prints the next.`,
+If --addr lists several nodes, separated by commas, the console keeps working when one
+of them is down. Each printed URL works once, and signs in one browser page. The command
+then prints a new URL.`,
 		Args: cli.WantArgs(0, "ui takes no arguments: name each token with --token-file"),
 		RunE: func(c *cobra.Command, _ []string) error { return run(c.Context(), env, dialer, &opts) },
 	}

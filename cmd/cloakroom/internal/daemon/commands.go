@@ -71,10 +71,10 @@ node's folder, and the paths of the audit log and the socket. It changes nothing
 and opens no port, so you can use it while the node runs. It runs each
 --share-command once, and checks the share against the node's keyring file.
 
-It warns if the folder holds no node yet, the disk is nearly full, memory is short,
-too little memory can be locked, a certificate ends soon, the name in
-cluster.advertise does not resolve, or other users can read a secret file.
-Warnings leave the exit code at 0.`,
+It warns if the folder holds no node yet, the disk is nearly full, memory is short, too
+little memory can be locked, a certificate expires soon, the name in cluster.advertise
+does not resolve, or other users can read a secret file. Warnings leave the exit code at
+0.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			file, err := readConfigAndWarn(env, path)

@@ -30,8 +30,8 @@ func GatewayCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Use:   "run",
 		Short: "Run the gateway that a configuration file describes",
 		Long: `Run serves until it gets SIGTERM or SIGINT, and then finishes its requests. It prints
-"ready" and its address, also while the cluster or a provider is away: /readyz tells
-whether the cluster answers.
+"ready" and its address, even while the cluster or a provider is unreachable. /readyz
+reports whether the cluster answers.
 
 It writes no file. It reads changed keys, tokens and certificates by itself, and
 needs a restart for other changes. Several gateways with the same files can share

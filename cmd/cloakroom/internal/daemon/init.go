@@ -37,12 +37,12 @@ func initCommand(env *cli.Env) *cobra.Command {
 	var f initFlags
 	c := &cobra.Command{
 		Use:   "init",
-		Short: "Found a cluster: make its first node's folder, the shares and the first tokens",
-		Long: `Init founds a cluster and creates the folder of its first node, which --config
-describes. It also makes the tokens of the first roles and splits the recovery
-secret into shares. A custodian is a person who keeps one share. After all nodes
-have stopped, --threshold shares start the cluster again. After init, start the
-node with 'cloakroom node run'.
+		Short: "Create a cluster: its first node's folder, the shares and the first tokens",
+		Long: `Init creates a new cluster and the folder of its first node, which --config describes.
+It also makes the tokens of the first roles and splits the recovery secret into shares.
+A custodian is a person who keeps one share. After all nodes have stopped, it takes
+--threshold shares to start the cluster again. After init, start the node with
+'cloakroom node run'.
 
 Each share and each token is encrypted to one person (age, age-encryption.org):
 
@@ -76,12 +76,12 @@ own command, whose output is logged:
 	flags.StringVar(&f.operator, "operator", "", "age recipient of the operator's token")
 	flags.StringArrayVar(&f.access, "access", nil, "age recipient of an access token; give it twice")
 	flags.StringVar(&f.auditor, "auditor", "", "age recipient of the auditor's token")
-	flags.StringVar(&f.schema, "schema", "", "file with the fields to begin with, in JSON as for 'schema apply', or in a .yaml file as for 'schema sync'; display_name, email and others if not given")
+	flags.StringVar(&f.schema, "schema", "", "file with the initial fields, in JSON as for 'schema apply', or in a .yaml file as for 'schema sync'; display_name, email and others if not given")
 	flags.BoolVar(&f.singlePerson, "single-person", false, "one person may do everything, without a second approval")
 	flags.BoolVar(&f.dualControl, "dual-control", false, "refuse one recipient for two roles, and turn access.dual_control on")
 	flags.BoolVar(&f.printing, "print-secrets", false, "print shares and tokens in clear instead, or with --out write them into files")
 	flags.IntVar(&f.shares, "shares", 0, "how many shares to print; 3 if not given, 1 for a single person")
-	flags.BoolVar(&f.ifNotExists, "if-not-exists", false, "succeed without a change if an init with as many shares has finished; needs --out")
+	flags.BoolVar(&f.ifNotExists, "if-not-exists", false, "succeed without a change if an earlier init with the same number of shares has finished; needs --out")
 	return env.JSONFlag(configFlag(c, &f.config))
 }
 

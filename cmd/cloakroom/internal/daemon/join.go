@@ -25,7 +25,7 @@ func joinCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var path, joinToken string
 	c := &cobra.Command{
 		Use:   "join",
-		Short: "Make the folder of a further node, with a join token",
+		Short: "Register a new node with a join token, and create its folder",
 		Long: `Join registers a new node in a cluster, creates its folder and prints its
 fingerprint. The node then starts with 'cloakroom node run' and needs no token.
 A 'node run --wait' on the same folder continues by itself.

@@ -38,26 +38,26 @@ func runCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run",
 		Short: "Run the node that a configuration file describes",
-		Long: `Run starts a node and stays in the foreground until it gets SIGTERM or SIGINT.
-It then hands its shards to other leaders and finishes its requests. On SIGHUP it
-reads the configuration file again and applies certificates, limits, cluster.moved
-and the log level. It logs the changes that need a restart.
+		Long: `Run starts a node and stays in the foreground until it gets SIGTERM or SIGINT. It then
+transfers the leadership of its shards to other nodes and finishes its requests. On
+SIGHUP it reads the configuration file again and applies certificates, limits,
+cluster.moved and the log level. It logs the changes that need a restart.
 
-The first run after node init founds the cluster. Every further node joins with
-a token on its first run:
+The first run after node init starts the new cluster. Every further node joins with a
+token on its first run:
 
   cloakroom node run --config n2.yaml --join-token-file join.token
 
 Later runs need no token, and the file may be gone. With --wait, as in a
 container, a node with an empty folder waits until you run node init or node join.
 
-With enough shares in --share-file, a node comes back from a power cut without
-people. Anybody who gets those files and the node's folder can read all its data.
---share-command gets a share from a program instead, such as one that asks a TPM or
-an HSM. It runs without a shell, and only when no other node gives the keys.
+With enough shares in --share-file, a node unseals itself after a power cut, without any
+custodian. Anybody who gets those files and the node's folder can read all its data.
+--share-command gets a share from a program instead, such as one that asks a TPM or an
+HSM. It runs without a shell, and only when no other node gives the keys.
 
-Once the node answers requests, "ready" and its addresses are printed. Until then
-its operator listener says what it waits for: cloakroom status.`,
+Once the node answers requests, "ready" and its addresses are printed. Until then,
+'cloakroom status' shows what the node is waiting for.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return notifyFailure(dialer, runNode(c.Context(), env, f)) },
 	}

@@ -44,8 +44,8 @@ func upCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "up DIR",
 		Short: "Run one real node for one application, with its data in a folder",
-		Long: `Up founds a cluster of one node in a new or empty folder, and runs it. Later runs
-start it again with its data. It stays in the foreground, as 'node run' does.
+		Long: `Up creates a cluster of one node in a new or empty folder, and runs it. Later runs start
+it again with its data. It stays in the foreground, as 'node run' does.
 
   app.token       does all that an application needs, within the budget ` + AppBudget + `
   operator.token  for health, nodes and join-token
@@ -54,7 +54,7 @@ start it again with its data. It stays in the foreground, as 'node run' does.
   share           unlocks the data at each start
   node.yaml       the configuration; data/ is the node's own folder
 
-Anybody who can read the folder can read all data, until you move the share away.
+Anybody who can read the folder can read all data, until you move the share out of it.
 A backup opens only with the share, so keep a copy of it on another machine. With
 both, --restore brings the node back in a new folder.
 
@@ -62,12 +62,9 @@ For real people, add --safe and --backup-to. Later runs remember both.
 
   cloakroom up cloakroom-data --safe --backup-to /mnt/backups
 
---backup-to saves a backup every few minutes if something has changed. With --safe,
-app.token erases only after seven days, and has budgets for erasures and changes. The
-audit log then deletes its oldest files when it has taken a quarter of the free disk.
+--backup-to saves a backup every few minutes if something has changed. With --safe, an erasure by app.token takes effect only after seven days, and app.token has budgets for erasures and changes. The node also deletes the oldest files of its audit log once the log takes a quarter of the free disk space.
 
---advertise opens the node's three ports to other machines, all under TLS. A further
-node then needs only its own host and a token of 'join-token create':
+--advertise opens the node's three ports to other machines, all under TLS. A further node then needs only its own host name and a token from 'join-token create':
 
   cloakroom up cloakroom-data --advertise n2.example.org --join-token-file join.token
 
@@ -77,24 +74,24 @@ docs/start/one-node.md shows a backup, a restore, and how to grow to three nodes
 			return notifyFailure(dialer, runUp(c.Context(), env, dialer, args[0], f))
 		},
 	}
-	c.Flags().StringVar(&f.listen, "listen", "", "address of the API; the first run saves it, and also takes the two ports after it (default "+connect.DefaultAddress+")")
-	c.Flags().StringVar(&f.browserListen, "browser-listen", "", "address for browsers with a grant, as browser.listen; it holds for this run (default none)")
+	c.Flags().StringVar(&f.listen, "listen", "", "address of the API; the first run saves it, and the node also uses the next two ports (default "+connect.DefaultAddress+")")
+	c.Flags().StringVar(&f.browserListen, "browser-listen", "", "address for browsers with a grant, as browser.listen; applies to this run only (default none)")
 	c.Flags().StringVar(&f.memoryLock, "memory-lock", "", "auto, required or off, as memory.lock; the first run saves it (default auto)")
 	c.Flags().StringVar(&f.schema, "schema", "", "YAML or JSON file with the fields, applied at each start as 'schema sync' does")
 	c.Flags().StringVar(&f.share, "share-file", "", "the share, if you have moved it out of the folder")
 	c.Flags().StringArrayVar(&f.shareCommands, "share-command", nil, "program, with its arguments, that prints the share, in place of a file; once for each share")
-	c.Flags().StringVar(&f.advertise, "advertise", "", "DNS name or IP address at which other machines reach this node; it is saved")
-	c.Flags().StringSliceVar(&f.apiNames, "api-name", nil, "DNS name of all nodes, for the API's certificate and for a join; it is saved as api.names")
-	c.Flags().StringVar(&f.joinToken, "join-token-file", "", "join a cluster with the token in this file, - for standard input, instead of founding one")
+	c.Flags().StringVar(&f.advertise, "advertise", "", "DNS name or IP address at which other machines reach this node; saved for later runs")
+	c.Flags().StringSliceVar(&f.apiNames, "api-name", nil, "DNS name that covers all nodes, for the API's certificate and for joining; saved as api.names")
+	c.Flags().StringVar(&f.joinToken, "join-token-file", "", "join a cluster with the token in this file, - for standard input, instead of creating one")
 	c.Flags().StringVar(&f.name, "name", "", "name of a new node (default n1, or after the host of --advertise for a node that joins)")
 	c.Flags().StringArrayVar(&f.restore, "restore", nil, "make the node from this backup, or the newest in this folder; needs the share; may be given several times")
 	c.Flags().StringVar(&f.cluster, "cluster", "", "with --restore: fingerprint of the cluster that must have signed the backup")
-	c.Flags().BoolVar(&f.accept, "accept-unknown-erasures", false, "let a restored node serve, although it lacks the erasures and the people since its backup")
-	c.Flags().StringVar(&f.before, "before", "", "with --restore: take the people from the newest backup before this time; later erasures still hold")
-	c.Flags().BoolVar(&f.safety.Safe, "safe", false, "delay and limit what app.token destroys, and limit the audit log; needs --backup-to; it is saved")
-	c.Flags().StringVar(&f.safety.BackupTo, "backup-to", "", "folder on another disk, or s3://BUCKET/PREFIX/, for backups; none ends them; it is saved")
-	c.Flags().StringVar(&f.safety.Every, "backup-every", "", "how often to look for changes to back up; it is saved (default "+defaultBackupEvery+")")
-	c.Flags().StringVar(&f.safety.MaxAge, "backup-max-age", "", "how long backups are kept; it is saved (default "+backupcmd.DefaultMaxAge+")")
+	c.Flags().BoolVar(&f.accept, "accept-unknown-erasures", false, "let a restored node serve, although it lacks the erasures and the new people from after its backup")
+	c.Flags().StringVar(&f.before, "before", "", "with --restore: take the people from the newest backup before this time; later erasures still apply")
+	c.Flags().BoolVar(&f.safety.Safe, "safe", false, "delay erasures by app.token, limit its erasures and changes, and limit the audit log's size; needs --backup-to; saved for later runs")
+	c.Flags().StringVar(&f.safety.BackupTo, "backup-to", "", "folder on another disk, or s3://BUCKET/PREFIX/, for backups; none turns backups off; saved for later runs")
+	c.Flags().StringVar(&f.safety.Every, "backup-every", "", "how often to look for changes to back up; saved for later runs (default "+defaultBackupEvery+")")
+	c.Flags().StringVar(&f.safety.MaxAge, "backup-max-age", "", "how long backups are kept; saved for later runs (default "+backupcmd.DefaultMaxAge+")")
 	return c
 }
 

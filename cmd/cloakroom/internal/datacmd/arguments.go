@@ -84,9 +84,9 @@ type SourceFlags struct{ issuer, subject, file string }
 
 // Add adds the flags to c.
 func (f *SourceFlags) Add(c *cobra.Command) {
-	c.Flags().StringVar(&f.issuer, "issuer", "", "identity provider that has a name for the subject")
-	c.Flags().StringVar(&f.file, "subject-file", "", "file with the issuer's name for the subject")
-	c.Flags().StringVar(&f.subject, "subject", "", "the issuer's name for the subject; other users of this machine can see it")
+	c.Flags().StringVar(&f.issuer, "issuer", "", "identity provider at which the person logs in")
+	c.Flags().StringVar(&f.file, "subject-file", "", "file with the issuer's identifier for the person")
+	c.Flags().StringVar(&f.subject, "subject", "", "the issuer's identifier for the person; other users of this machine can see it")
 }
 
 // ReadSource returns the source that the flags name, or nil if none is given. It strips a byte order mark

@@ -36,9 +36,9 @@ func exportCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var f exportFlags
 	c := &cobra.Command{
 		Use:   "export MAP|LIST|-",
-		Short: "Write the people of a map or a list to a file",
-		Long: `Export resolves the people of a map from import, or of a list with one pseudonym
-on each line, and writes them as CSV or NDJSON:
+		Short: "Export the values of the people in an import's map or a list of pseudonyms",
+		Long: `Export resolves people and writes their values as CSV or NDJSON. Its input is the map of
+keys and pseudonyms that import wrote, or a list with one pseudonym on each line:
 
   cloakroom export map.csv --field display_name --field email --out people.csv
 
@@ -62,7 +62,7 @@ as {"error":…}, and the exit code is 1. For slow fields, give --addr several n
 	flags.StringVar(&f.out, "out", "", "new file, created with mode 0600; standard output if not given")
 	flags.StringVar(&f.format, "format", "", "csv or ndjson; taken from the name of --out if not given")
 	flags.BoolVar(&f.bom, "bom", false, "begin CSV with a byte order mark, which Excel needs to recognise UTF-8")
-	flags.DurationVar(&f.maxWait, "max-wait", 5*time.Minute, "the longest single pause for a budget; if it needs a longer one, the export fails")
+	flags.DurationVar(&f.maxWait, "max-wait", 5*time.Minute, "the longest single wait for room in the budget; the export fails if it would have to wait longer")
 	return env.JSONFlag(c)
 }
 

@@ -34,17 +34,17 @@ compressed with gzip. It recognises the format by the content.
 
   cloakroom import people.csv --key customer_no --out map.csv
 
-writes customer_no,pseudonym for every deposited row. A second run skips the rows
-whose key is already in the map, so it resumes an interrupted import and changes
-nothing else. Until the import is complete, map.csv.unfinished exists next to the
-map. Keep both files, and keep them secret. Never save the map from a spreadsheet,
-which changes keys such as 00017. After a loss, the same command with --restore
-puts people back under the pseudonyms of the map.
+writes the map: a file with customer_no,pseudonym for every deposited row. A second run
+skips the rows whose key is already in the map, so it resumes an interrupted import and
+changes nothing else. Until the import is complete, map.csv.unfinished exists next to
+the map. Keep both files, and keep them secret. Never save the map from a spreadsheet,
+which changes keys such as 00017. After a loss, the same command with --restore puts
+people back under the pseudonyms of the map.
 
-With --id COLUMN the rows bring their pseudonyms, and existing subjects are
-replaced: they lose the fields that your grant covers and the file lacks. With
-neither, the server generates pseudonyms, and line,pseudonym goes to --out or
-standard output. A second run then deposits every row again.
+With --id COLUMN that column supplies the pseudonyms, and existing subjects are
+replaced: they lose the fields that your grant covers and the file lacks. Without --key
+or --id, the server generates pseudonyms, and line,pseudonym goes to --out or standard
+output. A second run then deposits every row again.
 
 A column fills the field of the same name, whatever its case, spaces and
 underscores. An empty cell is no value. --field names other columns:

@@ -51,7 +51,7 @@ func (f *importFlags) add(c *cobra.Command) {
 	flags.StringVar(&f.id, "id", "", "column with the pseudonym of a row")
 	flags.StringVar(&f.out, "out", "", "file for the pseudonyms, created with mode 0600")
 	f.columns = fieldFlag{}
-	flags.Var(&f.columns, "field", "FIELD=COLUMN: where the file has a field; may be given several times")
+	flags.Var(&f.columns, "field", "FIELD=COLUMN: the column that fills a field; may be given several times")
 	flags.BoolVar(&f.ignoreUnknown, "ignore-unknown", false, "ignore columns that match no field")
 	flags.StringVar(&f.format, "format", "", "csv, tsv, json, ndjson or xlsx; detected if not given")
 	flags.StringVar(&f.delimiter, "delimiter", ",", "what separates cells of CSV; \\t for a tab; detected if not given")
@@ -63,16 +63,16 @@ func (f *importFlags) add(c *cobra.Command) {
 	flags.IntVar(&f.batch, "batch", 2000, "maximum number of rows in one request")
 	flags.IntVar(&f.parallel, "parallel", 4, "requests in flight")
 	flags.StringVar(&f.encoding, "encoding", "", "encoding of the file, as in windows-1250; detected if not given")
-	flags.StringVar(&f.backslash, "backslash", "", "escape (MySQL, PostgreSQL) or text: what a backslash is; detected if not given")
+	flags.StringVar(&f.backslash, "backslash", "", "meaning of a backslash: escape (MySQL, PostgreSQL) or text; detected if not given")
 	flags.StringVar(&f.sheet, "sheet", "", "name of the sheet in an xlsx file")
 	flags.StringVar(&f.list, "list", "", "member of a JSON document that lists the people, as in data.users")
 	flags.StringVar(&f.dateOrder, "date-order", "", "dmy or mdy: how to read 03/07/1984")
 	flags.StringArrayVar(&f.null, "null", nil, "text that means no value, as in NULL; may be given several times")
 	flags.BoolVar(&f.skipBadValues, "skip-bad-values", false, "leave out a bad value instead of the whole person")
-	flags.BoolVar(&f.restore, "restore", false, "deposit the people of the map whom the cluster has lost, under their pseudonyms")
+	flags.BoolVar(&f.restore, "restore", false, "deposit again, under their old pseudonyms, the people in the map whom the cluster has lost")
 	flags.BoolVar(&f.trustMap, "trust-map", false, "do not check the map for changed keys and lost people")
 	flags.StringVar(&f.issuer, "issuer", "", "identity provider at which the people log in; needs --subject")
-	flags.StringVar(&f.subject, "subject", "", "column with the issuer's name for each person")
+	flags.StringVar(&f.subject, "subject", "", "column with the issuer's identifier for each person")
 }
 
 // check validates the flags, and returns all errors joined.

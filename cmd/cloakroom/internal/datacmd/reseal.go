@@ -61,18 +61,20 @@ func resealCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var r resealer
 	c := &cobra.Command{
 		Use:   "reseal MAP|LIST|-",
-		Short: "Move the sealed values of a list of people to new readers",
+		Short: "Encrypt the sealed values of a list of people for new readers",
 		Long: `Reseal opens the values of the people in a map or a list, and seals them for
 exactly the readers that you name:
 
   cloakroom sealed reseal map.csv --private-key diagnosis=old.key --public-key diagnosis=new.pub
 
-It overwrites no other write, and skips values that have these readers already, so
-you can repeat it. It prints each person whom it could not move, with the reason,
-and then exits with 1. Keep the old key until nobody who matters is left.
+It never overwrites a concurrent write, and skips values that already have these
+readers, so you can repeat it. It prints each person whose values it could not reseal,
+with the reason, and then exits with 1. Keep the old key as long as you need the values
+of any of those people.
 
-You need the actions read, update and rights. Each value keeps its expiry, which
-only a person's report shows. --restart-retention needs no report.`,
+You need the actions read, update and rights. Each value keeps its expiry, which reseal
+reads from the person's report. With --restart-retention it reads no report, and the
+retention of each value starts again.`,
 		Args: cli.WantArgs(1, "want a map or a list of pseudonyms, - for standard input"),
 		RunE: func(c *cobra.Command, args []string) error { return r.run(c.Context(), env, dialer, args[0]) },
 	}

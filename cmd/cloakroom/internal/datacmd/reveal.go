@@ -34,8 +34,8 @@ func revealCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 
   journalctl -f -u shop | cloakroom reveal --purpose support
 
-A marker counts wherever no letter or digit follows it, so also in user=MARKER,
-in /users/MARKER and in an alias. A person who is erased, restricted or unknown
+A marker is recognised wherever no letter or digit follows it, so also in user=MARKER,
+in /users/MARKER and in an e-mail alias. A person who is erased, restricted or unknown
 gets a label such as "Person 0b5c". Every read is audited and counts against your
 budget. A name is kept for 30 seconds, so an erasure shows within that time.
 
@@ -46,9 +46,9 @@ The output has no control character except newline and tab: others appear as in
 \u001b, and CRLF becomes a newline. A name stays on its line, is cut after 200
 characters, and has a backslash before each quote and backslash.
 
-If the budget is used up or the cluster is away, reveal says so, goes on with the
-markers that it cannot read left as they are, and exits with 3 at the end. After
-any other refusal it stops, names the last line, and exits with 1.`,
+If the budget is used up or the cluster is unreachable, reveal prints a warning and
+continues. It leaves the markers that it cannot resolve unchanged, and exits with 3 at
+the end. After any other refusal it stops, names the last line, and exits with 1.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			in, err := env.Open(strings.Join(args, ""), "the log")

@@ -15,12 +15,13 @@ import (
 func sealedCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	keygen := &cobra.Command{
 		Use:   "keygen NAME",
-		Short: "Make the key pair of a reader",
+		Short: "Generate a key pair for a reader of sealed fields",
 		Long: `Keygen writes a private key to NAME.key, with mode 0600, and its public key to
 NAME.pub. It never overwrites a file, and calls no server.
 
-Writers get NAME.pub. Keep NAME.key away from the nodes, and keep a copy: nobody
-can open the values of a lost key.`,
+Give NAME.pub to the programs that write sealed values. Never put NAME.key on a node.
+Keep a copy of it, because a lost key cannot be recovered, and nothing else opens the
+values that were sealed only for it.`,
 		Args: cli.WantArgs(1, "want a name for the two files, as in clinic"),
 		RunE: func(_ *cobra.Command, args []string) error { return runKeygen(env, args[0]) },
 	}

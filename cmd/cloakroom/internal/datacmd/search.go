@@ -42,8 +42,8 @@ With --order and without a query, it lists everybody who has a value in FIELD.
 With - as TEXT it reads the query from standard input. A query on the command line
 stays in the shell's history, and every user of this machine can see it.
 
-The field needs search or unique in the schema. If the cluster could not look at
-everybody, the command prints the hits that it has and exits with 3.`,
+The field needs search or unique in the schema. If the cluster could not search all
+people, the command prints the hits that it has and exits with 3.`,
 		Args: cli.WantArgs(1, "want the name of one field, and the query in quotes after --equals or --contains"),
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			s.Field = args[0]

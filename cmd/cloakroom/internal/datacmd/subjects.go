@@ -48,10 +48,10 @@ object, and prints the pseudonym:
 
   echo '{"display_name":"Ada Lovelace"}' | cloakroom deposit
 
-With --id the subject is created or replaced under that pseudonym. With --issuer
-it is created or replaced under the name that this identity provider has for it,
-read from --subject-file. --subject takes the name directly, but every user of this
-machine can then see it. A person has a different pseudonym in each --domain.
+With --id the subject is created or replaced under that pseudonym. With --issuer it is
+created or replaced under that identity provider's identifier for the person, which is
+read from --subject-file. --subject takes the identifier directly, but every user of
+this machine can then see it. A person has a different pseudonym in each --domain.
 
 All domains share a person's values. Replacing deletes every field that your grant
 covers and that you leave out, in all domains. To give a known person a pseudonym in
@@ -60,8 +60,8 @@ a further domain, use --issuer with --keep-existing, which replaces no value.
 A sealed field needs --public-key FIELD=FILE for each reader, and with --issuer also
 a --context, which readers must give too.
 
-With --json the answer has an index, which get and resolve take as --after to see
-this deposit on whichever node they ask.`,
+With --json the answer contains an index. Pass it to get or resolve as --after, so that
+they see this deposit on any node.`,
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 && strings.ContainsAny(args[0], "={") {
 				return fmt.Errorf("values on the command line can be seen by every user of this machine: give them as JSON on standard input")
@@ -195,9 +195,9 @@ func resolveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "resolve --field FIELD [ID…]",
 		Short: "Turn pseudonyms into values",
-		Long: `Resolve prints the values of the named fields for each pseudonym, given as
-arguments or one per line on standard input. It checks unknown ids with a majority
-of replicas and prints their number on standard error.`,
+		Long: `Resolve prints the values of the named fields for each pseudonym, given as arguments or
+one per line on standard input. It asks a majority of replicas before it treats an id as
+unknown, and prints the number of unknown ids on standard error.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			return runResolve(c.Context(), env, dialer, args, q, &keys)
 		},

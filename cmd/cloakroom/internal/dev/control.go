@@ -39,10 +39,10 @@ because data that is only in memory cannot be recovered. --force kills it anyway
 	}
 	restart := &cobra.Command{
 		Use:   "restart NUMBER",
-		Short: "Bring a killed node of a running dev process back",
-		Long: `Restart brings a node that was killed back under its name and addresses. Its
-memory is gone, so it joins again and copies everything from the others. Restart
-returns when every shard tolerates the loss of a node again.`,
+		Short: "Restart a killed node of a running dev process",
+		Long: `Restart starts a killed node again, with the same name and addresses. Its memory is
+gone, so it joins again and copies everything from the others. Restart returns when
+every shard tolerates the loss of a node again.`,
 		Args: oneNode,
 		RunE: func(c *cobra.Command, args []string) error {
 			return runControl(c.Context(), env, dialer, *socket, controlRequest{Command: "restart"}, args[0])

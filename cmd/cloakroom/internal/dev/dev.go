@@ -75,9 +75,9 @@ With --browser-listen the nodes also serve browsers, on that port and those afte
 it. The output then has a line "browser URL" for each node. On loopback they also
 serve a demo shop, and the line "demo URL" has its address.
 
-With --ui it serves the console on loopback, and the line "console URL" has its
-address. Each node then has an operator listener, on the unix socket of its line
-"operator ADDR". It refuses changes to nodes, keys, backups and settings.
+With --ui it serves the console on loopback, and the line "console URL" has its address.
+Each node then has an operator listener, on the unix socket that a line "operator ADDR"
+names. That listener refuses changes to nodes, keys, backups and settings.
 
 A person has a different pseudonym in each --domain; deposit --issuer shows that.
 
@@ -98,7 +98,7 @@ token, and dev then prints "reset done". That needs one node, and no --control.`
 	flags.BoolVar(&opts.ui, "ui", false, "serve the console, on a free port of the loopback interface")
 	opts.nodes = 1
 	flags.Var(&opts.nodes, "nodes", fmt.Sprintf("number of nodes, 1 to %d", maxNodes))
-	flags.StringVar(&opts.token, "token", "", "token of the one principal")
+	flags.StringVar(&opts.token, "token", "", "token of the cluster's only principal")
 	flags.StringVar(&opts.schema, "schema", "", "YAML or JSON file with the fields to declare instead, as 'schema sync' reads it")
 	flags.IntVar(&opts.people, "people", 0, "number of made-up people to deposit")
 	flags.StringSliceVar(&opts.domains, "domain", nil, "pseudonymisation domain in addition to the default one; may be given several times")
@@ -106,7 +106,7 @@ token, and dev then prints "reset done". That needs one node, and no --control.`
 	flags.BoolVar(&opts.noTLS, "no-tls", false, "serve plain HTTP beyond loopback too, as in a container whose port only its host can reach")
 	flags.StringArrayVar(&opts.budgets, "budget", nil, "how many distinct people the token may read in a window, such as 100/1m; can be repeated; no limit if not given")
 	flags.BoolVar(&opts.watchStdin, "watch-stdin", false, "stop when standard input closes, so that dev ends with the program that started it")
-	flags.StringVar(&opts.caOut, "ca-out", "cloakroom-dev-ca.pem", "file to write that certificate to, for --cacert")
+	flags.StringVar(&opts.caOut, "ca-out", "cloakroom-dev-ca.pem", "file to write the certificate of --tls to, for --cacert")
 	flags.StringVar(&opts.memoryLock, "memory-lock", "auto", "auto, required or off: what to do when memory can't be locked")
 	flags.StringVar(&opts.memoryLimit, "memory-limit", "4GiB", "size of the record memory of each node")
 	flags.IntVar(&opts.ceiling, "bench-ceiling", 0, "answer everything with this many bytes and do nothing else")

@@ -23,9 +23,10 @@ func Command(env *cli.Env, dialer *connect.Dialer, run *cobra.Command) *cobra.Co
 	c := &cobra.Command{
 		Use:   "gateway",
 		Short: "Sign people in and show names for an application that holds no token",
-		Long: `A gateway stands between an application and its OpenID Connect provider. It stores
-names and addresses in the cluster, and gives the application only markers. A script
-shows the names to people who are signed in. docs/operate/gateway.md describes its file.`,
+		Long: `A gateway stands between an application and its OpenID Connect provider. It stores names
+and addresses in the cluster, and gives the application only markers. A script shows the
+names to people who are signed in. docs/operate/gateway.md describes its configuration
+file.`,
 	}
 	c.PersistentFlags().String("config", "", "configuration file of the gateway")
 	return cli.Group(c, initCommand(env, dialer), run, rotateCommand(env))
@@ -43,16 +44,17 @@ func initCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	return connect.UseOperatorPort(&cobra.Command{
 		Use:   "init",
 		Short: "Make a gateway's keys and principals, or bring them up to date",
-		Long: `Init makes the gateway's folder with its keys, each application's secret file that is
-missing, and one principal for each job and each rule of readers. Run it again after
-the file has changed: it updates the grants, and revokes the principals of removed
-rules. It needs a token with the action access:
+		Long: `Init creates the gateway's folder and keys, and any missing secret file of an
+application. It also creates one principal for each of the gateway's tasks and for each
+rule under "readers". Run it again after you change the configuration file: it updates
+the grants, and revokes the principals of removed rules. It needs a token with the
+action access:
 
   cloakroom gateway init --config gateway.yaml --token-file cloakroom-data/access.token
 
 In a single-person cluster it also adds the fields, purposes and domains that the
-cluster lacks. In any other it prints the commands that other people must run, and
-exits with 3. Run it again after them.`,
+cluster lacks. In other clusters it prints the commands that other people must run, and
+exits with 3. Run it again after they have done so.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := readConfig(c)
@@ -148,8 +150,8 @@ the file by themselves. They publish the new keys at once, and use them after --
 Copy the file to all other gateways in that time. The old keys work until their last
 session has expired, so nobody is signed out.
 
-If the keys were stolen, --revoke ends the old ones at once, and with them all
-sessions of the gateway. End the applications' own sessions too, and restart them.`,
+If the keys were stolen, --revoke invalidates them at once, which ends all sessions of
+the gateway. End the applications' own sessions too, and restart them.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := readConfig(c)
@@ -171,6 +173,6 @@ sessions of the gateway. End the applications' own sessions too, and restart the
 		},
 	}
 	c.Flags().DurationVar(&after, "after", 10*time.Minute, "time until the gateways use the new keys")
-	c.Flags().BoolVar(&revoke, "revoke", false, "end the old keys now")
+	c.Flags().BoolVar(&revoke, "revoke", false, "invalidate the old keys now")
 	return c
 }

@@ -25,10 +25,10 @@ its keys, and makes new ones at every start.`}
 func showCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "show",
-		Short: "Show the data key and the shares, and what holds a rotation back",
-		Long: `Show prints the epoch of the data key, the phase of a rotation and what it waits
-for, and the shares that are in force. With --wait it asks until no rotation is
-under way, and exits with 3 if the time runs out first.`,
+		Short: "Show the state of the data key and the shares, and what a rotation waits for",
+		Long: `Show prints the epoch of the data key, the phase of a rotation and what it waits for,
+and which shares are valid. With --wait it asks until no rotation is under way, and
+exits with 3 if the time runs out first.`,
 	}
 	return env.JSONFlag(connect.AddWaitFlag(dialer, c, 0, "keys show takes no arguments", func(ctx context.Context, w *connect.WaitFlag, _ []string) error {
 		return dialer.WithOperator(ctx, func(server *client.Client) error { return showKeys(ctx, env, server, w) })
@@ -42,10 +42,10 @@ func rotateCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Long: `Rotate makes a new data key, encrypts every record under it, replaces all logs and
 snapshots, and then destroys the old key. Pseudonyms and versions stay the same.
 
-The cluster does this by itself, also across restarts. It needs every node, and
-waits for one that is down. If the cluster makes backups, it keeps the old key
-until the next one. --wait follows the rotation, and exits with 3 if the time runs
-out first. "settings set keys.rotate_every 90d" rotates by schedule.`,
+The cluster does this by itself, also across restarts. It needs every node, and waits
+for one that is down. If the cluster makes backups, it keeps the old key until the next
+backup. --wait follows the rotation, and exits with 3 if the time runs out first.
+"settings set keys.rotate_every 90d" rotates the key every 90 days.`,
 	}
 	return env.JSONFlag(connect.AddWaitFlag(dialer, c, 0, "keys rotate takes no arguments", func(ctx context.Context, w *connect.WaitFlag, _ []string) error {
 		return dialer.WithOperator(ctx, func(server *client.Client) error {

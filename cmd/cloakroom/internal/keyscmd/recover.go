@@ -37,20 +37,21 @@ Name each node that will not come back:
 
   age -d -i key.txt custodian-1.share.age | cloakroom recover --gone n2 --gone n3
 
-It needs no token, but as many shares as unseal, all with the same --gone and
---from. With the last share it shows what would be kept and lost, and changes
-nothing. --confirm carries that plan out.
+It needs no token. Instead, as many custodians as are needed to unseal must each run it
+with their share, and with the same --gone and --from. With the last share it shows what
+would be kept and lost, and changes nothing. --confirm carries that plan out.
 
 --from names a file of 'backup save' or the copied folder of a stopped node, on the
-machine of the node that is asked. Subjects that were erased since stay erased, as
-far as the newest copy of the directory knows.
+machine of the node that you call. Subjects that were erased after that copy stay
+erased, if the newest copy of the directory lists their erasure.
 
 After 'backup restore', custodians give their shares with --accept-unknown-erasures
 alone. That unseals the node if necessary, and lets the cluster show values again.
 
 --new-keys is for a sealed node, after another one was compromised. It replaces the
-keys, the shares and all tokens, and leaves all other nodes behind. Every custodian
-names the same recipients, as for 'node init'. Read docs/operate/keys.md first.`,
+keys, the shares and all tokens, and excludes all other nodes from the cluster. Every
+custodian names the same recipients, as for 'node init'. Read docs/operate/keys.md
+first.`,
 		Args: cli.WantArgs(0, "name each missing node with --gone, and give the share on standard input or with --share-file"),
 	}
 	flags := c.Flags()
@@ -58,7 +59,7 @@ names the same recipients, as for 'node init'. Read docs/operate/keys.md first.`
 	flags.StringVar(&f.order.From, "from", "", "absolute path of a backup, on the machine of the node")
 	flags.StringVar(&f.shareFile, "share-file", "", "file with the share; standard input if not given")
 	flags.StringVar(&f.ticket, "confirm", "", "carry out the plan that was shown with this ticket")
-	flags.BoolVar(&f.order.AcceptUnknownErasures, "accept-unknown-erasures", false, "let a restored cluster serve, although it lacks the erasures since its backup")
+	flags.BoolVar(&f.order.AcceptUnknownErasures, "accept-unknown-erasures", false, "let a restored cluster serve, although it lacks the erasures from after its backup")
 	flags.BoolVar(&f.yes, "yes", false, "carry out the plan without --confirm")
 	f.newKeys.addTo(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {

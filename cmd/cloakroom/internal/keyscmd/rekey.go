@@ -29,18 +29,19 @@ func rekeyCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rekey",
 		Short: "Replace the shares, with other custodians or another threshold",
-		Long: `Rekey makes a new share for each --custodian. As many custodians as an unseal takes
-run the same command at the same node within 15 minutes, each with their token and
+		Long: `Rekey makes a new share for each --custodian. As many custodians as are needed to unseal
+must run the same command at the same node within 15 minutes, each with their token and
 their current share:
 
   age -d -i key.txt custodian-1.share.age | cloakroom keys rekey --threshold 2 --out new/ \
     --custodian age1… --custodian age1… --custodian age1… --revoke custodian-3
 
-The last of them gets the new shares in --out, each encrypted to its custodian. The
-same command fetches them again. The old shares hold until every new custodian has
-run 'keys confirm-share'. Then the cluster rotates its data key.
+The last of them gets the new shares in --out, each encrypted to its custodian.
+Repeating the command fetches them again. The old shares stay valid until every new
+custodian has run 'keys confirm-share'. Then the cluster rotates its data key.
 
-If the cluster has one share in a file, as with 'cloakroom up', this does it all:
+If the cluster has one share in a file, as with 'cloakroom up', this command does all
+steps:
 
   cloakroom keys rekey --replace --share-file DIR/share --token-file DIR/operator.token`,
 		Args: cli.WantArgs(0, "name each custodian with --custodian, and give the share on standard input or with --share-file"),
@@ -51,8 +52,8 @@ If the cluster has one share in a file, as with 'cloakroom up', this does it all
 	flags.StringSliceVar(&f.order.Revoke, "revoke", nil, "principal of a custodian who leaves; it is revoked with the old shares")
 	flags.StringVar(&f.out, "out", "", "new folder for the encrypted shares")
 	flags.StringVar(&f.shareFile, "share-file", "", "file with the current share; standard input if not given")
-	flags.BoolVar(&f.replace, "replace", false, "put the only share of a single-person cluster into --share-file, in clear")
-	flags.BoolVar(&f.cancel, "cancel", false, "drop new shares that are not in force yet")
+	flags.BoolVar(&f.replace, "replace", false, "replace the only share of a single-person cluster, and write it unencrypted to --share-file")
+	flags.BoolVar(&f.cancel, "cancel", false, "discard new shares that are not valid yet")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := f.check(); err != nil {
 			return err
@@ -165,13 +166,13 @@ func confirmShareCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var shareFile string
 	c := &cobra.Command{
 		Use:   "confirm-share",
-		Short: "Show that you have received your new share",
+		Short: "Confirm that you have received your new share",
 		Long: `Confirm-share proves that a custodian can open their share from 'keys rekey'. The new
-shares come into force when every one of them has been confirmed, at any node:
+shares become valid when every one of them has been confirmed, at any node:
 
   age -d -i key.txt custodian-1.share.age | cloakroom keys confirm-share
 
-It needs no token. At other times it checks that a share is still in force.`,
+It needs no token. If no rekey is under way, it checks that a share is still valid.`,
 		Args: cli.WantArgs(0, "give the share on standard input, or name its file with --share-file"),
 	}
 	c.Flags().StringVar(&shareFile, "share-file", "", "file with the new share; standard input if not given")

@@ -25,11 +25,11 @@ func sealCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 stops serving, wipes its keys, and comes back sealed. It takes the token of one
 operator or custodian, and needs no majority.
 
-Only custodians open the cluster again, with 'cloakroom unseal'. Share files and
-share commands do not count until then.
+Only custodians can start the cluster again, with 'cloakroom unseal'. Until then, nodes
+do not use their --share-file or --share-command.
 
-It lists every node, and exits with 1 unless all are sealed and have stored the
-order. Repeat it at the same node to see the list again.`,
+It lists every node, and exits with 1 unless all are sealed and have stored the order to
+seal. Repeat it at the same node to see the list again.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return dialer.WithOperator(c.Context(), func(server *client.Client) error {

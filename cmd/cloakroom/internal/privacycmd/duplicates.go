@@ -20,8 +20,8 @@ func duplicatesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 Duplicates prints one line for each such value: the field, and the first pseudonym
 of each person. It shows no value. Change or erase the field of all but one.
 
-You need the action rights, all domains and all unique fields. The audit log
-records whom you saw. A large cluster may need a longer --timeout.`,
+You need the action rights, and a grant for all domains and all unique fields. The audit
+log records whom you saw. A large cluster may need a longer --timeout.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return dialer.WithAPI(func(server *client.Client) error {
@@ -37,7 +37,7 @@ records whom you saw. A large cluster may need a longer --timeout.`,
 			})
 		},
 	}
-	c.Flags().BoolVar(&canonical, "canonical", false, "list the duplicates that compare: canonical would give")
+	c.Flags().BoolVar(&canonical, "canonical", false, "list the duplicates as if every unique field had 'compare: canonical'")
 	return env.JSONFlag(c)
 }
 

@@ -29,13 +29,13 @@ per line. Give the ids as arguments or one per line on standard input. At a
 terminal it asks for confirmation, unless you pass --yes.
 
 With --field it erases only those fields, and needs the action update. With
---block-source, later upserts for the person's sources are refused, so a nightly
-sync cannot bring the person back. A legal hold refuses every erasure.
+--block-source, later upserts for the person's sources are refused, so a nightly sync
+cannot bring the person back. A person under a legal hold cannot be erased.
 
-With --schedule it hides the people at once, and the cluster erases them after
-the delay of your grant. Until then, --cancel brings them back, which needs the
-action rights. --status shows the date, and later the receipt. These three print
-one line of JSON for each person.`,
+With --schedule it hides the people at once, and the cluster erases them after your
+grant's erase delay. Until then, --cancel brings them back, which needs the action
+rights. --status shows the date, and later the receipt. These three flags print one line
+of JSON for each person.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			modes := []bool{schedule, cancel, status, what.BlockSource || c.Flags().Changed("field")}
 			if given := slices.DeleteFunc(modes, func(on bool) bool { return !on }); len(given) > 1 {
@@ -79,7 +79,7 @@ one line of JSON for each person.`,
 	c.Flags().StringSliceVar(&what.Fields, "field", nil, "erase only this field; may be given several times")
 	c.Flags().BoolVar(&what.BlockSource, "block-source", false, "refuse later upserts for the person's sources")
 	c.Flags().StringVar(&what.Purpose, "purpose", "", "purpose, if your grant needs one")
-	c.Flags().BoolVar(&schedule, "schedule", false, "hide the people now, and erase them after the delay of your grant")
+	c.Flags().BoolVar(&schedule, "schedule", false, "hide the people now, and erase them after your grant's erase delay")
 	c.Flags().BoolVar(&cancel, "cancel", false, "cancel their scheduled erasures")
 	c.Flags().BoolVar(&status, "status", false, "show when they will be erased, or their receipts")
 	return c

@@ -19,12 +19,13 @@ func replaceCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "replace ID --issuer ISSUER --subject-file FILE",
 		Short: "Give a person a new login in place of their old one",
-		Long: `Replace is for a person whose account was made anew at the identity provider. ID is
-their old pseudonym or marker, and the subject is that of the new account. The new
-login then finds them in every domain, and the old one no longer does.
+		Long: `Replace is for a person whose account was recreated at the identity provider. ID is
+their old pseudonym or marker, and --subject-file has the provider's identifier for the
+new account. The new login then finds them in every domain, and the old one no longer
+does.
 
-It needs the action rights, the issuer, cluster level 4, and a second person's approval
-unless the cluster has a single person. Repeating it is safe.`,
+It needs the action rights, a grant for the issuer, and cluster level 4. A second person
+must approve it, except in a single-person cluster. Repeating it is safe.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := idtext.ParseTyped([]byte(args[0]))
@@ -50,6 +51,6 @@ unless the cluster has a single person. Repeating it is safe.`,
 	}
 	from.Add(c)
 	c.Flags().StringVar(&purpose, "purpose", "", "purpose, if your grant needs one")
-	c.Flags().StringVar(&takeFrom, "take-from", "", "`pseudonym` or marker of the second person whom the new login has already made")
+	c.Flags().StringVar(&takeFrom, "take-from", "", "`pseudonym` or marker of the duplicate person that the new login has already created; they lose that login")
 	return c
 }

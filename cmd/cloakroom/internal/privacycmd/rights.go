@@ -27,8 +27,8 @@ func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
 		restrictCommand(env, dialer, "object", "Record that people object to some or all purposes", func(p map[string]bool) client.FlagChange { return client.FlagChange{Objections: p} }),
 		cli.Group(&cobra.Command{Use: "sources", Short: "Replace, block and unblock the sources with which people log in"},
 			replaceCommand(env, dialer),
-			blockCommand(env, dialer, "block", "Refuse upserts for a source whose person is gone", (*client.Client).BlockSource),
-			blockCommand(env, dialer, "unblock", "Let a blocked source get a new person", (*client.Client).UnblockSource)),
+			blockCommand(env, dialer, "block", "Stop a source that has no stored person from creating one", (*client.Client).BlockSource),
+			blockCommand(env, dialer, "unblock", "Allow a blocked source to create a person again", (*client.Client).UnblockSource)),
 	), receiptsCommand(env, dialer))
 }
 
@@ -39,8 +39,8 @@ func restrictCommand(env *cli.Env, dialer *connect.Dialer, name, short string, c
 		Use:   name + " (--purpose PURPOSE | --all) [ID…]",
 		Short: short,
 		Long: short + `. The values stay. Reads for these
-purposes, and reads that name no purpose, find the person missing under every
-pseudonym. The command ends when that holds on every node.
+purposes, and reads that name no purpose, report the person as missing under each of their
+pseudonyms. The command returns when every node has applied the change.
 
 Restrictions and objections have the same effect, and are lifted separately.
 You need the action rights.`,
@@ -60,7 +60,7 @@ You need the action rights.`,
 	}
 	c.Flags().StringSliceVar(&purposes, "purpose", nil, "purpose from the schema; may be given several times")
 	c.Flags().BoolVar(&all, "all", false, "every purpose, including future ones")
-	c.Flags().BoolVar(&lift, "lift", false, "take back what the same command placed")
+	c.Flags().BoolVar(&lift, "lift", false, "remove the restriction or objection instead of adding it")
 	return env.JSONFlag(c)
 }
 

@@ -17,11 +17,12 @@ import (
 func previewCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	return env.JSONFlag(&cobra.Command{
 		Use:   "preview FILE",
-		Short: "Count the stored values that a schema would retire or end early",
-		Long: `Preview checks the schema in FILE (- for standard input) and changes nothing.
-It names each field that schema apply would retire, with the number of its values.
-With access.strict, a shorter retention reaches stored values 24 hours after
-schema apply. Preview counts them, also for a change that is already waiting.`,
+		Short: "Count the stored values that a schema would retire or expire early",
+		Long: `Preview checks the schema in FILE (- for standard input) and changes nothing. It names
+each field that schema apply would retire, with the number of its values. With
+access.strict, a shorter retention applies to stored values 24 hours after schema apply.
+Preview counts the values that would expire early, also for a change that was applied
+and is still waiting for that time.`,
 		Args: cli.WantArgs(1, "want the file with the schema, - for standard input"),
 		RunE: func(c *cobra.Command, args []string) error { return runPreview(c.Context(), env, dialer, args[0]) },
 	})

@@ -44,13 +44,13 @@ schema apply takes.`,
 	apply := &cobra.Command{
 		Use:   "apply FILE",
 		Short: "Replace the schema with a JSON document",
-		Long: `Apply puts the schema in FILE (- for standard input) in force. Start from the
+		Long: `Apply replaces the schema with the one in FILE (- for standard input). Start from the
 output of schema show --json. A field that you leave out is retired; schema restore
 undoes that. To add or change fields without that risk, use schema sync.
 
 With access.strict, a second person must approve a change that adds a purpose to a
-field, changes its retention, gives it more search, turns unique or compare on or off,
-renames it or retires it. See approvals --help.`,
+field, changes its retention, makes it more searchable, turns unique or compare on or
+off, renames it or retires it. See approvals --help.`,
 		Args: cli.WantArgs(1, "want the file with the schema, - for standard input"),
 		RunE: func(c *cobra.Command, args []string) error { return runApply(c.Context(), env, dialer, args[0]) },
 	}
