@@ -62,9 +62,13 @@ For real people, add --safe and --backup-to. Later runs remember both.
 
   cloakroom up cloakroom-data --safe --backup-to /mnt/backups
 
---backup-to saves a backup every few minutes if something has changed. With --safe, an erasure by app.token takes effect only after seven days, and app.token has budgets for erasures and changes. The node also deletes the oldest files of its audit log once the log takes a quarter of the free disk space.
+--backup-to saves a backup every few minutes if something has changed. With --safe, an
+erasure by app.token takes effect only after seven days, and app.token has budgets for
+erasures and changes. The node also deletes the oldest files of its audit log once the
+log takes a quarter of the free disk space.
 
---advertise opens the node's three ports to other machines, all under TLS. A further node then needs only its own host name and a token from 'join-token create':
+--advertise opens the node's three ports to other machines, all under TLS. A further
+node then needs only its own host name and a token from 'join-token create':
 
   cloakroom up cloakroom-data --advertise n2.example.org --join-token-file join.token
 
