@@ -9,11 +9,11 @@ import (
 // The calls about the audit logs. The queries change nothing, but are audited. POST keeps pseudonyms out of URLs.
 var (
 	AuditHeads = Endpoint[None, AuditHeadList]{Method: "GET", Path: "/v1/sys/audit/heads", Name: "list-audit-heads",
-		Needs: needs(actions.Audit, actions.Operate), Doc: "lists the recorded positions of the audit logs"}
+		Needs: needs(actions.Audit, actions.Operate), Doc: "lists the last audit entry that each node has reported"}
 	AuditReaders = Endpoint[ReadersQuery, Readers]{Method: "POST", Path: "/v1/sys/audit/readers", Name: "query-readers", Verb: "query audit logs",
-		Needs: needs(actions.Audit), Audited: true, Doc: "says who has read or changed a person"}
+		Needs: needs(actions.Audit), Audited: true, Doc: "lists who has read or changed a person"}
 	AuditSeen = Endpoint[SeenQuery, Seen]{Method: "POST", Path: "/v1/sys/audit/seen", Name: "query-seen", Verb: "query audit logs",
-		Needs: needs(actions.Audit), Audited: true, Doc: "says whom a principal or an actor has read or changed"}
+		Needs: needs(actions.Audit), Audited: true, Doc: "lists the people whom a principal or an actor has read or changed"}
 	AuditRead = Endpoint[AuditExport, AuditPiece]{Method: "POST", Path: "/v1/sys/audit/export", Name: "export-audit", Verb: "export audit log",
 		Needs: needs(actions.Audit), Audited: true, Doc: "reads a node's audit log"}
 )

@@ -11,7 +11,7 @@ var (
 	BackupsTake = Endpoint[BackupOrder, Archive]{Method: "POST", Path: "/v1/sys/backups", Name: "take-backup",
 		Needs: needs(actions.Backup, actions.Operate), Audited: true, Doc: "streams a backup"}
 	BackupsNote = Endpoint[SavedBackup, None]{Method: "PUT", Path: "/v1/sys/backups/last", Name: "note-backup", Verb: "record backup",
-		Needs: needs(actions.Backup, actions.Operate), Audited: true, Repeat: true, Doc: "records that a backup was read back"}
+		Needs: needs(actions.Backup, actions.Operate), Audited: true, Repeat: true, Doc: "records that a backup was stored and verified"}
 	BackupsCompare = Endpoint[SavedBackup, BackupComparison]{Method: "POST", Path: "/v1/sys/backups/compare", Name: "compare-backup",
 		Needs: needs(actions.Backup, actions.Operate), Repeat: true, Doc: "says whether anything has changed since a backup"}
 	BackupsReport = Endpoint[BackupStore, None]{Method: "PUT", Path: "/v1/sys/backups/store", Name: "report-backups",

@@ -9,7 +9,7 @@ var (
 	CanariesAdd = Endpoint[AddCanary, None]{Method: "POST", Path: "/v1/sys/canaries", Name: "add-canary",
 		Needs: needs(actions.Audit), Audited: true, Doc: "marks a person as a canary"}
 	CanariesRemove = Endpoint[None, None]{Method: "DELETE", Path: "/v1/sys/canaries/{name}", Name: "remove-canary",
-		Needs: needs(actions.Audit), Audited: true, Doc: "removes a canary's mark"}
+		Needs: needs(actions.Audit), Audited: true, Doc: "stops treating a person as a canary"}
 )
 
 // Canary is an invented person whose readers are reported.

@@ -14,11 +14,11 @@ var (
 	KeysRotate = Endpoint[None, KeysStatus]{Method: "POST", Path: "/v1/sys/keys/rotate", Name: "rotate-keys",
 		Needs: needs(actions.Operate), Audited: true, Doc: "starts a rotation of the data key"}
 	RekeyOpen = Endpoint[RekeyOrder, RekeyStatus]{Method: "POST", Path: "/v1/sys/keys/rekey", Name: "open-rekey", Verb: "order new shares",
-		Needs: needs(actions.Custody), Audited: true, Doc: "orders new shares"}
+		Needs: needs(actions.Custody), Audited: true, Doc: "requests new shares"}
 	RekeyCancel = Endpoint[None, None]{Method: "DELETE", Path: "/v1/sys/keys/rekey", Name: "cancel-rekey", Verb: "cancel new shares",
-		Needs: needs(actions.Custody), Audited: true, Doc: "cancels the order of new shares"}
+		Needs: needs(actions.Custody), Audited: true, Doc: "cancels the request for new shares"}
 	RekeyApprove = Endpoint[Share, RekeyStatus]{Method: "POST", Path: "/v1/sys/keys/rekey/shares", Name: "approve-rekey", Verb: "approve new shares",
-		Audited: true, Query: true, Doc: "takes a current share for the order of new shares"}
+		Audited: true, Query: true, Doc: "approves the request for new shares with a current share"}
 	RekeyConfirm = Endpoint[Share, ConfirmedShare]{Method: "POST", Path: "/v1/sys/keys/confirm", Name: "confirm-share",
 		Audited: true, Repeat: true, Doc: "confirms a new share"}
 )

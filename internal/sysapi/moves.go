@@ -4,7 +4,7 @@ import "cloakroom/internal/actions"
 
 // AddressesSet is the call for nodes that have moved.
 var AddressesSet = Endpoint[SetAddresses, Moves]{Method: "POST", Path: "/v1/sys/addresses", Name: "set-addresses",
-	Needs: needs(actions.Operate, actions.Custody), Audited: true, Doc: "names new addresses of nodes; needs one call with each action, unless the cluster is of a single person"}
+	Needs: needs(actions.Operate, actions.Custody), Audited: true, Doc: "registers new addresses of nodes; an operator and a custodian must both call it, except in a single-person cluster"}
 
 // SetAddresses is the body of [AddressesSet].
 type SetAddresses struct {

@@ -15,13 +15,13 @@ var (
 	NodesShow = Endpoint[None, Node]{Method: "GET", Path: "/v1/sys/nodes/{name}", Name: "show-node", Verb: "read node",
 		Needs: needs(actions.Status, actions.Operate, actions.Custody), Doc: "shows one node"}
 	NodesSafeToStop = Endpoint[None, SafeToStop]{Method: "GET", Path: "/v1/sys/nodes/{name}/safe-to-stop", Name: "safe-to-stop", Verb: "ask whether the node is safe to stop",
-		Needs: needs(actions.Status, actions.Operate), Doc: "says whether the node may stop"}
+		Needs: needs(actions.Status, actions.Operate), Doc: "says whether the cluster stays available if the node stops"}
 	NodesDrain = Endpoint[DrainNode, None]{Method: "POST", Path: "/v1/sys/nodes/{name}/drain", Name: "drain-node",
 		Needs: needs(actions.Operate), Audited: true, Doc: "starts or cancels a drain"}
 	NodesRemove = Endpoint[None, None]{Method: "DELETE", Path: "/v1/sys/nodes/{name}", Name: "remove-node",
 		Needs: needs(actions.Operate), Audited: true, Query: true, Doc: "removes the node"}
 	NodesAdmit = Endpoint[AdmitNode, None]{Method: "POST", Path: "/v1/sys/nodes/{name}/admit", Name: "admit-node",
-		Needs: needs(actions.Custody), Audited: true, Doc: "lets the node have the keys; in a single-person cluster, operate is enough"}
+		Needs: needs(actions.Custody), Audited: true, Doc: "allows the node to receive the keys; in a single-person cluster, operate is enough"}
 	JoinTokensList = Endpoint[None, UnusedJoinTokens]{Method: "GET", Path: "/v1/sys/join-tokens", Name: "list-join-tokens",
 		Needs: needs(actions.Operate), Doc: "lists the hashes of the join tokens that can still be used"}
 	JoinTokensCreate = Endpoint[CreateJoinTokens, JoinTokenList]{Method: "POST", Path: "/v1/sys/join-tokens", Name: "create-join-tokens",

@@ -28,7 +28,7 @@ var (
 		Needs: needs(actions.Access), Audited: true, Repeat: true, Doc: "revokes a principal"}
 	// It takes no bearer token, because every principal that could make the call may be suspended.
 	PrincipalsReinstate = Endpoint[Share, ReinstateStatus]{Method: "POST", Path: "/v1/sys/principals/{name}/reinstate", Name: "reinstate-share", Verb: "reinstate approver",
-		Audited: true, Query: true, Doc: "takes a share to reinstate an approver"}
+		Audited: true, Query: true, Doc: "submits a custodian's share to reinstate an approver"}
 )
 
 // Grant is a principal's name and what it may do.

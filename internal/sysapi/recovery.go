@@ -10,15 +10,15 @@ import (
 // principals may be lost.
 var (
 	RecoveryAgree = Endpoint[Share, RecoveryShares]{Method: "POST", Path: "/v1/sys/recovery/shares", Name: "order-recovery",
-		Audited: true, Query: true, Doc: "takes a share to recover, or to accept a restore"}
+		Audited: true, Query: true, Doc: "submits a custodian's share for a recovery, or to accept a restore"}
 	RecoveryNameRecipients = Endpoint[Recipients, NamedRecipients]{Method: "POST", Path: "/v1/sys/recovery/recipients", Name: "name-recipients",
-		Doc: "names the recipients of new keys"}
+		Doc: "names the recipients of the new shares and tokens when a recovery replaces the keys"}
 	RecoveryFollow = Endpoint[FollowRecovery, RecoveryProgress]{Method: "POST", Path: "/v1/sys/recovery", Name: "follow-recovery",
 		Doc: "shows or confirms the plan of a recovery"}
 	LossesList = Endpoint[None, LossList]{Method: "GET", Path: "/v1/sys/losses", Name: "list-losses",
-		Needs: needs(actions.Operate), Query: true, Doc: "lists the losses"}
+		Needs: needs(actions.Operate), Query: true, Doc: "lists the shards that may have lost subjects"}
 	LossesAccept = Endpoint[None, LossList]{Method: "DELETE", Path: "/v1/sys/losses", Name: "accept-loss",
-		Needs: needs(actions.Operate), Audited: true, Query: true, Doc: "accepts the losses"}
+		Needs: needs(actions.Operate), Audited: true, Query: true, Doc: "accepts that shards have permanently lost subjects"}
 	NodesWiped = Endpoint[None, None]{Method: "DELETE", Path: "/v1/sys/nodes/{name}/files", Name: "note-wiped", Verb: "note wiped disk",
 		Needs: needs(actions.Operate), Audited: true, Repeat: true, Doc: "records that the node's disk is wiped"}
 )

@@ -10,7 +10,7 @@ import (
 
 // BackupsRevert takes a [RevertOrder] as one line of JSON, followed by a backup.
 var BackupsRevert = Endpoint[Upload, Reverted]{Method: "POST", Path: "/v1/sys/backups/revert", Name: "revert-from-backup",
-	Needs: needs(actions.Operate), Audited: true, Doc: "gives chosen people their values back from a backup"}
+	Needs: needs(actions.Operate), Audited: true, Doc: "restores the values of listed people from a backup"}
 
 // MaxReverted is the most rows in one [RevertOrder].
 const MaxReverted = 20_000

@@ -13,7 +13,7 @@ var (
 		Needs: needs(actions.Operate, actions.Custody), Doc: "seals the cluster"}
 	// It takes no bearer token: a sealed node cannot check one, and a share is useless without the others.
 	NodeUnseal = Endpoint[Share, UnsealStatus]{Method: "POST", Path: "/v1/sys/unseal", Name: "unseal",
-		Audited: true, Doc: "takes a share to unseal"}
+		Audited: true, Doc: "submits a custodian's share to unseal the node"}
 )
 
 // OrderSeal is the body of [ClusterSeal].

@@ -7,7 +7,7 @@ var (
 	TokensRotate = Endpoint[Rotation, Tokens]{Method: "POST", Path: "/v1/sys/principals/{name}/rotate", Name: "rotate-token",
 		Needs: needs(actions.Access), Audited: true, Repeat: true, Doc: "gives a principal a new token"}
 	TokensEndOld = Endpoint[None, None]{Method: "POST", Path: "/v1/sys/principals/{name}/end-old-tokens", Name: "end-old-tokens",
-		Needs: needs(actions.Access), Audited: true, Repeat: true, Doc: "ends a principal's older tokens"}
+		Needs: needs(actions.Access), Audited: true, Repeat: true, Doc: "invalidates all tokens of a principal except the newest"}
 )
 
 // Rotation is the body of [TokensRotate].

@@ -26,8 +26,8 @@ const referenceHead = `# The configuration file of a node
 Generated from the code (` + "`go test ./cmd/cloakroom/nodefile -update`" + `): do not edit it here.
 
 Each node has one YAML file, without anchors. Unknown and repeated keys are errors.
-` + "`cloakroom node check-config --config FILE`" + ` lists all faults with their lines, and then what ` + "`node run`" + `
-would miss on this machine; it changes nothing. It also warns of an empty folder and of low disk space or memory. The file holds no secret.
+` + "`cloakroom node check-config --config FILE`" + ` lists all faults with their lines. It then checks that the files and folders that ` + "`node run`" + `
+needs are usable on this machine, and changes nothing. It also warns of an empty folder and of low disk space or memory. The file holds no secret.
 
 ` + "```yaml" + `
 node:     { name: n1, zone: a, data: /var/lib/cloakroom }
@@ -38,11 +38,11 @@ recovery: { mode: continuous }
 ` + "```" + `
 
 Several nodes can share one file. In a value with the tag ` + "`!env`, each `${NAME}`" + ` is replaced by that environment
-variable: ` + "`advertise: !env \"${POD_NAME}.example.org:8202\"`" + `. A variable that is empty or not set is a fault. Values
-without the tag are taken literally, and there are no other tags. So is a ` + "`~`" + ` in a path. Both get a warning.
+variable: ` + "`advertise: !env \"${POD_NAME}.example.org:8202\"`" + `. A variable that is empty or not set is a fault. There are no other
+tags. Without the tag, a variable is taken literally, and so is a ` + "`~`" + ` in a path. Both cause a warning.
 
-**shared** keys are the same on all nodes of a cluster: ` + "`cloakroom node init`" + ` takes them from the founder's file, and a node that
-joins with other values is refused. One that leaves them out takes them from the cluster. After that, the cluster's values apply:
+**shared** keys are the same on all nodes of a cluster: ` + "`cloakroom node init`" + ` takes them from the first node's file, and a node that
+joins with other values is refused. A node whose file omits them takes them from the cluster. After that, the cluster's values apply:
 a node whose file says otherwise logs the difference, and ` + "`cloakroom settings`" + ` shows and changes them. A running node applies
 **reload** keys on SIGHUP. It logs any other change, which needs a restart.
 `
