@@ -2525,7 +2525,7 @@ components:
                   unheard: { type: array, items: { type: string }, description: "Nodes that it does not hear." }
                   behind: { type: integer, description: "Its voting replicas that are out of service or have not caught up." }
                   stopped: { type: boolean, description: "It stopped in order a short while ago." }
-                  missed: { type: boolean, description: "It has been away for longer than a restart takes." }
+                  missed: { type: boolean, description: "It has been unreachable for longer than a restart takes." }
                   unresolved: { type: boolean, description: "The host name in its address does not resolve." }
                   closed_to: { type: array, items: { type: string }, description: "Nodes that cannot connect to its cluster port, although it runs." }
         unwiped: { type: array, items: { type: string }, description: "Removed nodes whose disks may still hold files." }

@@ -1,4 +1,4 @@
-# A shard has three replicas, so only one pod may be away, however many there are.
+# A shard has three replicas, so only one pod may be down, however many there are.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

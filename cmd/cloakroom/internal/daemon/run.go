@@ -198,7 +198,7 @@ func (s *server) serve(ctx context.Context, hangup <-chan os.Signal, fingerprint
 func (s *server) shutdown() error {
 	s.notify("STOPPING=1", "EXTEND_TIMEOUT_USEC=150000000", systemd.Status("Stopping: hands its work to other nodes"))
 	waiting := time.AfterFunc(time.Second, func() {
-		s.log.Info("node stays a moment longer: other nodes are copying what only this one has, or are away; a second signal ends it immediately")
+		s.log.Info("node delays its shutdown: other nodes are down, or are still copying data that only this node has; a second signal ends it immediately")
 	})
 	lost := s.node.AwaitOthers(context.Background())
 	waiting.Stop()

@@ -182,7 +182,7 @@ def _after_commit(db: str) -> None:
 
 @hides_variables
 def _finish(db: str, rows: "models.QuerySet[PendingWrite]") -> bool:
-    """Carry out these writes, and keep those that fail. Return False if the cluster is away."""
+    """Carry out these writes, and keep those that fail. Return False if the cluster is down."""
     check_may_write(db)
     away = threading.Event()
 
