@@ -26,6 +26,7 @@ func (n *Node) Serve(listener net.Listener) error {
 		Fixed:         n.cfg.Fixed,
 		Observe:       n.metrics.Observe,
 		Counts:        &n.counts,
+		Reads:         &n.local.Reads,
 		PublicMetrics: n.publicMetrics,
 		ExchangeCode:  n.gate.Exchange,
 	}

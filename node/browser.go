@@ -32,6 +32,7 @@ func (n *Node) ServeBrowsers(listener net.Listener, b Browser) error {
 		Logger:   n.cfg.Logger,
 		Observe:  n.metrics.Observe,
 		Counts:   &n.counts,
+		Reads:    &n.local.Reads,
 	})
 	if err != nil {
 		return err

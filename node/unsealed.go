@@ -58,6 +58,7 @@ func newUnsealed(n *Node) (_ *unsealed, err error) {
 		Feed:    n.feed,
 		Memory:  n.memory,
 		Budgets: u.budgets,
+		Reads:   &n.local.Reads,
 		Alone:   cfg.Network == nil,
 		Logger:  cfg.Logger,
 		Now:     n.cluster.Now,

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"cloakroom/internal/wait"
 	"cloakroom/securemem"
 )
 
@@ -33,6 +34,8 @@ type Config struct {
 	Observe func(call string, status int, took time.Duration)
 	// Counts may be nil, or shared by several servers.
 	Counts *Counts
+	// Reads learns of each resolve and each read of one subject. It may be nil, or shared by several servers.
+	Reads *wait.Reads
 
 	// Fixed is for benchmarks only. If it returns bytes, the server discards the body and sends those bytes,
 	// without authentication, decoding or the service. That gives an upper bound for the server's throughput.

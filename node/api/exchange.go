@@ -50,6 +50,7 @@ type exchange struct {
 	last      bool // the connection ends with this answer
 	shed      bool // refused because of the request limit
 	sent      bool
+	bulk      bool   // holds one of the server's bulkSlots
 	streaming bool   // counts as a stream, not as a request in flight
 	payload   []byte // the reply, with headroom in front
 	length    [1]string
@@ -222,6 +223,7 @@ func (x *exchange) prepare(call *call) error {
 	if err := checkType(h, x.r.Method == http.MethodPatch); err != nil {
 		return err
 	}
+	x.awaitBulkSlot()
 	read := x.readBody
 	if x.server.browser != nil {
 		read = x.readBrowserBody
@@ -254,6 +256,7 @@ func (x *exchange) end() {
 		s.browser.bytes.Add(-x.reserved)
 		x.closeGrant()
 	}
+	x.releaseBulkSlot()
 	x.subjectReply.Release()
 	x.resolveReply.Release()
 	x.eventReply.Release()

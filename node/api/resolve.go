@@ -11,6 +11,7 @@ import (
 
 // handleResolve serves POST /v1/resolve.
 func handleResolve(x *exchange) error {
+	x.server.reads.Note(x.start)
 	purpose := x.req.Purpose
 	if err := x.decoder.resolve(x.req.Body, &x.query, &purpose); err != nil {
 		return err
@@ -60,6 +61,7 @@ func (x *exchange) setPurpose(purpose []byte) error {
 
 // handleGet serves GET /v1/subjects/{id}.
 func handleGet(x *exchange) error {
+	x.server.reads.Note(x.start)
 	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/tlsrecord"
+	"cloakroom/internal/wait"
 	"cloakroom/securemem"
 )
 
@@ -29,6 +30,9 @@ type Server struct {
 	counts  *Counts
 	fixed   func(method, path string) []byte
 	direct  bool // plain reads take the direct path; only tests turn it off
+
+	reads     *wait.Reads
+	bulkSlots chan struct{} // a semaphore; see bulk.go
 
 	grants        Grants
 	browser       *browser // nil: this is the API for services
@@ -99,7 +103,7 @@ func New(cfg Config) (*Server, error) {
 		accepted: make(chan struct{}),
 	}
 	s.exchangeCode, s.publicMetrics = cfg.ExchangeCode, cfg.PublicMetrics
-	s.grants = cfg.Grants
+	s.grants, s.reads, s.bulkSlots = cfg.Grants, cfg.Reads, newBulkSlots(cfg.Pool)
 	if cfg.Browser != nil {
 		s.browser = &browser{script: newScript(cfg.Browser.Script), demo: cfg.Browser.Demo, maxBytes: int64(cfg.Pool.Stats().Total / 4)}
 	}

@@ -24,6 +24,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/internal/kdf"
+	"cloakroom/internal/wait"
 	"cloakroom/node/audit"
 	"cloakroom/node/audittrail"
 	"cloakroom/node/budget"
@@ -53,6 +54,7 @@ type Config struct {
 	Feed    *stream.Feed
 	Budgets *budget.Gate
 	Memory  *securemem.Memory
+	Reads   *wait.Reads
 	Alone   bool // the node has no cluster port, so its reads are never stale
 
 	Logger *slog.Logger
@@ -109,7 +111,7 @@ func New(cfg Config) (_ *Service, err error) {
 		return nil, err
 	}
 	s.searcher, err = scan.New(scan.Config{Cluster: cfg.Cluster, Records: cfg.Records, Memory: cfg.Memory,
-		Access: s.access, Queues: &cfg.Feed.Queues, Logger: cfg.Logger, Uptime: cfg.Uptime})
+		Access: s.access, Queues: &cfg.Feed.Queues, Reads: cfg.Reads, Logger: cfg.Logger, Uptime: cfg.Uptime})
 	if err != nil {
 		s.access.Close()
 		return nil, err
@@ -126,6 +128,7 @@ func New(cfg Config) (_ *Service, err error) {
 		Flags:    s.flags,
 		Searcher: s.searcher,
 		Slow:     s.slow,
+		Reads:    cfg.Reads,
 		Logger:   cfg.Logger,
 		Now:      cfg.Now,
 		Random:   cfg.Random,

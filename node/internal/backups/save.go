@@ -57,7 +57,7 @@ func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.Bac
 	for _, a := range c.Activity() { // read before the snapshots, so that the snapshots reach these indexes
 		m.Indexes, m.Overwrites = append(m.Indexes, a.Applied), m.Overwrites+a.Overwrites
 	}
-	w, err := backup.NewWriter(dst, h, ring)
+	w, err := backup.NewWriter(s.Node.Reads.Writer(dst), h, ring)
 	for i := 1; err == nil && i <= h.Shards+1; i++ {
 		err = s.addGroup(ctx, w, directory.GroupID(i%(h.Shards+1)))
 	}

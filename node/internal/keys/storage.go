@@ -108,7 +108,7 @@ func (c *StorageCipher) EncryptSnapshot(w io.Writer, info cluster.SnapshotInfo) 
 	}); ok {
 		h.Records, h.Living, h.Erased = counted.Counts()
 	}
-	encrypted, err := snapshot.NewWriter(w, h, snapshot.Seal{Recipient: recipient, Sign: ring.SignNamed})
+	encrypted, err := snapshot.NewWriter(c.keys.node.Reads.Writer(w), h, snapshot.Seal{Recipient: recipient, Sign: ring.SignNamed})
 	if err != nil {
 		return nil, err
 	}

@@ -21,6 +21,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/wait"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
 )
@@ -56,6 +57,7 @@ type Config struct {
 	Replica       func(cloakroom.ShardID) Replica // nil if this node has none
 	HasFreeMemory func(bytes int) bool            // reports whether the index may take that much record memory
 
+	Reads  *wait.Reads // building an index yields to them; may be nil
 	Logger *slog.Logger
 	Uptime func() time.Duration
 }
@@ -68,6 +70,7 @@ type Index struct {
 	cipher *securemem.Block // makes hashes of values keyed
 	grams  uint64           // seeds the bits of grams
 	wake   chan struct{}
+	pacer  wait.Pacer // only Run uses it
 	shards [cloakroom.MaxShards]shardIndex
 }
 
@@ -89,7 +92,7 @@ type shardIndex struct {
 
 // New returns an empty index under new random keys. Close it after [Index.Run] and all queries have ended.
 func New(cfg Config) (*Index, error) {
-	x := &Index{cfg: cfg, seed: maphash.MakeSeed(), wake: make(chan struct{}, 1)}
+	x := &Index{cfg: cfg, seed: maphash.MakeSeed(), wake: make(chan struct{}, 1), pacer: wait.Pacer{Reads: cfg.Reads}}
 	x.grams = maphash.String(x.seed, "grams")
 	keys, err := cfg.Memory.NewSecret(2 * securemem.KeyBytes)
 	if err != nil {

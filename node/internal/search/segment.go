@@ -108,6 +108,7 @@ func (x *Index) buildField(ctx context.Context, replica Replica, f Field, subjec
 	for b := range shape.blocks {
 		first, end := b*shape.rows, min((b+1)*shape.rows, len(subjects))
 		for from := first; from < end; from += readBatch {
+			x.pacer.Yield()
 			err := w.eachValue(replica, subjects[from:min(from+readBatch, end)], func(i int, value []byte) {
 				entries[from+i] = w.Hash(value)
 				if f.Partial {

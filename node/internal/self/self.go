@@ -16,6 +16,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/wait"
 	"cloakroom/node/audit"
 	"cloakroom/node/folder"
 	"cloakroom/node/stage"
@@ -37,6 +38,7 @@ type Node struct {
 	Now    func() time.Time
 	Uptime func() time.Duration
 	Random io.Reader
+	Reads  wait.Reads // long-running work yields to them
 
 	// The goroutine that starts the node sets these before the stage is Sealed or Starting. The cluster
 	// cannot be a parameter of the constructors, because its port needs their certificate and handlers.

@@ -133,7 +133,10 @@ func (r *ranking) readShard(ctx context.Context, shard cloakroom.ShardID, find f
 			if err := r.offer(shard, replica, rest[:min(sortBatch, len(rest))]); err != nil {
 				return err
 			}
-			runtime.Gosched() // a read that waits for a core need not wait for preemption
+			if time.Since(r.began) < sortTimeout/4 { // a long sort needs the rest of its time
+				r.pacer.Yield()
+			}
+			runtime.Gosched() // other goroutines need not wait for preemption
 		}
 		if ctx.Err() != nil {
 			return errSortTime

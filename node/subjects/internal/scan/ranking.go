@@ -7,10 +7,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/internal/problem"
+	"cloakroom/internal/wait"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
@@ -54,6 +56,8 @@ type ranking struct {
 	openers  []*record.Opener // for fields
 	opener   *record.Opener   // for rows
 	collator *search.Collator
+	began    time.Time
+	pacer    wait.Pacer
 
 	buffer            *securemem.Buffer
 	value             []byte   // guarded
@@ -67,7 +71,7 @@ type ranking struct {
 
 func (s *Searcher) newRanking(ctx context.Context, request *searchRequest) (_ *ranking, err error) {
 	order := request.Order
-	r := &ranking{s: s, order: order, limit: request.Limit}
+	r := &ranking{s: s, order: order, limit: request.Limit, began: time.Now(), pacer: wait.Pacer{Reads: s.Reads}}
 	numbers := slices.Clone(order.By)
 	if order.Everybody {
 		for _, number := range append([]cloakroom.FieldNumber{request.Field}, request.More...) {

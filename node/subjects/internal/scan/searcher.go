@@ -13,6 +13,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/wait"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
@@ -26,6 +27,7 @@ type Config struct {
 	Memory  *securemem.Memory
 	Access  *access.Control
 	Queues  *search.Queues
+	Reads   *wait.Reads
 	Logger  *slog.Logger
 	Uptime  func() time.Duration
 }
@@ -42,7 +44,7 @@ type Searcher struct {
 func New(cfg Config) (*Searcher, error) {
 	index, err := search.New(search.Config{
 		Memory: cfg.Memory, Records: cfg.Records, Queues: cfg.Queues, HasFreeMemory: cfg.Cluster.HasFreeMemory,
-		Logger: cfg.Logger, Uptime: cfg.Uptime,
+		Reads: cfg.Reads, Logger: cfg.Logger, Uptime: cfg.Uptime,
 		Fields: func() []search.Field { return cfg.Access.Rules().Indexed },
 		Replica: func(id cloakroom.ShardID) search.Replica {
 			if replica, there := cfg.Cluster.LocalReplica(id); there {

@@ -17,13 +17,14 @@ import (
 // encrypt turns every item into a command with encrypted records.
 func (w *write) encrypt() (err error) {
 	memory := w.draftItems()
-	securemem.Do(func() {
-		for i := range w.items {
-			if memory, err = w.encryptItem(i, memory); err != nil {
-				return
+	for from := 0; from < len(w.items) && err == nil; from += bulkItems {
+		w.yield()
+		securemem.Do(func() {
+			for i := from; i < min(from+bulkItems, len(w.items)) && err == nil; i++ {
+				memory, err = w.encryptItem(i, memory)
 			}
-		}
-	})
+		})
+	}
 	return err
 }
 

@@ -40,18 +40,28 @@ func (w *write) proposeAll(ctx context.Context) error {
 		return nil
 	}
 	var wait sync.WaitGroup
+	var last chan struct{} // closed when the latest group has its answer
 	var errs [cloakroom.MaxShards]error
 	var ends [cloakroom.MaxShards]cloakroom.Index
-	groups := 0
+	groups, proposed := 0, 0
 	for len(order) > 0 {
+		if proposed >= bulkItems {
+			w.stagger(last)
+			proposed = 0
+		}
 		shard := w.drafts[order[0]].shard
 		end := slices.IndexFunc(order, func(i int) bool { return w.drafts[i].shard != shard })
 		if end < 0 {
 			end = len(order)
 		}
 		group, scratch, at, failed := order[:end], commands[:end], &ends[groups], &errs[groups]
-		wait.Go(func() { *at, *failed = w.proposeGroup(ctx, group, scratch) }) // ends with the shard's answer or ctx
-		order, commands, groups = order[end:], commands[end:], groups+1
+		answered := make(chan struct{})
+		last = answered
+		wait.Go(func() { // ends with the shard's answer or ctx
+			*at, *failed = w.proposeGroup(ctx, group, scratch)
+			close(answered)
+		})
+		order, commands, groups, proposed = order[end:], commands[end:], groups+1, proposed+end
 	}
 	wait.Wait()
 	for _, at := range ends[:groups] {

@@ -3,6 +3,7 @@ package write
 import (
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/wait"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
@@ -48,6 +49,7 @@ type write struct {
 
 	drafts []draft
 	space  *workspace
+	pacer  wait.Pacer
 	named  policy.Fields     // fields that some item names
 	at     []cloakroom.Index // the log index of the write in each of its shards
 }
@@ -64,6 +66,7 @@ func (wr *Writer) begin(req *api.Request, op *Operation, items []api.Deposit, re
 		items:     items,
 		results:   results,
 		space:     wr.workspaces.get(),
+		pacer:     wait.Pacer{Reads: wr.Reads},
 	}
 	w.entry.Asked = len(items)
 	if op.Source != nil {

@@ -25,6 +25,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster"
+	"cloakroom/internal/wait"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/internal/unique"
@@ -49,6 +50,7 @@ type Writer struct {
 	Flags    *flags.Manager
 	Searcher *scan.Searcher
 	Slow     *slow.Queue
+	Reads    *wait.Reads
 	Logger   *slog.Logger
 	Now      func() time.Time
 	Random   io.Reader
@@ -86,15 +88,18 @@ func (wr *Writer) Write(ctx context.Context, req *api.Request, op *Operation, it
 
 // attempt takes the pending items through every stage once.
 func (w *write) attempt(ctx context.Context) error {
+	w.yield()
 	if err := w.authorize(); err != nil {
 		return err
 	}
+	w.yield()
 	if err := w.convertPhones(ctx); err != nil {
 		return err
 	}
 	if err := w.validate(); err != nil {
 		return err
 	}
+	w.yield()
 	if err := w.load(ctx); err != nil {
 		return err
 	}
