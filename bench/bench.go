@@ -31,8 +31,8 @@ type scenario struct {
 // scenarios are in the order of a run.
 var scenarios = []scenario{
 	{"clients", (*run).clients},
-	{"reads", (*run).reads}, {"large", (*run).large}, {"latency", (*run).latency}, {"memory", (*run).memory},
-	{"import", (*run).imports}, {"five", (*run).five},
+	{"reads", (*run).reads}, {"wrk", (*run).wrk}, {"large", (*run).large}, {"latency", (*run).latency}, {"busy", (*run).busy},
+	{"memory", (*run).memory}, {"import", (*run).imports}, {"five", (*run).five},
 	{"three", (*run).three}, {"recovery", (*run).recovery},
 	{"backups", (*run).backups}, {"keys", (*run).keys}, {"largebackup", (*run).largeBackup},
 	{"search", (*run).search}, {"slow", (*run).slow}, {"against", (*run).against},

@@ -30,7 +30,7 @@ func (r *run) resolveBeside(ctx context.Context, t *target, work func() error) (
 	var quiet, busy load.Result
 	err := checked.connect(ctx, func(gen *load.Generator) error {
 		round := func(sum *load.Result) error {
-			res, err := gen.Closed(ctx, plan, 0, r.Round)
+			res, err := gen.Closed(ctx, plan, 0, r.Round/6) // short, because the last one outlasts the work
 			sum.Items, sum.Elapsed = sum.Items+res.Items, sum.Elapsed+res.Elapsed
 			return err
 		}

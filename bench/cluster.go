@@ -201,11 +201,13 @@ func (c *cluster) createPrincipal(ctx context.Context, name string, grant ...str
 	return strings.TrimSpace(string(text)), err
 }
 
+const purposeHeader = "Cloakroom-Purpose: display\r\n"
+
 // target returns the cluster as a target, which is called through this node.
 func (n *node) target(name string) *target {
 	c := n.cluster
 	t := &target{name: name, node: n, dial: load.Config{Addr: n.api, Connections: c.run.Connections},
-		reader: &cloakroomProtocol{population: c.run.population, addr: n.api, token: c.reader, extra: "Cloakroom-Purpose: display\r\nPrefer: ordered\r\n"},
+		reader: &cloakroomProtocol{population: c.run.population, addr: n.api, token: c.reader, extra: purposeHeader + "Prefer: ordered\r\n"},
 		writer: &cloakroomProtocol{population: c.run.population, addr: n.api, email: c.email, token: c.writer}}
 	for _, member := range c.nodes {
 		t.servers = append(t.servers, member.server)

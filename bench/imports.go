@@ -31,8 +31,7 @@ func (r *run) compareImports(ctx context.Context, builds ...build) (err error) {
 			}
 		}
 		file := clusters[0].path("people.csv")
-		key := func(i uint64) string { return "employee-" + strconv.FormatUint(i, 10) }
-		if err := writeCSV(file, r.population, "key", key, importColumns, r.FewerPeople); err != nil {
+		if err := writeCSV(file, r.population, "key", importKey, importColumns, r.FewerPeople); err != nil {
 			return fmt.Errorf("write people: %w", err)
 		}
 		for round, i := range turns(r.Repeats, len(builds)) {
@@ -76,6 +75,8 @@ func (n *node) importFile(ctx context.Context, file string, rows int, flags ...s
 	}
 	return took, nil
 }
+
+func importKey(i uint64) string { return "employee-" + strconv.FormatUint(i, 10) }
 
 // importColumns are the fields in a file of people.
 var importColumns = []string{"display_name", "email", "birth_date"}

@@ -76,7 +76,7 @@ func (r *run) rotate(ctx context.Context, n *node, out *Rotation) error {
 		}
 		if s.Phase == sysapi.PhaseIdle {
 			out.Whole = time.Since(begin).Seconds()
-		} else if err := wait.For(ctx, 2*r.Round); err != nil {
+		} else if err := wait.For(ctx, 10*r.WarmUp); err != nil {
 			return err
 		}
 	}

@@ -22,10 +22,11 @@ func (r *run) latency(ctx context.Context) error {
 		return err
 	}
 	r.part.Rows = nil // the scenario "reads" reports these rates
-	length := r.Tail / time.Duration(r.Rounds)
+	rounds := max(int(r.Tail/r.Round), 1)
+	length := r.Tail / time.Duration(rounds)
 	jobs, sums := resolveJobs(r.random(people, page), all), make([]*hdrhistogram.Histogram, len(all))
 	l := Latency{Title: ofEverybody, Seconds: length.Seconds(), RequestsPerSecond: rows[0].rate() / page / 2}
-	for round, i := range turns(r.Rounds, len(all)) {
+	for round, i := range turns(rounds, len(all)) {
 		one, err := r.openLoop(ctx, all[i], all, jobs[i].plan, l)
 		if err != nil {
 			return err
@@ -46,8 +47,9 @@ func (r *run) latency(ctx context.Context) error {
 // openLoop sends requests for the time and at the rate of l, whether or not the server keeps up. It returns their latencies.
 func (r *run) openLoop(ctx context.Context, t *target, all []*target, plan *load.Plan, l Latency) (times *hdrhistogram.Histogram, err error) {
 	err = r.driveAlone(ctx, t, all, func(gen *load.Generator) error {
-		// This uses every connection. Half load may leave one silent until the node closes it.
-		if _, err := gen.Closed(ctx, plan, 0, r.WarmUp); err != nil {
+		// This uses every connection. Half load may leave one silent until the node closes it. It also lets a node
+		// that was paused renew the budget for the people who expired meanwhile.
+		if _, err := gen.Closed(ctx, plan, 0, 5*r.WarmUp); err != nil {
 			return err
 		}
 		res, err := gen.Open(ctx, plan, r.WarmUp, time.Duration(l.Seconds*float64(time.Second)), max(l.RequestsPerSecond, 2/l.Seconds))

@@ -72,6 +72,7 @@ func (p *Part) write(b *bytes.Buffer) {
 	p.slowTable(b)
 	p.rowTable(b)
 	p.latencyTable(b)
+	p.busyTable(b)
 	p.importTable(b)
 	p.recoveryTable(b)
 	p.backupsTable(b)
@@ -83,11 +84,10 @@ func (p *Part) write(b *bytes.Buffer) {
 
 func (p *Part) clientsTable(b *bytes.Buffer) {
 	if len(p.Clients) > 0 {
-		head(b, "µs for a page of 100 names, one call after the other", ours, "from the client's cache", p.Setting.Peer, "ratio", "ratio, cached")
+		head(b, "µs for a page of 100 names, one call after the other; lower is better", ours, "from the client's cache", p.Setting.Peer, "ratio", "ratio, cached")
 	}
-	cell := func(s Spread) string { return figure(s.Median) + " (" + s.span() + ")" }
 	for _, c := range p.Clients {
-		line(b, c.Language, cell(c.Node), cell(c.Cache), cell(c.Peer), ratio(c.Node.Median, c.Peer.Median), ratio(c.Cache.Median, c.Peer.Median))
+		line(b, c.Language, c.Node.String(), c.Cache.String(), c.Peer.String(), ratio(c.Node.Median, c.Peer.Median), ratio(c.Cache.Median, c.Peer.Median))
 	}
 }
 
@@ -119,7 +119,7 @@ func (p *Part) recoveryTable(b *bytes.Buffer) {
 
 func (p *Part) rowTable(b *bytes.Buffer) {
 	if len(p.Rows) > 0 {
-		head(b, "what", "server", "batch", "people/s", "lowest–highest", "ratio", "processor µs a request", "cores: server, generator")
+		head(b, "what", "server", "batch", "people/s; higher is better", "lowest–highest", "ratio", "processor µs a request", "cores: server, generator")
 	}
 	for i, row := range p.Rows {
 		if i > 0 && row.Title == p.Rows[i-1].Title {
@@ -132,7 +132,7 @@ func (p *Part) rowTable(b *bytes.Buffer) {
 
 func (p *Part) latencyTable(b *bytes.Buffer) {
 	if len(p.Latencies) > 0 {
-		head(b, "latency in ms", "server", "seconds", "pages/s", "p50", "p90", "p99", "p99.9", "max")
+		head(b, "latency in ms; lower is better", "server", "seconds", "pages/s", "p50", "p90", "p99", "p99.9", "max")
 	}
 	for _, l := range p.Latencies {
 		line(b, l.Title, l.Server, figure(l.Seconds), thousands(l.RequestsPerSecond), figure(l.P50), figure(l.P90), figure(l.P99), figure(l.P999), figure(l.Max))
@@ -171,6 +171,14 @@ func ratio(a, b float64) string {
 		return "–"
 	}
 	return fmt.Sprintf("%.2f", a/b)
+}
+
+// String returns the median, and the range in brackets if there is one.
+func (s Spread) String() string {
+	if s.Max == 0 {
+		return figure(s.Median)
+	}
+	return figure(s.Median) + " (" + s.span() + ")"
 }
 
 func (s Spread) span() string { return figure(s.Min) + "–" + figure(s.Max) }

@@ -73,7 +73,7 @@ func (r Report) section(name string) ([]byte, error) {
 	case "headline":
 		needs, write = headlineScenarios, func(parts Report, b *bytes.Buffer) { parts.headline(b); parts.settings(b) }
 	case "summary":
-		needs, write = []string{"reads", "latency", "memory"}, Report.summary
+		needs, write = []string{"reads", "wrk", "latency", "memory"}, Report.summary
 	case "protections":
 		needs, write = []string{"reads"}, Report.protections
 	}

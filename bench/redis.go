@@ -23,7 +23,13 @@ import (
 
 // redisProtocol speaks RESP 2. Keys are the text form of the id, as a program
 // that caches names would use them.
-type redisProtocol struct{ population *people.People }
+type redisProtocol struct {
+	population *people.People
+	numbered   bool // keys are numberedPrefix and the person's number in 12 digits, as valkey-benchmark writes them
+}
+
+// numberedPrefix makes a numbered key as long as an id.
+const numberedPrefix = "00000000-0000-4000-8000-"
 
 func (p *redisProtocol) frame(reply []byte) (int, error) { return load.RESP(reply) }
 
@@ -79,6 +85,9 @@ func (p *redisProtocol) checkDeposit(_ int, reply []byte) error {
 
 func (p *redisProtocol) appendKey(dst []byte, one uint32) []byte {
 	dst = append(dst, "$36\r\n"...)
+	if p.numbered {
+		return fmt.Appendf(dst, "%s%012d\r\n", numberedPrefix, one)
+	}
 	dst = p.population.ID(uint64(one)).AppendText(dst)
 	return append(dst, "\r\n"...)
 }

@@ -30,6 +30,7 @@ type Part struct {
 	Search      *Search      `json:"search,omitempty"`
 
 	Clients []ClientPages `json:"clients,omitempty"`
+	Busy    []Busy        `json:"busy,omitempty"`
 }
 
 // Spread is the median and range of a figure over the rounds.
@@ -96,6 +97,11 @@ type Recovery struct {
 
 func (row Row) rate() float64   { return row.PerSecond.Median }
 func (row Row) micros() float64 { return row.CPUMicros }
+
+func (row Row) requestRate() Spread {
+	s, batch := row.PerSecond, float64(row.Batch)
+	return Spread{s.Median / batch, s.Min / batch, s.Max / batch}
+}
 
 func spreadOf(figures []float64) *Spread {
 	s := slices.Sorted(slices.Values(figures))

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -18,7 +19,7 @@ import (
 )
 
 // slowScenarios are tested by `make integration`.
-var slowScenarios = []string{"backups", "keys", "largebackup"}
+var slowScenarios = []string{"busy", "backups", "keys", "largebackup"}
 
 // smallConfig returns a configuration small enough for a test.
 func smallConfig(t *testing.T) Config {
@@ -39,6 +40,12 @@ func TestSmoke(t *testing.T) {
 		t.Skip("long: it runs every scenario with real nodes")
 	}
 	cfg := smallConfig(t)
+	_, noWrk := exec.LookPath("wrk")
+	tools := noWrk == nil && cfg.Peer != ""
+	if !tools {
+		t.Log("wrk or the peer is missing, so neither the scenario wrk nor publishing is tested")
+		cfg.Only = slices.DeleteFunc(cfg.Only, func(name string) bool { return name == "wrk" })
+	}
 	report, err := Run(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +58,9 @@ func TestSmoke(t *testing.T) {
 		if cfg.Peer == "" {
 			want = 1
 		}
-		checkHeadlineRow(t, c, want)
+		if tools || !strings.Contains(c.name, "wrk") {
+			checkHeadlineRow(t, c, want)
+		}
 	}
 	for _, c := range report.comparedWithItself() {
 		checkHeadlineRow(t, c, 2)
@@ -73,13 +82,19 @@ func TestSmoke(t *testing.T) {
 		t.Errorf("bench.json holds another report: %v", err)
 	}
 	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| leases | on |", noPostgres, "| a killed node with 1,000 people")
+	if tools {
+		checkPublish(t, cfg, report)
+	}
+}
+
+func checkPublish(t *testing.T, cfg Config, report Report) {
 	for page, place := range map[string]string{"README.md": "bench:headline", "../README.md": "bench:summary"} {
 		copied := filepath.Join(t.TempDir(), "README.md")
 		text := regexp.MustCompile("bench:(clients|"+strings.Join(slowScenarios, "|")+")").ReplaceAll(mustContain(t, page, place), nil)
 		if err := errors.Join(writeFile(copied, text), Publish(cfg.Out, copied)); err != nil {
 			t.Error(err)
 		}
-		mustContain(t, copied, place+" -->\n\n| what | Cloakroom | "+report[0].Setting.Peer+" | ratio |\n|---|--:|--:|--:|\n| pages of 100 a second, with TLS")
+		mustContain(t, copied, place+" -->\n\n| what | Cloakroom | "+report[0].Setting.Peer+" | ratio | better |\n|---|--:|--:|--:|--:|\n| requests a second, 100 names each, with TLS")
 	}
 }
 
@@ -92,6 +107,9 @@ func TestIntegrationBackupsAndKeys(t *testing.T) {
 	report, err := Run(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if v := report.part("busy").Busy; len(v) != 4 || slices.ContainsFunc(v, func(b Busy) bool { return min(b.P99.Min, b.QuietP99.Min, b.Seconds.Min) <= 0 }) {
+		t.Errorf("busy %+v", v)
 	}
 	if v := report.part("backups").Backups; min(v.Beside.Quiet, v.Beside.Busy, v.Restore, v.Saves[0].Seconds.Min) <= 0 {
 		t.Errorf("backups %+v", v)
@@ -125,7 +143,7 @@ func TestClientsBesideThePeer(t *testing.T) {
 }
 
 func checkHeadlineRow(t *testing.T, c headlineRow, figures int) {
-	if len(c.figures) != figures || slices.Min(c.figures) <= 0 {
+	if len(c.figures) != figures || slices.ContainsFunc(c.figures, func(s Spread) bool { return s.Median <= 0 }) {
 		t.Errorf("the headline has %+v", c)
 	}
 }

@@ -18,6 +18,7 @@ type job struct {
 	*target
 	plan  *load.Plan   // repeated for the length of a round
 	fresh []*load.Plan // if given, each round sends one of these once instead, and plan, if any, only warms up
+	tool  tool         // if given, it sends the requests of each round, and plan only warms up
 }
 
 func (j job) planOf(round int) *load.Plan {
@@ -84,21 +85,27 @@ func (r *run) driveAlone(ctx context.Context, one *target, all []*target, use fu
 
 // round measures one job once.
 func (r *run) round(ctx context.Context, gen *load.Generator, j job, round int, row *Row) error {
+	var expected int64
 	if j.plan != nil {
 		warmUp, err := gen.Closed(ctx, j.plan, 0, r.WarmUp)
 		if err != nil {
 			return err
 		}
 		row.Checked += warmUp.Checked
+		expected = max(warmUp.Requests*int64(r.Round/r.WarmUp), 1000)
 	}
 	before, err := j.usage()
 	if err != nil {
 		return err
 	}
 	var res load.Result
-	if j.fresh != nil {
+	var toolTime time.Duration
+	switch {
+	case j.tool != nil:
+		res, toolTime, err = j.tool(ctx, expected)
+	case j.fresh != nil:
 		res, err = gen.Once(ctx, j.planOf(round))
-	} else {
+	default:
 		res, err = gen.Closed(ctx, j.plan, 0, r.Round)
 	}
 	if err != nil {
@@ -108,7 +115,7 @@ func (r *run) round(ctx context.Context, gen *load.Generator, j job, round int, 
 	if err != nil {
 		return err
 	}
-	row.add(res, usage{after.server - before.server, after.generator - before.generator})
+	row.add(res, usage{after.server - before.server, after.generator - before.generator + toolTime})
 	return nil
 }
 

@@ -116,6 +116,9 @@ func (r *epollRun) loop(ctx context.Context) error {
 			}
 		}
 		r.now = time.Now()
+		if r.ended != nil && r.ended.Load() {
+			r.stop, r.ended = r.now, nil
+		}
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
@@ -127,6 +128,7 @@ type schedule struct {
 	interval time.Duration // time between intended starts; 0: closed loop
 	every    int           // check one in this many replies
 	limit    int           // requests to send at most; 0: until stop
+	ended    *atomic.Bool  // if not nil, setting it moves stop to the present
 }
 
 // Generator holds the connections to one server.
@@ -164,6 +166,17 @@ func (g *Generator) Open(ctx context.Context, plan *Plan, warmUp, d time.Duratio
 		return Result{}, fmt.Errorf("open run: rate %v", rate)
 	}
 	return g.run(ctx, plan, warmUp, d, schedule{first: plan.next, interval: time.Duration(float64(time.Second) / rate)})
+}
+
+// OpenDuring is [Generator.Open] for as long as work takes, and returns its error too.
+func (g *Generator) OpenDuring(ctx context.Context, plan *Plan, rate float64, work func() error) (Result, error) {
+	ended, failed := new(atomic.Bool), make(chan error, 1)
+	go func() { // ends before OpenDuring returns
+		defer ended.Store(true)
+		failed <- work()
+	}()
+	res, err := g.run(ctx, plan, 0, time.Hour, schedule{first: plan.next, interval: time.Duration(float64(time.Second) / rate), ended: ended})
+	return res, errors.Join(err, <-failed)
 }
 
 // Once sends every request of the plan once, as fast as the connections take them. A failed

@@ -1,0 +1,128 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"cloakroom/bench/load"
+	"cloakroom/client"
+)
+
+// Busy holds the latency of pages during one kind of work, and at the same node without it.
+type Busy struct {
+	Work     string  `json:"work"`
+	PageRate float64 `json:"pages_per_second"`
+	Seconds  Spread  `json:"seconds"` // for doing the work once
+	P99      Spread  `json:"p99_ms"`
+	QuietP99 Spread  `json:"quiet_p99_ms"`
+}
+
+// work is something that a node does beside its reads.
+type work struct {
+	name string
+	do   func() error
+}
+
+// busy sends pages at a quarter of the rate that a node can take, in turns with and without other work.
+func (r *run) busy(ctx context.Context) error {
+	people := everybody(budgetPeople(r.People))
+	t, err := r.startFilled(ctx, ours, options{budget: asUsersRun.budget}, people.size)
+	if err != nil {
+		return err
+	}
+	rows, err := r.compareResolves(ctx, ofEverybody, people, []*target{t})
+	if err != nil {
+		return err
+	}
+	r.part.Rows = nil
+	works, err := r.prepareWork(ctx, t.node)
+	if err != nil {
+		return err
+	}
+	plan := resolvePlan(t, r.random(people, page))
+	for _, w := range works {
+		if err := r.compareBusy(ctx, t, plan, rows[0].rate()/page/4, w); err != nil {
+			return fmt.Errorf("%s: %w", w.name, err)
+		}
+	}
+	return nil
+}
+
+// prepareWork returns the kinds of work. A rotation is the first, because it would wait for a backup under the new key
+// once there is one under the old. The import is the last, because it adds people.
+func (r *run) prepareWork(ctx context.Context, n *node) ([]work, error) {
+	admin, adminErr := n.client(ctx, "admin", "--action", "schema-read,schema-write")
+	searcher, searcherErr := n.client(ctx, "searcher", "--action", "search", "--purpose", "display", "--field", "display_name", "--budget", maxBudget)
+	file, rows := n.cluster.path("people.csv"), r.FewerPeople/5
+	if err := errors.Join(adminErr, searcherErr, writeCSV(file, r.population, "key", importKey, importColumns, rows)); err != nil {
+		return nil, err
+	}
+	_, err := r.buildIndex(ctx, n, admin, "display_name", func(f *client.SchemaField) { f.Search = "partial" })
+	return []work{
+		{"`keys rotate`", func() error { return r.rotate(ctx, n, new(Rotation)) }},
+		{"`backup save`", func() error {
+			_, err := n.saveBackup(ctx, func(int) {})
+			return err
+		}},
+		{"the first 100 of everybody by name", func() error {
+			_, err := searcher.Search(ctx, client.Search{Field: "display_name", Order: client.Ascending, Limit: sortedHits})
+			return err
+		}},
+		{"`import` of " + thousands(rows) + " people", func() error {
+			dir, err := os.MkdirTemp(n.cluster.dir, "") // the same map would continue the last import
+			if err == nil {
+				_, err = n.importFile(ctx, file, rows, "--key", "key", "--out", dir+"/map.csv")
+			}
+			return err
+		}},
+	}, err
+}
+
+// compareBusy measures Repeats rounds with the work and without it. A round repeats the work until Round has passed.
+func (r *run) compareBusy(ctx context.Context, t *target, plan *load.Plan, rate float64, w work) error {
+	var p99 [2][]float64
+	var seconds []float64
+	repeat := func() (err error) {
+		for end := time.Now().Add(r.Round); err == nil && time.Now().Before(end); {
+			began := time.Now()
+			err = w.do()
+			seconds = append(seconds, time.Since(began).Seconds())
+		}
+		return err
+	}
+	for _, i := range turns(r.Repeats, len(p99)) {
+		var res load.Result
+		err := r.drive(ctx, t, func(gen *load.Generator) (err error) {
+			if _, err = gen.Closed(ctx, plan, 0, r.WarmUp); err != nil { // uses every connection, as in openLoop
+				return err
+			} else if i == 0 {
+				res, err = gen.Open(ctx, plan, 0, r.Round, rate)
+			} else {
+				res, err = gen.OpenDuring(ctx, plan, rate, repeat)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		var l Latency
+		l.fill(res.Latency)
+		p99[i] = append(p99[i], l.P99)
+		r.logf("%s at %.0f/s: p50 %.2f ms, p99 %.2f ms, max %.2f ms", []string{"quiet", w.name}[i], rate, l.P50, l.P99, l.Max)
+	}
+	r.part.Busy = append(r.part.Busy, Busy{w.name, rate, *spreadOf(seconds), *spreadOf(p99[1]), *spreadOf(p99[0])})
+	return nil
+}
+
+func (p *Part) busyTable(b *bytes.Buffer) {
+	if len(p.Busy) > 0 {
+		head(b, "p99 of "+thousands(p.Busy[0].PageRate)+" pages a second in ms; lower is better", "during the work", "quiet", "ratio", "seconds for the work")
+	}
+	for _, v := range p.Busy {
+		line(b, v.Work, v.P99.String(), v.QuietP99.String(), ratio(v.P99.Median, v.QuietP99.Median), figure(v.Seconds.Median))
+	}
+}
