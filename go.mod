@@ -18,7 +18,7 @@ require (
 	github.com/getkin/kin-openapi v0.152.0 // tests hold the server to its OpenAPI file
 	github.com/go-jose/go-jose/v4 v4.1.9 // the gateway signs ID tokens, and encrypts cookies and codes
 	github.com/go-json-experiment/json v0.0.0-20260820222146-c27c302e5fc3 // strict JSON: a schema, lines of an import, and what our own scanner is tested against
-	github.com/goccy/go-yaml v1.19.2 // configuration and schema files, with the lines of their faults
+	github.com/goccy/go-yaml v1.19.2 // configuration and schema files, with the lines of their faults; yaml/v3 refuses some released ones, such as { file: a?b }
 	github.com/hashicorp/go-hclog v1.6.3 // the logger interface that raft asks for
 	github.com/hashicorp/memberlist v0.7.0 // gossip: which nodes others still hear
 	github.com/hashicorp/raft v1.8.0 // consensus among the replicas of a shard
@@ -40,6 +40,7 @@ require (
 	golang.org/x/net v0.62.0 // public suffixes, by which browsers send the gateway's cookie; HTML and Unicode domains in mail
 	golang.org/x/oauth2 v0.38.0 // the gateway exchanges codes with providers
 	golang.org/x/sys v0.49.0 // memfd_secret, mlock, madvise and prctl
+	golang.org/x/term v0.47.0 // whether a stream is a terminal
 	golang.org/x/text v0.43.0 // files in encodings other than UTF-8, and Unicode's decompositions for search
 	golang.org/x/time v0.16.0 // the rate of a sender of mail
 	pgregory.net/rapid v1.3.0 // property tests that shrink what fails
@@ -93,7 +94,6 @@ require (
 	github.com/sean-/seed v0.0.0-20170313163322-e2103e2c3529 // indirect
 	github.com/tinylib/msgp v1.6.1 // indirect
 	github.com/zeebo/xxh3 v1.1.0 // indirect
-	golang.org/x/term v0.47.0 // indirect
 	golang.org/x/tools v0.51.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
 )

@@ -18,7 +18,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/wait"
+	"cloakroom/internal/test/upuser"
 )
 
 const clusterToken = "cluster-token"
@@ -27,7 +27,7 @@ const clusterToken = "cluster-token"
 type devProcess struct {
 	urls   []string // of the nodes
 	socket string
-	stderr lockedBuffer
+	stderr upuser.Buffer
 }
 
 // startProcess runs dev with that many nodes until the test ends. by is an optional wrapper command.
@@ -76,24 +76,6 @@ func startProcess(t *testing.T, nodes int, by ...string) *devProcess {
 		t.Fatalf("dev said ready for %d of %d nodes\n%s", len(p.urls), nodes, p.stderr.String())
 	}
 	return p
-}
-
-// lockedBuffer collects the output of a process. It is safe for concurrent use.
-type lockedBuffer struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
 }
 
 // control runs a subcommand of dev, which must succeed, and returns its output.
@@ -188,18 +170,7 @@ func (d *depositors) deposit(random *rand.Rand, name, key string) (cloakroom.Pse
 func (d *depositors) await(t *testing.T, more int64) {
 	t.Helper()
 	want := d.acked.Load() + more
-	until(t, fmt.Sprintf("%d deposits are acknowledged", want), func() bool { return d.acked.Load() >= want })
-}
-
-func until(t *testing.T, what string, ask func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for !ask() {
-		if wait.For(ctx, 10*time.Millisecond) != nil {
-			t.Fatalf("gave up waiting until %s", what)
-		}
-	}
+	upuser.Until(t, fmt.Sprintf("%d deposits are acknowledged", want), func() bool { return d.acked.Load() >= want })
 }
 
 // TestNoAcknowledgedDepositIsLost kills and restarts each node in turn while all nodes take deposits. It
@@ -258,7 +229,7 @@ func wantAllDeposits(t *testing.T, n int, c *client.Client, names map[cloakroom.
 	if lost > 0 {
 		t.Errorf("node %d: %d of %d acknowledged deposits are lost", n, lost, len(names))
 	}
-	until(t, fmt.Sprintf("the replicas of node %d hold %d subjects", n, len(names)), func() bool {
+	upuser.Until(t, fmt.Sprintf("the replicas of node %d hold %d subjects", n, len(names)), func() bool {
 		document, err := c.Status(t.Context())
 		if err != nil {
 			t.Fatal(err)

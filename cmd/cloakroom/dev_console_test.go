@@ -15,6 +15,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/internal/test/upuser"
 )
 
 // dial returns a client with the token of dev.
@@ -44,7 +45,7 @@ func TestDevServesOperatorsAcrossAKill(t *testing.T) {
 	api, second := d.dial(d.printed["ready"][0]), d.dial(d.printed["operator"][1])
 	ada, err := api.Deposit(ctx, client.Subject{Fields: client.Fields{"email": client.Text("ada@example.org")}})
 	must(t, err)
-	until(t, "the search finds her", func() bool {
+	upuser.Until(t, "the search finds her", func() bool {
 		_, found, _ := api.FindByEmail(ctx, "ada@example.org")
 		return found
 	})

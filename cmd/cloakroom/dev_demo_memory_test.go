@@ -18,6 +18,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/demo"
 	"cloakroom/internal/test/dumptest"
+	"cloakroom/internal/test/upuser"
 )
 
 // demoShop runs the demo alone in a process, on descriptor 3: demoshop API TOKEN BROWSER-URL.
@@ -91,7 +92,7 @@ func TestDemoServerNeverSeesAName(t *testing.T) {
 	must(t, err)
 	defer socket.Close()
 
-	var traffic, output lockedBuffer
+	var traffic, output upuser.Buffer
 	api := relay(t, strings.TrimPrefix(d.printed["ready"][0], "http://"), &traffic)
 	shop := exec.CommandContext(t.Context(), "demoshop", api, d.printed["token"][0], d.printed["browser"][0])
 	shop.Env = append(os.Environ(), "GOGC=off") // so that its heap keeps all it ever held

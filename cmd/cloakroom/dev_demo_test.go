@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"cloakroom/internal/test/upuser"
 )
 
 // visitor does what the demo's page does. The tests of `make clients` use a real browser.
@@ -152,7 +154,7 @@ func TestDemoRefusesUnauthorizedRequests(t *testing.T) {
 func TestDemoWithAnotherSchema(t *testing.T) {
 	t.Parallel()
 	start := func(field string) visitor {
-		return visitDemo(t, "--schema", writeText(t, t.TempDir(), "schema.json",
+		return visitDemo(t, "--schema", upuser.WriteText(t, t.TempDir(), "schema.json",
 			`{"fields":[{"name":"`+field+`","type":"text","purposes":["display"],"max_retention":"24h"}]}`))
 	}
 	v := start("nickname")

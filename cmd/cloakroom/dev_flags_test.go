@@ -9,8 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
+	"cloakroom/internal/test/upuser"
 )
 
 func TestDevEndsWhenItsInputCloses(t *testing.T) {
@@ -82,7 +83,7 @@ func TestDevEnforcesABudget(t *testing.T) {
 
 func TestDevDeclaresOnlyTheFieldsOfItsSchema(t *testing.T) {
 	t.Parallel()
-	url, stop := startDev(t, "--token", "token", "--people", "3", "--schema", writeText(t, t.TempDir(), "schema.yaml", shopSchema))
+	url, stop := startDev(t, "--token", "token", "--people", "3", "--schema", upuser.WriteText(t, t.TempDir(), "schema.yaml", shopSchema))
 	defer stop()
 	_, out, stderr := runInProcess("token", "--addr", url, "--token-file", "-", "schema", "show")
 	if !strings.Contains(out, "exact, unique") || !strings.Contains(out, "nickname") || strings.Contains(out, "national_id") {

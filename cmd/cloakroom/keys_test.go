@@ -9,19 +9,20 @@ import (
 	"syscall"
 	"testing"
 
-	"cloakroom/cmd/cloakroom/internal/daemon"
+	"cloakroom/cmd/cloakroom/internal/nodecmd"
+	"cloakroom/internal/test/upuser"
 )
 
 func TestUpRotatesItsKeyAndReplacesItsShare(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t)
-	p, share := u.up(), filepath.Join(u.dir, "share")
-	id, first := u.deposit(), u.shell(`cat "my shop/share"`)
+	p, share := u.Up(), filepath.Join(u.Dir, "share")
+	id, first := u.deposit(), u.Shell(`cat "my shop/share"`)
 	const operator = ` --token-file "my shop/operator.token"`
 	const replace = `cloakroom keys rekey --replace --share-file "my shop/share"` + operator
 	want := func(lines string, texts ...string) {
 		t.Helper()
-		out := u.shell(lines)
+		out := u.Shell(lines)
 		for _, text := range texts {
 			if !strings.Contains(out, text) {
 				t.Errorf("%s: no %q in:\n%s", lines, text, out)
@@ -31,21 +32,21 @@ func TestUpRotatesItsKeyAndReplacesItsShare(t *testing.T) {
 	want("cloakroom keys rotate --wait"+operator, "epoch 2", "none is under way")
 	want(`cloakroom keys confirm-share < "my shop/share"`, "No new shares wait", "since the cluster was founded")
 	want(`echo age-encryption.org/v1 | cloakroom unseal --share-file - 2>&1 || true`, "still encrypted", "--share-file -")
-	fingerprint := regexp.MustCompile(`fingerprint (\w+)`).FindStringSubmatch(u.shell("cloakroom keys show" + operator))[1]
+	fingerprint := regexp.MustCompile(`fingerprint (\w+)`).FindStringSubmatch(u.Shell("cloakroom keys show" + operator))[1]
 	want(replace, "holds the new share", "as long as you keep backups")
 	want(`cat "my shop"/share.old-`+fingerprint, first)
-	p.end(syscall.SIGKILL)
+	p.End(syscall.SIGKILL)
 
 	// The command has stopped before it could move the new share into place.
 	must(t, os.Rename(share, share+".new"))
 	must(t, os.WriteFile(share, []byte(first), 0o600))
-	p = u.up()
-	u.await(p, "a share file is ignored")
+	p = u.Up()
+	u.Await(p, "a share file is ignored")
 	want(replace+" --json", `"old_file"`)
 	want("cloakroom keys show --wait --json"+operator, `"lowest_epoch": 3`)
-	p.end(syscall.SIGKILL)
+	p.End(syscall.SIGKILL)
 
-	u.up()
+	u.Up()
 	u.resolves(id, "")
 	want(`cloakroom keys confirm-share < "my shop/share"`, "in force since 2")
 	want(`cat "my shop"/share.old-`+fingerprint+` | cloakroom keys confirm-share 2>&1 || echo "code $?"`, "replaced", "code ")
@@ -65,24 +66,24 @@ func TestUpGetsNewKeysAsTheManualSays(t *testing.T) {
 	_, section, _ := strings.Cut(strings.ReplaceAll(string(page), "cloakroom-data", "'my shop'"), "### New keys for one node")
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, 4)
 	u := newUpUser(t)
-	p := u.up()
-	id, old := u.deposit(), u.shell("cat 'my shop/share'")
-	start := func(block string) *upProcess {
-		p.end(syscall.SIGTERM)
+	p := u.Up()
+	id, old := u.deposit(), u.Shell("cat 'my shop/share'")
+	start := func(block string) *upuser.Program {
+		p.End(syscall.SIGTERM)
 		before, flags, _ := strings.Cut(block, "cloakroom up 'my shop'")
-		u.shell(before)
-		return u.start(strings.Fields(flags)...)
+		u.Shell(before)
+		return u.Start(strings.Fields(flags)...)
 	}
 	p = start(blocks[0][1])
-	until(t, "the node is sealed", func() bool {
-		return strings.Contains(u.shell(`CLOAKROOM_TOKEN_FILE= cloakroom status --addr "$CLOAKROOM_OPERATOR_ADDR" 2>&1 || true`), "shares given")
+	upuser.Until(t, "the node is sealed", func() bool {
+		return strings.Contains(u.Shell(`CLOAKROOM_TOKEN_FILE= cloakroom status --addr "$CLOAKROOM_OPERATOR_ADDR" 2>&1 || true`), "shares given")
 	})
-	u.shell(blocks[1][1])
-	u.ready(start(blocks[2][1]))
-	u.shell(blocks[3][1])
+	u.Shell(blocks[1][1])
+	u.Ready(start(blocks[2][1]))
+	u.Shell(blocks[3][1])
 	u.resolves(id, "")
-	u.shell("cloakroom health --wait --token-file 'my shop/operator.token'")
-	if list := u.shell("cloakroom principals list --token-file 'my shop/access.token' | grep app-2"); !strings.Contains(list, daemon.AppBudget) || u.shell("cat share.old") != old {
+	u.Shell("cloakroom health --wait --token-file 'my shop/operator.token'")
+	if list := u.Shell("cloakroom principals list --token-file 'my shop/access.token' | grep app-2"); !strings.Contains(list, nodecmd.AppBudget) || u.Shell("cat share.old") != old {
 		t.Errorf("the budget or the old share is lost: %s", list)
 	}
 }

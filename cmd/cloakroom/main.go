@@ -15,9 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/failure"
+	"cloakroom/cmd/internal/failure"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 	"cloakroom/internal/kdf"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"cloakroom/cmd/cloakroom/internal/wholefile"
+	"cloakroom/internal/wholefile"
 )
 
 // manCommand returns the command that writes the manual pages. Cobra's own generator would add two modules.

@@ -17,9 +17,10 @@ import (
 	"time"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 	"cloakroom/internal/test/ports"
+	"cloakroom/internal/test/upuser"
 	"cloakroom/node"
 	"cloakroom/node/folder"
 	"cloakroom/securemem"
@@ -89,11 +90,11 @@ func freePort(t *testing.T) string {
 }
 
 // start runs the node in this process, as `node run` does, until stop.
-func (f *testNode) start(t *testing.T) (log *lockedBuffer, stop func() int) {
+func (f *testNode) start(t *testing.T) (log *upuser.Buffer, stop func() int) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	out, in := io.Pipe()
-	log = &lockedBuffer{}
+	log = &upuser.Buffer{}
 	env := &cli.Env{In: strings.NewReader(""), Out: in, Err: log, KeepDumpable: true}
 	args := []string{"node", "run", "--config", f.config}
 	ended := make(chan int, 1)
@@ -249,7 +250,7 @@ func TestTwoProcessesOnOneFolder(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	f := initNode(t, "")
 	f.start(t)
-	env := &cli.Env{In: strings.NewReader(""), Out: io.Discard, Err: &lockedBuffer{}, KeepDumpable: true}
+	env := &cli.Env{In: strings.NewReader(""), Out: io.Discard, Err: &upuser.Buffer{}, KeepDumpable: true}
 	args := []string{"node", "run", "--config", f.config}
 	if err := execute(t.Context(), env, connect.NewDialer(env), args); !errors.Is(err, folder.ErrTaken) {
 		t.Errorf("got %v", err)
@@ -265,7 +266,7 @@ func TestAMalformedJoinToken(t *testing.T) {
 	if err := os.WriteFile(token, []byte("cloakroom-join-1.c2VjcmV0\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	log := &lockedBuffer{}
+	log := &upuser.Buffer{}
 	env := &cli.Env{In: strings.NewReader(""), Out: io.Discard, Err: log, KeepDumpable: true}
 	args := []string{"node", "run", "--config", f.config, "--join-token-file", token}
 	code := run(t.Context(), env, args)

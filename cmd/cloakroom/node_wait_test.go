@@ -13,7 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/test/upuser"
 	"cloakroom/internal/wait"
 )
 
@@ -21,7 +22,7 @@ import (
 type emptyNode struct {
 	t                           *testing.T
 	config, data, api, operator string
-	log                         lockedBuffer
+	log                         upuser.Buffer
 }
 
 func startEmpty(t *testing.T, name string) *emptyNode {

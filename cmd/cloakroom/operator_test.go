@@ -16,8 +16,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/daemon"
+	"cloakroom/cmd/internal/daemon"
+	"cloakroom/internal/connect"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/operator"

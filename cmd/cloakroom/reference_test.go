@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 var update = flag.Bool("update", false, "write docs/reference/commands.md")

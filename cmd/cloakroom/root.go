@@ -11,17 +11,17 @@ import (
 	"cloakroom/cmd/cloakroom/internal/accesscmd"
 	"cloakroom/cmd/cloakroom/internal/auditcmd"
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
-	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/clustercmd"
-	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/console"
-	"cloakroom/cmd/cloakroom/internal/daemon"
 	"cloakroom/cmd/cloakroom/internal/datacmd"
 	"cloakroom/cmd/cloakroom/internal/dev"
 	"cloakroom/cmd/cloakroom/internal/gatewaycmd"
 	"cloakroom/cmd/cloakroom/internal/keyscmd"
+	"cloakroom/cmd/cloakroom/internal/nodecmd"
 	"cloakroom/cmd/cloakroom/internal/privacycmd"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
+	"cloakroom/cmd/cloakroom/internal/uicmd"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 	"cloakroom/node"
 )
 
@@ -48,8 +48,8 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 	}
 	dialer.AddFlags(root)
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if .Runnable}}", "{{if and .Runnable (not .Annotations.group)}}", 1))
-	root.AddCommand(dev.Command(env, dialer), schemacmd.Command(env, dialer), backupcmd.Command(env, dialer), console.Command(env, dialer),
-		gatewaycmd.Command(env, dialer, daemon.GatewayCommand(env, dialer)), versionCommand(env), manCommand(root))
+	root.AddCommand(dev.Command(env, dialer), schemacmd.Command(env, dialer), backupcmd.Command(env, dialer), uicmd.Command(env, dialer),
+		gatewaycmd.Command(env, dialer), versionCommand(env), manCommand(root))
 	root.AddCommand(slices.Concat(
 		datacmd.Commands(env, dialer),
 		privacycmd.Commands(env, dialer),
@@ -57,7 +57,7 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 		auditcmd.Commands(env, dialer),
 		clustercmd.Commands(env, dialer),
 		keyscmd.Commands(env, dialer),
-		daemon.Commands(env, dialer),
+		nodecmd.Commands(env, dialer),
 	)...)
 	cli.AcceptDays(root)
 	root.SetFlagErrorFunc(cli.ExplainFlagError)

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"cloakroom/client/clienttest"
-	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/internal/cli"
 )
 
 // Real nodes do not give these answers on demand.

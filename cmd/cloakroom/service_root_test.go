@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/internal/cli"
 	"cloakroom/internal/osfile"
 )
 

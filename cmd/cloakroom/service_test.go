@@ -16,8 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
+	"cloakroom/internal/test/upuser"
 	"cloakroom/internal/wait"
 )
 
@@ -27,7 +28,7 @@ type service struct {
 	cmd      *exec.Cmd
 	socket   net.PacketConn
 	heard    string
-	out, log lockedBuffer
+	out, log upuser.Buffer
 }
 
 // service prepares a service without a home folder.

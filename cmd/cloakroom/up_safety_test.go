@@ -10,20 +10,21 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/test/upuser"
 )
 
 // awaitBackup waits until the newest backup in a folder has that many people.
 func (u *upUser) awaitBackup(folder string, people int) {
 	u.Helper()
-	until(u.T, fmt.Sprint("a backup has ", people), func() bool {
-		return strings.Contains(u.shell("cloakroom backup verify "+folder+" || true"), fmt.Sprintf(" %d people", people))
+	upuser.Until(u.T, fmt.Sprint("a backup has ", people), func() bool {
+		return strings.Contains(u.Shell("cloakroom backup verify "+folder+" || true"), fmt.Sprintf(" %d people", people))
 	})
 }
 
 // saver returns the ID of the child process that saves the backups.
-func (u *upUser) saver(p *upProcess) (pid int) {
-	until(u.T, "up has a child", func() bool {
+func (u *upUser) saver(p *upuser.Program) (pid int) {
+	upuser.Until(u.T, "up has a child", func() bool {
 		files, _ := filepath.Glob("/proc/[0-9]*/status")
 		for _, file := range files {
 			if text, _ := os.ReadFile(file); strings.Contains(string(text), fmt.Sprintf("\nPPid:\t%d\n", p.Process.Pid)) {
@@ -45,7 +46,7 @@ func TestUpRefusesBackupsThatCannotWork(t *testing.T) {
 		"--backup-max-age":  {"--backup-to", "b", "--backup-max-age", "30"},
 		"name a new folder": {"--backup-to", "b/", "--restore", "b"},
 	} {
-		u.refused(u.start(args...), cli.ExitUsage, want)
+		u.Refused(u.Start(args...), cli.ExitUsage, want)
 		u.isEmpty()
 	}
 }
@@ -56,40 +57,40 @@ func TestASafeNodeSavesAndIsRestoredFromBeforeAMistake(t *testing.T) {
 	}
 	t.Parallel()
 	u := newUpUser(t)
-	p := u.up()
-	u.await(p, "runs without --safe")
+	p := u.Up()
+	u.Await(p, "runs without --safe")
 	ada, erased := u.deposit(), u.deposit()
-	p.end(syscall.SIGTERM)
+	p.End(syscall.SIGTERM)
 
-	p = u.up("--safe", "--backup-to", "backups", "--backup-every", "1s")
+	p = u.Up("--safe", "--backup-to", "backups", "--backup-every", "1s")
 	u.awaitBackup("backups", 2)
-	u.shell("if cloakroom erase " + ada + "; then false; fi; grep keep 'my shop/node.yaml'")
-	u.shell("cloakroom principals update app --change-budget 777/1h --token-file 'my shop/access.token' --timeout 2s || true") // the command would wait for an old lease to expire
+	u.Shell("if cloakroom erase " + ada + "; then false; fi; grep keep 'my shop/node.yaml'")
+	u.Shell("cloakroom principals update app --change-budget 777/1h --token-file 'my shop/access.token' --timeout 2s || true") // the command would wait for an old lease to expire
 	must(t, syscall.Kill(u.saver(p), syscall.SIGKILL))
-	u.await(p, "starts again")
+	u.Await(p, "starts again")
 	child := u.saver(p)
-	p.end(syscall.SIGKILL)
-	until(t, "the child has ended", func() bool {
+	p.End(syscall.SIGKILL)
+	upuser.Until(t, "the child has ended", func() bool {
 		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", child))
 		return len(text) == 0
 	})
 
-	u.shell("mv backups disk; mkdir backups")
-	p = u.up()
-	u.await(p, "may not be mounted")
+	u.Shell("mv backups disk; mkdir backups")
+	p = u.Up()
+	u.Await(p, "may not be mounted")
 	before := time.Now().Format(time.RFC3339Nano)
-	u.shell(`echo '{"email":"oops@example.org"}' | cloakroom deposit --id ` + ada + "; cloakroom erase --token-file 'my shop/auditor.token' " + erased)
-	u.shell("rmdir backups; mv disk backups")
-	u.await(p, "many people were changed or erased after it")
-	p.end(syscall.SIGKILL)
+	u.Shell(`echo '{"email":"oops@example.org"}' | cloakroom deposit --id ` + ada + "; cloakroom erase --token-file 'my shop/auditor.token' " + erased)
+	u.Shell("rmdir backups; mv disk backups")
+	u.Await(p, "many people were changed or erased after it")
+	p.End(syscall.SIGKILL)
 
-	u.shell("mv 'my shop' lost")
-	p = u.up("--restore", "backups", "--before", before, "--share-file", "lost/share", "--accept-unknown-erasures", "--safe", "--backup-to", "new")
-	u.await(p, "only 1 people")
-	u.await(p, "people=1 ")
+	u.Shell("mv 'my shop' lost")
+	p = u.Up("--restore", "backups", "--before", before, "--share-file", "lost/share", "--accept-unknown-erasures", "--safe", "--backup-to", "new")
+	u.Await(p, "only 1 people")
+	u.Await(p, "people=1 ")
 	u.resolves(ada, "")
 	u.awaitBackup("new", 1)
-	if got := u.shell("cloakroom principals list --json --token-file 'my shop/access.token'"); strings.Count(got, `"777/1h"`) < 2 {
+	if got := u.Shell("cloakroom principals list --json --token-file 'my shop/access.token'"); strings.Count(got, `"777/1h"`) < 2 {
 		t.Errorf("the operator's budget is gone:\n%s", got)
 	}
 }
@@ -103,9 +104,9 @@ func TestTheRecipeEndsAllOlderBackups(t *testing.T) {
 	must(t, err)
 	_, section, _ := strings.Cut(string(page), "### End all older backups")
 	u := newUpUser(t)
-	u.shell(u.ready(u.start("--safe", "--backup-to", "backups", "--backup-every", "1s")))
+	u.Shell(u.Ready(u.Start("--safe", "--backup-to", "backups", "--backup-every", "1s")))
 	u.awaitBackup("backups", 1)
-	u.shell("cp $(ls backups/*.tar | tail -1) stray.tar")
-	u.shell(strings.NewReplacer("cloakroom-data", "'my shop'", "/mnt/", "").Replace(strings.Split(section, "```")[1]))
+	u.Shell("cp $(ls backups/*.tar | tail -1) stray.tar")
+	u.Shell(strings.NewReplacer("cloakroom-data", "'my shop'", "/mnt/", "").Replace(strings.Split(section, "```")[1]))
 	u.fails("cloakroom backup verify stray.tar --share-file 'my shop'/share*", "opens with the shares")
 }

@@ -68,7 +68,7 @@ func (r *release) libraries(source, system, arch string, info *debug.BuildInfo) 
 	return libraries, nil
 }
 
-const consoleFolder = "cmd/cloakroom/internal/console"
+const consoleFolder = "console"
 
 // litVersion finds the version under which lit-html registers itself in a page.
 var litVersion = regexp.MustCompile(`litHtmlVersions[^"]{0,40}"(\d+\.\d+\.\d+)"`)
@@ -139,11 +139,12 @@ func recognize(texts folder) []string {
 
 func notices(libraries []library) []byte {
 	out := []byte(`The program cloakroom contains Go's standard library and the Go modules below,
-unchanged. "go mod download MODULE@VERSION" fetches the source code of a module.
+unchanged. The program cloakroom-node contains some of them.
+"go mod download MODULE@VERSION" fetches the source code of a module.
 `)
 	for _, l := range libraries {
 		if l.npm {
-			out = fmt.Appendf(out, "Its console contains the npm package %s.\n", l.Path)
+			out = fmt.Appendf(out, "The console contains the npm package %s.\n", l.Path)
 		}
 	}
 	for _, l := range libraries {

@@ -16,9 +16,9 @@ import (
 	"unicode/utf8"
 
 	"cloakroom"
-	"cloakroom/cmd/cloakroom/internal/wholefile"
 	"cloakroom/cmd/cloakroom/rows"
 	"cloakroom/internal/osfile"
+	"cloakroom/internal/wholefile"
 )
 
 // Journal is the map: a CSV file of keys and pseudonyms that lets a second run skip the stored rows.

@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"cloakroom/cmd/cloakroom/internal/wholefile"
+	"cloakroom/internal/wholefile"
 )
 
 // The seed file, format 1, is one line of text:

@@ -51,3 +51,13 @@ func TestFaultsOfVariablesAndNames(t *testing.T) {
 		}
 	}
 }
+
+func TestClusterJoinReplacesTheNamesOfTheAPI(t *testing.T) {
+	f, err := nodefile.Parse("n.yaml", []byte("node: { name: n1, data: d }\napi: { tls: internal, names: all }\ncluster: { advertise: \"n1:9\", join: \"peers:7\" }\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := f.JoinNames(); !slices.Equal(got, []string{"peers:7"}) {
+		t.Errorf("got %v", got)
+	}
+}

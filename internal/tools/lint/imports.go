@@ -60,7 +60,7 @@ var allowed = map[string][]string{
 	"bench/load":        {},
 	"bench/server":      {},
 	"bench/cmd":         {"bench"},
-	"cmd/cloakroom":     {"node", "internal/kdf", "cmd/cloakroom/internal/*"},
+	"cmd/cloakroom":     {"node", "internal/kdf", "internal/cli", "internal/connect", "internal/wholefile", "cmd/internal/failure", "cmd/cloakroom/internal/*"},
 
 	// These get a node into its cluster. Each imports only those above it.
 	"node/internal/self":       {"cluster", "cluster/directory", "node/audit", "node/folder", "node/stage", "securemem"},
@@ -94,36 +94,41 @@ var allowed = map[string][]string{
 	"cmd/cloakroom/health":   {"internal/sysapi"},
 	"cmd/cloakroom/values":   {},
 	"cmd/cloakroom/rows":     {"", "cmd/cloakroom/charset", "cmd/cloakroom/internal/xlsx"},
-	"cmd/cloakroom/importer": {"", "client", "client/sealed", "cmd/cloakroom/rows", "cmd/cloakroom/values", "cmd/cloakroom/internal/wholefile", "internal/idtext", "internal/jsonscan"},
+	"cmd/cloakroom/importer": {"", "client", "client/sealed", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/wholefile", "internal/idtext", "internal/jsonscan"},
 	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset", "internal/idtext"},
 
-	"cmd/cloakroom/internal/daemon":    command("node", "cluster/disk", "cmd/cloakroom/charset", "securemem", "cmd/cloakroom/internal/wholefile", "client", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/schemafile", "cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi"),
-	"cmd/cloakroom/internal/demo":      {"", "client"}, // an example, so only public packages
-	"cmd/cloakroom/internal/wholefile": {},
-	"cmd/cloakroom/internal/xlsx":      {},
+	"cmd/cloakroom-node":                 {"cmd/internal/*", "internal/cli", "internal/connect", "internal/kdf", "node"},
+	"cmd/internal/daemon":                command("node", "cmd/internal/failure", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi"),
+	"cmd/cloakroom/internal/nodecmd":     command("node", "cluster/disk", "securemem", "cmd/internal/daemon", "cmd/cloakroom/charset", "cmd/cloakroom/nodefile", "cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/schemafile", "internal/wholefile"),
+	"cmd/cloakroom/internal/progressbar": {"internal/cli"},
+	"cmd/cloakroom/internal/demo":        {"", "client"}, // an example, so only public packages
+	"internal/wholefile":                 {},
+	"cmd/cloakroom/internal/xlsx":        {},
 
-	"cmd/cloakroom/internal/backupstore": {"cmd/cloakroom/internal/wholefile", "internal/backup", "node"},
+	"cmd/cloakroom/internal/backupstore": {"internal/wholefile", "internal/backup", "node"},
 
-	"cmd/cloakroom/internal/gateway":      {"", "client", "cluster/directory", "cmd/cloakroom/charset", "cmd/cloakroom/internal/mailtemplate", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/elements", "internal/problem"}, // the directory only for the syntax of budgets
-	"cmd/cloakroom/internal/mailtemplate": {""},
-	"cmd/cloakroom/internal/changelist":   {"client", "cmd/cloakroom/charset", "internal/idtext"},
-	"cmd/cloakroom/internal/schemafile":   {"", "client", "cmd/cloakroom/charset", "internal/kdf"},
+	"gateway":                           {"", "client", "cluster/directory", "cmd/cloakroom/charset", "gateway/internal/mailtemplate", "internal/wholefile", "cmd/cloakroom/nodefile", "internal/elements", "internal/problem"}, // the directory only for the syntax of budgets
+	"gateway/internal/mailtemplate":     {""},
+	"cmd/cloakroom/internal/changelist": {"client", "cmd/cloakroom/charset", "internal/idtext"},
+	"cmd/cloakroom/internal/schemafile": {"", "client", "cmd/cloakroom/charset", "internal/kdf"},
 
-	"cmd/cloakroom/internal/cli":        {"client", "", "cmd/cloakroom/charset", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/values"},
-	"cmd/cloakroom/internal/connect":    command("client", "cmd/cloakroom/internal/wholefile", "", "cmd/cloakroom/charset", "cmd/cloakroom/internal/cli", "internal/idtext", "internal/sysapi"),
-	"cmd/cloakroom/internal/failure":    {"", "client", "cmd/cloakroom/importer", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/connect", "cmd/cloakroom/nodefile", "internal/problem", "node"},
-	"cmd/cloakroom/internal/clustercmd": command("cmd/cloakroom/health", "cmd/cloakroom/internal/connect", "internal/problem", "node", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/nodefile", "internal/sysapi"),
-	"cmd/cloakroom/internal/console":    command("cmd/cloakroom/health", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/privacycmd", "cmd/cloakroom/internal/clustercmd", "internal/actions", "internal/problem"),
+	"internal/cli":                      {"client", "", "cmd/cloakroom/charset", "internal/wholefile", "cmd/cloakroom/values"},
+	"internal/connect":                  command("client", "internal/wholefile", "", "cmd/cloakroom/charset", "internal/cli", "internal/idtext", "internal/sysapi"),
+	"cmd/internal/failure":              {"", "client", "cmd/cloakroom/importer", "internal/cli", "internal/connect", "cmd/cloakroom/nodefile", "internal/problem", "node"},
+	"cmd/cloakroom/internal/clustercmd": command("cmd/cloakroom/health", "internal/probe", "internal/problem", "node", "cmd/internal/failure", "internal/wholefile", "cmd/cloakroom/nodefile", "internal/sysapi"),
+	"cmd/cloakroom/internal/uicmd":      command("console", "cmd/internal/failure", "cmd/cloakroom/internal/privacycmd"),
+	"console":                           {"", "client", "cmd/cloakroom/health", "internal/cli", "internal/connect", "internal/idtext", "internal/probe", "internal/problem"},
+	"internal/probe":                    {"", "client", "cmd/cloakroom/health", "internal/connect", "internal/problem", "node"},
 
-	"cmd/cloakroom/internal/datacmd":    command("client/sealed", "internal/kdf", "internal/problem", "cmd/cloakroom/charset", "cmd/cloakroom/exporter", "cmd/cloakroom/importer", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/wholefile", "cmd/cloakroom/rows", "cmd/cloakroom/values"),
+	"cmd/cloakroom/internal/datacmd":    command("client/sealed", "internal/kdf", "internal/problem", "cmd/cloakroom/charset", "cmd/cloakroom/exporter", "cmd/cloakroom/importer", "cmd/cloakroom/internal/schemacmd", "internal/wholefile", "cmd/cloakroom/rows", "cmd/cloakroom/values"),
 	"cmd/cloakroom/internal/schemacmd":  command("cmd/cloakroom/charset", "cmd/cloakroom/internal/schemafile", "internal/kdf"),
 	"cmd/cloakroom/internal/privacycmd": command("cmd/cloakroom/charset", "cmd/cloakroom/internal/datacmd"),
-	"cmd/cloakroom/internal/accesscmd":  command("cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/internal/wholefile"),
+	"cmd/cloakroom/internal/accesscmd":  command("cmd/cloakroom/internal/keyscmd", "internal/wholefile"),
 	"cmd/cloakroom/internal/auditcmd":   command("cmd/cloakroom/internal/changelist", "cmd/cloakroom/charset", "node/audit"),
 	"cmd/cloakroom/internal/backupcmd":  command("cmd/cloakroom/internal/changelist", "internal/sysapi", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/nodefile", "internal/backup", "node"),
-	"cmd/cloakroom/internal/gatewaycmd": command("cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/schemafile", "cmd/cloakroom/internal/wholefile"),
-	"cmd/cloakroom/internal/keyscmd":    command("cmd/cloakroom/internal/connect", "cmd/cloakroom/internal/wholefile", "internal/sysapi", "securemem/recovery"),
-	"cmd/cloakroom/internal/dev":        command("cmd/cloakroom/internal/console", "cmd/cloakroom/internal/demo", "cmd/cloakroom/internal/failure", "cmd/cloakroom/internal/daemon", "cmd/cloakroom/internal/wholefile", "internal/elements", "internal/people", "node"),
+	"cmd/cloakroom/internal/gatewaycmd": command("gateway", "cmd/internal/daemon", "cmd/cloakroom/systemd", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/schemafile", "internal/wholefile"),
+	"cmd/cloakroom/internal/keyscmd":    command("internal/connect", "internal/wholefile", "internal/sysapi", "securemem/recovery"),
+	"cmd/cloakroom/internal/dev":        command("console", "cmd/cloakroom/internal/nodecmd", "cmd/cloakroom/internal/privacycmd", "cmd/cloakroom/internal/demo", "cmd/internal/failure", "cmd/internal/daemon", "internal/wholefile", "internal/elements", "internal/people", "node"),
 
 	"deploy/pack": {}, // a module of its own
 
@@ -140,6 +145,7 @@ var allowed = map[string][]string{
 	"internal/people":         {""},
 	"internal/tools/changed":  {},
 	"internal/collector":      {},
+	"internal/test/upuser":    {"internal/test/ports"},
 	"internal/test/ports":     {},
 	"internal/plainhttp":      {},
 	"internal/kdf":            {},
@@ -161,7 +167,7 @@ var allowed = map[string][]string{
 
 // command returns what every package of commands may import, and more.
 func command(more ...string) []string {
-	return append(more, "", "client", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/connect", "internal/idtext")
+	return append(more, "", "client", "internal/cli", "internal/connect", "internal/idtext", "cmd/cloakroom/internal/progressbar")
 }
 
 // forAll are the packages that every other package may import.
@@ -233,17 +239,17 @@ var owners = map[string][]string{
 	"github.com/awnumar/memguard":              {"securemem"}, // one failed mlock purges every secret of the process
 	"github.com/brianvoe/gofakeit/v7":          {"internal/people", "bench"},
 	"github.com/cloudflare/circl":              {"securemem/recovery"},
-	"github.com/coreos/go-oidc/v3":             {"cmd/cloakroom/internal/gateway", "test"}, // no node parses what a provider or a visitor sends
-	"github.com/go-jose/go-jose/v4":            {"cmd/cloakroom/internal/gateway", "test"},
-	"golang.org/x/oauth2":                      {"cmd/cloakroom/internal/gateway", "test"},
-	"golang.org/x/net":                         {"cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/mailtemplate", "test"},
-	"github.com/emersion/go-message":           {"cmd/cloakroom/internal/mailtemplate", "test"},
-	"github.com/emersion/go-sasl":              {"cmd/cloakroom/internal/gateway", "test"},
-	"github.com/emersion/go-smtp":              {"cmd/cloakroom/internal/gateway", "test"},
-	"go.yaml.in/yaml/v3":                       {"cmd/cloakroom/internal/gateway", "cmd/cloakroom/nodefile"},
+	"github.com/coreos/go-oidc/v3":             {"gateway", "test"}, // no node parses what a provider or a visitor sends
+	"github.com/go-jose/go-jose/v4":            {"gateway", "test"},
+	"golang.org/x/oauth2":                      {"gateway", "test"},
+	"golang.org/x/net":                         {"gateway", "gateway/internal/mailtemplate", "test"},
+	"github.com/emersion/go-message":           {"gateway/internal/mailtemplate", "test"},
+	"github.com/emersion/go-sasl":              {"gateway", "test"},
+	"github.com/emersion/go-smtp":              {"gateway", "test"},
+	"go.yaml.in/yaml/v3":                       {"gateway", "cmd/cloakroom/internal/nodecmd"},
 	"github.com/dgraph-io/ristretto/v2":        {"node/subjects/internal/access"},
 	"github.com/getkin/kin-openapi":            {"internal/test/described", "internal/tools/surface"},
-	"github.com/go-json-experiment/json":       {"node/subjects/internal/scan", "node/subjects/internal/schema", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom/internal/gateway", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},
+	"github.com/go-json-experiment/json":       {"node/subjects/internal/scan", "node/subjects/internal/schema", "node/api", "node/operator", "node/record", "client", "gateway", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},
 	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile", "cmd/cloakroom/internal/schemafile", "test"},
 	"github.com/hashicorp/go-hclog":            {"cluster/replica"},
 	"github.com/hashicorp/memberlist":          {"cluster/gossip"}, // gossip gives only hints, and no other package may rely on it
@@ -253,19 +259,20 @@ var owners = map[string][]string{
 	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal"},     // only these two know how replicas agree and what they store
 	"github.com/minio/minio-go/v7":             {"cmd/cloakroom/internal/backupstore"}, // no node calls S3
 	"github.com/nyaruka/phonenumbers":          {"cmd/cloakroom/values", "internal/phone"},
-	"github.com/prometheus/client_golang":      {"node/metrics", "cmd/cloakroom/internal/gateway"},
+	"github.com/prometheus/client_golang":      {"node/metrics", "gateway"},
 	"github.com/prometheus/procfs":             {"bench/server"},
 	"github.com/rogpeppe/go-internal":          {"test"},
 	"github.com/santhosh-tekuri/jsonschema/v6": {"client", "test"},
-	"github.com/spf13/cobra":                   {"cmd/cloakroom", "cmd/cloakroom/internal/*"},
-	"github.com/spf13/pflag":                   {"cmd/cloakroom/internal/auditcmd", "cmd/cloakroom/internal/cli", "cmd/cloakroom/internal/console"},
-	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/cli", "bench"},
-	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/internal/mailtemplate", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/unicode15", "node/internal/fold", "node/internal/search", "bench"},
+	"github.com/spf13/cobra":                   {"cmd/cloakroom", "cmd/cloakroom-node", "cmd/cloakroom/internal/*", "cmd/internal/*", "internal/cli", "internal/connect"},
+	"github.com/spf13/pflag":                   {"cmd/cloakroom/internal/auditcmd", "internal/cli", "cmd/cloakroom/internal/uicmd"},
+	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/progressbar", "bench"},
+	"golang.org/x/text":                        {"cmd/cloakroom/charset", "gateway/internal/mailtemplate", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/unicode15", "node/internal/fold", "node/internal/search", "bench"},
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "internal/kdf", "securemem/keyring", "test"},
 	"golang.org/x/mod":                         {"deploy/pack", "internal/tools/lint", "test"},
-	"golang.org/x/sys":                         {"securemem", "internal/kdf", "cluster/disk", "cmd/cloakroom/systemd", "cmd/cloakroom/internal/daemon", "cmd/cloakroom/internal/wholefile", "node", "node/api", "bench/load", "internal/test/dumptest", "internal/test/hosts", "internal/idtext", "internal/osfile", "test"},
-	"golang.org/x/time":                        {"cmd/cloakroom/internal/gateway"},
+	"golang.org/x/sys":                         {"securemem", "internal/kdf", "cluster/disk", "cmd/cloakroom/systemd", "cmd/internal/daemon", "cmd/cloakroom/internal/gatewaycmd", "cmd/cloakroom/internal/nodecmd", "internal/wholefile", "node", "node/api", "bench/load", "internal/test/dumptest", "internal/test/hosts", "internal/idtext", "internal/osfile", "test"},
+	"golang.org/x/term":                        {"internal/cli"},
+	"golang.org/x/time":                        {"gateway"},
 	"pgregory.net/rapid":                       {"test"},
 
 	"github.com/BurntSushi/toml":             {"deploy/pack"},

@@ -47,7 +47,7 @@ func TestProgram(t *testing.T) {
 			t.Fatal(err)
 		}
 		folders, _ := filepath.Glob(filepath.Join(root, "cmd/cloakroom/internal/*")) // the pattern is valid
-		outputs, err := surface.Outputs(append(folders, filepath.Join(root, "cmd/cloakroom")), withJSON, load)
+		outputs, err := surface.Outputs(append(folders, filepath.Join(root, "cmd/cloakroom"), filepath.Join(root, "cmd/internal/daemon")), withJSON, load)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -53,6 +54,9 @@ func (s *Source) inPackage(dir string, visit func(ast.Node)) {
 	}
 }
 
+// programFolders hold the commands and servers of the programs.
+var programFolders = []string{"cmd/", "console/", "gateway/", "internal/cli/", "internal/connect/"}
+
 // Environment lists the variables that the program reads.
 func (s *Source) Environment() []string {
 	lines := map[string]bool{}
@@ -68,7 +72,8 @@ func (s *Source) Environment() []string {
 		}
 	}
 	for _, file := range s.files {
-		if strings.HasPrefix(s.fset.Position(file.Package).Filename, "cmd/cloakroom/") {
+		name := s.fset.Position(file.Package).Filename
+		if slices.ContainsFunc(programFolders, func(folder string) bool { return strings.HasPrefix(name, folder) }) {
 			for node := range ast.Preorder(file) {
 				note(node)
 			}

@@ -13,11 +13,11 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/wholefile"
 	"cloakroom/internal/actions"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/wholefile"
 )
 
 func createCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

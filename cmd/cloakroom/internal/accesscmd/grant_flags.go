@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/internal/actions"
+	"cloakroom/internal/cli"
 )
 
 // grantFlags adds the flags that describe a grant. applyRoles adds the actions of each --role to the

@@ -15,8 +15,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 // Commands returns the commands that decide who may do what.

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/keyscmd"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 func reinstateCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

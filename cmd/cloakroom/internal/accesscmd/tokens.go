@@ -13,8 +13,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 // tokenCommands returns the subcommands of `principals` that replace bearer tokens.

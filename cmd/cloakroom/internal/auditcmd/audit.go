@@ -18,8 +18,8 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/charset"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 	"cloakroom/node/audit"
 )
 

@@ -10,8 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/cmd/cloakroom/internal/backupstore"
-	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/cmd/cloakroom/internal/progressbar"
 	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/internal/cli"
 	"cloakroom/node"
 )
 
@@ -71,7 +72,7 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, config, cluste
 	for _, warning := range file.Warnings {
 		fmt.Fprintf(env.Err, "warning: %s\n", warning)
 	}
-	cfg := node.RestoreConfig{Folder: file.Node.Data, Name: file.Node.Name, Cluster: cluster, Progress: cli.ProgressBar(env.Err, "parts copied")}
+	cfg := node.RestoreConfig{Folder: file.Node.Data, Name: file.Node.Name, Cluster: cluster, Progress: progressbar.New(env.Err, "parts copied")}
 	if err := ChooseSources(ctx, env, &cfg, args, before); err != nil {
 		return err
 	}

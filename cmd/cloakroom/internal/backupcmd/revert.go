@@ -16,8 +16,9 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/changelist"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/progressbar"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 	"cloakroom/internal/sysapi"
 )
 
@@ -131,7 +132,7 @@ func (r *reverter) run(ctx context.Context, server *client.Client, source backup
 	for part := range slices.Chunk(r.people, sysapi.MaxReverted) {
 		r.order.Parts = append(r.order.Parts, sysapi.DamageHash(part))
 	}
-	bar := &sentBar{show: cli.ProgressBar(r.env.Err, "KiB of the backup checked"), total: a.PeopleBytes() * int64(len(r.order.Parts))}
+	bar := &sentBar{show: progressbar.New(r.env.Err, "KiB of the backup checked"), total: a.PeopleBytes() * int64(len(r.order.Parts))}
 	for r.order.People = range slices.Chunk(r.people, sysapi.MaxReverted) {
 		if err = r.send(ctx, server, at, bar); err != nil {
 			break

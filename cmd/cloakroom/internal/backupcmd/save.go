@@ -16,9 +16,10 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/progressbar"
 	"cloakroom/internal/backup"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 // Command returns the command `backup`.
@@ -180,7 +181,7 @@ func (s *saver) save(ctx context.Context, server *client.Client) (at backupstore
 		return at, nil, fmt.Errorf("the answer of the node: %w", err)
 	}
 	at, s.begun = s.target.For(h), h
-	progress := cli.ProgressBar(s.env.Err, "parts saved")
+	progress := progressbar.New(s.env.Err, "parts saved")
 	defer progress(0, 0)
 	err = at.Create(ctx, func(w io.Writer) (err error) {
 		a, err = backup.Read(io.TeeReader(in, w), progress)
@@ -199,7 +200,7 @@ func readBackup(ctx context.Context, env *cli.Env, at backupstore.Location) (*ba
 		return nil, err
 	}
 	defer file.Close()
-	progress := cli.ProgressBar(env.Err, "parts read")
+	progress := progressbar.New(env.Err, "parts read")
 	defer progress(0, 0)
 	a, err := backup.Read(file, progress)
 	if err != nil {

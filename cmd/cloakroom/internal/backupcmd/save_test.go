@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"cloakroom/cmd/cloakroom/internal/backupstore"
-	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/internal/cli"
 )
 
 func TestTheReadBackDeletesOnlyAFileWithWrongBytes(t *testing.T) {

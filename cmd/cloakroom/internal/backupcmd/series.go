@@ -13,9 +13,9 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/internal/backup"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/wait"
 )

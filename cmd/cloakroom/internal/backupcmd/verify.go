@@ -13,9 +13,10 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
-	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/keyscmd"
+	"cloakroom/cmd/cloakroom/internal/progressbar"
 	"cloakroom/internal/backup"
+	"cloakroom/internal/cli"
 	"cloakroom/node"
 )
 
@@ -81,7 +82,7 @@ func runVerify(ctx context.Context, env *cli.Env, args []string, cluster string,
 	}
 	verdict := "The backup is whole. With --share-file, every record is opened too."
 	if len(shares) > 0 {
-		progress := cli.ProgressBar(env.Err, "shards opened")
+		progress := progressbar.New(env.Err, "shards opened")
 		open := func(a *backup.Archive) (io.ReadCloser, error) { return places[a].Open(ctx) }
 		d.Opened, err = node.VerifyBackup(set, open, shares, env.KeepDumpable, progress)
 		progress(0, 0)

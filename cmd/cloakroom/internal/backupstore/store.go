@@ -17,8 +17,8 @@ import (
 	"strings"
 	"time"
 
-	"cloakroom/cmd/cloakroom/internal/wholefile"
 	"cloakroom/internal/backup"
+	"cloakroom/internal/wholefile"
 	"cloakroom/node"
 )
 

@@ -10,8 +10,9 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/health"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
+	"cloakroom/internal/probe"
 )
 
 // errUnhealthy makes the command exit with 3. The findings are already printed.
@@ -110,12 +111,12 @@ func findingLines(findings []health.Finding) (lines []string) {
 }
 
 // newProbe returns a probe for --addr.
-func newProbe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, withToken bool) (*Probe, error) {
+func newProbe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, withToken bool) (*probe.Probe, error) {
 	cfg, err := dialer.ProbeConfig(ctx, withToken)
 	if err != nil {
 		return nil, err
 	}
-	p := &Probe{Addr: dialer.Addr}
+	p := &probe.Probe{Addr: dialer.Addr}
 	if p.Public, err = client.New(cfg); err != nil {
 		return nil, cli.UsageError(err)
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/wholefile"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
+	"cloakroom/internal/wholefile"
 	"cloakroom/node"
 )
 

@@ -11,9 +11,11 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/failure"
+	"cloakroom/cmd/cloakroom/internal/progressbar"
+	"cloakroom/cmd/internal/failure"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
+	"cloakroom/internal/probe"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 )
@@ -91,7 +93,7 @@ func waitForDrain(ctx context.Context, env *cli.Env, server *client.Client, name
 	if leadersOnly {
 		what = "leaders"
 	}
-	show := cli.ProgressBar(env.Err, what+" moved")
+	show := progressbar.New(env.Err, what+" moved")
 	defer show(0, 0)
 	most, answered, checked := 0, time.Now(), time.Now()
 	for {
@@ -134,7 +136,7 @@ var errDrainDisk = cli.WithHint(cli.WithCode(cli.ExitNotNow, errors.New("the dra
 
 // checkDrainStuck returns an error if waiting for the drain cannot help.
 func checkDrainStuck(ctx context.Context, server *client.Client, name string) error {
-	cluster, err := ReadCluster(ctx, server)
+	cluster, err := probe.ReadCluster(ctx, server)
 	switch {
 	case err == nil && cluster.DiskFailed(name):
 		return errDrainDisk

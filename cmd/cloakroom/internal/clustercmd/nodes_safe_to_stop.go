@@ -10,8 +10,9 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/health"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
+	"cloakroom/internal/probe"
 )
 
 // errNotSafe means that a node cannot be stopped now. errNeeded adds that this will not change until
@@ -72,7 +73,7 @@ func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswe
 		return stopAnswer{}, err
 	}
 	answer := stopAnswer{Node: name, Safe: safe, Reasons: append([]string{}, reasons...)}
-	if cluster, err := ReadCluster(ctx, server); err == nil {
+	if cluster, err := probe.ReadCluster(ctx, server); err == nil {
 		answer.Down = cluster.Down(name)
 		if report := cluster.Judge(); !report.OnlyElecting() {
 			answer.problems = report.Problems
@@ -108,7 +109,7 @@ func awaitSafe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *con
 }
 
 // probeSafe is askSafe at a node that may be down or starting.
-func probeSafe(ctx context.Context, p *Probe, name string) (answer stopAnswer, err error) {
+func probeSafe(ctx context.Context, p *probe.Probe, name string) (answer stopAnswer, err error) {
 	public, err := p.Public.PublicStatus(ctx)
 	if err == nil && public.Stage == "ready" {
 		if answer, err = askSafe(ctx, p.Operator, name); err == nil {

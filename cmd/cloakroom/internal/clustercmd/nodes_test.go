@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/failure"
+	"cloakroom/cmd/internal/failure"
+	"cloakroom/internal/cli"
 )
 
 func TestParseAddresses(t *testing.T) {

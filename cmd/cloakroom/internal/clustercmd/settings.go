@@ -12,9 +12,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 // settingsCommand returns the commands for cluster-wide settings.

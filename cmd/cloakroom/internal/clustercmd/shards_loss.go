@@ -13,8 +13,9 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/health"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
+	"cloakroom/internal/probe"
 	"cloakroom/internal/sysapi"
 )
 
@@ -75,7 +76,7 @@ func warnOfLastCopies(ctx context.Context, env *cli.Env, server *client.Client, 
 	if stopped == "" {
 		return
 	}
-	if cluster, err := ReadCluster(ctx, server); err == nil && len(cluster.Unwiped) > 0 {
+	if cluster, err := probe.ReadCluster(ctx, server); err == nil && len(cluster.Unwiped) > 0 {
 		fmt.Fprintf(env.Err, "Warning: the old folders of %s may hold the last copy of shard %s. `cloakroom recover --from` can use one only before the loss is accepted.\n",
 			cli.Printable(strings.Join(cluster.Unwiped, ", ")), stopped)
 	}

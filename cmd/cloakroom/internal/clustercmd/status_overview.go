@@ -12,8 +12,8 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/health"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/failure"
+	"cloakroom/cmd/internal/failure"
+	"cloakroom/internal/cli"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )

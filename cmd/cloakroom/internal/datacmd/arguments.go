@@ -14,7 +14,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/charset"
-	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/internal/cli"
 	"cloakroom/internal/idtext"
 )
 

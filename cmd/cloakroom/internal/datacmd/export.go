@@ -19,8 +19,8 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/exporter"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 // exportFlags are the flags of export.

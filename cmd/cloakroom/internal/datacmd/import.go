@@ -16,12 +16,12 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/importer"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
-	"cloakroom/cmd/cloakroom/internal/wholefile"
 	"cloakroom/cmd/cloakroom/rows"
 	"cloakroom/cmd/cloakroom/values"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
+	"cloakroom/internal/wholefile"
 )
 
 func importCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

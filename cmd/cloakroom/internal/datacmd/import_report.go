@@ -15,9 +15,9 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 
 	"cloakroom/cmd/cloakroom/importer"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/wholefile"
 	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/wholefile"
 )
 
 // printImported prints the summary of an import.

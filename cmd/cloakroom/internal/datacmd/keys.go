@@ -16,8 +16,8 @@ import (
 	"cloakroom/client"
 	"cloakroom/client/sealed"
 	"cloakroom/cmd/cloakroom/charset"
-	"cloakroom/cmd/cloakroom/internal/cli"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
+	"cloakroom/internal/cli"
 )
 
 // KeyFlags are the flags for sealed fields. Each names its fields, so a node's schema never decides

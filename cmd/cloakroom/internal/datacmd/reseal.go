@@ -18,8 +18,8 @@ import (
 	"cloakroom/client"
 	"cloakroom/client/sealed"
 	"cloakroom/cmd/cloakroom/exporter"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 // resealAttempts is how often a person is read again because somebody else has written meanwhile.

@@ -16,7 +16,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/internal/cli"
 )
 
 const (

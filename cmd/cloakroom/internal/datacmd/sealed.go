@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client/sealed"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 func sealedCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/internal/cli"
 	"cloakroom/internal/elements"
 	"cloakroom/node"
 )

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/internal/cli"
 	"cloakroom/internal/wait"
 	"cloakroom/node"
 )

@@ -6,9 +6,10 @@ import (
 	"strings"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/console"
-	"cloakroom/cmd/cloakroom/internal/daemon"
+	"cloakroom/cmd/cloakroom/internal/privacycmd"
+	"cloakroom/cmd/internal/daemon"
+	"cloakroom/console"
+	"cloakroom/internal/cli"
 	"cloakroom/node"
 )
 
@@ -44,6 +45,7 @@ func startConsole(env *cli.Env, opts *options, nodes *cluster, token []byte, tok
 		Operators:   operators,
 		API:         func([]string) ([]client.Config, error) { return apis, nil },
 		Flags:       flags,
+		ReportPage:  privacycmd.WriteReportPage,
 		Development: true,
 		SignedIn: func(next string) {
 			fmt.Fprintf(env.Err, "A page has signed in to the console. To open another: %s\n", next)

@@ -15,8 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/cmd/cloakroom/internal/progressbar"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 // controlCommands returns the commands that control a running dev process. socket is the
@@ -143,7 +144,7 @@ func call(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path string
 	if err := json.NewEncoder(conn).Encode(req); err != nil {
 		return controlResponse{}, fmt.Errorf("ask the dev process: %w", err)
 	}
-	show := cli.ProgressBar(env.Err, "groups whole")
+	show := progressbar.New(env.Err, "groups whole")
 	defer show(0, 0)
 	for lines := json.NewDecoder(conn); ; {
 		var r controlResponse

@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/daemon"
-	"cloakroom/cmd/cloakroom/internal/failure"
+	"cloakroom/cmd/internal/daemon"
+	"cloakroom/cmd/internal/failure"
+	"cloakroom/internal/cli"
 	"cloakroom/internal/osfile"
 )
 

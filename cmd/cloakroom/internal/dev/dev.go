@@ -23,11 +23,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/daemon"
-	"cloakroom/cmd/cloakroom/internal/wholefile"
+	"cloakroom/cmd/cloakroom/internal/nodecmd"
+	"cloakroom/cmd/internal/daemon"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 	"cloakroom/internal/people"
+	"cloakroom/internal/wholefile"
 	"cloakroom/node"
 )
 
@@ -151,7 +152,7 @@ func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *option
 	if err != nil {
 		return err
 	}
-	schema, err := daemon.ReadSchema(env, opts.schema)
+	schema, err := nodecmd.ReadSchema(env, opts.schema)
 	if err != nil {
 		return err
 	}

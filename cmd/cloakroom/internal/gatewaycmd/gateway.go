@@ -1,4 +1,4 @@
-// Package gatewaycmd has the commands that set up a gateway: `gateway init` and `gateway rotate-keys`.
+// Package gatewaycmd has the commands that set up and run a gateway: `gateway init`, `gateway run` and `gateway rotate-keys`.
 package gatewaycmd
 
 import (
@@ -13,13 +13,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
-	"cloakroom/cmd/cloakroom/internal/gateway"
+	"cloakroom/gateway"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
-// Command returns the command `gateway`, with run as one of its commands.
-func Command(env *cli.Env, dialer *connect.Dialer, run *cobra.Command) *cobra.Command {
+// Command returns the command `gateway`.
+func Command(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "gateway",
 		Short: "Sign people in and show names for an application that holds no token",
@@ -29,7 +29,7 @@ names to people who are signed in. docs/operate/gateway.md describes its configu
 file.`,
 	}
 	c.PersistentFlags().String("config", "", "configuration file of the gateway")
-	return cli.Group(c, initCommand(env, dialer), run, rotateCommand(env))
+	return cli.Group(c, initCommand(env, dialer), runCommand(env, dialer), rotateCommand(env))
 }
 
 func readConfig(c *cobra.Command) (*gateway.Config, error) {

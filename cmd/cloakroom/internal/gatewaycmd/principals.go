@@ -11,9 +11,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/gateway"
-	"cloakroom/cmd/cloakroom/internal/wholefile"
+	"cloakroom/gateway"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/wholefile"
 )
 
 // ensureAll gives the cluster the principals of the configuration, and revokes those that it no longer has.

@@ -13,10 +13,10 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/gateway"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/cmd/cloakroom/internal/schemafile"
+	"cloakroom/gateway"
+	"cloakroom/internal/cli"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/wait"
 )

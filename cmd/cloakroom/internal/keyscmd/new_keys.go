@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/internal/cli"
 )
 
 // newKeysFlags are the flags of recover --new-keys.

@@ -12,8 +12,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/wholefile"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/wholefile"
 	"cloakroom/securemem/recovery"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
+	"cloakroom/internal/cli"
 )
 
 func TestNewKeysWarnOfMissingRoles(t *testing.T) {

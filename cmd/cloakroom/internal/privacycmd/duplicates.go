@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 func duplicatesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -13,9 +13,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/datacmd"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 func eraseCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

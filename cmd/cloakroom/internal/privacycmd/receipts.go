@@ -17,8 +17,8 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/charset"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 func receiptsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -7,9 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/datacmd"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 	"cloakroom/internal/idtext"
 )
 

@@ -14,9 +14,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/cli"
-	"cloakroom/cmd/cloakroom/internal/connect"
 	"cloakroom/cmd/cloakroom/internal/datacmd"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 // Commands returns the commands for the rights of a data subject.

@@ -1,0 +1,21 @@
+// Package nodecmd has the commands that set up a node on this machine: `node init` and `up`. It also groups them
+// with those of package daemon, which runs the node.
+package nodecmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"cloakroom/cmd/internal/daemon"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
+)
+
+// Commands returns the commands `node` and `up`.
+func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
+	return []*cobra.Command{nodeCommand(env, dialer), upCommand(env, dialer)}
+}
+
+// nodeCommand returns the commands that set up and run a node on this machine.
+func nodeCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	return cli.Group(&cobra.Command{Use: "node", Short: "Make and run a node on this machine"}, initCommand(env), daemon.JoinCommand(env, dialer), daemon.RunCommand(env, dialer), daemon.CheckConfigCommand(env))
+}

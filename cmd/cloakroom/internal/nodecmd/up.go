@@ -1,0 +1,347 @@
+package nodecmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/cmd/cloakroom/internal/backupcmd"
+	"cloakroom/cmd/cloakroom/internal/schemacmd"
+	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/cmd/internal/daemon"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
+	"cloakroom/node"
+)
+
+// upFlags are the flags of up.
+type upFlags struct {
+	listen, browserListen, memoryLock, schema, share string
+	shareCommands                                    []string
+
+	advertise, name, joinToken string
+	apiNames                   []string
+
+	restore         []string
+	cluster, before string
+	accept          bool
+
+	safety safety
+}
+
+func upCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var f upFlags
+	c := &cobra.Command{
+		Use:   "up DIR",
+		Short: "Run one real node for one application, with its data in a folder",
+		Long: `Up creates a cluster of one node in a new or empty folder, and runs it. Later runs start
+it again with its data. It stays in the foreground, as 'node run' does.
+
+  app.token       does all that an application needs, within the budget ` + AppBudget + `
+  operator.token  for health, nodes and join-token
+  access.token    for principals
+  auditor.token   for audit and for changes to the schema; it can erase anybody
+  share           unlocks the data at each start
+  node.yaml       the configuration; data/ is the node's own folder
+
+Anybody who can read the folder can read all data, until you move the share out of it.
+A backup opens only with the share, so keep a copy of it on another machine. With
+both, --restore brings the node back in a new folder.
+
+For real people, add --safe and --backup-to. Later runs remember both.
+
+  cloakroom up cloakroom-data --safe --backup-to /mnt/backups
+
+--backup-to saves a backup every few minutes if something has changed. With --safe, an
+erasure by app.token takes effect only after seven days, and app.token has budgets for
+erasures and changes. The node also deletes the oldest files of its audit log once the
+log takes a quarter of the free disk space.
+
+--advertise opens the node's three ports to other machines, all under TLS. A further
+node then needs only its own host name and a token from 'join-token create':
+
+  cloakroom up cloakroom-data --advertise n2.example.org --join-token-file join.token
+
+docs/start/one-node.md shows a backup, a restore, and how to grow to three nodes.`,
+		Args: cli.WantArgs(1, "want the folder for the node's data, such as ./cloakroom-data"),
+		RunE: func(c *cobra.Command, args []string) error {
+			return daemon.NotifyFailure(dialer, runUp(c.Context(), env, dialer, args[0], f))
+		},
+	}
+	c.Flags().StringVar(&f.listen, "listen", "", "address of the API; the first run saves it, and the node also uses the next two ports (default "+connect.DefaultAddress+")")
+	c.Flags().StringVar(&f.browserListen, "browser-listen", "", "address for browsers with a grant, as browser.listen; applies to this run only (default none)")
+	c.Flags().StringVar(&f.memoryLock, "memory-lock", "", "auto, required or off, as memory.lock; the first run saves it (default auto)")
+	c.Flags().StringVar(&f.schema, "schema", "", "YAML or JSON file with the fields, applied at each start as 'schema sync' does")
+	c.Flags().StringVar(&f.share, "share-file", "", "the share, if you have moved it out of the folder")
+	c.Flags().StringArrayVar(&f.shareCommands, "share-command", nil, "program, with its arguments, that prints the share, in place of a file; once for each share")
+	c.Flags().StringVar(&f.advertise, "advertise", "", "DNS name or IP address at which other machines reach this node; saved for later runs")
+	c.Flags().StringSliceVar(&f.apiNames, "api-name", nil, "DNS name that covers all nodes, for the API's certificate and for joining; saved as api.names")
+	c.Flags().StringVar(&f.joinToken, "join-token-file", "", "join a cluster with the token in this file, - for standard input, instead of creating one")
+	c.Flags().StringVar(&f.name, "name", "", "name of a new node (default n1, or after the host of --advertise for a node that joins)")
+	c.Flags().StringArrayVar(&f.restore, "restore", nil, "make the node from this backup, or the newest in this folder; needs the share; may be given several times")
+	c.Flags().StringVar(&f.cluster, "cluster", "", "with --restore: fingerprint of the cluster that must have signed the backup")
+	c.Flags().BoolVar(&f.accept, "accept-unknown-erasures", false, "let a restored node serve, although it lacks the erasures and the new people from after its backup")
+	c.Flags().StringVar(&f.before, "before", "", "with --restore: take the people from the newest backup before this time; later erasures still apply")
+	c.Flags().BoolVar(&f.safety.Safe, "safe", false, "delay erasures by app.token, limit its erasures and changes, and limit the audit log's size; needs --backup-to; saved for later runs")
+	c.Flags().StringVar(&f.safety.BackupTo, "backup-to", "", "folder on another disk, or s3://BUCKET/PREFIX/, for backups; none turns backups off; saved for later runs")
+	c.Flags().StringVar(&f.safety.Every, "backup-every", "", "how often to look for changes to back up; saved for later runs (default "+defaultBackupEvery+")")
+	c.Flags().StringVar(&f.safety.MaxAge, "backup-max-age", "", "how long backups are kept; saved for later runs (default "+backupcmd.DefaultMaxAge+")")
+	return c
+}
+
+func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string, f upFlags) error {
+	if !env.KeepDumpable {
+		if err := daemon.Reexec(); err != nil { // first, because it starts the program again
+			return err
+		}
+	}
+	f.advertise = strings.ToLower(f.advertise)
+	if err := f.check(); err != nil {
+		return err
+	}
+	config, err := newUpConfig(f.nodeName(), cmp.Or(f.listen, connect.DefaultAddress), cmp.Or(f.memoryLock, "auto"))
+	if err != nil {
+		return cli.UsageError(err)
+	}
+	schema, err := ReadSchema(env, f.schema)
+	if err != nil {
+		return err
+	}
+	folder, err := openUpFolder(dir)
+	if err != nil {
+		return err
+	}
+	defer folder.Close()
+	safety, err := folder.readSafety(ctx, f)
+	if err != nil {
+		return err
+	}
+	banner := banner{Folder: folder, Program: os.Args[0], Safety: safety}
+	if banner.Example, err = prepareUpFolder(ctx, env, folder, config, schema, f); err != nil {
+		return err
+	}
+	if err := safety.prepare(env); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var children sync.WaitGroup
+	defer children.Wait()
+	defer cancel()
+	run := daemon.Options{Config: folder.Config(), ShareCommands: f.shareCommands, Advertised: f.advertise != "", Restored: len(f.restore) > 0}
+	if !cli.IsPipe(f.joinToken) { // a pipe can be read only once
+		run.JoinToken = f.joinToken
+	}
+	banner.HasShare, banner.HasShareCommand = exists(folder.Share()), len(f.shareCommands) > 0
+	if banner.HasShare && !banner.HasShareCommand {
+		f.share = cmp.Or(f.share, folder.Share())
+	}
+	if f.share != "" {
+		run.Shares = []string{f.share}
+		if _, err := os.Stat(f.share + cli.NewShareSuffix); err == nil { // `keys rekey --replace` was interrupted
+			run.Shares = append(run.Shares, f.share+cli.NewShareSuffix)
+		}
+	}
+	run.Adjust = func(file *nodefile.File) error {
+		if f.share == "" && !banner.HasShareCommand && f.joinToken == "" {
+			fmt.Fprintf(env.Err, "The folder has no share. Unless other nodes have the keys, this one waits for: cloakroom unseal --addr %s\n", connect.LocalAddress(file.Operator.Listen))
+		}
+		return f.adjust(file)
+	}
+	run.Ready = func(ctx context.Context, s *daemon.Running) error {
+		if f.accept {
+			if err := s.Node.AcceptRestore(ctx); err != nil {
+				return err
+			}
+		}
+		banner.UnknownSince = s.Node.UnacceptedRestore()
+		safety.start(ctx, env, s, &children)
+		return finishUp(ctx, env, dialer, s, banner, schema)
+	}
+	return daemon.Run(ctx, env, run)
+}
+
+// exists reports whether there may be a file at path.
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// check refuses malformed hosts, and flags that contradict each other.
+func (f upFlags) check() error {
+	invalid := func(host string) bool { return !nodefile.ValidHost(strings.ToLower(host)) }
+	local := []string{"127.0.0.1", "::1", "localhost"}
+	switch listen, _, _ := net.SplitHostPort(f.listen); {
+	case f.advertise != "" && invalid(f.advertise):
+		return cli.Usagef("--advertise: want this machine's DNS name or IP address, without a port; --listen chooses the ports")
+	case slices.ContainsFunc(f.apiNames, invalid):
+		return cli.Usagef("--api-name: want a DNS name or an IP address, without a port")
+	case f.advertise != "" && slices.Contains(local, listen) && !slices.Contains(local, f.advertise):
+		return cli.Usagef("--advertise: other machines cannot reach --listen %s: leave that out, or give it the host 0.0.0.0", f.listen)
+	case f.before != "" && len(f.restore) == 0:
+		return cli.Usagef("--before: name the backups with --restore")
+	case f.share != "" && len(f.shareCommands) > 0:
+		return cli.Usagef("--share-file and --share-command: choose one")
+	case f.joinToken != "" && (len(f.restore) > 0 || f.schema != ""):
+		return cli.Usagef("a node that joins gets its data and its schema from the cluster: leave out --restore and --schema")
+	}
+	return nil
+}
+
+// prepareUpFolder makes a node with the configuration file config, or saves the addresses of an existing one.
+// If it founds a cluster, it returns a field for the banner's example.
+func prepareUpFolder(ctx context.Context, env *cli.Env, folder *upFolder, config []byte, schema *Schema, f upFlags) (*bannerField, error) {
+	founded, err := folder.Founded()
+	if err == nil {
+		config, err = f.withAddresses(folder.Config(), config)
+	}
+	switch {
+	case err != nil:
+		return nil, cli.UsageError(err)
+	case len(f.restore) > 0:
+		return nil, restoreStandalone(ctx, env, folder, config, f)
+	case founded:
+		return nil, f.saveAddresses(folder.Config())
+	case f.accept || f.cluster != "":
+		return nil, cli.Usagef("%s holds no node yet: name its backup with --restore", folder.dir)
+	case f.joinToken != "" && f.advertise == "":
+		return nil, cli.Usagef("--join-token-file: name the host at which the other nodes reach this one, with --advertise")
+	case f.joinToken != "":
+		return nil, joinStandalone(ctx, env, folder, config, f.joinToken)
+	case f.share != "":
+		return nil, cli.Usagef("--share-file: %s holds no node yet, and a new one gets a new share", folder.dir)
+	}
+	return foundStandalone(env, folder, config, schema)
+}
+
+// adjust lets the flags override the configuration file for one run.
+func (f upFlags) adjust(file *nodefile.File) error {
+	file.Memory.Lock = cmp.Or(f.memoryLock, file.Memory.Lock)
+	if f.listen != "" {
+		if err := file.ListenAt(f.listen); err != nil {
+			return cli.Usagef("--listen: %w", err)
+		}
+	}
+	if f.browserListen != "" {
+		if err := file.ListenForBrowsersAt(f.browserListen); err != nil {
+			return cli.Usagef("--browser-listen: %w", err)
+		}
+	}
+	return nil
+}
+
+// standaloneConfig describes a new node, and checks that it can run on this machine.
+func standaloneConfig(env *cli.Env, folder *upFolder, config []byte) (cfg node.InitConfig, err error) {
+	file, err := tryConfig(folder.Config(), config)
+	if err != nil {
+		return cfg, err
+	}
+	if cfg, err = initConfig(env, &initFlags{printing: true}, file); err != nil {
+		return cfg, err
+	}
+	if err := cfg.Memory.CheckLock(); err != nil {
+		return cfg, fmt.Errorf("%w; on a machine without swap, add --memory-lock off", err)
+	}
+	return cfg, nil
+}
+
+// restoreStandalone fills the folder from backups.
+func restoreStandalone(ctx context.Context, env *cli.Env, folder *upFolder, config []byte, f upFlags) error {
+	if f.share == "" && len(f.shareCommands) == 0 {
+		return cli.Usagef("--restore: a backup opens only with the share of its cluster: name it with --share-file or --share-command")
+	}
+	first, err := standaloneConfig(env, folder, config)
+	if err != nil {
+		return err
+	}
+	cfg := node.RestoreConfig{Name: first.Name, Memory: first.Memory, Cluster: f.cluster}
+	if err := backupcmd.ChooseSources(ctx, env, &cfg, f.restore, f.before); err != nil {
+		return err
+	}
+	made, err := folder.Restore(config, cfg)
+	if errors.Is(err, node.ErrNotEmpty) {
+		return cli.Usagef("--restore: %w; if the restore has finished, leave out --restore", err)
+	} else if err != nil {
+		return err
+	}
+	backupcmd.PrintRestore(env.Err, made)
+	return nil
+}
+
+// joinStandalone fills the folder with a new member of the join token's cluster. It tries until ctx ends.
+func joinStandalone(ctx context.Context, env *cli.Env, folder *upFolder, config []byte, tokenFile string) error {
+	if _, err := standaloneConfig(env, folder, config); err != nil { // before the token is spent
+		return err
+	}
+	file, err := nodefile.Parse(folder.Config(), config)
+	if err != nil {
+		return err
+	}
+	cfg, err := daemon.JoinConfig(env, file, slog.New(slog.NewTextHandler(env.Err, &slog.HandlerOptions{Level: slog.LevelWarn})), tokenFile)
+	if err != nil {
+		return err
+	}
+	if err := folder.Join(ctx, config, cfg); err != nil {
+		return daemon.JoinError(err)
+	}
+	return nil
+}
+
+// foundStandalone founds the cluster, and returns its first field for the banner's example.
+func foundStandalone(env *cli.Env, folder *upFolder, config []byte, schema *Schema) (*bannerField, error) {
+	cfg, err := standaloneConfig(env, folder, config)
+	if err != nil {
+		return nil, err
+	}
+	first := node.DevConfig(nil) // only for the default schema, which every new cluster gets
+	if err := schema.DeclareIn(&first); err != nil {
+		return nil, err
+	}
+	cfg.Schema = first.Schema
+	if err = folder.Found(config, cfg); errors.Is(err, cloakroom.ErrSchema) {
+		err = cli.UsageError(err)
+	}
+	return &bannerField{Name: cfg.Schema[0].Name, Type: string(cfg.Schema[0].Type)}, err
+}
+
+// finishUp applies the schema when the node is ready, and then prints the banner.
+func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *daemon.Running, banner banner, schema *Schema) error {
+	if s.File.API.TLS == "internal" {
+		pem, err := s.Node.Authority()
+		if err != nil {
+			return err
+		}
+		if dialer.CACert, err = banner.Folder.SaveCA(pem); err != nil {
+			return err
+		}
+		banner.CACert = dialer.CACert
+	}
+	banner.API, banner.Operator = s.APIURL, connect.LocalAddress(s.File.Operator.Listen)
+	banner.Joined = s.File.Cluster.Advertise != "" && !exists(banner.Folder.Token("app")) && !banner.HasShare && banner.UnknownSince.IsZero()
+	banner.Browser = s.BrowserURL
+	if schema != nil {
+		dialer.Addr, dialer.TokenFile, dialer.Fingerprint = banner.API, banner.Folder.Token("auditor"), ""
+		server, err := dialer.API()
+		if err != nil {
+			return fmt.Errorf("--schema needs %s: %w", dialer.TokenFile, err)
+		}
+		defer server.Close()
+		if err := schemacmd.Sync(ctx, server, schema.File, env.Err); errors.Is(err, cloakroom.ErrApproval) {
+			fmt.Fprintf(env.Err, "warning: %s is not applied: %v\n", schema.Path, err) // the approver needs a running node
+		} else if err != nil {
+			return fmt.Errorf("%s: %w", schema.Path, err)
+		}
+	}
+	_, _ = fmt.Fprint(env.Out, banner.Text()) // the node keeps serving if standard output is closed
+	return nil
+}

@@ -1,0 +1,111 @@
+package nodecmd
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// banner is the text that `cloakroom up` prints when its node is ready. The first line is for programs
+// that wait for it. Each indented line is a command that the user can paste.
+type banner struct {
+	Folder          *upFolder
+	Safety          *safety
+	Program         string       // the program's name, as in os.Args[0]
+	API, Operator   string       // addresses
+	Browser         string       // the URL for browsers, or ""
+	CACert          string       // the file with which callers verify the API, if they need one
+	Joined          bool         // the node has joined a cluster, so its folder has no tokens
+	HasShare        bool         // the share is still in the folder
+	HasShareCommand bool         // the node was given --share-command
+	Example         *bannerField // a field for the example commands; nil unless the cluster is new
+
+	UnknownSince time.Time // not zero while a restore is not accepted
+}
+
+// bannerField is a declared field.
+type bannerField struct{ Name, Type string }
+
+// Text returns the banner.
+func (b *banner) Text() string {
+	var text strings.Builder
+	say := func(format string, args ...any) { fmt.Fprintf(&text, format+"\n", args...) }
+	program := b.Program
+	if abs, err := filepath.Abs(program); err == nil && strings.Contains(program, "/") {
+		program = abs
+	}
+	program = quote(program)
+	token := func(principal string) string { return quote(b.Folder.Token(principal)) }
+
+	if b.Joined {
+		say("ready %s\noperator %s\n\nThis folder has no tokens. Those of the cluster work at every node.", b.API, b.Operator)
+		return text.String()
+	}
+	say("ready %s\ntoken in %s\n", b.API, b.Folder.Token("app"))
+	if b.Example != nil {
+		say("The token does all that an application needs. Its budget of people to read is %s.\n", AppBudget)
+	}
+	if s := b.Safety; s.saving {
+		say("Changes are backed up every %s to %s, and kept for %s. Only backups on another disk survive the loss of this one.\n", s.Every, s.BackupTo, s.MaxAge)
+	}
+	if b.Browser != "" {
+		say("Browsers send their grants to %s\n", b.Browser)
+	}
+	if b.HasShare {
+		say("The file %s unlocks the data, so anybody who can read this folder or a copy of it can read everybody.", b.Folder.Share())
+		if b.HasShareCommand {
+			say("Later starts ask --share-command instead. Store the share where that finds it, and then delete the file: see docs/operate/keys.md.")
+		} else {
+			say("To prevent that, move the file to another disk and name it with --share-file, or give it to `cloakroom unseal` at each start.")
+		}
+		say("A backup opens only with that file, so keep a copy of it on another machine.\n")
+	}
+	if !b.UnknownSince.IsZero() {
+		say("This node was restored, and shows no value yet. Repeat the erasures, revocations, restrictions, holds and blocks")
+		say("from %s on. Then start it again with --accept-unknown-erasures.\n", b.UnknownSince.Format(time.RFC3339))
+	}
+	say("Next, in another terminal:\n")
+	say("  export CLOAKROOM_ADDR=%s CLOAKROOM_OPERATOR_ADDR=%s", quote(b.API), quote(b.Operator))
+	say("  export CLOAKROOM_TOKEN_FILE=%s", token("app"))
+	if b.CACert != "" {
+		say("  export CLOAKROOM_CACERT=%s", quote(b.CACert))
+	}
+	if f := b.Example; f != nil {
+		say(`  id=$(echo '{"%s":%s}' | %s deposit)`, f.Name, f.sample(), program)
+		erase := "erase"
+		if b.Safety.AppLimited {
+			erase += " --schedule"
+		}
+		say("  %s resolve $id --field %s\n  %[1]s %[3]s $id", program, f.Name, erase)
+	}
+	say("  %s schema show\n  %[1]s health --token-file %s", program, token("operator"))
+	say("\nIn the same folder, access.token is for `principals`, and auditor.token for `schema sync` and `audit`.")
+	return text.String()
+}
+
+// sample returns a valid value for the field, as JSON.
+func (f *bannerField) sample() string {
+	switch f.Type {
+	case "email":
+		return `"ada@example.org"`
+	case "phone":
+		return `"+442079460000"`
+	case "date":
+		return `"1990-12-10"`
+	case "json":
+		return `{"city":"London"}`
+	}
+	return `"Ada"`
+}
+
+var plainWord = regexp.MustCompile(`^[\w./:@-]+$`)
+
+// quote makes text one word for a shell.
+func quote(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}

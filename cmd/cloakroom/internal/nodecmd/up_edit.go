@@ -1,0 +1,48 @@
+package nodecmd
+
+import (
+	"bytes"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"cloakroom/cmd/cloakroom/charset"
+)
+
+// editConfig returns the text of a valid configuration file with new values for keys such as "api.listen". It keeps
+// all other keys, and the comments. It does not check the values.
+func editConfig(text []byte, values map[string]string) ([]byte, error) {
+	var document yaml.Node
+	if yaml.Unmarshal(charset.Decode(text), &document) != nil || len(document.Content) != 1 {
+		return nil, errors.New("the configuration file cannot be edited automatically: change it by hand")
+	}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		node := document.Content[0]
+		for name := range strings.SplitSeq(key, ".") {
+			node = child(node, name)
+		}
+		node.Style = yaml.DoubleQuotedStyle
+		node.SetString(values[key])
+	}
+	var out bytes.Buffer
+	encoder := yaml.NewEncoder(&out)
+	encoder.SetIndent(2)
+	err := errors.Join(encoder.Encode(&document), encoder.Close())
+	return out.Bytes(), err
+}
+
+// child returns the value of a key in a section, and adds the key if it is missing.
+func child(section *yaml.Node, name string) *yaml.Node {
+	section.Kind, section.Tag = yaml.MappingNode, "" // an empty section is a null
+	for pair := range slices.Chunk(section.Content, 2) {
+		if pair[0].Value == name {
+			return pair[1]
+		}
+	}
+	value := new(yaml.Node)
+	section.Content = append(section.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: name}, value)
+	return value
+}

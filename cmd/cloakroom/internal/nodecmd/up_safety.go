@@ -1,0 +1,269 @@
+package nodecmd
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"cloakroom/client"
+	"cloakroom/cluster/disk"
+	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/cmd/cloakroom/internal/backupcmd"
+	"cloakroom/cmd/cloakroom/internal/backupstore"
+	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/cmd/internal/daemon"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
+	"cloakroom/internal/wait"
+	"cloakroom/internal/wholefile"
+)
+
+const (
+	safetyFile = "up.json"
+	// defaultBackupEvery leaves a minute for the backup itself, so that losing the disk loses at most five minutes of writes.
+	defaultBackupEvery = "4m"
+	noBackups          = "none"
+
+	appEraseBudgets  = "100/1h 500/24h"
+	appChangeBudgets = "1000/1h 5000/24h"
+	auditFileMiB     = 64
+)
+
+// safety holds the settings from --safe and the backup flags. They are saved in the folder's safetyFile.
+type safety struct {
+	Safe     bool   `json:"safe,omitempty"`
+	BackupTo string `json:"backup_to,omitempty"`
+	Every    string `json:"backup_every"`
+	MaxAge   string `json:"backup_max_age"`
+	// Each limit is set once, so that the operator's later changes stay.
+	AppLimited   bool `json:"app_limited,omitempty"`
+	AuditLimited bool `json:"audit_limited,omitempty"`
+
+	folder *upFolder
+	joined bool // the folder has no tokens of its own
+	saving bool // the backups have been started
+}
+
+// readSafety returns the saved settings with the flags applied. It tests a new destination for backups,
+// but not the saved one, because the node must also start while that destination is unreachable.
+func (f *upFolder) readSafety(ctx context.Context, flags upFlags) (*safety, error) {
+	s, asked := &safety{folder: f}, flags.safety
+	text, err := os.ReadFile(f.path(safetyFile))
+	if err == nil {
+		err = json.Unmarshal(charset.Decode(text), s)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s: %w; delete it, and give --safe and --backup-to again", f.path(safetyFile), err)
+	}
+	s.joined = flags.joinToken != "" || exists(f.Config()) && !slices.ContainsFunc([]string{f.Token("app"), f.Token("access"), f.Token("operator"), f.Share()}, exists)
+	s.Safe, s.Every, s.MaxAge = s.Safe || asked.Safe, cmp.Or(asked.Every, s.Every, defaultBackupEvery), cmp.Or(asked.MaxAge, s.MaxAge, backupcmd.DefaultMaxAge)
+	switch _, _, err := backupcmd.ParseSchedule("--backup-", s.Every, s.MaxAge); {
+	case err != nil:
+		return nil, err
+	case asked.BackupTo+s.BackupTo == "" && (s.Safe && !s.joined || asked.Every+asked.MaxAge != ""):
+		return nil, cli.Usagef("name a folder on another disk, or s3://BUCKET/PREFIX/, with --backup-to; if something else takes the backups, write --backup-to none")
+	case asked.BackupTo == "" || asked.BackupTo == noBackups:
+		s.BackupTo = cmp.Or(asked.BackupTo, s.BackupTo)
+	default:
+		if err := s.setDestination(ctx, asked.BackupTo, flags.restore); err != nil {
+			return nil, cli.Usagef("--backup-to: %v", err) // not wrapped: the hints for a failed request do not fit
+		}
+	}
+	return s, nil
+}
+
+func (s *safety) setDestination(ctx context.Context, text string, restored []string) error {
+	to, err := backupstore.ParseFolder(text)
+	if err != nil || to.String() == s.BackupTo {
+		return err
+	}
+	s.BackupTo = to.String()
+	if strings.HasPrefix(s.BackupTo, s.folder.dir+"/") {
+		return errors.New("the backups would be lost with the node's folder: name one outside it")
+	}
+	for _, source := range restored {
+		if from, _ := backupstore.ParseFolder(source); from.String() == s.BackupTo {
+			return errors.New("name a new folder, because a restore refuses to choose between backups from before and after another restore")
+		}
+	}
+	if !strings.HasPrefix(text, "s3://") {
+		if err = os.Mkdir(s.BackupTo, 0o700); err == nil {
+			err = wholefile.Replace(s.BackupTo+".gitignore", 0o600, []byte("*\n")) // git would keep erased people for good
+		}
+		if err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+	}
+	_, err = to.ID(ctx, true)
+	return err
+}
+
+// prepare limits the audit log of a safe node, and saves the settings. The folder holds a node by now.
+func (s *safety) prepare(env *cli.Env) error {
+	if s.Safe && !s.AuditLimited {
+		if err := limitAuditLog(env, s.folder); err != nil {
+			return fmt.Errorf("--safe: limit the audit log: %w", err)
+		}
+		s.AuditLimited = true
+	}
+	return s.save()
+}
+
+// save writes only a change, so that a node starts on a full disk.
+func (s *safety) save() error {
+	text, _ := json.MarshalIndent(s, "", "  ") // these types cannot fail
+	if before, _ := os.ReadFile(s.folder.path(safetyFile)); slices.Equal(before, text) || !s.Safe && s.BackupTo == "" {
+		return nil
+	}
+	return wholefile.Replace(s.folder.path(safetyFile), 0o600, text)
+}
+
+// limitAuditLog gives the audit log a quarter of the free disk, unless the operator has set its size or moved it.
+func limitAuditLog(env *cli.Env, f *upFolder) error {
+	text, err := nodefile.ReadText(f.Config())
+	if err != nil {
+		return err
+	}
+	file, err := nodefile.Parse(f.Config(), text)
+	if err != nil || file.Audit.MaxSize > 0 || !strings.HasPrefix(file.Audit.File, file.Node.Data+"/") {
+		return err
+	}
+	free, err := disk.OS().Free(file.Node.Data)
+	if err != nil {
+		return err
+	}
+	keep := min(max(free>>20/4/auditFileMiB, 4), 4096)
+	if text, err = editConfig(text, map[string]string{"audit.max_size": fmt.Sprint(auditFileMiB, "MiB"), "audit.keep": strconv.FormatUint(keep, 10)}); err != nil {
+		return err
+	}
+	fmt.Fprintf(env.Err, "--safe: the audit log deletes its oldest files beyond %s. audit.keep in %s changes that.\n", cli.FormatBytes(int64(keep*auditFileMiB<<20)), configFile)
+	return wholefile.Replace(f.Config(), 0o600, text)
+}
+
+// start applies the application's limits and starts the backups, once the node is ready. A failure is only
+// a warning, because fixing it needs a running node.
+func (s *safety) start(ctx context.Context, env *cli.Env, node *daemon.Running, children *sync.WaitGroup) {
+	warn, dialer := backupcmd.Warner(env), connect.NewDialer(env)
+	dialer.Addr, dialer.Fingerprint = connect.LocalAddress(node.File.Operator.Listen), node.Node.Fingerprint()
+	dialer.TokenFile, dialer.Timeout = s.folder.Token("access"), time.Minute
+	switch {
+	case s.AppLimited:
+	case s.joined && (!s.Safe || node.File.Cluster.Advertise != ""): // app.token belongs to the cluster's first node
+	case !s.Safe:
+		warn("this node runs without --safe, so one mistake with app.token may overwrite or erase everybody for good: add --safe --backup-to FOLDER")
+	case node.Node.Level() < 4:
+		warn(fmt.Sprintf("--safe has not limited app.token, because that needs cluster level 4. After the raise, older releases cannot run this node, and it cannot be undone. "+
+			"To go on, run `cloakroom settings set level 4 --addr %s --token-file %s`, and start the node again", quote(dialer.Addr), quote(s.folder.Token("operator"))))
+	default:
+		if err := dialer.WithOperator(ctx, func(c *client.Client) error { return s.limitApp(ctx, env, c) }); err != nil {
+			warn("--safe has not limited app.token, and tries again at the next start: " + cli.ErrorText(err))
+		}
+	}
+	if s.BackupTo == "" || s.BackupTo == noBackups {
+		return
+	}
+	token := s.folder.Token("backup")
+	if !exists(token) {
+		if err := dialer.WithOperator(ctx, func(c *client.Client) error { return createBackupToken(ctx, c, token) }); err != nil {
+			warn("no backups are taken until you put a token with the action backup into " + token + ", and start the node again: " + cli.ErrorText(err))
+			return
+		}
+	}
+	s.saving = true
+	args := []string{"backup", "save", s.BackupTo, "--child", "--every", s.Every, "--max-age", s.MaxAge, "--addr", dialer.Addr, "--fingerprint", dialer.Fingerprint, "--token-file", token}
+	children.Go(func() { // ends with ctx
+		for pause := time.Second; ; pause = min(2*pause, 30*time.Second) {
+			err := runChild(ctx, env, args)
+			if wait.For(ctx, pause) != nil {
+				return
+			}
+			node.Log.Warn("the process that saves backups has ended, and starts again", "error", err)
+		}
+	})
+}
+
+// limitApp restricts the application's principals. Each restore adds one such principal. Their existing budgets are kept.
+func (s *safety) limitApp(ctx context.Context, env *cli.Env, c *client.Client) error {
+	all, err := c.Principals(ctx)
+	if err != nil {
+		return err
+	}
+	for _, p := range all {
+		erase := slices.Index(p.Actions, "erase")
+		if p.Name != "app" && !strings.HasPrefix(p.Name, "app-restored-") || p.State == "revoked" || erase < 0 && slices.Contains(p.Actions, "schedule-erase") {
+			continue
+		}
+		change := client.GrantChange{Actions: slices.Clone(p.Actions)}
+		if erase >= 0 {
+			change.Actions[erase] = "schedule-erase"
+			if len(p.EraseBudgets) == 0 {
+				change.EraseBudgets = strings.Fields(appEraseBudgets)
+			}
+		}
+		if len(p.ChangeBudgets) == 0 {
+			change.ChangeBudgets = strings.Fields(appChangeBudgets)
+		}
+		if err := updateGrant(ctx, c, p, change); err != nil {
+			return err
+		}
+		fmt.Fprintf(env.Err, "--safe: %s cannot erase at once, and has budgets for erasures and changes. `cloakroom principals list` shows them.\n", p.Name)
+	}
+	s.AppLimited = true
+	return s.save()
+}
+
+// updateGrant returns as soon as this node has applied the change. After a restart,
+// [client.Client.UpdateGrant] would wait half a minute for the lease of the node's previous run to expire.
+func updateGrant(ctx context.Context, c *client.Client, was client.Principal, change client.GrantChange) error {
+	short, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, err := c.UpdateGrant(short, was.Name, change)
+	if err == nil || short.Err() == nil {
+		return err
+	}
+	all, err := c.Principals(ctx)
+	if !slices.ContainsFunc(all, func(p client.Principal) bool { return p.Name == was.Name && !reflect.DeepEqual(p.Grant, was.Grant) }) {
+		_, err = c.UpdateGrant(ctx, was.Name, change)
+	}
+	return err
+}
+
+// createBackupToken creates a principal that can only take backups. It uses a new name, because a restored
+// cluster still has the principal whose token was in the lost folder.
+func createBackupToken(ctx context.Context, c *client.Client, path string) error {
+	asked, err := c.CreatePrincipal(ctx, client.Grant{Name: "backup-" + strings.ToLower(rand.Text()[:6]), Actions: []string{"backup"}})
+	if err != nil {
+		return err
+	}
+	return wholefile.Replace(path, 0o600, append(asked.Token, '\n'))
+}
+
+// runChild runs this program until it ends, or ctx does. The child gets only the variables that S3 needs. Its standard
+// input is a pipe, which closes however this process ends.
+func runChild(ctx context.Context, env *cli.Env, args []string) error {
+	child := exec.CommandContext(ctx, "/proc/self/exe", args...)           // the running program, even after an upgrade
+	child.Args[0], child.Stderr = os.Args[0], struct{ io.Writer }{env.Err} // no terminal, so it draws no progress bar
+	child.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
+		name, _, _ := strings.Cut(strings.ToUpper(v), "=")
+		return !strings.HasPrefix(name, "AWS_") && !strings.HasPrefix(name, "SSL_CERT_") && !strings.HasSuffix(name, "_PROXY")
+	})
+	in, err := child.StdinPipe()
+	if err != nil {
+		return err
+	}
+	child.Cancel, child.WaitDelay = in.Close, 5*time.Second
+	return child.Run()
+}

@@ -1,0 +1,72 @@
+package gateway_test
+
+import (
+	"crypto/tls"
+	"io/fs"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"cloakroom/internal/test/ports"
+	"cloakroom/internal/test/upuser"
+)
+
+// programFolder is on PATH, and gets the program cloakroom.
+var programFolder string
+
+func TestMain(m *testing.M) {
+	var err error
+	if programFolder, err = os.MkdirTemp("", "cloakroom-gateway-test-"); err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(programFolder)
+	os.Setenv("PATH", programFolder+string(os.PathListSeparator)+os.Getenv("PATH"))
+	m.Run()
+}
+
+var buildProgram = sync.OnceValues(func() ([]byte, error) {
+	// go test repeats a cached result unless a file that the test has looked at has changed.
+	_ = filepath.WalkDir("..", func(path string, _ fs.DirEntry, _ error) error {
+		if strings.HasSuffix(path, ".go") {
+			_, _ = os.Stat(path)
+		} else if filepath.Base(path) == ".git" || filepath.Base(path) == ".cache" {
+			return fs.SkipDir
+		}
+		return nil
+	})
+	return exec.Command("go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", programFolder, "cloakroom/cmd/cloakroom").CombinedOutput()
+})
+
+func newUser(t *testing.T) *upuser.User {
+	if out, err := buildProgram(); err != nil {
+		t.Fatalf("build the program: %v\n%s", err, out)
+	}
+	return upuser.New(t)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func freePort(t *testing.T) string {
+	t.Helper()
+	addrs, err := ports.Free(1)
+	must(t, err)
+	return addrs[0]
+}
+
+// testCertificate returns a self-signed certificate for 127.0.0.1.
+func testCertificate() tls.Certificate {
+	server := httptest.NewTLSServer(nil)
+	defer server.Close()
+	cert := server.TLS.Certificates[0]
+	cert.Leaf = server.Certificate()
+	return cert
+}

@@ -1,0 +1,116 @@
+package connect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/internal/cli"
+	"cloakroom/internal/dates"
+	"cloakroom/internal/wait"
+)
+
+const (
+	defaultWait = 5 * time.Minute
+	// Pause is the time between two attempts.
+	Pause = 500 * time.Millisecond
+	// showAfter is how many answers in a row must contain a line before it is printed. A normal
+	// start passes through a dozen short states, and their advice would only be noise.
+	showAfter = 6
+)
+
+// WaitFlag is the value of --wait. Its time limit can be given in three ways: --wait=2m, --wait 2m and
+// --wait --timeout 2m.
+type WaitFlag struct {
+	Limit time.Duration // 0: ask once
+	bare  bool          // the flag was given without a time
+}
+
+// String implements pflag.Value.
+func (w *WaitFlag) String() string { return fmt.Sprint(w.Limit > 0) }
+
+// Type implements pflag.Value.
+func (w *WaitFlag) Type() string { return "bool" }
+
+// IsBoolFlag lets the flag stand without a value.
+func (w *WaitFlag) IsBoolFlag() bool { return true }
+
+// Set implements pflag.Value.
+func (w *WaitFlag) Set(text string) error {
+	limit, err := dates.ParseDuration(text)
+	switch {
+	case text == "true":
+		limit = defaultWait
+	case text != "false" && (err != nil || limit < 0):
+		return errors.New("want a time such as 90s or 2m")
+	}
+	*w = WaitFlag{limit, text == "true"}
+	return nil
+}
+
+// AddWaitFlag adds --wait to c, and sets c.RunE to call run. want is the error message if the number
+// of arguments is not n.
+func AddWaitFlag(dialer *Dialer, c *cobra.Command, n int, want string, run func(ctx context.Context, w *WaitFlag, args []string) error) *cobra.Command {
+	w := &WaitFlag{}
+	c.Flags().VarPF(w, "wait", "", "repeat the check until it passes, for up to 5 minutes or the given time, as in --wait=2m").NoOptDefVal = "true"
+	c.RunE = func(c *cobra.Command, args []string) error {
+		for i := len(args) - 1; i >= 0 && len(args) > n && w.bare; i-- {
+			if w.Set(args[i]) == nil {
+				args = slices.Delete(args, i, i+1)
+			}
+		}
+		switch {
+		case len(args) > n && w.bare:
+			return cli.Usagef("--wait: want a time such as 90s or 2m")
+		case len(args) != n:
+			return cli.UsageError(errors.New(want))
+		case w.bare && c.Flags().Changed("timeout"):
+			w.Limit, dialer.Timeout = dialer.Timeout, min(dialer.Timeout, 30*time.Second)
+		}
+		return run(c.Context(), w, args)
+	}
+	return c
+}
+
+// errWaitOver is the context's cause when the time of --wait has run out.
+var errWaitOver = errors.New("the time of --wait is over")
+
+// Repeat calls ask until it fails, returns no lines, or the time runs out, which is no error. Each line
+// is a reason to keep waiting. It is printed to progress after showAfter answers in a row contain it.
+func (w *WaitFlag) Repeat(ctx context.Context, progress io.Writer, ask func(context.Context) (open []string, err error)) error {
+	if w.Limit == 0 {
+		_, err := ask(ctx)
+		return err
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, w.Limit, errWaitOver)
+	defer cancel()
+	var before map[string]int
+	for ctx.Err() == nil {
+		open, err := ask(ctx)
+		if err != nil && ctx.Err() != nil {
+			break
+		}
+		if err != nil || len(open) == 0 {
+			return err
+		}
+		inRow := map[string]int{}
+		for _, line := range open {
+			inRow[line] = before[line] + 1
+			if inRow[line] == showAfter {
+				fmt.Fprintf(progress, "waiting: %s\n", cli.Printable(line))
+			}
+		}
+		before = inRow
+		wait.For(ctx, Pause) // the loop checks ctx
+	}
+	if context.Cause(ctx) != errWaitOver {
+		return cli.ErrInterrupted
+	}
+	fmt.Fprintf(progress, "gave up after %v\n", w.Limit)
+	return nil
+}

@@ -1,0 +1,183 @@
+// Package upuser lets a test act as a user who runs `cloakroom up` and other commands in a shell. The programs must
+// be on PATH.
+package upuser
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"cloakroom/internal/test/ports"
+	"cloakroom/internal/wait"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// WriteText writes a file into dir, and returns its path.
+func WriteText(t *testing.T, dir, name, text string) string {
+	t.Helper()
+	must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	return filepath.Join(dir, name)
+}
+
+// User is a user who runs up in the folder "my shop" of their home folder.
+type User struct {
+	*testing.T
+	Home, Dir string
+	Addrs     []string // API, operator, cluster
+	Exports   string   // the lines of the last banner
+}
+
+// New returns a user with an empty home folder and three free ports.
+func New(t *testing.T) *User {
+	addrs, err := ports.Free(3)
+	must(t, err)
+	home := t.TempDir()
+	return &User{T: t, Home: home, Dir: filepath.Join(home, "my shop"), Addrs: addrs}
+}
+
+// Command returns a command that runs in the user's home folder.
+func (u *User) Command(name string, args ...string) *exec.Cmd {
+	c := exec.Command(name, args...)
+	c.Dir, c.Env = u.Home, append(os.Environ(), "HOME="+u.Home, "XDG_CONFIG_HOME="+u.Home, "RUNTIME_DIRECTORY="+u.Home)
+	return c
+}
+
+// Shell runs lines after the exports of the banner, and returns their standard output.
+func (u *User) Shell(lines string) string {
+	u.Helper()
+	c, stderr := u.Command("sh", "-ec", u.Exports+lines), new(strings.Builder)
+	c.Stderr = stderr
+	out, err := c.Output()
+	if err != nil {
+		u.Fatalf("%s\n%v\n%s%s", lines, err, out, stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// Program is a program that runs in the background.
+type Program struct {
+	*exec.Cmd
+	Out, Log Buffer
+	Ended    chan struct{}
+}
+
+// Background starts a program, which is killed when the test ends.
+func (u *User) Background(name string, args ...string) *Program {
+	p := &Program{Cmd: u.Command(name, args...), Ended: make(chan struct{})}
+	p.Stdout, p.Stderr = &p.Out, &p.Log
+	must(u.T, p.Start())
+	go func() { // ends with the process
+		defer close(p.Ended)
+		_ = p.Wait()
+	}()
+	u.Cleanup(func() { p.End(syscall.SIGKILL) })
+	return p
+}
+
+// Start starts `cloakroom up`. It locks no memory, because parallel tests share one lock limit.
+func (u *User) Start(args ...string) *Program {
+	return u.Background("cloakroom", append([]string{"up", "my shop", "--listen", u.Addrs[0], "--memory-lock", "off"}, args...)...)
+}
+
+// End sends a signal, and waits until the process has ended.
+func (p *Program) End(signal os.Signal) {
+	_ = p.Process.Signal(signal) // it may have ended
+	<-p.Ended
+}
+
+// HasEnded reports whether the process has ended.
+func (p *Program) HasEnded() bool {
+	select {
+	case <-p.Ended:
+		return true
+	default:
+		return false
+	}
+}
+
+// Await waits until the process has printed want on either stream.
+func (u *User) Await(p *Program, want string) {
+	u.Helper()
+	printed := func() bool { return strings.Contains(p.Out.String()+p.Log.String(), want) }
+	Until(u.T, want, func() bool { return printed() || p.HasEnded() })
+	if !printed() {
+		u.Fatalf("no %q in:\n%s%s", want, &p.Out, &p.Log)
+	}
+}
+
+// Ready waits for the banner, and returns its commands.
+func (u *User) Ready(p *Program) (commands string) {
+	u.Helper()
+	u.Await(p, "In the same folder")
+	u.Exports = ""
+	for line := range strings.Lines(p.Out.String()) {
+		if strings.HasPrefix(line, "  export ") {
+			u.Exports += line
+		} else if strings.HasPrefix(line, "  ") {
+			commands += line
+		}
+	}
+	return commands
+}
+
+// Up starts `cloakroom up`, and waits until it is ready.
+func (u *User) Up(args ...string) *Program {
+	u.Helper()
+	p := u.Start(args...)
+	u.Ready(p)
+	return p
+}
+
+// Refused fails the test unless the process prints want and exits with code.
+func (u *User) Refused(p *Program, code int, want string) {
+	u.Helper()
+	u.Await(p, want)
+	<-p.Ended
+	if p.ProcessState.ExitCode() != code {
+		u.Errorf("got %v, want exit code %d: %s", p.ProcessState, code, &p.Log)
+	}
+}
+
+// Buffer is a buffer that is safe for concurrent use.
+type Buffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+// Write implements io.Writer.
+func (l *Buffer) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
+// String returns all that was written.
+func (l *Buffer) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
+}
+
+// Until waits for a condition, and fails the test after a minute.
+func Until(t *testing.T, what string, ask func() bool) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for !ask() {
+		if wait.For(ctx, 10*time.Millisecond) != nil {
+			t.Fatalf("gave up waiting until %s", what)
+		}
+	}
+}
