@@ -60,8 +60,8 @@ STAMP = $(shell git rev-parse HEAD >/dev/null 2>&1 && echo true || echo false)
 build: ## build bin/cloakroom
 	$(GO) build -buildvcs=$(STAMP) -o bin/cloakroom ./cmd/cloakroom
 
-install: ## build the same program into GOBIN, by default ~/go/bin
-	$(GO) install -buildvcs=$(STAMP) ./cmd/cloakroom
+install: ## build the same program, and cloakroom-node, into GOBIN, by default ~/go/bin
+	$(GO) install -buildvcs=$(STAMP) ./cmd/cloakroom ./cmd/cloakroom-node
 
 # deploy/pack is a module of its own, and runs in its own folder.
 PACK         = $(GO) -C deploy/pack run . -go '$(GO)'
@@ -100,7 +100,7 @@ AT_ONCE = $(shell expr $$(getconf _NPROCESSORS_ONLN) \* 3 / 2)
 TEST    = $(GO) test -p $(AT_ONCE) -vet=off -timeout 15m
 
 # The slowest packages begin first, so that the end does not wait for one of them alone.
-SLOWEST = ./node ./cmd/cloakroom ./cluster ./internal/test/hosts
+SLOWEST = ./node ./cmd/cloakroom ./gateway ./cluster ./internal/test/hosts
 
 # Package bench is left out, because the clients of Valkey and PostgreSQL take long to compile.
 QUICK = $$($(GO) list -e -find ./... | grep -vxE 'cloakroom/(securemem|bench|bench/cmd)')

@@ -6,7 +6,8 @@ x-node: &node
   image: "cloakroom:${CLOAKROOM_VERSION:?set it to the tag of the image that you loaded}"
   pull_policy: never
   # With an empty volume, a node waits for `node init` or `node join`.
-  command: [node, run, --wait, --config, /etc/cloakroom/node.yaml]
+  entrypoint: [/usr/bin/cloakroom-node]
+  command: [--wait, --config, /etc/cloakroom/node.yaml]
   restart: unless-stopped
   # A node takes up to 150 seconds to hand over its data and finish its requests.
   stop_grace_period: 180s

@@ -48,7 +48,8 @@ spec:
         - name: cloakroom
           image: cloakroom:VERSION # replace this with the image in your registry
           # With an empty volume, a node waits for `node init` or `node join`.
-          args: [node, run, --wait, --quiet, --config, /etc/cloakroom/node.yaml]
+          command: [/usr/bin/cloakroom-node]
+          args: [--wait, --quiet, --config, /etc/cloakroom/node.yaml]
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

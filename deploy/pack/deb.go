@@ -81,7 +81,6 @@ func (r *release) installed(p *program, m *manual) folder {
 	changelog := fmt.Appendf(nil, "cloakroom (%s) unstable; urgency=medium\n\n  * CHANGELOG.md lists the changes.\n\n -- %s  %s\n",
 		r.debianVersion(), r.maintainer, r.date.Format(time.RFC1123Z))
 	root := folder{
-		"usr/bin/cloakroom":                        {data: p.binary, mode: 0o755},
 		"usr/lib/systemd/system/cloakroom.service": m.pages[unitPath],
 
 		"usr/lib/systemd/system/cloakroom-backup.service": m.pages[backupUnit+".service"],
@@ -99,6 +98,7 @@ func (r *release) installed(p *program, m *manual) folder {
 		docFolder + "/changelog.gz": {data: compress(changelog)},
 	}
 	root.add(docFolder, m.pages)
+	root.add("usr/bin", p.executables())
 	root.add(docFolder, p.legalFiles())
 	root.add(shareFolder, m.examples)
 	for name, page := range m.man {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -43,6 +44,7 @@ func (r *release) packFirstRelease(to string) error {
 		return err
 	}
 	m.pages[configPath] = file{data: auditSection.ReplaceAll(m.pages[configPath].data, []byte(recoverySection))}
+	m.pages[unitPath] = file{data: bytes.ReplaceAll(m.pages[unitPath].data, []byte("/cloakroom-node "), []byte("/cloakroom node run "))}
 	p, err := r.program(source, "linux", runtime.GOARCH)
 	if err != nil {
 		return err

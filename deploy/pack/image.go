@@ -57,7 +57,6 @@ func (r *release) image(programs []*program, m *manual) ([]byte, error) {
 
 func imageRoot(p *program, m *manual) folder {
 	root := folder{
-		"usr/bin/cloakroom": {data: p.binary, mode: 0o755},
 		"var/lib/cloakroom": {mode: fs.ModeDir | 0o700, owner: imageUser},
 		"backups":           {mode: fs.ModeDir | 0o700, owner: imageUser}, // a new volume takes the owner of its mount point
 		"run/cloakroom":     {mode: fs.ModeDir | 0o700, owner: imageUser},
@@ -74,6 +73,7 @@ func imageRoot(p *program, m *manual) folder {
 
 		docFolder + "/LICENSE": m.pages["LICENSE"],
 	}
+	root.add("usr/bin", p.executables())
 	root.add(docFolder, p.legalFiles())
 	return root
 }

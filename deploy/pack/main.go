@@ -124,7 +124,7 @@ func (r *release) pack(arches, desktops []string) (map[string][]byte, error) {
 
 // archive returns the .tar.gz file, which unpacks into one folder.
 func (r *release) archive(name string, p *program, m *manual) []byte {
-	all := folder{"cloakroom": {data: p.binary, mode: 0o755}}
+	all := p.executables()
 	all.add("", m.pages)
 	all.add("", p.legalFiles())
 	all.add("deploy", m.examples)

@@ -48,7 +48,7 @@ func (r *release) manual(source string) (*manual, error) {
 	if err := m.read(os.DirFS(r.tree)); err != nil {
 		return nil, err
 	}
-	native, err := r.compile(source, runtime.GOOS, runtime.GOARCH)
+	native, err := r.compile(source, mainPackage, runtime.GOOS, runtime.GOARCH)
 	if err != nil {
 		return nil, err
 	}

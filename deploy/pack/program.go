@@ -9,14 +9,27 @@ import (
 	"path/filepath"
 )
 
-const mainPackage = "./cmd/cloakroom"
+const (
+	mainPackage = "./cmd/cloakroom"
+	nodePackage = "./cmd/cloakroom-node" // it links some of the libraries of mainPackage, and no others
+)
 
 // A program is the binary for one architecture, and what describes it.
 type program struct {
 	arch    string
 	binary  []byte
+	node    []byte // cloakroom-node; nil for other systems than Linux, and for the first release
 	sbom    []byte
 	notices []byte // the licences of what is linked in
+}
+
+// executables returns the programs under their names.
+func (p *program) executables() folder {
+	all := folder{"cloakroom": {data: p.binary, mode: 0o755}}
+	if p.node != nil {
+		all["cloakroom-node"] = file{data: p.node, mode: 0o755}
+	}
+	return all
 }
 
 // legalFiles returns the licence notices and the SBOM, which go with every copy of the binary.
@@ -26,13 +39,21 @@ func (p *program) legalFiles() folder {
 
 // program builds the program from the folder source, with its notices and SBOM.
 func (r *release) program(source, system, arch string) (*program, error) {
-	path, err := r.compile(source, system, arch)
+	path, err := r.compile(source, mainPackage, system, arch)
 	if err != nil {
 		return nil, err
 	}
 	p := &program{arch: arch}
 	if p.binary, err = os.ReadFile(path); err != nil {
 		return nil, err
+	}
+	if system == "linux" && source == r.tree {
+		if path, err = r.compile(source, nodePackage, system, arch); err == nil {
+			p.node, err = os.ReadFile(path)
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
 	info, err := buildinfo.Read(bytes.NewReader(p.binary))
 	if err != nil {
@@ -49,10 +70,10 @@ func (r *release) program(source, system, arch string) (*program, error) {
 
 // compile returns the path of the binary. It has no debug information, but stack
 // traces and profiles still name functions and lines.
-func (r *release) compile(source, system, arch string) (string, error) {
-	path := filepath.Join(r.work, "cloakroom-"+system+"-"+arch)
+func (r *release) compile(source, pkg, system, arch string) (string, error) {
+	path := filepath.Join(r.work, filepath.Base(pkg)+"-"+system+"-"+arch)
 	_, err := output(source, buildEnvironment(system, arch), r.goCommand,
-		"build", "-ldflags", "-s -w -X cloakroom/node.stamp="+r.version, "-o", path, mainPackage)
+		"build", "-ldflags", "-s -w -X cloakroom/node.stamp="+r.version, "-o", path, pkg)
 	return path, err
 }
 

@@ -48,7 +48,7 @@ func TestEveryFormatHasTheStaticProgramThatTheSBOMDescribes(t *testing.T) {
 		equal(t, sh(t, `dpkg-deb -f "$1" Architecture`, d.path(arch+".deb")), arch)
 		sbom := d.path("linux_" + arch + ".cdx.json")
 		for _, root := range []string{deb, d.unpackImage(t, arch)} {
-			sh(t, `cd "$1"; cmp cloakroom "$2/usr/bin/cloakroom"; cmp sbom.cdx.json "$3"
+			sh(t, `cd "$1"; cmp cloakroom "$2/usr/bin/cloakroom"; cmp cloakroom-node "$2/usr/bin/cloakroom-node"; cmp sbom.cdx.json "$3"
 				for name in LICENSE THIRD-PARTY-NOTICES sbom.cdx.json; do cmp $name "$2/usr/share/doc/cloakroom/$name"; done`, archive, root, sbom)
 		}
 
@@ -65,6 +65,7 @@ func TestEveryFormatHasTheStaticProgramThatTheSBOMDescribes(t *testing.T) {
 		check(t, schema.Validate(decode[any](t, read(t, sbom))))
 		bom := decode[cdx.BOM](t, read(t, sbom))
 		equal(t, (*bom.Metadata.Component.Hashes)[0].Value, fmt.Sprintf("%x", sha256.Sum256([]byte(binary))))
+		equal(t, (*(*bom.Metadata.Component.Components)[0].Hashes)[0].Value, fmt.Sprintf("%x", sha256.Sum256([]byte(read(t, archive, "cloakroom-node")))))
 		licences := map[string]string{}
 		for _, c := range *bom.Components {
 			licences[c.Name] = (*c.Licenses)[0].License.ID

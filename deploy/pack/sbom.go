@@ -23,6 +23,12 @@ func (r *release) sbom(p *program, info *debug.BuildInfo, libraries []library) (
 		Description: summary, Licenses: spdx("Apache-2.0"), Properties: &settings,
 		Hashes: &[]cdx.Hash{{Algorithm: cdx.HashAlgoSHA256, Value: fmt.Sprintf("%x", sum)}},
 	}
+	if p.node != nil {
+		top.Components = &[]cdx.Component{{
+			Type: cdx.ComponentTypeApplication, Name: "cloakroom-node", Version: r.version,
+			Hashes: &[]cdx.Hash{{Algorithm: cdx.HashAlgoSHA256, Value: fmt.Sprintf("%x", sha256.Sum256(p.node))}},
+		}}
+	}
 	var components []cdx.Component
 	var refs []string
 	for _, l := range libraries {

@@ -15,13 +15,14 @@ import (
 type composeProject struct {
 	*engine
 	services map[string]struct {
-		Command, Tmpfs, Volumes []string
-		Environment             map[string]string
-		User                    string
-		ReadOnly                bool   `yaml:"read_only"`
-		MemLimit                string `yaml:"mem_limit"`
-		WorkingDir              string `yaml:"working_dir"`
-		Healthcheck             struct{ Test []string }
+		Entrypoint, Command []string
+		Tmpfs, Volumes      []string
+		Environment         map[string]string
+		User                string
+		ReadOnly            bool   `yaml:"read_only"`
+		MemLimit            string `yaml:"mem_limit"`
+		WorkingDir          string `yaml:"working_dir"`
+		Healthcheck         struct{ Test []string }
 	}
 }
 
@@ -39,7 +40,7 @@ func (p *composeProject) up(name string) { p.launch(name, p.workload(name)) }
 
 func (p *composeProject) workload(name string) workload {
 	s := p.services[name]
-	w := workload{args: s.Command, dir: s.WorkingDir, readOnly: s.ReadOnly, memory: p.size(s.MemLimit), dnsNames: []string{name}}
+	w := workload{entrypoint: s.Entrypoint, args: s.Command, dir: s.WorkingDir, readOnly: s.ReadOnly, memory: p.size(s.MemLimit), dnsNames: []string{name}}
 	if strings.HasPrefix(s.User, "${GATEWAY_USER:") {
 		_, s.User, _ = strings.Cut(p.read(p.path("home", ".env")), "\nGATEWAY_USER=")
 	} else {

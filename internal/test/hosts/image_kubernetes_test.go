@@ -20,8 +20,8 @@ type httpProbe struct {
 }
 
 type podContainer struct {
-	Args []string
-	Env  []struct {
+	Command, Args []string
+	Env           []struct {
 		Name, Value string
 		ValueFrom   struct{ FieldRef struct{ FieldPath string } }
 	}
@@ -93,7 +93,7 @@ func (k *kubelet) decode(file string, into any) {
 func (k *kubelet) create(name string) *instance {
 	c, user := k.pod.Containers[0], k.pod.SecurityContext
 	w := workload{
-		args: c.Args, uid: user.RunAsUser, gid: user.RunAsGroup, readOnly: c.SecurityContext.ReadOnlyRootFilesystem,
+		entrypoint: c.Command, args: c.Args, uid: user.RunAsUser, gid: user.RunAsGroup, readOnly: c.SecurityContext.ReadOnlyRootFilesystem,
 		memory: k.size(c.Resources.Limits.Memory), dnsNames: []string{name + "." + k.service + "." + k.namespace + ".svc", "cloakroom." + k.namespace + ".svc"},
 	}
 	fields := map[string]string{"metadata.name": name, "metadata.namespace": k.namespace}

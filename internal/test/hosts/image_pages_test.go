@@ -215,7 +215,7 @@ func (r *pageReader) finish(page string) {
 				r.t.Fatalf("%s has logged %s", c.host.name, what)
 			}
 		}
-		if c.args[0] == "node" && !regexp.MustCompile(fmt.Sprintf(`of_mib\W+%d\b`, c.memory>>20)).MatchString(c.Log()) {
+		if c.entrypoint != nil && !regexp.MustCompile(fmt.Sprintf(`of_mib\W+%d\b`, c.memory>>20)).MatchString(c.Log()) {
 			r.t.Errorf("%s does not go by its memory limit", c.host.name)
 		}
 	}

@@ -16,13 +16,14 @@ import (
 
 // workload is what a manifest asks of a container runtime.
 type workload struct {
-	args, env []string
-	dir       string // the working directory
-	uid, gid  int
-	readOnly  bool
-	memory    int64
-	mounts    []ociMount
-	dnsNames  []string
+	entrypoint []string // default: the image's
+	args, env  []string
+	dir        string // the working directory
+	uid, gid   int
+	readOnly   bool
+	memory     int64
+	mounts     []ociMount
+	dnsNames   []string
 }
 
 type ociMount struct {
@@ -132,11 +133,15 @@ func (e *engine) launch(name string, w workload) *instance {
 
 func (e *engine) runtimeSpec(c *instance) string {
 	type object = map[string]any
+	entrypoint := c.entrypoint
+	if entrypoint == nil {
+		entrypoint = e.image.Entrypoint
+	}
 	text, err := json.Marshal(object{
 		"ociVersion": "1.0.2",
 		"root":       object{"path": e.path("rootfs"), "readonly": c.readOnly},
 		"process": object{
-			"args": slices.Concat(e.image.Entrypoint, c.args), "env": slices.Concat(e.image.Env, c.env), "cwd": filepath.Join("/", c.dir),
+			"args": slices.Concat(entrypoint, c.args), "env": slices.Concat(e.image.Env, c.env), "cwd": filepath.Join("/", c.dir),
 			"user": object{"uid": c.uid, "gid": c.gid}, "noNewPrivileges": true, "capabilities": object{},
 			"rlimits": []object{{"type": "RLIMIT_MEMLOCK", "soft": e.lockable, "hard": e.lockable}},
 		},

@@ -1,0 +1,41 @@
+// Command cloakroom-node is `cloakroom node run` as a program of its own. The process that holds the keys then
+// links none of the libraries of the other commands, such as an S3 client or a mail server. modules.txt lists
+// those that it does link.
+package main
+
+import (
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/cmd/internal/daemon"
+	"cloakroom/cmd/internal/failure"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
+	"cloakroom/internal/kdf"
+	"cloakroom/node"
+)
+
+func main() {
+	kdf.Main()
+	env := &cli.Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
+	dialer, args := connect.NewDialer(env), os.Args[1:]
+	if len(args) >= 2 && slices.Equal(args[:2], []string{"node", "run"}) {
+		args = args[2:] // an operator's patch of the StatefulSet may still give the arguments of cloakroom
+	}
+	c, parsed := daemon.RunCommand(env, dialer), false
+	c.Use, c.Version, c.SilenceErrors, c.SilenceUsage = "cloakroom-node", node.Version(), true, true
+	c.Long = "cloakroom-node is 'cloakroom node run' as a program of its own, with the same flags.\n\n" + c.Long
+	c.SetArgs(args)
+	c.SetFlagErrorFunc(cli.ExplainFlagError)
+	c.PreRun = func(c *cobra.Command, args []string) {
+		parsed = true
+		cli.NormalizeArguments(c, args)
+	}
+	err := c.ExecuteContext(env.UntilSignal())
+	if err != nil && !parsed {
+		err = cli.UsageError(err)
+	}
+	os.Exit(failure.Report(env, dialer, err))
+}
