@@ -5,6 +5,7 @@ package main
 
 import (
 	"os"
+	"runtime"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -17,6 +18,13 @@ import (
 	"cloakroom/node"
 )
 
+const help = `This program is the command 'cloakroom node run' on its own, so that fewer libraries run
+beside the keys. 'cloakroom node run --help' explains how a node starts and stops.
+
+  cloakroom-node --config n2.yaml --join-token-file join.token
+
+All other commands, such as 'node init' and 'status', are in the program cloakroom.`
+
 func main() {
 	kdf.Main()
 	env := &cli.Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
@@ -25,8 +33,9 @@ func main() {
 		args = args[2:] // an operator's patch of the StatefulSet may still give the arguments of cloakroom
 	}
 	c, parsed := daemon.RunCommand(env, dialer), false
-	c.Use, c.Version, c.SilenceErrors, c.SilenceUsage = "cloakroom-node", node.Version(), true, true
-	c.Long = "cloakroom-node is 'cloakroom node run' as a program of its own, with the same flags.\n\n" + c.Long
+	c.Use, c.Long, c.SilenceErrors, c.SilenceUsage = "cloakroom-node", help, true, true
+	c.Version = node.Version() + " (" + runtime.Version() + ")"
+	c.Args = cli.WantArgs(0, "cloakroom-node only runs a node, and takes no command: the program cloakroom has all commands")
 	c.SetArgs(args)
 	c.SetFlagErrorFunc(cli.ExplainFlagError)
 	c.PreRun = func(c *cobra.Command, args []string) {
