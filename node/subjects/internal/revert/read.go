@@ -12,7 +12,6 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/state"
 	"cloakroom/internal/backup"
-	"cloakroom/internal/collector"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 )
@@ -52,8 +51,7 @@ func (r *run) read(file io.Reader) error {
 		}
 		return nil
 	}
-	defer collector.Run() // opening each part leaves a copy of the snapshot key on the heap
-	var unopened error    // only the end of the file tells the cause
+	var unopened error // only the end of the file tells the cause
 	a, err := backup.ReadShards(file, func(g directory.GroupID, part io.Reader) {
 		plain, err := backup.OpenPart(part, r.rules.View.ClusterID, g, r.Keys)
 		if err == nil {

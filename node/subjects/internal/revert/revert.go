@@ -26,6 +26,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/internal/backup"
+	"cloakroom/internal/collector"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/approval"
@@ -81,6 +82,7 @@ func (rv Reverter) Revert(ctx context.Context, entry audit.Entry, body io.Reader
 	if err := r.readOrder(lines); err != nil {
 		return r.answer, err
 	}
+	defer collector.Run() // opening the backup and searching the audit log leave copies of keys on the heap
 	read := func(context.Context) error { return r.read(io.MultiReader(lines, body)) }
 	steps := []func(context.Context) error{r.find, read, r.compare, r.excludeErased, r.excludeChanged, r.excludeTaken}
 	if !r.order.DryRun {
