@@ -351,9 +351,9 @@ func TestBadCacheConfig(t *testing.T) {
 	}
 }
 
-// truth simulates two nodes: events come from one that applies writes immediately, reads from one that is up to a lease behind. Each
+// simCluster simulates two nodes: events come from one that applies writes immediately, reads from one that is up to a lease behind. Each
 // subject's value is a number that only grows; at records when a value was acknowledged.
-type truth struct {
+type simCluster struct {
 	mu     sync.Mutex
 	ids    []string
 	values []int
@@ -383,7 +383,7 @@ func TestNoReplacedValueIsServedForLong(t *testing.T) {
 
 func serveFromCache(t *testing.T, rng *rand.Rand) (hits uint64) {
 	const lease, silence, subjects = 3 * time.Second, 4 * time.Second, 8
-	w := &truth{}
+	w := &simCluster{}
 	for i := range subjects {
 		w.ids = append(w.ids, fmt.Sprintf("%08x-8c3f-4a1e-9d7a-0f6f3c1b2a4d", i<<8|i))
 		w.values, w.behind, w.acked = append(w.values, 0), append(w.behind, 0), append(w.acked, []time.Time{time.Now()})
@@ -405,7 +405,7 @@ func serveFromCache(t *testing.T, rng *rand.Rand) (hits uint64) {
 	for range 400 {
 		select {
 		case s := <-f.streams:
-			go w.speak(s, rand.New(rand.NewPCG(rng.Uint64(), 0)))
+			go w.sendEvents(s, rand.New(rand.NewPCG(rng.Uint64(), 0)))
 		default:
 		}
 		<-time.After(time.Duration(rng.IntN(400)) * time.Millisecond)
@@ -423,7 +423,7 @@ func serveFromCache(t *testing.T, rng *rand.Rand) (hits uint64) {
 }
 
 // read answers from the node that is behind.
-func (w *truth) read(ids []string) string {
+func (w *simCluster) read(ids []string) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var subjects []string
@@ -438,7 +438,7 @@ func (w *truth) read(ids []string) string {
 }
 
 // write replaces a value: first on the node that sends events, then on the other node. Then it acknowledges the write.
-func (w *truth) write(i int, lag time.Duration) {
+func (w *simCluster) write(i int, lag time.Duration) {
 	w.mu.Lock()
 	w.values[i]++
 	value := w.values[i]
@@ -452,9 +452,9 @@ func (w *truth) write(i int, lag time.Duration) {
 	w.acked[i][value] = time.Now()
 }
 
-// speak sends one event stream over a network that delays events and sometimes drops the connection. Events that the client missed
+// sendEvents sends one event stream over a network that delays events and sometimes drops the connection. Events that the client missed
 // are sent again on the next stream.
-func (w *truth) speak(s *io.PipeWriter, rng *rand.Rand) {
+func (w *simCluster) sendEvents(s *io.PipeWriter, rng *rand.Rand) {
 	defer s.Close()
 	begun := time.Now()
 	text := hello
@@ -484,7 +484,7 @@ func (w *truth) speak(s *io.PipeWriter, rng *rand.Rand) {
 	}
 }
 
-func (w *truth) check(t *testing.T, client *Client, i int, silence time.Duration) {
+func (w *simCluster) check(t *testing.T, client *Client, i int, silence time.Duration) {
 	got, err := client.Resolve(t.Context(), []cloakroom.Pseudonym{parse(t, w.ids[i])}, nameQuery)
 	if err != nil {
 		t.Fatal(err)

@@ -20,8 +20,8 @@ func stalling(f *folders) (disks map[string]*disktest.FS, change func(string, *n
 	}
 }
 
-// standStill blocks a disk's syncs until the returned function is called.
-func standStill(d *disktest.FS) (goOn func()) {
+// blockSyncs blocks a disk's syncs until the returned function is called.
+func blockSyncs(d *disktest.FS) (goOn func()) {
 	back := make(chan struct{})
 	d.Before(func(op disktest.Op) error {
 		if op.Kind == disktest.Sync {
@@ -55,7 +55,7 @@ func TestASealingNumberNeedsNoDiskOfTheNode(t *testing.T) {
 		if h.directoryLeader() == still {
 			still = "n2"
 		}
-		defer standStill(disks[still])()
+		defer blockSyncs(disks[still])()
 		ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 		defer cancel()
 		for {
@@ -76,7 +76,7 @@ func TestTheDirectoryOutlivesAStalledDisk(t *testing.T) {
 		disks, change := stalling(newFolders(t))
 		h := newTestCluster(t, 3, 1, change)
 		still := h.directoryLeader()
-		defer standStill(disks[still])()
+		defer blockSyncs(disks[still])()
 		ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 		defer cancel()
 		for _, name := range h.names() {

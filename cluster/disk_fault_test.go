@@ -29,8 +29,8 @@ func (f diskFault) String() string {
 	return fmt.Sprintf("%v at operation %d", f.err, f.at)
 }
 
-// strike injects the fault into a node's disk. met reports whether the fault has occurred.
-func (f diskFault) strike(fsys *disktest.FS) (met func() bool) {
+// inject injects the fault into a node's disk. met reports whether the fault has occurred.
+func (f diskFault) inject(fsys *disktest.FS) (met func() bool) {
 	var seen, begun atomic.Int64
 	fsys.Before(func(op disktest.Op) error {
 		if op.Kind == disktest.Read {
@@ -87,7 +87,7 @@ func faultPasses(t *testing.T, nodes int, f diskFault) {
 	c.settle(h)
 	n1 := h.node("n1")
 	before := n1.identities()
-	met := f.strike(c.disks["n1"])
+	met := f.inject(c.disks["n1"])
 	said := map[uint64]string{}
 	for serial := range uint64(60) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)

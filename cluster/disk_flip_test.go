@@ -56,7 +56,7 @@ func TestNothingIsServedFromAFlippedByte(t *testing.T) {
 			if !strings.HasPrefix(name, "/shards/") {
 				continue
 			}
-			for _, at := range somewhere(rng, sound.Peek(name), 2) {
+			for _, at := range sampleOffsets(rng, sound.Peek(name), 2) {
 				c.disks["n1"], c.boots["n1"], c.seen["n1"] = sound.Image(), boot, seen
 				c.disks["n1"].Poke(name, int64(at), []byte{sound.Peek(name)[at] ^ 1<<rng.IntN(8)})
 				if h.flipped(name, said) {
@@ -72,8 +72,8 @@ func TestNothingIsServedFromAFlippedByte(t *testing.T) {
 	})
 }
 
-// somewhere returns a few offsets at which a file holds data, or all of them with FLIPS=all.
-func somewhere(rng *rand.Rand, data []byte, few int) (places []int) {
+// sampleOffsets returns a few offsets at which a file holds data, or all of them with FLIPS=all.
+func sampleOffsets(rng *rand.Rand, data []byte, few int) (places []int) {
 	for at, b := range data {
 		if b != 0 {
 			places = append(places, at)

@@ -47,15 +47,15 @@ func (w *simWorld) burst(subject int, lasts time.Duration, reads func(n *simNode
 			for time.Now().Before(end) {
 				<-time.After(time.Duration(c.draw.Int64N(int64(16 * time.Millisecond))))
 				if l := n.alive(); l != nil && l.serving.Load() != nil {
-					c.hurry(l, reads(n), subject)
+					c.quickCall(l, reads(n), subject)
 				}
 			}
 		})
 	}
 }
 
-// hurry reads or writes a subject with a short timeout.
-func (c *simClient) hurry(l *simIncarnation, read bool, subject int) {
+// quickCall reads or writes a subject with a short timeout.
+func (c *simClient) quickCall(l *simIncarnation, read bool, subject int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 120*time.Millisecond)
 	defer cancel()
 	if read {

@@ -31,8 +31,8 @@ func simFaultKinds() []simFaultKind {
 		{4, drawOneWay}, {3, drawIsolation}, {2, drawHeldReplies}, {3, drawSlow}, {2, drawLoss}, {2, drawBreak},
 		{3, drawLateReplies}, {4, drawFaultAtAck}, {4, drawCrash}, {3, drawPause}, {2, drawClock}, {2, drawFailure}, {2, drawSlowApply},
 		{2, drawCutOffReplica}, {1, drawLateGrant}, {1, drawSetBack}, {2, drawReturn}, {2, drawRemoval}, {1, drawLearner},
-		{2, drawSuccession}, {1, drawLateApply}, {2, drawStuck}, {1, drawErasureBurst}, {1, drawOldIncarnation},
-		{2, drawDrain}, {2, drawExpulsion}, {4, drawClosedPort},
+		{2, drawLeaderChange}, {1, drawLateApply}, {2, drawStuck}, {1, drawErasureBurst}, {1, drawOldIncarnation},
+		{2, drawDrain}, {2, drawRemoveAndReadmit}, {4, drawClosedPort},
 	}
 }
 
@@ -198,7 +198,7 @@ func drawFaultAtAck(d *rand.Rand, nodes int) simFault {
 		begin: func(w *simWorld) func() {
 			over := func() {}
 			struck := make(chan struct{})
-			strike := func(n *simNode, subject int) {
+			inject := func(n *simNode, subject int) {
 				switch l := n.alive(); {
 				case l == nil:
 				case kind == 0 && w.canLose(l, nil):
@@ -219,13 +219,13 @@ func drawFaultAtAck(d *rand.Rand, nodes int) simFault {
 				w.burst(subject, 1500*time.Millisecond, func(*simNode) bool { return true })
 				close(struck)
 			}
-			if !w.ambush.CompareAndSwap(nil, &strike) {
+			if !w.ambush.CompareAndSwap(nil, &inject) {
 				return nil
 			}
 			select {
 			case <-struck:
 			case <-time.After(3 * time.Second):
-				if !w.ambush.CompareAndSwap(&strike, nil) {
+				if !w.ambush.CompareAndSwap(&inject, nil) {
 					<-struck
 				}
 			}
@@ -245,12 +245,12 @@ func (w *simWorld) newestOf(shard cloakroom.ShardID) int {
 
 // acked runs the pending ambush function, if any, when a write of a subject is acknowledged.
 func (w *simWorld) acked(subject int) {
-	strike := w.ambush.Load()
-	if strike == nil {
+	inject := w.ambush.Load()
+	if inject == nil {
 		return
 	}
-	if at := w.leader(w.shardOf(subject)); at >= 0 && w.ambush.CompareAndSwap(strike, nil) {
-		(*strike)(w.nodes[at], subject)
+	if at := w.leader(w.shardOf(subject)); at >= 0 && w.ambush.CompareAndSwap(inject, nil) {
+		(*inject)(w.nodes[at], subject)
 	}
 }
 
@@ -438,8 +438,8 @@ func (w *simWorld) canLose(lost *simIncarnation, only *directory.GroupID) bool {
 	return true
 }
 
-// suffer injects the faults, and returns when all have ended.
-func (w *simWorld) suffer(faults []simFault) {
+// injectFaults injects the faults, and returns when all have ended.
+func (w *simWorld) injectFaults(faults []simFault) {
 	for _, f := range faults {
 		w.faulting.Go(func() {
 			<-time.After(f.at)

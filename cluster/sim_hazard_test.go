@@ -56,7 +56,7 @@ func simMissings() []simMissing {
 		{"settleNone", hazards{settleNone: true}, drawCutOffReplica, 3, 24},
 		{"settleOnlyMembers", hazards{settleOnlyMembers: true}, drawRemoval, 3, 30},
 		{"settleVotersOnly", hazards{settleVotersOnly: true, oneMoreWaits: true}, drawLearner, 4, 10},
-		{"settleNewLeader", hazards{settleNewLeader: true}, drawSuccession, 3, 20},
+		{"settleNewLeader", hazards{settleNewLeader: true}, drawLeaderChange, 3, 20},
 		{"settleOnce", hazards{settleOnce: true}, drawCutOffReplica, 3, 24},
 	}
 }
@@ -125,5 +125,5 @@ func (w *simWorld) alone(fault simFaultDraw) {
 	<-time.After(between(d, 500*time.Millisecond, time.Second)) // until the replicas have leases
 	f := fault(d, len(w.nodes))
 	f.at = 0
-	w.suffer([]simFault{f})
+	w.injectFaults([]simFault{f})
 }

@@ -34,7 +34,7 @@ func TestHistoriesThatCanOrCannotBe(t *testing.T) {
 		"erasure unknown, then seen":       {[]simOp{wrote(1, 1, 2), wrote(simErased, 3, never), saw(simErased, 5, 6), saw(1, 7, 8)}, true},
 		"compare and swap of an old value": {[]simOp{wrote(1, 1, 2), wrote(2, 3, 4), saw(1, 5, 6), wrote(3, 5, 6)}, true},
 	} {
-		fault := disorder(test.ops)
+		fault := orderViolation(test.ops)
 		if (fault != "") != test.bad {
 			t.Errorf("%s: got %q", name, fault)
 		}
@@ -89,8 +89,8 @@ func TestHistoryCheckerAgreesWithAllOrders(t *testing.T) {
 				op.ret = never
 			}
 		}
-		if got, want := disorder(ops) == "", possible(ops, simAbsent); got != want {
-			t.Fatalf("got %v, want %v (%s) for\n%s", got, want, disorder(ops), tellOps(ops))
+		if got, want := orderViolation(ops) == "", possible(ops, simAbsent); got != want {
+			t.Fatalf("got %v, want %v (%s) for\n%s", got, want, orderViolation(ops), formatOps(ops))
 		}
 	})
 }

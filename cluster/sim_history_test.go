@@ -126,14 +126,14 @@ func (h *simHistory) check() []string {
 				faults = append(faults, fmt.Sprintf("subject %d: %v, which was refused: %s", subject, op, why))
 			}
 		}
-		if fault := disorder(ops); fault != "" {
-			faults = append(faults, fmt.Sprintf("subject %d: %s\n%s", subject, fault, tellOps(ops)))
+		if fault := orderViolation(ops); fault != "" {
+			faults = append(faults, fmt.Sprintf("subject %d: %s\n%s", subject, fault, formatOps(ops)))
 		}
 	}
 	return append(faults, h.checkLooks(bySubject)...)
 }
 
-func tellOps(ops []simOp) string {
+func formatOps(ops []simOp) string {
 	ops = slices.Clone(ops)
 	slices.SortFunc(ops, func(a, b simOp) int { return cmp.Compare(a.call, b.call) })
 	var text strings.Builder
@@ -157,7 +157,7 @@ func (z *zone) forward() bool { return z.first < z.last }
 
 func (z *zone) span() (from, to int64) { return min(z.first, z.last), max(z.first, z.last) }
 
-// disorder decides for the history of one register in which every state has
+// orderViolation decides for the history of one register in which every state has
 // one write, after Gibbons and Korach, "Testing shared memories", 1997: there
 // is an order unless something was seen before it was written, two forward
 // zones overlap, or a backward zone lies within a forward one. It returns what
@@ -165,7 +165,7 @@ func (z *zone) span() (from, to int64) { return min(z.first, z.last), max(z.firs
 //
 // A subject is absent before everything. Erased is for good: it has as many
 // writes as there were erasures, and its zone has no end.
-func disorder(ops []simOp) string {
+func orderViolation(ops []simOp) string {
 	zones, _ := zonesOf(ops)
 	for i := range zones {
 		a := &zones[i]

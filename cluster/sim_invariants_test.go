@@ -70,10 +70,10 @@ func newSimInvariants() *simInvariants {
 func (t *simInvariants) violated(format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.breach(format, args...)
+	t.reportViolation(format, args...)
 }
 
-func (t *simInvariants) breach(format string, args ...any) {
+func (t *simInvariants) reportViolation(format string, args ...any) {
 	if len(t.broken) < maxBroken {
 		t.broken = append(t.broken, fmt.Sprintf("%8.3fs ", time.Since(t.begin).Seconds())+fmt.Sprintf(format, args...))
 	}
@@ -87,7 +87,7 @@ func (t *simInvariants) applied(l *simIncarnation, shard cloakroom.ShardID, inde
 	if before, there := t.hashes[at]; !there {
 		t.hashes[at] = simHash{sum, l.String()}
 	} else if before.sum != sum {
-		t.breach("shard %d: %v and %s differ at entry %d", shard, l, before.incarnation, index)
+		t.reportViolation("shard %d: %v and %s differ at entry %d", shard, l, before.incarnation, index)
 	}
 }
 
@@ -106,7 +106,7 @@ func (t *simInvariants) once(shard cloakroom.ShardID, index uint64, batch []byte
 		at := simEntry{shard, index}
 		t.mu.Lock()
 		if before, there := t.wrote[c.Version]; there && before != at {
-			t.breach("shard %d: version %v by entry %d and by entry %d of shard %d", shard, c.Version, index, before.index, before.shard)
+			t.reportViolation("shard %d: version %v by entry %d and by entry %d of shard %d", shard, c.Version, index, before.index, before.shard)
 		}
 		t.wrote[c.Version] = at
 		t.mu.Unlock()
@@ -164,14 +164,14 @@ func (t *simInvariants) look(w *simWorld, l *simIncarnation, c *Cluster) {
 		} else if w.disks && holder.node == l.node && holder.dead.Load() {
 			t.holders[m.Self.ID] = l // the replica resumes from its disk
 		} else if holder != l {
-			t.breach("%v: replica %s of %v lives in %v as well", l, m.Self.ID, g, holder)
+			t.reportViolation("%v: replica %s of %v lives in %v as well", l, m.Self.ID, g, holder)
 		}
 		if leads {
 			at := simTerm{g, term}
 			if before := t.leaders[at]; before == "" {
 				t.leaders[at] = m.Self.ID
 			} else if before != m.Self.ID {
-				t.breach("%v: two leaders in term %d: %s and %s", g, term, before, m.Self.ID)
+				t.reportViolation("%v: two leaders in term %d: %s and %s", g, term, before, m.Self.ID)
 			}
 		}
 		t.mu.Unlock()
@@ -198,14 +198,14 @@ func (t *simInvariants) lookAtView(l *simIncarnation, view *directory.View) {
 	if before, there := t.views[view.Epoch]; !there {
 		t.views[view.Epoch] = simView{sum, l.String()}
 	} else if before.sum != sum {
-		t.breach("%v and %s have different directories at epoch %d", l, before.incarnation, view.Epoch)
+		t.reportViolation("%v and %s have different directories at epoch %d", l, before.incarnation, view.Epoch)
 	}
 	for g := range view.Groups() {
 		info, _ := view.Group(g)
 		for _, r := range info.Replicas {
 			card := simIdentity{g, r.Address, r.Node, r.Incarnation}
 			if before, there := t.cards[r.ID]; there && before != card {
-				t.breach("replica %s was %v and is %v", r.ID, before, card)
+				t.reportViolation("replica %s was %v and is %v", r.ID, before, card)
 			}
 			t.cards[r.ID] = card
 			stay, there := t.stays[r.ID]
@@ -222,7 +222,7 @@ func (t *simInvariants) lookAtView(l *simIncarnation, view *directory.View) {
 			t.stays[id] = stay
 		}
 		if stay.gone < stay.last {
-			t.breach("replica %s came back: gone at epoch %d, there at %d", id, stay.gone, stay.last)
+			t.reportViolation("replica %s came back: gone at epoch %d, there at %d", id, stay.gone, stay.last)
 		}
 	}
 }

@@ -87,7 +87,7 @@ func (h *simHistory) checkLooks(ops map[int][]simOp) []string {
 				fault = backwards(l, acks[subject])
 			}
 			if fault != "" {
-				faults = append(faults, fmt.Sprintf("subject %d: %v: %s\n%s", subject, l, fault, tellOps(ops[subject])))
+				faults = append(faults, fmt.Sprintf("subject %d: %v: %s\n%s", subject, l, fault, formatOps(ops[subject])))
 				break // one violation is enough
 			}
 		}

@@ -68,8 +68,8 @@ func drawDrain(d *rand.Rand, nodes int) simFault {
 		}}
 }
 
-// drawExpulsion removes a crashed node, lets it try to return, and then readmits it with a join token.
-func drawExpulsion(d *rand.Rand, nodes int) simFault {
+// drawRemoveAndReadmit removes a crashed node, lets it try to return, and then readmits it with a join token.
+func drawRemoveAndReadmit(d *rand.Rand, nodes int) simFault {
 	a, end := d.IntN(nodes), simnet.End(d.IntN(2))
 	return simFault{lasts: between(d, time.Second, 6*time.Second), what: fmt.Sprintf("expulsion of n%d", a+1),
 		begin: func(w *simWorld) func() {

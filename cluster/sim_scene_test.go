@@ -137,16 +137,18 @@ func (s *simScene) erase(n *simNode, patience time.Duration) (over chan struct{}
 	return over
 }
 
-// gaze keeps reading the subject at a node, at level lease.
-func (s *simScene) gaze(n *simNode, lasts time.Duration) { s.stare(n, []int{s.subject}, lasts) }
+// keepReading keeps reading the subject at a node, at level lease.
+func (s *simScene) keepReading(n *simNode, lasts time.Duration) {
+	s.keepReadingAll(n, []int{s.subject}, lasts)
+}
 
-// stare is like gaze, for several subjects.
-func (s *simScene) stare(n *simNode, subjects []int, lasts time.Duration) {
+// keepReadingAll is like keepReading, for several subjects.
+func (s *simScene) keepReadingAll(n *simNode, subjects []int, lasts time.Duration) {
 	s.watch(n, n.alive, subjects, lasts)
 }
 
-// haunt is like gaze, but reads at one incarnation, even after it has been replaced.
-func (s *simScene) haunt(l *simIncarnation, lasts time.Duration) {
+// keepReadingAt is like keepReading, but reads at one incarnation, even after it has been replaced.
+func (s *simScene) keepReadingAt(l *simIncarnation, lasts time.Duration) {
 	s.watch(l.node, func() *simIncarnation { return l }, []int{s.subject}, lasts)
 }
 
@@ -157,14 +159,14 @@ func (s *simScene) watch(n *simNode, incarnation func() *simIncarnation, subject
 		for time.Now().Before(end) {
 			<-time.After(between(c.draw, time.Millisecond, 12*time.Millisecond))
 			if l := incarnation(); l != nil && l.serving.Load() != nil {
-				c.glance(l, subjects)
+				c.quickLeaseRead(l, subjects)
 			}
 		}
 	})
 }
 
-// glance reads at level lease with a short timeout, so it succeeds only under an existing lease.
-func (c *simClient) glance(l *simIncarnation, subjects []int) {
+// quickLeaseRead reads at level lease with a short timeout, so it succeeds only under an existing lease.
+func (c *simClient) quickLeaseRead(l *simIncarnation, subjects []int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 40*time.Millisecond)
 	defer cancel()
 	c.read(ctx, l, cloakroom.Lease, subjects...)

@@ -123,7 +123,7 @@ func simRun(t *testing.T, seed uint64, memory *securemem.Memory, change func(w *
 		w.living, w.clients, w.within = 2+d.IntN(6), simClients, simFaultTime
 		w.kinds = simFaultKinds()
 		if seed%2 == 0 {
-			w.sketch()
+			w.shrink()
 		}
 		change(w)
 		simOrdinary(w)
@@ -131,8 +131,8 @@ func simRun(t *testing.T, seed uint64, memory *securemem.Memory, change func(w *
 	})
 }
 
-// sketch shrinks a world so that more seeds can run: one shard, fewer clients, denser faults, and an end right after the faults.
-func (w *simWorld) sketch() {
+// shrink shrinks a world so that more seeds can run: one shard, fewer clients, denser faults, and an end right after the faults.
+func (w *simWorld) shrink() {
 	w.sketched, w.shards, w.clients, w.within = true, 1, simClients/3, simFaultTime/2
 }
 
@@ -211,7 +211,7 @@ func simOrdinary(w *simWorld) {
 	for _, n := range w.nodes {
 		working.Go(func() { w.reader(n).run(stop) }) // stopped by stop
 	}
-	w.suffer(drawFaults(d, w.kinds, len(w.nodes), 1+d.IntN(2+d.IntN(9)), w.within))
+	w.injectFaults(drawFaults(d, w.kinds, len(w.nodes), 1+d.IntN(2+d.IntN(9)), w.within))
 	if w.sketched {
 		w.net.Heal()
 		return

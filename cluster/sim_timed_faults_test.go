@@ -23,15 +23,15 @@ func drawScene(d *rand.Rand, what string, lasts time.Duration, play func(s *simS
 // lease to expire.
 func drawCutOffReplica(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "an erasure while a replica is alone", 4200*time.Millisecond, func(s *simScene) func() {
-		lonely := s.others[s.d.IntN(2)]
-		return s.lonely(lonely)
+		isolated := s.others[s.d.IntN(2)]
+		return s.isolateAndErase(isolated)
 	})
 }
 
-// lonely cuts a node off, erases the subject once or twice at other nodes, and keeps reading at the cut-off node.
-func (s *simScene) lonely(n *simNode) func() {
+// isolateAndErase cuts a node off, erases the subject once or twice at other nodes, and keeps reading at the cut-off node.
+func (s *simScene) isolateAndErase(n *simNode) func() {
 	s.leave(n, cutOf(s.d))
-	s.gaze(n, 4*time.Second)
+	s.keepReading(n, 4*time.Second)
 	<-time.After(between(s.d, 0, 300*time.Millisecond))
 	s.erase(s.leader, 4*time.Second)
 	if s.d.IntN(2) == 0 {
@@ -53,7 +53,7 @@ func drawLateGrant(d *rand.Rand, _ int) simFault {
 		s.w.net.SetCut(n.name, s.leader.name, simnet.Hold) // it must not ask again immediately
 		s.w.net.SetCut(s.leader.name, n.name, simnet.Open)
 		<-time.After(between(s.d, time.Millisecond, 5*time.Millisecond))
-		return s.lonely(n)
+		return s.isolateAndErase(n)
 	})
 }
 
@@ -65,7 +65,7 @@ func drawSetBack(d *rand.Rand, _ int) simFault {
 			return nil
 		}
 		n.clock.step(-time.Minute)
-		end := s.lonely(n)
+		end := s.isolateAndErase(n)
 		return func() {
 			end()
 			n.clock.set(0)
@@ -86,7 +86,7 @@ func drawReturn(d *rand.Rand, _ int) simFault {
 		if s.d.IntN(2) == 0 { // otherwise it returns during the erasure
 			<-over
 		}
-		s.gaze(n, 2800*time.Millisecond)
+		s.keepReading(n, 2800*time.Millisecond)
 		s.back(n)
 		return func() {}
 	})
@@ -97,7 +97,7 @@ func drawRemoval(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "an erasure after a removal", 4*time.Second, func(s *simScene) func() {
 		n := s.others[s.d.IntN(2)]
 		s.leave(n, cutOf(s.d))
-		s.gaze(n, 4*time.Second)
+		s.keepReading(n, 4*time.Second)
 		if s.remove(n, 1500*time.Millisecond) {
 			s.erase(s.leader, 4*time.Second)
 		}
@@ -113,7 +113,7 @@ func drawLearner(d *rand.Rand, _ int) simFault {
 		}
 		n := s.away[0]
 		<-time.After(between(s.d, 600*time.Millisecond, time.Second)) // it gets a lease
-		end := s.lonely(n)
+		end := s.isolateAndErase(n)
 		return func() {
 			end()
 			s.remove(n, time.Second)
@@ -121,9 +121,9 @@ func drawLearner(d *rand.Rand, _ int) simFault {
 	})
 }
 
-// drawSuccession erases at a new leader while a replica still answers under a
+// drawLeaderChange erases at a new leader while a replica still answers under a
 // lease that its predecessor gave.
-func drawSuccession(d *rand.Rand, _ int) simFault {
+func drawLeaderChange(d *rand.Rand, _ int) simFault {
 	return drawScene(d, "an erasure by a new leader", 4*time.Second, func(s *simScene) func() {
 		old := s.leader
 		s.leave(old, simnet.Hold)
@@ -142,7 +142,7 @@ func drawSuccession(d *rand.Rand, _ int) simFault {
 		n := s.third(next)
 		s.leave(n, cutOf(s.d))
 		s.w.between(old, next, simnet.Open)
-		s.gaze(n, 4*time.Second)
+		s.keepReading(n, 4*time.Second)
 		s.leader = next
 		s.erase(next, 4*time.Second)
 		return func() { s.back(n); s.back(old) }
@@ -161,7 +161,7 @@ func drawLateApply(d *rand.Rand, _ int) simFault {
 		old := s.leader
 		for _, n := range s.others {
 			s.holds(n, 5*time.Second)
-			s.gaze(n, 5*time.Second)
+			s.keepReading(n, 5*time.Second)
 		}
 		s.put(500 * time.Millisecond)
 		s.leave(old, cutOf(s.d))
@@ -181,24 +181,24 @@ func drawStuck(d *rand.Rand, _ int) simFault {
 		s.w.faulting.Go(func() { s.put(500 * time.Millisecond) }) // ends at its timeout
 		<-time.After(5 * time.Millisecond)
 		s.leave(old, simnet.Hold)
-		s.gaze(old, 6*time.Second)
+		s.keepReading(old, 6*time.Second)
 		next := s.others[s.d.IntN(2)]
 		if s.d.IntN(2) == 0 {
 			s.erase(next, 5900*time.Millisecond)
 		} else {
 			c := s.client(next)
-			s.w.faulting.Go(func() { c.insist(next, s.subject, 2*time.Second) }) // ends at its timeout
+			s.w.faulting.Go(func() { c.keepReplacing(next, s.subject, 2*time.Second) }) // ends at its timeout
 		}
 		return func() { s.back(old) }
 	})
 }
 
-// insist keeps replacing a subject through node n until limit has passed, ignoring errors.
-func (c *simClient) insist(n *simNode, subject int, limit time.Duration) {
+// keepReplacing keeps replacing a subject through node n until limit has passed, ignoring errors.
+func (c *simClient) keepReplacing(n *simNode, subject int, limit time.Duration) {
 	end := time.Now().Add(limit)
 	for time.Now().Before(end) {
 		if l := n.alive(); l != nil && l.serving.Load() != nil {
-			c.hurry(l, false, subject)
+			c.quickCall(l, false, subject)
 		}
 		<-time.After(50 * time.Millisecond)
 	}
@@ -230,7 +230,7 @@ func drawErasureBurst(d *rand.Rand, _ int) simFault {
 		s.slows(n, 180*time.Millisecond)
 		s.back(n)
 		s.w.soon(2*time.Second, func() bool { return s.follows(n) })
-		s.stare(n, all, 2800*time.Millisecond)
+		s.keepReadingAll(n, all, 2800*time.Millisecond)
 		for _, subject := range all {
 			s.subject = subject
 			s.erase(s.leader, 2*time.Second)
@@ -253,12 +253,12 @@ func drawOldIncarnation(d *rand.Rand, _ int) simFault {
 		if l == nil || !s.w.canLose(l, nil) {
 			return nil
 		}
-		n.vanish()
-		s.haunt(l, 4*time.Second)
+		n.abandon()
+		s.keepReadingAt(l, 4*time.Second)
 		n.start(false)
 		s.w.soon(1500*time.Millisecond, func() bool { return n.serves() != nil })
 		s.erase(s.leader, 4*time.Second)
-		return func() { n.lay(l) }
+		return func() { n.stopAbandoned(l) }
 	})
 }
 
@@ -272,7 +272,7 @@ func drawStalledRead(d *rand.Rand, _ int) simFault {
 		s.put(time.Second)
 		<-time.After(between(s.d, 500*time.Millisecond, 1500*time.Millisecond))
 		m.dazed.stay(4 * time.Second)
-		s.gaze(n, 20*time.Millisecond)
+		s.keepReading(n, 20*time.Millisecond)
 		return func() { s.back(n) }
 	})
 }

@@ -24,8 +24,8 @@ type viewWorld struct {
 	behind  atomic.Int64  // checks that found an outdated view, which had expired
 }
 
-// gaze checks an incarnation's view until stop is closed. A valid view must include all that was settled before the check began.
-func (v *viewWorld) gaze(l *simIncarnation, stop <-chan struct{}) {
+// keepReading checks an incarnation's view until stop is closed. A valid view must include all that was settled before the check began.
+func (v *viewWorld) keepReading(l *simIncarnation, stop <-chan struct{}) {
 	for {
 		if c := l.cluster.Load(); c != nil && !l.dead.Load() {
 			floor := v.settled.Load()
@@ -140,13 +140,13 @@ func oldIncarnationView(v *viewWorld, leader *simNode, others []*simNode, stop <
 	if l == nil {
 		return
 	}
-	n.vanish()
+	n.abandon()
 	n.start(false)
 	v.watch(n, stop)
 	v.soon(20*time.Second, func() bool { return n.serves() != nil })
 	v.revoke(leader, 45*time.Second)
 	<-time.After(time.Second)
-	n.lay(l)
+	n.stopAbandoned(l)
 }
 
 // stuckView blocks the log of the directory's leader and cuts it off. The deposed leader must not renew its own lease.
@@ -179,10 +179,10 @@ func (v *viewWorld) cut(n *simNode, cut simnet.Cut) {
 	}
 }
 
-// watch runs gaze on a node's current incarnation.
+// watch runs keepReading on a node's current incarnation.
 func (v *viewWorld) watch(n *simNode, stop <-chan struct{}) {
 	if l := n.alive(); l != nil {
-		v.faulting.Go(func() { v.gaze(l, stop) }) // ends with stop
+		v.faulting.Go(func() { v.keepReading(l, stop) }) // ends with stop
 	}
 }
 

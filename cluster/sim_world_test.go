@@ -29,7 +29,7 @@ type simWorld struct {
 	living   int // number of active subjects
 	clients  int
 	within   time.Duration // faults begin within this time
-	sketched bool          // see sketch
+	sketched bool          // see shrink
 	net      *simnet.Net
 	roots    *x509.CertPool // the CA and the nodes' own certificates; see newSimWorld
 	memory   *securemem.Memory
@@ -290,9 +290,9 @@ func (n *simNode) crash(end simnet.End) {
 	})
 }
 
-// vanish cuts the node's incarnation off for good, so that another can start. The old one keeps running, and answers its local
+// abandon cuts the node's incarnation off for good, so that another can start. The old one keeps running, and answers its local
 // clients.
-func (n *simNode) vanish() {
+func (n *simNode) abandon() {
 	n.mu.Lock()
 	l := n.incarnation
 	n.incarnation = nil
@@ -310,8 +310,8 @@ func (n *simNode) uptime() *simUptime {
 	return n.up
 }
 
-// lay stops an incarnation that vanish left running.
-func (n *simNode) lay(l *simIncarnation) {
+// stopAbandoned stops an incarnation that abandon left running.
+func (n *simNode) stopAbandoned(l *simIncarnation) {
 	l.dead.Store(true)
 	l.cancel()
 	n.world.ending.Go(func() { // ends with the incarnation

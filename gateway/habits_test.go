@@ -24,8 +24,8 @@ func (g *gatewayRig) useProvider(settings string) {
 	g.Cleanup(listener.Close)
 }
 
-// providerHabit is one sign-in with a provider's quirk. Each case must store a different address, because the field is unique.
-type providerHabit struct {
+// providerQuirk is one sign-in with a provider's quirk. Each case must store a different address, because the field is unique.
+type providerQuirk struct {
 	name, settings, request string
 	token, userinfo         object
 	userinfoStatus          int
@@ -40,7 +40,7 @@ const (
 	admitByEmail = "admit: { claim: email, values: [" + habitEmail + "] }"
 )
 
-var habitsOfProviders = []providerHabit{
+var quirksOfProviders = []providerQuirk{
 	// github.com/auth0/docs, articles/api/authentication/_userinfo.md, and
 	// auth0.com/docs/users/normalized/auth0/normalized-user-profile-schema.
 	{name: "Auth0 has the address in name", token: object{"name": habitEmail, "nickname": "ada", "email": habitEmail, "email_verified": false}, want: "ada []"},
@@ -89,8 +89,8 @@ var habitsOfProviders = []providerHabit{
 	{name: "userinfo never works", settings: admitAll + ", userinfo: false", token: object{"name": "Ada @ home"}, userinfoStatus: 401, want: "Ada @ home []"},
 }
 
-func providerHabits(g *gatewayRig) {
-	for _, c := range habitsOfProviders {
+func providerQuirks(g *gatewayRig) {
+	for _, c := range quirksOfProviders {
 		g.run(c.name, func(g *gatewayRig) {
 			g.useProvider(cmp.Or(c.settings, admitAll))
 			ada, logged := g.visitor(""), len(g.log.String())

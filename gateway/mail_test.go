@@ -40,7 +40,7 @@ func TestMail(t *testing.T) {
 	m.run("stopping", mailWhileStopping)
 	m.run("TLS", mailWithTLS)
 	m.run("a shard that is away", mailAboutUnavailablePeople)
-	m.run("an upstream and a cluster that are away", mailWhileAway)
+	m.run("an upstream and a cluster that are away", mailWhileUnreachable)
 }
 
 func mailLogins(m *mailRig) {
@@ -215,7 +215,7 @@ func mailAboutUnavailablePeople(m *mailRig) {
 	m.contains("the answer", m.connect("forum").send("forum", "\r\n"+bob.Marker()+" "+away.Marker(), ada), "451 4.4.3")
 }
 
-func mailWhileAway(m *mailRig) {
+func mailWhileUnreachable(m *mailRig) {
 	ada := m.person("Ada", "")
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	must(m.T, err)

@@ -32,7 +32,7 @@ func TestGatewaySignIn(t *testing.T) {
 	g.run("tabs, and a gateway that dies", tabsAndGateways)
 	g.run("erased, blocked, restricted and held", signInAndRights)
 	g.run("somebody who was imported", importedPersonSignsIn)
-	g.run("the habits of providers", providerHabits)
+	g.run("the habits of providers", providerQuirks)
 	g.run("what an application asks for", applicationRequests)
 	g.run("renewals", silentRenewals)
 	g.run("logout without a hint", logoutWithoutHint)

@@ -18,15 +18,15 @@ import (
 	"cloakroom/node"
 )
 
-// badDay is a cluster with unique addresses, in which the principal delayed does damage after a backup.
-type badDay struct {
+// revertCluster is a cluster with unique addresses, in which the principal delayed does damage after a backup.
+type revertCluster struct {
 	*testCluster
 	backup saved
 	order  sysapi.RevertOrder
 }
 
-func startBadDay(t *testing.T, nodes int, changes ...func(*node.Config)) *badDay {
-	b := &badDay{testCluster: newCluster(t, options{nodes: nodes, shards: 2, disk: "continuous",
+func startRevertCluster(t *testing.T, nodes int, changes ...func(*node.Config)) *revertCluster {
+	b := &revertCluster{testCluster: newCluster(t, options{nodes: nodes, shards: 2, disk: "continuous",
 		config: func(cfg *node.Config) { *cfg = with(*cfg, append(changes, withAuditFile(t))...) }})}
 	b.must(b.node.Declare(t.Context(), nil, with(node.Config{}, withDelayed(time.Second)).Principals))
 	b.changeField("email", map[string]any{"search": "exact", "unique": true}).want(t, 200, "")
@@ -34,30 +34,30 @@ func startBadDay(t *testing.T, nodes int, changes ...func(*node.Config)) *badDay
 	return b
 }
 
-func (b *badDay) person(name string) deposited {
+func (b *revertCluster) person(name string) deposited {
 	return b.deposit(`{"fields":{"display_name":"` + name + `","email":"` + name + `@example.org"}}`)
 }
 
 // tick separates two events in time, and returns a moment between them.
-func (b *badDay) tick() time.Time {
+func (b *revertCluster) tick() time.Time {
 	<-time.After(2 * time.Millisecond)
 	defer func() { <-time.After(2 * time.Millisecond) }()
 	return b.node.LatestNow()
 }
 
-func (b *badDay) save() {
+func (b *revertCluster) save() {
 	b.tick()
 	b.backup = takeBackup(b.t, b.node, full)
 	b.tick()
 }
 
-func (b *badDay) patch(d deposited, body string) {
+func (b *revertCluster) patch(d deposited, body string) {
 	b.t.Helper()
 	b.callSubject("PATCH", d, "", body, asDelayed...).want(b.t, 200, "")
 }
 
 // damage runs do, and lists what the principal has changed meanwhile.
-func (b *badDay) damage(principal string, do func()) {
+func (b *revertCluster) damage(principal string, do func()) {
 	from := b.tick()
 	do()
 	found := b.node.Trail().Changed(b.t.Context(), sysapi.SeenQuery{Principal: principal, From: from, To: b.tick()}, nil)
@@ -69,13 +69,13 @@ func (b *badDay) damage(principal string, do func()) {
 	}
 }
 
-func (b *badDay) revert(file []byte) (sysapi.Reverted, error) {
+func (b *revertCluster) revert(file []byte) (sysapi.Reverted, error) {
 	b.tick()
 	return b.node.Revert(b.t.Context(), "operator", io.MultiReader(strings.NewReader(quoted(b.order)+"\n"), bytes.NewReader(file)))
 }
 
 // wantResults reverts. want has the reverted fields and the reasons of everybody who has any.
-func (b *badDay) wantResults(want map[deposited]string) {
+func (b *revertCluster) wantResults(want map[deposited]string) {
 	b.t.Helper()
 	done, err := b.revert(b.backup.data)
 	b.must(err)
@@ -100,7 +100,7 @@ func (b *badDay) wantResults(want map[deposited]string) {
 	}
 }
 
-func (b *badDay) wantValues(want map[deposited]string) {
+func (b *revertCluster) wantValues(want map[deposited]string) {
 	b.t.Helper()
 	for d, values := range want {
 		fields := b.resolveLatest([]string{d.ID}, `["display_name","email"]`).Subjects[d.ID]
@@ -110,7 +110,7 @@ func (b *badDay) wantValues(want map[deposited]string) {
 	}
 }
 
-func (b *badDay) wantRefusal(file []byte, text string) {
+func (b *revertCluster) wantRefusal(file []byte, text string) {
 	b.t.Helper()
 	if _, err := b.revert(file); err == nil || !strings.Contains(err.Error(), text) {
 		b.t.Errorf("got %v, want an error with %q", err, text)
@@ -121,7 +121,7 @@ const undefined = `{"fields":{"display_name":"undefined","email":null}}`
 
 func TestARevertUndoesOnlyTheDamage(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		b := startBadDay(t, 1)
+		b := startRevertCluster(t, 1)
 		b.addFields(slowField, sealedField).want(t, 200, "")
 		plain, before, since, erased, field, held := b.person("p"), b.person("b"), b.person("s"), b.person("e"), b.person("f"), b.person("h")
 		x, y, taken, refused, slow := b.person("x"), b.person("y"), b.person("t"), b.person("r"), b.deposit(withPassport)
@@ -203,7 +203,7 @@ func TestARevertUndoesOnlyTheDamage(t *testing.T) {
 
 func TestARevertTakesAnAddressBackFromASecondPerson(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		b := startBadDay(t, 1)
+		b := startRevertCluster(t, 1)
 		first := b.person("p")
 		b.save()
 		b.damage("delayed", func() { b.scheduleErasure(first, asDelayed...) })
@@ -220,7 +220,7 @@ func TestARevertTakesAnAddressBackFromASecondPerson(t *testing.T) {
 func TestARevertUndoesAShortTTL(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := new(retentionNode)
-		b := startBadDay(t, 1, func(cfg *node.Config) { cfg.Now, cfg.Uptime = a.wall.now, a.up.now })
+		b := startRevertCluster(t, 1, func(cfg *node.Config) { cfg.Now, cfg.Uptime = a.wall.now, a.up.now })
 		a.testNode = b.testNode
 		ttl := func(d, body string) string { return `{"ttl":"` + d + `",` + body[1:] }
 		expired, wiped := b.person("e"), b.upsert(201, upsertBody("s", "", "w"))
@@ -251,7 +251,7 @@ func TestARevertUndoesAShortTTL(t *testing.T) {
 
 func TestUndoingAfterARestoreOrALoss(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		b := startBadDay(t, 1)
+		b := startRevertCluster(t, 1)
 		plain, erased, field, held, freed, scheduled := b.person("p"), b.person("e"), b.person("f"), b.person("h"), b.person("r"), b.person("s")
 		b.setFlags(freed, `{"hold":true}`)
 		b.save()
@@ -319,7 +319,7 @@ func TestARevertWithANodeDownAndOtherWriters(t *testing.T) {
 		t.Skip("three nodes on disk take long")
 	}
 	bubble(t, func(t *testing.T) {
-		b := startBadDay(t, 3)
+		b := startRevertCluster(t, 3)
 		scheduled, earlier, again, racing := b.person("s"), b.person("e"), b.person("a"), b.person("r")
 		b.scheduleErasure(earlier)
 		<-time.After(time.Second)
@@ -359,7 +359,7 @@ func TestARevertWithANodeDownAndOtherWriters(t *testing.T) {
 
 func TestAnApprovalCoversOneListAndOneBackup(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		b := &badDay{testCluster: newCluster(t, options{disk: "continuous", custodians: true, config: withAuditFile(t)})}
+		b := &revertCluster{testCluster: newCluster(t, options{disk: "continuous", custodians: true, config: withAuditFile(t)})}
 		approve := func(call func() error) {
 			t.Helper()
 			err := call()

@@ -20,7 +20,7 @@ func TestClocksComeWithTheAnswers(t *testing.T) {
 		b := g.at("b")
 		sleep(40 * time.Millisecond)
 		b.reply <- reply{answer: Answer{Yes: []bool{true}, Now: sent.Add(20*time.Millisecond + time.Hour)}}
-		c.saysNow(true)
+		c.wantAnswerNow(true)
 		g.at("c").answer(true)
 		synctest.Wait()
 		sleep(time.Second)
@@ -44,7 +44,7 @@ func TestWhoIsNeverNeededIsHeardAllTheSame(t *testing.T) {
 		hold := g.confirm(t.Context(), Want{2, 5}) // keeps a request to c outstanding
 		c := g.confirm(t.Context(), one)
 		g.at("b").answer(true)
-		c.saysNow(true)
+		c.wantAnswerNow(true)
 		sleep(maxCallAge)
 		// c did not answer, so requests to it pause. When they resume, its round has long finished.
 		hold.says(false)
@@ -52,7 +52,7 @@ func TestWhoIsNeverNeededIsHeardAllTheSame(t *testing.T) {
 		if b := g.at("b"); b != nil {
 			b.answer(true)
 		}
-		c.saysNow(true)
+		c.wantAnswerNow(true)
 		sleep(maxCallAge)
 		last := g.at("c")
 		if last == nil || len(last.questions) != 0 {
@@ -77,7 +77,7 @@ func TestTheClockIsSetBack(t *testing.T) {
 		g.at("b").answer(true)
 		c := g.confirm(t.Context(), one)
 		g.at("b").answer(true)
-		c.saysNow(true)
+		c.wantAnswerNow(true)
 		g.setBack(time.Hour)
 		sleep(retryDelay)
 		last := g.at("c")

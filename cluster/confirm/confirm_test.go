@@ -18,7 +18,7 @@ func TestAQuorumConfirms(t *testing.T) {
 		}
 		c.pending()
 		b.answer(true)
-		c.saysNow(true) // without c
+		c.wantAnswerNow(true) // without c
 		if g.looks != 1 {
 			t.Errorf("looked %d times at the group, want once", g.looks)
 		}
@@ -28,9 +28,9 @@ func TestAQuorumConfirms(t *testing.T) {
 func TestASingleVoterAsksNobody(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		g.lead(1, 5, "a")
-		g.confirm(t.Context(), one).saysNow(true)
+		g.confirm(t.Context(), one).wantAnswerNow(true)
 		g.vote(false) // voted for somebody else meanwhile
-		g.confirm(t.Context(), one).saysNow(false)
+		g.confirm(t.Context(), one).wantAnswerNow(false)
 		if n := g.asked(); n != 0 {
 			t.Errorf("%d asks, want none", n)
 		}
@@ -42,7 +42,7 @@ func TestAnAnswerToAnEarlierRoundDoesNotCount(t *testing.T) {
 		first := g.confirm(t.Context(), one)
 		late := g.at("b")
 		g.at("c").answer(true)
-		first.saysNow(true)
+		first.wantAnswerNow(true)
 		// b now votes for another candidate, while its earlier yes is still in flight.
 		second := g.confirm(t.Context(), one)
 		late.answer(true)
@@ -53,7 +53,7 @@ func TestAnAnswerToAnEarlierRoundDoesNotCount(t *testing.T) {
 		g.at("b").answer(false)
 		second.pending()
 		g.at("c").answer(false)
-		second.saysNow(false)
+		second.wantAnswerNow(false)
 	})
 }
 
@@ -68,7 +68,7 @@ func TestWhoComesDuringARoundGetsTheNext(t *testing.T) {
 			t.Errorf("%d asks in the first round, want 2", n)
 		}
 		g.at("b").answer(true)
-		first.saysNow(true)
+		first.wantAnswerNow(true)
 		for _, c := range later {
 			c.pending()
 		}
@@ -77,7 +77,7 @@ func TestWhoComesDuringARoundGetsTheNext(t *testing.T) {
 		}
 		g.at("b").answer(true)
 		for _, c := range later {
-			c.saysNow(true)
+			c.wantAnswerNow(true)
 		}
 		g.at("c").answer(true)
 		if n := g.asked(); n != 3 || g.at("c") != nil {
@@ -94,7 +94,7 @@ func TestASlowPeerDelaysNobody(t *testing.T) {
 		for range 100 {
 			c := g.confirm(t.Context(), one)
 			g.at("b").answer(true)
-			c.saysNow(true)
+			c.wantAnswerNow(true)
 			if c.took != 0 {
 				t.Fatalf("took %v beside a slow peer, want nothing", c.took)
 			}
@@ -111,14 +111,14 @@ func TestDeadPeersAnswerNoAndAreLeftAlone(t *testing.T) {
 		g.at("b").fail()
 		c.pending()
 		g.at("c").fail()
-		c.saysNow(false)
+		c.wantAnswerNow(false)
 		again := g.confirm(t.Context(), one)
 		if n := g.asked(); n != 2 {
 			t.Errorf("%d asks while the dead rest, want 2", n)
 		}
 		sleep(retryDelay)
 		g.at("b").answer(true)
-		again.saysNow(true)
+		again.wantAnswerNow(true)
 		if again.took != retryDelay {
 			t.Errorf("took %v, want %v", again.took, retryDelay)
 		}
@@ -131,12 +131,12 @@ func TestNoCountsAgainst(t *testing.T) {
 		g.at("b").answer(false) // restarted: the replica is gone
 		c.pending()
 		g.at("c").answer(true)
-		c.saysNow(true)
+		c.wantAnswerNow(true)
 
 		c = g.confirm(t.Context(), one)
 		g.at("b").answer(false)
 		g.at("c").answer(false)
-		c.saysNow(false)
+		c.wantAnswerNow(false)
 
 		c = g.confirm(t.Context(), one)
 		g.at("b").answer(false)
@@ -154,10 +154,10 @@ func TestOwnVoteIsAVote(t *testing.T) {
 		g.at("b").answer(true)
 		c.pending()
 		g.at("c").answer(true)
-		c.saysNow(true)
+		c.wantAnswerNow(true)
 		c = g.confirm(t.Context(), one)
 		g.at("b").answer(false)
-		c.saysNow(false)
+		c.wantAnswerNow(false)
 	})
 }
 
@@ -168,7 +168,7 @@ func TestALeaderOutsideTheConfigurationHasNoVote(t *testing.T) {
 		g.at("b").answer(true)
 		c.pending()
 		g.at("d").answer(true)
-		c.saysNow(true)
+		c.wantAnswerNow(true)
 	})
 }
 
@@ -181,7 +181,7 @@ func TestAnotherReplicaOfThisNodeIsAskedHere(t *testing.T) {
 			t.Error("this node asks itself over the network")
 		}
 		g.at("c").answer(false)
-		c.saysNow(false) // only the leader's own vote was a yes
+		c.wantAnswerNow(false) // only the leader's own vote was a yes
 	})
 }
 
@@ -193,7 +193,7 @@ func TestAVoterWithoutANodeCountsAgainst(t *testing.T) {
 			t.Error("somebody is asked for a replica nobody can place")
 		}
 		g.at("c").answer(false)
-		c.saysNow(false)
+		c.wantAnswerNow(false)
 	})
 }
 
@@ -207,7 +207,7 @@ func TestTwoReplicasOfOneNodeAreAskedTogether(t *testing.T) {
 			t.Errorf("b is asked %v, want %v", b.questions, want)
 		}
 		b.reply <- reply{answer: Answer{Yes: []bool{false, true}}}
-		c.saysNow(true)
+		c.wantAnswerNow(true)
 	})
 }
 
@@ -216,7 +216,7 @@ func TestAnswersThatDoNotFitTheQuestionsCountForNothing(t *testing.T) {
 		c := g.confirm(t.Context(), one)
 		g.at("b").reply <- reply{answer: Answer{Yes: []bool{true, true}}}
 		g.at("c").reply <- reply{answer: Answer{}}
-		c.saysNow(false)
+		c.wantAnswerNow(false)
 		if _, ok := g.heard("b"); ok {
 			t.Error("a wrong answer counts as heard")
 		}
@@ -225,11 +225,11 @@ func TestAnswersThatDoNotFitTheQuestionsCountForNothing(t *testing.T) {
 
 func TestAnotherTermIsRefusedWithoutAsking(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
-		g.confirm(t.Context(), Want{1, 4}).saysNow(false)
-		g.confirm(t.Context(), Want{1, 6}).saysNow(false)
-		g.confirm(t.Context(), Want{2, 5}).saysNow(false) // unknown
-		g.lost = true                                     // known, but not led any more
-		g.confirm(t.Context(), one).saysNow(false)
+		g.confirm(t.Context(), Want{1, 4}).wantAnswerNow(false)
+		g.confirm(t.Context(), Want{1, 6}).wantAnswerNow(false)
+		g.confirm(t.Context(), Want{2, 5}).wantAnswerNow(false) // unknown
+		g.lost = true                                           // known, but not led any more
+		g.confirm(t.Context(), one).wantAnswerNow(false)
 		if n := g.asked(); n != 0 {
 			t.Errorf("%d asks, want none", n)
 		}
@@ -244,14 +244,14 @@ func TestTheTermChangesInTheMiddle(t *testing.T) {
 		fresh := g.confirm(t.Context(), Want{1, 7})
 		g.at("b").answer(false)
 		g.at("c").answer(false)
-		old.saysNow(false)
-		stale.saysNow(false) // term 5 is over when its round begins
+		old.wantAnswerNow(false)
+		stale.wantAnswerNow(false) // term 5 is over when its round begins
 		fresh.pending()
 		if b := g.at("b"); b.questions[0].Term != 7 {
 			t.Errorf("b is asked for term %d, want 7", b.questions[0].Term)
 		}
 		g.at("b").answer(true)
-		fresh.saysNow(true)
+		fresh.wantAnswerNow(true)
 	})
 }
 
@@ -261,12 +261,12 @@ func TestEveryRoundTakesTheLatestConfiguration(t *testing.T) {
 		second := g.confirm(t.Context(), one)
 		g.lead(1, 5, "a", "c", "d")
 		g.at("b").answer(true)
-		first.saysNow(true)
+		first.wantAnswerNow(true)
 		if g.at("b") != nil {
 			t.Error("b is asked, though it is no voter any more")
 		}
 		g.at("d").answer(true)
-		second.saysNow(true)
+		second.wantAnswerNow(true)
 	})
 }
 
@@ -287,7 +287,7 @@ func TestOneAskCarriesAllGroups(t *testing.T) {
 		b.reply <- reply{answer: Answer{Yes: yes}}
 		c.pending()
 		g.at("c").answer(false)
-		c.saysNow(yes...)
+		c.wantAnswerNow(yes...)
 	})
 }
 
@@ -301,7 +301,7 @@ func TestAGroupOutOfReachDoesNotHoldUpAnother(t *testing.T) {
 			if b := g.at("b"); b != nil {
 				b.answer(true)
 			}
-			c.saysNow(true)
+			c.wantAnswerNow(true)
 		}
 		both.says(true, false)
 		if both.took != defaultTimeout {
@@ -314,7 +314,7 @@ func TestAGroupWantedTwiceIsAnsweredTwice(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		c := g.confirm(t.Context(), one, Want{1, 4}, one)
 		g.at("b").answer(true)
-		c.saysNow(true, false, true)
+		c.wantAnswerNow(true, false, true)
 		if n := g.asked(); n != 2 {
 			t.Errorf("%d asks, want 2", n)
 		}
@@ -327,12 +327,12 @@ func TestTheCallerLeaves(t *testing.T) {
 		sharing, waiting := g.confirm(ctx, one), g.confirm(ctx, one)
 		stays := g.confirm(t.Context(), one)
 		cancel()
-		sharing.saysNow(false)
-		waiting.saysNow(false)
+		sharing.wantAnswerNow(false)
+		waiting.wantAnswerNow(false)
 		g.at("b").answer(true)
 		stays.pending()
 		g.at("b").answer(true)
-		stays.saysNow(true)
+		stays.wantAnswerNow(true)
 		if sharing.ok[0] || waiting.ok[0] {
 			t.Error("an answer was written after Confirm had returned")
 		}
@@ -352,7 +352,7 @@ func TestNobodyIsAskedForCallersWhoLeft(t *testing.T) {
 		cancel()
 		synctest.Wait()
 		g.at("b").answer(true)
-		first.saysNow(true)
+		first.wantAnswerNow(true)
 		if n := g.asked(); n != 2 {
 			t.Errorf("%d asks, want 2", n)
 		}
@@ -381,10 +381,10 @@ func TestRoundsOfSingleVotersAreStartedForOthers(t *testing.T) {
 		g.led = func(uint32) { <-gate }
 		first, second := g.confirm(t.Context(), one), g.confirm(t.Context(), one)
 		gate <- struct{}{}
-		first.saysNow(true)
+		first.wantAnswerNow(true)
 		second.pending() // its round has begun, and looks at the group
 		close(gate)
-		second.saysNow(true)
+		second.wantAnswerNow(true)
 	})
 }
 
@@ -398,8 +398,8 @@ func TestClose(t *testing.T) {
 		if took := time.Since(start); took != g.linger || len(g.asks["b"])+len(g.asks["c"]) > 0 {
 			t.Errorf("Close took %v with asks that take %v to end", took, g.linger)
 		}
-		sharing.saysNow(false)
-		waiting.saysNow(false)
+		sharing.wantAnswerNow(false)
+		waiting.wantAnswerNow(false)
 		n, dirty := g.asked(), []bool{true}
 		g.rounds.Confirm(t.Context(), []Want{one}, dirty)
 		if g.asked() != n || dirty[0] {
@@ -417,8 +417,8 @@ func TestCloseWhileARoundStarts(t *testing.T) {
 		starting, waiting := g.confirm(t.Context(), one), g.confirm(t.Context(), one)
 		g.rounds.Close()
 		close(gate)
-		starting.saysNow(false)
-		waiting.saysNow(false)
+		starting.wantAnswerNow(false)
+		waiting.wantAnswerNow(false)
 		if n := g.asked(); n != 0 || g.looks != 1 {
 			t.Errorf("%d asks and %d looks after Close, want the one look that was under way", n, g.looks)
 		}

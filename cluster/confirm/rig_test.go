@@ -204,8 +204,8 @@ func (c *call) says(want ...bool) {
 	}
 }
 
-// saysNow checks that the answer is there already.
-func (c *call) saysNow(want ...bool) {
+// wantAnswerNow checks that the answer is there already.
+func (c *call) wantAnswerNow(want ...bool) {
 	c.t.Helper()
 	synctest.Wait()
 	select {

@@ -13,41 +13,41 @@ import (
 	"time"
 )
 
-// ward is a directory with a principal whose actors have budgets.
-type ward struct {
+// budgetFixture is a directory with a principal whose actors have budgets.
+type budgetFixture struct {
 	*feeder
 	uptime time.Duration
 }
 
-func newWard(t *testing.T, level uint32, budgets ...Budget) *ward {
-	w := &ward{feeder: withBudgets(t, DefaultBudgets()...)}
+func newBudgetFixture(t *testing.T, level uint32, budgets ...Budget) *budgetFixture {
+	w := &budgetFixture{feeder: withBudgets(t, DefaultBudgets()...)}
 	w.raise(level)
 	w.grant(budgets...)
 	return w
 }
 
-func (w *ward) raise(level uint32) {
+func (w *budgetFixture) raise(level uint32) {
 	w.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: level, Incarnations: w.Load().ActiveIncarnations()}})
 }
 
-func (w *ward) grant(budgets ...Budget) {
+func (w *budgetFixture) grant(budgets ...Budget) {
 	cmd := budgeted("ward", Resolve)
 	cmd.PutPrincipal.Grant.RequireActor, cmd.PutPrincipal.Grant.ActorBudgets = true, budgets
 	w.do(cmd)
 }
 
-func (w *ward) stamp(c Claim) *Command {
+func (w *budgetFixture) stamp(c Claim) *Command {
 	c.Holder, c.Seq, c.For, c.Leader, c.Uptime = "h", 1, 1000, "l", w.uptime.Milliseconds()
 	return &Command{Claim: &c}
 }
 
 // read charges an actor without the cost of encoding a command.
-func (w *ward) read(actor string, people ...uint64) Allowance {
+func (w *budgetFixture) read(actor string, people ...uint64) Allowance {
 	w.spending.clock.advance("l", w.uptime.Milliseconds())
 	return w.spending.chargeActor(w.Load(), w.Load().PrincipalNamed("ward"), ActorWant{actor, people}, 1000)
 }
 
-func (w *ward) restart(t *testing.T) {
+func (w *budgetFixture) restart(t *testing.T) {
 	t.Helper()
 	before := image(t, w.Machine)
 	if err := w.Restore(bytes.NewReader(before)); err != nil || !bytes.Equal(before, image(t, w.Machine)) {
@@ -69,7 +69,7 @@ func TestPackedAccountsAnswerLikeThoseOfLevel2(t *testing.T) {
 			continue
 		}
 		random, budgets := rand.New(rand.NewPCG(uint64(seed), 0)), []Budget{{People: size, Seconds: 60}, {People: 2 * size, Seconds: 600}}
-		old, packed, refused := newWard(t, 2, budgets...), newWard(t, 2, budgets...), 0
+		old, packed, refused := newBudgetFixture(t, 2, budgets...), newBudgetFixture(t, 2, budgets...), 0
 		for step := range 150 {
 			old.uptime += time.Duration(random.IntN(20_000)) * time.Millisecond
 			packed.uptime = old.uptime
@@ -117,7 +117,7 @@ func TestAtTheLimitOnlyNewActorsAreRefused(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: it makes as many accounts as a directory can hold")
 	}
-	w := newWard(t, 3, Budget{People: 2, Seconds: 3600})
+	w := newBudgetFixture(t, 3, Budget{People: 2, Seconds: 3600})
 	w.read("first", 1)
 	accounts := w.spending.packed["ward"].accounts
 	for i := range MaxPackedActors - 2 {
@@ -137,7 +137,7 @@ func TestOneActorCannotUseUpTheMemoryOfTheOthers(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: it counts as many people as a directory can")
 	}
-	w := newWard(t, 3, Budget{People: 2 * maxHashes, Seconds: 3600})
+	w := newBudgetFixture(t, 3, Budget{People: 2 * maxHashes, Seconds: 3600})
 	w.read("greedy", peopleFrom(0, maxHashes+1)...)
 	w.read("modest", 1)
 	if w.spending.storedHashes != maxHashes || !w.spending.Counted("ward/modest", Budget{}, Persons{1})[0] {
@@ -146,7 +146,7 @@ func TestOneActorCannotUseUpTheMemoryOfTheOthers(t *testing.T) {
 }
 
 func TestPeopleCountWhenPackedAccountsHaveNoSpaceForHashes(t *testing.T) {
-	w := newWard(t, 3, Budget{People: 3, Seconds: 3600})
+	w := newBudgetFixture(t, 3, Budget{People: 3, Seconds: 3600})
 	w.read("a", 1)
 	w.spending.packed["ward"].words += maxPackedWords
 	if w.read("a", 1, 2).Wait+w.read("a", 1, 2).Wait > 0 || w.read("a", 3).Wait == 0 {
@@ -155,7 +155,7 @@ func TestPeopleCountWhenPackedAccountsHaveNoSpaceForHashes(t *testing.T) {
 }
 
 func TestSnapshotFormat4(t *testing.T) {
-	w := newWard(t, 3, Budget{People: 5, Seconds: 60}, Budget{People: 9, Seconds: 3600})
+	w := newBudgetFixture(t, 3, Budget{People: 5, Seconds: 60}, Budget{People: 9, Seconds: 3600})
 	w.read("a", 1, 2)
 	w.uptime = 2 * time.Minute
 	w.read("a", 2, 1<<63)
@@ -185,7 +185,7 @@ func TestPackedFigures(t *testing.T) {
 			runtime.ReadMemStats(&stats)
 			return int(stats.HeapAlloc)
 		}
-		w, served := newWard(t, level, Budget{People: 500, Seconds: 86400}), 0
+		w, served := newBudgetFixture(t, level, Budget{People: 500, Seconds: 86400}), 0
 		before, start := heap(), time.Now()
 		for i := range readers {
 			served += 1 - int(min(w.read(fmt.Sprintf("%016x", i), peopleFrom(i, 50)...).Wait, 1))

@@ -533,9 +533,9 @@ func TestRestoredMachineGoesOnAlike(t *testing.T) {
 	}
 }
 
-// spoil replaces old in the JSON object of a snapshot, at most n times (-1: as
+// corruptSnapshot replaces old in the JSON object of a snapshot, at most n times (-1: as
 // often as it is there), and corrects the length.
-func spoil(snapshot []byte, old, with string, n int) []byte {
+func corruptSnapshot(snapshot []byte, old, with string, n int) []byte {
 	size := binary.BigEndian.Uint32(snapshot[1:])
 	head := bytes.Replace(snapshot[5:5+size], []byte(old), []byte(with), n)
 	out := binary.BigEndian.AppendUint32([]byte{snapshot[0]}, uint32(len(head)))
@@ -553,22 +553,22 @@ func TestRestoreRefusesAndChangesNothing(t *testing.T) {
 		"other format": append([]byte{2}, good[1:]...),
 		"cut short":    good[:len(good)-1],
 		"trailing":     append(bytes.Clone(good), ' '),
-		"no view":      spoil(good, string(good[5:rows-4]), `{"index":1,"hash":"`+strings.Repeat("00", 32)+`","view":null}`, 1),
+		"no view":      corruptSnapshot(good, string(good[5:rows-4]), `{"index":1,"hash":"`+strings.Repeat("00", 32)+`","view":null}`, 1),
 		"not json":     append(headless, 0, 0, 0, 0),
 		"length lies":  append([]byte{1, 0, 0, 0, 9}, good[5:]...),
 		"huge":         append([]byte{1, 0xff, 0xff, 0xff, 0xff}, good[5:]...),
-		"spaced":       spoil(good, `"index":`, `"index": `, 1),
-		"nobody":       spoil(good, `"principals":[`, `"principals":[null,`, 1),
-		"order":        spoil(good, `"number":3`, `"number":2`, 1),
-		"no group":     spoil(good, `"directory":{"generation":1`, `"directory":{"generation":0`, 1),
-		"no voter":     spoil(good, `"state":"voter"`, `"state":"leaving"`, -1),
-		"no life":      spoil(good, incarnation("n1", 1), "0", -1),
-		"two of one":   spoil(good, `"id":"r4"`, `"id":"r3"`, 1),
-		"stray":        spoil(good, incarnation("n2", 1)+`","state":"leaving"`, incarnation("n2", 1)+`","state":"preparing"`, 1),
-		"node twice":   spoil(good, `"name":"n2"`, `"name":"n1"`, 1),
-		"too late":     spoil(good, `"changed":1,`, `"changed":99,`, 1),
-		"too early":    spoil(good, fmt.Sprintf(`"view":{"epoch":%d`, a.Load().Epoch), `"view":{"epoch":0`, 1),
-		"lost slot":    spoil(good, `"slot_table":[0,`, `"slot_table":[9,`, 1),
+		"spaced":       corruptSnapshot(good, `"index":`, `"index": `, 1),
+		"nobody":       corruptSnapshot(good, `"principals":[`, `"principals":[null,`, 1),
+		"order":        corruptSnapshot(good, `"number":3`, `"number":2`, 1),
+		"no group":     corruptSnapshot(good, `"directory":{"generation":1`, `"directory":{"generation":0`, 1),
+		"no voter":     corruptSnapshot(good, `"state":"voter"`, `"state":"leaving"`, -1),
+		"no life":      corruptSnapshot(good, incarnation("n1", 1), "0", -1),
+		"two of one":   corruptSnapshot(good, `"id":"r4"`, `"id":"r3"`, 1),
+		"stray":        corruptSnapshot(good, incarnation("n2", 1)+`","state":"leaving"`, incarnation("n2", 1)+`","state":"preparing"`, 1),
+		"node twice":   corruptSnapshot(good, `"name":"n2"`, `"name":"n1"`, 1),
+		"too late":     corruptSnapshot(good, `"changed":1,`, `"changed":99,`, 1),
+		"too early":    corruptSnapshot(good, fmt.Sprintf(`"view":{"epoch":%d`, a.Load().Epoch), `"view":{"epoch":0`, 1),
+		"lost slot":    corruptSnapshot(good, `"slot_table":[0,`, `"slot_table":[9,`, 1),
 		"no ledger":    good[:rows-4],
 		"rows missing": good[:len(good)-rowBytes],
 		"row twice":    append(append(bytes.Clone(good[:rows-1]), 4), append(bytes.Clone(good[rows:]), good[rows:rows+rowBytes]...)...),

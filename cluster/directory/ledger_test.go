@@ -31,8 +31,8 @@ func (l *feeder) entered(code Code, entries ...Erasure) Result {
 	return got
 }
 
-// stands checks the rows of the ledger, in order.
-func (l *feeder) stands(want ...Erasure) {
+// wantRows checks the rows of the ledger, in order.
+func (l *feeder) wantRows(want ...Erasure) {
 	l.t.Helper()
 	got := slices.Collect(l.Erasures())
 	if !reflect.DeepEqual(got, want) || l.ErasureCount() != len(want) {
@@ -57,7 +57,7 @@ func TestErasuresAreRecordedOnce(t *testing.T) {
 	other := erasureOf(1, 10)                           // of another shard
 	other.Shard = 2
 	l.entered(Done, other)
-	l.stands(erasureOf(1, 10), erasureOf(2, 11), erasureOf(3, 12), erasureOf(4, 13), other)
+	l.wantRows(erasureOf(1, 10), erasureOf(2, 11), erasureOf(3, 12), erasureOf(4, 13), other)
 }
 
 func TestErasuresOfFieldsKeepTheLastOfEach(t *testing.T) {
@@ -66,17 +66,17 @@ func TestErasuresOfFieldsKeepTheLastOfEach(t *testing.T) {
 	l.entered(Already, erasureOf(1, 10, 2, 3))
 	l.entered(Already, erasureOf(1, 9, 2)) // arrives late
 	l.entered(Done, erasureOf(1, 20, 3, 4))
-	l.stands(erasureOf(1, 10, 2), erasureOf(1, 20, 3), erasureOf(1, 20, 4))
+	l.wantRows(erasureOf(1, 10, 2), erasureOf(1, 20, 3), erasureOf(1, 20, 4))
 	l.entered(Done, erasureOf(1, 30))
 	l.entered(Already, erasureOf(1, 40, 2)) // the subject is already erased completely
-	l.stands(erasureOf(1, 10, 2), erasureOf(1, 20, 3), erasureOf(1, 20, 4), erasureOf(1, 30))
+	l.wantRows(erasureOf(1, 10, 2), erasureOf(1, 20, 3), erasureOf(1, 20, 4), erasureOf(1, 30))
 }
 
 func TestErasuresOfRetiredFieldsAreRecorded(t *testing.T) {
 	l := newRecorder(t)
 	l.want(Done, schema(1, text("name")))
 	l.entered(Done, erasureOf(1, 10, 3))
-	l.stands(erasureOf(1, 10, 3))
+	l.wantRows(erasureOf(1, 10, 3))
 }
 
 func TestErasuresAreRefusedWhole(t *testing.T) {
@@ -108,7 +108,7 @@ func TestErasuresAreRefusedWhole(t *testing.T) {
 	}
 	l.entered(Invalid)
 	l.entered(Invalid, make([]Erasure, MaxRecorded+1)...)
-	l.stands()
+	l.wantRows()
 	early, _ := recordErasures(erasureOf(1, 10)).Append(nil)
 	if got := New().Apply(1, early); got.Code != Invalid {
 		t.Errorf("before there is a cluster: %+v", got)
@@ -255,17 +255,17 @@ func TestErasuresGoOnAfterARestore(t *testing.T) {
 	if err := b.Restore(bytes.NewReader(image(t, a.Machine))); err != nil {
 		t.Fatal(err)
 	}
-	b.stands(erasureOf(1, 10), erasureOf(2, 11, 3))
+	b.wantRows(erasureOf(1, 10), erasureOf(2, 11, 3))
 	b.entered(Already, erasureOf(1, 10))
 	b.entered(Done, erasureOf(2, 12, 3), erasureOf(3, 13))
-	b.stands(erasureOf(1, 10), erasureOf(2, 12, 3), erasureOf(3, 13))
+	b.wantRows(erasureOf(1, 10), erasureOf(2, 12, 3), erasureOf(3, 13))
 	if got := slices.Collect(old); len(got) != 1 || got[0].Index != 70 {
 		t.Errorf("what was read before changed: %+v", got)
 	}
 	if err := b.Restore(bytes.NewReader([]byte("x"))); !errors.Is(err, cloakroom.ErrMalformed) {
 		t.Errorf("got %v", err)
 	}
-	b.stands(erasureOf(1, 10), erasureOf(2, 12, 3), erasureOf(3, 13))
+	b.wantRows(erasureOf(1, 10), erasureOf(2, 12, 3), erasureOf(3, 13))
 }
 
 func BenchmarkApplyErasures(b *testing.B) {

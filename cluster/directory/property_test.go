@@ -40,8 +40,8 @@ func image(t *rapid.T, m *directory.Machine) []byte {
 	return b.Bytes()
 }
 
-// residents checks the invariants of nodes and replicas in a view. It shares no code with the machine.
-func residents(t *rapid.T, v *directory.View) {
+// checkNodesAndReplicas checks the invariants of nodes and replicas in a view. It shares no code with the machine.
+func checkNodesAndReplicas(t *rapid.T, v *directory.View) {
 	incarnations := map[string]string{} // :: node → incarnation
 	names := []string{}
 	for _, n := range v.Nodes {
@@ -140,9 +140,9 @@ func refounded(t *rapid.T, from, to *directory.View, g directory.GroupID, gone m
 	}
 }
 
-// onwards checks that replicas' states only advance from one view to the next, and that no removed identity or incarnation returns.
+// checkMonotonic checks that replicas' states only advance from one view to the next, and that no removed identity or incarnation returns.
 // gone collects the removed ones.
-func onwards(t *rapid.T, from, to *directory.View, gone map[string]bool) {
+func checkMonotonic(t *rapid.T, from, to *directory.View, gone map[string]bool) {
 	rank := map[directory.ReplicaState]int{directory.Preparing: 0, directory.Voter: 1, directory.Leaving: 2}
 	for g := range from.Groups() {
 		group, _ := from.Group(g)
@@ -225,8 +225,8 @@ func TestRandomHistoriesKeepTheInvariants(t *testing.T) {
 				got.Epoch != after.Epoch:
 				t.Fatalf("%+v led from epoch %d to %d", got, before.Epoch, after.Epoch)
 			}
-			residents(t, after)
-			onwards(t, before, after, gone)
+			checkNodesAndReplicas(t, after)
+			checkMonotonic(t, before, after, gone)
 			if written(t, before) != text {
 				t.Fatal("a view changed after it was published")
 			}

@@ -106,8 +106,8 @@ func (w *world) lags(n *node, back time.Duration) {
 	})
 }
 
-// bereft reports whether losing this replica would leave any live replica's configuration without a majority.
-func (w *world) bereft(lost *replica) bool {
+// losesMajorityWithout reports whether losing this replica would leave any live replica's configuration without a majority.
+func (w *world) losesMajorityWithout(lost *replica) bool {
 	for _, r := range w.made {
 		if r.gone {
 			continue
@@ -128,7 +128,7 @@ func (w *world) bereft(lost *replica) bool {
 
 // crash kills a node's process, unless that would leave the group without a majority.
 func (w *world) crash(n *node) {
-	if r := n.incarnations; r != nil && !w.bereft(r) {
+	if r := n.incarnations; r != nil && !w.losesMajorityWithout(r) {
 		r.gone, r.flag, n.incarnations = true, false, nil
 	}
 }
@@ -141,7 +141,7 @@ func (w *world) changes() {
 		return
 	}
 	config, at := l.config()
-	if at > l.commit || !w.sure(l) || l.log[l.commit-1].term != l.led {
+	if at > l.commit || !w.isEstablishedLeader(l) || l.log[l.commit-1].term != l.led {
 		return
 	}
 	if next := w.change(l, config); next != nil {
@@ -188,7 +188,7 @@ func (w *world) remove(next *config, r *replica) *config {
 func (w *world) closes(r *replica) {
 	for i := len(w.log) - 1; i >= 0; i-- {
 		if c := w.log[i].config; c != nil {
-			if !c.has(r.number) && !w.bereft(r) {
+			if !c.has(r.number) && !w.losesMajorityWithout(r) {
 				r.gone, r.flag, r.node.incarnations = true, false, nil
 			}
 			return

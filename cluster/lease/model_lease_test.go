@@ -33,9 +33,9 @@ func (w *world) flags() (flags []*replica) {
 	return flags
 }
 
-// sure reports whether a replica counts as the leader: an entry of its own term
+// isEstablishedLeader reports whether a replica counts as the leader: an entry of its own term
 // is applied.
-func (w *world) sure(r *replica) bool {
+func (w *world) isEstablishedLeader(r *replica) bool {
 	if !r.flag {
 		return false
 	}
@@ -62,11 +62,11 @@ func (w *world) lookFor(r *replica) {
 func (w *world) question(r, l *replica, start time.Duration, vote int) {
 	carried := w.one(2)
 	w.send(r.node, l.node, l, func() {
-		if !w.sure(l) {
+		if !w.isEstablishedLeader(l) {
 			return
 		}
 		w.grants(l, r, func(index int) {
-			if carried && w.vouched(l, r, vote) || w.without == round {
+			if carried && w.votesFormMajority(l, r, vote) || w.without == round {
 				w.answers(l, r, start, index)
 				return
 			}
@@ -97,8 +97,8 @@ func (w *world) grants(l, r *replica, then func(index int)) {
 	}
 }
 
-// vouched reports whether the leader's own vote and the vote sent with the request form a majority.
-func (w *world) vouched(l, r *replica, term int) bool {
+// votesFormMajority reports whether the leader's own vote and the vote sent with the request form a majority.
+func (w *world) votesFormMajority(l, r *replica, term int) bool {
 	config, _ := l.config()
 	votes := 0
 	if slices.Contains(config.voters, l.number) && l.term == l.led {
@@ -259,7 +259,7 @@ func (w *world) write(l *replica, erases bool, then func(index int)) {
 			w.acked = append(w.acked, ack{w.now, index})
 		}
 		if erases {
-			w.outlasts(index, begun)
+			w.ackAfterLease(index, begun)
 			then(index)
 		}
 	})

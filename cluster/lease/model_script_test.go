@@ -15,8 +15,8 @@ func (w *world) elected(r *replica) {
 	w.events = nil // drop the events that the election scheduled
 }
 
-// carried copies the leader's log to a replica, and commits it.
-func (w *world) carried(l, f *replica) {
+// copyAndCommit copies the leader's log to a replica, and commits it.
+func (w *world) copyAndCommit(l, f *replica) {
 	for len(f.log) < len(l.log) || l.commit < len(l.log) {
 		w.replicate(l, f)
 	}
@@ -33,7 +33,7 @@ func TestAVoteIsNoOlderThanItsQuestion(t *testing.T) {
 		w.events = nil
 		leader, asker, next := w.made[0], w.made[1], w.made[2]
 		for _, f := range []*replica{asker, next} {
-			w.carried(leader, f)
+			w.copyAndCommit(leader, f)
 		}
 		for _, r := range w.made {
 			r.applied, r.heard = leader.commit, w.now
@@ -42,7 +42,7 @@ func TestAVoteIsNoOlderThanItsQuestion(t *testing.T) {
 		w.cut[0][2], w.cut[2][0] = time.Hour, time.Hour
 		w.elected(next)
 		w.append(next, entry{term: next.led})
-		w.carried(next, asker)
+		w.copyAndCommit(next, asker)
 		next.applied = next.commit // and the asker takes its time to apply
 		w.acked = append(w.acked, ack{w.now, next.applied})
 		if !old {

@@ -20,7 +20,7 @@ func (w *world) settles(index, tries int) {
 	if len(flags) > 0 {
 		l := flags[w.rng.IntN(len(flags))]
 		w.after(w.some(2*time.Millisecond), l, func() {
-			if w.sure(l) {
+			if w.isEstablishedLeader(l) {
 				l.once(index, func() {
 					w.settle(l, index, func() {
 						if !done {
@@ -39,9 +39,9 @@ func (w *world) settles(index, tries int) {
 	})
 }
 
-// outlasts acknowledges an erasure, whatever happens to its barrier, one lease length after it was known to be applied. The
+// ackAfterLease acknowledges an erasure, whatever happens to its barrier, one lease length after it was known to be applied. The
 // requesting node's clock measures that time.
-func (w *world) outlasts(index int, begun time.Duration) {
+func (w *world) ackAfterLease(index int, begun time.Duration) {
 	left := time.Duration(float64(length) / w.nodes[index%nodes].rate)
 	if w.without == sinceDone {
 		left -= w.now - begun

@@ -258,7 +258,7 @@ func (w *world) elect(c *replica) {
 	w.count.elections++
 	c.led, c.flag, c.match = c.term, true, map[*replica]int{}
 	c.own = w.append(c, entry{term: c.term})
-	w.beats(c, c.led)
+	w.startHeartbeats(c, c.led)
 	w.burst()
 	for _, n := range w.nodes { // replicas find the new leader and ask it for a lease
 		if r := n.incarnations; r != nil && w.one(2) {
@@ -301,8 +301,8 @@ func (w *world) append(l *replica, e entry) int {
 	return len(l.log)
 }
 
-// beats makes a leader replicate its log to all members periodically.
-func (w *world) beats(l *replica, term int) {
+// startHeartbeats makes a leader replicate its log to all members periodically.
+func (w *world) startHeartbeats(l *replica, term int) {
 	if l.led != term || !l.flag {
 		return
 	}
@@ -310,7 +310,7 @@ func (w *world) beats(l *replica, term int) {
 	for _, id := range slices.Concat(config.voters, config.learners) {
 		w.replicate(l, w.made[id])
 	}
-	w.after(5*time.Millisecond+w.some(40*time.Millisecond), l, func() { w.beats(l, term) })
+	w.after(5*time.Millisecond+w.some(40*time.Millisecond), l, func() { w.startHeartbeats(l, term) })
 }
 
 // replicate brings a follower's log up to the leader's. The follower learns the commit index that the leader had before.

@@ -119,7 +119,7 @@ func TestSizesHaveLimits(t *testing.T) {
 		if _, err := a.Call(t.Context(), "b", 2, largest); !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 			t.Error("a larger reply:", err)
 		}
-		if wellFor(t, a, "b"); a.way("b") != way {
+		if wantReachable(t, a, "b"); a.way("b") != way {
 			t.Error("a larger reply took the connection along")
 		}
 	})
@@ -205,7 +205,7 @@ func TestDiallingIsPaced(t *testing.T) {
 		after(2 * dialPause)
 		var done sync.WaitGroup
 		for range 100 {
-			done.Go(func() { wellFor(t, a, "b") })
+			done.Go(func() { wantReachable(t, a, "b") })
 		}
 		done.Wait()
 		if n := counting.dials.Load(); n != 2 {
@@ -240,7 +240,7 @@ func TestUnreachableIsExact(t *testing.T) {
 
 func exactness(t *testing.T, seed uint64) {
 	synctest.Test(t, func(t *testing.T) {
-		net := &jammed{Network: &peertest.Network{Window: 2 << 10}, rnd: rand.New(rand.NewPCG(seed, 1))}
+		net := &pausingCarrier{Network: &peertest.Network{Window: 2 << 10}, rnd: rand.New(rand.NewPCG(seed, 1))}
 		r := newRig(t, net)
 		a := r.start("a")
 		var mu sync.Mutex
@@ -302,10 +302,10 @@ func TestACallBesideACutGoesAnotherWay(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		r.start("b")
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		c := a.routes["b"].caller
 		tell := c.link.onClose
-		c.link.setCallbacks(c.tick, func() { wellFor(t, a, "b"); tell() })
+		c.link.setCallbacks(c.tick, func() { wantReachable(t, a, "b"); tell() })
 		c.link.cut(errFinished)
 	})
 }
@@ -320,29 +320,29 @@ func (p *Port) breakAll() {
 	}
 }
 
-// jammed is a network whose readers stop now and then.
-type jammed struct {
+// pausingCarrier is a network whose readers stop now and then.
+type pausingCarrier struct {
 	*peertest.Network
 	mu  sync.Mutex
 	rnd *rand.Rand
 }
 
-func (j *jammed) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (j *pausingCarrier) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := j.Network.Dial(ctx, addr)
-	return &jammedConn{conn, j}, err
+	return &pausingConn{conn, j}, err
 }
 
-func (j *jammed) Listen(addr string) (net.Listener, error) {
+func (j *pausingCarrier) Listen(addr string) (net.Listener, error) {
 	l, err := j.Network.Listen(addr)
-	return wrapping{l, func(conn net.Conn) net.Conn { return &jammedConn{conn, j} }}, err
+	return wrapping{l, func(conn net.Conn) net.Conn { return &pausingConn{conn, j} }}, err
 }
 
-type jammedConn struct {
+type pausingConn struct {
 	net.Conn
-	j *jammed
+	j *pausingCarrier
 }
 
-func (c *jammedConn) Read(b []byte) (int, error) {
+func (c *pausingConn) Read(b []byte) (int, error) {
 	c.j.mu.Lock()
 	jam := c.j.rnd.IntN(10) == 0
 	c.j.mu.Unlock()

@@ -144,7 +144,7 @@ func TestAThousandConnectionsLeaveNothing(t *testing.T) {
 			conn.Write([]byte("garbage garbage"))
 			conn.Close()
 		case 3:
-			wellFor(t, a, "b")
+			wantReachable(t, a, "b")
 			a.breakAll()
 			settle(t, "connections", 0, 0, func() int { return a.Stats().Connections })
 		case 4:
@@ -223,7 +223,7 @@ func TestAcceptErrorsPass(t *testing.T) {
 		failing := &failingCarrier{Carrier: r.carrier}
 		a := r.start("a")
 		r.start("b", func(cfg *Config) { cfg.Carrier = failing })
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		if failing.left != 0 || failing.failed != 6 {
 			t.Errorf("%+v", failing)
 		}

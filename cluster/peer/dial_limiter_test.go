@@ -77,13 +77,13 @@ func TestDialsToOneAddressQueue(t *testing.T) {
 	}
 }
 
-// deaf is a carrier whose connections nobody reads.
-type deaf struct {
+// unreadCarrier is a carrier whose connections nobody reads.
+type unreadCarrier struct {
 	Carrier
 	dialled bool
 }
 
-func (d *deaf) Dial(context.Context, string) (net.Conn, error) {
+func (d *unreadCarrier) Dial(context.Context, string) (net.Conn, error) {
 	d.dialled = true
 	conn, _ := net.Pipe()
 	return conn, nil
@@ -91,7 +91,7 @@ func (d *deaf) Dial(context.Context, string) (net.Conn, error) {
 
 // After a stall, nodes that were short of CPU used to keep starting handshakes and never finish one.
 func TestALateHandshakeNarrowsTheQueue(t *testing.T) {
-	carrier := &deaf{Carrier: TCP()}
+	carrier := &unreadCarrier{Carrier: TCP()}
 	p := newRig(t, nil).start("a", func(cfg *Config) { cfg.Carrier, cfg.Handshake = carrier, time.Hour })
 	acquireDialSlot := func(limit time.Duration) error {
 		ctx, cancel := context.WithTimeout(t.Context(), limit)

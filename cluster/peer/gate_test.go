@@ -82,7 +82,7 @@ func gated(t *testing.T, f func(t *testing.T, r *rig, g *gate, a *Port, seen *at
 			seen.Add(1)
 			return body, nil
 		}))
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		seen.Store(0)
 		f(t, r, g, a, &seen)
 	})
@@ -153,7 +153,7 @@ func TestWhatWaitsBehindAWriteIsUnsent(t *testing.T) {
 				t.Errorf("%s: %d calls were handled", name, n)
 			}
 			cancel()
-			wellFor(t, a, "b")
+			wantReachable(t, a, "b")
 			seen.Store(0)
 		}
 	})
@@ -171,7 +171,7 @@ func TestAFailedWriteEndsTheConnection(t *testing.T) {
 			t.Error("took", took, "and was handled", seen.Load(), "times")
 		}
 		g.broken = nil
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 	})
 }
 
@@ -186,7 +186,7 @@ func TestADeadConnectionIsReplaced(t *testing.T) {
 		a.routes["b"] = dead
 		a.mu.Unlock()
 		from := time.Now()
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		if took := time.Since(from); took != 0 || seen.Load() != 1 {
 			t.Error("took", took, "and was handled", seen.Load(), "times")
 		}

@@ -60,8 +60,8 @@ func (r *rig) admitted(node, incarnation, to, addr string) *tls.Conn {
 	return conn
 }
 
-// wellFor checks that a can call b.
-func wellFor(t *testing.T, a *Port, b string) {
+// wantReachable checks that a can call b.
+func wantReachable(t *testing.T, a *Port, b string) {
 	t.Helper()
 	got, err := a.Call(t.Context(), b, 1, []byte("well"))
 	if err != nil || string(got) != "well" {
@@ -99,7 +99,7 @@ func TestGarbageIsHungUpOn(t *testing.T) {
 		if got := b.Stats().Refused; got["TLS failed"] != 1 || got["malformed handshake"] != 3 {
 			t.Error(got)
 		}
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 	})
 }
 
@@ -136,7 +136,7 @@ func TestSlowHandshakeIsCut(t *testing.T) {
 			conn := r.raw("b:1")
 			from := time.Now()
 			say(conn)
-			wellFor(t, a, "b")
+			wantReachable(t, a, "b")
 			hungUp(t, conn)
 			if took := time.Since(from); took < 2*time.Second || took > 2*time.Second+200*time.Millisecond {
 				t.Errorf("%s: cut after %v", name, took)
@@ -154,7 +154,7 @@ func TestSlowHandshakeIsCut(t *testing.T) {
 func TestManyStrangersKeepNobodyOut(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		first := a.way("b")
 		var strangers []net.Conn
 		for range 3 * maxNonMembers {
@@ -167,8 +167,8 @@ func TestManyStrangersKeepNobodyOut(t *testing.T) {
 		if took := hungUp(t, strangers[0]); took != 0 {
 			t.Error("the oldest was cut after", took)
 		}
-		wellFor(t, r.start("c"), "b")
-		if wellFor(t, a, "b"); a.way("b") != first {
+		wantReachable(t, r.start("c"), "b")
+		if wantReachable(t, a, "b"); a.way("b") != first {
 			t.Error("a node's connection was taken for a stranger's")
 		}
 	})
@@ -384,7 +384,7 @@ func TestNowDecidesAboutCertificates(t *testing.T) {
 		a := r.start("a", month)
 		r.start("b", month)
 		late := r.start("c", yearAhead)
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		for name, err := range map[string]error{
 			"dialled": callErr(late.Call(t.Context(), "a", 1, nil)),
 			"dials":   callErr(a.Call(t.Context(), "c", 1, nil)),

@@ -31,7 +31,7 @@ func (r *rig) rawFrom(host, addr string) net.Conn {
 // One host used to be able to take all sixteen connections that joining nodes may use.
 func TestOneHostKeepsNobodyFromJoining(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
-		r.start("b", r.welcoming(func(ctx context.Context, _ AnonymousCaller, question []byte) []byte {
+		r.start("b", r.withAnonymousHandler(func(ctx context.Context, _ AnonymousCaller, question []byte) []byte {
 			if string(question) == "slow" {
 				<-ctx.Done()
 			}
@@ -40,14 +40,14 @@ func TestOneHostKeepsNobodyFromJoining(t *testing.T) {
 		ends := make(chan error, maxUnauthenticated)
 		for range maxUnauthenticated {
 			go func() { // ends with its answer
-				k := r.knock("b:1")
+				k := r.anonymousClient("b:1")
 				k.Carrier = r.from("one")
 				_, _, err := k.Ask(context.Background(), []byte("slow"))
 				ends <- err
 			}()
 		}
 		synctest.Wait()
-		k := r.knock("b:1")
+		k := r.anonymousClient("b:1")
 		k.Carrier = r.from("two")
 		if _, _, err := k.Ask(t.Context(), []byte("q")); err != nil {
 			t.Error("another host:", err)
@@ -67,7 +67,7 @@ func TestOneHostKeepsNobodyFromJoining(t *testing.T) {
 // An anonymous caller that keeps its connection open after the answer blocks nobody.
 func TestALingeringStrangerIsInNobodysWay(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
-		r.start("b", r.welcoming(func(context.Context, AnonymousCaller, []byte) []byte { return []byte("in") }))
+		r.start("b", r.withAnonymousHandler(func(context.Context, AnonymousCaller, []byte) []byte { return []byte("in") }))
 		for i := range maxUnauthenticated {
 			conf := &tls.Config{RootCAs: r.ca.Roots(), ServerName: cert.ServerName, NextProtos: []string{joinProtocol}}
 			conn := tls.Client(r.rawFrom(fmt.Sprint("h", i), "b:1"), conf)
@@ -77,7 +77,7 @@ func TestALingeringStrangerIsInNobodysWay(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if _, _, err := r.knock("b:1").Ask(t.Context(), []byte("q")); err != nil {
+		if _, _, err := r.anonymousClient("b:1").Ask(t.Context(), []byte("q")); err != nil {
 			t.Error(err)
 		}
 	})

@@ -45,25 +45,25 @@ func (r *rig) answerTo(conn *tls.Conn, h *hello, say answer) []byte {
 // sealed is the Prove function of a node that has no keys.
 func sealed([]byte) (none [proofBytes]byte, ok bool) { return none, false }
 
-// doors returns a hello from node a to b for each kind of connection that requires the keys.
-func (r *rig) doors() map[string]hello {
+// hellosByKind returns a hello from node a to b for each kind of connection that requires the keys.
+func (r *rig) hellosByKind() map[string]hello {
 	_, registered, _ := r.resolve("a")
 	me, _ := parseIncarnation(registered)
 	h := hello{cluster: testCluster, incarnation: me, node: "a", wantNode: "b"}
-	doors := map[string]hello{}
+	hellos := map[string]hello{}
 	for name, k := range map[string]kind{"calls": calls, "raft": raft, "gossip": gossip, "newcomer": newcomer} {
 		if h.kind = k; k == raft {
 			h.want, h.source = endpoint{4, 2, "b1"}, "a1"
 		} else {
 			h.want, h.source = endpoint{}, ""
 		}
-		doors[name] = h
+		hellos[name] = h
 	}
-	return doors
+	return hellos
 }
 
-// houseOfB starts a and b. b accepts guests, newcomers, gossip and raft streams.
-func (r *rig) houseOfB(t *testing.T, change ...func(*Config)) (a, b *Port) {
+// startPair starts a and b. b accepts guests, newcomers, gossip and raft streams.
+func (r *rig) startPair(t *testing.T, change ...func(*Config)) (a, b *Port) {
 	all := func(cfg *Config) {
 		cfg.Guests, cfg.Newcomers = []uint8{7}, []uint8{7, 8}
 		cfg.Gossip = func(conn net.Conn, _ Peer) { conn.Close() }
@@ -73,8 +73,8 @@ func (r *rig) houseOfB(t *testing.T, change ...func(*Config)) (a, b *Port) {
 	return a, b
 }
 
-// knocks connects to b with the certificate, sends the hello that sign returns, and returns b's refusal code.
-func (r *rig) knocks(as *tls.Certificate, k kind, sign func(*tls.Conn) []byte) refusal {
+// sendHello connects to b with the certificate, sends the hello that sign returns, and returns b's refusal code.
+func (r *rig) sendHello(as *tls.Certificate, k kind, sign func(*tls.Conn) []byte) refusal {
 	r.t.Helper()
 	conn := r.rawTLS("b:1", as, k.protocol())
 	defer conn.Close()
@@ -89,14 +89,14 @@ func (r *rig) knocks(as *tls.Certificate, k kind, sign func(*tls.Conn) []byte) r
 // A caller with a node's TLS key, certificate and registered incarnation, but without the cluster's keys, is only a guest.
 func TestAStolenKeyIsNoMember(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
-		_, b := r.houseOfB(t)
+		_, b := r.startPair(t)
 		_, registered, _ := r.resolve("a")
 		stolen := r.ca.Node("a")
-		for name, h := range r.doors() {
-			if why := r.knocks(&stolen, h.kind, func(c *tls.Conn) []byte { return proven(t, c, byDialler, nil, h.append(nil)) }); why != admitted {
+		for name, h := range r.hellosByKind() {
+			if why := r.sendHello(&stolen, h.kind, func(c *tls.Conn) []byte { return proven(t, c, byDialler, nil, h.append(nil)) }); why != admitted {
 				t.Errorf("%s: the node itself is refused: %q", name, why.reason())
 			}
-			if why := r.knocks(&stolen, h.kind, func(*tls.Conn) []byte { return h.append(nil) }); why != refusedProof {
+			if why := r.sendHello(&stolen, h.kind, func(*tls.Conn) []byte { return h.append(nil) }); why != refusedProof {
 				t.Errorf("%s without a proof: %q", name, why.reason())
 			}
 		}
@@ -130,21 +130,21 @@ func TestAStolenKeyIsNoMember(t *testing.T) {
 // A proof is valid for one side of one connection, and cannot be replayed on another.
 func TestAProofIsGoodForOneConnection(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
-		a, _ := r.houseOfB(t)
+		a, _ := r.startPair(t)
 		mine := r.ca.Node("a")
-		for name, h := range r.doors() {
+		for name, h := range r.hellosByKind() {
 			var seen []byte
-			r.knocks(&mine, h.kind, func(c *tls.Conn) []byte {
+			r.sendHello(&mine, h.kind, func(c *tls.Conn) []byte {
 				seen = proven(t, c, byDialler, nil, h.append(nil))
 				return seen
 			})
-			if why := r.knocks(&mine, h.kind, func(*tls.Conn) []byte { return seen }); why != refusedProof {
+			if why := r.sendHello(&mine, h.kind, func(*tls.Conn) []byte { return seen }); why != refusedProof {
 				t.Errorf("%s, replayed: %q", name, why.reason())
 			}
-			if why := r.knocks(&mine, h.kind, func(c *tls.Conn) []byte { return proven(t, c, byAnswerer, nil, h.append(nil)) }); why != refusedProof {
+			if why := r.sendHello(&mine, h.kind, func(c *tls.Conn) []byte { return proven(t, c, byAnswerer, nil, h.append(nil)) }); why != refusedProof {
 				t.Errorf("%s, with a proof of the other side: %q", name, why.reason())
 			}
-			if why := r.knocks(&mine, h.kind, func(c *tls.Conn) []byte {
+			if why := r.sendHello(&mine, h.kind, func(c *tls.Conn) []byte {
 				said := proven(t, c, byDialler, nil, h.append(nil))
 				said[headBytes+16+15]++ // the incarnation
 				return said
@@ -171,10 +171,10 @@ func TestAProofIsGoodForOneConnection(t *testing.T) {
 // A sealed node cannot verify proofs, so it answers only guest calls.
 func TestASealedNodeHasNoMembers(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
-		a, b := r.houseOfB(t, func(cfg *Config) { cfg.Prove = sealed })
+		a, b := r.startPair(t, func(cfg *Config) { cfg.Prove = sealed })
 		mine := r.ca.Node("a")
-		for name, h := range r.doors() {
-			if why := r.knocks(&mine, h.kind, func(c *tls.Conn) []byte { return proven(t, c, byDialler, nil, h.append(nil)) }); why != refusedSealed {
+		for name, h := range r.hellosByKind() {
+			if why := r.sendHello(&mine, h.kind, func(c *tls.Conn) []byte { return proven(t, c, byDialler, nil, h.append(nil)) }); why != refusedSealed {
 				t.Errorf("%s: %q", name, why.reason())
 			}
 		}
@@ -190,21 +190,21 @@ func TestASealedNodeHasNoMembers(t *testing.T) {
 // Guest connections made with a stolen TLS key do not evict the real node's connection.
 func TestGuestsHaveTheirOwnSeats(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
-		a, _ := r.houseOfB(t)
-		wellFor(t, a, "b")
+		a, _ := r.startPair(t)
+		wantReachable(t, a, "b")
 		first := a.way("b")
 		mine := r.ca.Node("a")
 		for range maxPerNode + 1 {
 			conn := r.rawTLS("b:1", &mine, guest.protocol())
 			defer conn.Close()
-			h := r.doors()["calls"]
+			h := r.hellosByKind()["calls"]
 			h.kind = guest
 			conn.Write(h.append(nil))
 			if a, err := readAnswer(conn); err != nil || a.refusal != admitted {
 				t.Fatal(a, err)
 			}
 		}
-		if wellFor(t, a, "b"); a.way("b") != first {
+		if wantReachable(t, a, "b"); a.way("b") != first {
 			t.Error("the node's connection was cut")
 		}
 	})

@@ -26,7 +26,7 @@ func TestASlowAnswerIsAwaited(t *testing.T) {
 			after(50 * time.Second)
 			return body, ctx.Err()
 		}))
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		if b.Stats().Served != 1 {
 			t.Error(b.Stats())
 		}
@@ -97,7 +97,7 @@ func TestASilentPeerIsCutOff(t *testing.T) {
 		go func() { _, err := a.Call(t.Context(), "s", 1, nil); failed <- err }() // ends with the call
 		for range 20 {
 			start := time.Now()
-			wellFor(t, a, "b")
+			wantReachable(t, a, "b")
 			if took := time.Since(start); took != 0 {
 				t.Error("another peer's answer took", took)
 			}
@@ -155,7 +155,7 @@ func TestAPeerThatNeverReadsHoldsUpNobody(t *testing.T) {
 		a := r.start("a")
 		r.start("b")
 		r.start("deaf", func(cfg *Config) { cfg.Carrier = deaf })
-		wellFor(t, a, "deaf")
+		wantReachable(t, a, "deaf")
 		deaf.stop.Store(true)
 		big := make([]byte, 1<<20)
 		var done sync.WaitGroup
@@ -173,7 +173,7 @@ func TestAPeerThatNeverReadsHoldsUpNobody(t *testing.T) {
 		}
 		synctest.Wait()
 		start := time.Now()
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		if took := time.Since(start); took != 0 {
 			t.Error("another peer's answer took", took)
 		}
@@ -232,7 +232,7 @@ func TestACallerThatNeverReadsIsCutOff(t *testing.T) {
 		if most.Load() > maxInFlight || asked > 20_000 {
 			t.Error(most.Load(), "calls handled together,", asked, "taken")
 		}
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		synctest.Wait()
 		if n := b.Stats().Connections; n != 1 {
 			t.Error(n, "connections")
@@ -465,7 +465,7 @@ func TestBrokenFramesEndTheConnection(t *testing.T) {
 		if n := b.Stats().Connections; n != 0 {
 			t.Error(n, "connections")
 		}
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 	})
 }
 

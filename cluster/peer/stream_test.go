@@ -215,7 +215,7 @@ func TestStreamCloseCutsItsConnections(t *testing.T) {
 		if n, err := otherFar.Read(make([]byte, 1)); n != 1 {
 			t.Error("another replica's connection:", err)
 		}
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 	})
 }
 
@@ -243,7 +243,7 @@ func TestAStuckReplicaHoldsUpNoOther(t *testing.T) {
 		if n, err := far.Read(make([]byte, 1)); n != 1 || time.Since(from) != 0 {
 			t.Error("another replica's connection:", err)
 		}
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		unread.Close()
 		stuck.Wait()
 	})
@@ -262,9 +262,9 @@ func TestReviewCutsWhoIsGone(t *testing.T) {
 		b1 := openStream(t, b, replicaConfig("b1", at))
 		gone, goneFar := connected(t, openStream(t, a, replicaConfig("a1", at)), b1)
 		stays, staysFar := connected(t, openStream(t, c, replicaConfig("c1", at)), b1)
-		wellFor(t, a, "b")
-		wellFor(t, c, "b")
-		wellFor(t, b, "a")
+		wantReachable(t, a, "b")
+		wantReachable(t, c, "b")
+		wantReachable(t, b, "a")
 		r.remove("a")
 		b.Review()
 		for _, conn := range []net.Conn{gone, goneFar} {
@@ -280,7 +280,7 @@ func TestReviewCutsWhoIsGone(t *testing.T) {
 		if n, err := staysFar.Read(make([]byte, 1)); n != 1 {
 			t.Error("a member's connection:", err)
 		}
-		wellFor(t, c, "b")
+		wantReachable(t, c, "b")
 		if _, err := a.Call(t.Context(), "b", 1, nil); !errors.Is(err, ErrRefused) {
 			t.Error("a removed node is let in:", err)
 		}
@@ -294,7 +294,7 @@ func TestReviewCutsWhoIsGone(t *testing.T) {
 func TestANewLifeIsAnother(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		_, old, _ := r.resolve("b")
 		b.Close()
 		synctest.Wait()
@@ -305,13 +305,13 @@ func TestANewLifeIsAnother(t *testing.T) {
 			t.Error("the old life:", err)
 		}
 		r.register("b", "b:1", incarnation)
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		r.register("b", "b:2", incarnation) // moved, while a connection is open
 		if _, err := a.Call(t.Context(), "b", 1, nil); !errors.Is(err, ErrUnreachable) || errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 			t.Error("a wrong address:", err)
 		}
 		r.register("b", "b:1", incarnation)
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		synctest.Wait()
 		if n := a.Stats().Connections; n != 1 {
 			t.Error(n, "connections")
@@ -328,7 +328,7 @@ func TestOneNodeHasFewConnections(t *testing.T) {
 		for range maxPerNode {
 			conns = append(conns, r.admitted("a", incarnation, "b", "b:1"))
 		}
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		synctest.Wait()
 		if n := b.Stats().Connections; n != maxPerNode {
 			t.Error(n, "connections")
@@ -336,6 +336,6 @@ func TestOneNodeHasFewConnections(t *testing.T) {
 		if took := hungUp(t, conns[0]); took != 0 {
 			t.Error("the oldest was cut after", took)
 		}
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 	})
 }

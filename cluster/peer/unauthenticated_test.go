@@ -15,26 +15,26 @@ import (
 	"cloakroom/cluster/peer/peertest"
 )
 
-// welcoming makes a node answer anonymous callers.
-func (r *rig) welcoming(answer func(ctx context.Context, from AnonymousCaller, request []byte) []byte) func(*Config) {
+// withAnonymousHandler makes a node answer anonymous callers.
+func (r *rig) withAnonymousHandler(answer func(ctx context.Context, from AnonymousCaller, request []byte) []byte) func(*Config) {
 	return func(cfg *Config) {
 		cfg.Certificate.Certificate = append(cfg.Certificate.Certificate, r.ca.Root.Raw)
 		cfg.HandleAnonymous = answer
 	}
 }
 
-func (r *rig) knock(addr string) AnonymousClient {
+func (r *rig) anonymousClient(addr string) AnonymousClient {
 	return AnonymousClient{Addr: addr, Pin: KeyOf(r.ca.Root), Carrier: r.carrier, Now: time.Now}
 }
 
 func TestAStrangerIsAnswered(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
-		r.start("b", r.welcoming(func(_ context.Context, _ AnonymousCaller, request []byte) []byte {
+		r.start("b", r.withAnonymousHandler(func(_ context.Context, _ AnonymousCaller, request []byte) []byte {
 			return append([]byte("hello "), request...)
 		}))
 		for _, question := range []string{"", "x", strings.Repeat("q", MaxAnonymousMessage-headBytes-6)} {
-			answer, root, err := r.knock("b:1").Ask(t.Context(), []byte(question))
+			answer, root, err := r.anonymousClient("b:1").Ask(t.Context(), []byte(question))
 			if err != nil || string(answer) != "hello "+question {
 				t.Errorf("%d bytes: got %d, %v", len(question), len(answer), err)
 			}
@@ -42,10 +42,10 @@ func TestAStrangerIsAnswered(t *testing.T) {
 				t.Error("another root, or none")
 			}
 		}
-		if _, _, err := r.knock("b:1").Ask(t.Context(), make([]byte, MaxAnonymousMessage)); err == nil {
+		if _, _, err := r.anonymousClient("b:1").Ask(t.Context(), make([]byte, MaxAnonymousMessage)); err == nil {
 			t.Error("asked too much")
 		}
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		synctest.Wait()
 		after(5 * time.Second)
 		if n := len(a.Stats().Refused); n != 0 {
@@ -62,7 +62,7 @@ func TestAStrangerTellsNobodyElse(t *testing.T) {
 			heard.Add(1)
 			return nil
 		}
-		r.start("b", r.welcoming(count))
+		r.start("b", r.withAnonymousHandler(count))
 		r.start("bare", func(cfg *Config) { cfg.HandleAnonymous = count }) // shows no root
 		strange := peertest.NewCA(t, testCluster)
 		r.start("shown", func(cfg *Config) { // shows the root, and is not signed by it
@@ -99,7 +99,7 @@ func TestHostileStrangers(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		var heard atomic.Int32
-		b := r.start("b", r.welcoming(func(context.Context, AnonymousCaller, []byte) []byte {
+		b := r.start("b", r.withAnonymousHandler(func(context.Context, AnonymousCaller, []byte) []byte {
 			heard.Add(1)
 			return []byte("answer")
 		}))
@@ -150,7 +150,7 @@ func TestHostileStrangers(t *testing.T) {
 		if heard.Load() != 0 {
 			t.Error("garbage was answered", heard.Load(), "times")
 		}
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 	})
 }
 
@@ -159,7 +159,7 @@ func TestManyStrangersAtOnce(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		open := make(chan struct{})
-		r.start("b", r.welcoming(func(ctx context.Context, _ AnonymousCaller, _ []byte) []byte {
+		r.start("b", r.withAnonymousHandler(func(ctx context.Context, _ AnonymousCaller, _ []byte) []byte {
 			select {
 			case <-open:
 			case <-ctx.Done():
@@ -169,7 +169,7 @@ func TestManyStrangersAtOnce(t *testing.T) {
 		ends := make(chan error, maxUnauthenticated+5)
 		for i := range maxUnauthenticated + 5 {
 			go func() { // ends with its answer
-				k := r.knock("b:1")
+				k := r.anonymousClient("b:1")
 				k.Carrier = r.from(fmt.Sprint("h", i))
 				_, _, err := k.Ask(context.Background(), []byte("q"))
 				ends <- err
@@ -180,7 +180,7 @@ func TestManyStrangersAtOnce(t *testing.T) {
 				t.Error("one too many:", err)
 			}
 		}
-		wellFor(t, a, "b")
+		wantReachable(t, a, "b")
 		close(open)
 		for range maxUnauthenticated {
 			if err := <-ends; err != nil {
@@ -194,7 +194,7 @@ func TestManyStrangersAtOnce(t *testing.T) {
 // An anonymous call fails if its answer is too late or too long.
 func TestAStrangerWaitsOnlySoLong(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
-		b := r.start("b", r.welcoming(func(ctx context.Context, _ AnonymousCaller, request []byte) []byte {
+		b := r.start("b", r.withAnonymousHandler(func(ctx context.Context, _ AnonymousCaller, request []byte) []byte {
 			if string(request) == "long" {
 				return make([]byte, MaxAnonymousMessage)
 			}
@@ -202,16 +202,16 @@ func TestAStrangerWaitsOnlySoLong(t *testing.T) {
 			return []byte("late")
 		}))
 		from := time.Now()
-		answer, _, err := r.knock("b:1").Ask(t.Context(), []byte("slow"))
+		answer, _, err := r.anonymousClient("b:1").Ask(t.Context(), []byte("slow"))
 		if took := time.Since(from); err != nil || string(answer) != "late" || took != welcomeTimeout {
 			t.Errorf("got %q, %v after %v", answer, err, took)
 		}
-		if _, _, err := r.knock("b:1").Ask(t.Context(), []byte("long")); err == nil {
+		if _, _, err := r.anonymousClient("b:1").Ask(t.Context(), []byte("long")); err == nil {
 			t.Error("an answer too long came")
 		}
 		done := make(chan error, 1)
 		go func() { // ends with the port
-			_, _, err := r.knock("b:1").Ask(context.Background(), []byte("slow"))
+			_, _, err := r.anonymousClient("b:1").Ask(context.Background(), []byte("slow"))
 			done <- err
 		}()
 		synctest.Wait()
@@ -307,8 +307,8 @@ func TestKeysArePinned(t *testing.T) {
 			cfg.Guests = []uint8{1}
 		})
 		b := r.start("b")
-		wellFor(t, a, "b")
-		wellFor(t, b, "a")
+		wantReachable(t, a, "b")
+		wantReachable(t, b, "a")
 		pinned.Store(&[32]byte{1})
 		a.Review()
 		synctest.Wait() // until b has heard that it was cut off
@@ -324,8 +324,8 @@ func TestKeysArePinned(t *testing.T) {
 		right := KeyOf(b.cfg.Certificate.Leaf)
 		pinned.Store(&right)
 		after(2 * dialPause)
-		wellFor(t, a, "b")
-		wellFor(t, b, "a")
+		wantReachable(t, a, "b")
+		wantReachable(t, b, "a")
 	})
 }
 
@@ -336,9 +336,9 @@ func TestACertificateIsReplaced(t *testing.T) {
 		short := func(cfg *Config) {
 			cfg.Certificate = r.ca.Issue(cert.Request{Node: cfg.Node, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(time.Hour)})
 		}
-		a, b := r.start("a", short), r.start("b", r.welcoming(func(context.Context, AnonymousCaller, []byte) []byte { return nil }))
-		wellFor(t, a, "b")
-		wellFor(t, b, "a")
+		a, b := r.start("a", short), r.start("b", r.withAnonymousHandler(func(context.Context, AnonymousCaller, []byte) []byte { return nil }))
+		wantReachable(t, a, "b")
+		wantReachable(t, b, "a")
 		out, in := a.way("b"), b.way("a")
 		after(2 * time.Hour)
 		c := r.start("c")
@@ -349,12 +349,12 @@ func TestACertificateIsReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		after(2 * dialPause)
-		wellFor(t, c, "a")
-		wellFor(t, a, "c")
-		if wellFor(t, a, "b"); a.way("b") != out {
+		wantReachable(t, c, "a")
+		wantReachable(t, a, "c")
+		if wantReachable(t, a, "b"); a.way("b") != out {
 			t.Error("a connection was dropped")
 		}
-		if wellFor(t, b, "a"); b.way("a") != in {
+		if wantReachable(t, b, "a"); b.way("a") != in {
 			t.Error("a connection was dropped")
 		}
 		other := peertest.NewCA(t, testCluster)
@@ -368,7 +368,7 @@ func TestACertificateIsReplaced(t *testing.T) {
 				t.Errorf("%s was taken", name)
 			}
 		}
-		wellFor(t, a, "c")
+		wantReachable(t, a, "c")
 		if err := a.Trust(r.ca.Node("a"), other.Roots()); err != nil {
 			t.Fatal(err)
 		}

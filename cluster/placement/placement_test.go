@@ -64,8 +64,8 @@ func take(w *directorytest.Walk, v *directory.View, step placement.Step) directo
 	return w.Apply(cmd)
 }
 
-// obey does what the groups' leaders do: it drops leaving members, and promotes the replicas that should vote.
-func obey(t *rapid.T, w *directorytest.Walk) {
+// actAsLeaders does what the groups' leaders do: it drops leaving members, and promotes the replicas that should vote.
+func actAsLeaders(t *rapid.T, w *directorytest.Walk) {
 	for g := range w.View().Groups() {
 		group, _ := w.View().Group(g)
 		if lost(w.View(), g) {
@@ -153,7 +153,7 @@ func TestStepsLeadFromAnyViewToBalance(t *testing.T) {
 			}
 			before := w.View().Epoch
 			ownReplicas(w)
-			obey(t, w)
+			actAsLeaders(t, w)
 			if !more && w.View().Epoch == before {
 				break
 			}
@@ -296,8 +296,8 @@ func whole(v *directory.View) bool {
 	return true
 }
 
-// ward is a cluster of n1 and nodes named like "a1", for zone a and number 1. The letter n means no zone.
-func ward(t *testing.T, shards int, names ...string) *directorytest.Walk {
+// zonedCluster is a cluster of n1 and nodes named like "a1", for zone a and number 1. The letter n means no zone.
+func zonedCluster(t *testing.T, shards int, names ...string) *directorytest.Walk {
 	t.Helper()
 	w := directorytest.New(shards, 3, func(int) int { return 0 })
 	for _, name := range names {
@@ -363,7 +363,7 @@ func elect(w *directorytest.Walk, s placement.Health) {
 }
 
 func TestThreeNodesHoldEveryGroup(t *testing.T) {
-	w := ward(t, 2)
+	w := zonedCluster(t, 2)
 	if got := settle(t, w); got != nil {
 		t.Fatalf("one node: got %v", got)
 	}
@@ -387,7 +387,7 @@ func TestThreeNodesHoldEveryGroup(t *testing.T) {
 
 // n4 has the fewest replicas, but it already holds one of the group that lacks a replica.
 func TestTheLeastLoadedNodeIsPassedOverIfItHoldsOne(t *testing.T) {
-	w := ward(t, 3, "n2", "n3")
+	w := zonedCluster(t, 3, "n2", "n3")
 	settle(t, w)
 	w.Apply(w.Join(w.View(), "n4"))
 	for _, name := range []string{"n2", "n3"} {
@@ -402,7 +402,7 @@ func TestTheLeastLoadedNodeIsPassedOverIfItHoldsOne(t *testing.T) {
 
 // A group without a leader cannot remove the replicas that a repeatedly restarting node leaves behind.
 func TestAFullGroupIsLeftAlone(t *testing.T) {
-	w := ward(t, 1, "n3")
+	w := zonedCluster(t, 1, "n3")
 	for range directory.MaxReplicas - 1 {
 		step, more := next(w.View())
 		if !more || step.Group != directory.DirectoryGroup {
@@ -435,7 +435,7 @@ func TestZonesCountWhenThereAreThree(t *testing.T) {
 		"no zone is one too": {[]string{"a1", "b1", "c1", "n0"}, []string{"a1", "b1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := ward(t, 1, tt.nodes...)
+			w := zonedCluster(t, 1, tt.nodes...)
 			settle(t, w)
 			if got, want := standing(w.View(), 0), append([]string{"n1"}, tt.want...); !slices.Equal(got, want) {
 				t.Errorf("got %v, want %v", got, want)
@@ -456,7 +456,7 @@ func loads(v *directory.View) map[string]int {
 }
 
 func TestLoadIsSpread(t *testing.T) {
-	w := ward(t, 16, "n2", "n3", "n4", "n5")
+	w := zonedCluster(t, 16, "n2", "n3", "n4", "n5")
 	settle(t, w)
 	for name, n := range loads(w.View()) { // 16 shards × 3
 		if n != 9 && n != 10 {
@@ -469,7 +469,7 @@ func TestLoadIsSpread(t *testing.T) {
 }
 
 func TestALostGroupIsLeftAlone(t *testing.T) {
-	w := ward(t, 2, "n2", "n3")
+	w := zonedCluster(t, 2, "n2", "n3")
 	v := w.View()
 	for _, name := range []string{"n2", "n3"} { // all but shard 1
 		for g := range directory.GroupID(2) {

@@ -27,7 +27,7 @@ func seen(v *directory.View, silent, dead []string) placement.Health {
 // without a vote.
 func fourth(t *testing.T) *directorytest.Walk {
 	t.Helper()
-	w := ward(t, 2, "n2", "n3", "n4")
+	w := zonedCluster(t, 2, "n2", "n3", "n4")
 	settle(t, w)
 	n4, _ := w.View().Node("n4")
 	if got := w.Apply(w.Add(w.View(), directory.DirectoryGroup, n4)); got.Code != directory.Done {
@@ -116,7 +116,7 @@ func TestADeadFourthVoterLeaves(t *testing.T) {
 }
 
 func TestTheDeadStayWhereNobodyCanTakeTheirPlace(t *testing.T) {
-	w := ward(t, 2, "n2", "n3")
+	w := zonedCluster(t, 2, "n2", "n3")
 	settle(t, w)
 	if got := settleAs(t, w, seen(w.View(), nil, []string{"n3"})); got != nil {
 		t.Errorf("got %v", got)
@@ -158,7 +158,7 @@ func TestADrainedNodeIsEmptied(t *testing.T) {
 }
 
 func TestADrainWithNowhereToGoMovesNothing(t *testing.T) {
-	w := ward(t, 2, "n2", "n3")
+	w := zonedCluster(t, 2, "n2", "n3")
 	settle(t, w)
 	w.Apply(&directory.Command{DrainNode: &directory.DrainNode{Name: "n3"}})
 	if got := settle(t, w); got != nil {
@@ -174,7 +174,7 @@ func TestADrainWithNowhereToGoMovesNothing(t *testing.T) {
 // Two of four nodes are drained at the same time: two others are too few for
 // three replicas, so one stays, and the steps come to an end.
 func TestTwoDrainsAtOnceComeToAnEnd(t *testing.T) {
-	w := ward(t, 16, "n2", "n3", "n4")
+	w := zonedCluster(t, 16, "n2", "n3", "n4")
 	settle(t, w)
 	for _, name := range []string{"n1", "n2"} {
 		w.Apply(&directory.Command{DrainNode: &directory.DrainNode{Name: name}})
@@ -190,7 +190,7 @@ func TestTwoDrainsAtOnceComeToAnEnd(t *testing.T) {
 
 // Three nodes in one zone, then two more zones: every group spreads out.
 func TestGroupsSpreadOverZonesThatComeLater(t *testing.T) {
-	w := ward(t, 4, "a1", "a2", "b1", "c1")
+	w := zonedCluster(t, 4, "a1", "a2", "b1", "c1")
 	w.Apply(&directory.Command{RemoveNode: &directory.RemoveNode{Name: "n1"}})
 	settle(t, w)
 	v := w.View()
@@ -221,7 +221,7 @@ func TestLeadsComeIntoBalance(t *testing.T) {
 			}
 			take(w, w.View(), step)
 			ownReplicas(w)
-			obey(t, w)
+			actAsLeaders(t, w)
 		}
 		v := w.View()
 		var silent []string
@@ -230,7 +230,7 @@ func TestLeadsComeIntoBalance(t *testing.T) {
 		}
 		s, leads := seen(v, silent, nil), map[directory.GroupID]string{}
 		for g := range v.Groups() {
-			if voters := could(v, g, &s); len(voters) > 0 && w.Choose(8) > 0 {
+			if voters := nodesWithLiveVoter(v, g, &s); len(voters) > 0 && w.Choose(8) > 0 {
 				leads[g] = voters[w.Choose(len(voters))]
 			}
 		}
@@ -243,7 +243,7 @@ func TestLeadsComeIntoBalance(t *testing.T) {
 				t.Fatalf("no end: %+v of %v", step, leads)
 			}
 			_, r, _ := v.Replica(step.Replica)
-			if leads[step.Group] != step.From || r.Node != step.To || !slices.Contains(could(v, step.Group, &s), step.To) {
+			if leads[step.Group] != step.From || r.Node != step.To || !slices.Contains(nodesWithLiveVoter(v, step.Group, &s), step.To) {
 				t.Fatalf("%+v of %v", step, leads)
 			}
 			leads[step.Group] = step.To
@@ -252,8 +252,8 @@ func TestLeadsComeIntoBalance(t *testing.T) {
 	})
 }
 
-// could lists the nodes with a living voter of g.
-func could(v *directory.View, g directory.GroupID, s *placement.Health) (names []string) {
+// nodesWithLiveVoter lists the nodes with a live voter of g.
+func nodesWithLiveVoter(v *directory.View, g directory.GroupID, s *placement.Health) (names []string) {
 	group, _ := v.Group(g)
 	for _, r := range group.Replicas {
 		if r.State == directory.Voter && v.LogSurvives(&r) && s.Alive[r.Node] {
@@ -276,7 +276,7 @@ func fair(t *rapid.T, v *directory.View, s *placement.Health, leads map[director
 	}
 	for g, node := range leads {
 		n, _ := v.Node(node)
-		for _, other := range could(v, g, s) {
+		for _, other := range nodesWithLiveVoter(v, g, s) {
 			o, _ := v.Node(other)
 			if o.State != directory.Member {
 				continue
@@ -332,7 +332,7 @@ func TestLeadsMoveAlongAPath(t *testing.T) {
 
 // A node with a full disk hands over its leaderships once, and receives none. If all disks are full, nothing moves.
 func TestLeadsLeaveANodeWithoutRoom(t *testing.T) {
-	w := ward(t, 4, "n2", "n3")
+	w := zonedCluster(t, 4, "n2", "n3")
 	settle(t, w)
 	even := map[directory.GroupID]string{0: "n1", 1: "n1", 2: "n2", 3: "n2", 4: "n3"}
 	for _, test := range []struct {

@@ -66,7 +66,7 @@ func directoryVoters(t *testing.T, w *directorytest.Walk, dead ...string) (nodes
 }
 
 func TestTheDirectoryHasFiveVotersFromFiveNodesOn(t *testing.T) {
-	w := ward(t, 2, "n2", "n3", "n4", "n5")
+	w := zonedCluster(t, 2, "n2", "n3", "n4", "n5")
 	want := func(when string, count int, dead ...string) {
 		t.Helper()
 		got := directoryVoters(t, w, dead...)
@@ -111,7 +111,7 @@ func TestNoZoneHasThreeOfFiveVoters(t *testing.T) {
 		"a1 a2 a3 a4 b1 c1", // the zones appear after the votes were given
 		"a1 a2 a3 a4 b1 b2 c1",
 	} {
-		w := ward(t, 1)
+		w := zonedCluster(t, 1)
 		raise(t, w)
 		var voters []string
 		for name := range strings.FieldsSeq(nodes) {
@@ -129,7 +129,7 @@ func TestNoZoneHasThreeOfFiveVoters(t *testing.T) {
 }
 
 func TestFiveVotersNeedZonesThatCanHoldThem(t *testing.T) {
-	w := ward(t, 1, "a1", "b1", "c1", "a2", "a3")
+	w := zonedCluster(t, 1, "a1", "b1", "c1", "a2", "a3")
 	raise(t, w)
 	directoryVoters(t, w)
 	mustApply(t, w, &directory.Command{DrainNode: &directory.DrainNode{Name: "n1"}})

@@ -94,11 +94,11 @@ func TestRestartsLoseNothingAcknowledged(t *testing.T) {
 		d := newDurable(t, func(c *Config) { c.LogBudget = 64 << 10 }, names...)
 		for round := range 4 {
 			for range 150 {
-				d.surely(700) // more than the budget: snapshots are taken
+				d.proposeUntilAcked(700) // more than the budget: snapshots are taken
 			}
 			victim := names[round%3]
 			d.kill(victim)
-			d.surely(10)
+			d.proposeUntilAcked(10)
 			d.start(victim, nil)
 			d.same(names...)
 		}
@@ -108,7 +108,7 @@ func TestRestartsLoseNothingAcknowledged(t *testing.T) {
 		for _, name := range names {
 			d.start(name, nil)
 		}
-		d.surely(10)
+		d.proposeUntilAcked(10)
 		d.same(names...)
 	})
 }

@@ -45,10 +45,10 @@ func TestFailover(t *testing.T) {
 // Failover with real clocks and goroutines.
 func TestFailoverForReal(t *testing.T) {
 	g := newGroup(t, nil, "a", "b", "c")
-	g.surely(100)
+	g.proposeUntilAcked(100)
 	g.kill("a")
 	delete(g.peers, "a")
-	g.surely(100)
+	g.proposeUntilAcked(100)
 	g.leader().ProposeNoop()
 	g.same("b", "c")
 }

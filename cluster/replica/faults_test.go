@@ -357,14 +357,14 @@ func TestSnapshotOfAnotherLengthIsNotSent(t *testing.T) {
 	}
 }
 
-// forgetful is a log store that loses selected entries.
-type forgetful struct {
+// lossyStore is a log store that loses selected entries.
+type lossyStore struct {
 	raft.LogStore
 	mu   sync.Mutex
 	lost uint64
 }
 
-func (f *forgetful) GetLog(index uint64, log *raft.Log) error {
+func (f *lossyStore) GetLog(index uint64, log *raft.Log) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if index == f.lost {
@@ -377,7 +377,7 @@ func (f *forgetful) GetLog(index uint64, log *raft.Log) error {
 // is not in the log.
 func TestCommittedEntryThatIsGoneParks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &forgetful{}
+		store := &lossyStore{}
 		g := newGroup(t, func(c *Config) {
 			if c.Identity.ID == "r-b" {
 				c.wrapLog = func(s raft.LogStore) raft.LogStore { store.LogStore = s; return store }

@@ -188,7 +188,7 @@ func (g *group) join(name string) *peer {
 
 func (g *group) add(p *peer) {
 	g.t.Helper()
-	g.steer("add "+p.name, func(lead *peer, ctx context.Context, prev uint64) error {
+	g.changeMembers("add "+p.name, func(lead *peer, ctx context.Context, prev uint64) error {
 		return lead.AddNonvoter(ctx, p.self, prev)
 	})
 }
@@ -202,7 +202,7 @@ func (g *group) promote(p *peer) {
 		lead.ProposeNoop()
 		return p.Progress().CaughtUp(at, 0)
 	})
-	g.steer("promote "+p.name, func(lead *peer, ctx context.Context, prev uint64) error {
+	g.changeMembers("promote "+p.name, func(lead *peer, ctx context.Context, prev uint64) error {
 		return lead.Promote(ctx, p.self, prev)
 	})
 	g.await(p.name+" has heard of it", func() bool {
@@ -213,13 +213,13 @@ func (g *group) promote(p *peer) {
 
 func (g *group) remove(id string) {
 	g.t.Helper()
-	g.steer("remove "+id, func(lead *peer, ctx context.Context, prev uint64) error {
+	g.changeMembers("remove "+id, func(lead *peer, ctx context.Context, prev uint64) error {
 		return lead.Remove(ctx, id, prev)
 	})
 }
 
-// steer changes the members, and retries while the error says that nothing was done.
-func (g *group) steer(what string, step func(*peer, context.Context, uint64) error) {
+// changeMembers changes the members, and retries while the error says that nothing was done.
+func (g *group) changeMembers(what string, step func(*peer, context.Context, uint64) error) {
 	g.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
@@ -297,8 +297,8 @@ func (g *group) write(p *peer, n int) uint64 {
 	return index
 }
 
-// surely proposes entries until one is acknowledged. If the test machine stalls for half a second, the leader may be deposed.
-func (g *group) surely(n int) {
+// proposeUntilAcked proposes entries until one is acknowledged. If the test machine stalls for half a second, the leader may be deposed.
+func (g *group) proposeUntilAcked(n int) {
 	g.t.Helper()
 	g.await("an entry is acknowledged", func() bool {
 		lead := g.leader()

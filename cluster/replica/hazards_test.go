@@ -135,7 +135,7 @@ func TestHazardRecoverCluster(t *testing.T) {
 		}
 		g.await("c has taken the state in", func() bool { return g.net.held("at-a", "at-c") })
 		if !open { // as a voter that is behind
-			g.steerTo("promote c", func(lead *peer, prev uint64) error {
+			g.changeMembersWith("promote c", func(lead *peer, prev uint64) error {
 				return lead.Promote(t.Context(), g.peers["c"].self, prev)
 			})
 		}
@@ -163,7 +163,7 @@ func TestHazardRecoverCluster(t *testing.T) {
 	})
 }
 
-func (g *group) steerTo(what string, step func(lead *peer, prev uint64) error) {
+func (g *group) changeMembersWith(what string, step func(lead *peer, prev uint64) error) {
 	g.t.Helper()
 	lead := g.leader()
 	prev, _, _ := lead.Members()
@@ -450,7 +450,7 @@ func TestHazardVotersByName(t *testing.T) {
 			return c.Progress().CaughtUp(at, 0)
 		})
 		g.net.cut("at-a", "at-b")
-		g.steerTo("promote c", func(lead *peer, prev uint64) error { return lead.Promote(t.Context(), c.self, prev) })
+		g.changeMembersWith("promote c", func(lead *peer, prev uint64) error { return lead.Promote(t.Context(), c.self, prev) })
 		g.write(g.peers["a"], 50)
 		g.kill("a")
 		lead := g.leaderWithin(30 * time.Second)

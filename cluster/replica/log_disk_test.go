@@ -11,12 +11,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func roomyLog(c *Config) { c.LogBudget = 64 << 20 }
+func withLargeLog(c *Config) { c.LogBudget = 64 << 20 }
 
 // withLaggingFollower returns a group whose follower c is down and lacks 2 MB of entries, and
 // the index of the first one. The leader a has been idle since.
 func withLaggingFollower(t *testing.T) (d *durable, missed uint64) {
-	d = newDurable(t, roomyLog, "a", "b", "c")
+	d = newDurable(t, withLargeLog, "a", "b", "c")
 	a := d.peers["a"]
 	d.kill("c")
 	missed = d.write(a, 20<<10)
@@ -107,7 +107,7 @@ func TestAGrowingStateTakesNoSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size, entries = 100 << 10, 40
 		var state atomic.Int64
-		d := newDurable(t, func(c *Config) { roomyLog(c); c.StateSize = state.Load }, "a")
+		d := newDurable(t, func(c *Config) { withLargeLog(c); c.StateSize = state.Load }, "a")
 		a := d.peers["a"]
 		for range entries {
 			state.Add(size)

@@ -100,13 +100,13 @@ func TestChangesOfMembersThatAreRefused(t *testing.T) {
 			t.Errorf("members: got %v at %d, want %v at %d", after, now, before, prev)
 		}
 		g.remove(b.self.ID)
-		g.steerWants("remove the last voter", cloakroom.ErrConflict, func(lead *peer, prev uint64) error {
+		g.wantMemberChange("remove the last voter", cloakroom.ErrConflict, func(lead *peer, prev uint64) error {
 			return lead.Remove(ctx, a.self.ID, prev)
 		})
 	})
 }
 
-func (g *group) steerWants(what string, want error, step func(lead *peer, prev uint64) error) {
+func (g *group) wantMemberChange(what string, want error, step func(lead *peer, prev uint64) error) {
 	g.t.Helper()
 	lead := g.leader()
 	prev, _, _ := lead.Members()

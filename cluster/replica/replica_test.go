@@ -51,15 +51,15 @@ func (m *memory) now() int {
 	return m.mapped
 }
 
-// summer is a machine that counts and sums the bytes it applies.
-type summer struct {
+// sumMachine is a machine that counts and sums the bytes it applies.
+type sumMachine struct {
 	mu      sync.Mutex
 	applied []uint64
 	sum     uint64
 	fail    atomic.Bool
 }
 
-func (s *summer) Apply(index uint64, data []byte) (any, error) {
+func (s *sumMachine) Apply(index uint64, data []byte) (any, error) {
 	if s.fail.Load() {
 		return nil, errors.New("allocation failed")
 	}
@@ -72,13 +72,13 @@ func (s *summer) Apply(index uint64, data []byte) (any, error) {
 	return s.sum, nil
 }
 
-func (s *summer) Snapshot() (View, error) {
+func (s *sumMachine) Snapshot() (View, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return sumView(s.sum), nil
 }
 
-func (s *summer) Restore(r io.Reader) error {
+func (s *sumMachine) Restore(r io.Reader) error {
 	b, err := io.ReadAll(r)
 	if err != nil || len(b) != 8 {
 		return fmt.Errorf("restore sum: %d bytes, %w", len(b), err)
@@ -99,9 +99,9 @@ func (v sumView) WriteTo(w io.Writer) (int64, error) {
 func (sumView) Release() {}
 
 // open starts a replica that leads, and closes it with the test.
-func open(t testing.TB, change func(*Config)) (*Replica, *summer, *memory) {
+func open(t testing.TB, change func(*Config)) (*Replica, *sumMachine, *memory) {
 	t.Helper()
-	mem, machine := &memory{}, &summer{}
+	mem, machine := &memory{}, &sumMachine{}
 	self := Identity{ID: "r-" + t.Name(), Addr: "at-" + t.Name()}
 	cfg := Config{Group: "test", Generation: 1, Identity: self, Bootstrap: true,
 		Machine: machine, MapLog: mem.Map, UnmapLog: mem.Unmap, LogBudget: 1 << 20}
@@ -273,7 +273,7 @@ func TestUnreadableLogEndsTheGoroutineNotTheProcess(t *testing.T) {
 	self := Identity{ID: "r", Addr: "a"}
 	mem := &memory{}
 	r, err := New(Config{Group: "test", Generation: 1, Identity: self, Bootstrap: true,
-		Machine: &summer{}, MapLog: mem.Map, UnmapLog: mem.Unmap,
+		Machine: &sumMachine{}, MapLog: mem.Map, UnmapLog: mem.Unmap,
 		wrapLog: func(s raft.LogStore) raft.LogStore {
 			// Two reads of the first entry go well (NewRaft's); the third is
 			// that of the main loop, which applies it after the election.

@@ -45,7 +45,7 @@ func TestAThousandLeaderChangesLeaveNothingBehind(t *testing.T) {
 		turn(20)
 		goroutines, bytes, lines := runtime.NumGoroutine(), mapped(), g.net.alive()
 		turn(1000)
-		g.surely(100)
+		g.proposeUntilAcked(100)
 		await(t, "goroutines and connections are as many as before", func() bool {
 			return runtime.NumGoroutine() <= goroutines && g.net.alive() <= lines
 		})
@@ -56,8 +56,8 @@ func TestAThousandLeaderChangesLeaveNothingBehind(t *testing.T) {
 	})
 }
 
-// conduit returns the two ends of a direct connection.
-func conduit(t *testing.T) (dialled, accepted *trackedConn, near, far *streams) {
+// streamPair returns the two ends of a direct connection.
+func streamPair(t *testing.T) (dialled, accepted *trackedConn, near, far *streams) {
 	a, b := net.Pipe()
 	near, far = newStreams("at-a", nil), newStreams("at-b", nil)
 	dialled, accepted = near.track(a, "at-b"), far.track(b, "")
@@ -74,7 +74,7 @@ func closed(w *trackedConn) bool {
 // A write that makes no progress is cut at the second check. A slow write is not.
 func TestStalledWriteIsCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dialled, accepted, near, _ := conduit(t)
+		dialled, accepted, near, _ := streamPair(t)
 		done := make(chan error, 1)
 		go func() {
 			_, err := dialled.Write(make([]byte, 10*writeChunk))
@@ -101,7 +101,7 @@ func TestStalledWriteIsCut(t *testing.T) {
 // A request that stalls halfway is cut. The pause between two requests may be long.
 func TestStalledRequestIsCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dialled, accepted, _, far := conduit(t)
+		dialled, accepted, _, far := streamPair(t)
 		done := make(chan error, 1)
 		read := func() {
 			go func() {
@@ -140,7 +140,7 @@ func TestStalledRequestIsCut(t *testing.T) {
 // An idle connection is closed after a while, unless an answer is pending on it.
 func TestIdleConnectionGoes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dialled, _, near, _ := conduit(t)
+		dialled, _, near, _ := streamPair(t)
 		for range idleSweeps {
 			near.sweep()
 		}
@@ -152,7 +152,7 @@ func TestIdleConnectionGoes(t *testing.T) {
 		if !closed(dialled) || near.dialled("at-b") {
 			t.Error("still there")
 		}
-		waiting, _, near, _ := conduit(t)
+		waiting, _, near, _ := streamPair(t)
 		done := make(chan error, 1)
 		go func() {
 			_, err := waiting.Read(make([]byte, 1))

@@ -57,12 +57,12 @@ func TestOverTCP(t *testing.T) {
 		g.join(name)
 	}
 	for range 100 {
-		g.surely(1000)
+		g.proposeUntilAcked(1000)
 	}
 	g.same("a", "b", "c")
 	g.end(g.peers["a"])
 	delete(g.peers, "a")
-	g.surely(1000)
+	g.proposeUntilAcked(1000)
 	g.remove("r-a")
 	g.join("d")
 	g.same("b", "c", "d")

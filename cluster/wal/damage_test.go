@@ -12,9 +12,9 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-// lived returns the disk of a well-used store: several segments, one of them truncated and continued, a snapshot and a vote. The
+// usedDisk returns the disk of a well-used store: several segments, one of them truncated and continued, a snapshot and a vote. The
 // store was closed cleanly.
-func lived(t *testing.T) *disktest.FS {
+func usedDisk(t *testing.T) *disktest.FS {
 	t.Helper()
 	fsys := newFS(t)
 	s := made(t, fsys)
@@ -63,7 +63,7 @@ func whole(t *testing.T, fsys *disktest.FS) string {
 
 // A flipped bit in any byte of any file is detected, or is harmless because the byte was unused or its slot has a second copy.
 func TestEveryFlippedByteIsFoundOrHarmless(t *testing.T) {
-	sound := lived(t)
+	sound := usedDisk(t)
 	want := whole(t, sound)
 	flips, found := 0, 0
 	fsys := sound.Image()
@@ -125,7 +125,7 @@ func supersededAt(t *testing.T, fsys *disktest.FS, name string, off int) bool {
 }
 
 func TestEveryLostSectorIsFoundOrHarmless(t *testing.T) {
-	sound := lived(t)
+	sound := usedDisk(t)
 	want := whole(t, sound)
 	for _, name := range sound.Files() {
 		for off := 0; off < len(sound.Peek(name)); off += 512 {
@@ -139,7 +139,7 @@ func TestEveryLostSectorIsFoundOrHarmless(t *testing.T) {
 }
 
 func TestEveryShorterFileIsFoundOrHarmless(t *testing.T) {
-	sound := lived(t)
+	sound := usedDisk(t)
 	want := whole(t, sound)
 	for _, name := range sound.Files() {
 		for off := 0; off < len(sound.Peek(name)); off += 37 {
@@ -153,7 +153,7 @@ func TestEveryShorterFileIsFoundOrHarmless(t *testing.T) {
 }
 
 func TestEveryLostFileIsFound(t *testing.T) {
-	sound := lived(t)
+	sound := usedDisk(t)
 	for _, name := range sound.Files() {
 		fsys := sound.Image()
 		fsys.Drop(name)
@@ -271,7 +271,7 @@ func TestWhatAFailedFsyncLeftIsWrittenAgain(t *testing.T) {
 }
 
 func TestADiskThatCannotBeReadIsDamage(t *testing.T) {
-	sound := lived(t)
+	sound := usedDisk(t)
 	for _, name := range sound.Files() {
 		fsys := sound.Image()
 		fsys.Before(func(op disktest.Op) error {

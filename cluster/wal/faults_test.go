@@ -84,8 +84,8 @@ func (f fault) String() string {
 	return fmt.Sprintf("%v at operation %d", f.err, f.at)
 }
 
-// strike injects the fault into a disk. met reports whether the fault has occurred.
-func (f fault) strike(fsys *disktest.FS) (met func() bool) {
+// inject injects the fault into a disk. met reports whether the fault has occurred.
+func (f fault) inject(fsys *disktest.FS) (met func() bool) {
 	n, hit := 0, false
 	fsys.Before(func(op disktest.Op) error {
 		if op.Kind == disktest.Read {
@@ -104,22 +104,22 @@ func (f fault) strike(fsys *disktest.FS) (met func() bool) {
 	return func() bool { return hit }
 }
 
-// ordeal runs a history with injected faults.
-type ordeal struct {
+// faultRun runs a history with injected faults.
+type faultRun struct {
 	t      *testing.T
 	steps  []step
 	signer Signer
 	signed bool // from the beginning
 }
 
-func (o *ordeal) config(fsys *disktest.FS) Config {
+func (o *faultRun) config(fsys *disktest.FS) Config {
 	conf := config(fsys)
 	conf.Sign, conf.Signed = o.signer, o.signed
 	return conf
 }
 
 // found opens the folder as a node does, or creates it.
-func (o *ordeal) found(fsys *disktest.FS) (*Store, error) {
+func (o *faultRun) found(fsys *disktest.FS) (*Store, error) {
 	if _, _, err := Inspect(fsys, testDir); errors.Is(err, ErrNone) {
 		return Create(o.config(fsys))
 	} else if err != nil {
@@ -128,11 +128,11 @@ func (o *ordeal) found(fsys *disktest.FS) (*Store, error) {
 	return Open(o.config(fsys))
 }
 
-// endure runs the history with a fault, and reacts as a replica does: it retries after a full disk, and reopens the store after any
+// runWithFault runs the history with a fault, and reacts as a replica does: it retries after a full disk, and reopens the store after any
 // other error. It returns any failed check, and whether the fault occurred at all.
-func (o *ordeal) endure(f fault) (met bool, err error) {
+func (o *faultRun) runWithFault(f fault) (met bool, err error) {
 	fsys := newFS(o.t)
-	struck := f.strike(fsys)
+	struck := f.inject(fsys)
 	s, err := o.found(fsys)
 	for tries := 0; err != nil; tries++ {
 		if errors.Is(err, ErrDamaged) || tries == 2 {
@@ -183,7 +183,7 @@ func (o *ordeal) endure(f fault) (met bool, err error) {
 }
 
 // reopened closes a store and reopens it, first while the fault lasts. It reports whether the step had taken effect.
-func (o *ordeal) reopened(s **Store, fsys *disktest.FS, before, after held) (done bool, err error) {
+func (o *faultRun) reopened(s **Store, fsys *disktest.FS, before, after held) (done bool, err error) {
 	(*s).Close()
 	next, err := Open(o.config(fsys))
 	if errors.Is(err, ErrDamaged) || errors.Is(err, ErrNone) {
@@ -209,7 +209,7 @@ func (o *ordeal) reopened(s **Store, fsys *disktest.FS, before, after held) (don
 }
 
 // holds opens a disk, and compares its content with the expected one.
-func (o *ordeal) holds(fsys *disktest.FS, before, after held) error {
+func (o *faultRun) holds(fsys *disktest.FS, before, after held) error {
 	s, err := Open(o.config(fsys))
 	if err != nil {
 		return err
@@ -225,21 +225,21 @@ func TestEveryFaultOfTheDiskPasses(t *testing.T) {
 	signed := func(at int) []step {
 		return slices.Insert(slices.Clone(steps), at, step{"sign", (*Store).Sign, steps[at-1].after})
 	}
-	ordeals := map[string]*ordeal{
+	runs := map[string]*faultRun{
 		"signed from the beginning": {steps: steps, signer: signAs(1), signed: true},
 		"signed in the end":         {steps: signed(len(steps)), signer: signAs(1)},
 	}
 	if all {
-		ordeals["signed while used"] = &ordeal{steps: signed(10), signer: signAs(1)}
+		runs["signed while used"] = &faultRun{steps: signed(10), signer: signAs(1)}
 	}
-	for name, o := range ordeals {
+	for name, o := range runs {
 		t.Run(name, func(t *testing.T) {
 			o.t = t
 			faults, at := 0, 0
 			for met := true; met; at++ {
 				met = false
 				for _, f := range faultsAt(at, all) {
-					hit, err := o.endure(f)
+					hit, err := o.runWithFault(f)
 					if err != nil {
 						t.Errorf("%v: %v", f, err)
 					}

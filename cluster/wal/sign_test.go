@@ -88,7 +88,7 @@ func TestNobodyWithoutKeysChangesAnEntry(t *testing.T) {
 
 // Signing a folder that is in use keeps its content, even with a crash at any moment of the signing.
 func TestAFolderIsSigned(t *testing.T) {
-	fsys := lived(t)
+	fsys := usedDisk(t)
 	want := whole(t, fsys)
 	conf := config(fsys)
 	conf.Sign = signAs(1)
@@ -150,7 +150,7 @@ func TestALabelIsReadWithoutKeys(t *testing.T) {
 // first is still at work and may fail.
 func TestSignWaitsForAnotherSign(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fsys := lived(t)
+		fsys := usedDisk(t)
 		conf := config(fsys)
 		conf.Sign = signAs(1)
 		s, err := Open(conf)

@@ -127,9 +127,9 @@ func describeBlockers(blockers []cluster.Blocker) (lines []string) {
 
 const (
 	// A stopping node waits up to repairTimeout for groups that are about to get another voter, and up to
-	// awayTimeout for a node that may be back in a moment.
-	repairTimeout = time.Minute
-	awayTimeout   = 10 * time.Second
+	// unreachableTimeout for a node that may be back in a moment.
+	repairTimeout      = time.Minute
+	unreachableTimeout = 10 * time.Second
 )
 
 // AwaitOthers waits until every group can go on without this node. If waiting does not help, it returns
@@ -148,10 +148,10 @@ func (s *Service) AwaitOthers(ctx context.Context) (reasons []string) {
 		timeout := time.Duration(0)
 		if s.cluster.Repairing() {
 			timeout = repairTimeout
-		} else if len(s.monitor.away()) > 0 || len(s.monitor.vanished(ctx)) > 0 {
-			timeout = awayTimeout // a node heard a moment ago may be restarting
+		} else if len(s.monitor.unreachable()) > 0 || len(s.monitor.vanished(ctx)) > 0 {
+			timeout = unreachableTimeout // a node heard a moment ago may be restarting
 		} else if s.othersOnlyNeedToCatchUp() {
-			timeout = awayTimeout
+			timeout = unreachableTimeout
 		}
 		if s.cfg.Uptime()-begun >= timeout || wait.For(ctx, 20*time.Millisecond) != nil {
 			return reasons

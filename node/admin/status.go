@@ -82,8 +82,8 @@ func (m *Monitor) readiness(current stage.Stage) (ready bool, reason string) {
 	case errors.Is(err, cloakroom.ErrAuditUnavailable):
 		return false, "it cannot write its audit log"
 	}
-	if away := m.away(); len(away) > 0 {
-		return false, "it reaches no majority, and does not hear " + strings.Join(away, ", ")
+	if unreachable := m.unreachable(); len(unreachable) > 0 {
+		return false, "it reaches no majority, and does not hear " + strings.Join(unreachable, ", ")
 	}
 	return false, "it reaches no majority"
 }

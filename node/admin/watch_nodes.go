@@ -27,16 +27,16 @@ type unheard map[string]int
 
 // update is called once a second with the nodes that are silent now. It returns the nodes that have just
 // reached missedAfter, and the missed nodes that are back.
-func (a unheard) update(away []string) (missed, back []string) {
+func (a unheard) update(unreachable []string) (missed, back []string) {
 	for name, seconds := range a {
-		if !slices.Contains(away, name) {
+		if !slices.Contains(unreachable, name) {
 			delete(a, name)
 			if seconds >= missedAfter {
 				back = append(back, name)
 			}
 		}
 	}
-	for _, name := range away {
+	for _, name := range unreachable {
 		a[name]++
 		if a[name] == missedAfter {
 			missed = append(missed, name)
@@ -47,12 +47,12 @@ func (a unheard) update(away []string) (missed, back []string) {
 
 // WatchOthers logs when another node falls silent, and when it is back, until ctx ends.
 func (m *Monitor) WatchOthers(ctx context.Context) {
-	away := unheard{}
+	silent := unheard{}
 	wait.Every(ctx, time.Second, func() {
 		if m.cfg.Cluster.OldFolders() != nil {
 			return // the silent node may have the newest data, so do not suggest removing it
 		}
-		missed, back := away.update(slices.DeleteFunc(m.away(), m.cfg.Cluster.ExpectedBack))
+		missed, back := silent.update(slices.DeleteFunc(m.unreachable(), m.cfg.Cluster.ExpectedBack))
 		for _, name := range missed {
 			m.missed.Store(name, true)
 			m.cfg.Logger.Warn("a node is not heard of: start it. If it is lost for good, take it out with 'cloakroom nodes remove --dead "+name+"'", "node", name)
@@ -81,7 +81,7 @@ func (m *Monitor) WatchReadiness(ctx context.Context) {
 		case ctx.Err() != nil || errors.Is(err, cloakroom.ErrStarting) || (err != nil) == down:
 			return
 		case err != nil:
-			m.cfg.Logger.Error("this node refuses all requests", "reason", err, "not_heard_of", strings.Join(m.away(), ", "))
+			m.cfg.Logger.Error("this node refuses all requests", "reason", err, "not_heard_of", strings.Join(m.unreachable(), ", "))
 		default:
 			m.cfg.Logger.Info("this node answers requests again")
 		}
@@ -119,8 +119,8 @@ func (m *Monitor) vanished(ctx context.Context) []string {
 	return m.silent(ctx, nodes)
 }
 
-// away returns the active members that this node has not heard from recently.
-func (m *Monitor) away() (names []string) {
+// unreachable returns the active members that this node has not heard from recently.
+func (m *Monitor) unreachable() (names []string) {
 	for _, info := range m.cfg.Cluster.Directory().Nodes {
 		if info.Active() && !m.cfg.Cluster.Alive(info.Name) {
 			names = append(names, info.Name)

@@ -9,11 +9,11 @@ import (
 func TestAbsentNodesAreMissedOnce(t *testing.T) {
 	a := unheard{}
 	for second := range 3 * missedAfter {
-		away := []string{"n3"}
+		unreachable := []string{"n3"}
 		if second < missedAfter-1 {
-			away = append(away, "n2") // n2 restarts
+			unreachable = append(unreachable, "n2") // n2 restarts
 		}
-		missed, back := a.update(away)
+		missed, back := a.update(unreachable)
 		if want := second == missedAfter-1; slices.Contains(missed, "n3") != want || len(missed) > 1 || len(back) > 0 {
 			t.Errorf("after %d s: missed %v, back %v", second+1, missed, back)
 		}

@@ -32,8 +32,8 @@ type state struct {
 	cut, unusable bool
 }
 
-// shelf is a folder with signed backups.
-type shelf struct {
+// backupFolder is a folder with signed backups.
+type backupFolder struct {
 	Location
 	t       *testing.T
 	ring    *keyring.Keyring
@@ -47,7 +47,7 @@ func goldenBackup(t *testing.T) []byte {
 	return data
 }
 
-func newShelf(t *testing.T, at Location, states []state) *shelf {
+func newBackupFolder(t *testing.T, at Location, states []state) *backupFolder {
 	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 1 << 20})
 	must(t, err)
 	t.Cleanup(func() { memory.Close() })
@@ -56,14 +56,14 @@ func newShelf(t *testing.T, at Location, states []state) *shelf {
 	t.Cleanup(func() { ring.Close() })
 	golden, err := backup.Read(bytes.NewReader(goldenBackup(t)), nil)
 	must(t, err)
-	s := &shelf{Location: at, t: t, ring: ring, keyring: golden.Keyring}
+	s := &backupFolder{Location: at, t: t, ring: ring, keyring: golden.Keyring}
 	for _, b := range states {
 		s.add(b)
 	}
 	return s
 }
 
-func (s *shelf) add(b state) {
+func (s *backupFolder) add(b state) {
 	epoch := uint64(cmp.Or(b.epoch, b.time))
 	h := backup.Header{Cluster: directory.ID{1}, Lineage: directory.ID{b.lineage}, Recoveries: uint32(b.lineage), Created: int64(b.time), Began: epoch, Audit: b.audit, Loss: b.loss}
 	if !b.bare {
@@ -103,7 +103,7 @@ func (s *shelf) add(b state) {
 }
 
 // prune runs --keep for the file with that number.
-func (s *shelf) prune(own, keep int) Pruned {
+func (s *backupFolder) prune(own, keep int) Pruned {
 	a, err := s.files[own].skim(s.t.Context())
 	must(s.t, err)
 	p, err := s.files[own].Prune(s.t.Context(), a, keep)
@@ -112,7 +112,7 @@ func (s *shelf) prune(own, keep int) Pruned {
 }
 
 // left returns the numbers of the files that exist.
-func (s *shelf) left() (numbers []int) {
+func (s *backupFolder) left() (numbers []int) {
 	names, err := s.store.list(s.t.Context())
 	must(s.t, err)
 	for i, at := range s.files {
@@ -153,7 +153,7 @@ func TestKeepDeletesOnlyWhatItsFileReplaces(t *testing.T) {
 		"audit logs":          {[]state{{time: 1, audit: true}, {time: 2}, {time: 3}}, 1, []int{0, 2}},
 	} {
 		inBothStores(t, name, func(t *testing.T, at Location) {
-			s := newShelf(t, at, test.states)
+			s := newBackupFolder(t, at, test.states)
 			if p := s.prune(len(s.files)-1, test.keep); !slices.Equal(s.left(), test.left) || len(p.Deleted) != len(s.files)-len(test.left) || p.Versioned {
 				t.Errorf("%v are left, want %v: %+v", s.left(), test.left, p)
 			}
@@ -181,7 +181,7 @@ func TestAFolderNeverSilentlyStandsForAWorseBackup(t *testing.T) {
 		"a damaged older file":   {[]state{{time: 1, unusable: true}, {time: 2}}, []int{1}, "cannot be used"},
 	} {
 		inBothStores(t, name, func(t *testing.T, at Location) {
-			s, said := newShelf(t, at, test.states), ""
+			s, said := newBackupFolder(t, at, test.states), ""
 			found, err := s.Newest(t.Context(), func(text string) { said += text })
 			var numbers []int
 			for _, at := range found {
@@ -200,7 +200,7 @@ func TestAFolderNeverSilentlyStandsForAWorseBackup(t *testing.T) {
 func TestNamedBackupsFromAroundARecoveryGiveThePeopleFromBeforeIt(t *testing.T) {
 	dir, err := Parse(t.TempDir())
 	must(t, err)
-	s := newShelf(t, dir, []state{{time: 1, people: [2]uint64{5, 5}}, {time: 2, people: [2]uint64{5, 3}, restarts: 1, lineage: 1, loss: true}})
+	s := newBackupFolder(t, dir, []state{{time: 1, people: [2]uint64{5, 5}}, {time: 2, people: [2]uint64{5, 3}, restarts: 1, lineage: 1, loss: true}})
 	var files []*backup.Archive
 	for _, at := range s.files {
 		a, err := at.skim(t.Context())
@@ -217,7 +217,7 @@ func TestNamedBackupsFromAroundARecoveryGiveThePeopleFromBeforeIt(t *testing.T) 
 func TestARenamedBackupIsRestoredAndNeverDeleted(t *testing.T) {
 	dir, err := Parse(t.TempDir())
 	must(t, err)
-	s := newShelf(t, dir, []state{{time: 1}, {time: 2}})
+	s := newBackupFolder(t, dir, []state{{time: 1}, {time: 2}})
 	renamed := dir.String() + "a-latest.tar"
 	must(t, os.Rename(s.files[1].String(), renamed))
 	must(t, os.WriteFile(dir.String()+"notes.tar", nil, 0o600))

@@ -247,7 +247,7 @@ func TestTheEndpointsOfAmazonAndGoogle(t *testing.T) {
 func TestKeepTellsOfAVersionedBucket(t *testing.T) {
 	withS3(t, "http://s3.example.org", func(t *testing.T, s *fakeS3, at Location) {
 		s.versioned = true
-		if p := newShelf(t, at, []state{{time: 1}, {time: 2}}).prune(1, 1); !p.Versioned || len(p.Deleted) != 1 {
+		if p := newBackupFolder(t, at, []state{{time: 1}, {time: 2}}).prune(1, 1); !p.Versioned || len(p.Deleted) != 1 {
 			t.Errorf("got %+v", p)
 		}
 	})

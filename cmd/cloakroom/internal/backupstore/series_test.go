@@ -51,7 +51,7 @@ func TestThinningKeepsWhatAMistakeNeeds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			folder, err := ParseFolder(t.TempDir())
 			must(t, err)
-			s := newShelf(t, folder, nil)
+			s := newBackupFolder(t, folder, nil)
 			series, second := Series{Location: folder, MaxAge: 3 * day}, Series{Location: folder, MaxAge: 3 * day}
 			var previous *backup.Archive
 			var got Thinned
@@ -83,7 +83,7 @@ func TestThinningKeepsWhatAMistakeNeeds(t *testing.T) {
 func TestAFullFolderIsThinnedOnlyBehindAWholeBackup(t *testing.T) {
 	folder, err := ParseFolder(t.TempDir())
 	must(t, err)
-	s, series := newShelf(t, folder, []state{{time: 1}, {time: 2}, {time: 3}}), Series{Location: folder, MaxAge: time.Hour}
+	s, series := newBackupFolder(t, folder, []state{{time: 1}, {time: 2}, {time: 3}}), Series{Location: folder, MaxAge: time.Hour}
 	newest, err := s.files[2].skim(t.Context())
 	must(t, err)
 	whole, err := os.ReadFile(newest.Name)
@@ -115,7 +115,7 @@ func TestAFullFolderIsThinnedOnlyBehindAWholeBackup(t *testing.T) {
 func TestBeforeFindsTheLastWholeBackupWithPeople(t *testing.T) {
 	folder, err := ParseFolder(t.TempDir())
 	must(t, err)
-	s := newShelf(t, folder, []state{{time: 1}, {time: 2}, {time: 3, bare: true}, {time: 4, cut: true}, {time: 5}})
+	s := newBackupFolder(t, folder, []state{{time: 1}, {time: 2}, {time: 3, bare: true}, {time: 4, cut: true}, {time: 5}})
 	warnings := 0
 	warn := func(string) { warnings++ }
 	if got, _, err := s.Before(t.Context(), time.UnixMilli(5), warn); got != s.files[1] || warnings != 1 {
