@@ -10,7 +10,7 @@ info:
     nothing after the JSON text. It may nest 32 levels deep, with up to 128 members in an object. If a body arrives
     too slowly or is not read to its end, the node closes the connection after the answer. A malformed `traceparent`
     is ignored. Errors are `application/problem+json` (RFC 9457) and repeat nothing from the request in their
-    body, except an undeclared field's name that looks like one. The node also closes the connection after a request with both `Content-Length` and `Transfer-Encoding`.
+    body, except the name of an undeclared field, if it looks like a field name. The node also closes the connection after a request with both `Content-Length` and `Transfer-Encoding`.
     Every answer repeats the request's `Cloakroom-Request-Id` header.
 
     Every path answers OPTIONS without a token, and HEAD if it answers GET. `/livez`, `/readyz` and `/metrics` ignore
@@ -243,14 +243,14 @@ paths:
     post:
       operationId: checkSubjects
       tags: [subjects]
-      summary: "Ask what a deposit would meet"
+      summary: "Check the state of ids and sources before a deposit"
       description: |
         Changes nothing and reads no value. The grant needs the action `deposit`, and the issuer if one is named.
         Nodes up to version 0.2.0 answer 405.
       parameters:
         - name: known
           in: query
-          description: "Adds the state `known` for a source that leads to a person. Needs `update` too, and excludes `details`."
+          description: "Adds the state `known` for a source that belongs to a person. Needs `update` too, and cannot be combined with `details`."
           schema: { type: boolean, enum: [true] }
         - name: details
           in: query
@@ -287,9 +287,9 @@ paths:
     post:
       operationId: claimSubjects
       tags: [subjects]
-      summary: "Keep up to 1,000 provisional subjects"
+      summary: "Claim up to 1,000 provisional subjects, so that they are kept"
       description: |
-        Claimed subjects get the schema's retention, keep their unique values, and take no more writes from a sign-up grant.
+        Claimed subjects get the schema's retention, keep their unique values, and accept no more writes from a sign-up grant.
         Versions do not change. Repeating the call is safe. The grant needs the action `deposit`. Nodes up to version 0.3.0 answer 405.
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
@@ -321,10 +321,10 @@ paths:
     post:
       operationId: tieSources
       tags: [subjects]
-      summary: "Tie login identities to up to 10,000 subjects"
+      summary: "Link login identities to up to 10,000 subjects"
       description: |
-        The call ties free sources to subjects that have none, and recognises ties
-        that hold already. For an item that gets `false`, `PUT /v1/subjects/{id}/source` completes the tie or says why
+        The call links unused sources to subjects that have none, and recognises links
+        that already exist. For an item that gets `false`, `PUT /v1/subjects/{id}/source` completes the link or says why
         it cannot. Repeating the call is safe. The grant needs the action `update` and the issuer.
         Nodes up to version 0.2.0 answer 405.
       parameters:
@@ -338,7 +338,7 @@ paths:
           application/json: { schema: { $ref: "#/components/schemas/Ties" } }
       responses:
         "200":
-          description: "Whether the tie holds, per subject, in order."
+          description: "Whether each subject is linked to its source, in order."
           headers:
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
           content:
@@ -400,7 +400,7 @@ paths:
     put:
       operationId: tieSource
       tags: [subjects]
-      summary: "Tie a login identity to an existing subject"
+      summary: "Link a login identity to an existing subject"
       description: |
         The grant needs the action `update`, the issuer and the pseudonym's domain. The cluster must be at level 1.
         409 means that the source belongs to another person, or that the person has another source of this issuer.
@@ -408,12 +408,12 @@ paths:
       parameters:
         - name: take_from
           in: query
-          description: "With `replace`: the person who has this source now and no other, and loses it."
+          description: "With `replace`, names the person from whom the source is taken. It must be that person's only source."
           schema: { $ref: "#/components/schemas/Pseudonym" }
         - name: replace
           in: query
           description: |
-            Ends the person's old source of this issuer. Needs `rights`
+            Removes the person's old source of this issuer. Needs `rights`
             in place of `update`, level 4 and an approval. Takes no `If-Match`.
           schema: { type: boolean, enum: [true] }
         - { $ref: "#/components/parameters/Consistency" }
@@ -600,10 +600,10 @@ paths:
       summary: "Erase a subject permanently"
       description: |
         The answer comes when no node serves the subject at either consistency, and the ledger holds the erasure.
-        That normally takes milliseconds. If a node is silent, it takes about one read lease, three seconds.
+        That normally takes milliseconds. If a node is unreachable, it takes about one read lease, three seconds.
 
         After a 504 the erasure may be incomplete, so repeat the call. It runs every step again and returns the same
-        receipt. An erased id takes no more writes: POST, PUT and PATCH get 409 `erased`, even if they repeat an
+        receipt. An erased id accepts no more writes: POST, PUT and PATCH get 409 `erased`, even if they repeat an
         earlier write.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
@@ -615,7 +615,7 @@ paths:
         - { $ref: "#/components/parameters/IfMatch" }
         - name: block_source
           in: query
-          description: "Also block every login identity of the person. Upserts and ties then get 409 `blocked`. For an erased person it gets 409 `conflict`, unless the sources are still blocked."
+          description: "Also block every login identity of the person. Upserts and links then get 409 `blocked`. If the person is already erased, the call gets 409 `conflict`, unless the sources are still blocked."
           schema: { type: boolean }
         - { $ref: "#/components/parameters/RequestId" }
       responses:
@@ -739,7 +739,7 @@ paths:
     get:
       operationId: getFilesReceipt
       tags: [subjects]
-      summary: "Get the statement that an erased subject has left all files"
+      summary: "Get a receipt that an erased subject has been removed from all files"
       description: |
         Needs the action `erase` or `schedule-erase`. The statement is available once every node that held a copy has reported, which
         takes up to `recovery.forget`. It does not cover backups. 409 means that the subject is not erased.
@@ -926,9 +926,9 @@ paths:
     patch:
       operationId: setFlags
       tags: [subjects]
-      summary: "Place or lift restrictions, objections and the legal hold"
+      summary: "Set or clear restrictions, objections and the legal hold"
       description: |
-        Needs the action `rights`. The answer comes when the change holds on every node. After a 504, repeat the call.
+        Needs the action `rights`. The answer comes when the change applies on every node. After a 504, repeat the call.
         A restricted or objecting person is missing in reads for that purpose, and in reads that name no purpose.
         A hold refuses erasures and writes with 409 `held`, and keeps expired values from being wiped.
       parameters:
@@ -966,7 +966,7 @@ paths:
       tags: [subjects]
       summary: "Refuse upserts for a login identity"
       description: |
-        Needs the action `erase` and the issuer. 409 means that the identity still leads to a person.
+        Needs the action `erase` and the issuer. 409 means that the identity still belongs to a person.
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
@@ -1000,7 +1000,7 @@ paths:
     post:
       operationId: unblockSource
       tags: [subjects]
-      summary: "Let a blocked login identity get a new person"
+      summary: "Unblock a login identity, so that it can create a new person"
       description: |
         Needs the action `rights` and the issuer.
       parameters:
@@ -1087,13 +1087,13 @@ paths:
       tags: [subjects]
       summary: "Let a page resolve these pseudonyms, or store one person"
       description: |
-        Needs the action `delegate`, and what is passed on: `resolve`, `update` or `deposit` with every field. A grant to
+        Needs the action `delegate`, and the action that is delegated: `resolve`, `update` or `deposit` with every field. A grant to
         read charges the budget. The grant carries the purpose and the actor of this call. With `Cloakroom-Index` or
         `linearizable`, its reads are linearizable for five seconds.
 
         A page of that origin sends the grant as its bearer token to the browser listener of any node. That listener has
         `POST /v1/resolve`, which must name exactly the grant's ids, and `PATCH /v1/subjects/{id}` with `{"fields":{…}}`.
-        For a new person `PUT` works too, and a repeat replaces the form. docs/use/http-api.md has its rules.
+        For a new person `PUT` works too, and repeating it replaces the submitted values. docs/use/http-api.md has its rules.
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
@@ -1174,7 +1174,7 @@ paths:
       summary: "Filter and sort up to 5000 pseudonyms by a field"
       description: |
         Needs the action `resolve` with the plain form, and returns only ids. The field can have any type but `json`,
-        and needs no `search` in the schema. Every id counts against the budget. A repeated id comes once, and an id
+        and needs no `search` in the schema. Every id counts against the budget. A repeated id is returned once, and an id
         that `contains` rejects is in no list.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
@@ -1288,18 +1288,18 @@ paths:
       tags: [schema]
       summary: "Set the fields and their rules"
       description: |
-        Send the whole schema. A field that you leave out is retired: it takes no values, and only the
+        Send the whole schema. A field that you leave out is retired: it accepts no values, and only the
         report shows the stored ones, until they expire or are erased. From level 2 on, listing it with its `number` and
         without `retired` restores it, for seven days and unless its name was reused. `epoch` names the schema that you edited. If that is
-        not the current one, the answer is 409. With `access.strict`, a shorter retention reaches stored
+        not the current one, the answer is 409. With `access.strict`, a shorter retention applies to stored
         values after 24 hours. Without it, it applies only to later writes.
 
-        These changes would strand stored values, and get 422. `faults` gives the field's position and an
+        These changes would make stored values unusable, and get 422. `faults` gives the field's position and an
         alternative.
 
         - Changing a type, or lowering `max_bytes`.
         - Replacing all purposes of a field.
-        - Bringing back a retired field that can no longer be restored.
+        - Listing a retired field again when it can no longer be restored.
         - Moving a name from one field to another in one change.
 
         The answer comes when every shard has the schema. From then on no node uses an older one. After a 504 the
@@ -1344,7 +1344,7 @@ paths:
       summary: "Exchange a single-use code for a token"
       description: |
         Send the code as the bearer token. Generate and store the new token first. A repeat with the same hash succeeds.
-        One with another hash gets 409 and alerts the operators.
+        A repeat with another hash gets 409 and alerts the operators.
       parameters:
         - name: Cloakroom-Token-Hash
           in: header
@@ -1369,10 +1369,10 @@ paths:
     post:
       operationId: previewSchema
       tags: [schema]
-      summary: "Count the stored values that a schema would retire or end early"
+      summary: "Count the stored values that a schema would retire or expire early"
       description: |
-        This takes the body and the right of `PUT /v1/schema`, and changes nothing. It lists each field whose retention
-        would have yet to reach stored values. Without `access.strict` no change reaches them.
+        This needs the same body and permission as `PUT /v1/schema`, and changes nothing. It lists each field whose retention
+        would still have to be applied to stored values. Without `access.strict`, a change never applies to stored values.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -1464,7 +1464,7 @@ paths:
     head:
       operationId: livezHead
       tags: [system]
-      summary: "The same without a body"
+      summary: "The same check as GET, without a body"
       security: []
       responses:
         "200":
@@ -1498,7 +1498,7 @@ paths:
     head:
       operationId: readyzHead
       tags: [system]
-      summary: "The same without a body"
+      summary: "The same check as GET, without a body"
       security: []
       parameters:
         - { $ref: "#/components/parameters/Verbose" }
@@ -1574,7 +1574,7 @@ components:
     Index:
       name: Cloakroom-Index
       in: header
-      description: "The opaque index that a write returned. A read or a PATCH then sees that write. An index that this cluster did not issue gets 400. One from before its shard started over is ignored."
+      description: "The opaque index that a write returned. A read or a PATCH then sees that write. An index that this cluster did not issue gets 400. An index from before its shard was reset is ignored."
       schema: { type: string, minLength: 1, maxLength: 1536 }
     LastEventID:
       name: Last-Event-ID
@@ -1596,7 +1596,7 @@ components:
       in: header
       description: |
         A random id for this request. The answer repeats it in the same header, also if it is an error or a stream.
-        If an answer repeats another id, discard it and close the connection. Nodes up to 0.2.0 repeat none.
+        If an answer repeats another id, discard it and close the connection. Nodes up to 0.2.0 do not repeat the id.
       schema: { type: string, pattern: '^[!-~]{1,64}$' }
     IdempotencyKey:
       name: Idempotency-Key
@@ -1604,7 +1604,7 @@ components:
       description: |
         Identifies this write. A repetition does nothing and gets the same answer, even after another write. Of the
         PUTs and PATCHes that other writes have followed, a shard remembers the latest 4,096. An older one is
-        applied again if you repeat it without If-Match. The key may stand in double quotes, which are not part of it.
+        applied again if you repeat it without If-Match. The key may be enclosed in double quotes, which are not part of it.
       schema: { type: string, pattern: '^[!-~]{1,255}$' }
     IfMatch:
       name: If-Match
@@ -1615,7 +1615,7 @@ components:
         x-go-type: string
         anyOf:
           - { type: string, pattern: '^"[0-9a-fA-F]{16}"$' }
-          - { type: string, pattern: '^(W/)?"[0-9a-fA-F]{16}(-gzip|-br|-zstd)?"$', description: "As a compressing proxy changes it." }
+          - { type: string, pattern: '^(W/)?"[0-9a-fA-F]{16}(-gzip|-br|-zstd)?"$', description: "The ETag as a compressing proxy rewrites it." }
           - { type: string, pattern: '^\*$', description: "Any version. Only for PATCH and DELETE." }
     IfAbsent:
       name: If-None-Match
@@ -1759,9 +1759,9 @@ components:
         fields: { $ref: "#/components/schemas/Values" }
     Provisional:
       description: |
-        The new person vanishes unless `POST /v1/subjects/claim` names them in time: within seven days for `true`, or within a
+        The new person expires unless `POST /v1/subjects/claim` names them in time: within seven days for `true`, or within a
         duration from `1s` to `90d`. Until then, any write in their domain can take over their unique values. It needs level 3,
-        and cannot be combined with `ttl`. A `PUT` with it gets 409 for a person who is not provisional, and one without it for a person who is.
+        and cannot be combined with `ttl`. A `PUT` gets 409 if it has this member and the person is not provisional, or if it lacks it and the person is provisional.
       oneOf:
         - { type: boolean }
         - { $ref: "#/components/schemas/Duration" }
@@ -1777,7 +1777,7 @@ components:
       required: [claimed, value_taken, missing, unavailable]
       properties:
         claimed: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Claimed now or earlier, or never provisional." }
-        value_taken: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Claimed too, but another write took over a unique value. Each claim says so, until the person gets a new one." }
+        value_taken: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Claimed too, but another write took over a unique value. Every claim reports this until the person gets a new value." }
         missing: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Unknown, expired, erased or in another domain." }
         unavailable: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Repeat the claim for these." }
     Source:
@@ -1847,7 +1847,7 @@ components:
         are kept as long as the schema allows. A ttl gets 422 if it exceeds `max_retention` or a hundred years, or
         is not positive (0s, -1h). It counts from the shard's clock if that is ahead of the node's.
 
-        A subject lives as long as its longest-lived value. A PATCH extends that, unless it has no ttl and only corrects
+        A subject lives as long as its longest-lived value. A PATCH extends the subject's expiry, unless it has no ttl and only corrects
         values whose retention counts from collection. An expired value is hidden immediately, by the shard's clock, and wiped at least an hour later.
         Repeating a write with the same Idempotency-Key does not move the expiry.
       oneOf:
@@ -1927,7 +1927,7 @@ components:
           items:
             type: string
             description: |
-              The first that applies. `stored`: the id has a person, who may be restricted, or expired and not yet wiped.
+              The first of these states that applies. `stored`: the id has a person, who may be restricted, or expired and not yet wiped.
               `erased`: the id was erased. `blocked`: the source is blocked. `restricted`: the source belongs to a person
               with a restriction or an objection. Otherwise `absent`, as is an id outside the grant's domains.
     Batch:
@@ -2011,13 +2011,13 @@ components:
           type: string
           enum: [plain, masked]
           description: |
-            The default is the fullest form that the grant allows. A masked value keeps its type and little else:
+            The default is the least masked form that the grant allows. A masked value keeps its type and little else:
             `A***`, `a***@***.org`. In an object, member names stay, strings become `***`, numbers 0 and booleans
             false.
         purpose: { $ref: "#/components/schemas/Name" }
         partial_budget:
           type: boolean
-          description: "If a budget has no room for all ids, answer for those that count already and for the first new ones that fit, and list the others in `over_budget`, instead of 429."
+          description: "If a budget has no room for all ids, do not answer 429. Resolve the ids that the budget has already counted and the first new ones that fit, and list the others in `over_budget`."
         partial:
           type: boolean
           description: |
@@ -2127,16 +2127,16 @@ components:
       additionalProperties: false
       required: [fields, origin]
       properties:
-        ids: { type: array, minItems: 1, maxItems: 4000, items: { $ref: "#/components/schemas/Pseudonym" }, description: "To read: up to 1000 distinct pseudonyms. To write: one, or no such member for a new person." }
+        ids: { type: array, minItems: 1, maxItems: 4000, items: { $ref: "#/components/schemas/Pseudonym" }, description: "A grant to read takes up to 1000 distinct pseudonyms. A grant to write takes one, or omits this member for a new person." }
         fields: { type: array, minItems: 1, maxItems: 64, items: { $ref: "#/components/schemas/Name" } }
         origin: { type: string, maxLength: 128, description: "The page's origin as a browser sends it, such as `https://shop.example`." }
-        form: { type: string, enum: [plain, masked], description: "Only to read. Default: the fullest that the caller's grant allows." }
+        form: { type: string, enum: [plain, masked], description: "Only for a grant to read. The default is the least masked form that the caller's grant allows." }
         ttl: { type: string, default: 2m, description: "From `1s` to `10m`. The grant expires sooner if the caller's token does." }
         write: { type: boolean, description: "Store the fields of one person, and read nothing." }
         provisional: { $ref: "#/components/schemas/Provisional" }
         domain: { $ref: "#/components/schemas/Name" }
         purpose: { $ref: "#/components/schemas/Name" }
-        partial_budget: { type: boolean, description: "Mint the grant even if a budget has no room for all ids. Its resolves are charged again." }
+        partial_budget: { type: boolean, description: "Issue the grant even if a budget has no room for all ids. Its resolves are charged again." }
     Granted:
       type: object
       additionalProperties: false
@@ -2175,7 +2175,7 @@ components:
             version: { $ref: "#/components/schemas/Version" }
             statement: { type: string, const: no longer served }
             blocked_sources: { type: integer, minimum: 0, description: "Only if the erasure had block_source." }
-            unknown: { type: boolean, description: "The id led to nobody, in a shard with an unaccepted loss. The person may remain under another pseudonym." }
+            unknown: { type: boolean, description: "No person was found under this id, and its shard has a loss that no operator has accepted. The person may remain under another pseudonym." }
         signed: { type: string, contentEncoding: base64 }
         signature: { type: string, contentEncoding: base64, description: "64 bytes." }
         key: { $ref: "#/components/schemas/KeyID" }
@@ -2231,7 +2231,7 @@ components:
     FlagChange:
       type: object
       additionalProperties: false
-      description: "true places a flag and false lifts it. The keys of the objects are purposes, or `*` for all."
+      description: "true sets a flag and false clears it. The keys of the objects are purposes, or `*` for all."
       properties:
         restrictions: { type: object, additionalProperties: { type: boolean } }
         objections: { type: object, additionalProperties: { type: boolean } }
@@ -2255,8 +2255,8 @@ components:
         erase_at: { type: string, format: date-time }
         held: { type: boolean, description: "The erasure waits for the end of a legal hold." }
         receipt: { $ref: "#/components/schemas/Receipt" }
-        value_taken: { type: boolean, description: "After a cancellation: the subject lacks a unique value, which another has taken over." }
-        sources_taken: { type: boolean, description: "After a cancellation: the subject has no source, because another has taken one over." }
+        value_taken: { type: boolean, description: "After a cancellation: the subject lacks a unique value, which another subject has taken over." }
+        sources_taken: { type: boolean, description: "After a cancellation: the subject has no source, because another subject has taken one over." }
     Report:
       type: object
       required: [id, version, fields, made, state, form, about, withheld, flags, seen_by, gaps]
@@ -2280,7 +2280,7 @@ components:
         purposes: { type: array, items: { type: string } }
         since: { type: string, format: date-time, description: "When the value was collected, if that was recorded." }
         expires: { type: string, format: date-time }
-        expired: { type: boolean, description: "Only a legal hold keeps the value." }
+        expired: { type: boolean, description: "The value has expired, and is kept only because of a legal hold." }
         retired: { type: boolean, description: "The field is retired. If another field has its name, a dot and its number follow the name." }
     SeenBy:
       type: object
@@ -2313,7 +2313,7 @@ components:
         estimated: { type: boolean, description: "The numbers come from a sample." }
         fields: { type: array, items: { $ref: "#/components/schemas/FieldPreview" } }
         retired: { type: array, items: { $ref: "#/components/schemas/RetirePreview" }, description: "The live fields that the schema retires." }
-        restorable: { type: array, items: { $ref: "#/components/schemas/RestorableField" }, description: "The retired fields that it could restore and does not." }
+        restorable: { type: array, items: { $ref: "#/components/schemas/RestorableField" }, description: "The retired fields that the schema could restore, but does not." }
     RetirePreview:
       type: object
       required: [name, stored]
@@ -2334,10 +2334,10 @@ components:
       required: [name, from, stored, shortened, hidden]
       properties:
         name: { type: string }
-        from: { type: string, format: date-time, description: "When the retention reaches stored values." }
+        from: { type: string, format: date-time, description: "When the retention starts to apply to stored values." }
         stored: { type: integer, description: "Values that have not expired." }
-        shortened: { type: integer, description: "Those of them that would expire earlier." }
-        hidden: { type: integer, description: "Those of the shortened that would expire at `from`." }
+        shortened: { type: integer, description: "How many of the `stored` values would expire earlier." }
+        hidden: { type: integer, description: "How many of the `shortened` values would expire at `from`." }
     Schema:
       type: object
       additionalProperties: false
@@ -2377,13 +2377,13 @@ components:
             field keeps its setting, and a new one gets `collection` at level 1. An answer without it means `last_write`.
         max_retention: { type: string, description: "How long a value may be kept. A PUT also takes d, w and y (365 days); m means minutes.", examples: [8760h, 2y] }
         max_bytes: { type: integer, description: "The size limit of one value, which can never shrink. If omitted, an existing field keeps its limit and a new one gets the type's." }
-        lines: { type: boolean, description: "Values of this text field may hold line breaks, LF or CR LF. Needs level 1, and cannot be taken back." }
+        lines: { type: boolean, description: "Values of this text field may hold line breaks, LF or CR LF. Needs level 1, and cannot be turned off again." }
         search: { type: string, enum: [exact, partial], description: "`exact` allows a search with `equals`, and `partial` also one with `contains`. Needs level 2. Leaving it out turns it off." }
         unique:
           type: boolean
           description: |
             A write of a value that another person has gets 409 `value-taken`. It is for text, email and phone, implies
-            an exact search, and needs level 2. Turning it on over duplicates gets 422 with their number. Leaving it
+            an exact search, and needs level 2. If duplicates exist, turning it on gets 422 with their number. Leaving it
             out turns it off.
         compare:
           type: string
@@ -2393,7 +2393,7 @@ components:
             Punycode. It is for text and email, and needs level 3. Turning it on gets 422 if a unique field would have
             duplicates. Leaving it out turns it off.
         region: { type: string, pattern: "^[A-Z]{2}$", description: "The country of a phone field, such as DE. Writes and searches then take the national form, and the node stores E.164. Needs level 3. Leaving it out turns it off." }
-        retired: { type: boolean, description: "The field no longer takes values." }
+        retired: { type: boolean, description: "The field no longer accepts values." }
     Exchanged:
       type: object
       additionalProperties: false
@@ -2418,7 +2418,7 @@ components:
               not_before: { type: string, format: date-time }
         compromised:
           type: array
-          description: "Former keys that were stolen. Their thief can sign receipts too, with any date."
+          description: "Former keys that were stolen. Whoever stole them can sign receipts too, with any date."
           items:
             type: object
             additionalProperties: false
@@ -2461,7 +2461,7 @@ components:
               memory_low: { type: boolean, description: "Its record memory is nearly full." }
               warnings:
                 type: array
-                description: What a person should put right on this node.
+                description: Problems that an operator should fix on this node.
                 items:
                   type: object
                   properties:
@@ -2472,7 +2472,7 @@ components:
         recovery: { type: string, enum: [continuous, periodic, none] }
         clock_skew: { type: boolean, description: "In a shard that this node leads, no majority of clocks agrees, so nothing expires there." }
         subjects: { type: integer, description: "The number of subjects in this node's replicas." }
-        erased: { type: integer, description: "Marks that keep erased pseudonyms from being used again." }
+        erased: { type: integer, description: "The number of tombstones, which keep erased pseudonyms from being used again." }
         schema_epoch: { type: integer }
         keyring_version: { type: integer }
         keys: { type: object, additionalProperties: true, description: "The data key, its rotation and the shares, as in `GET /v1/sys/keys` of the operator listener." }
@@ -2489,9 +2489,9 @@ components:
           required: [strict, any_purpose, approvals_waiting]
           properties:
             strict: { type: boolean, description: "The setting access.strict." }
-            need_approval: { type: array, items: { type: string }, description: "Principals that one person made. With access.strict they can only add people." }
-            erase_some_fields: { type: array, items: { type: string }, description: "Erasers that lack a field. With access.strict they cannot erase a person." }
-            any_purpose: { type: integer, description: "Grants that reach people and name no purpose." }
+            need_approval: { type: array, items: { type: string }, description: "Principals that one person created without approval. With access.strict they can only add people." }
+            erase_some_fields: { type: array, items: { type: string }, description: "Principals that may erase, but whose grant does not cover every field. With access.strict they cannot erase a person." }
+            any_purpose: { type: integer, description: "The number of grants that give access to people and name no purpose." }
             approvals_waiting: { type: integer }
         losses: { type: array, items: { $ref: "#/components/schemas/Loss" }, description: "Losses that no operator has accepted yet." }
         duplicates:
@@ -2522,14 +2522,14 @@ components:
                   name: { type: string }
                   answers: { type: boolean }
                   refusal: { type: string, description: "The problem type of its /readyz; absent if it is ready or too old to say." }
-                  unheard: { type: array, items: { type: string }, description: "Nodes that it does not hear." }
+                  unheard: { type: array, items: { type: string }, description: "Nodes that it has not heard from." }
                   behind: { type: integer, description: "Its voting replicas that are out of service or have not caught up." }
-                  stopped: { type: boolean, description: "It stopped in order a short while ago." }
+                  stopped: { type: boolean, description: "It shut down cleanly a short while ago." }
                   missed: { type: boolean, description: "It has been unreachable for longer than a restart takes." }
                   unresolved: { type: boolean, description: "The host name in its address does not resolve." }
                   closed_to: { type: array, items: { type: string }, description: "Nodes that cannot connect to its cluster port, although it runs." }
         unwiped: { type: array, items: { type: string }, description: "Removed nodes whose disks may still hold files." }
-        ledger_limit: { type: integer, description: "The value of `ledger` at which it is full. From level 4 on, whole people can still be erased then." }
+        ledger_limit: { type: integer, description: "The value of `ledger` at which the ledger is full. From level 4 on, a full ledger still allows erasing whole people." }
         expiring:
           type: object
           description: "The values in the whole cluster that expire within 30 days, without those of provisional people."
@@ -2557,7 +2557,7 @@ components:
           properties:
             time: { type: string, format: date-time }
             unknown_since: { type: string, format: date-time, description: "Later erasures, revocations and flags are unknown." }
-            accepted: { type: boolean, description: "Until custodians accept that, no value is shown or stored." }
+            accepted: { type: boolean, description: "Whether custodians have accepted those unknown changes. Until they do, no value is shown or stored." }
     LastBackup:
       type: object
       description: "The last backup of its kind that was read back; absent if there was none."

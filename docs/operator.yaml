@@ -54,8 +54,8 @@ paths:
         - name: caught-up
           in: query
           description: |
-            Also answer 503 until the node's replicas vote and are up to date, once after each start.
-            A rolling update may then stop the next node.
+            Also answer 503 after each start, until the node's replicas have become voters and caught up once.
+            After that, a rolling update may stop the next node.
           allowEmptyValue: true
           schema: { type: string, maxLength: 0 }
       responses:
@@ -115,7 +115,7 @@ paths:
       tags: [system]
       summary: "Get the grant of the caller's own token"
       description: |
-        Needs a valid token, but no action. It answers without a majority, too.
+        Needs a valid token, but no action. The call also works while the cluster has no majority.
       responses:
         "200":
           description: "The answer."
@@ -165,9 +165,9 @@ paths:
     post:
       operationId: openRekey
       tags: [keys]
-      summary: "Open an order for new shares, or fetch its result again"
+      summary: "Request new shares, or fetch the result of that request again"
       description: |
-        Needs the action `custody`. The order lapses after 15 minutes. With its first share, it replaces another one at this node.
+        Needs the action `custody`. The request expires after 15 minutes. Once it gets its first share, it replaces any other request at this node.
       requestBody:
         required: true
         content:
@@ -181,7 +181,7 @@ paths:
     delete:
       operationId: cancelRekey
       tags: [keys]
-      summary: "Drop new shares that are not in force"
+      summary: "Discard new shares that are not active yet"
       description: |
         Needs the action `custody`.
       responses:
@@ -194,9 +194,9 @@ paths:
     post:
       operationId: approveRekey
       tags: [keys]
-      summary: "Give one current share for an open order"
+      summary: "Submit one current share to approve a request for new shares"
       description: |
-        No token is needed. With the last share needed, the node makes the new shares.
+        No token is needed. Once it has enough current shares, the node generates the new ones.
       security: []
       parameters:
         - { name: order, in: query, required: true, schema: { type: string } }
@@ -214,9 +214,9 @@ paths:
     post:
       operationId: confirmShare
       tags: [keys]
-      summary: "Show that a custodian has a new share"
+      summary: "Confirm that a custodian has received a new share"
       description: |
-        No token is needed. The new shares come into force when all are confirmed. A share that is in force is accepted too.
+        No token is needed. The new shares become active when all are confirmed. A share that is already active is accepted too.
       security: []
       requestBody:
         required: true
@@ -235,7 +235,7 @@ paths:
       summary: "Wipe the keys on all nodes"
       description: |
         Needs the action `operate` or `custody`, but no majority. Check each node in the answer. The node restarts
-        sealed after it has answered, and its status then shows how far the order has come.
+        sealed after it has answered, and its status then shows the progress of sealing the cluster.
       requestBody:
         required: true
         content:
@@ -257,7 +257,7 @@ paths:
       tags: [keys]
       summary: "Give one share of the recovery secret"
       description: |
-        No token is needed, because a share opens nothing without the others. The node closes the connection after
+        No token is needed, because a share is useless without the others. The node closes the connection after
         the answer.
       security: []
       requestBody:
@@ -282,10 +282,10 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Gone" }
         - { $ref: "#/components/parameters/From" }
-        - { name: new_keys, in: query, description: "Replaces the keys, for the recipients with this hash.", schema: { type: string } }
+        - { name: new_keys, in: query, description: "Replaces the keys. The value is the hash of the recipients who get the new shares and tokens.", schema: { type: string } }
         - name: accept
           in: query
-          description: "Lets a restored cluster show and store values. It excludes `gone` and `from`, and needs no confirmation."
+          description: "Lets a restored cluster show and store values. It cannot be combined with `gone` or `from`, and needs no confirmation."
           schema: { type: string, enum: [unknown-erasures] }
       requestBody:
         required: true
@@ -303,7 +303,7 @@ paths:
       tags: [keys]
       summary: "Name the recipients of new shares and tokens"
       description: |
-        The node remembers only the last list. Name it before each share that orders new keys.
+        The node remembers only the last list. Send the list before each share that requests new keys.
       security: []
       requestBody:
         required: true
@@ -315,7 +315,7 @@ paths:
               required: [custodians]
               properties:
                 custodians: { type: array, items: { type: string }, description: "An age recipient for each share." }
-                threshold: { type: integer, description: "A majority if absent." }
+                threshold: { type: integer, description: "How many shares are needed. The default is a majority." }
                 operator: { type: string }
                 access: { type: array, items: { type: string } }
                 auditor: { type: string }
@@ -350,7 +350,7 @@ paths:
       tags: [keys]
       summary: "Stream an encrypted backup"
       description: |
-        Needs the action `backup` or `operate`, and level 2. The status comes before the outcome is known, so check
+        Needs the action `backup` or `operate`, and level 2. The HTTP status is sent before the outcome is known, so check
         the archive with `cloakroom backup verify`. If it ends early, the trailer `Cloakroom-Error` says why.
       requestBody:
         required: true
@@ -372,7 +372,7 @@ paths:
     post:
       operationId: revertFromBackup
       tags: [keys]
-      summary: "Give chosen people their values back from a backup"
+      summary: "Restore the values of selected people from a backup"
       description: |
         Needs the action `operate`, level 4 and, except for a dry run, the approval of a second person. It is safe to repeat.
 
@@ -405,7 +405,7 @@ paths:
                         id: { type: string }
                         fields: { type: array, items: { type: string }, description: "The fields that were reverted." }
                         cancelled: { type: boolean, description: "A scheduled erasure was cancelled." }
-                        skipped: { type: object, additionalProperties: { type: array, items: { type: string } }, description: "The fields that were passed over, by reason." }
+                        skipped: { type: object, additionalProperties: { type: array, items: { type: string } }, description: "The fields that were skipped, grouped by reason." }
         default: { $ref: "#/components/responses/Problem" }
   /v1/sys/backups/last:
     put:
@@ -437,7 +437,7 @@ paths:
       tags: [keys]
       summary: "Say whether anything has changed since a backup"
       description: |
-        Needs the action `backup` or `operate`. Reads and the records of backups are no changes.
+        Needs the action `backup` or `operate`. Reading data and recording a backup do not count as changes.
       requestBody:
         required: true
         content:
@@ -479,9 +479,9 @@ paths:
                 id: { type: string, description: "Identifies the folder. Without it, the reports with that name are removed." }
                 name: { type: string, description: "The folder's path or URL." }
                 max_age_s: { type: integer }
-                every_s: { type: integer, description: "How often the caller looks for changes." }
-                oldest: { type: array, items: { type: array, items: { type: integer } }, description: "By shard: generation and log index of the oldest snapshot. Absent if they are unknown." }
-                unbounded: { type: boolean, description: "The maximum age does not delete some of the backups." }
+                every_s: { type: integer, description: "How often the caller checks for changes." }
+                oldest: { type: array, items: { type: array, items: { type: integer } }, description: "The generation and log index of each shard's oldest snapshot. Absent if they are unknown." }
+                unbounded: { type: boolean, description: "Some of the backups are not deleted when they reach the maximum age." }
       responses:
         "200":
           description: "The report is recorded."
@@ -494,7 +494,7 @@ paths:
       tags: [nodes]
       summary: "The losses that can be accepted"
       description: |
-        Needs the action `operate`. 409 while a node has a copy of a stopped shard.
+        Needs the action `operate`. The answer is 409 while a node still has a copy of a stopped shard.
       parameters:
         - { $ref: "#/components/parameters/Shard" }
       responses:
@@ -579,7 +579,7 @@ paths:
     post:
       operationId: admitNode
       tags: [nodes]
-      summary: "Let a waiting node have the keys"
+      summary: "Admit a waiting node, so that it gets the keys"
       description: |
         Needs the action `custody`. In a single-person cluster, `operate` is enough.
       parameters:
@@ -598,10 +598,10 @@ paths:
     post:
       operationId: setAddresses
       tags: [nodes]
-      summary: "Name the new addresses of nodes"
+      summary: "Set the new addresses of nodes"
       description: |
-        Needs the action `operate` or `custody`. This node gives the keys at an address that a principal of each kind has
-        named here within an hour. In a single-person cluster, one call is enough. A node that was unsealed takes the
+        Needs the action `operate` or `custody`. This node sends the keys to a new address only after an operator and a custodian have both
+        submitted it here within an hour. In a single-person cluster, one call is enough. A node that was unsealed accepts the
         call without a majority.
       requestBody:
         required: true
@@ -609,7 +609,7 @@ paths:
           application/json: { schema: { $ref: "#/components/schemas/Addresses" } }
       responses:
         "200":
-          description: "The addresses are noted."
+          description: "The addresses are recorded."
           content:
             application/json: { schema: { $ref: "#/components/schemas/Moves" } }
         default: { $ref: "#/components/responses/Problem" }
@@ -744,8 +744,8 @@ paths:
               type: object
               additionalProperties: false
               properties:
-                budgets: { type: array, maxItems: 4, items: { type: string }, description: "Replace all budgets: such as 100/1m, or the word none alone." }
-                unblock: { type: boolean, description: "Ends the block after a recovery." }
+                budgets: { type: array, maxItems: 4, items: { type: string }, description: "Replaces all budgets. Give limits such as 100/1m, or the single word none." }
+                unblock: { type: boolean, description: "Unblocks the budgets after a recovery has blocked them." }
       responses:
         "200":
           description: "Done."
@@ -758,8 +758,8 @@ paths:
       tags: [principals]
       summary: "Change what a principal may do, and keep its token"
       description: |
-        Needs the action `access` and level 2. A wider grant answers 409 `approval-needed` until a second person has
-        approved, if creating it would need one. The call returns when the change applies on every node.
+        Needs the action `access` and level 2. If creating the wider grant would need an approval, widening it gets 409
+        `approval-needed` until a second person has approved. The call returns when the change applies on every node.
       parameters:
         - { $ref: "#/components/parameters/Name" }
       requestBody:
@@ -776,13 +776,13 @@ paths:
                 additionalProperties: false
                 required: [changes]
                 properties:
-                  changes: { type: array, items: { type: string }, description: "In words. Empty if the grant was so already." }
+                  changes: { type: array, items: { type: string }, description: "The changes in human-readable form. Empty if the grant already matched the request." }
         default: { $ref: "#/components/responses/Problem" }
   /v1/sys/principals/{name}/confirm:
     post:
       operationId: confirmPrincipal
       tags: [principals]
-      summary: "Let a principal that one person made change stored people"
+      summary: "Allow a principal that was created without approval to change stored people"
       description: |
         Needs the action `access`. It answers 409 `approval-needed` until a second person has approved.
       parameters:
@@ -797,7 +797,7 @@ paths:
     post:
       operationId: rotateToken
       tags: [principals]
-      summary: "Give a principal a new token beside the old one"
+      summary: "Give a principal a new token in addition to the old one"
       description: |
         Needs the action `access`. The call returns when the change applies on every node.
       parameters:
@@ -816,7 +816,7 @@ paths:
     post:
       operationId: endOldTokens
       tags: [principals]
-      summary: "End all tokens of a principal but the newest"
+      summary: "Revoke all of a principal's tokens except the newest"
       description: |
         Needs the action `access`. The call returns when the change applies on every node.
       parameters:
@@ -863,14 +863,14 @@ paths:
       tags: [principals]
       summary: "Give one share to resume or create an approver"
       description: |
-        No token is needed. As many shares as an unseal takes must reach one node within 15 minutes, all with the same
+        No token is needed. As many shares as are needed to unseal must reach one node within 15 minutes, all with the same
         name and query. With the last one, the node makes the change and returns when it applies on every node.
       security: []
       parameters:
         - { $ref: "#/components/parameters/Name" }
         - name: token_hash
           in: query
-          description: "A new token for the approver. A name that no principal has needs one."
+          description: "A new token for the approver. It is required if no principal has this name yet."
           schema: { $ref: "#/components/schemas/Hash" }
         - name: revoke
           in: query
@@ -931,7 +931,7 @@ paths:
     post:
       operationId: approveAction
       tags: [principals]
-      summary: "Let the asker repeat an action within 24 hours"
+      summary: "Approve an action, so that the requester can repeat it within 24 hours"
       description: |
         Needs one of the actions `access`, `custody`.
       requestBody:
@@ -1028,7 +1028,7 @@ paths:
       tags: [audit]
       summary: "Show who has read and changed a person"
       description: |
-        Needs the action `audit`. An answer with gaps is 200 too: check `complete`.
+        Needs the action `audit`. An incomplete answer also has the status 200, so check `complete`.
       requestBody:
         required: true
         content:
@@ -1107,7 +1107,7 @@ paths:
     delete:
       operationId: removeCanary
       tags: [audit]
-      summary: "Remove the mark of a canary"
+      summary: "Stop treating a person as a canary"
       description: |
         Needs the action `audit`. The person stays stored.
       parameters:
@@ -1196,24 +1196,24 @@ components:
         version: { type: string }
         node: { $ref: "#/components/schemas/Name" }
         stage: { type: string, enum: [joining, pending, sealed, starting, ready, removed] }
-        empty: { type: boolean, description: "The node runs with `--wait`, and its folder is in no cluster." }
+        empty: { type: boolean, description: "The node runs with `--wait`, and its folder does not belong to a cluster yet." }
         sealed: { type: boolean, description: "The node does not have the keys." }
         ready: { type: boolean }
         cluster: { type: string, description: "The cluster id, 32 hex digits." }
         fingerprint: { $ref: "#/components/schemas/Fingerprint" }
         unseal: { $ref: "#/components/schemas/Unseal" }
         reason: { type: string, description: "Why a node that has its keys is not ready, if it knows." }
-        advice: { type: string, description: "What keeps this node or a moved one out of the cluster, and which command helps." }
+        advice: { type: string, description: "Why this node, or a node whose address has changed, cannot rejoin the cluster, and which command fixes that." }
         disk_failed: { type: boolean, description: "The node's folder was deleted, or its disk has failed or is frozen." }
         old_folders:
           type: object
-          description: "Which old copies of folders keep this node from serving, and what helps."
+          description: "Which outdated copies of folders keep this node from serving, and how to fix that."
           additionalProperties: false
           required: [kind, text, action]
           properties: { kind: { type: string }, text: { type: string }, action: { type: string } }
         seal: { $ref: "#/components/schemas/Seal" }
         unknown_since: { type: string, format: date-time, description: "The cluster was restored, and custodians have not accepted that erasures from this time on are unknown. A sealed node may not know it." }
-        share_commands: { type: string, description: "Why share commands of a sealed node have given no share." }
+        share_commands: { type: string, description: "Why the share commands of a sealed node did not return a share." }
         single_person: { type: boolean, description: "One person alone can read everything." }
     Shards:
       type: object
@@ -1230,7 +1230,7 @@ components:
         share: { type: string, pattern: '^[ !#-\[\]-~]+$', maxLength: 4096 }
     Seal:
       type: object
-      description: "An order to seal the cluster, and how far it has come."
+      description: "A request to seal the cluster, and its progress."
       additionalProperties: false
       required: [at, nodes]
       properties:
@@ -1243,8 +1243,8 @@ components:
             required: [name, sealed, stored]
             properties:
               name: { $ref: "#/components/schemas/Name" }
-              sealed: { type: boolean, description: "It has stopped serving, and its keys are gone or about to go." }
-              stored: { type: boolean, description: "The order is on its disk." }
+              sealed: { type: boolean, description: "It has stopped serving, and its keys are wiped or about to be wiped." }
+              stored: { type: boolean, description: "The node has stored the request on its disk." }
               reason: { type: string, description: "Why it is not sealed." }
     Unseal:
       type: object
@@ -1253,8 +1253,8 @@ components:
       properties:
         sealed: { type: boolean }
         given: { type: integer, minimum: 0, description: "The number of shares given in this round." }
-        needed: { type: integer, minimum: 0, description: "0 when unknown." }
-        lapses_s: { type: integer, description: "Seconds after which the shares given are forgotten." }
+        needed: { type: integer, minimum: 0, description: "The number of shares needed, or 0 if that is unknown." }
+        lapses_s: { type: integer, description: "Seconds until the submitted shares are discarded." }
     RecoveryShares:
       type: object
       additionalProperties: false
@@ -1262,7 +1262,7 @@ components:
       properties:
         given: { type: integer }
         needed: { type: integer }
-        lapses_s: { type: integer, description: "Seconds until the given shares are forgotten." }
+        lapses_s: { type: integer, description: "Seconds until the submitted shares are discarded." }
         anew: { type: boolean, description: "Shares given with a different query were dropped." }
         unknown_since: { type: string, format: date-time, description: "With `accept`: erasures, revocations and flags are unknown from then on." }
         accepted: { type: boolean, description: "With `accept`: the restore was accepted before, and the share was not needed." }
@@ -1273,15 +1273,15 @@ components:
       required: [version, epoch, lowest_epoch, rotated, phase]
       properties:
         version: { type: integer, description: "The version of the keyring." }
-        epoch: { type: integer, description: "The number of the data key that encrypts." }
-        lowest_epoch: { type: integer, description: "The oldest that is not retired." }
-        rotated: { type: string, format: date-time, description: "When the latest rotation began, or the cluster was founded." }
-        next: { type: string, format: date-time, description: "When `keys.rotate_every` starts the next one." }
+        epoch: { type: integer, description: "The number of the data key that encrypts new data." }
+        lowest_epoch: { type: integer, description: "The number of the oldest data key that is not retired." }
+        rotated: { type: string, format: date-time, description: "When the latest rotation began, or the cluster was created." }
+        next: { type: string, format: date-time, description: "When `keys.rotate_every` starts the next rotation." }
         phase: { type: string, enum: [idle, stage, switch, rewrap, forget, retire] }
         since: { type: string, format: date-time }
         stuck: { type: boolean }
         records_left: { type: integer }
-        waits_for: { type: array, items: { type: string }, description: "What holds the phase back, for people to read." }
+        waits_for: { type: array, items: { type: string }, description: "What the current phase is waiting for, in human-readable form." }
         shares: { $ref: "#/components/schemas/ShareSet" }
         new_shares: { $ref: "#/components/schemas/ShareSet" }
     ShareSet:
@@ -1293,14 +1293,14 @@ components:
         threshold: { type: integer }
         count: { type: integer }
         since: { type: string, format: date-time, description: "When it replaced another set." }
-        unconfirmed: { type: array, items: { type: integer }, description: "The shares that keep it from being in force." }
+        unconfirmed: { type: array, items: { type: integer }, description: "The shares that must still be confirmed before this set becomes active." }
     RekeyOrder:
       type: object
       additionalProperties: false
       required: [custodians]
       properties:
         custodians: { type: array, items: { type: string }, description: "One age recipient for each share." }
-        threshold: { type: integer, description: "A majority if it is left out." }
+        threshold: { type: integer, description: "How many shares are needed. The default is a majority." }
         revoke: { type: array, items: { $ref: "#/components/schemas/Name" }, description: "Custodians to revoke with the old shares." }
     RekeyStatus:
       type: object
@@ -1311,7 +1311,7 @@ components:
         given: { type: integer }
         needed: { type: integer }
         lapses_s: { type: integer }
-        anew: { type: boolean, description: "Shares for another order were dropped." }
+        anew: { type: boolean, description: "Shares that were submitted for another request were discarded." }
         new_shares: { $ref: "#/components/schemas/ShareSet" }
         deliveries: { type: array, items: { type: string, format: byte }, description: "Each new share, as an age file for its custodian." }
     ConfirmedShare:
@@ -1321,7 +1321,7 @@ components:
       properties:
         number: { type: integer }
         shares: { $ref: "#/components/schemas/ShareSet" }
-        completed: { type: boolean, description: "This confirmation has put the shares in force." }
+        completed: { type: boolean, description: "This confirmation has activated the new shares." }
     ReinstateStatus:
       type: object
       additionalProperties: false
@@ -1356,7 +1356,7 @@ components:
             wait_s: { type: integer, description: "Seconds until the leases of the missing nodes end." }
             new_keys:
               type: object
-              description: "The keys that the confirmation puts in force."
+              description: "The keys that become active when the plan is confirmed."
               additionalProperties: false
               required: [cluster, fingerprint, recovery, threshold, files]
               properties:
@@ -1384,7 +1384,7 @@ components:
                   had: { type: integer, description: "The number of subjects last reported to the directory." }
                   kept: { type: integer, description: "The number of subjects in the copy, minus those erased since." }
                   node: { type: string, description: "The node that has the copy; absent if there is no copy." }
-                  backup: { type: boolean, description: "The copy is in the backup of `from`." }
+                  backup: { type: boolean, description: "The copy is in the backup that `from` names." }
                   newest: { type: string, format: date-time, description: "The time of the copy. Later writes may be missing." }
     Losses:
       type: object
@@ -1414,7 +1414,7 @@ components:
         boot: { type: integer, description: "The number of its latest start." }
         replicas: { type: integer }
         leads: { type: integer }
-        move_needs: { type: string, description: "Who must still agree to `asks_from`, once somebody has: `operator` or `custodian`." }
+        move_needs: { type: string, description: "Whose approval of `asks_from` is still missing after the first approval: `operator` or `custodian`." }
         asks_from: { type: string, description: "A new address from which the node asks for the keys." }
         waits: { type: boolean, description: "The node waits for a custodian to admit it." }
         drain:
@@ -1429,7 +1429,7 @@ components:
             detail: { type: string, description: "What the drain is waiting for." }
             audit:
               type: object
-              description: "The copy of the node's audit log to another node, once no replica is left. Each request for this document continues it."
+              description: "The copy of the node's audit log to another node, once no replica is left. Each request for this node's details continues the copying."
               required: [state]
               properties:
                 state: { type: string, enum: [copying, done, skipped, failed] }
@@ -1448,7 +1448,7 @@ components:
       properties:
         addresses:
           type: object
-          description: "host:port of the cluster port, by node."
+          description: "Maps each node's name to the host:port of its cluster port."
           minProperties: 1
           maxProperties: 64
           additionalProperties: { type: string }
@@ -1465,9 +1465,9 @@ components:
             required: [node, registered, address]
             properties:
               node: { $ref: "#/components/schemas/Name" }
-              registered: { type: string, description: "The address until now." }
+              registered: { type: string, description: "The address that was registered so far." }
               address: { type: string }
-              needs: { type: string, enum: [operator, custodian], description: "Who must still name the same address." }
+              needs: { type: string, enum: [operator, custodian], description: "Who must still submit the same address." }
     Admission:
       type: object
       additionalProperties: false
@@ -1517,17 +1517,17 @@ components:
           description: |
             Some of `deposit`, `update`, `resolve`, `read`, `search`, `erase`, `schema-read`, `schema-write`, `status`,
             `metrics`, `events`, `operate`, `access`, `custody`, `audit`, `rights`, `delegate`, `backup` and `schedule-erase`. `rights` needs
-            level 1. `search`, `delegate` and `backup` need level 2, and `search` the form `plain`. `schedule-erase` needs level 4.
+            level 1. `search`, `delegate` and `backup` need level 2, and `search` also needs the form `plain`. `schedule-erase` needs level 4.
         fields: { type: array, items: { $ref: "#/components/schemas/Name" } }
         all_fields: { type: boolean, description: "Includes fields that are declared later." }
         form: { type: string, enum: [plain, masked] }
         domains: { type: array, items: { $ref: "#/components/schemas/Name" } }
         all_domains: { type: boolean }
         purposes: { type: array, items: { $ref: "#/components/schemas/Name" }, description: "If empty, the caller need not name a purpose." }
-        any_purpose: { type: boolean, description: "The grant reaches people and names no purpose." }
+        any_purpose: { type: boolean, description: "The grant gives access to people and is not limited to any purpose." }
         issuers: { type: array, items: { type: string } }
         all_issuers: { type: boolean }
-        budgets: { type: array, maxItems: 4, items: { type: string }, description: "Limits on distinct people, such as 100/1m, or the word none alone. With access.strict, a grant that reads gets 20000/1h by default." }
+        budgets: { type: array, maxItems: 4, items: { type: string }, description: "Limits on distinct people, such as 100/1m, or the single word none. With access.strict, a grant that reads gets 20000/1h by default." }
         require_actor: { type: boolean, description: "Calls about people need the header Cloakroom-Actor. Needs level 2." }
         actor_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Budgets for each actor. They imply require_actor." }
         erase_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Limits on the distinct people whom it erases, at once or with a delay. Needs level 4." }
@@ -1545,7 +1545,7 @@ components:
               budget: { type: string }
               kind: { type: string, enum: [change, erase], description: "Absent for a budget of reads." }
               people: { type: integer }
-              reserved: { type: integer, description: "Further places that nodes hold, or that a recovery has blocked." }
+              reserved: { type: integer, description: "The further part of the budget that nodes have reserved, or that a recovery has blocked." }
         expires: { type: string, description: "An RFC 3339 time. A request may also give a duration such as 720h." }
         token_hash: { $ref: "#/components/schemas/Hash" }
         wrap: { type: string, description: "Makes token_hash the hash of a single-use code that lasts this long, such as 24h." }
@@ -1556,28 +1556,28 @@ components:
       type: array
       readOnly: true
       items: { type: string }
-      description: "What the grant has but can never do, each with its remedy."
+      description: "Permissions in the grant that can never be used, each with how to fix it."
     GrantChange:
       type: object
       additionalProperties: false
       description: "Each member replaces that part of the grant."
       properties:
-        add: { type: boolean, description: "Adds actions, fields, domains, purposes and issuers instead." }
+        add: { type: boolean, description: "Adds the given actions, fields, domains, purposes and issuers instead of replacing them." }
         actions: { type: array, items: { type: string } }
         fields: { type: array, items: { $ref: "#/components/schemas/Name" } }
         all_fields: { type: boolean }
         form: { type: string, enum: [plain, masked] }
         domains: { type: array, items: { $ref: "#/components/schemas/Name" } }
         all_domains: { type: boolean }
-        purposes: { type: array, items: { $ref: "#/components/schemas/Name" }, description: "Or the word any alone." }
-        issuers: { type: array, items: { type: string }, description: "Or the word none alone." }
+        purposes: { type: array, items: { $ref: "#/components/schemas/Name" }, description: "A list of purposes, or the single word any." }
+        issuers: { type: array, items: { type: string }, description: "A list of issuers, or the single word none." }
         all_issuers: { type: boolean }
         expires: { type: string, description: "As in a grant, or the word never." }
         budgets: { type: array, maxItems: 4, items: { type: string } }
         require_actor: { type: boolean }
-        actor_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Or the word none alone." }
-        erase_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Or the word none alone." }
-        change_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Or the word none alone." }
+        actor_budgets: { type: array, maxItems: 4, items: { type: string }, description: "A list of budgets, or the single word none." }
+        erase_budgets: { type: array, maxItems: 4, items: { type: string }, description: "A list of budgets, or the single word none." }
+        change_budgets: { type: array, maxItems: 4, items: { type: string }, description: "A list of budgets, or the single word none." }
         erase_delay: { type: string }
     Rotation:
       type: object
@@ -1603,7 +1603,7 @@ components:
         name: { $ref: "#/components/schemas/Name" }
         token: { type: string, description: "Present if the principal exists and the node generated its token." }
         hash: { $ref: "#/components/schemas/Hash" }
-        expires: { type: string, format: date-time, description: "When the request lapses." }
+        expires: { type: string, format: date-time, description: "When the request expires." }
     Approvals:
       type: object
       additionalProperties: false
@@ -1703,7 +1703,7 @@ components:
       properties:
         reads: { type: array, items: { $ref: "#/components/schemas/Reading" } }
         history: { type: array, items: { $ref: "#/components/schemas/HistoryEntry" }, description: "The calls about the person that showed no value, oldest first." }
-        history_gaps: { type: array, items: { $ref: "#/components/schemas/AuditGap" }, description: "Why `history` and actors may lack more than `gaps` says." }
+        history_gaps: { type: array, items: { $ref: "#/components/schemas/AuditGap" }, description: "Why `history` and the actors may be incomplete, in addition to the reasons in `gaps`." }
         from: { type: string, format: date-time }
         to: { type: string, format: date-time }
         logs: { type: array, items: { type: string }, description: "The nodes whose logs were searched." }
@@ -1717,7 +1717,7 @@ components:
         time: { type: string, format: date-time }
         request: { type: string }
         principal: { type: string }
-        actor: { type: string, description: "As the principal gave it. Cloakroom cannot check it." }
+        actor: { type: string, description: "The actor that the principal named. Cloakroom cannot verify it." }
         address: { type: string }
         action: { type: string }
         fields: { type: array, items: { type: string }, description: "For a batch, the fields of all its people." }
@@ -1732,7 +1732,7 @@ components:
         first: { type: string, format: date-time }
         hours: { type: array, items: { type: integer }, description: "The hours of that day, in UTC, with such a read." }
         principal: { type: string }
-        actor: { type: string, description: "As the principal gave it. Cloakroom cannot check it." }
+        actor: { type: string, description: "The actor that the principal named. Cloakroom cannot verify it." }
         address: { type: string }
         action: { type: string }
         fields: { type: array, items: { type: string } }
@@ -1793,8 +1793,8 @@ components:
       additionalProperties: false
       properties:
         files: { type: array, items: { type: string }, description: "Oldest first." }
-        data: { type: string, format: byte, description: "As stored, so it may be compressed." }
-        more: { type: boolean, description: "The file goes on after this piece." }
+        data: { type: string, format: byte, description: "The bytes as they are stored, so they may be compressed." }
+        more: { type: boolean, description: "The file has more data after this chunk." }
     Canaries:
       type: object
       additionalProperties: false
@@ -1812,7 +1812,7 @@ components:
         state:
           type: string
           enum: [erased, expired, missing, unknown]
-          description: "Why the canary raises no alarm; absent if it works. A missing person was wiped after expiring, or was lost. It is unknown if the shard does not answer."
+          description: "Why the canary raises no alarm; absent if it works. A missing person was wiped after expiring, or was lost. The state is `unknown` if the shard does not answer."
     AddCanary:
       type: object
       additionalProperties: false

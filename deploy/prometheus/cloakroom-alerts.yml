@@ -14,7 +14,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} is down, or the scrape fails on its token or certificate."
+          summary: "{{ $labels.instance }} is down, or the scrape fails because of its token or certificate."
           runbook: docs/operate/alerts.md#cloakroomnodedown
 
       - alert: CloakroomNodeNotReady
@@ -23,7 +23,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} runs but answers no requests."
+          summary: "{{ $labels.instance }} is running but does not serve requests."
           runbook: docs/operate/alerts.md#cloakroomnodenotready
 
       # "up" stands in for nodes that are down or run the first release.
@@ -128,7 +128,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} keeps refusing requests, connections or streams at a limit."
+          summary: "{{ $labels.instance }} keeps refusing requests, connections or streams because it has reached a limit."
           runbook: docs/operate/alerts.md#cloakroomshedsrequests
 
       - alert: CloakroomDiskFailed
@@ -137,7 +137,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The folder of {{ $labels.instance }} was deleted, or its disk has failed or is frozen. Keep it running."
+          summary: "The folder of {{ $labels.instance }} was deleted, or its disk has failed or is frozen. Keep the node running."
           runbook: docs/operate/alerts.md#cloakroomdiskfailed
 
       - alert: CloakroomDiskLow
@@ -164,7 +164,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Cluster {{ $labels.cluster }} has used more than 80% of the room for one kind of flag."
+          summary: "Cluster {{ $labels.cluster }} has used more than 80% of the capacity for one kind of flag."
           runbook: docs/operate/alerts.md#cloakroomflagsnearlyfull
 
       - alert: CloakroomLedgerNearlyFull
@@ -182,7 +182,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends within 14 days, or has ended."
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 14 days, or has expired."
           runbook: docs/operate/alerts.md#cloakroomcertificateends
 
       # This also fires for a cluster that has never had a backup.
@@ -192,7 +192,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The audit log of {{ $labels.instance }} nears the limit of its disk, or that of audit.keep."
+          summary: "The audit log of {{ $labels.instance }} is close to the limit that its disk or audit.keep sets."
           runbook: docs/operate/alerts.md#cloakroomauditlognearlimit
 
       - alert: CloakroomBackupOverdue
@@ -220,7 +220,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The grant of {{ $labels.principal }} in cluster {{ $labels.cluster }} ends within 7 days."
+          summary: "The grant of {{ $labels.principal }} in cluster {{ $labels.cluster }} expires within 7 days."
           runbook: docs/operate/alerts.md#cloakroomgrantends
 
       - alert: CloakroomClockOff
