@@ -108,7 +108,7 @@ func TestTheDirectoryIsChangedFromAnyNode(t *testing.T) {
 				for range 20 {
 					result, err := n.ProposeDirectory(t.Context(), &directory.Command{NextSealing: &directory.NextSealing{}})
 					if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
-						continue // the number is lost, which does no harm
+						continue // a sealing number may have been allocated and stay unused, which does no harm
 					}
 					if err != nil || result.Err() != nil {
 						t.Errorf("%v, %v", err, result.Err())

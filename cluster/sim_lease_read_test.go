@@ -18,7 +18,7 @@ type simLeaseRead struct {
 	answered  int64  // when the node answered; a pause may delay the delivery
 	after     uint64 // the index of its shard that it waited for; 0: none
 	entry     uint64 // index of the entry that wrote the state; 0: none
-	alone     bool   // only this node can have answered, so staleness counts up to answered
+	alone     bool   // the node was cut off and answered by itself, so staleness is measured at l.answered, not at l.call
 	note      string
 }
 

@@ -113,7 +113,7 @@ type apiPool struct {
 
 	mu         sync.Mutex
 	advertised []string
-	pool       *pool // nil until the next call
+	pool       *pool // created by get; reset to nil when the advertised addresses change
 }
 
 // advertise sets the addresses of the API ports.

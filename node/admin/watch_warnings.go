@@ -15,8 +15,9 @@ import (
 	"cloakroom/node/stage"
 )
 
-// OwnWarnings lists the problems that only this node can see: expiring certificates, an implausible time,
-// a failing audit log, exposed files, and refusals for lack of memory or budget. It needs no keys.
+// OwnWarnings lists the problems that this node has noticed, such as expiring certificates, an implausible time, a failing
+// audit log, exposed files, unusually many writes, and refusals for lack of memory or budget. The directory's leader adds
+// problems of the whole cluster, such as a stuck key rotation. OwnWarnings needs no keys.
 func (m *Monitor) OwnWarnings() (list []cluster.Warning) {
 	for _, w := range slices.Concat(m.endingCertificates(), m.wrongTime()) {
 		list = append(list, cluster.Warning(w))

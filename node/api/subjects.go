@@ -123,7 +123,8 @@ func handleDepositBatch(x *exchange) error {
 		}
 	}
 	x.setIndex()
-	buf := append(slices.Grow(x.begin(), 96*len(results)), `{"results":[`...) // growing later would leave ids behind
+	// Reserve the space now. If append had to move the buffer, the old copy of the pseudonyms would not be wiped.
+	buf := append(slices.Grow(x.begin(), 96*len(results)), `{"results":[`...)
 	for i := range results {
 		if i > 0 {
 			buf = append(buf, ',')

@@ -32,7 +32,8 @@ func (r *Codec) Token(f cloakroom.FieldNumber, id cloakroom.Pseudonym) (cloakroo
 	return b.out, nil
 }
 
-// Tokens writes the tokens of ids to dst, which must be at least as long. It does not allocate.
+// Tokens writes to dst the record token of each id: the key under which that subject's record of field f is stored.
+// dst must be at least as long as ids. Tokens does not allocate.
 func (r *Codec) Tokens(f cloakroom.FieldNumber, ids []cloakroom.Pseudonym, dst []cloakroom.Token) error {
 	c, err := r.keys.TokenCipher(f)
 	if err != nil {

@@ -155,7 +155,8 @@ class Node {
         if ((response.headers[REQUEST_ID] ?? id) === id) resolve(response);
         else fail("the answer belongs to another request");
       });
-      // Together with a string, node:http would encode the actor as UTF-8 a second time.
+      // Send the body as a Buffer. With a string body, node:http would write the headers as UTF-8 too, and so encode
+      // the Cloakroom-Actor header, which parseActor has already encoded, a second time.
       request.end(body && Buffer.from(body));
     });
   }

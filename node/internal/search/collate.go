@@ -24,7 +24,8 @@ type Locale = language.Tag
 const (
 	// SortedBytes is how many bytes of a value count for its order.
 	SortedBytes = 256
-	// CollatorBytes is how much guarded memory a [Collator] needs: two values, in which a syllable becomes three letters.
+	// CollatorBytes is how much guarded memory a [Collator] needs. It holds the two values being compared, and each can
+	// triple in size, because a Korean syllable is decomposed into up to three letters.
 	CollatorBytes = 2 * 3 * SortedBytes
 )
 

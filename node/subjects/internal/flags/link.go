@@ -10,8 +10,9 @@ import (
 	"cloakroom/node/subjects/internal/store"
 )
 
-// Flags are stored under a person's first pseudonym, and only the shard knows the aliases. From cluster level 2
-// on, the directory also has a link for each alias, so that the flags still cover it after the shard is lost.
+// The directory stores a person's flags, such as restrictions and legal holds, under the pseudonym that the person got first.
+// Only the shard knows the person's pseudonyms in other domains (the aliases). From cluster level 2 on, the directory also
+// links each alias of a flagged person to the first pseudonym, so that the flags still cover the alias after the shard is lost.
 
 // LinksAllowed reports whether the cluster can have links.
 func LinksAllowed(view *directory.View) bool {
