@@ -11,6 +11,7 @@ import (
 	mathrand "math/rand/v2"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
 	"sync"
@@ -192,7 +193,9 @@ func (c *Client) open(ctx context.Context, to *endpoint, call *call, inUse *sync
 func (e *endpoint) roundTrip(req *http.Request) (*http.Response, error) {
 	id := rand.Text() // not Config.Rand, which two clients may have seeded alike
 	req.Header.Set(httpspec.RequestIDHeader, id)
-	resp, err := e.transport.RoundTrip(req)
+	var conn net.Conn
+	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn }}
+	resp, err := e.transport.RoundTrip(req.WithContext(httptrace.WithClientTrace(req.Context(), trace)))
 	if err != nil {
 		if errors.Is(req.Context().Err(), context.DeadlineExceeded) {
 			e.closeIdle() // if the machine is unreachable, each idle connection would make another call time out
@@ -200,6 +203,9 @@ func (e *endpoint) roundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if echo := resp.Header.Get(httpspec.RequestIDHeader); echo != "" && echo != id {
+		if conn != nil {
+			conn.Close() // since Go 1.27, closing the body drains it in the background, and the connection is used again
+		}
 		resp.Body.Close()
 		e.closeIdle() // after an answer without a body, this connection is idle already
 		return nil, errWrongAnswer
