@@ -344,10 +344,7 @@ func TestALeaseIsRefusedToWhoIsFarBehind(t *testing.T) {
 		h := newTestCluster(t, 2, 1, nil)
 		name, _ := h.leaderOf(0)
 		n := h.node(name)
-		m, _ := n.groups.Group(1).Lead()
-		if m == nil {
-			t.Skip("the lead has moved")
-		}
+		m := n.groups.Group(1).Member()
 		for serial := uint64(1); m.GrantIndex() <= maxLeaseLag; serial++ {
 			if err := n.depositWithRetry(t.Context(), 0, serial, "value"); err != nil {
 				t.Fatal(err)
