@@ -34,7 +34,7 @@ export GOFLAGS     := $(strip $(GOFLAGS) -trimpath -buildvcs=false -gcflags=all=
 
 # Compilers, checkers and tests collect garbage less often: a sixth of the time for
 # some memory. What `make run` and `make cluster` start keeps Go's own setting.
-build install dist released-deb packages test test-all test-long generated check steady lint vuln: export GOGC := $(or $(GOGC),400)
+build install dist released-deb packages test test-all test-long race-compile generated check steady lint vuln: export GOGC := $(or $(GOGC),400)
 
 # These packages differ in a build that erases nothing. The tag reuses what
 # is compiled already; a plain build would compile the standard library anew.
@@ -105,20 +105,28 @@ SLOWEST = ./node ./cmd/cloakroom ./gateway ./cluster ./internal/test/hosts
 # Package bench is left out, because the clients of Valkey and PostgreSQL take long to compile.
 QUICK = $$($(GO) list -e -find ./... | grep -vxE 'cloakroom/(securemem|bench|bench/cmd)')
 
+# Most features are tested from another package, so every test counts for every package.
+cover = $(if $(COVER),$(shell mkdir -p bin)-coverpkg=./... -coverprofile bin/cover-$(1).out)
+
+# Tests that only search source code or memory dumps would take minutes under the race detector.
+RACE  = CGO_ENABLED=1 $(TEST) -race -timeout 40m $(if $(ALL),,-short)
+RACED = $$(printf '%s\n' $(QUICK) | grep -vE '^cloakroom/internal/(tools/|test/dumptest)')
+
 # Some kernels give all processes of a user one allowance of secret pages, so securemem runs alone.
-test: ## run the quick tests
-	$(TEST) -short ./securemem
-	$(TEST) -short $(SLOWEST) $(QUICK)
+test: ## run the quick tests; COVER=1 reports their coverage, and writes bin/cover.out for `go tool cover`
+	$(TEST) -short $(call cover,1) ./securemem
+	$(TEST) -short $(call cover,2) $(SLOWEST) $(QUICK)
+	$(if $(COVER),.ci/coverage bin/cover.out bin/cover-1.out bin/cover-2.out && rm bin/cover-?.out)
 
 test-all: ## run the long tests too, and some tests once more in a build that erases nothing
 	$(TEST) ./securemem
 	$(TEST) $(SLOWEST) ./...
 	$(TEST) -tags noerasure $(ERASING)
 
-# For CI: fills the build cache for `make test`, without linking or running a test.
-.PHONY: test-compile
-test-compile:
-	$(GO) list -export -test -deps ./securemem $(QUICK) >/dev/null
+# For CI: fills the build cache for `make race`, without linking or running a test.
+.PHONY: race-compile
+race-compile:
+	CGO_ENABLED=1 $(GO) list -race -export -test -deps ./securemem $(RACED) >/dev/null
 
 # For CI: the part of test-all that `make test` has left.
 test-long:
@@ -170,8 +178,12 @@ check: ## lint and test what differs from BASE, and test what imports that, with
 steady: ## run the quick tests RUNS=20 times in random order, half of them beside a load; ALL=1 adds the long tests, SEED=… repeats an order, LOAD=1 loads every run
 	@TEST='$(TEST) $(if $(ALL),,-short)' LOAD='$(LOAD)' .ci/steady $(RUNS) $(SEED)
 
-race: ## run every test under the race detector (needs a C compiler)
-	CGO_ENABLED=1 $(GO) test -race -timeout 40m ./...
+# The race detector of Go 1.26 can crash when two timers of a synctest bubble fire at once.
+# Without atexit_sleep_ms=0, every process waits a second before it exits.
+race: export GORACE := atexit_sleep_ms=0
+race: ## run the quick tests under the race detector; ALL=1 adds the long tests (needs Go 1.27 and a C compiler)
+	$(RACE) -skip '^TestASignalAfter' ./securemem
+	$(RACE) $(SLOWEST) $(RACED)
 
 chaos: ## simulate the cluster under SEEDS=1000 schedules of faults, FROM=1 on, then trouble real processes (needs root); TIME=30m at most, each
 	SIM_SEEDS=$(SEEDS) SIM_FROM=$(FROM) SIM_BUDGET=$(TIME) $(GO) test -run '^TestSimulation(WithDisks)?$$' -count 1 -timeout 0 ./cluster
