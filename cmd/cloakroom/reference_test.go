@@ -33,7 +33,8 @@ var audiences = []struct{ title, commands string }{
 const referenceHead = "# All commands\n\n" +
 	"Generated from the code (`go test ./cmd/cloakroom -run TestReference -update`): do not edit it here.\n\n" +
 	"`cloakroom COMMAND --help` describes a command and its flags. The exit codes are 0 (done), 1 (failed, or the\n" +
-	"outcome is unknown), 2 (wrong usage) and 3 (not now: try again later).\n"
+	"outcome is unknown), 2 (wrong usage) and 3 (not now: try again later).\n\n" +
+	"The program `cloakroom-node` is `cloakroom node run` on its own, and takes the same flags.\n"
 
 // reference returns the text of docs/reference/commands.md.
 func reference(t *testing.T, root *cobra.Command) string {

@@ -185,7 +185,6 @@ groups:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 14 days, or has expired."
           runbook: docs/operate/alerts.md#cloakroomcertificateends
 
-      # This also fires for a cluster that has never had a backup.
       - alert: CloakroomAuditLogNearLimit
         expr: cloakroom_audit_near_limit == 1
         for: 10m
@@ -204,6 +203,7 @@ groups:
           summary: "Cluster {{ $labels.cluster }} has changes that should have been backed up by now."
           runbook: docs/operate/alerts.md#cloakroombackupoverdue
 
+      # This also fires for a cluster that has never had a backup.
       - alert: CloakroomBackupOld
         expr: time() - max by (job, cluster) (cloakroom_backup_timestamp_seconds{kind="full"}) > 26 * 3600
         for: 10m

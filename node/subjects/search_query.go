@@ -26,7 +26,7 @@ const (
 )
 
 var (
-	errFewCharacters = problem.Malformed("contains needs at least 2 characters, without spaces and accents, or one such as 王 or 김")
+	errFewCharacters = problem.Malformed("contains needs at least 2 characters, not counting spaces and accents, or one such as 王 or 김")
 	errPunctuation   = problem.Malformed("contains has only punctuation")
 	errFieldsLevel   = cloakroom.Because(cloakroom.ErrConflict, "a search in several fields needs level 3: an operator runs 'cloakroom settings set level 3'")
 )
