@@ -143,7 +143,8 @@ func runDumpChild(t *testing.T, leak bool) {
 	t.Log(len(leaked))
 }
 
-// invertedStreamKey derives what age encrypts the chunks with.
+// invertedStreamKey derives the key with which age encrypts the chunks. It takes and returns keys with all bits flipped,
+// so that the search of the memory dump does not find the test's own copies.
 func invertedStreamKey(invertedFileKey, nonce []byte) []byte {
 	out := make([]byte, 32)
 	securemem.Do(func() {

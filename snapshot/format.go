@@ -75,7 +75,7 @@ var (
 type Origin struct {
 	Cluster    [16]byte
 	Group      uint32 // 0 the directory, 1+n shard n
-	Generation uint32 // generation of the group, from 1
+	Generation uint32 // starts at 1, and grows whenever the group starts over, as after a restore
 	Index      uint64 // index of the last log entry in the state
 	Term       uint64 // term of that entry
 }

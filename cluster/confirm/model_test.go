@@ -25,7 +25,7 @@ const (
 	noHazard     hazard = iota
 	sameIdentity        // a replica that lost its memory comes back under its old name
 	oldVoters           // Led returns the configuration from two changes ago
-	ownTerm             // the leader trusts its flag instead of its term
+	ownTerm             // the leader counts its own vote without checking that its term is still current
 	remembered          // a voter answers with the state that it had at the previous question
 )
 

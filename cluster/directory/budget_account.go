@@ -20,7 +20,8 @@ type account struct {
 	counts  map[string]nodeCount // counts by holder and windows; from cluster level 2 on
 }
 
-// slice reserves capacity in every window for people whom a node has not reported yet.
+// slice is a part of a budget that is reserved for one node, which may serve that many people before it reports them
+// to the directory. The reservation counts against each of the account's budgets.
 type slice struct {
 	Seq    uint64 `json:"seq"` // sequence number of the holder's latest claim; 0: there is no holder
 	People int    `json:"people"`

@@ -207,7 +207,7 @@ func TestSchemaStrandsNoValues(t *testing.T) {
 		"more purposes":     {[]Field{change(func(f *Field) { f.Purposes = []string{"mail", "ads"} })}, ""},
 		"other purposes":    {[]Field{change(func(f *Field) { f.Purposes = []string{"ads"} })}, "beside the old ones"},
 		"any purpose":       {[]Field{change(func(f *Field) { f.Purposes = nil })}, ""},
-		"a shorter stay":    {[]Field{change(func(f *Field) { f.MaxRetention = 1 })}, ""}, // applies only to later writes
+		"a shorter stay":    {[]Field{change(func(f *Field) { f.MaxRetention = 1 })}, ""}, // may affect stored values too
 		"retired by name":   {nil, ""},
 		"a retired number":  {[]Field{wide, {Number: 3, Name: "anew", Type: Text}}, "without a number"},
 		"a retired name":    {[]Field{wide, {Name: "old", Type: Date}}, ""},

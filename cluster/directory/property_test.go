@@ -234,7 +234,8 @@ func TestRandomHistoriesKeepTheInvariants(t *testing.T) {
 	})
 }
 
-// Every step may be sent twice. The second time, it is reported as already done.
+// Every command except Init and NextSealing may be sent twice. If it succeeded the first time, the repeat is reported
+// as already done. Otherwise the repeat gets the same result code.
 func TestRepeatedStepsAreDoneAlready(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)

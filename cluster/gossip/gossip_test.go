@@ -39,7 +39,7 @@ func newRig(t *testing.T) *rig {
 	return &rig{t: t, cut: map[string]bool{}, heard: map[string]int{}}
 }
 
-// member is a member that gossips.
+// member is one node of a test: a running Gossip with its listener, its log and its open connections.
 type member struct {
 	*Gossip
 	self     Member

@@ -21,7 +21,7 @@ type Peer struct {
 	Node, Incarnation string
 	Admitted          bool
 	Waiting           bool   // the peer has the certificate of a node awaiting admission, and cannot be called
-	Boot              uint64 // the boot number that it claims; 0: it has no data folder
+	Boot              uint64 // its claimed boot number, which grows at each start and while it runs; 0: no data folder
 	// Key is the digest of its TLS key; see [KeyOf].
 	Key [32]byte
 	// Bound is a TLS exporter value: both ends of this connection have it, and no other connection does.

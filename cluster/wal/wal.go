@@ -274,7 +274,8 @@ func (s *Store) retire(reason error) error {
 	return reason
 }
 
-// Close makes the mark durable and closes the files. It must not run concurrently with other methods.
+// Close saves the mark, which is the position up to which the log is known to be durable, and closes the files.
+// It must not run concurrently with other methods.
 func (s *Store) Close() error {
 	s.mark.halt()
 	var err error

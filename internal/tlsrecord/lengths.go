@@ -40,8 +40,9 @@ const (
 	// drift is how many bytes a buffer's capacity may exceed its size class.
 	drift = 46
 
-	// smallWrite is the length up to which a write without values need not be split. Any buffer
-	// that such a write leaves is too short to endanger a write of a safe length.
+	// smallWrite is the length up to which a write without values need not be split. Such a write may leave a
+	// buffer of an unexpected capacity in the pool of crypto/tls. But that buffer is too short for any write with
+	// values (see [Safe]), so it is replaced before they are copied into it.
 	smallWrite = 512 - header - growth
 	// smallWriteTLS12 is smallWrite for TLS 1.2, whose records grow by at most 57 bytes.
 	smallWriteTLS12 = 512 - 57

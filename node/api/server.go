@@ -256,7 +256,8 @@ func (s *Server) wrap(raw net.Conn) (*conn, net.Conn) {
 		c.Conn = c.socket
 		return c, c
 	}
-	c.records = &tlsrecord.Reader{Conn: c.socket, OnRecord: c.requestStarted} // reads ahead by itself
+	// The Reader passes on one TLS record at a time. It buffers its input, so that costs no extra system calls.
+	c.records = &tlsrecord.Reader{Conn: c.socket, OnRecord: c.requestStarted}
 	secure := tls.Server(c.records, s.tls)
 	c.Conn = secure
 	return c, secureConn{c, secure}

@@ -354,8 +354,8 @@ func (r *read) markPresent() {
 	}
 }
 
-// markSubject is markPresent for a read of one subject. The subject record in the last column decides whether
-// the subject exists.
+// markSubject finishes a read of one subject: it drops the records that the caller may not see, and marks the subject as
+// present if it exists. That depends not on its fields but on its own record, which the read fetches after them.
 func (s *Service) markSubject(ctx context.Context, r *read, req *api.Request) error {
 	r.found = 0
 	if r.states[0] == unreachable {

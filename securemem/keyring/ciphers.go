@@ -53,7 +53,8 @@ func (k *Keyring) TokenCipher(f cloakroom.FieldNumber) (*securemem.Block, error)
 	return k.buildTokenCipher(f)
 }
 
-// MakeTokenCiphers derives the token keys of fields ahead of their first use.
+// MakeTokenCiphers derives the token key of each field ahead of its first use. That key turns a pseudonym into the
+// [cloakroom.Token] under which the field's record is stored.
 func (k *Keyring) MakeTokenCiphers(fields ...cloakroom.FieldNumber) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()

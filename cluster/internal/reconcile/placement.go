@@ -46,8 +46,9 @@ func (rec *Reconciler) reconcilePlacement(ctx context.Context) time.Duration {
 	return immediately
 }
 
-// findBuilt updates rec.built, and returns the delay until the next pass. The directory learns that a
-// replica is built only from its vote, and the second replica of a shard may have to wait for that.
+// findBuilt records in rec.built which replicas of shards with a single voter have caught up, and returns the delay
+// until the next pass. The directory shows that a replica has caught up only once it becomes a voter. But a shard's
+// second replica may not become one until a third is ready too; see [placement.DefersSecondVote].
 func (rec *Reconciler) findBuilt(ctx context.Context, view *directory.View) time.Duration {
 	built, again := map[string]bool{}, onNextEvent
 	for i := range view.Shards {

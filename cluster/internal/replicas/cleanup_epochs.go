@@ -30,7 +30,7 @@ type Epochs struct {
 
 // mark holds applied indexes of a replica.
 type mark struct {
-	clean uint64 // every later entry, and the state from then on, has only the new epoch
+	clean uint64 // after this index, neither the log nor the state holds anything encrypted under an old key epoch
 	last  uint64 // at the previous call of Forget
 }
 

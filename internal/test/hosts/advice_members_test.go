@@ -38,7 +38,8 @@ func TestAdviceForNodesThatAreDown(t *testing.T) {
 	n1.Do("operator", "settings", "set", "cluster.handover_window", "1s")
 	n3.Process().Kill()
 	n1.followStanding("start it; if it is gone for good", func(string) {
-		n1.awaitOutput("n3 (not heard of)", "shards", "list") // by now the handover window has passed
+		// Once this is shown, n3 has been down for longer than cluster.handover_window, so it will need an admission.
+		n1.awaitOutput("n3 (not heard of)", "shards", "list")
 		n3.Start("")
 	})
 	n1.follow(" FINGERPRINT` at another node, with the fingerprint from the log of ", func(string) {

@@ -122,7 +122,7 @@ func (n *Node) awaitHealthy() {
 }
 
 // runAdvice runs the last command that a piece of advice quotes, with more arguments. It repeats the
-// command while that is refused, since a person types more slowly than a dead node falls silent.
+// command while that is refused, because the test may get there before the cluster has noticed that a node is dead.
 func (n *Node) runAdvice(action string, more ...string) {
 	n.fleet.t.Helper()
 	quoted := regexp.MustCompile("`cloakroom ([^`]+)`").FindAllStringSubmatch(action, -1)

@@ -123,7 +123,8 @@ func (v *deriver) sum(h hash.Hash, i int) []byte {
 	return h.Sum(v.buf[:0])
 }
 
-// ErasureVersion returns the version and the key tag for the erasure of id.
+// ErasureVersion returns the new version that the erasure of id carries, and the tag that identifies the request's
+// Idempotency-Key. Both are derived from that key, so a retry gets the same ones. Without a key, the version is random.
 func (wr *Writer) ErasureVersion(req *api.Request, id cloakroom.Pseudonym) (version cloakroom.Version, tag command.KeyTag, err error) {
 	key := wr.idempotency(req, req.Caller.(*access.Caller), "", id)
 	if !key.given {
