@@ -41,7 +41,7 @@ type call struct {
 	run    func(context.Context, *client.Client, *request) (any, error)
 }
 
-// read and change make calls to the operator port, and onAPI moves one to the API port.
+// read and change build a call to the operator port, with and without a result. onAPI directs a call to the API port instead.
 func read[T any](run func(context.Context, *client.Client, *request) (T, error)) call {
 	return call{run: func(ctx context.Context, c *client.Client, r *request) (any, error) { return run(ctx, c, r) }}
 }
@@ -55,7 +55,7 @@ func onAPI(c call) call {
 	return c
 }
 
-// list and byName make calls from methods of the client.
+// list and byName build a call from a method of the client that takes no argument, or a name.
 func list[T any](method func(*client.Client, context.Context) (T, error)) call {
 	return read(func(ctx context.Context, c *client.Client, _ *request) (T, error) { return method(c, ctx) })
 }
@@ -182,7 +182,7 @@ func admitNode(ctx context.Context, c *client.Client, r *request) error {
 	return c.AdmitNode(ctx, r.Name, r.Fingerprint)
 }
 
-// found is the result of a search. It has no value.
+// found is the result of a search. It holds pseudonyms and domains, but no personal value.
 type found struct {
 	Hits     []hit `json:"hits"`
 	Complete bool  `json:"complete"`
@@ -215,7 +215,7 @@ func erase(ctx context.Context, c *client.Client, r *request) (any, error) {
 	return string(receipt), err
 }
 
-// erased reports whether a person was erased. Only then is there a receipt about files, or one to wait for.
+// erased reports whether a person was erased. It asks for the files receipt, which a node refuses for anybody who was not.
 func erased(ctx context.Context, c *client.Client, r *request) (bool, error) {
 	_, _, err := c.FilesReceipt(ctx, r.id)
 	if errors.Is(err, cloakroom.ErrConflict) {

@@ -64,8 +64,8 @@ func (p *pool) client(address int, token client.Token) (c *client.Client, err er
 	return p.clients[key], nil
 }
 
-// do calls use at one node after the other, until one is able to answer. A change that may have
-// been made is not sent to another node.
+// do calls use with the client of one node after the other, until a node is able to answer. A change that may have been made is
+// not sent to another node.
 func (p *pool) do(token client.Token, change bool, use func(*client.Client) error) (first error) {
 	for _, address := range p.order() {
 		c, err := p.client(address, token)

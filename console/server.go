@@ -61,8 +61,8 @@ type Server struct {
 	watcher   watcher
 
 	mu     sync.Mutex
-	code   string // signs one page in
-	secret string // of the page that signed in last
+	code   string // the one-time code in the URL, which a page exchanges for secret
+	secret string // authenticates the calls of the page that signed in last
 }
 
 // ErrNotLoopback refuses an address that other machines could reach.

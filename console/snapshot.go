@@ -177,7 +177,7 @@ func (s *Server) ask(ctx context.Context, address int) (probe.Result, []client.N
 	if p.Operator == nil {
 		var nodes []client.Node
 		if custodian := s.clientWith(address, actions.Custody); custodian != nil {
-			nodes, _ = custodian.Nodes(ctx) // the report says if the node is in trouble
+			nodes, _ = custodian.Nodes(ctx) // on an error, the health report already shows the node's trouble
 		}
 		return result, nodes
 	}
@@ -220,7 +220,7 @@ func (s *Server) askCallers(ctx context.Context, address int, now bool) {
 func (s *Server) clientWith(address int, wanted ...actions.Action) *client.Client {
 	for i, known := range s.watcher.callers {
 		if known.Grant != nil && known.Refused == "" && slices.ContainsFunc(wanted, func(a actions.Action) bool { return slices.Contains(known.Grant.Actions, string(a)) }) {
-			c, _ := s.operators.client(address, s.cfg.Tokens[i].Token) // askCallers has made it
+			c, _ := s.operators.client(address, s.cfg.Tokens[i].Token) // cannot fail: askCallers has already created this client
 			return c
 		}
 	}

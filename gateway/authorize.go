@@ -46,7 +46,7 @@ type attempt struct {
 	ProviderNonce string `json:"provider_nonce"`
 	Repeated      bool   `json:"repeated,omitempty"`
 	Started       int64  `json:"started,omitempty"`
-	BasicScopes   bool   `json:"basic_scopes,omitempty"` // the provider has refused the scope groups
+	BasicScopes   bool   `json:"basic_scopes,omitempty"` // the provider has refused the scope "groups", so ask without it
 }
 
 // oauthError is an error of RFC 6749, sections 4.1.2.1 and 5.2. Its text always comes from the gateway, never from a provider.
@@ -134,7 +134,7 @@ func repeatsParameter(q url.Values) bool {
 	return false
 }
 
-// signIn starts a session without an application's help: for the script, which names a page, or for /me.
+// signIn starts a session without an application's OpenID request. It returns to the page in return_to, or else to /me.
 func (s *Server) signIn(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	app := s.cfg.application(cmp.Or(q.Get("application"), s.cfg.signInApplications()[0].ID))

@@ -13,7 +13,7 @@ import (
 	"cloakroom/client"
 )
 
-// callback handles the provider's answer. If a new request can avoid a fault, it redirects to the provider again, once per fault.
+// callback handles the provider's answer. After some failures it sends the visitor to the provider again, once for each kind.
 func (s *Server) callback(w http.ResponseWriter, r *http.Request) {
 	var a attempt
 	answer := r.URL.Query()
@@ -30,7 +30,8 @@ func (s *Server) callback(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, &a, s.providerFailed(p, errors.New("the answer came to the callback_path of another provider")))
 		return
 	}
-	// Keycloak offers the scopes of all its clients, so it may refuse the one that the gateway has added.
+	// The gateway asks for the scope "groups" if the provider lists it. Keycloak lists the scopes of all its clients, so it may
+	// still refuse it to this one.
 	if answer.Get("error") == "invalid_scope" && len(p.Scopes) == 0 && !a.BasicScopes {
 		p.log.Warn("the provider refused the scopes, so the gateway asks again without groups: set scopes")
 		a.BasicScopes = true
@@ -127,8 +128,8 @@ func (s *Server) admit(ctx context.Context, app *Application, a *attempt, c clai
 
 var errOtherPerson = errors.New("the source is not that of the expected person")
 
-// findPerson finds or creates the person of a source. A renewal, or a request that names somebody, creates nobody:
-// an open tab would otherwise store an erased person again.
+// findPerson finds or creates the person of a source. A silent renewal (prompt=none), or a request that names somebody, creates
+// nobody: an open tab would otherwise store an erased person again.
 func (s *Server) findPerson(ctx context.Context, app *Application, a *attempt, source client.Source) (client.Deposited, error) {
 	writer := s.cluster(roleSignIn, app)
 	if a.Subject != "" || a.prompts("none") {
@@ -154,7 +155,7 @@ func (s *Server) store(ctx context.Context, app *Application, a *attempt, source
 	if err != nil {
 		return person.ID, err
 	}
-	if _, has := stored.Fields[signInField]; !has { // somebody who was imported
+	if _, has := stored.Fields[signInField]; !has { // an imported person lacks this field until the first sign-in
 		values[signInField] = client.Text(noSignOuts)
 	}
 	if len(values) == 0 {

@@ -54,7 +54,8 @@ func (c claims) denies(name string) bool {
 	return c.get(name) != nil && !strings.EqualFold(c.text(name), "true") && c.text(name) != "1"
 }
 
-// withUserinfo adds the claims that the ID token lacks. Userinfo can mark any value as unverified, but only its own as verified.
+// withUserinfo returns the ID token's claims c, plus those that only the UserInfo answer has. That answer can mark any claim as
+// unverified, but as verified only if it does not give another value than the ID token.
 func (c claims) withUserinfo(info claims) claims {
 	all := maps.Clone(info)
 	maps.Copy(all, c)
@@ -131,7 +132,7 @@ func (p *Provider) values(c claims) (fields client.Fields, unverified []string) 
 		case text != "":
 			unverified = append(unverified, field)
 		case isName && emailInText.MatchString(c.text(claim)):
-			fields[field] = client.Null() // release 0.4.0 has stored the address here
+			fields[field] = client.Null() // the claim is an e-mail address: delete the copy that release 0.4.0 may have stored
 		}
 	}
 	return fields, unverified
@@ -139,7 +140,7 @@ func (p *Provider) values(c claims) (fields client.Fields, unverified []string) 
 
 var emailInText = regexp.MustCompile(`\S@\S`)
 
-// name returns a claim, or the best substitute if the claim is "name". It never returns an address, which fewer readers may see.
+// name returns a claim, or the best substitute if it is "name". It never returns an e-mail address, which fewer people may read.
 func (c claims) name(claim string) string {
 	text := func(claim string) string {
 		if emailInText.MatchString(c.text(claim)) {

@@ -191,7 +191,7 @@ func isLocal(host string) bool {
 	return strings.HasSuffix("."+strings.ToLower(host), ".localhost") || net.ParseIP(host).IsLoopback()
 }
 
-// parseURL returns nil unless text is an absolute address to which a secret may go.
+// parseURL returns nil unless text is a URL that may receive a secret: https, or http on this machine, with no user or fragment.
 func parseURL(text string) *url.URL {
 	u, err := url.Parse(text)
 	if err != nil || u.Hostname() == "" || u.User != nil || strings.ContainsFunc(text, func(r rune) bool { return r == '#' || r <= ' ' || r > '~' }) {

@@ -146,7 +146,7 @@ func (k *key) derive(use string) []byte {
 	return must(hkdf.Key(sha256.New, k.Secret, nil, "cloakroom gateway 1 "+use, 32))
 }
 
-// encryption has no limit on the number of messages, unlike GCM with random nonces. Any visitor can trigger an encryption.
+// encryption is not GCM, whose random nonces limit the number of messages per key. Any visitor can trigger an encryption.
 const encryption = jose.A128CBC_HS256
 
 // encrypt returns a JWT with the claims, which only gateways can read.

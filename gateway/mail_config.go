@@ -135,7 +135,7 @@ func (c *Config) checkAddress(key, text string) mail.Address {
 	return *parsed
 }
 
-// namesRule returns the rule that says what a recipient may see of other people, or nil. The relay knows no groups.
+// namesRule returns the first rule that lets anybody signed in read names, or nil. Rules for groups do not apply to mail.
 func (c *Config) namesRule() *Reader {
 	return find(c.Readers, func(r *Reader) bool { return r.Who.Word == "signed-in" && slices.Contains(r.Fields, c.Mail.NameField) })
 }
@@ -151,7 +151,7 @@ func (c *Config) mailPrincipals() (list []Principal) {
 			p.key = fmt.Sprintf("mail.senders[%d]", i)
 			list = append(list, p)
 		}
-		// Each gateway counts mails by itself. The budget also holds across gateways and restarts.
+		// Each gateway enforces s.Rate by itself. As a budget in the cluster, it also holds across gateways and restarts.
 		add(s.role(), client.Grant{Actions: []string{"resolve"}, Fields: union(nil, c.Mail.AddressField, c.Mail.NameField), Purposes: []string{s.Purpose},
 			Budgets: []string{s.Rate}, RequireActor: true})
 		if s == find(c.Mail.Senders, func(other *Sender) bool { return other.Application == s.Application && other.OtherPeople == "true" }) {

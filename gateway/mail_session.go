@@ -49,7 +49,7 @@ type mailSession struct {
 	usedPool   bool
 }
 
-// Mail chooses the sender. An application with only one may name any address.
+// Mail picks the configured sender whose address is from. An application that has only one sender may give any address.
 func (s *mailSession) Mail(from string, _ *smtp.MailOptions) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -151,7 +151,8 @@ func (s *mailSession) send(template *mailtemplate.Template, id cloakroom.Pseudon
 	})
 }
 
-// lookUp reads linearizably, because the first mail often follows a sign-up at once. The application is the actor.
+// lookUp returns a recipient's real address and name, with the application as the actor. It reads linearizably, because the first
+// mail often follows a sign-up at once.
 func (s *mailSession) lookUp(id cloakroom.Pseudonym) (to mail.Address, _ *smtp.SMTPError) {
 	cfg := s.relay.cfg.Mail
 	query := client.Query{Fields: []string{cfg.AddressField, cfg.NameField}, Level: cloakroom.Linearizable}
@@ -208,7 +209,7 @@ func (s *mailSession) resolve(role, actor string, ids []cloakroom.Pseudonym, que
 	return result, nil
 }
 
-// count counts and logs a refusal, because many applications drop it.
+// count adds a refusal to the metrics and the log, because many applications ignore SMTP errors.
 func (s *mailSession) count(refusal *smtp.SMTPError) *smtp.SMTPError {
 	outcome := "refused"
 	if refusal.Temporary() {

@@ -30,7 +30,7 @@ func (s *mailSession) deliver(to string, write func(w io.Writer, sevenBit bool) 
 	}()
 	options := &smtp.MailOptions{UTF8: !isASCII(to)}
 	if s.upstream != nil && s.upstream.Mail(envelope(s.sender.bounces.Address), options) != nil {
-		s.hangUp(false) // the upstream may have closed it meanwhile
+		s.hangUp(false) // the upstream may have closed the idle connection, so make a new one
 	}
 	if s.upstream == nil {
 		var err error

@@ -78,7 +78,7 @@ func (s *Server) me(w http.ResponseWriter, r *http.Request) {
 	s.render(w, http.StatusOK, page{SignIn: apps})
 }
 
-// ownPage checks a session, and returns its page with the fields of the rules self, in their order.
+// ownPage checks a session, and returns the page /me with the fields that the "self" rules allow, in the order of the rules.
 func (s *Server) ownPage(r *http.Request, app *Application, session *session) (p page, _ error) {
 	if err := s.checkSession(r.Context(), session); err != nil {
 		return p, err

@@ -17,7 +17,7 @@ const (
 	signInPurpose = "sign-in"
 )
 
-// The roles of the gateway's own principals. Each rule of readers is a further role.
+// The roles of the gateway's own principals. Each rule in the section `readers` is a further role, under the rule's name.
 const (
 	roleSchema  = "schema"
 	roleCodes   = "codes"
@@ -26,7 +26,7 @@ const (
 	roleErase   = "erase"
 	roleEdit    = "edit"
 
-	whole = " whole" // suffix of a role; it names the role's client that does not use partial_budget
+	whole = " whole" // appended to a role: its client that fails a read over budget, instead of answering a part
 )
 
 // Principal is one of the principals with which the gateway calls the cluster.

@@ -16,10 +16,10 @@ type fieldSet uint64
 
 const _ fieldSet = 1<<cloakroom.MaxFields - 1 // compiles only while the fields of any request fit
 
-// readings is the progress of one resolve through the rules.
+// readings tracks one resolve request while the reader rules are tried in turn: which fields of each person are still open.
 type readings struct {
 	fields []string  // of the request, sorted and each once
-	list   []reading // a person has one for each spelling of their id
+	list   []reading // one for each id as the request spelt it, so a person may have several
 	seen   map[string]bool
 }
 
@@ -28,7 +28,7 @@ type reading struct {
 	id       cloakroom.Pseudonym
 	values   client.Fields // nil until a rule has found the person
 	wanted   fieldSet      // the fields that no rule has answered yet
-	// These are the fields that a rule could not answer. They matter only while they are wanted.
+	// The fields that a rule could not answer, by cause. They count only if no later rule answers them.
 	overBudget, unavailable fieldSet
 }
 

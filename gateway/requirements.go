@@ -20,7 +20,7 @@ type claimRequest struct {
 	Values    []string `json:"values,omitempty"`
 }
 
-// readClaimsParameter takes the requests that concern the sign-in itself. Other claims are the same for every request.
+// readClaimsParameter reads the requests for acr, sub and auth_time from the OpenID parameter "claims". It ignores the rest.
 func (a *attempt) readClaimsParameter(text string) *oauthError {
 	var request struct {
 		IDToken json.RawMessage `json:"id_token"`
@@ -47,8 +47,8 @@ func (a *attempt) readClaimsParameter(text string) *oauthError {
 
 var idInText = regexp.MustCompile(`ck[a-z2-7]{26}|[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}`)
 
-// readLoginHint does not pass markers, e-mail aliases or pseudonyms to the provider, which could link them to
-// the person. In a renewal, where the visitor cannot choose an account, the gateway enforces such a hint itself.
+// readLoginHint keeps a hint with a marker, e-mail alias or pseudonym from the provider, which could link it to the person. With
+// prompt=none, where the visitor cannot choose an account, the gateway itself admits only the hinted person.
 func (a *attempt) readLoginHint(hint string) {
 	found := idInText.FindString(strings.ToLower(hint))
 	if found == "" {
@@ -65,7 +65,7 @@ func (a *attempt) passedOn() url.Values {
 	q := nonEmpty(map[string]string{"prompt": a.Prompt, "max_age": a.MaxAge, "ui_locales": a.Locales, "display": a.Display,
 		"acr_values": a.ACRValues, "login_hint": a.LoginHint})
 	wanted := map[string]claimRequest{}
-	if a.MaxAge != "" || a.WantsAuthTime { // for Google, max_age alone does not bring it
+	if a.MaxAge != "" || a.WantsAuthTime { // Google does not send auth_time for max_age alone
 		wanted["auth_time"] = claimRequest{Essential: true}
 	}
 	if a.NeedsACR {

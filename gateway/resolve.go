@@ -158,7 +158,7 @@ func (s *Server) read(ctx context.Context, session *session, people *readings, r
 	ctx = client.WithActor(ctx, session.Person.String())
 	query := client.Query{Form: req.Form}
 	if s.now().Unix()-session.Started <= staleSeconds {
-		query.Level = cloakroom.Linearizable // so that the first page has the name of this sign-in
+		query.Level = cloakroom.Linearizable // so that the first page shows the name that this sign-in has just stored
 	}
 	covered, answered, failed, suffix := false, false, false, ""
 	if !req.PartialBudget { // a refused request must not use up the budget

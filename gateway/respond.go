@@ -21,7 +21,8 @@ func (s *Server) respond(w http.ResponseWriter, r *http.Request, a *attempt, par
 		return
 	}
 	form := &pageForm{Title: "Return to the application", Button: "Continue", Action: a.RedirectURI, Nonce: rand.Text(), Values: nonEmpty(parameters)}
-	// An application may renew its session in a frame, and may refuse a POST with the Origin null.
+	// Allow the application to frame this page, as a silent renewal does. The Referrer-Policy makes the form's POST carry a real
+	// Origin, because an application may refuse the Origin null.
 	w.Header().Set("Content-Security-Policy", pagePolicy+"; script-src 'nonce-"+form.Nonce+"'; frame-ancestors "+originOf(parseURL(a.RedirectURI)))
 	w.Header().Set("Referrer-Policy", "origin")
 	s.render(w, http.StatusOK, page{Form: form})

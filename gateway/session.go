@@ -100,7 +100,7 @@ func (s *Server) checkSession(ctx context.Context, session *session) error {
 	return nil
 }
 
-// readSignOuts reads linearizably, because another gateway may have just created the person or signed them out.
+// readSignOuts reads signInField, linearizably because another gateway may have just created the person or signed them out.
 func (s *Server) readSignOuts(ctx context.Context, app *Application, person cloakroom.Pseudonym) (client.Found, error) {
 	return s.cluster(roleSession, app).Get(ctx, person, client.Query{Fields: []string{signInField}, Level: cloakroom.Linearizable})
 }
@@ -109,7 +109,7 @@ func signOuts(stored client.Found) []string {
 	return strings.Fields(strings.TrimPrefix(stored.Fields[signInField].Text(), noSignOuts))
 }
 
-// endSessions deletes the browser's session cookies, and tries to record the sign-outs in the cluster, which invalidates copies.
+// endSessions deletes the browser's session cookies, and tries to record the sign-outs in the cluster, so copied cookies fail.
 func (s *Server) endSessions(w http.ResponseWriter, r *http.Request, apps ...*Application) {
 	for _, app := range apps {
 		if session := s.readSession(r, app); session != nil {

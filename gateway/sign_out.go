@@ -33,7 +33,7 @@ func (s *Server) signOut(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	if isPost && r.Header.Get("Sec-Fetch-Site") == "cross-site" { // browsers send the cookies only with a GET
+	if isPost && r.Header.Get("Sec-Fetch-Site") == "cross-site" { // repeat it as a GET: a cross-site POST carries no cookies
 		http.Redirect(w, r, "/sign-out?"+r.Form.Encode(), http.StatusSeeOther)
 		return
 	}

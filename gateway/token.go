@@ -136,8 +136,9 @@ func (s *Server) redeem(r *http.Request) (c code, _ *oauthError) {
 	return c, nil
 }
 
-// spend marks a code as used, and returns [cloakroom.ErrBudgetExceeded] if any gateway has used it before. The code acts as an
-// actor with a budget of one person, and each call reads a new random id. The cluster counts that exactly, and stores no person.
+// spend marks a code as used, and returns [cloakroom.ErrBudgetExceeded] if any gateway has used it before. It resolves a random
+// id with the code as the actor. Each actor's budget is one person, so a second use exceeds it. The cluster counts budgets
+// exactly, so the gateways need no shared list of used codes.
 func (s *Server) spend(ctx context.Context, code string) error {
 	var nobody cloakroom.Pseudonym
 	rand.Read(nobody[:])

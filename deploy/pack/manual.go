@@ -42,7 +42,7 @@ var (
 	relativeLink = regexp.MustCompile(`\]\(([^):#\s]+)[#)]`)
 )
 
-// manual reads the tree's pages and examples. The program in source writes the rest.
+// manual reads the tree's pages and examples. It builds and runs the program in source to get man pages and completions.
 func (r *release) manual(source string) (*manual, error) {
 	m := &manual{pages: folder{}, examples: folder{}, man: folder{}, completions: folder{}}
 	if err := m.read(os.DirFS(r.tree)); err != nil {

@@ -77,8 +77,8 @@ func (r *release) compile(source, pkg, system, arch string) (string, error) {
 	return path, err
 }
 
-// buildEnvironment has the Makefile's settings, so both share the build cache. It
-// overrides the user's, which could turn erasure off or demand a newer processor.
+// buildEnvironment has the Makefile's settings, so both share the build cache. It overrides the user's settings, which could turn
+// off the runtime's wiping of secrets (GOEXPERIMENT=runtimesecret) or demand a newer processor.
 func buildEnvironment(system, arch string) []string {
 	return append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "GOAMD64=v1", "GOARM64=v8.0", "GOFIPS140=off",
 		"GOEXPERIMENT=runtimesecret", "CGO_ENABLED=0", "GOFLAGS=-trimpath -buildvcs=false -gcflags=all=-dwarf=false", "GOWORK=off")

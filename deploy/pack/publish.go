@@ -28,7 +28,7 @@ func publish(out string, files map[string][]byte) error {
 	for _, name := range names {
 		sums = fmt.Appendf(sums, "%x  %s\n", sha256.Sum256(files[name]), name)
 	}
-	// The list comes first: it exposes an interrupted build, and lets the next one clean up.
+	// Write the checksums first. After an interrupted build they fail to verify, and tell the next build which files to delete.
 	if err := os.WriteFile(filepath.Join(out, sumsName), sums, 0o644); err != nil {
 		return err
 	}

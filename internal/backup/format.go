@@ -69,18 +69,18 @@ type Header struct {
 	Level        uint32       `json:"level"`
 	Cluster      directory.ID `json:"cluster"`
 	Lineage      directory.ID `json:"lineage"`
-	Recoveries   uint32       `json:"recoveries"` // the lineage's serial number
+	Recoveries   uint32       `json:"recoveries"` // how many recoveries and restores the directory has had
 	Created      int64        `json:"created_ms"` // the backup has every change that was acknowledged before
-	Began        uint64       `json:"began"`      // the directory's epoch then
+	Began        uint64       `json:"began"`      // the directory's epoch when the backup began
 	Shards       int          `json:"shards"`     // 0 in a backup of the directory alone
 	Audit        bool         `json:"audit"`
 	SinglePerson bool         `json:"single_person"`
 
 	// Release 0.3.0 neither writes nor reads the members below.
 
-	Restarts     uint64 `json:"restarts,omitempty"`   // [directory.View.Restarts]
+	Restarts     uint64 `json:"restarts,omitempty"`   // how often any shard has begun a new generation
 	Loss         bool   `json:"loss,omitempty"`       // a shard has a loss that nobody has accepted
-	UnknownSince int64  `json:"unknown_ms,omitempty"` // [directory.Restore.Known] of a restore that nobody has accepted
+	UnknownSince int64  `json:"unknown_ms,omitempty"` // after an unaccepted restore: erasures since then are unknown
 }
 
 // NewHeader describes a backup with shards that begins at a time in Unix milliseconds.
@@ -102,8 +102,8 @@ type Manifest struct {
 	Oldest  cloakroom.Epoch `json:"oldest_epoch"`
 	Highest cloakroom.Epoch `json:"highest_epoch"`
 
-	// Indexes is [directory.Backup.Indexes]. Overwrites counts the writes to stored people that the node has
-	// applied in that Incarnation. 0.4.0 neither writes nor reads these three.
+	// Indexes has, for each group, a log index up to which the backup has every entry. Overwrites counts the writes to stored people
+	// that the node has applied in that Incarnation. 0.4.0 neither writes nor reads these three.
 	Indexes     []uint64 `json:"indexes,omitempty"`
 	Overwrites  uint64   `json:"overwrites,omitempty"`
 	Incarnation string   `json:"incarnation,omitempty"`

@@ -138,7 +138,7 @@ func Skim(r io.ReadSeeker) (*Archive, error) {
 	return a.result(src.err, err)
 }
 
-// result returns a, or the failure of the source, or the error of this package that err stands for.
+// result returns a, or else failure (an I/O error of the source), or else err translated into an error of this package.
 func (a *Archive) result(failure, err error) (*Archive, error) {
 	switch {
 	case failure != nil:

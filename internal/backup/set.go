@@ -163,7 +163,7 @@ func NewSetBefore(files []*Archive, t time.Time) (*Set, error) {
 	return s, nil
 }
 
-// Directories returns the newest backup of each lineage. Its ledger has every row of the older ones.
+// Directories returns the newest backup of each lineage. Its list of erasures includes those of the lineage's older backups.
 func (s *Set) Directories() []*Archive {
 	return slices.CompactFunc(slices.Clone(s.Files), (*Archive).SameLineage)
 }
@@ -176,7 +176,7 @@ func (s *Set) Audit() *Archive {
 	return nil
 }
 
-// OlderKeyrings returns the keyring files whose epochs a restore adds to the newest.
+// OlderKeyrings returns the keyring files of older backups with key epochs that the restore needs and the newest backup lacks.
 func (s *Set) OlderKeyrings() (files [][]byte) {
 	for _, f := range s.olderKeys() {
 		files = append(files, f.Keyring)

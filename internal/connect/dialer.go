@@ -96,7 +96,7 @@ func (d *Dialer) APIForEachNode(options ...func(*client.Config)) ([]*client.Clie
 	return d.apiClients(len(nodeAddresses(Host(d.Addr))), options)
 }
 
-// apiClients returns a client for each address of a list, or named clients for a name.
+// apiClients returns a client for each address in --addr. If --addr is one DNS name, named says how many nodes it stands for.
 func (d *Dialer) apiClients(named int, options []func(*client.Config)) (nodes []*client.Client, _ error) {
 	var token client.Token
 	if d.TokenFile != "" {

@@ -82,7 +82,7 @@ func ReadKnown() (*KnownServers, error) {
 // be a node of this machine, or have a certificate for that address from a known cluster. If addr is a DNS
 // name for several nodes, Peer accepts every node that has a certificate for it from the same cluster.
 func (k *KnownServers) Peer(addr, given string) func(node, cluster string) error {
-	several := false // remembered for the time when the name servers fail
+	several := false // addr is a DNS name for several nodes; remembered in case a later lookup fails
 	return func(node, cluster string) error {
 		k.mu.Lock()
 		defer k.mu.Unlock()
@@ -106,7 +106,7 @@ func (k *KnownServers) Peer(addr, given string) func(node, cluster string) error
 		case cluster == "" || !k.hasCluster(cluster):
 			return client.Pin(addr, "")(node, cluster)
 		}
-		if cluster == "" && node == before.Node { // its certificate is expired, or names another host
+		if cluster == "" && node == before.Node { // the same node, but its certificate is expired or names another host
 			met.Cluster = before.Cluster
 		}
 		if met == before {

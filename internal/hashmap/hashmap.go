@@ -139,7 +139,7 @@ func (m *Map) DeleteFunc(i int, del func(value byte) bool) {
 // rebuild replaces table i by a copy of another size. Readers may still be using the former one.
 func (m *Map) rebuild(i, buckets int, del func(value byte) bool) *table {
 	t := make(table, buckets)
-	clear(t) // a fresh page that is read first faults twice
+	clear(t) // touch the pages by writing: a fresh page that is read first faults again on the first write
 	m.used[i] = 0
 	if old := m.tables[i].Load(); old != nil {
 		for b := range *old {

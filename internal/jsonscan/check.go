@@ -5,7 +5,7 @@ import "cmp"
 // Result is the result of [Check].
 type Result uint8
 
-// The verdicts.
+// The results of [Check].
 const (
 	Valid    Result = iota
 	Invalid         // wrong syntax or encoding

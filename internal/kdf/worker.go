@@ -172,7 +172,7 @@ func getWorker(priority string) (*worker, error) {
 			return w, nil
 		}
 	}
-	if len(workers.idle) > 0 { // it has the other priority, and the memory budget has no room for both
+	if len(workers.idle) > 0 { // the idle worker has the other priority, and the memory budget has no room for both
 		workers.idle[0].expiry.Stop()
 		workers.idle[0].stop()
 		workers.idle = slices.Delete(workers.idle, 0, 1)

@@ -31,11 +31,11 @@ func KnownRegion(region string) bool { return phonenumbers.GetSupportedRegions()
 
 // plan holds the dialling rules of a region. For an unknown region, only exit is set.
 type plan struct {
-	code, trunk   string         // such as 49 and 0
+	code, trunk   string         // the country code and the prefix of national calls, such as 49 and 0
 	exit          *regexp.Regexp // what people dial instead of the plus sign; 00 counts everywhere
 	prefix        *regexp.Regexp // the trunk prefix, and what else the international form replaces
 	replacement   []byte
-	valid, noZero *regexp.Regexp // the numbers after the country code, and those that people write without prefix
+	valid, noZero *regexp.Regexp // match the digits after the country code: all valid ones, and those accepted without a prefix
 }
 
 var plans = sync.OnceValue(func() map[string]func() *plan {
@@ -75,7 +75,7 @@ func newPlan(m *phonenumbers.PhoneMetadata, all []*phonenumbers.PhoneMetadata) *
 	p.valid = compile(strings.Join(valid, "|"), "$")
 	p.noZero = p.valid
 	if usual := phonenumbers.Format(phonenumbers.GetExampleNumber(m.GetId()), phonenumbers.NATIONAL); p.trunk != "" && strings.TrimPrefix(usual, "(")[0] == '0' {
-		p.noZero = compile(m.GetMobile().GetNationalNumberPattern(), "$") // without the 0, others may lack their area code or +
+		p.noZero = compile(m.GetMobile().GetNationalNumberPattern(), "$") // without the 0, a landline may lack its area code or the +
 	}
 	return p
 }
@@ -184,7 +184,7 @@ type Part struct {
 	Unclear       bool   // the text has a number that may be stored in another form
 }
 
-// someNumber matches a prefix, or a long number, in other text.
+// someNumber finds a phone number within other text: a + or 0 before a digit, or a long run of digits and separators.
 var someNumber = regexp.MustCompile(`(^|[ (:.])[+0]\d|(^|[ (])\d[\d ()./-]{6}`)
 
 // ParsePart reads a number or a piece of one.

@@ -9,7 +9,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// setText puts text into a slot, unless the text means no value.
+// setText puts text into a slot. For \N and the texts in Config.Null it leaves the slot without a value.
 func (m *mapping) setText(s *slot, text []byte) {
 	s.value, s.raw, s.bad = text, false, ""
 	if string(text) == `\N` {

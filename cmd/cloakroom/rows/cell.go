@@ -9,11 +9,11 @@ import (
 	"unicode/utf8"
 )
 
-// PseudonymColumn names the pseudonyms in a map and in an export.
+// PseudonymColumn is the name of the column of pseudonyms, in an export and in the map file that an import writes.
 const PseudonymColumn = "pseudonym"
 
 var (
-	// notText matches numbers, times and truth values, which get no apostrophe.
+	// notText matches numbers, times, truth values, nulls and JSON, before which exporting programs put no apostrophe.
 	notText = regexp.MustCompile(`^([-+]?\d[-+\d.,:/ TZ]*|(?i:true|false|null)|\\N|[\[{].*[\]}])$`)
 	// elided matches names such as 't Hooft and 's-Gravesande.
 	elided = regexp.MustCompile(`^'(?i:[tsn])[ -]`)

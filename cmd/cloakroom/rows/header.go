@@ -62,7 +62,7 @@ func (cfg *Config) findHeader(src records) (best header) {
 	return best
 }
 
-// find returns the indexes of the columns with that name. Exact matches win over folded ones.
+// find returns the indexes of the columns with that name. If none matches exactly, it compares the names after [Fold].
 func (h *header) find(name string) []int {
 	var exact, similar []int
 	folded := Fold(name)

@@ -8,8 +8,8 @@ const reasonOtherHeader = "belongs to a second header with other columns: import
 type laterHeaders struct {
 	names  []string        // of the first header, folded
 	known  map[string]bool // the same as a set
-	ends   [256][256]bool  // their first and last bytes, which rule out most rows quickly
-	needed string          // a header must have this name; the rows of a form may repeat the names of check boxes
+	ends   [256][256]bool  // by first and last byte of each name; rules out most rows quickly
+	needed string          // a header must have this name, because a form's data rows may repeat the names of its check boxes
 	other  bool            // the latest header differs from the first
 }
 

@@ -88,7 +88,7 @@ func (s *sheet) fault(column int) string {
 	switch {
 	case column >= len(s.row):
 		return ""
-	case s.row[column].Error && !isCellError(s.row[column].Text): // the usual ones are handled as in CSV
+	case s.row[column].Error && !isCellError(s.row[column].Text): // table.setCell detects the usual errors, as it does in CSV
 		return reasonCellError
 	}
 	return s.row[column].Fault

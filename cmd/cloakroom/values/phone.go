@@ -107,7 +107,7 @@ func isTwoNumbers(text string, number *phonenumbers.PhoneNumber) bool {
 	return false
 }
 
-// lacksPrefix reports whether digits may have lost a + or be a local number.
+// lacksPrefix reports whether digits are ambiguous: an international number without its +, or one without its area code.
 func lacksPrefix(digits string, number *phonenumbers.PhoneNumber) bool {
 	if digits[0] == '0' || digits != phonenumbers.GetNationalSignificantNumber(number) {
 		return false

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// WarnOfFilter prints an error of Memory.CheckFilter as a warning, for commands without a log.
+// WarnOfFilter warns that a seccomp filter lets root read the keys, if filtered is not nil. It is for commands without a log.
 func WarnOfFilter(w io.Writer, filtered error) {
 	if filtered != nil {
 		fmt.Fprintf(w, "cloakroom: warning: root can read the keys in memory, because %v.\n", filtered)

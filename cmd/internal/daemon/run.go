@@ -213,7 +213,7 @@ func (s *server) shutdown() error {
 	})
 	lost := s.node.AwaitOthers(context.Background())
 	waiting.Stop()
-	standsAlone := s.flags.Ready != nil && connect.IsLoopback(s.file.Cluster.Listen) // the single node of `up` is always needed
+	standsAlone := s.flags.Ready != nil && connect.IsLoopback(s.file.Cluster.Listen) // no warning for the only node of `up`
 	if len(lost) > 0 && !standsAlone {
 		s.log.Warn("node stops though it is needed", "reasons", strings.Join(lost, "; "))
 	}

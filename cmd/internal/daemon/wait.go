@@ -71,7 +71,7 @@ func (s *server) answerProbes() (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	listeners.api.Close() // callers go to another node
+	listeners.api.Close() // refuse connections, so that callers try another node
 	fingerprints, local := s.newFingerprintFile(), map[string]connect.Identity{}
 	for _, addr := range ownAddresses(s.file.Operator.Listen, "") {
 		local[addr] = connect.Identity{Node: client.Fingerprint(leaf)}

@@ -24,10 +24,10 @@ var (
 // parseHTML finds the markers in the text that a reader sees: none in a tag, a comment, a style or a script.
 //
 // Mail programs do not all parse alike. What is text for one may be an attribute for another, such as the src of an image.
-// After the first construct that allows that, markers get only labels.
+// After the first construct that can be parsed in two ways, markers get a placeholder label instead of the name.
 func parseHTML(s string) (t text) {
 	var visible strings.Builder
-	offsets := map[int]int{} // of each marker, from visible to s
+	offsets := map[int]int{} // maps each marker's offset in visible to its offset in s
 	var raw atom.Atom        // the raw element whose content comes next
 	unsure := len(s)
 	tokens := html.NewTokenizer(strings.NewReader(s))
@@ -40,7 +40,7 @@ func parseHTML(s string) (t text) {
 		case html.ErrorToken:
 			t.source = s
 			for _, m := range parseText(visible.String()).markers {
-				if at, written := offsets[m.at]; written { // not one that entities spell
+				if at, written := offsets[m.at]; written { // skip a marker that is spelt with HTML entities
 					t.markers = append(t.markers, marker{at, m.id, at >= unsure})
 				}
 			}
@@ -57,7 +57,7 @@ func parseHTML(s string) (t text) {
 		default:
 			name, _ := tokens.TagName()
 			element := atom.Lookup(name)
-			differs = element == atom.Option // a form sends its text
+			differs = element == atom.Option // a form would submit the option's text, with the name in it
 			if kind != html.EndTagToken && slices.Contains(rawElements, element) {
 				raw = element
 			}

@@ -81,7 +81,7 @@ func (t text) write(w io.Writer, c Copy, escape func(string) string) error {
 		}
 		value, end := clean(name), m.at+cloakroom.MarkerLen
 		if urlLike.MatchString(value) && end < len(t.source) && t.source[end] > ' ' {
-			value += " " // or a name that is a URL would take in the next name
+			value += " " // otherwise a name that looks like a URL would make the following text part of its link
 		}
 		if _, err := io.WriteString(w, t.source[from:m.at]+escape(value)); err != nil {
 			return err

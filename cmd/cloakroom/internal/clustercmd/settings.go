@@ -106,7 +106,7 @@ func setSetting(ctx context.Context, env *cli.Env, server *client.Client, to cli
 	}
 	var before client.Public
 	if to.Name == "access.dual_control" && to.Value == "true" {
-		before, _ = server.PublicStatus(ctx) // only for the note below
+		before, _ = server.PublicStatus(ctx) // only to note below that single-person mode has ended
 	}
 	if err := server.ChangeSetting(ctx, to.Name, to.Value); err != nil {
 		if errors.Is(err, cloakroom.ErrMalformed) {

@@ -114,7 +114,7 @@ func (s *nodeStatus) lossRows() (rows [][]string) {
 	}
 	if shards, had, kept := sumLosses(s.Losses, false); shards != "" {
 		fact := fmt.Sprintf("had %d subjects and kept %d: later writes may be lost too", had, kept)
-		if kept >= had { // the copy is newer than the last count
+		if kept >= had { // the surviving copy is newer than the last count of the shard's subjects
 			fact = fmt.Sprintf("went on from a copy with %d subjects: later writes may be lost", kept)
 		}
 		rows = append(rows, []string{"loss", fmt.Sprintf("shard %s %s, and unknown ids are unavailable: %s", shards, fact, health.LossAdvice(s.Losses))})
@@ -139,7 +139,7 @@ func (s *nodeStatus) lossRows() (rows [][]string) {
 	return rows
 }
 
-// sumLosses sums the losses whose field Stopped equals stopped, and lists their shards.
+// sumLosses lists the shards of the losses whose Stopped equals stopped, and sums the subjects that they had and kept.
 func sumLosses(losses []client.Loss, stopped bool) (shards string, had, kept int) {
 	var numbers []string
 	for _, l := range losses {

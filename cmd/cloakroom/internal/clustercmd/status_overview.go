@@ -99,7 +99,6 @@ func overview(document []byte) ([][]string, error) {
 	return append(rows, healthRow), nil
 }
 
-// backupRows shows the last backups.
 func backupRows(s *sysapi.BackupStatus) (rows [][]string) {
 	if b := s.Backup; b != nil {
 		rows = append(rows, []string{"last backup", b.Time.Format(time.RFC3339) + ", hash " + b.Hash})

@@ -61,7 +61,7 @@ func parseIDs(list string) (ids []cloakroom.Pseudonym, _ error) {
 	list = strings.TrimSpace(list)
 	for line := range strings.Lines(list) {
 		words := strings.FieldsFunc(line, separates)
-		// A second column may hold other people's pseudonyms, which must not be erased.
+		// Refuse a table. Its second column may hold other people's pseudonyms, which a command such as erase must not act on.
 		if len(words) > 1 && len(line) < len(list) && strings.ContainsAny(line, ",;") {
 			return nil, errTable
 		}

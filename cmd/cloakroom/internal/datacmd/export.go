@@ -170,7 +170,7 @@ type exportSummary struct {
 	Unopened   int      `json:"unopened,omitempty"`   // values for which the keys have failed
 }
 
-// openList opens a map or a list of pseudonyms. contextColumn may be "".
+// openList opens the people to export: a list of pseudonyms, or the map that an import wrote. contextColumn may be "".
 func openList(env *cli.Env, path, contextColumn string) (_ *exporter.List, closeList func() error, _ error) {
 	in, err := env.Open(path, "pseudonyms")
 	if err != nil {

@@ -81,7 +81,7 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 		return err
 	}
 	dialer.HasProgressBar = true
-	nodes, err := dialer.APIForEachNode() // without keys, because the importer seals
+	nodes, err := dialer.APIForEachNode() // these clients get no public keys, because the importer encrypts sealed fields itself
 	if err != nil {
 		return err
 	}
@@ -148,12 +148,12 @@ func warnOfAbsentFields(w io.Writer, file *rows.File, schema []client.SchemaFiel
 			absent = append(absent, field.Name)
 		}
 	}
-	if len(absent) > 0 && len(filled) > 0 { // a file without values only ties sources
+	if len(absent) > 0 && len(filled) > 0 { // a file without any values only links sources to people
 		fmt.Fprintf(w, "warning: the file has no values for %s. --id replaces people, so they lose those of these fields that your grant covers, in all domains.\n", strings.Join(absent, ", "))
 	}
 }
 
-// protect prepares an import for the sealed and slow fields that its file fills.
+// protect checks that each sealed field in the file has a public key. For slow fields it limits the size and number of calls.
 func (f *importFlags) protect(env *cli.Env, cfg *importer.Config, schema []client.SchemaField, nodes []*client.Client) error {
 	if !slices.ContainsFunc(schema, func(s client.SchemaField) bool { return s.Type == "sealed" || s.Protection != "" }) {
 		return f.keys.checkNames(schema)
@@ -194,7 +194,7 @@ func (f *importFlags) protect(env *cli.Env, cfg *importer.Config, schema []clien
 	eta, batches := newEstimate(out, "rows"), 0
 	cfg.Delivered = func(deposited, finished int) {
 		batches++
-		if batches >= cfg.Parallel { // earlier, the work in flight would not count
+		if batches >= cfg.Parallel { // before that, the many unfinished batches would make the estimate too long
 			eta.update(deposited, finished, total)
 		}
 	}
@@ -217,7 +217,7 @@ func importRun(ctx context.Context, env *cli.Env, cfg importer.Config, report *r
 	}
 	began := time.Now()
 	stop := func() {}
-	if cfg.Delivered == nil { // the bar follows the reader, which is far ahead of slow writes
+	if cfg.Delivered == nil { // no bar for slow fields: it follows the reading of the file, which is far ahead of the writes
 		stop = showProgress(env, imp, cfg.File)
 	}
 	summary, err := imp.Run(ctx)

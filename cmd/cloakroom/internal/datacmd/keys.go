@@ -134,7 +134,7 @@ func (k *KeyFlags) Configure(cfg *client.Config) { cfg.Sealed, cfg.PrivateKeys =
 // Context returns the text of --context, for [client.Query.SealContext].
 func (k *KeyFlags) Context(cloakroom.Pseudonym) string { return k.context }
 
-// label returns the label of a field.
+// label returns the label to which a field's sealed values are bound. The default is the field's name.
 func (k *KeyFlags) label(field string) string { return cmp.Or(k.fields[field].Label, field) }
 
 // checkNames refuses a key for a field that is not sealed. An empty schema is one that could not be read.
@@ -147,8 +147,8 @@ func (k *KeyFlags) checkNames(schema []client.SchemaField) error {
 	return nil
 }
 
-// checkReaders refuses to write a sealed field without a reader. written reports whether the command has
-// a value for a field.
+// checkReaders refuses to write a sealed field that has no --public-key. written reports whether the command has a value for a
+// field.
 func (k *KeyFlags) checkReaders(schema []client.SchemaField, written func(field string) bool) error {
 	for _, f := range schema {
 		if f.Type == "sealed" && len(k.fields[f.Name].Readers) == 0 && written(f.Name) {
@@ -167,8 +167,8 @@ func readableSchema(ctx context.Context, server *client.Client) ([]client.Schema
 	return schemacmd.LiveFields(schema), err
 }
 
-// unopened tells the user of the sealed values that a command prints without their text. It is not safe
-// for concurrent use.
+// unopened warns the user of sealed values that a command could not decrypt, or had no key for. It is not safe for concurrent
+// use.
 type unopened struct {
 	out io.Writer // standard error
 
@@ -176,7 +176,7 @@ type unopened struct {
 	failed int
 }
 
-// check looks at the values of one person.
+// check reports each value of one person that failed to decrypt or is still ciphertext.
 func (u *unopened) check(id cloakroom.Pseudonym, fields client.Fields) {
 	for name, value := range fields {
 		if err := value.Err(); err != nil {
@@ -184,7 +184,7 @@ func (u *unopened) check(id cloakroom.Pseudonym, fields client.Fields) {
 			if u.failed <= shownRejects {
 				fmt.Fprintf(u.out, "%s: %v\n", id, err)
 			}
-		} else if text := value.Text(); strings.HasPrefix(text, "AQ") && sealed.Valid(text) { // the prefix spares other values the decoding
+		} else if text := value.Text(); strings.HasPrefix(text, "AQ") && sealed.Valid(text) { // the prefix avoids decoding most plain values
 			u.noteCiphertext(name)
 		}
 	}
@@ -207,7 +207,7 @@ func (u *unopened) err() error {
 			"A value with a context needs --context in get, resolve or report; for several people, use export with --context-column.")
 }
 
-// CheckOpened names the sealed values of a person that are not open, and returns an error if a key has failed.
+// CheckOpened warns of a person's sealed values that were not decrypted. It returns an error if a given key failed on one.
 func CheckOpened(env *cli.Env, id cloakroom.Pseudonym, fields client.Fields) error {
 	return checkPage(env, []cloakroom.Pseudonym{id}, map[cloakroom.Pseudonym]client.Fields{id: fields})
 }

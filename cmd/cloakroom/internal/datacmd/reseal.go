@@ -25,13 +25,13 @@ import (
 // resealAttempts is how often a person is read again because somebody else has written meanwhile.
 const resealAttempts = 3
 
-// resealer moves sealed values to new readers.
+// resealer encrypts sealed values again for a new set of public keys (the readers). This file calls that moving a value.
 type resealer struct {
 	keys    KeyFlags
-	restart bool           // do not keep the expiries
+	restart bool           // start each value's retention anew, instead of keeping its expiry
 	server  *client.Client // it has no keys, so it passes ciphertext through
 
-	keyFits bool // a private key is among the readers of some value
+	keyFits bool // some value was encrypted for one of the given private keys
 }
 
 // resealSummary counts the people of a list.
@@ -128,8 +128,8 @@ func (r *resealer) run(ctx context.Context, env *cli.Env, dialer *connect.Dialer
 	return err
 }
 
-// checkGrant reads each field alone. A read of several fields leaves out those that the grant or the purpose
-// does not cover, and their values would seem to need no move.
+// checkGrant tests that the token may read each field, by reading it alone. A read of several fields silently omits those that
+// the grant or the purpose does not cover, so they would look empty and keep their old readers.
 func (r *resealer) checkGrant(ctx context.Context, people []exporter.Person) error {
 	if len(people) == 0 {
 		return nil
@@ -233,7 +233,7 @@ func (r *resealer) keepExpiries(ctx context.Context, id cloakroom.Pseudonym, cha
 	change.FieldTTL = map[string]time.Duration{}
 	for name := range change.Fields {
 		about, has := report.About[name]
-		left := about.Expires.Sub(report.Made) - time.Since(asked) - 2*time.Second // for the node's rounding, and the write
+		left := about.Expires.Sub(report.Made) - time.Since(asked) - 2*time.Second // 2 s: the node's rounding, and the write
 		switch {
 		case !has || report.Version != change.Version:
 			return cloakroom.ErrVersion

@@ -57,7 +57,7 @@ the end. After any other refusal it stops, names the last line, and exits with 1
 			}
 			defer in.Close()
 			if !c.Flags().Changed("timeout") {
-				dialer.Timeout = 10 * time.Second // the log waits meanwhile
+				dialer.Timeout = 10 * time.Second // short, because the output stalls during each request
 			}
 			nodes, err := dialer.APIForEachNode(func(cfg *client.Config) { cfg.PartialBudget = true })
 			if err != nil {
@@ -189,7 +189,7 @@ func (r *revealer) findMentions(text []byte, last bool) (done int) {
 		done--
 	}
 	for i := 0; i < done; i++ {
-		if !r.pseudonyms { // jump to the byte before the next k
+		if !r.pseudonyms { // only markers are wanted, and they begin with "ck": jump to the byte before the next k
 			next := bytes.IndexAny(text[i+1:], "kK")
 			if next < 0 {
 				break
@@ -281,7 +281,7 @@ func (r *revealer) warn(err error) {
 
 var quoteEscaper = strings.NewReplacer(`"`, `\"`, `\`, `\\`)
 
-// nameToShow returns a value in a form that can neither begin a line nor end a quoted string. Without a value it returns the label.
+// nameToShow returns value on one line, shortened and with quotes escaped. For an empty value it returns a label, "Person 1a2b".
 func nameToShow(id cloakroom.Pseudonym, value string) shownName {
 	name := []rune(strings.Join(strings.Fields(value), " "))
 	if len(name) == 0 {

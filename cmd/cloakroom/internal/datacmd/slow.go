@@ -16,7 +16,7 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// slowCallsPerNode is how many full calls of one principal fit the slow queue of every node.
+// slowCallsPerNode is how many calls of the largest size one principal can have in a node's queue for slow fields.
 const slowCallsPerNode = 2
 
 // slowLimit returns how many of the named fields are slow, and how many of their values one call should
@@ -50,9 +50,9 @@ func newResolver(nodes []*client.Client, schema []client.SchemaField, fields []s
 
 func (r *resolver) isSlow() bool { return r.people > 0 }
 
-// resolvePrefix resolves the first n of ids. With an error, n is the size of the call that failed.
+// resolvePrefix resolves as many leading ids as one round takes, and returns their number. With an error, n ids have failed.
 func (r *resolver) resolvePrefix(ctx context.Context, ids []cloakroom.Pseudonym, q client.Query) (got *client.Resolved, n int, err error) {
-	const maxWaits = 5 // the client has retried before each
+	const maxWaits = 5 // pauses after an overload; the client has already retried before each one
 	for waits := 0; ; {
 		got, n, err = r.round(ctx, ids, q)
 		switch tooMany := errors.Is(err, client.ErrTooManySlow); {

@@ -140,8 +140,8 @@ func (s *Shop) handle(pattern string, h handler) {
 	})
 }
 
-// withCode demands the code. The printed address has it after the #, which a browser puts in
-// no request and no Referer. The page's script sends it in the body.
+// withCode refuses a request that lacks [Config.Code]. The address that dev prints has the code after the #, which a browser puts
+// in no request and no Referer. The page's script sends the code in the body.
 func (s *Shop) withCode(next handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		if subtle.ConstantTimeCompare([]byte(r.PostFormValue("code")), []byte(s.cfg.Code)) != 1 {

@@ -13,7 +13,7 @@ type nodeView struct {
 	CanKill bool
 }
 
-// nodes offers a kill only while the cluster would survive it.
+// nodes returns the nodes to show. A node can be killed from the page only while the cluster would survive that.
 func (s *Shop) nodes() []nodeView {
 	states := s.cfg.NodeStates()
 	redundant := len(states) >= 3

@@ -141,7 +141,7 @@ func (s *Shop) showOrders(w http.ResponseWriter, r *http.Request) error {
 	return s.render(w, "orders", s.list(r))
 }
 
-// renewGrant answers cloak-renew. The server chooses the people, and never the page.
+// renewGrant mints a new grant for the page's cloak-renew request. The server chooses whom the grant covers, never the page.
 func (s *Shop) renewGrant(w http.ResponseWriter, r *http.Request) error {
 	fields, err := s.fields(r.Context())
 	if err != nil {
@@ -182,7 +182,7 @@ func (s *Shop) beginSignUp(w http.ResponseWriter, r *http.Request) error {
 
 var errUnknownSignUp = statusError{http.StatusBadRequest, "This sign-up is unknown or already complete. Please try again."}
 
-// finishSignUp gets the form without its personal fields, gives the new customer an order, and then claims them.
+// finishSignUp gets the form without its personal fields, adds an order, and then makes the provisional person permanent.
 func (s *Shop) finishSignUp(w http.ResponseWriter, r *http.Request) error {
 	id, err := cloakroom.ParsePseudonym([]byte(r.PostFormValue("pseudonym")))
 	if err != nil {

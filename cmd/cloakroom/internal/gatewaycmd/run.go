@@ -118,7 +118,7 @@ func (p *gatewayPorts) serveHTTP(section, addr string, files gateway.TLS, handle
 		return err
 	}
 	server := &http.Server{
-		Handler: handler, TLSConfig: config, ErrorLog: slog.NewLogLogger(p.log.Handler(), slog.LevelDebug), // it would log visitors' addresses
+		Handler: handler, TLSConfig: config, ErrorLog: slog.NewLogLogger(p.log.Handler(), slog.LevelDebug), // debug: it logs visitors' addresses
 		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
 	}
 	serve := server.Serve

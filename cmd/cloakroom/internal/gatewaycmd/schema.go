@@ -27,7 +27,7 @@ const defaultRetention = 2 * dates.Year
 // completeSchema adds the fields, purposes and domains that the cluster lacks, or lists the commands that add them.
 func (s *setup) completeSchema(ctx context.Context) error {
 	if len(s.waiting) > 0 {
-		return nil // nobody can read the schema
+		return nil // the principal that reads the schema still waits for approval
 	}
 	token, err := s.env.ReadToken(s.cfg.SchemaPrincipal().TokenFile)
 	if err != nil {
@@ -69,7 +69,7 @@ func (s *setup) completeSchema(ctx context.Context) error {
 }
 
 func (s *setup) isSinglePerson(ctx context.Context) (bool, error) {
-	anybody, err := s.dialer.OperatorFor(ctx, client.Token{}) // the action access does not cover the status
+	anybody, err := s.dialer.OperatorFor(ctx, client.Token{}) // no token: one with the action access may not read the status
 	if err != nil {
 		return false, err
 	}
@@ -78,7 +78,7 @@ func (s *setup) isSinglePerson(ctx context.Context) (bool, error) {
 	return status.SinglePerson, err
 }
 
-// withAPI calls the API as a principal that may be too new for that node to know.
+// withAPI calls the API with token. It retries a 401 for 3 seconds, because the node may not know a new principal yet.
 func (s *setup) withAPI(ctx context.Context, token client.Token, call func(*client.Client) error) error {
 	options := s.cfg.ClientConfig()
 	options.Token = token
@@ -150,7 +150,7 @@ func missingFields(schema client.Schema, cfg *gateway.Config) (fields []client.S
 			}
 		}
 		if len(f.Purposes) == 0 {
-			f.Purposes = []string{"contact"} // a field needs one, and no rule reads this field
+			f.Purposes = []string{"contact"} // every field needs a purpose; any will do, because no rule reads this field
 		}
 		f.Number, f.Unchecked = 0, false
 		if len(f.Purposes) > before || want.Search != "" && f.Search != want.Search {

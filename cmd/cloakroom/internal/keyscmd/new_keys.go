@@ -50,8 +50,8 @@ func (f *newKeysFlags) apply(order *client.RecoveryOrder, ticket string) error {
 	return nil
 }
 
-// warnOfMissingRoles warns the first custodians, because a sealed node learns only from the last share whether
-// its cluster has dual control.
+// warnOfMissingRoles warns if the flags lack a role that dual control needs. The node cannot tell the first custodians, because
+// it is sealed and learns only after the last share whether its cluster has dual control.
 func (f *newKeysFlags) warnOfMissingRoles(env *cli.Env) {
 	if f.set && (f.to.Operator == "" || f.to.Auditor == "" || len(f.to.Access) == 0) {
 		fmt.Fprintln(env.Err, "Warning: a cluster with dual control also needs --operator, --access (twice) and --auditor. If yours has it, repeat this command with them before the others give their shares.")

@@ -68,7 +68,7 @@ func orderSeal(ctx context.Context, server *client.Client, destroyData bool) (cl
 	return seal, err
 }
 
-// mergeSeal returns now, but keeps the nodes that were sealed before and may only be restarting.
+// mergeSeal returns the newer outcome, now. A node that was sealed in before and is unreachable now still counts as sealed.
 func mergeSeal(before, now client.Seal) client.Seal {
 	for i, n := range now.Nodes {
 		at := slices.IndexFunc(before.Nodes, func(b client.SealedNode) bool { return b.Name == n.Name && b.Sealed })

@@ -125,8 +125,8 @@ func (f *upFolder) Found(config []byte, cfg node.InitConfig) error {
 	return f.finish(config)
 }
 
-// Restore is [upFolder.Found] from backups. The folder gets new tokens, and no share. Restore replaces a restore
-// that has not finished, and returns [node.ErrNotEmpty] for any other node.
+// Restore is like [upFolder.Found], but builds the node from backups. The folder gets new tokens, and no share. Restore replaces
+// a restore that has not finished, and returns [node.ErrNotEmpty] for any other node.
 func (f *upFolder) Restore(config []byte, cfg node.RestoreConfig) (*node.PreparedRestore, error) {
 	if node.Restoring(f.path(dataDir)) {
 		if err := errors.Join(os.Rename(f.path(dataDir), f.path(foundingDir)), osfile.SyncFolder(f.lock)); err != nil {
@@ -164,7 +164,7 @@ func (f *upFolder) Join(ctx context.Context, config []byte, cfg node.Config) err
 	return f.finish(config)
 }
 
-// finish writes the configuration, and gives the node's data folder its name.
+// finish writes the configuration and renames foundingDir to dataDir, which marks the folder as complete.
 func (f *upFolder) finish(config []byte) error {
 	ignore := wholefile.Replace(f.path(".gitignore"), 0o600, []byte("*\n")) // the folder is often in an application's repository
 	if err := errors.Join(ignore, wholefile.Replace(f.Config(), 0o600, config)); err != nil {
@@ -176,8 +176,8 @@ func (f *upFolder) finish(config []byte) error {
 	return osfile.SyncFolder(f.lock)
 }
 
-// resetFounding removes the files of an interrupted attempt from foundingDir. That folder itself
-// stays, because it marks the other files as unused.
+// resetFounding removes the files of an interrupted attempt from foundingDir. That folder itself stays: it tells
+// [upFolder.Founded] that the files beside it are leftovers, which may be overwritten.
 func (f *upFolder) resetFounding() error {
 	entries, err := os.ReadDir(f.path(foundingDir))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -111,7 +111,7 @@ func (s *safety) setDestination(ctx context.Context, text string, restored []str
 	return err
 }
 
-// prepare limits the audit log of a safe node, and saves the settings. The folder holds a node by now.
+// prepare limits the audit log if --safe is set, and saves the settings. Call it once the folder holds a node.
 func (s *safety) prepare(env *cli.Env) error {
 	if s.Safe && !s.AuditLimited {
 		if err := limitAuditLog(env, s.folder); err != nil {
@@ -122,7 +122,7 @@ func (s *safety) prepare(env *cli.Env) error {
 	return s.save()
 }
 
-// save writes only a change, so that a node starts on a full disk.
+// save writes the settings only if they have changed, so that a node can start on a full disk.
 func (s *safety) save() error {
 	text, _ := json.MarshalIndent(s, "", "  ") // these types cannot fail
 	if before, _ := os.ReadFile(s.folder.path(safetyFile)); slices.Equal(before, text) || !s.Safe && s.BackupTo == "" {

@@ -116,7 +116,7 @@ func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *option
 	return server.Close()
 }
 
-// minTimeout is longer than a revocation waits for a node that is down.
+// minTimeout is the shortest timeout for the console's calls. It outlasts a revocation's wait for a node that is down.
 const minTimeout = 45 * time.Second
 
 func split(addresses string) []string {
@@ -148,7 +148,7 @@ func operatorConfigs(ctx context.Context, dialer *connect.Dialer) (configs []cli
 			return nil, err
 		}
 		if err == nil {
-			one.Fingerprint = "" // it may be that node's own; its cluster is known now, and certifies the others
+			one.Fingerprint = "" // the flag may name only this node; the others are verified by its cluster, which is now known
 		}
 		configs = append(configs, cfg)
 	}
@@ -158,7 +158,7 @@ func operatorConfigs(ctx context.Context, dialer *connect.Dialer) (configs []cli
 // apiConfigs returns the API ports that the user has named, or else those of the nodes, or else the default.
 func apiConfigs(ctx context.Context, dialer *connect.Dialer, named string, advertised []string) (configs []client.Config, _ error) {
 	one := *dialer
-	one.Fingerprint = "" // operatorConfigs has made the cluster known
+	one.Fingerprint = "" // operatorConfigs has saved the cluster's fingerprint, which verifies these ports too
 	if named != "" || len(advertised) == 0 {
 		advertised = split(cmp.Or(named, connect.DefaultAddress))
 	}

@@ -87,7 +87,7 @@ func (r *Rows) Next() (cells []Cell, line int, err error) {
 	r.cells = r.cells[:0]
 	for column := 0; err == nil; {
 		var token xml.Token
-		token, err = r.tokens.RawToken() // the sheet is verified
+		token, err = r.tokens.RawToken() // skips the check for matching tags, which verify has made
 		switch t := token.(type) {
 		case xml.StartElement:
 			if t.Name.Local == "row" {
