@@ -21,11 +21,11 @@ func (p Pseudonym) Marker() string { return markerPrefix + markerEncoding.Encode
 func ParseMarker(text string) (Pseudonym, error) {
 	var id Pseudonym
 	lower := strings.ToLower(text)
-	if len(text) != MarkerLen || len(lower) != MarkerLen { // the Kelvin sign becomes a shorter k
+	if len(text) != MarkerLen || len(lower) != MarkerLen { // ToLower shrinks the 3-byte Kelvin sign to an ASCII k
 		return id, ErrMalformedID
 	}
 	_, err := markerEncoding.Decode(id[:], []byte(lower[len(markerPrefix):]))
-	id.SetRandomForm() // the comparison then also checks the prefix, the version, the variant and the unused bits
+	id.SetRandomForm() // the comparison below then also checks the prefix, the UUID version and variant, and the unused bits
 	if err != nil || id.Marker() != lower {
 		return Pseudonym{}, ErrMalformedID
 	}

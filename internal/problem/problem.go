@@ -106,7 +106,7 @@ func (p Port) Of(err error) Kind {
 			continue
 		}
 		if k.Name == "outcome-unknown" {
-			k.Err = cloakroom.ErrOutcomeUnknown // a type has one title
+			k.Err = cloakroom.ErrOutcomeUnknown // a context's error would give this problem type a second title
 		}
 		return k
 	}

@@ -37,7 +37,7 @@ type AccessStatus struct {
 	OneShare        bool     `json:"one_share,omitempty"`         // the cluster has several people, but one share unseals it
 	NoCustodian     bool     `json:"no_custodian,omitempty"`      // the cluster has several people, but nobody can admit a node
 	NeedApproval    []string `json:"need_approval,omitempty"`     // principals that one person created; with Strict they can only add people
-	EraseSomeFields []string `json:"erase_some_fields,omitempty"` // principals whose grant covers no whole person; with Strict they cannot erase one
+	EraseSomeFields []string `json:"erase_some_fields,omitempty"` // principals that may erase but lack a field; Strict bars erasing whole people
 	AnyPurpose      int      `json:"any_purpose"`                 // number of grants that access people and name no purpose
 	Waiting         int      `json:"approvals_waiting"`
 }

@@ -20,7 +20,7 @@ var (
 
 // AuditCoverage says whether an answer from the audit logs is complete.
 type AuditCoverage struct {
-	// From and To are the whole hours that were searched. A zero end is open.
+	// From and To bound the whole hours that were searched. A zero time means no limit on that side.
 	From     time.Time  `json:"from,omitzero"`
 	To       time.Time  `json:"to,omitzero"`
 	Logs     []string   `json:"logs"` // the nodes whose logs were searched
@@ -90,7 +90,7 @@ type SeenQuery struct {
 	From      time.Time `json:"from"`
 	To        time.Time `json:"to"`
 	After     string    `json:"after,omitempty"` // Next of the previous page
-	// Changes asks for writes and erasures instead of reads. From and To are then exact.
+	// Changes asks for writes and erasures instead of reads. From and To are then not rounded to whole hours.
 	Changes bool `json:"changes,omitempty"`
 }
 

@@ -27,7 +27,7 @@ type BackupOrder struct {
 // BackupErrorTrailer is the HTTP trailer that says why a backup ended early.
 const BackupErrorTrailer = "Cloakroom-Error"
 
-// SavedBackup is the body of [BackupsNote]: the end of a backup that was read back.
+// SavedBackup is the body of [BackupsNote]: the signed manifest of a backup that was stored and verified.
 type SavedBackup struct {
 	Manifest  []byte `json:"manifest"`
 	Signature []byte `json:"signature"`
@@ -35,17 +35,17 @@ type SavedBackup struct {
 
 // BackupComparison answers [BackupsCompare].
 type BackupComparison struct {
-	Changed bool `json:"changed"` // also if the node cannot tell
+	Changed bool `json:"changed"` // the backup may lack a change; also true if the node cannot tell
 }
 
-// BackupStore is the body of [BackupsReport]. Without an ID, it removes the reports with that name.
+// BackupStore describes a folder of backups for [BackupsReport]. Without an ID, it removes the reports with that name.
 type BackupStore struct {
 	ID        string      `json:"id,omitempty"`
 	Name      string      `json:"name"`
 	MaxAgeSec uint32      `json:"max_age_s,omitempty"`
 	EverySec  uint32      `json:"every_s,omitempty"`
 	Oldest    [][2]uint64 `json:"oldest,omitempty"`    // by shard: generation and log index of the oldest snapshot
-	Unbounded bool        `json:"unbounded,omitempty"` // the maximum age does not delete some of the backups
+	Unbounded bool        `json:"unbounded,omitempty"` // some backups will not be deleted when they reach MaxAgeSec
 }
 
 // BackupStatus is the last backups of a cluster, and its last restore. A member is nil if there was none.

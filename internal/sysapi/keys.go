@@ -29,8 +29,8 @@ const PhaseIdle = "idle"
 // KeysStatus is the state of the data key and of the shares.
 type KeysStatus struct {
 	Version     uint64    `json:"version"`       // of the keyring
-	Epoch       int       `json:"epoch"`         // the epoch that encrypts
-	LowestEpoch int       `json:"lowest_epoch"`  // the oldest that is not retired
+	Epoch       int       `json:"epoch"`         // the key epoch under which new data is encrypted
+	LowestEpoch int       `json:"lowest_epoch"`  // the oldest key epoch that is not retired
 	Rotated     time.Time `json:"rotated"`       // when the latest rotation began, or the cluster was founded
 	Next        time.Time `json:"next,omitzero"` // when keys.rotate_every starts the next one
 
@@ -42,7 +42,7 @@ type KeysStatus struct {
 	Waits   []string `json:"waits_for,omitempty"`    // what holds the phase back
 
 	Shares    *ShareSet `json:"shares,omitempty"`
-	NewShares *ShareSet `json:"new_shares,omitempty"` // they wait for their custodians
+	NewShares *ShareSet `json:"new_shares,omitempty"` // the next set, until its custodians have confirmed their shares
 }
 
 // ShareSet describes one set of shares.
@@ -67,8 +67,8 @@ type RekeyStatus struct {
 	Given     int    `json:"given"` // shares of the current set that approve it
 	Needed    int    `json:"needed"`
 	LapsesSec int    `json:"lapses_s"`
-	Anew      bool   `json:"anew,omitempty"` // shares for another order were dropped
-	// Once it is approved, Deliveries holds each new share as an age file for its custodian.
+	Anew      bool   `json:"anew,omitempty"` // this order replaced another, whose shares were dropped
+	// Once the order is approved, Deliveries holds each new share, encrypted with age for its custodian.
 	NewShares  *ShareSet `json:"new_shares,omitempty"`
 	Deliveries [][]byte  `json:"deliveries,omitempty"`
 }

@@ -25,7 +25,7 @@ var (
 	JoinTokensList = Endpoint[None, UnusedJoinTokens]{Method: "GET", Path: "/v1/sys/join-tokens", Name: "list-join-tokens",
 		Needs: needs(actions.Operate), Doc: "lists the hashes of the join tokens that can still be used"}
 	JoinTokensCreate = Endpoint[CreateJoinTokens, JoinTokenList]{Method: "POST", Path: "/v1/sys/join-tokens", Name: "create-join-tokens",
-		Needs: needs(actions.Operate), Audited: true, Repeat: true, Doc: "makes join tokens"} // tokens in a lost answer reach nobody
+		Needs: needs(actions.Operate), Audited: true, Repeat: true, Doc: "makes join tokens"} // Repeat: nobody gets a lost answer
 )
 
 // Public is the status that a node gives without a bearer token. It holds nothing about

@@ -28,9 +28,9 @@ type RecoveryOrder struct {
 	Gone []string // nodes that will not come back
 	From string   // absolute path of a backup file or a copied folder on the node's machine; "": none
 
-	// NewKeys replaces the keys, the shares and all principals. It needs a sealed node, and excludes Gone.
+	// NewKeys replaces the keys, the shares and all principals. It needs a sealed node, and cannot be combined with Gone.
 	NewKeys *Recipients
-	// AcceptUnknownErasures lets a restored cluster show and store values. It excludes the other members.
+	// AcceptUnknownErasures lets a restored cluster show and store values. No other field may be set with it.
 	AcceptUnknownErasures bool
 }
 
@@ -39,7 +39,7 @@ type RecoveryShares struct {
 	Given     int    `json:"given"`
 	Needed    int    `json:"needed"`
 	LapsesSec int    `json:"lapses_s"`
-	Anew      bool   `json:"anew,omitempty"`   // shares for another order were dropped
+	Anew      bool   `json:"anew,omitempty"`   // this order replaced another, whose shares were dropped
 	Ticket    string `json:"ticket,omitempty"` // identifies the recovery; set in the answer to the last share
 	// UnknownSince is the [Restore.UnknownSince] that an order with AcceptUnknownErasures accepts. A sealed node may not know it.
 	UnknownSince time.Time `json:"unknown_since,omitzero"`
@@ -98,7 +98,7 @@ type FollowRecovery struct {
 	Confirm bool   `json:"confirm"`
 }
 
-// Recipients are the age recipients of new shares and first tokens. A token without one goes to a custodian.
+// Recipients are the age public keys for new shares and first bearer tokens. A token without a recipient goes to a custodian.
 type Recipients struct {
 	Custodians []string `json:"custodians"`
 	Threshold  int      `json:"threshold,omitempty"` // 0: a majority

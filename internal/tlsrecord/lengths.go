@@ -117,7 +117,7 @@ func write(tls io.Writer, b []byte, cut func(int) int) (written int, err error) 
 	}
 }
 
-// cut returns how many of n bytes are written next.
+// cut returns how many of n bytes to put into the next TLS 1.3 write: the most that is a safe length or at most smallWrite.
 func cut(n int) int {
 	if n <= smallWrite || Safe(n) {
 		return n

@@ -19,12 +19,12 @@ const (
 )
 
 // Reads tells long-running work whether a node is answering reads, so that the work can yield to them.
-// A nil *Reads never has any. It is safe for concurrent use.
+// A nil *Reads is never active. It is safe for concurrent use.
 type Reads struct{ last atomic.Int64 }
 
 // Note records that a read has arrived at now.
 func (r *Reads) Note(now time.Time) {
-	// Most reads only load, so the cores share the cache line.
+	// Store at most once a millisecond, because each store takes the cache line away from the other cores.
 	if r != nil && r.since(now) > time.Millisecond {
 		r.last.Store(now.UnixNano())
 	}
@@ -33,7 +33,7 @@ func (r *Reads) Note(now time.Time) {
 // Active reports whether a read has arrived within the last few milliseconds.
 func (r *Reads) Active() bool { return r != nil && r.since(time.Now()) < readsLinger }
 
-// since is also large if the clock was set back.
+// since returns the time since the last read, as an absolute value, so that reads do not stay active if the clock is set back.
 func (r *Reads) since(now time.Time) time.Duration {
 	return time.Duration(now.UnixNano() - r.last.Load()).Abs()
 }

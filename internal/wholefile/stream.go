@@ -20,7 +20,7 @@ var (
 // a path that names a regular file or nothing.
 func openStream(path string) (*File, error) {
 	if fd, ok := descriptorOf(path); ok {
-		// Opening the path would write a redirected file from its start, and fails for a socket.
+		// Duplicate the descriptor. Opening the path anew would write a redirected file from its start, and fails for a socket.
 		own, err := osfile.Dup(fd, path)
 		if err != nil {
 			return nil, pathError(path, err)

@@ -133,7 +133,7 @@ func (f *File) CommitWith(parts ...[]byte) error {
 }
 
 // Commit gives the file its name and closes it. Content and name are on disk when it returns.
-// On Linux, the next reader gets the content from there, and not from the page cache.
+// On Linux, the next reader gets the content from the disk, and not from the page cache.
 func (f *File) Commit() error {
 	defer f.Discard()
 	if f.stream {
@@ -177,7 +177,7 @@ func (f *File) name() error {
 		if os.Link(f.temp, f.path) == nil {
 			return nil
 		}
-		if _, err := os.Lstat(f.path); err == nil { // otherwise the file system has no hard links
+		if _, err := os.Lstat(f.path); err == nil { // if path is free, Link failed for lack of hard links, so rename instead
 			return syscall.EEXIST
 		}
 	}

@@ -39,8 +39,8 @@ func (g *Gate) Authenticate(token []byte) (string, error) {
 	return c.Name(), nil
 }
 
-// founding reports whether the directory may still lack the first principals, or is being restored. The next
-// start would begin again, and undo any change.
+// founding reports whether this node is still storing the cluster's first principals, or is restoring a backup. If it were
+// restarted now, it would begin that work again, and undo any change that a caller has made.
 func (g *Gate) founding() bool {
 	if g.cfg.Stage.Get() != stage.Starting || g.cfg.Folder == nil {
 		return false

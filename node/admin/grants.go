@@ -88,7 +88,7 @@ func setWriteLimits(view *directory.View, g *directory.Grant, want *sysapi.Grant
 	case want.EraseDelay == "":
 	case err != nil || delay < time.Second || delay > directory.MaxEraseDelay:
 		faults = append(faults, "the delay of an erasure is 1s to 365d, such as 48h or 7d")
-	case delay != directory.DefaultEraseDelay: // the default has one stored form, so that equal grants have equal hashes
+	case delay != directory.DefaultEraseDelay: // the default is never stored explicitly, so that equal grants have equal hashes
 		g.EraseDelaySec = int64(delay / time.Second)
 	}
 	if view.Settings.Level < 4 && (len(g.EraseBudgets)+len(g.ChangeBudgets) > 0 || want.EraseDelay != "") {

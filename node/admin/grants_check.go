@@ -11,7 +11,7 @@ import (
 // anyPurpose is the word for a grant that is bound to no purpose.
 const anyPurpose = "any"
 
-// forAnyPurpose reports whether g has an action that takes a purpose, and is limited to none.
+// forAnyPurpose reports whether g has an action that takes a purpose, and does not restrict the purposes.
 func forAnyPurpose(g *directory.Grant) bool {
 	return len(g.Purposes) == 0 && actions.Any(g.Actions, actions.NeedsPurpose)
 }
@@ -20,15 +20,15 @@ func hasOne[T comparable](list []T, wanted ...T) bool {
 	return slices.ContainsFunc(list, func(item T) bool { return slices.Contains(wanted, item) })
 }
 
-// expandShortForms replaces the short forms in a requested grant.
+// expandShortForms turns the purpose "any" into AnyPurpose. With strict access, it gives an erase grant without fields AllFields.
 func expandShortForms(view *directory.View, want *sysapi.Grant) {
 	// If the schema declares a purpose called "any", that word must not widen the grant.
 	declared := slices.ContainsFunc(view.Schema.Fields, func(f directory.Field) bool { return slices.Contains(f.Purposes, anyPurpose) })
 	if at := slices.Index(want.Purposes, anyPurpose); at >= 0 && !declared {
 		want.AnyPurpose, want.Purposes = true, slices.Delete(slices.Clone(want.Purposes), at, at+1)
 	}
-	// An erase grant without fields erases whole subjects, so it gets all fields. That must not widen
-	// another action.
+	// An erase grant without fields erases whole subjects, so it gets all fields. It does not if it has another action, such as
+	// resolve, that would then apply to all fields too.
 	others := slices.ContainsFunc(want.Actions, func(a string) bool {
 		return !slices.Contains([]string{"erase", "schedule-erase", "events", "schema-read", "schema-write", "status", "metrics", "audit"}, a)
 	})
@@ -40,7 +40,7 @@ func expandShortForms(view *directory.View, want *sysapi.Grant) {
 // contradictions lists the parts of a grant that contradict each other. An approver could read the narrow
 // part and miss that the wide one applies.
 func contradictions(view *directory.View, want *sysapi.Grant) (faults []string) {
-	strict := view.Settings.Strict // without it, grants that earlier releases accepted stay valid
+	strict := view.Settings.Strict // without strict access, grants that earlier releases accepted stay valid
 	for _, c := range []struct {
 		found bool
 		text  string

@@ -96,7 +96,7 @@ func (s *Service) changedGrant(view *directory.View, p *directory.Principal, c *
 	want.EraseDelay = cmp.Or(c.EraseDelay, want.EraseDelay)
 	g, err := s.grantFrom(view, &want)
 	if err != nil && oldFaults != nil && err.Error() == oldFaults.Error() && !addsAction {
-		err = nil // a schema change caused these faults, and they must not block narrowing the grant
+		err = nil // the old grant has the same faults since a schema change, and they must not block narrowing it
 	}
 	if err == nil && c.RequireActor != nil && g.RequireActor != *c.RequireActor {
 		err = cloakroom.Because(cloakroom.ErrSchema, "a budget for each actor requires the actor: set that budget to none too")
@@ -111,7 +111,7 @@ func (s *Service) changedGrant(view *directory.View, p *directory.Principal, c *
 	if len(c.Purposes) == 0 {
 		g.Purposes = old.Purposes
 	}
-	// Only a new action brings the defaults of a new grant.
+	// grantFrom may have filled in default domains and fields. Keep those only if the change adds an action.
 	if !addsAction && len(c.Domains) == 0 && !c.AllDomains {
 		g.Domains = old.Domains
 	}

@@ -40,9 +40,9 @@ func grantWarnings(view *directory.View, p *directory.Principal) (list []string)
 // grantFields describes how one grant relates to the fields that are not retired.
 type grantFields struct {
 	granted    int
-	searched   bool     // a granted field has search
-	lacking    []string // not granted
-	offPurpose []string // granted, but for none of its purposes
+	searched   bool     // a granted field is searchable
+	lacking    []string // fields that the grant does not cover
+	offPurpose []string // granted fields that the schema allows for none of the grant's purposes
 }
 
 func fieldsOf(view *directory.View, g *directory.Grant) (fields grantFields) {

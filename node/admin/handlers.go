@@ -23,5 +23,5 @@ func (g *Gate) Register(mux *operator.Mux) {
 	Seals{g}.handle(mux)
 }
 
-// errName refuses a new name.
+// errName is the error for an invalid name of something that is to be created.
 var errName = problem.Malformed("name must be 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first")

@@ -57,7 +57,7 @@ func (m Moves) handle(mux *operator.Mux) {
 
 func (s Seals) handle(mux *operator.Mux) {
 	operator.HandleWithGate(mux, s, sysapi.ClusterSeal, func(ctx context.Context, call *operator.Call, req sysapi.OrderSeal) (sysapi.Seal, error) {
-		ctx, answered := context.WithCancel(context.WithoutCancel(ctx)) // a caller that hangs up must not stop the node early
+		ctx, answered := context.WithCancel(context.WithoutCancel(ctx)) // ignore a hang-up: the node seals when ctx ends
 		defer answered()
 		seal, err := s.Seal(ctx, call.Caller, req.DestroyData)
 		if err != nil {

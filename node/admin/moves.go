@@ -13,8 +13,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// Moves accepts new addresses for nodes. It is a Gate of its own, because a cluster that has moved has no
-// majority to confirm the callers' rights.
+// Moves accepts new addresses for nodes. It has its own checks of callers, because nodes whose addresses have changed cannot
+// reach each other, so there may be no majority to confirm the callers' rights.
 type Moves struct{ *Gate }
 
 // stranded reports whether this node was unsealed and has not found its cluster since. It then knows the

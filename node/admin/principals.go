@@ -101,7 +101,7 @@ func (s *Service) checkExisting(p *directory.Principal, want *sysapi.Grant, gran
 	return nil
 }
 
-// keepExpiry limits g's expiry to that of an earlier grant if g was requested with a duration, so that a repeated request matches.
+// keepExpiry caps g's expiry at earlier's if requested is a duration. Otherwise a repeated request would not match.
 func keepExpiry(g, earlier *directory.Grant, requested string) {
 	if _, err := dates.ParseDuration(requested); err == nil && earlier.Expires != 0 {
 		g.Expires = min(g.Expires, earlier.Expires)

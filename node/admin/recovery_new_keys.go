@@ -37,7 +37,7 @@ func (r *Recoverer) checkNewKeys(order sysapi.RecoveryOrder) error {
 
 // runNewKeys is the job for an order with new keys. It closes old. Once the plan is confirmed, the node restarts.
 func (r *Recoverer) runNewKeys(ctx context.Context, j *recoveryJob, order sysapi.RecoveryOrder, old *keyring.Keyring) error {
-	defer r.cfg.Folder.DiscardNewKeys() // the next start discards them too
+	defer r.cfg.Folder.DiscardNewKeys() // after a crash, the next start discards the unconfirmed keys instead
 	from, err := r.sourceOf(order, old)
 	if err != nil {
 		old.Close()

@@ -20,7 +20,7 @@ import (
 type Recoverer struct {
 	cfg        Config
 	ordered    atomic.Bool                       // an order has received enough shares
-	recipients atomic.Pointer[sysapi.Recipients] // those that a caller has named last
+	recipients atomic.Pointer[sysapi.Recipients] // the latest that a caller has sent; an order has only their hash
 
 	mu        sync.Mutex
 	collector *recovery.Collector // nil before the first share
@@ -91,7 +91,7 @@ func (r *Recoverer) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder,
 }
 
 // collectorFor returns the collector of shares for order, or a new one if the order differs from the
-// current one. The caller holds d.mu.
+// current one. The caller holds r.mu.
 func (r *Recoverer) collectorFor(order sysapi.RecoveryOrder) (*recovery.Collector, []byte, error) {
 	switch at := r.cfg.Stage.Get(); {
 	case r.cfg.Context.Err() != nil || at == stage.Opening:

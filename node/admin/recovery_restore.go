@@ -31,9 +31,9 @@ func (r *Recoverer) nothingToAccept(view *directory.View, share []byte) (sysapi.
 	return sysapi.RecoveryShares{Accepted: err == nil}, err
 }
 
-// runAcceptance is the job for a recovery order that accepts a restore. It waits until the node has restored
-// the cluster. shown is the time that the custodians saw. A sealed node has it from the backup's header, in
-// which release 0.3.0 does not record an earlier restore.
+// runAcceptance is the job for a recovery order that accepts a restore. It waits until the node has restored the cluster. shown
+// is the [sysapi.Restore.UnknownSince] that the custodians agreed to, and the job fails if the true time is earlier. That can
+// happen because a sealed node takes shown from the backup's header, where release 0.3.0 omits earlier restores.
 func (r *Recoverer) runAcceptance(ctx context.Context, j *recoveryJob, shown time.Time) error {
 	if !wait.Until(ctx, seedTimeout, func() bool { return r.cfg.Stage.Get() == stage.Ready }) {
 		return errors.New("this node does not get ready: its log says why")

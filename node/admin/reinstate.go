@@ -22,13 +22,13 @@ import (
 // reinstatements holds the request that each share was last given for. It keeps no share.
 type reinstatements struct {
 	mu    sync.Mutex
-	set   string            // fingerprint of the shares that have voted
+	set   string            // fingerprint of the set of shares that the votes belong to
 	votes map[int]shareVote // keyed by the share's number
 }
 
 type shareVote struct {
 	request sysapi.Reinstatement
-	at      time.Duration // uptime
+	at      time.Duration // the node's uptime when the share was given
 }
 
 // Reinstate accepts one share, in guarded memory. With the last share needed, it carries out the request.
@@ -144,8 +144,8 @@ func (s *Service) reinstate(ctx context.Context, approver *directory.Principal, 
 }
 
 func (s *Service) replaceApprovers(ctx context.Context, approver *directory.Principal, revoke []string) error {
-	// The last approver cannot be revoked before the new one exists, and could suspend the new one at
-	// once. So its bearer token is invalidated first.
+	// The last approver cannot be revoked before the new one exists, but could then suspend the new one at once. So first
+	// invalidate the bearer tokens of the principals to be revoked.
 	for _, name := range revoke {
 		if p := *s.cluster.Directory().PrincipalNamed(name); p.Live() {
 			p.Old, p.Wrap = nil, directory.Wrap{}

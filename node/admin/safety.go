@@ -22,8 +22,8 @@ func (s *Service) SafeToStop(ctx context.Context, name string) (safe bool, reaso
 	own := faultOf(s.cluster.Readiness(ctx, name))
 	for _, other := range coVoters(s.cluster.Directory(), name) {
 		fault := faultOf(s.cluster.Readiness(ctx, other.Name))
-		// Equal disks fill up together and a repair may need a stop, so two nodes with the
-		// same disk fault must not wait for each other.
+		// Disks of equal size fill up at the same time, and a repair may need a stop. So a node with the same disk fault as this
+		// one does not block the stop. Otherwise neither could ever be repaired.
 		if fault.none() || fault == own && fault.onDisk() {
 			continue
 		}
@@ -137,7 +137,7 @@ const (
 // for each node to be ready would lose the data in memory.
 func (s *Service) AwaitOthers(ctx context.Context) (reasons []string) {
 	if old := s.cluster.OldFolders(); old != nil && old.Witness != s.cfg.Name {
-		return nil // this node is behind, and serves nobody
+		return nil // this node runs on an outdated copy of its folder, and serves nobody
 	}
 	begun := s.cfg.Uptime()
 	for {

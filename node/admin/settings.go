@@ -103,8 +103,8 @@ func setRemoveDead(s *directory.Settings, value string) error {
 	return nil
 }
 
-// setHandover can only shorten the window. Within it a node gets the keys without an admission, so one
-// operator alone must not lengthen it.
+// setHandover sets cluster.handover_window, and refuses to lengthen it. Within that window a node gets the keys without a
+// custodian's admission, so one operator alone must not be able to extend it.
 func setHandover(s *directory.Settings, value string) error {
 	d, err := dates.ParseDuration(value)
 	if err != nil || d < time.Second || d > 24*time.Hour {

@@ -27,8 +27,8 @@ func (s *Service) Confirm(ctx context.Context, caller, name string) error {
 	return s.proposeWithRetry(ctx, &directory.Command{ConfirmPrincipal: &directory.ConfirmPrincipal{Name: name}})
 }
 
-// actionOn returns an action on p for approval. Its description includes g, the whole grant that p then has, and
-// says who else may be able to use it.
+// actionOn builds the approval request for a change of principal p. Its description includes g, the whole grant that p has after
+// the change, and says who besides p's holder may have a token for it.
 func (s *Service) actionOn(view *directory.View, p *directory.Principal, g *directory.Grant, kind, caller, what string) approval.Action {
 	grant, err := json.Marshal(namedGrant(view, p.Name, g))
 	if err != nil {

@@ -124,7 +124,7 @@ func (s *Service) exchange(ctx context.Context, id api.RequestID, code []byte, h
 	if reused {
 		entry.Outcome = "code-reused"
 	}
-	// A spent code is no longer secret, so the entries that its holders can cause are bounded.
+	// Anybody may know a used code, so limit the rate of these entries. Otherwise they could flood the audit log.
 	written, failed := s.cfg.Audit.WriteBounded(context.WithoutCancel(ctx), entry.Principal, entry)
 	if reused && written {
 		s.cfg.Logger.Error("a single-use code was used twice: the token may be a thief's", "principal", entry.Principal,
@@ -163,7 +163,7 @@ func (s *Service) proposeExchange(ctx context.Context, cmd *directory.ExchangeCo
 	}
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
-	s.cluster.SettleView(ctx, view.Epoch) // a node that is down must not keep a service from starting
+	s.cluster.SettleView(ctx, view.Epoch) // best effort: a node that is down must not fail the exchange
 	return nil
 }
 

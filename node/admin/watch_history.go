@@ -25,12 +25,12 @@ type history struct {
 	backup, audit atomic.Pointer[cluster.Warning]
 
 	// Only checkHistory uses these.
-	last    directory.Digest // of the last backup
+	last    directory.Digest // hash of the last backup
 	savedAt time.Duration    // the last uptime at which that backup was new, or had every change
 }
 
 func (m *Monitor) historyWarnings() (list []cluster.Warning) {
-	if w := m.history.backup.Load(); w != nil && m.cfg.Cluster.Budgets().Leads() { // only the directory's leader, so that health shows it once
+	if w := m.history.backup.Load(); w != nil && m.cfg.Cluster.Budgets().Leads() { // only the directory's leader warns, to avoid duplicates
 		list = append(list, *w)
 	}
 	if w := m.history.audit.Load(); w != nil {

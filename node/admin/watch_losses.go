@@ -10,8 +10,8 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// lossInterval is the time between two checks for losses. A loss is logged only at the second check,
-// because a shard that is about to start over also stops for a moment.
+// lossInterval is the time between two checks for shards that have lost data. A loss is logged only if two checks in a row see
+// it, because a shard that is about to start over also stops for a moment.
 const lossInterval = 2 * time.Second
 
 // WatchLosses logs each loss once, until ctx ends.

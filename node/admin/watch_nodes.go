@@ -50,7 +50,7 @@ func (m *Monitor) WatchOthers(ctx context.Context) {
 	silent := unheard{}
 	wait.Every(ctx, time.Second, func() {
 		if m.cfg.Cluster.OldFolders() != nil {
-			return // the silent node may have the newest data, so do not suggest removing it
+			return // some nodes run on old folders, so the silent one may have the newest data: do not suggest removing it
 		}
 		missed, back := silent.update(slices.DeleteFunc(m.unreachable(), m.cfg.Cluster.ExpectedBack))
 		for _, name := range missed {

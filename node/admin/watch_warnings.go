@@ -111,7 +111,7 @@ func (m *Monitor) WatchDates(ctx context.Context) {
 type reminder struct {
 	message, over string
 	reasons       int           // number of reasons at the last check
-	told          time.Duration // uptime
+	told          time.Duration // the node's uptime when the warning was last logged
 }
 
 func (r *reminder) update(log *slog.Logger, uptime time.Duration, reasons []sysapi.Warning) {

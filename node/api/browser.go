@@ -29,7 +29,7 @@ type browser struct {
 	bytes    atomic.Int64 // bytes of maxBytes in use
 }
 
-// maxDemoBody bounds what a page of the demo is sent.
+// maxDemoBody bounds the body of a request to /demo.
 const maxDemoBody = 16 << 10
 
 var (
@@ -83,8 +83,8 @@ func (x *exchange) hasOrigin() bool {
 	return httpspec.ValidOrigin(origin)
 }
 
-// handlePreflight answers for any origin, because a preflight has no grant. The request itself is
-// then held against the origin in its grant.
+// handlePreflight answers a CORS preflight for any origin, because a preflight carries no browser grant. The origin of the
+// request that follows is checked against the origin in its grant.
 func handlePreflight(x *exchange) error {
 	if !x.hasOrigin() {
 		return errNoOrigin
@@ -123,12 +123,12 @@ func (x *exchange) closeGrant() {
 	}
 }
 
-// smallBytes is the size of the request or the answer of an ordinary page.
+// smallBytes is the size up to which a request or an answer counts as that of an ordinary page; see [exchange.reserve].
 const smallBytes = 16 << 10
 
-// reserve counts guarded memory that a browser can hold by sending or reading slowly. Large
-// requests get half of the browsers' share, so that they cannot shut out ordinary pages. One
-// request of any size fits while the others take little.
+// reserve charges n bytes to the browsers' share of guarded memory, which a browser can tie up by sending or reading slowly. A
+// large request is refused once half of the share is used, so that it cannot shut out ordinary pages. But a request of any size
+// is accepted while all others together use at most an eighth.
 func (x *exchange) reserve(n int64) error {
 	b := x.server.browser
 	x.reserved += n

@@ -22,7 +22,7 @@ func newBulkSlots(pool *securemem.Pool) chan struct{} {
 	return make(chan struct{}, max(1, min(runtime.GOMAXPROCS(0)/2, pool.MaxBuffer()/usualBulkBytes)))
 }
 
-// awaitBulkSlot makes a large batch wait for a slot while reads are active. It never refuses one.
+// awaitBulkSlot makes a large batch wait for the bulkSlots semaphore while reads are active. It never refuses a batch.
 func (x *exchange) awaitBulkSlot() {
 	s, length := x.server, x.r.ContentLength
 	if x.call.body != MaxBatchBody || length >= 0 && length <= bulkBytes || !s.reads.Active() {

@@ -11,13 +11,13 @@ import (
 // MaxChecked is how many people one check may name.
 const MaxChecked = 1000
 
-// Check is a request for the state that a deposit of each person would find.
+// Check asks for the state of each person, such as absent, stored or erased, as a deposit would find it. It changes nothing.
 type Check struct {
 	Issuer []byte // issuer of all subjects; nil if no person has one
 	People []Checked
-	// Details tells provisional and restricted people from other stored ones, and scheduled erasures from finished ones.
+	// Details asks for finer states: provisional or restricted instead of stored, and erasure-scheduled instead of erased.
 	Details bool
-	// Known tells the sources that lead to a person from absent ones.
+	// Known asks for the state "known" instead of "absent" for a source that already belongs to a person.
 	Known bool
 }
 

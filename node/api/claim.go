@@ -8,7 +8,7 @@ import (
 	"cloakroom/internal/problem"
 )
 
-// A provisional subject waits this long for its claim.
+// The default and the maximum for how long a provisional subject is kept unless it is claimed.
 const (
 	defaultProvisional = 7 * 24 * time.Hour
 	maxProvisional     = 90 * 24 * time.Hour

@@ -27,7 +27,7 @@ func (x *exchange) readConditions() error {
 		return err
 	}
 	if tag == "*" && (x.r.Method == http.MethodPatch || x.r.Method == http.MethodDelete) {
-		return nil // these change only a subject that exists
+		return nil // PATCH and DELETE need an existing subject anyway, so "*" adds no condition
 	}
 	x.req.IfMatch, x.req.HasIfMatch = versionOf(tag)
 	if !x.req.HasIfMatch {
@@ -50,7 +50,7 @@ func versionOf(tag string) (cloakroom.Version, bool) {
 // unchanged reports whether the If-None-Match header of a read matches reply.
 func (x *exchange) unchanged(reply *SubjectReply) bool {
 	if reply.Lapsed || reply.values < len(x.query.Fields) {
-		return false // an expiry changes the version only when the value is wiped, and never at cluster level 0
+		return false // a value may have expired under the same version, which changes only at the wipe (never at cluster level 0)
 	}
 	for _, line := range x.r.Header["If-None-Match"] {
 		for tag := range strings.SplitSeq(line, ",") {

@@ -44,7 +44,7 @@ type conn struct {
 	heldBuf [headroom]byte
 	payload []byte // what the next ReadFrom writes
 
-	closeAfter    atomic.Int64 // how long Close waits, in socket time: >0 for a request to start, <0 for its header; 0: serving
+	closeAfter    atomic.Int64 // Server.Close waits until ±this socket.in time: >0 for a request, <0 for its header; 0: serving
 	authenticated atomic.Bool  // the last bearer token was valid
 	linger        atomic.Bool  // input is unread: drain it, so that the client can read the reply
 	closed        atomic.Bool
@@ -186,7 +186,7 @@ func (c *conn) bodyRead(length int) {
 func (c *conn) Write(p []byte) (int, error) {
 	if c.hold && len(c.held) == 0 && len(p) <= len(c.heldBuf) {
 		c.held = append(c.heldBuf[:0], p...)
-		clear(p) // Location names a pseudonym
+		clear(p) // the Location header may contain a pseudonym
 		return len(p), nil
 	}
 	if err := c.flush(); err != nil {

@@ -23,7 +23,7 @@ type decoder struct {
 	names  [][]byte
 	fields []FieldValue
 	ttls   []FieldTTL
-	seen   []uint16 // see distinct
+	seen   []uint16 // hash table with which distinct finds repeated ids
 
 	partial  partial
 	ifAbsent bool // the member "if_absent" of a batch
@@ -60,7 +60,7 @@ func tooMany(limit int, what string) error {
 	return cloakroom.Because(cloakroom.ErrTooLarge, "more than "+strconv.Itoa(limit)+" "+what)
 }
 
-// resolveMembers reads the body of a resolve once. limit is that of [decoder.idList].
+// resolveMembers parses the body of a resolve once. If limit is not 0, more ids than that, or an invalid one, are an error.
 func (d *decoder) resolveMembers(body []byte, q *Query, purpose *[]byte, limit int) error {
 	d.Reset(body)
 	clear(d.ids)
@@ -264,7 +264,7 @@ func (d *decoder) subject(out *Deposit, source *Source, batch bool) error {
 		case "ttl":
 			return d.ttl(out)
 		case "provisional":
-			if source == nil { // a repeated login finds its person, so it leaves no orphan
+			if source == nil { // a write by source cannot be provisional: its retry finds the same person, so none is orphaned
 				out.Provisional, err = d.provisional()
 				return err
 			}

@@ -11,8 +11,8 @@ import (
 // maxStray is how many bytes of CR and LF net/http ignores after a POST (RFC 9112, 2.2).
 const maxStray = 4
 
-// direct serves plain reads without net/http, while net/http waits in [conn.Read] for the next request. It
-// borrows net/http's empty read buffer. It also acts as the body of the request that it serves.
+// direct serves plain reads (the resolves, searches and GETs that [head] accepts) without net/http, while net/http waits in
+// [conn.Read] for the next request. It borrows net/http's empty read buffer, and also acts as the request's body.
 type direct struct {
 	conn   *conn
 	remote string
@@ -46,8 +46,8 @@ func (d *direct) serve() (int, error) {
 			c.stopReading()
 			return 0, io.EOF
 		}
-		// Yield if other requests are running. The client's next request usually arrives meanwhile, which saves
-		// an empty read and a wait. Also yield during a streak, so that no connection keeps the processor.
+		// Yield if other requests are running. The client's next request usually arrives meanwhile, which saves an empty read and
+		// a wait. Also yield if requests come back to back, so that no connection keeps the processor.
 		c.socket.readAhead.streak++
 		if s.inFlight.Load() > 0 || c.socket.readAhead.streak > 1 {
 			runtime.Gosched()

@@ -79,7 +79,7 @@ func (h *head) requestLine(text []byte) (rest []byte, ok bool) {
 	return bytes.CutPrefix(text[end:], bytesOf(lineEnd))
 }
 
-// field reads one line. text ends with CRLF, which is in no class, so skip stops within it.
+// field parses one header line. text ends with CRLF, and skip always stops at a CR, so no index is out of range.
 func (h *head) field(text []byte) (rest []byte, ok bool) {
 	colon := skip(text, 0, inName)
 	if colon == 0 || text[colon] != ':' {

@@ -140,7 +140,7 @@ type EventReply struct {
 	reply
 	plain   []byte // an event without pseudonyms, with headroom in front
 	changed bool   // the list "changed" has begun
-	listed  bool   // the present list has an element
+	listed  bool   // the list being written has an element, so the next needs a comma
 }
 
 // event begins an event without pseudonyms.
@@ -234,7 +234,7 @@ func (r *EventReply) list(id cloakroom.Pseudonym) {
 	r.buf = append(id.AppendText(append(r.buf, '"')), '"')
 }
 
-// End closes the lists. at is as in Alive, and is left out if it is negative.
+// End finishes an event with changes. Unless at is negative, the event also makes the promise of [EventReply.Alive].
 func (r *EventReply) End(at time.Duration) {
 	if !r.changed {
 		r.beginChanged()

@@ -97,7 +97,7 @@ func (x *exchange) run(c *conn, r *http.Request, ctx *deadline) {
 	x.req.Remote, x.req.Client = r.RemoteAddr, c
 	x.echo, x.echoOK = httpspec.RequestID(r.Header)
 	if s.browser != nil {
-		x.echo = nil // the CORS headers need its space in the headroom
+		x.echo = nil // do not repeat the caller's request id: the CORS headers need its space in the headroom
 	}
 	ctx.at = x.start.Add(s.limits.Request)
 	defer x.end()
@@ -190,7 +190,7 @@ func (x *exchange) authenticate() error {
 // prepare does the steps that all calls share: it authenticates, checks the headers, and reads or refuses the body.
 func (x *exchange) prepare(call *call) error {
 	if call == &demoCall {
-		return nil // it has its own rules
+		return nil // the demo takes no token, and handleDemo reads the body itself
 	}
 	h := x.r.Header
 	if err := x.authenticate(); err != nil {

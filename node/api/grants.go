@@ -145,7 +145,7 @@ func (g *GrantRequest) check(hasIDs bool) error {
 		return problem.Malformed(httpspec.BadOrigin)
 	case !g.Write && len(g.IDs) == 0:
 		return problem.Malformed("ids is required and names at least one id")
-	case g.Write && hasIDs && len(g.IDs) != 1: // an empty list may be a person whom the application did not find
+	case g.Write && hasIDs && len(g.IDs) != 1: // an empty list may come from a failed look-up, and must not create a person
 		return problem.Malformed("a grant to write has one id, or no member ids for a new person")
 	case len(g.IDs) > cloakroom.MaxResolveIDs:
 		return tooMany(cloakroom.MaxResolveIDs, "distinct ids")

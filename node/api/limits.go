@@ -17,11 +17,10 @@ const (
 	MaxCursorBytes = 1536
 	// MaxTokenBytes bounds a bearer token.
 	MaxTokenBytes = bearer.MaxTokenBytes
-	// MaxResolveBytes bounds the body of a resolve: 1000 ids and 64 names,
-	// indented.
+	// MaxResolveBytes bounds the body of a resolve. It is enough for 1000 ids and 64 field names in indented JSON.
 	MaxResolveBytes = 128 << 10
-	// MaxResolveEntries bounds the list of a partial resolve, duplicates and invalid
-	// entries included. Two bytes of an invalid entry cost forty in the answer.
+	// MaxResolveEntries bounds the list of a partial resolve, duplicates and invalid entries included. That bounds the answer, in
+	// which an invalid entry of two bytes takes about forty.
 	MaxResolveEntries = 4000
 	// MaxSubjectBody bounds the body of one deposit: 64 KiB of values, every
 	// byte escaped, and the names around them.

@@ -9,7 +9,7 @@ import (
 )
 
 // prefersOrder reports whether the header Prefer (RFC 7240) asks for the values in the order of the ids.
-// An older node ignores that header, so a client needs no second request.
+// An older node ignores that header instead of refusing the request, so a client can always send it.
 func prefersOrder(h http.Header) bool {
 	for _, list := range h["Prefer"] {
 		for preference := range strings.SplitSeq(list, ",") {
@@ -28,7 +28,7 @@ type order struct {
 	used    bool
 }
 
-// remember notes the order of the ids, if each entry of the request has become one id.
+// remember notes the order of the ids, unless the request had duplicate or invalid ids, which would shift the positions.
 func (o *order) remember(q *Query) {
 	if q.Asked == len(q.IDs) {
 		o.asked, o.current = append(o.asked, q.IDs...), q.IDs

@@ -5,7 +5,7 @@ import "strings"
 // crypto/tls leaves the plaintext of writes of certain lengths on the heap (internal/tlsrecord). Replies of
 // those lengths get a padding header.
 
-// paddingHeader is a header line without a value; dots go before its end.
+// paddingHeader is the padding header with an empty value. appendPadding inserts dots before its CRLF.
 const paddingHeader = "Padding: \r\n"
 
 var dots = strings.Repeat(".", headroom)

@@ -102,7 +102,7 @@ func (d *decoder) noteCapitals(text []byte) {
 	}
 }
 
-// apply respells the pseudonym at the start of text.
+// apply changes the letters that c marks to upper case, in the pseudonym at the start of text.
 func (c capitals) apply(text []byte) {
 	for ; c != 0; c &= c - 1 {
 		text[bits.TrailingZeros64(uint64(c))] &^= lowerBit

@@ -82,7 +82,7 @@ func (r *reply) enlarge(n int) bool {
 	if r.err != nil {
 		return false
 	}
-	if r.first == nil { // see prepare
+	if r.first == nil { // this is the first write to a ResolveReply, whose prepare takes no memory
 		r.err = r.begin(r.ctx, r.pool, r.size, true)
 		if r.err == nil {
 			r.buf = append(r.buf, `{"subjects":{`...)

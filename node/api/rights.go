@@ -168,7 +168,7 @@ func (x *exchange) setBlock(blocked bool, answer string) (err error) {
 	return x.sendJSON([]byte(answer))
 }
 
-// blockOfQuery reads the query string of an erasure. Python writes True and False.
+// blockOfQuery parses the parameter block_source of an erasure. It ignores case, because Python writes True and False.
 func (x *exchange) blockOfQuery() error {
 	switch strings.ToLower(x.r.URL.RawQuery) {
 	case "", "block_source=false":

@@ -15,7 +15,7 @@ import (
 // call is one method of one resource.
 type call struct {
 	name    string // the call's label in metrics
-	people  effect // every call that takes a bearer token must say it
+	people  effect // must be set for every call that takes a bearer token
 	serve   func(*exchange) error
 	body    int  // largest body in bytes, 0: none
 	write   bool // takes Idempotency-Key and If-Match

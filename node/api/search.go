@@ -27,7 +27,7 @@ type Search struct {
 	Field    []byte
 	Also     [][]byte // more fields in which the words may occur
 	Text     []byte   // personal data; never empty, but nil asks for everybody, which needs an Order
-	Contains bool     // Text is words to look for, or none, and not the whole value
+	Contains bool     // match the words in Text, of which there may be none, instead of the whole value
 	Limit    int      // 1 to MaxHits
 	Fields   [][]byte
 	Domain   []byte // empty: the default domain

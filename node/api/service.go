@@ -151,13 +151,13 @@ type Request struct {
 	// ReplyIndex[:0].
 	ReplyIndex []byte
 
-	// Canonical asks for the duplicates that compare: canonical would give.
+	// Canonical makes Duplicates compare values as if every unique field had "compare: canonical" in the schema.
 	Canonical bool
 	// ReplaceSource makes a tie replace the person's source of that issuer.
 	ReplaceSource bool
-	// TakeFrom names the person who has the source of such a tie now, and may lose it.
+	// TakeFrom, with ReplaceSource, names another person who has the new source now. The tie may take it from them.
 	TakeFrom cloakroom.Pseudonym
-	// Fill makes a find-or-create add the fields that a person lacks, even if they have a pseudonym in the domain.
+	// Fill makes FindOrCreate add the fields that a person lacks, even if they already have a pseudonym in the domain.
 	Fill bool
 }
 

@@ -12,7 +12,7 @@ import (
 type streams struct {
 	limit, each int
 
-	open    atomic.Int64  // past their header
+	open    atomic.Int64  // streams whose response header has been written
 	dropped atomic.Uint64 // streams ended since the start because the caller did not read
 
 	overLimit, overEach atomic.Uint64 // refused since the start

@@ -145,7 +145,7 @@ func (x *exchange) sendDeposited(status int, done *Deposited) error {
 	x.setTag(done.Version, created)
 	x.setIndex()
 	body := appendDeposited(x.begin(), done)
-	if x.holder.Creates { // a form must know that, also if the answer with 201 was lost
+	if x.holder.Creates { // tell the form that its person is new, even on a retry after the answer with 201 was lost
 		body = append(body[:len(body)-1], `,"deposit":true}`...)
 	}
 	return x.sendPlain(status, typeJSON, body)

@@ -46,7 +46,7 @@ type Actors struct {
 	key  sharedKey[AEAD]
 }
 
-// NewActors returns an Actors that derives its key on first use. Close it before the keyring behind keys.
+// NewActors returns an Actors that derives its key on first use. Close it before closing the keyring that keys uses.
 func NewActors(keys ActorKeys, replaced ...Replacement) *Actors {
 	a := &Actors{seed: maphash.MakeSeed(), key: sharedKey[AEAD]{key: monthKey[AEAD]{keys: keys}}}
 	replaceActorKeys(&a.key.key, replaced)

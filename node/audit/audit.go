@@ -66,7 +66,7 @@ type Config struct {
 	RingBytes int  // size of the memory used if File is nil, default 1 MiB
 	Sync      SyncMode
 	OnFailure OnFailure
-	// CountRepeats makes [Reads] only count a read if the log already names all its people.
+	// CountRepeats makes [Reads] count a read instead of writing a line, if the log already names all its people for that hour.
 	CountRepeats bool
 
 	SyncEvery     time.Duration // pause between two fsyncs, default 500 ms, at most 1 s

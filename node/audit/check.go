@@ -20,7 +20,7 @@ type Check struct {
 	chain  chain
 	heads  map[Head]bool // the stored heads; true once found in the files
 	known  bool          // a stored head was found since the chain last started
-	since  uint64        // entries that the next stored head will prove
+	since  uint64        // entries read since the last stored head or fault; the next stored head proves them
 	report Report
 
 	repeats repeats
@@ -33,7 +33,7 @@ type Report struct {
 	Entries uint64 // number of whole lines
 	First   uint64 // number of the first entry; if above 1, earlier files are missing
 	Last    Head   // number and chain hash of the latest entry
-	Proven  uint64 // entries up to the latest head that was found
+	Proven  uint64 // entries that a stored head shows to be unchanged
 	Torn    int    // lines cut short, by a crash or a full disk: never acknowledged
 	Begun   int    // times the chain restarted, because the node started without its file
 	Absent  []Head // heads kept outside the log that match no entry in the files

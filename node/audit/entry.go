@@ -23,7 +23,7 @@ type Entry struct {
 	Key       string   // fingerprint of a node's TLS key when it joined, or got the keys or a certificate
 	Fields    []string // names of the fields asked for or written
 	Cleared   []string // names of the fields that a write leaves without a value, whether they had one or not
-	Effect    string   // set if a successful write has changed no stored person
+	Effect    string   // EffectCreated or EffectNone if a successful write has changed no existing person
 	Form      string
 	Purpose   string
 	Asked     int // ids in the request

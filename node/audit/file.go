@@ -30,7 +30,7 @@ type diskFile struct {
 	f        *os.File
 	info     fs.FileInfo           // result of Stat when f was opened
 	syncer   *syncer               // syncs f
-	refused  time.Time             // when a wait of ownerWait last timed out
+	refused  time.Time             // when open last gave up waiting for logrotate to change the file's owner
 	unsynced atomic.Pointer[error] // why a previous file may not be on disk; the next Sync reports it
 }
 
@@ -116,8 +116,8 @@ func endLine(f *os.File) error {
 }
 
 const (
-	// checkInterval is how long Write assumes that the path still names the open file. logrotate needs
-	// longer than that to start a compressor, after which new lines in the old file would be lost.
+	// checkInterval is how long Write assumes that the path still names the open file. After a rename, logrotate takes longer
+	// than that to start compressing the old file. Lines appended to the old file after that start could be lost.
 	checkInterval = time.Millisecond
 	// createWait is how long to wait for logrotate to create a missing file.
 	createWait = 20 * time.Millisecond
@@ -128,7 +128,7 @@ const (
 func (d *diskFile) Write(lines []byte) (int, error) {
 	if now := time.Now(); now.Sub(d.checkedAt) >= checkInterval {
 		d.checkedAt = now
-		_ = d.reopenIfMoved() // the old file is better than none, and Sync reports the error
+		_ = d.reopenIfMoved() // on failure keep writing to the old file; Sync reports the error
 	}
 	d.rotateIfFull(len(lines))
 	return d.write(lines)

@@ -31,8 +31,8 @@ const NoEntries = "no-entries"
 // ErrNotRegular says that a log goes to a pipe or a device.
 var ErrNotRegular = errors.New("it is not a regular file")
 
-// CopyName returns the name for a copy of the file with that handle, which a rotation does not change. The name of a
-// compressed file is that of the plain one with a "z" at its end.
+// CopyName returns the name for a copy of a file, given its handle from [FileSet.Files]. The name stays the same when the file is
+// rotated. The name of a compressed file is that of the plain one with a "z" at its end.
 func CopyName(handle string) string {
 	id, _, _ := strings.Cut(handle, ":")
 	return "audit.log." + filepath.Base(id)
@@ -45,7 +45,7 @@ type logFile struct {
 	at     time.Time
 	size   int64
 	plain  bool // not compressed
-	blanks int  // empty lines before the first entry, which may then be a repeat
+	blanks int  // empty lines before the first entry; they announce copies of the previous file's last entries
 }
 
 // id identifies the bytes of a file, even after it was renamed.
@@ -127,7 +127,7 @@ func (s FileSet) listFiles(ctx context.Context) (list []logFile, faults []string
 		if err == nil {
 			err = f.Close()
 		}
-		if err != nil && !errors.Is(err, os.ErrNotExist) { // a missing file shows in the chain
+		if err != nil && !errors.Is(err, os.ErrNotExist) { // a missing file shows up later, as a gap in the hash chain
 			faults = append(faults, fmt.Sprintf("%s cannot be read: %v", name, err))
 		} else if v.first.Seq > 0 {
 			list = append(list, v)
@@ -176,7 +176,7 @@ func (s FileSet) openIf(name, id string) *os.File {
 	return f
 }
 
-// Files returns a handle for each file, oldest first.
+// Files returns a handle for each file, oldest first. With it, [FileSet.Piece] finds the file even after a rename.
 func (s FileSet) Files(ctx context.Context) (handles []string, err error) {
 	list, faults := s.listFiles(ctx)
 	if len(faults) > 0 {

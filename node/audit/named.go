@@ -6,19 +6,19 @@ import (
 	"cloakroom/internal/hashmap"
 )
 
-// period is the time in which a person is named only once: an hour. A failed fsync also ends it,
-// because the kernel may have dropped lines.
+// period is the time in which the log names a person only once for each kind of read: one hour of the clock. A failed fsync also
+// ends it, because the kernel may have dropped the lines that named them.
 type period struct {
 	hour         int64
 	syncFailures uint64
 }
 
-// maxKinds bounds the kinds of reads that share marks in one period. Further kinds get their own.
+// maxKinds bounds the kinds of reads that are packed eight to a map entry in one period. Further kinds get their own entries.
 const maxKinds = 4096
 
-// namedSet holds a mark (a hash) for each person whom the log has named in a period. Eight kinds of
-// reads share a mark, with one bit each, so that ten renderers do not take ten times the memory. If
-// a mark is evicted, the person is named again.
+// namedSet remembers whom the log has named in a period. It maps a mark, which is a hash of the pseudonym, to a byte with one bit
+// for each of eight kinds of reads, so that ten services that read the same people do not take ten times the memory. If a mark is
+// evicted, the person is named again.
 type namedSet struct {
 	period    period
 	positions sync.Map // kind → markPosition
@@ -52,7 +52,7 @@ func (n *namedSet) positionOf(kind uint64) markPosition {
 
 // add sets bit in each mark, to record that the log names these people.
 func (n *namedSet) add(marks []uint64, bit byte) {
-	n.marks.Prefetch(marks) // the goroutine may be on another core by now
+	n.marks.Prefetch(marks) // findNew has prefetched them, but the goroutine may have moved to another core since
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, mark := range marks {

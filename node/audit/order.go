@@ -13,9 +13,9 @@ func sortFiles(list []logFile) {
 	byNumber := func(a, b logFile) int {
 		return cmp.Or(cmp.Compare(a.first.Seq, b.first.Seq), cmp.Compare(a.blanks, b.blanks))
 	}
-	// While a file is being compressed, the complete original has the shorter name.
+	// While a file is being compressed, it exists twice. The complete original has the shorter name, and so sorts first.
 	slices.SortFunc(list, func(a, b logFile) int {
-		longer := 0 // a copy that was made while the file grew must not hide a later one
+		longer := 0 // of two copies of a file, the longer sorts first, because listFiles keeps only the first
 		if a.plain && b.plain {
 			longer = cmp.Compare(b.size, a.size)
 		}

@@ -73,7 +73,7 @@ func (r *Reads) Record(e *Entry, people []cloakroom.Pseudonym) error {
 	line := *e
 	line.people = f.tokens
 	if r.log.writeAt(context.Background(), f.at, &line) {
-		if len(f.marks) > 0 { // only now may another read rely on the line
+		if len(f.marks) > 0 { // only now that the line is written may other reads skip these people
 			named.add(f.marks, place.bit)
 		}
 		return nil
@@ -141,7 +141,7 @@ func (r *Reads) findNew(f *newPeople, n *namedSet, at markPosition, people []clo
 		marks[i] = at.group + maphash.Bytes(r.seed, people[i][:])
 	}
 	n.marks.Prefetch(marks)
-	// Growing later would leave pseudonyms behind in the old array.
+	// Reserve the space now. If append had to move f.tokens, plain pseudonyms would stay behind in the old array.
 	f.marks, f.tokens = marks[:0], slices.Grow(f.tokens[:0], len(people)*len(Token{}))
 	for i, mark := range marks {
 		if kinds, _ := n.marks.Get(mark); kinds&at.bit == 0 {

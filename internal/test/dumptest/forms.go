@@ -18,7 +18,7 @@ func AddForms(p *Patterns, what string, marker []byte) {
 		lower = fmt.Appendf(lower, `\u%04x`, b)
 		upper = fmt.Appendf(upper, `\u%04X`, b)
 	}
-	wide := p.Class(what+", UTF-16", 12) // one class: the byte orders share windows
+	wide := p.Class(what+", UTF-16", 12) // one class for both byte orders, because their 8-byte windows are the same
 	p.Add(wide, le)
 	p.Add(wide, be)
 	escaped := p.Class(what+", JSON escapes", 24)

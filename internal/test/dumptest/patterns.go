@@ -22,8 +22,8 @@ type Class uint8
 type Patterns struct {
 	classes []class
 	starts  [1 << 16 / 64]uint64 // one bit for each pair of first bytes; fits the L1 cache
-	filter  []uint64             // a bit per hash
-	keys    []uint64             // open addressing; 0 is free
+	filter  []uint64             // Bloom filter with one hash function, checked before keys
+	keys    []uint64             // hash table of the windows, with open addressing; 0 marks a free slot
 	values  []Class
 	used    int
 }

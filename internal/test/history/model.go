@@ -36,7 +36,7 @@ type step struct {
 // register is the state of the sequential object.
 type register struct {
 	state        State
-	index        uint64 // the highest of its writes so far
+	index        uint64 // the highest log index among the writes applied so far
 	pendingReads int    // reads of the state that have not been ordered yet
 }
 

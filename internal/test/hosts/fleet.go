@@ -345,7 +345,7 @@ func (f *Fleet) Join(at *Node, names ...string) {
 // Principal creates a principal, waits until every node knows it, and returns its token.
 func (f *Fleet) Principal(at *Node, name string, flags ...string) string {
 	f.t.Helper()
-	// Workers read everybody. The first release has no budgets, and refuses the flag.
+	// The test's clients read all subjects, so they need "--budget none". The first release has no budgets, and refuses the flag.
 	if !slices.Contains(flags, "--budget") && strings.Contains(f.Do("principals", "--help"), "budget") {
 		flags = append([]string{"--budget", "none"}, flags...)
 	}

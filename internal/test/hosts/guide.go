@@ -140,8 +140,8 @@ func (n *Node) fetch(line string) {
 	}
 }
 
-// RunDocumented runs a command from the page on daily operation on the node's machine, with an operator's
-// token. It replaces "n2" in the command with the node name of.
+// RunDocumented runs a command from the page on daily operation on the node's machine, with an operator's token. The parameter of
+// is a node's name, and replaces "n2" in the command.
 func (n *Node) RunDocumented(g *Guide, command, of string) (stdout, stderr string, code int) {
 	n.fleet.t.Helper()
 	if !strings.Contains(g.daily, command) {

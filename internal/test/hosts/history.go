@@ -151,7 +151,7 @@ func (w *historyClient) read(n *Node, subject int) {
 			w.recordUnexpected(a)
 			return
 		}
-		fmt.Sscanf(s.Fields["display_name"], "v%d", &v) // 0 was never written
+		fmt.Sscanf(s.Fields["display_name"], "v%d", &v) // if this fails, v stays 0, a version that no client writes
 		op.State = history.State(v)
 	default:
 		w.recordUnexpected(a)

@@ -87,7 +87,7 @@ func removeStaleNamespaces(t testing.TB) {
 
 func (l *Network) bridge() string { return l.prefix + "bridge" }
 
-// ip runs the program of that name.
+// ip runs the command ip(8), and fails the test if it fails.
 func (l *Network) ip(args ...string) {
 	l.t.Helper()
 	if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {
@@ -174,8 +174,8 @@ func (l *Network) Cut(a, b string) { l.t.Helper(); l.CutOneWay(a, b); l.CutOneWa
 // Heal undoes Cut.
 func (l *Network) Heal(a, b string) { l.t.Helper(); l.HealOneWay(a, b); l.HealOneWay(b, a) }
 
-// Command prepares a program that runs on the host, where every host NAME is
-// known as NAME.example.org. (ip gives it mounts of its own.)
+// Command prepares a program that runs on the host, where every host NAME is known as NAME.example.org. `ip netns exec` gives the
+// program its own mount namespace, so other processes keep their /etc/hosts.
 func (h *Host) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	const named = `mount --bind "$0" /etc/hosts && exec "$@"`
 	if file := h.network.resolver; file != "" {

@@ -35,7 +35,7 @@ func (n *Node) Resources() (r Resources, err error) {
 	r.Descriptors = len(open)
 	status, err := os.ReadFile(folder + "status")
 	for line := range strings.Lines(string(status)) {
-		fmt.Sscanf(line, "Threads: %d", &r.Threads) // most lines are others
+		fmt.Sscanf(line, "Threads: %d", &r.Threads) // other lines do not match, and change nothing
 		if _, err := fmt.Sscanf(line, "VmLck: %d", &r.Locked); err == nil {
 			r.Locked <<= 10
 		}
@@ -45,7 +45,7 @@ func (n *Node) Resources() (r Resources, err error) {
 	}
 	page, err := n.page("/metrics")
 	for line := range strings.Lines(string(page)) {
-		fmt.Sscanf(line, "cloakroom_goroutines %d", &r.Goroutines) // most lines are others
+		fmt.Sscanf(line, "cloakroom_goroutines %d", &r.Goroutines) // other lines do not match, and change nothing
 	}
 	return r, err
 }

@@ -109,7 +109,7 @@ func (s *Server) booted() error {
 	if code, ended := s.power.Ended(); ended {
 		s.t.Fatalf("%s did not boot: exit code %d\n%s", s.host.name, code, s.power.Log())
 	}
-	// For a moment, the services that systemd starts are in its group too.
+	// Wait until systemd is alone in its control group. For a moment, the services that it starts are in there too.
 	procs, _ := os.ReadFile(filepath.Join(s.group, "payload/init.scope/cgroup.procs"))
 	if len(strings.Fields(string(procs))) != 1 {
 		return fmt.Errorf("systemd has not started:\n%s", s.power.Log())

@@ -14,7 +14,7 @@ type addr string
 func (a addr) Network() string { return "sim" }
 func (a addr) String() string  { return string(a) }
 
-// Conn is one end of a connection. Its deadlines follow the bubble's clock.
+// Conn is one end of a connection. Its deadlines follow the fake clock of testing/synctest.
 type Conn struct {
 	net           *Net
 	host          *Host // the host of this end

@@ -15,7 +15,7 @@ type half struct {
 	bytes  int       // size of the pieces in queue
 	last   time.Time // when the newest piece is due
 	dead   bool      // bytes were lost, so nothing arrives any more
-	tail   []byte    // the newest bytes, for the canary
+	tail   []byte    // the last bytes written, to find a Config.Canary that spans two writes
 	bell   bell      // rings when something changes for reader or writer
 
 	fromDialer bool // the writer has opened the connection

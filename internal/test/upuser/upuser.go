@@ -36,7 +36,7 @@ type User struct {
 	*testing.T
 	Home, Dir string
 	Addrs     []string // API, operator, cluster
-	Exports   string   // the lines of the last banner
+	Exports   string   // the export lines that up printed at its last start
 }
 
 // New returns a user with an empty home folder and three free ports.
@@ -54,7 +54,7 @@ func (u *User) Command(name string, args ...string) *exec.Cmd {
 	return c
 }
 
-// Shell runs lines after the exports of the banner, and returns their standard output.
+// Shell runs the lines in u.Exports and then the given lines, and returns their standard output.
 func (u *User) Shell(lines string) string {
 	u.Helper()
 	c, stderr := u.Command("sh", "-ec", u.Exports+lines), new(strings.Builder)
@@ -117,7 +117,7 @@ func (u *User) Await(p *Program, want string) {
 	}
 }
 
-// Ready waits for the banner, and returns its commands.
+// Ready waits for the instructions that up prints. It stores their export lines in u.Exports, and returns the other commands.
 func (u *User) Ready(p *Program) (commands string) {
 	u.Helper()
 	u.Await(p, "In the same folder")
