@@ -104,7 +104,7 @@ type Config struct {
 	// KeepDumpable skips the process-wide hardening (RLIMIT_CORE, PR_SET_DUMPABLE). It is for tests,
 	// which share their process.
 	KeepDumpable bool
-	// Fixed is for the bench only: see api.Config.
+	// Fixed is for benchmarks only. If it returns bytes, the API server answers with those instead of handling the request.
 	Fixed func(method, path string) []byte
 
 	Logger *slog.Logger         // default discards

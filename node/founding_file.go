@@ -117,7 +117,7 @@ func (f *foundingSpec) checkDirectory() error {
 	}
 	// The hash stands in for its HMAC: only uniqueness matters here.
 	for _, cmd := range f.commands([32]byte{1}, func(h [32]byte) directory.Digest { return h }) {
-		if cmd.SetRecovery == nil { // check validates it separately, and dryRun has none yet
+		if cmd.SetRecovery == nil { // f.check validates the share data, and dryRun calls this before there is any
 			faults = append(faults, try(&cmd))
 		}
 	}

@@ -70,7 +70,7 @@ func groupHealth(name string, s *cluster.GroupStatus, want int) GroupHealth {
 			g.Voters = append(g.Voters, Voter{m.Node, m.Incarnation})
 		}
 	}
-	g.Quorum = (voters+leaving)/2 + 1 // a leaving voter counts until it is gone
+	g.Quorum = (voters+leaving)/2 + 1 // a replica that is leaving still counts towards the quorum
 	g.Settled = s.Leader != "" && voters == want && leaving == 0
 	return g
 }

@@ -14,9 +14,9 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// CheckInit checks that an earlier [Init] like cfg has finished, and describes its result. That holds no secrets,
-// and must not be closed. The node may be running. clearFiles is the folder that got the tokens in clear, or "".
-// Encrypted files need no check, because Init delivers them before it writes the node's folder.
+// CheckInit checks that an earlier [Init] like cfg has finished, and describes its result. The description holds no secrets, and
+// must not be closed. The node may be running. clearFiles is the folder that got the unencrypted tokens, or "". Encrypted files
+// need no check, because Init delivers them before it writes the node's folder.
 func CheckInit(cfg InitConfig, clearFiles string) (*Initialised, error) {
 	p := newInitPlan(cfg)
 	if err := errors.Join(p.countShares()...); err != nil {
@@ -69,7 +69,7 @@ func readFounded(dir string) (spec *foundingSpec, started bool, err error) {
 	return &foundingSpec{Cluster: directory.ID(header.Cluster), Recovery: header.Recovery}, true, nil
 }
 
-// checkTokenFile returns an error if a file lacks its token. The token's hash is known only until the node has started.
+// checkTokenFile checks that a file holds a first bearer token. After a start the hashes are gone, so any content passes.
 func (f *foundingSpec) checkTokenFile(path string, started bool) error {
 	text, err := os.ReadFile(path)
 	defer clear(text)

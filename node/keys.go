@@ -44,7 +44,7 @@ func (n *Node) awaitKeys(ctx context.Context) error {
 	return n.installKeys(ring, byCustodians)
 }
 
-// installKeys passes ring to its owner. byCustodians says that ring came from an unseal.
+// installKeys gives ring to the key manager, which then owns it. byCustodians says that ring came from an unseal.
 func (n *Node) installKeys(ring *keyring.Keyring, byCustodians bool) error {
 	n.unsealer.WipeShares()
 	n.membership.List.Verify(ring)

@@ -92,7 +92,7 @@ func (cfg *Config) FitMemory(b Budget) {
 	cfg.slowWorkers = kdf.Workers()
 }
 
-// workerMemory returns the record memory that deposits leave to the workers of slow fields, but at most half of it.
+// workerMemory returns how much record memory deposits leave free for the key derivations of slow fields: at most half.
 // Memory.Limit stays as it is, so a node still loads all that it stored before the schema had such a field.
 func (cfg *Config) workerMemory(fields []directory.Field) int64 {
 	var each int64

@@ -31,8 +31,8 @@ func (d *diskFile) missed() bool {
 	return !untouched(filepath.Dir(d.path), d.info)
 }
 
-// untouched reports whether a file is in dir, with no compressed copy such as NAME.gz beside it.
-// A compressor's output exists before it reads.
+// untouched reports whether a file is in dir, with no compressed copy such as NAME.gz beside it. A compressor creates that copy
+// before it reads, so without one it cannot have begun to read the file.
 func untouched(dir string, file fs.FileInfo) bool {
 	entries, _ := os.ReadDir(dir) // on an error the result is false, which is the safe answer
 	for _, entry := range entries {

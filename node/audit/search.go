@@ -21,7 +21,7 @@ import (
 // Span is the time interval [From, To). A zero bound is unlimited.
 type Span struct{ From, To time.Time }
 
-// WholeHours widens the span to whole hours, because a line stands for all reads of its kind in its hour.
+// WholeHours widens the span to whole hours, because the log names a person only once an hour for each kind of read.
 func (s Span) WholeHours() Span {
 	return Span{s.From.UTC().Truncate(time.Hour), s.To.UTC().Add(time.Hour - 1).Truncate(time.Hour)}
 }
@@ -49,7 +49,7 @@ type Query struct {
 	People    []cloakroom.Pseudonym
 	Principal string
 	Actor     string
-	// History also asks for the lines of [Reads.Write], and for the actor of each line.
+	// History also asks for the calls that returned no values (see [Reads.Write]), and for the actor of each line.
 	History bool
 	// Refused also asks for the actors of Principal whose requests a budget has refused.
 	Refused bool
@@ -186,7 +186,7 @@ func (s *Search) read(ctx context.Context, file io.Reader) error {
 			continue
 		}
 		covered, head, whole := splitLine(lines.Bytes())
-		if !whole { // never acknowledged, or else the next entry's number shows the gap
+		if !whole { // a torn line: its request was never answered, or else the next entry's number shows the gap
 			continue
 		}
 		s.link(covered, head)
@@ -197,7 +197,7 @@ func (s *Search) read(ctx context.Context, file io.Reader) error {
 	return errors.Join(lines.Err(), ctx.Err())
 }
 
-// link verifies a line against the previous one, and advances the chain.
+// link verifies a line's hash against the previous line, and makes it the head of the hash chain.
 func (s *Search) link(covered []byte, head Head) {
 	at := timeOf(covered)
 	if s.follows(head.Seq, at) && s.chain.next(covered) != head {
@@ -294,7 +294,7 @@ func (q *Query) Lists() bool {
 	return len(q.People) == 0 && (q.Principal != "" || q.Actor != "" || q.Changes)
 }
 
-// decode decodes the first members of a line, with its actor if the query asks for that.
+// decode decodes the JSON members before a line's list of people. It decrypts the actor only if s.History is set.
 func (s *Search) decode(front []byte) (line *Line, err error) {
 	if line, err = decodeLine(front); err != nil {
 		return nil, err
@@ -307,8 +307,8 @@ func (s *Search) decode(front []byte) (line *Line, err error) {
 	return line, err
 }
 
-// namedCalls has the calls of older programs that now name their people, each with the outcome
-// of a line that always does.
+// namedCalls lists the actions whose people older releases did not record. Each maps to an outcome whose line now always names
+// the people, so such a line without people comes from an older release.
 var namedCalls = map[string]string{"deposit": "intent", "update": "intent", "erase": "intent", "tie": "intent", "lookup": "ok",
 	"hold": "intent", "lift-hold": "intent", "restrict": "intent", "lift-restriction": "intent", "object": "intent", "lift-objection": "intent"}
 
@@ -381,7 +381,7 @@ func (s *Search) open(list []byte) ([]cloakroom.Pseudonym, error) {
 	return s.people, nil
 }
 
-// decodeLine decodes the first members of a line.
+// decodeLine decodes the JSON members that precede a line's list of people.
 func decodeLine(front []byte) (*Line, error) {
 	var line Line
 	if json.Unmarshal(append(slices.Clip(front), '}'), &line) != nil {

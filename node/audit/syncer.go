@@ -30,7 +30,7 @@ type syncable interface {
 	Sync() error
 }
 
-// osFile leaves all processors to the requests while it syncs, which takes milliseconds twice a second.
+// osFile is a file whose Sync lets other goroutines use the Go processor during the fsync, which takes milliseconds.
 type osFile struct{ *os.File }
 
 func (f osFile) Sync() error { return osfile.Sync(f.File) }

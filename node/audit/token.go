@@ -79,8 +79,8 @@ type monthKey[C interface {
 	Destroy()
 }] struct {
 	keys     func(year int, month time.Month) (C, error)
-	later    []func(year int, month time.Month) (C, error) // these take the place of keys,
-	replaced []time.Time                                   // from these times on
+	later    []func(year int, month time.Month) (C, error) // later[i] replaces keys for the lines written from replaced[i] on
+	replaced []time.Time                                   // when each replacement took effect
 	cipher   C
 	id       keyID
 }
@@ -92,7 +92,7 @@ type keyID struct {
 	replacements int
 }
 
-// idAt returns the key for a line at time t.
+// idAt returns the id of the key that encrypts a line written at time t.
 func (k *monthKey[C]) idAt(t time.Time) (id keyID) {
 	id.year, id.month, _ = t.UTC().Date()
 	for i, at := range k.replaced {

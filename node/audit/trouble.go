@@ -20,14 +20,14 @@ func (l *Log) Trouble() string {
 	return "cannot be written, so the node refuses requests"
 }
 
-// NearLimit is like [Log.Trouble] for a log that will fill its disk, or begin to delete its files, or that cannot
-// keep them for the time in needed. free is the room on the disk.
+// NearLimit returns a warning, worded as in [Log.Trouble], if the log will soon fill its disk or begin to delete old files, or if
+// its rotated files cannot cover the duration needed. free is the free disk space in bytes.
 func (l *Log) NearLimit(free uint64, needed time.Duration) string {
 	d, ok := l.cfg.File.(*diskFile)
 	if !ok {
 		return ""
 	}
-	numbers, _ := d.rotated() // Trouble reports a folder that fails
+	numbers, _ := d.rotated() // an unreadable folder is left for Trouble to report
 	files, keep, size := int64(len(numbers)), int64(d.rotation.Keep), d.rotation.MaxBytes
 	used := files*size + d.size.Load()
 	switch {
@@ -37,7 +37,7 @@ func (l *Log) NearLimit(free uint64, needed time.Duration) string {
 		return ""
 	}
 	if first, err := os.Stat(d.rotatedPath(numbers[0])); err == nil {
-		// The time of the oldest file is that of its end, so its bytes do not count.
+		// Estimate the time that keep files cover. The oldest file was last modified when it was full, so its bytes do not count.
 		reach := l.cfg.Now().Sub(first.ModTime()).Seconds() * float64(keep*size) / float64(used-size)
 		if reach >= 0 && reach < needed.Seconds() {
 			return "has room for about " + dates.Amount(time.Duration(reach)*time.Second) + ", so it will not reach back to the oldest backup"

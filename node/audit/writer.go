@@ -29,7 +29,7 @@ func (b batch) link(dst []byte, c *chain) []byte {
 	return dst
 }
 
-// yieldEvery is after how many batches of one line the writer waits for further lines again.
+// yieldEvery: while batches have only one line, the writer lets other requests add theirs only in every eighth round.
 const yieldEvery = 8
 
 // writeLoop writes batches until Close. Then it writes the remaining lines, and syncs and closes the file.

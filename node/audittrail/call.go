@@ -46,7 +46,7 @@ type response struct {
 	Refused   []string `json:",omitempty"` // actors, sorted
 	MoreCalls bool
 	History   bool // the node supports Query.History and Query.Actor; an older release ignores them
-	Changes   bool `json:",omitempty"` // the node has followed Query.Changes
+	Changes   bool `json:",omitempty"` // the node supports Query.Changes and has applied it
 }
 
 // logResult describes the gaps of one log that a node has searched.
@@ -55,7 +55,7 @@ type logResult struct {
 	Gaps   []string
 	Absent []audit.Anchor
 
-	Unnamed time.Time `json:",omitzero"` // see [audit.Search]
+	Unnamed time.Time `json:",omitzero"` // see [audit.Search.Unnamed]
 }
 
 func encode(message any) ([]byte, error) {

@@ -50,7 +50,7 @@ func (t *canaryTable) match(found *canarySet, ids []cloakroom.Pseudonym) {
 	}
 }
 
-// suspending returns the canaries that suspend a principal.
+// suspending returns the canaries for whose reading this principal is suspended.
 func (t *canaryTable) suspending(principal string) canarySet {
 	set, known := t.suspends[principal]
 	if !known {
@@ -64,7 +64,7 @@ func (t *canaryTable) suspending(principal string) canarySet {
 	return set
 }
 
-// reader is a caller whose reads were matched against one table.
+// reader is a caller, together with the canaryTable that its reads were matched against.
 type reader struct {
 	table              *canaryTable
 	principal, address string

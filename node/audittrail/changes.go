@@ -15,19 +15,19 @@ const (
 	// ActionRevert is the action of the entries about people who get their values back from a backup.
 	ActionRevert = "revert"
 
-	maxWriteTime  = time.Minute // between the intent of a write and its outcome
+	maxWriteTime  = time.Minute // longest expected time between a write's intent line and its outcome line
 	maxUnfinished = 4096        // writes whose outcome a search still looks for
 )
 
 var changeActions = []string{"deposit", "update", "erase", "schedule-erase", "cancel-erase", "tie", "replace-source", "unique-takeover", "source-takeover", ActionRevert}
 
-// Changed is like [Trail.Seen] for the people whom a principal or an actor has changed. It does not widen the times.
+// Changed is like [Trail.Seen] for the people whom a principal or an actor has changed. It does not round to whole hours.
 func (t *Trail) Changed(ctx context.Context, q sysapi.SeenQuery, after *cloakroom.Pseudonym) sysapi.Seen {
 	query := audit.Query{Span: audit.Span{From: q.From, To: q.To}, Principal: q.Principal, Actor: q.Actor, History: true, Changes: true}
 	return t.list(ctx, &request{Query: query, After: after, Limit: t.rows(seenPersonBytes + actionsBytes)})
 }
 
-// Damage stands for the writes of a pseudonym that Principal began from First to Last. An empty Principal matches any.
+// Damage selects the writes to revert: those to ID that Principal began from First to Last. An empty Principal matches any.
 type Damage struct {
 	ID          cloakroom.Pseudonym
 	Principal   string
@@ -79,7 +79,7 @@ func newChangeFinder(found *merger) *changeFinder {
 	return f
 }
 
-// attach makes s search for both lines of each write that overlaps its span.
+// attach sends the lines of s to f, and widens the span of s so that it has both the intent and the outcome of each write.
 func (f *changeFinder) attach(s *audit.Search) {
 	s.Found, s.From = f.addLine, s.From.Add(-maxWriteTime)
 	if !s.To.IsZero() {
@@ -130,7 +130,7 @@ func (f *changeFinder) flushOne(key [2]string) {
 	}
 }
 
-// add passes on a write. Its time is that of its intent, so a backup from before that time cannot have it.
+// add adds a write to f.found. It is dated by its intent line, because no backup from before that time can contain it.
 func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
 	if !f.found.q.Query.Overlaps(began, l.Time) {
 		return

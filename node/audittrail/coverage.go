@@ -11,13 +11,13 @@ import (
 	"cloakroom/node/audit"
 )
 
-// afterAnchor is how long a node may have served after the last head that it reported.
+// afterAnchor is how long a node may have gone on serving after it last reported its newest audit entry to the directory.
 const afterAnchor = time.Minute
 
 // coverage collects the gaps of a query: the reasons why its result may be incomplete.
 type coverage struct {
 	sysapi.AuditCoverage
-	anchors []audit.Anchor // all heads that the directory stores
+	anchors []audit.Anchor // the audit entries that nodes have reported to the directory
 	absent  []audit.Anchor // the anchors that no node has found
 
 	historyGaps []sysapi.AuditGap // gaps that affect only the history and the actors, not the reads
@@ -67,7 +67,7 @@ func noAnswer(view *directory.View) string {
 	return "the node did not answer"
 }
 
-// close adds a gap for each log, and each end of a log, that no node has read, and sorts the gaps.
+// close adds a gap for each log that no node has read and each reported entry that none has found, and sorts the gaps.
 func (c *coverage) close(view *directory.View) {
 	const removed = "the node was removed, and no node has its log in " + removedDir + "/%s"
 	for _, a := range c.absent {

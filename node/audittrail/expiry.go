@@ -40,8 +40,8 @@ func (t *Trail) RecordExpiry(tokens []cloakroom.Token) error {
 
 func isExpiry(r sysapi.Reading) bool { return r.Action == actionExpiry }
 
-// expiryGap describes the gap that an earlier expiry of a stored person leaves, or returns "". found
-// holds the person's lines up to the time to. expiryGap searches the later lines itself.
+// expiryGap returns a warning if the person has expired and been stored again, because reads under their earlier pseudonyms are
+// then missing. Otherwise it returns "". found holds the person's lines before to; expiryGap searches the rest.
 func (t *Trail) expiryGap(ctx context.Context, p *person, found []sysapi.Reading, to time.Time) string {
 	expired := slices.ContainsFunc(found, isExpiry)
 	if !expired && !to.IsZero() && to.Before(t.cfg.Now()) && len(t.cluster.Directory().Domains) > 1 {

@@ -12,7 +12,7 @@ import (
 // pieceBytes is how much of a file one call returns.
 const pieceBytes = 4 << 20
 
-// memoryFile is the handle of a log in memory.
+// memoryFile is the file name under which an export lists a log that is kept in memory.
 const memoryFile = "memory"
 
 // Export lists the audit files of any node, or returns a piece of one. It does not check permissions.

@@ -25,7 +25,7 @@ func (t *Trail) HandOver(ctx context.Context, leaving string, within time.Durati
 		return sysapi.AuditHandOver{State: sysapi.HandOverSkipped, Reason: leaving + " does not answer"}
 	}
 	result := sysapi.AuditHandOver{State: sysapi.HandOverSkipped, Reason: "no other node has both an audit file and a program that can take it"}
-	// The order is fixed, so that all calls continue one copy. It is reversed because the last name is usually the newest machine.
+	// The order is fixed, so that all calls pick the same node, and reversed because the last name is usually the newest machine.
 	for _, n := range slices.Backward(t.cluster.Directory().Nodes) {
 		if n.Name == leaving || n.Emptying() || !t.cluster.Alive(n.Name) {
 			continue
@@ -88,7 +88,7 @@ var (
 	errInterrupted = errors.New("the copy was interrupted")
 )
 
-// logCopy copies one log from a node: its own, or the one that it keeps of the node removed.
+// logCopy copies one log from the node from: that node's own or, if removed is set, the log that it keeps of that removed node.
 type logCopy struct {
 	*Trail
 	from, removed string
@@ -137,7 +137,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// copyFile appends the rest of a file to its copy. A new copy grows outside the folder, where no query reads it.
+// copyFile appends the rest of a file to its copy. A new copy gets a temporary name until it is complete, so no query reads it.
 func (c logCopy) copyFile(ctx context.Context, handle, path string) error {
 	if exists(path) {
 		return c.appendRest(ctx, handle, path)
@@ -155,7 +155,7 @@ func (c logCopy) copyFile(ctx context.Context, handle, path string) error {
 	return nil
 }
 
-// leastFree is the disk space that a copy leaves. A node with less than 256 MiB stops leading.
+// leastFree is the free disk space below which copying stops. A node with less than 256 MiB stops leading.
 const leastFree = 300 << 20
 
 func (c logCopy) appendRest(ctx context.Context, handle, path string) (err error) {

@@ -30,13 +30,13 @@ func (t *Trail) ReportHeads(ctx context.Context) {
 	failed := 0
 	wait.Every(ctx, headInterval, func() {
 		if t.finished.Load() {
-			return // the log was handed over, so no copy has a later head
+			return // the log was handed over, and that copy would lack any entry reported now
 		}
 		var err error
 		kept, err = t.reportHead(ctx, kept)
 		if err == nil {
 			failed = 0
-		} else if failed++; failed == 2 { // one failure may be a leader change; a full disk would warn every time
+		} else if failed++; failed == 2 { // warn once, at the second failure in a row: the first may be a leader change
 			t.cfg.Logger.Warn("cannot report the newest audit entry to the cluster: 'audit verify' cannot prove recent entries yet", "error", err)
 		}
 	})

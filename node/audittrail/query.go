@@ -46,7 +46,7 @@ func (t *Trail) querySubject(ctx context.Context, id cloakroom.Pseudonym, query 
 		p.gap = "the person's shard did not answer, so reads under other pseudonyms are missing"
 	} else if p.gap == "" && c.Complete {
 		searchedTo := query.To
-		if query.Actor != "" { // the line of an expiry has no actor
+		if query.Actor != "" { // an actor filter hides expiry lines, so expiryGap must search from the start
 			searchedTo = time.Unix(0, 0)
 		}
 		p.gap = t.expiryGap(ctx, &p, found.Reads, searchedTo)

@@ -46,7 +46,7 @@ type walk struct {
 	err   error          // from visit
 }
 
-// log visits a node's own log, or the log that it keeps of a removed node. It returns the names of those.
+// log visits a node's own log, or the log that it keeps of a removed node. kept names the removed nodes whose logs it keeps.
 func (w *walk) log(ctx context.Context, node, removed string) (kept []string, whole bool) {
 	ask := func(want sysapi.AuditExport) (*response, bool) {
 		ctx, cancel := context.WithTimeout(ctx, searchTimeout)
@@ -68,7 +68,7 @@ func (w *walk) log(ctx context.Context, node, removed string) (kept []string, wh
 	if removed != "" {
 		writer = removed
 	}
-	if len(list.Piece.Files) == 0 && w.files[writer] == 0 { // an empty log is not a missing one
+	if len(list.Piece.Files) == 0 && w.files[writer] == 0 { // visit an empty file, so that the log does not seem to be missing
 		w.files[writer]++
 		w.err = w.visit(writer, 0, 0, nil)
 	}

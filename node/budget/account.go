@@ -30,7 +30,7 @@ type account struct {
 	refused   [2]atomic.Pointer[Refusal] // the latest refusal of the principal, and the latest of one of its actors
 	names     names
 	actors    actors
-	counters  atomic.Pointer[[]*counter] // one for each set of windows in which people count; never nil
+	counters  atomic.Pointer[[]*counter] // one for each list of window lengths in use; never nil
 
 	// turn is a lock that allows one claim at a time. Only its holder may change counters and the fields below.
 	turn         chan struct{}
@@ -61,8 +61,8 @@ func (a *account) charge(ctx context.Context, budgets []directory.Budget, people
 	return a.chargeByHash(ctx, budgets, people)
 }
 
-// chargeLarge charges people by count. If the directory grants no more places for counts, it charges the new
-// people by their hashes.
+// chargeLarge charges people to large budgets, for which the node tells the directory only how many it has shown. If the
+// directory allows no higher count, chargeLarge falls back to sending the hashes of the new people.
 func (a *account) chargeLarge(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
 	if a.count(ctx, budgets, people) {
 		return nil
@@ -158,7 +158,7 @@ func (a *account) chargeByHash(ctx context.Context, budgets []directory.Budget, 
 		switch answer, err := a.sendNames(ctx, &claim); {
 		case err != nil:
 			_ = wait.For(ctx, retryPause) // the loop checks ctx
-		case answer.Wait > 0 && claim.Keep == 0: // with Keep > 0, the node's own slice may have caused the refusal
+		case answer.Wait > 0 && claim.Keep == 0: // with Keep > 0, the node's unused slice may be the cause, so retry
 			a.backoffUntil = uptime() + refusalBackoff
 			return refusal(answer)
 		}

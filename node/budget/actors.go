@@ -21,14 +21,14 @@ type actors struct {
 	mu           sync.Mutex // held while paid is replaced
 
 	turn    chan struct{}      // a lock that allows one claim for many actors at a time
-	waiting chan *waitingClaim // unbuffered; the holder of turn receives the claims that go with its own
+	waiting chan *waitingClaim // unbuffered; the holder of turn receives other claims here and sends them with its own
 }
 
 // waitingClaim is an actor's claim that another request may send.
 type waitingClaim struct {
 	directory.Claim
 	answer directory.Allowance
-	done   chan error // capacity 1; answer is set before
+	done   chan error // capacity 1; answer is set before the send on done
 }
 
 // ChargeActor is [Gate.Charge] for the budgets of one actor, who is named by a keyed hash.
@@ -91,7 +91,7 @@ func (a *account) chargeActor(ctx context.Context, actor uint64, budgets []direc
 	return cloakroom.ErrBudgetUnavailable
 }
 
-// sendActor sends an actor's claim. From cluster level 3 on, the claims that arrive during one commit share the next.
+// sendActor sends an actor's claim. From cluster level 3 on, claims that arrive while one is in flight are sent together.
 func (a *account) sendActor(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
 	if a.gate.directory.Level() < 3 || len(claim.Want) > cloakroom.MaxResolveIDs {
 		a.gate.claims.Add(1)

@@ -23,7 +23,7 @@ type counter struct {
 	leased bool // the directory may hold a lease
 }
 
-// lease lets a node show the people whom it has counted.
+// lease is the directory's permission for this node to report only the number of people shown, and not their hashes.
 type lease struct {
 	budgets []directory.Budget
 	renewAt time.Duration // until this time, a request needs no lock
@@ -33,7 +33,7 @@ type lease struct {
 type window struct {
 	seconds int64
 	*recent
-	counts [256]int // people, by the low byte of the step in which they expire
+	counts [256]int // number of people who expire in each time step, indexed by the step's low byte
 }
 
 func newCounter(budgets []directory.Budget, maxBytes int, refill func()) *counter {
@@ -48,7 +48,7 @@ func (c *counter) hasWindowsOf(budgets []directory.Budget) bool {
 	return slices.EqualFunc(c.windows, budgets, func(w *window, b directory.Budget) bool { return w.seconds == b.Seconds })
 }
 
-// hasCounted reports whether all of the people were read in the current step. It takes no lock.
+// hasCounted reports whether all of the people were already counted in the current time step. It takes no lock.
 func (c *counter) hasCounted(budgets []directory.Budget, people directory.Persons, uptime clock) bool {
 	for _, w := range c.windows {
 		w.people.Prefetch(people)
@@ -71,7 +71,7 @@ func (c *counter) hasCounted(budgets []directory.Budget, people directory.Person
 	return true
 }
 
-// count counts a read of the people if the slice covers those who are new, and reports whether it does.
+// count counts a read of the people and returns true, unless the slice has too few places for those not counted yet.
 func (c *counter) count(budgets []directory.Budget, people directory.Persons, uptime clock) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -162,7 +162,7 @@ func (c *counter) next(now time.Duration) (directory.Claim, bool) {
 
 func (c *counter) claim(now, length time.Duration) directory.Claim {
 	c.advance(now)
-	c.leased = c.leased || length > 0 // the answer may get lost
+	c.leased = c.leased || length > 0 // assume that the lease is granted, because the answer may get lost
 	claim := directory.Claim{Keep: c.left, For: (length + time.Millisecond - 1).Milliseconds()}
 	for _, w := range c.windows {
 		count := directory.Count{Seconds: w.seconds}

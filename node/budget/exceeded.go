@@ -15,7 +15,7 @@ type Exceeded struct {
 	Room      int           // how many new people would fit, at most
 	Oversized bool          // the request alone is larger than the budget
 	Actor     bool          // the budget is that of one actor
-	Full      bool          // the actor is new, and the principal has too many
+	Full      bool          // the actor is new, and the principal is at its limit of actors
 
 	Kind      directory.BudgetKind
 	Principal string // set for a write, unless the caller must not learn it

@@ -29,7 +29,7 @@ import (
 type Directory interface {
 	// Claim sends a claim to the directory. The claim may have been applied even if Claim returns an error.
 	Claim(context.Context, directory.Claim) (directory.Allowance, error)
-	// Spending returns this node's replica, which may be behind.
+	// Spending returns the budget counts in this node's replica of the directory, which may be out of date.
 	Spending() *directory.Spending
 	Leads() bool
 	Level() uint32

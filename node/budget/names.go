@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// stepsInTerm is the resolution with which paid people expire.
+	// stepsInTerm is the number of time steps in a term. Entries in the set of paid people expire only at a step.
 	stepsInTerm = 32
 	// minRefill is the smallest slice that is refilled before it runs out. A smaller one
 	// means that the budget is tight, and other nodes may need the places.
@@ -30,8 +30,8 @@ type slice struct {
 	renewAt  time.Duration // a use after this uptime triggers a refill
 }
 
-// receive applies the answer to a claim, which granted a slice of people places. sent is the uptime at which the
-// claim was sent. Requests may have spent some of claim.Keep since then.
+// receive updates the slice after a claim, for which the directory has granted people places. sent is the uptime at which the
+// claim was sent. Those places include claim.Keep, of which requests may have spent some since then.
 func (s *slice) receive(claim *directory.Claim, sent time.Duration, people int) {
 	s.left, s.refillAt = max(s.left+people-claim.Keep, 0), 0
 	if people >= minRefill {
@@ -97,7 +97,7 @@ func (n *names) pay(budgets []directory.Budget, people directory.Persons, uptime
 		n.spent = n.spent[:before]
 		return false
 	}
-	// People who are paid together should not expire together, so each hash shortens its time by up to half.
+	// People who are paid together should not expire together, so each expires up to half a term early, depending on their hash.
 	steps := int(p.stepAt(n.ends) - step)
 	for _, person := range unpaid {
 		p.put(person, steps-steps*int(person>>8&0xff)/512)
@@ -135,7 +135,7 @@ func (n *names) refillClaim() (directory.Claim, bool) {
 }
 
 func (n *names) wanting(people directory.Persons) directory.Claim {
-	n.reserved = directory.MaxSlice // the answer may get lost
+	n.reserved = directory.MaxSlice // assume the largest slice, because the answer may get lost
 	return directory.Claim{Spent: slices.Clone(n.spent), Keep: n.left, Want: people, For: termOf(n.paid.Load().budgets).Milliseconds()}
 }
 

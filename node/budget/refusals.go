@@ -29,7 +29,7 @@ func (a *account) note(err error) error {
 	}
 	a.refusals.Add(1)
 	if over.Oversized {
-		return err // the budget may be unused
+		return err // the request alone was too large, which does not mean that the budget is used up
 	}
 	latest, message := &a.refused[0], "a principal is at its budget"
 	if over.Actor {

@@ -9,7 +9,7 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// alarmMaxAge is how long an alarm outlasts its cause, so that a mistake of the night is seen in the morning.
+// alarmMaxAge is how long an alarm outlasts its cause, so that one raised at night is still shown in the morning.
 const alarmMaxAge = 24 * time.Hour
 
 // usual returns the most people that a principal without a budget changes or erases at one node without an alarm.

@@ -76,7 +76,7 @@ func (f *Folder) Count() (uint64, error) {
 	return count, nil
 }
 
-// SaveCount replaces the number that Count returns. It has its own file so that node.json rarely changes.
+// SaveCount saves the highest boot number that the directory may know. It has its own file so that node.json rarely changes.
 func (f *Folder) SaveCount(boot uint64) error {
 	return f.write(countFile, append(strconv.AppendUint(nil, boot, 10), '\n'))
 }

@@ -8,13 +8,13 @@ import (
 	"syscall"
 )
 
-// Check returns an error if the node could not start from this folder again, or cannot write to it. Open
-// files hide that, because they outlive their names. A full disk is no error. Check blocks on a frozen disk.
+// Check returns an error if the node could not start from this folder again, or cannot write to it. A running node would not
+// notice, because its open files keep working after deletion. A full disk is no error. Check blocks on a frozen disk.
 func (f *Folder) Check() error {
 	for _, name := range []string{nodeFile, keyFile, certificateFile, keyringFile} {
 		if _, err := f.fs.Stat(filepath.Join(f.dir, name)); err == nil {
 			f.seen.Store(name, true)
-		} else if _, seen := f.seen.Load(name); seen { // a cluster without shares has no keyring file
+		} else if _, seen := f.seen.Load(name); seen { // only a file that once existed must exist: there may be no keyring file
 			return err
 		}
 	}

@@ -258,7 +258,7 @@ func (f *Folder) SaveFounding(data []byte) error { return f.write(foundingFile, 
 // RemoveFounding removes founding.json. A missing file is no error.
 func (f *Folder) RemoveFounding() error { return f.remove(foundingFile) }
 
-// Removed reports whether the folder has the mark of [Folder.MarkRemoved]. A read error counts as a mark.
+// Removed reports whether the folder has the file that records this node's removal. It returns true after a read error.
 func (f *Folder) Removed() bool {
 	_, err := f.read(removedFile)
 	return !errors.Is(err, ErrMissing)
@@ -267,7 +267,7 @@ func (f *Folder) Removed() bool {
 // MarkRemoved records that the cluster has removed this node.
 func (f *Folder) MarkRemoved() error { return f.write(removedFile, nil) }
 
-// MarkMember deletes the mark of [Folder.MarkRemoved], if there is one.
+// MarkMember deletes the file that records this node's removal from the cluster, if there is one.
 func (f *Folder) MarkMember() error {
 	if !f.Removed() {
 		return nil

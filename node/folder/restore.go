@@ -79,8 +79,8 @@ func (f *Folder) emptyRestoreDir() error {
 // RestoreDir returns the folder with the backups of an unfinished restore.
 func (f *Folder) RestoreDir() string { return filepath.Join(f.dir, restoreDir) }
 
-// ResetRestore removes what an interrupted start has made of the backups. That start acknowledged nothing.
-// If the restore is finished, it removes the backups instead, in case EndRestore was interrupted.
+// ResetRestore deletes the logs and other files that an interrupted restore has written, which is safe because that start
+// acknowledged nothing. If the restore is finished, it removes the backups instead, in case EndRestore was interrupted.
 func (f *Folder) ResetRestore() (err error) {
 	if !f.Node().Restoring {
 		if _, missing := f.fs.Stat(f.RestoreDir()); missing != nil {

@@ -32,7 +32,7 @@ func (x *exchange) sendArchive(write sysapi.Archive) {
 type longAnswer struct{ w http.ResponseWriter }
 
 func (a longAnswer) extend() {
-	_ = http.NewResponseController(a.w).SetWriteDeadline(time.Now().Add(stallTimeout)) // then the write fails too
+	_ = http.NewResponseController(a.w).SetWriteDeadline(time.Now().Add(stallTimeout)) // if this fails, so does the write
 }
 
 func (a longAnswer) Write(p []byte) (int, error) {

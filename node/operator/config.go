@@ -15,7 +15,7 @@ type Config struct {
 	Gate   Gate
 	Health Health
 	Mux    Mux // every call but those of Health
-	// CaughtUp returns an error while the other nodes cannot rely on this ready node yet. It may be nil.
+	// CaughtUp returns an error while this node is ready but its replicas are not yet up-to-date voters. It may be nil.
 	CaughtUp func(context.Context) error
 	// Level is the newest cluster level that this program knows.
 	Level int

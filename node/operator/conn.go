@@ -63,8 +63,8 @@ func (c *conn) Write(p []byte) (int, error) {
 	return tlsrecord.Write(c.Conn, p)
 }
 
-// ReadFrom writes c.secret, which so bypasses the buffers of net/http. It ignores its source, because net/http may
-// wrap that, and reading it would then leave a copy on the heap.
+// ReadFrom writes c.secret straight to the connection, bypassing the buffers of net/http. It ignores its argument, because
+// net/http may wrap that reader, and reading the secret from it would then leave a copy on the heap.
 func (c *conn) ReadFrom(io.Reader) (int64, error) {
 	if c.secret == nil {
 		return 0, errors.New("only an answer with a token is written this way")
@@ -104,7 +104,7 @@ type secureConn struct {
 // ConnectionState performs the TLS handshake and returns its state. net/http calls it before it serves the
 // connection. After a failed handshake, the first Read fails too.
 func (c secureConn) ConnectionState() tls.ConnectionState {
-	c.SetDeadline(time.Now().Add(headerTimeout)) // then the handshake fails, too
+	c.SetDeadline(time.Now().Add(headerTimeout)) // if this fails, so does the handshake
 	if err := c.tls.Handshake(); err != nil {
 		plainhttp.Refuse(err)
 		c.stopReading()

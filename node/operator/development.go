@@ -16,7 +16,7 @@ func (r *route) developmentRefusal() error {
 	reason := "has no disk and no shares, and makes new keys at every start"
 	switch topic, _, _ := strings.Cut(strings.TrimPrefix(r.Path, "/v1/sys/"), "/"); topic {
 	case "principals", "approvals", "audit", "canaries", "domains":
-		if r.needsToken() { // the others take shares
+		if r.needsToken() { // routes without a bearer token take shares, which this cluster lacks
 			return nil
 		}
 	case "nodes", "join-tokens", "addresses":

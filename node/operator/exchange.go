@@ -65,7 +65,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // wipe clears the caller's bearer token.
 func (x *exchange) wipe() {
 	bearer.Wipe(x.r.Header)
-	if x.r.Close && x.r.ContentLength == 0 { // no further Read will clear the token of a pipelined request
+	if x.r.Close && x.r.ContentLength == 0 { // the last request: no later Read will wipe a pipelined request's token
 		x.conn.stopReading()
 	}
 }

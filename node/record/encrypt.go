@@ -75,7 +75,7 @@ func (r *Codec) encrypt(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber
 			dst = aead.Seal(dst, nonce, pad, ad)
 		}
 	})
-	runtime.KeepAlive(aead) // see keyring.Opening
+	runtime.KeepAlive(aead) // the keyring may have evicted the cipher, which stays usable only while it is referenced
 	o.Close()
 	if err != nil {
 		return dst[:start], err

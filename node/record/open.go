@@ -40,7 +40,7 @@ func (r *Codec) Opener(f cloakroom.FieldNumber) *Opener {
 
 // Close returns the opener to its pool. The opener must not be used afterwards.
 func (o *Opener) Close() {
-	clear(o.keys[:]) // so that the keyring can drop them
+	clear(o.keys[:]) // a pooled opener must not keep ciphers alive that the keyring has evicted
 	o.codec.openers.Put(o)
 }
 

@@ -15,8 +15,8 @@ import (
 	"cloakroom/snapshot"
 )
 
-// WriteCopies writes copies into dir as a backup that [Load] can read, and reads it back. The keys of manager
-// encrypt and sign it, and the directory of the copies must name them.
+// WriteCopies writes copies into dir as a backup that [Load] can read, and reads it back. The keys of manager encrypt and sign
+// the backup, so the cluster directory in copies must already record that keyring.
 func WriteCopies(ctx context.Context, fsys disk.FS, dir string, copies *cluster.Copies, manager *keys.Manager) (*backup.Archive, error) {
 	path := filepath.Join(dir, "0.tar")
 	err := disk.ReplaceBy(fsys, path, func(dst io.Writer) error { return writeCopies(ctx, dst, copies, manager) })

@@ -28,7 +28,7 @@ type Source struct {
 	Open func() (io.ReadCloser, error)
 }
 
-// Set is the backups of one restore, in a node's folder. The name of each is its path, except in [Prepare].
+// Set is the backups of one restore, in a node's folder. Each backup's Name is its file path, except in [Prepare].
 type Set struct {
 	*backup.Set
 	// TokenHashes has the SHA-256 of a new bearer token for some of the roles of `cloakroom up`.
@@ -46,7 +46,7 @@ type Order struct {
 	FS           disk.FS
 	Folder, Name string
 	Sources      []Source
-	Before       time.Time // see [backup.NewSetBefore]
+	Before       time.Time // if set, take the shards from a backup completed before this time
 	Fingerprint  string    // of the cluster; "" accepts any
 	TokenHashes  map[string]directory.Digest
 	Progress     func(done, of int) // may be nil

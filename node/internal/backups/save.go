@@ -43,8 +43,8 @@ func (s *Saver) CheckBackup() error {
 
 var errChanged = cloakroom.Because(cloakroom.ErrUnavailable, "the keys or the shares changed meanwhile, or a shard was recovered")
 
-// WriteBackup streams a backup to dst. It takes the directory after the shards, so that its ledger and
-// its schema are at least as new as they are. A person lives in one shard, so the shards need no common moment.
+// WriteBackup streams a backup to dst. It takes the directory after the shards, so that its ledger of erasures and its schema are
+// at least as new as the shards. A person lives in one shard, so the shards need not be saved at the same moment.
 func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.BackupOrder) error {
 	c, ring := s.Node.Cluster, s.Keys.Keyring()
 	view := c.Directory()
@@ -64,7 +64,7 @@ func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.Bac
 	if err != nil {
 		return err
 	}
-	if order.Audit { // after the directory, so that the logs reach the heads in it
+	if order.Audit { // after the directory, so that the logs contain every entry that was reported to it
 		if m.AuditGaps, err = s.Trail.Walk(ctx, w.AddAudit); err != nil {
 			return err
 		}
@@ -101,7 +101,7 @@ func changed(before, after *directory.View) bool {
 		!slices.EqualFunc(before.Shards, after.Shards, func(a, b directory.ShardInfo) bool { return a.Generation == b.Generation })
 }
 
-// NoteBackup records a backup in the directory. Only a caller who received all of it has its manifest.
+// NoteBackup records a backup in the directory. The signed manifest in saved proves that the caller received all of it.
 func (s *Saver) NoteBackup(ctx context.Context, saved sysapi.SavedBackup) error {
 	m, err := s.openManifest(saved)
 	if err != nil {

@@ -168,7 +168,7 @@ func (v *verifier) open(token cloakroom.Token, stored []byte, isSubject bool) er
 	return err
 }
 
-// openValue finds the field of a value by trying each. Under a wrong field's key, only one record token in 64
+// openValue finds the field of a value by trying each field's key on the record token. Under a wrong key, only one token in 64
 // decrypts to something that has the form of a pseudonym.
 func (v *verifier) openValue(token cloakroom.Token, encrypted []byte) error {
 	failure := record.ErrRecord

@@ -71,8 +71,8 @@ func appendForm(dst, text []byte, loose bool) []byte {
 	return dst[:len(dst)+len(form)]
 }
 
-// commonLooseForms has the loose forms of Latin, Greek, Cyrillic, Hebrew and Arabic characters.
-// They keep no marks, so their neighbours do not matter.
+// commonLooseForms has the loose forms of Latin, Greek, Cyrillic, Hebrew and Arabic characters. These forms have no combining
+// marks, so they do not depend on the adjacent characters and can be precomputed.
 var commonLooseForms = sync.OnceValue(func() *[0x700]string {
 	var forms [0x700]string
 	for r := range rune(len(forms)) {
@@ -118,7 +118,7 @@ func appendExact(form []byte, r rune) []byte {
 	switch r {
 	case 'ß', 'ẞ':
 		return append(form, "ss"...)
-	case 'ı', '\u0345': // their capitals are those of other letters, i and ι
+	case 'ı', '\u0345': // not folded: via their capitals they would turn into other letters, i and ι
 		return appendComposed(form, r)
 	}
 	return appendComposed(form, foldCase(r))

@@ -11,7 +11,7 @@ import (
 
 // A joined form is a [Loose] form in which each run of separators is one of these bytes.
 const (
-	Joint = '-' // the parts on both sides count as one word, and as two
+	Joint = '-' // a query may match the parts on both sides as one word or as two
 	Gap   = ' ' // separates the words of a query, and the fields of a person
 )
 
@@ -56,7 +56,7 @@ func isSeparator(r rune) bool {
 	return (r < 0x4E00 || r > 0xD7A3) && unicode.IsPunct(r) && unicode15.Has(r) // the range has the ideographs and Hangul
 }
 
-// IsSyllable reports whether one character can be a name. Such scripts need no spaces between words.
+// IsSyllable reports whether r is from a script in which one character can be a name, and words need no spaces, such as Han.
 func IsSyllable(r rune) bool {
 	return r >= 0x3005 && (0x4E00 <= r && r <= 0x9FFF || 0xAC00 <= r && r <= 0xD7A3 || unicode.In(r, unicode.Hiragana, unicode.Han, unicode.Yi) && unicode15.Has(r))
 }
@@ -77,8 +77,8 @@ func Match(text, words []byte) bool {
 	return true
 }
 
-// hasWord lets a word run over the joints of text only if it begins where a word of text does. So "vanderplas" occurs
-// in "van-der-plas", but "anna" does not occur in "jan-nagel".
+// hasWord reports whether word occurs in text. A match may skip a [Joint] of text only if it begins where a word of text does. So
+// "vanderplas" occurs in "van-der-plas", but "anna" does not occur in "jan-nagel".
 func hasWord(text, word []byte) bool {
 	word, anchored := bytes.CutPrefix(word, []byte{Joint})
 	if len(word) == 0 {
@@ -135,7 +135,7 @@ func startsAnother(fields []byte, gap int, word []byte) bool {
 	return false
 }
 
-// Term returns the first piece of [Words] that [Match] finds within one field, and the rest.
+// Term cuts [Words] before the next [Gap], [Joint] or syllable. [Match] never splits the resulting term across two fields.
 func Term(words []byte) (term, rest []byte) {
 	for at, size := 0, 0; at < len(words); at += size {
 		_, size = utf8.DecodeRune(words[at:])

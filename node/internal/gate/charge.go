@@ -94,7 +94,7 @@ func (g *Gate) spend(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, p
 				return 0, nil, err
 			}
 			kept := moveToFront(ids, people, fitting(g.Budgets.Counted(e.Principal, actor, refusal, people), refusal))
-			if kept == len(people) { // the budget was tightened or blocked
+			if kept == len(people) { // dropping nobody would loop forever: the budget was tightened or blocked
 				kept = 0
 			}
 			people, over, err = people[:kept], cmp.Or(over, refusal), nil

@@ -29,7 +29,7 @@ type Gate struct {
 	Budgets *budget.Gate
 	Records *record.Codec
 
-	scratch sync.Pool // pool of *hashing
+	scratch sync.Pool // pool of *chargeScratch
 }
 
 // Entry is the audit entry of one call, with the steps that the call has passed.
@@ -125,7 +125,7 @@ func (g *Gate) admit(ctx context.Context, e *Entry, shown []cloakroom.Pseudonym)
 		err = cloakroom.ErrDenied
 	case !actions.Has(e.action, actions.ReadsValues), e.charged && len(shown) <= e.people:
 	case len(shown) == 0:
-		// A miss costs one person, or a caller over its budget could still learn who exists.
+		// An empty result is charged as one new person, or a caller over its budget could still learn who exists.
 		err = g.Charge(ctx, e, cloakroom.Pseudonym(e.RequestID))
 	default:
 		err = g.Charge(ctx, e, shown...)

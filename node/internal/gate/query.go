@@ -12,7 +12,7 @@ import (
 // A query finds people by a value or a source. If only its hits were charged, a refusal would tell the caller
 // at no cost that somebody matches. So every query needs budget for one new person, whatever it finds.
 
-// ChargeMatch charges a query that at most one person can match. query is a keyed hash that names it.
+// ChargeMatch charges a query that at most one person can match. query is a keyed hash of it, which is charged on a miss.
 func (g *Gate) ChargeMatch(ctx context.Context, e *Entry, query cloakroom.Pseudonym, match ...cloakroom.Pseudonym) error {
 	if len(match) > 0 {
 		return g.Charge(ctx, e, match...)

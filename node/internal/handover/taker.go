@@ -80,7 +80,7 @@ func (t *Taker) AwaitKeys(ctx context.Context) (ring *keyring.Keyring, byCustodi
 	}
 }
 
-// unsealed returns the results of AwaitKeys for the keyring of an unseal.
+// unsealed lifts any order to seal after an unseal, and returns ring as AwaitKeys does. On failure it closes ring.
 func (t *Taker) unsealed(ring *keyring.Keyring) (*keyring.Keyring, bool, error) {
 	if err := t.sealer.Lift(0, !t.unsealer.UsedOwnShares()); err != nil {
 		ring.Close()
@@ -181,7 +181,7 @@ func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 		case refusal.Verdict == wire.Unadmitted:
 			pending = refusal
 		case refusal.Verdict.Final() && refusal.Verdict != wire.Differs && slices.Contains(others, addr):
-			final = refusal // not for Differs, which people can fix, nor from an untrusted, claimed address
+			final = refusal // people can fix Differs, and an address that a caller only claimed is not trusted
 		case refusal.Text == membership.SealedText:
 			other = refusal
 		default:

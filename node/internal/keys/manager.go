@@ -90,7 +90,7 @@ func (m *Manager) Install(ring *keyring.Keyring, byCustodians bool) error {
 		return err
 	}
 	if lowest, highest := ring.Epochs(); lowest < highest {
-		ring.Unswitch() // other nodes may lack the newest epoch; see Follow
+		ring.Unswitch() // encrypt under the previous epoch until Follow, because other nodes may lack the newest
 	}
 	m.current.Store(&installed{ring: ring, records: records, at: m.node.Uptime(), byCustodians: byCustodians})
 	return nil

@@ -46,7 +46,7 @@ func (c *StorageCipher) DecryptBatch(dst []byte, group, generation uint32, encry
 
 // EncryptDirectory encrypts an entry of the directory's log.
 func (c *StorageCipher) EncryptDirectory(dst []byte, group, generation uint32, command []byte) ([]byte, error) {
-	c.keys.Follow() // so every entry after the switch has the new epoch
+	c.keys.Follow() // switch keys first, so that every entry after a rotation's switch uses the new key epoch
 	return c.keys.Keyring().SealDirectory(dst, group, generation, command)
 }
 

@@ -30,7 +30,7 @@ func (m *Certificates) apiCertificate(hello *tls.ClientHelloInfo) (*tls.Certific
 		return m.ownCertificate(hello)
 	}
 	shown := api.withKey(m.key)
-	shown.Certificate = shown.Certificate[:1] // the caller may have another node's copy of the root
+	shown.Certificate = shown.Certificate[:1] // omit the root: the caller may have another node's copy, whose bytes differ
 	return &shown, nil
 }
 

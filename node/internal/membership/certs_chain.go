@@ -74,8 +74,8 @@ func (c *chain) invalid(now time.Time) bool {
 	return c != nil && (now.After(c.leaf.NotAfter) || now.Before(c.leaf.NotBefore) || now.Before(c.root.NotBefore))
 }
 
-// due reports whether the certificate is invalid, or two thirds of its lifetime have passed. lifetime is the
-// configured one, which bounds that of a backdated certificate.
+// due reports whether the certificate is invalid, or two thirds of its lifetime have passed. lifetime is the configured lifetime.
+// It caps the calculation, because a backdated certificate seems to have a much longer one.
 func (c *chain) due(now time.Time, lifetime time.Duration) bool {
 	lifetime = min(c.leaf.NotAfter.Sub(c.leaf.NotBefore), backdate+lifetime)
 	return !now.Before(c.leaf.NotAfter.Add(-lifetime/3)) || c.invalid(now)

@@ -83,7 +83,7 @@ func (m *Certificates) Run(ctx context.Context) {
 	for news := m.node.Cluster.ViewChanged(); ; {
 		select {
 		case <-pause.C:
-		case <-news: // the node may have got its first peer; see misdated
+		case <-news: // a node that gets its first peer needs a backdated certificate; see misdated
 		case <-ctx.Done():
 			return
 		}

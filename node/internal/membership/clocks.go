@@ -32,7 +32,7 @@ type reading struct {
 	at   time.Duration
 }
 
-// ahead returns how far the clock that was read is ahead of this node's now.
+// ahead returns how far the other node's clock is ahead of this node's, allowing for the time since the reading.
 func (r reading) ahead(n *self.Node) time.Duration {
 	return r.said.Add(n.Uptime() - r.at).Sub(n.Now())
 }

@@ -24,8 +24,7 @@ type List struct {
 	saved atomic.Pointer[file] // the content of members.json; nil if there is none
 }
 
-// Load reads members.json. A missing or damaged file is no error, because the file only
-// saves waiting for the directory.
+// Load reads members.json. A missing or damaged file is no error, because the file is only a cache of the directory's nodes.
 func (l *List) Load() error {
 	data, err := l.node.Folder.Members()
 	if errors.Is(err, folder.ErrMissing) {

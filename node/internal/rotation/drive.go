@@ -25,7 +25,7 @@ const (
 	stepTimeout = 10 * time.Second
 )
 
-// Serve tells another node how far this one is.
+// Serve answers another node with this node's report on its progress in the key rotation.
 func (r *Rotator) Serve(context.Context, cluster.Peer, []byte) ([]byte, error) {
 	return json.Marshal(r.ownReport())
 }
@@ -63,10 +63,10 @@ func (r *Rotator) ask(ctx context.Context, node string) (told report, ok bool) {
 
 // progress sums up the reports of all active nodes.
 type progress struct {
-	waits   []string // what holds the phase back
+	waits   []string // the reasons why the next phase cannot start yet
 	seen    uint64   // the oldest view that a node has worked on
 	records int
-	staged  bool // a node has the staged version, or may have it
+	staged  bool // a node has the staged keyring version, or may have it
 }
 
 func (r *Rotator) survey(ctx context.Context, view *directory.View) progress {
@@ -129,8 +129,8 @@ func (r *Rotator) drive(ctx context.Context, view *directory.View) error {
 	return r.step(ctx, view, step)
 }
 
-// nextVersion returns the hash of the version that follows the committed one, for Stage or Retire. If this
-// node has that version already, nextVersion keeps it, because it may have encrypted records before a recovery.
+// nextVersion returns the hash of the keyring version that follows the committed one, for Stage or Retire. If this node has that
+// version already, nextVersion keeps it, because it may have encrypted records before a recovery.
 func (r *Rotator) nextVersion(view *directory.View, phase directory.Phase) (directory.Digest, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -159,12 +159,12 @@ func (r *Rotator) beginIfDue(ctx context.Context, view *directory.View) error {
 	return nil
 }
 
-// step writes an audit entry, and then commits a step from view.
+// step writes an audit entry, and then commits the rotation's move from the phase in view to step.To.
 func (r *Rotator) step(ctx context.Context, view *directory.View, step directory.StepRotation) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	step.From, step.At = view.Keys.Step, r.node.Cluster.Now().Unix()
-	if r.audited.Load() != step.From+1 { // a step that is refused is tried several times a second
+	if r.audited.Load() != step.From+1 { // audit each step once, because a refused one is retried several times a second
 		if err := r.node.RecordOwn("rotation-step", phaseName(step.To), "intent"); err != nil {
 			return err
 		}

@@ -25,7 +25,7 @@ type Rekeyer struct {
 	save func(context.Context) error // writes this node's keyring file as the directory demands
 
 	mu    sync.Mutex
-	open  *openOrder // the order that has shares, or nil
+	open  *openOrder // the order that at least one share has approved, or nil
 	asked *openOrder // the latest order without a share, or nil; its first share makes it the open one
 }
 
@@ -52,13 +52,13 @@ func (m *Rekeyer) view() (*directory.View, error) {
 	return view, CheckRekeyLevel(view)
 }
 
-// hashOf identifies an order for the replacement of the current shares.
+// hashOf returns the id of a rekey order: a hash of its content and of the recipient of the current shares.
 func hashOf(order *sysapi.RekeyOrder, view *directory.View) directory.Digest {
 	return sha256.Sum256(fmt.Appendf(nil, "%q %q %d %q", view.Recovery.Recipient, order.Custodians, order.Threshold, order.Revoke))
 }
 
-// OpenRekey lets an order receive shares. Another order keeps its shares until this one gets its first. If the
-// order is approved already, the answer has its deliveries again.
+// OpenRekey lets custodians approve a rekey order with their shares. An earlier order keeps its approvals until this one gets its
+// first. If the order is approved already, the answer repeats the encrypted new shares.
 func (m *Rekeyer) OpenRekey(ctx context.Context, order sysapi.RekeyOrder) (sysapi.RekeyStatus, error) {
 	view, err := m.view()
 	if err == nil {
@@ -132,8 +132,8 @@ func (m *Rekeyer) ApproveRekey(ctx context.Context, order string, share []byte) 
 	return m.approved(ctx, o.hash)
 }
 
-// approved returns the deliveries of an approved order. It first writes the keyring file, whose header tells
-// a start that a file with a new share is no mistake.
+// approved returns the encrypted new shares of an approved order. It first rewrites the keyring file, whose header then mentions
+// the new shares, so that the node can still start if a share file already holds one of them.
 func (m *Rekeyer) approved(ctx context.Context, order directory.Digest) (sysapi.RekeyStatus, error) {
 	view := m.node.Cluster.Directory()
 	if view.Keys.Rekey == nil || view.Keys.Rekey.Order != order {

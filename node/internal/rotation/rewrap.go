@@ -19,13 +19,13 @@ import (
 const (
 	batchBytes    = 96 << 10
 	batchInterval = 90 * time.Millisecond
-	// recordsPerCommand keeps readers from waiting, since a shard applies 32 commands under its lock.
+	// recordsPerCommand is small so that readers do not wait long: a shard holds its lock while it applies 32 commands.
 	recordsPerCommand = 8
 	proposeTimeout    = 10 * time.Second
 )
 
-// Rewrap encrypts the records of the shards that this node leads under the new epoch, until ctx ends. It
-// also works in the phase forget, in which a shard may have been recovered from an older copy.
+// Rewrap re-encrypts the records of the shards that this node leads under the new key epoch, until ctx ends. It also runs in the
+// phase Forget, because a shard may have been recovered from an older copy by then.
 func (r *Rotator) Rewrap(ctx context.Context) {
 	r.repeat(ctx, func(view *directory.View) {
 		var fault error
@@ -41,8 +41,8 @@ func (r *Rotator) Rewrap(ctx context.Context) {
 	})
 }
 
-// rewrapShard rewraps a shard while this node leads it, and then raises its lowest epoch. It keeps no
-// position between calls: a rewrapped record is not found again.
+// rewrapShard re-encrypts a shard's records while this node leads it, and then makes the shard refuse older key epochs. It keeps
+// no position between calls, because it asks only for records that are still under an old epoch.
 func (r *Rotator) rewrapShard(ctx context.Context, shard cloakroom.ShardID, epoch cloakroom.Epoch) error {
 	epochs := r.node.Cluster.Epochs()
 	for from := (cloakroom.Token{}); r.node.Cluster.Leads(shard); {

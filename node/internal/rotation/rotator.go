@@ -32,12 +32,12 @@ type Rotator struct {
 	book     *membership.AddressBook
 
 	report      atomic.Pointer[report] // the result of the last round
-	rewrapFault atomic.Pointer[error]  // why the last pass over the led shards failed
+	rewrapFault atomic.Pointer[error]  // why the last rewrap of the shards that this node leads failed
 	audited     atomic.Uint64          // 1 + the last directory.Keys.Step whose successor is in the audit log
 
 	mu            wait.Mutex          // held while the keyring or its file changes
-	savedHash     [32]byte            // the version in the keyring file
-	savedRecovery *directory.Recovery // and the shares that open it
+	savedHash     [32]byte            // hash of the keyring version in the keyring file
+	savedRecovery *directory.Recovery // describes the shares that open that file
 	savedAt       time.Duration       // uptime
 }
 
@@ -63,20 +63,20 @@ func (r *Rotator) Sync(ctx context.Context) error {
 	return r.follow(ctx)
 }
 
-// CatchUp asks the other nodes for a newer keyring. A node calls it when it meets an unknown epoch: a
-// rotation may have switched between its hand-over and its registration.
+// CatchUp asks the other nodes for a newer keyring. A node calls it when it meets an unknown key epoch: the cluster may have
+// switched keys after this node received its keyring and before it registered with the directory.
 func (r *Rotator) CatchUp() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_ = r.fetch(r.node.Context, directory.Digest{}) // the caller tries its key again
+	_ = r.fetch(r.node.Context, directory.Digest{}) // a failure shows when the caller tries to decrypt again
 }
 
 func (r *Rotator) fetch(ctx context.Context, hash directory.Digest) error {
 	return handover.Update(ctx, r.node, r.book.Others(), r.keys.Keyring(), hash)
 }
 
-// follow makes the keyring and its file match the newest view. It keeps a successor of the committed version,
-// which may be staged, or hold records that a recovered directory does not know of. r.mu is held.
+// follow makes the keyring and its file match the newest view. It keeps a keyring that is one version ahead, because that may be
+// staged, or may have encrypted records that a recovered directory does not know of. r.mu is held.
 func (r *Rotator) follow(ctx context.Context) error {
 	ring, view := r.keys.Keyring(), r.node.Cluster.Directory()
 	if r.keys.Check(view) != nil {
@@ -177,7 +177,7 @@ func (r *Rotator) activeEpoch() cloakroom.Epoch {
 	return epoch
 }
 
-// rewrapped returns nil once each of this node's shard replicas has raised its lowest epoch.
+// rewrapped returns nil once each of this node's shard replicas holds and accepts only records of the new key epoch.
 func (r *Rotator) rewrapped(view *directory.View) error {
 	epoch, left := r.activeEpoch(), 0
 	for _, s := range view.Shards {

@@ -21,7 +21,7 @@ const (
 	exchangeInterval     = time.Second
 )
 
-// Run shows the order to seal that the node has started with to the other nodes, until it is lifted or ctx ends.
+// Run keeps sending the other nodes the order to seal that was in force when this node started, until it is lifted or ctx ends.
 // That seals the nodes that were stopped or cut off. The cluster port must be open.
 func (s *Sealer) Run(ctx context.Context) {
 	now := s.current()
@@ -47,8 +47,8 @@ func (s *Sealer) NoOrder(ctx context.Context) bool {
 	return s.current().Order == nil
 }
 
-// exchange sends this node's state to all other members, and takes a newer order from their replies. It returns
-// the highest epoch among those that are not sealed.
+// exchange sends this node's seal epoch and order to all other members, and obeys a newer order in their replies. It returns the
+// highest seal epoch among the members that have no order in force.
 func (s *Sealer) exchange(ctx context.Context, timeout time.Duration) (open uint64) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

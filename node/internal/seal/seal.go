@@ -25,8 +25,8 @@ type SealerConfig struct {
 	Book    *membership.AddressBook
 	// Inherited is the result of [Sealer.Encode] in the process before this one, or nil.
 	Inherited []byte
-	// Stop is called once, for the first new order. It must end the node's service before it returns, and wipe
-	// the keys soon after answered has ended.
+	// Stop is called once, for the first new order. It must end the node's service before it returns, and wipe the keys soon after
+	// the context answered has ended, which means that the sender of the order has its reply.
 	Stop func(answered context.Context)
 }
 
@@ -94,14 +94,14 @@ func (s *Sealer) Status() *sysapi.Seal {
 	return &sysapi.Seal{At: time.UnixMilli(s.state.Order.At).UTC(), Nodes: nodes}
 }
 
-// maxEpochLead bounds how far another node's unsigned epoch may raise an order's: a century in milliseconds.
+// maxEpochLead bounds how far Seal raises an order's epoch to exceed another node's unsigned one: a century in milliseconds.
 const maxEpochLead = 100 * 365 * 24 * 3600 * 1000
 
 // Seal seals this node and all that it reaches, in the name of a principal. The node wipes its keys when ctx
 // ends, so the caller can still answer.
 func (s *Sealer) Seal(ctx context.Context, principal string) (*sysapi.Seal, error) {
 	above, _ := s.Epoch()
-	for range 2 { // a second try outbids the epoch of an unseal at a node whose clock is ahead
+	for range 2 { // try again with a higher epoch if an unseal at a node with a fast clock has left one above ours
 		now := s.node.Now().UnixMilli()
 		next := state{Epoch: max(above+1, uint64(max(now, 0))), Order: &order{At: now, By: principal, Node: s.node.Name}}
 		if err := s.cfg.Keys.Use(func(ring *keyring.Keyring) error { return next.sign(s.node.ClusterID, ring) }); err != nil {

@@ -83,8 +83,8 @@ func (u *Unsealer) readShareFiles() error {
 	return nil
 }
 
-// checkOwnShares returns an error unless the shares are those of the cluster. It drops those of another of
-// its sets, because a rekey must not keep a node from starting.
+// checkOwnShares returns an error unless the node's own shares belong to this cluster. It drops shares from before or after a
+// rekey, which do not open the keyring file, because a rekey must not keep a node from starting.
 func (u *Unsealer) checkOwnShares(public *recovery.Public) (err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

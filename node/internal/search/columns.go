@@ -18,7 +18,7 @@ const (
 	maxColumns  = 24   // most columns that a query decrypts per block; more would hardly reduce the candidates
 )
 
-// shape divides rows into blocks of equal size, a multiple of 64.
+// shape says how a segment's rows are divided: the number of blocks, and the rows per block, which is a multiple of 64.
 type shape struct{ blocks, rows int }
 
 func shapeOf(rows int) shape {
@@ -31,7 +31,7 @@ func (s *store) newColumns(rows int) (array, error) {
 	return s.newArray(max(shape.rows/8, 0)+securemem.TagBytes, columnCount*shape.blocks)
 }
 
-// eachGram calls visit with the two columns of each gram of a joined form, and its length.
+// eachGram calls visit for each gram of form (see [fold.Value]), with its two signature bits and its number of characters.
 func eachGram(form []byte, seed uint64, visit func(a, b byte, length int)) {
 	const runeBits = 21
 	mix := func(gram uint64, length int) {
@@ -39,7 +39,7 @@ func eachGram(form []byte, seed uint64, visit func(a, b byte, length int)) {
 		h := (high ^ low) * 0xff51afd7ed558ccd
 		visit(byte(h>>56), byte(h>>48), length)
 	}
-	var last uint64 // three characters
+	var last uint64 // the last three characters, 21 bits each
 	for n := 0; len(form) > 0; {
 		r, size := utf8.DecodeRune(form)
 		if form = form[size:]; r == fold.Joint {

@@ -30,7 +30,7 @@ func (f *filter) mayHave(hash uint64) bool {
 	return binary.LittleEndian.Uint64(word)&bits == bits
 }
 
-// add adds a hash, or a random one if the filter has it already.
+// add adds a hash. If the filter has it already, add adds a random one, so that the filter does not reveal equal values.
 func (f *filter) add(hash uint64) {
 	if f.mayHave(hash) {
 		hash = rand.Uint64()

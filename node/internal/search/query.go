@@ -136,8 +136,8 @@ func (q *Query) prepare(id cloakroom.ShardID) error {
 	return nil
 }
 
-// queuedEqual sets q.queued to the queued subjects that may have one of the values. Queries share the hashes, so a
-// subject is decrypted once and not by each. A subject that changes again is queued, and hashed, again.
+// queuedEqual sets q.queued to the queued subjects that may have one of the values. It caches their value hashes in s.recent, so
+// only the first query decrypts a subject. A subject that changes again is queued, and hashed, again.
 func (q *Query) queuedEqual(s *shardIndex, queued []cloakroom.Token) error {
 	s.recentMu.Lock()
 	defer s.recentMu.Unlock()

@@ -17,7 +17,7 @@ type Queues [cloakroom.MaxShards]Queue
 
 // Queue is the queue of one shard. It is safe for concurrent use, and never blocks for long.
 type Queue struct {
-	epoch atomic.Uint64 // odd while the queue has every change; changes under mu
+	epoch atomic.Uint64 // odd while the queue is active; incremented, under mu, at each start and stop
 
 	mu     sync.Mutex
 	tokens []cloakroom.Token
@@ -62,14 +62,14 @@ func (q *Queue) start() uint64 {
 	return q.epoch.Load()
 }
 
-// all returns the queued record tokens, which stay as they are until the next drop. It reports false if the epoch is over.
+// all returns the queued record tokens, which are valid until the next drop, and false if the queue has stopped since epoch.
 func (q *Queue) all(epoch uint64) ([]cloakroom.Token, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.tokens, q.epoch.Load() == epoch
 }
 
-// drop removes the oldest n tokens, unless the epoch is over.
+// drop removes the oldest n record tokens, unless the queue has stopped since epoch.
 func (q *Queue) drop(n int, epoch uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -67,8 +67,8 @@ type Index struct {
 	cfg    Config
 	store  store
 	seed   maphash.Seed
-	cipher *securemem.Block // makes hashes of values keyed
-	grams  uint64           // seeds the bits of grams
+	cipher *securemem.Block // encrypts the hash of a value, which makes it a keyed hash
+	grams  uint64           // seed of the hash that maps a gram to its signature bits
 	wake   chan struct{}
 	pacer  wait.Pacer // only Run uses it
 	shards [cloakroom.MaxShards]shardIndex

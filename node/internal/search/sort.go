@@ -9,8 +9,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// The whole values of a long list would not fit into guarded memory. So Sort keeps the beginning of each sort key, and
-// decrypts two values again if theirs are equal.
+// The whole values of a long list would not fit into guarded memory. So Sort keeps only pieceBytes of each sort key, and decrypts
+// two values again if those prefixes are equal.
 const pieceBytes = 32
 
 // Sort sorts items by their values, as [Collator.Compare] does, and items with equal values by tie. Each item must be

@@ -16,7 +16,7 @@ type store struct {
 	slab        *securemem.Slab
 	hasCapacity func(bytes int) bool
 	aead        *securemem.AEAD
-	arrays      uint64 // made so far
+	arrays      uint64 // number of arrays made so far; gives each a unique id
 }
 
 // array is a list of cells of one size.

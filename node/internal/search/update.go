@@ -57,8 +57,8 @@ func (x *Index) update(ctx context.Context, id cloakroom.ShardID, fields []Field
 	return nil
 }
 
-// segmentsToKeep returns how many of the oldest segments are not merged. A segment is kept if it has more rows
-// than the new one. So there are few segments, and a subject is indexed O(log n) times.
+// segmentsToKeep returns how many of the oldest segments are not merged. A segment is kept if it has more rows than the queue and
+// all newer segments together. So there are few segments, and a subject is indexed O(log n) times.
 func (s *shardIndex) segmentsToKeep(queued int, fields []Field, now time.Duration) int {
 	sameIndex := func(a, b Field) bool {
 		return a.Number == b.Number && a.Partial == b.Partial && a.Canonical == b.Canonical

@@ -19,12 +19,12 @@ const (
 type wordQuery struct {
 	words     []byte
 	joined    bool
-	terms     [maxTerms][]byte // a value must have all columns of a term, in one field
+	terms     [maxTerms][]byte // for each term, the signature bits that one field of a match must all have
 	termCount int
 
 	// Number narrows the hits of the words, if they are a phone number. Other nodes get only the words.
 	Number phone.Part
-	// NumberSpace is where the caller reads a phone number.
+	// NumberSpace is scratch memory into which the caller parses a phone number.
 	NumberSpace []byte
 	// Unclear, if set, is returned if the query finds nobody: its text was searched literally, but may have meant something else.
 	Unclear error

@@ -107,9 +107,9 @@ func endRivals(ctx context.Context, store Store, claims []*Claim) error {
 	return nil
 }
 
-// updateRivals updates c from the reservations that were found, and appends to remove the rivals that must be
-// removed. The lower shard has priority, so two writers never wait for each other. first marks the first read,
-// and late a read after rivalTimeout.
+// updateRivals updates c from the reservations that were found, and appends the rivals that must be removed to the list remove.
+// The writer in the lower shard has priority, so two writers never wait for each other. first is true for the first read, and
+// late for a read after rivalTimeout.
 func (c *Claim) updateRivals(remove, found []Reservation, first, late bool) []Reservation {
 	c.held = slices.Contains(found, c.Reservation)
 	if first {
