@@ -37,7 +37,7 @@ func newStateMachine(m *state.Machine, free func()) stateMachine {
 // stateMachine adapts state.Machine to [Machine].
 type stateMachine struct {
 	*state.Machine
-	users *atomic.Int32 // the owner, and each pin
+	users *atomic.Int32 // counts the owner, and each call of Pin that has not been released
 	unpin func()        // ends the owner's use
 	free  func()        // closes the slab
 }

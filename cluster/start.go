@@ -204,7 +204,7 @@ func (c *Cluster) tickLoop() {
 	var listening sync.WaitGroup
 	defer listening.Wait()
 	defer c.writer.rewinding.Wait()
-	var busy atomic.Bool // a silent node must not hold up the next tick
+	var busy atomic.Bool // a poll is running; it runs in the background, so that a silent node does not delay the next tick
 	listen := func() {
 		if !c.local.Alone() && busy.CompareAndSwap(false, true) {
 			listening.Go(func() { // ends with c.local.Ctx
@@ -234,8 +234,8 @@ const shardStartTimeout = 20 * time.Second
 // shardProbeTimeout is how often the starting node checks whether further waiting can help.
 const shardProbeTimeout = 4 * time.Second
 
-// waitsForOperator reports whether a shard on disk has lost too many logs to elect a leader.
-// A shard in memory may still restart empty by itself.
+// waitsForOperator reports whether a shard on disk has lost the logs of too many voters to elect a leader, so that an operator
+// must recover it. A shard in memory needs no operator, since it may still restart empty by itself.
 func (c *Cluster) waitsForOperator(view *directory.View, s *groups.Shard) bool {
 	return view.StoresOnDisk(s.ID) && c.bootstrap.Recoverer.CannotElect(view, &view.Shards[s.ShardID])
 }

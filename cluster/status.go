@@ -23,9 +23,9 @@ type Status struct {
 	// View describes this node's view lease, and the view leases that it has granted.
 	View         LeaseStatus
 	Shards       []ShardStatus // empty until Start has returned
-	Erasures     int           // rows of the ledger in the local directory replica
+	Erasures     int           // rows of the erasure ledger in the local directory replica
 	ErasureLimit int           // the number of rows at which the ledger is full
-	// Unavailable is the number of shards without a leader that this node reaches.
+	// Unavailable is the number of shards whose leader this node cannot reach, or that have none.
 	Unavailable int
 	// ClockSkew means that nothing expires in a shard that this node leads, because no majority
 	// of its voters' clocks agrees, or the only clock has jumped.

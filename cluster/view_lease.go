@@ -39,7 +39,7 @@ func newViewLeases(c *Cluster) *viewLeases {
 const (
 	// renewalsPerViewLease is how often a view lease is renewed within its length.
 	renewalsPerViewLease = 6
-	// retriesPerViewLease is the rate that applies instead after a failed request.
+	// retriesPerViewLease replaces renewalsPerViewLease after a failed request, so that the retry comes sooner.
 	retriesPerViewLease = 60
 )
 
@@ -61,8 +61,8 @@ func (c *Cluster) Stale(s *LeasedView, checkedAt time.Duration) bool {
 	return true
 }
 
-// renewViewLoop renews this node's view lease until the cluster closes. If Stale finds the lease
-// expired although the last renewal succeeded, the machine has slept, and the loop renews immediately.
+// renewViewLoop renews this node's view lease until the cluster closes. If Stale finds the lease expired although the last
+// renewal succeeded, the computer was suspended, and the loop renews immediately.
 func (vl *viewLeases) renewViewLoop() {
 	for {
 		wake, pause := vl.renewNow.Wait(), vl.local.ViewLength()/renewalsPerViewLease
@@ -92,7 +92,7 @@ func (vl *viewLeases) requestViewLease() bool {
 	return true
 }
 
-// viewLeaseRequest is the network.LeaderRequest of requestViewLease.
+// viewLeaseRequest asks the directory's leader, on this node or another, for a view lease. It is a network.LeaderRequest.
 type viewLeaseRequest struct {
 	leases *viewLeases
 	// start is the uptime from which the lease counts. It is taken before the term is read and the
@@ -102,7 +102,7 @@ type viewLeaseRequest struct {
 	reply   wire.ViewLeaseReply
 }
 
-// begin records the start time, and only then this node's vote.
+// begin records the start time, and only then reads the term of this node's directory replica, which the leader counts as a vote.
 func (e *viewLeaseRequest) begin() {
 	e.start = e.leases.local.Uptime()
 	e.request = wire.ViewLeaseRequest{}
@@ -145,9 +145,9 @@ func (vl *viewLeases) serveViewLease(ctx context.Context, node, incarnation stri
 	return reply.Append(nil), nil
 }
 
-// grantView grants a view lease to a registered incarnation, if this node leads the directory. It
-// records the lease and its epoch in the table first, and then grants it only if no newer leader had
-// been elected when it was requested.
+// grantView grants a view lease to a registered incarnation, if this node leads the directory. It first records the lease and its
+// epoch in m.Granted, where barriers find it. It then grants the lease only if a majority of the voters confirms this leader's
+// term, which shows that no newer leader had been elected when the lease was requested.
 func (vl *viewLeases) grantView(ctx context.Context, node, incarnation string, request *wire.ViewLeaseRequest) wire.ViewLeaseReply {
 	m, term := vl.groups.Dir.Lead()
 	if m == nil {

@@ -33,7 +33,7 @@ type writer struct {
 	claimed   atomic.Int64 // record memory that the commands in flight may need
 
 	skewed atomic.Bool  // clocks disagree in a shard that this node leads
-	agreed atomic.Int64 // see storeAgreedTime; Unix milliseconds
+	agreed atomic.Int64 // the time on which the nodes' clocks agree, in Unix milliseconds
 
 	rewinding sync.WaitGroup // tickLoop starts these goroutines and waits for them
 }
@@ -76,7 +76,7 @@ func (c *Cluster) Propose(ctx context.Context, shard cloakroom.ShardID, commands
 	return p.results, s.Index(p.index), nil
 }
 
-// proposeRequest is the network.LeaderRequest of Propose.
+// proposeRequest sends the commands of one Propose to the shard's leader, on this node or another. It is a network.LeaderRequest.
 type proposeRequest struct {
 	writer *writer
 	s      *groups.Shard
@@ -93,7 +93,7 @@ func (e *proposeRequest) RunRemote(ctx context.Context, node string) (string, er
 
 // proposeLocal claims memory for p and proposes it to the local replica.
 func (w *writer) proposeLocal(ctx context.Context, s *groups.Shard, p *proposal) (err error) {
-	if w.groups.DiskFault() != nil { // a write to a deleted file would succeed
+	if w.groups.DiskFault() != nil { // writing to a deleted log file would succeed, but not be durable
 		return fmt.Errorf("the leader's disk has failed: %w", local.ErrNotLeader)
 	}
 	p.reset()

@@ -219,6 +219,6 @@ func (b *batcher) drain() {
 	b.running.Wait()
 }
 
-// withoutSentinels returns an error with only the text of err. Its sentinels would claim that the
-// request had no effect.
+// withoutSentinels returns an error with only the text of err. A sentinel error that err wraps, such as ErrUnavailable, would
+// tell the caller that the request had no effect.
 func withoutSentinels(err error) error { return fmt.Errorf("%v", err) }

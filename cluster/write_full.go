@@ -7,11 +7,11 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// When memory or disk is nearly full, a write that adds data is refused. Two kinds of write are still
-// accepted. One that stores no value, such as the erasure of a field, always is. One that replaces values by
-// others of their size, such as a login, can use half of the reserve.
+// When memory or disk is nearly full, a write that adds data is refused. Two kinds of write are still accepted. A write that
+// stores no value, such as the erasure of a field, always is. A write that replaces values by others that are no larger, as a
+// login does, may use half of the memory and disk space that is otherwise kept free.
 
-// headerGrowth is how much a record's dates can add when the same value is written again.
+// headerGrowth is how many bytes the dates in a record's header can add when the same value is written again.
 const headerGrowth = 8
 
 // claimWhenFull applies the two exceptions above to a proposal that [writer.claim] has refused with the error refusal.

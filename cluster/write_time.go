@@ -159,10 +159,9 @@ func (w *writer) proposeTime(b *batcher, target, moment time.Time) {
 // An operator who set it wrong has that long to correct it.
 const clockStepDelay = time.Hour
 
-// pace limits shard time to the rate of this node's monotonic clock in a shard with a single
-// voter. No other clock can outvote a wrong one there, and shard time is slow to go back.
-// A moment is a time from Config.Clock with its monotonic reading. Without that reading, wall
-// time is used, and no jump is detected.
+// pace keeps shard time from advancing faster than this node's monotonic clock, in a shard with a single voter. There, no other
+// clock can outvote a wall clock that jumps ahead, and setting shard time back takes long. A "moment" is a time from Config.Clock
+// that includes its monotonic reading. Without that reading, wall time is used, and no jump is detected.
 type pace struct {
 	mu         sync.Mutex
 	lastMoment time.Time // when lastTime was proposed; zero if this process has proposed none
@@ -179,8 +178,8 @@ func (p *pace) record(target, moment time.Time) {
 	p.lastMoment, p.lastTime, p.since = moment, target.Round(0), time.Time{}
 }
 
-// allows reports whether target may be proposed. Either it has gained at most [confirm.Agreement] on
-// the monotonic clock since the last proposal, or the jump has lasted for clockStepDelay.
+// allows reports whether the shard time target may be proposed. It may if, since the last proposal, it has advanced at most
+// [confirm.Agreement] more than the monotonic clock has. A larger jump is allowed once it has lasted for clockStepDelay.
 func (p *pace) allows(target, moment time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -30,10 +30,9 @@ type overrun struct {
 	initial time.Time // shard time before this process first advanced it
 }
 
-// rewindDelay returns how long the clocks must stay behind before shard time goes back to target.
-// A single clock may itself be wrong now, so it must wait as long as for a jump forward. The
-// exception is a clock that is corrected soon after the start, if the rewind undoes only time
-// that this process has added.
+// rewindDelay returns how long the clocks must stay behind shard time before it is set back to target. With a single voter, the
+// only clock may be wrong now and have been right before, so the delay is as long as for a jump forward. The short delay still
+// applies if the process has not been running for long, and the rewind undoes only time that this process has added.
 func (o *overrun) rewindDelay(target time.Time, voters int, running time.Duration) time.Duration {
 	if voters > 1 || running < clockStepDelay && !target.Before(o.initial) {
 		return rewindAfter
@@ -77,9 +76,9 @@ func (w *writer) rewindTime(s *groups.Shard, m *groups.Member, target, moment ti
 	}
 }
 
-// proposeRewind queues a Rewind if every node knows the command. Earlier programs of cluster
-// level 1 would skip it, and then decide writes differently from the other replicas. They also
-// lack the RPC wire.Ready, which identifies them.
+// proposeRewind queues a Rewind if every node knows the command. Earlier programs of cluster level 1 would skip it, and then
+// decide writes differently from the other replicas. Those programs also lack the RPC wire.Ready, so proposeRewind calls it on
+// every other active node, and gives up if a call fails.
 func (w *writer) proposeRewind(b *batcher, target time.Time, ahead time.Duration) {
 	for _, n := range w.local.Directory().Nodes {
 		if !n.Active() || n.Name == w.local.Name || w.local.Alone() {

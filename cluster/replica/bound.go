@@ -15,10 +15,10 @@ func maxThreshold(budget int) int { return budget / 4 * 3 }
 // memoryBounds returns the bounds of a log without a store, where a snapshot costs nothing.
 func memoryBounds(budget int) bounds { return bounds{full: maxThreshold(budget), retained: budget / 2} }
 
-// diskBounds returns the bounds of a log on disk, given the sizes of the state and of the newest
-// snapshot file. A snapshot is due when log and file together take 2.25 times the state. That leaves
-// space, below three times the state, for partly used segments and for the next snapshot. The state
-// grows with a log of new records, so an import takes no snapshot until the log nears its budget.
+// diskBounds returns the bounds of a log on disk, given the sizes of the state and of the newest snapshot file. A snapshot is due
+// when log and file together take 2.25 times the state's size. The disk should hold less than three times that size, and the rest
+// is for partly used segments and the next snapshot. Entries that add new records make the state grow along with the log, so an
+// import takes no snapshot until the log nears its budget.
 func diskBounds(budget int, state, snapshot int64) bounds {
 	within := func(n int64) int { return int(min(max(n, minThreshold), int64(maxThreshold(budget)))) }
 	// full must stay above retained however large the file is, or a snapshot would free nothing.

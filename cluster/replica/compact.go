@@ -92,9 +92,9 @@ func (r *Replica) setTimeouts(leads bool) {
 	r.reload(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout, c.ElectionTimeout = timeout, timeout })
 }
 
-// extendElectionTimeout is called when a replica requests votes. For a candidate with a store, it raises
-// the election timeout until the next change of its leadership. That affects only later rounds, since
-// raft has already started the timer of this one.
+// extendElectionTimeout is called when a replica requests votes. For a candidate with a store, whose election must wait for
+// fsyncs, it raises the election timeout until the replica next gains or loses leadership. That affects only later rounds of the
+// election, since raft has already started the timer of this one.
 func (r *Replica) extendElectionTimeout() {
 	if on := r.gaps.raft.Load(); r.cfg.Store != nil && on != nil && on.State() == raft.Candidate {
 		r.reload(func(c *raft.ReloadableConfig) { c.ElectionTimeout = diskElectionTimeout })

@@ -11,8 +11,8 @@ func (r *Replica) Forget() { r.forgetting.Store(true) }
 // if no Forget has completed since the replica started.
 func (r *Replica) Forgotten() uint64 { return r.forgotten.Load() }
 
-// forget takes the next step of [Replica.Forget]. It first ends the current segment. Once a later entry
-// is applied, it takes a snapshot and deletes the older files. It returns false after a disk error.
+// forget takes the next step of [Replica.Forget]. The first step ends the current log file. Once a later entry is applied, the
+// second step takes a snapshot and deletes the older files. forget returns false after a disk error.
 func (r *Replica) forget() bool {
 	var err error
 	switch {

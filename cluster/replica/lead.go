@@ -59,8 +59,8 @@ func (r *Replica) AwaitLead(ctx context.Context) error {
 	}
 }
 
-// leadershipLoop handles changes of leadership until the replica halts. LeaderCh keeps only the newest
-// change, so it can hide a loss between two wins. That is why Lead also compares the term.
+// leadershipLoop handles changes of leadership until the replica halts. raft's LeaderCh keeps only the newest change, so the loop
+// can miss a loss of leadership between two won elections. That is why Lead also compares leadTerm with the current term.
 func (r *Replica) leadershipLoop() {
 	for {
 		select {
@@ -76,7 +76,7 @@ func (r *Replica) leadershipLoop() {
 	}
 }
 
-// leadRetry is how long to wait after a barrier that was refused.
+// leadRetry is how long takeLead waits before it tries again, after raft has failed to apply its empty entry.
 const leadRetry = 100 * time.Millisecond
 
 // takeLead waits until an entry of the current term is applied, and then sets leadTerm. It returns

@@ -38,8 +38,8 @@ type entryInfo struct {
 }
 
 const (
-	// followerTail is how many bytes of applied entries a group keeps in memory while it writes.
-	// The slower follower is usually less far behind.
+	// followerTail is how many bytes of applied entries stay in memory while the group is being written to. The slower follower
+	// usually lags by less than that, so its entries need not be read from disk.
 	followerTail = 1 << 20
 	// recordOverhead is roughly how many bytes the store adds to an entry.
 	recordOverhead = 64
@@ -257,7 +257,7 @@ func (l *diskLog) snapshotDue() bool {
 	full := l.bounds(snapshot).full
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	// Entries that wait for the machine are not part of the state's size yet.
+	// Entries that are not applied yet have not added to the state's size, so they do not count against full, which depends on it.
 	used, waiting := l.bytesFrom(l.first), l.bytesFrom(applied+1)
 	return used >= maxThreshold(l.budget) || used-waiting >= full || l.unreadable > snapshot.Index
 }
@@ -322,7 +322,7 @@ func (l *diskLog) close() {
 	l.first, l.entries, l.tail, l.closed = 0, nil, nil, true
 }
 
-// last returns the newest index, 0 for none. The caller holds mu, as for the next three.
+// last returns the newest index, 0 for none. The caller of last, holds, inTail and bytesFrom must hold mu.
 func (l *diskLog) last() uint64 { return l.first + uint64(max(len(l.entries)-1, 0)) }
 
 func (l *diskLog) holds(index uint64) bool {

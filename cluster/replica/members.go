@@ -189,7 +189,7 @@ func (r *Replica) Promote(ctx context.Context, who Identity, prev uint64) error 
 // If the majority needs that voter, only a further entry commits the promotion.
 func (r *Replica) awaitPromotion(future raft.Future) {
 	answered := make(chan struct{})
-	r.running.Go(func() { // ends with raft's response, which Close forces
+	r.running.Go(func() { // ends when raft responds, which Close makes it do
 		_ = future.Error() // the caller reads it again
 		close(answered)
 	})

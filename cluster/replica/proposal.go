@@ -69,7 +69,7 @@ func (r *Replica) replaced(f *proposal) bool {
 
 // proposal tracks an entry that this replica proposed, until its outcome is known.
 type proposal struct {
-	data        []byte // identifies the entry, by address, when it is stored
+	data        []byte // the address of this slice identifies the entry when raft stores it
 	index, term uint64 // 0 until the entry is stored
 	state       proposalState
 	result      any

@@ -59,7 +59,7 @@ type Identity struct {
 // Config configures a [Replica].
 type Config struct {
 	Group      string // the group's name in log lines: "directory", "shard 3"
-	Generation uint32 // generation of the group, from 1
+	Generation uint32 // starts at 1, and grows whenever the group starts over
 	Identity   Identity
 	// Bootstrap makes the replica bootstrap a new group with itself as the only voter. Otherwise the
 	// replica waits until a leader has added it and sends it the log.
@@ -158,9 +158,9 @@ type Replica struct {
 	inFlight chan struct{}
 
 	leadTerm atomic.Uint64   // the last term in which this replica led and applied an entry; 0: none
-	refused  atomic.Bool     // raft's last response was that a transfer is in progress
+	refused  atomic.Bool     // raft's last response was that a leadership transfer is in progress
 	probing  atomic.Bool     // watchTransfer has a probe in flight
-	stuck    atomic.Int32    // consecutive probes refused because of a transfer
+	stuck    atomic.Int32    // consecutive probes that raft refused because of a leadership transfer
 	changed  notify.Notifier // notified of the events that Changed lists
 	snapshot notify.Notifier // notified after every attempt at a snapshot
 

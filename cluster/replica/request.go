@@ -38,8 +38,8 @@ func (r *Replica) endRequest() { <-r.inFlight }
 // request stays pending.
 func (r *Replica) await(ctx context.Context, propose func() raft.IndexFuture) error {
 	answer := make(chan error, 1)
-	// The goroutine ends with raft's response, which Close forces. Close cannot be waiting on
-	// r.running yet, because it has to take inFlight first.
+	// The goroutine ends when raft responds, which Close makes it do (see drainRequests). Adding to r.running is safe: Close waits
+	// on it only after it has taken inFlight, which this request holds.
 	r.running.Go(func() {
 		defer r.endRequest()
 		err := propose().Error()
@@ -60,9 +60,9 @@ func (r *Replica) await(ctx context.Context, propose func() raft.IndexFuture) er
 // closeGrace is how long Close waits for an entry in flight.
 const closeGrace = time.Second
 
-// drainRequests waits for the pending request, and keeps inFlight permanently. raft may never respond if
-// the followers do not accept the entry. So after closeGrace the replica is disconnected: a leader
-// without a quorum steps down when its lease ends, and then responds.
+// drainRequests waits for the pending request, and never releases inFlight, so that no further request starts. raft may never
+// respond if the followers do not accept the entry. So after closeGrace the replica is disconnected: a leader without a quorum
+// steps down when its lease ends, and then responds.
 func (r *Replica) drainRequests() {
 	timer := time.NewTimer(closeGrace)
 	defer timer.Stop()

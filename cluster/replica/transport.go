@@ -38,7 +38,7 @@ type transport struct {
 	snapshotTimers map[raft.ServerAddress]*time.Timer   // each fires when the peer may be sent its next snapshot
 	responded      map[raft.ServerID]bool               // peers that responded; see answered
 
-	failing sync.Map // holds the raft.ServerID of each peer whose last request with a log position failed
+	failing sync.Map // holds the raft.ServerID of each peer whose last AppendEntries failed, not counting heartbeats
 }
 
 func newTransport(streams *streams, logger hclog.Logger) *transport {
@@ -81,7 +81,7 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress,
 	}
 	err := t.withRetry(addr, func() error { return t.NetworkTransport.AppendEntries(id, addr, req, resp) })
 	switch {
-	case req.PrevLogEntry == 0: // a heartbeat, for which raft has a shorter backoff
+	case req.PrevLogEntry == 0: // a heartbeat: its failure does not count, as raft retries it after a shorter backoff
 	case err != nil:
 		t.failing.Store(id, true)
 	default:

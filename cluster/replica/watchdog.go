@@ -50,8 +50,8 @@ func (r *Replica) watchdog() {
 	}
 }
 
-// watchTransfer probes a leader with a barrier if raft last refused a request because of a transfer. If
-// raft keeps refusing (raft issue 696), it parks the replica, which then has to be replaced.
+// watchTransfer proposes an empty entry as a probe if raft refused the leader's last request because of a leadership transfer. If
+// raft keeps refusing (raft issue 696), watchTransfer parks the replica, which then has to be replaced.
 func (r *Replica) watchTransfer() {
 	if !r.refused.Load() || r.raft.State() != raft.Leader {
 		r.stuck.Store(0)
@@ -60,7 +60,7 @@ func (r *Replica) watchTransfer() {
 	if r.probing.Swap(true) {
 		return
 	}
-	// The goroutine ends with raft's response, which Close forces.
+	// The goroutine ends when raft responds, which Close makes it do.
 	r.running.Go(func() {
 		defer r.probing.Store(false)
 		if err := r.barrier(); !errors.Is(err, raft.ErrLeadershipTransferInProgress) {

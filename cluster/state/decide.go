@@ -22,8 +22,8 @@ func accept(code command.Code, after command.SubjectRecord) decision {
 	return decision{code: code, keepRecord: true, after: after}
 }
 
-// priorState is the state that a command finds: the subject record if it exists, and whether a
-// token that the command would link is already taken.
+// priorState is the state that a command finds: the subject record if it exists, and whether a record is already stored under the
+// record token of a handle or alias that the command would add.
 type priorState struct {
 	subject command.SubjectRecord
 	exists  bool
@@ -41,7 +41,7 @@ func (b *priorState) visible(now uint32) bool { return b.exists && !expired(&b.s
 // decide returns the effect of a command on a subject. It is a pure function of its arguments;
 // now is the shard time in unix seconds.
 func decide(c *command.Command, b *priorState, now uint32) decision {
-	if b.exists && b.subject.Alias { // an alias record only names its subject
+	if b.exists && b.subject.Alias { // an alias record only points to its subject
 		return refuse(command.Aliased)
 	}
 	switch c.Kind {
@@ -56,7 +56,7 @@ func decide(c *command.Command, b *priorState, now uint32) decision {
 	case command.Expire:
 		return decideExpire(c, b, now)
 	}
-	// Detect retries before checking any condition, since the first attempt made the condition false.
+	// Detect retries before checking conditions such as the expected version, which the first attempt has made false.
 	switch {
 	case b.exists && b.subject.Erased:
 		return refuse(command.Erased)
@@ -155,8 +155,8 @@ func decideMerge(c *command.Command, b *priorState, now uint32) decision {
 	return accept(command.Merged, after)
 }
 
-// decideErase decides an erase. A living subject cannot have been erased under the command's
-// idempotency key, so an equal key tag means that the key was used for another request.
+// decideErase decides an erase. If the subject is not erased, this cannot be the retry of an erase that was applied. So if its
+// last write had the same idempotency key, the caller has reused that key for another request.
 func decideErase(c *command.Command, b *priorState, now uint32) decision {
 	switch {
 	case !b.exists:

@@ -1,22 +1,22 @@
 package state
 
-// A head is the first bytes of a field's record. Encrypted records begin with a header that
-// millions of them have in common, so a machine stores each head once and a slot holds only its
-// number. That saves 12 of the 88 bytes of a name.
+// A head is the first bytes of a field's record. Encrypted records begin with a header that millions of them have in common, so a
+// machine stores each head once in a table, and a slot holds only the head's number in that table. That saves 12 of the 88 bytes
+// that a typical person's name takes.
 //
 // The lengths suit the header of node/record, but records of any other form are stored correctly too.
 const (
 	shortHead = 9 // format, key epoch, key derivation number and domain
 
 	maxHeads = 255
-	// New long heads appear every day. They get a number only while fewer than longHeadLimit heads
-	// are in use, which leaves the other numbers to short heads.
+	// A long head includes dates, so new ones appear every day. They enter the table only while fewer than longHeadLimit heads are
+	// in use, which leaves the rest of the table to short heads.
 	longHeadLimit = 64
 )
 
-// longHead returns the length of the whole header, including its days of expiry and writing. The
-// header is followed by a nonce of 12 bytes and blocks of 16. A header with dates in seconds has 17 or 21
-// bytes, so the result is below shortHead. That is intended, since few records share such a header.
+// longHead returns the length of the whole header, including the days on which the record expires and was written. It is what
+// remains after the nonce of 12 bytes and the blocks of 16. A header with dates in seconds has 17 or 21 bytes, so the result is 1
+// or 5, and the short head is used. That is intended, since few records share such a header.
 func longHead(record []byte) int { return (len(record) - 12) % 16 }
 
 // heads is the table of the heads that slots refer to by number. Number 0 is the empty head. Numbers

@@ -7,8 +7,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// maxDepth bounds the directory to 65,536 references, enough for 800 million
-// records. Segments at that depth grow instead of splitting.
+// maxDepth limits index.directory, the table of segments, to 65,536 references, which is enough for 800 million records. Segments
+// at that depth grow instead of splitting.
 const maxDepth = 16
 
 // index maps record tokens to slots by extendible hashing. The first bits of a token select a segment in
@@ -163,7 +163,7 @@ func (x *index) rebuild(old *segment, pages ...int) error {
 				x.releaseAll(fresh)
 				return err
 			}
-			s.earliest.Store(old.earliest.Load()) // still a lower bound, so no record is decoded
+			s.earliest.Store(old.earliest.Load()) // still a lower bound on the expiries, so no record has to be decoded
 			fresh = append(fresh, s)
 		}
 		full := old.copyTo(x.slab, fresh)

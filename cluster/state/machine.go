@@ -40,9 +40,9 @@ type Machine struct {
 	index      *index
 	applied    uint64          // index of the last entry applied
 	hash       [32]byte        // running hash of all applied entries
-	time       uint64          // unix milliseconds
-	schema     uint32          // highest epoch seen
-	level      uint32          // 0 below [command.FirstLevel]; its writers also hold applyMu
+	time       uint64          // shard time, unix milliseconds
+	schema     uint32          // highest schema epoch seen
+	level      uint32          // cluster level; 0 below [command.FirstLevel]; its writers also hold applyMu
 	lowest     cloakroom.Epoch // no record has a lower key epoch
 	epochs     epochCounts
 	counts     counts
@@ -191,7 +191,7 @@ func livingExpiry(record []byte) uint32 {
 	return s.Expiry
 }
 
-// Activity tells a backup whether it is needed. It is not part of the replicated state.
+// Activity lets a backup tell whether the shard has changed since the last one. It is not part of the replicated state.
 type Activity struct {
 	Applied uint64 // log index
 	Changed uint64 // no entry after this index has changed a record

@@ -22,7 +22,7 @@ type plan struct {
 type change struct {
 	key    key
 	record []byte // nil: remove
-	flags  flags  // subject, unless it is a field; prepare adds padded
+	flags  flags  // the subject flag, unless the record is a field's; prepare may add padded
 	expiry uint32 // expiry of a living subject
 	exists bool   // the token had a record before the command
 	ref    securemem.Ref

@@ -2,8 +2,9 @@ package state
 
 import "cloakroom/cluster/command"
 
-// applySignUp sets the sign-up state in a decision. It refuses a write whose proposer has the wrong idea of whether the
-// subject is provisional, because the expiries in its records depend on that. Other refusals take precedence.
+// applySignUp updates the sign-up flags in a decision, such as whether the subject is provisional (nobody has claimed it yet). It
+// refuses a write whose Provisional flag does not match the subject, because the proposer chose the expiries in the encrypted
+// records by that flag. A decision that is already a refusal stays as it is.
 func applySignUp(c *command.Command, b *priorState, d decision, now uint32) decision {
 	writes := c.Kind == command.Put || c.Kind == command.Merge || c.Kind == command.Bind || c.Kind == command.Reseal
 	takes := c.Kind == command.Expire && c.Provisional && d.keepRecord

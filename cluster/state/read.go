@@ -74,7 +74,7 @@ func ReadShares(shares []Share, dst *command.Records, limit int) (answered int) 
 	return answered
 }
 
-// pipelinePool keeps 5 kB off each connection's stack, which securemem.Do wipes twice per request.
+// pipelinePool keeps pipelines (5 kB each) off the stack of each connection, which securemem.Do wipes twice per request.
 var pipelinePool = sync.Pool{New: func() any { return new(pipeline) }}
 
 // lookup is the state of one token in a pipeline.

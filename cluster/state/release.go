@@ -2,7 +2,7 @@ package state
 
 import "cloakroom/cluster/command"
 
-// decideRelease decides a release. The record in the decision still lists the handles.
+// decideRelease decides a [command.Release]. It leaves the handles in the subject record; removeHandles removes them later.
 func decideRelease(c *command.Command, b *priorState) decision {
 	switch {
 	case !b.exists:

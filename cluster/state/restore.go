@@ -93,7 +93,7 @@ type loader struct {
 	last       cloakroom.Token
 	counts     counts
 	superseded superseded
-	links      [command.Alias + 1]int // for each kind of link, the number that subjects list minus the records found
+	links      [command.Alias + 1]int // by kind: links that subjects list, minus link records found
 }
 
 func (l *loader) loadHeader() error {
@@ -207,8 +207,8 @@ func (l *loader) countSubject() (expiry uint32, err error) {
 	return expiry, nil
 }
 
-// loadedEntries is the highest average number of entries per restored segment. A fresh segment takes
-// 9,216; the margin allows for the uneven spread of random tokens.
+// loadedEntries is the highest average number of entries per restored segment. A segment of maxPages holds 9,216 when it is
+// filled to freshPercent; the margin allows for the uneven spread of random tokens.
 const loadedEntries = 8800
 
 // add stores the current record. It first builds the pending segment if the token lies beyond it.

@@ -2,8 +2,8 @@ package state
 
 import "cloakroom/cluster/command"
 
-// decideRetention decides a touch or a reseal. Both keep version and key tag, because neither
-// changes a value. Both are refused if the subject was written after the proposer read it.
+// decideRetention decides a [command.Touch] or a [command.Reseal]. Both keep the subject's version and idempotency key tag,
+// because neither changes a value. Both are refused if the subject was written after the proposer read it.
 func decideRetention(c *command.Command, b *priorState, now uint32) decision {
 	after := b.subject
 	switch {

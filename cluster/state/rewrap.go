@@ -119,9 +119,9 @@ func (m *Machine) Epochs(epoch cloakroom.Epoch) (lowest cloakroom.Epoch, below i
 	return m.lowest, m.epochs.below(epoch)
 }
 
-// Below returns copies of about limit bytes of the encrypted records below a key epoch: those of
-// fields, handles, forwards and aliases. It searches the segment of the token from and those after it.
-// Pass the last token of one call to the next, after those records were rewrapped.
+// Below returns copies of the records that are encrypted under a key epoch below the given one, about limit bytes in all: those
+// of fields, handles, forwards and aliases. The search starts at the index segment that holds the record token from. To continue,
+// re-encrypt the returned records with a Rewrap, and then pass the last one's record token as from.
 func (m *Machine) Below(epoch cloakroom.Epoch, from cloakroom.Token, limit int) (found []command.Field) {
 	buf := make([]byte, 0, limit)
 	for prefix := uint64(binary.BigEndian.Uint32(from[:])); len(buf) < limit && prefix <= math.MaxUint32; {

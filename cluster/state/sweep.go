@@ -106,7 +106,7 @@ func (m *Machine) livingFrom(prefix uint32, after cloakroom.Token, dst []cloakro
 	return dst, uint64(s.prefix) + 1<<(32-s.depth)
 }
 
-// lives reports whether a record with the subject flag is a living subject or a forward.
+// incarnations reports whether a record with the subject flag is a living subject or a forward.
 func incarnations(record []byte) bool {
 	if command.IsHandle(record) {
 		return command.IsForward(record)

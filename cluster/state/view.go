@@ -1,8 +1,7 @@
 package state
 
-// View is the state at one moment, for a snapshot. The machine keeps applying entries meanwhile. Until
-// the view is released, it copies segments before changing them and does not wipe freed slots.
-// A View is not safe for concurrent use.
+// View is the state at one moment, for a snapshot. The machine keeps applying entries meanwhile. Until the view is released, the
+// machine copies index segments before changing them, and does not wipe freed slots. A View is not safe for concurrent use.
 type View struct {
 	machine    *Machine
 	segments   []*segment // segments in token order; the view holds a reference to each

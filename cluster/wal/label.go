@@ -236,7 +236,7 @@ const asideKept = 3
 // AsideMark precedes the boot number in the name of a folder that was set aside.
 const AsideMark = ".aside-"
 
-// asideAt returns the boot in which a folder was set aside.
+// asideAt returns the boot number from the name of a folder that was set aside.
 func asideAt(name string) string { return name[strings.LastIndex(name, AsideMark)+len(AsideMark):] }
 
 // SetAside renames the folder of a retired identity to dir + ".aside-" + boot. The folder is never read

@@ -22,7 +22,7 @@ type log struct {
 	buffer    []byte   // always empty; its capacity is reused for the records of a write
 
 	mu    sync.Mutex
-	live  []*segment // ascending; each is valid below the base of the next; its writers also hold writeMu
+	live  []*segment // ascending; a segment's entries count only below the next one's base; writers also hold writeMu
 	first uint64
 	runs  []position // where each term begins, ascending; empty if the log is
 	last  uint64
@@ -130,7 +130,7 @@ func (l *log) append(logs []*raft.Log, keep bool) error {
 	if cap(records) <= keptBuffer {
 		l.buffer = records
 	}
-	defer clear(records[:size]) // an idle log must not keep data in memory that is erased later
+	defer clear(records[:size]) // this buffer is kept, and must not hold on to data that is erased later
 	for _, entry := range logs {
 		records = tail.appendRecord(records, entry, logs[0].Index)
 	}
@@ -229,7 +229,7 @@ func (s *Store) DeleteRange(from, to uint64) error {
 	return fmt.Errorf("delete logs %d to %d: not at an end", from, to)
 }
 
-// reset empties the log. It first lowers the mark to the snapshot's position.
+// reset empties the log. It first lowers the durability mark (see [marker]) to the snapshot's position.
 func (l *log) reset() error {
 	_, last := l.span()
 	of := l.store.snaps.newest()
@@ -245,8 +245,8 @@ func (l *log) reset() error {
 	return nil
 }
 
-// deleteBack drops every entry from index on. It lowers the mark first, because a log that extends beyond
-// the mark after a crash is valid, while a shorter one is damaged.
+// deleteBack drops every entry from index on. It lowers the durability mark (see [marker]) first, because after a crash a log
+// that extends beyond the mark is valid, while one that ends before the mark counts as damaged.
 func (l *log) deleteBack(index uint64) error {
 	if err := l.store.mark.lower(position{index - 1, l.term(index - 1)}); err != nil {
 		return err

@@ -62,7 +62,7 @@ func Read(cfg Config) (last Snapshot, err error) {
 	return last, nil
 }
 
-// readAll reads and checks label, snapshot, mark and segments.
+// readAll reads and checks identity.json, the snapshot, the durability mark and the segments.
 func (s *Store) readAll() (*recovery, error) {
 	label, err := readLabel(s.cfg.FS, s.cfg.Dir, s.cfg.Sign)
 	if err != nil {
@@ -88,7 +88,7 @@ func (s *Store) readAll() (*recovery, error) {
 	return r, errors.Join(err, file.close())
 }
 
-// readMark opens the mark's file and returns it with the mark.
+// readMark opens the file of the durability mark (see [marker]), and returns the file and the position that it holds.
 func readMark(s *Store) (*slots, position, error) {
 	file, value, err := openSlots(s, filepath.Join(s.cfg.Dir, markName))
 	switch {

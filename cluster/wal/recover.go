@@ -20,8 +20,8 @@ type recovery struct {
 	clean   bool       // only zeros follow the last record
 }
 
-// openLog reads every segment, checks the entries against the mark and the newest snapshot, and prepares
-// the log for writing.
+// openLog reads every segment, checks the entries against the durability mark (see [marker]) and the newest snapshot, and
+// prepares the log for writing.
 func openLog(s *Store) (*log, error) {
 	r, number, err := readSegments(s)
 	if err != nil {
@@ -125,7 +125,7 @@ func (r *recovery) inFile(index uint64) string {
 	return " in a file that is gone"
 }
 
-// verify checks the log against the mark and the snapshot, and passes every command to Config.Check.
+// verify checks the log against the durability mark and the snapshot, and passes every command to Config.Check.
 func (r *recovery) verify() error {
 	s := r.store
 	first, last := r.span()
@@ -202,8 +202,8 @@ func (r *recovery) abandoned(of Snapshot) bool {
 // blockSize is the unit in which a disk writes, and may lose, data.
 const blockSize = 4096
 
-// firstAtRisk returns the first entry that may be missing on disk, given that the entries from index on
-// may be. That includes earlier entries that end in the block in which entry index begins.
+// firstAtRisk returns the first entry that may be missing on disk, given that the entries from index on may be missing. A disk
+// loses whole blocks, so earlier entries that end in the block in which entry index begins are at risk too.
 func (r *recovery) firstAtRisk(index uint64) uint64 {
 	first, _ := r.span()
 	n := len(r.live) - 1
@@ -220,9 +220,8 @@ func (r *recovery) firstAtRisk(index uint64) uint64 {
 	return index
 }
 
-// rewrite copies the entries from index on into a new segment, and raises the mark to the last one.
-// Entries beyond the mark are usually durable. But after a failed fsync they may be only in the page
-// cache, and no later fsync would write them.
+// rewrite copies the entries from index on into a new segment, and raises the durability mark to the last one. Entries beyond the
+// mark are usually durable. But after a failed fsync they may be only in the page cache, and no later fsync would write them.
 func (r *recovery) rewrite(l *log, index uint64) error {
 	first, last := r.span()
 	var again []*raft.Log

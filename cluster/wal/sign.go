@@ -72,7 +72,7 @@ func (s *Store) Sign() error {
 	}
 	s.log.writeMu <- struct{}{}
 	defer func() { <-s.log.writeMu }()
-	if s.signed.Load() { // checked under the lock: another Sign sets it before it may fail
+	if s.signed.Load() { // checked under the lock, since a concurrent Sign sets the flag early and clears it if it fails
 		return nil
 	}
 	s.snaps.writeMu <- struct{}{}

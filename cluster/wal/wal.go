@@ -91,7 +91,7 @@ type Config struct {
 }
 
 const (
-	// A log takes up to two segments more than its entries, and a node has seventeen logs.
+	// A log takes up to two segments more than its entries. With 16 shards and the directory, a node has seventeen logs.
 	defaultSegment = 1 << 20
 	minSegment     = 4 << 10
 )

@@ -73,8 +73,8 @@ type SubjectChange struct {
 //	              27 × change: 8 index of its entry, never descending and at
 //	              most reach, 16 token, 2 domain, 1 kind
 //
-// Complete means that every write acknowledged before the request arrived lies within reach or, if more
-// changes follow, within the next replies.
+// "Complete" means that every write that was acknowledged before the request arrived has an index of at most reach or, if more
+// changes follow, is listed in the next replies.
 type ChangesReply struct {
 	Parts []ChangesAnswer
 

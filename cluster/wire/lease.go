@@ -14,8 +14,8 @@ import (
 //	5       …     parts, groups strictly ascending: 4 group, 4 generation,
 //	              8 term of the replica, 8 index it has applied, 2+… its ID, not empty
 //
-// The term counts as the replica's vote in a confirm round, as in a [ReadRequest]. The
-// index tells the leader whether the replica could use a lease at all.
+// The term confirms to the leader that the replica has not voted for a newer one; see [ReadRequest]. The index tells the leader
+// whether the replica has applied enough to use a lease at all.
 type LeaseRequest struct{ Parts []LeasePart }
 
 // LeasePart is one replica of a [LeaseRequest].

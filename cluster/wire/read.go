@@ -29,8 +29,8 @@ const (
 //	              2+… ID of that replica, empty: no vote,
 //	              4 number of tokens, 16 × tokens; at most MaxReadTokens in all
 //
-// The term counts as the caller's vote in a confirm round. In a group of three, that vote and the leader's
-// own are a majority, so the leader needs no round. Without a replica ID the term must be 0.
+// Before it answers, a leader must confirm that a majority is still in its term. The caller's term counts as one such vote. In a
+// group of three, that and its own are a majority, so the leader asks no other node. Without a replica ID the term must be 0.
 type ReadRequest struct {
 	Level cloakroom.Level
 	Parts []ReadPart

@@ -2,8 +2,8 @@ package wire
 
 import "encoding/binary"
 
-// UsageReply answers the call [Usage]. It is no part of [StateReply], because earlier releases refuse
-// a longer one.
+// UsageReply answers the call [Usage]. Its fields are not added to [StateReply], because earlier releases would refuse a longer
+// StateReply.
 //
 //	offset  size  content
 //	0       1     format, 1

@@ -13,7 +13,7 @@ import (
 //	1       8     term of the caller's replica of the directory
 //	9       2+…   ID of that replica, empty if the caller has none in service
 //
-// The term counts as the replica's vote in a confirm round, as in a [ReadRequest].
+// The term confirms to the leader that the replica has not voted for a newer one; see [ReadRequest].
 type ViewLeaseRequest struct {
 	Term    uint64
 	Replica []byte // aliases the message

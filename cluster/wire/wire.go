@@ -90,8 +90,8 @@ const (
 	Rotation Method = 32
 	// NewKeys asks for another version of the keyring. A node that has the keys calls it. Since cluster level 2.
 	NewKeys Method = 33
-	// Seal shows a node the order to seal the cluster, or asks for it. Package node/internal/seal defines
-	// the messages.
+	// Seal sends a node the order to seal the cluster, or asks the node for that order. Package node/internal/seal defines the
+	// messages.
 	Seal Method = 35
 	// Usage asks a node for its counts of requests, subjects and memory. The request is [Empty].
 	Usage Method = 36

@@ -63,20 +63,20 @@ func likelyWestern(text []byte, i int) bool {
 	among := func(set string) bool { return strings.IndexByte(set, c) >= 0 }
 	_, size := utf8.DecodeRune(text[i:])
 	switch {
-	case size > 1: // UTF-8
+	case size > 1: // valid UTF-8, so probably not Windows-1252
 		return false
-	case before >= utf8.RuneSelf && after >= utf8.RuneSelf: // another script
+	case before >= utf8.RuneSelf && after >= utf8.RuneSelf: // three non-ASCII bytes in a row suggest a non-Latin script
 		return false
 	case among("\x81\x8d\x8f\x90\x9d\xff"): // not assigned, or very rare
 		return false
-	case among("\xd0\xdd\xde\xf0\xfd\xfe"): // Icelandic here, but more often Turkish or Czech
+	case among("\xd0\xdd\xde\xf0\xfd\xfe"): // Icelandic letters in Windows-1252, but more often Turkish or Czech text
 		return false
-	case c == 0xf8: // ø, or next to á and í the Czech ř
+	case c == 0xf8: // ø, but near á or í it is probably the Czech ř of Windows-1250
 		near := text[max(i-3, 0):min(i+4, len(text))]
 		return bytes.IndexByte(near, 0xe1) < 0 && bytes.IndexByte(near, 0xed) < 0
 	case c >= 0xdf: // small letters
 		return true
-	case c >= 0xc0: // capitals
+	case c >= 0xc0: // capitals, which are unlikely after a small letter
 		return before < 'a' || before > 'z'
 	case among("\x92\x96\xa0\xaa\xb0\xb4\xb5\xba"): // ’ – no-break space ª ° ´ µ º
 		return true

@@ -13,7 +13,7 @@ import (
 // pacer sizes requests to fit the caller's budget, which it can only learn from refusals.
 type pacer struct {
 	cfg    *Config
-	size   int // of the next request
+	size   int // how many people the next request asks for
 	fitted int // the largest request that has succeeded
 }
 

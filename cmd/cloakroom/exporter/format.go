@@ -66,10 +66,10 @@ func (f *format) appendPerson(text []byte, key string, id cloakroom.Pseudonym, f
 	return append(text[:len(text)-1], end...)
 }
 
-// appendJSON appends a value on one line and without needless escapes, so that
-// it is no longer than its field allows.
+// appendJSON appends a value on one line and without needless escapes, so that the value does not exceed its field's size limit
+// when it is imported again.
 func appendJSON(text []byte, value client.Value) []byte {
-	raw, _ := value.MarshalJSON() // the client has parsed the value
+	raw, _ := value.MarshalJSON() // cannot fail, since the client has already parsed the value
 	text, _ = jsontext.AppendFormat(text, raw)
 	return text
 }

@@ -21,10 +21,10 @@ import (
 type List struct {
 	csv       *rows.CSV
 	id, key   int    // columns; key is -1 if there is none
-	keyColumn string // its name
+	keyColumn string // name of the key column
 	width     int
-	header    []string // folded names of the columns
-	context   int      // column, or -1
+	header    []string // names of the columns, normalized by rows.Fold
+	context   int      // column with the context of sealed values, or -1
 	ahead     []Person // read, but not yet exported
 	ended     bool
 }
@@ -33,7 +33,7 @@ type List struct {
 type Person struct {
 	ID      cloakroom.Pseudonym
 	Key     string
-	Context string // of sealed values; "" means the pseudonym
+	Context string // what the person's sealed values are bound to; "" means the pseudonym
 }
 
 // OpenList reads the first line of a list.

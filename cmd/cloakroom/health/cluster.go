@@ -42,9 +42,9 @@ func (c *Cluster) Judge() Report {
 	return r
 }
 
-// Certain reports whether a single status is enough to call the cluster well. It may not be if the
-// status comes from the API port, which asks no other node. A node of the first release also does not
-// report whether one replica per shard is the configured number.
+// Certain reports whether a single status is enough to call the cluster well. A status from the API port may not be, because the
+// node asks no other node for it. Nor is one from a node of the first release that shows one replica per shard: such a node does
+// not report whether that is the configured number or replicas are missing.
 func (c *Cluster) Certain() bool {
 	return len(c.Nodes) == 1 || c.Checkup != nil || c.Stage != "" && c.replication() > 1
 }
@@ -113,8 +113,8 @@ func (c *Cluster) replication() int {
 	return 1
 }
 
-// wantedVoters returns how many voters a group should have. Only a checkup tells whether the
-// directory should have five, so without a checkup five voters are accepted.
+// wantedVoters returns how many voters a group should have. Only c.Checkup, which a status from the API port lacks, tells whether
+// the directory should have five. Without it, a directory that has five voters is taken to want five.
 func (c *Cluster) wantedVoters(shard int) int {
 	switch {
 	case shard != directoryGroup:

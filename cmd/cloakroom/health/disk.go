@@ -28,7 +28,7 @@ func lastCopyAdvice(name string) string {
 	return "keep " + name + " running, because its memory may hold the last copy; run `cloakroom backup save FILE` with its own --addr and a file on another disk, and then see \"A disk has failed\" in docs/operate/recovery.md"
 }
 
-// judgeDisks reports the failed disks, in place of the findings that follow from them.
+// judgeDisks reports the failed disks, and removes from r the other findings that those failures have caused.
 func (c *Cluster) judgeDisks(r *Report) {
 	for _, n := range c.Nodes {
 		if !n.DiskFailed() {

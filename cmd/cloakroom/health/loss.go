@@ -27,7 +27,7 @@ func (c *Cluster) judgeDuplicates(r *Report) {
 	}
 }
 
-// DuplicatesText describes a unique field after a restore or a recovery.
+// DuplicatesText says how many values of a unique field are shared after a restore or a recovery, or that it is not checked yet.
 func DuplicatesText(d sysapi.Duplicates) string {
 	if !d.Counted {
 		return "after a restore or a recovery, the unique field " + d.Field + " is not checked yet"

@@ -117,7 +117,7 @@ func (r *Report) addWaiting(node string) {
 	r.problem("node-waits", node, node+" waits for a custodian", "run `cloakroom nodes admit "+node+" FINGERPRINT` at another node, with the fingerprint from the log of "+node)
 }
 
-// addKeptOut adds the node's own explanation as a problem. If that text ends with a command, the command becomes the action.
+// addKeptOut adds the problem "kept-out" with the node's own explanation. A command at the end of that text becomes the action.
 func (r *Report) addKeptOut(node, advice string) {
 	action := "wait; if this lasts, read the log of " + node
 	text, command, found := strings.Cut(advice, ": cloakroom ")

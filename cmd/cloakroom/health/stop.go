@@ -70,8 +70,8 @@ func (c *Cluster) absent(name string) bool {
 	return c.checkup(name).Missed || c.listed(name).Waits || c.DiskFailed(name)
 }
 
-// RemovalObstacle returns why the named node must not be drained, or with dead why it must not be removed
-// as dead. It returns "" if that costs no majority.
+// RemovalObstacle returns why the named node must not be drained or, if dead is set, removed as dead: a group without a majority
+// may need it, or a drain would leave too few nodes for the replicas. It returns "" if there is no such reason.
 func (c *Cluster) RemovalObstacle(name string, dead bool) string {
 	var stopped groups
 	for shard, g := range c.groups() {

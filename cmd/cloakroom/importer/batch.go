@@ -21,22 +21,22 @@ type batch struct {
 	body   []byte // bodyOpen and the items, separated by commas; assemble adds the end
 	items  []item
 	keys   []byte // the keys of all items, concatenated
-	ties   []item // stored people whose source is not tied yet
-	slow   int    // values of slow fields
+	ties   []item // rows of stored people whose source (issuer and subject) is still to be tied to them
+	slow   int    // number of values of slow fields; see Field.Slow
 	edited bool   // dropValues has appended rewritten items to body
 }
 
 // item is one row of a batch.
 type item struct {
 	line         int
-	from, to     int                 // in body
-	keyFrom, key int                 // in keys
+	from, to     int                 // the item is batch.body[from:to]
+	keyFrom, key int                 // the row's key is batch.keys[keyFrom:key]
 	id           cloakroom.Pseudonym // zero if the server generates it
 	inMap        bool
 	mayLink      bool // if the row's source belongs to a stored person, the row takes that person's pseudonym
 	settled      bool
 	scope        grantScope
-	subject      string       // of the source, or ""
+	subject      string       // the issuer's name for the person, or "" if the row has no source
 	leftOut      []rows.Fault // bad values, to be reported when the person is stored
 }
 
@@ -141,7 +141,7 @@ func appendObject(dst []byte, members map[string]json.RawMessage) []byte {
 func ttlOf(ttl []byte, kept func(field string) bool) []byte {
 	var each map[string]json.RawMessage
 	if json.Unmarshal(ttl, &each) != nil {
-		return ttl // one duration for all
+		return ttl // not an object, so it is one duration for all fields
 	}
 	maps.DeleteFunc(each, func(field string, _ json.RawMessage) bool { return !kept(field) })
 	return appendObject(nil, each)

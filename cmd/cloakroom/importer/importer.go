@@ -65,7 +65,7 @@ type Field struct {
 // Config says what to import and how. Server, File and Fields must be set.
 type Config struct {
 	Server Server
-	// Nodes get the batches that have slow values, in turn. The default is Server alone.
+	// Nodes take turns to receive the batches that have values of slow fields. The default is Server alone.
 	Nodes  []Server
 	File   *rows.File
 	Fields []Field
@@ -73,11 +73,11 @@ type Config struct {
 	// the user's key, and without one the pseudonym. If Key is "", the server generates pseudonyms.
 	Key     string
 	Journal *Journal
-	// Restore deposits the people of the map who are missing from the cluster.
+	// Restore deposits again the people whom the map (see [Journal]) lists, but who are missing from the cluster.
 	Restore bool
 	// TrustMap skips the comparison of the map with the file and the cluster.
 	TrustMap bool
-	// Out gets line,pseudonym of every deposited row when Key is "".
+	// Out gets a CSV row with the line number and the pseudonym of every deposited row, when Key is "".
 	Out io.Writer
 
 	Domain, TTL string // defaults for rows without their own; may be ""
@@ -88,7 +88,7 @@ type Config struct {
 	BatchRows  int // default 2000, at most cloakroom.MaxBatchSubjects
 	BatchBytes int // size of a body, default 256 KiB; halved after a 413
 	Parallel   int // batches in flight, default 4
-	SlowValues int // in one batch; the default and the most is cloakroom.MaxSlowValues
+	SlowValues int // most values of slow fields in one batch; default and maximum cloakroom.MaxSlowValues
 
 	// Strict checks the whole file first, and writes nothing if a row is bad. It then stops at the
 	// first row that the server refuses.
@@ -141,7 +141,7 @@ type Importer struct {
 	hasher     hasher
 	seen       digestSet                           // keys of the rows so far
 	subjects   digestSet                           // sources of the rows so far
-	keysInMap  int                                 // how many of those keys are in the map
+	keysInMap  int                                 // how many of the keys in seen are in the map
 	mapped     func() map[cloakroom.Pseudonym]bool // the people of the map, built at the first call
 	slowFields uint64                              // a bit for each position in Config.Fields
 
@@ -165,8 +165,8 @@ type Importer struct {
 // New validates cfg, fills in its defaults, and returns an Importer.
 func New(cfg Config) (*Importer, error) {
 	cfg.BatchRows = cmp.Or(cfg.BatchRows, 2000)
-	// With the usual 8 MiB of lockable memory, a node holds 1 MiB of bodies and rounds each up to a
-	// power of two. Only two larger ones would fit, and the node would idle during their fsyncs.
+	// With the usual 8 MiB of lockable memory, a node has 1 MiB for request bodies, and rounds each body up to a power of two. Only
+	// two bodies above 256 KiB would fit at once, and the node would idle during their fsyncs.
 	cfg.BatchBytes = cmp.Or(cfg.BatchBytes, 256<<10)
 	cfg.Parallel = cmp.Or(cfg.Parallel, 4)
 	cfg.SlowValues = cmp.Or(cfg.SlowValues, cloakroom.MaxSlowValues)

@@ -178,9 +178,9 @@ func (j *Journal) seekEnd(good int64) error {
 	return err
 }
 
-// pinContext refuses a sealing context that differs from that of earlier runs. The file <map>.context
-// holds one line: the name of the context's column, or nothing for the pseudonym. The file is kept after
-// the seed is deleted, because users also repeat a complete import, to add corrected or further rows.
+// pinContext refuses a sealing context (see Config.Context) that differs from that of earlier runs. The file <map>.context holds
+// one line: the name of the context's column, or nothing if the pseudonym is the context. The file is kept after the seed is
+// deleted, because users also repeat a complete import, to add corrected or further rows.
 func (j *Journal) pinContext(column string) error {
 	path := j.path + ".context"
 	text, err := os.ReadFile(path)

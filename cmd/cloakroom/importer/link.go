@@ -15,7 +15,8 @@ import (
 // errInMap means that a source belongs to a person whom the map lists under another key.
 var errInMap = errors.New("the map has this person")
 
-// check returns the states of a batch's candidates. It asks which sources are known if a row may be linked.
+// check asks the node for the state of each candidate, such as stored or erased. If a row of b may take the pseudonym of a stored
+// person (item.mayLink), check also asks which sources already belong to someone.
 func (imp *Importer) check(ctx context.Context, b *batch, candidates []client.Candidate) ([]cloakroom.State, error) {
 	if slices.ContainsFunc(b.items, func(entry item) bool { return entry.mayLink }) {
 		states, err := imp.cfg.Server.CheckKnown(ctx, imp.cfg.Issuer, candidates)
@@ -29,10 +30,11 @@ func (imp *Importer) check(ctx context.Context, b *batch, candidates []client.Ca
 	return imp.cfg.Server.Check(ctx, imp.cfg.Issuer, candidates)
 }
 
-// link gives rows the pseudonyms that a login would get. It returns the rows whose person is in the map under another key.
+// link deposits rows whose source already belongs to a stored person, so that each row gets that person's pseudonym, as a login
+// would. It does not deposit, but returns, the rows whose person is in the map under another key.
 func (s *sender) link(ctx context.Context, b *batch, items []item) (rest []item, _ error) {
 	var mu sync.Mutex
-	var again []item // without their bad values
+	var again []item // items to send again, without their bad values
 	body := b.body   // dropValues appends to b.body
 	s.out = s.out[:0]
 	err := inParallel(len(items), func(i int) error {
@@ -46,7 +48,7 @@ func (s *sender) link(ctx context.Context, b *batch, items []item) (rest []item,
 		case err == nil:
 			s.imp.deposited.Add(1)
 			s.imp.linked.Add(1)
-			it.subject = "" // it needs no tie
+			it.subject = "" // the source already belongs to this person, so it need not be tied
 			s.recordDeposit(b, it, person.ID)
 		case errors.Is(err, errInMap):
 			rest = append(rest, *it)
@@ -71,7 +73,7 @@ func (s *sender) link(ctx context.Context, b *batch, items []item) (rest []item,
 	return append(rest, again...), err
 }
 
-// findPerson sends an item of a batch by its source. The person keeps their values, and gets those that they lack.
+// findPerson deposits an item under its source, not its pseudonym. A stored person keeps their values, and gets those they lack.
 func (imp *Importer) findPerson(ctx context.Context, subject string, body []byte) (person client.Deposited, err error) {
 	var members map[string]json.RawMessage
 	if json.Unmarshal(body, &members) != nil {

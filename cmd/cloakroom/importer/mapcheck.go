@@ -40,7 +40,7 @@ func (imp *Importer) checkMap(ctx context.Context) error {
 		case !shared.add(d):
 		case len(sample) < sampleSize:
 			sample = append(sample, id)
-		case d[0]%uint64(shared.count) < sampleSize: // reservoir sampling: a digest is random
+		case d[0]%uint64(shared.count) < sampleSize: // reservoir sampling, with the digest as the random number
 			sample[d[0]%uint64(shared.count)] = id
 		}
 		return ctx.Err() == nil

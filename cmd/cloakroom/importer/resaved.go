@@ -93,7 +93,7 @@ func (s *unmatchedKeys) mayHaveBecome(other *unmatchedKeys) bool {
 			return true
 		}
 	}
-	if s.precise && other.long && !other.precise { // zeros from the 16th digit on
+	if s.precise && other.long && !other.precise { // a spreadsheet turns the digits from the 16th on into zeros
 		for _, d := range other.values.cells {
 			if d != (digest{}) && s.values.has(d) {
 				return true

@@ -30,7 +30,7 @@ func (imp *Importer) addRow(row *rows.Row, unreadable *rows.Fault, b *batch) *ro
 	case len(it.subject) > cloakroom.MaxSourceBytes:
 		return &rows.Fault{Line: row.Line, Reason: fmt.Sprintf("the source is longer than %d bytes", cloakroom.MaxSourceBytes)}
 	}
-	if it.subject != "" && (imp.cfg.Journal != nil || imp.cfg.Key == "") { // two rows never become one person
+	if it.subject != "" && (imp.cfg.Journal != nil || imp.cfg.Key == "") { // only a source's first row may take its person
 		it.mayLink = imp.subjects.add(imp.hasher.sum(row.Subject)) && !it.inMap
 	}
 	onlySource := imp.cfg.Key != "" && imp.cfg.Journal == nil && it.subject != "" && len(row.Cells)+len(row.Bad) == 0
@@ -79,8 +79,8 @@ func (imp *Importer) identify(row *rows.Row, entry *item) (reason string) {
 	return ""
 }
 
-// seal encrypts a value for the readers of its field. If the pseudonym is the context and the item
-// has none, seal draws it. A body is sealed once, so a retry sends the same bytes.
+// seal encrypts a value for the readers of its field. If the value must be bound to the pseudonym and the item has none yet, seal
+// generates a random one. Values are sealed once, when the body is built, so a retry sends the same bytes.
 func (imp *Importer) seal(f *Field, value []byte, row *rows.Row, entry *item) (_ []byte, reason string) {
 	switch {
 	case len(f.Readers) == 0:

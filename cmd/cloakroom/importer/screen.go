@@ -28,9 +28,9 @@ var refusedStates = map[cloakroom.State]string{
 	cloakroom.StateRestricted: "not stored: the source belongs to a stored person with a restriction or an objection",
 }
 
-// screen asks the node about the items that are in the map or have a source, and returns the items
-// that may be sent. It leaves out the people of the map who are stored or erased, and the rows whose
-// source is blocked or restricted. Their values never leave this process. It links the rows of known people.
+// screen asks the node about the items that are in the map or have a source, and returns the items that may be sent. It leaves
+// out the people of the map who are stored or erased, and the rows whose source is blocked or restricted, so their values never
+// leave this process. Rows whose source belongs to a stored person are deposited here, by [sender.link].
 func (s *sender) screen(ctx context.Context, b *batch) ([]item, error) {
 	imp, unclear := s.imp, func(entry item) bool { return entry.inMap || entry.subject != "" }
 	if !slices.ContainsFunc(b.items, unclear) {

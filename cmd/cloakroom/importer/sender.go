@@ -28,7 +28,7 @@ type sender struct {
 	imp     *Importer
 	node    Server // for batches with slow values
 	scratch []byte
-	size    int    // of the last body
+	size    int    // bytes of the last body
 	out     []byte // rows of the map
 }
 

@@ -76,7 +76,7 @@ principal is approved. If FILE already holds a token, its hash is printed.`,
 		}
 		text := client.DrawToken()
 		defer clear(text)
-		token, _ := client.NewToken(text) // a drawn token is valid
+		token, _ := client.NewToken(text) // cannot fail for a token from DrawToken
 		err := cli.WriteNew(args[0], text, []byte("\n"))
 		if errors.Is(err, fs.ErrExist) {
 			token, err = env.ReadToken(args[0])

@@ -129,7 +129,7 @@ func loadHeads(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	return list.Heads, nil
 }
 
-// verifyLog checks files against the heads of a node.
+// verifyLog checks a node's audit log files against its heads: the sequence numbers and hashes of entries that it has reported.
 func verifyLog(env *cli.Env, files []string, node string, heads []client.AuditHead) (audit.Report, error) {
 	var recorded []audit.Head
 	for _, h := range heads {

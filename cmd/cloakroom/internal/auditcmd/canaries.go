@@ -28,7 +28,7 @@ approval.`,
 	return connect.UseOperatorPort(cli.Group(c, canariesAddCommand(env, dialer), canariesListCommand(env, dialer), canariesRemoveCommand(env, dialer)))
 }
 
-// isCanaryName refuses pseudonyms and markers, because lists and alerts show the name.
+// isCanaryName reports whether text can name a canary. A pseudonym or marker cannot, since lists and alerts would reveal it.
 func isCanaryName(text string) bool {
 	_, err := idtext.ParseTyped([]byte(text))
 	return cloakroom.ValidName(text) && err != nil

@@ -128,7 +128,7 @@ func (s *saver) run(ctx context.Context, server *client.Client) (*description, e
 	}
 	a.Name = at.String()
 	d := describe(a)
-	if node, _ := server.PublicStatus(ctx); node.DiskFailed { // after an error, the next call fails too
+	if node, _ := server.PublicStatus(ctx); node.DiskFailed { // if this call fails, NoteBackup fails too and reports it
 		d.diskFailed = true
 		d.Warnings = append(d.Warnings, "the disk of "+node.Node+" has failed, so the cluster has no record of this backup, and no older one was deleted")
 	} else if err := server.NoteBackup(ctx, client.SavedBackup{Manifest: a.ManifestText, Signature: a.Signature}); err != nil {
@@ -215,13 +215,13 @@ type description struct {
 	File          string    `json:"file"`
 	Bytes         int64     `json:"bytes"`
 	Time          time.Time `json:"time"`
-	Cluster       string    `json:"cluster"` // its fingerprint
+	Cluster       string    `json:"cluster"` // fingerprint of the cluster
 	Hash          string    `json:"hash"`
 	DirectoryOnly bool      `json:"directory_only"`
 	Subjects      uint64    `json:"subjects"`
 	Audit         bool      `json:"audit"`
 	AuditGaps     []string  `json:"audit_gaps,omitempty"`
-	Shares        string    `json:"shares"` // their fingerprint
+	Shares        string    `json:"shares"` // fingerprint of the key shares
 	Threshold     int       `json:"threshold"`
 
 	Newer    string   `json:"newer,omitempty"` // a backup of the directory that a restore would add
@@ -231,7 +231,7 @@ type description struct {
 
 	archive    *backup.Archive
 	diskFailed bool // the node's disk has failed, so no backup may be deleted
-	thinned    bool // by --max-age
+	thinned    bool // older backups were checked against --max-age
 }
 
 func describe(a *backup.Archive) *description {

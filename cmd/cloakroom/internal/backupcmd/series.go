@@ -42,7 +42,7 @@ func ParseSchedule(prefix, everyText, ageText string) (every, maxAge time.Durati
 	return every, maxAge, nil
 }
 
-// series saves into a folder with a maximum age.
+// series saves backups into a folder, and deletes those that are superseded or older than the maximum age.
 type series struct {
 	*saver
 	folder backupstore.Series
@@ -118,14 +118,15 @@ func (r *series) loop(ctx context.Context, server *client.Client) {
 			}
 		})
 		if r.env.JSON {
-			_ = cli.PrintJSON(r.env.Out, d) // backups go on without a reader
+			_ = cli.PrintJSON(r.env.Out, d) // backups continue even if nobody reads the output
 		} else {
 			fmt.Fprintf(r.env.Out, "Saved %s with %d people, and deleted %d older backups.\n", d.File, d.Subjects, len(d.Deleted))
 		}
 	}
 }
 
-// round saves a backup, thins the folder, and reports it to the cluster. It returns nil, nil if the last backup is current.
+// round saves a backup, deletes superseded ones, and reports the folder to the cluster.
+// It returns nil, nil if the last backup is still current.
 func (r *series) round(ctx context.Context, server *client.Client) (*description, error) {
 	ctx, cancel := context.WithCancel(ctx) // a context that never ends would keep every opened file in memory
 	defer cancel()
@@ -155,7 +156,7 @@ func (r *series) round(ctx context.Context, server *client.Client) (*description
 	return d, nil
 }
 
-// makeRoom thins a full folder, and reports whether that has deleted a backup.
+// makeRoom deletes superseded backups from a full folder, and reports whether it deleted any.
 func (r *series) makeRoom(ctx context.Context, server *client.Client) bool {
 	if node, err := server.PublicStatus(ctx); err != nil || node.DiskFailed {
 		return false

@@ -41,7 +41,7 @@ func (l Location) Before(ctx context.Context, t time.Time, warn func(string)) (L
 	return list[slices.IndexFunc(list, func(e entry) bool { return e.archive == set.Newest })].Location, set.Newest, nil
 }
 
-// all skims the backup l, or every backup in the folder l.
+// all returns the backup l, or every backup in the folder l, each read with [backup.Skim].
 func (l Location) all(ctx context.Context) ([]entry, error) {
 	if l.IsFolder() {
 		return l.entries(ctx, true, func(string) bool { return true })

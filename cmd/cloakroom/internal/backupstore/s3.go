@@ -137,7 +137,7 @@ func (b *bucket) do(ctx context.Context, verb, name string, request func(key str
 // mayPass reports whether an error is temporary: the server was busy or broken, or the network failed. Wrong settings are not.
 func mayPass(err error) bool {
 	if answer := minio.ToErrorResponse(err); answer.StatusCode != 0 {
-		status := answer.StatusCode // is 200 for an error in the body of a late answer
+		status := answer.StatusCode // can be 200: S3 may send that status early, and an error in the body later
 		return status == http.StatusOK || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests ||
 			status >= 500 && status != http.StatusNotImplemented || answer.Code == "RequestTimeout"
 	}
@@ -209,7 +209,7 @@ func (u *upload) complete() error {
 	}
 	return u.do(u.ctx, "write", u.name, func(key string) error {
 		_, err := u.client.CompleteMultipartUpload(u.ctx, u.bucket.name, key, u.id, u.parts, minio.PutObjectOptions{})
-		if minio.ToErrorResponse(err).Code == minio.NoSuchUpload { // an earlier attempt may have lost only its answer
+		if minio.ToErrorResponse(err).Code == minio.NoSuchUpload { // an earlier attempt may have succeeded, but lost its answer
 			_, err = u.client.StatObject(u.ctx, u.bucket.name, key, minio.StatObjectOptions{})
 		}
 		return err

@@ -24,7 +24,7 @@ const (
 	sparedSuffix = ".spared"
 )
 
-// Series is a folder whose backups are thinned by age. It is not safe for concurrent use.
+// Series is a folder of backups, of which [Series.Thin] keeps fewer the older they are. It is not safe for concurrent use.
 type Series struct {
 	Location
 	MaxAge time.Duration
@@ -76,7 +76,7 @@ func (l Location) note(ctx context.Context, name, text string) error {
 type Thinned struct {
 	Pruned
 	Oldest    [][2]uint64 // the lowest [backup.Archive.Positions] of the cluster's backups that are left; nil if unknown
-	Unbounded bool        // the maximum age will not delete some of them
+	Unbounded bool        // some of the backups that are left will not be deleted at the maximum age
 }
 
 func (t *Thinned) keep(a *backup.Archive) {
@@ -87,8 +87,9 @@ func (t *Thinned) keep(a *backup.Archive) {
 	}
 }
 
-// Thin deletes older backups of people that the backup own supersedes. The caller has just verified own. Within the maximum age,
-// it keeps all of the last hour, the last of each hour for a day, the last of each day, and the two before a large change.
+// Thin deletes older backups of people that are superseded by own, a backup that the caller has just verified. Within the maximum
+// age, it keeps all backups of the last hour, the last one of each hour for a day, the last one of each day, and the two that
+// precede a change to many people.
 func (s *Series) Thin(ctx context.Context, own *backup.Archive) (Thinned, error) {
 	return s.thinAt(ctx, own, own.Completed())
 }
@@ -157,8 +158,9 @@ func (s *Series) thinAt(ctx context.Context, own *backup.Archive, now time.Time)
 	return t, nil
 }
 
-// markLargeChanges marks each backup that was followed by a large change, and reports which of older are marked. It
-// also compares the most recent ones with each other, because no thinning follows a manual backup or a killed command.
+// markLargeChanges writes a ".spared" file for each backup after which many people changed, and reports which of older have one.
+// Besides comparing own with older[0], it compares the most recent of older with each other, because Thin does not run after a
+// manual backup or a killed command.
 func (s *Series) markLargeChanges(ctx context.Context, own *backup.Archive, older []entry, all []string) ([]bool, error) {
 	marked := make([]bool, len(older))
 	var lastMarked time.Time
@@ -175,7 +177,7 @@ func (s *Series) markLargeChanges(ctx context.Context, own *backup.Archive, olde
 			continue
 		default:
 			err := s.note(ctx, e.name+sparedSuffix, "Many people were changed or erased after this backup. This file keeps it until the maximum age.")
-			if err != nil && !IsFull(err) { // the next call finds the change again
+			if err != nil && !IsFull(err) { // on a full disk, the next call finds the change again and writes the file then
 				return nil, err
 			}
 		}
@@ -189,7 +191,8 @@ func isLarge(changed, people uint64) bool {
 	return people > 0 && changed >= max(people/100, min(100, people/2+1))
 }
 
-// samePeriod reports whether one backup is enough for both times. age is that of the earlier one.
+// samePeriod reports whether a and b are in the same hour, or the same day if age is over a day, so that one backup is enough for
+// both. age is that of the earlier time. It reports false if age is at most an hour.
 func samePeriod(a, b time.Time, age time.Duration) bool {
 	period := time.Hour
 	if age > day {

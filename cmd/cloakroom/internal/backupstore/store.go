@@ -98,8 +98,8 @@ type entry struct {
 	fault   error           // why there is no archive
 }
 
-// entries skims the backups in l's folder whose usual names are wanted, the latest time first. With renamed, it also
-// lists the other tar files that are backups.
+// entries reads the backups in l's folder with [backup.Skim], the latest first. wanted selects them by the name that
+// [Location.For] gives them. If renamed is set, entries also considers tar files with other names.
 func (l Location) entries(ctx context.Context, renamed bool, wanted func(usual string) bool) (list []entry, err error) {
 	all, err := l.store.list(ctx)
 	if err != nil {
@@ -250,7 +250,7 @@ func (l Location) Newest(ctx context.Context, warn func(string)) (found []Locati
 	return found, nil
 }
 
-// choices lists the first backup of each history and kind, one on a line.
+// choices lists backups for the user to choose from, one on a line. Of those with the same history and kind, it lists the first.
 func choices(files []*backup.Archive) (text string) {
 	for i, a := range files {
 		if slices.ContainsFunc(files[:i], func(b *backup.Archive) bool { return a.SameHistory(b) && a.Shards == b.Shards }) {

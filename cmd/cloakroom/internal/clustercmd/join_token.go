@@ -70,7 +70,7 @@ func printTokens(env *cli.Env, tokens [][]byte) error {
 // writeJoinTokens creates join tokens and writes each to a file. It opens the files first, so that
 // a wrong path wastes no token.
 func writeJoinTokens(ctx context.Context, env *cli.Env, server *client.Client, ttl time.Duration, count int, out string, ifNotExists bool) error {
-	const tooMany = 100 // the server refuses this count
+	const tooMany = 100 // enough files: the server refuses to create this many tokens or more
 	var names, kept, written []string
 	var files []*wholefile.File
 	for i := range min(count, tooMany) {
@@ -99,7 +99,7 @@ func writeJoinTokens(ctx context.Context, env *cli.Env, server *client.Client, t
 		written, files = append(written, name), append(files, file)
 	}
 	report := strings.Join(kept, "")
-	if len(files) > 0 || len(kept) == 0 { // the server refuses a count of 0
+	if len(files) > 0 || len(kept) == 0 { // call the server even for a count of 0, so that it refuses that count
 		tokens, err := server.CreateJoinTokens(ctx, ttl, len(files))
 		if err != nil {
 			return err

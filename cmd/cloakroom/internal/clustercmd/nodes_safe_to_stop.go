@@ -66,7 +66,7 @@ what you must do.`,
 	}))
 }
 
-// askSafe asks the server whether a node is safe to stop. The status only adds explanations.
+// askSafe asks the server whether a node is safe to stop. It also reads the cluster's status, but only to explain the answer.
 func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswer, error) {
 	safe, reasons, err := server.SafeToStop(ctx, name)
 	if err != nil {
@@ -108,7 +108,7 @@ func awaitSafe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *con
 	return printSafe(env, answer)
 }
 
-// probeSafe is askSafe at a node that may be down or starting.
+// probeSafe is like askSafe, but the node that it asks may be down or starting. The answer is then "not safe", with the reason.
 func probeSafe(ctx context.Context, p *probe.Probe, name string) (answer stopAnswer, err error) {
 	public, err := p.Public.PublicStatus(ctx)
 	if err == nil && public.Stage == "ready" {
