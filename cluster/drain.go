@@ -18,7 +18,7 @@ import (
 type DrainStatus struct {
 	Draining    bool // a drain was requested
 	LeadersOnly bool
-	Replicas    int // replicas left on the node, without a non-voting one of the directory
+	Replicas    int // replicas left on the node, not counting a non-voting replica of the directory
 	Leads       int // groups that the node leads
 	// Stuck lists the groups whose replica has no other node to go to.
 	Stuck []string
@@ -79,7 +79,7 @@ func (c *Cluster) removeSelf(ctx context.Context, cmd *directory.Command) error 
 	return result.Err()
 }
 
-// retireTimeout is how long a removal waits for a node's callers. An operator's call has 30 s.
+// retireTimeout is how long a removal waits for a node to finish its requests. It fits into the 30 s of an operator's call.
 const retireTimeout = 20 * time.Second
 
 // Retire waits until a drained node has finished its callers' requests. It ignores most
@@ -260,7 +260,7 @@ func (c *Cluster) behindReason(ctx context.Context, view *directory.View, g dire
 		if r.State == directory.Preparing || r.Node == node {
 			continue
 		}
-		switch p, err := c.net.Router.ProgressOf(ctx, g, r); { // asked after known was taken, so a healthy replica has reached it
+		switch p, err := c.net.Router.ProgressOf(ctx, g, r); { // asked after known was read, so a healthy log has that index
 		case err == nil && p.Last+network.MaxLag >= known:
 			ready++
 		default: // includes a replica that is still loading its log, or whose node is stopping

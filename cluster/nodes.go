@@ -115,8 +115,8 @@ func (c *Cluster) OwnState() State {
 // Leaders returns the node that leads each group, as far as this node knows.
 func (c *Cluster) Leaders() map[directory.GroupID]string { return c.net.Monitor.Leaders(c.Directory()) }
 
-// LatestNow is Now, but without a majority it returns the latest clock that was heard.
-// An approval is checked against it: two nodes cannot tell whose clock is wrong.
+// LatestNow is like Now, but if no majority of the clocks agrees, it returns the time of the clock that is furthest ahead. An
+// approval's expiry is checked against it, because two nodes cannot tell whose clock is wrong.
 func (c *Cluster) LatestNow() time.Time {
 	_, latest := c.net.Monitor.MajorityTime()
 	return latest

@@ -211,14 +211,14 @@ func (r *readOp) readLeased(set partSet) {
 	rd := r.reader
 	rd.groups.MembersMu.RLock()
 	defer rd.groups.MembersMu.RUnlock()
-	// While the lock is held, no member loses its state.
+	// While the lock is held, no replica's state machine is freed.
 	for i := range set.each {
 		m := r.shards[i].Member()
 		if m == nil {
 			set &^= 1 << i
 			continue
 		}
-		until := m.Lease.Until() // before the copy: see lease.Holder
+		until := m.Lease.Until() // read before the copy, since a later lease may not cover the copied state
 		if until == r.leaseEnds[i] || m.Replica.AppliedIndex() < r.minIndex(i) {
 			set &^= 1 << i // no lease, a lease that already failed, or the index is not applied yet
 			continue
@@ -260,7 +260,7 @@ func (r *readOp) readAsLeader(ctx context.Context, set partSet) {
 	rd := r.reader
 	rd.groups.MembersMu.RLock()
 	defer rd.groups.MembersMu.RUnlock()
-	// While the lock is held, no member loses its state.
+	// While the lock is held, no replica's state machine is freed.
 	for i := range set.each {
 		if !r.shards[i].StillLeads(r.members[i], r.terms[i]) {
 			set &^= 1 << i
@@ -302,9 +302,9 @@ func (r *readOp) minIndex(i int) uint64 {
 	return 0
 }
 
-// confirmLeads returns the parts in set whose shard had no newer leader when the read began.
-// The requester's vote proves that if it makes a majority with the leader's own. One confirm
-// round covers all other parts.
+// confirmLeads returns the parts in set whose shard had no newer leader when the read began. For some parts the term that the
+// requester sent (r.votes) proves that, because its replica and the leader are a majority. For all other parts, one confirm round
+// asks the voters.
 func (r *readOp) confirmLeads(ctx context.Context, set partSet) partSet {
 	if r.reader.local.Alone() || set == 0 {
 		return set // a single voter: no other node can have acknowledged a write

@@ -78,9 +78,9 @@ func (rl *readLeases) renewLeasesLoop() {
 // leaseCall is one request for leases to one node, for several local replicas.
 type leaseCall struct {
 	busy atomic.Bool // a request is in flight, so the node gets no second one
-	// start is the uptime from which the leases count. It is taken before the request is sent,
-	// because the leader counts from its arrival. It is also taken before the terms are read: an
-	// earlier vote would not rule out a leader that was elected before start.
+	// start is the uptime from which the leases count. It is taken before the request is sent, so that a lease ends here before
+	// it does at the leader, which counts from the request's arrival. It is also taken before the replicas' terms are read into
+	// the request: a term that was read earlier would not rule out a leader that was elected before start.
 	start   time.Duration
 	request wire.LeaseRequest
 	members []*groups.Member
@@ -121,7 +121,7 @@ func (rl *readLeases) dueLeaseCalls(out map[string]*leaseCall, every time.Durati
 	return asks
 }
 
-// requestLeases sends a to one node, which may be this one, and accepts the leases granted.
+// requestLeases sends call's request to one node, which may be this one, and accepts the leases granted.
 func (rl *readLeases) requestLeases(node string, call *leaseCall) {
 	ctx, cancel := context.WithTimeout(rl.local.Ctx, rl.local.LeaseLength()/3)
 	defer cancel()
@@ -141,8 +141,8 @@ func (rl *readLeases) requestLeases(node string, call *leaseCall) {
 	}
 }
 
-// maxPendingLeases limits how many leases of one replica may wait for their index. More are not
-// needed, because the oldest has expired by then.
+// maxPendingLeases limits how many leases of one replica may wait until it has applied their index. More are not needed, because
+// the oldest has expired by then.
 const maxPendingLeases = renewalsPerLease
 
 // acceptLease lets m answer reads under a lease that it requested at start, once m has applied index.
@@ -262,8 +262,8 @@ func (rl *readLeases) leaseStatus(s *groups.Shard) (l LeaseStatus) {
 	return l
 }
 
-// quorum proves that no newer leader of a group has been elected: by the votes at hand, or else
-// by a confirm round. The monitor implements it.
+// quorum proves that no newer leader of a group has been elected: from the term that the requester sent, or else by asking the
+// voters in a confirm round. network.Monitor implements it.
 type quorum interface {
 	HasMajority(m *groups.Member, term uint64, v network.Vote) bool
 	Confirm(ctx context.Context, wants []confirm.Want, confirmed []bool)

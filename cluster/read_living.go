@@ -12,7 +12,7 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// ListLiving is [Cluster.Living] for a shard that any node leads. It needs cluster level 1.
+// ListLiving returns the next record tokens of a shard's living subjects, from whichever node leads it. It needs cluster level 1.
 func (c *Cluster) ListLiving(ctx context.Context, id cloakroom.ShardID, after cloakroom.Token) ([]cloakroom.Token, error) {
 	const pause = 20 * time.Millisecond
 	s, err := c.groups.Shard(id)

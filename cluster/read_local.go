@@ -42,7 +42,7 @@ func (l LocalReplica) use(f func(Machine)) error {
 	return fmt.Errorf("the replica of shard %d has stopped: %w", l.shard.ShardID, cloakroom.ErrUnavailable)
 }
 
-// Living is [Cluster.Living] for this copy, whether it leads or not.
+// Living returns the record tokens of living subjects, like [Cluster.Living], but this copy need not lead its shard.
 func (l LocalReplica) Living(after cloakroom.Token, limit int) (tokens []cloakroom.Token, err error) {
 	err = l.use(func(m Machine) { tokens = m.(sweepableMachine).Living(after, limit, nil) })
 	return tokens, err
@@ -69,7 +69,7 @@ func (c *Cluster) CheckLocal(ctx context.Context, consistency cloakroom.Level, p
 	}
 	for i := range parts {
 		if l, ok := c.LocalReplica(parts[i].Shard); ok && consistency == cloakroom.Linearizable && parts[i].Err == nil {
-			// An entry is readable before its Apply has notified the watcher.
+			// An entry's changes can be read before its Apply has notified the watcher, so wait for a running Apply.
 			parts[i].Err = l.use(func(m Machine) { m.(stateMachine).AwaitEntry() })
 		}
 	}

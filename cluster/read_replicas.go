@@ -37,7 +37,7 @@ func (r *readOp) readWithRetries(ctx context.Context) {
 	}
 }
 
-// watch calls [groups.Group.Watch] for the first pending part.
+// watch returns channels that are closed when the local replica or the leader of the first pending part's shard changes.
 func (r *readOp) watch() (memberChanged, leaderChanged <-chan struct{}) {
 	for i := range r.pending.each {
 		return r.shards[i].Watch()
@@ -113,8 +113,8 @@ func (r *readOp) nodeFor(i, try int) string {
 	if hint := r.hints[i]; hint != "" && hint != r.reader.local.Name {
 		return hint
 	}
-	// Prefer the chosen node, so that several shards share one call. Skip it if only this part is pending, or if
-	// the part must see a write that only the leader is sure to have applied.
+	// Prefer the node that Router.ChooseSources picked, so that several shards share one call. Skip it if only this part is
+	// pending, or if the part must see a write that only the leader is sure to have applied.
 	if try == 0 && r.consistency == cloakroom.Lease && r.pending != 1<<i && r.minIndex(i) == 0 {
 		if node := rt.Source(s); node != "" {
 			return node

@@ -17,7 +17,7 @@ import (
 type servedRead struct {
 	request wire.ReadRequest
 	parts   []Part
-	asked   []int // part → position in request.Parts
+	asked   []int // for each element of parts, its position in request.Parts
 	records command.Records
 	reply   wire.ReadReply
 }

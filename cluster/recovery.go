@@ -40,8 +40,8 @@ func (c *Cluster) PlanRecovery(ctx context.Context, order Recovery) (*Plan, erro
 	return c.bootstrap.Recoverer.Plan(ctx, order)
 }
 
-// ReadCopies finds a copy of every group on this machine, without a Cluster. It calls no other node and changes
-// no file. It uses only those members of cfg that read and decrypt.
+// ReadCopies finds a copy of every group on this machine, without a Cluster. It calls no other node and changes no file. It uses
+// only the fields of cfg that are needed to read and decrypt.
 func ReadCopies(ctx context.Context, cfg Config, order Recovery) (*Copies, error) {
 	return bootstrap.ReadCopies(ctx, cfg, order)
 }
@@ -94,7 +94,7 @@ func (c *Cluster) Superseded() bool { return c.local.Superseded() }
 // ErrSuperseded says that the cluster was recovered without this node.
 var ErrSuperseded error = supersededError{}
 
-// supersededError is a [cloakroom.ErrDenied] without that text, which speaks of callers' grants.
+// supersededError wraps [cloakroom.ErrDenied] but leaves out its message, which is about a caller's grant and would mislead.
 type supersededError struct{}
 
 func (supersededError) Unwrap() error { return cloakroom.ErrDenied }

@@ -33,16 +33,16 @@ type View struct {
 
 	Flags Flags `json:"flags,omitzero"` // restrictions, holds and blocked sources; since cluster level 1
 
-	Minting Minting `json:"minting,omitzero"` // follows the schema, and applies to all principals
+	Minting Minting `json:"minting,omitzero"` // ends browser grants after changes of the schema, for all principals
 
 	KeyringVersion uint64                  `json:"keyring_version"`
 	KeyringHash    Digest                  `json:"keyring_hash"`
 	Recovery       *Recovery               `json:"recovery,omitempty"`
-	SealingNumber  cloakroom.SealingNumber `json:"sealing_number"` // the last one handed out
+	SealingNumber  cloakroom.SealingNumber `json:"sealing_number"` // the last subkey number handed to a node
 	Keys           Keys                    `json:"keys,omitzero"`
 
-	// Backup and DirectoryBackup are the last backup of everything, and of the directory alone. These
-	// three members are nil if there was none. They need level 2.
+	// Backup is the last full backup, DirectoryBackup the last one of the directory alone, and Restore the last restore from a
+	// backup. Each is nil if there was none. They need cluster level 2.
 	Backup          *Backup  `json:"backup,omitempty"`
 	DirectoryBackup *Backup  `json:"directory_backup,omitempty"`
 	Restore         *Restore `json:"restore,omitempty"`

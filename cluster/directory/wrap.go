@@ -2,7 +2,7 @@ package directory
 
 import "slices"
 
-// MaxWrapSeconds bounds how long a code can be exchanged.
+// MaxWrapSeconds is the longest time for which the code of a [Wrap] can be exchanged for a bearer token.
 const MaxWrapSeconds = 30 * 24 * 3600
 
 // Wrap is a single-use code that a service exchanges for a bearer token of its own. It stays
@@ -42,13 +42,13 @@ func wrapOf(code Digest, at, seconds int64) Wrap {
 	return Wrap{Credential: code, Ends: at + seconds}
 }
 
-// wrapFault returns why a principal with grant g cannot have such a code, or "".
+// wrapFault returns why a principal with grant g cannot have a single-use code that lasts that many seconds, or "".
 func wrapFault(seconds int64, g *Grant) string {
 	switch {
 	case seconds < 0 || seconds > MaxWrapSeconds:
 		return "a code lasts for 1 s to 30 days"
 	case seconds > 0 && slices.ContainsFunc([]Action{Operate, Access, Custody, Audit}, g.has):
-		// The requester knows the code, and could act as two people.
+		// The requester knows the code, so they could take this duty's bearer token and act as two people.
 		return "codes are for services: the holder of a duty generates a token with 'cloakroom principals token'"
 	case seconds > 0 && g.has(SchemaWrite):
 		return "a grant with schema-write cannot have a code, because its asker could approve their own schema: use 'cloakroom principals token'"

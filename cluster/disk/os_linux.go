@@ -52,7 +52,8 @@ func (osFS) Lock(name string) (io.Closer, error) {
 	return nil, &os.PathError{Op: "lock", Path: name, Err: err}
 }
 
-// lockedFile unlocks before it closes. A child that is being started shares the lock until its exec.
+// lockedFile unlocks explicitly before it closes. Closing alone may not release the lock, because a child process that is being
+// started shares the descriptor until its exec.
 type lockedFile struct{ osFile }
 
 func (f lockedFile) Close() error {

@@ -103,7 +103,7 @@ type Gossip struct {
 
 	wake    chan struct{} // capacity 1: wakes refreshLoop
 	alive   atomic.Pointer[map[Member]struct{}]
-	next    int // rotates joinUnknown through the members; used only by refreshLoop
+	next    int // position in the members at which joinUnknown continues; used only by refreshLoop
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup

@@ -68,9 +68,9 @@ func (t *Table) PriorLeaseExpiry(term uint64, now, length time.Duration) time.Du
 	return t.since + length
 }
 
-// Record records a lease of that length for a replica on a node. It calls index under the table's lock
-// and returns the result, which is the index of the lease. So a call of [Table.Before] either sees the
-// lease, or ran earlier, with an applied index that the lease includes.
+// Record records a lease of that length for a replica on a node. It returns the result of index: the log index that the replica
+// must apply before it uses the lease. It calls index under the table's lock. So a concurrent [Table.Before] either sees the
+// lease, or ran earlier, in which case the lease's index is at least the one that Before was given.
 func (t *Table) Record(term uint64, id, node string, now, length time.Duration, index func() uint64) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -120,7 +120,7 @@ func (t *Table) Applied(id string, index uint64) {
 	}
 }
 
-// Grant is a replica whose lease lets it answer reads from a state before some index.
+// Grant is a result of [Table.Before]: a replica whose lease still lets it answer reads without having applied the given index.
 type Grant struct {
 	Replica, Node string
 	Expires       time.Duration // latest time at which the replica's lease expires

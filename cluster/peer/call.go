@@ -111,7 +111,7 @@ type caller struct {
 	// Guarded by out.mu:
 	waiting        map[uint32]*call // calls by id; includes abandoned calls
 	next           uint32
-	owed           int // total weight of the unanswered calls, in bytes
+	owed           int // bytes of the unanswered requests, including overhead for each
 	abandonedCalls int
 	dead           bool
 	parted         bool // the peer has sent a goAway: no more requests may be sent
@@ -138,9 +138,9 @@ type call struct {
 }
 
 const (
-	// maxInlineWrite is the most unanswered bytes at which a calling goroutine writes its own request.
-	// That much fits any socket's send buffer, so a peer that does not read cannot block the write
-	// past the call's deadline. Above it, the sender's goroutine writes.
+	// maxInlineWrite is the most bytes of unanswered requests up to which a calling goroutine writes its request itself. That
+	// much fits any socket's send buffer, so a peer that does not read cannot block the write past the call's deadline. Above it,
+	// the sender's goroutine writes.
 	maxInlineWrite = 32 << 10
 	// overhead is what the kernel may need for a small write beyond its bytes.
 	overhead = 1 << 10

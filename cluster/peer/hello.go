@@ -144,7 +144,7 @@ type hello struct {
 	lineage Lineage
 	proof   [proofBytes]byte // all zeros in a guest's hello
 
-	anyKey bool // not sent: see [Port.AnnounceLineage]
+	anyKey bool // not sent; accept any TLS key from the other node, for [Port.AnnounceLineage]
 }
 
 type answer struct {

@@ -7,10 +7,9 @@
 // Call [Port.Review] whenever the membership changes. To shut down, call [Port.GoAway] and then
 // [Port.Close], which closes every connection.
 //
-// There are four kinds of caller. A member has the cluster's keys and a registered incarnation (Incarnation),
-// and may use everything. A newcomer has the keys, but need not be registered ([Port.CallNew]). A guest
-// has only a certificate ([Port.CallAt], [Port.CallLate]). An unauthenticated caller has no certificate,
-// and may send one request ([AnonymousClient]).
+// There are four kinds of caller. A member has the cluster's keys and an incarnation that the directory has registered, and may
+// use everything. A newcomer has the keys, but need not be registered ([Port.CallNew]). A guest has only a certificate
+// ([Port.CallAt], [Port.CallLate]). An unauthenticated caller has no certificate, and may send one request ([AnonymousClient]).
 //
 // The port does not interpret the bytes that it carries. A silent, slow or hostile peer cannot delay
 // the traffic of another. All types are safe for concurrent use.
@@ -50,7 +49,7 @@ type Port struct {
 	ctx            context.Context // ends with Close or Cut
 	cancel         context.CancelFunc
 	running        sync.WaitGroup // every goroutine of the port
-	bodies         *sync.Pool     // *[]byte for request bodies; a pointer, as the runtime retains a used pool for a while
+	bodies         *sync.Pool     // *[]byte for request bodies; an embedded pool would keep a closed Port alive
 
 	mu           sync.Mutex // guards what follows
 	closed       bool

@@ -27,7 +27,7 @@ type tlsCredentials struct {
 // material alive after it has closed.
 func (c *Config) newTLSCredentials(certificate tls.Certificate, roots *x509.CertPool) *tlsCredentials {
 	leaf := certificate
-	leaf.Certificate = certificate.Certificate[:1] // nodes have the root
+	leaf.Certificate = certificate.Certificate[:1] // leave out the root, which other nodes already have
 	common := tls.Config{
 		Certificates:                []tls.Certificate{leaf},
 		MinVersion:                  tls.VersionTLS13,

@@ -52,7 +52,7 @@ func (p *planner) canBalance() bool {
 		}
 	}
 	if len(p.groups) <= len(p.v.Shards) {
-		return false // a group is lost
+		return false // p.groups lacks a shard or the directory, which therefore cannot elect a leader
 	}
 	moves := 0
 	for i := range p.groups {

@@ -1,12 +1,11 @@
 // Package placement decides where replicas should be ([Next]), which of them may vote ([Votes]) and
 // which should lead ([NextLead]).
 //
-// The directory's leader calls these functions with its view and a [Health] of the nodes' health. It
-// carries out the step that it gets and calls again, until there is none. The functions use no clock,
-// no randomness and no state, and are safe for concurrent use.
+// The directory's leader calls these functions with its view and the nodes' [Health]. It carries out the step that it gets and
+// calls again, until there is none. The functions use no clock, no randomness and no state, and are safe for concurrent use.
 //
-// Where these comments speak of moving replicas, a draining node is one for which
-// [directory.NodeInfo.Emptying] is true. A drain of leaders only moves no replica.
+// Where these comments speak of moving replicas, a draining node is one for which [directory.NodeInfo.Emptying] is true. A drain
+// that concerns only leaderships moves no replica.
 package placement
 
 import (
@@ -112,7 +111,7 @@ type planner struct {
 type nodeState struct {
 	*directory.NodeInfo
 	load       int  // replicas of shards, except those that are leaving
-	installing int  // the part of load that is still being built
+	installing int  // how many of those are still receiving their shard's state
 	alive      bool // the node answered recently
 	dead       bool
 	replaced   bool // the node is silent, and holds nothing any more
@@ -168,7 +167,7 @@ func newPlanner(v *directory.View, health Health, installs int) *planner {
 	return p
 }
 
-// countInstalls adds the replicas of g that are being built to their nodes' counts.
+// countInstalls adds the replicas of g that are still receiving the shard's state to their nodes' installing counts.
 func (p *planner) countInstalls(g *group) {
 	for _, r := range g.staying {
 		if at := p.nodes[r.Node]; at != nil && g.id != directory.DirectoryGroup && r.State == directory.Preparing && !p.s.Built[r.ID] {
@@ -177,8 +176,8 @@ func (p *planner) countInstalls(g *group) {
 	}
 }
 
-// quorate reports whether more than half of the nodes are alive. Nodes that died earlier do not count,
-// because they stay members until somebody removes them.
+// quorate reports whether more than half of the nodes are alive. Nodes that are already dead or replaced do not count: they stay
+// members until somebody removes them, and could outnumber the others.
 func (p *planner) quorate() bool {
 	alive, silent := 0, 0
 	for _, n := range p.order {
@@ -218,10 +217,10 @@ func (p *planner) leave(g *group, r *directory.ReplicaInfo, why Reason) (Step, b
 	return Step{Kind: Leave, Group: g.id, Why: why, Seen: p.v.Epoch, Replica: r.ID}, true
 }
 
-// replaceDead adds a successor for a replica on a dead node, and removes the dead replica once the group
-// has enough voters without it. Until then the dead replica stays: its node may return, and a group that
-// had begun to remove it could not recover from it. It also stays if no node can take a successor.
-// A dead replica of the directory without a vote leaves only to keep room for those of new nodes.
+// replaceDead adds a successor for a replica on a dead node, and removes the dead replica once the group has enough voters
+// without it. Until then the dead replica stays: its node may return, and a group that had begun to remove the replica could not
+// use it to recover. It also stays if no node can take a successor. A dead non-voter of the directory is removed only if the
+// group has over half of directory.MaxReplicas, to keep room for new nodes.
 func (p *planner) replaceDead(g *group) (Step, bool) {
 	var gone *directory.ReplicaInfo
 	living := group{id: g.id, total: g.total}
@@ -241,7 +240,7 @@ func (p *planner) replaceDead(g *group) (Step, bool) {
 	case g.id == directory.DirectoryGroup: // every node already has a replica; see Votes
 		return Step{}, false
 	case len(living.staying) >= p.wanted || g.total >= directory.MaxReplicas:
-		return Step{}, false // the successor is being built
+		return Step{}, false // the successor is still catching up
 	}
 	if n := p.pick(&living, func(n *nodeState) bool { return n.accepting && !p.atInstallLimit(g, n) }); n != nil {
 		return p.add(g, n, Dead)
@@ -284,15 +283,14 @@ func (p *planner) addMissing(g *group) (Step, bool) {
 	return Step{}, false
 }
 
-// atInstallLimit reports whether n is already building as many replicas as it may. The limit does not
-// apply to the directory.
+// atInstallLimit reports whether as many replicas on n are receiving their state as may do so at once. The limit does not apply
+// to the directory.
 func (p *planner) atInstallLimit(g *group, n *nodeState) bool {
 	return g.id != directory.DirectoryGroup && n.installing >= p.installs
 }
 
-// drain removes a replica from a draining node once the group has enough voters elsewhere, and adds
-// replicas elsewhere until then. A replica of the directory without a vote stays, because it is the
-// node's view.
+// drain removes a replica from a draining node once the group has enough voters elsewhere, and adds replicas elsewhere until
+// then. A non-voting replica of the directory stays, because the node gets its view from it.
 func (p *planner) drain(g *group) (Step, bool) {
 	var here *directory.ReplicaInfo
 	elsewhere, votes := 0, 0

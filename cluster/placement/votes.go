@@ -8,7 +8,7 @@ const (
 	// fiveVoters is the size of the directory in a large cluster. Every request needs the
 	// directory, so it must survive the loss of any two nodes.
 	fiveVoters = 5
-	// votersPerZone keeps the loss of one zone from costing five voters their majority.
+	// votersPerZone is the most of those five voters in one zone, so that the loss of a zone leaves a majority.
 	votersPerZone = 2
 )
 
@@ -31,9 +31,9 @@ func Voters(v *directory.View, g directory.GroupID) int {
 	return fiveVoters
 }
 
-// DefersSecondVote reports whether a group with one voter gets a second only together with a third. Two voters
-// need each other, so the second alone would add a node whose death stops the group. With logs in memory
-// it votes all the same, because a shard starts again empty when its only voter ends.
+// DefersSecondVote reports whether a group with one voter gets a second only together with a third. Two voters need each other,
+// so the second alone would add a node whose death stops the group. With logs in memory the second replica votes at once, because
+// otherwise the shard would lose its data when its only voter stops.
 func DefersSecondVote(v *directory.View) bool {
 	return v.Settings.Level >= 4 && v.Settings.Replication > 1 && v.Settings.RecoveryMode == directory.Continuous
 }

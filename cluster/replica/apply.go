@@ -23,7 +23,7 @@ func (r *Replica) AwaitSpace(ctx context.Context) error {
 		if used, _ := r.log.size(); used < r.cfg.LogBudget {
 			return nil
 		}
-		// Try twice: the first wake-up may come from a snapshot that began too early.
+		// Wait for two snapshots: the first may have begun before this call, and so free too little.
 		if tries == 2 {
 			return fmt.Errorf("log of %s is full: %w", r.cfg.Group, cloakroom.ErrUnavailable)
 		}

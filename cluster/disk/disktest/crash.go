@@ -60,7 +60,7 @@ type crash struct {
 	folders map[string][]Op // changes to names that are not durable yet, by folder
 }
 
-// content is a file's bytes.
+// content is a file's durable bytes, and the changes that a crash may still lose.
 type content struct {
 	durable []byte
 	since   []change // later changes, in order

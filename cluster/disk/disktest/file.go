@@ -8,7 +8,6 @@ import (
 	"time"
 )
 
-// file is an open file.
 type file struct {
 	fs       *FS
 	node     *inode

@@ -160,7 +160,7 @@ func (j *Joiner) joinRequest(self replica.Identity) wire.JoinRequest {
 	}
 }
 
-// MarkListed records that the directory has listed the local directory replica id.
+// MarkListed records that the directory has named id, this node's directory replica, as a member of its group.
 func (j *Joiner) MarkListed(id string) { j.listedID.Store(&id) }
 
 // wasListed reports whether the directory has ever listed the local directory replica id.

@@ -39,7 +39,7 @@ func (ad *Admitter) ServeJoin(ctx context.Context, from peer.Peer, body []byte) 
 	reply := wire.JoinReply{Generation: ad.groups.Dir.Generation.Load()}
 	err := ad.admitNode(ctx, from, &req)
 	if isFinalRefusal(err) && ad.stale() {
-		// A refusal that rests on a stale view must not be final.
+		// This node's view may be out of date, so make the refusal one after which the joiner retries.
 		err = fmt.Errorf("as far as this node has heard, %v: %w", err, cloakroom.ErrUnavailable)
 	}
 	if err != nil {
@@ -90,8 +90,8 @@ func (ad *Admitter) register(ctx context.Context, req *wire.JoinRequest, key dir
 	return nil
 }
 
-// nextNodeCommand returns the command that registers the node, or nil if it is registered.
-// The registered incarnation keeps the node's name as long as it answers.
+// nextNodeCommand returns the command that registers the node, or nil if it is registered. It refuses a new incarnation while the
+// registered one still answers pings.
 func (ad *Admitter) nextNodeCommand(ctx context.Context, req *wire.JoinRequest, key directory.Digest) (*directory.Command, error) {
 	info, ok := ad.local.Directory().Node(req.Node)
 	if ok && info.Incarnation == req.Incarnation {
@@ -118,9 +118,9 @@ func (ad *Admitter) nextNodeCommand(ctx context.Context, req *wire.JoinRequest, 
 			API: req.API, Key: key, Boot: req.Boot}}}, nil
 }
 
-// checkReplicaNotDropped returns replicas.ErrReplicaLeft if req's replica was once listed and has been
-// dropped. This node's view may be too old to list it, so the directory's leader is asked. The
-// command cannot take effect, because the group has changed since epoch 1.
+// checkReplicaNotDropped returns replicas.ErrReplicaLeft if the directory once listed req's replica and has dropped it. This
+// node's view may be too old to tell, so it sends the leader a SetReplica command only to see whether the result is NotFound.
+// That command changes nothing: it is conditional on epoch 1 (Seen), and the group has changed since.
 func (ad *Admitter) checkReplicaNotDropped(ctx context.Context, req *wire.JoinRequest) error {
 	if _, _, ok := ad.local.Directory().Replica(req.Replica.ID); ok || !req.Kept {
 		return nil
@@ -138,7 +138,7 @@ func (ad *Admitter) checkReplicaNotDropped(ctx context.Context, req *wire.JoinRe
 func (ad *Admitter) nextReplicaCommand(req *wire.JoinRequest) (*directory.Command, error) {
 	view := ad.local.Directory()
 	if _, r, ok := view.Replica(req.Replica.ID); ok && r.State == directory.Leaving {
-		return nil, nil // it votes until it is removed, since the removal may need its vote
+		return nil, nil // the replica votes until it is removed, since the removal may need its vote
 	}
 	for _, r := range view.Directory.Replicas {
 		switch {
@@ -171,7 +171,7 @@ func directoryVoters(view *directory.View) (epoch uint64, members []wire.Member)
 var errMajorityLost = fmt.Errorf("a majority of the directory's voters came back without their logs, and it can't go on without them: "+
 	"put the folder of one of these nodes back as it was when the node stopped, or stop them and go on with 'cloakroom recover': %w", cloakroom.ErrUnavailable)
 
-// lostVoters records the directory's voters whose nodes have returned without them.
+// lostVoters records the directory's voters that are lost because their nodes came back with a different replica.
 type lostVoters struct {
 	mu     sync.Mutex
 	ids    map[string]bool

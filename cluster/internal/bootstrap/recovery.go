@@ -30,8 +30,8 @@ type Recoverer struct {
 	directoryTasks chan func() error // see runInDirectoryLoop
 	refounded      atomic.Uint64     // number of shards that this node has restarted empty
 
-	// For recoverStuckRemovals: the tick of its last check, and the epoch at which each shard was
-	// stuck then.
+	// For recoverStuckRemovals: the tick of its last check and, for each shard that was stuck then, the directory epoch of the
+	// shard's last change.
 	stuckCheckedAt int64
 	stuckAt        [cloakroom.MaxShards]uint64
 }

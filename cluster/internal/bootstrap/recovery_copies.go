@@ -23,8 +23,8 @@ type Copies struct {
 	shards   string // the folder of this node's own shards
 }
 
-// ReadCopies finds a copy of every group in the folders or backups of cfg.Disk and of the recovery order. It calls no
-// other node, and changes no file. It uses only those members of cfg that read and decrypt.
+// ReadCopies finds a copy of every group in the folders or backups of cfg.Disk and of the recovery order. It calls no other node,
+// and changes no file. It uses only the fields of cfg that are needed to read and decrypt.
 func ReadCopies(ctx context.Context, cfg local.Config, order Order) (*Copies, error) {
 	lo, err := local.New(cfg)
 	if err != nil {
@@ -63,8 +63,8 @@ func ReadCopies(ctx context.Context, cfg local.Config, order Order) (*Copies, er
 // Directory returns the private copy of the directory, which the caller may change before [Copies.Walk].
 func (c *Copies) Directory() *directory.Machine { return c.dirState }
 
-// Walk passes the state of each shard to visit, and then that of the directory. It holds one shard at a time in
-// memory. It fails for a record under an epoch below lowest.
+// Walk passes the state of each shard to visit, and then that of the directory. It holds one shard at a time in memory. It fails
+// if a record is encrypted under a key epoch below lowest.
 func (c *Copies) Walk(lowest cloakroom.Epoch, visit func(directory.GroupID, replica.SnapshotInfo) error) error {
 	pass := func(g directory.GroupID, at replica.SnapshotInfo) (err error) {
 		defer at.View.Release()

@@ -50,7 +50,7 @@ func (rc *Recoverer) CannotElect(view *directory.View, s *directory.ShardInfo) b
 	return len(living) <= all/2 && rc.net.Monitor.Leaders(view)[g.ID] == ""
 }
 
-// AcceptLoss accepts the losses of shards, or of all shards. Unless forGood is set, it only checks.
+// AcceptLoss accepts the losses of the given shards, or of all if none is given. Without forGood it is a dry run.
 func (rc *Recoverer) AcceptLoss(ctx context.Context, shards []cloakroom.ShardID, forGood bool) ([]Loss, error) {
 	view := rc.local.Directory()
 	losses := slices.DeleteFunc(rc.Losses(), func(l Loss) bool { return len(shards) > 0 && !slices.Contains(shards, l.Shard) })

@@ -74,8 +74,8 @@ func (rc *Recoverer) Plan(ctx context.Context, order Order) (*Plan, error) {
 	return p, nil
 }
 
-// checkOldCopies warns if this node is known to be an old copy, and refuses a backup that is one.
-// An old copy that has served requests since may have longer logs than this node, and would then be chosen.
+// checkOldCopies warns if this node's folder is known to be an old copy, and refuses a backup of such a folder. An old copy that
+// went on serving requests may have longer logs than this node, so the recovery would wrongly prefer it.
 func (rc *Recoverer) checkOldCopies(p *Plan) error {
 	if r := rc.local.History().Stopped; r != nil {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("%s has newer data than this node: people who were erased there come back, and people who were stored there are lost. Recover at %[1]s instead, if you can", r.Witness))
@@ -91,7 +91,7 @@ func (rc *Recoverer) checkOldCopies(p *Plan) error {
 	return nil
 }
 
-// staleLeaderChecks is for how many seconds a replica may still name a leader that has no majority.
+// staleLeaderChecks is how often, a second apart, planShard asks again while a replica still names a leader that may be gone.
 const staleLeaderChecks = 5
 
 // planShard adds a shard to the plan, unless the shard works. A copy must never replace a working shard.
@@ -236,7 +236,7 @@ func (rc *Recoverer) planDirectory(p *Plan) error {
 	return nil
 }
 
-// missingErasures counts the erased subjects that only other's ledger records.
+// missingErasures counts the erased subjects that are in the erasure ledger of other, but not in that of dirState.
 func missingErasures(dirState, other *directory.Machine) (count int) {
 	for e := range other.Erasures() {
 		if _, known := dirState.Erased(e.Shard, e.Subject); !known && len(e.Fields) == 0 {

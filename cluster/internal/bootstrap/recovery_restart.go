@@ -45,8 +45,8 @@ func (rc *Recoverer) RestartLostShards(ctx context.Context) bool {
 	return false
 }
 
-// MayServe reports whether a node that was removed as dead may only be cut off, and still answer for
-// the lost group g. It can until its view lease expires. m is the directory's leader.
+// MayServe reports whether a node that was removed as dead could still answer for the lost group g. If it is only cut off, it can
+// until its view lease expires. m is the directory's leader.
 func (rc *Recoverer) MayServe(m *groups.Member, term uint64, view *directory.View, g directory.GroupID) bool {
 	now := rc.local.Uptime()
 	priorLeases := m.Granted.PriorLeaseExpiry(term, now, rc.local.ViewLength()) > now
@@ -127,7 +127,7 @@ func (rc *Recoverer) leastLoaded(view *directory.View) (best *directory.NodeInfo
 	return best, best != nil
 }
 
-// stuckTicks is how often the leader of the directory looks for removals that are stuck.
+// stuckTicks is the number of ticks between two checks of recoverStuckRemovals.
 const stuckTicks = 10
 
 // recoverStuckRemovals restarts a shard in which the removal of a live voter can never be committed,

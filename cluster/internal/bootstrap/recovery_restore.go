@@ -50,7 +50,7 @@ func (rc *Recoverer) Restore(r *local.Restore) error {
 	return rc.install(p, self)
 }
 
-// planRestore adds every shard in a backup file to the plan. Each gets a generation above that one.
+// planRestore adds every shard in a backup file to the plan. Each will restart in a higher generation than the given one.
 func (rc *Recoverer) planRestore(p *Plan, file string, generation uint32) error {
 	view := p.dirState.Load()
 	for i := range view.Shards {
@@ -66,7 +66,7 @@ func (rc *Recoverer) planRestore(p *Plan, file string, generation uint32) error 
 	return nil
 }
 
-// mergeLedger adds the erasures of an older backup. Only a backup of an earlier lineage can know more.
+// mergeLedger adds an older backup's erasures to state. Only a backup from an earlier lineage can have any that state lacks.
 func (rc *Recoverer) mergeLedger(state *directory.Machine, newest *directory.Lineage, file string) error {
 	other, _, err := rc.replicas.ReadBackupDirectory(file)
 	if err != nil {

@@ -147,7 +147,7 @@ func (p *Plan) apply(cmd *directory.Command) error {
 const (
 	// AnnounceInterval is the pause between two calls to the nodes that a recovery has removed.
 	AnnounceInterval = 5 * time.Second
-	// announcePeriod is how long after the recovery the calls continue. Addresses get reused later.
+	// announcePeriod is how long after the recovery the calls continue. Later, the addresses may belong to other machines.
 	announcePeriod = 30 * 24 * time.Hour
 )
 

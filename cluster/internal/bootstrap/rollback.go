@@ -22,8 +22,8 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// Comparer detects old copies of node folders, even copies that agree with each other. It checks
-// each node's directory against the other node's folder history. RECOVERY.md has the rules.
+// Comparer detects node folders that were restored from old copies, even if several were restored together. Two nodes each check
+// that their folder's history has the start that the other's directory records for them. RECOVERY.md has the rules.
 type Comparer struct {
 	local  *local.Node
 	groups *groups.Table
@@ -38,7 +38,7 @@ type Comparer struct {
 	rejoinAbove atomic.Uint64
 
 	mu      sync.Mutex
-	callers map[string]string  // :: node → an address to call in the next round
+	callers map[string]string  // by node name: an address to call in the next round
 	sealed  map[string]verdict // nodes that were refused the keys since the last round
 }
 
@@ -46,7 +46,7 @@ type Comparer struct {
 type verdict struct {
 	incarnation string
 	old         bool // the node's folder is an old copy
-	refused     bool // the node is old, has stopped, or its directory has registered an old copy
+	refused     bool // the node is on an old copy, has stopped, or its directory has registered a node that is on one
 	empty       bool // the node has no usable log of the directory
 }
 
@@ -118,14 +118,14 @@ func (cp *Comparer) callSoon(node, addr string) {
 	cp.compareNow.Notify()
 }
 
-// NoteOldFolder records a verdict on a sealed node, which cannot compare.
+// NoteOldFolder records that a sealed node runs on an old copy. Such a node lacks the keys that a comparison needs.
 func (cp *Comparer) NoteOldFolder(who peer.Peer) {
 	cp.mu.Lock()
 	defer cp.mu.Unlock()
 	cp.sealed[who.Node] = verdict{incarnation: who.Incarnation, old: true, refused: true}
 }
 
-// Run runs a round once a second and on request, until the cluster closes.
+// Run compares folders with other nodes once a second and on request, until the cluster closes.
 func (cp *Comparer) Run(peerAddrs func() []string) {
 	for {
 		due := cp.compareNow.Wait()
@@ -166,8 +166,8 @@ type comparison struct {
 	wire.Comparison
 }
 
-// round compares this node with the nodes at addrs. It publishes its verdicts only after all
-// calls have ended, because one reply may show that another node follows an old copy.
+// round compares this node with the nodes at addrs. It publishes its verdicts only after all calls have ended, because one reply
+// may reveal an old copy that another node's directory has registered. That node must then be refused too.
 func (cp *Comparer) round(addrs []string) {
 	replies := make([]*comparison, len(addrs))
 	var calls sync.WaitGroup
@@ -224,8 +224,8 @@ func (cp *Comparer) compareAt(addr string) *comparison {
 	return r
 }
 
-// checkOwnFolder stops this node if the reply shows that its folder is behind. sent is the
-// rollback that this node's request reported, or nil.
+// checkOwnFolder stops this node if the reply shows that this node's folder is an old copy. sent is the rollback that this node's
+// request reported, or nil.
 func (cp *Comparer) checkOwnFolder(r *comparison, sent *wire.Rollback) {
 	if r.Stopped != nil {
 		cp.stopIfFollowing(r.Stopped)
@@ -254,16 +254,16 @@ func (cp *Comparer) checkOwnFolder(r *comparison, sent *wire.Rollback) {
 	}
 }
 
-// stopIfFollowing stops this node if its directory has registered an incarnation that runs on an
-// old copy. An incarnation that has discarded its copy has a higher boot number.
+// stopIfFollowing stops this node if its directory has registered the incarnation that rollback reports as running on an old
+// copy. If the registered boot number is higher than rollback's, that incarnation has since discarded the copy.
 func (cp *Comparer) stopIfFollowing(rollback *wire.Rollback) {
 	if info, _ := cp.local.LatestView().Node(rollback.Node); info.Incarnation == rollback.Incarnation && info.Boot <= rollback.Boot && !cp.local.RolledBack() {
 		cp.stop(func(h *local.History) *wire.Rollback { return cmp.Or(h.Stopped, rollback) })
 	}
 }
 
-// stop records the rollback that reason returns in the history. That ends the view lease, and
-// this node's participation in the directory.
+// stop stores the result of reason in the folder's history, as the rollback for which this node stops serving. That ends the view
+// lease, and this node's participation in the directory.
 func (cp *Comparer) stop(reason func(*local.History) *wire.Rollback) {
 	cp.local.NoteInHistory(func(h *local.History) {
 		h.Stopped = reason(h)
@@ -287,8 +287,8 @@ func (cp *Comparer) describe() wire.Comparison {
 	return m
 }
 
-// ServeCompare answers a comparison. Only the caller sees both results, so this node calls back
-// if it needs them too.
+// ServeCompare answers a comparison. Only the caller learns for both folders whether they are old copies, so this node calls back
+// if it needs to know that too.
 func (cp *Comparer) ServeCompare(from peer.Peer, body []byte) ([]byte, error) {
 	var request wire.Comparison
 	if err := request.Decode(body); err != nil {

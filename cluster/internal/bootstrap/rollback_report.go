@@ -21,7 +21,7 @@ import (
 const (
 	// bootRaiseInterval is how often an idle node raises its boot number.
 	bootRaiseInterval = time.Minute
-	// bootRaiseTicks is how often a node raises it while its shards store writes. Each raise
+	// bootRaiseTicks is the number of ticks between two raises while the node's shards store writes. Raises are not free: each
 	// publishes a new view on every node.
 	bootRaiseTicks = 2
 	// bootStride is the size of a raise. A start adds only one, so an old copy cannot catch up by
@@ -37,7 +37,7 @@ type DiskReporter struct {
 	dirClient *dirclient.Client
 	replicas  *replicas.Manager
 
-	term, decisions uint64 // the local directory replica's values at the last raise
+	term, decisions uint64 // the local directory replica's Raft term and Machine.Decisions at the last raise
 	raisedAt        int64  // tick of the last raise
 	wrote           bool   // a shard has stored a write since then
 }
@@ -47,7 +47,7 @@ type DiskReporter struct {
 func (r *DiskReporter) Run() {
 	for failures := 0; r.local.AwaitTick(); {
 		if r.local.Directory().Settings.Level == 0 {
-			continue // the first release knows neither command
+			continue // the first release knows neither NotePositions nor RaiseBoot
 		}
 		err := errors.Join(r.reportPositions(r.local.Ctx), r.raiseBootIfDue(r.local.Ctx))
 		if err == nil {
@@ -74,7 +74,7 @@ func (r *DiskReporter) reportPositions(ctx context.Context) error {
 		}
 		was, listed := noted[m.Self.ID]
 		now := was.Position
-		if m.Lease.Until() > r.local.Uptime() { // without a lease it may still be catching up
+		if m.Lease.Until() > r.local.Uptime() { // without a lease the replica may be catching up, and count too few
 			now.Subjects, _, _ = r.groups.Count(s)
 		}
 		if m.Store != nil {
@@ -103,8 +103,8 @@ func (r *DiskReporter) removedReplicas(dirState *directory.Machine) (ids []strin
 	return ids
 }
 
-// raiseBootIfDue raises the boot number after each decision or election of the directory, after
-// writes to shards on disk, and otherwise every bootRaiseInterval.
+// raiseBootIfDue raises the boot number after each election of the directory, each change of it other than a routine report, and
+// writes to shards on disk. Otherwise it does so every bootRaiseInterval.
 func (r *DiskReporter) raiseBootIfDue(ctx context.Context) error {
 	m := r.groups.Dir.Member()
 	if m == nil || len(r.local.Directory().Nodes) == 1 {

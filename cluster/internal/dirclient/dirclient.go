@@ -67,7 +67,7 @@ func (dc *Client) Order(ctx context.Context, cmd *directory.Command) error {
 	return result.Err()
 }
 
-// Change applies one command to the directory. It does not wait for this node's view.
+// Change applies one command to the directory. Unlike ProposeDirectory, it does not wait until this node's view has the change.
 func (dc *Client) Change(ctx context.Context, cmd *directory.Command) (directory.Result, error) {
 	data, err := cmd.Append(nil)
 	if err != nil {

@@ -56,8 +56,8 @@ func (dc *Client) RecordErasuresLoop() {
 	}
 }
 
-// finishBatch records erasures, and tells their callers. If the ledger is too full for fields, it records the
-// whole subjects without them.
+// finishBatch records erasures, and gives each caller its result. If the ledger is too full for erasures of single fields, those
+// fail, and the erasures of whole subjects are recorded in a second attempt.
 func finishBatch(list []*pendingErasure, record func([]*pendingErasure) error) {
 	err := record(list)
 	var whole []*pendingErasure

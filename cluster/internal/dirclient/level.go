@@ -29,8 +29,8 @@ func (dc *Client) ServeLevel(body []byte) ([]byte, error) {
 	return reply.Append(nil), nil
 }
 
-// PrepareLevel prepares this node's disk for a cluster level. It first marks the folder, which
-// older programs refuse from then on, and then signs the directory's log.
+// PrepareLevel prepares this node's disk for a cluster level. It first records the level in the node's folder, so that programs
+// too old for that level refuse the folder, and then signs the directory's log.
 func (dc *Client) PrepareLevel(level uint32) error {
 	if level == 0 {
 		return nil

@@ -81,7 +81,7 @@ func (pr *proposer) apply(c *change) error {
 	}
 	c.result = answer.(directory.Result)
 	if len(pr.changes) == 0 {
-		m.Replica.ProposeNoop() // the other nodes' views wait for this commit
+		m.Replica.ProposeNoop() // followers then learn of the commit at once, and can update their views
 	}
 	return nil
 }
@@ -99,7 +99,7 @@ func isUrgent(data []byte) bool {
 		cmd.AddReplica != nil, cmd.SetReplica != nil, cmd.DropReplica != nil, cmd.RefoundGroup != nil,
 		cmd.ReviveGroup != nil, cmd.Seeded != nil, cmd.AcceptLoss != nil:
 		return true
-	case cmd.Claim != nil: // so that reads keep working
+	case cmd.Claim != nil: // reads need budget, so claims for it must keep working
 		return cmd.Claim.Principal != ""
 	}
 	return false

@@ -9,8 +9,8 @@ import (
 	"cloakroom"
 )
 
-// WarnAfter is for how many ticks the attempts must keep failing before a warning is logged.
-// An election costs a few.
+// WarnAfter is for how many ticks a step must keep failing before a warning is logged. An ordinary election makes steps fail for
+// a few ticks.
 const WarnAfter = 10
 
 // warnRepeatTicks is how many ticks pass before a warning is repeated.

@@ -74,7 +74,7 @@ func (g *Group) Watch() (memberChanged, leaderChanged <-chan struct{}) {
 // SetLeaderHint records node as the group's last known leader.
 func (g *Group) SetLeaderHint(node string) {
 	if now := g.lastLeader.Load(); now == nil || *now != node {
-		led := node // so that only a change allocates
+		led := node // taking the address of node itself would allocate on every call
 		g.lastLeader.Store(&led)
 	}
 }
@@ -135,8 +135,8 @@ func (g *Group) FollowsLeader() bool {
 	return known
 }
 
-// Reliable reports whether other nodes may count on m. A non-voter in service always passes: it
-// must report its progress to be added to its group, and no majority depends on it.
+// Reliable reports whether other nodes may count on m: it is in service, and has caught up after any failure. A non-voter need
+// only be in service: it must report its progress to be added to its group, and no majority depends on it.
 func (g *Group) Reliable(m *Member) bool {
 	return m.InService() && (g.Failure.Load() == nil || !m.IsVoter())
 }

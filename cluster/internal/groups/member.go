@@ -32,13 +32,13 @@ type Member struct {
 
 	voters atomic.Pointer[voterCache] // see Voters
 
-	// Written is the index of the last applied entry, not counting the latest time command. It
-	// is 0 after a snapshot was restored. See GrantIndex.
+	// Written is the index of the last applied entry, not counting the latest command that only advances the shard's time. It is
+	// 0 after a snapshot was restored. See GrantIndex.
 	Written atomic.Uint64
 
 	Granted       lease.Table  // leases that it granted as the leader
 	Lease         lease.Holder // the replica's own read lease
-	PendingLeases atomic.Int32 // granted leases whose index it has yet to apply
+	PendingLeases atomic.Int32 // leases that it was granted, but cannot use until it has applied their index
 	// The node that was last asked for this replica's lease, and the uptime then. Only the goroutine
 	// that renews leases uses them.
 	LeaseLeader  string

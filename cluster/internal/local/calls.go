@@ -24,8 +24,8 @@ const StateTimeout = time.Second
 const AttemptTimeout = 1500 * time.Millisecond
 
 const (
-	// PingAttempts is how often a registered incarnation is pinged, and PingTimeout limits each ping.
-	// It loses its node's name only if it misses all of them: a busy machine can stall for a second.
+	// PingAttempts is how often a registered incarnation is pinged before a new one may replace it, and PingTimeout limits each
+	// ping. It must miss all of them, because a busy machine can stall for a second.
 	PingAttempts = 3
 	PingTimeout  = 700 * time.Millisecond
 )
@@ -33,8 +33,8 @@ const (
 // replyMargin is the time that a reply gets to reach the caller before the caller's deadline.
 const replyMargin = 10 * time.Millisecond
 
-// WithReplyMargin shortens the deadline of ctx by replyMargin. The caller then learns that its
-// request timed out without effect, where a late reply would mean an unknown outcome.
+// WithReplyMargin shortens the deadline of ctx by replyMargin, so that a timeout here can still be reported to the caller. The
+// caller then knows that its request had no effect. If it timed out itself, the outcome would be unknown.
 func WithReplyMargin(ctx context.Context) (context.Context, context.CancelFunc) {
 	at, limited := ctx.Deadline()
 	if !limited {

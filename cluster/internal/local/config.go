@@ -51,16 +51,15 @@ type Config struct {
 	Usage func() (reads, writes, memory uint64)
 
 	Clock Clock
-	// Uptime returns the time since the machine booted, and measures leases. It must never be
-	// set, and must keep running while the machine sleeps (CLOCK_BOOTTIME). Its rate must differ
-	// by less than 10 % between any two nodes.
+	// Uptime returns the time since the machine booted, and measures leases. That clock must never be adjusted, and must keep
+	// running while the machine sleeps (CLOCK_BOOTTIME). Its rate must differ by less than 10 % between any two nodes.
 	Uptime func() time.Duration
 	Rand   io.Reader    // source of replica identities
 	Logger *slog.Logger // default: none
 
 	// Machine creates the state machine of a shard; see cluster.StateMachine.
 	Machine func(cloakroom.ShardID) (Machine, error)
-	// Tokens is required if Disk is set.
+	// Tokens derives record tokens, so that erasures can be applied to a recovered shard. It is required if Disk is set.
 	Tokens Tokens
 	// SealBatch and OpenBatch encrypt and decrypt a shard's log entry, and append the result to
 	// dst. group is the shard's number.
@@ -202,7 +201,7 @@ type Machine interface {
 	Restore(r io.Reader) error
 }
 
-// EpochMachine is a Machine whose records can be rewrapped; see [cloakroom/cluster/state.Machine].
+// EpochMachine is a Machine whose records can be moved to a new key epoch; see [cloakroom/cluster/state.Machine].
 type EpochMachine interface {
 	Epochs(epoch cloakroom.Epoch) (lowest cloakroom.Epoch, below int)
 	Below(epoch cloakroom.Epoch, from cloakroom.Token, limit int) []command.Field

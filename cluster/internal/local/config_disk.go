@@ -22,15 +22,15 @@ type Disk struct {
 	// Boot is the boot number of this start, from 1. It must be on disk already, and higher
 	// than that of every earlier start.
 	Boot uint64
-	// Raise gives this start a new boot number above registered, which the cluster knows and the
-	// folder does not. The folder is then an old copy, and none of its logs may be used.
+	// Raise gives this start a new boot number above registered. It is called when the cluster knows a boot number that the
+	// folder does not, which means that the folder is an old copy. None of its logs may be used then.
 	Raise func(registered uint64) (boot uint64, err error)
 	// Count durably records a boot number that the running node is about to report to the
 	// directory. The next start must use a higher one. Logs do not record this number.
 	Count func(boot uint64) error
-	// Seen is the last boot number that an earlier start passed to Opened, or 0. A log that knows
-	// only lower numbers was restored from a copy, and counts as damaged. Opened durably records
-	// that the directory's log was opened. By then every shard's log has recorded the same start.
+	// Seen is the last boot number that an earlier start passed to Opened, or 0. A log that records only lower boot numbers was
+	// restored from a copy, and counts as damaged. Opened durably records that the directory's log was opened in the start with
+	// that boot number. By then every shard's log has recorded the same number.
 	Seen   uint64
 	Opened func(boot uint64) error
 	// Returning means that the node already belongs to a cluster, and must not found one.

@@ -26,7 +26,7 @@ type History struct {
 	Incarnations []Incarnation `json:"lives"` // the oldest first
 	// Directory is the position of the directory's log when the boot number was last raised.
 	Directory LogPosition `json:"directory,omitzero"`
-	// Stopped is the rollback for which this node has stopped serving.
+	// Stopped is the detected old copy, of this node's folder or another's, because of which this node has stopped serving.
 	Stopped *wire.Rollback `json:"stopped,omitempty"`
 }
 
@@ -47,7 +47,7 @@ const (
 	format = 1
 	// maxIncarnations is how many starts a history keeps.
 	maxIncarnations = 256
-	// NotJoined is Since while a new replica of the directory has yet to catch up.
+	// NotJoined is the value of [History.Since] while a new replica of the directory has yet to catch up.
 	NotJoined = math.MaxUint64
 )
 
@@ -56,10 +56,9 @@ func NewHistory(since uint64) *History {
 	return &History{Format: format, Since: since}
 }
 
-// Lacks reports whether registered, a start that a directory at epoch knows, is missing from
-// this history. A crash cannot cause that, because each boot number is on disk before a directory
-// learns it. A lower number that no recorded incarnation used proves nothing: an earlier release,
-// which keeps no history, may have run.
+// Lacks reports whether this history is missing registered, the start of this node that a directory at epoch has recorded. If so,
+// the folder is an old copy: a crash cannot cause that, because each boot number is on disk before a directory learns it. A lower
+// boot number that no recorded incarnation used proves nothing: an earlier release, which keeps no history, may have run.
 func (h *History) Lacks(registered wire.Start, epoch uint64) bool {
 	if epoch <= h.Since || len(h.Incarnations) == 0 {
 		return false

@@ -133,8 +133,8 @@ func (lo *Node) LeaseLength() time.Duration {
 	return time.Duration(lo.Directory().Settings.LeaseMillis) * time.Millisecond
 }
 
-// ViewLeaseFactor is the length of a view lease in read leases: 30 s for read leases of 3 s.
-// Both lengths are fixed when the cluster is founded.
+// ViewLeaseFactor is how many times longer a view lease is than a read lease: 30 s for read leases of 3 s. Both lengths are fixed
+// when the cluster is founded.
 const ViewLeaseFactor = 10
 
 // ViewLength returns the length of a view lease.

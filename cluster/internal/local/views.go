@@ -124,7 +124,8 @@ func (v *Views) Suspend(on bool) {
 	v.suspended = on
 }
 
-// Reset returns to the empty view. The views of an old copy may have higher epochs than the cluster's.
+// Reset returns to the empty view, after an old copy of the folder was discarded. The copy's views may have higher epochs than
+// the cluster's, which Publish would then ignore.
 func (v *Views) Reset() {
 	v.mu.Lock()
 	defer v.mu.Unlock()

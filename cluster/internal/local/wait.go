@@ -82,6 +82,6 @@ func (lo *Node) Backoff(ctx context.Context, memberChanged, leaderChanged <-chan
 // TickInterval is the length of a tick: how often shard time advances and periodic checks run.
 const TickInterval = time.Second
 
-// IdleTimeInterval is how often the time of an idle shard on disk advances. Each time command
+// IdleTimeInterval is how often an idle shard on disk gets a command that advances its time. It is long because each such command
 // costs an fsync on every replica.
 const IdleTimeInterval = time.Minute

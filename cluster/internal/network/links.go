@@ -48,7 +48,7 @@ func (tr *Tracker) Links() int {
 	})
 }
 
-// Calls reports whether a node has polled this one recently. It then runs, even if it cannot be reached.
+// Calls reports whether a node has polled this one recently. If so, that node is running, even if this one cannot dial it.
 func (tr *Tracker) Calls(node string) bool {
 	return tr.countLinks(func(name string, l *link) bool { return name == node && tr.recent(l.calledAt) }) > 0
 }

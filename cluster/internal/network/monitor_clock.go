@@ -23,7 +23,8 @@ func (mo *Monitor) CheckClock() {
 	mo.outvoted.Store(at.Round(0).Sub(mo.local.Config.Clock.Now()).Abs() > confirm.Agreement)
 }
 
-// MajorityTime returns the results of Now and LatestNow, from the newest readings.
+// MajorityTime returns the time on which most nodes agree, twice. If they do not agree, at is this node's time, and latest is the
+// time of the clock that is furthest ahead.
 func (mo *Monitor) MajorityTime() (at, latest time.Time) {
 	own := mo.local.Config.Clock.Now()
 	if mo.local.Alone() {
@@ -36,7 +37,7 @@ func (mo *Monitor) MajorityTime() (at, latest time.Time) {
 			others = append(others, own.Add(r.Offset).Round(0))
 		}
 	}
-	members := 0 // without those that have died and were replaced, which could outnumber the others
+	members := 0 // not counting dead nodes whose replicas were replaced: they could outnumber the live ones
 	for i := range view.Nodes {
 		if n := &view.Nodes[i]; n.Active() && (mo.tracker.IsAlive(n) || view.Holds(n.Name) > 0) {
 			members++

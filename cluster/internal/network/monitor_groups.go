@@ -44,9 +44,9 @@ type MemberStatus struct {
 	Alive       bool                   // the replica's node was heard recently
 }
 
-// GroupStatus returns the state of a group, and whether the group has a known leader and the local
-// replica has its intended role. Without a local replica the reported leader comes from led,
-// because the node that last answered a request may no longer lead.
+// GroupStatus returns the state of a group, and whether the group has a known leader and the local replica has its intended role.
+// Without a local replica, s.Leader comes from led, a result of [Monitor.Leaders], because the node that last answered a request
+// may no longer lead.
 func (mo *Monitor) GroupStatus(g *groups.Group, led map[directory.GroupID]string) (s GroupStatus, ready bool) {
 	view := mo.local.Directory()
 	info, _ := view.Group(g.ID)

@@ -7,8 +7,8 @@ import (
 	"cloakroom/cluster/internal/groups"
 )
 
-// Vote is the term of the requester's own replica at the time it built a request. It answers the
-// question of a confirm round in advance.
+// Vote is the Raft term of the requester's own replica when it built a request; it is no vote in an election. It tells the leader
+// that this replica had seen no newer term, which the leader would otherwise have to ask in a confirm round.
 type Vote struct {
 	Replica []byte // replica ID; empty if the requester has no vote to send
 	Term    uint64

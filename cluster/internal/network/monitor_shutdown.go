@@ -13,7 +13,7 @@ import (
 // A node that shuts down cleanly sends a notice, so that the others do not warn about a planned
 // reboot. This changes only what operators are told. Placement and the hand-over of keys ignore it.
 
-// rebootGrace is how long such a node is expected back.
+// rebootGrace is how long after its shutdown notice a node is expected back.
 const rebootGrace = 5 * time.Minute
 
 // shutdownNotice records a node's last clean shutdown.
@@ -30,7 +30,7 @@ func (mo *Monitor) AnnounceShutdown() {
 	for _, n := range mo.local.Directory().Nodes {
 		if n.Name != mo.local.Name && mo.tracker.Alive(n.Name) {
 			told.Go(func() { // ends with ctx
-				mo.net.Invoke(ctx, n.Name, wire.Shutdown, new(wire.Empty).Append(nil), new(wire.Empty)) // that node then only warns sooner
+				mo.net.Invoke(ctx, n.Name, wire.Shutdown, new(wire.Empty).Append(nil), new(wire.Empty)) // if lost, that node warns sooner
 			})
 		}
 	}

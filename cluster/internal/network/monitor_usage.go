@@ -9,7 +9,7 @@ import (
 // usageLevel is the lowest level whose programs know the call wire.Usage. The cluster's level does not matter.
 const usageLevel = 2
 
-// usageOf returns the counts of another node, or zeros if it does not answer.
+// usageOf returns another node's request counts and record memory, or zeros if it does not answer.
 func (mo *Monitor) usageOf(ctx context.Context, node string) (reply wire.UsageReply) {
 	if mo.net.Invoke(ctx, node, wire.Usage, new(wire.Empty).Append(nil), &reply) != nil {
 		return wire.UsageReply{}
@@ -17,7 +17,7 @@ func (mo *Monitor) usageOf(ctx context.Context, node string) (reply wire.UsageRe
 	return reply
 }
 
-// ServeUsage returns this node's counts to another node.
+// ServeUsage returns this node's request counts and record memory to another node.
 func (mo *Monitor) ServeUsage(body []byte) ([]byte, error) {
 	if err := new(wire.Empty).Decode(body); err != nil {
 		return nil, err

@@ -225,9 +225,9 @@ func (n *Network) Locate(g directory.GroupID, addr string) (node, at, id string,
 	return "", "", "", false
 }
 
-// MovedAddr returns the address that a node has moved to, or "". The directory needs it to elect
-// the leader that registers the address. It is ignored while the registered incarnation is heard,
-// so that an outdated entry cannot cut a running node off.
+// MovedAddr returns the address that a node has moved to, or "". Registering that address needs a leader of the directory, and
+// electing one may need the moved node. The result is "" while the registered incarnation is heard, so that an outdated address
+// cannot cut a running node off.
 func (n *Network) MovedAddr(node string) string {
 	if n.local.Alone() || n.local.Config.Network.Moved == nil {
 		return ""
@@ -306,9 +306,8 @@ func (n *Network) admitReturning(from peer.Peer, id string) error {
 	return n.checkBoot(&info, from)
 }
 
-// checkBoot returns peer.ErrBoot if who is not the registered incarnation and its boot number is
-// not above the registered one. A higher number counts only after a comparison, because an old copy
-// can raise its number too.
+// checkBoot returns peer.ErrBoot if who is not the registered incarnation and its boot number is not above the registered one.
+// With a higher number, the two nodes must still have compared their folders, because an old copy can raise its number too.
 func (n *Network) checkBoot(info *directory.NodeInfo, who peer.Peer) error {
 	switch {
 	case info.Boot == 0 || who.Incarnation == info.Incarnation:
@@ -334,7 +333,7 @@ func (n *Network) lineage() (said peer.Lineage, known bool) {
 	return said, view.Epoch > 0
 }
 
-// supersede records that the node by has proven a newer recovery than this node's.
+// supersede records that the cluster was recovered without this node, as the node named by has proven. This node stops answering.
 func (n *Network) supersede(by string) {
 	if !n.local.Superseded() {
 		n.local.Logger.Error("another node went on from a newer recovery: this one stops answering, and keeps its folder", "node", by)

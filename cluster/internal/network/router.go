@@ -65,8 +65,8 @@ func (rt *Router) SendToLeader(ctx context.Context, g *groups.Group, req LeaderR
 	}
 }
 
-// GuessLeader returns another node that may lead g, or "". It prefers hint. Otherwise even tries
-// return the KnownLeader, and the remaining tries go through the other replicas in turn.
+// GuessLeader returns another node that may lead g, or "". It prefers hint. Otherwise it returns the KnownLeader if there is one
+// and try is an even number. The remaining attempts go through the other replicas in turn.
 func (rt *Router) GuessLeader(g *groups.Group, hint string, try int) string {
 	if hint != "" && hint != rt.local.Name {
 		return hint

@@ -13,8 +13,8 @@ const (
 	// DownAfter is how many ticks a shard may be without a leader before it is down. An
 	// election takes two at worst, and a slow disk can make it need a second ballot.
 	DownAfter = 4
-	// LeaseAge is how many ticks to backdate the sign of a leader that a lease read gives. A lease can outlast
-	// its leader.
+	// LeaseAge is how many ticks ago a shard is assumed to have had a leader when a replica answers a read under its lease. The
+	// lease does not prove that there is a leader now, because it can outlast the leader that granted it.
 	LeaseAge = 2
 )
 
@@ -70,7 +70,7 @@ func (rt *Router) ReadNode(g *groups.Group, try int, failed string) string {
 	if guess != failed && rt.tracker.Alive(guess) {
 		return guess
 	}
-	for _, n := range [...]int{try % 2, 1 - try%2} { // tries alternate, so that one holder does not hide the other
+	for _, n := range [...]int{try % 2, 1 - try%2} { // alternate between two nodes, so that retries reach both
 		if node := rt.LiveHolder(g, n); node != "" && node != failed {
 			return node
 		}

@@ -12,14 +12,14 @@ import (
 // at lease consistency. An element is "" if no node with a replica answers.
 type sources []string
 
-// ChooseSources covers the shards that this node lacks with few of the nodes that have answered
-// since a tick. A call costs far more than the records in it, and any replica with a lease may
-// answer. In a cluster of five, a read of all shards thus calls two nodes instead of four leaders.
+// ChooseSources picks a node to read from for each shard without a local replica. It uses few distinct nodes, of those heard
+// since the given tick: a call costs far more than the records in it, and any replica with a lease may answer. In a cluster of
+// five, a read of all shards thus calls two nodes instead of four leaders.
 func (rt *Router) ChooseSources(since int64) {
 	view := rt.local.Directory()
 	var nodes []string
 	self := slices.IndexFunc(view.Nodes, func(n directory.NodeInfo) bool { return n.Name == rt.local.Name })
-	for i := range view.Nodes { // each node begins with its successor, so that ties spread the load
+	for i := range view.Nodes { // start after this node, so that different nodes break ties differently
 		if name := view.Nodes[(self+1+i)%len(view.Nodes)].Name; name != rt.local.Name && rt.tracker.HeardSince(name, since) {
 			nodes = append(nodes, name)
 		}

@@ -19,7 +19,7 @@ import (
 type Tracker struct {
 	local   *local.Node
 	groups  *groups.Table
-	Granted atomic.Int64 // total record memory ever claimed by writes that this node led
+	Granted atomic.Int64 // running total of the record memory, in bytes, reserved for writes that this node led
 	refusal atomic.Pointer[memoryRefusal]
 
 	mu    sync.Mutex
@@ -33,9 +33,9 @@ type peerState struct {
 	answered     bool     // the node has answered at least once
 	predatesLead bool     // the node registered before this one became the directory's leader
 	lastHeard    int64    // a tick, which setting a clock does not affect, or neverHeard
-	free         int64    // record memory, bytes
+	free         int64    // free record memory, in bytes
 	limit        int64    // total record memory; 0 if unknown
-	usageAtPoll  Usage    // this node's usage when it asked for free
+	usageAtPoll  Usage    // this node's own memory usage when it sent the poll that returned free
 	leads        []uint32 // the groups that it led at the last ping
 	diskFull     bool     // the node's disk is nearly full
 	link         link
@@ -79,8 +79,8 @@ func (tr *Tracker) RecordGossip(m gossip.Member) {
 	}
 }
 
-// RecordJoin records that an incarnation has just registered through this node. Only its first request
-// counts, because a node that nobody reaches keeps sending them.
+// RecordJoin counts an incarnation that has just registered through this node as heard. Only its first join request counts: a
+// node that nobody can reach keeps sending them, and would seem alive for ever.
 func (tr *Tracker) RecordJoin(node, incarnation string) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()

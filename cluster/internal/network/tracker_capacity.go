@@ -44,16 +44,16 @@ func (tr *Tracker) Usage() Usage {
 	return Usage{Granted: tr.Granted.Load(), Free: free}
 }
 
-// growthSince returns how much the writes that this node led can have added to another node since
-// earlier. That is at most the memory claimed, and at most this node's own growth: an update claims
-// its whole size, but usually adds nothing.
+// growthSince estimates how much record memory the writes that this node led have used on another node since earlier. It is the
+// smaller of the memory reserved for them and this node's own growth, because an update reserves its whole size but usually adds
+// nothing.
 func (u Usage) growthSince(earlier Usage) int64 {
 	return min(u.Granted-earlier.Granted, max(earlier.Free-u.Free, 0))
 }
 
-// FullVoter returns another node whose reserve the writes to s would touch, or "". now counts
-// the queued writes as used. The reserve absorbs what other leaders granted since that node
-// last answered.
+// FullVoter returns another node whose free record memory the writes to s would push below its reserve, or "". now is this node's
+// usage, with the queued writes counted as used. Writes that other leaders accepted since that node last answered are not known
+// here, and must fit into the reserve.
 //
 // Only voters that answer and serve count. The others apply nothing, and must not stop the
 // majority.

@@ -20,7 +20,7 @@ func (gr *groupReconciler) fail(reason error) {
 	gr.catchUpTo = 0
 }
 
-// failToStart calls fail if err is one after which the same replica is tried again.
+// failToStart records err as the replica's failure, unless its log is damaged or missing or its identity cannot be used.
 func (gr *groupReconciler) failToStart(err error) {
 	if !errors.Is(err, wal.ErrDamaged) && !errors.Is(err, wal.ErrNone) && !errors.Is(err, cloakroom.ErrConflict) {
 		gr.fail(err)

@@ -29,7 +29,7 @@ const (
 // BalanceLeadsLoop balances the leaderships once a tick while this node leads the directory. While its
 // disk has a fault, the node transfers all its own leaderships. It returns when the cluster closes.
 func (rec *Reconciler) BalanceLeadsLoop() {
-	backoff := make(map[directory.GroupID]int64) // :: group → tick until which it is skipped
+	backoff := make(map[directory.GroupID]int64) // for each group, the tick until which it is skipped
 	for {
 		wake := rec.local.NextTick()
 		if rec.groups.DiskFault() != nil {

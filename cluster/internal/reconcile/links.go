@@ -5,8 +5,8 @@ import "maps"
 const (
 	// linkTestTicks is the time between two tests of the links while all is well. Each costs a TLS handshake for each node.
 	linkTestTicks = 10
-	// linkTestsToYield is how many tests in a row must find a node with more links. Nodes notice a stop or a
-	// start up to two ticks apart, and that must move no leader.
+	// linkTestsToYield is how many tests in a row must find a node with more links before this node gives up its leaderships.
+	// Nodes notice another's stop or start up to two ticks apart, and that brief difference must move no leader.
 	linkTestsToYield = 3
 )
 

@@ -10,9 +10,8 @@ import (
 	"cloakroom/cluster/placement"
 )
 
-// joinerGraceTicks is how long a node has to register its own directory replica, as joiners do,
-// before the leader places one there. If the node were dead by then, that replica would block all
-// later steps.
+// joinerGraceTicks is how long the leader waits for a node to register its own directory replica, as a joining node does, before
+// it assigns one to that node. If the node were dead by then, the assigned replica would block all later steps.
 const joinerGraceTicks = 3
 
 // reconcilePlacement takes the next placement step, if this node leads the directory. It returns
@@ -78,7 +77,7 @@ func (rec *Reconciler) removeDeadNode(ctx context.Context, view *directory.View,
 		if !health.Dead[name] || view.Holds(name) > 0 || rec.net.Tracker.Calls(name) {
 			continue
 		}
-		// Without Dead, the directory refuses if the node has come back and got a replica meanwhile.
+		// RemoveNode.Dead stays false, so the directory refuses if the node has come back and got a replica meanwhile.
 		if err := rec.dirClient.OrderWithTimeout(ctx, &directory.Command{RemoveNode: &directory.RemoveNode{Name: name}}); err != nil {
 			rec.groups.LogFailure(rec.groups.Dir, "dead node not removed", err)
 		} else if removed := rec.local.Config.RemovedDead; removed != nil {

@@ -36,7 +36,7 @@ type Reconciler struct {
 	missingSince int64           // a tick of this node
 	ledTerm      uint64          // term in which this node last led the directory
 	ledSince     int64           // the tick at which that leadership began
-	built        map[string]bool // see placement.Health
+	built        map[string]bool // IDs of replicas that have caught up but have no vote yet; see findBuilt
 }
 
 // Policy holds the pure functions that decide. The reconciler carries out their steps.

@@ -142,7 +142,7 @@ func (gr *groupReconciler) startMissing(ctx context.Context, view *directory.Vie
 		return gr.restart(ctx)
 	}
 	if left := gr.replicas.LeavingOnDisk(view, gr.g); left != nil {
-		gr.listedID = left.ID // it may be dropped before it runs
+		gr.listedID = left.ID // so that isObsolete notices if the directory drops it before the next pass
 		return gr.startFromDisk(ctx, left)
 	}
 	if want != nil && gr.g.ID != directory.DirectoryGroup {
@@ -150,7 +150,7 @@ func (gr *groupReconciler) startMissing(ctx context.Context, view *directory.Vie
 	}
 	switch {
 	case want != nil && want.State == directory.Voter && gr.g.ID != directory.DirectoryGroup && (!want.Durable || seedOf(view, gr.g.ID) != nil):
-		return gr.seedShard(ctx, view, want) // every other voter starts as a preparing replica
+		return gr.seedShard(ctx, view, want) // only a shard's first replica is a voter before it has a log
 	case want != nil && want.Durable && gr.g.ID != directory.DirectoryGroup:
 		return gr.startFromDisk(ctx, want)
 	case want != nil && want.State == directory.Voter:
@@ -243,7 +243,7 @@ func (gr *groupReconciler) handleParked(ctx context.Context, m *groups.Member) t
 		return onNextEvent
 	}
 	if m.Store != nil && m.Replica.Retired() == nil {
-		// The log is intact, so a full disk or a lack of memory need not cost a copy.
+		// The log is intact, so restart the same replica: a full disk or a lack of memory is no reason to rebuild it.
 		gr.countFailure()
 		gr.groups.StopMember(gr.g)
 		gr.replicas.UnmarkUsed(m.Self.ID)

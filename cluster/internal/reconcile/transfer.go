@@ -31,7 +31,7 @@ func (rec *Reconciler) transferLeads(shards []*groups.Shard, fits func(node stri
 	for _, s := range shards {
 		groups = append(groups, s.Group)
 	}
-	given := make(map[string]int) // :: node → number of leaderships assigned to it
+	given := make(map[string]int) // for each node, the number of leaderships assigned to it
 	var wg sync.WaitGroup
 	for _, g := range groups {
 		m, _ := g.Lead()
@@ -60,8 +60,8 @@ func (rec *Reconciler) transferToAny(ctx context.Context, g *groups.Group, m *gr
 	return err
 }
 
-// transferTo transfers m's leadership to one replica. It asks that replica first, because the group
-// accepts no entries during a transfer, and a stopping node would have to pass the leadership on.
+// transferTo transfers m's leadership to one replica. It first checks that the replica has caught up and is not stopping: the
+// group accepts no entries during a transfer, and a stopping node would have to pass the leadership on.
 func (rec *Reconciler) transferTo(ctx context.Context, g *groups.Group, m *groups.Member, to transferee) error {
 	own := m.Replica.Progress() // read first: the target only has to reach this position
 	theirs, err := rec.net.Router.Progress(ctx, g, to.node, to.ID)

@@ -63,9 +63,9 @@ func (rs *Manager) RunCleanup() {
 // NoopTicks is slightly longer than the interval between two entries of an idle shard.
 const NoopTicks = int64(local.IdleTimeInterval/local.TickInterval) + 5
 
-// proposeNoops proposes an entry without effect to each shard that this node leads and whose
-// applied index is still the one in reached, which it updates. A replica can drop its log only
-// after a later entry, and shard time adds no entries while clocks are set back or disagree.
+// proposeNoops proposes an entry without effect to each shard that this node leads and that has applied nothing since the last
+// call; reached holds the applied indexes. A replica can drop its log only after a later entry. The commands that advance a
+// shard's time usually provide one, but they stop while clocks are set back or disagree.
 func (rs *Manager) proposeNoops(shards []*groups.Shard, reached []uint64) {
 	for i, s := range shards {
 		m, _ := s.Lead()
@@ -76,7 +76,7 @@ func (rs *Manager) proposeNoops(shards []*groups.Shard, reached []uint64) {
 		reached[i] = m.Replica.AppliedIndex()
 		if reached[i] == before {
 			ctx, cancel := context.WithTimeout(rs.local.Ctx, local.StepTimeout)
-			rs.propose(ctx, s.ShardID, []command.Command{{Kind: command.Time, Value: 1}}) // the next check tries again
+			rs.propose(ctx, s.ShardID, []command.Command{{Kind: command.Time, Value: 1}}) // on error, the next call retries
 			cancel()
 		}
 	}

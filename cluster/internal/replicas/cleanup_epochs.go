@@ -24,14 +24,14 @@ type Epochs struct {
 	Order   func(context.Context, *directory.Command) error
 
 	mu    sync.Mutex // guards the fields below; held during Forget
-	step  uint64     // the rotation's step that marks belongs to
+	step  uint64     // the step of the key rotation for which marks was recorded
 	marks map[*groups.Member]mark
 }
 
-// mark holds applied indexes of a replica.
+// mark tracks one replica's progress in dropping the log entries from before a key rotation.
 type mark struct {
 	clean uint64 // after this index, neither the log nor the state holds anything encrypted under an old key epoch
-	last  uint64 // at the previous call of Forget
+	last  uint64 // the applied index at the previous call of Forget
 }
 
 // with calls f with the state of the local replica of a shard, if one is in service.
@@ -58,8 +58,8 @@ func (e *Epochs) Below(shard cloakroom.ShardID, epoch cloakroom.Epoch, from cloa
 	return found
 }
 
-// Forget takes the next step in replacing all logs and snapshots of this node, and returns nil once none
-// is left from before the view's step of the rotation. Every node must encrypt under epoch by then.
+// Forget takes the next step in replacing all logs and snapshots of this node, and returns nil once none is left from before the
+// key rotation's current step, view.Keys.Step. Every node must already encrypt under the key epoch given.
 func (e *Epochs) Forget(ctx context.Context, view *directory.View, epoch cloakroom.Epoch) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -99,7 +99,7 @@ func (e *Epochs) forget(ctx context.Context, id directory.GroupID, m *groups.Mem
 	}
 	applied := m.Replica.AppliedIndex()
 	if !marked {
-		at.clean = applied + 1 // the state may show an entry just before the index does
+		at.clean = applied + 1 // the state may already include an entry that AppliedIndex does not count yet
 	}
 	e.marks[m] = mark{clean: at.clean, last: applied}
 	if m.Replica.Forgotten() >= at.clean {
@@ -119,7 +119,7 @@ func (e *Epochs) proposeNoop(ctx context.Context, shard cloakroom.ShardID, isSha
 	ctx, cancel := context.WithTimeout(ctx, local.AttemptTimeout)
 	defer cancel()
 	if isShard {
-		e.Propose(ctx, shard, []command.Command{{Kind: command.Time, Value: 1}}) // the next call tries again
+		e.Propose(ctx, shard, []command.Command{{Kind: command.Time, Value: 1}}) // after a failure, the next Forget tries again
 		return
 	}
 	_ = e.Order(ctx, &directory.Command{NotePositions: &directory.NotePositions{Node: e.Local.Name, Incarnation: e.Local.Incarnation}})

@@ -29,14 +29,14 @@ func (rs *Manager) readPart(file string, g directory.GroupID, restore func(io.Re
 	return part.Generation, wal.Snapshot{Index: part.Index, Term: part.Term}, nil
 }
 
-// ReadBackupDirectory is [Manager.ReadDirectory] for a backup file.
+// ReadBackupDirectory returns the directory's state in a backup file, and the position of its last entry.
 func (rs *Manager) ReadBackupDirectory(file string) (*directory.Machine, wal.Snapshot, error) {
 	state := directory.New()
 	_, last, err := rs.readPart(file, directory.DirectoryGroup, state.Restore)
 	return state, last, err
 }
 
-// ReadBackup is [Manager.ReadCopy] for a backup file.
+// ReadBackup loads the state of shard g from a backup file.
 func (rs *Manager) ReadBackup(g directory.GroupID, file string) (*Copy, error) {
 	p, err := rs.EmptyCopy(g)
 	if err != nil {
@@ -52,7 +52,7 @@ func (rs *Manager) ReadBackup(g directory.GroupID, file string) (*Copy, error) {
 	return p, nil
 }
 
-// CopyInBackup is [Manager.NewestCopyIn] for a backup file.
+// CopyInBackup describes the copy of g in a backup file, as [Manager.NewestCopyIn] does for folders.
 func (rs *Manager) CopyInBackup(file string, g directory.GroupID, dirState *directory.Machine) (wire.CopyReply, error) {
 	p, err := rs.ReadBackup(g, file)
 	if errors.Is(err, fs.ErrNotExist) { // a backup of the directory alone

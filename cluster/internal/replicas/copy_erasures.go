@@ -8,9 +8,8 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// ApplyErasures applies the ledger and the legal holds to a copy, before the copy can be read.
-// The erasure of a field applies only to a copy that is older than it, because the field may have
-// been written again.
+// ApplyErasures applies the directory's ledger of erasures and its legal holds to a copy, before the copy can be read. The
+// erasure of a field applies only if the copy is older than the erasure, because the field may have been written again.
 func (rs *Manager) ApplyErasures(p *Copy, shard cloakroom.ShardID, dirState *directory.Machine) error {
 	var declared []cloakroom.FieldNumber
 	for _, f := range dirState.Load().Schema.Fields {
@@ -48,7 +47,7 @@ func applyHolds(p *Copy, shard cloakroom.ShardID, view *directory.View) error {
 
 func (rs *Manager) eraseSubject(p *Copy, e *directory.Erasure, declared []cloakroom.FieldNumber) (err error) {
 	mark := command.SubjectRecord{Version: e.Version, Domain: e.Domain, Expiry: uint32(e.At / 1000)}
-	if mark.Version == (cloakroom.Version{}) { // a ledger row of cluster level 0
+	if mark.Version == (cloakroom.Version{}) { // erasures recorded at cluster level 0 have no version
 		binary.BigEndian.PutUint64(mark.Version[:], e.Index)
 	}
 	subject := e.Subject

@@ -155,8 +155,8 @@ func LogLevelFor(level slog.Level, reason error) slog.Level {
 	return level
 }
 
-// stampShards records this boot number in every shard's log, before the node's own file records it.
-// A log that lacks the boot number in that file was therefore restored from a copy, and is retired.
+// stampShards records this start's boot number in every shard's log, before Disk.Opened records it for the whole folder. A log
+// with a lower boot number than the folder's was therefore restored from a copy, and is marked as unusable.
 func (rs *Manager) stampShards() error {
 	d := rs.local.Config.Disk
 	names, err := rs.ShardLogs()

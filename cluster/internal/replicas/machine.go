@@ -24,8 +24,8 @@ type decryptingMachine struct {
 	wrote             *atomic.Bool   // see groups.Table.Wrote
 }
 
-// Apply implements replica.Machine. A decryption error parks this replica, because the other
-// replicas may be able to decrypt the entry.
+// Apply implements replica.Machine. A decryption error takes this replica out of service. Skipping the entry would let the
+// replicas diverge, because the others may be able to decrypt it.
 func (m *decryptingMachine) Apply(index uint64, data []byte) (any, error) {
 	batch, err := m.open(m.batch[:0], m.group, m.generation, data)
 	if err != nil {
@@ -44,8 +44,8 @@ func (m *decryptingMachine) Apply(index uint64, data []byte) (any, error) {
 		return nil, err
 	}
 	if isTimeOnly(batch) {
-		// A time command counts as written once the next one is applied. If none counted, a stalled
-		// replica could keep its lease and show expired values.
+		// A command that only advances the time counts towards m.written once the next such command is applied. If none ever
+		// counted, a stalled replica could keep getting leases, and show expired values.
 		index, m.lastTimeIndex = m.lastTimeIndex, index
 	} else {
 		m.wrote.Store(true)

@@ -130,8 +130,8 @@ func (rs *Manager) launch(g *groups.Group, m *groups.Member, conf replica.Config
 			rs.UnmarkUsed(m.Self.ID) // it never ran
 		}
 	}()
-	// The caller's view may be outdated, so check again. Only the listing says whether a replica is in
-	// memory, and an empty one with the ID of a log on disk would pass for that copy in a recovery.
+	// The caller's view may be outdated, so check again that the directory lists the replica. Only that entry says whether its
+	// log is on disk. If it started empty in memory instead, a recovery would mistake it for the copy on disk.
 	_, info, listed := rs.local.Directory().Replica(m.Self.ID)
 	ofShard := g.ID != directory.DirectoryGroup
 	if ofShard && !listed && !conf.Bootstrap {
@@ -231,9 +231,9 @@ func (rs *Manager) isMigrated(id string) bool {
 	return rs.migrated[id]
 }
 
-// Wanted returns the replica of g that this incarnation should run, or nil, and whether the
-// directory lists m in any state. A replica that ran here before m is never wanted. A view that
-// names one is outdated, as it is until a directory replica that this node created gets listed.
+// Wanted returns the replica of g that this incarnation should run, or nil, and whether the directory lists m in any state. A
+// replica that ran here before m is never wanted, even if the view still names it. That happens after this node has created a new
+// directory replica, until the directory lists the new one.
 func (rs *Manager) Wanted(view *directory.View, g *groups.Group, m *groups.Member) (want *directory.ReplicaInfo, listed bool) {
 	info, _ := view.Group(g.ID)
 	for i := range info.Replicas {

@@ -41,11 +41,11 @@ type transfer struct {
 	stream       io.ReadCloser
 	unpin        func()
 	size, offset int64
-	usedAt       int64 // tick
+	usedAt       int64 // the tick of the last call for it
 }
 
 func (t *transfer) close() {
-	t.stream.Close() // it only releases the view
+	t.stream.Close() // cannot lose data: it only releases the snapshot
 	t.unpin()
 }
 
@@ -105,7 +105,7 @@ func (m *Transfers) begin(ctx context.Context, id directory.GroupID) (*transfer,
 	return m.snapshotOf(member, func() bool { return confirmed[0] && g.StillLeads(member, term) })
 }
 
-// snapshotOf takes a snapshot of a local replica, if valid returns true while the replica cannot be stopped.
+// snapshotOf takes a snapshot of a local replica if valid returns true. It calls valid with Table.MembersMu held.
 func (m *Transfers) snapshotOf(member *groups.Member, valid func() bool) (*transfer, error) {
 	t := &transfer{unpin: func() {}}
 	m.groups.MembersMu.RLock()
@@ -183,9 +183,9 @@ type Snapshot struct {
 	reply   wire.BackupReply // Data is the unread rest of the last piece
 }
 
-// Open takes a snapshot of a group with every write that was acknowledged before. When it returns, this node's
-// view is at least as new as the leader's was. The caller must close the snapshot. If this node's disk has failed,
-// the weaker promise of openFromMemory holds.
+// Open takes a snapshot of a group with every write that was acknowledged before. When it returns, this node's view is at least
+// as new as the leader's was. The caller must close the snapshot. If this node's disk has failed, the snapshot may lack the last
+// writes; see openFromMemory.
 func (m *Transfers) Open(ctx context.Context, id directory.GroupID) (*Snapshot, error) {
 	g := m.groups.Group(id)
 	if g == nil {
@@ -267,6 +267,6 @@ func (s *Snapshot) Close() {
 		ctx, cancel := context.WithTimeout(s.manager.local.Ctx, local.ProbeTimeout)
 		defer cancel()
 		s.req.Offset = math.MaxInt64
-		s.fetch(ctx) // the request is meant to fail
+		s.fetch(ctx) // the invalid offset makes the sender end the transfer, so an error is expected
 	}
 }
