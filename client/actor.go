@@ -32,7 +32,7 @@ func checkActor(actor string) error {
 	if !httpspec.ValidActor(actor) {
 		return errActor
 	}
-	// HTTP drops a space at either end, so the record would name somebody else.
+	// HTTP strips spaces from both ends of a header, so the audit log would name a different actor.
 	if actor[0] == ' ' || actor[len(actor)-1] == ' ' {
 		return fmt.Errorf("the actor begins or ends with a space: %w", cloakroom.ErrMalformed)
 	}

@@ -11,7 +11,7 @@ import (
 // its process).
 type AuditHead = sysapi.AuditHead
 
-// AuditHeads lists the heads that the cluster keeps of all nodes' audit logs.
+// AuditHeads lists the [AuditHead] that the cluster keeps for each incarnation of each node.
 func (c *Client) AuditHeads(ctx context.Context) ([]AuditHead, error) {
 	list, err := invoke(ctx, c, sysapi.AuditHeads, none)
 	return list.Heads, err

@@ -58,7 +58,7 @@ func (c *Client) openBackup(ctx context.Context, to *endpoint, call *call) (_ io
 	}
 	if s.resp.StatusCode != http.StatusOK {
 		defer s.Close()
-		body, _ := readReply(s.resp) // the status is enough
+		body, _ := readReply(s.resp) // if the body cannot be read, the status code alone gives the error
 		return nil, fmt.Errorf("take backup: %w", parseProblem(s.resp.StatusCode, s.resp.Header, body, time.Now()))
 	}
 	return s, nil

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// body is a request body that reports when net/http has closed it, which may be after the
-// answer has arrived (see [http.RoundTripper]). A bulk load reuses the memory, so a call waits for that.
+// body is a request body that reports when net/http has closed it, which may be after the answer has arrived (see
+// [http.RoundTripper]). A call waits for that close before it returns, because a bulk load then reuses the body's memory.
 type body struct {
 	left   []byte
 	closed sync.Once

@@ -43,7 +43,7 @@ const (
 	defaultCacheBytes = 32 << 20
 	defaultMaxAge     = time.Minute
 	minCacheBytes     = 200
-	// fixedBytes is the size of an empty cache. Most of it holds the times of events.
+	// fixedBytes is the size of an empty cache. Most of it is the table cache.events.
 	fixedBytes = 8*buckets + 32<<10
 )
 
@@ -68,8 +68,8 @@ func (cfg CacheConfig) withDefaults() (CacheConfig, error) {
 	return cfg, errors.Join(faults...)
 }
 
-// buckets is the size of the table of event times. An event for one pseudonym also invalidates
-// the others in its bucket.
+// buckets is the size of cache.events, the hash table of when a pseudonym last changed. An event for one pseudonym also
+// invalidates the cached answers for the others in its bucket.
 const buckets = 1 << 14
 
 // cache holds answers to resolves. A lookup decides from timestamps alone whether an entry is
@@ -141,7 +141,7 @@ func (c *Client) startCache(cfg CacheConfig) *cache {
 	// base lies a minute in the past, so that a time of 0 precedes every read.
 	k := &cache{cfg: cfg, base: time.Now().Add(-time.Minute), answered: make(chan struct{}), seed: maphash.MakeSeed(), cancel: cancel}
 	k.store.limit = max(cfg.Bytes-fixedBytes, cfg.Bytes/2)
-	k.done.Go(func() { k.follow(ctx, c) }) // close stops both
+	k.done.Go(func() { k.follow(ctx, c) }) // k.close stops this goroutine and the next
 	k.done.Go(func() { k.sweep(ctx) })
 	return k
 }
@@ -201,7 +201,7 @@ func (k *cache) sweep(ctx context.Context) {
 	}
 }
 
-// apply records one event. It records the changes before it advances known.
+// apply records one event. It invalidates the changed people before it advances k.known, which lets the cache serve.
 func (k *cache) apply(e *Event) error {
 	now := k.since(time.Now())
 	if e.hello {
@@ -234,7 +234,7 @@ func bucket(id cloakroom.Pseudonym) int { return int(binary.LittleEndian.Uint16(
 
 func (k *cache) since(t time.Time) int64 { return int64(t.Sub(k.base)) }
 
-// live reports whether known is less than Silence ago on both clocks.
+// live reports whether the cache may serve: k.known must be less than [CacheConfig.Silence] ago on both clocks.
 func (k *cache) live(now time.Time) bool {
 	known, at, silence := k.known.Load(), k.moment(now), int64(k.cfg.Silence)
 	return known != nil && at.monotonic-known.monotonic < silence && at.wall-known.wall < silence
@@ -256,7 +256,7 @@ func (c *Client) invalidate(id cloakroom.Pseudonym) {
 	}
 }
 
-// key returns the query's part of a cache key. The caller prepends the actor, which has no zero byte.
+// key returns the query's part of a cache key. The caller prepends the actor; a zero byte, which no actor has, separates them.
 func (q *Query) key() string {
 	return "\x00" + q.Form + "\x00" + q.Purpose + "\x00" + strings.Join(q.Fields, "\x00")
 }
@@ -264,7 +264,7 @@ func (q *Query) key() string {
 // cacheable reports whether the cache may answer the query.
 func (q *Query) cacheable() bool { return q.Level == cloakroom.Lease && q.After == "" }
 
-// slots returns where the store keeps the answer for each id.
+// slots returns the store's key for each id: a hash of the id and the query. It is unrelated to [cloakroom.Slot].
 func (k *cache) slots(query string, ids ...cloakroom.Pseudonym) []uint64 {
 	slots, ofQuery := make([]uint64, len(ids)), maphash.String(k.seed, query)
 	for i, id := range ids {

@@ -51,7 +51,7 @@ func (e *cacheEntry) cost() int64 {
 	return int64(n)
 }
 
-// allocated returns an upper bound for the size class of an allocation of n bytes.
+// allocated returns an upper bound for the heap memory that n bytes take, once Go has rounded them up to a size class.
 func allocated(n int) int {
 	if n > 256 {
 		return n + n/4

@@ -20,7 +20,7 @@ func (c *Client) AddCanary(ctx context.Context, id string, canary Canary) error 
 	return invokeOnly(ctx, c, sysapi.CanariesAdd, sysapi.AddCanary{Subject: id, Canary: canary})
 }
 
-// RemoveCanary removes the mark. The person stays stored.
+// RemoveCanary makes a canary an ordinary person again. The person stays stored.
 func (c *Client) RemoveCanary(ctx context.Context, name string) error {
 	return invokeOnly(ctx, c, sysapi.CanariesRemove.For(name), none)
 }

@@ -32,15 +32,15 @@ type Client struct {
 	cfg        Config
 	ownTimeout bool                     // the caller has set cfg.Timeout
 	transport  *http.Transport          // nil if the caller has set cfg.Transport
-	nodes      []endpoint               // as configured
-	known      atomic.Pointer[ring]     // nodes, with each name replaced by its addresses
+	nodes      []endpoint               // one for each address in Config.Addr
+	known      atomic.Pointer[ring]     // the same, with each DNS name replaced by its IP addresses
 	current    atomic.Pointer[endpoint] // the node that new calls try first
-	pageTime   atomic.Int64             // moving average of the time to answer a page, in ns
+	pageTime   atomic.Int64             // moving average of the time of calls with call.page, in ns
 	cache      *cache                   // nil: none
 	token      *tokenSource
 	writes     ownWrites
 
-	refreshed              atomic.Pointer[time.Time] // nil before the first call
+	refreshed              atomic.Pointer[time.Time] // when route last began a refresh; nil before the first call
 	lookingUp, rebalancing task
 }
 
@@ -119,7 +119,7 @@ type reply struct {
 	status  int
 	header  http.Header
 	body    []byte
-	leftOut []InvalidID // the ids of a resolve that were not sent
+	leftOut []InvalidID // the invalid ids of a resolve, which sendStrict did not send
 }
 
 // newKey returns a random Idempotency-Key.

@@ -23,7 +23,7 @@ type endpoint struct {
 	base           *url.URL
 	ip             string // one address of the name in base; "" leaves the choice to the transport
 	transport      http.RoundTripper
-	rank           float64                   // random, so that each client prefers another node
+	rank           float64                   // the client prefers the lowest; random, so that clients spread
 	noPartialSince atomic.Pointer[time.Time] // when the node last refused "partial", or nil
 	noBudgetSince  atomic.Pointer[time.Time] // when the node last refused "partial_budget", or nil
 }
@@ -52,8 +52,8 @@ func nodeFailed(ctx context.Context, err error, took time.Duration) bool {
 	return !errors.Is(ctx.Err(), context.Canceled) || took >= pageShare
 }
 
-// isSlowQueueFull reports whether a node has refused a call because its queue of slow values is full. That call may try
-// another node, but later calls keep their node. Otherwise clients that were spread over the nodes would all move to one.
+// isSlowQueueFull reports whether a node has refused a call because too many values of slow fields wait for their key derivation.
+// That call may try another node, but later calls stay with this one. Otherwise all clients would end up at the same node.
 func isSlowQueueFull(err error) bool {
 	p, ok := errors.AsType[*Problem](err)
 	return ok && p.Name() == "overloaded" && strings.Contains(p.Detail, "slow values")
@@ -67,7 +67,7 @@ func (c *Client) share(ctx context.Context, call *call, all, busy int) time.Dura
 	if !c.ownTimeout {
 		share /= time.Duration(all)
 		if call.page {
-			// If every page is slow, asking more nodes only adds to their load.
+			// If all small reads are slow, the cluster is probably busy, and asking more nodes only adds to its load.
 			share = min(share, max(pageShare, 2*time.Duration(c.pageTime.Load())))
 		}
 	}
@@ -80,8 +80,8 @@ func (c *Client) share(ctx context.Context, call *call, all, busy int) time.Dura
 	return share
 }
 
-// notePage adds an answer's duration to the moving average. Concurrent calls may
-// lose a sample, which does no harm.
+// notePage adds the duration of a small read (see call.page) to c.pageTime. Concurrent calls may lose a sample, which is
+// harmless.
 func (c *Client) notePage(took time.Duration) {
 	c.pageTime.Store((7*c.pageTime.Load() + int64(took)) / 8)
 }

@@ -120,7 +120,7 @@ var errSilent = errors.New("the server fell silent")
 func (c *Client) follow(ctx context.Context, to *endpoint, w *Watch, handle func(*Event) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	begun := time.Now() // before the server can begin to count
+	begun := time.Now() // before the request, so earlier than the server's start of the stream; see ageOf
 	limit := c.cfg.Timeout
 	if len(*c.known.Load()) > 1 && !c.ownTimeout {
 		limit = min(limit, w.Silence)

@@ -1,7 +1,7 @@
 package client
 
-// fieldList holds the fields of a subject until a caller needs them as [Fields], which take 400 bytes for one name.
-// It is nil only if the subject was not found. The cache shares it between calls, so it is never changed.
+// fieldList is a compact form of a subject's fields, used until a caller needs [Fields], a map that takes 400 bytes even for one
+// field. It is nil only if the subject was not found. The cache shares it between calls, so it is never changed.
 type fieldList []namedValue
 
 type namedValue struct {
@@ -25,7 +25,7 @@ func (l fieldList) unpack() Fields {
 	return fields
 }
 
-// get returns what unpack would have for name.
+// get returns the value of the named field, or the zero Value. If the name is repeated, the last value wins, as in unpack.
 func (l fieldList) get(name string) (value Value) {
 	for _, f := range l {
 		if f.name == name {

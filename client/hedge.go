@@ -16,7 +16,7 @@ type hedged struct {
 	call     call
 	nodes    ring
 	outcomes chan outcome
-	overdue  *time.Timer // fires when the latest attempt has had its share
+	overdue  *time.Timer // fires when the latest attempt has used up its share of the time
 	latest   *endpoint
 	busy     []*endpoint // nodes with a running attempt; each sends one outcome
 	attempts int

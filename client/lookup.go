@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	refreshEvery   = 10 * time.Second // how often a client in use looks its names up and rebalances
+	refreshEvery   = 10 * time.Second // how often a client in use repeats its DNS lookups and rebalances
 	staleAfter     = 30 * time.Second // after so long without a refresh, a call waits for the lookup
 	probeTimeout   = 2 * time.Second
 	connectTimeout = 1500 * time.Millisecond // for one address of a name while others are untried; TCP resends after 1 s
 	maxReroutes    = 16                      // limit for one call, because every DNS answer may contain new addresses
 
-	// A call waits until a lookup is lookupWait old, or shortLookupWait if it has other nodes to try.
+	// A call waits for a DNS lookup until that has run for lookupWait, or for shortLookupWait if the call has other nodes to try.
 	lookupWait      = time.Second
 	shortLookupWait = 50 * time.Millisecond
 )
@@ -44,8 +44,8 @@ func (c *Client) route(ctx context.Context, now time.Time) (ring, *endpoint) {
 	return nodes, first
 }
 
-// reroute looks the names up for a call whose attempts have brought no answer. It returns nodes
-// with the new addresses inserted after latest, so that they are asked next.
+// reroute repeats the DNS lookups for a call whose attempts have brought no answer. It returns nodes with any new addresses
+// inserted after latest, so that they are asked next.
 func (c *Client) reroute(ctx context.Context, nodes ring, latest *endpoint, attempts int) ring {
 	switch {
 	case attempts > maxReroutes:
@@ -59,7 +59,7 @@ func (c *Client) reroute(ctx context.Context, nodes ring, latest *endpoint, atte
 	return slices.Insert(slices.Clone(nodes), slices.Index(nodes, latest)+1, added...)
 }
 
-// rebalance moves the client to the ready node with the lowest rank.
+// rebalance makes new calls start at the ready node with the lowest rank, so that clients spread out again after a failover.
 func (c *Client) rebalance(ctx context.Context) {
 	c.lookUp(ctx, lookupWait)
 	for _, e := range slices.SortedFunc(slices.Values(*c.known.Load()), byRank) {
@@ -78,8 +78,8 @@ func (c *Client) rebalance(ctx context.Context) {
 
 func byRank(a, b *endpoint) int { return cmp.Compare(a.rank, b.rank) }
 
-// lookUp starts a lookup unless one runs, and waits until it has ended or is as old as limit.
-// It leaves the caller at least half of its time.
+// lookUp starts a DNS lookup unless one is running, and waits until it has ended or has run for limit. It waits for at most half
+// of the call's timeout, or of the time left in ctx.
 func (c *Client) lookUp(ctx context.Context, limit time.Duration) {
 	if !slices.ContainsFunc(*c.known.Load(), c.hasName) {
 		return
@@ -170,7 +170,7 @@ type task struct {
 	cancel context.CancelFunc
 }
 
-// start runs f unless a run is under way. It returns the end and the start of that run.
+// start runs f unless a run is under way. It returns a channel that is closed when the run ends, and the time when it began.
 func (t *task) start(f func(context.Context)) (done <-chan struct{}, begun time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

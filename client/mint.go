@@ -30,8 +30,8 @@ type MintOptions struct {
 	Level cloakroom.Level
 }
 
-// BrowserGrant is what a page needs to read or write people itself. Its JSON is the answer
-// of a renew endpoint. Package fmt and logs get a placeholder, because the grant is a credential.
+// BrowserGrant is what a web page needs to read or write people itself. Your endpoint that renews a page's grant can answer with
+// its JSON. Package fmt and logs get a placeholder, because the grant is a credential.
 type BrowserGrant struct {
 	Grant   string    `json:"grant"` // for the attribute cloak-grant; "" if nothing was minted
 	Expires time.Time `json:"expires,omitzero"`

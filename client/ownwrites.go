@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// rememberWrites is a node's read lease, and a margin for clocks that run at different rates.
+	// rememberWrites is how long a node may still serve the old value: its read lease, plus a margin for clock drift.
 	rememberWrites = 3500 * time.Millisecond
-	// maxWritten bounds each of the two maps of [ownWrites].
+	// maxWritten bounds the entries of ownWrites.newer, and so of ownWrites.older.
 	maxWritten = 10_000
 
 	indexHeader       = "Cloakroom-Index"
@@ -23,7 +23,7 @@ const (
 
 // pending represents writes that a node may not have applied before the time until.
 type pending struct {
-	index string // "": only a linearizable read sees them all
+	index string // the index that a read must wait for; "": none covers all the writes, so the read must be linearizable
 	until time.Time
 }
 
@@ -38,11 +38,11 @@ func (p pending) merge(other pending, now time.Time) pending {
 	return other
 }
 
-// ownWrites remembers this client's writes for one lease. DESIGN.md has the rules.
+// ownWrites remembers this client's writes for one read lease, so that its reads can wait for them. DESIGN.md has the rules.
 type ownWrites struct {
 	mu           sync.Mutex
 	newer, older map[cloakroom.Pseudonym]pending
-	rotate       time.Time // from this time on, every entry of older has expired
+	rotate       time.Time // when add may drop older, which has expired by then, and move newer there
 	all          pending   // covers all writes
 	overflow     pending   // covers the writes that did not fit into newer
 }
@@ -64,7 +64,7 @@ func (w *ownWrites) add(id cloakroom.Pseudonym, index string) {
 	}
 }
 
-// needed reports whether the call must wait for a write, and returns the index that covers it, if one does.
+// needed reports whether the call must see a recent write. index is the one to wait for, or "" if the read must be linearizable.
 func (w *ownWrites) needed(call *call) (index string, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -89,7 +89,7 @@ func (c *Client) seeOwnWrites(ctx context.Context, call *call) (*reply, error) {
 	}
 	if after := call.headerValue(indexHeader); index != "" && (after == "" || after == index) {
 		answer, err := c.dispatch(ctx, call.with(indexHeader, index))
-		// A cluster that has replaced ours does not know the index.
+		// If the node refuses the index, as after the cluster was replaced, fall back to a linearizable read.
 		if p, ok := errors.AsType[*Problem](err); !ok || !strings.Contains(p.Detail, indexHeader) {
 			return answer, err
 		}

@@ -10,8 +10,8 @@ import (
 	"cloakroom"
 )
 
-// unsupportedFor is how long the client remembers that a node refused a member of the request.
-// The node may have been upgraded by then.
+// unsupportedFor is how long the client remembers that a node refused "partial" or "partial_budget" in a resolve. After that it
+// tries them again, because the node may have been upgraded.
 const unsupportedFor = time.Minute
 
 // resolveRequest is the body of a resolve.
@@ -25,7 +25,7 @@ type resolveRequest struct {
 	PartialBudget bool `json:"partial_budget,omitempty"`
 }
 
-// encode writes the ids itself, because they need no escapes.
+// encode returns the JSON body. It writes the ids without encoding/json, because they need no escapes.
 func (r *resolveRequest) encode() []byte {
 	rest, _ := json.Marshal(r) // cannot fail
 	body := make([]byte, 0, len(`{"ids":[]`)+len(r.ids)*(cloakroom.PseudonymTextLen+len(`"",`))+len(rest))

@@ -27,7 +27,7 @@ type Receipt struct {
 	Compromised bool `json:"-"`
 }
 
-// receiptContexts maps each statement to the prefix of its signed message.
+// receiptContexts maps each kind of statement in a receipt to the prefix of the message that is signed for it.
 var receiptContexts = map[string]string{
 	"no longer served":                   "cloakroom/v1/erasure-receipt\x00",
 	"fields no longer served":            "cloakroom/v1/fields-receipt\x00",

@@ -43,11 +43,11 @@ func (c *Client) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q Query
 	return result, nil
 }
 
-// resolve returns the fields of each of the distinct ids, or nil for an id that it adds to a list of result.
-// It leaves result.Subjects to the caller. Even with an error, it returns the people found so far.
+// resolve returns the fields of each id; ids must be distinct. An id that is missing, unavailable or over budget gets nil, and is
+// added to that list of result. It leaves result.Subjects to the caller. Even with an error, it returns the people found so far.
 func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved) ([]fieldList, error) {
 	people := make([]fieldList, len(ids))
-	defer c.openLists(ids, people, q.SealContext) // last, so the cache holds only ciphertext
+	defer c.openLists(ids, people, q.SealContext) // decrypts sealed values last, so the cache holds only their ciphertext
 	actor, err := c.actor(ctx)
 	if err != nil {
 		return people, fmt.Errorf("resolve: %w", err)
@@ -60,9 +60,9 @@ func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Quer
 		cache = nil
 	}
 	var unavailable error
-	at := 0 // wanted has the order of ids
+	at := 0 // position in ids; wanted is a subsequence of ids, so the search only moves forward
 	for part := range slices.Chunk(wanted, cloakroom.MaxResolveIDs) {
-		begun := time.Now() // before the server can read anything
+		begun := time.Now() // taken before the request, so the cached answer is no older than this
 		switch found, err := c.resolvePart(ctx, part, q, result); {
 		case err == nil:
 			if cache != nil {

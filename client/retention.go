@@ -37,7 +37,7 @@ type FieldPreview struct {
 	From      time.Time `json:"from"`      // when the retention begins to apply to stored values
 	Stored    int       `json:"stored"`    // values that have not expired
 	Shortened int       `json:"shortened"` // those of them that would expire earlier
-	Hidden    int       `json:"hidden"`    // those of the shortened that would expire at From
+	Hidden    int       `json:"hidden"`    // those of Shortened that would expire immediately at From
 }
 
 // PreviewSchema checks a document as [Client.SetSchema] does, and counts the stored

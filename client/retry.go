@@ -99,8 +99,8 @@ func moreTelling(earlier, later error) error {
 
 var errNoConnection = errors.New("no connection in time")
 
-// sendIfConnected is send, but gives up if the node accepts no connection within limit. unsent means
-// that there was no connection, perhaps because of the TLS handshake, so any call can go elsewhere.
+// sendIfConnected makes one attempt, but gives up if the node accepts no connection within limit. unsent means that no connection
+// came about, perhaps because the TLS handshake failed, so even a call that is unsafe to repeat can try another node.
 func (c *Client) sendIfConnected(ctx context.Context, to *endpoint, call *call, limit time.Duration) (answer *reply, unsent bool, err error) {
 	var dialing, connected atomic.Bool // a transport that reports neither is never interrupted
 	attempt, cancel := context.WithCancelCause(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{

@@ -18,7 +18,7 @@ import (
 // masked is what a node answers for a sealed value under a masked grant.
 const masked = "***"
 
-// SealedField says how the client seals one field. The zero value only opens.
+// SealedField says how the client seals one field. With the zero value, the client can decrypt the field but not write it.
 type SealedField struct {
 	// Readers are the public keys for which a value is sealed, at most [sealed.MaxReaders].
 	Readers []*sealed.PublicKey
@@ -26,7 +26,7 @@ type SealedField struct {
 	Label string
 }
 
-// ErrNoContext means that a login has a sealed value, but no [Subject.SealContext].
+// ErrNoContext means that a write by source, such as [Client.FindOrCreate], has a sealed value but no [Subject.SealContext].
 var ErrNoContext = fmt.Errorf("a login needs a context for sealed values, because its pseudonym is not known yet: %w", cloakroom.ErrMalformed)
 
 // checkSealed returns the faults of the members Sealed and PrivateKeys.
@@ -61,8 +61,8 @@ func (c *Client) toSeal(fields Fields) (names []string) {
 	return names
 }
 
-// seal returns fields with the configured ones sealed. It never changes the caller's map. Without a
-// context it uses id, which is zero for a login.
+// seal returns fields with those in [Config.Sealed] encrypted, and never changes the caller's map. It binds the values to
+// context, or if that is empty to id. id is zero for a write by source, whose pseudonym is not known yet.
 func (c *Client) seal(fields Fields, id cloakroom.Pseudonym, context string) (Fields, error) {
 	names := c.toSeal(fields)
 	if len(names) == 0 {
@@ -117,7 +117,7 @@ func (c *Client) depositSealed(ctx context.Context, verb string, s Subject) (Dep
 	}
 	s.ID = idForKey(s.IdempotencyKey)
 	done, err := c.put(ctx, verb, s, true)
-	if errors.Is(err, cloakroom.ErrIdempotency) || errors.Is(err, cloakroom.ErrVersion) { // an earlier call has stored other bytes
+	if errors.Is(err, cloakroom.ErrIdempotency) || errors.Is(err, cloakroom.ErrVersion) { // an earlier call created the person
 		c.writes.add(s.ID, "")
 		return Deposited{ID: s.ID}, nil
 	}
@@ -171,7 +171,7 @@ func (c *Client) openFields(id cloakroom.Pseudonym, fields Fields, contextOf fun
 	}
 }
 
-// openAll is openFields for a page of people.
+// openAll decrypts the sealed values of all subjects in place; see openFields.
 func (c *Client) openAll(subjects map[cloakroom.Pseudonym]Fields, contextOf func(cloakroom.Pseudonym) string) {
 	if len(c.cfg.Sealed) == 0 {
 		return

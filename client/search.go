@@ -109,7 +109,7 @@ func (c *Client) Search(ctx context.Context, s Search) (*Hits, error) {
 	return hits, nil
 }
 
-// searched returns the member "field" of a search.
+// searched returns the value of "field" in the request's JSON: s.Field, or the list s.In. It refuses sealed fields.
 func (c *Client) searched(s Search) (field any, err error) {
 	if len(s.In) == 0 {
 		return s.Field, c.refuseQuery(s.Field)

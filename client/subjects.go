@@ -30,11 +30,11 @@ type Subject struct {
 	// IdempotencyKey makes a repeated [Client.Deposit] or [Client.Put] have no further effect.
 	// Deposit generates a random key if it is "". A batch ignores it.
 	//
-	// A sealed value has other bytes in every call. A repeated Put or Change with one therefore
-	// gets [cloakroom.ErrIdempotency], and the first write stays.
+	// Sealing is randomised, so each call sends different bytes for the same value. A repeated Put or Change with a sealed value
+	// therefore gets [cloakroom.ErrIdempotency], and the first write stays.
 	IdempotencyKey string
-	// SealContext binds sealed values to the person, instead of the pseudonym. Readers need the
-	// same text. A login with a sealed value must have one.
+	// SealContext is a text that sealed values are bound to, in place of the pseudonym. Readers need the same text to decrypt
+	// them. A write by source, such as [Client.FindOrCreate], needs one if it has a sealed value.
 	SealContext string
 }
 

@@ -21,7 +21,7 @@ import (
 type Value struct {
 	_     [0]func() // == would compare the pointer, so it must not compile
 	text  string
-	other *otherValue // nil for text; the pointer takes a third off the memory of Fields
+	other *otherValue // nil for text; as a pointer, it makes a Fields map a third smaller
 }
 
 // otherValue is a value that is not text.

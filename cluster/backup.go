@@ -27,8 +27,8 @@ func (c *Cluster) OpenSnapshot(ctx context.Context, g directory.GroupID) (*Snaps
 	return c.replicas.Transfers.Open(ctx, g)
 }
 
-// Activity returns the activity of this node's replicas, by [directory.GroupID]. A group without a current
-// replica here counts as changed after every index.
+// Activity returns, by [directory.GroupID], the log index that this node's replica has applied and that of its last change. For a
+// group without a current replica here, Changed is the largest index, so every backup seems to lack a change.
 func (c *Cluster) Activity() []state.Activity {
 	all := make([]state.Activity, 1+len(c.Directory().Shards))
 	c.groups.MembersMu.RLock()
@@ -72,7 +72,8 @@ func (c *Cluster) Erasure(shard cloakroom.ShardID, subject cloakroom.Token) (dir
 
 // Erasures yields the rows of the ledger, with every erasure that was confirmed before the call.
 func (c *Cluster) Erasures(ctx context.Context) (iter.Seq[directory.Erasure], error) {
-	// Ledger rows do not raise the epoch. Taking a subkey number does, so Order waits until the local replica has caught up.
+	// New ledger rows do not raise the view's epoch, so there is no epoch to wait for. NextSealing does raise it, and Order waits
+	// for that epoch. The local replica then has every earlier row too.
 	if err := c.Order(ctx, &directory.Command{NextSealing: &directory.NextSealing{}}); err != nil {
 		return nil, err
 	}

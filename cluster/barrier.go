@@ -29,8 +29,8 @@ type barrier struct {
 type leaseKind interface {
 	// position returns the last position that m has applied.
 	position(m *groups.Member) uint64
-	// holders returns the lease holders that may still answer from a state older than at, as far
-	// as the leader m knows. Other holders, which cannot be polled, may exist until the uptime rest.
+	// holders returns, as ask, the lease holders that may still answer from a state older than the position at, as far as the
+	// leader m knows. Holders that cannot be polled may exist too; their leases have expired by the uptime rest.
 	holders(ctx context.Context, m *groups.Member, term, at uint64) (ask []lease.Grant, rest time.Duration, err error)
 	// pollHolder reports whether a holder confirms, before ctx ends, that it has applied at.
 	pollHolder(ctx context.Context, g *groups.Group, who *lease.Grant, at uint64) bool
@@ -137,7 +137,7 @@ func (b *barrier) awaitHolder(ctx context.Context, g *groups.Group, m *groups.Me
 			continue
 		}
 		err := b.local.Sleep(ctx, nil, min(left, pollRetryDelay))
-		l.endPoll(upTo, false) // after the sleep, or the other barriers would poll without a pause
+		l.endPoll(upTo, false) // only after the sleep: it wakes the other barriers, which would poll at once
 		if err != nil {
 			return err
 		}

@@ -74,8 +74,8 @@ func (rl *readLeases) holders(_ context.Context, m *groups.Member, term, positio
 	poll := all[:0]
 	for _, who := range all {
 		switch {
-		case who.Replica == m.Self.ID: // the leader applied position before it read its table
-		case who.Node == rl.local.Name: // an earlier replica of this node
+		case who.Replica == m.Self.ID: // the leader itself, which has applied position (see runAsLeader)
+		case who.Node == rl.local.Name: // an earlier replica on this node: it is not polled, so wait out its lease
 			waitUntil = max(waitUntil, who.Expires)
 		default:
 			poll = append(poll, who)

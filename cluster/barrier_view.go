@@ -54,15 +54,14 @@ func (vl *viewLeases) holders(ctx context.Context, m *groups.Member, term, epoch
 	return m.Granted.Before(epoch, now, poll), waitUntil, nil
 }
 
-// inheritedLeases covers the leases that earlier leaders granted. They are not in this leader's
-// table, and expire by priorExpiry. Only registered incarnations get leases. Those that are still
-// registered are returned, to be polled. One that has ended got no lease after this node saw it
-// end, so the leases of all ended incarnations expire by WaitUntil.
+// inheritedLeases accounts for the view leases that earlier leaders granted. They are not in this leader's table, and expire by
+// priorExpiry. Only registered incarnations get leases. Those that are still registered are returned, to be polled. One that has
+// ended got no lease after this node saw it end, so the leases of all ended incarnations expire by waitUntil.
 func (vl *viewLeases) inheritedLeases(priorExpiry, now time.Duration) (incarnations []lease.Grant, waitUntil time.Duration) {
 	if priorExpiry <= now {
 		return nil, 0
 	}
-	nodes := vl.local.Directory().Nodes // read before LastEnd, so that one of the two covers an incarnation that ends now
+	nodes := vl.local.Directory().Nodes // read before LastEnd, so an incarnation that ends now is in nodes or in LastEnd
 	for i := range nodes {
 		if n := &nodes[i]; n.Active() {
 			incarnations = append(incarnations, lease.Grant{Replica: n.Incarnation, Node: n.Name, Expires: priorExpiry})

@@ -35,8 +35,8 @@ func (c *Cluster) Keepers(shard cloakroom.ShardID, subject cloakroom.Token) (int
 	return len(m.DirState.Keepers(&e)), nil
 }
 
-// ErasedWithLinks reports whether the ledger has a subject's erasure from cluster level 1 or later. The
-// tombstones of such an erasure link all pseudonyms of the person.
+// ErasedWithLinks reports whether the ledger has a subject's erasure from cluster level 1 or later, which it tells by the
+// recorded version. The tombstones of such an erasure link all pseudonyms of the person.
 func (c *Cluster) ErasedWithLinks(shard cloakroom.ShardID, subject cloakroom.Token) bool {
 	m := c.groups.Dir.Member()
 	if m == nil {

@@ -347,8 +347,8 @@ func (c *Cluster) stopShards(shards []*groups.Shard) {
 // portDrainTimeout limits how long a closing node keeps answering RPCs that are in flight.
 const portDrainTimeout = time.Second
 
-// drainPort sends other nodes elsewhere, and answers the RPCs in flight. A caller that lost
-// its connection before the answer would have to report an unknown outcome.
+// drainPort tells other nodes to send no more RPCs here, and answers those in flight. A caller that lost its connection before
+// the answer would have to report an unknown outcome.
 func (c *Cluster) drainPort() {
 	ctx, cancel := context.WithTimeout(context.Background(), portDrainTimeout)
 	defer cancel()

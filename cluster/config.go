@@ -48,7 +48,7 @@ type AnonymousCaller = peer.AnonymousCaller
 // AnonymousClient is a request to a cluster from a caller without a certificate.
 type AnonymousClient = peer.AnonymousClient
 
-// Origin returns a key that is the same for all connections from one host.
+// Origin returns a map key that is the same for all connections from one host.
 func Origin(addr net.Addr) string { return peer.Origin(addr) }
 
 // ErrPin means that the node that answered an [AnonymousClient] belongs to another cluster.

@@ -92,7 +92,7 @@ func (c *Cluster) AuditHeads() []directory.AuditHead {
 	return nil
 }
 
-// orderIfMajority is Order for an operator's command about a node.
+// orderIfMajority applies an operator's command, but fails at once if the directory has no majority. what prefixes the error.
 func (c *Cluster) orderIfMajority(ctx context.Context, what string, cmd *directory.Command) error {
 	err := c.checkMajority()
 	if err == nil {

@@ -24,7 +24,7 @@ type Server struct {
 
 	mu       sync.Mutex
 	subjects map[cloakroom.Pseudonym]*Subject
-	replays  map[string]replay // :: Idempotency-Key → first answer
+	replays  map[string]replay // first answers, by Idempotency-Key
 	sources  map[source]cloakroom.Pseudonym
 	requests []Request
 	limit    int

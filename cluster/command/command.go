@@ -45,10 +45,10 @@ const (
 	// Bind is a put that also adds links to the subject: handles of its sources, and aliases.
 	// The tokens of the links must be free.
 	Bind Kind = 7
-	// Slice is reserved for parts of a budget.
+	// Slice is unused. Its number is reserved for slices, the parts of a budget that a node may spend.
 	Slice Kind = 8
-	// Level tells the shard the schema epoch, so that nodes with an older schema notice the new one.
-	// A Value other than 0 raises the shard to that cluster level, which needs level 2.
+	// Level tells the shard the schema epoch, so that nodes with an older schema notice the new one. A Value other than 0 also
+	// raises the shard's cluster level to Value; that use exists since cluster level 2.
 	Level Kind = 9
 	// Time moves the shard's clock forward to Value, in unix milliseconds.
 	Time Kind = 10
@@ -67,12 +67,12 @@ const (
 	// Rewrap replaces encrypted records by encryptions under a newer key epoch; see [AppendRewrap].
 	// It names no subject, changes no version and notifies no watcher. Since cluster level 2.
 	Rewrap Kind = 16
-	// RaiseEpoch makes Value the lowest key epoch of the shard, which then refuses older records. It
-	// answers [OldEpoch] while the shard holds one. Since cluster level 2.
+	// RaiseEpoch makes Value the lowest key epoch of the shard, which then refuses records encrypted under older epochs. It
+	// answers [OldEpoch] while the shard still holds such a record. Since cluster level 2.
 	RaiseEpoch Kind = 17
-	// Release gives a subject a new version, and frees what another subject wants to have: it removes the listed
-	// fields, and with the Value [ReleaseHandles] all handles. An Expiry extends the subject's life, even if that
-	// has ended. Since cluster level 4.
+	// Release gives a subject a new version, and frees its unique values or sources so that another subject can take them: it
+	// removes the listed fields, and with the Value [ReleaseHandles] all handles. An Expiry postpones the subject's expiry, even
+	// if that has passed. Since cluster level 4.
 	Release Kind = 18
 
 	lastKind = Release
@@ -114,9 +114,9 @@ const (
 	// LaterExpiry makes a put or bind keep the subject's expiry if that is later than the command's.
 	// A write of only some fields must not shorten the retention of the others.
 	LaterExpiry Flags = 1 << 6
-	// LinkTombstones makes the tombstones of an erase refer to each other: the subject's lists the aliases,
-	// and each alias's lists the subject. A repeated erase by any pseudonym then finds all of them
-	// for the ledger. Since cluster level 1.
+	// LinkTombstones makes the tombstones of an erase refer to each other: the subject's tombstone lists the aliases, and each
+	// alias's lists the subject. A repeated erase by any pseudonym then finds all the person's pseudonyms, and can enter them in
+	// the ledger. Since cluster level 1.
 	LinkTombstones Flags = 1 << 7
 )
 
@@ -127,7 +127,7 @@ const NewVersion = 1
 // ReleaseHandles is the Value of a [Release] that removes the handles.
 const ReleaseHandles = 1
 
-// KeyTag is the keyed PRF of principal and Idempotency-Key. It is zero for a write without a key.
+// KeyTag identifies a request's Idempotency-Key: a keyed hash of the principal and that header. It is zero without the header.
 type KeyTag [8]byte
 
 // Command is one request to a shard. Two commands with the same meaning have the same encoding,
@@ -153,8 +153,8 @@ type Command struct {
 	// if it refuses the command. Since cluster level 2.
 	Reserved []Reservation
 
-	// Provisional says that the subject is provisional, or that a put creates it so. A reseal then claims it, and
-	// an expire of fields takes unique values from it. Since cluster level 3.
+	// Provisional says that the subject is provisional (not claimed yet), or that a put creates it so. With this flag, a [Reseal]
+	// claims the subject, and an [Expire] of fields takes unique values away from it. Since cluster level 3.
 	Provisional bool
 }
 

@@ -11,16 +11,15 @@ import (
 type LinkKind uint8
 
 const (
-	// Handle is a link from a source. Its token holds the encrypted pseudonym of the subject
-	// ([DecodeHandle]).
+	// Handle is a link from a source. The record under its token is the subject's encrypted pseudonym ([DecodeHandle]).
 	Handle LinkKind = 1
 	// Alias is a link from the subject's pseudonym in another domain. Its token holds a
 	// [SubjectRecord] with Alias set.
 	Alias LinkKind = 2
 )
 
-// Link is a token that a [Bind] ties to its subject. The shard removes the link's record together
-// with the subject.
+// Link is a further record token that leads to a subject: the handle of a source, or an alias. A [Bind] adds it, and the shard
+// removes the link's record together with the subject.
 type Link struct {
 	Kind   LinkKind
 	Domain cloakroom.Domain // domain of an alias; zero for a handle

@@ -38,7 +38,7 @@ const (
 	Unsupported Code = 13
 	// Done: a command that has no more specific code succeeded.
 	Done Code = 14
-	// Bound: a token that a bind would link is taken; nothing changed.
+	// Bound: the record token of a link or forward is already in use; nothing changed.
 	Bound Code = 15
 	// Aliased: the token belongs to an alias; address the subject itself instead.
 	Aliased Code = 16
@@ -50,9 +50,9 @@ const (
 	Unreserved Code = 19
 	// OldEpoch: a record is encrypted under a key epoch that is too old; nothing changed. Since cluster level 2.
 	OldEpoch Code = 20
-	// Claimed: the command is for a provisional subject, but the subject is not; nothing changed. Since cluster level 3.
+	// Claimed: the command has Provisional set, but the subject is not provisional; nothing changed. Since cluster level 3.
 	Claimed Code = 21
-	// Unclaimed: the subject is provisional, but the command is not for one; nothing changed. Since cluster level 3.
+	// Unclaimed: the subject is provisional, but the command lacks Provisional; nothing changed. Since cluster level 3.
 	Unclaimed Code = 22
 )
 
@@ -104,7 +104,7 @@ func (r Result) Err(kind Kind) error {
 		return cloakroom.ErrIdempotency
 	case Exists:
 		return cloakroom.ErrConflict
-	case Bound, Aliased, TooManyLinks, Unreserved: // the proposer looks at the code
+	case Bound, Aliased, TooManyLinks, Unreserved: // a proposer that must tell these apart reads r.Code
 		return fmt.Errorf("%s: %w", r.Code, cloakroom.ErrConflict)
 	case Held:
 		return cloakroom.ErrHeld

@@ -34,8 +34,8 @@ func EpochOf(record []byte) cloakroom.Epoch {
 // The field's token may also be that of a handle, a forward or an alias.
 func AppendRewrap(dst, old []byte) []byte { return append(dst, old[len(old)-TagBytes:]...) }
 
-// Encrypted returns the encrypted record within the bytes that are stored under the token of a handle,
-// a forward or an alias. It is always their end. For a subject or a tombstone the result is nil.
+// Encrypted returns the encrypted record within the bytes that are stored under the token of a handle, a forward or an alias. The
+// record is always a suffix of stored. For a subject or a tombstone the result is nil.
 func Encrypted(stored []byte) []byte {
 	switch {
 	case IsHandle(stored):

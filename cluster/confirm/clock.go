@@ -26,8 +26,8 @@ type reading struct {
 	remote time.Time
 }
 
-// newReading returns the reading for an answer that was requested at sent and received at got. It adds
-// at most a second for the return trip: shard time may lag, but an overshoot is slow to undo.
+// newReading returns the reading for an answer that was requested at sent and received at got. It adds half the round trip to the
+// remote time, but at most a second: a shard time that lags is acceptable, but one that runs ahead is slow to undo.
 func newReading(sent, got time.Time, answer *Answer) reading {
 	return reading{got, answer.Now.Add(min(got.Sub(sent)/2, time.Second)).Round(0)}
 }

@@ -128,7 +128,7 @@ func (r *Rounds) Close() {
 
 // caller is one call of Confirm.
 type caller struct {
-	starts []*group // scratch of the call
+	starts []*group // the groups whose rounds this call must start; kept to reuse the memory
 
 	// Guarded by Rounds.mu.
 	ok        []bool
@@ -141,8 +141,8 @@ type caller struct {
 // above want[i].Term anywhere. ok must be as long as want. Confirm returns when a round that began after
 // the call has ended for each group, or when ctx ends. A group without an answer by then gets a no.
 //
-// A no proves nothing: the quorum may be unreachable, or the term may be over. It can come
-// immediately, but for a group whose voters are unreachable at most every 20 ms.
+// A false in ok proves nothing: the quorum may be unreachable, or the term may be over. It can come immediately, but a group
+// whose voters are unreachable fails at most one round every 20 ms.
 func (r *Rounds) Confirm(ctx context.Context, want []Want, ok []bool) {
 	ok = ok[:len(want)]
 	clear(ok)

@@ -108,7 +108,7 @@ func (r *Rounds) prepareCall(p *peer) bool {
 func (r *Rounds) ask(p *peer) (Answer, reading, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Timeout)
 	defer cancel()
-	sent := p.lastCall // just now
+	sent := p.lastCall // prepareCall has just set it
 	answer, err := r.cfg.Ask(ctx, p.node, p.questions)
 	got := r.cfg.Now()
 	if err != nil || len(answer.Yes) != len(p.questions) {

@@ -7,7 +7,7 @@ type state uint8
 
 const (
 	idle     state = iota // no round is running, and no caller waits
-	starting              // the round belongs to the goroutine that starts it
+	starting              // one goroutine is reading the group's term and voters, without the lock
 	asking                // voters are being asked
 )
 
@@ -106,8 +106,8 @@ func (r *Rounds) voteLocally(g *group) {
 	}
 }
 
-// startLater starts rounds in a new goroutine. Otherwise rounds that need no peer could keep one
-// caller working for others indefinitely. The caller holds mu.
+// startLater starts rounds in a new goroutine. A round that needs no other node ends at once and begins the next, so one caller
+// of Confirm could otherwise run rounds for later callers indefinitely. The caller holds mu.
 func (r *Rounds) startLater(groups []*group) {
 	r.running.Go(func() { r.start(groups) }) // after Close, these rounds answer no and no more begin
 }

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// MaxApprovals bounds the approvals of a cluster, given or not.
+	// MaxApprovals bounds the approvals of a cluster, both those that are only requested and those already given.
 	MaxApprovals = 256
 	// MaxApprovalsEach bounds the approvals that one principal has requested.
 	MaxApprovalsEach = 32
@@ -134,8 +134,8 @@ func (v *View) dropApprovals(match func(*Approval) bool) bool {
 	return len(v.Approvals) < before
 }
 
-// consumeApproval removes the given approvals of an action, and reports whether the action may
-// proceed. The node that proposes the action has already checked the requester and the time.
+// consumeApproval removes the approvals that a second person has given for an action, and reports whether there was one or none
+// is needed. The node that proposes the action has already checked the requester and the time.
 func (v *View) consumeApproval(kind string, content Digest) bool {
 	return v.Settings.SinglePerson ||
 		v.dropApprovals(func(a *Approval) bool { return a.Kind == kind && a.Content == content && a.ApprovedBy != "" })

@@ -90,26 +90,26 @@ func (m *Machine) RestoreAlone(s *Survivor, known int64) error {
 		known = min(known, next.Restore.Known)
 	}
 	next.Lineage.Left, next.Restore = nil, &Restore{At: s.At, Known: known}
-	next.Keys.restart(next.Epoch) // the restored shards may predate a rewrap that this directory records as finished
+	next.Keys.restart(next.Epoch) // the restored shards may hold records from before the last key rotation
 	next.BackupStores = slices.Clone(next.BackupStores)
-	for i := range next.BackupStores { // the maximum age will never delete the backups from before a restore
+	for i := range next.BackupStores { // the maximum age never deletes backups from before a restore
 		next.BackupStores[i].Unbounded, next.BackupStores[i].EverySec = true, 0
 	}
 	m.publish(next)
 	return nil
 }
 
-// RestoredGeneration returns the lowest generation for the shards of a restore at a time in Unix
-// milliseconds. It counts the seconds since 2026. The original cluster, and other restores of the same
-// backup, would all use the backup's next generation, and their cursors and indexes would be misread.
+// RestoredGeneration returns the lowest generation for the shards of a restore at a time in Unix milliseconds: the seconds since
+// the start of 2026. The backup's generation plus one would not do. The original cluster and other restores of the same backup
+// could use it too, and a cursor or index from one of them would be taken for a position in another.
 func RestoredGeneration(at int64) uint32 {
 	const start = 1_767_225_600
 	return uint32(min(max(at/1000-start, 0), math.MaxInt32))
 }
 
-// MergeLedger adds the erasures that only other knows, which is the state of an earlier lineage. The
-// indexes of two lineages cannot be compared, so the erasure of a field applies to every older
-// generation. Like RestoreAlone it is not a command. Call it after the shards have their new generations.
+// MergeLedger adds the erasures that only other has. other is the state of an earlier lineage. Log indexes of two lineages cannot
+// be compared, so the erasure of a field is recorded at the start of the shard's new generation, where it applies to all older
+// ones. Like RestoreAlone it is not a command. Call it after the shards have their new generations.
 func (m *Machine) MergeLedger(other *Machine) error {
 	view := m.Load()
 	for e := range other.Erasures() {

@@ -16,8 +16,8 @@ const (
 // account records how much of its budgets one principal or actor has used.
 type account struct {
 	windows []*window            // one for each budget, the longest last; never empty
-	slices  map[string]slice     // slices by holder
-	counts  map[string]nodeCount // counts by holder and windows; from cluster level 2 on
+	slices  map[string]slice     // keyed by [Claim.Holder], the incarnation of a node
+	counts  map[string]nodeCount // keyed by holder and window lengths; from cluster level 2 on
 }
 
 // slice is a part of a budget that is reserved for one node, which may serve that many people before it reports them
@@ -78,7 +78,7 @@ func (a *account) decide(budgets []Budget, want Persons, keep int, now int64) Al
 	return answer
 }
 
-// wait returns the milliseconds until w has freed the capacity that it lacks for want.
+// wait returns the milliseconds until w has room for the people in want. lacking is how many of them do not fit now.
 func (a *account) wait(w *window, want Persons, lacking int, now int64) int64 {
 	freed := make(map[int64]int) // time → capacity that becomes free then
 	for until, people := range w.counts {
@@ -86,13 +86,13 @@ func (a *account) wait(w *window, want Persons, lacking int, now int64) int64 {
 	}
 	for _, person := range want {
 		if until, known := w.last[person]; known {
-			freed[until+w.length]-- // the request needs this capacity again
+			freed[until+w.length]-- // this person is in want, so their expiry frees nothing for the request
 		}
 	}
 	for _, s := range a.slices {
 		end := s.Until + w.length
 		if back := s.Until + ReportEvery.Milliseconds(); s.Seq > 0 && back > now {
-			end = min(end, back) // a running node returns what it has not spent
+			end = min(end, back) // a running node gives its unspent slice back with its next report
 		}
 		if end > now {
 			freed[end] += s.People

@@ -46,7 +46,7 @@ func (s *Spending) PredictActor(principal, actor string, budgets []Budget, want 
 	return s.admitActor(principal, budgets)
 }
 
-// find returns an account, or nil. Of a packed one it returns a copy, without the people who have expired.
+// find returns an account, or nil. For a packed account it returns an unpacked copy, without the people who no longer count.
 func (s *Spending) find(name string) *account {
 	principal, actor, _ := strings.Cut(name, "/")
 	if t := s.packed[principal]; t != nil && t.accounts[actor].words != nil {
@@ -68,7 +68,8 @@ func (s *Spending) admitActor(principal string, budgets []Budget) Allowance {
 	return Allowance{Full: true, Over: longest, Wait: longest.Window().Milliseconds() / windowSteps}
 }
 
-// chargeActor grants all people of a claim or none. Repeating a claim changes nothing.
+// chargeActor charges all people in c.Want to the actor's budgets, or none. The node may show them for term milliseconds.
+// Repeating a claim changes nothing.
 func (s *Spending) chargeActor(v *View, p *Principal, c ActorWant, term int64) Allowance {
 	budgets, name, now := p.Grant.ActorBudgets, ActorAccount(p.Name, c.Actor), s.clock.Now
 	if len(budgets) == 0 {
@@ -80,7 +81,7 @@ func (s *Spending) chargeActor(v *View, p *Principal, c ActorWant, term int64) A
 	if s.packed[p.Name] == nil && v.Settings.Level >= 3 {
 		s.packed[p.Name] = &packedActors{accounts: map[string]packedAccount{}}
 	}
-	packed, use := s.packed[p.Name], s.actors[p.Name] // below, use leaves out this actor
+	packed, use := s.packed[p.Name], s.actors[p.Name] // this actor is taken out of use, and added back at the end unless packed
 	if old := s.accounts[name]; old != nil {
 		use = actorUse{use.accounts - 1, use.hashes - old.hashes()}
 	} else if old := s.find(name); old != nil {

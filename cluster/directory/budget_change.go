@@ -13,7 +13,7 @@ const KindBudget = "budget"
 type SetBudgets struct {
 	Name    string   `json:"name"`
 	Budgets []Budget `json:"budgets,omitempty"`
-	Unblock bool     `json:"unblock,omitempty"` // lifts the block that a recovery has put on the budgets
+	Unblock bool     `json:"unblock,omitempty"` // ends the refusals that follow a recovery; see Spending.exhaust
 	By      string   `json:"by"`
 }
 

@@ -14,7 +14,7 @@ import (
 const (
 	// MaxSlice bounds how many people a node may show before it reports them.
 	MaxSlice = 8192
-	// MaxTerm bounds how long a node may act on one claim.
+	// MaxTerm bounds [Claim.For]: how long a node may show people on the strength of one claim. It is no Raft term.
 	MaxTerm = time.Minute
 	// ReportEvery is how often nodes report what they have spent, and return old slices.
 	ReportEvery = 5 * time.Second
@@ -38,7 +38,7 @@ type Claim struct {
 	Counts []Count `json:"counts,omitempty"` // one for each budget
 	Need   int     `json:"need,omitempty"`   // with Counts, the fewest further people that the node asks to show
 
-	// Actor is a keyed hash. The claim then charges Want to the budgets of that actor, who has no slices.
+	// Actor is the keyed hash of an actor. If set, the claim charges Want to that actor's budgets, and gets no slice.
 	Actor  string      `json:"actor_hash,omitempty"`
 	Actors []ActorWant `json:"actors,omitempty"` // replaces Actor and Want in a claim for several actors
 
@@ -59,14 +59,14 @@ type ActorWant struct {
 
 // Allowance answers a [Claim]. It travels as JSON in the detail of the result.
 type Allowance struct {
-	Slice  int         `json:"slice,omitempty"`   // replaces Keep, if people were wanted
+	Slice  int         `json:"slice,omitempty"`   // the node's new slice, in place of Claim.Keep, if people were wanted
 	Wait   int64       `json:"wait_ms,omitempty"` // above 0: refused, and the people may fit after this time
 	Over   Budget      `json:"over,omitzero"`     // the budget that refused
 	Room   int         `json:"room,omitempty"`    // how many new people would fit Over
 	Actors []Allowance `json:"actors,omitempty"`  // one for each of the claim's Actors
 
 	Refused bool `json:"refused,omitempty"` // a node that sent Counts gets no lease
-	Full    bool `json:"full,omitempty"`    // the actor is new, and the principal has too many
+	Full    bool `json:"full,omitempty"`    // refused: the actor is new, and the principal has too many actors
 }
 
 // Allowance returns the answer to a claim.

@@ -12,11 +12,11 @@ const (
 	LargeBudget = 1 << 20
 	// MaxSpare bounds how many further people a node may count before it reports them.
 	MaxSpare = 1 << 18
-	// CountSteps bounds the steps of a [Count]: a window, the current step, and one for rounding.
+	// CountSteps bounds the length of [Count.ByAge]: the 60 steps of a window, the current step, and one for rounding.
 	CountSteps = windowSteps + 2
-	// hashedReserve is the part of a large budget that is kept free for claims that list people by hash.
-	// Each counting node counts a person separately, so a caller that reads the same few people at many
-	// nodes needs such claims.
+	// hashedReserve is the part of a large budget that is kept free for claims that list people by hash. Nodes that only send
+	// counts each count a person again, so a caller that reads the same few people at many nodes could use up the budget. Claims
+	// by hash count each person once.
 	hashedReserve = LargeBudget / 2
 )
 
@@ -74,7 +74,7 @@ func (n *nodeCount) expiries(w *window) iter.Seq2[int64, int] {
 	return func(yield func(int64, int) bool) {
 		c := n.countFor(w)
 		for age, people := range c.ByAge {
-			lastRead := n.At + 2 - int64(max(age-1, 0))*c.Seconds*1000/windowSteps // the clock has whole milliseconds
+			lastRead := n.At + 2 - int64(max(age-1, 0))*c.Seconds*1000/windowSteps // 2 ms more cover rounding
 			if people > 0 && !yield(lastRead+w.length, people) {
 				return
 			}
@@ -103,7 +103,7 @@ func (n *nodeCount) used(w *window, now int64) (people, spare int) {
 func (n *nodeCount) addFreed(freed map[int64]int, w *window, now int64) {
 	earliest, latest := int64(0), n.At+w.length
 	if n.Leased {
-		earliest, latest = n.Until+ReportEvery.Milliseconds(), n.Until+w.length // a running node returns its lease
+		earliest, latest = n.Until+ReportEvery.Milliseconds(), n.Until+w.length // a running node ends the lease soon
 		if earliest <= now {
 			earliest = latest
 		}

@@ -12,7 +12,7 @@ import (
 const (
 	// maxPackedHashes bounds the hashes of a packed account, because each of its claims unpacks all of them.
 	maxPackedHashes = 2048
-	// maxPackedWords bounds the packed accounts of one principal to 256 MiB. Further people are only counted.
+	// maxPackedWords bounds the packed accounts of one principal to 256 MiB. Further people are counted without storing a hash.
 	maxPackedWords = 32 << 20
 )
 
@@ -33,7 +33,7 @@ type packedActors struct {
 //	  n    their hashes, in ascending order
 type packedAccount struct {
 	words Persons
-	ends  int64 // from this time on, nobody counts
+	ends  int64 // the time from which none of the account's people counts against a budget
 }
 
 func (a *account) pack() (p packedAccount) {
@@ -73,7 +73,7 @@ func (t *packedActors) remove(actor string) {
 	delete(t.accounts, actor)
 }
 
-// expire drops the accounts in which nobody counts, and returns how many stay.
+// expire drops the accounts whose people have all left their windows, and returns how many accounts remain.
 func (t *packedActors) expire(now int64) int {
 	for actor, p := range t.accounts {
 		if p.ends <= now {

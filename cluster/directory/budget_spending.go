@@ -196,7 +196,7 @@ func (s *Spending) accountOf(v *View, name string, budgets []Budget) *account {
 	return a
 }
 
-// lostClaims is the holder name of the slice that stands for the claims a recovery may have lost.
+// lostClaims is the key in account.slices of a slice that no node holds. It stands for the claims that a recovery may have lost.
 const lostClaims = "recovery"
 
 // exhaust marks every explicitly set read budget as fully spent for one window. A default budget keeps the
@@ -205,7 +205,7 @@ const lostClaims = "recovery"
 func (s *Spending) exhaust(v *View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.clock.Leader = "" // the time before the recovery does not shorten that window
+	s.clock.Leader = "" // the clock skips the time up to the next claim, so the outage does not shorten the window
 	for _, p := range v.Principals {
 		if budgets := p.Grant.Budgets; !p.Revoked && len(budgets) > 0 && !budgets[0].Default {
 			s.accountOf(v, p.Name, budgets).slices[lostClaims] = slice{People: MaxBudgetPeople, Until: s.clock.Now}

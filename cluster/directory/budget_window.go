@@ -5,8 +5,8 @@ import "maps"
 const (
 	// windowSteps is the number of steps in a window. Times are rounded up to a whole step.
 	windowSteps = 60
-	// maxHashes bounds the person hashes that one window stores. Further people are only counted.
-	// A budget below LargeBudget never reaches the limit.
+	// maxHashes bounds the person hashes that one window stores. Further people have no hash, so each read counts them again. A
+	// budget below LargeBudget never reaches the limit.
 	maxHashes = LargeBudget
 	// sharedHashes bounds the hashes of all windows together at cluster level 1. One window takes at most half.
 	sharedHashes = 1 << 20

@@ -11,7 +11,7 @@ import (
 const (
 	// MaxCanaries bounds the canaries of a cluster.
 	MaxCanaries = 256
-	// MaxSpared bounds the principals that one canary does not suspend.
+	// MaxSpared bounds [Canary.Spare], the principals that may read a canary without being suspended.
 	MaxSpared = 64
 	// KindCanary is the kind of the approval of a canary that suspends.
 	KindCanary = "canary"

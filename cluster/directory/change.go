@@ -195,7 +195,7 @@ func setSchema(next *View, cmd *SetSchema) Result {
 	if needs, content := next.schemaNeedsSecond(cmd); needs && !next.consumeApproval(KindSchema, content) {
 		return denied("this change of the schema needs a second person: repeat the call")
 	}
-	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindSchema }) // they refer to the old schema
+	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindSchema }) // they were requested for the old schema
 	next.carryRetention(schema, cmd)
 	next.carryRestore(schema, cmd)
 	next.Minting.note(next, schema.showsMore(next.Schema), next.Schema.showsMore(schema))
@@ -235,7 +235,7 @@ func putPrincipal(next *View, put *Principal) Result {
 		return invalid(fmt.Sprintf("more than %d principals", MaxPrincipals))
 	default:
 		if next.Settings.Level >= 3 {
-			p.Minting = Minting{From: next.Epoch} // another principal may once have had the bearer token
+			p.Minting = Minting{From: next.Epoch} // refuses browser grants of any earlier principal with this bearer token
 		}
 		next.Principals = slices.Insert(next.Principals, at, &p)
 	}

@@ -36,8 +36,8 @@ type Machine struct {
 	heads  atomic.Pointer[[]AuditHead] // never changed once stored
 
 	holdings  atomic.Pointer[map[string]Holding] // never changed once stored
-	decisions atomic.Uint64                      // not part of the replicated state
-	changed   atomic.Uint64                      // not part of it either
+	decisions atomic.Uint64                      // see Decisions; not part of the replicated state
+	changed   atomic.Uint64                      // see Changed; not part of the replicated state
 	spending  Spending
 
 	// Owned by the writer.
@@ -67,7 +67,7 @@ func (m *Machine) Applied() (uint64, [sha256.Size]byte) { return m.index, m.hash
 // routine reports: budget claims, boot numbers, positions and audit heads. It is safe for concurrent use.
 func (m *Machine) Decisions() uint64 { return m.decisions.Load() }
 
-// Changed returns a log index after which no command has changed what a restore needs. It is safe for concurrent use.
+// Changed returns a log index after which no command has changed anything that a backup must hold. It is safe for concurrent use.
 func (m *Machine) Changed() uint64 { return m.changed.Load() }
 
 // Apply executes one encoded [Command]. A command that is malformed or refused changes only the applied

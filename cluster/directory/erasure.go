@@ -36,8 +36,8 @@ type Erasure struct {
 	// after the shard has lost the tombstone. They are recorded from cluster level 1 on.
 	Version cloakroom.Version
 	Domain  cloakroom.Domain
-	// Empty holds Fields, and the subject's other fields that have no value after the erasure. If it is set, the fields
-	// share one row. It needs cluster level 4.
+	// Empty holds Fields, and the subject's other fields that have no value after the erasure. If it is set, the erased fields
+	// share one row of the ledger instead of taking one each. It needs cluster level 4.
 	Empty FieldSet
 }
 
@@ -125,7 +125,7 @@ func (m *Machine) record(cmd *RecordErasures) Result {
 			return refuse(Invalid, fmt.Sprintf("erasure %d: %s", i, fault))
 		}
 		if e := &cmd.Entries[i]; v.Settings.Level > 0 && e.Generation < v.Shards[e.Shard].Generation {
-			// The next generation has already read the ledger, and would miss this row.
+			// The shard's newer generation has already applied the ledger to its state, and would miss this erasure.
 			return refuse(Conflict, fmt.Sprintf("erasure %d: its shard has gone on from another state since", i))
 		}
 	}

@@ -45,8 +45,8 @@ type Flag struct {
 	Kind    FlagKind       `json:"kind"`
 	Since   uint32         `json:"since,omitempty"`   // unix seconds
 	Purpose string         `json:"purpose,omitempty"` // purpose of a restriction or an objection
-	// First is the token of a person's first pseudonym. A link has one. From level 3 on, so has a block that was
-	// placed with the person's erasure.
+	// First is the record token of a person's first pseudonym. A [Link] always has it. From level 3 on, so has a [SourceBlock]
+	// that was placed when that person was erased.
 	First ID `json:"first,omitzero"`
 	// Due is the end of a scheduled erasure's delay, in unix seconds.
 	Due uint32 `json:"due,omitempty"`
@@ -102,7 +102,7 @@ func (s *Flags) Counts() map[string]int {
 
 var flagNames = [...]string{Restriction: "restriction", Objection: "objection", LegalHold: "hold", SourceBlock: "block", Link: "link", ScheduledErasure: "erasure"}
 
-// Fullest describes the flags that are nearest to their limit at a cluster level.
+// Fullest returns the name, number and limit of the kind of flag that is nearest to its limit. Below level 4 all share one limit.
 func (s *Flags) Fullest(level uint32) (what string, count, limit int) {
 	if level < 4 {
 		return "restrictions, objections, holds and blocked sources", s.Len(), MaxFlags

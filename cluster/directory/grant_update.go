@@ -131,7 +131,7 @@ func updateGrant(next *View, cmd *UpdateGrant) Result {
 		if !next.consumeApproval(KindGrant, cmd.Content(old)) {
 			return denied("a wider grant needs a second person: repeat the command")
 		}
-		// A token approved for the old grant must not get the new one. Token approvals name no principal, so all are dropped.
+		// An approval of a new bearer token was given for the old grant. Such approvals name no principal, so all are dropped.
 		next.dropApprovals(func(a *Approval) bool { return a.Kind == KindToken })
 	}
 	// Drop approvals whose descriptions showed the old grant.

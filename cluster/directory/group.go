@@ -43,7 +43,7 @@ const MaxReplicas = 16
 // GroupInfo lists the replicas of one group. Every group of an initialised cluster has a voter.
 type GroupInfo struct {
 	Generation uint32 `json:"generation"` // counted from 1; a restore begins a new generation
-	// Changed is the epoch that last changed the replicas; see [AddReplica].
+	// Changed is the epoch of the view in which the replicas last changed; see [AddReplica.Seen].
 	Changed  uint64        `json:"changed,omitempty"`
 	Replicas []ReplicaInfo `json:"replicas"` // replicas in the order they were added
 }

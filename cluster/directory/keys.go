@@ -14,7 +14,7 @@ type Phase string
 const (
 	Idle   Phase = ""
 	Stage  Phase = "stage"  // nodes store the keyring with the new epoch
-	Switch Phase = "switch" // nodes encrypt under it
+	Switch Phase = "switch" // nodes encrypt under the new epoch
 	Rewrap Phase = "rewrap" // leaders encrypt the stored records again
 	Forget Phase = "forget" // replicas replace their logs and snapshots
 	Retire Phase = "retire" // nodes store the keyring without the old epochs
@@ -32,7 +32,7 @@ type Keys struct {
 	Since   int64  `json:"since,omitempty"`   // when the phase began, in Unix seconds
 	Started int64  `json:"started,omitempty"` // when the latest rotation began
 	Staged  Digest `json:"staged,omitzero"`   // in the phase Stage, the hash of the next version, once there is one
-	// Lowest is the epoch that the last rotation kept. The epochs below it are retired.
+	// Lowest is the key epoch that the last rotation kept. The key epochs below it are retired.
 	Lowest cloakroom.Epoch `json:"lowest,omitempty"`
 	// Due means that a rotation must begin as soon as none is under way.
 	Due     bool   `json:"due,omitempty"`
@@ -49,7 +49,7 @@ type StepRotation struct {
 	// Hash is the hash of the keyring's next version, when Stage is repeated and for Retire.
 	Hash   Digest          `json:"hash,omitzero"`
 	Lowest cloakroom.Epoch `json:"lowest,omitempty"` // for Retire, the epoch that stays
-	// Incarnations have finished the current phase, by views of at least the epoch Seen.
+	// Incarnations lists the nodes' incarnations that have finished the current phase, each with a view of epoch Seen or later.
 	Incarnations []string `json:"lives,omitempty"`
 	Seen         uint64   `json:"seen,omitempty"`
 }
@@ -82,7 +82,7 @@ func stepRotation(next *View, cmd *StepRotation) Result {
 	return Result{}
 }
 
-// restart abandons the rotation, because a recovery has replaced the keyring.
+// restart abandons the rotation, because a recovery has replaced the keyring. epoch is that of the view, not of a key.
 func (k *Keys) restart(epoch uint64) {
 	if k.Step != 0 {
 		k.Step, k.Due = epoch, k.Due || k.Phase == Stage
@@ -90,19 +90,19 @@ func (k *Keys) restart(epoch uint64) {
 	}
 }
 
-// replicasChanged reports whether any group has changed after an epoch.
+// replicasChanged reports whether the replicas of any group have changed since the view of that epoch.
 func (v *View) replicasChanged(epoch uint64) bool {
 	return v.Directory.Changed > epoch || slices.ContainsFunc(v.Shards, func(s ShardInfo) bool { return s.Changed > epoch })
 }
 
-// Lists reports whether a group has a replica on the node that is not leaving.
+// Lists reports whether group g has a replica on the node, not counting replicas that are leaving.
 func (v *View) Lists(g GroupID, node string) bool {
 	group, _ := v.Group(g)
 	return slices.ContainsFunc(group.Replicas, func(r ReplicaInfo) bool { return r.Node == node && r.State != Leaving })
 }
 
-// AwaitsBackup reports whether the rotation must keep the old epochs, because the cluster's last backup
-// has records under them.
+// AwaitsBackup reports whether the rotation must keep the old key epochs until a new backup is taken, because the cluster's last
+// backup may have records that are encrypted under them.
 func (v *View) AwaitsBackup() bool {
 	return v.Keys.Phase == Forget && v.Backup != nil && v.Backup.Began < v.Keys.Step
 }
@@ -130,7 +130,7 @@ type ConfirmShare struct {
 // maxOtherSets bounds [Recovery.Others].
 const maxOtherSets = 64
 
-// withOther returns r with one more fingerprint in Others.
+// withOther returns a copy of r with fingerprint appended to Others. Beyond maxOtherSets, the oldest is dropped.
 func (r Recovery) withOther(fingerprint string) *Recovery {
 	r.Others = append(slices.Clone(r.Others[max(len(r.Others)+1-maxOtherSets, 0):]), fingerprint)
 	return &r

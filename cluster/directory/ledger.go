@@ -19,7 +19,7 @@ const (
 	MaxErasures1 = 1 << 24
 )
 
-// LedgerLimit returns the maximum number of rows in the ledger. From level 4 on, only rows of fields count.
+// LedgerLimit returns the maximum number of rows in the ledger. From level 4 on, rows for whole subjects do not count.
 func (v *View) LedgerLimit() int {
 	if v.Settings.Level > 0 {
 		return MaxErasures1
@@ -158,7 +158,7 @@ func (l *ledger) covers(r *row) bool {
 	return at >= 0 && l.at(at).index() >= r.index()
 }
 
-// has is covers for a caller that does not hold l.mu.
+// has locks the ledger, and reports whether it already records r's erasure; see covers.
 func (l *ledger) has(r row) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

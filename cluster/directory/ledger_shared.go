@@ -9,8 +9,8 @@ import (
 	"cloakroom"
 )
 
-// From cluster level 4 on, the cleared fields of one subject share a row, and only rows of fields have a limit.
-// DESIGN.md has the reasons.
+// From cluster level 4 on, the erased fields of one subject share a row of the ledger. The ledger's limit then applies only to
+// rows for fields, so a whole subject can always be erased. DESIGN.md has the reasons.
 
 // sharedRow takes the place of the field in a row that several fields share.
 const sharedRow cloakroom.FieldNumber = math.MaxUint16
@@ -36,7 +36,7 @@ func (s FieldSet) numbers() (fields []cloakroom.FieldNumber) {
 // shared returns the fields of a shared row.
 func (r *row) shared() FieldSet { return FieldSet(binary.BigEndian.Uint64(r[38:])) }
 
-// with returns a copy of r with another field. The set is empty unless that is sharedRow.
+// with returns a copy of r with the field number f and the field set. set must be empty unless f is sharedRow.
 func (r row) with(f cloakroom.FieldNumber, set FieldSet) *row {
 	binary.BigEndian.PutUint16(r[16:], uint16(f))
 	binary.BigEndian.PutUint64(r[38:], uint64(set))
@@ -92,8 +92,8 @@ func (l *ledger) putOrShare(r *row, empty FieldSet) {
 	}
 }
 
-// ErasureLimit returns the [Machine.ErasureCount] at which the ledger is full. From cluster level 4 on, each erased
-// subject raises it, and a full ledger refuses only fields. It is safe for concurrent use.
+// ErasureLimit returns the [Machine.ErasureCount] at which the ledger is full. From cluster level 4 on, each erased subject
+// raises the limit by one, and a full ledger refuses only erasures of fields. It is safe for concurrent use.
 func (m *Machine) ErasureLimit() int {
 	v := m.Load()
 	if v.Settings.Level < 4 {

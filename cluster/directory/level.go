@@ -58,8 +58,8 @@ func (m *Machine) ApplyKnown(index uint64, data []byte) (Result, error) {
 	return result, nil
 }
 
-// unknown reports whether a command has a format, member or level that this program lacks.
-// No input can make this program write such a command, so none can stop all replicas.
+// unknown reports whether a command has a format, JSON member or level that this program lacks. No user input can make this
+// program write such a command, so no user can make all replicas stop with [ErrUnknownCommand].
 func unknown(data []byte) bool {
 	if len(data) == 0 {
 		return false

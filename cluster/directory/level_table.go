@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// byLevel holds, for each level, the names of the members that it added to a type.
+// byLevel holds, for each cluster level, the struct fields that the level added to a type, separated by white space.
 type byLevel [Level + 1]string
 
 // memberLevels gives the level of every member of every type that a command can hold. A command that
@@ -95,7 +95,7 @@ var memberLevels = map[string]byLevel{
 	"Wrap":             {1: "Credential Ends Reused"},
 }
 
-// allows reports whether the view's level has every member that a command sets.
+// allows reports whether the cluster's level is high enough for every struct field that cmd sets.
 func (v *View) allows(cmd *Command) bool {
 	return v.Settings.Level == Level || cmd.needsLevel() <= v.Settings.Level
 }
@@ -109,7 +109,7 @@ func levelOf(v reflect.Value) (level uint32) {
 		return levelOf(v.Elem())
 	case reflect.Slice, reflect.Map:
 		if v.Type().Elem().Kind() == reflect.Uint64 {
-			break // a claim can list thousands of people
+			break // skips lists of numbers: they have no level, and a claim can list thousands of people
 		}
 		for _, item := range v.Seq2() {
 			level = max(level, levelOf(item))

@@ -15,7 +15,7 @@ type Lineage struct {
 	Serial uint32 `json:"serial"` // counts recoveries
 	At     int64  `json:"at_ms"`
 	ID     ID     `json:"id"`               // random
-	Epoch  uint64 `json:"epoch"`            // the first epoch; the recovery removed the other nodes in it
+	Epoch  uint64 `json:"epoch"`            // its first view's epoch, at which the other nodes were removed
 	Before []ID   `json:"before,omitempty"` // IDs of the earlier lineages
 	// Left lists the nodes that this recovery and earlier ones declared gone. It holds their addresses,
 	// because new nodes may reuse their names.

@@ -2,8 +2,9 @@ package directory
 
 import "slices"
 
-// Minting decides which browser grants have ended for good. A browser grant carries the epoch of the view in which it was
-// minted, and each use gets only the rights that remain. Minting keeps it from regaining a removed right. Since cluster level 3.
+// Minting decides which browser grants have ended for good. A browser grant carries the epoch of the view in which it was minted,
+// and each use gets only the rights that remain. If a right is removed and later given back, the grant would regain it, so
+// Minting then ends the grant. Since cluster level 3.
 type Minting struct {
 	Lost uint64 `json:"lost,omitempty"` // the epoch at which a right was last taken away
 	From uint64 `json:"from,omitempty"` // browser grants from earlier epochs have ended
@@ -25,7 +26,8 @@ func (m *Minting) note(v *View, gains, loses bool) {
 
 // carryMinting sets the Minting of p, which replaces old.
 func (v *View) carryMinting(old, p *Principal) {
-	// A rotation that drops the oldest bearer token counts as a loss and a gain, because a later one could bring that token back.
+	// A rotation that drops the oldest bearer token counts as a loss and a gain of rights, which ends the earlier browser grants.
+	// Otherwise a later rotation could bring that token back, and its browser grants with it.
 	forgets := p.Credential != old.Credential && len(old.Old) >= MaxOldTokens
 	p.Minting = old.Minting
 	p.Minting.note(v, forgets || p.Grant.Widens(&old.Grant) || old.Suspended && !p.Suspended,

@@ -19,7 +19,7 @@ func (m *Machine) ReplaceKeys(keys *NewKeys) error {
 	next := *m.Load()
 	next.Epoch++
 	next.KeyringVersion, next.KeyringHash, next.Recovery, next.Keys = keys.Keyring.Version, keys.Keyring.Hash, keys.Recovery, Keys{Rekeyed: keys.At}
-	next.Backup, next.DirectoryBackup = nil, nil // the new keys accept none of them
+	next.Backup, next.DirectoryBackup = nil, nil // backups made under the old keys are not accepted any more
 	next.JoinTokens, next.Requests, next.Approvals = nil, nil, nil
 	former := next.Principals
 	next.Principals = nil

@@ -27,7 +27,7 @@ type Holding struct {
 	Shard      cloakroom.ShardID `json:"shard"`
 	Generation uint32            `json:"generation"`
 	OnDisk     bool              `json:"on_disk,omitempty"`
-	// Orphan means that the node was removed. A machine that joins under that name has another disk.
+	// Orphan means that the node was removed. A machine that later joins under that name has another disk, not this copy.
 	Orphan  bool  `json:"orphan,omitempty"`
 	At      int64 `json:"at_ms,omitempty"`      // time of the node's last report
 	Counted int64 `json:"counted_ms,omitempty"` // time of the last report that changed Subjects
@@ -132,8 +132,8 @@ func (m *Machine) notePositions(v *View, cmd *NotePositions) Result {
 	return m.setHoldings(next)
 }
 
-// With returns p updated by a newer report. Only Subjects can decrease. It is not taken from a report
-// with a lower index, because that replica is still replaying its log.
+// With returns p updated by a newer report. Of its fields, only Subjects can decrease. Subjects is not taken from a report with a
+// lower index, because that replica is still replaying its log.
 func (p Position) With(told Position) Position {
 	if told.Index >= p.Index {
 		p.Subjects = max(told.Subjects, 0)

@@ -74,7 +74,7 @@ type Principal struct {
 	Suspended bool   `json:"suspended,omitempty"` // the principal is refused until it is resumed
 	Revoked   bool   `json:"revoked,omitempty"`   // the principal is permanently refused
 
-	Old  []OldToken `json:"old,omitempty"` // oldest first
+	Old  []OldToken `json:"old,omitempty"` // its replaced bearer tokens, oldest first
 	Wrap Wrap       `json:"wrap,omitzero"`
 
 	// The directory maintains these from level 3 on.
@@ -158,7 +158,7 @@ func (p *Principal) fault(v *View) string {
 		return "malformed list of issuers"
 	}
 	for _, a := range g.Actions {
-		if !actions.Known(a) || actions.Level(a) > v.Settings.Level { // the same answer as an older node gives
+		if !actions.Known(a) || actions.Level(a) > v.Settings.Level { // an action of a higher level is refused as older nodes do
 			return "unknown action"
 		}
 	}

@@ -179,7 +179,7 @@ func (v *View) findReplica(g GroupID, id string) (group GroupInfo, at int, there
 	return group, p.at, true
 }
 
-// retireAll calls retire for every group, and stores the changes.
+// retireAll marks, in every group, the replicas whose logs are gone as leaving; see retire.
 func (v *View) retireAll() {
 	for g := range v.Groups() {
 		group, _ := v.Group(g)

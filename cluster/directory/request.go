@@ -56,9 +56,9 @@ func (v *View) NeedsSecond(g *Grant) bool {
 // has reports whether the grant allows a.
 func (g *Grant) has(a Action) bool { return slices.Contains(g.Actions, a) }
 
-// Parted names two duties that g combines although no principal may hold both, or
-// returns "". There are four duties: running the nodes, handing out rights,
-// holding the keys and auditing. None of them may see values.
+// Parted enforces the separation of duties. It returns a message that names two actions of g that no principal may combine, or
+// "". There are four duties: running the nodes, handing out rights, holding the keys and auditing. A grant may have only one of
+// them, and then no action that shows values.
 func (g *Grant) Parted() string {
 	held := append(actions.With(actions.Duty), actions.With(actions.ReadsValues)...)
 	held = slices.DeleteFunc(held, func(a Action) bool { return !g.has(a) })

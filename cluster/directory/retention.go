@@ -20,11 +20,11 @@ const (
 // Notice is the delay before a stricter retention applies to values that are already stored.
 const Notice = 24 * time.Hour
 
-// Cut is a retention rule that applies to stored values for a period. A record's own
-// expiry is encrypted with it, so a shorter retention cannot change it. Past cuts are kept, because
-// the values that they hid must stay hidden. Times are Unix seconds.
+// Cut is a retention rule that applies, for a period, to values that are already stored. A record's own expiry is encrypted with
+// the value, so a shorter retention cannot rewrite it, and readers apply the cuts instead. Past cuts are kept, because the values
+// that they hid must stay hidden. Times are Unix seconds.
 type Cut struct {
-	Keep       uint32 `json:"keep"` // seconds
+	Keep       uint32 `json:"keep"` // how long a value is kept, in seconds
 	Collection bool   `json:"collection,omitempty"`
 	From       uint32 `json:"from"`
 	Until      uint32 `json:"until,omitempty"` // last second in which the rule applied; 0: it still applies
@@ -106,13 +106,13 @@ func (v *View) carryRetention(next *Schema, cmd *SetSchema) {
 		}
 		f.RetentionFrom, f.Cuts, f.Undated = cmp.Or(f.RetentionFrom, old.RetentionFrom), old.Cuts, old.Undated
 		if f.Retired && f.MaxRetention == 0 && v.Settings.Level >= 2 {
-			f.MaxRetention = old.MaxRetention // a retired field need not repeat it
+			f.MaxRetention = old.MaxRetention // a schema need not repeat the retention of a retired field
 		}
 		if cmd.At == 0 || f.Retired && v.Settings.Level < 2 || f.rule() == old.rule() {
 			continue
 		}
 		f.Undated = cmp.Or(f.Undated, late)
-		// Existing values are cut only with access.strict. Without it, one person could destroy them all.
+		// A shorter retention applies to stored values only with access.strict. Otherwise one person could expire them all.
 		rule := f.rule()
 		if v.Settings.Strict && (len(old.Cuts) > 0 || !old.rule().within(rule)) {
 			rule.From = saturatingAdd(late, uint32(Notice/time.Second))

@@ -279,7 +279,7 @@ func (f *Field) fault() string {
 	case f.Region != "" && f.Type != Phone:
 		return "can have a region only with the type phone"
 	case f.Region != "" && (len(f.Region) != 2 || strings.Trim(f.Region, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != ""):
-		return "needs a region of two capital letters, such as DE" // the proposing node knows the list, which may change
+		return "needs a region of two capital letters, such as DE" // the proposer checks the list of regions, which may change
 	case f.Unchecked && !f.Unique:
 		return "can be unchecked only if it is unique"
 	case f.MaxRetention < 0:

@@ -22,8 +22,8 @@ func (v *View) Review(change *SetSchema) (lines []string, content Digest) {
 	return r.lines, content
 }
 
-// schemaNeedsSecond reports whether the machine demands an approval of a change. Below cluster level 3 it follows the
-// released rule, and only the proposing node checks the rest.
+// schemaNeedsSecond reports whether the machine demands an approval of a change. Below cluster level 3 it demands one only for
+// riskyBelow3, as released programs do, so that all replicas agree. The proposing node checks the other risks.
 func (v *View) schemaNeedsSecond(change *SetSchema) (needs bool, content Digest) {
 	r, content := v.review(change)
 	return r.riskyBelow3 || r.risky && v.Settings.Level >= 3, content

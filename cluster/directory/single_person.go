@@ -22,9 +22,9 @@ func (v *View) StaysSinglePerson() string {
 	return ""
 }
 
-// keepSinglePersonGrants prepares the principals for the end of [Settings.SinglePerson]. Writers count as
-// approved, because [View.MadeAlone] would otherwise stop running services. Later approvers are told that one
-// person may know each present token.
+// keepSinglePersonGrants prepares the principals for the end of [Settings.SinglePerson]. Those that write count as approved by a
+// second person, because running services would otherwise be restricted as [View.MadeAlone]. It also sets TokenKnown, which tells
+// later approvers that one person may know each present bearer token.
 func (v *View) keepSinglePersonGrants() {
 	v.Principals = slices.Clone(v.Principals)
 	for i, old := range v.Principals {

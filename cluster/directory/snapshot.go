@@ -41,8 +41,8 @@ func rowWidth(format byte) int {
 	return rowBytes
 }
 
-// MaxSnapshotBytes bounds a snapshot at level 0. At level 1, flags and budgets can need
-// more, and a snapshot that was written must be readable.
+// MaxSnapshotBytes bounds the JSON object of a snapshot at cluster level 0. From level 1 on there is no bound, because flags and
+// budgets can need more, and a snapshot that was written must be readable.
 const MaxSnapshotBytes = 64 << 20
 
 // Image is a snapshot of the directory at one log index.
