@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// answerTimeout is how long a node that an operator has sealed waits for its answer to be sent.
+	// answerTimeout is how long a node that was ordered to seal itself waits for its reply to the operator to be sent.
 	answerTimeout = 200 * time.Millisecond
-	// wipeTimeout is how long after an order to seal Config.Restart is called at the latest.
+	// wipeTimeout is the longest time from an order to seal until Config.Restart is called, even if stopping hangs.
 	wipeTimeout = 3 * time.Second
 )
 
@@ -25,7 +25,8 @@ const (
 	bySeal
 )
 
-// claim reports whether the owner has to stop the node. If a seal does that, claim waits for it.
+// claim is called by the node's owner, and reports whether it must stop the node. If an order to seal came first, claim waits
+// until that has stopped the node, and returns false.
 func (e *ending) claim() bool {
 	if e.by.CompareAndSwap(0, byOwner) || e.by.Load() == byOwner {
 		return true

@@ -88,7 +88,7 @@ func (n *Node) resume(ctx context.Context) error {
 	return n.folder.MarkMember()
 }
 
-// startShards starts the shards, and completes a founding.
+// startShards starts the shards. On the node that is creating a new cluster, it then removes founding.json.
 func (n *Node) startShards(ctx context.Context) error {
 	if err := n.unsealed.Load().subjects.Warm(); err != nil {
 		return err

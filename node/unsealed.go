@@ -109,8 +109,8 @@ func (u *unsealed) close() error {
 	return nil
 }
 
-// unseal builds the unsealed part of the node, and connects the servers to it. They call it only once the
-// stage is Starting, and setting that stage publishes the plain fields.
+// unseal builds the part of the node that needs the keys, and connects the servers to it. The fields of n.apiService need no
+// lock: the servers read them only once the stage is Starting, and the stage is set atomically afterwards.
 func (n *Node) unseal(context.Context) error {
 	u, err := newUnsealed(n)
 	if err != nil {

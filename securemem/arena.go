@@ -56,7 +56,7 @@ type ArenaStats struct {
 	Free          int64            // Limit − Mapped: what any shard can still use for any size
 	Reusable      int64            // Mapped − Used: free slots, each usable only by its shard and class
 	Fragmentation float64          // Reusable ÷ Mapped
-	Purposes      map[string]int64 // :: purpose of the slab → bytes used
+	Purposes      map[string]int64 // bytes used, by the purpose of the slab
 }
 
 // newArena maps the first region immediately, so that Open fails if the kernel refuses the mapping.

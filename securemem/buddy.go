@@ -14,10 +14,10 @@ const leafBytes = 4 << 10
 //
 // The caller provides the locking.
 type buddy struct {
-	heads []int32 // :: order → first free leaf, -1: none
-	next  []int32 // :: leaf → next free block of its order
+	heads []int32 // for each order, its first free leaf; -1: none
+	next  []int32 // for each leaf, the next free block of its order
 	prev  []int32
-	state []int8 // :: leaf → order of the free block that starts there; else -1
+	state []int8 // for each leaf, the order of the free block that starts there; else -1
 }
 
 const (

@@ -23,7 +23,7 @@ type Memory struct {
 	mode       LockMode
 	backend    string
 	lockable   int64 // bytes the process could lock when Open was called; MaxInt64: no limit
-	seccompErr error // see plan
+	seccompErr error // not nil if a seccomp filter rules out secretmem
 	logger     *slog.Logger
 
 	keys  *keyHeap

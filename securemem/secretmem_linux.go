@@ -59,8 +59,8 @@ func touch(mem []byte) (err error) {
 	return nil
 }
 
-// secretLimit returns the bound on secret pages that holds with CAP_IPC_LOCK too, MaxInt64
-// if the kernel has none.
+// secretLimit returns RLIMIT_MEMLOCK if this kernel applies it to memfd_secret pages even for a process with CAP_IPC_LOCK, and
+// MaxInt64 otherwise.
 func secretLimit() int64 {
 	page, err := mapSecretFile(nil, os.Getpagesize(), 0)
 	if err != nil {

@@ -6,8 +6,8 @@ type Status struct {
 	Lock        string           `json:"lock"`         // required, auto or off
 	ArenaLocked bool             `json:"arena_locked"` // whether every region of the arena is locked
 	Erasure     string           `json:"erasure"`      // on or off: see Do
-	Locked      map[string]int64 `json:"locked"`       // :: purpose → bytes locked
-	Mapped      map[string]int64 `json:"mapped"`       // :: purpose → bytes mapped, locked ones included
+	Locked      map[string]int64 `json:"locked"`       // bytes locked, by purpose
+	Mapped      map[string]int64 `json:"mapped"`       // bytes mapped, by purpose, locked ones included
 	Lockable    int64            `json:"lockable"`     // bytes that could be locked at start; MaxInt64: no limit
 	Hardening   []Check          `json:"hardening"`    // empty before Harden
 }

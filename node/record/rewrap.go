@@ -31,8 +31,8 @@ func (r *Codec) Rewrapper() *Rewrapper {
 	return w
 }
 
-// Append appends to dst a record that differs from rec only in its key, nonce and ciphertext. It returns
-// [ErrRecord] if rec is no record of tok. Call a loop of it inside securemem.Do, which is faster.
+// Append re-encrypts rec under the active epoch and appends the result to dst. It returns [ErrRecord] if rec is damaged or was
+// not encrypted for the record token tok. For speed, put one securemem.Do around a loop of calls.
 func (w *Rewrapper) Append(dst []byte, tok *cloakroom.Token, rec []byte) ([]byte, error) {
 	n := headerLen(rec)
 	if n == 0 {

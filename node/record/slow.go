@@ -155,7 +155,7 @@ func (r *Codec) SealSlow(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumbe
 	})
 }
 
-// OpenSlow decrypts an envelope in place, with the one of keys that has its header. The envelope is the value
+// OpenSlow decrypts an envelope in place, with the element of keys whose Header equals the envelope's. The envelope is the value
 // that [Opener.Value] returned, so it is in guarded memory.
 func (o *Opener) OpenSlow(envelope []byte, keys []SlowKey) ([]byte, error) {
 	h, err := parseEnvelope(envelope)

@@ -40,8 +40,7 @@ func (r *Codec) ActorHash(actor []byte) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// DomainHandle returns the token under which a person's alias in domain is stored. handle is the
-// person's handle.
+// DomainHandle returns the record token under which a person's alias in domain is stored. handle is the person's handle.
 func (r *Codec) DomainHandle(handle cloakroom.Token, domain cloakroom.Domain) cloakroom.Token {
 	var number [2]byte
 	binary.BigEndian.PutUint16(number[:], uint16(domain))
@@ -58,8 +57,8 @@ func (r *Codec) DomainVersion(domain cloakroom.Domain, version cloakroom.Version
 	return cloakroom.Version(sum[:])
 }
 
-// ValueToken returns the token under which a value of a unique field is reserved. form is the
-// value as it is compared, in guarded memory.
+// ValueToken returns the record token under which a value of a unique field is reserved. form is the value as it is compared, in
+// guarded memory.
 func (r *Codec) ValueToken(f cloakroom.FieldNumber, form []byte) cloakroom.Token {
 	var sum [32]byte
 	b := r.blocks.Get().(*block) // this runs inside securemem.Do, where allocating two bytes took 2 µs

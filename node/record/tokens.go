@@ -19,7 +19,7 @@ func (r *Codec) release(b *block) {
 	r.blocks.Put(b)
 }
 
-// Token returns the token of an id's record of a field.
+// Token returns the record token under which field f of the subject id is stored.
 func (r *Codec) Token(f cloakroom.FieldNumber, id cloakroom.Pseudonym) (cloakroom.Token, error) {
 	c, err := r.keys.TokenCipher(f)
 	if err != nil {

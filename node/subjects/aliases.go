@@ -26,7 +26,7 @@ type (
 	Announcer = expiry.Announcer
 	// Tokens tells package cluster which records belong to a subject.
 	Tokens = store.Tokens
-	// Opaque encrypts the strings that callers send back, such as Cloakroom-Index.
+	// Opaque encrypts the strings that callers receive and later send back, such as Cloakroom-Index.
 	Opaque = opaque.Codec
 )
 

@@ -27,7 +27,7 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 	if err == nil && check.Details && !req.Caller.(*access.Caller).Grant.Actions.Has(policy.Resolve) {
 		err = cloakroom.Because(cloakroom.ErrDenied, "details also take a grant with the action resolve")
 	}
-	if err == nil && check.Known { // a tie, which needs update, reveals the same
+	if err == nil && check.Known { // this reveals whether a source has a person, as a tie does, so it needs the same action
 		_, _, err = r.s.authorizePerson(req, "check", policy.Update, issuer)
 	}
 	if err == nil {

@@ -10,7 +10,7 @@ import (
 	"cloakroom/node/subjects/internal/access"
 )
 
-// Claim ends the provisional state of people. It needs the action deposit, since it completes one.
+// Claim turns provisional people into ordinary ones. It needs the action deposit, because it completes a deposit.
 func (s *Service) Claim(ctx context.Context, req *api.Request, ids []cloakroom.Pseudonym) (api.Claimed, error) {
 	c, entry := req.Caller.(*access.Caller), access.NewEntry(req, "claim")
 	request := policy.Request{Action: policy.Deposit, NoFields: true}

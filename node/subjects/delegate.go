@@ -39,7 +39,7 @@ func (s *Service) PreviewSchema(ctx context.Context, req *api.Request, body []by
 	return s.schema.Preview(ctx, req, body)
 }
 
-// Warm builds the ciphers of all declared fields, so that no request has to.
+// Warm derives the ciphers of all declared fields in advance, so that no request has to wait for that.
 func (s *Service) Warm() error { return s.schema.Warm() }
 
 // Events opens a stream of changes in the domains of the caller's grant.
@@ -58,7 +58,7 @@ func (s *Service) UpdateIndex(ctx context.Context) { s.searcher.UpdateIndex(ctx)
 // SearchStatus returns the size and build progress of this node's search index.
 func (s *Service) SearchStatus() sysapi.SearchStatus { return s.searcher.SearchStatus() }
 
-// CountExpiring does the work for [Service.Expiring], until ctx ends.
+// CountExpiring runs the background counts whose results [Service.Expiring] returns, until ctx ends.
 func (s *Service) CountExpiring(ctx context.Context) { s.expiring.Run(ctx) }
 
 // Expiring says how many values expire soon. It waits up to timeout for a new count.

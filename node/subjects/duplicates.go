@@ -13,7 +13,7 @@ import (
 	"cloakroom/node/subjects/internal/access"
 )
 
-// CountDuplicates does the work for [Service.DuplicateStatus], until ctx ends.
+// CountDuplicates runs the background counts whose results [Service.DuplicateStatus] returns, until ctx ends.
 func (s *Service) CountDuplicates(ctx context.Context) { s.duplicates.Run(ctx) }
 
 // DuplicateStatus counts the duplicates in the unique fields of a cluster that was restored or recovered.
@@ -26,8 +26,8 @@ const maxListed = 1000
 
 var errSeesTooFew = cloakroom.Because(cloakroom.ErrDenied, "listing duplicates takes a grant for all domains and all unique fields")
 
-// Duplicates lists the people who share the value of a unique field, by their first pseudonyms. The list reaches
-// every domain and restricted people, so it takes the action rights and all domains.
+// Duplicates lists the people who share the value of a unique field, by their first pseudonyms. The list includes restricted
+// people and those of every domain, so the caller's grant needs the action "rights" and all domains.
 func (r Rights) Duplicates(ctx context.Context, req *api.Request) ([]byte, error) {
 	c := req.Caller.(*access.Caller)
 	entry, err := r.s.access.AuthorizeAction(req, c, policy.Rights)
@@ -69,7 +69,7 @@ func (r Rights) Duplicates(ctx context.Context, req *api.Request) ([]byte, error
 	return mustJSON(list), r.s.gate.Record(ctx, &entry, nil, nil)
 }
 
-// sharers returns the pseudonyms for each shared value. Their order says nothing about the values.
+// sharers returns, for each value of f that several people have, their pseudonyms. The order says nothing about the values.
 func (r Rights) sharers(ctx context.Context, f *access.Field) ([][]cloakroom.Pseudonym, error) {
 	tokens, err := r.s.schema.Sharers(ctx, f)
 	if err != nil {

@@ -246,8 +246,8 @@ func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Era
 	return rows, nil
 }
 
-// EraseFields erases fields as a PATCH with null does, and returns a signed receipt. A name
-// also covers the retired fields that had it.
+// EraseFields erases fields as a PATCH with null does, and returns a signed receipt. For each of names, it also erases the
+// retired fields that once had that name.
 func (r Rights) EraseFields(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, names [][]byte) ([]byte, error) {
 	if req.Caller.(*access.Caller).OnlySchedules() {
 		return nil, r.s.access.Refuse(access.NewEntry(req, string(policy.Update)), errOnlyClears)
@@ -256,7 +256,7 @@ func (r Rights) EraseFields(ctx context.Context, req *api.Request, id cloakroom.
 	for _, name := range req.Caller.(*access.Caller).WithRetired(names) {
 		item.Fields = append(item.Fields, api.FieldValue{Name: []byte(name), Kind: api.Null})
 	}
-	req.IdempotencyKey = nil // a replay would erase nothing, and its receipt could be false
+	req.IdempotencyKey = nil // if the shard took this for a retry, it would erase nothing, and the receipt could be false
 	op := write.Operation{Action: policy.Update, Receipt: true}
 	result, err := r.s.writeOne(ctx, req, &op, item)
 	if err != nil {

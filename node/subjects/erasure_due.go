@@ -62,12 +62,12 @@ func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
 		if !p.Record.Erased && s.flags.Held(&p) {
 			return cloakroom.ErrHeld
 		}
-		references, _ := s.store.ReferencesOf(ctx, &p.Subject) // the sweeper removes the forwards that this misses
+		references, _ := s.store.ReferencesOf(ctx, &p.Subject) // if this fails, the sweeper removes the forwards later
 		if err := s.eraseVersion(ctx, &p); err != nil {
 			return err
 		}
 		s.store.RemoveForwards(ctx, references)
-		if token == first { // entries for the aliases would link the domains
+		if token == first { // audit entries for the aliases would show which pseudonyms are one person
 			if err := s.gate.Trail.Write(ctx, &audit.Entry{Action: "erase-scheduled", Asked: 1, Found: 1, Outcome: "ok"}, []cloakroom.Pseudonym{id}); err != nil {
 				s.log.Warn("an erasure could not be recorded", "error", err) // a broken audit log must not delay erasures
 			}

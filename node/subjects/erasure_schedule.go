@@ -113,14 +113,14 @@ func (r Rights) ErasureStatus(ctx context.Context, req *api.Request, id cloakroo
 }
 
 func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym) ([]byte, error) {
-	view := s.cluster.Directory() // before the read, because an erasure lifts the flag last
+	view := s.cluster.Directory() // before the read: an erasure lifts its flag last, so we see the flag or the tombstone
 	p, err := s.flags.Find(ctx, c, id)
 	if err != nil {
 		return nil, err
 	}
 	status := erasureStatus{ID: id, State: "none"}
 	if p.Record.Erased {
-		// A receipt needs the ledger and the barrier, and the erasure may have stopped before them.
+		// The erasure may have stopped before it was in the ledger and on all replicas. A receipt needs both, so repeat it.
 		if err := s.eraseVersion(ctx, &p); err != nil {
 			return nil, err
 		}

@@ -46,7 +46,8 @@ func (s *Service) MintGrant(ctx context.Context, req *api.Request, want *api.Gra
 	return granted, nil
 }
 
-// authorizeMint decides on the action delegate and on what is delegated. It returns the grant without its people.
+// authorizeMint checks that the caller has the action delegate, and may itself do what the browser grant would allow. It returns
+// the browser grant, still without its people.
 func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Request, want *api.GrantRequest) (g access.BrowserGrant, err error) {
 	now := s.now().Unix()
 	if _, err := c.Authorize(entry, &policy.Request{Action: policy.Delegate}, now); err != nil {
@@ -108,7 +109,7 @@ func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Re
 	return g, s.access.CheckView(c.Rules, 0)
 }
 
-// bindGrant puts the people into a grant. It charges those who will be read.
+// bindGrant records in g which people it covers. For a grant to read, it charges them to the minter's budget.
 func (s *Service) bindGrant(ctx context.Context, g *access.BrowserGrant, entry *gate.Entry, want *api.GrantRequest) (err error) {
 	switch g.Kind {
 	case access.Read:

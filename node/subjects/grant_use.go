@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// freshSeconds is for how long a fresh grant reads linearizably. That outlasts a lease.
+	// freshSeconds is how long after minting a Fresh grant reads linearizably. It is longer than a replica's read lease.
 	freshSeconds = 5
-	// maxGrantLife bounds a grant from a node whose clock is ahead.
+	// maxGrantLife is how many seconds ahead a browser grant may expire. The extra minute allows for a fast clock.
 	maxGrantLife = int64((api.MaxGrantTTL + time.Minute) / time.Second)
 	// maxFormBody has room for all values of a person, with some escapes.
 	maxFormBody = cloakroom.MaxSubjectBytes + 32<<10
@@ -28,7 +28,7 @@ func notGranted(what string) error {
 	return cloakroom.Because(cloakroom.ErrDenied, "the browser grant is for "+what)
 }
 
-// OpenGrant returns the minter of a grant, with only the rights that the grant passes on.
+// OpenGrant decrypts and checks a browser grant. It returns the principal that minted it, with only the rights passed on.
 func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) {
 	g := access.DecryptBrowserGrant(s.keys.GrantCipher(), text)
 	if g == nil {
@@ -49,7 +49,7 @@ func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) 
 		return holder, errGrantExpired
 	}
 	if restore := r.View.Restore; restore != nil && g.Minted < restore.At/1000 {
-		return holder, errGrantExpired // its numbers of fields and domains may mean something else now
+		return holder, errGrantExpired // a restore may have changed what the grant's field and domain numbers mean
 	}
 	holder.Caller, holder.MaxBody = minter.Narrow(g), maxFormBody
 	if g.Kind == access.Read {
@@ -70,7 +70,7 @@ func (s *Service) AdmitGrant(holder api.Caller) error {
 	return s.grantLimits.Admit(g.Nonce, g.Kind != access.Read, s.uptime())
 }
 
-// ResolveGranted is the minter's resolve of exactly the people of a grant.
+// ResolveGranted resolves in the name of a browser grant's minter. The query must list exactly the people of that grant.
 func (s *Service) ResolveGranted(ctx context.Context, req *api.Request, q *api.Query, reply *api.ResolveReply) error {
 	c := req.Caller.(*access.Caller)
 	switch g := c.Browser; {
@@ -87,7 +87,7 @@ func (s *Service) ResolveGranted(ctx context.Context, req *api.Request, q *api.Q
 	return s.Resolve(ctx, req, q, reply)
 }
 
-// WriteGranted is the minter's write of the one person of a grant.
+// WriteGranted writes the one person that a browser grant covers, in the name of the grant's minter.
 func (s *Service) WriteGranted(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, d *api.Deposit, put bool) (done api.Deposited, err error) {
 	c := req.Caller.(*access.Caller)
 	g, names := c.Browser, make([][]byte, len(d.Fields))

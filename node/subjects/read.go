@@ -265,7 +265,7 @@ func (s *Service) computeTokens(r *read) (err error) {
 	r.order, r.at = grow(r.order, size), grow(r.at, size)
 	r.column = grow(r.column, size)
 	r.tokens = grow(r.tokens, size*r.columns)
-	securemem.Do(func() { err = s.fillTokens(r) }) // one for all calls of the ciphers
+	securemem.Do(func() { err = s.fillTokens(r) }) // one Do for all cipher calls is cheaper than one each
 	return err
 }
 

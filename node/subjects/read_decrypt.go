@@ -70,7 +70,7 @@ func (r *read) subjectFound() (from *read, version cloakroom.Version, err error)
 		return nil, version, cloakroom.ErrUnavailable
 	case absent:
 		return nil, version, cloakroom.ErrNotFound
-	case aliased, bare: // a single read is bare only for an alias
+	case aliased, bare: // a read of one subject has the state bare only if its id is an alias
 		from = r.aliasTargets
 	}
 	subject, there := from.subject(0, from.columns-1)

@@ -44,7 +44,7 @@ type read struct {
 	slowKeys []record.SlowKey
 	single   [1]cloakroom.Pseudonym
 	domain   cloakroom.Domain      // domain of the id of a single read, or of the scope
-	shown    []cloakroom.Pseudonym // see auditRead
+	shown    []cloakroom.Pseudonym // the people in the reply, for the audit entry
 
 	lapsed bool // a value that was fetched has expired
 

@@ -12,7 +12,7 @@ import (
 	"cloakroom/node/subjects/internal/slow"
 )
 
-// maxDerivations is how often one read derives keys, because a value was replaced during the derivation.
+// maxDerivations limits the rounds of key derivation in one read. It needs another if a value was replaced meanwhile.
 const maxDerivations = 3
 
 var (
@@ -35,9 +35,8 @@ func checkSlowCount(fields []*access.Field, people int) error {
 	return nil
 }
 
-// deriveKeys derives the keys of the slow values that r has fetched. That takes long enough for an erasure or a
-// revocation to pass. So it then moves the caller to the newest rules and calls refetch, which must authorize and
-// fetch again.
+// deriveKeys derives the keys of the slow values that r has fetched. An erasure or a revocation can take effect during that slow
+// step. So it then moves the caller to the newest rules and calls refetch, which must authorize and fetch again.
 func (s *Service) deriveKeys(ctx context.Context, r *read, req *api.Request, refetch func() error) error {
 	if !slices.ContainsFunc(r.fields, func(f *access.Field) bool { return f.Slow }) {
 		return nil

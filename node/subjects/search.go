@@ -142,8 +142,8 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	return found, s.access.CheckView(r.caller.Rules, 0)
 }
 
-// charge charges the page, and drops the hits that do not fit the budget. It reports whether the page must end as if
-// more hits followed. unique says that at most one person can match.
+// charge charges the page's hits to the caller's budget, and drops those that do not fit. It reports whether the page must end as
+// if more hits followed. query is a keyed hash of the query, and unique says that at most one person can match.
 func (x *pageSearch) charge(ctx context.Context, query cloakroom.Pseudonym, unique bool) (cut bool, err error) {
 	n := len(x.ids)
 	if unique {

@@ -51,7 +51,7 @@ func (x *pageSearch) fillInOrder(ctx context.Context, order *scan.Order, limit i
 		}
 		hits := make([]store.Position, 0, len(rows))
 		for _, row := range rows {
-			// Somebody who is renamed meanwhile can come twice.
+			// A person whose sort value changes between two rounds can be returned twice.
 			if at := (store.Position{Shard: row.Shard, Token: row.Token}); x.rows[at] == nil {
 				hits, x.rows[at] = append(hits, at), &row
 			}
@@ -64,7 +64,7 @@ func (x *pageSearch) fillInOrder(ctx context.Context, order *scan.Order, limit i
 	}
 	for _, shard := range x.s.cluster.Directory().Shards {
 		if shard.Loss != nil || x.SkippedAny() {
-			x.Skip(0) // the people of any shard may belong on any page
+			x.Skip(0) // mark the whole search incomplete: the missing people may belong on any page
 		}
 	}
 	return nil

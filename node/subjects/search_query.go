@@ -95,7 +95,8 @@ func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*a
 	return query, text, nil
 }
 
-// joinsWords reports whether contains ignores punctuation. An older node would miss people and call its part complete.
+// joinsWords reports whether a "contains" search ignores punctuation. That needs cluster level 3, because an older node would
+// miss such matches and still report its shards as fully searched.
 func joinsWords(rules *access.Rules) bool { return rules.View.Settings.Level >= 3 }
 
 // setValue makes query find a whole value, and returns that in its stored form. It runs inside securemem.Do.

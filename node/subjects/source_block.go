@@ -50,8 +50,8 @@ func (r Rights) BlockSource(ctx context.Context, req *api.Request, source *api.S
 	return r.s.gate.Finish(&entry, err)
 }
 
-// blockedVersion is the version of a tombstone if the erasure blocked sources. Its last byte is replaced
-// by their number. Shard and ledger both keep the version, so every repetition gives the same receipt.
+// blockedVersion is the version of a tombstone if the erasure blocked sources. Its last byte is replaced by the number of those
+// sources. Shard and ledger both keep the version, so a repeated erasure gives the same receipt.
 const blockedVersion = "blocked\x00"
 
 func versionBlocking(sources int) cloakroom.Version {

@@ -76,7 +76,7 @@ func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 	return nil
 }
 
-// holderOf returns the person who must give a source up, or nil.
+// holderOf returns the person who has the source now, or nil. That must be the person named in TakeFrom, with no other source.
 func (s *Service) holderOf(ctx context.Context, t *tie, now *store.SourcePath) (other *store.Subject, _ error) {
 	if !now.Known && !now.AwaitsErasure {
 		return other, nil

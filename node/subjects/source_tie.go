@@ -151,7 +151,8 @@ func (s *Service) secondHandle(ctx context.Context, t *tie, person *store.Subjec
 	return s.bindSecond(ctx, t, person, ref)
 }
 
-// allows returns an error if ref, one of a person's references, rules out adding a source of the given issuer.
+// allows returns an error if ref, one of a person's references, rules out adding a source of the given issuer: a person has at
+// most one source per issuer.
 func (s *Service) allows(ctx context.Context, ref *store.SourceReference, all []store.SourceReference, issuer record.IssuerTag) error {
 	explains := func(other store.SourceReference) bool { return other.From == ref.Handle }
 	switch {

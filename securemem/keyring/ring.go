@@ -131,7 +131,7 @@ func (r *ring) newest(p purpose) *entry {
 	panic("keyring: a version lacks a key")
 }
 
-// next returns an unfinished successor of r with the same keys.
+// next returns the next version of r, with the same keys and without its hash, which finish computes.
 func (r *ring) next() *ring {
 	return &ring{version: r.version + 1, prevHash: r.hash, entries: slices.Clone(r.entries)}
 }

@@ -134,7 +134,7 @@ func (g *Collector) add(buf, text []byte) error {
 
 // restore combines the shares.
 func (g *Collector) restore() (*securemem.Secret, error) {
-	defer collector.Run() // only here, so that refused shares cannot keep the collector busy
+	defer collector.Run() // collect garbage only here, so that refused shares cannot force collections
 	seed, err := g.cfg.Memory.NewSecret(hybrid.SeedBytes)
 	if err != nil {
 		return nil, fmt.Errorf("combine shares: %w", err)

@@ -73,8 +73,8 @@ func (g *BrowserGrant) TextBytes() int {
 	return len(g.Purpose) + len(g.Actor) + 4*int(min(g.Provisional, 1))
 }
 
-// MinterOf returns the Minter of a grant that is minted in view. From cluster level 3 on, its second half is XORed
-// with the view's epoch.
+// MinterOf returns the Minter field for a browser grant that is minted in view: the first 16 bytes of credential. From cluster
+// level 3 on, the last 8 of them are XORed with the view's epoch, which [GrantHeader.Epoch] recovers.
 func MinterOf(credential directory.Digest, view *directory.View) [16]byte {
 	if view.Settings.Level >= 3 {
 		binary.BigEndian.PutUint64(credential[8:], binary.BigEndian.Uint64(credential[8:])^view.Epoch)

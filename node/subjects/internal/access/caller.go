@@ -70,8 +70,8 @@ func grantOf(g *directory.Grant, purposes map[string]int) policy.Grant {
 	return grant
 }
 
-// addTokens registers a caller for each bearer token of p. An old token gets a copy of c with the same name,
-// and so the same idempotency keys, cursors and budgets. The copy's grant expires with the old token, which
+// addTokens registers c under the credential of p's bearer token. Each earlier token that a rotation has left valid gets a copy
+// of c with the same name, and so the same idempotency keys, cursors and budgets. The copy's grant expires with that token, which
 // also ends its event streams.
 func (r *Rules) addTokens(p *directory.Principal, c *Caller) {
 	if !p.Wrapped() {
@@ -96,7 +96,8 @@ func (c *Caller) LacksFieldsError() error {
 	return cloakroom.Because(cloakroom.ErrDenied, "erasing a person takes a grant for all fields, and this one lacks "+c.Rules.fieldList(lacking))
 }
 
-// applyStrict limits c, the caller of p, if the setting access.strict is on.
+// applyStrict applies the setting access.strict to c, the Caller for p. A principal that one person created alone may then only
+// add people, and a grant that erases must cover all fields.
 func (c *Caller) applyStrict(view *directory.View, p *directory.Principal) {
 	if !view.Settings.Strict {
 		return
@@ -109,8 +110,8 @@ func (c *Caller) applyStrict(view *directory.View, p *directory.Principal) {
 	c.LacksFields = !c.AddsOnly && p.Grant.Erases() && !view.CoversPerson(&p.Grant)
 }
 
-// OnlySchedules reports whether the grant may schedule erasures, but not erase at once. Nothing else that such a caller
-// does may be permanent either.
+// OnlySchedules reports whether the grant may schedule erasures, but not erase at once. Such a caller must not be able to destroy
+// data irreversibly in any other way either.
 func (c *Caller) OnlySchedules() bool {
 	return slices.Contains(c.stored.Actions, actions.ScheduleErase) && !slices.Contains(c.stored.Actions, actions.Erase)
 }
@@ -118,7 +119,7 @@ func (c *Caller) OnlySchedules() bool {
 // EraseDelay returns the delay of the erasures that the caller schedules.
 func (c *Caller) EraseDelay() time.Duration { return c.stored.EraseDelay() }
 
-// FirstGranted returns the first of the actions that the grant has, or the first of all if it has none.
+// FirstGranted returns the first action in list that c's grant has, or list[0] if it has none of them.
 func (c *Caller) FirstGranted(list ...policy.Action) policy.Action {
 	return list[max(0, slices.IndexFunc(list, c.Grant.Actions.Has))]
 }
@@ -170,7 +171,7 @@ func (c *Caller) ForRemoval() *Caller {
 	return &remover
 }
 
-// HasEnded reports whether g, which c has minted, has ended for good; see [directory.Minting].
+// HasEnded reports whether the browser grant g, which c has minted, is permanently invalid; see [directory.Minting].
 func (c *Caller) HasEnded(g *BrowserGrant) bool { return g.Epoch(c.Credential) < c.mintedFrom }
 
 // Narrow returns a caller that may do what both g and its minter c allow now.

@@ -42,16 +42,16 @@ func (f *Field) LiveHeader(encrypted []byte, now uint64) (record.Header, bool) {
 	return h, err == nil && !dates.Passed(f.ExpiryOf(&h), now)
 }
 
-// Inherit updates h, the header of a new value, from the header of the unexpired value that it replaces. asked
-// says whether the expiry in h comes from a ttl.
+// Inherit carries the collection date over from old, the header of an unexpired value, to h, the header of its replacement. It
+// also adjusts h's expiry to the field's retention. asked says whether that expiry comes from a ttl in the request.
 func (f *Field) Inherit(h, old *record.Header, asked bool) {
 	h.Collected = old.Collected
 	if h.Expiry == 0 {
 		return
 	}
 	if !asked && f.Pending(h.Written) != 0 && (old.Expiry == 0 || old.Expiry > h.Expiry) {
-		// Keep the old expiry, which the pending cut will shorten. The cut can then still be reverted, even
-		// after a nightly sync has rewritten the value.
+		// A shorter retention is not in force yet. Keep the old expiry, which reads will shorten once it is. The schema change
+		// can then still be reverted, even after a nightly sync has rewritten the value.
 		h.Expiry, h.Fine = old.Expiry, h.Fine || old.Fine
 	}
 	if f.RetentionFrom != directory.Collection || f.MaxRetention == 0 || old.Expiry == 0 {

@@ -14,7 +14,7 @@ import (
 )
 
 // Rules is one view of the directory, compiled for fast lookup of callers, grants, fields and purposes. It is
-// immutable. Each attempt of a request uses a single rules, so it never sees half of a change.
+// immutable. Each attempt of a request uses a single Rules value, so it never sees half of a change.
 type Rules struct {
 	View     *directory.View
 	shown    *cluster.LeasedView // View together with its lease
@@ -25,7 +25,7 @@ type Rules struct {
 	Declared []cloakroom.FieldNumber     // every number ever declared, ascending
 	Live     []cloakroom.FieldNumber
 	Retired  []*Field
-	Indexed  []search.Field // the live fields with search
+	Indexed  []search.Field // the live fields that have a search index
 	Unique   []*Field
 	MaxBytes int // size limit of the values of all live fields together
 }

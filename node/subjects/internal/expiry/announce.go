@@ -27,7 +27,7 @@ type Announcer struct {
 	batch     store.Batch
 }
 
-// shardWalk is how far a walk through a shard has come.
+// shardWalk is the progress of one pass through all subjects of a shard, which finds their expiries for the [Schedule].
 type shardWalk struct {
 	running bool
 	after   cloakroom.Token
@@ -85,8 +85,8 @@ func (a *Announcer) round(ctx context.Context, shard cloakroom.ShardID) error {
 	return err
 }
 
-// visit announces each subject that has a past expiry at or after the time of its entry in due. It also
-// schedules each subject's next expiry.
+// visit reads the subjects in due. It causes an event for each one that has had an expiry since its Due.At, and schedules each
+// one's next expiry.
 func (a *Announcer) visit(ctx context.Context, shard cloakroom.ShardID, due []Due) error {
 	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 	defer cancel()
@@ -110,7 +110,7 @@ func (a *Announcer) visit(ctx context.Context, shard cloakroom.ShardID, due []Du
 		}
 		if last >= due[i].At {
 			c := k.Command(command.Touch, i, &head)
-			if a.Access.CheckView(k.Rules, 0) == nil { // a stale view may hold a retention cut that was reverted
+			if a.Access.CheckView(k.Rules, 0) == nil { // a stale view may show a shorter retention that was since reverted
 				c.Expiry = k.EarlyExpiry(i, &head)
 			}
 			commands = append(commands, c)

@@ -15,7 +15,7 @@ import (
 
 const (
 	notice     = 30 * 24 * 3600 // how far a count looks ahead, in seconds
-	countEvery = 6 * time.Hour  // if nobody asks
+	countEvery = 6 * time.Hour  // time between counts if nobody asks for one
 	// After a count, the counter pauses countPause times as long as the count took, and at most an hour.
 	countPause = 500
 )
@@ -27,7 +27,7 @@ type Counter struct {
 	last  atomic.Pointer[sysapi.Expiring]
 }
 
-// NewCounter returns a counter, which works while Run does.
+// NewCounter returns a Counter. It counts only while [Counter.Run] is running.
 func NewCounter(cfg Config) *Counter {
 	c := &Counter{Config: cfg, asked: make(chan struct{})}
 	c.last.Store(new(sysapi.Expiring))

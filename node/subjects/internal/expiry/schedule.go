@@ -18,8 +18,8 @@ const (
 	scheduleCapacity = 1 << 16
 )
 
-// NoteDue stores the expiry end in c if it is within the horizon and the earliest so far. The shard's leader
-// then schedules it, because the next walk could come too late.
+// NoteDue sets c.Value to the expiry time end, if that is within scheduleHorizon and the earliest so far. The shard's leader then
+// adds it to its [Schedule], because the next pass through the shard's subjects could come too late.
 func NoteDue(c *command.Command, end uint32, now time.Time) {
 	if end != 0 && int64(end) <= now.Unix()+scheduleHorizon && (c.Value == 0 || uint64(end) < c.Value) {
 		c.Value = uint64(end)

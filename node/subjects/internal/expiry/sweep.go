@@ -85,7 +85,7 @@ func (s *Sweeper) Shard(ctx context.Context, shard cloakroom.ShardID) error {
 	time -= min(time, uint32(s.Cluster.TimeAhead().Seconds()))
 	now := s.Uptime()
 	s.grace.note(shard, now, time)
-	if s.Cluster.Directory().AwaitsAcceptance() { // holds from after the backup may still be missing
+	if s.Cluster.Directory().AwaitsAcceptance() { // a restore may lack legal holds that were placed after its backup
 		return nil
 	}
 	return errors.Join(s.EraseDue(ctx, shard, s.grace.due(shard, now, time)), s.wipeExpired(ctx, shard, s.grace.before(shard, now, time)))
@@ -126,11 +126,11 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 		return after, err
 	}
 	var w wipeBatch
-	var linked []cloakroom.Token // tokens of the people with several pseudonyms
+	var linked []cloakroom.Token // record tokens of all pseudonyms of the people who have aliases
 	for i, token := range tokens {
 		subject, there := k.Subject(i)
 		if !there || k.Held(i, &subject) || subject.Expiry == 0 || subject.Expiry > before {
-			continue // held, or erased or written since
+			continue // under a legal hold, or erased or rewritten since it was listed
 		}
 		id, err := s.Records.IDOf(cloakroom.SubjectField, token)
 		if err != nil {
@@ -162,11 +162,11 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 	return tokens[len(tokens)-1], nil
 }
 
-// linkEvery is how often a shard's leader looks for flagged people whose links are missing.
+// linkEvery is how often a shard's leader looks for flagged people whose aliases the directory has not linked to them.
 const linkEvery = time.Hour
 
-// LinkShard adds the links that are missing after a failure or from before cluster level 2. It works only on
-// the shard's leader, and at most once per linkEvery.
+// LinkShard links the aliases of flagged people in the directory, where a failure or a cluster level below 2 left that undone. It
+// works only on the shard's leader, and at most once per linkEvery.
 func (s *Sweeper) LinkShard(ctx context.Context, shard cloakroom.ShardID) error {
 	view, now := s.Cluster.Directory(), s.Uptime()
 	if !flags.LinksAllowed(view) || !s.Cluster.Leads(shard) || now < time.Duration(s.linkDue[shard].Load()) {

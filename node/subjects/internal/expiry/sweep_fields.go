@@ -74,7 +74,7 @@ func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uin
 	defer cancel()
 	k := store.Batch{Rules: s.Access.Rules()}
 	if err := s.Access.CheckView(k.Rules, 0); err != nil && k.Rules.HasCuts(math.MaxUint32) {
-		return err // the stale view may hold a retention cut that was reverted
+		return err // the stale view may show a shorter retention that was since reverted
 	}
 	if err := k.Read(ctx, s.Store, shard, cloakroom.Linearizable, subjects); err != nil {
 		return err
@@ -90,7 +90,7 @@ func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uin
 	}
 	for i, token := range subjects {
 		if r, there := command.DecodeReservation(token, k.Records.At(k.Row(i))); there {
-			// The reservation's writer has probably died. If not, it retries.
+			// The write that reserved this unique value has probably died, so free the value. A live write retries.
 			if _, _, err := s.Cluster.Propose(ctx, shard, []command.Command{r.Command(command.Unforward)}); err != nil {
 				return err
 			}
@@ -108,7 +108,7 @@ func (s *Sweeper) scrubOne(w *wipeBatch, batch *store.Batch, i int, before uint3
 		return nil
 	}
 	c := batch.Command(command.Expire, i, &head)
-	if end := batch.EarlyExpiry(i, &head); end != 0 { // the sweep later wipes the whole subject
+	if end := batch.EarlyExpiry(i, &head); end != 0 { // bring the subject's expiry forward; the sweep wipes it later
 		c.Kind, c.Expiry = command.Touch, end
 		w.add(c, nil)
 		return nil
@@ -122,7 +122,7 @@ func (s *Sweeper) scrubOne(w *wipeBatch, batch *store.Batch, i int, before uint3
 	if len(fields) == 0 || batch.Held(i, &head) {
 		return nil
 	}
-	if batch.Rules.View.Settings.Level > 0 { // nothing else would tell a conditional read of the change
+	if batch.Rules.View.Settings.Level > 0 { // a new version, or a conditional read would not notice the change
 		c.Value = command.NewVersion
 		if _, err := io.ReadFull(s.Random, c.Version[:]); err != nil {
 			return err

@@ -12,8 +12,8 @@ func (m *Manager) BlockOf(handle cloakroom.Token) directory.Flag {
 	return directory.Flag{Slot: m.Records.HandleSlot(handle), Token: directory.ID(handle), Kind: directory.SourceBlock, Since: uint32(m.Now().Unix())}
 }
 
-// CheckNotBlocked refuses a source that is blocked and has no person. Call it after reading the path: a block
-// is in force on every node before its person is erased.
+// CheckNotBlocked refuses a source that is blocked and has no person. Call it after looking t up. A block is in force on every
+// node before its person is erased, so a lookup that misses the erased person is then sure to see the block.
 func (m *Manager) CheckNotBlocked(t *store.SourcePath) error {
 	if t.Known {
 		return nil

@@ -129,7 +129,7 @@ func (m *Manager) notifyShard(ctx context.Context, p *Person, cmd directory.SetF
 	if err != nil || result.Code == command.Done || len(cmd.Place) == 0 {
 		return Unconfirmed(err)
 	}
-	m.Remove(ctx, p) // an erasure or the sweep came first
+	m.Remove(ctx, p) // the person was erased or wiped before the flags were placed
 	return result.Err(command.Hold)
 }
 
@@ -145,8 +145,8 @@ func (m *Manager) Remove(ctx context.Context, p *Person) {
 	}
 }
 
-// Restricts reports whether one of a person's flags forbids a purpose. A read that names no
-// purpose could be for any.
+// Restricts reports whether one of a person's flags forbids a purpose. A read that names no purpose could be for any purpose, so
+// it is treated as one for the forbidden purpose.
 func Restricts(list []directory.Flag, purpose []byte) bool {
 	for i := range list {
 		if p := list[i].Purpose; list[i].Kind == directory.ScheduledErasure || p != "" && (len(purpose) == 0 || p == directory.AnyPurpose || p == string(purpose)) {

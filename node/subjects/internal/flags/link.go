@@ -14,7 +14,7 @@ import (
 // Only the shard knows the person's pseudonyms in other domains (the aliases). From cluster level 2 on, the directory also
 // links each alias of a flagged person to the first pseudonym, so that the flags still cover the alias after the shard is lost.
 
-// LinksAllowed reports whether the cluster can have links.
+// LinksAllowed reports whether the cluster level is high enough for the directory to link aliases to a first pseudonym.
 func LinksAllowed(view *directory.View) bool {
 	return view.Settings.Level >= 2 && len(view.Domains) > 1
 }
@@ -51,7 +51,7 @@ func (m *Manager) Link(ctx context.Context, people ...Person) error {
 	return nil
 }
 
-// LinkIfFlagged adds the missing links of one person.
+// LinkIfFlagged links p's aliases to p's first pseudonym in the directory, if p has flags.
 func (m *Manager) LinkIfFlagged(ctx context.Context, p *Person) error {
 	if !LinksAllowed(m.Cluster.Directory()) || len(m.Of(p)) == 0 {
 		return nil

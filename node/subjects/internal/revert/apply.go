@@ -91,7 +91,8 @@ func (r *run) command(p *person, kind command.Kind) command.Command {
 	return c
 }
 
-// prepare extends the expiry of expired people by an hour, for the conditional write. It also clears the unique fields in vacate.
+// prepare gives expired people another hour, so that the shard accepts the conditional write of their values. It also clears the
+// unique fields in each person's vacate list.
 func (r *run) prepare(ctx context.Context, people []*person) error {
 	var commands []command.Command
 	for _, p := range people {

@@ -52,7 +52,7 @@ func (r *run) excludeChanged(ctx context.Context) error {
 	for id, other := range others {
 		p := owners[id]
 		actions[p] = append(actions[p], other.Actions...)
-		if !r.order.Overwrite || slices.Contains(other.Actions, "update?") { // an unfinished update may be an erasure with a receipt
+		if !r.order.Overwrite || slices.Contains(other.Actions, "update?") { // "?": outcome unknown; it may have erased fields
 			p.skip(sysapi.SkipChangedSince, func(v store.Value) bool { return hasName(other.Later, v.Field.Name) })
 		}
 	}
@@ -67,7 +67,8 @@ func (r *run) excludeChanged(ctx context.Context) error {
 	return nil
 }
 
-// planCancel sets p.cancel. It keeps an erasure that somebody else has requested too, and repeats an interrupted cancellation.
+// planCancel decides whether to cancel p's scheduled erasure. others are the audited actions of other principals on p. An erasure
+// stays if one of them requested it too, or if it predates the backup. An interrupted cancellation is repeated.
 func (r *run) planCancel(p *person, others []string) {
 	flag, wanted := r.Store.ScheduledErasure(r.rules.View, p.id), hasName(others, scheduleErase)
 	if flag != nil && (wanted || int64(flag.Since) < r.backup.Created/1000) {
@@ -83,7 +84,7 @@ func (r *run) planCancel(p *person, others []string) {
 	}
 }
 
-// excludeErased applies the ledger as a restore does. No option overrides it.
+// excludeErased keeps the revert from bringing back what the erasure ledger lists, as a restore does. No option overrides it.
 func (r *run) excludeErased(ctx context.Context) error {
 	ledger, err := r.Cluster.Erasures(ctx)
 	if err != nil {

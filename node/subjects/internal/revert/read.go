@@ -51,7 +51,7 @@ func (r *run) read(file io.Reader) error {
 		}
 		return nil
 	}
-	var unopened error // only the end of the file tells the cause
+	var unopened error // reported last, because the rest of the file may show the cause, such as damage or a retired key
 	a, err := backup.ReadShards(file, func(g directory.GroupID, part io.Reader) {
 		plain, err := backup.OpenPart(part, r.rules.View.ClusterID, g, r.Keys)
 		if err == nil {

@@ -75,7 +75,7 @@ type person struct {
 	result     sysapi.RevertedPerson
 }
 
-// Revert carries out the order at the start of body. entry names the request and its authorized caller.
+// Revert serves a request whose body lists the people to revert, followed by the backup. entry names the authorized caller.
 func (rv Reverter) Revert(ctx context.Context, entry audit.Entry, body io.Reader) (sysapi.Reverted, error) {
 	r, in := &run{Reverter: rv, entry: entry, rules: rv.Access.Rules()}, &io.LimitedReader{R: body, N: maxOrderBytes}
 	lines := bufio.NewReader(in)
@@ -184,8 +184,8 @@ func (r *run) lists(p *person, match func(*sysapi.Damage) bool) bool {
 	})
 }
 
-// hasName reports whether a list from the audit log has a field or an action. It ignores the number that a
-// retired field's name may have gained since, and the mark of an unknown outcome.
+// hasName reports whether a list from the audit log has a field or an action. It ignores the number that a retired field's name
+// may have gained since, and the "?" that marks an unknown outcome.
 func hasName(list []string, name string) bool {
 	name, _, _ = strings.Cut(name, ".")
 	return slices.ContainsFunc(list, func(s string) bool { return s == name || s == name+"?" || strings.HasPrefix(s, name+".") })

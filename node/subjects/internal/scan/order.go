@@ -20,7 +20,7 @@ const (
 
 var errSortTime = cloakroom.Because(cloakroom.ErrOverloaded, "the list could not be sorted in time: try again, or narrow it with contains")
 
-// Order asks for the first people by their values. No index knows the order, so a node reads all that match.
+// Order asks for search results sorted by fields. The index is not sorted, so a node reads every person who matches.
 type Order struct {
 	By        []cloakroom.FieldNumber `json:"by"`
 	Direction int                     `json:"direction"` // 1 or -1
@@ -59,7 +59,7 @@ func (c *Scan) First(ctx context.Context, order *Order, limit int) ([]Row, error
 	return best.rows, err
 }
 
-// sortLocal answers the parts of a request with an order. One request does so at a time, so that reads get their turn.
+// sortLocal answers a sorted search for shards on this node. Only one such search runs at a time, so that reads are not starved.
 func (s *Searcher) sortLocal(ctx context.Context, request *searchRequest, query *search.Query, parts []*searchPart) error {
 	if len(parts) == 0 {
 		return nil
@@ -119,7 +119,7 @@ func (s *Searcher) sortParts(ctx context.Context, request *searchRequest, open <
 	return nil
 }
 
-// readShard offers all people of a shard who match.
+// readShard reads all people of a shard who match the search, and keeps those who sort first in the ranking.
 func (r *ranking) readShard(ctx context.Context, shard cloakroom.ShardID, find findFunc) (err error) {
 	replica, there := r.s.Cluster.LocalReplica(shard)
 	if !there {
@@ -133,7 +133,7 @@ func (r *ranking) readShard(ctx context.Context, shard cloakroom.ShardID, find f
 			if err := r.offer(shard, replica, rest[:min(sortBatch, len(rest))]); err != nil {
 				return err
 			}
-			if time.Since(r.began) < sortTimeout/4 { // a long sort needs the rest of its time
+			if time.Since(r.began) < sortTimeout/4 { // yield to reads only early on; a long sort needs all its time
 				r.pacer.Yield()
 			}
 			runtime.Gosched() // other goroutines need not wait for preemption

@@ -22,7 +22,7 @@ type searchRequest struct {
 	Limit  int                   `json:"limit"`
 	Parts  []*searchPart         `json:"parts"` // one part for each shard, in ascending order
 
-	// Since cluster level 3. The asking node names the rules, because the two may know different schemas and levels.
+	// Since cluster level 3. The asking node says how to match values, because the two nodes' schemas and levels may differ.
 	Canonical bool                    `json:"canonical,omitzero"`
 	Joined    bool                    `json:"joined,omitzero"`
 	More      []cloakroom.FieldNumber `json:"more,omitzero"` // more fields for words

@@ -65,7 +65,7 @@ func (c *Scan) SkippedAny() bool { return c.gap < c.shards && c.gap <= c.At.Shar
 // Skip notes that the results of a shard are incomplete.
 func (c *Scan) Skip(shard cloakroom.ShardID) { c.gap = min(c.gap, shard) }
 
-// round asks the remaining shards for hits, and repeats the question where it fails.
+// round asks the remaining shards for hits, and retries the shards that fail.
 func (c *Scan) round(ctx context.Context, limit int) []searchPart {
 	parts := make([]searchPart, c.shards-c.At.Shard)
 	for i := range parts {
@@ -74,7 +74,7 @@ func (c *Scan) round(ctx context.Context, limit int) []searchPart {
 		parts[i] = searchPart{Shard: shard, Index: wait.Index, Generation: wait.Generation, Failed: true}
 	}
 	parts[0].Last, c.request.Limit = c.At.Token, limit
-	const quickTries = 6 // each replica, and the leader in between
+	const quickTries = 6 // tries without a pause: enough for each replica, with the leader in between
 	for try := 0; ; try++ {
 		open := c.toRepeat(parts, try >= quickTries)
 		if len(open) == 0 || c.err != nil || try >= quickTries && wait.For(ctx, 20*time.Millisecond) != nil {

@@ -79,7 +79,7 @@ func stateOf(view *directory.View) countedState {
 	return countedState{view.Restarts(), view.Schema.Epoch}
 }
 
-// NewDuplicateCounter returns a counter, which works while Run does.
+// NewDuplicateCounter returns a DuplicateCounter. It counts only while [DuplicateCounter.Run] is running.
 func NewDuplicateCounter(m *Manager) *DuplicateCounter {
 	return &DuplicateCounter{manager: m, asked: make(chan struct{}, 1)}
 }

@@ -219,7 +219,7 @@ func (s *Manager) timestamp(change *directory.SetSchema) {
 		}
 		return
 	}
-	var agreed uint64 // the clocks of a majority, if this node knows them
+	var agreed uint64 // the latest shard time, which follows the clocks of a majority; 0 if this node knows none
 	for _, shard := range view.Shards {
 		agreed = max(agreed, s.Cluster.ReadTime(shard.ID))
 	}
@@ -245,7 +245,7 @@ func (s *Manager) approveSchema(ctx context.Context, c *access.Caller, change *d
 		Kind: directory.KindSchema, By: c.Principal, Content: content, Description: strings.Join(append(lines, s.describeReach(ctx, change)...), "\n")})
 }
 
-// Warm builds the ciphers of all declared fields, so that no request has to.
+// Warm derives the ciphers of all declared fields in advance, so that no request has to wait for that.
 func (s *Manager) Warm() error {
 	if err := s.Keys.MakeTokenCiphers(append(s.Access.Rules().Declared, cloakroom.SubjectField)...); err != nil {
 		return fmt.Errorf("make token keys: %w", err)

@@ -21,8 +21,8 @@ import (
 // countTimeout limits a schema change with unique fields. It replaces the request's shorter timeout.
 const countTimeout = 5 * time.Minute
 
-// refuseDuplicates marks the fields that a change makes unique as unchecked, and returns faults for those that have
-// duplicates. It counts the unique fields that get another comparison too, and returns their numbers.
+// refuseDuplicates marks the fields that a change makes unique as unchecked, and returns faults for those that have duplicates.
+// It also checks the already unique fields whose Compare setting changes, and returns their field numbers.
 func (s *Manager) refuseDuplicates(ctx context.Context, change *directory.SetSchema) (compared []cloakroom.FieldNumber, _ error) {
 	s.Access.AwaitEpoch(ctx, change.ExpectedEpoch)
 	rules := s.Access.Rules()
@@ -63,8 +63,8 @@ func (s *Manager) refuseDuplicates(ctx context.Context, change *directory.SetSch
 
 const reasonDuplicates = "cannot be unique, because it has duplicates (%s)"
 
-// reportDuplicates counts the fields again whose comparison has changed. Until every shard knew of that, two writers
-// could reserve equal values in different forms. The fields stay unique, as after a restore.
+// reportDuplicates counts duplicates again in the fields whose Compare setting has changed. Until every shard knew of the change,
+// two writers could reserve equal values in different forms. The fields stay unique, as after a restore.
 func (s *Manager) reportDuplicates(ctx context.Context, fields []cloakroom.FieldNumber) error {
 	var faults cloakroom.Faults
 	for _, number := range fields {
@@ -85,8 +85,8 @@ func (s *Manager) reportDuplicates(ctx context.Context, fields []cloakroom.Field
 func isUnique(f directory.Field) bool    { return f.Unique }
 func isUnchecked(f directory.Field) bool { return f.Unchecked }
 
-// confirmUnique counts the duplicates of the unchecked fields again. It clears their mark, and their uniqueness
-// if there are duplicates. Call it after every shard knows the schema.
+// confirmUnique counts the duplicates of the unchecked fields again. It clears their Unchecked flag, and also Unique if there are
+// duplicates. Call it after every shard knows the schema.
 func (s *Manager) confirmUnique(ctx context.Context) error {
 	rules := s.Access.Rules()
 	change := &directory.SetSchema{ExpectedEpoch: rules.View.Schema.Epoch, Fields: slices.Clone(rules.View.Schema.Fields)}

@@ -176,7 +176,7 @@ func (q *Queue) finishTurn(j *job) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.clock++
-	q.served[j.principal] = q.clock // those who arrived during the turn come first
+	q.served[j.principal] = q.clock // principals that arrived during this derivation go before this one
 	j.running, j.left = false, j.left-1
 	q.running--
 	q.stats.Waiting--

@@ -79,7 +79,7 @@ type Value struct {
 	Token     cloakroom.Token
 	Encrypted []byte
 	Header    record.Header
-	end       uint32 // 0: never
+	end       uint32 // when the value expires, in Unix seconds; 0: never
 }
 
 func (v *Value) EndedBy(at uint32) bool { return v.end != 0 && v.end <= at }

@@ -56,7 +56,7 @@ func (s *Store) Release(ctx context.Context, id cloakroom.Pseudonym, version clo
 	return s.ReleaseNow(ctx, id, version, field)
 }
 
-// ReleaseNow is [Store.Release] for any person.
+// ReleaseNow removes a field or all sources like [Store.Release], but does not check that the person awaits erasure.
 func (s *Store) ReleaseNow(ctx context.Context, id cloakroom.Pseudonym, version cloakroom.Version, field *cloakroom.Token) error {
 	subject, err := s.Records.Token(cloakroom.SubjectField, id)
 	if err != nil {

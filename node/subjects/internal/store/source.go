@@ -112,7 +112,7 @@ func (s *Store) StateOf(ctx context.Context, how Consistency, t *SourcePath, fie
 	}
 	now.Lives, now.Version, now.Expiry = true, subject.Version, subject.Expiry
 	if subject.Held {
-		now.Has = policy.AllFields() // a login then adds no value, so the hold does not refuse it
+		now.Has = policy.AllFields() // a login then adds no value, so the legal hold does not make it fail
 	}
 	now.Records = records
 	for i, number := range fields {
@@ -179,7 +179,7 @@ func (s *Store) RemoveDeadForward(ctx context.Context, handle cloakroom.Token) e
 	return s.Unforward(ctx, &t)
 }
 
-// EncryptLink encrypts the reference to as the record of l, appending to memory.
+// EncryptLink encrypts the given reference for l.Token, appends the record to memory, and points l.Record at it.
 func (s *Store) EncryptLink(l *command.Link, to record.Reference, memory []byte) ([]byte, error) {
 	from := len(memory)
 	memory, err := s.Records.SealReference(memory, l.Token, to)

@@ -118,7 +118,7 @@ func (w *write) confirmRemovals(ctx context.Context) error {
 	if removed == (policy.Fields{}) || len(w.at) == 0 {
 		return nil
 	}
-	if w.caller.OnlySchedules() { // without a row in the ledger, a backup can bring the values back
+	if w.caller.OnlySchedules() { // no ledger row, so that a backup can still undo this caller's removals
 		return w.Store.ConfirmErasure(ctx, w.at[0])
 	}
 	erasure := directory.Erasure{Subject: w.drafts[0].command.Subject, At: int64(w.baseTime)}
@@ -130,7 +130,7 @@ func (w *write) confirmRemovals(ctx context.Context) error {
 	return w.Store.ConfirmErasure(ctx, w.at[0], w.ledgerEntries(ctx, erasure)...)
 }
 
-// renewHolds puts people back under their hold if a write has brought them back after a loss.
+// renewHolds copies legal holds from the directory to the shard, for people whom this write may have recreated after a loss.
 func (w *write) renewHolds(ctx context.Context) error {
 	if w.person != nil || w.Cluster.Directory().Flags.Count(directory.LegalHold) == 0 {
 		return nil
@@ -147,8 +147,8 @@ func (w *write) renewHolds(ctx context.Context) error {
 	return nil
 }
 
-// linkNewAlias links the pseudonym that a login has just added. The login stands even if
-// this fails, and the shard's leader adds the link later.
+// linkNewAlias extends the person's flags in the directory to the alias that a login has just added. The login succeeds even if
+// this fails, and the shard's leader then does it later.
 func (w *write) linkNewAlias(ctx context.Context) {
 	if p := w.person; p == nil || !p.Known || p.idStored {
 		return

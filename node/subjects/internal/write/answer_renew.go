@@ -67,9 +67,9 @@ func (w *write) renewal() (command.Command, error) {
 	return c, nil
 }
 
-// worthRenewing reports whether the header h should replace old. To keep most logins from writing, a value is
-// renewed once a day. If its expiry is in seconds, a tenth of its lifetime is enough. A renewal never shortens
-// the lifetime.
+// worthRenewing reports whether the header h should replace old. To keep most logins from writing, a value is renewed at most
+// once a day. If its expiry is in seconds, it is renewed after a tenth of its lifetime if that is sooner. A renewal never
+// shortens the lifetime.
 func worthRenewing(f *access.Field, h, old *record.Header) bool {
 	end, pause := f.ExpiryOf(old), uint32(0) // a date in days is the end of that day
 	if old.Fine {

@@ -48,8 +48,8 @@ func (w *write) charge(ctx context.Context) error {
 	return w.spend(ctx, w.caller, directory.ChangeBudget, ids)
 }
 
-// changes reports whether item i would change the person with this subject record, which was read at the shard time now.
-// A person whom the caller cannot see or replace costs as little as one who does not exist.
+// changes reports whether item i would change the person with this subject record, which was read at the shard time now. It is
+// false for a person whom the caller cannot see or replace, so that the charge does not reveal that they exist.
 func (w *write) changes(i int, record []byte, now uint64) bool {
 	d := &w.drafts[i]
 	if w.Action == policy.Update {

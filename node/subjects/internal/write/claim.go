@@ -22,7 +22,7 @@ var ErrProvisionalLevel = cloakroom.Because(cloakroom.ErrConflict, "a provisiona
 type claimant struct {
 	store.Position
 	id      cloakroom.Pseudonym
-	list    *[]cloakroom.Pseudonym // the list of the answer that gets id
+	list    *[]cloakroom.Pseudonym // the list of api.Claimed to which id will be appended
 	command command.Command
 }
 
@@ -60,7 +60,7 @@ func (wr *Writer) Claim(ctx context.Context, c *access.Caller, ids []cloakroom.P
 	return done, nil
 }
 
-// findProvisional returns the people who need a command, and decides on the others.
+// findProvisional returns the people who are still provisional. For the others, it sets the list of done that reports them.
 func (wr *Writer) findProvisional(ctx context.Context, c *access.Caller, people []*claimant, done *api.Claimed) (provisional []*claimant) {
 	ctx, cancel := context.WithTimeout(ctx, uniqueTimeout) // leaves time for the shards that answer
 	defer cancel()
@@ -99,7 +99,8 @@ func claimedList(head *command.SubjectRecord, done *api.Claimed) *[]cloakroom.Ps
 	return &done.IDs
 }
 
-// draftClaims returns the people whose records it could read, each with their command, and the list for its success.
+// draftClaims reads the people's records, and returns those whom it could read. Each has its claim command, and points to the
+// list of done that reports the person if the command succeeds.
 func (wr *Writer) draftClaims(ctx context.Context, people []*claimant, done *api.Claimed) (drafted []*claimant, err error) {
 	for from, to := 0, 0; from < len(people); from = to {
 		var tokens []cloakroom.Token

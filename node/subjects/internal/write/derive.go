@@ -10,8 +10,8 @@ import (
 	"cloakroom/node/subjects/internal/access"
 )
 
-// errDerived ends an attempt that has derived keys. That takes long enough for a revocation, an erasure or a block
-// to pass, so the write starts again with the keys in hand. A caller sees it only if the schema keeps changing.
+// errDerived ends an attempt that has derived keys. A revocation, an erasure or a block can take effect during that slow step, so
+// the write starts again and keeps the keys. A caller sees this error only if the schema keeps changing.
 var errDerived = cloakroom.Because(cloakroom.ErrUnavailable, "the schema changed during every attempt")
 
 // slowValue names a value of a slow field in a request.

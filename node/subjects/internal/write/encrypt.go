@@ -62,7 +62,7 @@ func (w *write) draftItems() (memory []byte) {
 	return resize(&w.space.encrypted, sealed)[:0:sealed]
 }
 
-// lists returns how many fields the command lists at most.
+// lists returns the most fields that d's command can write or remove. granted is the number of fields in the grant.
 func (d *draft) lists(granted int) int {
 	if d.replacesAll {
 		return granted

@@ -21,11 +21,11 @@ import (
 type idempotency struct {
 	given bool
 	tag   command.KeyTag
-	ids   [32]byte // PRF(principal, key); keys the ids of the items
-	body  [32]byte // PRF(principal, key, action, id, body); keys their versions
+	ids   [32]byte // PRF(principal, key): the HMAC key for deriving the items' pseudonyms
+	body  [32]byte // PRF(principal, key, action, id, body): the HMAC key for deriving their versions
 }
 
-// The contexts of the request key; each names one use.
+// Contexts for MACs under the keyring's request key, so that its three uses give unrelated results.
 const (
 	contextTag      = "idempotency/tag"
 	contextIDs      = "idempotency/ids"

@@ -9,8 +9,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// convertPhones replaces the typed numbers of fields with a region by their E.164 forms. It leaves the others
-// for [write.validate] to refuse.
+// convertPhones converts phone numbers as people type them to E.164, in the fields that have a region. It leaves the numbers that
+// it cannot convert for [write.validate] to refuse.
 func (w *write) convertPhones(ctx context.Context) error {
 	type typedNumber struct {
 		*api.FieldValue
@@ -27,7 +27,7 @@ func (w *write) convertPhones(ctx context.Context) error {
 	if len(typed) == 0 {
 		return nil
 	}
-	// A number can grow, and the body must stay as it came.
+	// The E.164 form can be longer, and the request body must not change, so the results need a buffer of their own.
 	buffer, err := w.Searcher.Memory.Pool().More(ctx, phone.Space+len(typed)*phone.MaxBytes)
 	if err != nil {
 		return err

@@ -42,7 +42,7 @@ type write struct {
 
 	unread map[cloakroom.ShardID]error // shards that did not answer a read before the proposal
 
-	numbers []*securemem.Buffer // see [write.convertPhones]
+	numbers []*securemem.Buffer // hold the phone numbers that convertPhones has rewritten
 
 	slowKeys   []record.SlowKey
 	slowValues []slowValue // the value that each of slowKeys is for
@@ -107,7 +107,7 @@ type draft struct {
 	refusal       error // why this attempt could not reserve the item's values; see [draft.refuse]
 	existing      bool  // the refused item is for a person who exists
 	versionPinned bool  // the command expects a version only because a unique value is unchanged
-	raced         bool  // that version was wrong once, so the item now reserves its values
+	raced         bool  // that expected version was wrong once, so the item now reserves its values
 }
 
 // value is the state of one field of an item.

@@ -72,9 +72,9 @@ func (w *write) withReservations(ctx context.Context, propose func() error) erro
 	return err
 }
 
-// refuse notes why an item's values are not reserved. Its command is still proposed, without values and with a
-// reservation that nobody has, so it changes nothing. The shard checks reservations last. A repeated write thus gets
-// its first answer, and a write that is refused anyway tells nothing about who has the value.
+// refuse records why an item's unique values could not be reserved. Its command is still proposed, but without values and with a
+// reservation that does not exist, so the shard refuses it. The shard checks reservations last. So a retry of a successful write
+// gets its original answer, and a write that fails for another reason does not reveal that a value is taken.
 func (d *draft) refuse(err error) {
 	if d.refusal != nil {
 		return
@@ -171,7 +171,8 @@ func (x *reserver) dropUnchanged(ctx context.Context) (err error) {
 	return err
 }
 
-// keepIfUnchanged clears v.value if the subject has it already.
+// keepIfUnchanged sets v.value to nil if the subject already has that value, which then needs no reservation. The command is made
+// to expect the version that was read, in case the value changes meanwhile.
 func (x *reserver) keepIfUnchanged(v *uniqueValue, query *search.Query, head, encrypted []byte, now uint64) error {
 	d := &x.w.drafts[v.item]
 	subject, err := command.DecodeSubject(head)
@@ -190,7 +191,7 @@ func (x *reserver) keepIfUnchanged(v *uniqueValue, query *search.Query, head, en
 	return nil
 }
 
-// acquire claims the values, and decides on each item.
+// acquire reserves the unique values, and refuses each item that did not get all of its values.
 func (x *reserver) acquire(ctx context.Context) {
 	x.claims = map[cloakroom.Token]*claim{}
 	var claims []*unique.Claim

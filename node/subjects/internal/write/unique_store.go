@@ -129,7 +129,7 @@ func (x *reserver) CheckHolders(ctx context.Context, claims []*unique.Claim) err
 	return err
 }
 
-// restores reports whether an item may bring a lost person back.
+// restores reports whether an item only creates a person under a given pseudonym, as an import of lost people does.
 func (x *reserver) restores(item int) bool {
 	return x.w.items[item].HasID && x.w.drafts[item].command.Flags&command.CreateOnly != 0
 }
@@ -190,7 +190,7 @@ func (x *reserver) newVersions(ctx context.Context, hits []store.Position, lapse
 			Value:       command.NewVersion,
 			Subject:     hits[lapsed[k]].Token,
 			SchemaEpoch: x.w.rules.View.Schema.Epoch,
-			Provisional: subject.IsProvisional(), // needed because a claim does not change the version
+			Provisional: subject.IsProvisional(), // fail if Claim ran meanwhile, which keeps the version
 		}
 		_, _ = rand.Read(c.Version[:]) // never fails
 		return hits[lapsed[k]].Shard, c

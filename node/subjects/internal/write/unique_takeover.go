@@ -32,7 +32,8 @@ func (x *reserver) takeOver(ctx context.Context) {
 	}
 }
 
-// keepsValue reports whether the caller cannot take over a value of h.
+// keepsValue reports whether h keeps a unique value that the caller wants. Only a person without a legal hold loses it, and only
+// if they await erasure, or are provisional and in one of the caller's domains.
 func (x *reserver) keepsValue(h holder) bool {
 	return h.record.Held || !h.awaitsErasure && (!h.record.IsProvisional() || !x.w.caller.Grant.Domains.Has(h.record.Domain))
 }

@@ -56,12 +56,12 @@ func (w *write) readPersonState(ctx context.Context, how store.Consistency) (err
 		fields = append(fields, v.field.Number)
 	}
 	if p.now, err = w.Store.StateOf(ctx, how, &p.SourcePath, fields...); err == nil && !p.now.Lives {
-		p.now, err = w.Store.StateOf(ctx, store.Linearizable, &p.SourcePath, fields...) // its fields are about to be replaced
+		p.now, err = w.Store.StateOf(ctx, store.Linearizable, &p.SourcePath, fields...) // confirm it before replacing all fields
 	}
 	return err
 }
 
-// drawPerson draws the pseudonym of a new person, into the slot of its handle.
+// drawPerson picks a random pseudonym for a new person, one that has the same slot as the source's handle.
 func (w *write) drawPerson(ctx context.Context) (err error) {
 	p := w.person
 	// Only a retry takes the source, so that a request which this node refuses takes nothing from the old person.

@@ -33,8 +33,8 @@ func (m *workspace) takeIDs() {
 	}
 }
 
-// token returns the token of a field of draft i. The first call for a field makes those of
-// all drafts in one pass. One at a time, the tokens of three fields took 0.5 µs a person.
+// token returns the record token of field f of draft i. The first call for a field computes its tokens for all drafts in one
+// pass, which is faster. One at a time, the tokens of three fields took 0.5 µs a person.
 func (m *workspace) token(codec *record.Codec, f cloakroom.FieldNumber, i int) (cloakroom.Token, error) {
 	if column := slices.Index(m.columns, f); column >= 0 {
 		return m.tokens[column*len(m.ids)+i], nil
