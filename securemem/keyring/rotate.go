@@ -42,7 +42,7 @@ func (k *Keyring) Switch() { k.SwitchVersion(k.Hash()) }
 func (k *Keyring) SwitchVersion(hash [32]byte) { k.setStaged(hash, false) }
 
 // Unswitch makes the keyring encrypt under the epoch before its newest, if it has one. It is for a decoded keyring whose cluster
-// has not switched to the newest epoch yet, which the blob does not record.
+// may not have switched to the newest epoch yet. The blob does not record that.
 func (k *Keyring) Unswitch() { k.setStaged(k.Hash(), true) }
 
 func (k *Keyring) setStaged(hash [32]byte, staged bool) {
