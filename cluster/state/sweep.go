@@ -98,7 +98,7 @@ func (m *Machine) livingFrom(prefix uint32, after cloakroom.Token, dst []cloakro
 			}
 			slot := m.slab.Bytes(ref)
 			token := slotToken(slot, b.tag(i))
-			if bytes.Compare(token[:], after[:]) > 0 && incarnations(slotRecord(slot, kind)) {
+			if bytes.Compare(token[:], after[:]) > 0 && isLive(slotRecord(slot, kind)) {
 				dst = append(dst, token)
 			}
 		}
@@ -106,8 +106,8 @@ func (m *Machine) livingFrom(prefix uint32, after cloakroom.Token, dst []cloakro
 	return dst, uint64(s.prefix) + 1<<(32-s.depth)
 }
 
-// incarnations reports whether a record with the subject flag is a living subject or a forward.
-func incarnations(record []byte) bool {
+// isLive reports whether a record with the subject flag is a living subject or a forward.
+func isLive(record []byte) bool {
 	if command.IsHandle(record) {
 		return command.IsForward(record)
 	}

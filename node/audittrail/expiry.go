@@ -16,8 +16,8 @@ import (
 // actionExpiry is the action of a line that names such pseudonyms. The line does not count as a read.
 const actionExpiry = "expire-pseudonyms"
 
-// RecordExpiry records the subject tokens of people with several pseudonyms, before they are
-// wiped. Below cluster level 2 it does nothing, because an older node would list the line as a read.
+// RecordExpiry writes the pseudonyms behind the record tokens to the audit log, before their people, who have several
+// pseudonyms, are wiped. Below cluster level 2 it does nothing, because an older node would list the line as a read.
 func (t *Trail) RecordExpiry(tokens []cloakroom.Token) error {
 	if len(tokens) == 0 || t.cluster.Directory().Settings.Level < 2 {
 		return nil
