@@ -34,7 +34,7 @@ export GOFLAGS     := $(strip $(GOFLAGS) -trimpath -buildvcs=false -gcflags=all=
 
 # Compilers, checkers and tests collect garbage less often: a sixth of the time for
 # some memory. What `make run` and `make cluster` start keeps Go's own setting.
-build install dist released-deb packages test test-all test-long race-compile generated check steady lint vuln: export GOGC := $(or $(GOGC),400)
+build install dist released-deb packages test test-all test-long race race-compile generated check steady lint vuln: export GOGC := $(or $(GOGC),400)
 
 # These packages differ in a build that erases nothing. The tag reuses what
 # is compiled already; a plain build would compile the standard library anew.
