@@ -12,6 +12,9 @@ import (
 // Computing a slot's address must not read its chunk, or a look-up would stall before it can prefetch. Here a read would fault. A
 // build for the race detector keeps that read.
 func TestBytesDoesNotTouchTheChunk(t *testing.T) {
+	if testing.CoverMode() != "" {
+		t.Skip("with coverage, the compiler adds a nil check that reads the chunk")
+	}
 	mem, err := unix.Mmap(-1, 0, chunkBytes, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
 		t.Fatal(err)
