@@ -27,8 +27,8 @@ import (
 	"cloakroom/node/subjects/internal/store"
 )
 
-// The sweeper wipes subjects an hour after their expiry, although reads hide them immediately. The hour leaves
-// time to correct wrong clocks (sweep_grace.go).
+// sweepEvery is how often the sweeper runs. It wipes subjects an hour after their expiry, although reads hide them immediately.
+// The hour leaves time to correct wrong clocks (sweep_grace.go).
 const sweepEvery = 10 * time.Second
 
 // Config holds the dependencies of a Sweeper and an Announcer. Every field is required.
