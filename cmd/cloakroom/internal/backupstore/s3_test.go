@@ -20,7 +20,8 @@ import (
 
 // fakeS3 is one bucket. Its connections are pipes, so no request leaves the process, whatever the endpoint's name.
 type fakeS3 struct {
-	conns chan net.Conn
+	conns  chan net.Conn
+	closed chan struct{}
 
 	mu              sync.Mutex
 	objects, drafts map[string][]byte
@@ -30,13 +31,15 @@ type fakeS3 struct {
 }
 
 func (s *fakeS3) Accept() (net.Conn, error) {
-	if conn, open := <-s.conns; open {
+	select {
+	case conn := <-s.conns:
 		return conn, nil
+	case <-s.closed:
+		return nil, net.ErrClosed
 	}
-	return nil, net.ErrClosed
 }
 
-func (s *fakeS3) Close() error   { close(s.conns); return nil }
+func (s *fakeS3) Close() error   { close(s.closed); return nil }
 func (s *fakeS3) Addr() net.Addr { return &net.TCPAddr{} }
 
 // withS3 runs a test with a fake clock.
@@ -45,14 +48,18 @@ func withS3(t *testing.T, endpoint string, test func(*testing.T, *fakeS3, Locati
 		t.Setenv(name, value)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		s := &fakeS3{conns: make(chan net.Conn), objects: map[string][]byte{}, drafts: map[string][]byte{}}
+		s := &fakeS3{conns: make(chan net.Conn), closed: make(chan struct{}), objects: map[string][]byte{}, drafts: map[string][]byte{}}
 		server := &http.Server{Handler: s}
 		go server.Serve(s) // ends with Close
 		defer server.Close()
 		at, err := parseS3("bucket/", func(context.Context, string, string) (net.Conn, error) {
 			near, far := net.Pipe()
-			s.conns <- far
-			return near, nil
+			select {
+			case s.conns <- far:
+				return near, nil
+			case <-s.closed: // net/http goes on dialling after its request has found another connection
+				return nil, net.ErrClosed
+			}
 		})
 		must(t, err)
 		test(t, s, at)
