@@ -27,7 +27,7 @@ func FuzzPlainResults(f *testing.F) {
 	f.Add(plain[:len(plain)-3], 1)
 	f.Fuzz(func(t *testing.T, body string, n int) {
 		if n < 0 || n > 1<<20 {
-			t.Skip()
+			return
 		}
 		var short []Deposited
 		ok := plainResults([]byte(body), n, func(_ int, d Deposited) { short = append(short, d) })

@@ -45,7 +45,7 @@ func FuzzNode(f *testing.F) {
 		}
 		first, err := n.encode()
 		if err != nil {
-			t.Skip("grew too large")
+			return // it grew too large
 		}
 		var again Node
 		if err := again.decode(first); err != nil {

@@ -21,7 +21,7 @@ func FuzzQuoted(f *testing.F) {
 	f.Add("Ada \"the\" \\ \n\x00\x1f\u2028é𝄞")
 	f.Fuzz(func(t *testing.T, text string) {
 		if !utf8.ValidString(text) {
-			t.Skip() // rows refuses it
+			return // rows refuses it
 		}
 		var back string
 		quoted := appendQuoted(nil, []byte(text))
@@ -37,7 +37,7 @@ func FuzzCell(f *testing.F) {
 	f.Add("")
 	f.Fuzz(func(t *testing.T, key string) {
 		if checkKey([]byte(key)) != "" {
-			t.Skip()
+			return
 		}
 		line := append(rows.AppendCell(nil, []byte(key)), ",x\n"...)
 		csv, err := rows.NewCSV(io.MultiReader(strings.NewReader("a,b\n"), bytes.NewReader(line)), ',')

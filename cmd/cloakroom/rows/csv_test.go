@@ -140,7 +140,7 @@ func FuzzCSV(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, file string) {
 		if strings.HasPrefix(file, "\xef\xbb\xbf") || strings.HasPrefix(file, "\xff\xfe") || strings.HasPrefix(file, "\xfe\xff") {
-			t.Skip()
+			return
 		}
 		ours, theirs := readAll(t, strings.NewReader(file)), csv.NewReader(strings.NewReader(file))
 		theirs.FieldsPerRecord = -1

@@ -201,14 +201,13 @@ func TestDumpFindsWhatAProcessHolds(t *testing.T) {
 	if err != nil || !slices.ContainsFunc(schedules, func(k []byte) bool { return bytes.Equal(k, key) }) {
 		t.Errorf("got %d key schedules, %v, the held one is not among them", len(schedules), err)
 	}
-	checkAESKeyFind(t, core, key)
+	t.Run("aeskeyfind", func(t *testing.T) { checkAESKeyFind(t, core, key) })
 }
 
 func checkAESKeyFind(t *testing.T, core string, key []byte) {
 	t.Helper()
 	if _, err := exec.LookPath("aeskeyfind"); err != nil {
-		t.Log("no aeskeyfind on this machine")
-		return
+		t.Skip("no aeskeyfind on this machine")
 	}
 	keys, err := FindAESKeys(t.Context(), core)
 	if err != nil {

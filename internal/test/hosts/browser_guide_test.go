@@ -21,9 +21,7 @@ INSERT INTO orders (user_id, total) SELECT id, 9.99 FROM users ORDER BY id;`
 const quickStartEntries = 2
 
 func TestClientsShowANameOnOneMachine(t *testing.T) {
-	if os.Getenv("CLIENTS") == "" {
-		t.Skip("make clients runs it")
-	}
+	needsClients(t)
 	t.Parallel()
 	addrs, err := ports.Free(5)
 	must(t, err)
@@ -48,9 +46,7 @@ func TestClientsShowANameOnOneMachine(t *testing.T) {
 // The test moves a shop as move-in.md says, and then enters browser.md as written. Only addresses and the
 // certificate's paths differ. client/js/test/shop has the rest of the shop, and its visitors.
 func TestClientsKeepNamesFromAShopsServer(t *testing.T) {
-	if os.Getenv("CLIENTS") == "" {
-		t.Skip("make clients runs it")
-	}
+	needsClients(t)
 	t.Parallel()
 	addrs, err := ports.Free(6)
 	must(t, err)

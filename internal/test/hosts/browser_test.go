@@ -6,31 +6,33 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
-// Each file of client/js/test/browser starts its own nodes and its own browsers.
+// Each file of client/js/test/browser is a subtest, and starts its own nodes and its own browsers.
 // With FIGURES set, it measures a page instead.
 func TestClientsInABrowser(t *testing.T) {
-	app := os.Getenv("CLIENTS")
-	if app == "" {
-		t.Skip("make clients runs it")
-	}
+	app := needsClients(t)
 	t.Parallel()
 	repository, err := filepath.Abs("../../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	files := "*.test.js"
+	must(t, err)
+	pattern := "*.test.js"
 	if os.Getenv("FIGURES") != "" {
-		files = "figures.js"
+		pattern = "figures.js"
 	}
-	cmd := exec.CommandContext(t.Context(), "sh", "-c", "exec node --test --test-concurrency=2 --test-timeout=900000 test/browser/"+files)
-	cmd.Dir, cmd.WaitDelay = app, defaultTimeout
-	cmd.Env = append(os.Environ(), "CLOAKROOM_PROGRAM="+program(t, ""), "REPOSITORY="+repository)
-	out, err := cmd.CombinedOutput()
-	t.Logf("%s", out)
-	if err != nil {
-		t.Fatal(err)
+	files, err := filepath.Glob(filepath.Join(app, "test/browser", pattern))
+	if len(files) == 0 {
+		t.Fatalf("found no %s: %v", pattern, err)
+	}
+	for _, file := range files {
+		name, _, _ := strings.Cut(filepath.Base(file), ".")
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cmd := exec.CommandContext(t.Context(), "node", "--test", "--test-reporter=tap", "--test-timeout=900000", file)
+			cmd.Dir, cmd.WaitDelay = app, defaultTimeout
+			cmd.Env = append(os.Environ(), "CLOAKROOM_PROGRAM="+program(t, ""), "REPOSITORY="+repository)
+			t.Log(runSuite(t, cmd))
+		})
 	}
 }

@@ -19,10 +19,7 @@ import (
 // Go, Node.js, Python and Chromium each have a private key. Each stores a value for all four readers at a real
 // node, and then each opens all four values.
 func TestClientsExchangeSealedValues(t *testing.T) {
-	app := os.Getenv("CLIENTS")
-	if app == "" {
-		t.Skip("make clients runs it")
-	}
+	app := needsClients(t)
 	t.Parallel()
 	node := start(t, exec.Command(program(t, ""), "dev", "--listen=127.0.0.1:0", "--browser-listen=127.0.0.1:0",
 		"--schema="+filepath.Join(app, "test/protected.yaml")))

@@ -31,7 +31,7 @@ type clientLanguage struct {
 var clientLanguages = []clientLanguage{{
 	name: "node", fence: "js",
 	read:  `await cloakroom.get("63b6f1c2-8a4d-4e6f-9b2a-7c8d9e0f1a2b");`,
-	tests: []string{"sh", "-c", "exec node --test test/*.test.js"},
+	tests: []string{"sh", "-c", "exec node --test --test-reporter=tap test/*.test.js"},
 	eval:  []string{"node", "--input-type=module", "--eval"},
 	pages: []string{"node", "test/pages.js"},
 }, {
@@ -46,9 +46,7 @@ var clientGrant = []string{"--action", "deposit,update,read,resolve,erase,events
 
 // Each language runs its tests and the examples of its page against three nodes of its own.
 func TestClients(t *testing.T) {
-	if os.Getenv("CLIENTS") == "" {
-		t.Skip("make clients runs it")
-	}
+	needsClients(t)
 	var old []string
 	// The subtest skips without the old source. The node belongs to t, and outlives it.
 	t.Run("start a node of the first release", func(sub *testing.T) {
@@ -69,10 +67,7 @@ func TestClients(t *testing.T) {
 					app.example(language, heading, code+language.read) // the client must stay open for the page's next example
 				}
 			}
-			out, err := app.command(language.tests).CombinedOutput()
-			if err != nil {
-				t.Fatalf("%v\n%s", err, out)
-			}
+			runSuite(t, app.command(language.tests))
 			app.fleet.Node("n3").Process().Kill()
 			app.example(language, dies, examples[dies])
 			app.fleet.Node("n2").Process().Kill()

@@ -12,9 +12,7 @@ import (
 
 // Every block of use/text.md prints what it shows. With a token that sees too little, hide fails.
 func TestClientsHideAndReveal(t *testing.T) {
-	if os.Getenv("CLIENTS") == "" {
-		t.Skip("make clients runs it")
-	}
+	needsClients(t)
 	t.Parallel()
 	f := newFleet(t, nil)
 	n := f.Bootstrap("n1")

@@ -14,9 +14,7 @@ import (
 
 // The tests are in client/python/tests_django. SQLite gets a smaller shop.
 func TestClientsDjango(t *testing.T) {
-	if os.Getenv("CLIENTS") == "" {
-		t.Skip("make clients runs it")
-	}
+	needsClients(t)
 	t.Parallel()
 	admin, err := exec.LookPath("django-admin")
 	must(t, err)
@@ -33,22 +31,23 @@ func TestClientsDjango(t *testing.T) {
 			if engine == "postgresql" {
 				r.env = append(r.env, startPostgres(t, addrs[3])...)
 			}
-			python := func(args string) {
-				if out, err := r.command(filepath.Join(filepath.Dir(admin), "python"), strings.Fields(args)...).CombinedOutput(); err != nil {
-					t.Errorf("%s: %v\n%s", args, err, out)
-				}
+			python := func(t *testing.T, args string) {
+				runSuite(t, r.command(filepath.Join(filepath.Dir(admin), "python"), strings.Fields(args)...))
 			}
 			const features = "manage.py test features --settings features.settings --parallel 2"
-			python(features)
-			python("-m unittest test_guide")
-			lts := filepath.Join(os.Getenv("CLIENTS"), "../django-lts/lib/python3.12/site-packages")
-			if _, err := os.Stat(lts); err != nil {
-				t.Skip("Django 5.2 is not installed")
+			t.Run("features", func(t *testing.T) { python(t, features) })
+			t.Run("guide", func(t *testing.T) { python(t, "-m unittest test_guide") })
+			if engine != "postgresql" {
+				return
 			}
-			if engine == "postgresql" {
+			t.Run("lts", func(t *testing.T) {
+				lts := filepath.Join(os.Getenv("CLIENTS"), "../django-lts/lib/python3.12/site-packages")
+				if _, err := os.Stat(lts); err != nil {
+					t.Skip("Django 5.2 is not installed")
+				}
 				r.env = append(r.env, "PYTHONPATH="+lts+":"+filepath.Join(os.Getenv("CLIENTS"), "site"))
-				python(features)
-			}
+				python(t, features)
+			})
 		})
 	}
 }

@@ -84,6 +84,16 @@ func integration(t *testing.T, programs ...string) {
 	}
 }
 
+// needsClients skips the test unless `make clients` runs it, and returns the folder in which the clients are installed.
+func needsClients(t *testing.T) string {
+	t.Helper()
+	folder := os.Getenv("CLIENTS")
+	if folder == "" {
+		t.Skip("make clients runs it")
+	}
+	return folder
+}
+
 // needsLock skips the test if nodes with the documented configuration could not lock their memory
 // here.
 func needsLock(t testing.TB) {

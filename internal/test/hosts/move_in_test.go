@@ -84,9 +84,7 @@ const (
 
 // The guide is entered as written. Only the ports differ, and the mail server is a Mailpit without TLS.
 func TestClientsMoveAShop(t *testing.T) {
-	if os.Getenv("CLIENTS") == "" {
-		t.Skip("make clients runs it")
-	}
+	needsClients(t)
 	t.Parallel()
 	addrs, err := ports.Free(8)
 	must(t, err)
