@@ -102,8 +102,12 @@ TEST    = $(GO) test -p $(AT_ONCE) -vet=off -timeout 15m
 # The slowest packages begin first, so that the end does not wait for one of them alone.
 SLOWEST = ./node ./cmd/cloakroom ./gateway ./cluster ./internal/test/hosts
 
-# Package bench is left out, because the clients of Valkey and PostgreSQL take long to compile.
-QUICK = $$($(GO) list -e -find ./... | grep -vxE 'cloakroom/(securemem|bench|bench/cmd)')
+QUICK = $$($(GO) list -e -find ./... | grep -vx cloakroom/securemem)
+
+# bench is a module of its own. Its go.work joins it with this one, so that both share compiled packages.
+# The quick tests leave out its top package, because the clients of Valkey and PostgreSQL take long to compile.
+WITH_BENCH  = GOWORK='$(CURDIR)/bench/go.work'
+QUICK_BENCH = ./load ./server
 
 # Most features are tested from another package, so every test counts for every package.
 cover = $(if $(COVER),$(shell mkdir -p bin)-coverpkg=./... -coverprofile bin/cover-$(1).out)
@@ -116,11 +120,13 @@ RACED = $$(printf '%s\n' $(QUICK) | grep -vE '^cloakroom/internal/(tools/|test/d
 test: ## run the quick tests; COVER=1 reports their coverage, and writes bin/cover.out for `go tool cover`
 	$(TEST) -short $(call cover,1) ./securemem
 	$(TEST) -short $(call cover,2) $(SLOWEST) $(QUICK)
+	cd bench && $(TEST) -short $(QUICK_BENCH)
 	$(if $(COVER),.ci/coverage bin/cover.out bin/cover-1.out bin/cover-2.out && rm bin/cover-?.out)
 
 test-all: ## run the long tests too, and some tests once more in a build that erases nothing
 	$(TEST) ./securemem
 	$(TEST) $(SLOWEST) ./...
+	cd bench && $(TEST) ./...
 	$(TEST) -tags noerasure $(ERASING)
 
 # For CI: fills the build cache for `make race`, without linking or running a test.
@@ -132,6 +138,7 @@ race-compile:
 test-long:
 	$(TEST) ./securemem
 	.ci/long $(TEST) $(SLOWEST)
+	cd bench && $(TEST) ./...
 	$(TEST) -tags noerasure $(ERASING)
 
 clients: ## lint, install and test client/js and client/python (needs Node.js, Python, Chromium, Firefox and micromamba)
@@ -157,7 +164,8 @@ advice: ## follow the advice of health and of a node's exit messages with real n
 
 .PHONY: integration
 integration: ## test upgrades, backups and keys with real nodes, and with SeaweedFS, SoftHSM and swtpm (needs the programs that .ci/run lists)
-	INTEGRATION=1 $(GO) test -count=1 -vet=off -timeout 15m -run '^TestIntegration' $(ARGS) ./internal/test/hosts ./bench
+	INTEGRATION=1 $(GO) test -count=1 -vet=off -timeout 15m -run '^TestIntegration' $(ARGS) ./internal/test/hosts
+	INTEGRATION=1 $(GO) -C bench test -count=1 -vet=off -timeout 15m -run '^TestIntegration' $(ARGS) .
 
 .PHONY: generated
 generated: build ## generate Go and TypeScript clients from docs/openapi.yaml and call a node with them (needs Node.js)
@@ -167,10 +175,10 @@ generated: build ## generate Go and TypeScript clients from docs/openapi.yaml an
 check: LINT = $(if $(HAVE_GOLANGCI),golangci-lint run,$(GO) vet)
 check: ## lint and test what differs from BASE, and test what imports that, without the long tests
 	$(if $(HAVE_GOLANGCI),,@echo 'check: only vet runs, because $(GET_GOLANGCI)')
-	@set -e; lists=$$($(GO) run ./internal/tools/changed $(BASE)); \
+	@set -e; lists=$$($(WITH_BENCH) $(GO) run ./internal/tools/changed $(BASE)); \
 	changed=$$(echo "$$lists" | sed -n 1p) reached=$$(echo "$$lists" | sed -n 2p); \
 	if [ -z "$$reached" ]; then echo 'check: nothing differs that a test looks at'; \
-	else set -x; $(LINT) $$changed; $(GO) test -p $(AT_ONCE) -vet=off -short $$reached; fi
+	else set -x; $(WITH_BENCH) $(LINT) $$changed; $(GO) -C bench test -p $(AT_ONCE) -vet=off -short $$(printf '../%s ' $$reached); fi
 	$(call tagged,dumptest) $(LINT) $(HOOKED)
 	$(call tagged,noerasure) $(LINT) ./securemem
 	$(GO) test -vet=off ./internal/tools/lint
@@ -184,6 +192,7 @@ race: export GORACE := atexit_sleep_ms=0
 race: ## run the quick tests under the race detector; ALL=1 adds the long tests (needs Go 1.27 and a C compiler)
 	$(RACE) -skip '^TestASignalAfter' ./securemem
 	$(RACE) $(SLOWEST) $(RACED)
+	cd bench && $(RACE) $(QUICK_BENCH)
 
 chaos: ## simulate the cluster under SEEDS=1000 schedules of faults, FROM=1 on, then trouble real processes (needs root); TIME=30m at most, each
 	SIM_SEEDS=$(SEEDS) SIM_FROM=$(FROM) SIM_BUDGET=$(TIME) $(GO) test -run '^TestSimulation(WithDisks)?$$' -count 1 -timeout 0 ./cluster
@@ -197,7 +206,7 @@ fuzz: ## fuzz each target for FUZZTIME=5m
 	grep -rhHoE '^func Fuzz[A-Za-z0-9_]+' --include='*_test.go' --exclude-dir=.cache --exclude-dir=testdata . | sort | \
 	while IFS=: read -r file target; do \
 		echo "== $${file%/*} $${target#func }"; \
-		$(GO) test -run '^$$' -fuzz "^$${target#func }\$$" -fuzztime $(FUZZTIME) "$${file%/*}" < /dev/null || exit 1; \
+		$(GO) -C "$${file%/*}" test -run '^$$' -fuzz "^$${target#func }\$$" -fuzztime $(FUZZTIME) < /dev/null || exit 1; \
 	done
 
 # The packages with files that only the build of the dump test has.
@@ -211,6 +220,7 @@ lint: ## golangci-lint in each build mode, a build for arm64, and the project's 
 	$(call tagged,noerasure) golangci-lint run $(ERASING)
 	GOEXPERIMENT= golangci-lint run ./securemem
 	cd deploy/pack && golangci-lint run
+	cd bench && golangci-lint run
 	GOARCH=arm64 $(GO) build -o /dev/null ./cmd/cloakroom
 	$(GO) test -vet=off ./internal/tools/lint
 	@$(MAKE) --no-print-directory vuln
@@ -218,14 +228,14 @@ lint: ## golangci-lint in each build mode, a build for arm64, and the project's 
 # Tools have a module file of their own. `go tool` ignores -trimpath, so it would compile the standard library again.
 vuln: ## look for known vulnerabilities; skipped where the database cannot be reached
 	$(GO) build -modfile=tools.mod -o bin/ golang.org/x/vuln/cmd/govulncheck
-	@out=$$(bin/govulncheck ./... 2>&1) && rc=0 || rc=$$?; \
+	@out=$$(bin/govulncheck ./... 2>&1 && bin/govulncheck -C bench ./... 2>&1) && rc=0 || rc=$$?; \
 	case "$$out" in \
 	*'fetching vulnerabilities'*) echo 'vuln: skipped, the vulnerability database cannot be reached' ;; \
 	*) printf '%s\n' "$$out"; exit $$rc ;; \
 	esac
 
 bench: build ## measure beside Valkey, tables in bench/out; ARGS="-quick" or "-only reads,memory"
-	$(GO) run ./bench/cmd $(ARGS)
+	$(WITH_BENCH) $(GO) run ./bench/cmd $(ARGS)
 
 clean: ## remove what was built
 	rm -rf bin dist

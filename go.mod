@@ -5,7 +5,6 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2 // the encrypted stream of a snapshot
 	filippo.io/edwards25519 v1.2.0 // signing that leaves no private key on the heap
-	github.com/HdrHistogram/hdrhistogram-go v1.1.2 // latency percentiles of the benchmark
 	github.com/KimMachineGun/automemlimit v1.0.2 // how much memory the machine or the control group has
 	github.com/anishathalye/porcupine v1.3.1 // tests decide whether there is an order that explains what clients saw
 	github.com/awnumar/memguard v0.23.0 // guarded buffers where memfd_secret is missing
@@ -22,16 +21,13 @@ require (
 	github.com/hashicorp/go-hclog v1.6.3 // the logger interface that raft asks for
 	github.com/hashicorp/memberlist v0.7.0 // gossip: which nodes others still hear
 	github.com/hashicorp/raft v1.8.0 // consensus among the replicas of a shard
-	github.com/jackc/pgx/v5 v5.13.0 // the benchmark compares search with PostgreSQL
 	github.com/minio/minio-go/v7 v7.1.0 // backups in S3; later versions put a linter and its 200 modules into the module graph
 	github.com/nyaruka/phonenumbers v1.8.1 // phone numbers in national form, in imports, writes and searches
 	github.com/prometheus/client_golang v1.25.0 // metrics in the form everybody scrapes
-	github.com/prometheus/procfs v0.22.0 // processor time and memory of the benchmark's servers
 	github.com/rogpeppe/go-internal v1.16.0 // tests as scripts and archives anyone can read
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3 // tests check the manifests against their published schemas
 	github.com/spf13/cobra v1.10.2 // commands, flags, help and shell completion
 	github.com/spf13/pflag v1.0.9 // the flags of cobra, whose values and errors the command adjusts
-	github.com/valkey-io/valkey-go v1.0.79 // the benchmark compares the Go client with it
 	github.com/vbauerster/mpb/v8 v8.12.0 // the progress bar of an import
 	go.uber.org/goleak v1.3.0 // tests fail when a goroutine is left behind
 	go.yaml.in/yaml/v3 v3.0.5 // the file of a gateway, and edits to that of a node; goccy/go-yaml misreads { addresses: [http://host:8200] }
@@ -72,11 +68,10 @@ require (
 	github.com/hashicorp/go-sockaddr v1.0.7 // indirect
 	github.com/hashicorp/golang-lru v1.0.2 // indirect
 	github.com/inconshreveable/mousetrap v1.1.0 // indirect
-	github.com/jackc/pgpassfile v1.0.0 // indirect
-	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
 	github.com/klauspost/compress v1.20.1 // indirect
 	github.com/klauspost/cpuid/v2 v2.2.11 // indirect
 	github.com/klauspost/crc32 v1.3.0 // indirect
+	github.com/kr/pretty v0.3.0 // indirect
 	github.com/mattn/go-colorable v0.1.12 // indirect
 	github.com/mattn/go-isatty v0.0.14 // indirect
 	github.com/mattn/go-runewidth v0.0.20 // indirect
@@ -90,6 +85,7 @@ require (
 	github.com/philhofer/fwd v1.2.0 // indirect
 	github.com/prometheus/client_model v0.6.3 // indirect
 	github.com/prometheus/common v0.72.0 // indirect
+	github.com/prometheus/procfs v0.22.0 // indirect
 	github.com/rs/xid v1.6.0 // indirect
 	github.com/sean-/seed v0.0.0-20170313163322-e2103e2c3529 // indirect
 	github.com/tinylib/msgp v1.6.1 // indirect

@@ -1,5 +1,5 @@
 // Command cmd runs the benchmark: `make bench`, or
-// `go run ./bench/cmd -quick` for a run that only tells whether it works.
+// `make bench ARGS=-quick` for a run that only tells whether it works.
 package main
 
 import (

@@ -23,9 +23,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"cloakroom/bench/server"
 	"cloakroom/internal/people"
 	"cloakroom/internal/test/ports"
+	"cloakroom/internal/test/server"
 )
 
 var (

@@ -92,6 +92,18 @@ func TestRun(t *testing.T) {
 	want(nil, "./a ./c", "./a ./b ./c")
 	want([]string{"HEAD"}, "./a", "./a ./b")
 
+	write("tool/go.mod", "module m/tool\n\ngo 1.26\n")
+	write("tool/go.work", "go 1.26\n\nuse (\n.\n..\n)\n")
+	write("tool/x.go", "package tool\n\nimport _ \"m/a\"\n")
+	git("add", "tool")
+	git("commit", "-q", "-m", "a second module")
+	workspace, err := filepath.Abs("tool/go.work")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("GOWORK", workspace)
+	want([]string{"HEAD"}, "./a", "./a ./b ./tool")
+
 	git("branch", "-D", "main")
 	if err := run(nil, &bytes.Buffer{}, &bytes.Buffer{}); err == nil || !strings.Contains(err.Error(), "BASE=") {
 		t.Errorf("without a branch main: %v", err)

@@ -93,8 +93,9 @@ func mergeBase() (string, error) {
 	return "", fmt.Errorf("find what to compare with: %w\nWithout a branch main name a commit: make check BASE=…", errors.Join(faults...))
 }
 
+// list returns the packages of the module, or of all modules in the workspace that GOWORK names.
 func list() ([]goPackage, error) {
-	text, err := output("go", "list", "-json=ImportPath,Dir,Imports,TestImports,XTestImports,GoFiles,TestGoFiles,XTestGoFiles", "./...")
+	text, err := output("go", "list", "-json=ImportPath,Dir,Imports,TestImports,XTestImports,GoFiles,TestGoFiles,XTestGoFiles", "work")
 	if err != nil {
 		return nil, err
 	}

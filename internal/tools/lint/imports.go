@@ -58,7 +58,7 @@ var allowed = map[string][]string{
 	"client":            {"", "client/sealed", "internal/httpspec", "internal/problem", "internal/sysapi"},
 	"bench":             {"", "client", "internal/*", "bench/*"},
 	"bench/load":        {},
-	"bench/server":      {},
+	"bench/server":      {"internal/test/server"},
 	"bench/cmd":         {"bench"},
 	"cmd/cloakroom":     {"node", "internal/kdf", "internal/cli", "internal/connect", "internal/wholefile", "cmd/internal/failure", "cmd/cloakroom/internal/*"},
 
@@ -147,6 +147,7 @@ var allowed = map[string][]string{
 	"internal/collector":      {},
 	"internal/test/upuser":    {"internal/test/ports"},
 	"internal/test/ports":     {},
+	"internal/test/server":    {},
 	"internal/plainhttp":      {},
 	"internal/kdf":            {},
 	"internal/prefetch":       {},
