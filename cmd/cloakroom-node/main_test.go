@@ -12,6 +12,7 @@ import (
 
 	"cloakroom/internal/cli"
 	"cloakroom/internal/test/upuser"
+	"cloakroom/node"
 )
 
 func TestMain(m *testing.M) { testscript.Main(m, map[string]func(){"cloakroom-node": main}) }
@@ -30,6 +31,13 @@ func TestTheProgramLinksOnlyTheListedModules(t *testing.T) {
 		if err != nil || !slices.Equal(got, strings.Fields(string(text))) {
 			t.Errorf("on %s the program links other modules than modules.txt lists (%v):\n%s", arch, err, strings.Join(got, "\n"))
 		}
+	}
+}
+
+func TestAPlainBuildHasTheVersionOfTheFile(t *testing.T) {
+	text, err := os.ReadFile("../../node/VERSION")
+	if got, want := node.Version(), strings.TrimSpace(string(text)); err != nil || got != want {
+		t.Errorf("got %q, want %q (%v)", got, want, err)
 	}
 }
 

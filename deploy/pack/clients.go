@@ -35,8 +35,9 @@ func (r *release) npmPackage(source fs.FS) (name string, data []byte, err error)
 			return "", nil, err
 		}
 	}
+	files["package.json"] = file{data: bytes.Replace(text, marshal(manifest.Version), marshal(r.version), 1)}
 	top.add("package", files)
-	return manifest.Name + "-" + manifest.Version + ".tgz", compress(top.tar(r.date)), nil
+	return manifest.Name + "-" + r.version + ".tgz", compress(top.tar(r.date)), nil
 }
 
 // pyproject has the keys of pyproject.toml that go into the wheel.
@@ -63,6 +64,7 @@ func (r *release) wheel(source fs.FS) (name string, data []byte, err error) {
 		}
 	}
 	p, sources, docs := config.Project, folder{}, folder{}
+	p.Version = r.pythonVersion()
 	if err := errors.Join(sources.readAll(source, "src/cloakroom"), docs.read(source, p.Readme), docs.read(source, "LICENSE")); err != nil {
 		return "", nil, err
 	}

@@ -9,6 +9,9 @@ import (
 	"testing/fstest"
 )
 
+// findPython is a line of shell that sets $python to the first Python with pip.
+const findPython = `for python in $(which -a python3); do "$python" -c 'import pip' 2>/dev/null && break; done`
+
 func TestTheNpmPackageInstalls(t *testing.T) {
 	d := built(t)
 	source, err := filepath.Abs("../../client/js")
@@ -17,10 +20,11 @@ func TestTheNpmPackageInstalls(t *testing.T) {
 		echo {} >package.json
 		npm install --offline --silent "$2"/cloakroom-client-*.tgz
 		tar -xf "$(npm pack --silent "$3")"
+		sed -i "s/^  \"version\": .*/  \"version\": \"$4\",/" package/package.json
 		diff -r package node_modules/cloakroom-client
 		node -e 'console.log(typeof require("cloakroom-client").Cloakroom)'
 		node --input-type=module -e 'import { Cloakroom } from "cloakroom-client"; console.log(typeof Cloakroom)'`,
-		t.TempDir(), d.dir, source), "function\nfunction")
+		t.TempDir(), d.dir, source, d.version), "function\nfunction")
 }
 
 func TestTheWheelInstalls(t *testing.T) {
@@ -28,11 +32,11 @@ func TestTheWheelInstalls(t *testing.T) {
 	source, err := filepath.Abs("../../client/python/src/cloakroom")
 	check(t, err)
 	equal(t, sh(t, `cd "$1"
-		for python in $(which -a python3); do "$python" -c 'import pip' 2>/dev/null && break; done
+		`+findPython+`
 		"$python" -m pip install -qqq --disable-pip-version-check --no-index --no-compile --target site "$2"/cloakroom_client-*.whl
 		diff -r -x __pycache__ "$3" site/cloakroom
-		PYTHONPATH=site "$python" -c 'import cloakroom, importlib.metadata as m; print(cloakroom.Cloakroom.__name__, m.metadata("cloakroom-client")["Requires-Python"], *m.requires("cloakroom-client"))'`,
-		t.TempDir(), d.dir, source), `Cloakroom >=3.10 cryptography>=48; extra == "sealed"`)
+		PYTHONPATH=site "$python" -c 'import cloakroom, importlib.metadata as m; print(cloakroom.Cloakroom.__name__, m.version("cloakroom-client"), m.metadata("cloakroom-client")["Requires-Python"], *m.requires("cloakroom-client"))'`,
+		t.TempDir(), d.dir, source), "Cloakroom "+identity{version: d.version}.pythonVersion()+` >=3.10 cryptography>=48; extra == "sealed"`)
 }
 
 func TestTheWheelLeavesOutNoMetadataInSilence(t *testing.T) {

@@ -10,7 +10,7 @@ require (
 	github.com/google/licensecheck v0.3.1 // which licence a text is
 	github.com/google/uuid v1.6.0 // the serial number of the SBOM
 	github.com/goreleaser/nfpm/v2 v2.46.3 // the Debian package; later versions need a newer Go than the project
-	golang.org/x/mod v0.41.0 // versions of commits that have no tag
+	golang.org/x/mod v0.41.0 // checks and compares versions
 )
 
 require github.com/santhosh-tekuri/jsonschema/v6 v6.0.3 // a test checks the SBOM against its schema

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
-	"golang.org/x/mod/module"
 	"golang.org/x/mod/semver"
 )
 
@@ -23,13 +23,20 @@ type identity struct {
 // longestVersion leaves space for an architecture in an image's tag of 128 characters.
 const longestVersion = 100
 
+// versionFile holds the project's version. It ends in -dev, except in the commit of a release.
+const versionFile = "node/VERSION"
+
 // identify takes each part from the environment, or else from git. Without either it
-// uses constants, because the clock would make two builds differ.
+// uses versionFile and a constant date, because the clock would make two builds differ.
 func identify(tree string, getenv func(string) string) (identity, error) {
-	id := identity{version: "0.0.0-devel", date: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)}
+	text, err := os.ReadFile(filepath.Join(tree, versionFile))
+	id := identity{version: strings.TrimSpace(string(text)), date: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)}
+	if !isVersion("v" + id.version) {
+		return id, cmp.Or(err, fmt.Errorf("%s holds %q: want a version like 1.2.3 or 1.2.3-dev", versionFile, id.version))
+	}
 	// Without this check git would describe any repository that the tree lies in.
 	if _, err := os.Stat(filepath.Join(tree, ".git")); err == nil {
-		if described, err := describe(tree); err != nil {
+		if described, err := describe(tree, "v"+id.version); err != nil {
 			fmt.Fprintln(os.Stderr, "pack: git cannot tell the version:", err)
 		} else {
 			id = described
@@ -55,9 +62,9 @@ func isVersion(tag string) bool {
 	return semver.Canonical(tag) == tag && len(tag) <= len("v")+longestVersion
 }
 
-// describe names a commit by its tag, or else as Go names one: after the highest
-// earlier tag, with its time and hash.
-func describe(tree string) (identity, error) {
+// describe names a commit by its tag, or by the release that it wrote into versionFile. Any other
+// build gets a development version after all of those, with the commit's time and hash.
+func describe(tree, stated string) (identity, error) {
 	var failed error
 	git := func(args ...string) string {
 		out, err := output(tree, os.Environ(), "git", args...)
@@ -65,7 +72,14 @@ func describe(tree string) (identity, error) {
 		return strings.TrimSpace(string(out))
 	}
 	commit, epoch, _ := strings.Cut(git("log", "-1", "--no-show-signature", "--format=%H %ct"), " ")
-	version, earlier := highest(git("tag", "--points-at", "HEAD")), highest(git("tag", "--merged", "HEAD"))
+	version := highest(git("tag", "--points-at", "HEAD"))
+	if git("status", "--porcelain", "--", versionFile) != "" { // not released before it is committed
+		stated = strings.TrimSuffix(stated, semver.Prerelease(stated)) + "-dev"
+	}
+	if !strings.HasSuffix(stated, "-dev") && git("rev-list", "-1", "HEAD", "--", versionFile) == commit {
+		version = cmp.Or(version, stated)
+	}
+	latest := highest(stated + " " + git("tag", "--merged", "HEAD"))
 	dirty := git("status", "--porcelain") != ""
 	seconds, err := strconv.ParseInt(epoch, 10, 64)
 	if err := cmp.Or(failed, err); err != nil {
@@ -73,12 +87,25 @@ func describe(tree string) (identity, error) {
 	}
 	date := time.Unix(seconds, 0).UTC()
 	if version == "" || dirty {
-		version = module.PseudoVersion("v0", earlier, date, commit[:12])
+		// Without the g, a hash of only digits would be a number, which may not begin with 0.
+		version = development(latest) + date.Format(".20060102150405") + ".g" + commit[:12]
 	}
 	if dirty {
 		version += ".dirty"
 	}
 	return identity{version[1:], commit, date}, nil
+}
+
+// development returns the development version that follows a release, or that version already is.
+func development(version string) string {
+	if strings.HasSuffix(version, "-dev") {
+		return version
+	}
+	prefix := semver.MajorMinor(version) + "."
+	if patch, err := strconv.Atoi(version[len(prefix):]); err == nil {
+		return fmt.Sprint(prefix, patch+1, "-dev")
+	}
+	return version + ".dev" // after a release candidate
 }
 
 func highest(tags string) (version string) {
@@ -94,4 +121,21 @@ func highest(tags string) (version string) {
 // but 1.0.0-rc.1 after it.
 func (id identity) debianVersion() string {
 	return strings.ReplaceAll(strings.Replace(id.version, "-", "~", 1), "-", ".")
+}
+
+// pythonStage matches the start of a pre-release that PEP 440 has a spelling for.
+var pythonStage = regexp.MustCompile(`^(alpha|beta|rc|dev)[.-]?0*(\d*)\b`)
+
+// pythonVersion spells the version as PEP 440 demands: 1.0.0-rc.1 is 1.0.0rc1. An unknown
+// pre-release counts as dev0. What is left becomes the local version, after a "+".
+func (id identity) pythonVersion() string {
+	version, rest, isPrerelease := strings.Cut(strings.ToLower(id.version), "-")
+	if m := pythonStage.FindStringSubmatch(rest); m != nil {
+		version += map[string]string{"alpha": "a", "beta": "b", "rc": "rc", "dev": ".dev"}[m[1]] + cmp.Or(m[2], "0")
+		rest = rest[len(m[0]):]
+	} else if isPrerelease {
+		version += ".dev0"
+	}
+	local := strings.FieldsFunc(rest, func(r rune) bool { return r == '.' || r == '-' })
+	return strings.TrimSuffix(version+"+"+strings.Join(local, "."), "+")
 }
