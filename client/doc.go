@@ -17,7 +17,10 @@
 // [Value] and [Token] print as a placeholder with every verb, and transport
 // errors omit the URL, whose path may hold a pseudonym.
 //
-// The module is called cloakroom and is in no registry. Point yours at a copy:
+// The module is called cloakroom and is in no registry. "make dist" packs the client as a module
+// that requires no other. Unpack it in your application's folder:
 //
-//	go mod edit -require cloakroom@v0.0.0 -replace cloakroom=../cloakroom
+//	tar -xf cloakroom_VERSION_go-client.tar.gz
+//	go mod edit -require cloakroom@v0.0.0 -replace cloakroom=./cloakroom-client
+//	go mod tidy
 package client

@@ -104,6 +104,9 @@ func (r *release) pack(arches, desktops []string) (map[string][]byte, error) {
 		files[name] = data
 	}
 	prefix := "cloakroom_" + r.version + "_"
+	if files[prefix+"go-client.tar.gz"], err = r.goClient(); err != nil {
+		return nil, fmt.Errorf("pack the Go client: %w", err)
+	}
 	var programs []*program
 	for _, arch := range arches {
 		p, err := r.program(r.tree, "linux", arch)

@@ -16,7 +16,7 @@ import (
 	"cloakroom/internal/test/ports"
 )
 
-// The guides are entered as written. Only the ports and the token differ.
+// The guides are entered as written. Only the ports and the token differ, and the Go guide takes the client from the checkout.
 func TestTheGuidesForGoAndHTTP(t *testing.T) {
 	if os.Getenv("ROOT_ONLY") != "" {
 		t.Skip("it does not take root")
@@ -31,20 +31,38 @@ func TestTheGuidesForGoAndHTTP(t *testing.T) {
 					t.Skip(err)
 				}
 			}
-			r := newGuideReader(t)
-			blocks := r.blocks(t, page)
-			r.save(t, "main.go", blocks["go"])
-			r.save(t, "users.csv", blocks["csv"])
-			for _, entry := range strings.Split("\n"+blocks["console"], "\n$ ")[1:] {
-				if !strings.Contains(entry, r.proxy) {
-					r.enter(t, entry)
-					continue
-				}
-				t.Run("proxy", func(t *testing.T) {
-					r.startProxy(t)
-					r.enter(t, entry)
-				})
-			}
+			checkout, err := filepath.Abs("../../..")
+			must(t, err)
+			newGuideReader(t, checkout).follow(t, page,
+				strings.NewReplacer("$ tar -xf ../cloakroom/dist/cloakroom_*_go-client.tar.gz\n", "", "=./cloakroom-client\n$ go mod tidy", "=../cloakroom"))
+		})
+	}
+}
+
+// The folder that stands for the checkout holds nothing but dist.
+func TestPackagedGoClientFollowsItsGuide(t *testing.T) {
+	if os.Getenv("DIST") == "" {
+		t.Skip("make packages runs this test")
+	}
+	t.Parallel()
+	checkout := t.TempDir()
+	must(t, os.Symlink(os.Getenv("DIST"), filepath.Join(checkout, "dist")))
+	newGuideReader(t, checkout).follow(t, "use/go.md", strings.NewReplacer())
+}
+
+// follow saves the files of a page, and enters its commands with the given changes.
+func (r *guideReader) follow(t *testing.T, page string, changes *strings.Replacer) {
+	blocks := r.blocks(t, page)
+	r.save(t, "main.go", blocks["go"])
+	r.save(t, "users.csv", blocks["csv"])
+	for _, entry := range strings.Split("\n"+changes.Replace(blocks["console"]), "\n$ ")[1:] {
+		if !strings.Contains(entry, r.proxy) {
+			r.enter(t, entry)
+			continue
+		}
+		t.Run("proxy", func(t *testing.T) {
+			r.startProxy(t)
+			r.enter(t, entry)
 		})
 	}
 }
@@ -56,7 +74,7 @@ type guideReader struct {
 	local         *strings.Replacer
 }
 
-func newGuideReader(t *testing.T) *guideReader {
+func newGuideReader(t *testing.T, checkout string) *guideReader {
 	const token = "the-token-of-the-guides"
 	cloakroom, top := program(t, ""), t.TempDir()
 	addrs, err := ports.Free(4)
@@ -69,8 +87,7 @@ func newGuideReader(t *testing.T) *guideReader {
 		local: strings.NewReplacer("TOKEN=…", "TOKEN="+token,
 			"127.0.0.1:8200", addrs[0], "127.0.0.1:8201", addrs[1], "127.0.0.1:8202", addrs[2], "127.0.0.1:8280", addrs[3]),
 	}
-	checkout, err := filepath.Abs("../../..")
-	if err = errors.Join(err, os.Mkdir(r.folder, 0o700), os.Symlink(checkout, filepath.Join(top, "cloakroom"))); err != nil {
+	if err = errors.Join(os.Mkdir(r.folder, 0o700), os.Symlink(checkout, filepath.Join(top, "cloakroom"))); err != nil {
 		t.Fatal(err)
 	}
 	r.save(t, "state", "")
