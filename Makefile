@@ -47,6 +47,9 @@ GET_GOLANGCI  = golangci-lint is not on PATH. Get it with: go install github.com
 # Build tags go through GOFLAGS, because --build-tags would make golangci-lint analyze every dependency again.
 tagged = GOFLAGS='$(GOFLAGS) -tags=$(1)'
 
+# GOTEST is `go test`, and ends with the tests that skipped. A target that calls it depends on bin/gotestsum.
+GOTEST = GO='$(GO)' '$(CURDIR)/.ci/gotest'
+
 .DEFAULT_GOAL := help
 .PHONY: help build install dist packages released-deb run cluster test test-all test-long clients root check steady race chaos histories fuzz lint vuln bench clean
 
@@ -77,13 +80,14 @@ released-deb:
 	@mkdir -p bin && rm -f $(RELEASED_DEB)
 	$(PACK) -first-release '$(CURDIR)/$(RELEASED_DEB)'
 
-PACKAGED = DIST='$(DIST_PATH)' RELEASED_DEB="$$(ls '$(CURDIR)/$(RELEASED_DEB)' 2>/dev/null)" $(GO)
+PACKAGED = DIST='$(DIST_PATH)' RELEASED_DEB="$$(ls '$(CURDIR)/$(RELEASED_DEB)' 2>/dev/null)" $(GOTEST) -count=1 -vet=off
 
-packages: dist released-deb ## test what dist builds and the rest of deploy (needs root, and the programs that .ci/run lists)
+packages: dist released-deb bin/gotestsum ## test what dist builds and the rest of deploy (needs root, and the programs that .ci/run lists)
 	shellcheck deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm deploy/pack/testdata/*.sh
-	$(PACKAGED) -C deploy/pack test -count=1 -vet=off ./...
-	$(PACKAGED) test -count=1 -vet=off ./deploy/...
-	$(PACKAGED) test -count=1 -vet=off -timeout 15m -v -run '^TestPackaged' ./internal/test/hosts
+	shellcheck .ci/run .ci/gotest .ci/check-skips
+	cd deploy/pack && $(PACKAGED) ./...
+	$(PACKAGED) ./deploy/...
+	$(PACKAGED) -timeout 15m -run '^TestPackaged' ./internal/test/hosts
 
 # A cluster on other API ports may run beside the usual one, so it takes free ports for browsers.
 BROWSER_PORT = $(if $(findstring --listen,$(ARGS)),0,8700)
@@ -95,9 +99,9 @@ cluster: build ## start three nodes as processes in a temporary folder, ports fr
 	@./docs/cluster.sh bin/cloakroom $(FIRST)
 
 # Many packages wait for a while, so half as many again run at a time as there are processors.
-# Vet is part of lint.
+# Vet is part of lint. Only CI records these results, because the quick tests need nothing but Go.
 AT_ONCE = $(shell expr $$(getconf _NPROCESSORS_ONLN) \* 3 / 2)
-TEST    = $(GO) test -p $(AT_ONCE) -vet=off -timeout 15m
+TEST    = $(if $(TEST_RESULTS),'$(CURDIR)/.ci/gotest',$(GO) test) -p $(AT_ONCE) -vet=off -timeout 15m
 
 # The slowest packages begin first, so that the end does not wait for one of them alone.
 SLOWEST = ./node ./cmd/cloakroom ./gateway ./cluster ./internal/test/hosts
@@ -141,7 +145,7 @@ test-long:
 	cd bench && $(TEST) ./...
 	$(TEST) -tags noerasure $(ERASING)
 
-clients: ## lint, install and test client/js and client/python (needs Node.js, Python, Chromium, Firefox and micromamba)
+clients: bin/gotestsum ## lint, install and test client/js and client/python (needs Node.js, Python, Chromium, Firefox and micromamba)
 	GO='$(GO)' .ci/clients/run $(ARGS)
 
 .PHONY: elements
@@ -150,22 +154,24 @@ elements: ## generate the scripts that the node and the gateway serve from clien
 	script=$$(.ci/clients/elements gateway) && printf '%s\n' "$$script" > internal/elements/gateway.js
 
 root: dumps ## run the tests that only root can run: dumps of a node, network namespaces, full disks
-	ROOT_ONLY=1 $(GO) test -p 1 -count=1 -vet=off -timeout 15m ./internal/test/hosts
-	$(GO) test -count=1 -vet=off -run TestSudo ./cmd/cloakroom
+	ROOT_ONLY=1 $(GOTEST) -p 1 -count=1 -vet=off -timeout 15m ./internal/test/hosts
+	$(GOTEST) -count=1 -vet=off -run 'TestSudo|TestRootGivesFilesAway' ./cmd/cloakroom ./node/folder
 
 .PHONY: dumps
-dumps: ## search dumps of processes for values, tokens and keys (needs root, gdb and aeskeyfind)
-	ROOT_ONLY=1 $(GO) test -count=1 -vet=off -timeout 15m ./internal/test/dumptest
-	$(GO) test -p 1 -count=1 -vet=off -run 'InADump|AESKeyFind|EveryPage' ./securemem/... ./node/record ./snapshot
+dumps: export NO_SKIPS := 1
+dumps: bin/gotestsum ## search dumps of processes for values, tokens and keys; fails without root, gdb, aeskeyfind, redis-server and jq
+	$(GOTEST) -count=1 -vet=off -timeout 15m ./internal/test/dumptest
+	$(GOTEST) -count=1 -vet=off -tags dumptest -run RawKeys ./securemem/keyring
+	$(GOTEST) -p 1 -count=1 -vet=off -run 'InADump|AESKeyFind|EveryPage' ./securemem/... ./node/record ./snapshot
 
 .PHONY: advice
-advice: ## follow the advice of health and of a node's exit messages with real nodes; two of the tests need root
-	ADVICE=1 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 -run '^TestAdvice' ./internal/test/hosts
+advice: bin/gotestsum ## follow the advice of health and of a node's exit messages with real nodes; two of the tests need root
+	ADVICE=1 $(GOTEST) -count=1 -vet=off -timeout 15m -parallel 4 -run '^TestAdvice' ./internal/test/hosts
 
 .PHONY: integration
-integration: ## test upgrades, backups and keys with real nodes, and with SeaweedFS, SoftHSM and swtpm (needs the programs that .ci/run lists)
-	INTEGRATION=1 $(GO) test -count=1 -vet=off -timeout 15m -run '^TestIntegration' $(ARGS) ./internal/test/hosts
-	INTEGRATION=1 $(GO) -C bench test -count=1 -vet=off -timeout 15m -run '^TestIntegration' $(ARGS) .
+integration: bin/gotestsum ## test upgrades, backups and keys with real nodes, and with SeaweedFS, SoftHSM and swtpm (needs the programs that .ci/run lists)
+	INTEGRATION=1 $(GOTEST) -count=1 -vet=off -timeout 15m -run '^TestIntegration' $(ARGS) ./internal/test/hosts
+	cd bench && INTEGRATION=1 $(GOTEST) -count=1 -vet=off -timeout 15m -run '^TestIntegration' $(ARGS) .
 
 .PHONY: generated
 generated: build ## generate Go and TypeScript clients from docs/openapi.yaml and call a node with them (needs Node.js)
@@ -226,6 +232,9 @@ lint: ## golangci-lint in each build mode, a build for arm64, and the project's 
 	@$(MAKE) --no-print-directory vuln
 
 # Tools have a module file of their own. `go tool` ignores -trimpath, so it would compile the standard library again.
+bin/gotestsum: tools.mod
+	$(GO) build -modfile=tools.mod -o bin/ gotest.tools/gotestsum
+
 vuln: ## look for known vulnerabilities; skipped where the database cannot be reached
 	$(GO) build -modfile=tools.mod -o bin/ golang.org/x/vuln/cmd/govulncheck
 	@out=$$(bin/govulncheck ./... 2>&1 && bin/govulncheck -C bench ./... 2>&1) && rc=0 || rc=$$?; \
