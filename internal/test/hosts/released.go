@@ -17,6 +17,7 @@ const (
 	secondRelease = "e43c20e"  // cluster level 1
 	thirdRelease  = "00dea4a8" // cluster level 2
 	fourthRelease = "891a5037" // cluster level 3
+	fifthRelease  = "f42c6efb" // cluster level 4
 )
 
 // Released builds the program of the first release and returns its path. Its source

@@ -5,6 +5,8 @@ package hosts
 import (
 	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"runtime"
 	"strings"
@@ -47,6 +49,12 @@ func TestIntegrationUpgradeFromTheFourthRelease(t *testing.T) {
 	upgrade(t, buildRelease(t, fourthRelease, "FOURTH_RELEASE"), 3)
 }
 
+func TestIntegrationUpgradeFromTheFifthRelease(t *testing.T) {
+	integration(t)
+	t.Parallel()
+	upgrade(t, buildRelease(t, fifthRelease, "FIFTH_RELEASE"), 4)
+}
+
 // upgrade begins with the program old, whose highest level is from.
 func upgrade(t *testing.T, old string, from int) {
 	today, level := program(t, ""), fmt.Sprint(directory.Level)
@@ -64,43 +72,28 @@ func upgrade(t *testing.T, old string, from int) {
 	f.Join(n1, "n2", "n3")
 	f.AwaitSettled(3, time.Minute)
 	worker := f.Principal(n1, "worker", workerGrant...)
-	check, restore := func() {}, func() {}
+	check, revert, restore := func() {}, func() {}, func() {}
 	if from >= 2 {
 		check, restore = storeAtLevel2(t, f, worker, browsers)
 	}
 	if from >= 3 {
 		check = storeAtLevel3(t, f, worker, check)
 	}
+	if from >= 4 {
+		check, revert = storeAtLevel4(t, f, worker, check)
+	}
 	load := f.StartLoad(worker, 4, 40*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 30)
-	replace := func(name, by string) {
-		t.Helper()
-		f.Program = by
-		n := f.Node(name)
-		Await(t, time.Minute, func() error {
-			if _, stderr, code := n1.As("operator", "nodes", "safe-to-stop", name); code != 0 {
-				return fmt.Errorf("exit code %d: %s", code, stderr)
-			}
-			return nil
-		})
-		if err := n.Process().Stop(30 * time.Second); err != nil {
-			t.Fatalf("stop %s: %v\n%s", name, err, n.Process().Log())
-		}
-		f.Program = today // the current command line queries both old and new nodes
-		n1.wantProblem(t, map[bool]string{true: "unreachable", false: "node-down"}[n == n1])
-		f.Program = by
-		n.Run("")
-		f.Program = today
-		n1.Do("operator", "health", "--wait")
-		f.AwaitSettled(3, time.Minute)
-	}
+	replace := func(name, by string) { replaceProgram(t, f.Node(name), by, today) }
 	replace("n2", today)
 	n2 := f.Node("n2")
 	if from == 0 { // only the first release cannot report on its health
 		n1.followStanding("ask an upgraded node for a full answer", func(string) { n2.wantNoFinding("older-node") })
 	}
-	if _, stderr, code := n2.As("operator", "settings", "set", "level", level); code == 0 || !strings.Contains(stderr, "update it first") {
-		t.Errorf("the level was raised beside old nodes: %d %s", code, stderr)
+	if from < directory.Level {
+		if _, stderr, code := n2.As("operator", "settings", "set", "level", level); code == 0 || !strings.Contains(stderr, "update it first") {
+			t.Errorf("the level was raised beside old nodes: %d %s", code, stderr)
+		}
 	}
 	reportsOfOlderNodes(t, n2, from)
 	if from < 2 {
@@ -131,8 +124,37 @@ func upgrade(t *testing.T, old string, from int) {
 	f.powerCut(t)
 	check()
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))
-	refuseOlderProgram(t, f, old)
+	revert()
+	if from < directory.Level {
+		refuseOlderProgram(t, f, old)
+	} else { // no level was raised, so the old program must read all that the current one has written
+		replace("n3", old)
+		check()
+	}
 	restore()
+}
+
+// replaceProgram restarts a node with the program by, as soon as that is safe. Afterwards, commands use the program today.
+func replaceProgram(t *testing.T, n *Node, by, today string) {
+	t.Helper()
+	f, n1 := n.fleet, n.fleet.Node("n1")
+	f.Program = by
+	Await(t, time.Minute, func() error {
+		if _, stderr, code := n1.As("operator", "nodes", "safe-to-stop", n.Name); code != 0 {
+			return fmt.Errorf("exit code %d: %s", code, stderr)
+		}
+		return nil
+	})
+	if err := n.Process().Stop(30 * time.Second); err != nil {
+		t.Fatalf("stop %s: %v\n%s", n.Name, err, n.Process().Log())
+	}
+	f.Program = today // the current command line queries both old and new nodes
+	n1.wantProblem(t, map[bool]string{true: "unreachable", false: "node-down"}[n == n1])
+	f.Program = by
+	n.Run("")
+	f.Program = today
+	n1.Do("operator", "health", "--wait")
+	f.AwaitSettled(3, time.Minute)
 }
 
 // reportsOfOlderNodes checks that an upgraded node builds an older node's report from the calls that the older node supports.
@@ -257,6 +279,58 @@ func storeAtLevel3(t *testing.T, f *Fleet, token string, also func()) func() {
 				t.Errorf("a value that looks like a taken one: %v", a)
 			}
 		}
+	}
+}
+
+// storeAtLevel4 saves a backup into a reported folder, and lets a principal spend its budgets on one scheduled erasure and one change.
+// check calls also, and then looks for that state at every node. revert undoes the change, with that backup and the old program's list.
+func storeAtLevel4(t *testing.T, f *Fleet, token string, also func()) (check, revert func()) {
+	const ada = `{"fields":{"display_name":"Ada","email":"ada@example.org"}}`
+	n1, folder := f.Node("n1"), filepath.Join(f.Dir, "series")
+	shop := f.Principal(n1, "careful-shop", "--action", "update,schedule-erase", "--all-fields",
+		"--erase-delay", "3d", "--erase-budget", "1/24h", "--change-budget", "1/24h")
+	call := func(n *Node, token, method, path, body string, code int, want string) string {
+		t.Helper()
+		a := n.sendWithRetry(f.Client(), token, method, "/v1/subjects"+path, body)
+		if a.code != code || !strings.Contains(string(a.body), want) {
+			t.Fatalf("%s %s at %s: got %v, want %d and %s", method, path, n.Name, a, code, want)
+		}
+		return string(a.body)
+	}
+	create := func() (path string) {
+		var made struct{ ID string }
+		must(t, json.Unmarshal([]byte(call(n1, token, "POST", "", ada, 201, "")), &made))
+		return "/" + made.ID
+	}
+	leaving, changed, cleared, other := create(), create(), create(), create()
+	must(t, os.Mkdir(folder, 0o700))
+	n1.Do("operator", "backup", "save", folder, "--max-age", "30d")
+	call(n1, token, "PATCH", cleared, `{"fields":{"display_name":null,"email":null}}`, 200, "") // one shared row of the ledger
+	call(n1, shop, "PATCH", changed, `{"fields":{"display_name":"Oops"}}`, 200, "")
+	list := filepath.Join(f.Dir, "changes.csv")
+	must(t, os.WriteFile(list, []byte(n1.Do("auditor", "audit", "query", "--principal", "careful-shop", "--changes", "--from", "1h")), 0o600))
+	scheduled := call(n1, shop, "POST", leaving+"/erasure", "", 200, `"state":"scheduled"`)
+	check = func() {
+		also()
+		later := create() + "/erasure"
+		scheduledLater := call(f.Node("n2"), token, "POST", later, "", 200, `"state":"scheduled"`) // n2 is upgraded first
+		for _, name := range []string{"n1", "n2", "n3"} {
+			n := f.Node(name)
+			call(n, shop, "GET", leaving+"/erasure", "", 200, scheduled)
+			call(n, shop, "GET", later, "", 200, scheduledLater)
+			call(n, token, "PATCH", leaving, ada, 409, "erased")
+			call(n, shop, "DELETE", other, "", 403, "only with a delay")
+			call(n, shop, "POST", other+"/erasure", "", 429, "1/24h")
+			call(n, shop, "PATCH", other, ada, 429, "1/24h")
+			call(n, token, "GET", cleared, "", 200, `"fields":{}`)
+			if _, stderr, _ := n.As("operator", "backup", "forget", "/unknown"); !strings.Contains(stderr, folder) {
+				t.Errorf("%s does not list the reported folder: %s", name, stderr)
+			}
+		}
+	}
+	return check, func() {
+		n1.Do("operator", "backup", "revert", folder, "--list", list, "--accept-gaps") // the power cut has left gaps in the audit logs
+		call(n1, token, "GET", changed, "", 200, `"display_name":"Ada"`)
 	}
 }
 
