@@ -1,0 +1,127 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"cloakroom/internal/test/upuser"
+)
+
+// These tests open a folder that `up --safe --backup-to` of release 0.5.0 wrote. testdata/released/up-0.5.0.sh says what is in it.
+//
+// They must pass on any later day. The values are kept for 75 years. A node renews its own certificates, counts budgets by its
+// uptime, and waits an hour after its start before it carries out an erasure that is due. After a gap of days, old backups are kept
+// for one more day. So do not let a test wait that long, or compare a time with the present.
+
+const (
+	// releasedID is a pseudonym without its last digit, which is 1 to 6.
+	releasedID = "00000000-0000-4000-8000-00000000000"
+	// releasedPeople is what the people were called at the first backup, without what was erased or hidden since.
+	releasedPeople = "1 Ada ada@example.org, 2 Bea bea@example.org, 3 Cem"
+)
+
+// newReleasedUser returns a user whose home folder has a copy of the released folder and its backups.
+func newReleasedUser(t *testing.T) *upUser {
+	u := newUpUser(t)
+	archive, err := filepath.Abs("testdata/released/up-0.5.0.tar.gz")
+	must(t, err)
+	if out, err := u.Command("tar", "--no-same-owner", "-xmzf", archive).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return u
+}
+
+// replaceIn replaces pairs of old and new text in a file of the node's folder, and returns the result.
+func (u *upUser) replaceIn(name string, pairs ...string) string {
+	u.Helper()
+	old, err := os.ReadFile(filepath.Join(u.Dir, name))
+	must(u.T, err)
+	text := strings.NewReplacer(pairs...).Replace(string(old))
+	upuser.WriteText(u.T, u.Dir, name, text)
+	return text
+}
+
+// wantOutput fails the test unless the shell lines print each of want.
+func (u *upUser) wantOutput(lines string, want ...string) {
+	u.Helper()
+	got := u.Shell(lines)
+	for _, text := range want {
+		if !strings.Contains(got, text) {
+			u.Errorf("%s\ngot %s\nwant %s", lines, got, text)
+		}
+	}
+}
+
+// wantPeople compares all values of the released people with want.
+func (u *upUser) wantPeople(want, flags string) {
+	u.Helper()
+	lines := "cloakroom resolve --field name --field email --field phone " + flags
+	for digit := 1; digit <= 6; digit++ {
+		lines += fmt.Sprint(" ", releasedID, digit)
+	}
+	var got []string
+	for _, row := range strings.Split(u.Shell(lines), "\n")[1:] {
+		got = append(got, strings.Join(strings.Fields(strings.TrimPrefix(row, releasedID)), " "))
+	}
+	if strings.Join(got, ", ") != want {
+		u.Errorf("got %q, want %s", got, want)
+	}
+}
+
+// wantReleasedLimits checks the delay and the budgets of app, and how much of them it has spent.
+func (u *upUser) wantReleasedLimits() {
+	u.Helper()
+	u.wantOutput(`cloakroom principals list --json --token-file 'my shop/access.token' | tr -d ' \n'`,
+		`"erase_budgets":["1/24h"]`, `"change_budgets":["1000/1h","5000/24h"]`, `"erase_delay":"3d"`,
+		`{"budget":"5000/24h","people":2,`, `{"budget":"1/24h","people":1,`)
+}
+
+func TestUpOpensTheFolderOfRelease050(t *testing.T) {
+	t.Parallel()
+	u := newReleasedUser(t)
+	backups := filepath.Join(u.Home, "backups") + "/"
+	settings := u.replaceIn("up.json", "/tmp/up-0.5.0/backups/", backups)
+	u.replaceIn("node.yaml", "127.0.0.1:28200", u.Addrs[0], "127.0.0.1:28201", u.Addrs[1], "127.0.0.1:28202", u.Addrs[2])
+	marker, spared := u.Shell("ls backups/cloakroom-folder-*"), u.Shell("basename backups/*.spared .spared")
+
+	p := u.Start()
+	upuser.Until(t, "the node is unsealed", func() bool { // at a new address, it does not use the share by itself
+		return p.HasEnded() || u.Command("cloakroom", "unseal", "--addr", u.Addrs[1], "--share-file", "my shop/share").Run() == nil
+	})
+	u.Ready(p)
+	u.wantPeople("1 Oops ada@example.org, 2 Oops oops@example.org, 3 Cem", "")
+	u.wantOutput("cloakroom erase --status "+releasedID+"4 "+releasedID+"5", u.Shell("cat scheduled.json"), `"state":"erased"`)
+	u.wantReleasedLimits()
+	u.wantOutput("cloakroom erase --yes "+releasedID+"1 2>&1 || true", "only with a delay")
+	u.wantOutput("cloakroom erase --yes --schedule "+releasedID+"1 2>&1 || true", "erase budget 1/24h")
+
+	// The node saves a backup at its start. Its report replaces the old one, because the folder's marker is the same.
+	u.Await(p, "every 12h to "+backups+", and kept for 45d")
+	u.Await(p, "spares "+backups+spared)
+	u.wantOutput("cloakroom backup forget /unknown --token-file 'my shop/operator.token' 2>&1 || true", fmt.Sprintf("[%q]", backups))
+	u.wantOutput("ls backups/*.tar | wc -l; cloakroom backup verify backups --share-file 'my shop/share'", "3\n", " 4 people")
+	if got, want := u.Shell("ls backups/cloakroom-folder-* backups/"+spared+".*"), "backups/"+spared+".spared\n"+marker; got != want {
+		t.Errorf("beside the backups: got %s, want %s", got, want)
+	}
+	if got, err := os.ReadFile(filepath.Join(u.Dir, "up.json")); err != nil || string(got) != settings {
+		t.Errorf("up.json: got %s, %v, want %s", got, err, settings)
+	}
+
+	u.wantOutput("cloakroom backup revert backups --list changes.csv --token-file 'my shop/operator.token' 2>&1", spared, "2 reverted")
+	u.wantPeople(releasedPeople, "")
+	u.wantOutput("cloakroom health --token-file 'my shop/operator.token'", "the cluster is well")
+}
+
+// The people come from the first backup. The erasures, the scheduled erasure and the spent budgets come from the second.
+func TestUpRestoresTheBackupsOfRelease050(t *testing.T) {
+	t.Parallel()
+	u := newReleasedUser(t)
+	firstChange := u.Shell("mv 'my shop' lost; sed -n 2p changes.csv | cut -d, -f5")
+	u.Up("--restore", "backups", "--before", firstChange, "--share-file", "lost/share", "--accept-unknown-erasures")
+	u.wantPeople(releasedPeople, "--token-file lost/app.token")
+	u.wantOutput("cloakroom erase --status "+releasedID+"4", `"state":"scheduled"`)
+	u.wantReleasedLimits()
+}
