@@ -1,8 +1,11 @@
 package changelist
 
 import (
+	"os"
 	"strings"
 	"testing"
+
+	"cloakroom/internal/sysapi"
 )
 
 const row = "00000000-0000-4000-8000-000000000001,deposit? update,email phone,app,2026-03-01T09:30:00.000001Z,2026-03-01T09:31:00.000000Z"
@@ -28,6 +31,25 @@ func TestAListIsReadAsPeopleSaveIt(t *testing.T) {
 		if list, err := Parse([]byte(row[:n])); err == nil && !list[0].First.IsZero() {
 			t.Errorf("a row that is cut at %d is accepted", n)
 		}
+	}
+}
+
+// Release 0.5.0 wrote the list. An approval of a revert covers the list's hash, so that must not change either.
+func TestTheGoldenList(t *testing.T) {
+	golden, err := os.ReadFile("testdata/list-1.golden")
+	if err != nil {
+		t.Fatal(err)
+	}
+	list, err := Parse(golden)
+	written := Header + "\n"
+	for _, d := range list {
+		written += Format(d) + "\n"
+	}
+	if err != nil || written != string(golden) {
+		t.Errorf("got %s, %v, want %s", written, err, golden)
+	}
+	if got, want := sysapi.DamageHash(list), "d3bdb56ed3598a07cdfecb46269d161204cec2d1a10103d51abfc79099f02e2a"; got != want {
+		t.Errorf("got the hash %s, want %s", got, want)
 	}
 }
 
