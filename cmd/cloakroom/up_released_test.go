@@ -110,7 +110,7 @@ func TestUpOpensTheFolderOfRelease050(t *testing.T) {
 		t.Errorf("up.json: got %s, %v, want %s", got, err, settings)
 	}
 
-	u.wantOutput("cloakroom backup revert backups --list changes.csv --token-file 'my shop/operator.token' 2>&1", spared, "2 reverted")
+	u.wantOutput("cloakroom backup revert backups/"+spared+" --list changes.csv --token-file 'my shop/operator.token' 2>&1", "2 reverted")
 	u.wantPeople(releasedPeople, "")
 	u.wantOutput("cloakroom health --token-file 'my shop/operator.token'", "the cluster is well")
 }
