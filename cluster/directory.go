@@ -7,6 +7,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
+	"cloakroom/internal/feature"
 )
 
 // LeasedView is an immutable view of the directory, together with its lease.
@@ -122,7 +123,7 @@ func (c *Cluster) Budgets() Budgets { return Budgets{c} }
 
 // Claim submits this node's claim on a budget to the directory and returns the allowance granted.
 func (b Budgets) Claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
-	claim.Holder, claim.Binary = b.c.local.Incarnation, b.Level() >= 2 && claim.Actor == ""
+	claim.Holder, claim.Binary = b.c.local.Incarnation, feature.Level(b.Level()).LargeBudgets() && claim.Actor == ""
 	result, err := b.c.dirClient.Change(ctx, &directory.Command{Claim: &claim})
 	if err != nil {
 		return directory.Allowance{}, err

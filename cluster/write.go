@@ -14,6 +14,7 @@ import (
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/wire"
+	"cloakroom/internal/feature"
 )
 
 // writer sends commands to the leader of their shard. For the shards that this node leads, it
@@ -291,7 +292,7 @@ func (w *writer) flush(shards []*groups.Shard) {
 func (w *writer) raiseShardLevel(b *batcher, m *groups.Member) {
 	level := w.local.Directory().Settings.Level
 	machine, has := m.Machine.(interface{ Level() uint32 })
-	if !has || level < command.FirstLevel || machine.Level() >= level || !b.levelPending.CompareAndSwap(false, true) {
+	if !has || !feature.Level(level).ShardLevels() || machine.Level() >= level || !b.levelPending.CompareAndSwap(false, true) {
 		return
 	}
 	p := w.newProposal([]command.Command{{Kind: command.Level, Value: uint64(level)}})

@@ -59,7 +59,7 @@ func (w *writer) rewindTime(s *groups.Shard, m *groups.Member, target, moment ti
 		return
 	}
 	o.ahead.Store(int64(ahead))
-	if target.Before(dates.Earliest()) || w.local.Directory().Settings.Level == 0 {
+	if target.Before(dates.Earliest()) || !w.local.Directory().Features().ClockRewind() {
 		o.lasted = 0
 		return
 	}

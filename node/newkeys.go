@@ -34,7 +34,7 @@ func (n *Node) stageNewKeys(ctx context.Context, from cluster.Recovery, to *sysa
 		return nil, nil, err
 	}
 	view := copies.Directory().Load()
-	if view.Settings.Level < 2 {
+	if !view.Features().KeyRotation() {
 		return nil, nil, errors.New("new keys need cluster level 2: unseal the cluster, remove the compromised node, upgrade the others and run 'cloakroom settings set level 2'")
 	}
 	made := new(sysapi.NewKeys)

@@ -18,6 +18,7 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/internal/feature"
 )
 
 // Kind says what a command does. The numbers are stored in logs and must never change.
@@ -80,8 +81,8 @@ const (
 
 // The cluster levels that a [Level] command can name. Shards below FirstLevel store no level.
 const (
-	FirstLevel = 2
-	LastLevel  = 4
+	FirstLevel = feature.FirstOfShards
+	LastLevel  = feature.Newest
 )
 
 // String returns the kind's name, for logs and metrics.

@@ -78,7 +78,7 @@ func (s *Spending) chargeActor(v *View, p *Principal, c ActorWant, term int64) A
 	if s.actors == nil {
 		s.countActors()
 	}
-	if s.packed[p.Name] == nil && v.Settings.Level >= 3 {
+	if s.packed[p.Name] == nil && v.Features().PackedActors() {
 		s.packed[p.Name] = &packedActors{accounts: map[string]packedAccount{}}
 	}
 	packed, use := s.packed[p.Name], s.actors[p.Name] // this actor is taken out of use, and added back at the end unless packed

@@ -157,7 +157,7 @@ func (s *Spending) add(v *View, a *account, people Persons, until int64) {
 // capacity returns how many more person hashes w may store. From cluster level 2 on each window has a limit
 // of its own; before, all windows share one.
 func (s *Spending) capacity(v *View, w *window) int {
-	if v.Settings.Level >= 2 {
+	if v.Features().LargeBudgets() {
 		return maxHashes - len(w.last)
 	}
 	return min(sharedHashes-s.storedHashes, sharedHashes/2-len(w.last))

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"cloakroom"
+	"cloakroom/internal/feature"
 )
 
 // change applies cmd to next, a shallow copy of the current view. It must replace every slice, map
@@ -234,7 +235,7 @@ func putPrincipal(next *View, put *Principal) Result {
 	case len(next.Principals) >= MaxPrincipals:
 		return invalid(fmt.Sprintf("more than %d principals", MaxPrincipals))
 	default:
-		if next.Settings.Level >= 3 {
+		if next.Features().BrowserGrantEpochs() {
 			p.Minting = Minting{From: next.Epoch} // refuses browser grants of any earlier principal with this bearer token
 		}
 		next.Principals = slices.Insert(next.Principals, at, &p)
@@ -270,11 +271,11 @@ func setSettings(next *View, s Settings) Result {
 	if s.Level != next.Settings.Level {
 		return invalid("settings: the level is raised by a command of its own")
 	}
-	if s.Level > 0 && s.RecoveryMode != next.Settings.RecoveryMode && s.RecoveryMode != Continuous {
+	if feature.Level(s.Level).ShardLogsOnDisk() && s.RecoveryMode != next.Settings.RecoveryMode && s.RecoveryMode != Continuous {
 		return invalid("settings: in this version there is no way back from logs on disk")
 	}
 	if s.SinglePerson != next.Settings.SinglePerson {
-		if !s.DualControl || s.Level < 4 {
+		if !s.DualControl || !feature.Level(s.Level).SinglePersonEnd() {
 			return invalid("settings: single-person mode cannot begin after the founding, and ends only with access.dual_control at level 4")
 		}
 		if reason := next.StaysSinglePerson(); reason != "" {
@@ -362,9 +363,9 @@ func (s *Settings) fault() string {
 		return "settings: this program does not know the level"
 	case !slices.Contains([]string{Continuous, "periodic", "none"}, s.RecoveryMode):
 		return "settings: recovery mode must be continuous, periodic or none"
-	case s.Strict && s.Level == 0:
+	case s.Strict && !feature.Level(s.Level).Approvals():
 		return "settings: access.strict needs level 1"
-	case s.DualControl && (s.Level < 2 || !s.Strict || s.SinglePerson):
+	case s.DualControl && (!feature.Level(s.Level).DualControl() || !s.Strict || s.SinglePerson):
 		return "settings: access.dual_control needs level 2, access.strict and more than one person"
 	case s.DeadAfterSec > 24*3600:
 		return "settings: a node is not waited for longer than a day"

@@ -124,7 +124,7 @@ func (m *Machine) record(cmd *RecordErasures) Result {
 		if fault := cmd.Entries[i].Fault(v); fault != "" {
 			return refuse(Invalid, fmt.Sprintf("erasure %d: %s", i, fault))
 		}
-		if e := &cmd.Entries[i]; v.Settings.Level > 0 && e.Generation < v.Shards[e.Shard].Generation {
+		if e := &cmd.Entries[i]; v.Features().ShardRecovery() && e.Generation < v.Shards[e.Shard].Generation {
 			// The shard's newer generation has already applied the ledger to its state, and would miss this erasure.
 			return refuse(Conflict, fmt.Sprintf("erasure %d: its shard has gone on from another state since", i))
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/internal/feature"
 )
 
 // FlagKind says what a flag forbids. The numbers are stored and never change.
@@ -104,7 +105,7 @@ var flagNames = [...]string{Restriction: "restriction", Objection: "objection", 
 
 // Fullest returns the name, number and limit of the kind of flag that is nearest to its limit. Below level 4 all share one limit.
 func (s *Flags) Fullest(level uint32) (what string, count, limit int) {
-	if level < 4 {
+	if !feature.Level(level).FlagLimitsByKind() {
 		return "restrictions, objections, holds and blocked sources", s.Len(), MaxFlags
 	}
 	fullest := Restriction
@@ -229,7 +230,7 @@ func setFlags(next *View, cmd *SetFlags) Result {
 	}
 	changed := false
 	for i, f := range slices.Concat(cmd.Lift, cmd.Place) {
-		if !f.valid() || f.Kind == SourceBlock && f.First != (ID{}) && next.Settings.Level < 3 {
+		if !f.valid() || f.Kind == SourceBlock && f.First != (ID{}) && !next.Features().BlockOwners() {
 			return invalid("a malformed flag")
 		}
 		changed = next.Flags.set(f, i >= len(cmd.Lift)) || changed

@@ -213,7 +213,7 @@ func (v *View) groupFault(id GroupID, g *GroupInfo) string {
 		if fault := r.fault(); fault != "" {
 			return fault
 		}
-		if (r.Durable && id != DirectoryGroup || r.Kept) && v.Settings.Level == 0 {
+		if (r.Durable && id != DirectoryGroup || r.Kept) && !v.Features().ShardLogsOnDisk() {
 			return "logs of shards do not outlive a life"
 		}
 		if _, there := v.Node(r.Node); !there {

@@ -21,7 +21,7 @@ const (
 
 // LedgerLimit returns the maximum number of rows in the ledger. From level 4 on, rows for whole subjects do not count.
 func (v *View) LedgerLimit() int {
-	if v.Settings.Level > 0 {
+	if v.Features().LedgerTombstones() {
 		return MaxErasures1
 	}
 	return MaxErasures
@@ -308,7 +308,7 @@ func (f ledgerSnapshot) writeTo(w io.Writer, width int) (int64, error) {
 // readLedger reads the output of writeTo, which must end r. Each row must be valid in v.
 func readLedger(r *bufio.Reader, v *View, width int) (*ledger, error) {
 	var count uint32
-	if err := binary.Read(r, binary.BigEndian, &count); err != nil || v.Settings.Level < 4 && int64(count) > int64(v.LedgerLimit()) {
+	if err := binary.Read(r, binary.BigEndian, &count); err != nil || !v.Features().SharedLedgerRows() && int64(count) > int64(v.LedgerLimit()) {
 		return nil, fmt.Errorf("ledger: %w", cloakroom.ErrMalformed)
 	}
 	l := &ledger{}
@@ -317,7 +317,7 @@ func readLedger(r *bufio.Reader, v *View, width int) (*ledger, error) {
 		if _, err := io.ReadFull(r, one[:width]); err != nil {
 			return nil, fmt.Errorf("ledger: cut short: %w", cloakroom.ErrMalformed)
 		}
-		if one.field() == sharedRow && (v.Settings.Level < 4 || one.shared() == 0) {
+		if one.field() == sharedRow && (!v.Features().SharedLedgerRows() || one.shared() == 0) {
 			return nil, fmt.Errorf("ledger: row %d: an invalid set of fields: %w", i, cloakroom.ErrMalformed)
 		}
 		e := one.erasure()

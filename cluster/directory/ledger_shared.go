@@ -45,7 +45,7 @@ func (r row) with(f cloakroom.FieldNumber, set FieldSet) *row {
 
 // record adds all entries by the rules of v's level, or none if the ledger is full.
 func (l *ledger) record(v *View, entries ...Erasure) (changed, full bool) {
-	if v.Settings.Level < 4 {
+	if !v.Features().SharedLedgerRows() {
 		var rows []row
 		for i := range entries {
 			rows = entries[i].appendRows(rows)
@@ -96,7 +96,7 @@ func (l *ledger) putOrShare(r *row, empty FieldSet) {
 // raises the limit by one, and a full ledger refuses only erasures of fields. It is safe for concurrent use.
 func (m *Machine) ErasureLimit() int {
 	v := m.Load()
-	if v.Settings.Level < 4 {
+	if !v.Features().SharedLedgerRows() {
 		return v.LedgerLimit()
 	}
 	m.ledger.mu.Lock()

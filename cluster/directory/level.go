@@ -5,24 +5,17 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+
+	"cloakroom/internal/feature"
 )
 
 // Level is the newest cluster level that this program supports. A level is a set of rules for the
 // directory and the shards. All nodes of a cluster switch to a level at the same log entry.
-// See DESIGN.md.
-//
-//	0  the first release
-//	1  shard logs can be on disk; nodes report their log positions to the directory; a shard can
-//	   recover from one copy, and records its loss; the ledger keeps each tombstone's version and domain
-//	2  a replica stops at a command that it does not know; docs/operate/upgrade.md has the other rules
-//	3  browser grants that have ended stay ended; the machine reviews changes of retired fields;
-//	   the accounts of actors are packed, and one claim can charge many
-//	4  a setting removes dead members; a single-person cluster can become one of several people;
-//	   a second voter waits for a third; grants have budgets for erasures and changes, and can erase with a delay;
-//	   cleared fields share a row of the ledger, which has no limit for whole subjects
-//
-// Levels 0 to 3 are released and never change. Level 4 can grow until the next release.
-const Level = 4
+// Package feature lists what each level adds. See DESIGN.md.
+const Level = feature.Newest
+
+// Features tells which features the cluster's level has.
+func (v *View) Features() feature.Level { return feature.Level(v.Settings.Level) }
 
 // Continuous is the recovery mode in which shards keep their logs on disk.
 const Continuous = "continuous"
@@ -52,7 +45,7 @@ var ErrUnknownCommand = errors.New("this program does not know the command: upgr
 // applied. The replica must then stop.
 func (m *Machine) ApplyKnown(index uint64, data []byte) (Result, error) {
 	result := m.Apply(index, data)
-	if (result.Code == Malformed || result.Code == Invalid) && m.Load().Settings.Level >= 2 && unknown(data) {
+	if (result.Code == Malformed || result.Code == Invalid) && m.Load().Features().StopAtUnknown() && unknown(data) {
 		return result, ErrUnknownCommand
 	}
 	return result, nil
@@ -110,7 +103,7 @@ func (v *View) ActiveIncarnations() []string {
 // StoresOnDisk reports whether the replicas of group g keep their logs on disk, on nodes that have a
 // data folder.
 func (v *View) StoresOnDisk(g GroupID) bool {
-	return g == DirectoryGroup || v.Settings.Level >= 1 && v.Settings.RecoveryMode == Continuous
+	return g == DirectoryGroup || v.Features().ShardLogsOnDisk() && v.Settings.RecoveryMode == Continuous
 }
 
 // durable reports whether a new replica of g is durable. The directory's replicas always are;

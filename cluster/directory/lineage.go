@@ -6,6 +6,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"cloakroom/internal/feature"
 )
 
 // Lineage identifies the history of a directory. A recovery from a single copy starts a new lineage,
@@ -72,7 +74,7 @@ func (m *Machine) aloneView(s *Survivor) (*View, error) {
 		Before: append(slices.Clone(was.Before), was.ID),
 		Left:   slices.Clone(was.Left),
 	}
-	next.Settings.Level = max(next.Settings.Level, 1)
+	next.Settings.Level = max(next.Settings.Level, feature.Recovered)
 	next.SealingNumber += min(subkeyGap, math.MaxUint32-next.SealingNumber)
 	next.JoinTokens, next.Requests = nil, nil // lost commands may have used or withdrawn them
 	own := s.Node

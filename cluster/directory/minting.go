@@ -13,7 +13,7 @@ type Minting struct {
 // note records that rights were gained or lost in v. A gain ends the browser grants that were minted before
 // the last loss, and those minted below level 3, whose epoch is 0.
 func (m *Minting) note(v *View, gains, loses bool) {
-	if v.Settings.Level < 3 {
+	if !v.Features().BrowserGrantEpochs() {
 		return
 	}
 	if gains {

@@ -83,7 +83,7 @@ func (m *Machine) LastCount(shard cloakroom.ShardID) int {
 // syncHoldings updates the holdings to match v. Each replica of a shard gets a holding as soon as
 // a view lists it, which is before it has any file.
 func (m *Machine) syncHoldings(v *View) {
-	if v.Settings.Level == 0 {
+	if !v.Features().PositionReports() {
 		return
 	}
 	before, next := m.Holdings(), make(map[string]Holding)

@@ -144,7 +144,7 @@ func (p *Principal) fault(v *View) string {
 		return "the grant has no action"
 	case g.Form != FormPlain && g.Form != FormMasked:
 		return "the form must be plain or masked"
-	case g.has(Rights) && v.Settings.Level == 0:
+	case g.has(Rights) && !v.Features().Rights():
 		return "the action rights needs level 1"
 	case len(g.ActorBudgets) > 0 && !g.RequireActor:
 		return "a budget for each actor needs a grant that requires the actor"

@@ -103,7 +103,7 @@ func (v *View) Accessor(name string, at int64) bool { return v.hasAction(name, A
 // action custody is enough, unless the cluster has [Settings.DualControl].
 func (v *View) Approver(name string, at int64) bool {
 	short := v.Officers(at) < 2 && !v.Settings.DualControl
-	if v.Settings.Level == 0 {
+	if !v.Features().ExpiringApprovers() {
 		short = v.accessors("") < 2 // as on older nodes: grants with an expiry do not count
 	}
 	return v.hasAction(name, Access, at) || v.hasAction(name, Custody, at) && short
@@ -208,7 +208,7 @@ func approvePrincipal(next *View, cmd *ApprovePrincipal) Result {
 		return denied("the requester no longer has the action access")
 	}
 	result := putPrincipal(next, &Principal{Name: r.Name, Credential: r.Credential, Grant: r.Grant, Request: cmd.Hash,
-		Seconded: next.Settings.Level > 0 && r.By != cmd.By,
+		Seconded: next.Features().Approvals() && r.By != cmd.By,
 		Wrap:     wrapOf(r.Credential, cmd.At, r.WrapSec)})
 	if result.Code == Done {
 		next.Requests = slices.Delete(slices.Clone(next.Requests), at, at+1)
@@ -268,7 +268,7 @@ func revokePrincipal(next *View, cmd *RevokePrincipal) Result {
 func (v *View) replacePrincipal(at int, p *Principal) {
 	old := v.Principals[at]
 	v.carryMinting(old, p)
-	p.TokenKnown = v.Settings.Level >= 3 && (v.MadeAlone(old) || old.TokenKnown && p.Credential == old.Credential)
+	p.TokenKnown = v.Features().KnownTokens() && (v.MadeAlone(old) || old.TokenKnown && p.Credential == old.Credential)
 	v.Principals = slices.Clone(v.Principals)
 	v.Principals[at] = p
 	v.indexPrincipals()

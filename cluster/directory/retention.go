@@ -99,16 +99,16 @@ func (v *View) carryRetention(next *Schema, cmd *SetSchema) {
 		old := v.Schema.Number(f.Number)
 		if old == nil {
 			f.Cuts, f.Undated = nil, 0
-			if v.Settings.Level > 0 {
+			if v.Features().RetentionDates() {
 				f.RetentionFrom = cmp.Or(f.RetentionFrom, Collection)
 			}
 			continue
 		}
 		f.RetentionFrom, f.Cuts, f.Undated = cmp.Or(f.RetentionFrom, old.RetentionFrom), old.Cuts, old.Undated
-		if f.Retired && f.MaxRetention == 0 && v.Settings.Level >= 2 {
+		if f.Retired && f.MaxRetention == 0 && v.Features().FieldRestore() {
 			f.MaxRetention = old.MaxRetention // a schema need not repeat the retention of a retired field
 		}
-		if cmd.At == 0 || f.Retired && v.Settings.Level < 2 || f.rule() == old.rule() {
+		if cmd.At == 0 || f.Retired && !v.Features().FieldRestore() || f.rule() == old.rule() {
 			continue
 		}
 		f.Undated = cmp.Or(f.Undated, late)

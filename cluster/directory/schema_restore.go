@@ -30,7 +30,7 @@ func (v *View) carryRestore(next *Schema, cmd *SetSchema) {
 		f := &next.Fields[i]
 		old := v.Schema.Number(f.Number)
 		switch {
-		case old == nil || !f.Retired || v.Settings.Level < 2 || cmd.At == 0:
+		case old == nil || !f.Retired || !v.Features().FieldRestore() || cmd.At == 0:
 			f.RestoreUntil = 0
 		case slices.ContainsFunc(next.Fields, func(other Field) bool { return !other.Retired && other.Name == f.Name }):
 			f.RestoreUntil = 0 // the name now belongs to another, live field

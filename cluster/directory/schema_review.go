@@ -26,7 +26,7 @@ func (v *View) Review(change *SetSchema) (lines []string, content Digest) {
 // riskyBelow3, as released programs do, so that all replicas agree. The proposing node checks the other risks.
 func (v *View) schemaNeedsSecond(change *SetSchema) (needs bool, content Digest) {
 	r, content := v.review(change)
-	return r.riskyBelow3 || r.risky && v.Settings.Level >= 3, content
+	return r.riskyBelow3 || r.risky && v.Features().RetiredFieldReview(), content
 }
 
 // review describes a change of the schema.

@@ -7,7 +7,7 @@ import (
 
 // StaysSinglePerson returns why [Settings.SinglePerson] cannot end now, or "" if it can.
 func (v *View) StaysSinglePerson() string {
-	if v.Settings.Level < 4 {
+	if !v.Features().SinglePersonEnd() {
 		return "the cluster was founded for a single person, and a second one needs level 4: update every node, then run 'cloakroom settings set level 4'"
 	}
 	if v.accessors("") < 2 {

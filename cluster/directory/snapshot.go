@@ -70,11 +70,11 @@ func (m *Machine) Snapshot() *Image {
 // WriteTo writes the image; the same state gives the same bytes.
 func (i *Image) WriteTo(w io.Writer) (int64, error) {
 	format := byte(SnapshotFormat)
-	if level := i.View.Settings.Level; len(i.Spending.Packed) > 0 {
+	if has := i.View.Features(); len(i.Spending.Packed) > 0 {
 		format = snapshotPacked
-	} else if level >= 2 && i.Spending.hashCount > 0 {
+	} else if has.LargeBudgets() && i.Spending.hashCount > 0 {
 		format = snapshotHashes
-	} else if level > 0 {
+	} else if has.LedgerTombstones() {
 		format = snapshotMarked
 	}
 	i.sorted.Do(func() { i.Spending.sortHashes(format >= snapshotHashes) })
@@ -164,8 +164,10 @@ func readHead(r io.Reader) (*Image, error) {
 	if fault := image.View.fault(); fault != "" {
 		return nil, fmt.Errorf("%s: %w", fault, cloakroom.ErrMalformed)
 	}
-	if level := image.View.Settings.Level; uint32(image.format) > SnapshotFormat+level {
-		return nil, fmt.Errorf("format %d at level %d: %w", image.format, level, cloakroom.ErrMalformed)
+	has := image.View.Features()
+	allowed := [...]bool{SnapshotFormat: true, snapshotMarked: has.LedgerTombstones(), snapshotHashes: has.LargeBudgets(), snapshotPacked: has.PackedActors()}
+	if !allowed[image.format] {
+		return nil, fmt.Errorf("format %d at level %d: %w", image.format, has, cloakroom.ErrMalformed)
 	}
 	if fault := headsFault(image.AuditHeads); fault != "" {
 		return nil, fmt.Errorf("%s: %w", fault, cloakroom.ErrMalformed)

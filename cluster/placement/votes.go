@@ -15,7 +15,7 @@ const (
 // Voters returns how many voters a group should have. The directory has five if five nodes
 // can hold one. That needs cluster level 2, because an older leader would remove two again.
 func Voters(v *directory.View, g directory.GroupID) int {
-	if g != directory.DirectoryGroup || v.Settings.Level < 2 || v.Settings.Replication == 1 {
+	if g != directory.DirectoryGroup || !v.Features().FiveVoters() || v.Settings.Replication == 1 {
 		return v.Wanted()
 	}
 	zoned, zones, candidates := countZones(v) >= zonesNeeded, make(map[string]int), 0
@@ -35,7 +35,7 @@ func Voters(v *directory.View, g directory.GroupID) int {
 // so the second alone would add a node whose death stops the group. With logs in memory the second replica votes at once, because
 // otherwise the shard would lose its data when its only voter stops.
 func DefersSecondVote(v *directory.View) bool {
-	return v.Settings.Level >= 4 && v.Settings.Replication > 1 && v.Settings.RecoveryMode == directory.Continuous
+	return v.Features().DeferredSecondVote() && v.Settings.Replication > 1 && v.Settings.RecoveryMode == directory.Continuous
 }
 
 // AwaitsThirdNode reports whether g keeps its single voter until a third node joins.

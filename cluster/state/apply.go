@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"cloakroom/cluster/command"
+	"cloakroom/internal/feature"
 )
 
 // commandsPerLock is how many commands are applied each time the write lock is taken.
@@ -32,7 +33,7 @@ func (m *Machine) Apply(index uint64, batch []byte, results []command.Result) ([
 		return results, m.fail(fmt.Errorf("apply entry %d: the log went back from %d", index, m.applied))
 	}
 	hash := m.digest.next(m.hash, index, batch)
-	if m.level > 0 && command.UnknownBatch(batch) {
+	if feature.Level(m.level).StopAtUnknown() && command.UnknownBatch(batch) {
 		return results, m.fail(fmt.Errorf("apply entry %d: %w", index, ErrUnknownCommand))
 	}
 	items, err := command.OpenBatch(batch)
@@ -85,7 +86,7 @@ func (m *Machine) applyChunk(items *command.Batch, results []command.Result) ([]
 		if valid[i] {
 			result, err = m.applyCommand(&commands[i])
 		}
-		if m.level > 0 && (unknown[i] || result.Code == command.Unsupported) {
+		if feature.Level(m.level).StopAtUnknown() && (unknown[i] || result.Code == command.Unsupported) {
 			err = ErrUnknownCommand
 		}
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/feature"
 )
 
 // Formats 2 and 3 of the state stream. A shard writes format 3 once it has a cluster level.
@@ -75,7 +76,7 @@ func (m *Machine) header() header {
 
 func (h *header) append(dst []byte) []byte {
 	format := uint16(streamFormat)
-	if h.level > 0 {
+	if feature.Level(h.level).ShardLevels() {
 		format = levelFormat
 	}
 	dst = binary.BigEndian.AppendUint16(append(dst, streamMagic...), format)
@@ -87,7 +88,7 @@ func (h *header) append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, h.living)
 	dst = binary.BigEndian.AppendUint64(dst, h.erased)
 	dst = binary.BigEndian.AppendUint32(dst, h.superseded)
-	if h.level > 0 {
+	if feature.Level(h.level).ShardLevels() {
 		dst = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(dst, h.level), uint32(h.lowest))
 	}
 	return dst

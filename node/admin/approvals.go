@@ -37,7 +37,7 @@ func (s *Service) Decide(ctx context.Context, caller, hash string, reject bool) 
 		return "", malformedf("the hash is sha256: and 64 hex digits, as the list of approvals shows it")
 	}
 	view := s.cluster.Directory()
-	if view.Settings.Level == 0 {
+	if !view.Features().Approvals() {
 		return "", cloakroom.Because(cloakroom.ErrNoPrincipal, "the cluster is at level 0, which has no approvals of actions")
 	}
 	for _, a := range view.Approvals {

@@ -23,7 +23,7 @@ func (s *Service) SetBudgets(ctx context.Context, caller, name string, change sy
 	switch {
 	case err != nil:
 		return cloakroom.Because(cloakroom.ErrSchema, err.Error())
-	case view.Settings.Level == 0:
+	case !view.Features().Budgets():
 		return cloakroom.Because(cloakroom.ErrState, budgetsNeedLevel)
 	case p == nil:
 		return cloakroom.ErrNoPrincipal
@@ -61,7 +61,7 @@ func budgetsFrom(view *directory.View, g *directory.Grant, texts []string) ([]di
 		return directory.DefaultBudgets(), nil
 	}
 	budgets, err := directory.ParseBudgets(texts)
-	if len(budgets) > 0 && view.Settings.Level == 0 {
+	if len(budgets) > 0 && !view.Features().Budgets() {
 		return nil, errors.New(budgetsNeedLevel)
 	}
 	return budgets, err

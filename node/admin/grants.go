@@ -58,7 +58,7 @@ func (s *Service) grantFrom(view *directory.View, want *sysapi.Grant) (directory
 		faults = append(faults, "for each actor: "+err.Error())
 	}
 	g.RequireActor = want.RequireActor || len(g.ActorBudgets) > 0
-	if g.RequireActor && view.Settings.Level < 2 {
+	if g.RequireActor && !view.Features().Actors() {
 		faults = append(faults, "a grant that requires an actor needs level 2: update every node, then run 'cloakroom settings set level 2'")
 	}
 	faults = append(faults, setWriteLimits(view, &g, want)...)
@@ -91,7 +91,7 @@ func setWriteLimits(view *directory.View, g *directory.Grant, want *sysapi.Grant
 	case delay != directory.DefaultEraseDelay: // the default is never stored explicitly, so that equal grants have equal hashes
 		g.EraseDelaySec = int64(delay / time.Second)
 	}
-	if view.Settings.Level < 4 && (len(g.EraseBudgets)+len(g.ChangeBudgets) > 0 || want.EraseDelay != "") {
+	if !view.Features().WriteLimits() && (len(g.EraseBudgets)+len(g.ChangeBudgets) > 0 || want.EraseDelay != "") {
 		faults = append(faults, "budgets for erasures and changes, and the delay of an erasure, need level 4: update every node, then run 'cloakroom settings set level 4'")
 	}
 	return faults

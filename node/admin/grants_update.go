@@ -20,7 +20,7 @@ func (s *Service) UpdateGrant(ctx context.Context, caller, name string, change s
 	view := s.cluster.Directory()
 	p := view.PrincipalNamed(name)
 	switch {
-	case view.Settings.Level < 2:
+	case !view.Features().GrantUpdates():
 		return update, cloakroom.Because(cloakroom.ErrState, "changing a grant needs level 2: update every node, then run 'cloakroom settings set level 2'")
 	case p == nil:
 		return update, cloakroom.ErrNoPrincipal

@@ -11,6 +11,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/feature"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/approval"
 )
@@ -96,7 +97,7 @@ func setRemoveDead(s *directory.Settings, value string) error {
 	switch {
 	case value != "true" && value != "false":
 		return malformedf("want true or false")
-	case value == "true" && s.Level < 4:
+	case value == "true" && !feature.Level(s.Level).RemoveDead():
 		return cloakroom.Because(cloakroom.ErrState, "this needs level 4: update every node, then run 'cloakroom settings set level 4'")
 	}
 	s.RemoveDead = value == "true"
@@ -125,7 +126,7 @@ func setRecoveryMode(s *directory.Settings, value string) error {
 		return malformedf("want continuous or none")
 	case value == "none":
 		return cloakroom.Because(cloakroom.ErrState, "in this version there is no way back from logs on disk")
-	case s.Level == 0:
+	case !feature.Level(s.Level).ShardLogsOnDisk():
 		return cluster.ErrLevelFirst
 	}
 	s.RecoveryMode = value
@@ -137,7 +138,7 @@ func setForget(s *directory.Settings, value string) error {
 	if err != nil || d < 10*time.Minute || d > 720*time.Hour {
 		return malformedf("want a time such as 6h, from 10m to 720h")
 	}
-	if s.Level == 0 {
+	if !feature.Level(s.Level).ShardLogsOnDisk() {
 		return cluster.ErrLevelFirst
 	}
 	s.ForgetSec = uint32(d.Seconds())
@@ -159,7 +160,7 @@ func setRotateEvery(s *directory.Settings, value string) error {
 		d = 0
 	case err != nil || d < day || d > 3650*day:
 		return malformedf("want off, or a time such as 90d, from 1d to 3650d")
-	case s.Level < 2:
+	case !feature.Level(s.Level).KeyRotation():
 		return cloakroom.Because(cloakroom.ErrState, "this needs level 2: update every node, then run 'cloakroom settings set level 2'")
 	}
 	s.RotateSec = uint32(d.Seconds())
@@ -170,7 +171,7 @@ func setStrict(s *directory.Settings, value string) error {
 	switch {
 	case value != "true" && value != "false":
 		return malformedf("want true or false")
-	case value == "true" && s.Level == 0:
+	case value == "true" && !feature.Level(s.Level).Approvals():
 		return cluster.ErrLevelFirst
 	case value == "false" && s.DualControl:
 		return cloakroom.Because(cloakroom.ErrState, "access.dual_control needs it: turn that off first")
@@ -192,7 +193,7 @@ func setDualControl(s *directory.Settings, value string) error {
 	case value != "true" && value != "false":
 		return malformedf("want true or false")
 	case value == "false":
-	case s.Level < 2:
+	case !feature.Level(s.Level).DualControl():
 		return cloakroom.Because(cloakroom.ErrState, "this needs level 2: update every node, then run 'cloakroom settings set level 2'")
 	case !s.Strict:
 		return cloakroom.Because(cloakroom.ErrState, "turn access.strict on first")

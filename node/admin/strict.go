@@ -15,7 +15,7 @@ import (
 // Confirm adds a second person's approval to a principal that one person made.
 func (s *Service) Confirm(ctx context.Context, caller, name string) error {
 	view := s.cluster.Directory()
-	if view.Settings.Level == 0 {
+	if !view.Features().Approvals() {
 		return cluster.ErrLevelFirst
 	}
 	if p := view.PrincipalNamed(name); p != nil && !p.Revoked && view.MadeAlone(p) {
@@ -43,7 +43,7 @@ func (s *Service) actionOn(view *directory.View, p *directory.Principal, g *dire
 	if ends := p.OldEnds(); ends > s.cluster.Now().Unix() {
 		what += "\nEarlier tokens of it work until " + formatUnix(ends) + "."
 	}
-	if view.Settings.Level < 3 && (kind == directory.KindResume || kind == directory.KindGrant) && slices.Contains(g.Actions, actions.Delegate) {
+	if !view.Features().BrowserGrantEpochs() && (kind == directory.KindResume || kind == directory.KindGrant) && slices.Contains(g.Actions, actions.Delegate) {
 		what += "\nBelow level 3, its browser grants of the last ten minutes get back the rights that this gives back."
 	}
 	return approval.Action{Kind: kind, By: caller, Content: directory.PrincipalContent(p.Name), Description: what + "\nIts grant: " + string(grant)}

@@ -54,7 +54,7 @@ func (s *Service) Rotate(ctx context.Context, caller, name string, want sysapi.R
 
 func (s *Service) rotationFrom(caller, name string, want *sysapi.Rotation) (*directory.RotateToken, error) {
 	view := s.cluster.Directory()
-	if view.Settings.Level == 0 {
+	if !view.Features().TokenRotation() {
 		return nil, cluster.ErrLevelFirst
 	}
 	credential, err := s.credentialFrom(want.TokenHash)
@@ -94,7 +94,7 @@ func describeRotation(p *directory.Principal, cmd *directory.RotateToken, hash s
 
 // EndOld invalidates all tokens of a principal but the newest, and returns when no node accepts them.
 func (s *Service) EndOld(ctx context.Context, caller, name string) error {
-	if s.cluster.Directory().Settings.Level == 0 {
+	if !s.cluster.Directory().Features().TokenRotation() {
 		return cluster.ErrLevelFirst
 	}
 	return s.proposeAndWait(ctx, &directory.Command{EndOldTokens: &directory.EndOldTokens{Name: name, By: caller}})
@@ -175,7 +175,7 @@ func wrapSeconds(view *directory.View, text, hash string) (int64, error) {
 		return 0, nil
 	case err != nil || life < time.Second || hash == "":
 		return 0, malformedf("wrap is a time such as 24h, and needs the hash of the code in token_hash")
-	case view.Settings.Level == 0:
+	case !view.Features().TokenRotation():
 		return 0, cluster.ErrLevelFirst
 	}
 	return int64(life / time.Second), nil

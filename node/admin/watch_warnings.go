@@ -79,7 +79,7 @@ func (m *Monitor) wrongTime() []sysapi.Warning {
 	if ahead == 0 {
 		return nil
 	}
-	if m.cfg.Cluster.Directory().Settings.Level == 0 {
+	if !m.cfg.Cluster.Directory().Features().ClockRewind() {
 		remedy = "raise the cluster's level to let that time go back"
 	}
 	return []sysapi.Warning{{Kind: sysapi.WarnClock, Action: "check the clocks; if they are right, " + remedy,

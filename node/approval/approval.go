@@ -12,6 +12,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/feature"
 )
 
 // TTL is how long a request waits for its approval.
@@ -42,7 +43,7 @@ func Require(ctx context.Context, c Cluster, now time.Time, action Action) error
 	switch settings := c.Directory().Settings; {
 	case settings.SinglePerson:
 		return nil
-	case settings.Level == 0:
+	case !feature.Level(settings.Level).Approvals():
 		return cloakroom.Because(cloakroom.ErrState, "this needs a second person's approval, and approvals need level 1: update every node, then run 'cloakroom settings set level 1'")
 	case len(action.Description) > directory.MaxDescriptionBytes:
 		return cloakroom.Because(cloakroom.ErrTooLarge, "the change is too long for one approval: make it in several steps")

@@ -61,7 +61,7 @@ func (c *coverage) addUnanswered(node string, view *directory.View) {
 }
 
 func noAnswer(view *directory.View) string {
-	if view.Settings.Level == 0 {
+	if !view.Features().AuditQueries() {
 		return "the node did not answer; the cluster is at level 0, so it may run an older program"
 	}
 	return "the node did not answer"

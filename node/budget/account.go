@@ -9,6 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/feature"
 	"cloakroom/internal/wait"
 )
 
@@ -55,7 +56,7 @@ func (a *account) askForRefill() {
 
 // charge counts all of the people, or none.
 func (a *account) charge(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
-	if directory.AllLarge(budgets) && a.gate.directory.Level() >= 2 {
+	if directory.AllLarge(budgets) && feature.Level(a.gate.directory.Level()).LargeBudgets() {
 		return a.chargeLarge(ctx, budgets, people)
 	}
 	return a.chargeByHash(ctx, budgets, people)

@@ -10,6 +10,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/feature"
 	"cloakroom/internal/wait"
 )
 
@@ -93,7 +94,7 @@ func (a *account) chargeActor(ctx context.Context, actor uint64, budgets []direc
 
 // sendActor sends an actor's claim. From cluster level 3 on, claims that arrive while one is in flight are sent together.
 func (a *account) sendActor(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
-	if a.gate.directory.Level() < 3 || len(claim.Want) > cloakroom.MaxResolveIDs {
+	if !feature.Level(a.gate.directory.Level()).PackedActors() || len(claim.Want) > cloakroom.MaxResolveIDs {
 		a.gate.claims.Add(1)
 		return a.gate.directory.Claim(ctx, claim)
 	}

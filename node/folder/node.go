@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+
+	"cloakroom/internal/feature"
 )
 
 // The formats of node.json: one JSON object with the members of [Node] and no others.
@@ -14,7 +16,7 @@ import (
 const (
 	Format        = 1 // format for cluster level 0, and before the node has joined
 	restoreFormat = 3 // the first that has [Node.Restoring]
-	lastFormat    = 5
+	lastFormat    = Format + feature.Newest
 )
 
 // maxNodeBytes bounds node.json.

@@ -184,7 +184,7 @@ func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
 
 // applyErase proposes the erase command c, which was built under rules.
 func (s *Service) applyErase(ctx context.Context, rules *access.Rules, base *flags.Person, c command.Command) (erased, error) {
-	if rules.View.Settings.Level > 0 {
+	if rules.View.Features().LedgerTombstones() {
 		c.Flags |= command.LinkTombstones
 	}
 	commands := []command.Command{c}
@@ -224,7 +224,7 @@ func eraseUnknown(erase command.Command, domain cloakroom.Domain) []command.Comm
 // tombstones of these pseudonyms link to each other.
 func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Erasure, error) {
 	rows := []directory.Erasure{{Subject: done.subject, At: int64(done.Expiry) * 1000}}
-	if s.cluster.Directory().Settings.Level == 0 {
+	if !s.cluster.Directory().Features().LedgerTombstones() {
 		return rows, nil
 	}
 	for i := 0; i < len(rows); i++ {

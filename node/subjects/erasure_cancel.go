@@ -41,7 +41,7 @@ func (r Rights) CancelErasure(ctx context.Context, req *api.Request, id cloakroo
 // because an earlier call may have stopped before that step. It neither authorizes nor audits.
 func (s *Service) cancelErasures(ctx context.Context, ids []cloakroom.Pseudonym) ([]store.Cancellation, error) {
 	view := s.cluster.Directory()
-	if view.Settings.Level < 4 {
+	if !view.Features().ScheduledErasure() {
 		return nil, errScheduleLevel
 	}
 	done := make([]store.Cancellation, len(ids))

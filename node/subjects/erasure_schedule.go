@@ -47,7 +47,7 @@ func (r Rights) ScheduleErasure(ctx context.Context, req *api.Request, id cloakr
 	case err != nil:
 	case c.LacksFields:
 		err = c.LacksFieldsError()
-	case c.Rules.View.Settings.Level < 4:
+	case !c.Rules.View.Features().ScheduledErasure():
 		err = errScheduleLevel
 	}
 	if err != nil {

@@ -65,7 +65,7 @@ func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Re
 		g.Seconds = uint16(end - now) // otherwise extending the minter's grant would revive the browser grant
 	}
 	g.Provisional = uint32(want.Provisional / time.Second)
-	if g.Provisional != 0 && c.Rules.View.Settings.Level < 3 {
+	if g.Provisional != 0 && !c.Rules.View.Features().ProvisionalPeople() {
 		return g, write.ErrProvisionalLevel
 	}
 	if g.TextBytes() > access.MaxText {

@@ -27,7 +27,7 @@ func (r Rights) authorize(req *api.Request, call string, id cloakroom.Pseudonym)
 	c := req.Caller.(*access.Caller)
 	entry, err := r.s.access.AuthorizeAction(req, c, policy.Rights)
 	entry.Action, entry.Asked, entry.Subjects = call, 1, []cloakroom.Pseudonym{id}
-	if errors.Is(err, cloakroom.ErrDenied) && c.Rules.View.Settings.Level == 0 {
+	if errors.Is(err, cloakroom.ErrDenied) && !c.Rules.View.Features().Rights() {
 		err = cloakroom.Because(cloakroom.ErrDenied, "it takes a grant with the action rights, which needs level 1")
 	}
 	return c, entry, err

@@ -19,7 +19,7 @@ func newOrder(r *read, req *api.Request, q *api.Search) (*scan.Order, error) {
 		return nil, nil
 	}
 	rules := r.caller.Rules
-	if rules.View.Settings.Level < 3 {
+	if !rules.View.Features().SortedSearch() {
 		return nil, errOrderLevel
 	}
 	order := &scan.Order{Direction: q.Order, Locale: string(q.Locale), Everybody: q.Text == nil, Domain: r.domain, Purpose: req.Purpose}

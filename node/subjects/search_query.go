@@ -97,7 +97,7 @@ func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*a
 
 // joinsWords reports whether a "contains" search ignores punctuation. That needs cluster level 3, because an older node would
 // miss such matches and still report its shards as fully searched.
-func joinsWords(rules *access.Rules) bool { return rules.View.Settings.Level >= 3 }
+func joinsWords(rules *access.Rules) bool { return rules.View.Features().WordSearch() }
 
 // setValue makes query find a whole value, and returns that in its stored form. It runs inside securemem.Do.
 func setValue(query *search.Query, f *access.Field, text []byte) ([]byte, error) {

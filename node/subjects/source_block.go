@@ -104,7 +104,7 @@ func (s *Service) eraseAndBlock(ctx context.Context, e *erasure) (done erased, e
 	if err != nil {
 		return done, err
 	}
-	if s.cluster.Directory().Settings.Level >= 3 {
+	if s.cluster.Directory().Features().BlockOwners() {
 		for i := range blocks {
 			blocks[i].First = directory.ID(e.person.Token)
 		}

@@ -51,9 +51,9 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	entry, _, err := s.authorizePerson(req, call, action, source)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
-	if level := s.cluster.Directory().Settings.Level; err == nil && req.ReplaceSource && level < 4 {
+	if has := s.cluster.Directory().Features(); err == nil && req.ReplaceSource && !has.SourceReplacement() {
 		err = errReplaceLevel
-	} else if err == nil && level == 0 {
+	} else if err == nil && !has.SourceTies() {
 		err = errTieLevel
 	}
 	if err != nil {

@@ -35,7 +35,7 @@ func (r Rights) TieBatch(ctx context.Context, req *api.Request, batch *api.Check
 	for i := range batch.People {
 		entry.Subjects[i] = batch.People[i].ID
 	}
-	if err == nil && s.cluster.Directory().Settings.Level == 0 {
+	if err == nil && !s.cluster.Directory().Features().SourceTies() {
 		err = errTieLevel
 	}
 	if err != nil {

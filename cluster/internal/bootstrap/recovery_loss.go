@@ -78,7 +78,7 @@ func (rc *Recoverer) checkNoCopyLeft(ctx context.Context, view *directory.View, 
 	if !l.Stopped {
 		return nil
 	}
-	if view.Settings.Level == 0 {
+	if !view.Features().ShardRecovery() {
 		return ErrLevelFirst
 	}
 	switch f, err := rc.survey(ctx, l.Shard, activeNodesExcept(view, nil), rc.groups.DirState()); {

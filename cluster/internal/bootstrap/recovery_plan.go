@@ -57,7 +57,7 @@ func (rc *Recoverer) Plan(ctx context.Context, order Order) (*Plan, error) {
 	}
 	p.view = p.dirState.Load()
 	p.Schema = p.view.Schema.Epoch
-	if !p.Alone && p.view.Settings.Level == 0 {
+	if !p.Alone && !p.view.Features().ShardRecovery() {
 		return nil, ErrLevelFirst
 	}
 	if err := rc.checkGone(ctx, p); err != nil {
@@ -223,7 +223,7 @@ func (rc *Recoverer) planDirectory(p *Plan) error {
 	case !view.Lineage.Follows(&other.Load().Lineage):
 		// Generations and indexes from different lineages cannot be compared.
 		return stateError("the backup and this node went on from different recoveries, so erasures cannot be applied to it")
-	case view.Settings.Level == 0:
+	case !view.Features().ShardRecovery():
 		p.Warnings = append(p.Warnings, "the cluster goes to level 1, with no way back. Nodes of the first release cannot be told to stop: see to that yourself")
 	}
 	if count := missingErasures(chosen.Machine, other.Machine); count > 0 {

@@ -69,7 +69,7 @@ func (rc *Recoverer) restartShardOn(ctx context.Context, m *groups.Member, view 
 	if err != nil {
 		return err
 	}
-	if r := cmd.ReviveGroup; view.Settings.Level == 0 {
+	if r := cmd.ReviveGroup; !view.Features().ShardRecovery() {
 		cmd = &directory.Command{RefoundGroup: &directory.RefoundGroup{Group: r.Group, Seen: r.Seen, Replica: r.Replica}}
 	}
 	if err := rc.dirClient.OrderWithTimeout(ctx, cmd); err != nil {
@@ -136,7 +136,7 @@ const stuckTicks = 10
 // acknowledged write, and nothing can be committed without them.
 func (rc *Recoverer) recoverStuckRemovals(ctx context.Context, view *directory.View) {
 	now := rc.local.Ticks()
-	if view.Settings.Level == 0 || now < rc.stuckCheckedAt+stuckTicks {
+	if !view.Features().ShardRecovery() || now < rc.stuckCheckedAt+stuckTicks {
 		return
 	}
 	rc.stuckCheckedAt = now

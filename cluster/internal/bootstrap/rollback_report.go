@@ -46,7 +46,7 @@ type DiskReporter struct {
 // cluster closes.
 func (r *DiskReporter) Run() {
 	for failures := 0; r.local.AwaitTick(); {
-		if r.local.Directory().Settings.Level == 0 {
+		if !r.local.Directory().Features().PositionReports() {
 			continue // the first release knows neither NotePositions nor RaiseBoot
 		}
 		err := errors.Join(r.reportPositions(r.local.Ctx), r.raiseBootIfDue(r.local.Ctx))

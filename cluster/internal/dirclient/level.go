@@ -11,6 +11,7 @@ import (
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/wire"
+	"cloakroom/internal/feature"
 )
 
 // ServeLevel returns the highest cluster level that this program knows. On request it also
@@ -21,7 +22,7 @@ func (dc *Client) ServeLevel(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	reply := wire.LevelReply{Level: directory.Level, Version: dc.local.Config.Version}
-	if req.Prepare > 0 && req.Prepare <= reply.Level {
+	if feature.Level(req.Prepare).LevelChecks() && req.Prepare <= reply.Level {
 		if err := dc.PrepareLevel(req.Prepare); err != nil {
 			return nil, fmt.Errorf("%w: %w", cloakroom.ErrUnavailable, err)
 		}
@@ -32,7 +33,7 @@ func (dc *Client) ServeLevel(body []byte) ([]byte, error) {
 // PrepareLevel prepares this node's disk for a cluster level. It first records the level in the node's folder, so that programs
 // too old for that level refuse the folder, and then signs the directory's log.
 func (dc *Client) PrepareLevel(level uint32) error {
-	if level == 0 {
+	if !feature.Level(level).LevelChecks() {
 		return nil
 	}
 	if dc.local.Config.PrepareLevel != nil {
@@ -122,7 +123,7 @@ func (dc *Client) CheckJoinerLevel(ctx context.Context, node, addr string, level
 	if node == dc.local.Name && level > directory.Level {
 		return fmt.Errorf("this cluster is at level %d, and this program knows %d: upgrade it: %w", level, directory.Level, cloakroom.ErrConflict)
 	}
-	if level == 0 || node == dc.local.Name {
+	if !feature.Level(level).LevelChecks() || node == dc.local.Name {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, local.PingTimeout)

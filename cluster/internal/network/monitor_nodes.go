@@ -12,6 +12,7 @@ import (
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/wire"
+	"cloakroom/internal/feature"
 )
 
 // State is a node's report about itself. It travels as JSON under these field names, so a new fact about
@@ -60,7 +61,7 @@ func (mo *Monitor) ownReport(ctx context.Context, _ struct{}) (State, error) {
 // earlierReport builds the report of a node of an earlier release, from the older calls that the node supports.
 func (mo *Monitor) earlierReport(ctx context.Context, node string) (State, bool) {
 	state, ok := mo.State(ctx, node)
-	if ok && state.Level >= usageLevel {
+	if ok && feature.Level(state.Level).UsageReports() { // the level of the node's program, not of the cluster
 		state.Usage = mo.usageOf(ctx, node)
 	}
 	return state, ok

@@ -6,9 +6,6 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// usageLevel is the lowest level whose programs know the call wire.Usage. The cluster's level does not matter.
-const usageLevel = 2
-
 // usageOf returns another node's request counts and record memory, or zeros if it does not answer.
 func (mo *Monitor) usageOf(ctx context.Context, node string) (reply wire.UsageReply) {
 	if mo.net.Invoke(ctx, node, wire.Usage, new(wire.Empty).Append(nil), &reply) != nil {

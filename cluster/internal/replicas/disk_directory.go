@@ -14,6 +14,7 @@ import (
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wal"
+	"cloakroom/internal/feature"
 )
 
 // ErrDamaged means that this node's log of the directory cannot be trusted, and that no other node
@@ -106,13 +107,13 @@ func (rs *Manager) openDirectoryStore(conf wal.Config) (*wal.Store, error) {
 		if rs.local.IsFounder() {
 			level = rs.local.Config.Settings.Level
 		}
-		conf.Signed = conf.Sign != nil && level > 0 // at cluster level 0, a downgrade to the first release must work
+		conf.Signed = conf.Sign != nil && feature.Level(level).SignedLog() // at cluster level 0, a downgrade to the first release must work
 	}
 	store, err := openOrCreate(conf)
 	if err != nil {
 		return nil, err
 	}
-	if conf.Sign != nil && !store.Signed() && past.machine.Load().Settings.Level > 0 {
+	if conf.Sign != nil && !store.Signed() && past.machine.Load().Features().SignedLog() {
 		return nil, errors.Join(fmt.Errorf("%w: it is not signed, as it was when the level was raised", wal.ErrDamaged), store.Close())
 	}
 	if err := rs.local.Config.Disk.Opened(conf.Boot); err != nil {
@@ -128,7 +129,7 @@ func (rs *Manager) ReadDirectory(dir string) (*directory.Machine, wal.Snapshot, 
 	past := &directoryReplay{local: rs.local, groups: rs.groups, machine: directory.New()}
 	conf := wal.Config{FS: rs.local.Config.Disk.FS, Dir: dir, Sign: rs.local.Config.SignLog, Check: past.entry, CheckSnapshot: past.snapshot}
 	last, err := wal.Read(conf)
-	if err == nil && conf.Sign != nil && past.machine.Load().Settings.Level > 0 {
+	if err == nil && conf.Sign != nil && past.machine.Load().Features().SignedLog() {
 		err = wal.Signed(conf)
 	}
 	return past.machine, last, err

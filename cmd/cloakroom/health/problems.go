@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"cloakroom/internal/feature"
 	"cloakroom/internal/sysapi"
 )
 
@@ -143,7 +144,7 @@ func (c *Cluster) canElect(g *sysapi.GroupStatus) bool {
 // awaitsThirdNode reports whether a group has all the replicas that a two-node cluster allows: one voter,
 // and one replica without a vote.
 func (c *Cluster) awaitsThirdNode(g *sysapi.GroupStatus) bool {
-	return c.Level >= 4 && c.Recovery == "continuous" && (c.Checkup == nil || c.replication() > 1) && c.members() == 2 &&
+	return feature.Level(c.Level).DeferredSecondVote() && c.Recovery == "continuous" && (c.Checkup == nil || c.replication() > 1) && c.members() == 2 &&
 		len(g.Members) == 2 && g.Members[0].State == "voter" && g.Members[1].State == "preparing"
 }
 

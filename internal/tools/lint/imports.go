@@ -136,6 +136,7 @@ var allowed = map[string][]string{
 	"internal/backup":         {"", "cluster/cert", "cluster/directory", "securemem/keyring", "snapshot"},
 	"internal/bearer":         {"", "securemem"},
 	"internal/dates":          {},
+	"internal/feature":        {},
 	"internal/test/described": {},
 	"internal/unicode15":      {},
 	"internal/phone":          {},
@@ -171,7 +172,7 @@ func command(more ...string) []string {
 }
 
 // forAll are the packages that every other package may import.
-var forAll = []string{"internal/actions", "internal/dates", "internal/osfile", "internal/phone", "internal/unicode15", "internal/wait"}
+var forAll = []string{"internal/actions", "internal/dates", "internal/feature", "internal/osfile", "internal/phone", "internal/unicode15", "internal/wait"}
 
 func checkImports(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(false) {

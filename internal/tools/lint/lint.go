@@ -140,6 +140,7 @@ func All() []Rule {
 		{"module-reason", moduleReason},
 		{"go-statement", goStatement},
 		{"if-header", ifHeader},
+		{"level-number", levelNumber},
 		{"seed-corpus", seedCorpus},
 		{"left-open", leftOpen},
 		{"machine", noMachine},

@@ -35,7 +35,7 @@ func (s *Saver) CheckBackup() error {
 	switch view := s.Node.Cluster.Directory(); {
 	case view.Recovery == nil:
 		return cloakroom.Because(cloakroom.ErrState, "this cluster has no shares, so nothing could open a backup")
-	case view.Settings.Level < 2:
+	case !view.Features().Backups():
 		return cloakroom.Because(cloakroom.ErrState, "a backup needs cluster level 2: upgrade every node, then run 'cloakroom settings set level 2'. Until then, copy the folder of a stopped node")
 	}
 	return s.Node.Stage.Get().Err()
@@ -107,7 +107,7 @@ func (s *Saver) NoteBackup(ctx context.Context, saved sysapi.SavedBackup) error 
 	if err != nil {
 		return err
 	}
-	if s.Node.Cluster.Directory().Settings.Level < 4 {
+	if !s.Node.Cluster.Directory().Features().BackupReports() {
 		m.Indexes = nil
 	}
 	return s.Node.Cluster.Order(ctx, &directory.Command{NoteBackup: &directory.NoteBackup{DirectoryOnly: m.Shards == 0, Lineage: m.Lineage,
@@ -137,7 +137,7 @@ func (s *Saver) ReportStore(ctx context.Context, report sysapi.BackupStore) erro
 		names = append(names, known.Name)
 	}
 	switch {
-	case view.Settings.Level < 4:
+	case !view.Features().BackupReports():
 		return cloakroom.Because(cloakroom.ErrState, "a report on a folder of backups needs level 4: update every node, then run 'cloakroom settings set level 4'")
 	case report.ID == "" && !slices.Contains(names, report.Name):
 		return cloakroom.Because(cloakroom.ErrState, fmt.Sprintf("the cluster knows only these folders of backups: %q", names))

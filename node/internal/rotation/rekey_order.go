@@ -16,7 +16,7 @@ import (
 
 // CheckRekeyLevel returns an error unless the cluster's level allows its keys and shares to change.
 func CheckRekeyLevel(view *directory.View) error {
-	if view.Settings.Level < 2 {
+	if !view.Features().KeyRotation() {
 		return cloakroom.Because(cloakroom.ErrState, "this needs level 2: update every node, then run 'cloakroom settings set level 2'")
 	}
 	return nil

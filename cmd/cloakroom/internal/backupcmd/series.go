@@ -17,6 +17,7 @@ import (
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/feature"
 	"cloakroom/internal/wait"
 )
 
@@ -148,7 +149,7 @@ func (r *series) round(ctx context.Context, server *client.Client) (*description
 		err = server.ReportBackupStore(ctx, client.BackupStore{ID: id, Name: r.target.String(), Oldest: t.Oldest, Unbounded: t.Unbounded,
 			MaxAgeSec: uint32(r.folder.MaxAge.Seconds()), EverySec: uint32(r.every.Seconds())})
 	}
-	if d.thinned && d.archive.Level < 4 && err != nil {
+	if d.thinned && !feature.Level(d.archive.Level).BackupReports() && err != nil {
 		d.Warnings = append(d.Warnings, "below cluster level 4, receipts and `cloakroom health` know nothing of this folder")
 	} else if err != nil {
 		return nil, fmt.Errorf("%s is complete, but --max-age: %w", d.File, err)

@@ -27,6 +27,7 @@ import (
 	"cloakroom/cmd/internal/daemon"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/feature"
 	"cloakroom/internal/wait"
 	"cloakroom/internal/wholefile"
 )
@@ -164,7 +165,7 @@ func (s *safety) start(ctx context.Context, env *cli.Env, node *daemon.Running, 
 	case s.joined && (!s.Safe || node.File.Cluster.Advertise != ""): // app.token belongs to the cluster's first node
 	case !s.Safe:
 		warn("this node runs without --safe, so one mistake with app.token may overwrite or erase everybody for good: add --safe --backup-to FOLDER")
-	case node.Node.Level() < 4:
+	case !feature.Level(node.Node.Level()).WriteLimits():
 		warn(fmt.Sprintf("--safe has not limited app.token, because that needs cluster level 4. After the raise, older releases cannot run this node, and it cannot be undone. "+
 			"To go on, run `cloakroom settings set level 4 --addr %s --token-file %s`, and start the node again", quote(dialer.Addr), quote(s.folder.Token("operator"))))
 	default:

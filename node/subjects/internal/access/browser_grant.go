@@ -76,7 +76,7 @@ func (g *BrowserGrant) TextBytes() int {
 // MinterOf returns the Minter field for a browser grant that is minted in view: the first 16 bytes of credential. From cluster
 // level 3 on, the last 8 of them are XORed with the view's epoch, which [GrantHeader.Epoch] recovers.
 func MinterOf(credential directory.Digest, view *directory.View) [16]byte {
-	if view.Settings.Level >= 3 {
+	if view.Features().BrowserGrantEpochs() {
 		binary.BigEndian.PutUint64(credential[8:], binary.BigEndian.Uint64(credential[8:])^view.Epoch)
 	}
 	return [16]byte(credential[:])

@@ -39,7 +39,7 @@ func (a *Announcer) Run(ctx context.Context) {
 	wait.Every(ctx, announceEvery, func() {
 		a.batch = store.Batch{Rules: a.Access.Rules()}
 		for _, shard := range a.batch.Rules.View.Shards {
-			if !a.Cluster.Leads(shard.ID) || a.batch.Rules.View.Settings.Level == 0 {
+			if !a.Cluster.Leads(shard.ID) || !a.batch.Rules.View.Features().ExpiryEvents() {
 				a.Schedules[shard.ID].Drop()
 				a.walks[shard.ID] = shardWalk{}
 			} else if err := a.round(ctx, shard.ID); err != nil && ctx.Err() == nil && !errors.Is(err, cloakroom.ErrUnavailable) {

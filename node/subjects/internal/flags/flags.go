@@ -98,7 +98,7 @@ func (m *Manager) Commit(ctx context.Context, cmd directory.SetFlags) error {
 
 // propose changes flags in the directory, and returns the epoch of a view that has them.
 func (m *Manager) propose(ctx context.Context, cmd directory.SetFlags) (uint64, error) {
-	if m.Cluster.Directory().Settings.Level == 0 {
+	if !m.Cluster.Directory().Features().Rights() {
 		return 0, errFlagLevel
 	}
 	result, err := m.Cluster.ProposeDirectory(ctx, &directory.Command{SetFlags: &cmd})

@@ -16,7 +16,7 @@ import (
 
 // LinksAllowed reports whether the cluster level is high enough for the directory to link aliases to a first pseudonym.
 func LinksAllowed(view *directory.View) bool {
-	return view.Settings.Level >= 2 && len(view.Domains) > 1
+	return view.Features().FlagLinks() && len(view.Domains) > 1
 }
 
 // Link adds the missing links of those flagged people, who all belong to one shard.

@@ -120,7 +120,7 @@ func (r *run) readOrder(body *bufio.Reader) error {
 	}
 	r.answer.List = fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", r.order.Parts)))
 	switch view := r.rules.View; {
-	case view.Settings.Level < 4:
+	case !view.Features().Revert():
 		return cloakroom.Because(cloakroom.ErrState, "a revert needs level 4: update every node, then run 'cloakroom settings set level 4'")
 	case view.AwaitsAcceptance():
 		return cloakroom.Because(cloakroom.ErrState, "the cluster stores no value until its restore is accepted")

@@ -111,24 +111,24 @@ func (s *Manager) applySchema(ctx context.Context, change *directory.SetSchema) 
 // node is not at the epoch that the change builds on.
 func (s *Manager) schemaFaults(change *directory.SetSchema) error {
 	view := s.Cluster.Directory()
-	if at := slices.IndexFunc(change.Fields, directory.HasLines); at >= 0 && view.Settings.Level == 0 {
+	if at := slices.IndexFunc(change.Fields, directory.HasLines); at >= 0 && !view.Features().MultilineText() {
 		return cloakroom.Faults{{Item: at, Reason: "has lines, which needs level 1: an operator runs 'cloakroom settings set level 1'"}}
 	}
-	if at := slices.IndexFunc(change.Fields, fromCollection); at >= 0 && view.Settings.Level == 0 {
+	if at := slices.IndexFunc(change.Fields, fromCollection); at >= 0 && !view.Features().RetentionDates() {
 		return cloakroom.Faults{{Item: at, Reason: "counts from collection, which needs level 1: an operator runs 'cloakroom settings set level 1'"}}
 	}
 	searched := func(f directory.Field) bool { return f.Search != "" || f.Unique }
-	if at := slices.IndexFunc(change.Fields, searched); at >= 0 && view.Settings.Level < 2 {
+	if at := slices.IndexFunc(change.Fields, searched); at >= 0 && !view.Features().Search() {
 		return cloakroom.Faults{{Item: at, Reason: "has search or unique, which need level 2: an operator runs 'cloakroom settings set level 2'"}}
 	}
 	protected := func(f directory.Field) bool {
 		return f.Type == directory.Sealed || f.Protection != "" || f.KDF != kdf.Cost{}
 	}
-	if at := slices.IndexFunc(change.Fields, protected); at >= 0 && view.Settings.Level < 2 {
+	if at := slices.IndexFunc(change.Fields, protected); at >= 0 && !view.Features().ProtectedFields() {
 		return cloakroom.Faults{{Item: at, Reason: "is slow or sealed, which needs level 2: an operator runs 'cloakroom settings set level 2'"}}
 	}
 	matched := func(f directory.Field) bool { return f.Compare != "" || f.Region != "" }
-	if at := slices.IndexFunc(change.Fields, matched); at >= 0 && view.Settings.Level < 3 {
+	if at := slices.IndexFunc(change.Fields, matched); at >= 0 && !view.Features().FieldComparison() {
 		return cloakroom.Faults{{Item: at, Reason: "has compare or region, which need level 3: an operator runs 'cloakroom settings set level 3'"}}
 	}
 	schema := view.Schema
@@ -213,7 +213,7 @@ func (s *Manager) notifyShard(ctx context.Context, shard cloakroom.ShardID, epoc
 // RetentionFrom instead.
 func (s *Manager) timestamp(change *directory.SetSchema) {
 	view := s.Cluster.Directory()
-	if view.Settings.Level == 0 {
+	if !view.Features().RetentionDates() {
 		for i := range change.Fields {
 			change.Fields[i].RetentionFrom = "" // means last_write, the only kind at level 0
 		}
@@ -234,7 +234,7 @@ func fromCollection(f directory.Field) bool { return f.RetentionFrom == director
 func (s *Manager) approveSchema(ctx context.Context, c *access.Caller, change *directory.SetSchema) error {
 	s.Access.AwaitEpoch(ctx, change.ExpectedEpoch)
 	view := s.Cluster.Directory()
-	if view.Settings.Strict && view.Settings.Level < 3 && change.ExpectedEpoch != view.Schema.Epoch {
+	if view.Settings.Strict && !view.Features().RetiredFieldReview() && change.ExpectedEpoch != view.Schema.Epoch {
 		return errOtherEpoch // this node cannot review the change, and the directory would check only a part
 	}
 	lines, content := view.Review(change)

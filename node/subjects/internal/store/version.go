@@ -9,7 +9,7 @@ import "cloakroom"
 // HashesVersions reports whether a domain sees hashed versions. It does from cluster level 2 on,
 // because an older node would refuse them in If-Match.
 func (s *Store) HashesVersions(domain cloakroom.Domain) bool {
-	return domain != cloakroom.DefaultDomain && s.Cluster.Directory().Settings.Level >= 2
+	return domain != cloakroom.DefaultDomain && s.Cluster.Directory().Features().HashedVersions()
 }
 
 // VersionIn returns a stored version as a domain sees it.

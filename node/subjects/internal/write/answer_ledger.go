@@ -14,7 +14,7 @@ func (w *write) ledgerEntries(ctx context.Context, e directory.Erasure) []direct
 	case w.Receipt: // a field with a receipt gets its own row, which has the exact index of the erasure
 	case w.base.IsProvisional(): // no row needed: in every older copy the person is provisional too, and expires
 		return nil
-	case w.rules.View.Settings.Level >= 4:
+	case w.rules.View.Features().SharedLedgerRows():
 		e.Empty = directory.FieldSetOf(e.Fields...) | w.emptyFields(ctx)
 	}
 	return []directory.Erasure{e}

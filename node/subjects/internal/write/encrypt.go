@@ -173,7 +173,7 @@ func (w *write) headerOf(item *api.Deposit, v *value, now time.Time) (h record.H
 	if keep > 0 {
 		h.Expiry, h.Fine = dates.UnixAfter(now, keep), asked || keep < 2*dates.Day
 	}
-	if w.rules.View.Settings.Level > 0 { // the first release cannot read records with dates
+	if w.rules.View.Features().RetentionDates() { // the first release cannot read records with dates
 		h.Written = dates.UnixAfter(now, 0)
 		h.Collected = h.Written
 	}

@@ -34,7 +34,7 @@ func (w *write) replaces(i int) bool {
 // In a batch, a shard that does not answer fails only its own items.
 func (w *write) readOldHeaders(ctx context.Context) error {
 	w.unread = nil
-	if w.rules.View.Settings.Level == 0 {
+	if !w.rules.View.Features().RetentionDates() {
 		return nil
 	}
 	m, _ := w.workspaces.headers.Get().(*headerScratch)

@@ -78,7 +78,7 @@ func (w *write) drawPerson(ctx context.Context) (err error) {
 	}
 	p.ID, err = w.Records.Draw(w.Records.HandleSlot(p.Handle), w.Random)
 	p.Domain, p.callerID = p.domain, p.ID
-	if w.rules.View.Settings.Level > 0 { // the first release cannot read a reference with an issuer
+	if w.rules.View.Features().SourceTies() { // the first release cannot read a reference with an issuer
 		securemem.Do(func() { p.Issuer = w.Records.IssuerTag(p.ID, w.Source.Issuer) })
 	}
 	return err

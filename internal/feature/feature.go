@@ -1,0 +1,71 @@
+// Package feature names what each cluster level adds. Other code asks for a name, and never compares a level with a
+// number. The first release has level 0, and a released level never changes. See cluster/directory/DESIGN.md.
+package feature
+
+// The levels that code needs as numbers.
+const (
+	Newest        = 4 // the newest that this program supports; to open the next level, add one
+	Recovered     = 1 // the lowest of a cluster after a recovery
+	FirstOfShards = 2 // the lowest that a shard stores
+)
+
+// Level is the level of a cluster, or the newest that a program supports. Each method reports whether it has one feature.
+type Level uint32
+
+func (l Level) Approvals() bool         { return l >= 1 }         // a second person approves an action, and access.strict demands that
+func (l Level) AuditQueries() bool      { return l >= 1 }         // nodes answer queries of their audit logs
+func (l Level) Budgets() bool           { return l >= 1 }         // a grant limits how many people it reads
+func (l Level) Canaries() bool          { return l >= 1 }         // reading a marked person raises an alarm
+func (l Level) ClockRewind() bool       { return l >= 1 }         // a shard's clock can be set back
+func (l Level) ExpiringApprovers() bool { return l >= 1 }         // a principal whose grant has an expiry counts as an approver
+func (l Level) ExpiryEvents() bool      { return l >= 1 }         // an expiry notifies watchers, and gives the subject a new version
+func (l Level) FullDiskReports() bool   { return l >= 1 }         // nodes tell each other that their disk is nearly full
+func (l Level) LedgerTombstones() bool  { return l >= 1 }         // the ledger is larger, and keeps the version and domain of each tombstone
+func (l Level) LevelChecks() bool       { return l >= 1 }         // a node is asked for its level before it joins, and marks its folder with the cluster's
+func (l Level) MultilineText() bool     { return l >= 1 }         // a text field may hold line breaks
+func (l Level) PositionReports() bool   { return l >= 1 }         // nodes report the positions of their logs to the directory
+func (l Level) RetentionDates() bool    { return l >= 1 }         // a record says when its value was collected and written
+func (l Level) Rights() bool            { return l >= 1 }         // the action rights, and restrictions, objections, holds and blocked sources
+func (l Level) ShardLogsOnDisk() bool   { return l >= 1 }         // shards can keep their logs on disk
+func (l Level) ShardRecovery() bool     { return l >= Recovered } // a group recovers from one copy, and a shard records its loss
+func (l Level) SignedLog() bool         { return l >= 1 }         // the directory's log is signed
+func (l Level) SourceTies() bool        { return l >= 1 }         // a source records its issuer, and can be tied to a stored person
+func (l Level) TokenRotation() bool     { return l >= 1 }         // a token can be replaced, and handed over as a single-use code
+
+func (l Level) Actors() bool          { return l >= 2 }             // a grant can require an actor
+func (l Level) Backups() bool         { return l >= 2 }             // a running cluster can be backed up
+func (l Level) DualControl() bool     { return l >= 2 }             // the setting access.dual_control
+func (l Level) ExpiryAudit() bool     { return l >= 2 }             // the audit log records expiries
+func (l Level) FieldRestore() bool    { return l >= 2 }             // a retired field keeps its retention, and can be restored
+func (l Level) FiveVoters() bool      { return l >= 2 }             // the directory can have five voters
+func (l Level) FlagLinks() bool       { return l >= 2 }             // an alias has the flags of the person's first pseudonym
+func (l Level) GrantUpdates() bool    { return l >= 2 }             // a principal's grant can be changed
+func (l Level) HashedVersions() bool  { return l >= 2 }             // versions differ from domain to domain
+func (l Level) KeyRotation() bool     { return l >= 2 }             // keys and shares can be replaced
+func (l Level) LargeBudgets() bool    { return l >= 2 }             // claims and snapshots hold people in binary, and a large budget only counts them
+func (l Level) ProtectedFields() bool { return l >= 2 }             // a field can be slow or sealed
+func (l Level) Search() bool          { return l >= 2 }             // a field can be searched, or be unique
+func (l Level) ShardLevels() bool     { return l >= FirstOfShards } // a shard stores the cluster's level
+func (l Level) StopAtUnknown() bool   { return l >= 2 }             // a replica stops at a command that it does not know
+func (l Level) UsageReports() bool    { return l >= 2 }             // a program answers the call wire.Usage
+
+func (l Level) BlockOwners() bool        { return l >= 3 } // a blocked source names the person who was erased with it
+func (l Level) BrowserGrantEpochs() bool { return l >= 3 } // a browser grant that has ended stays ended
+func (l Level) FieldComparison() bool    { return l >= 3 } // a field can have compare and region
+func (l Level) KnownTokens() bool        { return l >= 3 } // the directory records which tokens one person may know
+func (l Level) PackedActors() bool       { return l >= 3 } // the accounts of actors are packed, and one claim can charge many
+func (l Level) ProvisionalPeople() bool  { return l >= 3 } // a person can be stored before anybody has claimed them
+func (l Level) RetiredFieldReview() bool { return l >= 3 } // the directory demands an approval for changes of retired fields
+func (l Level) SortedSearch() bool       { return l >= 3 } // a search can have an order
+func (l Level) WordSearch() bool         { return l >= 3 } // a search ignores punctuation, and can cover several fields
+
+func (l Level) BackupReports() bool      { return l >= 4 } // the directory knows folders of backups, and the log indexes of the last backup
+func (l Level) DeferredSecondVote() bool { return l >= 4 } // a second voter waits for a third
+func (l Level) FlagLimitsByKind() bool   { return l >= 4 } // each kind of flag has a limit of its own
+func (l Level) RemoveDead() bool         { return l >= 4 } // the setting cluster.remove_dead
+func (l Level) Revert() bool             { return l >= 4 } // changes can be reverted from a backup
+func (l Level) ScheduledErasure() bool   { return l >= 4 } // a person is hidden now, and erased after a delay
+func (l Level) SharedLedgerRows() bool   { return l >= 4 } // cleared fields share a row of the ledger, whose limit leaves out whole subjects
+func (l Level) SinglePersonEnd() bool    { return l >= 4 } // a single-person cluster can become one of several people
+func (l Level) SourceReplacement() bool  { return l >= 4 } // a person's source can be replaced
+func (l Level) WriteLimits() bool        { return l >= 4 } // a grant has budgets for erasures and changes, and a delay for erasures
