@@ -78,6 +78,7 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	if err := Decode(data, &cmd); err != nil {
 		return Result{Code: Malformed, Epoch: m.Load().Epoch, Detail: err.Error()}
 	}
+	m.Load().maskNewerValues(&cmd)
 	if cmd.Claim == nil && cmd.RaiseBoot == nil && cmd.NotePositions == nil && cmd.PutAuditHead == nil {
 		m.decisions.Add(1)
 		if cmd.NoteBackup == nil && cmd.PutBackupStore == nil && cmd.NextSealing == nil {

@@ -1,12 +1,15 @@
 package directory
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
+
+	"cloakroom/internal/fieldtype"
 )
 
-// byLevel holds, for each cluster level, the struct fields that the level added to a type, separated by white space.
+// byLevel holds, for each cluster level, the names that the level added, separated by white space.
 type byLevel [Level + 1]string
 
 // memberLevels gives the level of every member of every type that a command can hold. A command that
@@ -95,42 +98,95 @@ var memberLevels = map[string]byLevel{
 	"Wrap":             {1: "Credential Ends Reused"},
 }
 
+// valueLevels gives the level of every value, except the empty one, that an enumerated member can have. Packages
+// fieldtype and actions list their own. The entries of a released level never change.
+var valueLevels = map[string]byLevel{
+	"Claim.Kind":            {4: "change erase"},
+	"Cost.Algorithm":        {2: "argon2id scrypt"},
+	"Field.Compare":         {3: "canonical"},
+	"Field.Protection":      {2: "slow"},
+	"Field.RetentionFrom":   {1: "collection last_write"},
+	"Field.Search":          {2: "exact partial"},
+	"Flag.Kind":             {1: "1 2 3 4", 2: "5", 4: "6"},
+	"Grant.Form":            {0: "masked plain"},
+	"NodeInfo.State":        {0: "pending draining removed"},
+	"ReplicaInfo.State":     {0: "preparing voter leaving"},
+	"SetReplica.State":      {0: "preparing voter leaving"},
+	"Settings.RecoveryMode": {0: "continuous periodic none"},
+	"Settings.Replication":  {0: "1 3"},
+	"StepRotation.To":       {2: "stage switch rewrap forget retire"},
+}
+
+// maskNewerValues replaces each enumerated value that is above the cluster's level by one that no program knows. The
+// machine then treats cmd as an older program does, which refuses most unknown values but ignores some.
+func (v *View) maskNewerValues(cmd *Command) {
+	level := v.Settings.Level
+	if cmd.Init != nil {
+		level = cmd.Init.Settings.Level
+	}
+	if level == Level {
+		return
+	}
+	eachMember(reflect.ValueOf(cmd), func(typ, member string, value reflect.Value) {
+		if needs, _ := valueLevel(typ+"."+member, value); needs > level {
+			value.Set(reflect.ValueOf(255).Convert(value.Type())) // as a string, "ÿ"
+		}
+	})
+}
+
+// valueLevel returns the level of a member's value, or 0 if it is not listed.
+func valueLevel(member string, value reflect.Value) (level uint32, listed bool) {
+	if member == "Field.Type" {
+		t := fieldtype.Named(value.String())
+		return t.Level, t.Name != ""
+	}
+	if levels, enumerated := valueLevels[member]; enumerated {
+		return levels.find(fmt.Sprint(value))
+	}
+	return 0, false
+}
+
 // allows reports whether the cluster's level is high enough for every struct field that cmd sets.
 func (v *View) allows(cmd *Command) bool {
 	return v.Settings.Level == Level || cmd.needsLevel() <= v.Settings.Level
 }
 
 // needsLevel returns the highest level of the members that c sets.
-func (c *Command) needsLevel() uint32 { return levelOf(reflect.ValueOf(c)) }
+func (c *Command) needsLevel() (level uint32) {
+	eachMember(reflect.ValueOf(c), func(typ, member string, _ reflect.Value) {
+		own, listed := memberLevels[typ].find(member)
+		if !listed {
+			own = Level
+		}
+		level = max(level, own)
+	})
+	return level
+}
 
-func levelOf(v reflect.Value) (level uint32) {
+// eachMember calls visit for every struct field that is set in v, at any depth.
+func eachMember(v reflect.Value, visit func(typ, member string, value reflect.Value)) {
 	switch v.Kind() {
 	case reflect.Pointer:
-		return levelOf(v.Elem())
+		eachMember(v.Elem(), visit)
 	case reflect.Slice, reflect.Map:
 		if v.Type().Elem().Kind() == reflect.Uint64 {
 			break // skips lists of numbers: they have no level, and a claim can list thousands of people
 		}
 		for _, item := range v.Seq2() {
-			level = max(level, levelOf(item))
+			eachMember(item, visit)
 		}
 	case reflect.Struct:
 		for member, value := range v.Fields() {
 			if !value.IsZero() {
-				own, _ := memberLevel(v.Type().Name(), member.Name)
-				level = max(level, own, levelOf(value))
+				visit(v.Type().Name(), member.Name, value)
+				eachMember(value, visit)
 			}
 		}
 	}
-	return level
 }
 
-// memberLevel returns the level of a member from memberLevels, or the newest level if it is not listed.
-func memberLevel(typ, member string) (level uint32, listed bool) {
-	for level, names := range memberLevels[typ] {
-		if slices.Contains(strings.Fields(names), member) {
-			return uint32(level), true
-		}
-	}
-	return Level, false
+// find returns the level that added name, or 0 if none did.
+func (b byLevel) find(name string) (level uint32, listed bool) {
+	at := slices.IndexFunc(b[:], func(names string) bool { return slices.Contains(strings.Fields(names), name) })
+	return uint32(max(at, 0)), at >= 0
 }

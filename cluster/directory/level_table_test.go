@@ -2,49 +2,126 @@ package directory
 
 import (
 	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
-	"cloakroom/cluster/command"
+	"cloakroom/internal/feature"
 )
 
-// releasedLevel is the highest level that a release has. Its members never change.
-const releasedLevel = 3
+// releasedLevel is the highest level that a release has. After a release, raise it and run the tests with -update.
+const releasedLevel = 4
 
-func TestEveryMemberOfACommandHasALevel(t *testing.T) {
-	var released []string
-	seen := map[reflect.Type]bool{}
+// useNextLevel is the advice for anything new.
+var useNextLevel = fmt.Sprintf("give it level %d, and set feature.Newest to that", releasedLevel+1)
+
+// frozen compares the levels of names with a golden file that lists those of the released levels.
+// With -update it adds only the levels that were released since the file was written.
+func frozen(t *testing.T, file string, levels map[string]uint32) {
+	t.Helper()
+	path := filepath.Join("testdata", file)
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	head, body, _ := strings.Cut(string(data), "\n")
+	upTo, err := strconv.Atoi(strings.TrimPrefix(head, "released "))
+	if err != nil || upTo != releasedLevel && !*update {
+		t.Fatalf("%s begins with %q, and level %d is released: run this test with -update", file, head, releasedLevel)
+	}
+	want := slices.Collect(strings.Lines(body))
+	var got []string
+	for _, name := range slices.Sorted(maps.Keys(levels)) {
+		level := int(levels[name])
+		line := fmt.Sprintf("%s %d\n", name, level)
+		switch {
+		case level > Level:
+			t.Errorf("%s has level %d, which this program lacks: raise feature.Newest", name, level)
+		case level <= upTo && !slices.Contains(want, line):
+			t.Errorf("%s is not part of the released level %d, and older nodes would disagree: %s", name, level, useNextLevel)
+		case level <= releasedLevel:
+			got = append(got, line)
+		}
+	}
+	for _, line := range want {
+		if !slices.Contains(got, line) {
+			t.Errorf("%s: %q is released: keep its name and level", file, strings.TrimSpace(line))
+		}
+	}
+	if *update && !t.Failed() {
+		golden(t, file, fmt.Appendf(nil, "released %d\n%s", releasedLevel, strings.Join(got, "")))
+	}
+}
+
+// commandMembers returns the type of every member that a command can hold, by "Type.Member".
+func commandMembers() map[string]reflect.Type {
+	members := map[string]reflect.Type{}
 	var visit func(reflect.Type)
 	visit = func(typ reflect.Type) {
-		for typ.Kind() == reflect.Pointer || typ.Kind() == reflect.Slice || typ.Kind() == reflect.Map {
-			typ = typ.Elem()
-		}
-		if typ.Kind() != reflect.Struct || seen[typ] {
+		if typ = elementOf(typ); typ.Kind() != reflect.Struct {
 			return
 		}
-		seen[typ] = true
 		for member := range typ.Fields() {
-			level, listed := memberLevel(typ.Name(), member.Name)
-			if !listed {
-				t.Errorf("%s.%s is missing from memberLevels", typ.Name(), member.Name)
+			if name := typ.Name() + "." + member.Name; members[name] == nil {
+				members[name] = member.Type
+				visit(member.Type)
 			}
-			if level <= releasedLevel {
-				released = append(released, fmt.Sprintf("%s.%s %d\n", typ.Name(), member.Name, level))
-			}
-			visit(member.Type)
 		}
 	}
 	visit(reflect.TypeFor[Command]())
-	slices.Sort(released)
-	golden(t, "levels.golden", []byte(strings.Join(released, "")))
+	return members
 }
 
-func TestShardsKnowEveryLevel(t *testing.T) {
-	if command.LastLevel != Level {
-		t.Errorf("shards know level %d, and the directory %d", command.LastLevel, Level)
+func elementOf(typ reflect.Type) reflect.Type {
+	for typ.Kind() == reflect.Pointer || typ.Kind() == reflect.Slice || typ.Kind() == reflect.Map {
+		typ = typ.Elem()
 	}
+	return typ
+}
+
+func memberLevel(name string) (level uint32, listed bool) {
+	typ, member, _ := strings.Cut(name, ".")
+	return memberLevels[typ].find(member)
+}
+
+func TestEveryMemberOfACommandHasALevel(t *testing.T) {
+	levels := map[string]uint32{}
+	for name := range commandMembers() {
+		if level, listed := memberLevel(name); listed {
+			levels[name] = level
+		} else {
+			t.Errorf("%s is missing from memberLevels: %s", name, useNextLevel)
+		}
+	}
+	frozen(t, "levels.golden", levels)
+}
+
+// featureLevels returns the level that adds each feature.
+func featureLevels(t *testing.T) map[string]uint32 {
+	levels := map[string]uint32{}
+	for method := range reflect.TypeFor[feature.Level]().Methods() {
+		has := method.Func.Interface().(func(feature.Level) bool)
+		first := feature.Level(0)
+		for first <= Level && !has(first) {
+			first++
+		}
+		for level := first; level <= Level; level++ {
+			if !has(level) {
+				t.Errorf("level %d has lost the feature %s", level, method.Name)
+			}
+		}
+		levels[method.Name] = uint32(first)
+	}
+	return levels
+}
+
+func TestReleasedFeaturesKeepTheirLevels(t *testing.T) {
+	frozen(t, "features.golden", featureLevels(t))
 }
 
 func TestACommandNeedsTheLevelOfItsNewestMember(t *testing.T) {

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/kdf"
 )
 
 // FieldType says what shape the values of a field have.
 type FieldType string
 
-// The field types.
+// Names for the field types that code refers to. Package fieldtype has the list.
 const (
 	Text   FieldType = "text"
 	Email  FieldType = "email"
@@ -22,12 +23,6 @@ const (
 	JSON   FieldType = "json"   // any JSON value
 	Sealed FieldType = "sealed" // bytes the client encrypted; opaque here
 )
-
-// defaultMaxBytes gives the length limit of a field that declares none. Its keys are also the list of
-// valid types.
-var defaultMaxBytes = map[FieldType]int{
-	Text: 1024, Email: 320, Phone: 16, Date: 10, JSON: 16 << 10, Sealed: 16 << 10,
-}
 
 // Field declares one kind of PII.
 type Field struct {
@@ -217,7 +212,7 @@ func (s *Schema) declare(f Field) (declared Field, old *Field, reason string) {
 		return f, nil, "is new and retired"
 	case old == nil:
 		if f.MaxBytes == 0 {
-			f.MaxBytes = defaultMaxBytes[f.Type]
+			f.MaxBytes = fieldtype.Named(string(f.Type)).MaxBytes
 		}
 		return f, nil, ""
 	}
@@ -254,11 +249,10 @@ func (old *Field) incompatibility(f *Field) string {
 
 // fault returns what is wrong with f by itself, or "".
 func (f *Field) fault() string {
-	known := defaultMaxBytes[f.Type]
 	switch {
 	case !cloakroom.ValidName(f.Name) || strings.ContainsAny(f.Name, ".-"):
 		return "needs a name of lower-case letters, digits and _, a letter first"
-	case known == 0:
+	case !slices.Contains(fieldtype.Names(), string(f.Type)):
 		return "has an unknown type"
 	case f.MaxBytes < 0 || f.MaxBytes > cloakroom.MaxSubjectBytes:
 		return fmt.Sprintf("max_bytes must be 1 to %d", cloakroom.MaxSubjectBytes)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/fieldtype"
 )
 
 // checkCase is a value and why it is refused, "" when it is not.
@@ -217,7 +218,16 @@ func TestJSONNames(t *testing.T) {
 }
 
 func TestTypes(t *testing.T) {
-	for typ := Text; typ <= Sealed; typ++ {
+	for typ, name := range map[Type]string{Text: "text", Email: "email", Phone: "phone", Date: "date", JSON: "json", Sealed: "sealed"} {
+		if typ.String() != name {
+			t.Errorf("type %d is %v, want %s: keep the order of the table in package fieldtype", typ, typ, name)
+		}
+	}
+	last := Type(len(fieldtype.Names()))
+	for typ := Text; typ <= last; typ++ {
+		if errors.Is(Check(typ, []byte("a"), 0), reasonType) {
+			t.Errorf("Check refuses every value of the type %v: give it the constant %d and a case", typ, typ)
+		}
 		if got, err := ParseType(typ.String()); err != nil || got != typ {
 			t.Errorf("ParseType(%q) = %v, %v", typ, got, err)
 		}
@@ -230,7 +240,7 @@ func TestTypes(t *testing.T) {
 			t.Errorf("ParseType(%q) = %v, want ErrSchema", name, err)
 		}
 	}
-	if Type(0).String() != "unknown" || Type(7).String() != "unknown" {
+	if Type(0).String() != "unknown" || (last+1).String() != "unknown" {
 		t.Error("numbers that are no type have a name")
 	}
 }

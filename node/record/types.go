@@ -1,8 +1,13 @@
 package record
 
-import "cloakroom"
+import (
+	"slices"
 
-// Type is the type of a field's values. The numbers are stored in schemas and never change.
+	"cloakroom"
+	"cloakroom/internal/fieldtype"
+)
+
+// Type is the type of a field's values. Its number is its position in the table of package fieldtype, from 1.
 type Type uint8
 
 const (
@@ -17,24 +22,20 @@ const (
 	Lines Type = 128
 )
 
-var typeNames = [...]string{Text: "text", Email: "email", Phone: "phone", Date: "date", JSON: "json", Sealed: "sealed"}
-
 // ParseType reads the name a schema uses.
 func ParseType(name string) (Type, error) {
-	for t := Text; t <= Sealed; t++ {
-		if typeNames[t] == name {
-			return t, nil
-		}
+	if at := slices.Index(fieldtype.Names(), name); at >= 0 {
+		return Type(at + 1), nil
 	}
-	return 0, Reason("is not a type: want text, email, phone, date, json or sealed")
+	return 0, reasonType
 }
 
 // String returns the name a schema uses.
 func (t Type) String() string {
-	if t < Text || t > Sealed {
-		return "unknown"
+	if names := fieldtype.Names(); t >= Text && int(t) <= len(names) {
+		return names[t-1]
 	}
-	return typeNames[t]
+	return "unknown"
 }
 
 // RawJSON reports whether a value of the type is itself JSON and goes into a

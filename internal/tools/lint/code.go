@@ -68,7 +68,7 @@ func hidesChange(init ast.Stmt) bool {
 }
 
 // levelText matches an expression whose value is a level, also inside a conversion or a sum.
-var levelText = regexp.MustCompile(`^(u?int\d*\(|\(|\w+ [+-] )*(\w+(\(\w*\))?\.)*(\w*[lL]evel|Features)(\([\w.]*\))?(\)| [+-] \w+)*$`)
+var levelText = regexp.MustCompile(`^(u?int\d*\(|\(|\w+ [+-] )*([\w.]|\b\([^()]*\)|\[.*\])*([lL]evel|Features)(\([\w.]*\))?(\)| [+-] \w+)*$`)
 
 // levelNumber reports a cluster level that is compared with a number. It goes by names, and follows a level into a
 // variable. Levels of reads and logs have typed constants, which are no numbers here.

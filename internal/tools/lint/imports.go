@@ -137,6 +137,7 @@ var allowed = map[string][]string{
 	"internal/bearer":         {"", "securemem"},
 	"internal/dates":          {},
 	"internal/feature":        {},
+	"internal/fieldtype":      {},
 	"internal/test/described": {},
 	"internal/unicode15":      {},
 	"internal/phone":          {},
@@ -172,7 +173,7 @@ func command(more ...string) []string {
 }
 
 // forAll are the packages that every other package may import.
-var forAll = []string{"internal/actions", "internal/dates", "internal/feature", "internal/osfile", "internal/phone", "internal/unicode15", "internal/wait"}
+var forAll = []string{"internal/actions", "internal/dates", "internal/feature", "internal/fieldtype", "internal/osfile", "internal/phone", "internal/unicode15", "internal/wait"}
 
 func checkImports(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(false) {

@@ -13,6 +13,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/kdf"
 )
 
@@ -82,7 +83,7 @@ func readMember(f *client.SchemaField, key string, value ast.Node) (err error) {
 			err = errors.New("want lower-case letters, digits and _, a letter first")
 		}
 	case "type":
-		f.Type, err = oneOf(text, "text", "email", "phone", "date", "json", "sealed")
+		f.Type, err = oneOf(text, fieldtype.Names()...)
 	case "protection":
 		f.Protection, err = oneOf(text, "slow")
 	case "purposes":
