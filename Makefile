@@ -117,8 +117,8 @@ QUICK_BENCH = ./load ./server
 cover = $(if $(COVER),$(shell mkdir -p bin)-coverpkg=./... -coverprofile bin/cover-$(1).out)
 
 # Tests that only search source code or memory dumps would take minutes under the race detector.
-RACE  = CGO_ENABLED=1 $(TEST) -race -timeout 40m $(if $(ALL),,-short)
-RACED = $$(printf '%s\n' $(QUICK) | grep -vE '^cloakroom/internal/(tools/|test/dumptest)')
+RACE   = CGO_ENABLED=1 $(TEST) -race -timeout 40m $(if $(ALL),,-short)
+RACED ?= $(SLOWEST) $$(printf '%s\n' $(QUICK) | grep -vE '^cloakroom/internal/(tools/|test/dumptest)')
 
 # Some kernels give all processes of a user one allowance of secret pages, so securemem runs alone.
 test: ## run the quick tests; COVER=1 reports their coverage, and writes bin/cover.out for `go tool cover`
@@ -197,7 +197,7 @@ steady: ## run the quick tests RUNS=20 times in random order, half of them besid
 race: export GORACE := atexit_sleep_ms=0
 race: ## run the quick tests under the race detector; ALL=1 adds the long tests (needs Go 1.27 and a C compiler)
 	$(RACE) -skip '^TestASignalAfter' ./securemem
-	$(RACE) $(SLOWEST) $(RACED)
+	$(RACE) $(RACED)
 	cd bench && $(RACE) $(QUICK_BENCH)
 
 chaos: ## simulate the cluster under SEEDS=1000 schedules of faults, FROM=1 on, then trouble real processes (needs root); TIME=30m at most, each
@@ -227,7 +227,7 @@ lint: ## golangci-lint in each build mode, a build for arm64, and the project's 
 	GOEXPERIMENT= golangci-lint run ./securemem
 	cd deploy/pack && golangci-lint run
 	cd bench && golangci-lint run
-	GOARCH=arm64 $(GO) build -o /dev/null ./cmd/cloakroom
+	$(if $(filter arm64,$(ARCHES)),GOARCH=arm64 $(GO) build -o /dev/null ./cmd/cloakroom)
 	$(GO) test -vet=off ./internal/tools/lint
 	@$(MAKE) --no-print-directory vuln
 
@@ -239,7 +239,8 @@ vuln: ## look for known vulnerabilities; skipped where the database cannot be re
 	$(GO) build -modfile=tools.mod -o bin/ golang.org/x/vuln/cmd/govulncheck
 	@out=$$(bin/govulncheck ./... 2>&1 && bin/govulncheck -C bench ./... 2>&1) && rc=0 || rc=$$?; \
 	case "$$out" in \
-	*'fetching vulnerabilities'*) echo 'vuln: skipped, the vulnerability database cannot be reached' ;; \
+	*'fetching vulnerabilities'*) echo 'vuln: skipped, the vulnerability database cannot be reached'; \
+		[ -z "$$TEST_RESULTS" ] || echo '{"Action":"skip","Test":"govulncheck"}' >"$$TEST_RESULTS/vuln" ;; \
 	*) printf '%s\n' "$$out"; exit $$rc ;; \
 	esac
 

@@ -43,7 +43,7 @@ func TestSmoke(t *testing.T) {
 	_, noWrk := exec.LookPath("wrk")
 	tools := noWrk == nil && cfg.Peer != ""
 	if !tools {
-		t.Log("wrk or the peer is missing, so neither the scenario wrk nor publishing is tested")
+		t.Run("wrk and publishing", func(t *testing.T) { t.Skip("wrk or the peer is missing") })
 		cfg.Only = slices.DeleteFunc(cfg.Only, func(name string) bool { return name == "wrk" })
 	}
 	report, err := Run(t.Context(), cfg)
