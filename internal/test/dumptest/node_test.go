@@ -421,7 +421,7 @@ func requireNodeDump(t *testing.T) {
 func skipWithoutSecretPages(t *testing.T, log string) {
 	t.Helper()
 	if strings.Contains(log, "but root can read them") {
-		t.Skip("other processes of this user hold the secret pages that the node needs: make root runs this test alone")
+		t.Skip("other processes of this user hold the secret pages that the node needs: make dumps runs this test alone")
 	}
 }
 

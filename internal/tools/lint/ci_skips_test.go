@@ -1,0 +1,62 @@
+package lint
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const skippingTests = `package sample
+
+import "testing"
+
+func TestPasses(t *testing.T)  {}
+func TestLong(t *testing.T)    { if testing.Short() { t.Skip("long") } }
+func TestListed(t *testing.T)  { t.Skip("no moon") }
+func TestListed2(t *testing.T) { t.Skip("no gdb") }
+func TestParts(t *testing.T) {
+	t.Run("slow", func(t *testing.T) { if !testing.Short() { t.Error("the slow part ran") } })
+	t.Run("missing", func(t *testing.T) { t.Skip("no nginx") })
+}
+`
+
+// The scripts of .ci run the tests of a small module, as the steps of .ci/run do.
+func TestCIFailsForATestThatDidNotRun(t *testing.T) {
+	if _, err := exec.LookPath("jq"); err != nil || testing.Short() {
+		t.Skip("it is long, and needs jq")
+	}
+	tree := t.TempDir()
+	sh := func(script string, succeeds bool, want ...string) {
+		t.Helper()
+		cmd := exec.Command("sh", "-ec", "unset TEST_RESULTS NO_SKIPS\n"+script, "sh", skippingTests)
+		root, _ := filepath.Abs("../../..")
+		cmd.Dir, cmd.Env = tree, append(os.Environ(), "ROOT="+root)
+		out, err := cmd.CombinedOutput()
+		if (err == nil) != succeeds {
+			t.Fatalf("%s: got %v, want success: %t\n%s", script, err, succeeds, out)
+		}
+		for _, text := range want {
+			if !strings.Contains(string(out), text) {
+				t.Errorf("%s: want %q in\n%s", script, text, out)
+			}
+		}
+	}
+	sh(`mkdir .ci results; cp "$ROOT/.ci/gotest" "$ROOT/.ci/check-skips" .ci
+		go -C "$ROOT" build -modfile=tools.mod -o "$PWD/bin/" gotest.tools/gotestsum
+		go mod init cloakroom; echo "$1" >sample_test.go
+		printf '%s\n' 'skip TestListed  needs a moon' 'long TestParts/slow  takes a day' 'skip TestPasses' >.ci/skips`, true)
+
+	sh(`.ci/gotest -run Listed2 .`, true, "no gdb")
+	sh(`NO_SKIPS=1 .ci/gotest -run Listed2 .`, false, "NOT RUN: cloakroom TestListed2: sample_test.go:8: no gdb")
+	sh(`NO_SKIPS=1 .ci/gotest -run 'Listed$' .`, true, "not run: TestListed: needs a moon")
+	sh(`.ci/gotest -run Parts .`, false, "the slow part ran")
+
+	const step, check = `TEST_RESULTS=results .ci/gotest -vet=off `, `.ci/check-skips --all results/*`
+	sh(step+`-short -skip Passes .`, true)
+	sh(check, false, "TestLong: sample_test.go:6: long", "TestPasses: no reason given, or no step starts it", "TestParts/missing", "name 4 of")
+	sh(step+`.`, true)
+	sh(check, false, "TestListed2", "TestParts/missing", "name 2 of")
+	sh(`echo 'skip TestListed2|TestParts/missing  not here' >>.ci/skips; `+check, true, "only with ALL=1: TestParts/slow: takes a day", "not here")
+}
