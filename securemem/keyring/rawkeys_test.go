@@ -8,7 +8,7 @@ import (
 )
 
 // The list must hold every key that this package's dump test searches for: seven of the ring, two for
-// each of the two Ed25519 keys, three of X-Wing, and the derived keys.
+// each of the two Ed25519 keys, three of X-Wing, six derived keys, one token key and one subkey.
 func TestRawKeysForTest(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	if _, err := k.TokenCipher(2); err != nil {
@@ -18,7 +18,7 @@ func TestRawKeysForTest(t *testing.T) {
 		t.Fatal(err)
 	}
 	keys := k.RawKeysForTest()
-	if len(keys) != 7+2*2+3+2+1+1 {
+	if len(keys) != 7+2*2+3+6+1+1 {
 		t.Errorf("%d keys: %v", len(keys), keys)
 	}
 	want := countedKey(0x00) // the index key
