@@ -117,7 +117,7 @@ QUICK_BENCH = ./load ./server
 cover = $(if $(COVER),$(shell mkdir -p bin)-coverpkg=./... -coverprofile bin/cover-$(1).out)
 
 # Tests that only search source code or memory dumps would take minutes under the race detector.
-RACE   = CGO_ENABLED=1 $(TEST) -race -timeout 40m $(if $(ALL),,-short)
+RACE   = CGO_ENABLED=1 $(TEST) -race -timeout 40m $(if $(ALL),,-short) $(ARGS)
 RACED ?= $(SLOWEST) $$(printf '%s\n' $(QUICK) | grep -vE '^cloakroom/internal/(tools/|test/dumptest)')
 
 # Some kernels give all processes of a user one allowance of secret pages, so securemem runs alone.
