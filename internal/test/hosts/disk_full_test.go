@@ -24,7 +24,7 @@ type diskCluster struct {
 }
 
 func newDiskCluster(t *testing.T) *diskCluster {
-	v := &diskCluster{Fleet: newFleet(t, nil), t: t, disks: map[string]*fsDisk{}, replicas: map[string][]string{}}
+	v := &diskCluster{Fleet: fleetAsRoot(t, nil), t: t, disks: map[string]*fsDisk{}, replicas: map[string][]string{}}
 	v.ExtraConfig = "audit: { file: audit-%s.log }" // on another disk, because a request that cannot be audited is denied
 	for name, kind := range map[string]string{"n1": "ext4", "n2": "xfs", "n3": "btrfs"} {
 		v.disks[name] = v.Node(name).newFSDisk(t, kind)
