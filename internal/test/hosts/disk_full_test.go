@@ -42,11 +42,19 @@ func newDiskCluster(t *testing.T) *diskCluster {
 	return v
 }
 
-// checkProgress waits for the clients to make some requests.
+// checkProgress waits until 200 requests in a row succeed. Some may fail before that, while the node hands its
+// shards over and the others learn which disks are full.
 func (v *diskCluster) checkProgress(during string) {
 	v.t.Helper()
-	v.load.awaitRequests(v.t, v.stats.Requests+200)
-	v.stats = v.load.checkFailures(v.t, during, v.stats)
+	Await(v.t, 30*time.Second, func() error {
+		before := v.load.Stats()
+		v.load.awaitRequests(v.t, before.Requests+200)
+		v.stats = v.load.Stats()
+		if failed := v.stats.Failed[len(before.Failed):]; len(failed) > 0 {
+			return fmt.Errorf("%s: %d requests failed, the first of them: %v", during, len(failed), failed[0])
+		}
+		return nil
+	})
 }
 
 // awaitHealthy waits until the cluster is healthy again, with the same replicas as before.
