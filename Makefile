@@ -155,7 +155,7 @@ elements: ## generate the scripts that the node and the gateway serve from clien
 
 root: dumps ## run the tests that only root can run: dumps of a node, network namespaces, full disks
 	ROOT_ONLY=1 $(GOTEST) -p 1 -count=1 -vet=off -timeout 15m ./internal/test/hosts
-	$(GOTEST) -count=1 -vet=off -run 'TestSudo|TestRootGivesFilesAway' ./cmd/cloakroom ./node/folder
+	$(GOTEST) -count=1 -vet=off -run 'TestSudo|TestRootGivesFilesAway|TestRegionsComeAndGo' ./cmd/cloakroom ./node/folder ./securemem
 
 .PHONY: dumps
 dumps: export NO_SKIPS := 1

@@ -45,41 +45,44 @@ func TestArenaLimit(t *testing.T) {
 
 // TestRegionsComeAndGo maps several regions and releases them, for each kind of page.
 func TestRegionsComeAndGo(t *testing.T) {
-	for _, prot := range []protection{plainPages, hugePages, lockedPages, secretPages} {
-		m := openTest(t, Config{Lock: LockOff, Limit: chunkBytes})
-		arena, err := newArena(m, 3*regionBytes, prot, false)
+	for name, prot := range map[string]protection{"plain": plainPages, "huge": hugePages, "locked": lockedPages, "secret": secretPages} {
+		t.Run(name, func(t *testing.T) { checkRegions(t, prot) })
+	}
+}
+
+func checkRegions(t *testing.T, prot protection) {
+	m := openTest(t, Config{Lock: LockOff, Limit: chunkBytes})
+	arena, err := newArena(m, 3*regionBytes, prot, false)
+	if err != nil {
+		t.Skip(err)
+	}
+	s := arena.NewSlab("test")
+	var all [][]byte
+	for range 2*regionBytes/chunkBytes + 1 {
+		b, err := s.AllocPages(chunkBytes)
 		if err != nil {
-			t.Logf("protection %d cannot be had here: %v", prot, err)
-			continue
+			t.Fatal(err)
 		}
-		s := arena.NewSlab("test")
-		var all [][]byte
-		for range 2*regionBytes/chunkBytes + 1 {
-			b, err := s.AllocPages(chunkBytes)
-			if err != nil {
-				t.Fatal(err)
-			}
-			copy(b, marker)
-			all = append(all, b)
-		}
-		if got := len(arena.regions); got != 3 {
-			t.Errorf("protection %d: %d regions, want 3", prot, got)
-		}
-		rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-		for _, b := range all {
-			s.FreePages(b)
-		}
-		if got := len(arena.regions); got != 1 {
-			t.Errorf("protection %d: %d regions are left, want 1", prot, got)
-		}
-		if got := m.Status().Mapped[purposeArena]; got != regionBytes+chunkBytes {
-			t.Errorf("protection %d: %d bytes are mapped", prot, got)
-		}
-		for range 100 {
-			b, err := s.AllocPages(chunkBytes)
-			if err != nil || !bytes.Equal(b, make([]byte, chunkBytes)) {
-				t.Fatalf("protection %d: a chunk used again is not zero: %v", prot, err)
-			}
+		copy(b, marker)
+		all = append(all, b)
+	}
+	if got := len(arena.regions); got != 3 {
+		t.Errorf("%d regions, want 3", got)
+	}
+	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	for _, b := range all {
+		s.FreePages(b)
+	}
+	if got := len(arena.regions); got != 1 {
+		t.Errorf("%d regions are left, want 1", got)
+	}
+	if got := m.Status().Mapped[purposeArena]; got != regionBytes+chunkBytes {
+		t.Errorf("%d bytes are mapped", got)
+	}
+	for range 100 {
+		b, err := s.AllocPages(chunkBytes)
+		if err != nil || !bytes.Equal(b, make([]byte, chunkBytes)) {
+			t.Fatalf("a chunk used again is not zero: %v", err)
 		}
 	}
 }
