@@ -118,9 +118,10 @@ func changeMembership(next *View, cmd *Command) Result {
 		return acceptRestore(next, cmd.AcceptRestore)
 	case cmd.AcceptLoss != nil:
 		return acceptLoss(next, cmd.AcceptLoss)
-	default:
+	case cmd.DropReplica != nil:
 		return dropReplica(next, cmd.DropReplica)
 	}
+	panic("directory: a member of Command has no case in change")
 }
 
 func invalid(detail string) Result  { return Result{Code: Invalid, Detail: detail} }

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -134,6 +135,19 @@ func TestCommandFormat1(t *testing.T) {
 		var back Command
 		if err := Decode(data, &back); err != nil {
 			t.Errorf("%s: decode: %v", name, err)
+		}
+	}
+}
+
+func TestEveryCommandHasAGoldenFile(t *testing.T) {
+	for member := range reflect.TypeFor[Command]().Fields() {
+		name, _, _ := strings.Cut(member.Tag.Get("json"), ",")
+		files, _ := filepath.Glob("testdata/command-1-*.golden")
+		if !slices.ContainsFunc(files, func(file string) bool {
+			data, _ := os.ReadFile(file)
+			return bytes.HasPrefix(data, []byte("\x01{\""+name+"\":"))
+		}) {
+			t.Errorf("%s has no golden file: add it to samples, and run TestCommandFormat1 with -update", member.Name)
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"cloakroom/cluster/command"
 	"cloakroom/internal/actions"
@@ -158,6 +159,7 @@ func listedValues(member string) map[string]uint32 {
 // source is the code of a package, without its tests.
 type source struct {
 	text      string
+	words     []string                  // the string literals that are short enough to be a value
 	constants map[string][]*types.Const // by the name of their type
 }
 
@@ -179,6 +181,13 @@ func readSource(t *testing.T, folder string) source {
 			t.Fatal(err)
 		}
 		s.text, files = s.text+string(text), append(files, file)
+		for n := range ast.Preorder(file) {
+			if literal, ok := n.(*ast.BasicLit); ok && literal.Kind == gotoken.STRING {
+				if word, _ := strconv.Unquote(literal.Value); word != "" && len(word) <= 24 && !strings.HasPrefix(word, "json:") && utf8.ValidString(word) {
+					s.words = append(s.words, word)
+				}
+			}
+		}
 	}
 	// The imports are missing, but the package's own constants need none.
 	pkg, _ := (&types.Config{IgnoreFuncBodies: true, Error: func(error) {}}).Check("", fset, files, nil)
@@ -199,9 +208,7 @@ func TestEveryValueHasALevel(t *testing.T) {
 		packages[path.Join("cloakroom/cluster/directory", folder)] = readSource(t, folder)
 	}
 	for _, s := range packages {
-		for _, quoted := range regexp.MustCompile(`[^:]"([\w-]+)"`).FindAllStringSubmatch(s.text, -1) {
-			words = append(words, quoted[1])
-		}
+		words = append(words, s.words...)
 	}
 	for n := 1; n <= 255; n++ {
 		numbers = append(numbers, strconv.Itoa(n))

@@ -164,7 +164,7 @@ func TestCheckSealedAndUnknown(t *testing.T) {
 		{strings.Repeat("A", 89), reasonSealed}, {strings.Repeat("A", 85) + "===", reasonSealed}, {strings.Repeat("A-", 44), reasonSealed},
 		{strings.Repeat("A=", 44), reasonSealed}, {strings.Repeat("A@", 44), reasonSealed}, {strings.Repeat("A\xc1", 44), reasonSealed}})
 	testCheck(t, 0, []checkCase{{"x", reasonType}})
-	testCheck(t, 7, []checkCase{{"x", reasonType}})
+	testCheck(t, 200, []checkCase{{"x", reasonType}})
 }
 
 func TestCheckLimits(t *testing.T) {
