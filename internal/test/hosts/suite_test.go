@@ -10,8 +10,8 @@ import (
 )
 
 // suiteNotRun matches the lines in which Node.js's TAP reporter or Python's unittest says that a test did not run,
-// or that there was none.
-var suiteNotRun = regexp.MustCompile(`(?m)^\s*(not )?ok \d+ .* # [A-Z]{4}\b.*|^# tests 0$|^OK \(.*skipped=\d+.*|^Ran 0 tests.*`)
+// that it may fail, or that there was none.
+var suiteNotRun = regexp.MustCompile(`(?m)^\s*(not )?ok \d+ .* # [A-Z]{4}\b.*|^# tests 0$|^OK \(.*|^Ran 0 tests.*`)
 
 // runSuite runs tests in JavaScript or Python, and returns their output. If one of them skips, so
 // does the subtest "skips", because CI sees only the results of Go.
@@ -40,6 +40,7 @@ func TestClientsReportTheirSkips(t *testing.T) {
 		{node, "{ to" + "do: true }", true},
 		{python, "def test_a(self): pass", false},
 		{python, "def test_a(self): self.skipTest('why')", true},
+		{python, "@unittest.expectedFailure\n def test_a(self): self.fail()", true},
 		{python, "pass", true},
 	} {
 		code := strings.Replace(c.program, "%s", c.part, 1)

@@ -8,18 +8,20 @@ import (
 	"testing"
 )
 
+// skippingTests is indented, or CI would take its functions for tests of this package.
 const skippingTests = `package sample
 
 import "testing"
 
-func TestPasses(t *testing.T)  {}
-func TestLong(t *testing.T)    { if testing.Short() { t.Skip("long") } }
-func TestListed(t *testing.T)  { t.Skip("no moon") }
-func TestListed2(t *testing.T) { t.Skip("no gdb") }
-func TestParts(t *testing.T) {
-	t.Run("slow", func(t *testing.T) { if !testing.Short() { t.Error("the slow part ran") } })
-	t.Run("missing", func(t *testing.T) { t.Skip("no nginx") })
-}
+	func TestPasses(t *testing.T)  {}
+	func TestLong(t *testing.T)    { if testing.Short() { t.Skip("long") } }
+	func TestListed(t *testing.T)  { t.Skip("no moon") }
+	func TestListed2(t *testing.T) { t.Skip("no gdb") }
+	func TestShrinks(t *testing.T) { if !testing.Short() { t.Skip("no redis") } }
+	func TestParts(t *testing.T) {
+		t.Run("slow", func(t *testing.T) { if !testing.Short() { t.Error("the slow part ran") } })
+		t.Run("missing", func(t *testing.T) { t.Skip("no nginx") })
+	}
 `
 
 // The scripts of .ci run the tests of a small module, as the steps of .ci/run do.
@@ -57,6 +59,6 @@ func TestCIFailsForATestThatDidNotRun(t *testing.T) {
 	sh(step+`-short -skip Passes .`, true)
 	sh(check, false, "TestLong: sample_test.go:6: long", "TestPasses: no reason given, or no step starts it", "TestParts/missing", "name 4 of")
 	sh(step+`.`, true)
-	sh(check, false, "TestListed2", "TestParts/missing", "name 2 of")
-	sh(`echo 'skip TestListed2|TestParts/missing  not here' >>.ci/skips; `+check, true, "only with ALL=1: TestParts/slow: takes a day", "not here")
+	sh(check, false, "TestListed2", "TestParts/missing", "TestShrinks", "name 3 of")
+	sh(`echo 'skip TestListed2|TestShrinks|TestParts/missing  not here' >>.ci/skips; `+check, true, "only with ALL=1: TestParts/slow: takes a day", "not here")
 }
