@@ -158,6 +158,9 @@ func TestArenaFullStillErases(t *testing.T) {
 // An accepted write must find memory. Records of many sizes need more memory than records of one size,
 // and a shard that runs out of memory stops permanently.
 func TestManySizesStopNoShard(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it fills 64 MiB with records")
+	}
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			cfg.Memory.Limit, cfg.Shards = 64<<20, 16
