@@ -3,6 +3,7 @@ package folder
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -251,7 +252,7 @@ func TestRefusesWhatItCantRead(t *testing.T) {
 		"nothing":        "",
 		"half":           string(encoded(t, &good)[:40]),
 		"two":            string(encoded(t, &good)) + "{}",
-		"a newer format": `{"format":6,"name":"n1"}`,
+		"a newer format": fmt.Sprintf(`{"format":%d,"name":"n1"}`, lastFormat+1),
 		"more members":   `{"format":1,"name":"n1","wings":2}`,
 		"no name":        `{"format":1}`,
 		"a short id":     `{"format":1,"name":"n1","cluster":"5e"}`,
