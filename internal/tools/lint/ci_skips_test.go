@@ -47,7 +47,7 @@ func TestCIFailsForATestThatDidNotRun(t *testing.T) {
 	}
 	sh(`mkdir .ci results; cp "$ROOT/.ci/gotest" "$ROOT/.ci/check-skips" .ci
 		go -C "$ROOT" build -modfile=tools.mod -o "$PWD/bin/" gotest.tools/gotestsum
-		go mod init cloakroom; echo "$1" >sample_test.go
+		go mod init cloakroom; echo "$1" | tr -d "\t" >sample_test.go
 		printf '%s\n' 'skip TestListed  needs a moon' 'long TestParts/slow  takes a day' 'skip TestPasses' >.ci/skips`, true)
 
 	sh(`.ci/gotest -run Listed2 .`, true, "no gdb")
