@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"strconv"
+	"strings"
 	"time"
 
 	"cloakroom"
@@ -21,6 +23,15 @@ type ErasureStatus struct {
 	// The person is back without that value, or without any source.
 	ValueTaken   bool `json:"value_taken,omitempty"`
 	SourcesTaken bool `json:"sources_taken,omitempty"`
+	// SecondErased says after a cancellation that the person's login has created a second person, who is erased or awaits erasure.
+	SecondErased bool `json:"second_erased,omitempty"`
+	// ValueHolders has the people who have taken over a unique value, and TakenFrom those from whom [Client.TakeBack] has
+	// taken a login. Both have only pseudonyms in the domain of ID.
+	ValueHolders []cloakroom.Pseudonym `json:"value_holders,omitempty"`
+	TakenFrom    []cloakroom.Pseudonym `json:"taken_from,omitempty"`
+
+	ScheduledAt    time.Time `json:"scheduled_at,omitzero"`     // set only by [Client.PendingErasures]
+	BlockedSources *int      `json:"blocked_sources,omitempty"` // set only by [Client.ScheduleErasureAndBlock]
 }
 
 // ScheduleErasure hides a person at once, and has them erased after the delay of the caller's grant. It needs the
@@ -28,6 +39,13 @@ type ErasureStatus struct {
 func (c *Client) ScheduleErasure(ctx context.Context, id cloakroom.Pseudonym, purpose string) (ErasureStatus, error) {
 	defer c.invalidate(id)
 	return c.callErasure(ctx, "schedule erasure", http.MethodPost, subjectPath(id)+"/erasure", purpose)
+}
+
+// ScheduleErasureAndBlock is [Client.ScheduleErasure] that also keeps the person's sources from creating a new person, unless the
+// erasure is cancelled. It needs the action "erase" and cluster level 5.
+func (c *Client) ScheduleErasureAndBlock(ctx context.Context, id cloakroom.Pseudonym, purpose string) (ErasureStatus, error) {
+	defer c.invalidate(id)
+	return c.callErasure(ctx, "schedule erasure", http.MethodPost, subjectPath(id)+"/erasure?block_source=true", purpose)
 }
 
 // ErasureStatus returns the date of a scheduled erasure, or the receipt once the person is erased.
@@ -42,7 +60,38 @@ func (c *Client) CancelErasure(ctx context.Context, id cloakroom.Pseudonym) (Era
 	return c.callErasure(ctx, "cancel erasure", http.MethodPost, subjectPath(id)+"/erasure/cancel", "")
 }
 
+// TakeBack is [Client.CancelErasure] that also gives the person the logins and unique values back that a second person has
+// taken, and schedules that person's erasure. If no login was taken, it changes nothing and returns [cloakroom.ErrNotFound]. It
+// also needs a grant for the issuer, cluster level 5, and an approval unless one person runs the cluster.
+func (c *Client) TakeBack(ctx context.Context, id cloakroom.Pseudonym) (ErasureStatus, error) {
+	defer c.invalidate(id)
+	status, err := c.callErasure(ctx, "take back", http.MethodPost, subjectPath(id)+"/erasure/cancel?take_back=true", "")
+	for _, second := range status.TakenFrom {
+		c.invalidate(second)
+	}
+	return status, err
+}
+
+// PendingErasures lists the people of the caller's domains who await erasure. It needs the action "rights".
+func (c *Client) PendingErasures(ctx context.Context) (all []ErasureStatus, _ error) {
+	for from := 0; ; {
+		var page struct {
+			Erasures []ErasureStatus `json:"erasures"`
+			Next     int             `json:"next"`
+		}
+		if err := c.doInto(ctx, &call{verb: "list erasures", method: http.MethodGet, path: "/v1/erasures", query: "from=" + strconv.Itoa(from), repeat: true}, &page); err != nil {
+			return nil, err
+		}
+		all = append(all, page.Erasures...)
+		if page.Next <= from {
+			return all, nil
+		}
+		from = page.Next
+	}
+}
+
 func (c *Client) callErasure(ctx context.Context, verb, method, path, purpose string) (status ErasureStatus, err error) {
-	err = c.doInto(ctx, &call{verb: verb, method: method, path: path, repeat: true, header: [][2]string{{"Cloakroom-Purpose", purpose}}}, &status)
+	path, query, _ := strings.Cut(path, "?")
+	err = c.doInto(ctx, &call{verb: verb, method: method, path: path, query: query, repeat: true, header: [][2]string{{"Cloakroom-Purpose", purpose}}}, &status)
 	return status, err
 }

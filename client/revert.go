@@ -16,6 +16,8 @@ import (
 type (
 	// RevertOrder says whose changes to undo.
 	RevertOrder = sysapi.RevertOrder
+	// RevertBackup names one of several backups of a [RevertOrder].
+	RevertBackup = sysapi.RevertBackup
 	// Damage describes the changes of one person that a revert undoes.
 	Damage = sysapi.Damage
 	// Reverted is the answer to a [RevertOrder].
@@ -24,8 +26,8 @@ type (
 	RevertedPerson = sysapi.RevertedPerson
 )
 
-// Revert sends a backup to the operator port, and restores the values of up to 20,000 people from it. Only
-// ctx limits how long it runs. It makes one attempt, and is safe to repeat.
+// Revert sends a backup to the operator port, and restores the values of up to 20,000 people from it. If the order names several
+// backups, backup has them back to back. Only ctx limits how long it runs. It makes one attempt, and is safe to repeat.
 func (c *Client) Revert(ctx context.Context, order RevertOrder, backup io.Reader) (done Reverted, err error) {
 	line, err := json.Marshal(order)
 	if err != nil {

@@ -649,6 +649,10 @@ paths:
         Needs the action `schedule-erase` or `erase`, and takes no body. The grant sets the delay. The answer comes when
         no node serves the subject any more. After a 504, repeat the call, which keeps the first date.
       parameters:
+        - name: block_source
+          in: query
+          description: "Also block the subject's sources, until the erasure is cancelled. Needs the action `erase` and level 5."
+          schema: { type: boolean }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/IfMatch" }
         - { $ref: "#/components/parameters/Actor" }
@@ -712,6 +716,13 @@ paths:
         Needs the action `rights`, and takes no body. The state is `cancelled`, or `none` if no erasure was scheduled.
         409 `erased` means that it is too late. After a 504, repeat the call.
       parameters:
+        - name: take_back
+          in: query
+          description: |
+            Also take the subject's sources and unique values back from the subjects that those sources have created since, and
+            schedule their erasure. Needs level 5, a grant for the issuer, and an approval unless one person runs the cluster.
+            If the subject has lost no source, the answer is 404, and nothing is changed.
+          schema: { type: boolean }
         - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -845,6 +856,44 @@ paths:
         "500": { $ref: "#/components/responses/Internal" }
         "503": { $ref: "#/components/responses/Unavailable" }
         "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/erasures:
+    get:
+      operationId: listErasures
+      tags: [subjects]
+      summary: "List the subjects that await erasure"
+      description: |
+        Needs the action `rights`. The list has one pseudonym for each such subject of the grant's domains. A page may be empty
+        although another follows.
+      parameters:
+        - name: from
+          in: query
+          description: "The member `next` of the previous page."
+          schema: { type: integer }
+        - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
+      responses:
+        "200":
+          description: "One page."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [erasures]
+                properties:
+                  erasures: { type: array, items: { $ref: "#/components/schemas/ErasureStatus" } }
+                  next: { type: integer, description: "Missing on the last page." }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
+
   /v1/duplicates:
     get:
       operationId: listDuplicates
@@ -2257,6 +2306,11 @@ components:
         receipt: { $ref: "#/components/schemas/Receipt" }
         value_taken: { type: boolean, description: "After a cancellation: the subject lacks a unique value, which another subject has taken over." }
         sources_taken: { type: boolean, description: "After a cancellation: the subject has no source, because another subject has taken one over." }
+        second_erased: { type: boolean, description: "After a cancellation: a source of the subject has created another subject, which is erased or awaits erasure." }
+        value_holders: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "With `value_taken`: who has taken the value, if they have a pseudonym in the domain of `id`." }
+        taken_from: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "After `take_back`: the subjects that now await erasure instead, in the domain of `id`." }
+        blocked_sources: { type: integer, description: "After `block_source`: how many sources are blocked." }
+        scheduled_at: { type: string, format: date-time, description: "Only in the list of scheduled erasures." }
     Report:
       type: object
       required: [id, version, fields, made, state, form, about, withheld, flags, seen_by, gaps]

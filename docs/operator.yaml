@@ -372,13 +372,15 @@ paths:
     post:
       operationId: revertFromBackup
       tags: [keys]
-      summary: "Restore the values of selected people from a backup"
+      summary: "Restore the values of selected people from backups"
       description: |
         Needs the action `operate`, level 4 and, except for a dry run, the approval of a second person. It is safe to repeat.
 
         The body is one line of JSON, followed by a backup. The line has `people`, with up to 20,000 rows of `id`, `actions`,
         `fields`, `principal`, `first` and `last`, as a query for changes gives them. It may have the booleans `dry_run`,
-        `overwrite` and `accept_gaps`. The command line adds `parts`, so that one approval covers several calls.
+        `overwrite`, `accept_gaps` and `take_back`, which needs level 5. The command line adds `parts`, so that one approval covers
+        several calls. If it sends several backups back to back, it adds `backups` instead, with the `part`, `hash`, `size` and
+        `completed` of each.
       requestBody:
         required: true
         content:
@@ -405,6 +407,8 @@ paths:
                         id: { type: string }
                         fields: { type: array, items: { type: string }, description: "The fields that were reverted." }
                         cancelled: { type: boolean, description: "A scheduled erasure was cancelled." }
+                        taken_back: { type: boolean, description: "A login leads to the person again." }
+                        taken_from: { type: array, items: { type: string }, description: "The people who have given the login back and await erasure, in the domain of `id`. Empty in a dry run." }
                         skipped: { type: object, additionalProperties: { type: array, items: { type: string } }, description: "The fields that were skipped, grouped by reason." }
         default: { $ref: "#/components/responses/Problem" }
   /v1/sys/backups/last:

@@ -23,7 +23,19 @@ const (
 	Link        FlagKind = 5 // the record token has the flags of [Flag.First]; since cluster level 2
 
 	ScheduledErasure FlagKind = 6 // the person is hidden, and is erased at [Flag.Due]; since cluster level 4
+
+	// These record what others have taken from a person who awaited erasure. They forbid nothing, and a record token can have
+	// several of each kind. Since cluster level 5.
+	TakenSource FlagKind = 7  // the person has lost the source whose handle is [Flag.First]
+	FormerOwner FlagKind = 8  // the reverse of a TakenSource: the source was taken from the person [Flag.First]
+	Successor   FlagKind = 9  // a source that the person has lost has created the person [Flag.First]
+	ValueHolder FlagKind = 10 // the person [Flag.First] has taken a unique value from the person
+
+	lastFlagKind = ValueHolder
 )
+
+// OfTakeover reports whether the kind records a takeover.
+func (k FlagKind) OfTakeover() bool { return k >= TakenSource && k <= ValueHolder }
 
 const (
 	// AnyPurpose is the purpose of a flag that covers all purposes.
@@ -47,10 +59,13 @@ type Flag struct {
 	Since   uint32         `json:"since,omitempty"`   // unix seconds
 	Purpose string         `json:"purpose,omitempty"` // purpose of a restriction or an objection
 	// First is the record token of a person's first pseudonym. A [Link] always has it. From level 3 on, so has a [SourceBlock]
-	// that was placed when that person was erased.
+	// that was placed when that person was erased. From level 5 on, a [ScheduledErasure] has it if that person has taken their
+	// source back. The kinds of a takeover say what it is for them.
 	First ID `json:"first,omitzero"`
 	// Due is the end of a scheduled erasure's delay, in unix seconds.
 	Due uint32 `json:"due,omitempty"`
+	// Issuer is the keyed tag of the issuer of a [TakenSource], or 0 if that is unknown.
+	Issuer uint64 `json:"issuer,omitempty"`
 }
 
 // EraseAt returns when a scheduled erasure is due, in unix seconds. A restore starts the delay again, because
@@ -64,18 +79,24 @@ func (v *View) EraseAt(f *Flag) uint32 {
 
 func (f *Flag) valid() bool {
 	switch {
-	case int(f.Slot) >= cloakroom.Slots, f.Kind != SourceBlock && (f.Kind == Link) != (f.First != ID{}):
+	case int(f.Slot) >= cloakroom.Slots, f.Issuer != 0 && f.Kind != TakenSource:
 		return false
 	case f.Kind == ScheduledErasure || f.Due != 0:
 		return f.Kind == ScheduledErasure && f.Due > f.Since && f.Purpose == ""
+	case f.Kind != SourceBlock && (f.Kind == Link || f.Kind.OfTakeover()) != (f.First != ID{}):
+		return false
 	case f.Kind == Restriction, f.Kind == Objection:
 		return f.Purpose == AnyPurpose || cloakroom.ValidName(f.Purpose)
 	}
-	return (f.Kind == LegalHold || f.Kind == SourceBlock || f.Kind == Link) && f.Purpose == ""
+	return (f.Kind == LegalHold || f.Kind == SourceBlock || f.Kind == Link || f.Kind.OfTakeover()) && f.Purpose == ""
 }
 
 func compareFlags(a, b Flag) int {
-	return cmp.Or(cmp.Compare(a.Slot, b.Slot), bytes.Compare(a.Token[:], b.Token[:]), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Purpose, b.Purpose))
+	order := cmp.Or(cmp.Compare(a.Slot, b.Slot), bytes.Compare(a.Token[:], b.Token[:]), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Purpose, b.Purpose))
+	if order == 0 && a.Kind.OfTakeover() {
+		return bytes.Compare(a.First[:], b.First[:])
+	}
+	return order
 }
 
 // flagPage holds the sorted flags of pageSlots consecutive slots.
@@ -92,7 +113,7 @@ type Flags struct {
 // Count returns the number of flags of a kind.
 func (s *Flags) Count(kind FlagKind) int { return s.counts[kind] }
 
-// Counts returns the number of flags by the name of their kind.
+// Counts returns the number of flags by the name of their kind, without the records of takeovers.
 func (s *Flags) Counts() map[string]int {
 	counts := map[string]int{}
 	for kind := Restriction; kind <= ScheduledErasure; kind++ {
@@ -101,7 +122,8 @@ func (s *Flags) Counts() map[string]int {
 	return counts
 }
 
-var flagNames = [...]string{Restriction: "restriction", Objection: "objection", LegalHold: "hold", SourceBlock: "block", Link: "link", ScheduledErasure: "erasure"}
+var flagNames = [...]string{Restriction: "restriction", Objection: "objection", LegalHold: "hold", SourceBlock: "block", Link: "link", ScheduledErasure: "erasure",
+	TakenSource: "taken source", FormerOwner: "former owner", Successor: "successor", ValueHolder: "value holder"}
 
 // Fullest returns the name, number and limit of the kind of flag that is nearest to its limit. Below level 4 all share one limit.
 func (s *Flags) Fullest(level uint32) (what string, count, limit int) {
@@ -109,7 +131,7 @@ func (s *Flags) Fullest(level uint32) (what string, count, limit int) {
 		return "restrictions, objections, holds and blocked sources", s.Len(), MaxFlags
 	}
 	fullest := Restriction
-	for kind := Objection; kind <= ScheduledErasure; kind++ {
+	for kind := Objection; kind <= lastFlagKind; kind++ {
 		if s.counts[kind]*fullest.limit() > s.counts[fullest]*kind.limit() {
 			fullest = kind
 		}
@@ -230,7 +252,7 @@ func setFlags(next *View, cmd *SetFlags) Result {
 	}
 	changed := false
 	for i, f := range slices.Concat(cmd.Lift, cmd.Place) {
-		if !f.valid() || f.Kind == SourceBlock && f.First != (ID{}) && !next.Features().BlockOwners() {
+		if has := next.Features(); !f.valid() || f.First != (ID{}) && (f.Kind == SourceBlock && !has.BlockOwners() || f.Kind == ScheduledErasure && !has.TakeBack()) {
 			return invalid("a malformed flag")
 		}
 		changed = next.Flags.set(f, i >= len(cmd.Lift)) || changed

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/binary"
 
@@ -15,7 +16,10 @@ import (
 //	18      1      kind
 //	19      4      since, unix seconds
 //	23      1      length of the rest
-//	24      …      purpose; of a link or a block, the first token if it has one; of a scheduled erasure, when it is due
+//	24      …      the purpose of a restriction or an objection; of another kind, those of these that it has:
+//	        4      due, unix seconds
+//	        16     first
+//	        8      issuer
 const flagBytes = 24
 
 // IsZero keeps an empty set out of a snapshot, where cluster level 0 would refuse it.
@@ -28,12 +32,7 @@ func (s *Flags) MarshalText() ([]byte, error) {
 		b = binary.BigEndian.AppendUint16(b, uint16(f.Slot))
 		b = append(append(b, f.Token[:]...), byte(f.Kind))
 		b = binary.BigEndian.AppendUint32(b, f.Since)
-		rest := f.Purpose
-		if f.First != (ID{}) {
-			rest = string(f.First[:])
-		} else if f.Due != 0 {
-			rest = string(binary.BigEndian.AppendUint32(nil, f.Due))
-		}
+		rest := f.rest()
 		b = append(append(b, byte(len(rest))), rest...)
 	}
 	return base64.StdEncoding.AppendEncode(nil, b), nil
@@ -51,14 +50,10 @@ func (s *Flags) UnmarshalText(text []byte) error {
 		if len(b) < flagBytes || len(b) < flagBytes+int(b[23]) {
 			return cloakroom.ErrMalformed
 		}
-		f := Flag{Slot: cloakroom.Slot(binary.BigEndian.Uint16(b)), Token: ID(b[2:]), Kind: FlagKind(b[18]),
-			Since: binary.BigEndian.Uint32(b[19:]), Purpose: string(b[flagBytes:][:b[23]])}
-		if (f.Kind == Link || f.Kind == SourceBlock) && len(f.Purpose) == len(f.First) {
-			f.First, f.Purpose = ID([]byte(f.Purpose)), ""
-		} else if f.Kind == ScheduledErasure && len(f.Purpose) == 4 {
-			f.Due, f.Purpose = binary.BigEndian.Uint32([]byte(f.Purpose)), ""
-		}
-		if !f.valid() || compareFlags(last, f) >= 0 || s.counts[f.Kind] == f.Kind.limit() {
+		f := Flag{Slot: cloakroom.Slot(binary.BigEndian.Uint16(b)), Token: ID(b[2:]), Kind: FlagKind(b[18]), Since: binary.BigEndian.Uint32(b[19:])}
+		rest := b[flagBytes:][:b[23]]
+		f.setRest(rest)
+		if !f.valid() || !bytes.Equal(f.rest(), rest) || compareFlags(last, f) >= 0 || s.counts[f.Kind] == f.Kind.limit() {
 			return cloakroom.ErrMalformed
 		}
 		if s.pages[f.Slot/pageSlots] == nil {
@@ -69,4 +64,36 @@ func (s *Flags) UnmarshalText(text []byte) error {
 		last, b = f, b[flagBytes+int(b[23]):]
 	}
 	return nil
+}
+
+// rest returns the bytes of a flag from offset 24 on.
+func (f *Flag) rest() []byte {
+	b := []byte(f.Purpose)
+	if f.Due != 0 {
+		b = binary.BigEndian.AppendUint32(b, f.Due)
+	}
+	if f.First != (ID{}) {
+		b = append(b, f.First[:]...)
+	}
+	if f.Issuer != 0 {
+		b = binary.BigEndian.AppendUint64(b, f.Issuer)
+	}
+	return b
+}
+
+// setRest sets the members that [Flag.rest] writes. It ignores bytes that are left over.
+func (f *Flag) setRest(b []byte) {
+	if f.Kind == Restriction || f.Kind == Objection {
+		f.Purpose = string(b)
+		return
+	}
+	if f.Kind == ScheduledErasure && len(b) >= 4 {
+		f.Due, b = binary.BigEndian.Uint32(b), b[4:]
+	}
+	if len(b) >= len(f.First) {
+		f.First, b = ID(b), b[len(f.First):]
+	}
+	if len(b) >= 8 {
+		f.Issuer = binary.BigEndian.Uint64(b)
+	}
 }

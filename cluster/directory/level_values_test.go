@@ -88,7 +88,7 @@ var carriers = map[string]func(v *View, value string) []*Command{
 }
 
 // unenumerated lists the strings and integers, of levels above 4, whose values the machine does not choose from a list.
-var unenumerated = []string{}
+var unenumerated = []string{"Flag.Issuer"}
 
 // unknownValue is a value that no member has, as a string or as a number.
 const unknownValue = "213"

@@ -133,7 +133,13 @@ func Skim(r io.ReadSeeker) (*Archive, error) {
 	}{src, r})
 	h, err := a.readParts(t, func(int, int) {})
 	if err == nil {
+		a.Size, src.err = r.Seek(0, io.SeekCurrent)
 		err = a.readManifest(t, h)
+	}
+	if err == nil {
+		var end []byte
+		end, err = ending(len(a.Keyring), a.ManifestText, a.Signature)
+		a.Size += int64(len(end))
 	}
 	return a.result(src.err, err)
 }

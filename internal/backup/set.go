@@ -88,6 +88,11 @@ type Set struct {
 // ErrNoPeople says that all backups are of the directory alone.
 var ErrNoPeople = errors.New("no backup has shards: add one that was taken without --directory-only")
 
+// NewestFirst orders backups with shards by the state of their people.
+func NewestFirst(a, b *Archive) int {
+	return cmp.Or(cmp.Compare(b.Recoveries, a.Recoveries), cmp.Compare(b.Began, a.Began), b.Compare(a))
+}
+
 // Choose sorts backups, and sets People to the one from which the shards are restored. People is nil if no backup has shards.
 func Choose(files []*Archive) *Set {
 	s := &Set{Files: slices.SortedFunc(slices.Values(files), func(a, b *Archive) int { return b.Compare(a) })}
@@ -95,9 +100,7 @@ func Choose(files []*Archive) *Set {
 	if len(full) == 0 {
 		return s
 	}
-	slices.SortFunc(full, func(a, b *Archive) int {
-		return cmp.Or(cmp.Compare(b.Recoveries, a.Recoveries), cmp.Compare(b.Began, a.Began), b.Compare(a))
-	})
+	slices.SortFunc(full, NewestFirst)
 	latest := slices.MaxFunc(full, func(a, b *Archive) int { return cmp.Compare(a.Created, b.Created) })
 	s.People, s.Newest = full[0], full[0]
 	for _, older := range slices.CompactFunc(full, (*Archive).SameHistory)[1:] {

@@ -4,7 +4,7 @@ package feature
 
 // The levels that code needs as numbers.
 const (
-	Newest        = 4 // the newest that this program supports; to open the next level, add one
+	Newest        = 5 // the newest that this program supports; to open the next level, add one
 	Recovered     = 1 // the lowest of a cluster after a recovery
 	FirstOfShards = 2 // the lowest that a shard stores
 )
@@ -69,3 +69,6 @@ func (l Level) SharedLedgerRows() bool   { return l >= 4 } // cleared fields sha
 func (l Level) SinglePersonEnd() bool    { return l >= 4 } // a single-person cluster can become one of several people
 func (l Level) SourceReplacement() bool  { return l >= 4 } // a person's source can be replaced
 func (l Level) WriteLimits() bool        { return l >= 4 } // a grant has budgets for erasures and changes, and a delay for erasures
+
+func (l Level) ScheduledBlocks() bool { return l >= 5 } // a scheduled erasure can block the person's sources until it is cancelled
+func (l Level) TakeBack() bool        { return l >= 5 } // a takeover of a source is recorded, and can be undone

@@ -3,12 +3,13 @@ package sysapi
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"time"
 
 	"cloakroom/internal/actions"
 )
 
-// BackupsRevert takes a [RevertOrder] as one line of JSON, followed by a backup.
+// BackupsRevert takes a [RevertOrder] as one line of JSON, followed by its backups.
 var BackupsRevert = Endpoint[Upload, Reverted]{Method: "POST", Path: "/v1/sys/backups/revert", Name: "revert-from-backup",
 	Needs: needs(actions.Operate), Audited: true, Doc: "restores the values of listed people from a backup"}
 
@@ -20,10 +21,29 @@ type RevertOrder struct {
 	People []Damage `json:"people"`
 	// Parts has the [DamageHash] of each part of a list that is split over several calls, so that one approval covers them all.
 	Parts []string `json:"parts,omitempty"`
+	// Backups replaces Parts if the list needs several backups. It has each pair of a part and a backup, the oldest backup of a
+	// part first. Those of this part follow the order, back to back. Without Backups, one backup follows.
+	Backups []RevertBackup `json:"backups,omitempty"`
 
 	DryRun     bool `json:"dry_run,omitempty"`
 	Overwrite  bool `json:"overwrite,omitempty"`   // also revert fields that others have written since the backup
 	AcceptGaps bool `json:"accept_gaps,omitempty"` // go on although the audit logs may lack such writes
+	TakeBack   bool `json:"take_back,omitempty"`   // take logins back from the people whom they have created since; needs level 5
+}
+
+// RevertBackup names a backup that one part of a list needs.
+type RevertBackup struct {
+	Part      string    `json:"part"` // the [DamageHash] of the part
+	Hash      string    `json:"hash"` // the SHA-256 of the backup's manifest, in hex
+	Size      int64     `json:"size"`
+	Completed time.Time `json:"completed"` // when the last snapshot of a shard was taken
+}
+
+// LastBefore returns the number of the last of the sorted backups that has no write from t on, or -1.
+func LastBefore(backups []RevertBackup, t time.Time) int {
+	// Completed has only milliseconds.
+	i, _ := slices.BinarySearchFunc(backups, t.Truncate(time.Millisecond), func(b RevertBackup, t time.Time) int { return b.Completed.Compare(t) })
+	return i - 1
 }
 
 // Damage describes the changes of one person that a revert undoes: those that Principal began from First to Last.
@@ -55,14 +75,18 @@ type Reverted struct {
 // RevertedPerson is the result for one [Damage].
 type RevertedPerson struct {
 	ID        string   `json:"id"`
-	Fields    []string `json:"fields,omitempty"`    // the fields that were reverted
-	Cancelled bool     `json:"cancelled,omitempty"` // a scheduled erasure was cancelled
+	Fields    []string `json:"fields,omitempty"`     // the fields that were reverted
+	Cancelled bool     `json:"cancelled,omitempty"`  // a scheduled erasure was cancelled
+	TakenBack bool     `json:"taken_back,omitempty"` // a login leads to the person again
+	// TakenFrom has the people who have given the login back and await erasure, in the domain of ID. A dry run leaves it empty.
+	TakenFrom []string `json:"taken_from,omitempty"`
 	// Skipped has each reason for which something was not undone, with its fields if it concerns only some.
 	Skipped map[string][]string `json:"skipped,omitempty"`
 }
 
 // The reasons in [RevertedPerson.Skipped]. docs/operate/undo.md explains them.
 const (
+	SkipCannotUndo    = "cannot-undo"
 	SkipChangedBefore = "changed-before"
 	SkipChangedSince  = "changed-since"
 	SkipErased        = "erased"
@@ -73,5 +97,6 @@ const (
 	SkipLinksLost     = "links-lost"
 	SkipNotInBackup   = "not-in-backup"
 	SkipProvisional   = "provisional"
+	SkipSecondErased  = "second-erased"
 	SkipValueTaken    = "value-taken"
 )

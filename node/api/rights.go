@@ -26,6 +26,8 @@ type Rights interface {
 	ErasureStatus(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error)
 	// CancelErasure cancels a scheduled erasure.
 	CancelErasure(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error)
+	// PendingErasures returns the page of the scheduled erasures that begins at a slot.
+	PendingErasures(ctx context.Context, req *Request, from cloakroom.Slot) ([]byte, error)
 	// BlockSource forbids or allows a new person for a source.
 	BlockSource(ctx context.Context, req *Request, source *Source, blocked bool) error
 	// Duplicates lists the people who share the value of a unique field.
@@ -168,14 +170,14 @@ func (x *exchange) setBlock(blocked bool, answer string) (err error) {
 	return x.sendJSON([]byte(answer))
 }
 
-// blockOfQuery parses the parameter block_source of an erasure. It ignores case, because Python writes True and False.
-func (x *exchange) blockOfQuery() error {
+// boolOfQuery parses a query that may have one boolean. It ignores case, because Python writes True and False.
+func (x *exchange) boolOfQuery(name string, into *bool) error {
 	switch strings.ToLower(x.r.URL.RawQuery) {
-	case "", "block_source=false":
-	case "block_source=true":
-		x.req.BlockSource = true
+	case "", name + "=false":
+	case name + "=true":
+		*into = true
 	default:
-		return problem.Malformed("the query string must be block_source=true or block_source=false")
+		return problem.Malformed("the query string must be " + name + "=true or " + name + "=false")
 	}
 	return nil
 }

@@ -164,6 +164,8 @@ func (x *exchange) findResource(path string) *resource {
 		return &blockResource
 	case "/v1/subjects/by-source/unblock":
 		return &unblockResource
+	case "/v1/erasures":
+		return &pendingErasuresResource
 	case "/v1/duplicates":
 		return &duplicatesResource
 	case "/v1/schema/preview":

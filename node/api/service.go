@@ -139,8 +139,10 @@ type Request struct {
 	// IfAbsent is "If-None-Match: *" on a Put or an Upsert, or "if_absent" in a batch. If the subject exists, the
 	// service writes nothing and returns [cloakroom.ErrVersion].
 	IfAbsent bool
-	// BlockSource makes Erase also block the sources of the subject.
+	// BlockSource makes Erase and ScheduleErasure also block the sources of the subject.
 	BlockSource bool
+	// TakeBack makes CancelErasure also take the subject's sources back.
+	TakeBack bool
 	// Body is the body as received; decoded values never overwrite it.
 	Body []byte
 	// Client is the connection of the request. It may be nil.

@@ -76,7 +76,7 @@ func handlePatch(x *exchange) error {
 
 // handleErase serves DELETE /v1/subjects/{id}.
 func handleErase(x *exchange) error {
-	if err := x.blockOfQuery(); err != nil {
+	if err := x.boolOfQuery("block_source", &x.req.BlockSource); err != nil {
 		return err
 	}
 	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) { return x.server.service.Erase(x.ctx, &x.req, id) })

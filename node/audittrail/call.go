@@ -27,6 +27,7 @@ type request struct {
 	Limit   int                  // the most rows in the response
 	Within  time.Duration
 	Besides []Damage `json:",omitempty"` // in a search for changes: only the other writes of these pseudonyms
+	Timed   bool     `json:",omitempty"` // with Besides: also the times of all their writes
 }
 
 // response is a node's reply to a request.
@@ -47,6 +48,7 @@ type response struct {
 	MoreCalls bool
 	History   bool // the node supports Query.History and Query.Actor; an older release ignores them
 	Changes   bool `json:",omitempty"` // the node supports Query.Changes and has applied it
+	Timed     bool `json:",omitempty"` // the same for request.Timed
 }
 
 // logResult describes the gaps of one log that a node has searched.

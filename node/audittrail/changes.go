@@ -14,49 +14,19 @@ import (
 const (
 	// ActionRevert is the action of the entries about people who get their values back from a backup.
 	ActionRevert = "revert"
+	// ActionTakeBack is the action of the entries about people who get their sources and unique values back.
+	ActionTakeBack = "take-back"
 
 	maxWriteTime  = time.Minute // longest expected time between a write's intent line and its outcome line
 	maxUnfinished = 4096        // writes whose outcome a search still looks for
 )
 
-var changeActions = []string{"deposit", "update", "erase", "schedule-erase", "cancel-erase", "tie", "replace-source", "unique-takeover", "source-takeover", ActionRevert}
+var changeActions = []string{"deposit", "update", "erase", "schedule-erase", "cancel-erase", "tie", "replace-source", "unique-takeover", "source-takeover", ActionRevert, ActionTakeBack}
 
 // Changed is like [Trail.Seen] for the people whom a principal or an actor has changed. It does not round to whole hours.
 func (t *Trail) Changed(ctx context.Context, q sysapi.SeenQuery, after *cloakroom.Pseudonym) sysapi.Seen {
 	query := audit.Query{Span: audit.Span{From: q.From, To: q.To}, Principal: q.Principal, Actor: q.Actor, History: true, Changes: true}
 	return t.list(ctx, &request{Query: query, After: after, Limit: t.rows(seenPersonBytes + actionsBytes)})
-}
-
-// Damage selects the writes to revert: those to ID that Principal began from First to Last. An empty Principal matches any.
-type Damage struct {
-	ID          cloakroom.Pseudonym
-	Principal   string
-	First, Last int64 // unix microseconds
-}
-
-// OtherChanges sums up the writes of a pseudonym that belong to no [Damage].
-type OtherChanges struct {
-	Earlier, Later []string // the fields that were written before the damage began, and afterwards
-	Actions        []string
-}
-
-// ChangesBesides returns what else has happened to the damaged pseudonyms since a time. It includes every write that a
-// shard had applied before the call, unless there are gaps. It does not check permissions.
-func (t *Trail) ChangesBesides(ctx context.Context, since time.Time, damage []Damage) (map[cloakroom.Pseudonym]OtherChanges, []sysapi.AuditGap) {
-	others, all := map[cloakroom.Pseudonym]OtherChanges{}, new(coverage)
-	query := audit.Query{Span: audit.Span{From: since}, History: true, Changes: true}
-	for after := (*cloakroom.Pseudonym)(nil); ; {
-		found, c := t.askAll(ctx, &request{Query: query, Besides: damage, After: after, Limit: t.rows(seenPersonBytes+actionsBytes) / 2})
-		for _, gap := range c.Gaps {
-			all.gap(gap.Node, "%s", gap.Detail)
-		}
-		for _, p := range found.People {
-			others[p.ID], after = OtherChanges{p.Earlier, p.Fields, p.Actions}, &p.ID
-		}
-		if !found.More {
-			return others, all.Gaps
-		}
-	}
 }
 
 // changeFinder pairs the intent of each write with its outcome, and passes on the writes that were not refused.
@@ -132,7 +102,8 @@ func (f *changeFinder) flushOne(key [2]string) {
 
 // add adds a write to f.found. It is dated by its intent line, because no backup from before that time can contain it.
 func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
-	if !f.found.q.Query.Overlaps(began, l.Time) {
+	// A request for erasure counts also in the widened span, because the erasure's own time has only seconds.
+	if !f.found.q.Query.Overlaps(began, l.Time) && (!f.found.q.Timed || erasureKey(action) == "") {
 		return
 	}
 	if l.Effect == audit.EffectNone || l.Effect == audit.EffectCreated && len(f.damage) == 0 { // a creation is no change
@@ -143,17 +114,22 @@ func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
 		return d.First <= at && at <= d.Last && (d.Principal == "" || d.Principal == l.Principal)
 	}
 	for _, id := range l.People {
-		s := seenPerson{ID: id, First: at, Last: at, Fields: fields, Actions: actions}
+		s, times := seenPerson{ID: id, First: at, Last: at, Fields: fields, Actions: actions}, Writes{Began: at, Ended: l.Time.UnixMicro()}
 		switch damage := f.damage[id]; {
 		case len(f.damage) == 0:
-		case damage == nil, slices.ContainsFunc(damage, covers):
+		case damage == nil:
 			continue
+		case slices.ContainsFunc(damage, covers):
+			s.Fields, s.Actions, times = nil, nil, Writes{Damage: []int64{at}}
 		case !slices.ContainsFunc(damage, func(d Damage) bool { return d.First <= at }):
 			s.Earlier, s.Fields = fields, nil
 		case l.Action == "unique-takeover": // this write was possible only because of the damage
 			continue
-		case l.Action == ActionRevert: // an interrupted revert must not keep the next one from finishing
+		case l.Action == ActionRevert, l.Action == ActionTakeBack: // an interrupted revert must not keep the next one from finishing
 			continue
+		}
+		if f.found.q.Timed {
+			s.Writes = writesOf(fields, action, times)
 		}
 		f.found.addSeenPerson(s)
 	}

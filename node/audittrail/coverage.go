@@ -21,6 +21,7 @@ type coverage struct {
 	absent  []audit.Anchor // the anchors that no node has found
 
 	historyGaps []sysapi.AuditGap // gaps that affect only the history and the actors, not the reads
+	untimed     bool              // a node has ignored request.Timed
 }
 
 func newCoverage(req *request) *coverage {

@@ -38,7 +38,9 @@ type seenPerson struct {
 	First, Last int64 // unix microseconds
 	Fields      []string
 	Actions     []string `json:",omitempty"` // set only in a search by actor or for changes
-	Earlier     []string `json:",omitempty"` // see [OtherChanges]
+	Earlier     []string `json:",omitempty"` // the fields that others wrote before the damage began; only 0.5.0 reads this
+
+	Writes map[string]Writes `json:",omitempty"` // see [History]
 }
 
 func newMerger(req *request) *merger {
@@ -144,7 +146,7 @@ func (t *merger) addSeenPerson(s seenPerson) {
 	}
 	if old, there := t.people[s.ID]; there {
 		s.First, s.Last, s.Fields = min(old.First, s.First), max(old.Last, s.Last), union(old.Fields, s.Fields)
-		s.Actions, s.Earlier = union(old.Actions, s.Actions), union(old.Earlier, s.Earlier)
+		s.Actions, s.Earlier, s.Writes = union(old.Actions, s.Actions), union(old.Earlier, s.Earlier), mergeWrites(old.Writes, s.Writes)
 	}
 	t.people[s.ID] = s
 	if len(t.people) > t.q.Limit+t.q.Limit/2 {

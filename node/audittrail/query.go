@@ -148,6 +148,12 @@ func (t *Trail) askAll(ctx context.Context, req *request) (*response, *coverage)
 				c.gap(n.Name, "the node runs an older program, which cannot list changes")
 				a.People, a.More = nil, false
 			}
+			if req.Timed && !a.Timed {
+				c.untimed = true
+				for i := range a.People {
+					a.People[i].guessWrites()
+				}
+			}
 			found.addResponse(a)
 			c.add(a.Logs)
 		})

@@ -49,7 +49,7 @@ func (t *Trail) search(ctx context.Context, req *request) *response {
 	}
 	changes.flush()
 	a := found.response()
-	a.Logs, a.History, a.Changes = logs, true, req.Query.Changes
+	a.Logs, a.History, a.Changes, a.Timed = logs, true, req.Query.Changes, req.Timed
 	return a
 }
 

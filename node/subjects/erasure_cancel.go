@@ -13,28 +13,41 @@ import (
 
 var errTooLate = cloakroom.Because(cloakroom.ErrErased, "it is too late to cancel the erasure")
 
-// CancelErasure cancels a person's scheduled erasure.
+// CancelErasure cancels a person's scheduled erasure. With req.TakeBack, it also takes their sources back.
 func (r Rights) CancelErasure(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
 	c, entry, err := r.authorize(req, "cancel-erase", id)
 	defer clear(entry.Subjects)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := r.s.flags.Find(ctx, c, id); err != nil {
+	p, err := r.s.flags.Find(ctx, c, id)
+	if err == nil && req.TakeBack {
+		err = r.s.allowTakeBack(ctx, c, &p)
+	}
+	if err != nil {
 		return nil, r.s.access.Refuse(entry, err)
 	}
 	if err := r.s.gate.Intent(ctx, &entry); err != nil {
 		return nil, err
 	}
 	done, err := r.s.cancelErasures(ctx, entry.Subjects)
-	if err != nil {
-		return nil, r.s.gate.Finish(&entry, err)
+	if err == nil {
+		err = done[0].Err
+	}
+	if err := r.s.gate.Finish(&entry, err); err != nil {
+		return nil, err
 	}
 	status := erasureStatus{ID: id, State: "none", ValueTaken: done[0].ValueTaken, SourcesTaken: done[0].SourcesTaken}
 	if done[0].Scheduled {
 		status.State = "cancelled"
 	}
-	return mustJSON(status), r.s.gate.Finish(&entry, done[0].Err)
+	if req.TakeBack {
+		if err := r.s.takeBack(ctx, c, entry.Entry, &p, &status); err != nil {
+			return nil, flags.Unconfirmed(err)
+		}
+	}
+	r.s.describeLosses(ctx, c, &p, &status)
+	return mustJSON(status), nil
 }
 
 // cancelErasures cancels the scheduled erasures of people. Each gets a new version, even if no erasure is scheduled,
@@ -49,7 +62,7 @@ func (s *Service) cancelErasures(ctx context.Context, ids []cloakroom.Pseudonym)
 	var subjects []store.Position
 	var owners []*store.Cancellation // one for each of subjects
 	for i, id := range ids {
-		p, err := s.findPerson(ctx, id)
+		p, err := s.flags.ByID(ctx, id)
 		if err != nil {
 			return nil, err
 		}
@@ -58,7 +71,11 @@ func (s *Service) cancelErasures(ctx context.Context, ids []cloakroom.Pseudonym)
 			continue
 		}
 		if flag := s.store.ScheduledErasure(view, p.ID); flag != nil {
-			done[i].Scheduled, lift = true, append(lift, *flag)
+			blocks, err := s.flags.BlocksOwned(ctx, &p)
+			if err != nil {
+				return nil, err
+			}
+			done[i].Scheduled, lift = true, append(append(lift, blocks...), *flag) // the flag last, so that a repeated call finds the blocks
 		}
 		for _, token := range p.Tokens() {
 			subjects, owners = append(subjects, store.Position{Shard: view.ShardOf(p.Slot), Token: token}), append(owners, &done[i])

@@ -48,7 +48,7 @@ func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
 		if err != nil {
 			return err
 		}
-		p, err := s.findPerson(ctx, id)
+		p, err := s.flags.ByID(ctx, id)
 		if err != nil {
 			return err
 		}
@@ -73,17 +73,8 @@ func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
 			}
 		}
 	}
-	_, err := s.flags.Lift(ctx, s.cluster.Directory().Flags.Of(flag.Slot, first))
+	_, err := s.flags.Lift(ctx, s.flags.WithFormerOwners(s.cluster.Directory().Flags.Of(flag.Slot, first)))
 	return err
-}
-
-// findPerson returns the person of a pseudonym. It checks no rights.
-func (s *Service) findPerson(ctx context.Context, id cloakroom.Pseudonym) (flags.Person, error) {
-	subject, err := s.store.Find(ctx, s.access.Rules(), nil, id)
-	if err != nil {
-		return flags.Person{}, err
-	}
-	return s.flags.Locate(subject)
 }
 
 // eraseVersion erases a person unless they have changed since they were read, and confirms the erasure.
@@ -95,6 +86,11 @@ func (s *Service) eraseVersion(ctx context.Context, p *flags.Person) error {
 	}
 	c.Flags, c.Expected = command.HasExpected, p.Record.Version
 	_, _ = rand.Read(c.Version[:]) // never fails
+	if blocks, err := s.flags.BlocksOwned(ctx, p); err != nil {
+		return err
+	} else if len(blocks) > 0 {
+		c.Version = versionBlocking(len(blocks))
+	}
 	done, err := s.applyErase(ctx, rules, p, c)
 	if err == nil {
 		_, err = s.confirm(ctx, &done)

@@ -19,6 +19,7 @@ import (
 
 var (
 	errScheduleLevel = cloakroom.Because(cloakroom.ErrConflict, "a scheduled erasure needs level 4: an operator runs 'cloakroom settings set level 4'")
+	errBlockLevel    = cloakroom.Because(cloakroom.ErrConflict, "a scheduled erasure that blocks sources needs level 5: an operator runs 'cloakroom settings set level 5'")
 	errOnlySchedules = cloakroom.Because(cloakroom.ErrDenied,
 		"this token erases only with a delay: schedule the erasure, with POST /v1/subjects/{id}/erasure or 'cloakroom erase --schedule'")
 	errOnlyClears = cloakroom.Because(cloakroom.ErrDenied, "this token erases only with a delay, so it gets no receipt for a field: set the field to null in a PATCH")
@@ -34,13 +35,23 @@ type erasureStatus struct {
 
 	ValueTaken   bool `json:"value_taken,omitempty"`
 	SourcesTaken bool `json:"sources_taken,omitempty"`
+
+	ScheduledAt    time.Time             `json:"scheduled_at,omitzero"` // only in the list of pending erasures
+	BlockedSources *int                  `json:"blocked_sources,omitempty"`
+	SecondErased   bool                  `json:"second_erased,omitempty"`
+	TakenFrom      []cloakroom.Pseudonym `json:"taken_from,omitempty"`
+	ValueHolders   []cloakroom.Pseudonym `json:"value_holders,omitempty"`
 }
 
 // ScheduleErasure hides a person on every node, and has them erased after the delay of the caller's grant. A repeated
 // call keeps the first date.
 func (r Rights) ScheduleErasure(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
 	s, c := r.s, req.Caller.(*access.Caller)
-	entry, _, err := s.authorizePerson(req, "schedule-erase", c.FirstGranted(policy.ScheduleErase, policy.Erase), nil)
+	action := c.FirstGranted(policy.ScheduleErase, policy.Erase)
+	if req.BlockSource { // as for a block by itself
+		action = policy.Erase
+	}
+	entry, _, err := s.authorizePerson(req, "schedule-erase", action, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
 	switch {
@@ -49,6 +60,8 @@ func (r Rights) ScheduleErasure(ctx context.Context, req *api.Request, id cloakr
 		err = c.LacksFieldsError()
 	case !c.Rules.View.Features().ScheduledErasure():
 		err = errScheduleLevel
+	case req.BlockSource && !c.Rules.View.Features().ScheduledBlocks():
+		err = errBlockLevel
 	}
 	if err != nil {
 		return nil, s.access.Refuse(entry, err)
@@ -58,7 +71,7 @@ func (r Rights) ScheduleErasure(ctx context.Context, req *api.Request, id cloakr
 	}
 	var status []byte
 	if err = s.schedule(ctx, req, c, id); err == nil || errors.Is(err, cloakroom.ErrErased) {
-		status, err = s.erasureStatus(ctx, c, id)
+		status, err = s.erasureStatus(ctx, c, id, req.BlockSource)
 		err = flags.Unconfirmed(err)
 	}
 	return status, s.gate.Finish(&entry, err)
@@ -81,10 +94,15 @@ func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Call
 			return err
 		}
 	}
-	now := time.UnixMilli(max(int64(p.Time), s.now().UnixMilli())) // a slow clock must not shorten the delay
-	flag := directory.Flag{Slot: p.Slot, Token: directory.ID(s.cluster.Directory().Flags.First(p.Slot, p.Token)),
-		Kind: directory.ScheduledErasure, Since: dates.UnixAfter(now, 0), Due: dates.UnixAfter(now, c.EraseDelay())}
-	return s.flags.Apply(ctx, &p, directory.SetFlags{Place: []directory.Flag{flag}})
+	place := []directory.Flag{s.flags.NewErasure(&p, c.EraseDelay())}
+	if req.BlockSource {
+		blocks, err := s.ownBlocks(ctx, &p)
+		if err != nil {
+			return err
+		}
+		place = append(place, blocks...)
+	}
+	return s.flags.Apply(ctx, &p, directory.SetFlags{Place: place})
 }
 
 // findVisible returns a person of the caller's domains, even an erased or expired one.
@@ -105,14 +123,15 @@ func (r Rights) ErasureStatus(ctx context.Context, req *api.Request, id cloakroo
 	if err != nil {
 		return nil, s.access.Refuse(entry, err)
 	}
-	status, err := s.erasureStatus(ctx, c, id)
+	status, err := s.erasureStatus(ctx, c, id, false)
 	if err := s.gate.Write(context.Background(), &entry, problem.Outcome(err)); err != nil {
 		return nil, err
 	}
 	return status, err
 }
 
-func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym) ([]byte, error) {
+// erasureStatus describes a person's erasure. If blocking is set, it says how many sources are blocked even if there are none.
+func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym, blocking bool) ([]byte, error) {
 	view := s.cluster.Directory() // before the read: an erasure lifts its flag last, so we see the flag or the tombstone
 	p, err := s.flags.Find(ctx, c, id)
 	if err != nil {
@@ -129,6 +148,13 @@ func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakr
 		status.State, status.EraseAt, status.Held = "scheduled", dates.FromUnix(view.EraseAt(flag)), p.Record.Held
 		if seesOnlyDays(c, &p) {
 			status.EraseAt = status.EraseAt.Truncate(dates.Day)
+		}
+		if blocking {
+			blocks, err := s.flags.BlocksOf(ctx, &p.Subject)
+			if err != nil {
+				return nil, err
+			}
+			status.BlockedSources = new(len(blocks))
 		}
 	}
 	return mustJSON(status), nil

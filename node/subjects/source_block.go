@@ -9,6 +9,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/flags"
 	"cloakroom/node/subjects/internal/store"
 )
 
@@ -88,6 +89,17 @@ func (s *Service) checkStillBlocked(done *erased, rows []directory.Erasure) erro
 	return nil
 }
 
+// ownBlocks returns a block for each source of a person, which names the person if the cluster's level allows that.
+func (s *Service) ownBlocks(ctx context.Context, p *flags.Person) ([]directory.Flag, error) {
+	blocks, err := s.flags.BlocksOf(ctx, &p.Subject)
+	if s.cluster.Directory().Features().BlockOwners() {
+		for i := range blocks {
+			blocks[i].First = directory.ID(p.Token)
+		}
+	}
+	return blocks, err
+}
+
 // eraseAndBlock blocks a person's sources and then erases the person. The blocks come first, because the
 // sources cannot be found afterwards. The erasure expects the version whose sources were blocked, so it
 // cannot miss a concurrent tie.
@@ -100,14 +112,9 @@ func (s *Service) eraseAndBlock(ctx context.Context, e *erasure) (done erased, e
 	case e.req.HasIfMatch && e.req.IfMatch != s.store.VersionIn(e.person.Domain, e.person.Record.Version):
 		return done, cloakroom.ErrVersion
 	}
-	blocks, err := s.flags.BlocksOf(ctx, &e.person.Subject)
+	blocks, err := s.ownBlocks(ctx, &e.person)
 	if err != nil {
 		return done, err
-	}
-	if s.cluster.Directory().Features().BlockOwners() {
-		for i := range blocks {
-			blocks[i].First = directory.ID(e.person.Token)
-		}
 	}
 	if e.blocks == nil || !slices.EqualFunc(blocks, e.blocks, func(a, b directory.Flag) bool { return a.Token == b.Token }) {
 		if err := s.flags.Commit(ctx, directory.SetFlags{Place: blocks}); err != nil {

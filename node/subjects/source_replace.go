@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/cluster/command"
 	"cloakroom/node/approval"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
@@ -21,7 +22,9 @@ var (
 	errNotNamed     = cloakroom.Because(cloakroom.ErrConflict,
 		"the source belongs to another person, who would lose their login in every application: if that is right, --take-from must name exactly that person")
 	errConcurrentTie = cloakroom.Because(cloakroom.ErrConflict, "another call has tied the person meanwhile: repeat this one, and tie their sources of other issuers again")
-	errUnclaimed     = cloakroom.Because(cloakroom.ErrConflict, "the person is provisional")
+	errNothingToTake = cloakroom.Because(cloakroom.ErrConflict,
+		"the source belongs to nobody, so there is nothing to take: check the subject. After a cancelled erasure, 'cloakroom erase --cancel --take-back' needs none")
+	errUnclaimed = cloakroom.Because(cloakroom.ErrConflict, "the person is provisional")
 )
 
 // clearForTie removes what would make a tie conflict. It takes the old source of the issuer from the person, and the new source
@@ -31,7 +34,7 @@ func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 	if err != nil {
 		return err
 	}
-	now, err := s.store.Follow(ctx, store.Linearizable, s.store.HandleOf(t.source))
+	now, err := s.store.Follow(ctx, store.Linearizable, t.handle)
 	switch {
 	case err != nil, now.Known && now.ID == person.ID:
 		return err
@@ -78,10 +81,17 @@ func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 
 // holderOf returns the person who has the source now, or nil. That must be the person named in TakeFrom, with no other source.
 func (s *Service) holderOf(ctx context.Context, t *tie, now *store.SourcePath) (other *store.Subject, _ error) {
-	if !now.Known && !now.AwaitsErasure {
-		return other, nil
-	}
 	c := t.req.Caller.(*access.Caller)
+	if !now.Known && !now.AwaitsErasure {
+		if t.req.TakeFrom == (cloakroom.Pseudonym{}) {
+			return other, nil
+		}
+		named, err := s.store.Find(ctx, c.Rules, nil, t.req.TakeFrom)
+		if err == nil && (!named.VisibleTo(c) || named.Record.SignUp&command.SourcesTaken == 0) { // otherwise an earlier call has taken it
+			err = errNothingToTake
+		}
+		return other, err
+	}
 	person, err := s.store.Find(ctx, c.Rules, nil, now.ID)
 	if err != nil || !person.VisibleTo(c) {
 		return nil, cmp.Or(err, errSourceTaken)

@@ -31,7 +31,9 @@ type tie struct {
 	req    *api.Request
 	entry  *gate.Entry
 	id     cloakroom.Pseudonym
-	source *api.Source
+	source *api.Source // nil if a source is taken back, of which only handle and issuer are known
+	handle cloakroom.Token
+	issuer record.IssuerTag
 
 	version cloakroom.Version // the person's version, as the domain of id sees it
 	bound   bool              // this call has changed the person
@@ -62,7 +64,7 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	if err := s.gate.Intent(ctx, &entry); err != nil {
 		return api.Deposited{}, err
 	}
-	t := &tie{req: req, entry: &entry, id: id, source: source}
+	t := &tie{req: req, entry: &entry, id: id, source: source, handle: s.store.HandleOf(source)}
 	err = s.tieOnce(ctx, t)
 	for try := 0; try < store.MaxRetries && store.Retryable(err); try++ {
 		err = s.tieOnce(ctx, t)
@@ -72,6 +74,12 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	}
 	s.opaque.SetReplyIndex(req, t.at)
 	return api.Deposited{ID: id, Version: t.version}, s.gate.Finish(&entry, err)
+}
+
+// tieHandle makes one attempt to tie a source, given by its handle and the tag of its issuer. It neither authorizes nor audits.
+func (s *Service) tieHandle(ctx context.Context, id cloakroom.Pseudonym, handle cloakroom.Token, issuer record.IssuerTag) error {
+	c := &access.Caller{Rules: s.access.Rules(), Grant: policy.Grant{Domains: policy.AllDomains()}}
+	return s.tieOnce(ctx, &tie{req: &api.Request{Caller: c}, id: id, handle: handle, issuer: issuer})
 }
 
 func (s *Service) tieOnce(ctx context.Context, t *tie) error {
@@ -85,14 +93,14 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 		return err
 	}
 	t.version = s.store.VersionIn(person.Domain, person.Record.Version)
-	now, err := s.store.Follow(ctx, store.Linearizable, s.store.HandleOf(t.source))
+	now, err := s.store.Follow(ctx, store.Linearizable, t.handle)
 	if err == nil {
 		err = s.flags.CheckNotBlocked(&now)
 	}
 	switch {
 	case err != nil:
 		return err
-	case now.Known && now.ID != person.ID:
+	case now.Known && now.ID != person.ID, now.AwaitsErasure && t.source == nil:
 		return errSourceTaken
 	case now.Known && now.Issuer != record.IssuerTag{}:
 		return nil
@@ -131,8 +139,10 @@ func (s *Service) secondHandle(ctx context.Context, t *tie, person *store.Subjec
 		return second, errConcurrentTie
 	}
 	refs = append(refs, t.kept...)
-	ref := record.Reference{ID: person.ID, Domain: person.Record.Domain, From: now.Handle, Root: cloakroom.Token(person.ID)}
-	securemem.Do(func() { ref.Issuer = s.records.IssuerTag(person.ID, t.source.Issuer) })
+	ref := record.Reference{ID: person.ID, Domain: person.Record.Domain, Issuer: t.issuer, From: now.Handle, Root: cloakroom.Token(person.ID)}
+	if t.source != nil {
+		securemem.Do(func() { ref.Issuer = s.records.IssuerTag(person.ID, t.source.Issuer) })
+	}
 	for _, other := range refs {
 		if !other.Tied() {
 			ref.Root = other.Handle

@@ -3,16 +3,18 @@ package backupcmd
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/changelist"
@@ -27,20 +29,6 @@ const (
 	revertTimeout = time.Hour // of one call
 )
 
-var skipReasons = map[string]string{
-	sysapi.SkipChangedBefore: "a write between the backup and the damage is lost; --overwrite gives them the older value",
-	sysapi.SkipChangedSince:  "the field was written again after the damage, and keeps that value",
-	sysapi.SkipErased:        "what was erased with a receipt never comes back",
-	sysapi.SkipErasureStands: "their erasure was also requested outside the listed time",
-	sysapi.SkipExpired:       "the value in the backup has expired since",
-	sysapi.SkipFailed:        "they changed during the revert, or a shard refused the write",
-	sysapi.SkipHeld:          "a legal hold forbids any change",
-	sysapi.SkipLinksLost:     "they are back, but a login or another pseudonym no longer leads to them",
-	sysapi.SkipNotInBackup:   "they signed up after the backup or are unknown, and keep their values",
-	sysapi.SkipProvisional:   "they are provisional, or were so in the backup",
-	sysapi.SkipValueTaken:    "somebody else has their unique value now",
-}
-
 // reverter is one run of `backup revert`.
 type reverter struct {
 	env                       *cli.Env
@@ -54,18 +42,22 @@ func revertCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	r := reverter{env: env}
 	c := &cobra.Command{
 		Use:   "revert FILE|FOLDER|s3://BUCKET/PREFIX/ --list FILE",
-		Short: "Restore the values of listed people from a backup, in the running cluster",
-		Long: `Revert undoes the changes that 'audit query --changes' has listed. It resets the listed
-fields to their values in the last backup before the first change, and cancels the
+		Short: "Restore the values of listed people from backups, in the running cluster",
+		Long: `Revert undoes the changes that 'audit query --changes' has listed. It resets each listed
+field to its value in the last backup before that person's damage, and cancels the
 listed scheduled erasures. It shows no value, and can be repeated. You need the action
 operate. A second person must approve the revert, except for a dry run or in a
 single-person cluster.
 
   cloakroom audit query --principal app --changes --from 20m --to 5m > damage.csv
-  cloakroom backup revert /var/backups/cloakroom --list damage.csv --dry-run
+  cloakroom backup revert /var/backups/cloakroom --list damage.csv --take-back --dry-run
 
-It skips fields that other writes have changed since the backup, and anything that was
-erased with a receipt. It prints what it skipped and why, in the format that --list
+Somebody who logs in while their erasure is scheduled is stored as a second person.
+--take-back gives the login and the unique values back to the first person, schedules
+the erasure of the second, and prints both pseudonyms.
+
+Revert skips fields that other writes have changed since the backup, and anything that
+was erased with a receipt. It prints what it skipped and why, in the format that --list
 reads.
 
 If the list has only pseudonyms, give the period of the changes to undo with --from and
@@ -85,6 +77,7 @@ If the list has only pseudonyms, give the period of the changes to undo with --f
 	c.Flags().StringVar(&r.list, "list", "-", "`file` with the people, - for standard input")
 	c.Flags().BoolVar(&r.order.DryRun, "dry-run", false, "say what would happen, and change nothing")
 	c.Flags().BoolVar(&r.order.Overwrite, "overwrite", false, "also revert fields that other writes have changed since the backup")
+	c.Flags().BoolVar(&r.order.TakeBack, "take-back", false, "take logins back from the second people whom they have created")
 	c.Flags().BoolVar(&r.order.AcceptGaps, "accept-gaps", false, "go on although gaps in the audit logs may hide other writes")
 	c.Flags().StringVar(&r.from, "from", "", "for plain pseudonyms: `time` at which the damage began")
 	c.Flags().StringVar(&r.to, "to", "", "for plain pseudonyms: `time` at which it ended")
@@ -122,23 +115,84 @@ func (r *reverter) readList() error {
 	return nil
 }
 
+// part is what one call sends.
+type part struct {
+	people []client.Damage
+	files  []backupstore.File // the oldest first
+}
+
+// split divides the list into parts, and finds the backups that each needs: the last one before each time at which one of
+// its people may have been changed.
+func (r *reverter) split(files []backupstore.File) (parts []part) {
+	if len(r.people) > sysapi.MaxReverted {
+		sortByPerson(r.people)
+	}
+	all := make([]client.RevertBackup, len(files))
+	for i, f := range files {
+		all[i] = client.RevertBackup{Hash: hex.EncodeToString(f.Archive.Hash[:]), Size: f.Archive.Size, Completed: f.Archive.Completed()}
+	}
+	r.order.Parts, r.order.Backups = nil, nil
+	for people := range slices.Chunk(r.people, sysapi.MaxReverted) {
+		needed, p, hash := make([]bool, len(files)), part{people: people}, sysapi.DamageHash(people)
+		for _, d := range people {
+			for i := max(sysapi.LastBefore(all, d.First), 0); i <= max(sysapi.LastBefore(all, d.Last), 0); i++ {
+				needed[i] = true
+			}
+		}
+		for i, b := range all {
+			if b.Part = hash; needed[i] {
+				p.files, r.order.Backups = append(p.files, files[i]), append(r.order.Backups, b)
+			}
+		}
+		parts, r.order.Parts = append(parts, p), append(r.order.Parts, hash)
+	}
+	// If one backup serves every row, the order has the form that a node of 0.5.0 knows too.
+	if used := usedFiles(parts); len(used) == 1 && used[0].Archive.Completed().Before(r.firstChange()) {
+		r.order.Backups = nil
+	}
+	return parts
+}
+
+// sortByPerson sorts rows by their person's first change, so that a part needs few backups and has all rows of its people.
+func sortByPerson(rows []client.Damage) {
+	first := map[string]time.Time{}
+	for _, d := range rows {
+		if t, seen := first[d.ID]; !seen || d.First.Before(t) {
+			first[d.ID] = d.First
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b client.Damage) int { return cmp.Or(first[a.ID].Compare(first[b.ID]), cmp.Compare(a.ID, b.ID)) })
+}
+
+// usedFiles returns the backups of the parts, each once and the oldest first.
+func usedFiles(parts []part) (files []backupstore.File) {
+	for _, p := range parts {
+		files = append(files, p.files...)
+	}
+	slices.SortFunc(files, func(a, b backupstore.File) int { return a.Archive.Completed().Compare(b.Archive.Completed()) })
+	return slices.CompactFunc(files, func(a, b backupstore.File) bool { return a.Archive == b.Archive })
+}
+
+func (r *reverter) firstChange() time.Time {
+	return slices.MinFunc(r.people, func(a, b client.Damage) int { return a.First.Compare(b.First) }).First
+}
+
 func (r *reverter) run(ctx context.Context, server *client.Client, source backupstore.Location) error {
-	first := slices.MinFunc(r.people, func(a, b client.Damage) int { return a.First.Compare(b.First) }).First
-	at, a, err := source.Before(ctx, first, Warner(r.env))
+	last := slices.MaxFunc(r.people, func(a, b client.Damage) int { return a.Last.Compare(b.Last) }).Last
+	files, err := source.AllBefore(ctx, last, Warner(r.env))
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(r.env.Err, "The backup is %s, of %s. The first listed change is of %s.\n", at, a.Completed().Format(time.RFC3339), first.UTC().Format(time.RFC3339))
-	for part := range slices.Chunk(r.people, sysapi.MaxReverted) {
-		r.order.Parts = append(r.order.Parts, sysapi.DamageHash(part))
-	}
-	bar := &sentBar{show: progressbar.New(r.env.Err, "KiB of the backup checked"), total: a.PeopleBytes() * int64(len(r.order.Parts))}
-	for r.order.People = range slices.Chunk(r.people, sysapi.MaxReverted) {
-		if err = r.send(ctx, server, at, bar); err != nil {
-			break
+	parts := r.split(files)
+	r.printBackups(usedFiles(parts))
+	err = r.sendAll(ctx, server, parts)
+	if isOlderNode(err) && len(r.done.People) == 0 {
+		if r.order.TakeBack {
+			return cli.WithHint(err, "A node of version 0.5 or older does not know --take-back.")
 		}
+		Warner(r.env)("this node takes only one backup, so the revert uses the oldest of them: update it")
+		err = r.sendAll(ctx, server, r.split(usedFiles(parts)[:1]))
 	}
-	bar.remove()
 	if len(r.done.People) > 0 {
 		err = cmp.Or(err, r.print())
 	}
@@ -148,56 +202,43 @@ func (r *reverter) run(ctx context.Context, server *client.Client, source backup
 	return err
 }
 
-func (r *reverter) send(ctx context.Context, server *client.Client, at backupstore.Location, bar io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, revertTimeout)
-	defer cancel()
-	file, err := at.Open(ctx)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	done, err := server.Revert(ctx, r.order, io.TeeReader(file, bar))
-	if err == nil {
-		r.done = client.Reverted{People: append(r.done.People, done.People...), List: done.List, Gaps: done.Gaps}
-	}
-	return err
+// isOlderNode reports whether err is how a node refuses an order with a member that it does not know.
+func isOlderNode(err error) bool {
+	return errors.Is(err, cloakroom.ErrMalformed) && strings.Contains(err.Error(), "must begin with one line of JSON")
 }
 
-// print writes the skipped changes to standard output, and the totals to standard error.
-func (r *reverter) print() (err error) {
-	var reverted, cancelled, unchanged int
-	skipped, rows := map[string]int{}, []byte(changelist.Header+",reason\n")
-	for i, p := range r.done.People {
-		reverted += min(len(p.Fields), 1)
-		if p.Cancelled {
-			cancelled++
-		} else if len(p.Fields)+len(p.Skipped) == 0 {
-			unchanged++
-		}
-		for _, reason := range slices.Sorted(maps.Keys(p.Skipped)) {
-			d := r.people[i]
-			d.Fields = p.Skipped[reason]
-			rows = fmt.Appendf(rows, "%s,%s\n", changelist.Format(d), reason)
-			skipped[reason]++
+func (r *reverter) sendAll(ctx context.Context, server *client.Client, parts []part) error {
+	bar := &sentBar{show: progressbar.New(r.env.Err, "KiB of backups checked")}
+	defer bar.remove()
+	for _, p := range parts {
+		for _, f := range p.files {
+			bar.total += f.Archive.Size
 		}
 	}
-	if r.env.JSON {
-		err = cli.PrintJSON(r.env.Out, r.done)
-	} else if len(skipped) > 0 {
-		_, err = r.env.Out.Write(rows)
+	for _, p := range parts {
+		if err := r.send(ctx, server, p, bar); err != nil {
+			return err
+		}
 	}
-	for _, gap := range r.done.Gaps {
-		fmt.Fprintf(r.env.Err, "warning: other writes may be unknown: %s: %s\n", cmp.Or(gap.Node, "cluster"), gap.Detail)
+	return nil
+}
+
+func (r *reverter) send(ctx context.Context, server *client.Client, p part, bar io.Writer) error {
+	ctx, cancel := context.WithTimeout(ctx, revertTimeout)
+	defer cancel()
+	var files []io.Reader
+	for _, f := range p.files { // all at once, so that a timed backup cannot delete one meanwhile
+		file, err := f.Open(ctx)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		files = append(files, io.LimitReader(file, f.Archive.Size))
 	}
-	fmt.Fprintf(r.env.Err, "%7d listed\n%7d reverted\n%7d erasures cancelled\n%7d need nothing\n", len(r.people), reverted, cancelled, unchanged)
-	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
-		fmt.Fprintf(r.env.Err, "%7d %s: %s\n", skipped[reason], reason, skipReasons[reason])
-	}
-	if r.order.DryRun {
-		fmt.Fprintf(r.env.Err, "This was a dry run: nothing was changed. The hash of the list is %s.\n", r.done.List)
-	}
-	if skipped[sysapi.SkipFailed] > 0 {
-		return errors.New("some people could not be written")
+	r.order.People = p.people
+	done, err := server.Revert(ctx, r.order, io.TeeReader(io.MultiReader(files...), bar))
+	if err == nil {
+		r.done = client.Reverted{People: append(r.done.People, done.People...), List: done.List, Gaps: done.Gaps}
 	}
 	return err
 }

@@ -9,36 +9,57 @@ import (
 	"cloakroom/internal/backup"
 )
 
-// Before returns the newest backup at l that contains people and has no write from t on. The archive comes
-// from [backup.Skim]. Before warns of the files that it cannot use.
+// File is a backup with its archive from [backup.Skim].
+type File struct {
+	Location
+	Archive *backup.Archive
+}
+
+// Before returns the newest backup at l that contains people and has no write from t on. It warns of the files that it cannot use.
 func (l Location) Before(ctx context.Context, t time.Time, warn func(string)) (Location, *backup.Archive, error) {
-	list, err := l.all(ctx)
+	files, err := l.AllBefore(ctx, t, warn)
 	if err != nil {
 		return l, nil, err
 	}
+	return files[len(files)-1].Location, files[len(files)-1].Archive, nil
+}
+
+// AllBefore is like [Location.Before], but also returns the older backups, the oldest first. It leaves out one with a later time
+// than a backup of a later state, which a wrong clock can cause.
+func (l Location) AllBefore(ctx context.Context, t time.Time, warn func(string)) (files []File, _ error) {
+	list, err := l.all(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var early []*backup.Archive
-	oldest := ""
+	oldest, at := "", map[*backup.Archive]Location{}
 	for _, e := range list {
 		switch a := e.archive; {
 		case e.fault != nil:
 			warn("a backup cannot be used: " + e.fault.Error())
 		case a.Shards == 0:
 		case a.Completed().Before(t):
-			early = append(early, a)
+			early, at[a] = append(early, a), e.Location
 		default:
 			oldest = ": the oldest is from " + a.Completed().Format(time.RFC3339)
 		}
 	}
 	if len(early) == 0 {
-		return l, nil, fmt.Errorf("%s has no backup with people from before %s%s", l, t.UTC().Format(time.RFC3339), oldest)
+		return nil, fmt.Errorf("%s has no backup with people from before %s%s", l, t.UTC().Format(time.RFC3339), oldest)
 	}
 	set := backup.Choose(early)
 	if slices.ContainsFunc(early, func(a *backup.Archive) bool {
 		return a.Cluster != set.Newest.Cluster || a.Recoveries == set.Newest.Recoveries && !a.SameLineage(set.Newest)
 	}) {
-		return l, nil, fmt.Errorf("%s holds backups of several clusters or rehearsals: name the file. The newest of each are:%s", l, choices(set.Files))
+		return nil, fmt.Errorf("%s holds backups of several clusters or rehearsals: name the file. The newest of each are:%s", l, choices(set.Files))
 	}
-	return list[slices.IndexFunc(list, func(e entry) bool { return e.archive == set.Newest })].Location, set.Newest, nil
+	for _, a := range slices.SortedFunc(slices.Values(early), backup.NewestFirst) {
+		if len(files) == 0 || a.Completed().Before(files[len(files)-1].Archive.Completed()) {
+			files = append(files, File{at[a], a})
+		}
+	}
+	slices.Reverse(files)
+	return files, nil
 }
 
 // all returns the backup l, or every backup in the folder l, each read with [backup.Skim].

@@ -24,6 +24,18 @@ const maxListMiB = 64
 // ReadIDs reads pseudonyms or markers from the arguments, or from standard input if there are none or
 // the only one is "-".
 func ReadIDs(env *cli.Env, args []string) ([]cloakroom.Pseudonym, error) {
+	return readIDs(env, args, false)
+}
+
+// ReadIDsOrErasures is [ReadIDs] that also takes the lines of JSON that `erase` prints about scheduled erasures.
+func ReadIDsOrErasures(env *cli.Env, args []string) ([]cloakroom.Pseudonym, error) {
+	return readIDs(env, args, true)
+}
+
+// erasureLine matches a whole line of JSON about a scheduled erasure, so that a line which is cut short is refused.
+var erasureLine = regexp.MustCompile(`(?m)^\{"id":"([0-9a-f-]{36})","state":".*\}\r?$`)
+
+func readIDs(env *cli.Env, args []string, erasures bool) ([]cloakroom.Pseudonym, error) {
 	list := strings.Join(args, " ")
 	if len(args) == 0 || list == "-" {
 		text, err := env.ReadFileUpTo("-", "ids", maxListMiB)
@@ -31,6 +43,9 @@ func ReadIDs(env *cli.Env, args []string) ([]cloakroom.Pseudonym, error) {
 			return nil, err
 		}
 		list = string(charset.Decode(text))
+	}
+	if erasures {
+		list = erasureLine.ReplaceAllString(list, "$1")
 	}
 	ids, err := parseIDs(list)
 	if err == nil {

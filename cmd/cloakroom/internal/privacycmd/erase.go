@@ -18,9 +18,14 @@ import (
 	"cloakroom/internal/connect"
 )
 
+// eraseFlags are the flags of `erase`.
+type eraseFlags struct {
+	client.Erasure
+	yes, schedule, cancel, status, pending, takeBack bool
+}
+
 func eraseCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	var yes, schedule, cancel, status bool
-	var what client.Erasure
+	var f eraseFlags
 	c := &cobra.Command{
 		Use:   "erase [ID…]",
 		Short: "Erase subjects permanently and print the receipts",
@@ -33,76 +38,91 @@ With --field it erases only those fields, and needs the action update. With
 cannot bring the person back. A person under a legal hold cannot be erased.
 
 With --schedule it hides the people at once, and the cluster erases them after your
-grant's erase delay. Until then, --cancel brings them back, which needs the action
-rights. --status shows the date, and later the receipt. These three flags print one line
-of JSON for each person.`,
+grant's erase delay. Until then, --cancel brings them back and lifts the blocks of
+--block-source. --status shows the date, and later the receipt. --pending lists
+everybody who awaits erasure. These four flags print one line of JSON for each person,
+which --cancel and --status also read. --cancel and --pending need the action rights.
+
+  cloakroom erase --pending | grep '"scheduled_at":"2026-03-01T09' | cloakroom erase --cancel
+
+Somebody who logs in during the delay is stored as a second person. With --take-back,
+--cancel gives the login and the unique values back to the first person, schedules the
+erasure of the second, and names them in taken_from. That needs a grant for the issuer,
+and an approval unless one person runs the cluster. If none of the people has lost a
+login, nothing is changed.`,
 		RunE: func(c *cobra.Command, args []string) error {
-			modes := []bool{schedule, cancel, status, what.BlockSource || c.Flags().Changed("field")}
-			if given := slices.DeleteFunc(modes, func(on bool) bool { return !on }); len(given) > 1 {
-				return cli.Usagef("give only one of --schedule, --cancel, --status, --field and --block-source")
-			}
-			question := "Erase %d subject(s) for good?"
-			if c.Flags().Changed("field") {
-				if len(what.Fields) == 0 || what.BlockSource {
-					return cli.Usagef("--field needs the name of a field, and does not go with --block-source")
-				}
-				question = "Erase these fields of %d subject(s) for good?"
-			}
-			ids, err := datacmd.ReadIDs(env, args)
-			if err != nil {
+			if err := f.check(c.Flags().Changed("field"), args); err != nil {
 				return err
 			}
-			if schedule {
-				question = "Hide %d subject(s) now, and erase them after the delay?"
-			}
-			if !yes && !cancel && !status && env.Interactive() && !env.Confirm(fmt.Sprintf(question, len(ids))) {
-				return errors.New("nothing was erased")
-			}
-			return dialer.WithAPI(func(server *client.Client) error {
-				switch ctx := c.Context(); {
-				case schedule:
-					return printErasures(ctx, env, ids, "scheduled", func(id cloakroom.Pseudonym) (client.ErasureStatus, error) {
-						return server.ScheduleErasure(ctx, id, what.Purpose)
-					})
-				case cancel:
-					return printErasures(ctx, env, ids, "kept", func(id cloakroom.Pseudonym) (client.ErasureStatus, error) { return server.CancelErasure(ctx, id) })
-				case status:
-					return printErasures(ctx, env, ids, "shown", func(id cloakroom.Pseudonym) (client.ErasureStatus, error) {
-						return server.ErasureStatus(ctx, id, what.Purpose)
-					})
-				}
-				return runErase(c.Context(), env, server, ids, what)
-			})
+			return f.run(c.Context(), env, dialer, args)
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
-	c.Flags().StringSliceVar(&what.Fields, "field", nil, "erase only this field; may be given several times")
-	c.Flags().BoolVar(&what.BlockSource, "block-source", false, "refuse later upserts for the person's sources")
-	c.Flags().StringVar(&what.Purpose, "purpose", "", "purpose, if your grant needs one")
-	c.Flags().BoolVar(&schedule, "schedule", false, "hide the people now, and erase them after your grant's erase delay")
-	c.Flags().BoolVar(&cancel, "cancel", false, "cancel their scheduled erasures")
-	c.Flags().BoolVar(&status, "status", false, "show when they will be erased, or their receipts")
+	c.Flags().BoolVar(&f.yes, "yes", false, "do not ask")
+	c.Flags().StringSliceVar(&f.Fields, "field", nil, "erase only this field; may be given several times")
+	c.Flags().BoolVar(&f.BlockSource, "block-source", false, "refuse later upserts for the person's sources")
+	c.Flags().StringVar(&f.Purpose, "purpose", "", "purpose, if your grant needs one")
+	c.Flags().BoolVar(&f.schedule, "schedule", false, "hide the people now, and erase them after your grant's erase delay")
+	c.Flags().BoolVar(&f.cancel, "cancel", false, "cancel their scheduled erasures")
+	c.Flags().BoolVar(&f.takeBack, "take-back", false, "with --cancel: take their logins back from the second people whom those have created")
+	c.Flags().BoolVar(&f.status, "status", false, "show when they will be erased, or their receipts")
+	c.Flags().BoolVar(&f.pending, "pending", false, "list everybody who awaits erasure")
 	return c
 }
 
-// printErasures makes one call about the scheduled erasure of each person, and prints the answers.
-func printErasures(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym, done string, call func(cloakroom.Pseudonym) (client.ErasureStatus, error)) error {
-	cli.SurviveBrokenPipes()
-	return forEachID(ctx, env, ids, done, func(id cloakroom.Pseudonym) error {
-		status, err := call(id)
-		if err != nil {
-			return err
+func (f *eraseFlags) check(hasField bool, args []string) error {
+	modes := []bool{f.schedule, f.cancel, f.status, f.pending, f.BlockSource && !f.schedule || hasField}
+	switch {
+	case len(slices.DeleteFunc(modes, func(on bool) bool { return !on })) > 1:
+		return cli.Usagef("give only one of --schedule, --cancel, --status, --pending, --field and --block-source, or --schedule with --block-source")
+	case hasField && (len(f.Fields) == 0 || f.BlockSource):
+		return cli.Usagef("--field needs the name of a field, and does not go with --block-source")
+	case f.takeBack && !f.cancel:
+		return cli.Usagef("--take-back needs --cancel")
+	case f.pending && len(args) > 0:
+		return cli.Usagef("--pending takes no ids: use --status for those")
+	}
+	return nil
+}
+
+func (f *eraseFlags) run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args []string) error {
+	if f.pending {
+		return dialer.WithAPI(func(server *client.Client) error { return printPending(ctx, env, server) })
+	}
+	read, question := datacmd.ReadIDs, "Erase %d subject(s) for good?"
+	switch {
+	case f.cancel, f.status:
+		read, question = datacmd.ReadIDsOrErasures, ""
+	case f.schedule:
+		question = "Hide %d subject(s) now, and erase them after the delay?"
+	case len(f.Fields) > 0:
+		question = "Erase these fields of %d subject(s) for good?"
+	}
+	ids, err := read(env, args)
+	if err != nil {
+		return err
+	}
+	if !f.yes && question != "" && env.Interactive() && !env.Confirm(fmt.Sprintf(question, len(ids))) {
+		return errors.New("nothing was erased")
+	}
+	return dialer.WithAPI(func(server *client.Client) error {
+		withPurpose := func(done string, call func(context.Context, cloakroom.Pseudonym, string) (client.ErasureStatus, error)) error {
+			return printErasures(ctx, env, ids, done, func(ctx context.Context, id cloakroom.Pseudonym) (client.ErasureStatus, error) {
+				return call(ctx, id, f.Purpose)
+			})
 		}
-		if status.ValueTaken {
-			fmt.Fprintf(env.Err, "warning: %s lacks a unique value, which somebody else has taken over meanwhile\n", id)
+		switch {
+		case f.schedule && f.BlockSource:
+			return withPurpose("scheduled", server.ScheduleErasureAndBlock)
+		case f.schedule:
+			return withPurpose("scheduled", server.ScheduleErasure)
+		case f.takeBack:
+			return takeBack(ctx, env, server, ids)
+		case f.cancel:
+			return printErasures(ctx, env, ids, "kept", server.CancelErasure)
+		case f.status:
+			return withPurpose("shown", server.ErasureStatus)
 		}
-		if status.SourcesTaken {
-			fmt.Fprintf(env.Err, "warning: %s has no login any more, because it has gone to a new person meanwhile; 'cloakroom sources replace' gives it back\n", id)
-		}
-		if err := json.NewEncoder(env.Out).Encode(status); err != nil {
-			return outputError{err}
-		}
-		return nil
+		return runErase(ctx, env, server, ids, f.Erasure)
 	})
 }
 

@@ -134,6 +134,11 @@ func (c *Caller) CoversAllDomains() bool {
 	return true
 }
 
+// CoversIssuer reports whether the grant covers all issuers, or one that matches.
+func (c *Caller) CoversIssuer(matches func(issuer string) bool) bool {
+	return !c.AddsOnly && (c.stored.AllIssuers || slices.ContainsFunc(c.stored.Issuers, matches))
+}
+
 // SharesDomain reports whether another principal has one of the caller's domains.
 func (c *Caller) SharesDomain(principal string) bool {
 	p := c.Rules.View.PrincipalNamed(principal)

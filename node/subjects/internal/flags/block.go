@@ -2,6 +2,7 @@ package flags
 
 import (
 	"context"
+	"slices"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -27,24 +28,36 @@ func (m *Manager) CheckNotBlocked(t *store.SourcePath) error {
 
 // BlocksOf returns a block for each source of a person. The list is not nil.
 func (m *Manager) BlocksOf(ctx context.Context, person *store.Subject) ([]directory.Flag, error) {
-	refs, err := m.Store.ReferencesOf(ctx, person)
-	if err != nil {
-		return nil, err
-	}
+	sources, err := m.Store.SourcesOf(ctx, person)
 	blocks := []directory.Flag{}
-	for _, ref := range refs {
-		handle := ref.Handle
-		if ref.Tied() {
-			t, err := m.Store.Follow(ctx, store.Linearizable, ref.From)
-			if err != nil {
-				return nil, err
-			}
-			if (t.Known || t.AwaitsErasure) && (t.ID != person.ID || t.Forward == nil) {
-				continue // the source now leads to another person, or is listed under its own reference
-			}
-			handle = ref.From
-		}
-		blocks = append(blocks, m.BlockOf(handle))
+	for _, source := range sources {
+		blocks = append(blocks, m.BlockOf(source.Handle))
 	}
-	return blocks, nil
+	return blocks, err
+}
+
+// BlocksOwned returns the blocks that an erasure of the person has placed on their present sources.
+func (m *Manager) BlocksOwned(ctx context.Context, p *Person) (owned []directory.Flag, _ error) {
+	list := &m.Cluster.Directory().Flags
+	if list.Count(directory.SourceBlock) == 0 || p.Record.Erased {
+		return nil, nil
+	}
+	blocks, err := m.BlocksOf(ctx, &p.Subject)
+	for _, b := range blocks {
+		if f := list.Get(b.Slot, cloakroom.Token(b.Token), directory.SourceBlock); f != nil && f.First == directory.ID(p.Token) {
+			owned = append(owned, *f)
+		}
+	}
+	return owned, err
+}
+
+// signInPurpose is the purpose under which the gateway signs people in.
+const signInPurpose = "sign-in"
+
+// RefusesLogin reports whether a person's flags keep their sources from creating another person during the delay of an erasure.
+// purpose is that of the call, or "". Unlike [Restricts], it lets somebody who objects to a newsletter sign up again.
+func RefusesLogin(list []directory.Flag, purpose string) bool {
+	return slices.ContainsFunc(list, func(f directory.Flag) bool {
+		return f.Purpose != "" && (f.Purpose == purpose || f.Purpose == signInPurpose || f.Purpose == directory.AnyPurpose)
+	})
 }

@@ -15,6 +15,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/store"
@@ -45,6 +46,37 @@ func (m *Manager) Locate(f store.Subject) (Person, error) {
 	token, err := m.Records.Token(cloakroom.SubjectField, f.ID)
 	slot := m.Records.Slot(f.ID)
 	return Person{f, slot, token, m.Cluster.Directory().Flags.Linked(slot, token)}, err
+}
+
+// ByToken returns the person of a pseudonym's record token. It checks no rights.
+func (m *Manager) ByToken(ctx context.Context, token cloakroom.Token) (Person, error) {
+	subject, err := m.Store.FindToken(ctx, token)
+	if err != nil {
+		return Person{}, err
+	}
+	return m.Locate(subject)
+}
+
+// ByID is [Manager.ByToken] for a pseudonym.
+func (m *Manager) ByID(ctx context.Context, id cloakroom.Pseudonym) (Person, error) {
+	subject, err := m.Store.Find(ctx, m.Access.Rules(), nil, id)
+	if err != nil {
+		return Person{}, err
+	}
+	return m.Locate(subject)
+}
+
+// New returns a flag of a person, which is not placed yet.
+func (m *Manager) New(p *Person, kind directory.FlagKind) directory.Flag {
+	return directory.Flag{Slot: p.Slot, Token: directory.ID(m.Cluster.Directory().Flags.First(p.Slot, p.Token)), Kind: kind}
+}
+
+// NewErasure returns the flag that has a person erased after a delay.
+func (m *Manager) NewErasure(p *Person, delay time.Duration) directory.Flag {
+	now := time.UnixMilli(max(int64(p.Time), m.Now().UnixMilli())) // a slow clock must not shorten the delay
+	f := m.New(p, directory.ScheduledErasure)
+	f.Since, f.Due = dates.UnixAfter(now, 0), dates.UnixAfter(now, delay)
+	return f
 }
 
 // Of returns a person's flags by the newest view.
@@ -136,11 +168,13 @@ func (m *Manager) notifyShard(ctx context.Context, p *Person, cmd directory.SetF
 // Remove removes the flags of a person who is gone, unless a linked pseudonym may still need them. It
 // ignores errors, because leftover flags do no harm.
 func (m *Manager) Remove(ctx context.Context, p *Person) {
-	if list := m.Of(p); len(list) > 0 {
+	if list := m.WithFormerOwners(m.Of(p)); len(list) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)
 		defer cancel()
 		if m.linkedErased(ctx, p) {
-			_ = m.Commit(ctx, directory.SetFlags{Lift: list})
+			if epoch, err := m.Lift(ctx, list); err == nil {
+				_ = m.Cluster.SettleView(ctx, epoch)
+			}
 		}
 	}
 }

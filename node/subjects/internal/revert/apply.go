@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"slices"
 	"time"
 
@@ -140,6 +139,9 @@ func (r *run) draft(p *person, rewrapper *record.Rewrapper) (err error) {
 		}
 		c.Fields = append(c.Fields, field)
 		delete(p.expiries, v.Token)
+		if v.Encrypted != nil && r.from[v.Token] != r.from[p.Token] { // the subject's expiry comes from a later backup
+			p.expiries[v.Token] = v.Header.Expiry
+		}
 	}
 	for _, end := range p.expiries { // the subject must not expire before the values that it keeps
 		if dates.Outlasts(end, c.Expiry) {
@@ -149,30 +151,6 @@ func (r *run) draft(p *person, rewrapper *record.Rewrapper) (err error) {
 	c.SortFields()
 	p.Command = c
 	return nil
-}
-
-// cancelErasures runs last, so that nobody reappears with damaged values.
-func (r *run) cancelErasures(ctx context.Context) error {
-	people := slices.DeleteFunc(slices.Clone(r.people), func(p *person) bool { return !p.cancel })
-	if len(people) == 0 {
-		return nil
-	}
-	if err := r.audit(cancelErase, "intent", people); err != nil {
-		return err
-	}
-	done, err := r.Cancel(ctx, listedIDs(people))
-	if err != nil {
-		return err
-	}
-	for i, p := range people {
-		p.cancel = done[i].Err == nil
-		if errors.Is(done[i].Err, cloakroom.ErrErased) {
-			p.note(sysapi.SkipErased)
-		} else if !p.cancel {
-			p.note(sysapi.SkipFailed)
-		}
-	}
-	return r.audit(cancelErase, "ok", slices.DeleteFunc(people, func(p *person) bool { return !p.cancel }))
 }
 
 func (r *run) audit(action, outcome string, people []*person) error {

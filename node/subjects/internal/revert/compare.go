@@ -10,16 +10,13 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/audittrail"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/store"
 	"cloakroom/securemem"
 )
 
-const (
-	batchBytes    = 128 << 10
-	scheduleErase = "schedule-erase"
-	cancelErase   = "cancel-erase"
-)
+const batchBytes = 128 << 10
 
 // batches yields the chosen people in groups that have one shard, and fit into one proposal.
 func (r *run) batches(chosen func(*person) bool) iter.Seq[[]*person] {
@@ -72,8 +69,12 @@ func (r *run) comparePerson(p *person, k *store.Batch, i int, scratch []byte) er
 		p.note(sysapi.SkipErased)
 		return nil
 	}
-	p.cancel = r.lists(p, func(d *sysapi.Damage) bool { return hasName(d.Actions, scheduleErase) })
-	if p.old.IsZero() || p.old.Alias || !p.head.IsZero() && p.head.Domain != p.old.Domain {
+	p.scheduled = r.lists(p, func(d *sysapi.Damage) bool { return hasName(d.Actions, scheduleErase) })
+	p.takenOver = r.namesAction(p, "source-takeover")
+	if slices.ContainsFunc([]string{"tie", "replace-source", cancelErase, audittrail.ActionTakeBack}, func(action string) bool { return r.namesAction(p, action) }) {
+		p.note(sysapi.SkipCannotUndo)
+	}
+	if r.backupOf(p.Token) == nil || p.old.IsZero() || p.old.Alias || !p.head.IsZero() && p.head.Domain != p.old.Domain {
 		if p.head.IsZero() || r.lists(p, func(d *sysapi.Damage) bool { return len(d.Fields) > 0 }) {
 			p.note(sysapi.SkipNotInBackup)
 		}
@@ -81,26 +82,10 @@ func (r *run) comparePerson(p *person, k *store.Batch, i int, scratch []byte) er
 	}
 	p.expiries = map[cloakroom.Token]uint32{}
 	for c, number := range r.rules.Declared {
-		v, current := store.Value{Field: r.rules.ByNumber[number], Token: k.Tokens[k.Row(i)+1+c]}, k.Records.At(k.Row(i)+1+c)
-		header, lives := v.Field.LiveHeader(current, k.Records.Time)
-		if lives {
-			p.expiries[v.Token] = header.Expiry
+		at := k.Row(i) + 1 + c
+		if err := r.compareField(p, store.Value{Field: r.rules.ByNumber[number], Token: k.Tokens[at]}, k.Records.At(at), k.Records.Time, scratch); err != nil {
+			return err
 		}
-		if old, lived := v.Field.LiveHeader(r.old[v.Token], uint64(r.backup.Created)); lived {
-			v.Header, v.Encrypted = old, r.old[v.Token]
-		}
-		takenOver := p.cancel && v.Field.Unique && !lives && p.head.SignUp&command.ValueTaken != 0
-		if v.Encrypted == nil && !lives || !takenOver && !r.lists(p, func(d *sysapi.Damage) bool { return hasName(d.Fields, v.Field.Name) }) {
-			continue
-		}
-		if v.Encrypted != nil && current != nil && header.Expiry == v.Header.Expiry {
-			if same, err := r.sameValue(&v, current, scratch); err != nil {
-				return err
-			} else if same {
-				continue
-			}
-		}
-		p.Values = append(p.Values, v)
 	}
 	switch {
 	case k.Held(i, &p.head):
@@ -112,6 +97,36 @@ func (r *run) comparePerson(p *person, k *store.Batch, i int, scratch []byte) er
 		return v.Encrypted != nil && dates.Passed(v.Field.ExpiryOf(&v.Header), k.Records.Time)
 	})
 	return nil
+}
+
+// compareField adds v to p.Values or p.equal, if the order asks for it. current is its record at the shard time now.
+func (r *run) compareField(p *person, v store.Value, current []byte, now uint64, scratch []byte) (err error) {
+	header, lives := v.Field.LiveHeader(current, now)
+	if lives {
+		p.expiries[v.Token] = header.Expiry
+	}
+	takenOver := p.scheduled && v.Field.Unique && !lives && p.head.SignUp&command.ValueTaken != 0
+	if !takenOver && !r.listsField(p, v.Field.Name) {
+		return nil
+	}
+	from := r.backupOf(v.Token)
+	if from == nil {
+		p.note(sysapi.SkipNotInBackup, v.Field.Name)
+		return nil
+	}
+	if old, lived := v.Field.LiveHeader(r.old[v.Token], uint64(from.Created)); lived {
+		v.Header, v.Encrypted = old, r.old[v.Token]
+	}
+	same := v.Encrypted == nil && !lives
+	if v.Encrypted != nil && current != nil && header.Expiry == v.Header.Expiry {
+		same, err = r.sameValue(&v, current, scratch)
+	}
+	if same {
+		p.equal = append(p.equal, v)
+	} else {
+		p.Values = append(p.Values, v)
+	}
+	return err
 }
 
 func (r *run) sameValue(v *store.Value, current, scratch []byte) (same bool, err error) {

@@ -3,9 +3,11 @@ package revert
 import (
 	"bytes"
 	"cmp"
+	"encoding/hex"
 	"errors"
 	"io"
 	"slices"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
@@ -21,72 +23,94 @@ const maxKeptBytes = 128 << 20
 
 var errTooMuch = cloakroom.Because(cloakroom.ErrTooLarge, "the listed people have over 128 MiB of values: split the list")
 
-// read reads the backup to its end, and fills r.old.
-func (r *run) read(file io.Reader) error {
-	r.old = map[cloakroom.Token][]byte{}
-	wiped := map[cloakroom.Pseudonym]*person{}
-	for _, p := range r.people {
-		r.old[p.Token] = nil
-		for _, number := range r.rules.Declared {
-			token, err := r.Records.Token(number, p.id)
-			if err != nil {
-				return err
-			}
-			r.old[token] = nil
+// errRetired refuses the last backup. An earlier one is left out instead, so that the people of later changes still get their values.
+var errRetired = errors.New("it needs a key that the cluster has retired, so only a restore opens it")
+
+// read reads the backups to their ends, and fills r.old.
+func (r *run) read(body io.Reader) error {
+	r.old, r.backups = map[cloakroom.Token][]byte{}, make([]*backup.Archive, len(r.sent))
+	kept := 0
+	for i, sent := range r.sent {
+		file, name := body, "the backup"
+		if sent.Hash != "" {
+			file, name = io.LimitReader(body, sent.Size), "the backup of "+sent.Completed.UTC().Format(time.RFC3339)
 		}
-		if p.head.IsZero() {
+		a, unopened, err := r.readOne(i, file, &kept)
+		if slices.Contains([]error{backup.ErrFormat, backup.ErrNewer, backup.ErrTruncated, backup.ErrDamaged}, err) {
+			return problem.Malformed(name + " cannot be used, because " + err.Error())
+		} else if err != nil {
+			return err
+		}
+		switch why := r.checkBackup(a, &sent, unopened); {
+		case why == nil:
+			r.backups[i] = a
+		case why == errTooMuch:
+			return why
+		case why != errRetired || i == len(r.sent)-1:
+			return cloakroom.Because(cloakroom.ErrState, name+" cannot be used, because "+why.Error())
+		}
+	}
+	return nil
+}
+
+// readOne reads backup i, and keeps the records that come from it. unopened says why a shard's snapshot could not be read. It is
+// reported last, because the rest of the file may show the cause, such as damage or a retired key.
+func (r *run) readOne(i int, file io.Reader, kept *int) (a *backup.Archive, unopened, err error) {
+	wanted, wiped := map[cloakroom.Token]bool{}, map[cloakroom.Pseudonym]*person{}
+	for token, from := range r.from {
+		if from == i {
+			wanted[token] = true
+		}
+	}
+	for _, p := range r.people {
+		if p.head.IsZero() && wanted[p.Token] {
 			wiped[p.id] = p
 		}
 	}
-	kept := 0
 	keep := func(token cloakroom.Token, stored []byte, isSubject bool) error {
-		if _, wanted := r.old[token]; wanted {
-			r.old[token], kept = bytes.Clone(stored), kept+len(stored)
+		if wanted[token] {
+			r.old[token], *kept = bytes.Clone(stored), *kept+len(stored)
 		}
 		if isSubject && len(wiped) > 0 {
 			r.keepLink(wiped, token, stored)
 		}
-		if kept > maxKeptBytes {
+		if *kept > maxKeptBytes {
 			return errTooMuch
 		}
 		return nil
 	}
-	var unopened error // reported last, because the rest of the file may show the cause, such as damage or a retired key
-	a, err := backup.ReadShards(file, func(g directory.GroupID, part io.Reader) {
+	a, err = backup.ReadShards(file, func(g directory.GroupID, part io.Reader) {
+		if len(wanted) == 0 {
+			return
+		}
 		plain, err := backup.OpenPart(part, r.rules.View.ClusterID, g, r.Keys)
 		if err == nil {
 			err = state.Scan(plain, keep)
 		}
 		unopened = cmp.Or(unopened, err)
 	})
-	if slices.Contains([]error{backup.ErrFormat, backup.ErrNewer, backup.ErrTruncated, backup.ErrDamaged}, err) {
-		return problem.Malformed("the backup cannot be used, because " + err.Error())
-	} else if err != nil {
-		return err
-	}
-	r.backup = a
-	return r.checkBackup(unopened)
+	return a, unopened, err
 }
 
-func (r *run) checkBackup(unopened error) error {
-	a, view, why := r.backup, r.rules.View, ""
+// checkBackup returns why a backup cannot be used, or nil. sent is zero if the order does not describe it.
+func (r *run) checkBackup(a *backup.Archive, sent *sysapi.RevertBackup, unopened error) error {
 	switch oldest, _ := r.Keys.Epochs(); {
-	case a.Cluster != view.ClusterID || !view.Lineage.Follows(&directory.Lineage{ID: a.Lineage}):
-		why = "it is of another cluster, or of a rehearsal"
+	case a.Cluster != r.rules.View.ClusterID || !r.rules.View.Lineage.Follows(&directory.Lineage{ID: a.Lineage}):
+		return errors.New("it is of another cluster, or of a rehearsal")
 	case a.Shards == 0:
-		why = "it has only the directory"
+		return errors.New("it has only the directory")
 	case a.Lowest < oldest:
-		why = "it needs a key that the cluster has retired: if the damage began after that rotation, list from a later time; otherwise only a restore opens it"
+		return errRetired
 	case errors.Is(unopened, errTooMuch):
 		return errTooMuch
 	case unopened != nil || !a.SignedBy(r.Keys):
-		why = "the keys of this cluster do not open it"
-	case slices.ContainsFunc(r.order.People, func(d sysapi.Damage) bool { return d.First.Before(a.Completed()) }):
-		why = "it is newer than the first change in the list"
-	default:
-		return nil
+		return errors.New("the keys of this cluster do not open it")
+	case sent.Hash != "" && (sent.Hash != hex.EncodeToString(a.Hash[:]) || !sent.Completed.Equal(a.Completed())):
+		return errors.New("it is not the one that the order names")
+	case sent.Hash == "" && slices.ContainsFunc(r.order.People, func(d sysapi.Damage) bool { return d.First.Before(a.Completed()) }):
+		return errors.New("it is newer than the first change in the list")
 	}
-	return cloakroom.Because(cloakroom.ErrState, "the backup cannot be used, because "+why)
+	return nil
 }
 
 // keepLink keeps a source or an alias that leads directly to a wiped person.

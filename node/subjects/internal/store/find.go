@@ -86,3 +86,33 @@ func (s *Store) subjectRecord(ctx context.Context, r *access.Rules, waits []cloa
 	subject, err := command.DecodeSubject(records.At(0))
 	return subject, records.Time, err
 }
+
+// FindToken is [Store.Find] for the record token of a pseudonym.
+func (s *Store) FindToken(ctx context.Context, token cloakroom.Token) (Subject, error) {
+	id, err := s.Records.IDOf(cloakroom.SubjectField, token)
+	if err != nil {
+		return Subject{}, err
+	}
+	return s.Find(ctx, s.Access.Rules(), nil, id)
+}
+
+// PseudonymWhere returns the first of a person's pseudonyms whose domain is wanted. It finds none for somebody who is erased.
+func (s *Store) PseudonymWhere(ctx context.Context, person *Subject, wanted func(cloakroom.Domain) bool) (id cloakroom.Pseudonym, has bool, err error) {
+	if person.Record.IsZero() || person.Record.Erased {
+		return id, false, nil
+	}
+	if wanted(person.Record.Domain) {
+		return person.ID, true, nil
+	}
+	for _, token := range person.Record.Links.Aliases() {
+		alias, err := s.FindToken(ctx, token)
+		if err != nil {
+			return id, false, err
+		}
+		if alias.ID == person.ID && wanted(alias.Domain) {
+			id, err = s.Records.IDOf(cloakroom.SubjectField, token)
+			return id, err == nil, err
+		}
+	}
+	return id, false, nil
+}

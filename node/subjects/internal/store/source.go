@@ -163,6 +163,28 @@ func (s *Store) ReferencesOf(ctx context.Context, person *Subject) (refs []Sourc
 	return refs, err
 }
 
+// SourcesOf is like [Store.ReferencesOf], but has only the sources that lead to the person, each with the source's own handle.
+func (s *Store) SourcesOf(ctx context.Context, person *Subject) (sources []SourceReference, _ error) {
+	refs, err := s.ReferencesOf(ctx, person)
+	if err != nil {
+		return nil, err
+	}
+	for _, ref := range refs {
+		if ref.Tied() {
+			t, err := s.Follow(ctx, Linearizable, ref.From)
+			if err != nil {
+				return nil, err
+			}
+			if (t.Known || t.AwaitsErasure) && (t.ID != person.ID || t.Forward == nil) {
+				continue // the source now leads to another person, or is listed under its own reference
+			}
+			ref.Handle = ref.From
+		}
+		sources = append(sources, ref)
+	}
+	return sources, nil
+}
+
 // Unforward removes the forward of a path that is a dead end.
 func (s *Store) Unforward(ctx context.Context, t *SourcePath) error {
 	_, _, err := s.ProposeOne(ctx, s.Records.HandleSlot(t.Handle), command.Command{

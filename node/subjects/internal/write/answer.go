@@ -33,6 +33,7 @@ func (w *write) answer(ctx context.Context, err error) error {
 	if err == nil {
 		err = w.renewHolds(ctx)
 		w.linkNewAlias(ctx)
+		w.recordSuccessors(ctx)
 		w.renew(ctx)
 	}
 	for i := range w.results {

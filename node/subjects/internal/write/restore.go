@@ -21,6 +21,7 @@ type Restored struct {
 	store.Position
 	Values  []store.Value   // one without a record clears its field
 	Command command.Command // writes Values
+	From    cloakroom.Token // a subject that may have the unique values too, because it loses them afterwards
 }
 
 // Size returns the bytes of the records.
@@ -102,7 +103,7 @@ func (wr *Writer) restoreOnce(ctx context.Context, rules *access.Rules, people [
 func (wr *Writer) withUniqueValues(ctx context.Context, rules *access.Rules, people []*Restored, use func(*reserver) error) error {
 	x, size := &reserver{w: &write{Writer: wr, rules: rules, items: make([]api.Deposit, len(people)), results: make([]api.Deposited, len(people))}}, 1
 	for i, p := range people {
-		x.w.drafts = append(x.w.drafts, draft{shard: p.Shard, command: p.Command})
+		x.w.drafts = append(x.w.drafts, draft{shard: p.Shard, command: p.Command, from: p.From})
 		x.w.drafts[i].command.Fields = slices.Clone(p.Command.Fields) // a copy, because a refusal clears the fields
 		for _, v := range p.Values {
 			if v.Encrypted != nil && slices.Contains(rules.Unique, v.Field) {

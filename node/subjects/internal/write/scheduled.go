@@ -6,7 +6,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
 	"cloakroom/node/internal/gate"
+	"cloakroom/node/subjects/internal/flags"
 	"cloakroom/node/subjects/internal/store"
 )
 
@@ -24,9 +26,12 @@ func (d *draft) asErased(result command.Result) command.Result {
 // FreeSource removes all sources from the person of t, who awaits erasure. They go together because they share the
 // handles of further domains. entry is the audit entry of the call that wants the source, which must look again.
 func (wr *Writer) FreeSource(ctx context.Context, entry gate.Entry, t *store.SourcePath) error {
-	person, err := wr.Store.Find(ctx, wr.Access.Rules(), nil, t.ID)
+	person, err := wr.Flags.ByID(ctx, t.ID)
 	if err != nil {
 		return err
+	}
+	if flags.RefusesLogin(wr.Flags.Of(&person), entry.Purpose) {
+		return cloakroom.ErrBlocked
 	}
 	entry.Action, entry.Fields, entry.Cleared = "source-takeover", nil, nil
 	entry.Asked, entry.Subjects = 1, []cloakroom.Pseudonym{t.ID}
@@ -34,8 +39,36 @@ func (wr *Writer) FreeSource(ctx context.Context, entry gate.Entry, t *store.Sou
 	if err := wr.Gate.Intent(ctx, &entry); err != nil {
 		return err
 	}
-	if err := wr.Gate.Finish(&entry, wr.Store.Release(ctx, t.ID, person.Record.Version, nil)); !errors.Is(err, store.ErrChanged) {
+	if person.Record.Held {
+		err = cloakroom.ErrHeld
+	} else if err = wr.Flags.RecordTakeover(ctx, &person); err == nil {
+		err = wr.Store.Release(ctx, t.ID, person.Record.Version, nil)
+	}
+	if err := wr.Gate.Finish(&entry, err); !errors.Is(err, store.ErrChanged) {
 		return unwritten(err)
 	}
 	return nil
+}
+
+// recordSuccessors records who has got the source and the unique values that people awaiting erasure have lost. The write
+// succeeds even if this fails, and the next login tries again.
+func (w *write) recordSuccessors(ctx context.Context) {
+	var err error
+	if p := w.person; p != nil && (p.Forward == nil || !p.Known) { // a source that was tied has not created its person
+		err = w.Flags.RecordSuccessor(ctx, p.Handle, w.drafts[0].command.Subject)
+	}
+	for _, taken := range w.takenValues {
+		if w.results[taken.item].Err == nil {
+			err = errors.Join(err, w.Flags.Record(ctx, taken.from, directory.ValueHolder, w.drafts[taken.item].command.Subject))
+		}
+	}
+	if err != nil {
+		w.Logger.Warn("cannot record who has taken over a source or a value", "error", err)
+	}
+}
+
+// takenValue says that an item has taken a unique value from the subject with that record token.
+type takenValue struct {
+	item int
+	from cloakroom.Token
 }

@@ -42,6 +42,8 @@ type write struct {
 
 	unread map[cloakroom.ShardID]error // shards that did not answer a read before the proposal
 
+	takenValues []takenValue // from people who await erasure
+
 	numbers []*securemem.Buffer // hold the phone numbers that convertPhones has rewritten
 
 	slowKeys   []record.SlowKey
@@ -108,6 +110,8 @@ type draft struct {
 	existing      bool  // the refused item is for a person who exists
 	versionPinned bool  // the command expects a version only because a unique value is unchanged
 	raced         bool  // that expected version was wrong once, so the item now reserves its values
+
+	from cloakroom.Token // see [Restored.From]
 }
 
 // value is the state of one field of an item.

@@ -218,6 +218,6 @@ func (x *reserver) taken(v *uniqueValue) bool {
 				return false
 			}
 		}
-		return h.Token != own
+		return h.Token != own && h.Token != x.w.drafts[v.item].from
 	})
 }

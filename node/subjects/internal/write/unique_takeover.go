@@ -56,6 +56,9 @@ func (x *reserver) free(ctx context.Context, values []uniqueValue) error {
 			if err = x.removeValue(ctx, id, &h); err == nil {
 				err = x.w.Gate.Finish(&entry, nil)
 			}
+			if err == nil && h.awaitsErasure {
+				x.w.takenValues = append(x.w.takenValues, takenValue{v.item, h.Token})
+			}
 			if err != nil && !errors.Is(err, store.ErrChanged) && !errors.Is(err, cloakroom.ErrHeld) {
 				return err
 			}

@@ -1,0 +1,117 @@
+package backupcmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"cloakroom/cmd/cloakroom/internal/backupstore"
+	"cloakroom/cmd/cloakroom/internal/changelist"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/sysapi"
+)
+
+var skipReasons = map[string]string{
+	sysapi.SkipCannotUndo:    "a revert does not undo a linked login or a cancelled erasure",
+	sysapi.SkipChangedBefore: "no backup has their last write before the damage; --overwrite gives them the older value",
+	sysapi.SkipChangedSince:  "the field was written again after the damage, and keeps that value",
+	sysapi.SkipErased:        "what was erased with a receipt never comes back",
+	sysapi.SkipErasureStands: "their erasure was also requested outside the listed changes",
+	sysapi.SkipExpired:       "the value in the backup has expired since",
+	sysapi.SkipFailed:        "they changed during the revert, or a shard refused the write",
+	sysapi.SkipHeld:          "a legal hold forbids any change",
+	sysapi.SkipLinksLost:     "they are back, but a login or another pseudonym no longer leads to them",
+	sysapi.SkipNotInBackup:   "no usable backup from before their first change has them, so they keep their values",
+	sysapi.SkipProvisional:   "they are provisional, or were so in the backup",
+	sysapi.SkipSecondErased:  "they logged in again and asked to be erased, so a scheduled erasure stays",
+	sysapi.SkipValueTaken:    "somebody else has their unique value now",
+}
+
+func (r *reverter) printBackups(files []backupstore.File) {
+	completed := func(i int) string { return files[i].Archive.Completed().Format(time.RFC3339) }
+	if len(files) == 1 {
+		fmt.Fprintf(r.env.Err, "The backup is %s, of %s.", files[0].Location, completed(0))
+	} else {
+		fmt.Fprintf(r.env.Err, "The values come from %d backups, of %s to %s.", len(files), completed(0), completed(len(files)-1))
+	}
+	fmt.Fprintf(r.env.Err, " The first listed change is of %s.\n", r.firstChange().UTC().Format(time.RFC3339))
+}
+
+// rows returns a row for each reason and each second person, which another revert can read, and counts the reasons.
+func (r *reverter) rows() (rows []byte, skipped map[string]int) {
+	skipped, end := map[string]int{}, "\n"
+	if r.order.TakeBack {
+		end = ",\n"
+	}
+	for i, p := range r.done.People {
+		for _, reason := range slices.Sorted(maps.Keys(p.Skipped)) {
+			d := r.people[i]
+			if len(p.Skipped[reason]) > 0 && reason != sysapi.SkipFailed { // otherwise the reason concerns the whole row
+				d.Fields = p.Skipped[reason]
+			}
+			rows = fmt.Append(rows, changelist.Format(d), ",", reason, end)
+			skipped[reason]++
+		}
+		for _, second := range p.TakenFrom {
+			rows = fmt.Append(rows, changelist.Format(r.people[i]), ",taken-back,", cli.Printable(second), "\n")
+		}
+	}
+	return rows, skipped
+}
+
+// print writes the rows to standard output, and the totals to standard error.
+func (r *reverter) print() (err error) {
+	rows, skipped := r.rows()
+	header := changelist.Header + ",reason"
+	if r.order.TakeBack {
+		header += ",second"
+	}
+	if r.env.JSON {
+		err = cli.PrintJSON(r.env.Out, r.done)
+	} else if len(rows) > 0 {
+		_, err = fmt.Fprintf(r.env.Out, "%s\n%s", header, rows)
+	}
+	for _, gap := range r.done.Gaps {
+		fmt.Fprintf(r.env.Err, "warning: other writes may be unknown: %s: %s\n", cmp.Or(gap.Node, "cluster"), gap.Detail)
+	}
+	r.printTotals()
+	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
+		fmt.Fprintf(r.env.Err, "%7d %s: %s\n", skipped[reason], reason, skipReasons[reason])
+	}
+	if skipped[sysapi.SkipLinksLost] > 0 && r.order.TakeBack {
+		fmt.Fprintln(r.env.Err, "`cloakroom erase --cancel --take-back ID` says why a login cannot be taken back.")
+	} else if skipped[sysapi.SkipLinksLost] > 0 {
+		fmt.Fprintln(r.env.Err, "To give logins back, run the command again with --take-back.")
+	}
+	if r.order.DryRun {
+		fmt.Fprintf(r.env.Err, "This was a dry run: nothing was changed. The hash of the list is %s.\n", r.done.List)
+	}
+	if skipped[sysapi.SkipFailed] > 0 {
+		return errors.New("some people could not be written")
+	}
+	return err
+}
+
+func (r *reverter) printTotals() {
+	var reverted, cancelled, takenBack, unchanged int
+	for _, p := range r.done.People {
+		reverted += min(len(p.Fields), 1)
+		if p.Cancelled {
+			cancelled++
+		}
+		if p.TakenBack {
+			takenBack++
+		}
+		if len(p.Fields)+len(p.Skipped) == 0 && !p.Cancelled && !p.TakenBack {
+			unchanged++
+		}
+	}
+	fmt.Fprintf(r.env.Err, "%7d listed\n%7d reverted\n%7d erasures cancelled\n", len(r.people), reverted, cancelled)
+	if r.order.TakeBack {
+		fmt.Fprintf(r.env.Err, "%7d logins taken back\n", takenBack)
+	}
+	fmt.Fprintf(r.env.Err, "%7d need nothing\n", unchanged)
+}

@@ -1,0 +1,74 @@
+package privacycmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/internal/cli"
+)
+
+// printErasures makes one call about the scheduled erasure of each person, and prints the answers.
+func printErasures(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym, done string, call func(context.Context, cloakroom.Pseudonym) (client.ErasureStatus, error)) error {
+	cli.SurviveBrokenPipes()
+	return forEachID(ctx, env, ids, done, func(id cloakroom.Pseudonym) error {
+		status, err := call(ctx, id)
+		if err != nil {
+			return err
+		}
+		if status.ValueTaken {
+			fmt.Fprintf(env.Err, "warning: %s lacks a unique value, which somebody else has taken over meanwhile\n", id)
+		}
+		if status.SecondErased {
+			fmt.Fprintf(env.Err, "warning: %s has logged in again, and that second person is erased or awaits erasure. If the customer has asked for that, schedule this erasure again\n", id)
+		} else if status.SourcesTaken {
+			fmt.Fprintf(env.Err, "warning: %s has no login any more, because it has gone to a new person meanwhile; add --take-back to give it back\n", id)
+		}
+		if status.BlockedSources != nil && *status.BlockedSources == 0 {
+			fmt.Fprintf(env.Err, "warning: %s has no login, so none was blocked\n", id)
+		}
+		if err := json.NewEncoder(env.Out).Encode(status); err != nil {
+			return outputError{err}
+		}
+		return nil
+	})
+}
+
+// takeBack cancels the erasures, and takes the lost logins back. If nobody has lost one, it changes nothing.
+func takeBack(ctx context.Context, env *cli.Env, server *client.Client, ids []cloakroom.Pseudonym) error {
+	var status client.ErasureStatus
+	var err error
+	first := slices.IndexFunc(ids, func(id cloakroom.Pseudonym) bool {
+		status, err = server.TakeBack(ctx, id)
+		return !errors.Is(err, cloakroom.ErrNotFound)
+	})
+	if first < 0 {
+		return err
+	}
+	return printErasures(ctx, env, ids, "kept", func(ctx context.Context, id cloakroom.Pseudonym) (client.ErasureStatus, error) {
+		if id == ids[first] {
+			return status, err
+		}
+		status, err := server.TakeBack(ctx, id)
+		if errors.Is(err, cloakroom.ErrNotFound) {
+			return server.CancelErasure(ctx, id)
+		}
+		return status, err
+	})
+}
+
+func printPending(ctx context.Context, env *cli.Env, server *client.Client) error {
+	list, err := server.PendingErasures(ctx)
+	slices.SortStableFunc(list, func(a, b client.ErasureStatus) int { return a.ScheduledAt.Compare(b.ScheduledAt) })
+	for i := 0; i < len(list) && err == nil; i++ {
+		err = json.NewEncoder(env.Out).Encode(list[i])
+	}
+	if err == nil && len(list) == 0 {
+		fmt.Fprintln(env.Err, "Nobody awaits erasure.")
+	}
+	return err
+}

@@ -1,0 +1,143 @@
+package audittrail
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"cloakroom"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/audit"
+)
+
+// Damage selects the writes to revert: those to ID that Principal began from First to Last. An empty Principal matches any.
+type Damage struct {
+	ID          cloakroom.Pseudonym
+	Principal   string
+	First, Last int64 // unix microseconds
+}
+
+// Writes says when a field was written, in unix microseconds.
+type Writes struct {
+	Began, Ended int64   `json:",omitempty"` // of the last write that is no damage; 0 if there is none
+	Damage       []int64 `json:",omitempty"` // when damage began, in order: the first time, and the latest up to maxDamageTimes
+}
+
+const (
+	maxDamageTimes = 5
+	writesBytes    = 70 + 17*maxDamageTimes // the most JSON of a Writes
+)
+
+// DamageAfter returns when the first damage after the last other write began. It returns 0 if there is none, or if
+// that time may be among those that were dropped.
+func (w Writes) DamageAfter() int64 {
+	i, _ := slices.BinarySearch(w.Damage, w.Began)
+	if i == len(w.Damage) || i == 1 && len(w.Damage) == maxDamageTimes {
+		return 0
+	}
+	return w.Damage[i]
+}
+
+// History has the writes of a person.
+type History struct {
+	Writes  map[string]Writes // see [History.Field] and [History.Erasures]
+	Actions []string          // of the calls that are no damage; "?" after an action marks an unknown outcome
+}
+
+// The keys in History.Writes for calls about a scheduled erasure. No field can have these names.
+const keyScheduled, keyCancelled = "+", "-"
+
+// Field returns the writes of a field. It ignores the number that a retired field's name may have gained since.
+func (h History) Field(name string) Writes { return h.Writes[fieldKey(name)] }
+
+// Erasures returns the calls that have scheduled the person's erasure or may have, and those that have cancelled it.
+func (h History) Erasures() (scheduled, cancelled Writes) {
+	return h.Writes[keyScheduled], h.Writes[keyCancelled]
+}
+
+// Merge returns the history of two pseudonyms of one person.
+func (h History) Merge(other History) History {
+	return History{mergeWrites(h.Writes, other.Writes), union(h.Actions, other.Actions)}
+}
+
+func fieldKey(name string) string {
+	key, _, _ := strings.Cut(name, ".")
+	return key
+}
+
+func erasureKey(action string) string {
+	switch action {
+	case "schedule-erase", "schedule-erase?":
+		return keyScheduled
+	case "cancel-erase":
+		return keyCancelled
+	}
+	return ""
+}
+
+// writesOf returns the History.Writes of one call.
+func writesOf(fields []string, action string, times Writes) map[string]Writes {
+	writes := make(map[string]Writes, len(fields)+1)
+	for _, name := range fields {
+		writes[fieldKey(name)] = times
+	}
+	if key := erasureKey(action); key != "" {
+		writes[key] = times
+	}
+	return writes
+}
+
+// mergeWrites changes neither map.
+func mergeWrites(a, b map[string]Writes) map[string]Writes {
+	if len(a) == 0 {
+		return b
+	}
+	all := maps.Clone(a)
+	for key, w := range b {
+		damage := union(all[key].Damage, w.Damage)
+		if over := len(damage) - maxDamageTimes; over > 0 {
+			damage = slices.Concat(damage[:1], damage[1+over:])
+		}
+		all[key] = Writes{max(all[key].Began, w.Began), max(all[key].Ended, w.Ended), damage}
+	}
+	return all
+}
+
+// guessWrites fills in the times that a node of 0.5.0 does not report, so that every write counts as missing from each backup.
+func (s *seenPerson) guessWrites() {
+	latest := Writes{Began: math.MaxInt64, Ended: math.MaxInt64}
+	s.Writes = mergeWrites(writesOf(s.Earlier, "", Writes{Began: 1, Ended: math.MaxInt64}), writesOf(s.Fields, "", latest))
+	for _, action := range s.Actions {
+		if erasureKey(action) == keyScheduled {
+			s.Writes[keyScheduled] = latest
+		}
+	}
+}
+
+// Histories returns what has happened to the damaged pseudonyms since a time. It includes every write that a shard had
+// applied before the call, unless there are gaps. It has no times of damage unless it knows all. It does not check permissions.
+func (t *Trail) Histories(ctx context.Context, since time.Time, damage []Damage) (map[cloakroom.Pseudonym]History, []sysapi.AuditGap) {
+	histories, all := map[cloakroom.Pseudonym]History{}, new(coverage)
+	query := audit.Query{Span: audit.Span{From: since}, History: true, Changes: true}
+	rows := t.rows(seenPersonBytes+actionsBytes+(2+len(t.cluster.Directory().Schema.Fields))*writesBytes) * 2 / 3 // a row has each name up to three times
+	for after := (*cloakroom.Pseudonym)(nil); ; {
+		found, c := t.askAll(ctx, &request{Query: query, Besides: damage, Timed: true, After: after, Limit: rows})
+		for _, gap := range c.Gaps {
+			all.gap(gap.Node, "%s", gap.Detail)
+		}
+		for _, p := range found.People {
+			if len(c.Gaps) > 0 || c.untimed {
+				for key, w := range p.Writes {
+					p.Writes[key] = Writes{Began: w.Began, Ended: w.Ended}
+				}
+			}
+			histories[p.ID], after = History{p.Writes, p.Actions}, &p.ID
+		}
+		if !found.More {
+			return histories, all.Gaps
+		}
+	}
+}

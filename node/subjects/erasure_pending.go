@@ -1,0 +1,71 @@
+package subjects
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/node/subjects/internal/access"
+)
+
+// pendingList is one page of the scheduled erasures.
+type pendingList struct {
+	Erasures []erasureStatus `json:"erasures"`
+	Next     cloakroom.Slot  `json:"next,omitempty"` // where the next page begins; 0 on the last
+}
+
+// PendingErasures lists the people of the caller's domains who await erasure, from a slot on. A page ends with a whole slot.
+func (r Rights) PendingErasures(ctx context.Context, req *api.Request, from cloakroom.Slot) ([]byte, error) {
+	c := req.Caller.(*access.Caller)
+	entry, err := r.s.access.AuthorizeAction(req, c, policy.Rights)
+	if err != nil {
+		return nil, err
+	}
+	entry.Action = "pending-erasures"
+	defer func() { clear(entry.Subjects) }()
+	view, list := r.s.cluster.Directory(), pendingList{Erasures: []erasureStatus{}}
+	for slot, read := from, 0; slot < cloakroom.Slots; slot++ {
+		if read >= maxListed {
+			list.Next = slot
+			break
+		}
+		for _, f := range view.Flags.In(slot) {
+			if f.Kind != directory.ScheduledErasure {
+				continue
+			}
+			status, visible, err := r.pendingErasure(ctx, c, &f)
+			if err != nil {
+				return nil, r.s.access.Refuse(entry, err)
+			}
+			if read++; visible {
+				list.Erasures, entry.Subjects = append(list.Erasures, status), append(entry.Subjects, status.ID)
+			}
+		}
+	}
+	// The order of the flags is the same in all domains, and would let two domains match their pseudonyms.
+	slices.SortFunc(list.Erasures, func(a, b erasureStatus) int { return bytes.Compare(a.ID[:], b.ID[:]) })
+	entry.Found = len(entry.Subjects)
+	return mustJSON(list), r.s.gate.Record(ctx, &entry, nil, nil)
+}
+
+// pendingErasure describes a scheduled erasure, under a pseudonym that c may see.
+func (r Rights) pendingErasure(ctx context.Context, c *access.Caller, f *directory.Flag) (status erasureStatus, visible bool, _ error) {
+	p, err := r.s.flags.ByToken(ctx, cloakroom.Token(f.Token))
+	if err != nil {
+		return status, false, err
+	}
+	status = erasureStatus{ID: p.ID, State: "scheduled", ScheduledAt: dates.FromUnix(f.Since), EraseAt: dates.FromUnix(r.s.cluster.Directory().EraseAt(f)), Held: p.Record.Held}
+	if p.Record.IsZero() { // the domain of a lost person is unknown
+		return status, c.CoversAllDomains(), nil
+	}
+	status.ID, visible, err = r.s.store.PseudonymWhere(ctx, &p.Subject, c.Grant.Domains.Has)
+	if seesOnlyDays(c, &p) || status.ID != p.ID {
+		status.ScheduledAt, status.EraseAt = status.ScheduledAt.Truncate(dates.Day), status.EraseAt.Truncate(dates.Day)
+	}
+	return status, visible, err
+}

@@ -1,0 +1,109 @@
+package subjects
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/approval"
+	"cloakroom/node/audit"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/flags"
+	"cloakroom/node/subjects/internal/store"
+	"cloakroom/node/subjects/internal/takeback"
+)
+
+var (
+	errTakeBackLevel = cloakroom.Because(cloakroom.ErrConflict, "--take-back needs level 5: an operator runs 'cloakroom settings set level 5'")
+	errNothingTaken  = cloakroom.Because(cloakroom.ErrNotFound, "the person has lost no login, so there is nothing to take back, and nothing was changed")
+	errNotRecorded   = cloakroom.Because(cloakroom.ErrConflict,
+		"the person has lost their login below level 5, or to 'cloakroom sources replace', and only that command can give it back")
+	errIssuerNotGranted = cloakroom.Because(cloakroom.ErrDenied, "taking a login back takes a grant for its issuer")
+)
+
+func (s *Service) mover() takeback.Mover { return takeback.Mover{Writer: s.writer, Tie: s.tieHandle} }
+
+// allowTakeBack checks that c may take the sources of a person back, as for replacing a source. It changes nothing.
+func (s *Service) allowTakeBack(ctx context.Context, c *access.Caller, p *flags.Person) error {
+	if !s.cluster.Directory().Features().TakeBack() {
+		return errTakeBackLevel
+	}
+	plan, err := s.mover().Plan(ctx, p.ID)
+	switch {
+	case err != nil:
+		return err
+	case p.Record.Erased:
+		return errTooLate
+	case len(plan.Sources) > 0:
+	case p.Record.SignUp&command.SourcesTaken != 0:
+		return errNotRecorded
+	case !s.store.AwaitsErasure(p.ID) && len(s.mover().Replaced()[p.Token]) > 0: // the call is repeated
+		return nil
+	default:
+		return errNothingTaken
+	}
+	content := sha256.New()
+	content.Write(p.ID[:])
+	for _, source := range plan.Sources {
+		if !c.CoversIssuer(func(issuer string) bool { return s.records.IssuerTag(p.ID, []byte(issuer)) == source.Issuer }) {
+			return errIssuerNotGranted
+		}
+		content.Write(source.Handle[:])
+	}
+	if slices.ContainsFunc(plan.Successors, func(other flags.Person) bool { return !other.VisibleTo(c) }) {
+		return takeback.ErrOtherPerson
+	}
+	if err := s.mover().Err(&plan); err != nil {
+		return err
+	}
+	sum := [sha256.Size]byte(content.Sum(nil))
+	if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), approval.Action{Kind: "take-back", By: c.Principal, Content: sum,
+		Description: fmt.Sprintf("With --take-back: take one person's login from the person whom it has created since, and schedule the erasure of that person. "+
+			"The fingerprint of person and login is %.8x.", sum)}); err != nil {
+		return err
+	}
+	for _, other := range plan.Successors {
+		if err := s.writer.ChargeErasure(ctx, c, other.ID, &other.Subject); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// takeBack takes the sources of a person back after the cancellation, and updates the status.
+func (s *Service) takeBack(ctx context.Context, c *access.Caller, entry audit.Entry, p *flags.Person, status *erasureStatus) error {
+	if err := s.mover().Run(ctx, entry, p.ID, c.EraseDelay()); err != nil {
+		return err
+	}
+	now, err := s.store.Find(ctx, c.Rules, nil, p.ID)
+	if err != nil {
+		return err
+	}
+	status.ValueTaken, status.SourcesTaken = now.Record.SignUp&command.ValueTaken != 0, false
+	status.TakenFrom, err = s.mover().PseudonymsIn(ctx, p.Domain, s.mover().Replaced()[p.Token])
+	return err
+}
+
+// describeLosses says who has a person's unique values, and whether the customer has left through a second person. It names only
+// pseudonyms of the domain that the caller has asked in. The cancellation is done, so it leaves out what it cannot read.
+func (s *Service) describeLosses(ctx context.Context, c *access.Caller, p *flags.Person, status *erasureStatus) {
+	ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)
+	defer cancel()
+	plan, err := s.mover().Plan(ctx, p.ID)
+	status.SecondErased = slices.ContainsFunc(plan.Successors, func(other flags.Person) bool { return other.VisibleTo(c) && s.flags.HasLeft(&other.Subject) })
+	if err != nil || !status.ValueTaken {
+		return
+	}
+	var holders []cloakroom.Token
+	for _, f := range s.flags.OfKind(p, directory.ValueHolder) {
+		// Whom a login has created is told only after an approved call has taken that login back.
+		if !slices.ContainsFunc(plan.Successors, func(other flags.Person) bool { return other.Token == cloakroom.Token(f.First) }) {
+			holders = append(holders, cloakroom.Token(f.First))
+		}
+	}
+	status.ValueHolders, _ = s.mover().PseudonymsIn(ctx, p.Domain, holders)
+}

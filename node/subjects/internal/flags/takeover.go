@@ -1,0 +1,107 @@
+package flags
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/subjects/internal/store"
+)
+
+// From level 5 on, the directory records what a person loses while they await erasure. The records are flags of that person,
+// so they go when the person is erased.
+
+// OfKind returns a person's flags of these kinds, in a new list.
+func (m *Manager) OfKind(p *Person, kinds ...directory.FlagKind) []directory.Flag {
+	return slices.DeleteFunc(slices.Clone(m.Of(p)), func(f directory.Flag) bool { return !slices.Contains(kinds, f.Kind) })
+}
+
+// WithFormerOwners returns the list with the reverse of each taken source in front. The two are placed and lifted together.
+func (m *Manager) WithFormerOwners(list []directory.Flag) (all []directory.Flag) {
+	for _, f := range list {
+		if f.Kind == directory.TakenSource {
+			all = append(all, directory.Flag{Slot: m.Records.HandleSlot(cloakroom.Token(f.First)), Token: f.First, Kind: directory.FormerOwner, First: f.Token})
+		}
+	}
+	return append(all, list...)
+}
+
+// ForgetTakeover lifts the records of the sources that a person has lost.
+func (m *Manager) ForgetTakeover(ctx context.Context, p *Person) error {
+	_, err := m.Lift(ctx, m.WithFormerOwners(m.OfKind(p, directory.Successor, directory.TakenSource)))
+	return err
+}
+
+// RecordTakeover records the sources of a person who is about to lose them, in place of an earlier takeover.
+func (m *Manager) RecordTakeover(ctx context.Context, p *Person) error {
+	if !m.Cluster.Directory().Features().TakeBack() {
+		return nil
+	}
+	// Read before the sources, so that the list cannot have a successor that a concurrent call has recorded.
+	earlier := m.WithFormerOwners(m.OfKind(p, directory.Successor, directory.TakenSource))
+	sources, err := m.Store.SourcesOf(ctx, &p.Subject)
+	if err != nil || len(sources) == 0 { // a concurrent call has recorded and released them
+		return err
+	}
+	var taken []directory.Flag
+	for _, source := range sources {
+		f := m.New(p, directory.TakenSource)
+		f.First, f.Issuer = directory.ID(source.Handle), binary.BigEndian.Uint64(source.Issuer[:])
+		taken = append(taken, f)
+	}
+	_, err = m.propose(ctx, directory.SetFlags{Lift: earlier[:min(len(earlier), directory.MaxFlagChanges/2)], Place: m.WithFormerOwners(taken)})
+	return err
+}
+
+// RecordSuccessor records the person whom a source has created as the successor of everybody who has lost that source.
+func (m *Manager) RecordSuccessor(ctx context.Context, handle, successor cloakroom.Token) error {
+	list := &m.Cluster.Directory().Flags
+	if list.Count(directory.FormerOwner) == 0 {
+		return nil
+	}
+	for _, f := range list.Of(m.Records.HandleSlot(handle), handle) {
+		if f.Kind == directory.FormerOwner && f.First != directory.ID(successor) {
+			if err := m.Record(ctx, cloakroom.Token(f.First), directory.Successor, successor); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Record gives the person with that record token a flag that names another, unless they have it.
+func (m *Manager) Record(ctx context.Context, person cloakroom.Token, kind directory.FlagKind, other cloakroom.Token) error {
+	id, err := m.Records.IDOf(cloakroom.SubjectField, person)
+	if err != nil || !m.Cluster.Directory().Features().TakeBack() {
+		return err
+	}
+	p := Person{Slot: m.Records.Slot(id), Token: person}
+	f := m.New(&p, kind)
+	f.First = directory.ID(other)
+	if own := m.Of(&p); len(own) > 0 && !slices.Contains(own, f) { // without a flag, the person was erased meanwhile
+		_, err = m.propose(ctx, directory.SetFlags{Place: []directory.Flag{f}})
+	}
+	return err
+}
+
+// Named returns the people whom a person's flags of a kind name, also erased ones.
+func (m *Manager) Named(ctx context.Context, p *Person, kind directory.FlagKind) (people []Person, _ error) {
+	for _, f := range m.OfKind(p, kind) {
+		other, err := m.ByToken(ctx, cloakroom.Token(f.First))
+		if err != nil {
+			return nil, err
+		}
+		if !other.Record.IsZero() {
+			people = append(people, other)
+		}
+	}
+	return people, nil
+}
+
+// HasLeft reports whether a person is erased, or awaits an erasure that was not scheduled by taking a source back.
+func (m *Manager) HasLeft(p *store.Subject) bool {
+	flag := m.Store.ScheduledErasure(m.Cluster.Directory(), p.ID)
+	return p.Record.Erased || flag != nil && flag.First == directory.ID{}
+}
