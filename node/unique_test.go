@@ -168,6 +168,67 @@ func TestAnExpiredValueIsFreeAndNotFound(t *testing.T) {
 	})
 }
 
+func TestAPersonCanEnterTheirExpiredValueAgain(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a := startRetentionNode(t)
+		a.changeField("email", map[string]any{"unique": true}).want(t, 200, "")
+		a.changeField("phone", map[string]any{"unique": true}).want(t, 200, "")
+		patch := func(d deposited, email string, headers ...string) response {
+			return a.callSubject("PATCH", d, "", withEmail(email), headers...)
+		}
+		bySourceWith := func(method, query, email string, headers ...string) response {
+			return a.call(method, bySource+query, sourceWithEmail(email, "", email), headers...)
+		}
+		writes := map[string]func(d deposited, email string) response{
+			"patch": func(d deposited, email string) response { return patch(d, email) },
+			"patch-if-match": func(d deposited, email string) response {
+				return patch(d, email, "If-Match", `"`+d.Version+`"`)
+			},
+			"put": func(d deposited, email string) response { return a.callSubject("PUT", d, "", withEmail(email)) },
+			"put-if-match": func(d deposited, email string) response {
+				return a.callSubject("PUT", d, "", withEmail(email), "If-Match", `"`+d.Version+`"`)
+			},
+			"upsert": func(_ deposited, email string) response { return bySourceWith("PUT", "", email) },
+			"upsert-if-match": func(d deposited, email string) response {
+				return bySourceWith("PUT", "", email, "If-Match", `"`+d.Version+`"`)
+			},
+			"login": func(_ deposited, email string) response { return bySourceWith("POST", "?fill=true", email) },
+			"batch": func(d deposited, email string) response {
+				return a.call("POST", "/v1/subjects/batch", `{"subjects":[{"id":"`+d.ID+`",`+withEmail(email)[1:]+`]}`)
+			},
+			"taken": func(d deposited, email string) response {
+				other := a.deposit(withEmail(email))
+				patch(d, email).want(t, 409, "value-taken")
+				patch(other, "other@example.org").want(t, 200, "")
+				return patch(d, email)
+			},
+		}
+		for round, whole := range []bool{false, true} { // whether the whole person expires
+			people := map[string]deposited{}
+			for name := range writes {
+				if whole && name != "put" && name != "batch" && name != "upsert" {
+					continue
+				}
+				email := fmt.Sprint(name, round, "@example.org")
+				d := a.upsert(201, sourceWithEmail(email, "", email))
+				if !whole {
+					a.callSubject("PATCH", d, "", fmt.Sprintf(`{"fields":{"phone":"+493012345%d"}}`, len(people))).want(t, 200, "").decode(t, &d)
+				}
+				people[name] = d
+			}
+			a.advance(11)
+			for name, d := range people {
+				email := fmt.Sprint(name, round, "@example.org")
+				if got := writes[name](d, email); got.status/100 != 2 {
+					t.Errorf("%s: got %d %s, want success", email, got.status, got.body)
+					continue
+				}
+				a.call("POST", "/v1/subjects", withEmail(email)).want(t, 409, "value-taken")
+			}
+		}
+	})
+}
+
 func TestUniqueIsRefusedOverDuplicates(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t)

@@ -162,12 +162,16 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 			if gone != nil || encrypted == nil {
 				continue
 			}
-			var value []byte
-			if _, lives := f.LiveHeader(encrypted, records.Time); !lives {
+			h := holder{hits[i], subject, at[2*i+1].Token, awaitsErasure[i]}
+			var token cloakroom.Token
+			value, unreadable := query.Open(&h.stored, encrypted)
+			if unreadable == nil {
+				token = x.w.Records.ValueToken(f.Number, query.ExactForm(value))
+			}
+			if _, lives := f.LiveHeader(encrypted, records.Time); lives {
+				x.holders[token], err = append(x.holders[token], h), unreadable
+			} else if c := x.claims[token]; c == nil || !x.isOwn(c.value, &h) {
 				lapsed = append(lapsed, i)
-			} else if value, err = query.Open(&at[2*i+1].Token, encrypted); err == nil {
-				token := x.w.Records.ValueToken(f.Number, query.ExactForm(value))
-				x.holders[token] = append(x.holders[token], holder{hits[i], subject, at[2*i+1].Token, awaitsErasure[i]})
 			}
 		}
 	})
@@ -178,7 +182,8 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 }
 
 // newVersions gives a new version to people whose value has expired. A concurrent write that saw the value
-// unexpired would otherwise renew it without a reservation. The new version makes that write fail.
+// unexpired would otherwise renew it without a reservation. The new version makes that write fail. The person
+// who is to get the value is not among them: a renewal makes no duplicate there, and this write may expect their version.
 func (x *reserver) newVersions(ctx context.Context, hits []store.Position, lapsed []int, records *command.Records) error {
 	errs := make([]error, len(lapsed))
 	x.proposeEach(ctx, len(lapsed), func(k int) (cloakroom.ShardID, command.Command) {
@@ -207,17 +212,19 @@ func (x *reserver) newVersions(ctx context.Context, hits []store.Position, lapse
 	return cmp.Or(errs...)
 }
 
-// taken reports whether a person other than the item's has the value. The item may name the holder by an alias
-// or source that the write has not resolved yet, which is no conflict: the shard refuses that write, and it
-// is retried.
+// taken reports whether a person other than the item's has the value.
 func (x *reserver) taken(v *uniqueValue) bool {
+	return slices.ContainsFunc(x.holders[v.token], func(h holder) bool { return !x.isOwn(v, &h) })
+}
+
+// isOwn reports whether h is the person of v's item. The item may name the holder by an alias or source that
+// the write has not resolved yet: the shard refuses that write, and it is retried.
+func (x *reserver) isOwn(v *uniqueValue, h *holder) bool {
 	own := x.w.drafts[v.item].command.Subject
-	return slices.ContainsFunc(x.holders[v.token], func(h holder) bool {
-		for i := 0; i < h.record.Links.Len() && !h.awaitsErasure; i++ { // a holder who awaits erasure can lose the source at any time
-			if _, link := h.record.Links.At(i); link == own || x.w.person != nil && !x.w.person.Known && link == x.w.person.Handle {
-				return false
-			}
+	for i := 0; i < h.record.Links.Len() && !h.awaitsErasure; i++ { // a holder who awaits erasure can lose the source at any time
+		if _, link := h.record.Links.At(i); link == own || x.w.person != nil && !x.w.person.Known && link == x.w.person.Handle {
+			return true
 		}
-		return h.Token != own
-	})
+	}
+	return h.Token == own
 }
