@@ -70,6 +70,9 @@ func (*readLeases) position(m *groups.Member) uint64 { return m.Replica.AppliedI
 func (rl *readLeases) holders(_ context.Context, m *groups.Member, term, position uint64) ([]lease.Grant, time.Duration, error) {
 	now := rl.local.Uptime()
 	waitUntil := m.Granted.PriorLeaseExpiry(term, now, rl.local.LeaseLength())
+	if rl.local.OnlyMember() {
+		waitUntil = 0
+	}
 	all := m.Granted.Before(position, now, nil)
 	poll := all[:0]
 	for _, who := range all {

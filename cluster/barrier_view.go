@@ -58,7 +58,7 @@ func (vl *viewLeases) holders(ctx context.Context, m *groups.Member, term, epoch
 // priorExpiry. Only registered incarnations get leases. Those that are still registered are returned, to be polled. One that has
 // ended got no lease after this node saw it end, so the leases of all ended incarnations expire by waitUntil.
 func (vl *viewLeases) inheritedLeases(priorExpiry, now time.Duration) (incarnations []lease.Grant, waitUntil time.Duration) {
-	if priorExpiry <= now {
+	if priorExpiry <= now || vl.local.OnlyMember() {
 		return nil, 0
 	}
 	nodes := vl.local.Directory().Nodes // read before LastEnd, so an incarnation that ends now is in nodes or in LastEnd

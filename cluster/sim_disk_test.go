@@ -78,7 +78,7 @@ func (d *simDisk) into(cfg *Config, n *simNode, found bool) {
 		change()
 	}
 	cfg.Tokens = plainTokens{}
-	cfg.Disk = &Disk{FS: d.fs, Dir: "/directory", Shards: "/shards", History: "/history", Boot: d.boot, Seen: d.seen, Returning: !found || d.founded,
+	cfg.Disk = &Disk{FS: d.fs, Dir: "/directory", Shards: "/shards", History: "/history", Former: "/former", Boot: d.boot, Seen: d.seen, Returning: !found || d.founded,
 		Opened: func(boot uint64) error {
 			note(func() { d.seen = max(d.seen, boot) })
 			return nil

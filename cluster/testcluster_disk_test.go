@@ -99,7 +99,7 @@ func newCrashDisks(t testing.TB) *crashDisks {
 func (c *crashDisks) directoryOnly(name string, cfg *nodeConfig) {
 	c.folders.change(name, cfg)
 	cfg.Disk.FS, cfg.Disk.Dir, cfg.Disk.Shards = c.disks[name], "/directory", "/shards"
-	cfg.Disk.History, cfg.Disk.SegmentSize = "/history", simSegment
+	cfg.Disk.History, cfg.Disk.Former, cfg.Disk.SegmentSize = "/history", "/former", simSegment
 }
 
 // change gives a node its disk, in a cluster that keeps all logs there.

@@ -142,6 +142,7 @@ func (n *Node) disk() *cluster.Disk {
 		Opened:     n.folder.SaveDirectoryBoot,
 		Check:      n.folder.Check,
 		History:    n.folder.HistoryFile(),
+		Former:     n.folder.FormerFile(),
 	}
 }
 

@@ -33,6 +33,7 @@ const (
 	sealFile        = "seal.json"
 	countFile       = "count"
 	historyFile     = "history"
+	formerFile      = "former"
 	lockFile        = "lock"
 	directoryDir    = "directory"
 	shardsDir       = "shards"
@@ -200,6 +201,9 @@ func (f *Folder) ShardsDir() string { return filepath.Join(f.dir, shardsDir) }
 
 // HistoryFile returns the file in which package cluster remembers the starts of this folder.
 func (f *Folder) HistoryFile() string { return filepath.Join(f.dir, historyFile) }
+
+// FormerFile returns the path of the list of former members whose leases have expired.
+func (f *Folder) FormerFile() string { return filepath.Join(f.dir, formerFile) }
 
 // KeyringFile returns the path of the encrypted keyring. It need not exist.
 func (f *Folder) KeyringFile() string { return filepath.Join(f.dir, keyringFile) }

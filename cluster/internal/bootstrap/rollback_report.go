@@ -46,6 +46,7 @@ type DiskReporter struct {
 // cluster closes.
 func (r *DiskReporter) Run() {
 	for failures := 0; r.local.AwaitTick(); {
+		r.local.SaveExpiredMembers()
 		if !r.local.Directory().Features().PositionReports() {
 			continue // the first release knows neither NotePositions nor RaiseBoot
 		}

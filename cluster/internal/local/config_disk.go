@@ -19,6 +19,10 @@ type Disk struct {
 	// History is the file that records the starts of the node's folder. Without it, an old copy
 	// of the folder is recognised only until the copy's next start.
 	History string
+	// Former is the file in which the only member lists the former members whose leases have expired. Each line has the
+	// format's version (1), a name, the epoch of its removal and its last incarnation. Without the file, the first barriers
+	// after each start wait for those leases again.
+	Former string
 	// Boot is the boot number of this start, from 1. It must be on disk already, and higher
 	// than that of every earlier start.
 	Boot uint64

@@ -30,6 +30,8 @@ type Node struct {
 	history     atomic.Pointer[History] // never nil
 	historyLock chan struct{}           // capacity 1; held during a change of the history
 
+	expiredMembers atomic.Pointer[string] // the text of Disk.Former; never nil
+
 	ticks     notify.Notifier // notified once a second
 	tickCount atomic.Int64    // ticks since the start
 
@@ -54,6 +56,7 @@ func New(cfg Config) (*Node, error) {
 	lo := &Node{Config: cfg, Name: cfg.Node, Incarnation: incarnation, Logger: cfg.Logger, historyLock: make(chan struct{}, 1)}
 	lo.history.Store(NewHistory(0))
 	lo.loadHistory()
+	lo.loadExpiredMembers()
 	if lo.Alone() {
 		lo.Views = newViews(Forever)
 	} else {

@@ -226,7 +226,7 @@ func (s *safety) limitApp(ctx context.Context, env *cli.Env, c *client.Client) e
 	return s.save()
 }
 
-// updateGrant returns as soon as this node has applied the change. After a restart,
+// updateGrant returns as soon as this node has applied the change. After a restart in a cluster of several nodes,
 // [client.Client.UpdateGrant] would wait half a minute for the lease of the node's previous run to expire.
 func updateGrant(ctx context.Context, c *client.Client, was client.Principal, change client.GrantChange) error {
 	short, cancel := context.WithTimeout(ctx, time.Second)
