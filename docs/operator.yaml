@@ -1556,7 +1556,7 @@ components:
       type: array
       readOnly: true
       items: { type: string }
-      description: "Permissions in the grant that can never be used, each with how to fix it."
+      description: "Permissions in the grant that can never be used, each with how to fix it. If some principal can erase only after a delay, there is also a warning for a grant that can erase at once, or change people without a budget."
     GrantChange:
       type: object
       additionalProperties: false

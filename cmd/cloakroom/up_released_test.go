@@ -112,7 +112,7 @@ func TestUpOpensTheFolderOfRelease050(t *testing.T) {
 
 	u.wantOutput("cloakroom backup revert backups/"+spared+" --list changes.csv --token-file 'my shop/operator.token' 2>&1", "2 reverted")
 	u.wantPeople(releasedPeople, "")
-	u.wantOutput("cloakroom health --token-file 'my shop/operator.token'", "the cluster is well")
+	u.wantOutput("cloakroom health --token-file 'my shop/operator.token'", "the cluster is well", "without a budget: privacy: ")
 }
 
 // The people come from the first backup. The erasures, the scheduled erasure and the spent budgets come from the second.
@@ -123,5 +123,6 @@ func TestUpRestoresTheBackupsOfRelease050(t *testing.T) {
 	u.Up("--restore", "backups", "--before", firstChange, "--share-file", "lost/share", "--accept-unknown-erasures")
 	u.wantPeople(releasedPeople, "--token-file lost/app.token")
 	u.wantOutput("cloakroom erase --status "+releasedID+"4", `"state":"scheduled"`)
+	u.wantOutput("cloakroom health --token-file 'my shop/operator.token' || true", "without a budget: privacy: ")
 	u.wantReleasedLimits()
 }

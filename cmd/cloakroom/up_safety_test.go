@@ -51,6 +51,32 @@ func TestUpRefusesBackupsThatCannotWork(t *testing.T) {
 	}
 }
 
+// followUnsafe checks that `health` gives the advice for exactly these tokens, and for none after the remedy.
+func (u *upUser) followUnsafe(advice, tokens, remedy string) {
+	u.Helper()
+	const health = "cloakroom health --token-file 'my shop/operator.token'"
+	u.wantOutput(health, "the cluster is well", "without a budget: "+tokens+": ", advice)
+	if got := u.Shell(remedy + "; " + health); strings.Contains(got, "without a budget") {
+		u.Errorf("after %s: got %s", remedy, got)
+	}
+}
+
+func TestHealthNamesTheTokensThatEscapeSafe(t *testing.T) {
+	t.Parallel()
+	u := newUpUser(t)
+	u.Up("--safe", "--backup-to", "none")
+	const principals, advice = "cloakroom --token-file 'my shop/access.token' principals ", "and revoke it, or limit it as"
+	u.wantOutput(principals+"create cleanup --role app --out cleanup.token 2>&1", "for good", "--like app")
+	u.wantOutput(principals+"suspend cleanup; "+principals+"resume cleanup 2>&1", "for good")
+	u.followUnsafe(advice, "cleanup", principals+"create job --like app --out job.token; "+principals+"revoke cleanup")
+	u.wantOutput("cloakroom erase --yes --token-file job.token "+u.deposit()+" 2>&1 || true", "only with a delay")
+
+	u.wantOutput(principals+"revoke job; "+principals+"update app --add --action erase 2>&1", "for good")
+	u.followUnsafe(advice, "app", principals+"update app --action update,schedule-erase")
+	u.wantOutput(principals+"update auditor --add --action update 2>&1", "for good")
+	u.followUnsafe(advice, "auditor", principals+"update auditor --action audit,erase")
+}
+
 func TestASafeNodeSavesAndIsRestoredFromBeforeAMistake(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it waits for several backups")
@@ -65,7 +91,7 @@ func TestASafeNodeSavesAndIsRestoredFromBeforeAMistake(t *testing.T) {
 	p = u.Up("--safe", "--backup-to", "backups", "--backup-every", "1s")
 	u.awaitBackup("backups", 2)
 	u.Shell("if cloakroom erase " + ada + "; then false; fi; grep keep 'my shop/node.yaml'")
-	u.Shell("cloakroom principals update app --change-budget 777/1h --token-file 'my shop/access.token' --timeout 2s || true") // the command would wait for an old lease to expire
+	u.Shell("cloakroom principals update app --change-budget 777/1h --token-file 'my shop/access.token'")
 	must(t, syscall.Kill(u.saver(p), syscall.SIGKILL))
 	u.Await(p, "starts again")
 	child := u.saver(p)

@@ -75,7 +75,7 @@ type Principal struct {
 	Used  []BudgetUse `json:"used,omitempty"`
 
 	Tokens Tokens `json:"tokens,omitzero"`
-	// Warnings name the parts of the grant that can never take effect, each with its remedy.
+	// Warnings name the parts of the grant that can never take effect, or that can do lasting damage, each with its remedy.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

@@ -11,6 +11,8 @@ const (
 	WarnBudget = "budget"
 	// WarnUnusualWrites says that a principal has changed or erased unusually many people, or has reached a budget for that.
 	WarnUnusualWrites = "unusual-writes"
+	// WarnUnsafeTokens names the principals that can erase at once or change without a budget, although another has a delay.
+	WarnUnsafeTokens = "unsafe-tokens"
 	// WarnFlags says that a kind of flag is near its limit.
 	WarnFlags = "flags-nearly-full"
 	// WarnBackup says that changes have waited too long for a backup.

@@ -44,8 +44,14 @@ func (s *Service) UpdateGrant(ctx context.Context, caller, name string, change s
 		update.Changes = append(update.Changes, "confirmed: yes, so it can replace and change stored people as far as its grant allows, "+
 			"also after this update is taken back (was limited to adding people)")
 	}
+	if delaysErasures(&p.Grant) && hasOne(cmd.Grant.Actions, directory.Erase) { // if no other principal has a delay, no warning follows
+		update.Changes = append(update.Changes, "erases: at once and for good, as will tokens that are created with `--like "+name+"` (was after a delay)")
+	}
 	if view.UpdateNeedsSecond(p, &cmd.Grant) {
 		what := "Widen the grant of " + name + ", which keeps its token.\n" + strings.Join(update.Changes, "\n")
+		for _, warning := range unsafeWarnings(view, after, safeModel(view, s.cluster.Now().Unix())) {
+			what += "\nWarning: " + warning
+		}
 		if cmd.LifeSec > 0 {
 			what += "\nThe grant expires " + change.Expires + " after the command is repeated, which is later than shown here."
 		}

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -229,12 +230,12 @@ func refusalOf(result directory.Result) (err error) {
 // Principals lists all principals, including revoked ones, sorted by name.
 func (s *Service) Principals(context.Context) ([]sysapi.Principal, error) {
 	view, now := s.cluster.Directory(), s.cluster.Now().Unix()
-	list := make([]sysapi.Principal, len(view.Principals))
+	list, model := make([]sysapi.Principal, len(view.Principals)), safeModel(view, now)
 	for i, p := range view.Principals {
 		list[i] = sysapi.Principal{Grant: namedGrant(view, p.Name, &p.Grant), State: principalState(p, now), Tokens: tokensOf(p, now)}
 		list[i].Used = budgetUse(s.cluster.Budgets().Spending(), p)
 		if !p.Revoked {
-			list[i].Warnings = append(grantWarnings(view, p), overdrawn(p, list[i].Used)...)
+			list[i].Warnings = slices.Concat(grantWarnings(view, p), unsafeWarnings(view, p, model), overdrawn(p, list[i].Used))
 		}
 	}
 	return list, nil
@@ -263,15 +264,16 @@ func principalExpired(p *directory.Principal, now int64) bool {
 // Requests lists the requests for principals that wait for approval, sorted by name.
 func (s *Service) Requests(context.Context) ([]sysapi.Request, error) {
 	view, now := s.cluster.Directory(), s.cluster.Now().Unix()
-	list := []sysapi.Request{}
+	list, model := []sysapi.Request{}, safeModel(view, now)
 	for _, q := range view.Requests {
 		if q.Expires > now {
 			grant := namedGrant(view, q.Name, &q.Grant)
 			grant.TokenHash, grant.Wrap = hashText(q.Token), wrapText(q.WrapSec)
+			approved := &directory.Principal{Name: q.Name, Grant: q.Grant, Request: view.RequestHash(q), Seconded: true}
 			list = append(list, sysapi.Request{
 				Principal: grant,
-				Warnings:  grantWarnings(view, &directory.Principal{Name: q.Name, Grant: q.Grant}),
-				Hash:      hashText(view.RequestHash(q)),
+				Warnings:  append(grantWarnings(view, approved), unsafeWarnings(view, approved, model)...),
+				Hash:      hashText(approved.Request),
 				By:        q.By,
 				At:        formatUnix(q.At),
 				Expires:   formatUnix(q.Expires),

@@ -25,7 +25,7 @@ func (m *Monitor) OwnWarnings() (list []cluster.Warning) {
 	if trouble := m.cfg.Audit.Trouble(); trouble != "" {
 		list = append(list, cluster.Warning{Kind: sysapi.WarnAudit, Text: "the audit log of " + m.cfg.Name + " " + trouble, Action: "make room on its disk, or repair it"})
 	}
-	return slices.Concat(list, m.fileWarnings(), m.historyWarnings(), m.manyFlags(), m.refusedWrites(), m.writeWarnings(), m.budgetWarnings(), m.stuckRotation())
+	return slices.Concat(list, m.fileWarnings(), m.historyWarnings(), m.manyFlags(), m.refusedWrites(), m.writeWarnings(), m.budgetWarnings(), m.stuckRotation(), m.unsafeTokens())
 }
 
 // stuckRotation reports a rotation that has been in one phase for too long. Only the directory's leader reports it.

@@ -92,6 +92,7 @@ under "need approval".`,
 		if err := server.ConfirmPrincipal(ctx, args[0]); err != nil {
 			return err
 		}
+		defer warnOfGrant(ctx, env, server, args[0])
 		_, err := fmt.Fprintf(env.Out, "%s is confirmed\n", args[0])
 		return err
 	})

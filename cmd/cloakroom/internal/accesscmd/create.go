@@ -22,9 +22,9 @@ import (
 
 func createCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var grant client.Grant
-	var out string
+	var out, like string
 	c := &cobra.Command{
-		Use:   "create NAME (--role ROLE | --action ACTION)",
+		Use:   "create NAME (--like PRINCIPAL | --role ROLE | --action ACTION)",
 		Short: "Create a principal, or request one that needs approval",
 		Long: `Create requests a principal with the given grant. A grant that gives access to values,
 keys or further rights needs a second person's approval, and neither of you may know the
@@ -38,6 +38,12 @@ immediately, as do all grants in a single-person cluster. For those you can leav
 out --token-hash. The token then goes to standard output, or with --out into a file
 that only you can read. It is never shown again.
 
+--like copies the grant of another principal, with its budgets, its delay of erasures and
+its expiry. Use it for scripts, so that they have the application's limits. Other flags
+replace their part of the copy, as they do for update:
+
+  cloakroom principals create cleanup --like app --expires 7d --out cleanup.token
+
 With access.strict, a grant also needs a second person if it has the action update or
 erase, or the action deposit with an issuer. A principal that one person created can
 deposit new people, but cannot replace stored ones.
@@ -46,17 +52,20 @@ deposit new people, but cannot replace stored ones.
 		Args: cli.ValidArgs(wantPrincipal, cloakroom.ValidName),
 	}
 	flags, wrap, applyRoles := c.Flags(), wrapFlags(c), grantFlags(c, &grant)
+	flags.StringVar(&like, "like", "", "copy the grant, the budgets and the delay of this `principal`")
 	flags.StringVar(&grant.TokenHash, "token-hash", "", "hash of the token, which its holder gets from principals token")
 	flags.StringVar(&out, "out", "", "new file for the token, or with --wrap for the single-use code")
 	flags.BoolVar(&grant.IfNotExists, "if-not-exists", false, "succeed if an active principal already has this name and grant, and the token in --out or --token-hash")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		grant.Name = args[0]
-		switch err := applyRoles(true); {
+		switch err := applyRoles(like == ""); {
 		case err != nil:
 			return err
-		case len(grant.Actions) == 0:
-			return cli.Usagef("name what it may do: --action resolve or --role renderer, for instance")
-		case len(grant.Fields) == 0 && !grant.AllFields && actions.Any(grant.Actions, actions.ReadsValues|actions.WritesValues):
+		case flags.Changed("like") && !cloakroom.ValidName(like):
+			return cli.Usagef("--like: " + wantPrincipal)
+		case like == "" && len(grant.Actions) == 0:
+			return cli.Usagef("name what it may do: --action resolve, --role renderer or --like app, for instance")
+		case like == "" && len(grant.Fields) == 0 && !grant.AllFields && actions.Any(grant.Actions, actions.ReadsValues|actions.WritesValues):
 			return cli.Usagef("name what it may read or write: --field display_name, for instance, or --all-fields")
 		case grant.TokenHash != "" && !isHash(grant.TokenHash):
 			return cli.Usagef("--token-hash: want sha256: and 64 hex digits, as `principals token FILE` prints it")
@@ -65,13 +74,22 @@ deposit new people, but cannot replace stored ones.
 		case grant.IfNotExists && grant.TokenHash == "" && (out == "" || cli.IsPipe(out)):
 			return cli.Usagef("--if-not-exists needs --out FILE or --token-hash, because a token is never shown again")
 		}
-		if err := readExpiry(env, &grant.Expires); err != nil {
-			return err
+		if like == "" || grant.Expires != "never" {
+			if err := readExpiry(env, &grant.Expires); err != nil {
+				return err
+			}
 		}
 		if err := wrap.prepare(c, out, &grant.TokenHash, &grant.Wrap); err != nil {
 			return err
 		}
-		return dialer.WithOperator(c.Context(), func(server *client.Client) error { return createPrincipal(c.Context(), env, server, grant, out) })
+		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			if like != "" {
+				if err := copyGrant(c.Context(), env, server, like, &grant, flags.Changed); err != nil {
+					return err
+				}
+			}
+			return createPrincipal(c.Context(), env, server, grant, out)
+		})
 	}
 	return env.JSONFlag(c)
 }
@@ -147,7 +165,7 @@ func savedTokenHash(ctx context.Context, env *cli.Env, server *client.Client, na
 // noteLimits prints a note if a new grant may be wider or narrower than the user expects.
 func noteLimits(env *cli.Env, g *client.Grant) {
 	erases := slices.Contains(g.Actions, "erase") || slices.Contains(g.Actions, "schedule-erase")
-	if len(g.Purposes) == 0 && actions.Any(g.Actions, actions.NeedsPurpose) {
+	if len(g.Purposes) == 0 && !g.AnyPurpose && actions.Any(g.Actions, actions.NeedsPurpose) {
 		fmt.Fprintf(env.Err, "Note: %s may act for any purpose. Name a grant's purposes with --purpose, or say --purpose any.\n", g.Name)
 	}
 	if erases && len(g.Fields) > 0 {

@@ -137,9 +137,11 @@ named a token of their own could act as two people.`,
 			return cli.Usagef(want)
 		}
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+			requests, _ := server.Requests(c.Context()) // only for the warnings; a custodian cannot list principals afterwards
 			if err := server.ApprovePrincipal(c.Context(), args[0], args[1]); err != nil {
 				return err
 			}
+			defer warnOfRequest(env, requests, args[0])
 			return printInForce(env, args[0])
 		})
 	}
@@ -305,6 +307,9 @@ caught up.`,
 			}
 			if err := run(server, c.Context(), args[0]); err != nil {
 				return err
+			}
+			if verb == "resume" {
+				defer warnOfGrant(c.Context(), env, server, args[0])
 			}
 			_, err := fmt.Fprintf(env.Out, "%s is %s\n", args[0], done)
 			return err

@@ -102,6 +102,10 @@ func warnOfGrant(ctx context.Context, env *cli.Env, server *client.Client, name 
 		}
 	}
 	requests, _ := server.Requests(ctx)
+	warnOfRequest(env, requests, name)
+}
+
+func warnOfRequest(env *cli.Env, requests []client.Request, name string) {
 	for i := range requests {
 		if requests[i].Principal.Name == name {
 			printWarnings(env, name, requests[i].Warnings)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -24,6 +25,7 @@ func (s *setup) ensureAll(ctx context.Context) error {
 			return err
 		}
 	}
+	s.printWarnings(ctx)
 	entries, err := os.ReadDir(s.cfg.Data)
 	for _, entry := range entries {
 		path := filepath.Join(s.cfg.Data, entry.Name())
@@ -32,6 +34,24 @@ func (s *setup) ensureAll(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// printWarnings prints the cluster's warnings about the principals that this run has created, requested or changed.
+// It ignores errors, because the changes are already made.
+func (s *setup) printWarnings(ctx context.Context) {
+	principals, _ := s.access.Principals(ctx)
+	requests, _ := s.access.Requests(ctx)
+	for _, r := range requests {
+		principals = append(principals, client.Principal{Grant: r.Principal, Warnings: r.Warnings})
+	}
+	for _, p := range principals {
+		if !strings.HasPrefix(p.Name, s.cfg.Name+"-") || reflect.DeepEqual(p.Grant, s.principal(p.Name).Grant) {
+			continue
+		}
+		for _, warning := range p.Warnings {
+			fmt.Fprintf(s.env.Err, "Warning: %s: %s\n", cli.Printable(p.Name), cli.Printable(warning))
+		}
+	}
 }
 
 // ensure creates or updates one principal. A revoked name cannot be reused, so its successor gets a numbered name.

@@ -1,0 +1,98 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/stage"
+)
+
+// delaysErasures reports whether g can erase only after a delay.
+func delaysErasures(g *directory.Grant) bool {
+	return g.Erases() && !hasOne(g.Actions, actions.Erase)
+}
+
+// safeModel returns the name of a principal that can erase only after a delay, or "" if there is none.
+// A suspended one counts, because that is how an operator stops a faulty script. So does an application
+// that has got erase beside its delay: that must not end the warnings.
+func safeModel(view *directory.View, now int64) string {
+	var name, widened string
+	for _, p := range view.Principals {
+		switch {
+		case p.Revoked || principalExpired(p, now):
+		case delaysErasures(&p.Grant) && (name == "" || p.Name == "app"):
+			name = p.Name
+		case p.Name == "app" && p.Request == directory.Digest{} && hasOne(p.Grant.Actions, actions.ScheduleErase):
+			widened = p.Name
+		}
+	}
+	return cmp.Or(name, widened)
+}
+
+// unsafeWarnings warns if p can erase at once, or change people without a budget. model is the result of safeModel.
+func unsafeWarnings(view *directory.View, p *directory.Principal, model string) []string {
+	if model == "" || view.Settings.Strict && view.MadeAlone(p) || asFounded(p) {
+		return nil
+	}
+	var risks, remedies []string
+	if hasOne(p.Grant.Actions, actions.Erase) {
+		risks, remedies = append(risks, "erase people at once and for good"), append(remedies, "the action schedule-erase in place of erase")
+	}
+	if actions.Any(p.Grant.Actions, actions.WritesValues) && len(p.Grant.ChangeBudgets) == 0 {
+		risks, remedies = append(risks, "overwrite everybody without a budget, which loses for good what no backup has"), append(remedies, "a --change-budget")
+	}
+	if risks == nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("it can %s: give it %s with `cloakroom principals update %s`, and create tokens for scripts with `--like %s`",
+		strings.Join(risks, ", and "), strings.Join(remedies, " and "), p.Name, model)}
+}
+
+// asFounded reports whether p is the auditor or the application that the founding or a restore made, and is no more
+// dangerous than it was then. Only those principals have no request.
+func asFounded(p *directory.Principal) bool {
+	g := &p.Grant
+	switch name, _, _ := strings.Cut(p.Name, "-restored-"); {
+	case p.Request != directory.Digest{}:
+		return false
+	case name == "auditor":
+		return !actions.Any(g.Actions, actions.WritesValues)
+	case name == "app":
+		role, _ := actions.RoleNamed(name)
+		founded := directory.Grant{Actions: role.Actions, AllFields: true, AllIssuers: true, Form: directory.FormPlain, Domains: []cloakroom.Domain{cloakroom.DefaultDomain}}
+		return !g.Widens(&founded) && len(g.EraseBudgets)+len(g.ChangeBudgets) == 0 // these budgets show that it was limited once
+	}
+	return false
+}
+
+// maxUnsafeNames keeps the warning of unsafeTokens short.
+const maxUnsafeNames = 20
+
+// unsafeTokens names the working principals that have a warning from unsafeWarnings. Only the directory's leader reports them.
+func (m *Monitor) unsafeTokens() []cluster.Warning {
+	if m.cfg.Stage.Get() != stage.Ready || !m.cfg.Cluster.Budgets().Leads() {
+		return nil
+	}
+	view, now := m.cfg.Cluster.Directory(), m.cfg.Now().Unix()
+	model := safeModel(view, now)
+	var names []string
+	for _, p := range view.Principals {
+		if principalState(p, now) == "live" && unsafeWarnings(view, p, model) != nil {
+			names = append(names, p.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	if more := len(names) - maxUnsafeNames; more > 0 {
+		names = append(names[:maxUnsafeNames], fmt.Sprintf("and %d more", more))
+	}
+	return []cluster.Warning{{Kind: sysapi.WarnUnsafeTokens, Text: "these tokens can erase people for good, or change them without a budget: " + strings.Join(names, ", "),
+		Action: "replace each with `cloakroom principals create NAME --like " + model + "` and revoke it, or limit it as `cloakroom principals list` advises"}}
+}
