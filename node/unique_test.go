@@ -229,6 +229,20 @@ func TestAPersonCanEnterTheirExpiredValueAgain(t *testing.T) {
 	})
 }
 
+func TestAPersonCanEnterAValueAgainThatAShorterRetentionEnded(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a := startRetentionNode(t)
+		a.changeField("email", map[string]any{"unique": true, "max_retention": "1000h"}).want(t, 200, "")
+		d := a.deposit(`{"fields":{"email":"ada@example.org","phone":"+4930123456"}}`)
+		a.advance(200)
+		a.changeField("email", map[string]any{"max_retention": "100h"}).want(t, 200, "")
+		a.advance(26)
+		a.wantFields(d, "phone")
+		a.callSubject("PATCH", d, "", withEmail("ada@example.org")).want(t, 200, "")
+		a.wantFields(d, "email phone")
+	})
+}
+
 func TestUniqueIsRefusedOverDuplicates(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t)

@@ -65,16 +65,16 @@ func TestHealthNamesTheTokensThatEscapeSafe(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t)
 	u.Up("--safe", "--backup-to", "none")
-	const principals, advice = "cloakroom --token-file 'my shop/access.token' principals ", "and revoke it, or limit it as"
+	const principals = "cloakroom --token-file 'my shop/access.token' principals "
 	u.wantOutput(principals+"create cleanup --role app --out cleanup.token 2>&1", "for good", "--like app")
 	u.wantOutput(principals+"suspend cleanup; "+principals+"resume cleanup 2>&1", "for good")
-	u.followUnsafe(advice, "cleanup", principals+"create job --like app --out job.token; "+principals+"revoke cleanup")
+	u.followUnsafe("and revoke it, or limit it", "cleanup", principals+"create job --like app --out job.token; "+principals+"revoke cleanup")
 	u.wantOutput("cloakroom erase --yes --token-file job.token "+u.deposit()+" 2>&1 || true", "only with a delay")
 
 	u.wantOutput(principals+"revoke job; "+principals+"update app --add --action erase 2>&1", "for good")
-	u.followUnsafe(advice, "app", principals+"update app --action update,schedule-erase")
+	u.followUnsafe("or limit it as", "app", principals+"update app --action update,schedule-erase")
 	u.wantOutput(principals+"update auditor --add --action update 2>&1", "for good")
-	u.followUnsafe(advice, "auditor", principals+"update auditor --action audit,erase")
+	u.followUnsafe("or limit it as", "auditor", principals+"update auditor --action audit,erase")
 }
 
 func TestASafeNodeSavesAndIsRestoredFromBeforeAMistake(t *testing.T) {
