@@ -72,6 +72,7 @@ func goodCalls() []goodCall {
 		{"GET", sub + "/erasure", "", nil, 200},
 		{"POST", sub + "/erasure/cancel", "", nil, 200},
 		{"GET", "/v1/duplicates", "", nil, 200},
+		{"GET", "/v1/erasures?from=7", "", nil, 200},
 		{"PATCH", sub + "/flags", `{"restrictions":{"*":true},"objections":{"ads":false},"hold":true}`, nil, 200},
 		{"POST", bySource + "/block", `{"issuer":"i","subject":"s"}`, nil, 200},
 		{"POST", bySource + "/unblock", `{"issuer":"i","subject":"s"}`, nil, 200},
