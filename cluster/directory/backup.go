@@ -20,6 +20,14 @@ type Backup struct {
 	Indexes []uint64 `json:"indexes,omitempty"`
 }
 
+// BackedUp returns the log index up to which the last backup has every entry of g, or 0.
+func (v *View) BackedUp(g GroupID) uint64 {
+	if v.Backup == nil || int(g) >= len(v.Backup.Indexes) {
+		return 0
+	}
+	return v.Backup.Indexes[g]
+}
+
 // NoteBackup sets [View.Backup] or [View.DirectoryBackup], unless a later backup is recorded.
 type NoteBackup struct {
 	Backup        Backup `json:"backup"`

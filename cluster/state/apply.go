@@ -50,6 +50,10 @@ func (m *Machine) Apply(index uint64, batch []byte, results []command.Result) ([
 	if m.wrote {
 		m.changed, m.wrote = index, false
 	}
+	if m.backedUp == nil || index > m.backedUp() {
+		m.overwrites += m.overwrote
+	}
+	m.overwrote = 0
 	m.mu.Unlock()
 	m.notifyWatcher(index)
 	return results, nil
@@ -171,7 +175,7 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 	}
 	m.counts.add(m.plan.counts)
 	if b.exists {
-		m.overwrites++
+		m.overwrote++
 	}
 	if last.tag != (command.KeyTag{}) && d.keepRecord && !d.after.Erased && d.after.KeyTag != last.tag {
 		m.superseded.add(last)

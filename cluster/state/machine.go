@@ -21,12 +21,17 @@ type Config struct {
 	// SkipHash turns off updates of [Machine.Hash]. Only tests compare hashes, and hashing costs a
 	// pass of SHA-256 over every entry on every replica.
 	SkipHash bool
+	// BackedUp, if not nil, returns the log index up to which the last backup has every entry. [Activity.Overwrites] leaves out
+	// those entries, which a replica applies again after a restart.
+	BackedUp func() uint64
 }
 
 // Machine is one replica's copy of a shard.
 type Machine struct {
 	slab  *securemem.Slab
 	watch Watcher // nil: none
+
+	backedUp func() uint64 // may be nil
 
 	// applyMu is held while applying an entry, taking a snapshot or restoring. Take it before mu.
 	applyMu  sync.Mutex
@@ -53,7 +58,8 @@ type Machine struct {
 	heads      heads
 	changed    uint64 // see [Activity]
 	overwrites uint64
-	wrote      bool // the entry that is being applied may have changed records
+	wrote      bool   // the entry that is being applied may have changed records
+	overwrote  uint64 // the overwrites of that entry
 }
 
 // New returns an empty machine.
@@ -66,7 +72,7 @@ func New(cfg Config) (*Machine, error) {
 		return nil, fmt.Errorf("shard machine: %w", err)
 	}
 	m := &Machine{
-		slab: cfg.Slab, watch: cfg.Watch, index: x, superseded: superseded{limit: maxSuperseded},
+		slab: cfg.Slab, watch: cfg.Watch, backedUp: cfg.BackedUp, index: x, superseded: superseded{limit: maxSuperseded},
 		heads: heads{numbers: make(map[string]uint8)}, epochs: epochCounts{},
 	}
 	if !cfg.SkipHash {
@@ -196,6 +202,7 @@ type Activity struct {
 	Applied uint64 // log index
 	Changed uint64 // no entry after this index has changed a record
 	// Overwrites counts the writes that this machine has applied to stored subjects, with erasures and expiries.
+	// See [Config.BackedUp].
 	Overwrites uint64
 }
 
