@@ -107,6 +107,9 @@ type Manifest struct {
 	Indexes     []uint64 `json:"indexes,omitempty"`
 	Overwrites  uint64   `json:"overwrites,omitempty"`
 	Incarnation string   `json:"incarnation,omitempty"`
+	// Budgets has the windows, in seconds, of the budgets for changes and erasures that principals had reached.
+	// 0.5.0 neither writes nor reads it.
+	Budgets []uint32 `json:"budgets,omitempty"`
 
 	AuditGaps []string         `json:"audit_gaps,omitempty"` // nodes whose audit logs are incomplete
 	Content   directory.Digest `json:"content"`              // SHA-256

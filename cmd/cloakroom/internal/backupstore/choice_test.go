@@ -25,6 +25,7 @@ type state struct {
 	erased        uint64 // in the second shard
 	restarts      uint32 // of the second shard
 	overwrites    uint64
+	budgets       []uint32
 	lineage       byte
 	bare, audit   bool
 	loss          bool // a data loss that nobody has accepted
@@ -91,7 +92,7 @@ func (s *backupFolder) add(b state) {
 		must(s.t, err)
 		must(s.t, sealed.Close())
 	}
-	must(s.t, w.Finish(s.keyring, backup.Manifest{Oldest: 1, Highest: 1, Overwrites: b.overwrites}))
+	must(s.t, w.Finish(s.keyring, backup.Manifest{Oldest: 1, Highest: 1, Overwrites: b.overwrites, Budgets: b.budgets}))
 	if b.cut {
 		file.Truncate(file.Len() / 2)
 	} else if b.unusable {

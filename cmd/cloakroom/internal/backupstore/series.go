@@ -75,11 +75,16 @@ func (l Location) note(ctx context.Context, name, text string) error {
 // Thinned is the result of [Series.Thin].
 type Thinned struct {
 	Pruned
-	Oldest    [][2]uint64 // the lowest [backup.Archive.Positions] of the cluster's backups that are left; nil if unknown
-	Unbounded bool        // some of the backups that are left will not be deleted at the maximum age
+	Oldest    [][2]uint64     // the lowest [backup.Archive.Positions] of the cluster's backups that are left; nil if unknown
+	Unbounded bool            // some of the backups that are left will not be deleted at the maximum age
+	Usable    *backup.Archive // the oldest backup that is left and that a revert can use
 }
 
-func (t *Thinned) keep(a *backup.Archive) {
+// keep records that a stays in the folder beside own.
+func (t *Thinned) keep(a, own *backup.Archive) {
+	if a.SameLineage(own) && a.Lowest >= own.Oldest && a.Created < t.Usable.Created {
+		t.Usable = a
+	}
 	for i, at := range a.Positions() {
 		if i < len(t.Oldest) && slices.Compare(at[:], t.Oldest[i][:]) < 0 {
 			t.Oldest[i] = at
@@ -89,7 +94,7 @@ func (t *Thinned) keep(a *backup.Archive) {
 
 // Thin deletes older backups of people that are superseded by own, a backup that the caller has just verified. Within the maximum
 // age, it keeps all backups of the last hour, the last one of each hour for a day, the last one of each day, and the two that
-// precede a change to many people.
+// precede a change to many people, or one that may still become such a change.
 func (s *Series) Thin(ctx context.Context, own *backup.Archive) (Thinned, error) {
 	return s.thinAt(ctx, own, own.Completed())
 }
@@ -128,12 +133,12 @@ func (s *Series) thinAt(ctx context.Context, own *backup.Archive, now time.Time)
 	if err != nil {
 		return t, err
 	}
-	t.Oldest = own.Positions()
+	t.Oldest, t.Usable = own.Positions(), own
 	older, err := s.replacedBy(ctx, own, all, &t)
 	if err != nil {
 		return t, err
 	}
-	marked, err := s.markLargeChanges(ctx, own, older, all)
+	marked, suspect, err := s.markChanges(ctx, own, older, all)
 	if err != nil {
 		return t, err
 	}
@@ -145,6 +150,7 @@ func (s *Series) thinAt(ctx context.Context, own *backup.Archive, now time.Time)
 		case age <= s.MaxAge && marked[i]:
 			t.Spared = append(t.Spared, fmt.Sprintf("%s until %s: many people were changed or erased after it", e, at.Add(s.MaxAge).Format(time.RFC3339)))
 		case age <= s.MaxAge && i > 0 && marked[i-1]: // the change may have begun just before that backup
+		case age <= s.MaxAge && suspect >= 0 && (i == suspect || i == suspect+1): // the change after it may still become large
 		case age > s.MaxAge, samePeriod(at, next, age) && (own.Audit || !e.archive.Audit):
 			if err := e.removeWithMark(ctx, marked[i]); err != nil {
 				return t, err
@@ -152,43 +158,10 @@ func (s *Series) thinAt(ctx context.Context, own *backup.Archive, now time.Time)
 			t.Deleted = append(t.Deleted, e.String())
 			continue
 		}
-		t.keep(e.archive)
+		t.keep(e.archive, own)
 		next = at
 	}
 	return t, nil
-}
-
-// markLargeChanges writes a ".spared" file for each backup after which many people changed, and reports which of older have one.
-// Besides comparing own with older[0], it compares the most recent of older with each other, because Thin does not run after a
-// manual backup or a killed command.
-func (s *Series) markLargeChanges(ctx context.Context, own *backup.Archive, older []entry, all []string) ([]bool, error) {
-	marked := make([]bool, len(older))
-	var lastMarked time.Time
-	for i, e := range slices.Backward(older) {
-		next := own
-		if i > 0 {
-			next = older[i-1].archive
-		}
-		switch {
-		case slices.Contains(all, e.name+sparedSuffix):
-		case older[0].archive.Completed().Sub(next.Completed()) > time.Hour/2, // backups between the two may be deleted
-			next.Completed().Sub(lastMarked) < time.Hour, // a long-running change must not fill the folder with marked backups
-			!isLarge(next.ChangesSince(e.archive), e.archive.Subjects):
-			continue
-		default:
-			err := s.note(ctx, e.name+sparedSuffix, "Many people were changed or erased after this backup. This file keeps it until the maximum age.")
-			if err != nil && !IsFull(err) { // on a full disk, the next call finds the change again and writes the file then
-				return nil, err
-			}
-		}
-		marked[i], lastMarked = true, e.archive.Completed()
-	}
-	return marked, nil
-}
-
-// isLarge reports whether a change concerns a hundredth of the people and at least 100, or else most of them.
-func isLarge(changed, people uint64) bool {
-	return people > 0 && changed >= max(people/100, min(100, people/2+1))
 }
 
 // samePeriod reports whether a and b are in the same hour, or the same day if age is over a day, so that one backup is enough for
@@ -254,7 +227,7 @@ func (s *Series) replacedBy(ctx context.Context, own *backup.Archive, all []stri
 			older = append(older, e)
 			continue
 		}
-		t.keep(e.archive)
+		t.keep(e.archive, own)
 	}
 	return older, nil
 }

@@ -40,7 +40,7 @@ func TestThinningKeepsWhatAMistakeNeeds(t *testing.T) {
 		"erasures beside sign-ups":  {saved: from(1, func(s *state) { s.erased = 100 }, at(m, 2*m, 3*m, 2*d)), left: []int{0, 2, 3}, spared: "many people"},
 		"a backup by hand":          {saved: from(3, overwrite, at(m, 2*m, 3*m, 4*m, 5*m, 2*d)), byHand: 3, left: []int{1, 2, 4, 5}, spared: "until 1970-01-04T00:03"},
 		"a drop":                    {saved: from(1, func(s *state) { s.people[0] = 0 }, at(m, 2*m, 2*d)), left: []int{0, 1, 2}, spared: "many people"},
-		"a change that goes on":     {saved: from(1, func(s *state) { s.overwrites = uint64(s.time) }, at(m, 2*m, 3*m, 4*m, 2*d)), left: []int{0, 2, 3, 4}, spared: "many people"},
+		"a change that goes on":     {saved: from(1, func(s *state) { s.overwrites = uint64(s.time) }, at(m, 2*m, 3*m, 4*m, 2*d)), left: []int{0, 3, 4}, spared: "many people"},
 		"spared too long":           {saved: from(1, overwrite, at(m, 2*m, 2*d, 4*d)), left: []int{2, 3}},
 		"the clock jumps ahead":     {saved: at(m, d, 400*d, 400*d+m), left: []int{0, 1, 2, 3}},
 		"and stays there":           {saved: at(m, d, 400*d, 401*d+m), left: []int{2, 3}},
