@@ -78,7 +78,8 @@ ends single-person mode permanently. Read docs/govern/access.md first.
 cluster.dead_after, once other nodes have rebuilt its replicas.
 
 "settings set keys.rotate_every 90d" rotates the data key every 90 days, and the value
-"off" stops that. It needs cluster level 2.
+"off" stops that. It needs cluster level 2. Each rotation ends the undo of earlier
+changes with "backup revert". The first begins at once if the key is already that old.
 
 cluster.handover_window can only be made shorter. If a node is down for longer, a
 custodian must admit it when it restarts.`,
@@ -107,6 +108,9 @@ func setSetting(ctx context.Context, env *cli.Env, server *client.Client, to cli
 	var before client.Public
 	if to.Name == "access.dual_control" && to.Value == "true" {
 		before, _ = server.PublicStatus(ctx) // only to note below that single-person mode has ended
+	}
+	if to.Name == "keys.rotate_every" && to.Value != "off" {
+		fmt.Fprintln(env.Err, "Note:", cli.EndsUndo)
 	}
 	if err := server.ChangeSetting(ctx, to.Name, to.Value); err != nil {
 		if errors.Is(err, cloakroom.ErrMalformed) {

@@ -42,6 +42,9 @@ func rotateCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Long: `Rotate makes a new data key, encrypts every record under it, replaces all logs and
 snapshots, and then destroys the old key. Pseudonyms and versions stay the same.
 
+A rotation ends the undo of earlier changes, because 'backup revert' cannot open the
+backups of the old key. It cannot be cancelled, so undo any mistake first.
+
 The cluster does this by itself, also across restarts. It needs every node, and waits
 for one that is down. If the cluster makes backups, it keeps the old key until the next
 backup. --wait follows the rotation, and exits with 3 if the time runs out first.
@@ -49,6 +52,7 @@ backup. --wait follows the rotation, and exits with 3 if the time runs out first
 	}
 	return env.JSONFlag(connect.AddWaitFlag(dialer, c, 0, "keys rotate takes no arguments", func(ctx context.Context, w *connect.WaitFlag, _ []string) error {
 		return dialer.WithOperator(ctx, func(server *client.Client) error {
+			fmt.Fprintln(env.Err, "Note:", cli.EndsUndo)
 			s, err := server.RotateKeys(ctx)
 			switch {
 			case err != nil:

@@ -50,9 +50,12 @@ func (f *newKeysFlags) apply(order *client.RecoveryOrder, ticket string) error {
 	return nil
 }
 
-// warnOfMissingRoles warns if the flags lack a role that dual control needs. The node cannot tell the first custodians, because
-// it is sealed and learns only after the last share whether its cluster has dual control.
-func (f *newKeysFlags) warnOfMissingRoles(env *cli.Env) {
+// warn says what new keys end, and warns if the flags lack a role that dual control needs. The node cannot tell the first
+// custodians, because it is sealed and learns only after the last share whether its cluster has dual control.
+func (f *newKeysFlags) warn(env *cli.Env) {
+	if f.set {
+		fmt.Fprintln(env.Err, "Note: new keys end the undo of earlier changes, because `backup revert` refuses the backups of the old keys.")
+	}
 	if f.set && (f.to.Operator == "" || f.to.Auditor == "" || len(f.to.Access) == 0) {
 		fmt.Fprintln(env.Err, "Warning: a cluster with dual control also needs --operator, --access (twice) and --auditor. If yours has it, repeat this command with them before the others give their shares.")
 	}

@@ -130,7 +130,7 @@ func requestRecovery(ctx context.Context, env *cli.Env, server *client.Client, f
 		return err
 	}
 	if given.Ticket == "" {
-		f.newKeys.warnOfMissingRoles(env)
+		f.newKeys.warn(env)
 		return printUnseal(env, client.UnsealStatus{Sealed: true, Given: given.Given, Needed: given.Needed, LapsesSec: given.LapsesSec})
 	}
 	p, err := followRecovery(ctx, server, given.Ticket, false)

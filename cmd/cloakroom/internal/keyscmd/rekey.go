@@ -38,7 +38,8 @@ their current share:
 
 The last of them gets the new shares in --out, each encrypted to its custodian.
 Repeating the command fetches them again. The old shares stay valid until every new
-custodian has run 'keys confirm-share'. Then the cluster rotates its data key.
+custodian has run 'keys confirm-share'. Then the cluster rotates its data key, which
+ends the undo of earlier changes with 'backup revert'.
 
 If the cluster has one share in a file, as with 'cloakroom up', this command does all
 steps:
@@ -59,10 +60,11 @@ steps:
 			return err
 		}
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-			switch {
-			case f.cancel:
+			if f.cancel {
 				return cancelRekey(c.Context(), env, server)
-			case f.replace:
+			}
+			fmt.Fprintln(env.Err, "Note: new shares start a rotation, and", cli.EndsUndo)
+			if f.replace {
 				return replaceShareFile(c.Context(), env, server, f.shareFile)
 			}
 			return runRekey(c.Context(), env, server, &f)
@@ -172,12 +174,16 @@ shares become valid when every one of them has been confirmed, at any node:
 
   age -d -i key.txt custodian-1.share.age | cloakroom keys confirm-share
 
+The cluster then rotates its data key, which ends the undo of earlier changes.
 It needs no token. If no rekey is under way, it checks that a share is still valid.`,
 		Args: cli.WantArgs(0, "give the share on standard input, or name its file with --share-file"),
 	}
 	c.Flags().StringVar(&shareFile, "share-file", "", "file with the new share; standard input if not given")
 	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, _ []string) error {
 		told, err := confirmShare(ctx, env, server, shareFile)
+		if err == nil && (told.Completed || len(told.Shares.Unconfirmed) > 0) {
+			fmt.Fprintln(env.Err, "Note: new shares start a rotation, and", cli.EndsUndo)
+		}
 		switch {
 		case err != nil:
 		case env.JSON:

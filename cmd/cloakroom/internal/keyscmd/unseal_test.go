@@ -11,9 +11,9 @@ import (
 func TestNewKeysWarnOfMissingRoles(t *testing.T) {
 	var out strings.Builder
 	f := newKeysFlags{set: true, to: client.Recipients{Operator: "a", Auditor: "b", Access: []string{"c", "d"}}}
-	f.warnOfMissingRoles(&cli.Env{Err: &out})
+	f.warn(&cli.Env{Err: &out})
 	f.to.Auditor = ""
-	f.warnOfMissingRoles(&cli.Env{Err: &out})
+	f.warn(&cli.Env{Err: &out})
 	if strings.Count(out.String(), "dual control") != 1 {
 		t.Errorf("got %q, want one warning", &out)
 	}
