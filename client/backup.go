@@ -103,6 +103,12 @@ func (c *Client) ChangedSinceBackup(ctx context.Context, saved SavedBackup) (boo
 	return answer.Changed, err
 }
 
+// UndoneSinceBackup reports whether a backup may lack a revert or a cancelled erasure. Nodes up to 0.5.0 answer false.
+func (c *Client) UndoneSinceBackup(ctx context.Context, saved SavedBackup) (bool, error) {
+	answer, err := invoke(ctx, c, sysapi.BackupsCompare, saved)
+	return answer.Undone, err
+}
+
 // ReportBackupStore tells the cluster which backups a folder holds, so that [Client.FilesReceipt] can mention
 // them. It needs level 4.
 func (c *Client) ReportBackupStore(ctx context.Context, store BackupStore) error {

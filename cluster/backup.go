@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"math"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -60,6 +61,22 @@ func (c *Cluster) ChangedSince(indexes []uint64) bool {
 		}
 	}
 	return false
+}
+
+// AnnounceUndo tells all nodes that a revert or a cancellation has ended, so that timed backups need not wait for their interval.
+// It uses a command that changes nothing, and that older nodes accept too. If it fails, the backup only comes at its usual time.
+func (c *Cluster) AnnounceUndo(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second) // an interrupted undo may have changed people too
+	defer cancel()
+	if c.Directory().Features().Revert() {
+		_ = c.Order(ctx, &directory.Command{SetFlags: &directory.SetFlags{}})
+	}
+}
+
+// UndoneSince reports whether an undo was announced after a backup with those [directory.Backup.Indexes] began.
+func (c *Cluster) UndoneSince(indexes []uint64) bool {
+	m := c.groups.Dir.Member()
+	return m != nil && len(indexes) > 0 && m.DirState.Undone() > indexes[directory.DirectoryGroup]
 }
 
 // Erasure returns the ledger's entry for the erasure of a whole subject.

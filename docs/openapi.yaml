@@ -2550,6 +2550,8 @@ components:
         ledger: { type: integer, description: "Erasures of subjects and fields in this node's replica of the directory; 0 without such a replica." }
         backup: { $ref: "#/components/schemas/LastBackup" }
         directory_backup: { $ref: "#/components/schemas/LastBackup" }
+        oldest_backup: { type: string, format: date-time, description: "The oldest backup that a revert can use, if `backup save --max-age` has reported one to this node since its start." }
+        audit_from: { type: string, format: date-time, description: "This node's audit log is complete from then on; absent unless it has deleted old files, or the directory was recovered or restored." }
         restore:
           type: object
           description: "The last restore from backups; absent if there was none."

@@ -459,6 +459,7 @@ paths:
                 required: [changed]
                 properties:
                   changed: { type: boolean, description: "Also true if this node lacks a replica of a shard." }
+                  undone: { type: boolean, description: "The backup may lack a revert or a cancelled erasure, so the next one is urgent." }
         default: { $ref: "#/components/responses/Problem" }
   /v1/sys/backups/store:
     put:
@@ -482,6 +483,8 @@ paths:
                 every_s: { type: integer, description: "How often the caller checks for changes." }
                 oldest: { type: array, items: { type: array, items: { type: integer } }, description: "The generation and log index of each shard's oldest snapshot. Absent if they are unknown." }
                 unbounded: { type: boolean, description: "Some of the backups are not deleted when they reach the maximum age." }
+                usable_from: { type: string, format: date-time, description: "The time of the oldest backup that a revert can use. Only the called node remembers it, until it stops." }
+                usable_epoch: { type: integer, description: "The lowest key epoch that this backup needs." }
       responses:
         "200":
           description: "The report is recorded."

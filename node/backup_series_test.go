@@ -1,6 +1,8 @@
 package node_test
 
 import (
+	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -105,5 +107,39 @@ func TestAdviceOnAnAuditLogNearItsLimit(t *testing.T) {
 			return err == nil
 		})
 		follow(t, l.node, "archive its oldest files", func() { l.must(os.Rename(file+".000000001", filepath.Join(t.TempDir(), "archived"))) })
+		var status sysapi.BackupStatus
+		text, err := l.node.Operators().FullStatus(t.Context())
+		l.must(errors.Join(err, json.Unmarshal(text, &status)))
+		if status.AuditFrom.IsZero() {
+			t.Error("the status does not say that the log has lost its start")
+		}
+	})
+}
+
+func TestEveryNodeLearnsOfAnUndo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("three nodes on disk take long")
+	}
+	bubble(t, func(t *testing.T) {
+		b := startRevertCluster(t, 3)
+		ada := b.person("a")
+		var last saved
+		undone := func() bool {
+			got, err := b.node.Backups().Compare(sysapi.SavedBackup{Manifest: last.ManifestText, Signature: last.Signature})
+			b.must(err)
+			return got.Undone
+		}
+		last = takeBackup(t, b.node, full)
+		b.scheduleErasure(ada)
+		if undone() {
+			t.Error("a scheduled erasure counts as an undo")
+		}
+		b.nodes["n3"].callSubject("POST", ada, "/erasure/cancel", "").want(t, 200, "")
+		await(t, "n1 knows of the cancellation", undone)
+		last = takeBackup(t, b.node, full)
+		b.person("b")
+		if undone() {
+			t.Error("an undo that was saved still counts")
+		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"cloakroom/cluster/directory"
 	"cloakroom/node/admin"
@@ -151,6 +152,7 @@ func (n *Node) openAdmin() error {
 		Rotator:      n.rotator,
 		Ready:        n.CheckReady,
 		Unaccepted:   n.UnacceptedRestore,
+		OldestBackup: func() time.Time { return n.unsealed.Load().backups.OldestUsable() },
 		StageNewKeys: n.stageNewKeys,
 		Restart:      n.restartForNewKeys,
 		APIChain:     n.cfg.apiChain,

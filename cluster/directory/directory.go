@@ -38,6 +38,7 @@ type Machine struct {
 	holdings  atomic.Pointer[map[string]Holding] // never changed once stored
 	decisions atomic.Uint64                      // see Decisions; not part of the replicated state
 	changed   atomic.Uint64                      // see Changed; not part of the replicated state
+	undone    atomic.Uint64                      // see Undone; not part of the replicated state
 	spending  Spending
 
 	// Owned by the writer.
@@ -70,6 +71,9 @@ func (m *Machine) Decisions() uint64 { return m.decisions.Load() }
 // Changed returns a log index after which no command has changed anything that a backup must hold. It is safe for concurrent use.
 func (m *Machine) Changed() uint64 { return m.changed.Load() }
 
+// Undone returns the log index of the last [SetFlags] without flags, which announces an undo. It is safe for concurrent use.
+func (m *Machine) Undone() uint64 { return m.undone.Load() }
+
 // Apply executes one encoded [Command]. A command that is malformed or refused changes only the applied
 // index and hash, and does so identically on every replica.
 func (m *Machine) Apply(index uint64, data []byte) Result {
@@ -81,7 +85,9 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	m.Load().maskNewerValues(&cmd)
 	if cmd.Claim == nil && cmd.RaiseBoot == nil && cmd.NotePositions == nil && cmd.PutAuditHead == nil {
 		m.decisions.Add(1)
-		if cmd.NoteBackup == nil && cmd.PutBackupStore == nil && cmd.NextSealing == nil {
+		if f := cmd.SetFlags; f != nil && len(f.Lift)+len(f.Place) == 0 {
+			m.undone.Store(index)
+		} else if cmd.NoteBackup == nil && cmd.PutBackupStore == nil && cmd.NextSealing == nil {
 			m.changed.Store(index)
 		}
 	}

@@ -35,7 +35,8 @@ type SavedBackup struct {
 
 // BackupComparison answers [BackupsCompare].
 type BackupComparison struct {
-	Changed bool `json:"changed"` // the backup may lack a change; also true if the node cannot tell
+	Changed bool `json:"changed"`          // the backup may lack a change; also true if the node cannot tell
+	Undone  bool `json:"undone,omitempty"` // it may lack a revert or a cancelled erasure, so the next backup is urgent
 }
 
 // BackupStore describes a folder of backups for [BackupsReport]. Without an ID, it removes the reports with that name.
@@ -46,6 +47,9 @@ type BackupStore struct {
 	EverySec  uint32      `json:"every_s,omitempty"`
 	Oldest    [][2]uint64 `json:"oldest,omitempty"`    // by shard: generation and log index of the oldest snapshot
 	Unbounded bool        `json:"unbounded,omitempty"` // some backups will not be deleted when they reach MaxAgeSec
+	// UsableFrom is the time of the oldest backup that a revert can use, until UsableEpoch is retired. Nodes up to 0.5.0 refuse both.
+	UsableFrom  time.Time `json:"usable_from,omitzero"`
+	UsableEpoch int       `json:"usable_epoch,omitempty"`
 }
 
 // BackupStatus is the last backups of a cluster, and its last restore. A member is nil if there was none.
@@ -53,6 +57,10 @@ type BackupStatus struct {
 	Backup          *LastBackup `json:"backup,omitempty"`
 	DirectoryBackup *LastBackup `json:"directory_backup,omitempty"`
 	Restore         *Restore    `json:"restore,omitempty"`
+	// OldestBackup is the time of the oldest backup that was reported to this node since its start, and whose key is not retired.
+	OldestBackup time.Time `json:"oldest_backup,omitzero"`
+	// AuditFrom is the time from which this node's audit log is complete, after a deletion of old files or a recovery.
+	AuditFrom time.Time `json:"audit_from,omitzero"`
 }
 
 // LastBackup identifies the latest backup of one kind.

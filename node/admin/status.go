@@ -167,6 +167,10 @@ func (m *Monitor) status() status {
 		BackupStatus: backupStatus(view),
 		SearchStatus: m.cfg.Service().subjects.SearchStatus(),
 	}
+	s.OldestBackup, s.AuditFrom = m.cfg.OldestBackup(), m.cfg.Audit.CompleteFrom()
+	if at := time.UnixMilli(view.Lineage.At).UTC(); view.Lineage.Serial > 0 && at.After(s.AuditFrom) {
+		s.AuditFrom = at
+	}
 	s.Keys = new(m.cfg.Rotator.Status())
 	s.Expiring = m.cfg.Service().subjects.Expiring(time.Second / 4)
 	s.NoBudget = withoutBudget(view, m.cfg.Cluster.Now().Unix())

@@ -48,3 +48,15 @@ func (l *Log) NearLimit(free uint64, needed time.Duration) string {
 	}
 	return ""
 }
+
+// CompleteFrom returns a time from which the log's files have every entry. It is zero unless old files are gone.
+func (l *Log) CompleteFrom() time.Time {
+	if d, ok := l.cfg.File.(*diskFile); ok {
+		if numbers, _ := d.rotated(); len(numbers) > 0 && numbers[0] > 1 {
+			if first, err := os.Stat(d.rotatedPath(numbers[0])); err == nil {
+				return first.ModTime().UTC()
+			}
+		}
+	}
+	return time.Time{}
+}

@@ -74,6 +74,21 @@ func (g *Gate) Alarms(p *directory.Principal) (list []Alarm) {
 	return list
 }
 
+// Reached returns the windows, in seconds, of those budgets for erasures and changes that a principal has used up, or at which
+// this node has refused it within the window.
+func (g *Gate) Reached(p *directory.Principal) (windows []uint32) {
+	for _, kind := range []directory.BudgetKind{directory.EraseBudget, directory.ChangeBudget} {
+		name := kind.Account(p.Name)
+		a, known := g.accounts.Load(name)
+		for _, b := range p.Grant.BudgetsOf(kind) {
+			if people, _ := g.directory.Spending().Used(name, b); people >= b.People || known && a.(*account).writes.refusedAt(b, g.uptime()) {
+				windows = append(windows, uint32(b.Window().Seconds()))
+			}
+		}
+	}
+	return windows
+}
+
 // writeWatch holds the latest people whom a principal has written at this node, and its alarm.
 type writeWatch struct {
 	mu     sync.Mutex
@@ -136,4 +151,10 @@ func (w *writeWatch) current(now time.Duration) (Alarm, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.alarm, w.alarm != Alarm{} && now-w.raised < alarmMaxAge
+}
+
+func (w *writeWatch) refusedAt(b directory.Budget, now time.Duration) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.alarm.Spent && w.alarm.Limit == b && now-w.raised < b.Window()
 }

@@ -64,6 +64,7 @@ func (s *Service) cancelErasures(ctx context.Context, ids []cloakroom.Pseudonym)
 			subjects, owners = append(subjects, store.Position{Shard: view.ShardOf(p.Slot), Token: token}), append(owners, &done[i])
 		}
 	}
+	defer s.cluster.AnnounceUndo(ctx)
 	epoch, err := s.flags.Lift(ctx, lift)
 	if err != nil {
 		return nil, err

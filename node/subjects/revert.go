@@ -11,5 +11,6 @@ import (
 
 // Revert serves [sysapi.BackupsRevert] for the authorized caller that entry names.
 func (s *Service) Revert(ctx context.Context, entry audit.Entry, body io.Reader) (sysapi.Reverted, error) {
+	defer s.cluster.AnnounceUndo(ctx)
 	return revert.Reverter{Writer: s.writer, Cancel: s.cancelErasures}.Revert(ctx, entry, body)
 }

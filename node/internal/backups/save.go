@@ -12,6 +12,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -28,6 +30,10 @@ type Saver struct {
 	Node  *self.Node
 	Keys  *keys.Manager
 	Trail *audittrail.Trail
+	// Reached returns the windows of the budgets for writes that a principal has reached.
+	Reached func(*directory.Principal) []uint32
+
+	reports sync.Map // the last [sysapi.BackupStore] that this node has received, by ID
 }
 
 // CheckBackup returns the reason why the cluster cannot give a backup, or nil.
@@ -57,6 +63,10 @@ func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.Bac
 	for _, a := range c.Activity() { // read before the snapshots, so that the snapshots reach these indexes
 		m.Indexes, m.Overwrites = append(m.Indexes, a.Applied), m.Overwrites+a.Overwrites
 	}
+	for _, p := range view.Principals {
+		m.Budgets = append(m.Budgets, s.Reached(p)...)
+	}
+	m.Budgets = m.Budgets[:min(len(m.Budgets), 256)] // the size of a manifest is limited
 	w, err := backup.NewWriter(s.Node.Reads.Writer(dst), h, ring)
 	for i := 1; err == nil && i <= h.Shards+1; i++ {
 		err = s.addGroup(ctx, w, directory.GroupID(i%(h.Shards+1)))
@@ -126,7 +136,11 @@ func (s *Saver) openManifest(saved sysapi.SavedBackup) (*backup.Manifest, error)
 func (s *Saver) Compare(saved sysapi.SavedBackup) (sysapi.BackupComparison, error) {
 	m, err := s.openManifest(saved)
 	c := s.Node.Cluster
-	return sysapi.BackupComparison{Changed: err != nil || m.Lineage != c.Directory().Lineage.ID || c.ChangedSince(m.Indexes)}, err
+	if err != nil {
+		return sysapi.BackupComparison{Changed: true}, err
+	}
+	changed := m.Lineage != c.Directory().Lineage.ID || c.ChangedSince(m.Indexes)
+	return sysapi.BackupComparison{Changed: changed, Undone: changed && c.UndoneSince(m.Indexes)}, nil
 }
 
 // ReportStore records or removes the report on a folder of backups.
@@ -142,5 +156,23 @@ func (s *Saver) ReportStore(ctx context.Context, report sysapi.BackupStore) erro
 	case report.ID == "" && !slices.Contains(names, report.Name):
 		return cloakroom.Because(cloakroom.ErrState, fmt.Sprintf("the cluster knows only these folders of backups: %q", names))
 	}
-	return s.Node.Cluster.Order(ctx, &directory.Command{PutBackupStore: (*directory.BackupStore)(&report)})
+	err := s.Node.Cluster.Order(ctx, &directory.Command{PutBackupStore: &directory.BackupStore{ID: report.ID, Name: report.Name,
+		MaxAgeSec: report.MaxAgeSec, EverySec: report.EverySec, Oldest: report.Oldest, Unbounded: report.Unbounded}})
+	if err == nil {
+		s.reports.Store(report.ID, report)
+	}
+	return err
+}
+
+// OldestUsable returns [sysapi.BackupStatus.OldestBackup]. It ignores a report that the directory has replaced or removed since.
+func (s *Saver) OldestUsable() (oldest time.Time) {
+	lowest, _ := s.Keys.Keyring().Epochs()
+	for _, store := range s.Node.Cluster.Directory().BackupStores {
+		stored, _ := s.reports.Load(store.ID)
+		r, _ := stored.(sysapi.BackupStore)
+		if slices.Equal(r.Oldest, store.Oldest) && r.UsableEpoch >= int(lowest) && (oldest.IsZero() || r.UsableFrom.Before(oldest)) {
+			oldest = r.UsableFrom
+		}
+	}
+	return oldest
 }
