@@ -22,6 +22,7 @@ type Cluster struct {
 // Judge returns the cluster's problems and warnings.
 func (c *Cluster) Judge() Report {
 	r := newReport(c.Node)
+	r.Undo = c.undo()
 	if c.Restore != nil && !c.Restore.Accepted {
 		r.addRestored(c.Restore.UnknownSince)
 	}

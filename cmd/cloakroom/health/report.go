@@ -21,6 +21,7 @@ type Report struct {
 	Node     string    `json:"node,omitempty"` // the node that was asked
 	Problems []Finding `json:"problems"`
 	Warnings []Finding `json:"warnings"`
+	Undo     *Undo     `json:"undo,omitempty"` // only for a cluster that can revert
 }
 
 // Finding is one problem or warning. Scripts rely on the codes, which docs/operate/monitoring.md lists.

@@ -26,7 +26,8 @@ func healthCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Use:   "health",
 		Short: "Check whether the cluster is healthy",
 		Long: `Health makes the node at --addr collect the state of all nodes and replicas. It prints
-each problem and each warning, with what to do about it. It exits with
+each problem and each warning, with what to do about it. Its last line says from when
+'backup revert' can undo changes. It exits with
 
   0  if every node serves and every shard has all its replicas, even with warnings
   3  if there is a problem, or the node does not answer
@@ -98,6 +99,9 @@ func printHealth(env *cli.Env, subject string, r health.Report) error {
 	}
 	for _, f := range r.Warnings {
 		text += "warning: " + f.String() + "\n"
+	}
+	if r.Undo != nil {
+		text += "undo: " + r.Undo.Text + "\n"
 	}
 	_, err := fmt.Fprint(env.Out, cli.Printable(text))
 	return err
