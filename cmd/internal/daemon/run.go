@@ -30,6 +30,7 @@ type Options struct {
 	// Only up sets these.
 	Adjust               func(*nodefile.File) error            // overrides settings of the configuration file
 	Ready                func(context.Context, *Running) error // is called instead of printing "ready"
+	Stopping             func()                                // is called at an orderly stop, while the node still serves
 	Advertised, Restored bool                                  // it was given --advertise, or --restore
 }
 
@@ -208,6 +209,9 @@ func (s *server) serve(ctx context.Context, hangup <-chan os.Signal, fingerprint
 // shutdown stops the node gracefully.
 func (s *server) shutdown() error {
 	s.notify("STOPPING=1", "EXTEND_TIMEOUT_USEC=150000000", systemd.Status("Stopping: hands its work to other nodes"))
+	if s.flags.Stopping != nil {
+		s.flags.Stopping()
+	}
 	waiting := time.AfterFunc(time.Second, func() {
 		s.log.Info("node delays its shutdown: other nodes are down, or are still copying data that only this node has; a second signal ends it immediately")
 	})

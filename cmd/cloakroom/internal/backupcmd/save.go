@@ -46,9 +46,10 @@ keeps those from before a loss, a recovery or a restore.
 
 --max-age deletes backups by age instead. Up to that age, it keeps all backups of the
 last hour, one per hour for the last day, and one per day before that. It also keeps
-those from just before many people were changed or erased. With --every, the command
-keeps running. It saves if something has changed, and at least twice a day. After a
-failure it says why, and tries again.
+those from just before many people were changed or erased, at once or slowly. With
+--every, the command keeps running. It saves if something has changed, and at least
+twice a day. It also saves seconds after a revert or a cancelled erasure, and when it
+is stopped. After a failure it says why, and tries again.
 
   cloakroom backup save /var/backups/cloakroom --every 4m --max-age 30d
 
@@ -79,7 +80,7 @@ if needed AWS_REGION, AWS_SESSION_TOKEN and AWS_CA_BUNDLE.`,
 	c.Flags().BoolVar(&s.order.Audit, "audit", false, "add the audit logs of all nodes")
 	c.Flags().StringVar(&every, "every", "", "keep running, and look for changes this often, such as 4m")
 	c.Flags().StringVar(&maxAge, "max-age", "", "afterwards, delete backups older than this, and keep fewer of the others as they age (default with --every: "+DefaultMaxAge+")")
-	c.Flags().BoolVar(&s.child, "child", false, "for 'cloakroom up': exit when standard input closes, and do not initialise a new backup folder")
+	c.Flags().BoolVar(&s.child, "child", false, "for 'cloakroom up': stop when standard input closes or has a byte, and do not initialise a new backup folder")
 	c.Flags().Lookup("child").Hidden = true
 	return env.JSONFlag(connect.UseOperatorPort(c))
 }

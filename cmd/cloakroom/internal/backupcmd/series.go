@@ -3,6 +3,7 @@ package backupcmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/internal/backup"
@@ -28,6 +30,12 @@ const (
 	idleInterval = 12 * time.Hour
 	// retryInterval is how soon a loop tries again after its first failure.
 	retryInterval = 15 * time.Second
+	// undoInterval is how often a loop asks whether there was an undo.
+	undoInterval = 2 * time.Second
+	// maxUndoDelay bounds the time between two backups during a long run of undos.
+	maxUndoDelay = 30 * time.Second
+	// StopTimeout bounds the backup that a loop saves when it is stopped. A signal ends any command after a minute.
+	StopTimeout = 50 * time.Second
 )
 
 // ParseSchedule parses the values of --every and --max-age, which may be empty. prefix begins both flags' names.
@@ -51,6 +59,9 @@ type series struct {
 
 	last    *backup.Archive
 	savedAt time.Time
+
+	undoneAt  time.Time     // when an undo last ended a pause
+	undoDelay time.Duration // the least length of the next pause
 }
 
 func (s *saver) runSeries(ctx context.Context, dialer *connect.Dialer, target, every, maxAge string) (err error) {
@@ -65,12 +76,12 @@ func (s *saver) runSeries(ctx context.Context, dialer *connect.Dialer, target, e
 		return err
 	}
 	s.target = r.folder.Location
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	if s.child {
 		go func() { // ends with the parent process, which has the other end of the pipe
-			_, _ = io.Copy(io.Discard, s.env.In)
-			cancel()
+			_, err := s.env.In.Read(make([]byte, 1)) // a byte announces an orderly stop, and io.EOF means that the node is gone
+			cancel(err)
 		}()
 	} else if _, err := r.folder.ID(ctx, true); err != nil {
 		return err
@@ -78,6 +89,9 @@ func (s *saver) runSeries(ctx context.Context, dialer *connect.Dialer, target, e
 	return dialer.WithOperator(ctx, func(server *client.Client) error {
 		if r.every > 0 {
 			r.loop(ctx, server)
+			if !errors.Is(context.Cause(ctx), io.EOF) {
+				r.saveAtStop(context.WithoutCancel(ctx), server)
+			}
 			return nil
 		}
 		d, err := r.round(ctx, server)
@@ -91,7 +105,7 @@ func (s *saver) runSeries(ctx context.Context, dialer *connect.Dialer, target, e
 // loop saves until ctx ends. It prints every failure, and each warning when it is new.
 func (r *series) loop(ctx context.Context, server *client.Client) {
 	var warned []string
-	for pause, failed := time.Duration(0), false; wait.For(ctx, pause) == nil; {
+	for pause, failed := time.Duration(0), false; r.pause(ctx, server, pause) == nil; {
 		began := time.Now()
 		d, err := r.round(ctx, server)
 		pause = r.every - time.Since(began)
@@ -118,12 +132,64 @@ func (r *series) loop(ctx context.Context, server *client.Client) {
 				Warner(r.env)(text)
 			}
 		})
-		if r.env.JSON {
-			_ = cli.PrintJSON(r.env.Out, d) // backups continue even if nobody reads the output
-		} else {
-			fmt.Fprintf(r.env.Out, "Saved %s with %d people, and deleted %d older backups.\n", d.File, d.Subjects, len(d.Deleted))
+		r.print(d)
+	}
+}
+
+func (r *series) print(d *description) {
+	if r.env.JSON {
+		_ = cli.PrintJSON(r.env.Out, d) // backups continue even if nobody reads the output
+	} else {
+		fmt.Fprintf(r.env.Out, "Saved %s with %d people, and deleted %d older backups.\n", d.File, d.Subjects, len(d.Deleted))
+	}
+}
+
+// pause waits for d, or until the last backup lacks an undo. Each undo in a run waits twice as long as the one before,
+// so that many cancellations make few backups.
+func (r *series) pause(ctx context.Context, server *client.Client, d time.Duration) error {
+	paused, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	for next := max(undoInterval, r.undoDelay); wait.For(paused, next) == nil; next = undoInterval {
+		if time.Since(r.undoneAt) > 2*maxUndoDelay {
+			r.undoDelay = 0
+		}
+		if r.last == nil {
+			continue
+		}
+		if undone, _ := server.UndoneSinceBackup(paused, r.saved()); undone { // the next round reports a lasting failure
+			r.undoneAt, r.undoDelay = time.Now(), min(2*max(r.undoDelay, undoInterval), maxUndoDelay)
+			break
 		}
 	}
+	return ctx.Err()
+}
+
+// saveAtStop saves the changes that the last backup lacks. It gives up early if the node does not answer.
+func (r *series) saveAtStop(ctx context.Context, server *client.Client) {
+	ctx, cancel := context.WithTimeout(ctx, StopTimeout)
+	defer cancel()
+	brief, cancel := context.WithTimeout(ctx, StopTimeout/10)
+	defer cancel()
+	changed, err := true, error(nil)
+	if r.last != nil {
+		changed, err = server.ChangedSinceBackup(brief, r.saved())
+	} else {
+		_, err = server.PublicStatus(brief)
+	}
+	var d *description
+	if changed && err == nil {
+		fmt.Fprintf(r.env.Err, "Saving a last backup to %s, for at most %s. A second signal stops at once.\n", r.target, StopTimeout)
+		d, err = r.round(ctx, server)
+	}
+	if err != nil {
+		Warner(r.env)("the last backup to " + r.target.String() + " has failed: " + cli.ErrorText(err))
+	} else if d != nil {
+		r.print(d)
+	}
+}
+
+func (r *series) saved() client.SavedBackup {
+	return client.SavedBackup{Manifest: r.last.ManifestText, Signature: r.last.Signature}
 }
 
 // round saves a backup, deletes superseded ones, and reports the folder to the cluster.
@@ -146,8 +212,7 @@ func (r *series) round(ctx context.Context, server *client.Client) (*description
 	t, err := r.folder.Thin(ctx, d.archive)
 	if err == nil {
 		d.Pruned, d.thinned = t.Pruned, true
-		err = server.ReportBackupStore(ctx, client.BackupStore{ID: id, Name: r.target.String(), Oldest: t.Oldest, Unbounded: t.Unbounded,
-			MaxAgeSec: uint32(r.folder.MaxAge.Seconds()), EverySec: uint32(r.every.Seconds())})
+		err = r.report(ctx, server, id, t)
 	}
 	if d.thinned && !feature.Level(d.archive.Level).BackupReports() && err != nil {
 		d.Warnings = append(d.Warnings, "below cluster level 4, receipts and `cloakroom health` know nothing of this folder")
@@ -155,6 +220,18 @@ func (r *series) round(ctx context.Context, server *client.Client) (*description
 		return nil, fmt.Errorf("%s is complete, but --max-age: %w", d.File, err)
 	}
 	return d, nil
+}
+
+// report tells the cluster what is left in the folder.
+func (r *series) report(ctx context.Context, server *client.Client, id string, t backupstore.Thinned) error {
+	store := client.BackupStore{ID: id, Name: r.target.String(), Oldest: t.Oldest, Unbounded: t.Unbounded,
+		MaxAgeSec: uint32(r.folder.MaxAge.Seconds()), EverySec: uint32(r.every.Seconds()), UsableFrom: t.Usable.Completed(), UsableEpoch: int(t.Usable.Lowest)}
+	err := server.ReportBackupStore(ctx, store)
+	if errors.Is(err, cloakroom.ErrMalformed) { // a node of 0.5.0
+		store.UsableFrom, store.UsableEpoch = time.Time{}, 0
+		err = server.ReportBackupStore(ctx, store)
+	}
+	return err
 }
 
 // makeRoom deletes superseded backups from a full folder, and reports whether it deleted any.
@@ -182,7 +259,7 @@ func (r *series) isCurrent(ctx context.Context, server *client.Client) bool {
 		return false
 	}
 	file.Close()
-	changed, err := server.ChangedSinceBackup(ctx, client.SavedBackup{Manifest: r.last.ManifestText, Signature: r.last.Signature})
+	changed, err := server.ChangedSinceBackup(ctx, r.saved())
 	return err == nil && !changed
 }
 

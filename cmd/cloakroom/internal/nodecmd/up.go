@@ -63,10 +63,11 @@ For real people, add --safe and --backup-to. Later runs remember both.
 
   cloakroom up cloakroom-data --safe --backup-to /mnt/backups
 
---backup-to saves a backup every few minutes if something has changed. With --safe, an
-erasure by app.token takes effect only after seven days, and app.token has budgets for
-erasures and changes. The node also deletes the oldest files of its audit log once the
-log takes a quarter of the free disk space.
+--backup-to saves a backup every few minutes if something has changed, and also after
+an undo and before the node stops. With --safe, an erasure by app.token takes effect
+only after seven days, and app.token has budgets for erasures and changes. The node
+also deletes the oldest files of its audit log once the log takes a quarter of the free
+disk space.
 
 --advertise opens the node's three ports to other machines, all under TLS. A further
 node then needs only its own host name and a token from 'join-token create':
@@ -134,10 +135,10 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	if err := safety.prepare(env); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancelCause(ctx)
 	var children sync.WaitGroup
 	defer children.Wait()
-	defer cancel()
+	defer cancel(errNodeEnded)
 	run := daemon.Options{Config: folder.Config(), ShareCommands: f.shareCommands, Advertised: f.advertise != "", Restored: len(f.restore) > 0}
 	if !cli.IsPipe(f.joinToken) { // a pipe can be read only once
 		run.JoinToken = f.joinToken
@@ -168,6 +169,7 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 		safety.start(ctx, env, s, &children)
 		return finishUp(ctx, env, dialer, s, banner, schema)
 	}
+	run.Stopping = children.Wait // ctx has ended, so the child saves a last backup
 	return daemon.Run(ctx, env, run)
 }
 

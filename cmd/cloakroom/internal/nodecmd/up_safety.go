@@ -188,10 +188,12 @@ func (s *safety) start(ctx context.Context, env *cli.Env, node *daemon.Running, 
 	children.Go(func() { // ends with ctx
 		for pause := time.Second; ; pause = min(2*pause, 30*time.Second) {
 			err := runChild(ctx, env, args)
-			if wait.For(ctx, pause) != nil {
+			if ctx.Err() != nil {
 				return
 			}
-			node.Log.Warn("the process that saves backups has ended, and starts again", "error", err)
+			if wait.For(ctx, pause) == nil { // otherwise the next child only saves the last backup
+				node.Log.Warn("the process that saves backups has ended, and starts again", "error", err)
+			}
 		}
 	})
 }
@@ -252,10 +254,13 @@ func createBackupToken(ctx context.Context, c *client.Client, path string) error
 	return wholefile.Replace(path, 0o600, append(asked.Token, '\n'))
 }
 
+// errNodeEnded ends the backups without a last one, because the node no longer serves.
+var errNodeEnded = errors.New("the node has ended")
+
 // runChild runs this program until it ends, or ctx does. The child gets only the variables that S3 needs. Its standard
-// input is a pipe, which closes however this process ends.
+// input is a pipe, which closes however this process ends. At an orderly stop, a byte in the pipe asks for a last backup.
 func runChild(ctx context.Context, env *cli.Env, args []string) error {
-	child := exec.CommandContext(ctx, "/proc/self/exe", args...)           // the running program, even after an upgrade
+	child := exec.Command("/proc/self/exe", args...)                       // the running program, even after an upgrade
 	child.Args[0], child.Stderr = os.Args[0], struct{ io.Writer }{env.Err} // no terminal, so it draws no progress bar
 	child.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
 		name, _, _ := strings.Cut(strings.ToUpper(v), "=")
@@ -265,6 +270,17 @@ func runChild(ctx context.Context, env *cli.Env, args []string) error {
 	if err != nil {
 		return err
 	}
-	child.Cancel, child.WaitDelay = in.Close, 5*time.Second
-	return child.Run()
+	if err := child.Start(); err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() {
+		limit := 5 * time.Second
+		if !errors.Is(context.Cause(ctx), errNodeEnded) {
+			_, _ = in.Write([]byte{'\n'}) // the child may have got the signal too, and ended
+			limit += backupcmd.StopTimeout
+		}
+		in.Close()
+		time.AfterFunc(limit, func() { _ = child.Process.Kill() }) // does nothing after Wait
+	})()
+	return child.Wait()
 }
