@@ -105,6 +105,7 @@ func (rv Reverter) Revert(ctx context.Context, entry audit.Entry, body io.Reader
 	read := func(context.Context) error { return r.read(io.MultiReader(lines, body)) }
 	steps := []func(context.Context) error{r.find, r.choose, read, r.compare, r.readHistory, r.excludeErased, r.planCancels, r.planTakeBacks, r.excludeChanged, r.excludeTaken}
 	if !r.order.DryRun {
+		defer r.Cluster.AnnounceUndo(ctx)
 		// Check the ledger again: an erasure reaches it after its shard, so one that was under way may have its row only now.
 		steps = append(steps, r.requireApproval, r.excludeErased, r.releaseValues, r.writeValues, r.cancelErasures)
 	}
