@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 )
 
@@ -228,6 +229,10 @@ func (b requestBuilder) bySource() {
 }
 
 func (b requestBuilder) rights() {
+	if b.oneIn(10) && !slices.Contains(b.states, scheduled) { // the action rights sees such people in its own domains
+		b.route, b.writer = "GET /v1/erasures", true
+		return
+	}
 	b.id()
 	b.writer = true
 	switch b.route = pick(b.random, []string{"GET /report", "GET /flags", "PATCH /flags", "GET /receipt", "DELETE /fields", "DELETE ",
@@ -240,8 +245,10 @@ func (b requestBuilder) rights() {
 		}
 	case "DELETE /fields":
 		b.query = "?fields=email"
-	case "DELETE ":
+	case "DELETE ", "POST /erasure":
 		b.query = pick(b.random, []string{"", "?block_source=true"})
+	case "POST /erasure/cancel":
+		b.query = pick(b.random, []string{"", "", "?take_back=true"})
 	}
 	b.route = strings.Replace(b.route, " ", " /v1/subjects/{id}", 1)
 }

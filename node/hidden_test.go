@@ -362,6 +362,13 @@ func (p *clusterPair) learn(r *request, answers [2]response) {
 	if r.route == "DELETE /v1/subjects/{id}" && answers[0].status == 200 {
 		p.lastErased = r.people[0]
 	}
+	for i, a := range answers {
+		if strings.HasSuffix(r.route, bySource) && a.status == 201 { // a list of everybody would sort them by their random pseudonym
+			var d deposited
+			a.decode(p.t, &d)
+			p.sides[i].setFlags(d, `{"restrictions":{"*":true}}`)
+		}
+	}
 	if r.route == "POST /v1/subjects" && answers[0].status == 201 && !p.addsOnly {
 		who := &person{source: fmt.Sprint("source-", len(p.people))}
 		for i, a := range answers {

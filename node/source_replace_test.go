@@ -36,6 +36,7 @@ func TestANewLoginGetsTheOldPseudonyms(t *testing.T) {
 				second = logIn(201, issuer, fresh)
 				h.replace(person[1], fresh).want(t, 409, "conflict").wantText(t, "--take-from")
 				h.takeSource(person[1], person[0], fresh).want(t, 409, "conflict")
+				h.takeSource(person[1], second[1], "mistyped").want(t, 409, "conflict").wantText(t, "nothing to take")
 				h.takeSource(person[1], second[1], fresh).want(t, 200, "")
 			}
 			h.replace(person[1], fresh, asShop...).want(t, 403, "denied")

@@ -1,0 +1,493 @@
+package node_test
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
+	"cloakroom/internal/dates"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node"
+	"cloakroom/node/operator"
+)
+
+const takeBackPath = "/cancel?take_back=true"
+
+func (h *testNode) takeBack(d deposited, headers ...string) response {
+	return h.callWithRetry("POST", "/v1/subjects/"+d.ID+"/erasure"+takeBackPath, "", headers...)
+}
+
+// logIn logs in with an address that is made from the login's name.
+func (h *testNode) logIn(status int, who string) deposited {
+	h.t.Helper()
+	return deposited{ID: h.post("", status, sourceWithEmail(who, "", who+"@example.org")).ID}
+}
+
+// comeBack stores a person, schedules their erasure, and logs them in again.
+func (h *testNode) comeBack(who string) (first, second deposited) {
+	h.t.Helper()
+	first = h.logIn(201, who)
+	h.scheduleErasure(first)
+	return first, h.logIn(201, who)
+}
+
+func wantIDs(t *testing.T, got []cloakroom.Pseudonym, want ...deposited) {
+	t.Helper()
+	if len(got) != len(want) || slices.ContainsFunc(want, func(d deposited) bool { return !slices.Contains(got, idOf(t, d.ID)) }) {
+		t.Errorf("got the pseudonyms %v, want %v", got, want)
+	}
+}
+
+// withOfficer adds a principal with the action rights in the domain shop. Its token is "token-" and its name.
+func withOfficer(name string, issuers ...string) func(*node.Config) {
+	return func(cfg *node.Config) {
+		cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: directory.Grant{
+			Actions: []directory.Action{actions.Rights}, Form: directory.FormPlain, Domains: node.DomainNumbers(1), Issuers: issuers}})
+	}
+}
+
+func TestTakingBackReturnsEveryLoginAndTheAddress(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withUniqueEmail, withTwoShops)
+		const atOther = `{"issuer":"other","subject":"s","fields":{"display_name":"Ada"}}`
+		first, firstShop := h.logIn(201, "s"), h.post("", 201, upsertBody("s", "shop", "Ada"))
+		h.tie(first, sourceMember("other", "s")).want(t, 200, "")
+		h.scheduleErasure(first)
+		second, secondShop, third := h.logIn(201, "s"), h.post("", 201, upsertBody("s", "shop", "Ada")), h.post("", 201, atOther)
+		h.setFlags(second, `{"objections":{"display":true}}`)
+		if got := h.cancelErasure(first); !got.SourcesTaken || !got.ValueTaken || len(got.ValueHolders)+len(got.TakenFrom) > 0 {
+			t.Errorf("a plain cancellation gives %+v", got)
+		}
+
+		got := h.callErasure("POST", takeBackPath, "none", firstShop)
+		wantIDs(t, got.TakenFrom, secondShop)
+		if got.ValueTaken || got.SourcesTaken {
+			t.Errorf("got %+v", got)
+		}
+		wantIDs(t, h.callErasure("POST", takeBackPath, "none", first).TakenFrom, second, third)
+		if h.logIn(200, "s") != first || h.post("", 200, atOther).ID != first.ID || h.post("", 200, upsertBody("s", "shop", "Ada")).ID != firstShop.ID {
+			t.Error("a login does not find its old pseudonym")
+		}
+		h.wantFound(hasEmail("s@example.org"), nil) // the objection has come along, and this search names no purpose
+		h.setFlags(first, `{"objections":{"display":false}}`)
+		h.wantFound(hasEmail("s@example.org"), only(first))
+		h.wantErasure("scheduled", third)
+		if history := quoted(h.historyOf(first)); !strings.Contains(history, `"take-back"`) || !strings.Contains(quoted(h.historyOf(second)), `"schedule-erase"`) {
+			t.Errorf("the history is %s", history)
+		}
+
+		t.Log("the second person comes back without the address, and nothing is left after the erasures")
+		if got := h.cancelErasure(second); !got.ValueTaken || !got.SourcesTaken {
+			t.Errorf("got %+v", got)
+		}
+		h.takeBack(second).want(t, 409, "conflict")
+		h.scheduleErasure(first)
+		fourth := h.logIn(201, "s")
+		for _, d := range only(first, second, third, fourth) {
+			h.callSubject("DELETE", d, "", "").want(t, 200, "")
+		}
+		if left := slices.Collect(h.node.DirectoryView().Flags.All()); len(left) > 0 {
+			t.Errorf("these flags are left: %+v", left)
+		}
+	})
+}
+
+func TestTakingBackKeepsTheRefusalsOfAReplacement(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withUniqueEmail, withTwoShops, withOfficer("officer", issuer), withOfficer("stranger", "other"))
+		for who, c := range map[string]struct {
+			change func(first, second deposited)
+			status int
+			kind   string
+		}{
+			"held":      {func(_, second deposited) { h.setFlags(second, `{"hold":true}`) }, 409, "held"},
+			"own-hold":  {func(first, _ deposited) { h.setFlags(first, `{"hold":true}`) }, 409, "held"},
+			"further":   {func(_, second deposited) { h.tie(second, sourceMember("other", "s")).want(t, 200, "") }, 409, "conflict"},
+			"scheduled": {func(_, second deposited) { h.scheduleErasure(second) }, 409, "conflict"},
+			"erased":    {func(_, second deposited) { h.callSubject("DELETE", second, "?block_source=true", "").want(t, 200, "") }, 409, "conflict"},
+		} {
+			first, second := h.comeBack(who)
+			c.change(first, second)
+			h.takeBack(first).want(t, c.status, c.kind)
+			h.wantErasure("scheduled", first)
+			if got := h.cancelErasure(first); got.SecondErased != (who == "scheduled" || who == "erased") {
+				t.Errorf("%s: got %+v", who, got)
+			}
+		}
+
+		untouched := h.logIn(201, "untouched")
+		h.scheduleErasure(untouched)
+		h.takeBack(untouched).want(t, 404, "not-found").wantText(t, "nothing to take back")
+		h.wantErasure("scheduled", untouched)
+
+		existing := h.deposit(withName("Bob"))
+		h.tie(existing, sourceMember(issuer, "untouched")).want(t, 200, "")
+		h.takeBack(untouched).want(t, 409, "conflict").wantText(t, "another person")
+		h.wantErasure("none", existing)
+
+		for domain, want := range map[string]int{"clinic": 409, "shop": 200} {
+			first := h.post("", 201, upsertBody(domain, "shop", "Ada"))
+			h.scheduleErasure(first)
+			h.post("", 201, upsertBody(domain, domain, "Ada"))
+			h.takeBack(first, asCaller("stranger")...).want(t, 403, "denied")
+			if got := h.takeBack(first, asCaller("officer")...); got.status != want {
+				t.Errorf("the second person is in the domain %s: got %d %s", domain, got.status, got.body)
+			}
+		}
+	})
+}
+
+func TestTheHolderOfAnAddressIsNamedOnlyInTheSameDomain(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withUniqueEmail, withTwoShops, withOfficer("officer"))
+		for _, domain := range []string{"shop", "clinic"} {
+			email := withEmail(domain + "@example.org")[1:]
+			first := h.deposit(`{"domain":"shop",` + email)
+			h.scheduleErasure(first)
+			holders := only(h.deposit(`{"domain":"` + domain + `",` + email))
+			if domain != "shop" {
+				holders = nil
+			}
+			h.takeBack(first, asCaller("officer")...).want(t, 404, "not-found")
+			wantIDs(t, h.callErasure("POST", "/cancel", "cancelled", first, asCaller("officer")...).ValueHolders, holders...)
+		}
+	})
+}
+
+func TestTakingBackTakesAnApprovalAndLevel5(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, options{disk: "continuous", custodians: true, level: new(4)})
+		as := h.createWithApprovals(2, operator.Grant{Name: "officer", Actions: []string{"deposit", "erase", "rights"}, AllFields: true, AllIssuers: true})
+		comeBack := func(who string) (first, second deposited) {
+			first = h.post("", 201, upsertBody(who, "", "Ada"), as...)
+			h.scheduleErasure(first, as...)
+			return first, h.post("", 201, upsertBody(who, "", "Ada"), as...)
+		}
+		old, _ := comeBack("old")
+		h.takeBack(old, as...).want(t, 409, "conflict").wantText(t, "level 5")
+		h.callSubject("POST", old, "/erasure?block_source=true", "", as...).want(t, 409, "conflict").wantText(t, "level 5")
+		if flags := h.node.DirectoryView().Flags.Len(); flags != 1 {
+			t.Errorf("got %d flags at level 4, want only the erasure", flags)
+		}
+		h.must(h.node.Operators().ChangeSetting(t.Context(), "operator", "level", "5"))
+		h.takeBack(old, as...).want(t, 409, "conflict").wantText(t, "sources replace")
+
+		first, second := comeBack("new")
+		other, _ := comeBack("other")
+		refusal := h.takeBack(first, as...).want(t, 409, "approval-needed")
+		refusal.wantText(t, "--take-back")
+		if strings.Contains(refusal.body, second.ID) {
+			t.Error("the refusal names the second person")
+		}
+		h.wantErasure("scheduled", first, as...)
+		_, err := h.node.Operators().Decide(t.Context(), "access-1", regexp.MustCompile(`sha256:\w+`).FindString(refusal.body), false)
+		h.must(err)
+		h.takeBack(other, as...).want(t, 409, "approval-needed")
+		wantIDs(t, h.callErasure("POST", takeBackPath, "cancelled", first, as...).TakenFrom, second)
+	})
+}
+
+func TestATakeoverOutlivesARestore(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, options{disk: "continuous"})
+		first, second := h.comeBack("s")
+		saved := takeBackup(t, h.node, full)
+		h.kill("n1")
+		r := h.restore(saved)
+		if got := r.callSubject("POST", first, "/erasure"+takeBackPath, ""); got.status != 503 {
+			t.Errorf("before the restore is accepted: got %d %s", got.status, got.body)
+		}
+		_, err := r.accept().node.Operators().AcceptLoss(t.Context(), "operator", nil, true)
+		r.must(err)
+		wantIDs(t, r.callErasure("POST", takeBackPath, "", first).TakenFrom, second)
+		if r.logIn(200, "s") != first {
+			t.Error("the login has another pseudonym")
+		}
+	})
+}
+
+func TestLoginsDuringATakeBackEndWithTheFirstPerson(t *testing.T) {
+	if testing.Short() {
+		t.Skip("three nodes take long")
+	}
+	bubble(t, func(t *testing.T) {
+		nodes := mustStartCluster(t, 3, withUniqueEmail, withShards(2))
+		further := 0
+		for round := range 12 {
+			who, h := fmt.Sprint("s", round), nodes[round%3]
+			first, second := h.comeBack(who)
+			var during deposited
+			var login sync.WaitGroup
+			login.Go(func() {
+				<-time.After(time.Duration(round) * 1500 * time.Microsecond)
+				if a := nodes[(round+1)%3].callWithRetry("POST", bySource, upsertBody(who, "", "Ada")); a.status/100 == 2 {
+					a.decode(t, &during)
+				}
+			})
+			h.takeBack(first).want(t, 200, "")
+			login.Wait()
+			seconds := only(second)
+			if !slices.Contains([]string{"", first.ID, second.ID}, during.ID) {
+				seconds, further = append(seconds, during), further+1
+			}
+			wantIDs(t, h.callErasure("POST", takeBackPath, "none", first).TakenFrom, seconds...)
+			if h.logIn(200, who) != first {
+				t.Errorf("round %d: the login has another pseudonym", round)
+			}
+			h.wantFound(hasEmail(who+"@example.org"), only(first))
+		}
+		if further == 0 {
+			t.Error("no login came during a call")
+		}
+	})
+}
+
+func TestARevertTakesLoginsBack(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := startRevertCluster(t, 1)
+		plain, twice, overwritten, edited, held := b.logIn(201, "p"), b.logIn(201, "t"), b.logIn(201, "o"), b.logIn(201, "e"), b.logIn(201, "h")
+		b.save()
+		newer := b.logIn(201, "n")
+		b.patch(edited, withEmail("edited@example.org"))
+		var between deposited
+		b.damage("delayed", func() {
+			b.patch(overwritten, withEmail("wrong@example.org"))
+			for _, d := range only(plain, twice, overwritten, edited, held, newer) {
+				b.scheduleErasure(d, asDelayed...)
+			}
+			between = b.logIn(201, "t")
+			b.scheduleErasure(between, asDelayed...)
+		})
+		want := map[string][]string{twice.ID: {between.ID}}
+		for who, d := range map[string]deposited{"p": plain, "t": twice, "o": overwritten, "n": newer} {
+			want[d.ID] = append(want[d.ID], b.logIn(201, who).ID)
+		}
+		want[edited.ID] = []string{b.post("", 201, sourceWithEmail("e", "", "edited@example.org")).ID}
+		b.setFlags(b.logIn(201, "h"), `{"hold":true}`)
+
+		b.order.TakeBack = true
+		for i, dry := range []bool{true, false, false} {
+			b.order.DryRun = dry
+			done, err := b.revert(b.backup.data)
+			b.must(err)
+			for _, p := range done.People {
+				if dry && len(p.TakenFrom) > 0 || !dry && !slices.Equal(slices.Sorted(slices.Values(p.TakenFrom)), slices.Sorted(slices.Values(want[p.ID]))) {
+					t.Errorf("run %d: got %+v, want the second people %v", i, p, want[p.ID])
+				}
+				if p.TakenBack != (i < 2 && want[p.ID] != nil) || (p.Skipped[sysapi.SkipLinksLost] != nil) != (p.ID == held.ID) || p.ID != held.ID && len(p.Skipped) > 0 {
+					t.Errorf("run %d: got %+v", i, p)
+				}
+			}
+		}
+		b.wantValues(map[deposited]string{plain: "Ada p", twice: "Ada t", overwritten: "Ada o", edited: "Ada edited", newer: "Ada n", between: "<nil> <nil>"})
+		for who, d := range map[string]deposited{"p": plain, "t": twice, "o": overwritten, "e": edited, "n": newer} {
+			if b.logIn(200, who) != d {
+				t.Errorf("the login %s has another pseudonym", who)
+			}
+		}
+
+		t.Log("the erasure of the second person is no wish in a later revert")
+		b.order = sysapi.RevertOrder{}
+		b.save()
+		b.damage("delayed", func() { b.scheduleErasure(plain, asDelayed...) })
+		b.logIn(201, "p")
+		b.wantResults(map[deposited]string{plain: "links-lost value-taken cancelled"})
+		b.wantResults(map[deposited]string{plain: "links-lost value-taken"})
+	})
+}
+
+func TestARevertKeepsEveryRealWishToBeErased(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := startRevertCluster(t, 1)
+		before, after, withdrawn := b.logIn(201, "b"), b.logIn(201, "a"), b.logIn(201, "w")
+		erased, scheduled, other := b.logIn(201, "e"), b.logIn(201, "s"), b.logIn(201, "o")
+		b.tie(other, sourceMember("other", "o")).want(t, 200, "")
+		<-time.After(time.Until(time.Now().Truncate(time.Second).Add(time.Second))) // what follows is within one second
+		b.scheduleErasure(before)
+		b.save()
+		b.scheduleErasure(withdrawn)
+		b.cancelErasure(withdrawn)
+		b.damage("delayed", func() {
+			for _, d := range only(before, after, withdrawn, erased, scheduled, other) {
+				b.scheduleErasure(d, asDelayed...)
+			}
+		})
+		b.scheduleErasure(after)
+		b.callSubject("DELETE", b.logIn(201, "e"), "", "").want(t, 200, "")
+		b.scheduleErasure(b.logIn(201, "s"))
+		b.logIn(201, "s")
+		b.logIn(201, "o")
+		b.callSubject("DELETE", b.post("", 201, `{"issuer":"other","subject":"o","fields":{"display_name":"Ada"}}`), "", "").want(t, 200, "")
+		want := map[deposited]string{before: "erasure-stands", after: "erasure-stands", withdrawn: "cancelled",
+			erased: "second-erased", scheduled: "second-erased", other: "second-erased"}
+		for _, b.order.TakeBack = range []bool{false, true} {
+			b.wantResults(want)
+			delete(want, withdrawn)
+		}
+		for d := range want {
+			b.wantErasure("scheduled", d)
+		}
+	})
+}
+
+func TestAWishDuringARevertStands(t *testing.T) {
+	if testing.Short() {
+		t.Skip("three nodes on disk take long")
+	}
+	bubble(t, func(t *testing.T) {
+		b := startRevertCluster(t, 3)
+		var people []deposited
+		for i := range 12 {
+			people = append(people, b.deposit(withName(fmt.Sprint("p", i))))
+		}
+		b.save()
+		b.damage("delayed", func() {
+			for _, d := range people {
+				b.patch(d, withName("undefined"))
+				b.scheduleErasure(d, asDelayed...)
+			}
+		})
+		var wishes sync.WaitGroup
+		for i, d := range people {
+			wishes.Go(func() {
+				<-time.After(time.Duration(4+i) * time.Millisecond)
+				b.nodes["n2"].callErasure("POST", "", "", d)
+			})
+		}
+		_, err := b.revert(b.backup.data)
+		b.must(err)
+		wishes.Wait()
+		for _, d := range people {
+			b.wantErasure("scheduled", d)
+		}
+	})
+}
+
+func TestADelayedErasureLiftsNoBan(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var c clock
+		h := mustStart(t, withTwoShops, withDelayed(time.Minute), withClock(&c), func(cfg *node.Config) {
+			cfg.Schema[0].Purposes = append(cfg.Schema[0].Purposes, "sign-in", "mail", "forum")
+		})
+		for i, c := range []struct {
+			flags, purpose string
+			status         int
+		}{
+			{`{"restrictions":{"*":true}}`, "", 409},
+			{`{"restrictions":{"sign-in":true}}`, "", 409},
+			{`{"objections":{"sign-in":true}}`, "display", 409},
+			{`{"restrictions":{"forum":true}}`, "forum", 409},
+			{`{"restrictions":{"forum":true}}`, "display", 201},
+			{`{"objections":{"mail":true}}`, "", 201},
+		} {
+			who := fmt.Sprint("s", i)
+			d := h.logIn(201, who)
+			h.setFlags(d, c.flags)
+			h.scheduleErasure(d)
+			var headers []string
+			if c.purpose != "" {
+				headers = []string{"Cloakroom-Purpose", c.purpose}
+			}
+			if got := h.call("POST", bySource, upsertBody(who, "", "Ada"), headers...); got.status != c.status {
+				t.Errorf("%s, purpose %q: got %d %s", c.flags, c.purpose, got.status, got.body)
+			}
+		}
+		h.tie(h.deposit(withName("Bob")), sourceMember(issuer, "s0")).want(t, 409, "blocked")
+
+		t.Log("a block lasts beyond the erasure, but not beyond a cancellation")
+		kept, gone := h.logIn(201, "kept"), h.logIn(201, "gone")
+		h.tie(kept, sourceMember("other", "kept")).want(t, 200, "")
+		h.callSubject("POST", kept, "/erasure?block_source=true", "", asDelayed...).want(t, 403, "denied")
+		h.scheduleErasure(gone, asDelayed...)
+		for d, sources := range map[deposited]int{kept: 2, gone: 1} {
+			if got := h.callErasure("POST", "?block_source=true", "scheduled", d); *got.BlockedSources != sources {
+				t.Errorf("got %d blocked sources, want %d", *got.BlockedSources, sources)
+			}
+		}
+		h.call("POST", bySource, upsertBody("kept", "", "Ada")).want(t, 409, "blocked")
+		h.cancelErasure(kept)
+		h.callSubject("DELETE", kept, "", "").want(t, 200, "")
+		h.logIn(201, "kept")
+		c.advance(2 * time.Minute)
+		await(t, "the erasure is done", func() bool { return h.callErasure("GET", "", "", gone).State == "erased" })
+		h.call("POST", bySource, upsertBody("gone", "", "Ada")).want(t, 409, "blocked")
+		h.callSubject("DELETE", gone, "?block_source=true", "").want(t, 200, "").wantText(t, `"blocked_sources":1`)
+	})
+}
+
+func TestARevertLiftsTheBlocksOfItsErasures(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := startRevertCluster(t, 1)
+		d := b.logIn(201, "s")
+		b.save()
+		b.damage("dev", func() { b.callErasure("POST", "?block_source=true", "scheduled", d) })
+		b.wantResults(map[deposited]string{d: "cancelled"})
+		if flags := b.node.DirectoryView().Flags.Len(); flags != 0 {
+			t.Errorf("%d flags are left", flags)
+		}
+	})
+}
+
+func TestPendingErasuresAreListedInTheCallersDomains(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withTwoShops, withOfficer("officer"))
+		pending := func(token string) (ids []cloakroom.Pseudonym, list []client.ErasureStatus) {
+			list, err := h.clientWith(token, nil).PendingErasures(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, e := range list {
+				ids = append(ids, e.ID)
+			}
+			return ids, list
+		}
+		first, shop := h.logIn(201, "s"), h.post("", 201, upsertBody("s", "shop", "Ada"))
+		all := only(first, h.logIn(201, "hidden"))
+		h.logIn(201, "stays")
+		for _, d := range all {
+			h.scheduleErasure(d)
+		}
+		ids, list := pending("token-officer")
+		if wantIDs(t, ids, shop); !list[0].ScheduledAt.Equal(time.Now().Truncate(dates.Day)) {
+			t.Errorf("another domain gets the time %v, want the day", list[0].ScheduledAt)
+		}
+		ids, _ = pending(allToken)
+		wantIDs(t, ids, all...)
+		h.call("GET", "/v1/erasures", "", asShop...).want(t, 403, "denied")
+		h.call("GET", "/v1/erasures?from=4096", "").want(t, 400, "malformed")
+	})
+}
+
+func TestPendingErasuresComeInPages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a thousand erasures take long")
+	}
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t)
+		var all []deposited
+		for range 2 {
+			for _, id := range h.depositAll(slices.Repeat([]string{withName("Ada")}, 600)) {
+				all = append(all, deposited{ID: id})
+				h.scheduleErasure(deposited{ID: id})
+			}
+		}
+		h.call("GET", "/v1/erasures", "").wantText(t, `"next"`)
+		list, err := h.clientWith(allToken, nil).PendingErasures(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		var ids []cloakroom.Pseudonym
+		for _, e := range list {
+			ids = append(ids, e.ID)
+		}
+		wantIDs(t, ids, all...)
+	})
+}
