@@ -45,6 +45,7 @@ func (w Writes) DamageAfter() int64 {
 type History struct {
 	Writes  map[string]Writes // see [History.Field] and [History.Erasures]
 	Actions []string          // of the calls that are no damage; "?" after an action marks an unknown outcome
+	Untimed bool              // some damage may be unknown, so Writes has no times of damage
 }
 
 // The keys in History.Writes for calls about a scheduled erasure. No field can have these names.
@@ -60,7 +61,7 @@ func (h History) Erasures() (scheduled, cancelled Writes) {
 
 // Merge returns the history of two pseudonyms of one person.
 func (h History) Merge(other History) History {
-	return History{mergeWrites(h.Writes, other.Writes), union(h.Actions, other.Actions)}
+	return History{mergeWrites(h.Writes, other.Writes), union(h.Actions, other.Actions), h.Untimed || other.Untimed}
 }
 
 func fieldKey(name string) string {
@@ -118,7 +119,7 @@ func (s *seenPerson) guessWrites() {
 }
 
 // Histories returns what has happened to the damaged pseudonyms since a time. It includes every write that a shard had
-// applied before the call, unless there are gaps. It has no times of damage unless it knows all. It does not check permissions.
+// applied before the call, unless there are gaps. It does not check permissions.
 func (t *Trail) Histories(ctx context.Context, since time.Time, damage []Damage) (map[cloakroom.Pseudonym]History, []sysapi.AuditGap) {
 	histories, all := map[cloakroom.Pseudonym]History{}, new(coverage)
 	query := audit.Query{Span: audit.Span{From: since}, History: true, Changes: true}
@@ -129,12 +130,13 @@ func (t *Trail) Histories(ctx context.Context, since time.Time, damage []Damage)
 			all.gap(gap.Node, "%s", gap.Detail)
 		}
 		for _, p := range found.People {
-			if len(c.Gaps) > 0 || c.untimed {
-				for key, w := range p.Writes {
-					p.Writes[key] = Writes{Began: w.Began, Ended: w.Ended}
+			h := History{p.Writes, p.Actions, len(c.Gaps) > 0 || c.untimed}
+			for key, w := range h.Writes {
+				if h.Untimed {
+					h.Writes[key] = Writes{Began: w.Began, Ended: w.Ended}
 				}
 			}
-			histories[p.ID], after = History{p.Writes, p.Actions}, &p.ID
+			histories[p.ID], after = h, &p.ID
 		}
 		if !found.More {
 			return histories, all.Gaps

@@ -42,7 +42,8 @@ func (r Rights) PendingErasures(ctx context.Context, req *api.Request, from cloa
 			if err != nil {
 				return nil, r.s.access.Refuse(entry, err)
 			}
-			if read++; visible {
+			read++
+			if visible {
 				list.Erasures, entry.Subjects = append(list.Erasures, status), append(entry.Subjects, status.ID)
 			}
 		}

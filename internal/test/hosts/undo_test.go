@@ -15,7 +15,7 @@ import (
 	"cloakroom/internal/test/ports"
 )
 
-// The page is entered as written. Only the folder of the backups and the two times differ.
+// The page is entered as written. Only the folder of the backups differs.
 func TestThePageOnUndoingAMistake(t *testing.T) {
 	if _, err := exec.LookPath("curl"); err != nil || testing.Short() || os.Getenv("ROOT_ONLY") != "" {
 		t.Skip("it is long, needs curl, and does not take root")
@@ -26,8 +26,9 @@ func TestThePageOnUndoingAMistake(t *testing.T) {
 	cloakroom, backups, r := program(t, ""), t.TempDir(), &guideReader{folder: t.TempDir()}
 	r.env = []string{"PATH=" + filepath.Dir(cloakroom) + ":" + os.Getenv("PATH"), "HOME=" + r.folder, "XDG_CONFIG_HOME=" + r.folder, "no_proxy=*",
 		"CLOAKROOM_ADDR=http://" + addrs[0], "CLOAKROOM_OPERATOR_ADDR=" + addrs[1]}
-	start(t, r.command(cloakroom, "up", "cloakroom-data", "--safe", "--backup-to", backups, "--listen", addrs[0], "--memory-lock", "off")).
-		AwaitLine(t, "ready http", defaultTimeout)
+	node := start(t, r.command(cloakroom, "up", "cloakroom-data", "--safe", "--backup-to", backups, "--listen", addrs[0], "--memory-lock", "off"))
+	node.AwaitLine(t, "ready http", defaultTimeout)
+	defer func() { must(t, node.Stop(defaultTimeout)) }() // after a kill, the backup that follows the revert could still be writing
 	enter := func(command, want string) {
 		t.Helper()
 		out, _, code := run(t.Context(), r.command("sh", "-c", "exec 2>&1; "+command))
@@ -36,31 +37,36 @@ func TestThePageOnUndoingAMistake(t *testing.T) {
 		}
 	}
 	const person = "00000000-0000-4000-8000-00000000000"
-	call := func(method, path, fields string) {
-		t.Helper()
-		if fields != "" {
-			fields = `-H 'Content-Type: application/json' -d '{"fields":{` + fields + `}}'`
+	curl := func(token, method, path, body string) string {
+		if body != "" {
+			body = `-H 'Content-Type: application/json' -d '{` + body + `}'`
 		}
-		enter(`curl -fsS -H "Authorization: Bearer $(cat cloakroom-data/app.token)" -X `+method+" $CLOAKROOM_ADDR/v1/subjects/"+person+path+" "+fields, "")
+		return `curl -fsS -H "Authorization: Bearer $(cat ` + token + `)" -X ` + method + " $CLOAKROOM_ADDR/v1/subjects/" + path + " " + body
 	}
-	const ada, undefined = `"display_name":"Ada","email":"ada@example.org"`, `"display_name":"undefined"`
+	const app, script, login = "cloakroom-data/app.token", "cleanup.token", `"issuer":"https://login.example.org","subject":"s"`
+	const ada, undefined = `"fields":{"display_name":"Ada","email":"ada@example.org"}`, `"fields":{"display_name":"undefined"}`
+	const save = "cloakroom backup save --token-file cloakroom-data/operator.token " // sooner than the node's own
+	enter("cloakroom principals create cleanup --like app --out cleanup.token --token-file cloakroom-data/access.token", "")
 	for n := range 4 {
-		call("PUT", fmt.Sprint(n), ada)
+		enter(curl(app, "PUT", fmt.Sprint(person, n), ada), "")
 	}
-	enter("cloakroom backup save --token-file cloakroom-data/operator.token "+backups, "") // sooner than the node's own
+	enter(curl(app, "PUT", person+"2/source", login), "")
+	enter(save+backups, "")
 	from := time.Now().Format(time.RFC3339Nano)
-	call("PATCH", "0", undefined)
-	call("PATCH", "1", `"email":null`)
-	call("POST", "2/erasure", "")
-	call("PATCH", "3", undefined)
-	call("PUT", "4", ada)
-	call("PATCH", "4", `"display_name":"Ada"`)
-	call("PUT", "6", ada)
+	enter(curl(script, "PATCH", person+"0", undefined), "")
+	enter(curl(script, "PATCH", person+"1", `"fields":{"email":null}`), "")
+	enter(curl(script, "PATCH", person+"2", undefined), "")
+	enter(curl(script, "POST", person+"2/erasure", ""), "")
+	enter(curl(script, "PATCH", person+"3", undefined), "")
+	enter(curl(app, "PUT", person+"4", ada), "")
+	enter(save+backups, "")
+	enter(curl(script, "PATCH", person+"4", undefined), "")
 	to := time.Now().Format(time.RFC3339Nano)
-	call("PATCH", "3", `"display_name":"Grace"`)
-	call("PUT", "5", ada)
+	enter(curl(app, "PATCH", person+"3", `"fields":{"display_name":"Grace"}`), "")
+	enter(curl(app, "PUT", person+"5", ada), "")
+	enter(curl(app, "PUT", "by-source", login+","+ada), "")
 
-	r.local = strings.NewReplacer("/mnt/backups", backups, "--from 20m --to 5m", "--from "+from+" --to "+to)
+	r.local = strings.NewReplacer("/mnt/backups", backups)
 	_, entries := r.saveFiles(t, "operate/undo.md")
 	for _, entry := range entries {
 		command, output := splitEntry(entry)
@@ -69,6 +75,7 @@ func TestThePageOnUndoingAMistake(t *testing.T) {
 	for n, name := range []string{"Ada", "Ada", "Ada", "Grace", "Ada", "Ada"} {
 		enter(fmt.Sprint("cloakroom resolve --token-file cloakroom-data/app.token --purpose support --field display_name --field email ", person, n), "(?s)"+name+".*ada@example.org")
 	}
-	enter("cut -d, -f1 damage.csv | cloakroom backup revert --token-file cloakroom-data/operator.token "+backups+" --from "+from+" --to "+to,
-		`(?s)0 reverted.*3 need nothing.*1 changed-since`)
+	enter(curl(app, "POST", "by-source/lookup", login), person+"2")
+	enter("cut -d, -f1 damage.csv | cloakroom backup revert --token-file cloakroom-data/operator.token "+backups+" --principal cleanup --from "+from+" --to "+to,
+		`(?s)0 reverted.*4 need nothing.*1 changed-since`)
 }

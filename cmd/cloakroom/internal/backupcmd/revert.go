@@ -140,7 +140,8 @@ func (r *reverter) split(files []backupstore.File) (parts []part) {
 			}
 		}
 		for i, b := range all {
-			if b.Part = hash; needed[i] {
+			b.Part = hash
+			if needed[i] {
 				p.files, r.order.Backups = append(p.files, files[i]), append(r.order.Backups, b)
 			}
 		}

@@ -74,19 +74,23 @@ func (r *run) excludeChanged(context.Context) error {
 			if reason == "" || r.order.Overwrite && (!unknown || reason != sysapi.SkipChangedSince) {
 				return false
 			}
-			if !p.takesBack || r.listsField(p, v.Field.Name) { // otherwise the successor has the value
+			if r.mayBeDamaged(p, v) {
 				p.note(reason, v.Field.Name)
 			}
 			return true
 		})
 		for _, v := range p.equal { // the damage may have happened to replace a later value by the one in the backup
-			damaged := len(p.history.Field(v.Field.Name).Damage) > 0 || len(r.answer.Gaps) > 0 || r.namesField(p, v.Field.Name)
-			if damaged && r.otherWrite(p, v) == sysapi.SkipChangedBefore {
+			if r.mayBeDamaged(p, v) && r.otherWrite(p, v) == sysapi.SkipChangedBefore {
 				p.note(sysapi.SkipChangedBefore, v.Field.Name)
 			}
 		}
 	}
 	return nil
+}
+
+// mayBeDamaged is false for a field that the list does not name, and that the audit logs show the damage has left alone.
+func (r *run) mayBeDamaged(p *person, v store.Value) bool {
+	return p.head.IsZero() || r.namesField(p, v.Field.Name) || p.history.Untimed || len(p.history.Field(v.Field.Name).Damage) > 0
 }
 
 // otherWrite returns "" if the backup of a field has its last write that is no damage. Otherwise it says whether that write came
