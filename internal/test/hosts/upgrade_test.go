@@ -102,6 +102,11 @@ func upgrade(t *testing.T, old string, from int) {
 	if from == 1 {
 		auditWithOlderNodes(t, f, worker)
 	}
+	if from == 4 {
+		f.Program = today
+		revertWithOlderNodes(t, f, worker)
+		f.Program = old
+	}
 	check()
 	replace("n2", old) // roll back
 	for _, name := range []string{"n1", "n2", "n3"} {
@@ -331,6 +336,38 @@ func storeAtLevel4(t *testing.T, f *Fleet, token string, also func()) (check, re
 	return check, func() {
 		n1.Do("operator", "backup", "revert", folder, "--list", list, "--accept-gaps") // the power cut has left gaps in the audit logs
 		call(n1, token, "GET", changed, "", 200, `"display_name":"Ada"`)
+	}
+}
+
+// revertWithOlderNodes tries a revert from two backups at n1, which takes only one, and at n2, which gets no times from the others.
+func revertWithOlderNodes(t *testing.T, f *Fleet, token string) {
+	n1, folder, list := f.Node("n1"), t.TempDir(), filepath.Join(f.Dir, "damage.csv")
+	script := f.Principal(n1, "script", "--like", "worker")
+	write := func(token string, person int, name string) {
+		path := fmt.Sprintf("/v1/subjects/00000000-0000-4000-8000-%012d", person)
+		if a := n1.sendWithRetry(f.Client(), token, "PUT", path, `{"fields":{"display_name":"`+name+`"}}`); a.code/100 != 2 {
+			t.Fatal(a)
+		}
+	}
+	for person := range 3 {
+		write(token, person, "Ada")
+		if person < 2 {
+			n1.Do("operator", "backup", "save", folder)
+		}
+		write(script, person, "undefined")
+	}
+	write(token, 0, "edited")
+	must(t, os.WriteFile(list, []byte(n1.Do("auditor", "audit", "query", "--principal", "script", "--changes", "--from", "1h")), 0o600))
+	for name, want := range map[string]string{
+		"n1": `(?s)takes only one backup.* 0 reverted.* 1 changed-since.* 2 not-in-backup`,
+		"n2": `(?s)from 2 backups.* 1 reverted.* 1 changed-since.* 1 not-in-backup`,
+	} {
+		if _, stderr, code := f.Node(name).As("operator", "backup", "revert", folder, "--list", list, "--dry-run"); code != 0 || !regexp.MustCompile(want).MatchString(stderr) {
+			t.Errorf("a revert at %s: exit code %d\n%s", name, code, stderr)
+		}
+		if _, stderr, code := f.Node(name).As("operator", "backup", "revert", folder, "--list", list, "--take-back"); code == 0 || !strings.Contains(stderr, "--take-back") {
+			t.Errorf("--take-back at %s: exit code %d\n%s", name, code, stderr)
+		}
 	}
 }
 
