@@ -27,6 +27,7 @@ type request struct {
 	Domains        []string
 	Text           string // an e-mail address, a marker or a receipt
 	BlockSource    bool
+	TakeBack       bool
 	Flags          client.FlagChange
 	Seen           client.SeenQuery
 
@@ -100,9 +101,15 @@ var calls = map[string]call{
 		return c.SetFlags(ctx, r.id, r.Flags)
 	}},
 	"schedule-erase": {api: true, change: true, run: func(ctx context.Context, c *client.Client, r *request) (any, error) {
+		if r.BlockSource {
+			return c.ScheduleErasureAndBlock(ctx, r.id, r.Purpose)
+		}
 		return c.ScheduleErasure(ctx, r.id, r.Purpose)
 	}},
 	"cancel-erase": {api: true, change: true, run: func(ctx context.Context, c *client.Client, r *request) (any, error) {
+		if r.TakeBack {
+			return c.TakeBack(ctx, r.id)
+		}
 		return c.CancelErasure(ctx, r.id)
 	}},
 	"erasure": onAPI(read(func(ctx context.Context, c *client.Client, r *request) (client.ErasureStatus, error) {

@@ -1,7 +1,7 @@
 // One person in the view "Privacy": who has read them, their flags, and what staff can do.
 
-/** @import { AuditedCall, Content, Coverage, Flags, Holder, Loaded, Readers } from "./types.js" */
-import { call, kindOf } from "./api.js";
+/** @import { AuditedCall, Cancellation, Content, Coverage, Flags, Holder, Loaded, Readers } from "./types.js" */
+import { CallError, call, kindOf } from "./api.js";
 import { confirm, typeToConfirm } from "./dialog.js";
 import { html } from "./lit-html.js";
 import {
@@ -21,7 +21,7 @@ import {
 } from "./parts.js";
 import { holder, holders, load, redraw } from "./state.js";
 
-/** @typedef {{ id: string, flags: Loaded<Flags>, erased: Loaded<boolean>, readers: Loaded<Readers>, receipt?: string, eraseAt?: string }} Person */
+/** @typedef {{ id: string, flags: Loaded<Flags>, erased: Loaded<boolean>, readers: Loaded<Readers>, receipt?: string, eraseAt?: string, cancelled?: Cancellation }} Person */
 
 /** @type {Person | undefined} */
 let open;
@@ -63,6 +63,7 @@ export function person(purposes) {
     "Person",
     html`<p class="pseudonym"><code>${p.id}</code> ${erased ? badge("erased", "bad") : flagsOf(p.flags.value)}</p>
       ${p.eraseAt && !erased ? html`<p class="banner">This person is hidden, and will be erased after ${time(p.eraseAt)}.</p>` : ""}
+      ${p.cancelled && !p.eraseAt && !erased ? lossesOf(p.cancelled) : ""}
       ${erased ? receiptOf(p) : [problem(p.flags.error ?? (kindOf(p.erased.error) === "not-found" && p.erased.error)), actionsOf(p, [...new Set(purposes)])]}
       <h3>Who has seen this person?</h3>
       ${auditor ? [readersOf(p.readers), command(["audit", "query", "--subject", p.id], auditor)] : whoseJob("Answering that", "audit")}`,
@@ -82,6 +83,21 @@ function flagsOf(flags) {
     ...(flags.hold ? [badge("legal hold", "warn")] : []),
   ];
   return badges.length > 0 ? badges : badge("no restriction or hold");
+}
+
+/** @param {Cancellation} cancellation */
+function lossesOf({ taken_from, second_erased, sources_taken, value_taken, value_holders }) {
+  const codes = (/** @type {string[]} */ ids) => ids.map((id) => html` <code>${id}</code>`);
+  const lines = [
+    taken_from &&
+      html`The login is taken back from a second person, who now awaits erasure:${codes(taken_from)}. Give both pseudonyms to the application's team, so that they can move the second person's rows to this one.`,
+    second_erased
+      ? "This person has logged in again, and that second person is erased or awaits erasure. If the customer has asked for that, schedule this erasure again."
+      : sources_taken && "This person has no login, because it has gone to a second person. You can take it back.",
+    value_taken &&
+      html`This person lacks a unique value, which somebody else has taken over${value_holders && [":", codes(value_holders)]}.`,
+  ];
+  return lines.filter(Boolean).map((line) => html`<p class="banner" role="status">${line}</p>`);
 }
 
 /** @param {Person} person */
@@ -168,6 +184,8 @@ function actionsOf(person, purposes) {
     list.push(button(flags.hold ? "Lift hold" : "Place hold", () => hold(officer, person, !flags.hold)));
   }
   if (officer && person.eraseAt) list.push(button("Cancel erasure", () => cancelErasure(officer, person)));
+  // Only a cancellation tells whether a login was lost, so the button is there for everybody.
+  if (officer && flags && !person.eraseAt) list.push(button("Take login back", () => cancelErasure(officer, person)));
   if (eraser && !person.eraseAt) list.push(button("Schedule erasure", () => scheduleErasure(eraser, person)));
   if (eraser && holder("erase")) list.push(button("Erase", () => erase(eraser, person), { style: "danger" }));
   return html`<div class="actions start">${list}</div>
@@ -239,6 +257,8 @@ function hold(holder, person, place) {
 /** @param {string | undefined} purpose */
 const purposeFlag = (purpose) => (purpose ? ["--purpose", purpose] : []);
 
+const BLOCK_LOGINS = html`<label class="check"><input type="checkbox" name="block">Also block their logins, so that no sync or sign-in brings them back</label>`;
+
 /**
  * @param {Holder} holder
  * @param {Person} person
@@ -252,7 +272,7 @@ function erase(holder, person) {
     holder,
     body: html`<p>Every value of <code>${person.id}</code> is removed for good, under all of the person's pseudonyms. You get a signed receipt.</p>
       ${choice("Purpose", "purpose", holder.grant.purposes)}
-      <label class="check"><input type="checkbox" name="block">Also block their logins, so that no sync or sign-in brings them back</label>
+      ${BLOCK_LOGINS}
       ${typeToConfirm("erase")}`,
     command: ({ purpose, block }) => [
       "erase",
@@ -282,34 +302,67 @@ function scheduleErasure(holder, person) {
     api: true,
     holder,
     body: html`<p>The person is hidden at once, and erased after the delay of your grant, which is seven days by default. Until then, the erasure can be cancelled.</p>
-      ${choice("Purpose", "purpose", holder.grant.purposes)}`,
-    command: ({ purpose }) => ["erase", "--schedule", person.id, ...purposeFlag(purpose)],
-    async run({ purpose }) {
-      person.eraseAt = (await call("schedule-erase", { as: holder.as, id: person.id, purpose })).erase_at;
+      ${choice("Purpose", "purpose", holder.grant.purposes)}
+      ${holder.grant.actions.includes("erase") ? BLOCK_LOGINS : ""}`,
+    command: ({ purpose, block }) => [
+      "erase",
+      "--schedule",
+      person.id,
+      ...purposeFlag(purpose),
+      ...(block ? ["--block-source"] : []),
+    ],
+    async run({ purpose, block }) {
+      const args = { as: holder.as, id: person.id, purpose, blockSource: Boolean(block) };
+      const status = await call("schedule-erase", args);
+      person.eraseAt = status.erase_at;
       loadReaders(person);
-      return "The person is hidden on every node.";
+      const blocks = status.blocked_sources ? "Their logins are blocked." : "They have no login, so none was blocked.";
+      return `The person is hidden on every node.${block ? ` ${blocks}` : ""}`;
     },
   });
 }
 
+/** The node's own text calls the approver "a second person", which means somebody else in this dialog. */
+const NEEDS_APPROVAL = {
+  text: "Nothing was changed yet, because taking a login back needs an approval.",
+  hint: "An access manager finds your request in their console, under Access. Once they have approved it, repeat this within 24 hours.",
+};
+
 /**
+ * Cancels a person's erasure. For a person who awaits none, it only takes their login back.
  * @param {Holder} holder
  * @param {Person} person
  */
 function cancelErasure(holder, person) {
+  const scheduled = Boolean(person.eraseAt);
   confirm({
-    title: "Keep this person?",
-    verb: "Keep the person",
+    title: scheduled ? "Keep this person?" : "Take this person's login back?",
+    verb: scheduled ? "Keep the person" : "Take back",
     api: true,
     holder,
-    body: html`<p>Readers find the person again. Do this only if the erasure was a mistake.</p>`,
-    command: () => ["erase", "--cancel", person.id],
-    async run() {
-      const status = await call("cancel-erase", { as: holder.as, id: person.id });
+    body: html`${
+      scheduled
+        ? html`<p>Readers find the person again. Do this only if the erasure was a mistake.</p>
+          <label class="check"><input type="checkbox" name="takeBack">Also take their login back</label>`
+        : html`<input type="hidden" name="takeBack" value="on">`
+    }<p>Somebody who logs in while they await erasure is stored as a second person. Taking the login back returns it and the unique values
+      to this person, and <b>schedules the erasure of the second</b>. That needs an approval, unless one person runs the cluster.</p>`,
+    command: ({ takeBack }) => ["erase", "--cancel", person.id, ...(takeBack ? ["--take-back"] : [])],
+    async run({ takeBack }) {
+      try {
+        person.cancelled = await call("cancel-erase", { as: holder.as, id: person.id, takeBack: Boolean(takeBack) });
+      } catch (error) {
+        if (kindOf(error) === "approval-needed") throw new CallError(NEEDS_APPROVAL);
+        if (!takeBack || kindOf(error) !== "not-found") throw error;
+        // The usual advice for "not-found" is about a mistyped pseudonym.
+        const hint = scheduled ? "To keep the person, clear the checkbox and confirm again." : "";
+        throw new CallError({ text: /** @type {Error} */ (error).message, hint });
+      }
       person.eraseAt = undefined;
+      // The person gets the restrictions and objections of the second.
+      if (takeBack) await load(person.flags, "flags", { as: holder.as, id: person.id });
       loadReaders(person);
-      const lost = [status.value_taken && "a unique value", status.sources_taken && "their login"].filter(Boolean);
-      return `The person is back.${lost.length > 0 ? ` Somebody else has taken over ${listOf(lost)} meanwhile.` : ""}`;
+      return takeBack ? "The person is back, and has their login again." : "The person is back.";
     },
   });
 }

@@ -179,6 +179,15 @@ export interface Flags {
   erase_at?: string;
 }
 
+/** What the answer to a cancellation says about a person's login and unique values. */
+export interface Cancellation {
+  value_taken?: boolean;
+  sources_taken?: boolean;
+  second_erased?: boolean;
+  value_holders?: string[];
+  taken_from?: string[];
+}
+
 export interface Coverage {
   complete: boolean;
   gaps: { node?: string; detail: string }[];

@@ -82,7 +82,7 @@ const ada = {};
 
 test("a second access manager reads requests in words, and approves them", async (t) => {
   await request("shop", "--role app --budget 500/1h");
-  await request("officer", "--action rights,read,search,erase --all-fields --all-domains");
+  await request("officer", "--action rights,read,search,erase --all-fields --all-domains --all-issuers");
   await request("stray", "--role app");
   const asker = await open(t, "access-1");
   await press(asker, "Cluster", "link");
@@ -249,6 +249,85 @@ test("an officer finds a person, sees who has read them, and erases them", async
   for (const [url = "", text = ""] of await Promise.all(answers))
     if (!url.endsWith("/report")) assert.doesNotMatch(url + text, secrets);
   assert.doesNotMatch(page.ui.output, secrets);
+  assert.deepEqual(complaints(page), []);
+});
+
+test("an officer blocks a login during the delay, and takes a login back", async (t) => {
+  const logIn = (subject) =>
+    api("shop", "POST", "subjects/by-source", {
+      issuer: "https://id.example",
+      subject,
+      fields: { display_name: "Kim" },
+    });
+  const schedule = (id) => api("officer", "POST", `subjects/${id}/erasure`);
+  const page = await open(t, "auditor", "officer");
+  const find = async (id) => {
+    await type(page, "E-mail address, pseudonym or marker", id);
+    await press(page, "Find");
+    await page.locator(".pseudonym").getByText(id).waitFor();
+  };
+  const approve = async () => {
+    await sees(page, "An access manager finds your request");
+    const { approvals } = JSON.parse(await as("access-1", "approvals list --json"));
+    await as("access-1", `approvals approve ${approvals.find((a) => a.by === "officer" && !a.approved_by).hash}`);
+  };
+  await press(page, "Privacy", "link");
+
+  const { id } = await logIn("kim");
+  await find(id);
+  await press(page, "Schedule erasure");
+  await press(page, "Also block their logins, so that no sync or sign-in brings them back", "checkbox");
+  await sees(page, `cloakroom erase --schedule ${id} --block-source`);
+  await checkLooks(page, "schedule-erasure");
+  await press(page, "Schedule");
+  await sees(page, "Their logins are blocked");
+  assert.equal((await logIn("kim")).type, "/problems/blocked");
+  await press(page, "Cancel erasure");
+  await press(page, "Also take their login back", "checkbox");
+  await sees(page, `cloakroom erase --cancel ${id} --take-back`);
+  await press(page, "Keep the person");
+  await sees(page, "The person has lost no login");
+  await sees(page, "clear the checkbox");
+  await checkLooks(page, "nothing-to-take-back");
+  await press(page, "Also take their login back", "checkbox");
+  await press(page, "Keep the person");
+  await sees(page, "The person is back.");
+  assert.equal((await logIn("kim")).id, id);
+
+  // The login is taken back after the cancellation, on a page that knows nothing of it.
+  await schedule(id);
+  const second = await logIn("kim");
+  await api("officer", "PATCH", `subjects/${second.id}/flags`, { restrictions: { support: true } });
+  await find(id);
+  await press(page, "Cancel erasure");
+  await press(page, "Keep the person");
+  await sees(page, "This person has no login");
+  await page.reload();
+  await find(id);
+  await press(page, "Take login back");
+  await press(page, "Take back");
+  await approve();
+  await checkLooks(page, "take-back-approval");
+  assert.ok(!(await page.content()).includes(second.id));
+  await press(page, "Take back");
+  await sees(page, `now awaits erasure: ${second.id}`);
+  await sees(page, "restricted for support");
+  await checkLooks(page, "taken-back");
+  assert.equal((await api("officer", "GET", `subjects/${second.id}/erasure`)).state, "scheduled");
+
+  // A customer has left through the second person.
+  const lee = await logIn("lee");
+  await schedule(lee.id);
+  await schedule((await logIn("lee")).id);
+  await find(lee.id);
+  await press(page, "Cancel erasure");
+  await press(page, "Also take their login back", "checkbox");
+  await press(page, "Keep the person");
+  await sees(page, "the customer may want to be erased");
+  await press(page, "Also take their login back", "checkbox");
+  await press(page, "Keep the person");
+  await sees(page, "If the customer has asked for that, schedule this erasure again");
+  await checkLooks(page, "second-erased");
   assert.deepEqual(complaints(page), []);
 });
 
