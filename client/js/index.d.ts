@@ -291,6 +291,14 @@ export interface ErasureStatus {
   value_taken?: boolean;
   /** After a cancellation: somebody else has taken over a login, and this person now has none. */
   sources_taken?: boolean;
+  /** After a cancellation: the login has created a second person, who is erased or awaits erasure. */
+  second_erased?: boolean;
+  /** With `value_taken`: who has taken the value, if they have a pseudonym in the domain of `id`. */
+  value_holders?: string[];
+  /** After `takeBack`: the second people, who now await erasure, in the domain of `id`. Move their rows to `id`. */
+  taken_from?: string[];
+  /** After `blockSource`: how many logins are blocked. */
+  blocked_sources?: number;
 }
 
 export interface Fault {
@@ -362,12 +370,20 @@ export class Cloakroom {
   update(id: string, fields: NewFields, options?: WriteOptions & { version?: string }): Promise<Written>;
   /** Erases a person permanently. Repeating it returns the same receipt. */
   erase(id: string): Promise<Receipt>;
-  /** Hides a person at once, and erases them after the delay of your grant. Repeating it keeps the first date. */
-  scheduleErasure(id: string): Promise<ErasureStatus>;
+  /**
+   * Hides a person at once, and erases them after the delay of your grant. Repeating it keeps the first date.
+   * With `blockSource`, their logins create no new person unless the erasure is cancelled. That needs the action `erase`.
+   */
+  scheduleErasure(id: string, options?: { blockSource?: boolean }): Promise<ErasureStatus>;
   /** Returns the date of a scheduled erasure, or the receipt once the person is erased. */
   erasureStatus(id: string): Promise<ErasureStatus>;
-  /** Cancels a scheduled erasure, or fails with "erased" if it is too late. It needs the action `rights`. */
-  cancelErasure(id: string): Promise<ErasureStatus>;
+  /**
+   * Cancels a scheduled erasure, or fails with "erased" if it is too late. It needs the action `rights`.
+   * With `takeBack`, the person also gets their login and unique values back from a second person, whose erasure is
+   * scheduled. That needs a grant for the issuer, and an approval unless one person runs the cluster. If no login was
+   * lost, it fails with "not-found" and changes nothing.
+   */
+  cancelErasure(id: string, options?: { takeBack?: boolean }): Promise<ErasureStatus>;
   /** Returns the pseudonym for a login. It stores the fields only if the person is new. */
   findOrCreate(source: Source, fields: NewFields, options?: WriteOptions & { domain?: string }): Promise<Written>;
   /** Returns the pseudonym for a login, or undefined. It changes nothing. */

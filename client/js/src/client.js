@@ -156,8 +156,9 @@ class Cloakroom {
   }
 
   /** @type {api.Cloakroom["scheduleErasure"]} */
-  async scheduleErasure(id) {
-    return (await this.#write({ method: "POST", path: `${pathOf(id)}/erasure` }, checkId(id))).body;
+  async scheduleErasure(id, options) {
+    const path = `${pathOf(id)}/erasure${options?.blockSource ? "?block_source=true" : ""}`;
+    return (await this.#write({ method: "POST", path }, checkId(id))).body;
   }
 
   /** @type {api.Cloakroom["erasureStatus"]} */
@@ -166,8 +167,11 @@ class Cloakroom {
   }
 
   /** @type {api.Cloakroom["cancelErasure"]} */
-  async cancelErasure(id) {
-    return (await this.#write({ method: "POST", path: `${pathOf(id)}/erasure/cancel` }, checkId(id))).body;
+  async cancelErasure(id, options) {
+    const path = `${pathOf(id)}/erasure/cancel${options?.takeBack ? "?take_back=true" : ""}`;
+    const { body } = await this.#write({ method: "POST", path }, checkId(id));
+    for (const second of body.taken_from ?? []) this.#shared.cache?.forget(second);
+    return body;
   }
 
   /** @type {api.Cloakroom["findOrCreate"]} */

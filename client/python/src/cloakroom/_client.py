@@ -425,22 +425,38 @@ class Cloakroom:
         call = Call("DELETE", _path(id), self._headers(), expect="receipt")
         return self._send(call, changes=str(id)).body
 
-    def schedule_erasure(self, id: str | UUID) -> dict[str, Any]:
-        """Hide a person at once, and erase them after the delay of your grant. Return what `erasure_status` would."""
-        call = Call("POST", f"{_path(id)}/erasure", self._headers(), expect="state")
+    def schedule_erasure(self, id: str | UUID, *, block_source: bool = False) -> dict[str, Any]:
+        """Hide a person at once, and erase them after the delay of your grant. Return what `erasure_status` would.
+
+        With `block_source`, their logins create no new person unless the erasure is cancelled, and "blocked_sources"
+        counts them. That needs the action `erase`.
+        """
+        query = "?block_source=true" if block_source else ""
+        call = Call("POST", f"{_path(id)}/erasure{query}", self._headers(), expect="state")
         return self._send(call, changes=str(id)).body
 
     def erasure_status(self, id: str | UUID) -> dict[str, Any]:
         """Return the "state" of a person's erasure: "none", "scheduled" with "erase_at", or "erased" with "receipt"."""
         return self._send(Call("GET", f"{_path(id)}/erasure", self._headers(), expect="state")).body
 
-    def cancel_erasure(self, id: str | UUID) -> dict[str, Any]:
+    def cancel_erasure(self, id: str | UUID, *, take_back: bool = False) -> dict[str, Any]:
         """Cancel a scheduled erasure, or raise "erased" if it is too late. It needs the action `rights`.
 
         "value_taken" and "sources_taken" say that a unique value or a login has gone to somebody else meanwhile.
+        "value_holders" lists who has the value. "second_erased" says that the login has created a second person, who is
+        erased or awaits erasure.
+
+        With `take_back`, the person also gets their login and unique values back from the second people, whose erasure
+        is scheduled, and whom "taken_from" lists. That needs a grant for the issuer, and an approval unless one person
+        runs the cluster. If no login was lost, raise "not-found" and change nothing.
         """
-        call = Call("POST", f"{_path(id)}/erasure/cancel", self._headers(), expect="state")
-        return self._send(call, changes=str(id)).body
+        query = "?take_back=true" if take_back else ""
+        call = Call("POST", f"{_path(id)}/erasure/cancel{query}", self._headers(), expect="state")
+        status = self._send(call, changes=str(id)).body
+        if cache := self._session.cache:
+            for second in status.get("taken_from", []):
+                cache.forget(second)
+        return status
 
     def find_or_create(
         self,
