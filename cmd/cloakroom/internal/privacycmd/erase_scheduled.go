@@ -1,6 +1,7 @@
 package privacycmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -41,13 +42,16 @@ func printErasures(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym,
 // takeBack cancels the erasures, and takes the lost logins back. If nobody has lost one, it changes nothing.
 func takeBack(ctx context.Context, env *cli.Env, server *client.Client, ids []cloakroom.Pseudonym) error {
 	var status client.ErasureStatus
-	var err error
+	var err, nothingLost error
 	first := slices.IndexFunc(ids, func(id cloakroom.Pseudonym) bool {
-		status, err = server.TakeBack(ctx, id)
-		return !errors.Is(err, cloakroom.ErrNotFound)
+		if status, err = server.TakeBack(ctx, id); errors.Is(err, cloakroom.ErrNotFound) {
+			nothingLost = cli.WithHint(err, "Check the ids. To cancel the erasures of people who have lost no login, leave out --take-back.")
+			return false
+		}
+		return !errors.Is(err, cloakroom.ErrErased) // an erased person has no login to get back
 	})
 	if first < 0 {
-		return err
+		return cmp.Or(nothingLost, err)
 	}
 	return printErasures(ctx, env, ids, "kept", func(ctx context.Context, id cloakroom.Pseudonym) (client.ErasureStatus, error) {
 		if id == ids[first] {
