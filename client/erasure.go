@@ -31,6 +31,7 @@ type ErasureStatus struct {
 	TakenFrom    []cloakroom.Pseudonym `json:"taken_from,omitempty"`
 
 	ScheduledAt    time.Time `json:"scheduled_at,omitzero"`     // set only by [Client.PendingErasures]
+	Replaced       bool      `json:"replaced,omitempty"`        // likewise; [Client.TakeBack] has scheduled this erasure
 	BlockedSources *int      `json:"blocked_sources,omitempty"` // set only by [Client.ScheduleErasureAndBlock]
 }
 

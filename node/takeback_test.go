@@ -79,7 +79,7 @@ func TestTakingBackReturnsEveryLoginAndTheAddress(t *testing.T) {
 		h.wantFound(hasEmail("s@example.org"), nil) // the objection has come along, and this search names no purpose
 		h.setFlags(first, `{"objections":{"display":false}}`)
 		h.wantFound(hasEmail("s@example.org"), only(first))
-		h.wantErasure("scheduled", third)
+		h.call("GET", "/v1/erasures", "").wantText(t, `"replaced":true`)
 		if history := quoted(h.historyOf(first)); !strings.Contains(history, `"take-back"`) || !strings.Contains(quoted(h.historyOf(second)), `"schedule-erase"`) {
 			t.Errorf("the history is %s", history)
 		}

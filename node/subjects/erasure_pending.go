@@ -60,7 +60,8 @@ func (r Rights) pendingErasure(ctx context.Context, c *access.Caller, f *directo
 	if err != nil {
 		return status, false, err
 	}
-	status = erasureStatus{ID: p.ID, State: "scheduled", ScheduledAt: dates.FromUnix(f.Since), EraseAt: dates.FromUnix(r.s.cluster.Directory().EraseAt(f)), Held: p.Record.Held}
+	status = erasureStatus{ID: p.ID, State: "scheduled", ScheduledAt: dates.FromUnix(f.Since), EraseAt: dates.FromUnix(r.s.cluster.Directory().EraseAt(f)), Held: p.Record.Held,
+		Replaced: f.First != directory.ID{}}
 	if p.Record.IsZero() { // the domain of a lost person is unknown
 		return status, c.CoversAllDomains(), nil
 	}

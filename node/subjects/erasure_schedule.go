@@ -37,6 +37,7 @@ type erasureStatus struct {
 	SourcesTaken bool `json:"sources_taken,omitempty"`
 
 	ScheduledAt    time.Time             `json:"scheduled_at,omitzero"` // only in the list of pending erasures
+	Replaced       bool                  `json:"replaced,omitempty"`    // likewise
 	BlockedSources *int                  `json:"blocked_sources,omitempty"`
 	SecondErased   bool                  `json:"second_erased,omitempty"`
 	TakenFrom      []cloakroom.Pseudonym `json:"taken_from,omitempty"`

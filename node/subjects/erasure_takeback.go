@@ -21,7 +21,7 @@ var (
 	errTakeBackLevel = cloakroom.Because(cloakroom.ErrConflict, "--take-back needs level 5: an operator runs 'cloakroom settings set level 5'")
 	errNothingTaken  = cloakroom.Because(cloakroom.ErrNotFound, "the person has lost no login, so there is nothing to take back, and nothing was changed")
 	errNotRecorded   = cloakroom.Because(cloakroom.ErrConflict,
-		"the person has lost their login below level 5, or to 'cloakroom sources replace', and only that command can give it back")
+		"the person's login was taken below level 5, by 'cloakroom sources replace' or by --take-back, so only 'cloakroom sources replace' can give it back")
 	errIssuerNotGranted = cloakroom.Because(cloakroom.ErrDenied, "taking a login back takes a grant for its issuer")
 )
 

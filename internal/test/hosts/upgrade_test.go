@@ -343,20 +343,20 @@ func storeAtLevel4(t *testing.T, f *Fleet, token string, also func()) (check, re
 func revertWithOlderNodes(t *testing.T, f *Fleet, token string) {
 	n1, folder, list := f.Node("n1"), t.TempDir(), filepath.Join(f.Dir, "damage.csv")
 	script := f.Principal(n1, "script", "--like", "worker")
-	write := func(token string, person int, name string) {
-		path := fmt.Sprintf("/v1/subjects/00000000-0000-4000-8000-%012d", person)
-		if a := n1.sendWithRetry(f.Client(), token, "PUT", path, `{"fields":{"display_name":"`+name+`"}}`); a.code/100 != 2 {
+	write := func(at, token string, person int, name string) {
+		path := fmt.Sprintf("/v1/subjects/00000000-0000-4000-8000-5%011d", person)
+		if a := f.Node(at).sendWithRetry(f.Client(), token, "PUT", path, `{"fields":{"display_name":"`+name+`"}}`); a.code/100 != 2 {
 			t.Fatal(a)
 		}
 	}
 	for person := range 3 {
-		write(token, person, "Ada")
+		write("n2", token, person, "Ada")
 		if person < 2 {
 			n1.Do("operator", "backup", "save", folder)
 		}
-		write(script, person, "undefined")
+		write("n1", script, person, "undefined")
 	}
-	write(token, 0, "edited")
+	write("n1", token, 0, "edited")
 	must(t, os.WriteFile(list, []byte(n1.Do("auditor", "audit", "query", "--principal", "script", "--changes", "--from", "1h")), 0o600))
 	for name, want := range map[string]string{
 		"n1": `(?s)takes only one backup.* 0 reverted.* 1 changed-since.* 2 not-in-backup`,

@@ -1,7 +1,6 @@
 package datacmd
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -25,15 +24,11 @@ const maxListMiB = 64
 // ReadIDs reads pseudonyms or markers from the arguments, or from standard input if there are none or
 // the only one is "-".
 func ReadIDs(env *cli.Env, args []string) ([]cloakroom.Pseudonym, error) {
-	return readIDs(env, args, false)
+	return ReadIDsFrom(env, args, func(list string) (string, error) { return list, nil })
 }
 
-// ReadIDsOrErasures is [ReadIDs] that also takes the JSON that `erase` prints about scheduled erasures, in any layout.
-func ReadIDsOrErasures(env *cli.Env, args []string) ([]cloakroom.Pseudonym, error) {
-	return readIDs(env, args, true)
-}
-
-func readIDs(env *cli.Env, args []string, erasures bool) ([]cloakroom.Pseudonym, error) {
+// ReadIDsFrom is [ReadIDs] for a list that extract turns into pseudonyms first.
+func ReadIDsFrom(env *cli.Env, args []string, extract func(list string) (string, error)) ([]cloakroom.Pseudonym, error) {
 	list := strings.Join(args, " ")
 	if len(args) == 0 || list == "-" {
 		text, err := env.ReadFileUpTo("-", "ids", maxListMiB)
@@ -42,11 +37,11 @@ func readIDs(env *cli.Env, args []string, erasures bool) ([]cloakroom.Pseudonym,
 		}
 		list = string(charset.Decode(text))
 	}
-	parse := parseIDs
-	if erasures {
-		parse = parseIDsOrErasures
+	list, err := extract(list)
+	if err != nil {
+		return nil, cli.UsageError(err)
 	}
-	ids, err := parse(list)
+	ids, err := parseIDs(list)
 	if err == nil {
 		return ids, nil
 	}
@@ -65,54 +60,7 @@ var (
 	// jsonMember matches the name of a member of a JSON object.
 	jsonMember = regexp.MustCompile(`"\w+"\s*:`)
 	errJSON    = errors.New("the list is JSON: give only the pseudonyms, as with `jq -r .id`")
-	errBroken  = errors.New("the JSON is cut short or damaged: save the list again")
 )
-
-// parseIDsOrErasures is [parseIDs] that also takes JSON objects, and arrays of them, and reads the member "id" of each. The
-// other members name other people, so it refuses an object that is not whole.
-func parseIDsOrErasures(list string) ([]cloakroom.Pseudonym, error) {
-	if !jsonMember.MatchString(list) {
-		return parseIDs(list)
-	}
-	var plain strings.Builder
-	for rest := list; rest != ""; {
-		rest = strings.TrimLeft(rest, " \t\r\n\ufeff")
-		ids, length, err := nextErasures(rest)
-		if err != nil {
-			return nil, fmt.Errorf("line %d: %w", 1+strings.Count(list[:len(list)-len(rest)], "\n"), err)
-		}
-		plain.WriteString(strings.Join(ids, "\n") + "\n")
-		rest = rest[length:]
-	}
-	return parseIDs(plain.String())
-}
-
-// nextErasures returns the ids of the object, array or line without JSON that text begins with, and its length in bytes.
-func nextErasures(text string) (ids []string, length int, _ error) {
-	if !strings.HasPrefix(text, "{") && !strings.HasPrefix(text, "[") {
-		line, _, _ := strings.Cut(text, "\n")
-		if strings.ContainsAny(line, "{}") || jsonMember.MatchString(line) {
-			return nil, 0, errBroken
-		}
-		return []string{line}, len(line), nil
-	}
-	erasures := make([]struct{ ID string }, 1)
-	var into any = &erasures[0]
-	if text[0] == '[' {
-		into = &erasures
-	}
-	decoder := json.NewDecoder(strings.NewReader(text))
-	if decoder.Decode(into) != nil { // the decoder's error may quote the input
-		return nil, 0, errBroken
-	}
-	for _, erasure := range erasures {
-		if erasure.ID == "" {
-			return nil, 0, errors.New("the JSON has no member \"id\": want what `erase --pending` prints")
-		}
-		ids = append(ids, erasure.ID)
-	}
-	return ids, int(decoder.InputOffset()), nil
-}
 
 // parseIDs reads pseudonyms separated by spaces, commas, quotes or brackets.
 func parseIDs(list string) (ids []cloakroom.Pseudonym, _ error) {

@@ -1,7 +1,6 @@
 package datacmd
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -24,36 +23,10 @@ func TestListsOfIDs(t *testing.T) {
 	}
 }
 
-func TestListsOfErasures(t *testing.T) {
-	line := func(id string) string { return `{"id":"` + id + `","state":"cancelled","taken_from":["<other>"]}` }
-	one, two := line("<1>"), line("<2>")
-	pretty := strings.NewReplacer("{", "{\n  ", ",", ",\n  ", ":", ": ", "[", "[\n    ", "]", "\n  ]", "}", "\n}").Replace
-	fill := strings.NewReplacer("<1>", firstID, "<2>", secondID, "<other>", "00000000-0000-4000-8000-000000000003").Replace
-	for list, want := range map[string]string{
-		one + "\n" + two + "\n": "", one + two: "", " " + one + " \n\n\ufeff" + two: "", one + "\n<2>\n": "", "<1>\n" + two: "", "{<1>} <2>": "",
-		pretty(one + "\n" + two): "", "[" + one + "," + two + "]": "", pretty("[" + one + "," + two + "]"): "",
-		`{"state": "scheduled", "id": "<1>"}` + "\n" + two: "",
-
-		one + "\n" + two[:50]: "line 2: the JSON is cut short", one[:50] + "\n" + two: "line 1: the JSON is cut short",
-		one[:50] + two: "line 1: the JSON is cut short", one[30:] + "\n" + two: "line 1: the JSON is cut short",
-		one + "\n{": "line 2: the JSON is cut short", "[" + one + ",": "line 1: the JSON is cut short",
-		`"<other>"]}` + "\n" + two:              "line 1: the JSON is cut short",
-		one + "\n" + `{"receipt":{"id":"<2>"}}`: `line 2: the JSON has no member "id"`, one + "\n" + line("0b5c"): "id number 2",
-	} {
-		ids, err := parseIDsOrErasures(fill(list))
-		if want == "" && fmt.Sprint(IDStrings(ids)) != fill("[<1> <2>]") || want != "" && !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%q: got %v, %v; want %q", list, IDStrings(ids), err, want)
-		}
-	}
-	if ids, err := parseIDs(fill(one + "\n" + two)); !errors.Is(err, errJSON) {
-		t.Errorf("where only pseudonyms will do: got %v, %v", IDStrings(ids), err)
-	}
-}
-
 func FuzzParseIDs(f *testing.F) {
 	f.Add("id\n" + firstID)
 	f.Add(`[{"id":"` + firstID + `"}]`)
-	f.Fuzz(func(_ *testing.T, text string) { parseIDsOrErasures(text) })
+	f.Fuzz(func(_ *testing.T, text string) { parseIDs(text) })
 }
 
 const (

@@ -88,16 +88,21 @@ func (f *eraseFlags) run(ctx context.Context, env *cli.Env, dialer *connect.Dial
 	if f.pending {
 		return dialer.WithAPI(func(server *client.Client) error { return printPending(ctx, env, server) })
 	}
-	read, question := datacmd.ReadIDs, "Erase %d subject(s) for good?"
+	question := "Erase %d subject(s) for good?"
 	switch {
 	case f.cancel, f.status:
-		read, question = datacmd.ReadIDsOrErasures, ""
+		question = ""
 	case f.schedule:
 		question = "Hide %d subject(s) now, and erase them after the delay?"
 	case len(f.Fields) > 0:
 		question = "Erase these fields of %d subject(s) for good?"
 	}
-	ids, err := read(env, args)
+	ids, err := datacmd.ReadIDsFrom(env, args, func(list string) (string, error) {
+		if !f.cancel && !f.status {
+			return list, nil
+		}
+		return idsOfErasures(env.Err, list, f.cancel)
+	})
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
+	"strings"
 
 	"cloakroom"
 	"cloakroom/client"
@@ -37,6 +39,28 @@ func printErasures(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym,
 		}
 		return nil
 	})
+}
+
+// idsOfErasures returns the ids in the JSON that this command prints, and any other list as it is. For a cancellation it leaves out
+// the second people who have given their login back, so that cancelling every pending erasure does not bring those back.
+func idsOfErasures(notes io.Writer, list string, cancel bool) (string, error) {
+	if !strings.Contains(list, `"state"`) {
+		return list, nil
+	}
+	var ids strings.Builder
+	for n, objects := 1, json.NewDecoder(strings.NewReader(list)); ; n++ {
+		var status client.ErasureStatus
+		switch err := objects.Decode(&status); {
+		case err == io.EOF:
+			return ids.String(), nil
+		case err != nil, status.ID == cloakroom.Pseudonym{}: // the decoder's error may quote the input
+			return "", fmt.Errorf("object %d of the JSON is cut short, or is not as `erase --pending` prints it", n)
+		case cancel && status.Replaced:
+			fmt.Fprintf(notes, "Note: %s stays scheduled, because --take-back has moved their login. To cancel that too, give only the pseudonym.\n", status.ID)
+		default:
+			fmt.Fprintln(&ids, status.ID)
+		}
+	}
 }
 
 // takeBack cancels the erasures, and takes the lost logins back. If nobody has lost one, it changes nothing.

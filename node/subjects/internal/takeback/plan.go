@@ -22,7 +22,7 @@ import (
 // The refusals of a plan.
 var (
 	ErrLeft = cloakroom.Because(cloakroom.ErrConflict,
-		"the login has created a second person, who is erased or awaits erasure, so the customer may want to be erased. If that was a mistake too, cancel it first")
+		"the login has created a second person, who is erased or awaits erasure, so the customer may want to be erased. If that was a mistake too, cancel it first: 'cloakroom erase --pending' lists it")
 	ErrOtherPerson = cloakroom.Because(cloakroom.ErrConflict, "the login belongs to another person")
 	ErrExpired     = cloakroom.Because(cloakroom.ErrConflict, "the person has expired or is lost: 'cloakroom backup revert --take-back' restores them first")
 
