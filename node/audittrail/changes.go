@@ -125,7 +125,7 @@ func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
 			s.Earlier, s.Fields = fields, nil
 		case l.Action == "unique-takeover": // this write was possible only because of the damage
 			continue
-		case l.Action == ActionRevert, l.Action == ActionTakeBack: // an interrupted revert must not keep the next one from finishing
+		case l.Action == ActionRevert: // an interrupted revert must not keep the next one from finishing
 			continue
 		}
 		if f.found.q.Timed {

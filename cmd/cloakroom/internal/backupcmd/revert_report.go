@@ -27,7 +27,7 @@ var skipReasons = map[string]string{
 	sysapi.SkipNotInBackup:   "no usable backup from before their first change has them, so they keep their values",
 	sysapi.SkipProvisional:   "they are provisional, or were so in the backup",
 	sysapi.SkipSecondErased:  "they logged in again and asked to be erased, so a scheduled erasure stays",
-	sysapi.SkipValueTaken:    "somebody else has their unique value now",
+	sysapi.SkipValueTaken:    "another person has their unique value, or took it while they awaited erasure",
 }
 
 func (r *reverter) printBackups(files []backupstore.File) {

@@ -11,10 +11,15 @@ import (
 )
 
 // choose decides from which backup each record comes. That is the last one before the person's first change. A field that somebody
-// has written since comes from a later backup, if there is one between that write and the damage to the field.
+// has written since comes from a later backup, if there is one between that write and the damage to the field. So does any
+// field of a person whose first change is older than every backup.
 func (r *run) choose(ctx context.Context) error {
-	if len(r.sent) > 1 && slices.ContainsFunc(r.people, func(p *person) bool { return r.before(p.first) != r.before(p.last) }) {
-		if _, err := r.search(ctx, r.sent[0].Completed.Add(-time.Minute)); err != nil { // a backup lacks what was written while it ran
+	if slices.ContainsFunc(r.people, func(p *person) bool { return r.before(p.first) != r.before(p.last) }) {
+		since := r.sent[0].Completed.Add(-time.Minute) // a backup lacks what was written while it ran
+		if first := r.firstChange(); first.Before(since) {
+			since = first
+		}
+		if _, err := r.search(ctx, since); err != nil {
 			return err
 		}
 	}
@@ -28,7 +33,7 @@ func (r *run) choose(ctx context.Context) error {
 				return err
 			}
 			chosen, w := earliest, p.history.Field(r.rules.ByNumber[number].Name)
-			if damage := w.DamageAfter(); w.Ended != 0 && damage != 0 {
+			if damage := w.DamageAfter(); (w.Ended != 0 || earliest < 0) && damage != 0 {
 				// After earlier damage, a backup is good only if it has the write that has corrected the field.
 				if later := r.before(time.UnixMicro(damage)); later > chosen && (damage == w.Damage[0] || r.sent[later].Completed.UnixMicro() > w.Ended) {
 					chosen = later
@@ -38,6 +43,10 @@ func (r *run) choose(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (r *run) firstChange() time.Time {
+	return slices.MinFunc(r.people, func(a, b *person) int { return a.first.Compare(b.first) }).first
 }
 
 func (r *run) before(t time.Time) int { return sysapi.LastBefore(r.sent, t) }

@@ -26,7 +26,10 @@ const (
 func (r *run) planCancels(context.Context) error {
 	for _, p := range r.people {
 		p.erasure = r.Store.ScheduledErasure(r.rules.View, p.id)
-		if !p.scheduled || p.erasure != nil && p.erasure.First != (directory.ID{}) {
+		if p.erasure != nil && p.erasure.First != (directory.ID{}) {
+			p.replace()
+		}
+		if !p.scheduled || p.replaced {
 			continue
 		}
 		requests, _ := p.history.Erasures()
@@ -80,10 +83,34 @@ func (r *run) planTakeBacks(ctx context.Context) error {
 		case p.takesBack:
 			for _, s := range p.successors {
 				if other := listed[s.Token]; other != nil {
-					other.replaced, other.takesBack, other.Values, other.equal, other.result.Skipped = true, false, nil, nil, nil
+					other.replace()
+					if err := r.vacateDamaged(other); err != nil {
+						return err
+					}
 				}
 			}
 		}
+	}
+	return nil
+}
+
+// replace marks p as a successor who gives a source back, or has done so. Nothing of such a person is restored.
+func (p *person) replace() {
+	p.replaced, p.takesBack, p.Values, p.equal, p.result.Skipped = true, false, nil, nil, nil
+}
+
+// vacateDamaged has the unique fields of a successor cleared if the damage wrote them last. Otherwise their values would move
+// to the first person, and could not return to their owners.
+func (r *run) vacateDamaged(p *person) error {
+	for _, f := range r.rules.Unique {
+		if !r.namesField(p, f.Name) || p.history.Field(f.Name).Began > r.lastDamage(p, f.Name) {
+			continue
+		}
+		token, err := r.Records.Token(f.Number, p.id)
+		if err != nil {
+			return err
+		}
+		p.vacate = append(p.vacate, token)
 	}
 	return nil
 }
@@ -177,11 +204,41 @@ func (r *run) noteLosses() {
 		if (p.lostSources || p.head.SignUp&command.SourcesTaken != 0) && p.result.Skipped[sysapi.SkipLinksLost] == nil {
 			p.note(sysapi.SkipLinksLost)
 		}
-		restoresUnique := slices.ContainsFunc(p.Values, func(v store.Value) bool { return v.Field.Unique && v.Encrypted != nil })
-		if p.head.SignUp&command.ValueTaken != 0 && !restoresUnique && p.result.Skipped[sysapi.SkipValueTaken] == nil {
+		if p.lacksTakenValue() {
 			p.note(sysapi.SkipValueTaken)
 		}
 	}
+}
+
+// lacksTakenValue reports whether a unique value was taken from p, and is neither restored nor reported.
+func (p *person) lacksTakenValue() bool {
+	restoresUnique := slices.ContainsFunc(p.Values, func(v store.Value) bool { return v.Field.Unique && v.Encrypted != nil })
+	return p.head.SignUp&command.ValueTaken != 0 && !restoresUnique && p.result.Skipped[sysapi.SkipValueTaken] == nil
+}
+
+// predictTakeBacks lets a dry run report the people whose successors have no unique value to give back.
+func (r *run) predictTakeBacks(ctx context.Context) error {
+	listed := r.byToken()
+	for _, p := range r.people {
+		if !p.takesBack || !p.lacksTakenValue() {
+			continue
+		}
+		gets := false
+		for _, s := range p.successors {
+			tokens, err := r.UniqueValues(ctx, &s)
+			if err != nil {
+				return err
+			}
+			stays := func(token cloakroom.Token) bool {
+				return listed[s.Token] == nil || !slices.Contains(listed[s.Token].vacate, token)
+			}
+			gets = gets || slices.ContainsFunc(tokens, stays)
+		}
+		if !gets {
+			p.note(sysapi.SkipValueTaken)
+		}
+	}
+	return nil
 }
 
 // pair names the people who have given a source back to a listed person, also in an earlier run.

@@ -38,36 +38,67 @@ func (r *run) excludeTaken(ctx context.Context) error {
 		for _, v := range p.Values {
 			replaced[v.Token] = true
 		}
-	}
-	for people := range r.batches((*person).changes) {
-		holders, err := r.Holders(ctx, r.rules, restored(people))
-		if err != nil {
-			return err
+		for _, token := range p.vacate {
+			replaced[token] = true
 		}
-		for _, p := range people {
-			for i, v := range p.Values {
-				if p.takesBack && slices.ContainsFunc(p.successors, func(s flags.Person) bool { return s.Token == holders[v.Token].Subject }) {
-					p.Values[i].Encrypted = nil // the field is cleared, and then gets the successor's value
-					delete(holders, v.Token)
-				}
-			}
-			p.skip(sysapi.SkipValueTaken, func(v store.Value) bool {
-				h, taken := holders[v.Token]
-				if taken && h.Releases && listed[h.Subject] == nil {
-					r.release = append(r.release, h)
-					return false
-				}
-				if taken && replaced[h.Field] {
-					listed[h.Subject].vacate = append(listed[h.Subject].vacate, h.Field)
-				}
-				return taken && !replaced[h.Field]
-			})
-			if err := r.excludeTakenLinks(ctx, p); err != nil {
+	}
+	// Different backups may give one value to several people. The first gets it, and those who stay hidden come last.
+	claimed := map[cloakroom.Token]bool{}
+	for _, hidden := range []bool{false, true} {
+		for people := range r.batches(func(p *person) bool { return p.changes() && p.staysHidden() == hidden }) {
+			holders, indexed, err := r.Holders(ctx, r.rules, restored(people))
+			if err != nil {
 				return err
+			}
+			for _, p := range people {
+				p.leaveToSuccessors(holders, replaced)
+				p.skip(sysapi.SkipValueTaken, func(v store.Value) bool {
+					if v.Encrypted == nil || !v.Field.Unique {
+						return false
+					}
+					h, taken := holders[v.Token]
+					if claimed[indexed[v.Token]] || taken && !r.free(h, listed[h.Subject], replaced[h.Field]) {
+						return true
+					}
+					if value, ok := indexed[v.Token]; ok {
+						claimed[value] = true
+					}
+					return false
+				})
+				if err := r.excludeTakenLinks(ctx, p); err != nil {
+					return err
+				}
 			}
 		}
 	}
 	return nil
+}
+
+// staysHidden reports whether p awaits erasure after the revert too.
+func (p *person) staysHidden() bool { return p.erasure != nil && !p.cancel }
+
+// leaveToSuccessors clears the fields whose values a successor has and keeps until the take-back, which moves them.
+func (p *person) leaveToSuccessors(holders map[cloakroom.Token]write.Holder, replaced map[cloakroom.Token]bool) {
+	for i, v := range p.Values {
+		h := holders[v.Token]
+		if p.takesBack && !replaced[h.Field] && slices.ContainsFunc(p.successors, func(s flags.Person) bool { return s.Token == h.Subject }) {
+			p.Values[i].Encrypted = nil
+		}
+	}
+}
+
+// free plans to take a value from its holder, and reports whether that is allowed. listed is the holder, or nil if the list does
+// not name them. replaced says whether the revert writes that field anyway.
+func (r *run) free(h write.Holder, listed *person, replaced bool) bool {
+	switch {
+	case listed == nil && h.Releases:
+		r.release = append(r.release, h)
+	case listed != nil && (replaced || h.Releases && listed.staysHidden() && !listed.replaced):
+		listed.vacate = append(listed.vacate, h.Field)
+	default:
+		return false
+	}
+	return true
 }
 
 func (r *run) excludeTakenLinks(ctx context.Context, p *person) (err error) {

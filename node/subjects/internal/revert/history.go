@@ -50,7 +50,7 @@ func (r *run) search(ctx context.Context, since time.Time) ([]sysapi.AuditGap, e
 // changes the version that compare has read.
 func (r *run) readHistory(ctx context.Context) error {
 	r.searched = r.Now()
-	since := slices.MinFunc(r.people, func(a, b *person) int { return a.first.Compare(b.first) }).first
+	since := r.firstChange()
 	for _, a := range r.backups {
 		if a != nil && a.Created < since.UnixMilli() {
 			since = time.UnixMilli(a.Created)
@@ -96,17 +96,21 @@ func (r *run) mayBeDamaged(p *person, v store.Value) bool {
 // otherWrite returns "" if the backup of a field has its last write that is no damage. Otherwise it says whether that write came
 // after the damage, or was overwritten by it.
 func (r *run) otherWrite(p *person, v store.Value) string {
-	w, lastDamage := p.history.Field(v.Field.Name), p.first.UnixMicro()
-	if len(w.Damage) > 0 {
-		lastDamage = slices.Max(w.Damage)
-	} else if r.namesField(p, v.Field.Name) {
-		lastDamage = p.last.UnixMicro()
-	}
-	switch {
+	switch w := p.history.Field(v.Field.Name); {
 	case w.Ended/1000 < r.backupOf(v.Token).Created:
 		return ""
-	case w.Began > lastDamage:
+	case w.Began > r.lastDamage(p, v.Field.Name):
 		return sysapi.SkipChangedSince
 	}
 	return sysapi.SkipChangedBefore
+}
+
+// lastDamage returns when the last damage to a field began, in unix microseconds.
+func (r *run) lastDamage(p *person, field string) int64 {
+	if times := p.history.Field(field).Damage; len(times) > 0 {
+		return slices.Max(times)
+	} else if r.namesField(p, field) {
+		return p.last.UnixMicro()
+	}
+	return p.first.UnixMicro()
 }

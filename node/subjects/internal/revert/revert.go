@@ -104,7 +104,9 @@ func (rv Reverter) Revert(ctx context.Context, entry audit.Entry, body io.Reader
 	defer collector.Run() // opening the backup and searching the audit log leave copies of keys on the heap
 	read := func(context.Context) error { return r.read(io.MultiReader(lines, body)) }
 	steps := []func(context.Context) error{r.find, r.choose, read, r.compare, r.readHistory, r.excludeErased, r.planCancels, r.planTakeBacks, r.excludeChanged, r.excludeTaken}
-	if !r.order.DryRun {
+	if r.order.DryRun {
+		steps = append(steps, r.predictTakeBacks)
+	} else {
 		defer r.Cluster.AnnounceUndo(ctx)
 		// Check the ledger again: an erasure reaches it after its shard, so one that was under way may have its row only now.
 		steps = append(steps, r.requireApproval, r.excludeErased, r.releaseValues, r.writeValues, r.cancelErasures)

@@ -127,8 +127,21 @@ func (m *move) moveValue(ctx context.Context, s *flags.Person, f *access.Field) 
 	return m.release(ctx, s, f, &theirs.Token)
 }
 
+// UniqueValues returns the record tokens of the unique values that a person has.
+func (m Mover) UniqueValues(ctx context.Context, p *flags.Person) (tokens []cloakroom.Token, _ error) {
+	for _, f := range m.Access.Rules().Unique {
+		_, v, err := m.read(ctx, p, f)
+		if err != nil {
+			return nil, err
+		} else if v.Encrypted != nil {
+			tokens = append(tokens, v.Token)
+		}
+	}
+	return tokens, nil
+}
+
 // read returns a person's state and their value of a field. Encrypted is nil if they have none.
-func (m *move) read(ctx context.Context, p *flags.Person, f *access.Field) (now store.PersonState, v store.Value, err error) {
+func (m Mover) read(ctx context.Context, p *flags.Person, f *access.Field) (now store.PersonState, v store.Value, err error) {
 	if v.Token, err = m.Records.Token(f.Number, p.ID); err != nil {
 		return now, v, err
 	}

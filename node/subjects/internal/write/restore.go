@@ -38,10 +38,11 @@ type Holder struct {
 	Releases       bool // the subject awaits erasure, so its value can be taken over
 }
 
-// Holders finds the other subjects that have a unique value of these people, by that value's token. It changes nothing.
-func (wr *Writer) Holders(ctx context.Context, rules *access.Rules, people []*Restored) (map[cloakroom.Token]Holder, error) {
-	found := map[cloakroom.Token]Holder{}
-	return found, wr.withUniqueValues(ctx, rules, people, func(x *reserver) error {
+// Holders finds the other subjects that have a unique value of these people. Both results are keyed by the token of that value's
+// record. indexed has a token that is the same for equal values. Holders changes nothing.
+func (wr *Writer) Holders(ctx context.Context, rules *access.Rules, people []*Restored) (found map[cloakroom.Token]Holder, indexed map[cloakroom.Token]cloakroom.Token, _ error) {
+	found, indexed = map[cloakroom.Token]Holder{}, map[cloakroom.Token]cloakroom.Token{}
+	return found, indexed, wr.withUniqueValues(ctx, rules, people, func(x *reserver) error {
 		var claims []*unique.Claim
 		x.readOnly, x.claims = true, map[cloakroom.Token]*claim{}
 		for k, v := range x.values {
@@ -50,6 +51,7 @@ func (wr *Writer) Holders(ctx context.Context, rules *access.Rules, people []*Re
 		}
 		err := x.CheckHolders(ctx, claims)
 		for _, v := range x.values {
+			indexed[v.stored] = v.token
 			for _, h := range x.holders[v.token] {
 				if h.stored != v.stored {
 					found[v.stored] = Holder{h.Token, h.stored, h.awaitsErasure && !h.record.Held}
