@@ -23,6 +23,8 @@ type Open struct {
 	// Verify reports whether key is the id of one of this cluster's signing keys, and sig is that key's
 	// signature of message in context.
 	Verify func(key [keyIDBytes]byte, context string, message, sig []byte) bool
+	// SkipSignature saves a pass of SHA-256. The caller must then check another signature of the cluster over the same bytes.
+	SkipSignature bool
 }
 
 // Reader decrypts the state in a snapshot. After an error, every Read returns the same error.
@@ -78,6 +80,9 @@ func (s *Reader) begin(cfg Open) (err error) {
 	s.left = s.header.Payload
 	s.signed = s.header.append(make([]byte, 0, headerBytes+sha256.Size))
 	s.body = newReadAhead(io.LimitReader(s.src, streamBytes(s.left)))
+	if cfg.SkipSignature {
+		s.body.sha = nil
+	}
 	if err := s.body.fill(); err != nil {
 		return err
 	}
@@ -133,6 +138,9 @@ func (s *Reader) end() error {
 	if n, err := io.ReadFull(s.src, make([]byte, 1)); n != 0 || err != io.EOF {
 		return s.stepError("end")
 	}
+	if s.body.sha == nil {
+		return nil
+	}
 	s.signed = s.body.sha.Sum(s.signed)
 	if !s.verify([keyIDBytes]byte(trailer[:]), Context, s.signed, trailer[keyIDBytes:]) {
 		return ErrSignature
@@ -153,7 +161,7 @@ func (s *Reader) stepError(step string) error {
 // That reader may allocate and block, which must not happen inside securemem.Do.
 type readAhead struct {
 	from  io.Reader
-	sha   hash.Hash // hash of all bytes read so far
+	sha   hash.Hash // hash of all bytes read so far; nil with [Open.SkipSignature]
 	buf   []byte
 	next  []byte // the unread part of buf
 	ended bool   // no bytes follow next
@@ -172,7 +180,9 @@ func (b *readAhead) fill() error {
 	}
 	have := copy(b.buf, b.next)
 	n, err := io.ReadFull(b.from, b.buf[have:])
-	b.sha.Write(b.buf[have : have+n])
+	if b.sha != nil {
+		b.sha.Write(b.buf[have : have+n])
+	}
 	b.next = b.buf[:have+n]
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
 		b.ended, err = true, nil

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"slices"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
@@ -55,6 +56,12 @@ func Scan(r io.Reader, visit func(token cloakroom.Token, record []byte, isSubjec
 	return l.load()
 }
 
+// ScanTrusted is [Scan] without the checksum, for a stream that the caller authenticates. That saves a fifth of a revert's time.
+func ScanTrusted(r io.Reader, visit func(token cloakroom.Token, record []byte, isSubject bool) error) error {
+	l := loader{visit: visit, in: bufio.NewReaderSize(r, 64<<10)}
+	return l.load()
+}
+
 // drop frees an index and all its records.
 func (m *Machine) drop(x *index) { m.dropSegments(x, x.segments(nil)) }
 
@@ -86,8 +93,9 @@ type loader struct {
 	pending []entry    // entries of the segment that is being read
 	built   []*segment // finished segments, in token order
 	in      *bufio.Reader
-	sha     hash.Hash
+	sha     hash.Hash // nil in [ScanTrusted]
 	header  header
+	head    [recordHead]byte // here, because a local variable would escape to the heap
 	record  []byte
 
 	last       cloakroom.Token
@@ -151,16 +159,15 @@ func (l *loader) load() error {
 
 // loadRecord reads one record and adds it to the index.
 func (l *loader) loadRecord(first bool) error {
-	var head [recordHead]byte
-	if err := l.read(head[:]); err != nil {
+	if err := l.read(l.head[:]); err != nil {
 		return err
 	}
-	token, length, flags, ok := decodeRecordHead(&head)
+	token, length, flags, ok := decodeRecordHead(&l.head)
 	if !ok || !first && bytes.Compare(l.last[:], token[:]) >= 0 {
 		return fmt.Errorf("%w: record", ErrStream)
 	}
 	l.last = token
-	l.record = append(l.record[:0], make([]byte, length)...)
+	l.record = slices.Grow(l.record[:0], length)[:length]
 	if err := l.read(l.record); err != nil {
 		return err
 	}
@@ -287,11 +294,13 @@ func (l *loader) drop() {
 // checkEnd compares the checksum and makes sure that nothing follows it.
 func (l *loader) checkEnd() error {
 	var want, got [sha256.Size]byte
-	l.sha.Sum(want[:0])
+	if l.sha != nil {
+		l.sha.Sum(want[:0])
+	}
 	if err := l.read(got[:]); err != nil {
 		return err
 	}
-	if subtle.ConstantTimeCompare(got[:], want[:]) == 0 {
+	if l.sha != nil && subtle.ConstantTimeCompare(got[:], want[:]) == 0 {
 		return fmt.Errorf("%w: checksum", ErrStream)
 	}
 	switch _, err := l.in.ReadByte(); err {
@@ -311,6 +320,8 @@ func (l *loader) read(b []byte) error {
 	} else if err != nil {
 		return err
 	}
-	l.sha.Write(b)
+	if l.sha != nil {
+		l.sha.Write(b)
+	}
 	return nil
 }

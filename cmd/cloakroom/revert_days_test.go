@@ -42,7 +42,10 @@ var dayFields = []string{"name", "email", "city"}
 // compares the result with the model in revert_model_test.go. DAYS sets the number of days. Each subtest is named after its seed.
 func TestRevertOnSeededDays(t *testing.T) {
 	t.Parallel()
-	days := 4
+	days := 6
+	if testing.Short() {
+		days = 1
+	}
 	if n, err := strconv.Atoi(os.Getenv("DAYS")); err == nil {
 		days = n
 	}

@@ -12,6 +12,7 @@ import (
 	"hash"
 	"io"
 	"io/fs"
+	"sync"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -91,9 +92,29 @@ func Read(r io.Reader, progress func(done, of int)) (*Archive, error) {
 	return new(Archive).read(r, progress)
 }
 
-// ReadShards is [Read] that also passes the snapshot of each shard to visit, before the file is known to be whole.
-func ReadShards(r io.Reader, visit func(g directory.GroupID, part io.Reader)) (*Archive, error) {
-	return (&Archive{visit: visit}).read(r, nil)
+// ReadShards is [Read] that also decrypts the snapshot of each shard of that cluster, and passes it to visit. unopened is the first
+// error of those steps. The snapshots' own signatures are not checked, so trust what visit got only if both errors are nil
+// and [Manifest.SignedBy] holds: the manifest has the hash of every byte.
+func ReadShards(r io.Reader, cluster directory.ID, ring *keyring.Keyring, visit func(state io.Reader) error) (a *Archive, unopened, err error) {
+	chunks, buffered := bufio.NewWriterSize(nil, 1<<20), bufio.NewReaderSize(nil, 1<<20) // smaller chunks took a sixth longer
+	a, err = (&Archive{visit: func(g directory.GroupID, part io.Reader) {
+		from, to := io.Pipe()
+		chunks.Reset(to)
+		buffered.Reset(from)
+		var hashing sync.WaitGroup
+		hashing.Go(func() { // reading hashes the file, which takes as long as the rest; it ends with the part, or when from is closed
+			_, err := chunks.ReadFrom(part)
+			to.CloseWithError(cmp.Or(err, chunks.Flush()))
+		})
+		plain, err := openPart(buffered, cluster, g, ring, true)
+		if err == nil {
+			err = visit(plain)
+		}
+		from.Close()
+		hashing.Wait()
+		unopened = cmp.Or(unopened, err)
+	}}).read(r, nil)
+	return a, unopened, err
 }
 
 // Lacks reports whether a backup with shards was taken before the erasure e, and so does not include it.
@@ -265,13 +286,17 @@ func Find(r io.Reader, g directory.GroupID) (io.Reader, error) {
 // OpenPart decrypts the snapshot of a group of that cluster. The reader returns io.EOF only after it has
 // checked the snapshot's own signature.
 func OpenPart(part io.Reader, cluster directory.ID, g directory.GroupID, ring *keyring.Keyring) (*snapshot.Reader, error) {
+	return openPart(part, cluster, g, ring, false)
+}
+
+func openPart(part io.Reader, cluster directory.ID, g directory.GroupID, ring *keyring.Keyring, skipSignature bool) (*snapshot.Reader, error) {
 	var start bytes.Buffer
 	h, err := snapshot.ReadHeader(io.TeeReader(part, &start))
 	if err != nil {
 		return nil, err
 	}
 	h.Cluster, h.Group = cluster, uint32(g)
-	return snapshot.NewReader(io.MultiReader(&start, part), snapshot.Open{Want: h.Origin, Identity: ring.SnapshotIdentity, Verify: ring.VerifyNamed})
+	return snapshot.NewReader(io.MultiReader(&start, part), snapshot.Open{Want: h.Origin, Identity: ring.SnapshotIdentity, Verify: ring.VerifyNamed, SkipSignature: skipSignature})
 }
 
 // WalkAudit decrypts the pieces of the audit logs in a backup, and passes them to visit in order.

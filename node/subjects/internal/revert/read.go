@@ -2,7 +2,6 @@ package revert
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/hex"
 	"errors"
 	"io"
@@ -79,17 +78,11 @@ func (r *run) readOne(i int, file io.Reader, kept *int) (a *backup.Archive, unop
 		}
 		return nil
 	}
-	a, err = backup.ReadShards(file, func(g directory.GroupID, part io.Reader) {
-		if len(wanted) == 0 {
-			return
-		}
-		plain, err := backup.OpenPart(part, r.rules.View.ClusterID, g, r.Keys)
-		if err == nil {
-			err = state.Scan(plain, keep)
-		}
-		unopened = cmp.Or(unopened, err)
-	})
-	return a, unopened, err
+	if len(wanted) == 0 {
+		a, err = backup.Read(file, nil)
+		return a, nil, err
+	}
+	return backup.ReadShards(file, r.rules.View.ClusterID, r.Keys, func(plain io.Reader) error { return state.ScanTrusted(plain, keep) })
 }
 
 // checkBackup returns why a backup cannot be used, or nil. sent is zero if the order does not describe it.
