@@ -31,7 +31,7 @@ type ErasureStatus struct {
 	TakenFrom    []cloakroom.Pseudonym `json:"taken_from,omitempty"`
 
 	ScheduledAt    time.Time `json:"scheduled_at,omitzero"`     // set only by [Client.PendingErasures]
-	Replaced       bool      `json:"replaced,omitempty"`        // likewise; [Client.TakeBack] has scheduled this erasure
+	Replaced       bool      `json:"replaced,omitempty"`        // [Client.TakeBack] has scheduled this erasure, and the customer stays
 	BlockedSources *int      `json:"blocked_sources,omitempty"` // set only by [Client.ScheduleErasureAndBlock]
 }
 

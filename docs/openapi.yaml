@@ -2311,7 +2311,7 @@ components:
         taken_from: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "After `take_back`: the subjects that now await erasure instead, in the domain of `id`." }
         blocked_sources: { type: integer, description: "After `block_source`: how many sources are blocked." }
         scheduled_at: { type: string, format: date-time, description: "Only in the list of scheduled erasures." }
-        replaced: { type: boolean, description: "Only in that list: `take_back` has scheduled this erasure." }
+        replaced: { type: boolean, description: "`take_back` has scheduled this erasure. The customer is still stored, as the subject that has got the source back." }
     Report:
       type: object
       required: [id, version, fields, made, state, form, about, withheld, flags, seen_by, gaps]

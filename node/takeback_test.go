@@ -80,6 +80,9 @@ func TestTakingBackReturnsEveryLoginAndTheAddress(t *testing.T) {
 		h.setFlags(first, `{"objections":{"display":false}}`)
 		h.wantFound(hasEmail("s@example.org"), only(first))
 		h.call("GET", "/v1/erasures", "").wantText(t, `"replaced":true`)
+		if !h.scheduleErasure(third).Replaced {
+			t.Error("the answer does not say that the customer stays")
+		}
 		if history := quoted(h.historyOf(first)); !strings.Contains(history, `"take-back"`) || !strings.Contains(quoted(h.historyOf(second)), `"schedule-erase"`) {
 			t.Errorf("the history is %s", history)
 		}
@@ -270,6 +273,7 @@ func TestARevertTakesLoginsBack(t *testing.T) {
 		for who, d := range map[string]deposited{"p": plain, "t": twice, "o": overwritten, "n": newer} {
 			want[d.ID] = append(want[d.ID], b.logIn(201, who).ID)
 		}
+		b.edit(deposited{ID: want[plain.ID][0]}, withEmail("newer@example.org"))
 		want[edited.ID] = []string{b.post("", 201, sourceWithEmail("e", "", "edited@example.org")).ID}
 		b.setFlags(b.logIn(201, "h"), `{"hold":true}`)
 
@@ -287,7 +291,7 @@ func TestARevertTakesLoginsBack(t *testing.T) {
 				}
 			}
 		}
-		b.wantValues(map[deposited]string{plain: "Ada p", twice: "Ada t", overwritten: "Ada o", edited: "Ada edited", newer: "Ada n", between: "<nil> <nil>"})
+		b.wantValues(map[deposited]string{plain: "Ada newer", twice: "Ada t", overwritten: "Ada o", edited: "Ada edited", newer: "Ada n", between: "<nil> <nil>"})
 		for who, d := range map[string]deposited{"p": plain, "t": twice, "o": overwritten, "e": edited, "n": newer} {
 			if b.logIn(200, who) != d {
 				t.Errorf("the login %s has another pseudonym", who)
@@ -298,7 +302,7 @@ func TestARevertTakesLoginsBack(t *testing.T) {
 		b.order = sysapi.RevertOrder{}
 		b.save()
 		b.damage("delayed", func() { b.scheduleErasure(plain, asDelayed...) })
-		b.logIn(201, "p")
+		b.post("", 201, sourceWithEmail("p", "", "newer@example.org"))
 		b.wantResults(map[deposited]string{plain: "links-lost value-taken cancelled"})
 		b.wantResults(map[deposited]string{plain: "links-lost value-taken"})
 	})
@@ -405,7 +409,7 @@ func TestADelayedErasureLiftsNoBan(t *testing.T) {
 		t.Log("a block lasts beyond the erasure, but not beyond a cancellation")
 		kept, gone := h.logIn(201, "kept"), h.logIn(201, "gone")
 		h.tie(kept, sourceMember("other", "kept")).want(t, 200, "")
-		h.callSubject("POST", kept, "/erasure?block_source=true", "", asDelayed...).want(t, 403, "denied")
+		h.callSubject("POST", kept, "/erasure?block_source=true", "", asDelayed...).want(t, 403, "denied").wantText(t, "blocking sources")
 		h.scheduleErasure(gone, asDelayed...)
 		for d, sources := range map[deposited]int{kept: 2, gone: 1} {
 			if got := h.callErasure("POST", "?block_source=true", "scheduled", d); *got.BlockedSources != sources {

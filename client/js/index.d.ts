@@ -297,6 +297,8 @@ export interface ErasureStatus {
   value_holders?: string[];
   /** After `takeBack`: the second people, who now await erasure, in the domain of `id`. Move their rows to `id`. */
   taken_from?: string[];
+  /** `takeBack` has scheduled this erasure, and the customer is still stored as the first person. */
+  replaced?: boolean;
   /** After `blockSource`: how many logins are blocked. */
   blocked_sources?: number;
 }

@@ -438,7 +438,8 @@ func (d *day) undo() {
 	output, totals := d.revert(list)
 	after, rows := d.observe(), parseRevertRows(output)
 	d.check(after, rows)
-	if got := parseRevertRows(predicted); totals != predictedTotals || !slices.Equal(got, withoutPairs(rows)) {
+	got := parseRevertRows(predicted)
+	if totals != predictedTotals || !slices.Equal(withoutPairs(got), withoutPairs(rows)) || slices.ContainsFunc(got, func(r revertRow) bool { return r.second != "" }) {
 		d.Errorf("the dry run printed\n%s%s\nand the real run\n%s%s", predicted, predictedTotals, output, totals)
 	}
 	again, _ := d.revert(list)

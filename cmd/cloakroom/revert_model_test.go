@@ -172,7 +172,7 @@ func parseRevertRows(output string) (rows []revertRow) {
 }
 
 func withoutPairs(rows []revertRow) []revertRow {
-	return slices.DeleteFunc(slices.Clone(rows), func(r revertRow) bool { return r.second != "" })
+	return slices.DeleteFunc(slices.Clone(rows), func(r revertRow) bool { return r.reason == "taken-back" })
 }
 
 func (c *customer) accountOf(id string) int {

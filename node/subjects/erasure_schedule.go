@@ -22,7 +22,8 @@ var (
 	errBlockLevel    = cloakroom.Because(cloakroom.ErrConflict, "a scheduled erasure that blocks sources needs level 5: an operator runs 'cloakroom settings set level 5'")
 	errOnlySchedules = cloakroom.Because(cloakroom.ErrDenied,
 		"this token erases only with a delay: schedule the erasure, with POST /v1/subjects/{id}/erasure or 'cloakroom erase --schedule'")
-	errOnlyClears = cloakroom.Because(cloakroom.ErrDenied, "this token erases only with a delay, so it gets no receipt for a field: set the field to null in a PATCH")
+	errBlockNeedsErase = cloakroom.Because(cloakroom.ErrDenied, "blocking sources takes a grant with the action erase, and this token erases only with a delay")
+	errOnlyClears      = cloakroom.Because(cloakroom.ErrDenied, "this token erases only with a delay, so it gets no receipt for a field: set the field to null in a PATCH")
 )
 
 // erasureStatus is the answer of the calls about a scheduled erasure.
@@ -37,7 +38,7 @@ type erasureStatus struct {
 	SourcesTaken bool `json:"sources_taken,omitempty"`
 
 	ScheduledAt    time.Time             `json:"scheduled_at,omitzero"` // only in the list of pending erasures
-	Replaced       bool                  `json:"replaced,omitempty"`    // likewise
+	Replaced       bool                  `json:"replaced,omitempty"`    // taking a source back has scheduled the erasure
 	BlockedSources *int                  `json:"blocked_sources,omitempty"`
 	SecondErased   bool                  `json:"second_erased,omitempty"`
 	TakenFrom      []cloakroom.Pseudonym `json:"taken_from,omitempty"`
@@ -56,6 +57,8 @@ func (r Rights) ScheduleErasure(ctx context.Context, req *api.Request, id cloakr
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
 	switch {
+	case req.BlockSource && c.OnlySchedules():
+		entry.Denial, err = policy.Denial{}, errBlockNeedsErase
 	case err != nil:
 	case c.LacksFields:
 		err = c.LacksFieldsError()
@@ -147,6 +150,7 @@ func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakr
 		status.State, status.Receipt = "erased", s.erasureReceipt(id, command.Result{Version: p.Record.Version, Expiry: p.Record.Expiry, Domain: p.Domain})
 	} else if flag := s.store.ScheduledErasure(view, p.ID); flag != nil {
 		status.State, status.EraseAt, status.Held = "scheduled", dates.FromUnix(view.EraseAt(flag)), p.Record.Held
+		status.Replaced = flag.First != directory.ID{}
 		if seesOnlyDays(c, &p) {
 			status.EraseAt = status.EraseAt.Truncate(dates.Day)
 		}

@@ -22,7 +22,7 @@ var (
 	errNothingTaken  = cloakroom.Because(cloakroom.ErrNotFound, "the person has lost no login, so there is nothing to take back, and nothing was changed")
 	errNotRecorded   = cloakroom.Because(cloakroom.ErrConflict,
 		"the person's login was taken below level 5, by 'cloakroom sources replace' or by --take-back, so only 'cloakroom sources replace' can give it back")
-	errIssuerNotGranted = cloakroom.Because(cloakroom.ErrDenied, "taking a login back takes a grant for its issuer")
+	errIssuerNotGranted = cloakroom.Because(cloakroom.ErrDenied, "taking a login back takes a grant for its issuer: 'cloakroom principals update NAME --add --issuer ISSUER' adds one")
 )
 
 func (s *Service) mover() takeback.Mover { return takeback.Mover{Writer: s.writer, Tie: s.tieHandle} }

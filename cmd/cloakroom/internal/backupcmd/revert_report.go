@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/changelist"
 	"cloakroom/internal/cli"
@@ -18,7 +19,7 @@ var skipReasons = map[string]string{
 	sysapi.SkipCannotUndo:    "a revert does not undo a linked login or a cancelled erasure",
 	sysapi.SkipChangedBefore: "no usable backup has their last write before the damage; --overwrite gives them the older value",
 	sysapi.SkipChangedSince:  "the field was written again after the damage, and keeps that value",
-	sysapi.SkipErased:        "what was erased with a receipt never comes back",
+	sysapi.SkipErased:        "what was erased for good never comes back",
 	sysapi.SkipErasureStands: "their erasure was also requested outside the listed changes",
 	sysapi.SkipExpired:       "the value in the backup has expired since",
 	sysapi.SkipFailed:        "they changed during the revert, or a shard refused the write",
@@ -26,7 +27,7 @@ var skipReasons = map[string]string{
 	sysapi.SkipLinksLost:     "they are back, but a login or another pseudonym no longer leads to them",
 	sysapi.SkipNotInBackup:   "no usable backup from before their first change has them, so they keep their values",
 	sysapi.SkipProvisional:   "they are provisional, or were so in the backup",
-	sysapi.SkipSecondErased:  "they logged in again and asked to be erased, so a scheduled erasure stays",
+	sysapi.SkipSecondErased:  "their login has created a second person, whose erasure was requested, so theirs stays scheduled",
 	sysapi.SkipValueTaken:    "another person has their unique value, or took it while they awaited erasure",
 }
 
@@ -42,9 +43,15 @@ func (r *reverter) printBackups(files []backupstore.File) {
 
 // rows returns a row for each reason and each second person, which another revert can read, and counts the reasons.
 func (r *reverter) rows() (rows []byte, skipped map[string]int) {
-	skipped, end := map[string]int{}, "\n"
-	if r.order.TakeBack {
-		end = ",\n"
+	skipped, written := map[string]int{}, map[string]bool{}
+	add := func(d client.Damage, reason, second string) {
+		row := changelist.Format(d) + "," + reason
+		if r.order.TakeBack {
+			row += "," + cli.Printable(second)
+		}
+		if !written[row] { // a list that an earlier run has printed repeats its people
+			rows, written[row] = append(rows, row+"\n"...), true
+		}
 	}
 	for i, p := range r.done.People {
 		for _, reason := range slices.Sorted(maps.Keys(p.Skipped)) {
@@ -52,11 +59,14 @@ func (r *reverter) rows() (rows []byte, skipped map[string]int) {
 			if len(p.Skipped[reason]) > 0 && reason != sysapi.SkipFailed { // otherwise the reason concerns the whole row
 				d.Fields = p.Skipped[reason]
 			}
-			rows = fmt.Append(rows, changelist.Format(d), ",", reason, end)
+			add(d, reason, "")
 			skipped[reason]++
 		}
+		if p.TakenBack && len(p.TakenFrom) == 0 {
+			add(r.people[i], "taken-back", "")
+		}
 		for _, second := range p.TakenFrom {
-			rows = fmt.Append(rows, changelist.Format(r.people[i]), ",taken-back,", cli.Printable(second), "\n")
+			add(r.people[i], "taken-back", second)
 		}
 	}
 	return rows, skipped

@@ -42,8 +42,8 @@ grant's erase delay. Until then, --cancel brings them back and lifts the blocks 
 --block-source. --status shows the date, and later the receipt. --pending lists
 everybody who awaits erasure. These four flags print one line of JSON for each person,
 which --cancel and --status also read. --cancel and --pending need the action rights.
-
-  cloakroom erase --pending | grep '"scheduled_at":"2026-03-01T09' | cloakroom erase --cancel
+To undo a script's erasures, use 'backup revert', which keeps those that customers
+have asked for.
 
 Somebody who logs in during the delay is stored as a second person. With --take-back,
 --cancel gives the login and the unique values back to the first person, schedules the

@@ -32,7 +32,10 @@ func printErasures(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym,
 			fmt.Fprintf(env.Err, "warning: %s has no login any more, because it has gone to a new person meanwhile; add --take-back to give it back\n", id)
 		}
 		if status.BlockedSources != nil && *status.BlockedSources == 0 {
-			fmt.Fprintf(env.Err, "warning: %s has no login, so none was blocked\n", id)
+			fmt.Fprintf(env.Err, "warning: %s has no login, so none was blocked. If they have logged in since their erasure was scheduled, block that new person\n", id)
+		}
+		if status.Replaced {
+			fmt.Fprintf(env.Err, "warning: %s has given their login back with --take-back, so this erasure does not remove the customer\n", id)
 		}
 		if err := json.NewEncoder(env.Out).Encode(status); err != nil {
 			return outputError{err}

@@ -82,11 +82,8 @@ func (r *run) planTakeBacks(ctx context.Context) error {
 			}
 		case p.takesBack:
 			for _, s := range p.successors {
-				if other := listed[s.Token]; other != nil {
-					other.replace()
-					if err := r.vacateDamaged(other); err != nil {
-						return err
-					}
+				if err := r.planValues(ctx, p, &s, listed[s.Token]); err != nil {
+					return err
 				}
 			}
 		}
@@ -99,18 +96,28 @@ func (p *person) replace() {
 	p.replaced, p.takesBack, p.Values, p.equal, p.result.Skipped = true, false, nil, nil, nil
 }
 
-// vacateDamaged has the unique fields of a successor cleared if the damage wrote them last. Otherwise their values would move
-// to the first person, and could not return to their owners.
-func (r *run) vacateDamaged(p *person) error {
+// planValues finds the unique values that p will get from a successor. listed is the successor, or nil if the list does not name them.
+// A value that the damage wrote last is cleared instead, so that it can return to its owner.
+func (r *run) planValues(ctx context.Context, p *person, s *flags.Person, listed *person) error {
+	if listed != nil {
+		listed.replace()
+	}
 	for _, f := range r.rules.Unique {
-		if !r.namesField(p, f.Name) || p.history.Field(f.Name).Began > r.lastDamage(p, f.Name) {
-			continue
-		}
-		token, err := r.Records.Token(f.Number, p.id)
-		if err != nil {
+		_, v, err := r.ReadValue(ctx, s, f)
+		switch {
+		case err != nil:
 			return err
+		case v.Encrypted == nil:
+		case listed != nil && r.namesField(listed, f.Name) && listed.history.Field(f.Name).Began <= r.lastDamage(listed, f.Name):
+			listed.vacate = append(listed.vacate, v.Token)
+		default:
+			p.gets = append(p.gets, f)
+			for i := range p.Values {
+				if p.Values[i].Field == f { // the successor's value is newer than the backup's, and fills the cleared field
+					p.Values[i].Encrypted = nil
+				}
+			}
 		}
-		p.vacate = append(p.vacate, token)
 	}
 	return nil
 }
@@ -178,17 +185,11 @@ func (r *run) takeBack(ctx context.Context) error {
 		}
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 		err := r.Run(ctx, r.entry, p.id, directory.DefaultEraseDelay)
-		var now store.Subject
-		if err == nil {
-			now, err = r.Store.Find(ctx, r.rules, nil, p.id)
-		}
 		cancel()
 		switch p.takesBack = err == nil; {
-		case err == nil && now.Record.SignUp&command.ValueTaken != 0 && p.result.Skipped[sysapi.SkipValueTaken] == nil:
-			p.note(sysapi.SkipValueTaken)
 		case errors.Is(err, takeback.ErrLeft):
 			p.note(sysapi.SkipSecondErased)
-		case problem.Temporary(err), errors.Is(err, cloakroom.ErrOutcomeUnknown), ctx.Err() == context.DeadlineExceeded:
+		case problem.Temporary(err), errors.Is(err, cloakroom.ErrOutcomeUnknown), errors.Is(err, context.DeadlineExceeded):
 			return err // the next person would wait as long
 		}
 	}
@@ -198,47 +199,17 @@ func (r *run) takeBack(ctx context.Context) error {
 // noteLosses reports the sources and unique values that people lack after the revert.
 func (r *run) noteLosses() {
 	for _, p := range r.people {
-		if !p.concernsSources() || p.takesBack || p.result.Skipped[sysapi.SkipSecondErased] != nil {
+		if !p.concernsSources() || p.result.Skipped[sysapi.SkipSecondErased] != nil {
 			continue
 		}
-		if (p.lostSources || p.head.SignUp&command.SourcesTaken != 0) && p.result.Skipped[sysapi.SkipLinksLost] == nil {
+		if !p.takesBack && (p.lostSources || p.head.SignUp&command.SourcesTaken != 0) {
 			p.note(sysapi.SkipLinksLost)
 		}
-		if p.lacksTakenValue() {
+		restored := slices.ContainsFunc(p.Values, func(v store.Value) bool { return v.Field.Unique && v.Encrypted != nil })
+		if p.head.SignUp&command.ValueTaken != 0 && !restored && (!p.takesBack || len(p.gets) == 0) {
 			p.note(sysapi.SkipValueTaken)
 		}
 	}
-}
-
-// lacksTakenValue reports whether a unique value was taken from p, and is neither restored nor reported.
-func (p *person) lacksTakenValue() bool {
-	restoresUnique := slices.ContainsFunc(p.Values, func(v store.Value) bool { return v.Field.Unique && v.Encrypted != nil })
-	return p.head.SignUp&command.ValueTaken != 0 && !restoresUnique && p.result.Skipped[sysapi.SkipValueTaken] == nil
-}
-
-// predictTakeBacks lets a dry run report the people whose successors have no unique value to give back.
-func (r *run) predictTakeBacks(ctx context.Context) error {
-	listed := r.byToken()
-	for _, p := range r.people {
-		if !p.takesBack || !p.lacksTakenValue() {
-			continue
-		}
-		gets := false
-		for _, s := range p.successors {
-			tokens, err := r.UniqueValues(ctx, &s)
-			if err != nil {
-				return err
-			}
-			stays := func(token cloakroom.Token) bool {
-				return listed[s.Token] == nil || !slices.Contains(listed[s.Token].vacate, token)
-			}
-			gets = gets || slices.ContainsFunc(tokens, stays)
-		}
-		if !gets {
-			p.note(sysapi.SkipValueTaken)
-		}
-	}
-	return nil
 }
 
 // pair names the people who have given a source back to a listed person, also in an earlier run.

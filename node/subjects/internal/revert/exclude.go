@@ -8,7 +8,6 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/subjects/internal/flags"
 	"cloakroom/node/subjects/internal/store"
 	"cloakroom/node/subjects/internal/write"
 )
@@ -51,7 +50,6 @@ func (r *run) excludeTaken(ctx context.Context) error {
 				return err
 			}
 			for _, p := range people {
-				p.leaveToSuccessors(holders, replaced)
 				p.skip(sysapi.SkipValueTaken, func(v store.Value) bool {
 					if v.Encrypted == nil || !v.Field.Unique {
 						return false
@@ -76,16 +74,6 @@ func (r *run) excludeTaken(ctx context.Context) error {
 
 // staysHidden reports whether p awaits erasure after the revert too.
 func (p *person) staysHidden() bool { return p.erasure != nil && !p.cancel }
-
-// leaveToSuccessors clears the fields whose values a successor has and keeps until the take-back, which moves them.
-func (p *person) leaveToSuccessors(holders map[cloakroom.Token]write.Holder, replaced map[cloakroom.Token]bool) {
-	for i, v := range p.Values {
-		h := holders[v.Token]
-		if p.takesBack && !replaced[h.Field] && slices.ContainsFunc(p.successors, func(s flags.Person) bool { return s.Token == h.Subject }) {
-			p.Values[i].Encrypted = nil
-		}
-	}
-}
 
 // free plans to take a value from its holder, and reports whether that is allowed. listed is the holder, or nil if the list does
 // not name them. replaced says whether the revert writes that field anyway.

@@ -71,7 +71,8 @@ func (r *run) excludeChanged(context.Context) error {
 		unknown := slices.Contains(p.history.Actions, "update?") // its outcome is unknown, and it may have erased fields
 		p.Values = slices.DeleteFunc(p.Values, func(v store.Value) bool {
 			reason := r.otherWrite(p, v)
-			if reason == "" || r.order.Overwrite && (!unknown || reason != sysapi.SkipChangedSince) {
+			if reason == "" || reason == sysapi.SkipChangedBefore && slices.Contains(p.gets, v.Field) ||
+				r.order.Overwrite && (!unknown || reason != sysapi.SkipChangedSince) {
 				return false
 			}
 			if r.mayBeDamaged(p, v) {

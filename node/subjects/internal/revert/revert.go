@@ -88,10 +88,11 @@ type person struct {
 	takenOver   bool            // a row lists the takeover of a source
 	erasure     *directory.Flag // the scheduled erasure before the revert, or nil
 	cancel      bool
-	successors  []flags.Person
-	lostSources bool
+	successors  []flags.Person // the people whom their lost sources have created
+	lostSources bool           // they have lost a source, and the cluster has recorded that
 	takesBack   bool
-	replaced    bool // the person is a successor of another, who takes a source back
+	gets        []*access.Field // the unique fields whose values a successor gives back
+	replaced    bool            // the person is a successor of another, who takes a source back
 }
 
 // Revert serves a request whose body lists the people to revert, followed by the backups. entry names the authorized caller.
@@ -104,9 +105,7 @@ func (rv Reverter) Revert(ctx context.Context, entry audit.Entry, body io.Reader
 	defer collector.Run() // opening the backup and searching the audit log leave copies of keys on the heap
 	read := func(context.Context) error { return r.read(io.MultiReader(lines, body)) }
 	steps := []func(context.Context) error{r.find, r.choose, read, r.compare, r.readHistory, r.excludeErased, r.planCancels, r.planTakeBacks, r.excludeChanged, r.excludeTaken}
-	if r.order.DryRun {
-		steps = append(steps, r.predictTakeBacks)
-	} else {
+	if !r.order.DryRun {
 		defer r.Cluster.AnnounceUndo(ctx)
 		// Check the ledger again: an erasure reaches it after its shard, so one that was under way may have its row only now.
 		steps = append(steps, r.requireApproval, r.excludeErased, r.releaseValues, r.writeValues, r.cancelErasures)

@@ -97,11 +97,11 @@ func (m *move) schedule(ctx context.Context, s *flags.Person) error {
 // moveValue gives the person a successor's unique value, unless they have another. The successor loses it afterwards, so that an
 // interruption cannot lose the value.
 func (m *move) moveValue(ctx context.Context, s *flags.Person, f *access.Field) error {
-	_, theirs, err := m.read(ctx, s, f)
+	_, theirs, err := m.ReadValue(ctx, s, f)
 	if err != nil || theirs.Encrypted == nil {
 		return err
 	}
-	to, own, err := m.read(ctx, &m.plan.Person, f)
+	to, own, err := m.ReadValue(ctx, &m.plan.Person, f)
 	if err != nil || !to.Lives {
 		return cmp.Or(err, store.ErrChanged)
 	}
@@ -127,21 +127,8 @@ func (m *move) moveValue(ctx context.Context, s *flags.Person, f *access.Field) 
 	return m.release(ctx, s, f, &theirs.Token)
 }
 
-// UniqueValues returns the record tokens of the unique values that a person has.
-func (m Mover) UniqueValues(ctx context.Context, p *flags.Person) (tokens []cloakroom.Token, _ error) {
-	for _, f := range m.Access.Rules().Unique {
-		_, v, err := m.read(ctx, p, f)
-		if err != nil {
-			return nil, err
-		} else if v.Encrypted != nil {
-			tokens = append(tokens, v.Token)
-		}
-	}
-	return tokens, nil
-}
-
-// read returns a person's state and their value of a field. Encrypted is nil if they have none.
-func (m Mover) read(ctx context.Context, p *flags.Person, f *access.Field) (now store.PersonState, v store.Value, err error) {
+// ReadValue returns a person's state and their value of a field. Encrypted is nil if they have none.
+func (m Mover) ReadValue(ctx context.Context, p *flags.Person, f *access.Field) (now store.PersonState, v store.Value, err error) {
 	if v.Token, err = m.Records.Token(f.Number, p.ID); err != nil {
 		return now, v, err
 	}
