@@ -62,10 +62,13 @@ func TestEachFieldComesFromItsBestBackup(t *testing.T) {
 		b.sendAll(backups...)
 		const both = "display_name email"
 		for _, b.order.DryRun = range []bool{true, false} {
-			b.wantResults(map[deposited]string{early: both, edited: both, twoFields: both, repaired: both, newer: both, erased: both, lost: "changed-before", x: "email", y: "email"})
+			b.wantResults(map[deposited]string{early: both, edited: both, twoFields: both, repaired: both + " changed-since", newer: both, erased: both, lost: "changed-before", x: "email", y: "email"})
 		}
 		b.wantValues(map[deposited]string{early: "a a", edited: "edited e", twoFields: "t edited", repaired: "repaired r", newer: "n n", erased: "f again", lost: "undefined l", x: "x x", y: "y y"})
-		b.wantResults(map[deposited]string{lost: "changed-before"})
+		b.wantResults(map[deposited]string{lost: "changed-before", repaired: "changed-since"})
+		b.order.Overwrite = true // the application may only have saved the damaged name again
+		b.wantResults(map[deposited]string{lost: "display_name", repaired: "display_name"})
+		b.wantValues(map[deposited]string{lost: "l l", repaired: "r r"})
 
 		b.order.Backups[1].Completed = b.order.Backups[2].Completed
 		b.wantRefusal(b.backup.data, "not the one that the order names")
@@ -151,5 +154,21 @@ func TestOneApprovalNamesEveryPairOfPartAndBackup(t *testing.T) {
 		if err := revert(); !errors.Is(err, cloakroom.ErrApproval) || !strings.Contains(err.Error(), "--take-back") {
 			t.Errorf("got %v, want a request that names --take-back", err)
 		}
+	})
+}
+
+func TestALoginCountsAsAWriteOnlyOfWhatItStores(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := startRevertCluster(t, 1)
+		domain, fill := b.post("", 201, upsertBody("d", "", "d")), b.post("", 201, upsertBody("f", "", "f"))
+		b.save()
+		b.damage("delayed", func() {
+			b.patch(domain, withName("undefined"))
+			b.patch(fill, withName("undefined"))
+		})
+		b.post("", 201, upsertBody("d", "shop", "d"))
+		b.post("?fill=true", 200, sourceWithEmail("f", "", "f@example.org"))
+		b.wantResults(map[deposited]string{domain: "display_name", fill: "display_name"})
+		b.wantValues(map[deposited]string{domain: "d <nil>", fill: "f f"})
 	})
 }

@@ -251,7 +251,8 @@ func (d *day) isTrue(c *customer, r revertRow, after observation) bool {
 		if r.field == "email" && i == 0 && len(c.accounts) > 1 && after.served[a]["email"] == c.own("email").value {
 			return true // an earlier run has moved the address here
 		}
-		return a.damageAfter(r.field, 0) != 0 && a.damageAfter(r.field, own.step) == 0
+		first := a.damageAfter(r.field, 0)
+		return first != 0 && first < own.step && (a.damageAfter(r.field, own.step) == 0 || !d.isLost(own))
 	case "not-in-backup":
 		return !slices.ContainsFunc(d.backups, func(b savedBackup) bool { return a.created < b.step && b.step < a.firstDamage() })
 	case "erased":

@@ -18,7 +18,7 @@ import (
 var skipReasons = map[string]string{
 	sysapi.SkipCannotUndo:    "a revert does not undo a linked login or a cancelled erasure",
 	sysapi.SkipChangedBefore: "no usable backup has their last write before the damage; --overwrite gives them the older value",
-	sysapi.SkipChangedSince:  "the field was written again after the damage, and keeps that value",
+	sysapi.SkipChangedSince:  "the field was written again after the damage began, and has that value",
 	sysapi.SkipErased:        "what was erased for good never comes back",
 	sysapi.SkipErasureStands: "their erasure was also requested outside the listed changes",
 	sysapi.SkipExpired:       "the value in the backup has expired since",

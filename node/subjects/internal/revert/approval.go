@@ -58,12 +58,6 @@ func (r *run) requireApproval(ctx context.Context) error {
 		what = fmt.Sprintf("Give up to %d people their values of %s back, and cancel their scheduled erasures.\nList: %s\nBackup: %x",
 			count, a.Completed().Format(time.RFC3339), r.answer.List, a.Hash[:])
 	}
-	for _, b := range r.order.Backups[:min(len(r.order.Backups), maxShownPairs)] {
-		what += fmt.Sprintf("\nPart %.12s with the backup %s of %s", b.Part, b.Hash, b.Completed.UTC().Format(time.RFC3339))
-	}
-	if more := len(r.order.Backups) - maxShownPairs; more > 0 {
-		what += fmt.Sprintf("\nand %d further pairs", more)
-	}
 	if r.order.Overwrite {
 		what += "\nOverwrite what others have written since."
 	}
@@ -72,6 +66,12 @@ func (r *run) requireApproval(ctx context.Context) error {
 	}
 	if r.order.TakeBack {
 		what += "\nWith --take-back: take their logins from the people whom those have created since, and schedule the erasure of these people."
+	}
+	for _, b := range r.order.Backups[:min(len(r.order.Backups), maxShownPairs)] {
+		what += fmt.Sprintf("\nPart %.12s with the backup %s of %s", b.Part, b.Hash, b.Completed.UTC().Format(time.RFC3339))
+	}
+	if more := len(r.order.Backups) - maxShownPairs; more > 0 {
+		what += fmt.Sprintf("\nand %d further pairs", more)
 	}
 	return approval.Require(ctx, r.Cluster, r.Cluster.LatestNow(),
 		approval.Action{Kind: "revert", By: r.entry.Principal, Content: sha256.Sum256([]byte(what)), Description: what})

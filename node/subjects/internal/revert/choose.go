@@ -33,7 +33,11 @@ func (r *run) choose(ctx context.Context) error {
 				return err
 			}
 			chosen, w := earliest, p.history.Field(r.rules.ByNumber[number].Name)
-			if damage := w.DamageAfter(); (w.Ended != 0 || earliest < 0) && damage != 0 {
+			damage := w.DamageAfter()
+			if r.order.Overwrite && len(w.Damage) > 0 {
+				damage = w.Damage[0]
+			}
+			if (w.Ended != 0 || earliest < 0) && damage != 0 {
 				// After earlier damage, a backup is good only if it has the write that has corrected the field.
 				if later := r.before(time.UnixMicro(damage)); later > chosen && (damage == w.Damage[0] || r.sent[later].Completed.UnixMicro() > w.Ended) {
 					chosen = later

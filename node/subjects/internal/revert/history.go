@@ -68,6 +68,12 @@ func (r *run) readHistory(ctx context.Context) error {
 // excludeChanged drops the fields that others have written since their backup.
 func (r *run) excludeChanged(context.Context) error {
 	for _, p := range r.people {
+		for _, v := range slices.Concat(p.Values, p.equal) {
+			// A value from between two damages is restored, but the application may only have saved the first damage again.
+			if w := p.history.Field(v.Field.Name); len(w.Damage) > 0 && w.Began > w.Damage[0] && r.otherWrite(p, v) == "" && !slices.Contains(p.gets, v.Field) {
+				p.note(sysapi.SkipChangedSince, v.Field.Name)
+			}
+		}
 		unknown := slices.Contains(p.history.Actions, "update?") // its outcome is unknown, and it may have erased fields
 		p.Values = slices.DeleteFunc(p.Values, func(v store.Value) bool {
 			reason := r.otherWrite(p, v)

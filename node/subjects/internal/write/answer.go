@@ -74,6 +74,9 @@ func (w *write) auditSuccess() error {
 			d.callerID, written = result.ID, append(written, d) // a retry may have drawn another id
 		}
 	}
+	if p := w.person; p != nil && p.now.Lives && len(w.at) > 0 { // a revert must not take the fields that a login has kept for written
+		w.entry.Fields = w.rules.Names(w.named.Without(p.now.Has))
+	}
 	compare := func(a, b *draft) int {
 		return cmp.Or(slices.Compare(a.cleared[:], b.cleared[:]), cmp.Compare(a.effect, b.effect))
 	}
