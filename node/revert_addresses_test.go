@@ -112,6 +112,9 @@ func TestASecondRevertKeepsTheAddressThatWasTakenBack(t *testing.T) {
 }
 
 func TestDamageOlderThanEveryBackupCostsOnlyItsOwnField(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes long")
+	}
 	bubble(t, func(t *testing.T) {
 		b := startRevertCluster(t, 1)
 		p := b.person("p")

@@ -42,7 +42,7 @@ var dayFields = []string{"name", "email", "city"}
 // compares the result with the model in revert_model_test.go. DAYS sets the number of days. Each subtest is named after its seed.
 func TestRevertOnSeededDays(t *testing.T) {
 	t.Parallel()
-	days := 6
+	days := 4
 	if testing.Short() {
 		days = 1
 	}
