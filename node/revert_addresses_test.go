@@ -113,7 +113,7 @@ func TestASecondRevertKeepsTheAddressThatWasTakenBack(t *testing.T) {
 
 func TestDamageOlderThanEveryBackupCostsOnlyItsOwnField(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it takes long")
+		t.Skip("four minutes of heartbeats take long")
 	}
 	bubble(t, func(t *testing.T) {
 		b := startRevertCluster(t, 1)
