@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -55,14 +56,13 @@ func TestShardTimeMovesForwardOnly(t *testing.T) {
 	start := r.clock.now.Load()
 	for _, ms := range []int64{1000, 2000, 500, 2000, 3000} {
 		r.clock.ticks <- time.UnixMilli(start + ms)
-		// A later write is behind the time command in the same queue.
-		if _, _, err := r.Propose(t.Context(), 0, []command.Command{put(uint64(ms), 1)}); err != nil {
-			t.Fatal(err)
+		r.clock.ticks <- time.UnixMilli(start) // this send returns once the previous tick has been handled
+		// A tick does nothing while the last time command is in flight, and a later write can get its answer first.
+		for deadline := time.Now().Add(time.Minute); r.writer.batchers[0].timePending.Load(); runtime.Gosched() {
+			if time.Now().After(deadline) {
+				t.Fatal("the time command has no result")
+			}
 		}
-	}
-	r.clock.ticks <- time.UnixMilli(start) // this send returns once the previous tick has been handled
-	if _, _, err := r.Propose(t.Context(), 0, []command.Command{put(9, 1)}); err != nil {
-		t.Fatal(err)
 	}
 	m0(r).mu.Lock()
 	defer m0(r).mu.Unlock()
