@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -57,12 +56,7 @@ func TestShardTimeMovesForwardOnly(t *testing.T) {
 	for _, ms := range []int64{1000, 2000, 500, 2000, 3000} {
 		r.clock.ticks <- time.UnixMilli(start + ms)
 		r.clock.ticks <- time.UnixMilli(start) // this send returns once the previous tick has been handled
-		// A tick does nothing while the last time command is in flight, and a later write can get its answer first.
-		for deadline := time.Now().Add(time.Minute); r.writer.batchers[0].timePending.Load(); runtime.Gosched() {
-			if time.Now().After(deadline) {
-				t.Fatal("the time command has no result")
-			}
-		}
+		r.awaitTimeCommand(t)
 	}
 	m0(r).mu.Lock()
 	defer m0(r).mu.Unlock()

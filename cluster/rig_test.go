@@ -127,6 +127,16 @@ type rig struct {
 	free     atomic.Int64
 }
 
+// awaitTimeCommand waits until the last time command of shard 0 has its result. Until then a tick does nothing, and a later write
+// can get its answer first.
+func (r *rig) awaitTimeCommand(t *testing.T) {
+	for deadline := time.Now().Add(time.Minute); r.writer.batchers[0].timePending.Load(); runtime.Gosched() {
+		if time.Now().After(deadline) {
+			t.Fatal("the time command has no result")
+		}
+	}
+}
+
 // seal is a stand-in for encryption. It prefixes the group and the generation, and masks the bytes.
 func seal(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
 	dst = binary.BigEndian.AppendUint32(dst, group)

@@ -39,6 +39,7 @@ func TestAStepOfTheOnlyClockMovesNoShardTime(t *testing.T) {
 		now := setAhead(clock.start.Add(since), ahead)
 		clock.ticks <- now
 		clock.ticks <- now // this send returns once the previous tick has been handled
+		r.awaitTimeCommand(t)
 		if err := <-r.background(t.Context(), put(1, 1)); err != nil {
 			t.Fatal(err)
 		}
