@@ -475,7 +475,7 @@ func TestPendingErasuresComeInPages(t *testing.T) {
 		t.Skip("a thousand erasures take long")
 	}
 	bubble(t, func(t *testing.T) {
-		h := mustStart(t)
+		h := mustStart(t, withTwoShops, withOfficer("officer"))
 		var all []deposited
 		for range 2 {
 			for _, id := range h.depositAll(slices.Repeat([]string{withName("Ada")}, 600)) {
@@ -484,6 +484,9 @@ func TestPendingErasuresComeInPages(t *testing.T) {
 			}
 		}
 		h.call("GET", "/v1/erasures", "").wantText(t, `"next"`)
+		if got := h.call("GET", "/v1/erasures", "", asCaller("officer")...).want(t, 200, "").body; strings.Contains(got, "next") {
+			t.Errorf("the page of another domain depends on hidden people: %s", got)
+		}
 		list, err := h.clientWith(allToken, nil).PendingErasures(t.Context())
 		if err != nil {
 			t.Fatal(err)

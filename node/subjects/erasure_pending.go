@@ -29,8 +29,8 @@ func (r Rights) PendingErasures(ctx context.Context, req *api.Request, from cloa
 	entry.Action = "pending-erasures"
 	defer func() { clear(entry.Subjects) }()
 	view, list := r.s.cluster.Directory(), pendingList{Erasures: []erasureStatus{}}
-	for slot, read := from, 0; slot < cloakroom.Slots; slot++ {
-		if read >= maxListed {
+	for slot := from; slot < cloakroom.Slots; slot++ {
+		if len(list.Erasures) >= maxListed { // counting hidden people too would reveal their number
 			list.Next = slot
 			break
 		}
@@ -42,7 +42,6 @@ func (r Rights) PendingErasures(ctx context.Context, req *api.Request, from cloa
 			if err != nil {
 				return nil, r.s.access.Refuse(entry, err)
 			}
-			read++
 			if visible {
 				list.Erasures, entry.Subjects = append(list.Erasures, status), append(entry.Subjects, status.ID)
 			}
