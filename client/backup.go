@@ -18,8 +18,10 @@ type (
 	BackupOrder = sysapi.BackupOrder
 	// SavedBackup is the manifest and the signature at the end of a backup.
 	SavedBackup = sysapi.SavedBackup
-	// BackupStore describes a folder of backups with a maximum age.
+	// BackupStore describes a folder of backups.
 	BackupStore = sysapi.BackupStore
+	// BackupStores lists the folders of backups that a cluster knows.
+	BackupStores = sysapi.BackupStores
 )
 
 // backupSilence is how long a node may take to send the next bytes of a backup.
@@ -113,4 +115,9 @@ func (c *Client) UndoneSinceBackup(ctx context.Context, saved SavedBackup) (bool
 // them. It needs level 4.
 func (c *Client) ReportBackupStore(ctx context.Context, store BackupStore) error {
 	return invokeOnly(ctx, c, sysapi.BackupsReport, store)
+}
+
+// BackupStores returns the last report on each folder of backups. Nodes up to 0.5.0 have no such call.
+func (c *Client) BackupStores(ctx context.Context) (BackupStores, error) {
+	return invoke(ctx, c, sysapi.BackupsStores, none)
 }

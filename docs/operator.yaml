@@ -466,6 +466,24 @@ paths:
                   undone: { type: boolean, description: "The backup may lack a revert or a cancelled erasure, so the next one is urgent." }
         default: { $ref: "#/components/responses/Problem" }
   /v1/sys/backups/store:
+    get:
+      operationId: listBackupStores
+      tags: [keys]
+      summary: "List the reported folders of backups"
+      description: |
+        Needs the action `backup` or `operate`.
+      responses:
+        "200":
+          description: "The last report on each folder."
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [level]
+                properties:
+                  level: { type: integer, description: "The cluster's level." }
+                  stores: { type: array, items: { type: object, description: "Has the members that `PUT` takes." } }
+        default: { $ref: "#/components/responses/Problem" }
     put:
       operationId: reportBackups
       tags: [keys]
@@ -483,12 +501,18 @@ paths:
               properties:
                 id: { type: string, description: "Identifies the folder. Without it, the reports with that name are removed." }
                 name: { type: string, description: "The folder's path or URL." }
-                max_age_s: { type: integer }
+                max_age_s: { type: integer, description: "May be absent from level 5 on." }
                 every_s: { type: integer, description: "How often the caller checks for changes." }
                 oldest: { type: array, items: { type: array, items: { type: integer } }, description: "The generation and log index of each shard's oldest snapshot. Absent if they are unknown." }
                 unbounded: { type: boolean, description: "Some of the backups are not deleted when they reach the maximum age." }
                 usable_from: { type: string, format: date-time, description: "The time of the oldest backup that a revert can use. Only the called node remembers it, until it stops." }
                 usable_epoch: { type: integer, description: "The lowest key epoch that this backup needs." }
+                saved: { type: string, format: date-time, description: "When the last backup in the folder began. Below level 5, only the called node remembers this and the next members." }
+                by: { type: string, description: "The principal that saves there. The default is the caller." }
+                failure: { type: string, description: "Why the last attempt has failed. The first 1,000 bytes are kept." }
+                earlier: { type: integer, description: "The backups from before a restore or a loss that nothing deletes." }
+                diverged: { type: integer, description: "The backups of this cluster that are not in its history." }
+                predecessor: { type: string, description: "The fingerprint of another cluster that saved people there until this one began to." }
       responses:
         "200":
           description: "The report is recorded."

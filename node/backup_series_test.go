@@ -51,7 +51,12 @@ func TestOnlyAChangeMakesABackupDue(t *testing.T) {
 			if !changed() {
 				t.Error("a change was not seen")
 			}
-			follow(t, l.node, advice, save)
+			follow(t, l.node, advice, func() {
+				if !l.node.DirectoryView().Backup.Overdue {
+					t.Error("a restart would end the warning")
+				}
+				save()
+			})
 			if got := last.ChangesSince(before.Archive); got != c.overwrites {
 				t.Errorf("got %d overwrites, want %d", got, c.overwrites)
 			}
@@ -141,5 +146,18 @@ func TestEveryNodeLearnsOfAnUndo(t *testing.T) {
 		if undone() {
 			t.Error("an undo that was saved still counts")
 		}
+	})
+}
+
+func TestAdviceOnAFolderThatNobodySavesTo(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		report := func(store sysapi.BackupStore) { l.must(l.node.Backups().ReportStore(t.Context(), store)) }
+		report(sysapi.BackupStore{ID: "a", Name: "/weekly/", Saved: time.Now().Add(-8 * 24 * time.Hour)})
+		if advises(t, l.node, "start the job") {
+			t.Error("a weekly timer counts as stopped")
+		}
+		report(sysapi.BackupStore{ID: "b", Name: "/loop/", MaxAgeSec: 86400, EverySec: 240, Saved: time.Now().Add(-27 * time.Hour)})
+		follow(t, l.node, "start the job that saves there", func() { report(sysapi.BackupStore{Name: "/loop/"}) })
 	})
 }

@@ -73,7 +73,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		cfg.OpenBackup = n.openBackup
 	}
 	if n.restoring != nil {
-		cfg.Disk.Restore = n.restoring.Restore(n.restoreCommands)
+		cfg.Disk.Restore = n.restoring.Restore(n.restoreCommands, n.amendRestore)
 	}
 	if n.cluster, err = cluster.Assemble(cfg); err != nil {
 		return err

@@ -97,7 +97,7 @@ func (n *Node) readCopies(ctx context.Context, from cluster.Recovery, old *keys.
 	if err := set.RestoreAudit(n.folder.FS(), n.cfg.AuditFile, old.Keyring()); err != nil {
 		return nil, fmt.Errorf("restore the audit logs: %w", err)
 	}
-	cfg.Disk.Restore = set.Restore(nil)
+	cfg.Disk.Restore = set.Restore(nil, nil)
 	copies, err := cluster.ReadCopies(ctx, cfg, from)
 	if err == nil {
 		copies.Newest = time.UnixMilli(set.Known())

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
 
 	"cloakroom/cluster/directory"
 	"cloakroom/node/admin"
 	"cloakroom/node/audit"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/backups"
 	"cloakroom/node/internal/handover"
 	"cloakroom/node/internal/keys"
 	"cloakroom/node/internal/membership"
@@ -152,7 +152,7 @@ func (n *Node) openAdmin() error {
 		Rotator:      n.rotator,
 		Ready:        n.CheckReady,
 		Unaccepted:   n.UnacceptedRestore,
-		OldestBackup: func() time.Time { return n.unsealed.Load().backups.OldestUsable() },
+		Backups:      func() *backups.Saver { return n.unsealed.Load().backups },
 		StageNewKeys: n.stageNewKeys,
 		Restart:      n.restartForNewKeys,
 		APIChain:     n.cfg.apiChain,

@@ -191,6 +191,7 @@ func operatorCalls(t *testing.T, share string) []operatorCall {
 		{"operator", "PUT", "/v1/sys/backups/last", `{"manifest":"e30=","signature":"e30="}`, 400},
 		{"operator", "POST", "/v1/sys/backups/compare", `{"manifest":"e30=","signature":"e30="}`, 400},
 		{"operator", "PUT", "/v1/sys/backups/store", `{"id":"a","name":"/backups/","max_age_s":3600,"oldest":[[1,2]]}`, 200},
+		{"operator", "GET", "/v1/sys/backups/store", "", 200},
 		{"operator", "GET", "/v1/sys/losses", "", 200},
 		{"operator", "DELETE", "/v1/sys/losses?shard=0", "", 409},
 		{"auditor", "DELETE", "/v1/sys/losses", "", 403},

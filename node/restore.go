@@ -60,6 +60,11 @@ type RestoreConfig struct {
 	// The restore adds principals for them. The node must then unseal itself with a share file or command.
 	SaveToken func(RoleToken) error
 	Memory    securemem.Config // for those tokens
+
+	// RevokeOldTokens gives those tokens to the roles' existing principals instead, and ends their other tokens.
+	RevokeOldTokens bool
+	// OldDisksWiped records that the disks of the former nodes are wiped or destroyed.
+	OldDisksWiped bool
 }
 
 // PreparedRestore is the result of [PrepareRestore].
@@ -67,6 +72,7 @@ type PreparedRestore struct {
 	Cluster      string    `json:"cluster"`                // the cluster's fingerprint
 	Fingerprint  string    `json:"fingerprint"`            // of the new node's TLS key
 	Subjects     uint64    `json:"subjects"`               // before later erasures are applied
+	Memory       int64     `json:"memory"`                 // an estimate of the record memory that the node needs, in bytes
 	ErasedLater  uint64    `json:"erased_later,omitempty"` // pseudonyms erased from ShardsTime to the newest shards, even of later sign-ups
 	ShardsTime   time.Time `json:"shards_time"`            // later writes are lost
 	UnknownSince time.Time `json:"unknown_since"`          // later erasures, revocations and flags are unknown
@@ -90,14 +96,14 @@ func PrepareRestore(cfg RestoreConfig) (*PreparedRestore, error) {
 	owner := folder.ForeignOwner(cfg.Folder)
 	defer owner.Restore(cfg.Folder, "") // if this fails for lack of CAP_CHOWN, the node's first start says how to fix it
 	f, set, err := backups.Prepare(backups.Order{FS: disk.OS(), Folder: cfg.Folder, Name: cfg.Name, Sources: cfg.Backups, Before: cfg.Before,
-		Fingerprint: cfg.Cluster, TokenHashes: tokens, Progress: cfg.Progress})
+		Fingerprint: cfg.Cluster, TokenHashes: tokens, Progress: cfg.Progress, Choices: backups.Choices{RevokeOldTokens: cfg.RevokeOldTokens, OldDisksWiped: cfg.OldDisksWiped}})
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", folder.AddRemedy(cfg.Folder, err))
 	}
 	shares := set.Files[0].KeyringHeader.Recovery
 	made := &PreparedRestore{Cluster: set.People.Fingerprint(), Subjects: set.People.Subjects, Threshold: shares.Threshold, Shares: shares.Fingerprint(),
 		ShardsTime: time.UnixMilli(set.People.Created).UTC(), UnknownSince: time.UnixMilli(set.Known()).UTC(), Warnings: set.Warnings,
-		ErasedLater: set.Newest.ErasedSince(set.People)}
+		ErasedLater: set.Newest.ErasedSince(set.People), Memory: set.People.Memory()}
 	for _, file := range set.Files {
 		made.Files = append(made.Files, file.Name)
 	}
@@ -191,28 +197,6 @@ func (n *Node) olderKeyrings() [][]byte {
 	return n.restoring.OlderKeyrings()
 }
 
-// restoreCommands returns the commands that complete a restored directory.
-func (n *Node) restoreCommands(view *directory.View) (list []directory.Command) {
-	ring := n.keys.Keyring()
-	for version := view.KeyringVersion + 1; version <= ring.Version(); version++ { // a rotation or an older backup has added versions
-		list = append(list, directory.Command{SetKeyring: &directory.SetKeyring{Version: version, Hash: ring.Hash()}})
-	}
-	for _, r := range standaloneRoles() {
-		hash, ok := n.restoring.TokenHashes[r.name]
-		if !ok || !view.Settings.SinglePerson {
-			continue
-		}
-		if former := view.PrincipalNamed(r.name); r.name == "app" && former != nil {
-			r.grant = former.Grant
-		} else if r.name == "app" {
-			continue // the backup has no principal "app" whose grant could be reused
-		}
-		list = append(list, directory.Command{PutPrincipal: &directory.Principal{Name: fmt.Sprintf("%s-restored-%d", r.name, view.Lineage.Serial),
-			Credential: n.unsealed.Load().subjects.CredentialOf(hash), Grant: r.grant}})
-	}
-	return list
-}
-
 // openBackup implements cluster.Config.OpenBackup.
 func (n *Node) openBackup(path string, g directory.GroupID) (*cluster.BackupPart, error) {
 	return backups.OpenPart(n.folder.FS(), path, n.local.ClusterID, g, n.keys.Keyring())
@@ -231,6 +215,9 @@ func (n *Node) finishRestore(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if err := n.local.RecordOwn("restore", "backup "+fmt.Sprintf("%x", n.restoring.Files[0].Hash[:]), "ok"); err != nil {
+		return err
+	}
+	if err := n.recordChoices(); err != nil {
 		return err
 	}
 	people := 0

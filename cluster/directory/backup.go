@@ -18,6 +18,8 @@ type Backup struct {
 	Epoch          cloakroom.Epoch `json:"epoch"`
 	// Indexes has, by [GroupID], a log index up to which the backup has every entry. It needs level 4.
 	Indexes []uint64 `json:"indexes,omitempty"`
+	// Overdue means that the next backup is late. It makes that warning outlast a restart, and needs level 5.
+	Overdue bool `json:"overdue,omitempty"`
 }
 
 // BackedUp returns the log index up to which the last backup has every entry of g, or 0.
@@ -28,7 +30,8 @@ func (v *View) BackedUp(g GroupID) uint64 {
 	return v.Backup.Indexes[g]
 }
 
-// NoteBackup sets [View.Backup] or [View.DirectoryBackup], unless a later backup is recorded.
+// NoteBackup sets [View.Backup] or [View.DirectoryBackup], unless a later backup is recorded. It can also mark the
+// recorded backup as overdue.
 type NoteBackup struct {
 	Backup        Backup `json:"backup"`
 	DirectoryOnly bool   `json:"directory_only,omitempty"`
@@ -43,6 +46,9 @@ func noteBackup(next *View, cmd *NoteBackup) Result {
 	switch b := &cmd.Backup; {
 	case b.Hash == Digest{} || b.At <= 0 || b.Began == 0:
 		return invalid("the backup has no hash or no time")
+	case b.Overdue && (*last == nil || (*last).Hash != b.Hash || (*last).Overdue):
+		return already()
+	case b.Overdue:
 	case cmd.Lineage != next.Lineage.ID || b.Began >= next.Epoch:
 		return conflict("the backup was taken before a recovery, or after another restore")
 	case *last != nil && ((*last).Began > b.Began || (*last).Began == b.Began && (*last).At >= b.At):
@@ -100,11 +106,47 @@ func (m *Machine) RestoreAlone(s *Survivor, known int64) error {
 	next.Lineage.Left, next.Restore = nil, &Restore{At: s.At, Known: known}
 	next.Keys.restart(next.Epoch) // the restored shards may hold records from before the last key rotation
 	next.BackupStores = slices.Clone(next.BackupStores)
-	for i := range next.BackupStores { // the maximum age never deletes backups from before a restore
-		next.BackupStores[i].Unbounded, next.BackupStores[i].EverySec = true, 0
+	for i, s := range next.BackupStores { // nothing saves to these folders or deletes from them, until they are reported again
+		next.BackupStores[i] = BackupStore{ID: s.ID, Name: s.Name, MaxAgeSec: s.MaxAgeSec, Oldest: s.Oldest, Unbounded: true, Saved: s.Saved}
 	}
 	m.publish(next)
 	return nil
+}
+
+// Origin is the state from which a cluster was restored.
+type Origin struct {
+	Lineage ID     `json:"lineage"`
+	Epoch   uint64 `json:"epoch"`
+}
+
+// RestoredFrom returns the origin of the present lineage, or nil if that did not begin with a restore.
+func (v *View) RestoredFrom() *Origin {
+	if l := &v.Lineage; v.Restore != nil && v.Restore.At == l.At && len(l.Before) > 0 {
+		return &Origin{l.Before[len(l.Before)-1], l.Epoch - epochGap}
+	}
+	return nil
+}
+
+// ReplaceToken gives a principal a new credential, and ends all its earlier ones. Like RestoreAlone it is not a command.
+func (m *Machine) ReplaceToken(name string, credential Digest) {
+	next := *m.Load()
+	if at, there := next.principalAt(name); there {
+		p := *next.Principals[at]
+		p.Credential, p.Old, p.Wrap = credential, nil, Wrap{}
+		next.replacePrincipal(at, &p)
+		m.publish(&next)
+	}
+}
+
+// NoteFormerWiped is [NoteWiped] for every node that was a member before RestoreAlone. Like that, it is not a command. Call it
+// after the shards have their new generations.
+func (m *Machine) NoteFormerWiped() {
+	v := m.Load()
+	for _, n := range v.Nodes {
+		if n.Active() || n.Removed == v.Lineage.Epoch {
+			m.noteWiped(v, &NoteWiped{Node: n.Name}) // it refuses the new node if no former one had its name
+		}
+	}
 }
 
 // RestoredGeneration returns the lowest generation for the shards of a restore at a time in Unix milliseconds: the seconds since

@@ -109,6 +109,7 @@ func putNode(next *View, cmd *PutNode) Result {
 		return conflict("the first node has no address, so nobody can join it")
 	}
 	next.setNode(n)
+	next.recordStart(n.Incarnation)
 	next.retireAll()
 	return Result{}
 }

@@ -48,6 +48,7 @@ type View struct {
 	Restore         *Restore `json:"restore,omitempty"`
 
 	BackupStores []BackupStore `json:"backup_stores,omitempty"` // since cluster level 4
+	Starts       Starts        `json:"starts,omitempty"`        // since cluster level 5
 
 	byCredential map[Digest]*Principal
 	byDomain     map[string]cloakroom.Domain

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"cloakroom/internal/test/upuser"
@@ -106,6 +107,7 @@ func TestUpOpensTheFolderOfRelease050(t *testing.T) {
 	if got, want := u.Shell("ls backups/cloakroom-folder-* backups/"+spared+".*"), "backups/"+spared+".spared\n"+marker; got != want {
 		t.Errorf("beside the backups: got %s, want %s", got, want)
 	}
+	settings = strings.Replace(settings, "\n}", fmt.Sprintf(",\n  \"path\": %q\n}", u.Dir), 1)
 	if got, err := os.ReadFile(filepath.Join(u.Dir, "up.json")); err != nil || string(got) != settings {
 		t.Errorf("up.json: got %s, %v, want %s", got, err, settings)
 	}
@@ -125,4 +127,23 @@ func TestUpRestoresTheBackupsOfRelease050(t *testing.T) {
 	u.wantOutput("cloakroom erase --status "+releasedID+"4", `"state":"scheduled"`)
 	u.wantOutput("cloakroom health --token-file 'my shop/operator.token' || true", "without a budget: privacy: ")
 	u.wantReleasedLimits()
+}
+
+// At level 4, the directory keeps none of the new members of a report.
+func TestARestoreOfRelease050GoesOnInTheSameFolder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it restores twice")
+	}
+	t.Parallel()
+	u := newReleasedUser(t)
+	u.Shell("mv 'my shop' lost")
+	p := u.Up(restoreFlags("--revoke-old-tokens", "--old-disks-wiped")...)
+	u.followBackups("let them be deleted in their turn with", u.expireOld)
+	u.fails("cloakroom backup save stray.tar --token-file lost/backup.token", "revoked")
+	u.Shell(`echo '{"name":"Dan"}' | cloakroom deposit`)
+	p.End(syscall.SIGTERM)
+	u.Shell("mv 'my shop' second")
+	p = u.Up(restoreFlags()...)
+	u.Await(p, "has 5 people")
+	p.End(syscall.SIGTERM)
 }

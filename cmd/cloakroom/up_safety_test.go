@@ -40,11 +40,12 @@ func TestUpRefusesBackupsThatCannotWork(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t)
 	for want, args := range map[string][]string{
-		"with --backup-to":  {"--safe"},
-		"outside it":        {"--backup-to", "my shop/backups"},
-		"no such file":      {"--backup-to", "unmounted/backups"},
-		"--backup-max-age":  {"--backup-to", "b", "--backup-max-age", "30"},
-		"name a new folder": {"--backup-to", "b/", "--restore", "b"},
+		"with --backup-to":    {"--safe"},
+		"outside it":          {"--backup-to", "my shop/backups"},
+		"no such file":        {"--backup-to", "unmounted/backups"},
+		"--backup-max-age":    {"--backup-to", "b", "--backup-max-age", "30"},
+		"belong to --restore": {"--old-disks-wiped"},
+		"--init-once and":     {"--init-once"},
 	} {
 		u.Refused(u.Start(args...), cli.ExitUsage, want)
 		u.isEmpty()

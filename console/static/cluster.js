@@ -42,8 +42,9 @@ function verdict({ report, status, asked }) {
     html`<li>${badge(bad ? "problem" : "warning", bad ? "bad" : "warn")}<span>${prose(capital(f.text))}: ${prose(f.action)}.</span></li>`;
   const more = [...others.map((f) => item(f, true)), ...report.warnings.map((f) => item(f, false))];
   const silent = first?.code === "unreachable";
-  return html`<section class="verdict ${report.well ? "good" : silent ? "warn" : "bad"}">
-    <h1 tabindex="-1">${first ? prose(capital(first.text.replace(/(does not answer) \S+$/, "$1"))) : status ? "The cluster is well" : `The node ${report.node} is well`}</h1>
+  const unsaved = report.warnings.some((f) => /^backup-(old|failed|mixed)$/.test(f.code));
+  return html`<section class="verdict ${report.well && !unsaved ? "good" : report.well || silent ? "warn" : "bad"}">
+    <h1 tabindex="-1">${first ? prose(capital(first.text.replace(/(does not answer) \S+$/, "$1"))) : status ? `The cluster is well${unsaved ? ", but its backups are not" : ""}` : `The node ${report.node} is well`}</h1>
     <p>${first ? prose(`${capital(first.action)}.`) : status ? `${count(status.nodes.length, "node is", "nodes are")} up, and every shard has a leader.` : ""}
       ${/nodes (remove|admit)/.test(first?.action ?? "") ? html`You can <a href="#nodes">do that here</a>.` : ""}
       ${silent && asked.length === 1 ? prose("If `--addr` lists several nodes, the console asks the next one by itself.") : ""}</p>

@@ -110,6 +110,9 @@ type Manifest struct {
 	// Budgets has the windows, in seconds, of the budgets for changes and erasures that principals had reached.
 	// 0.5.0 neither writes nor reads it.
 	Budgets []uint32 `json:"budgets,omitempty"`
+	// Starts and RestoredFrom place the backup in the history of its cluster. 0.5.0 neither writes nor reads them.
+	Starts       directory.Starts  `json:"starts,omitempty"`
+	RestoredFrom *directory.Origin `json:"restored_from,omitempty"`
 
 	AuditGaps []string         `json:"audit_gaps,omitempty"` // nodes whose audit logs are incomplete
 	Content   directory.Digest `json:"content"`              // SHA-256

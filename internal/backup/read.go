@@ -131,6 +131,10 @@ func (a *Archive) PeopleBytes() (n int64) {
 	return n
 }
 
+// Memory estimates the record memory in which a node holds all shards. The mapped memory was 1.2 to 1.6 times the size of the
+// snapshots, for records of 100 to 700 bytes with up to two indexed fields.
+func (a *Archive) Memory() int64 { return a.PeopleBytes()*3/2 + 4<<20 }
+
 func (a *Archive) read(r io.Reader, progress func(done, of int)) (*Archive, error) {
 	src := &source{from: bufio.NewReaderSize(r, 256<<10), sum: sha256.New()}
 	if progress == nil {

@@ -144,6 +144,8 @@ func NewSetBefore(files []*Archive, t time.Time) (*Set, error) {
 			return nil, fmt.Errorf("%s and %s are of different clusters: name the backups of one", newest.Name, f.Name)
 		case f.Recoveries == before.Recoveries && f.Lineage != before.Lineage:
 			return nil, fmt.Errorf("%s and %s are of clusters that went on from different recoveries or restores, such as a drill: name the backups of one", before.Name, f.Name)
+		case f.Diverged(before), f.Diverged(newest):
+			return nil, fmt.Errorf("%s and %s are of copies of the cluster that ran separately: name the backups of one", newest.Name, f.Name)
 		}
 	}
 	if s.People == nil {

@@ -60,12 +60,12 @@ func (d *Dialer) WithOperator(ctx context.Context, run func(*client.Client) erro
 		return err
 	}
 	defer server.Close()
-	return d.explainNoRoute(ctx, run(server))
+	return d.ExplainNoRoute(ctx, run(server))
 }
 
-// explainNoRoute replaces a "no-route" error from an operator port with one that calls the node too old.
+// ExplainNoRoute replaces a "no-route" error from an operator port with one that calls the node too old.
 // Only that port reports a node's stage without a token. Other errors are returned unchanged.
-func (d *Dialer) explainNoRoute(ctx context.Context, err error) error {
+func (d *Dialer) ExplainNoRoute(ctx context.Context, err error) error {
 	var p *client.Problem
 	if !errors.As(err, &p) || p.Name() != "no-route" {
 		return err

@@ -70,5 +70,7 @@ func (l Level) SinglePersonEnd() bool    { return l >= 4 } // a single-person cl
 func (l Level) SourceReplacement() bool  { return l >= 4 } // a person's source can be replaced
 func (l Level) WriteLimits() bool        { return l >= 4 } // a grant has budgets for erasures and changes, and a delay for erasures
 
+func (l Level) BackupWarnings() bool  { return l >= 5 } // the directory knows every folder of backups, and why saving to it has stopped
+func (l Level) RecordedStarts() bool  { return l >= 5 } // the directory lists the starts of nodes, which tell a copy of the cluster from the original
 func (l Level) ScheduledBlocks() bool { return l >= 5 } // a scheduled erasure can block the person's sources until it is cancelled
 func (l Level) TakeBack() bool        { return l >= 5 } // a takeover of a source is recorded, and can be undone

@@ -23,6 +23,7 @@ type Probe struct {
 	Public   *client.Client // sends no token
 	Operator *client.Client // nil if only the node is checked, not the cluster
 	MinNodes uint           // see [health.Cluster]
+	Backups  bool           // see [health.Cluster]
 }
 
 // Close closes both clients.
@@ -99,7 +100,7 @@ func (p *Probe) fetch(ctx context.Context) (r Result, err error) {
 	if r.Cluster, err = ReadCluster(ctx, p.Operator); err != nil {
 		return r, err
 	}
-	r.Cluster.Refusal, r.Cluster.MinNodes = refusal, p.MinNodes
+	r.Cluster.Refusal, r.Cluster.MinNodes, r.Cluster.NeedsBackups = refusal, p.MinNodes, p.Backups
 	r.Report = r.Cluster.Judge()
 	return r, nil
 }

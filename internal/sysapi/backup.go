@@ -16,6 +16,8 @@ var (
 		Needs: needs(actions.Backup, actions.Operate), Repeat: true, Doc: "says whether anything has changed since a backup"}
 	BackupsReport = Endpoint[BackupStore, None]{Method: "PUT", Path: "/v1/sys/backups/store", Name: "report-backups",
 		Needs: needs(actions.Backup, actions.Operate), Audited: true, Repeat: true, Doc: "records what a folder of backups holds"}
+	BackupsStores = Endpoint[None, BackupStores]{Method: "GET", Path: "/v1/sys/backups/store", Name: "list-backup-stores", Verb: "list folders of backups",
+		Needs: needs(actions.Backup, actions.Operate), Doc: "lists the reported folders of backups"}
 )
 
 // BackupOrder is the body of [BackupsTake].
@@ -50,6 +52,22 @@ type BackupStore struct {
 	// UsableFrom is the time of the oldest backup that a revert can use, until UsableEpoch is retired. Nodes up to 0.5.0 refuse both.
 	UsableFrom  time.Time `json:"usable_from,omitzero"`
 	UsableEpoch int       `json:"usable_epoch,omitempty"`
+
+	// Nodes up to 0.5.0 refuse the members below too. Below level 5, only the called node remembers them, until it stops.
+
+	Saved    time.Time `json:"saved,omitzero"`     // when the last backup in the folder began
+	By       string    `json:"by,omitempty"`       // the principal that saves there; by default the caller
+	Failure  string    `json:"failure,omitempty"`  // why the last attempt has failed
+	Earlier  int       `json:"earlier,omitempty"`  // backups from before a restore or a loss, which nothing deletes
+	Diverged int       `json:"diverged,omitempty"` // backups of this cluster that are not in its history
+	// Predecessor is the fingerprint of another cluster that saved people there until this one began to.
+	Predecessor string `json:"predecessor,omitempty"`
+}
+
+// BackupStores answers [BackupsStores].
+type BackupStores struct {
+	Level  uint32        `json:"level"` // of the cluster
+	Stores []BackupStore `json:"stores,omitempty"`
 }
 
 // BackupStatus is the last backups of a cluster, and its last restore. A member is nil if there was none.

@@ -17,6 +17,14 @@ const (
 	WarnFlags = "flags-nearly-full"
 	// WarnBackup says that changes have waited too long for a backup.
 	WarnBackup = "backup-old"
+	// WarnBackupFailed says that saving to a folder has failed or stopped.
+	WarnBackupFailed = "backup-failed"
+	// WarnBackupMixed says that a folder has backups of another history, or of the cluster that this one may have replaced by mistake.
+	WarnBackupMixed = "backup-mixed"
+	// WarnBackupLeft says that a folder has backups that nothing deletes any more.
+	WarnBackupLeft = "backup-left"
+	// WarnOldTokens names the principals whose tokens were in the folder that a restore has replaced.
+	WarnOldTokens = "old-tokens"
 	// WarnAuditLimit says that the audit log nears the limit of its disk, or that of audit.keep.
 	WarnAuditLimit = "audit-limit"
 	// WarnOldFolders is the kind of [Public.OldFolders].

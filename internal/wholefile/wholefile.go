@@ -16,6 +16,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"cloakroom/internal/osfile"
@@ -103,7 +104,15 @@ func folderOf(path string) string {
 	return folder + "./"
 }
 
-func hiddenName(path string) string { return folderOf(path) + ".cloakroom-" + rand.Text() }
+const hiddenPrefix = ".cloakroom-"
+
+func hiddenName(path string) string { return folderOf(path) + hiddenPrefix + rand.Text() }
+
+// IsTemporary reports whether name is one that a file has until it is committed. A crash leaves such a file behind.
+func IsTemporary(name string) bool {
+	random, ok := strings.CutPrefix(name, hiddenPrefix)
+	return ok && len(random) >= 26 && strings.Trim(random, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ""
+}
 
 // IsStream reports whether writes go directly to a pipe, a device or a descriptor.
 func (f *File) IsStream() bool { return f.stream }

@@ -26,6 +26,7 @@ import (
 	"cloakroom/node/audittrail"
 	"cloakroom/node/budget"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/backups"
 	"cloakroom/node/internal/handover"
 	"cloakroom/node/internal/keys"
 	"cloakroom/node/internal/membership"
@@ -60,8 +61,8 @@ type Config struct {
 	Ready func() error
 	// Unaccepted returns the time after which a restored cluster may lack erasures, or zero once the restore is accepted.
 	Unaccepted func() time.Time
-	// OldestBackup returns [sysapi.BackupStatus.OldestBackup]. Call it only on an unsealed node.
-	OldestBackup func() time.Time
+	// Backups returns what takes the backups, and knows their folders. Call it only on an unsealed node.
+	Backups func() *backups.Saver
 	// StageNewKeys prepares a recovery with new keys in the node's folder, and closes old.
 	StageNewKeys func(ctx context.Context, from cluster.Recovery, to *sysapi.Recipients, old *keyring.Keyring) (*cluster.Plan, *sysapi.NewKeys, error)
 	// Restart stops the node once its operator calls have ended, and has it started again.

@@ -167,7 +167,7 @@ func (m *Monitor) status() status {
 		BackupStatus: backupStatus(view),
 		SearchStatus: m.cfg.Service().subjects.SearchStatus(),
 	}
-	s.OldestBackup, s.AuditFrom = m.cfg.OldestBackup(), m.cfg.Audit.CompleteFrom()
+	s.OldestBackup, s.AuditFrom = m.cfg.Backups().OldestUsable(), m.cfg.Audit.CompleteFrom()
 	if at := time.UnixMilli(view.Lineage.At).UTC(); view.Lineage.Serial > 0 && at.After(s.AuditFrom) {
 		s.AuditFrom = at
 	}

@@ -25,7 +25,7 @@ func (m *Monitor) WatchDisk(ctx context.Context) {
 		failed = fault != nil
 		if free, err := m.cfg.Folder.FS().Free(m.cfg.Folder.Dir()); err == nil {
 			low = logDiskSpace(m.cfg.Logger, m.cfg.Folder.Dir(), free, low)
-			m.checkHistory(free)
+			m.checkHistory(ctx, free)
 		}
 		select {
 		case <-ctx.Done():

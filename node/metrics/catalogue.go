@@ -176,7 +176,7 @@ var catalogue = []topic{
 		{gauge, "cloakroom_backup_timestamp_seconds", source{[]string{"kind"}, lastBackups},
 			"When the last verified backup began, in Unix time. full: a backup that contains the people. directory: any backup. 0: never."},
 		{gauge, "cloakroom_backup_overdue", one(func(s *Sample) int { return oneIf(s.BackupOverdue) }),
-			"1 while changes have not been backed up for three intervals of `backup save --every`. Without that command: while they have waited for 15 minutes and the last backup is over 26 hours old."},
+			"1 while saving to a folder has failed or stopped, or changes have not been backed up for three intervals of `backup save --every`. Without that command: while they have waited for 15 minutes and the last backup is over 26 hours old."},
 		{gauge, "cloakroom_restore_unaccepted", one(func(s *Sample) int { return oneIf(s.Backups.Restore != nil && !s.Backups.Restore.Accepted) }),
 			"1 while a restored cluster shows and stores no value, until custodians accept that later erasures are unknown."},
 	}},

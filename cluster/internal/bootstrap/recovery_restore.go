@@ -47,6 +47,9 @@ func (rc *Recoverer) Restore(r *local.Restore) error {
 			return err
 		}
 	}
+	if r.Amend != nil {
+		r.Amend(state)
+	}
 	return rc.install(p, self)
 }
 

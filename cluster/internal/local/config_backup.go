@@ -24,4 +24,6 @@ type Restore struct {
 
 	// Commands returns commands to apply to the restored directory, before it belongs to a group.
 	Commands func(*directory.View) []directory.Command
+	// Amend, if set, then makes the changes for which there is no command.
+	Amend func(*directory.Machine)
 }

@@ -17,6 +17,8 @@ type Cluster struct {
 	Refusal   string        `json:"-"` // the problem type of the node's /readyz answer, or ""
 	LeastRoom int64         `json:"-"` // free bytes below which a disk takes no deposits
 	MinNodes  uint          `json:"-"` // with fewer usable nodes, the cluster is not well
+
+	NeedsBackups bool `json:"-"` // without working backups, the cluster is not well
 }
 
 // Judge returns the cluster's problems and warnings.
@@ -39,6 +41,7 @@ func (c *Cluster) Judge() Report {
 	c.judgeCapacity(&r)
 	c.judgeRefusedWrites(&r)
 	c.addWarnings(&r)
+	c.judgeBackups(&r)
 	c.judgeDisks(&r)
 	return r
 }

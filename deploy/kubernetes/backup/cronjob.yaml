@@ -34,7 +34,7 @@ spec:
           containers:
             - name: backup
               image: cloakroom:VERSION # replace this with the image in your registry
-              args: [backup, save, "s3://backups/cloakroom/", --keep, "14", --token-file, /run/backup/token]
+              args: [backup, save, "s3://backups/cloakroom/", --keep, "14", --wait=1h, --token-file, /run/backup/token]
               env:
                 - { name: CLOAKROOM_OPERATOR_ADDR, value: "cloakroom-nodes:8201" }
                 - { name: CLOAKROOM_FINGERPRINT, value: FINGERPRINT } # the cluster's

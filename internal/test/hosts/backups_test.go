@@ -105,8 +105,10 @@ func TestIntegrationThePageOnBackups(t *testing.T) {
 	p := &backupsPage{Fleet: f, page: ReadRunbook(t, "../../../docs/operate/backups.md"),
 		words:   []string{"/var/backups/", f.Dir + "/backups/", "https://s3.example.org", s3, "new1.example.org:8201", new1.Place.Address(Operator)},
 		exports: "unset AWS_ENDPOINT_URL_S3 AWS_SESSION_TOKEN AWS_REGION\nexport CLOAKROOM_OPERATOR_ADDR=" + n1.Place.Address(Operator) + " CLOAKROOM_TOKEN_FILE=operator.token\n"}
-	p.page.Take(t, "With the Debian package", 1) // TestPackagedProduction runs it
-	p.page.Take(t, "End all older backups", 1)   // TestTheRecipeEndsAllOlderBackups runs it
+	p.page.Take(t, "With the Debian package", 1) // TestPackagedProduction runs these three
+	p.page.Take(t, "Restore with the Debian package", 1)
+	p.page.Take(t, "Restore with the Debian package", 2)
+	p.page.Take(t, "End all older backups", 1) // TestTheRecipeEndsAllOlderBackups runs it
 	if !json.Valid([]byte(p.page.Take(t, "Save to S3", 2).Script)) {
 		t.Error("the lifecycle rule is not JSON")
 	}

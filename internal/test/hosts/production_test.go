@@ -105,6 +105,8 @@ func dailyOperation(s *site) {
 	last := load.nodes()[2:]
 	load.nodes = func() []*Node { return last }
 	report(s.t, "wrong in the backup", load.Verify())
+
+	s.restoreFromTheTimer()
 }
 
 // restartWithoutWarnings allows a second round, because nodes rightly warn when the machine stalls.
@@ -154,6 +156,22 @@ func (s *site) restoreBackup() {
 	s.placeholders["TICKET"] = s.find(s.follow("Example with the Debian package", 2), `--confirm (\S+)`)
 	s.follow("Example with the Debian package", 3)
 	s.follow("Example with the Debian package", 4)
+}
+
+// restoreFromTheTimer replaces the cluster by a new n1, whose next backup goes into the timer's folder.
+func (s *site) restoreFromTheTimer() {
+	s.servers["n3"].CutPower()
+	s.reinstall("n1")
+	s.do("monitor", "cp /var/lib/cloakroom-backups/*.tar .")
+	s.send("monitor", "cloakroom-*.tar", "n1")
+	s.do("n1", "mkdir backups; mv cloakroom-*.tar backups")
+	s.placeholders["NODE-FINGERPRINT"] = s.find(s.follow("Restore with the Debian package", 1), "Its fingerprint is "+printedHash)
+	s.follow("Restore with the Debian package", 2)
+	s.do("operator", "export CLOAKROOM_OPERATOR_ADDR=n1.example.org:8201; cloakroom shards accept-loss --yes")
+	s.do("monitor", "systemctl start cloakroom-backup; cloakroom backup verify /var/lib/cloakroom-backups")
+	if left := s.do("operator", "cloakroom health --backups --wait"); strings.Contains(left, "nodes wiped") || !strings.Contains(left, "--expire-old-backups") {
+		s.t.Errorf("after the restore:\n%s", left)
+	}
 }
 
 // reinstall boots a server that is off from a fresh disk, and installs the package.

@@ -73,7 +73,7 @@ func TestUpGrowsAndRestoresInEightCommands(t *testing.T) {
 		m.running[name].Kill()
 		m.enter(name, "rm -r ./*")
 	}
-	m.follow("Restore three nodes", 8)
+	m.follow("Restore three nodes", 7)
 	resolveEverywhere()
 }
 

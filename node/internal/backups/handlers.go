@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"io"
 
@@ -19,7 +20,11 @@ func Register(mux *operator.Mux, saver func() *Saver) {
 	operator.Handle(mux, sysapi.BackupsCompare, func(_ context.Context, _ *operator.Call, req sysapi.SavedBackup) (sysapi.BackupComparison, error) {
 		return saver().Compare(req)
 	})
-	operator.Handle(mux, sysapi.BackupsReport, func(ctx context.Context, _ *operator.Call, req sysapi.BackupStore) (sysapi.None, error) {
+	operator.Handle(mux, sysapi.BackupsReport, func(ctx context.Context, call *operator.Call, req sysapi.BackupStore) (sysapi.None, error) {
+		req.By = cmp.Or(req.By, call.Caller)
 		return sysapi.None{}, saver().ReportStore(ctx, req)
+	})
+	operator.Handle(mux, sysapi.BackupsStores, func(context.Context, *operator.Call, sysapi.None) (sysapi.BackupStores, error) {
+		return saver().Stores(), nil
 	})
 }

@@ -33,7 +33,17 @@ type Set struct {
 	*backup.Set
 	// TokenHashes has the SHA-256 of a new bearer token for some of the roles of `cloakroom up`.
 	TokenHashes map[string]directory.Digest
+	Choices
 }
+
+// Choices is what the operator has decided about the former cluster.
+type Choices struct {
+	RevokeOldTokens bool `json:"revoke_old_tokens"` // the new tokens replace those of the roles of `cloakroom up`
+	OldDisksWiped   bool `json:"old_disks_wiped"`   // the disks of the former nodes are wiped or destroyed
+}
+
+// choicesFile holds Set.Choices, as JSON. A restore that 0.5.0 has prepared lacks it.
+const choicesFile = "choices.json"
 
 // tokensFile holds Set.TokenHashes, as JSON. Only the program that wrote it reads it.
 const tokensFile = "tokens.json"
@@ -50,6 +60,7 @@ type Order struct {
 	Fingerprint  string    // of the cluster; "" accepts any
 	TokenHashes  map[string]directory.Digest
 	Progress     func(done, of int) // may be nil
+	Choices
 }
 
 // Prepare checks backups and copies them into the empty folder of a new node. The caller closes the folder.
@@ -67,8 +78,10 @@ func Prepare(o Order) (f *folder.Folder, set *Set, err error) {
 		if err != nil {
 			return folder.Node{}, err
 		}
-		text, _ := json.Marshal(o.TokenHashes) // these types cannot fail
-		return folder.Node{Name: o.Name, Cluster: folder.Cluster(set.People.Cluster)}, disk.Replace(o.FS, filepath.Join(dir, tokensFile), text)
+		tokens, _ := json.Marshal(o.TokenHashes) // these types cannot fail
+		choices, _ := json.Marshal(o.Choices)
+		err = errors.Join(disk.Replace(o.FS, filepath.Join(dir, tokensFile), tokens), disk.Replace(o.FS, filepath.Join(dir, choicesFile), choices))
+		return folder.Node{Name: o.Name, Cluster: folder.Cluster(set.People.Cluster)}, err
 	})
 	return f, set, err
 }
@@ -102,7 +115,7 @@ func newSet(files []*backup.Archive, tokens map[string]directory.Digest, before 
 	if len(tokens) > 0 && !s.Files[0].SinglePerson {
 		return nil, errors.New("the backup is of a cluster with custodians: use 'cloakroom backup restore'")
 	}
-	return &Set{s, tokens}, nil
+	return &Set{Set: s, TokenHashes: tokens}, nil
 }
 
 // Load checks the backups in the folder of a node that has not finished its restore, and makes the newest
@@ -141,6 +154,12 @@ func Load(f *folder.Folder) (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
+	if text, err = f.FS().ReadFile(filepath.Join(f.RestoreDir(), choicesFile)); err == nil {
+		err = json.Unmarshal(text, &s.Choices)
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
 	return s, f.SaveKeyring(s.Files[0].Keyring)
 }
 
@@ -168,8 +187,8 @@ func (s *Set) Check(ring *keyring.Keyring) error {
 }
 
 // Restore describes the set to package cluster.
-func (s *Set) Restore(commands func(*directory.View) []directory.Command) *cluster.Restore {
-	r := &cluster.Restore{Shards: s.People.Name, Known: s.Known(), Commands: commands}
+func (s *Set) Restore(commands func(*directory.View) []directory.Command, amend func(*directory.Machine)) *cluster.Restore {
+	r := &cluster.Restore{Shards: s.People.Name, Known: s.Known(), Commands: commands, Amend: amend}
 	for _, f := range s.Directories() {
 		r.Files = append(r.Files, f.Name)
 	}

@@ -13,7 +13,6 @@ import (
 	"io"
 	"slices"
 	"sync"
-	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -33,7 +32,7 @@ type Saver struct {
 	// Reached returns the windows of the budgets for writes that a principal has reached.
 	Reached func(*directory.Principal) []uint32
 
-	reports sync.Map // the last [sysapi.BackupStore] that this node has received, by ID
+	reports sync.Map // the last [sysapi.BackupStore] that this node has received, by ID and name
 }
 
 // CheckBackup returns the reason why the cluster cannot give a backup, or nil.
@@ -59,7 +58,7 @@ func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.Bac
 	if order.DirectoryOnly {
 		h.Shards = 0
 	}
-	m := backup.Manifest{KeyringVersion: view.KeyringVersion, Incarnation: c.Incarnation()}
+	m := backup.Manifest{KeyringVersion: view.KeyringVersion, Incarnation: c.Incarnation(), Starts: view.Starts, RestoredFrom: view.RestoredFrom()}
 	for _, a := range c.Activity() { // read before the snapshots, so that the snapshots reach these indexes
 		m.Indexes, m.Overwrites = append(m.Indexes, a.Applied), m.Overwrites+a.Overwrites
 	}
@@ -141,38 +140,4 @@ func (s *Saver) Compare(saved sysapi.SavedBackup) (sysapi.BackupComparison, erro
 	}
 	changed := m.Lineage != c.Directory().Lineage.ID || c.ChangedSince(m.Indexes)
 	return sysapi.BackupComparison{Changed: changed, Undone: changed && c.UndoneSince(m.Indexes)}, nil
-}
-
-// ReportStore records or removes the report on a folder of backups.
-func (s *Saver) ReportStore(ctx context.Context, report sysapi.BackupStore) error {
-	view := s.Node.Cluster.Directory()
-	var names []string
-	for _, known := range view.BackupStores {
-		names = append(names, known.Name)
-	}
-	switch {
-	case !view.Features().BackupReports():
-		return cloakroom.Because(cloakroom.ErrState, "a report on a folder of backups needs level 4: update every node, then run 'cloakroom settings set level 4'")
-	case report.ID == "" && !slices.Contains(names, report.Name):
-		return cloakroom.Because(cloakroom.ErrState, fmt.Sprintf("the cluster knows only these folders of backups: %q", names))
-	}
-	err := s.Node.Cluster.Order(ctx, &directory.Command{PutBackupStore: &directory.BackupStore{ID: report.ID, Name: report.Name,
-		MaxAgeSec: report.MaxAgeSec, EverySec: report.EverySec, Oldest: report.Oldest, Unbounded: report.Unbounded}})
-	if err == nil {
-		s.reports.Store(report.ID, report)
-	}
-	return err
-}
-
-// OldestUsable returns [sysapi.BackupStatus.OldestBackup]. It ignores a report that the directory has replaced or removed since.
-func (s *Saver) OldestUsable() (oldest time.Time) {
-	lowest, _ := s.Keys.Keyring().Epochs()
-	for _, store := range s.Node.Cluster.Directory().BackupStores {
-		stored, _ := s.reports.Load(store.ID)
-		r, _ := stored.(sysapi.BackupStore)
-		if slices.Equal(r.Oldest, store.Oldest) && r.UsableEpoch >= int(lowest) && (oldest.IsZero() || r.UsableFrom.Before(oldest)) {
-			oldest = r.UsableFrom
-		}
-	}
-	return oldest
 }

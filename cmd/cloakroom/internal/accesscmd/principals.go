@@ -288,14 +288,19 @@ func allowPropagation(dialer *connect.Dialer, c *cobra.Command) {
 // setStateCommand returns a command that changes the state of a principal.
 func setStateCommand(env *cli.Env, dialer *connect.Dialer, verb, done, short, long string, run func(*client.Client, context.Context, string) error) *cobra.Command {
 	c := &cobra.Command{
-		Use:   verb + " NAME",
+		Use:   verb + " NAME...",
 		Short: short,
 		Long: long + `
 
 The command returns when every node has applied the change. It waits up to 30 s for
 a node that does not answer. By then that node refuses all callers until it has
 caught up.`,
-		Args: cli.ValidArgs(wantPrincipal, cloakroom.ValidName),
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 || slices.ContainsFunc(args, func(name string) bool { return !cloakroom.ValidName(name) }) {
+				return cli.UsageError(errors.New(wantPrincipal))
+			}
+			return nil
+		},
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		allowPropagation(dialer, c)
@@ -305,14 +310,18 @@ caught up.`,
 					fmt.Fprintln(env.Err, "Waiting for every node to apply the change. This takes up to 30 s if a node does not answer.")
 				}).Stop()
 			}
-			if err := run(server, c.Context(), args[0]); err != nil {
-				return err
+			for _, name := range args {
+				if err := run(server, c.Context(), name); err != nil {
+					return err
+				}
+				if _, err := fmt.Fprintf(env.Out, "%s is %s\n", name, done); err != nil {
+					return err
+				}
+				if verb == "resume" {
+					warnOfGrant(c.Context(), env, server, name)
+				}
 			}
-			if verb == "resume" {
-				defer warnOfGrant(c.Context(), env, server, args[0])
-			}
-			_, err := fmt.Fprintf(env.Out, "%s is %s\n", args[0], done)
-			return err
+			return nil
 		})
 	}
 	return c

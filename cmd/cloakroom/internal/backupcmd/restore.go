@@ -16,8 +16,12 @@ import (
 	"cloakroom/node"
 )
 
+// OldDisksUsage is the help of --old-disks-wiped.
+const OldDisksUsage = "confirm that the disks of the old nodes are wiped or destroyed, as 'nodes wiped' does"
+
 func restoreCommand(env *cli.Env) *cobra.Command {
-	var config, cluster, before string
+	var config, before string
+	var cfg node.RestoreConfig
 	c := &cobra.Command{
 		Use:   "restore BACKUP...",
 		Short: "Make the first node of a cluster from backups, in an empty folder",
@@ -36,12 +40,13 @@ The restored cluster does not call or stop the original one. You can repeat the
 command until the node has become ready. For one node, see 'cloakroom up --restore'.`,
 		Args: wantBackups,
 		RunE: func(c *cobra.Command, args []string) error {
-			return runRestore(c.Context(), env, args, config, cluster, before)
+			return runRestore(c.Context(), env, args, cfg, config, before)
 		},
 	}
 	c.Flags().StringVar(&config, "config", "", "configuration file of the new node")
-	c.Flags().StringVar(&cluster, "cluster", "", "fingerprint of the cluster, as 'backup save' printed it")
+	c.Flags().StringVar(&cfg.Cluster, "cluster", "", "fingerprint of the cluster, as 'backup save' printed it")
 	c.Flags().StringVar(&before, "before", "", "take the people from the newest backup before this time; later erasures still apply")
+	c.Flags().BoolVar(&cfg.OldDisksWiped, "old-disks-wiped", false, OldDisksUsage)
 	return env.JSONFlag(c)
 }
 
@@ -52,15 +57,15 @@ func wantBackups(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-func runRestore(ctx context.Context, env *cli.Env, args []string, config, cluster, before string) error {
+func runRestore(ctx context.Context, env *cli.Env, args []string, cfg node.RestoreConfig, config, before string) error {
 	switch {
 	case config == "":
 		return cli.Usagef("name the configuration file of the new node: --config FILE")
-	case cluster == "":
+	case cfg.Cluster == "":
 		return cli.WithHint(cli.Usagef("name the cluster: --cluster FINGERPRINT"),
 			"Anybody can make a file that the shares open, and only the fingerprint tells it from yours. `backup save` and `backup verify` print it: compare it with the one that you noted.")
 	}
-	if err := checkClusterFlag(cluster); err != nil {
+	if err := checkClusterFlag(cfg.Cluster); err != nil {
 		return err
 	}
 	file, err := nodefile.Read(config)
@@ -72,7 +77,7 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, config, cluste
 	for _, warning := range file.Warnings {
 		fmt.Fprintf(env.Err, "warning: %s\n", warning)
 	}
-	cfg := node.RestoreConfig{Folder: file.Node.Data, Name: file.Node.Name, Cluster: cluster, Progress: progressbar.New(env.Err, "parts copied")}
+	cfg.Folder, cfg.Name, cfg.Progress = file.Node.Data, file.Node.Name, progressbar.New(env.Err, "parts copied")
 	if err := ChooseSources(ctx, env, &cfg, args, before); err != nil {
 		return err
 	}
@@ -86,7 +91,7 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, config, cluste
 	case env.JSON:
 		return cli.PrintJSON(env.Out, made)
 	}
-	PrintRestore(env.Out, made)
+	PrintRestore(env.Out, made, file.Memory.Limit)
 	_, err = fmt.Fprintf(env.Out, `
 Start the node. Its fingerprint is %s.
 
@@ -105,13 +110,18 @@ func ChooseSources(ctx context.Context, env *cli.Env, cfg *node.RestoreConfig, a
 	t, err := env.TimeFlag("before", before, -1)
 	if err == nil {
 		cfg.Before = t.Time
-		cfg.Backups, err = backupstore.Sources(ctx, args, t.Time, env.Stdin(), Warner(env))
+		cfg.Backups, err = backupstore.Sources(ctx, args, cfg.Cluster, t.Time, env.Stdin(), Warner(env))
 	}
 	return err
 }
 
-// PrintRestore says what a restore brings back, and what it cannot know.
-func PrintRestore(w io.Writer, made *node.PreparedRestore) {
+// memoryText says how much memory a restore needs. A node gives about a quarter of the machine's memory to its records.
+func memoryText(records int64) string {
+	return fmt.Sprintf("about %s of memory for the records, so %s on the machine", cli.FormatBytes(records), cli.FormatBytes(max(4*records, 512<<20)))
+}
+
+// PrintRestore says what a restore brings back, what it needs, and what it cannot know. limit is the node's memory.limit, or 0.
+func PrintRestore(w io.Writer, made *node.PreparedRestore, limit int64) {
 	for _, text := range made.Warnings {
 		fmt.Fprintf(w, "warning: %s\n", cli.Printable(text))
 	}
@@ -119,6 +129,13 @@ func PrintRestore(w io.Writer, made *node.PreparedRestore) {
 		fmt.Fprintf(w, "Copied %s\n", cli.Printable(file))
 	}
 	fmt.Fprintf(w, "The backup of the cluster %s has %d people, as of %s. Later writes are lost.\n", made.Cluster, made.Subjects, made.ShardsTime.Format(time.RFC3339))
+	fmt.Fprintf(w, "The restore needs %s.\n", memoryText(made.Memory))
+	if budget, err := node.FindBudget(); limit == 0 && err == nil {
+		limit = budget.Records
+	}
+	if limit > 0 && limit < made.Memory {
+		fmt.Fprintf(w, "warning: this node has only %s for records, so it may not load every shard: raise memory.limit, or use a machine with more memory\n", cli.FormatBytes(limit))
+	}
 	if n := made.ErasedLater; n > 0 {
 		fmt.Fprintf(w, "%d pseudonyms were erased after that, which may leave only %d people.\n", n, made.Subjects-min(made.Subjects, n))
 	}

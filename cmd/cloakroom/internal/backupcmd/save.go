@@ -4,7 +4,6 @@ package backupcmd
 import (
 	"bufio"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +19,7 @@ import (
 	"cloakroom/internal/backup"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/wait"
 )
 
 // Command returns the command `backup`.
@@ -40,7 +40,8 @@ code 0 means that the backup was stored, read back and found complete. --timeout
 not limit a backup. If a shard has no leader, save fails within a minute.
 
 In a folder the backup gets a name with its time, and --keep deletes older ones. It
-keeps those from before a loss, a recovery or a restore.
+keeps those from before a loss, a recovery or a restore, and those of a copy of the
+cluster, until you have saved there once with --expire-old-backups.
 
   cloakroom backup save /var/backups/cloakroom --keep 14
 
@@ -49,32 +50,33 @@ last hour, one per hour for the last day, and one per day before that. It also k
 those from just before many people were changed or erased, at once or slowly. With
 --every, the command keeps running. It saves if something has changed, and at least
 twice a day. It also saves seconds after a revert or a cancelled erasure, and when it
-is stopped. After a failure it says why, and tries again.
+is stopped. After a failure it says why, and tries again. For a timer, --wait does that,
+and --addr may list several nodes, with commas.
 
   cloakroom backup save /var/backups/cloakroom --every 4m --max-age 30d
 
 For S3, set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and
 if needed AWS_REGION, AWS_SESSION_TOKEN and AWS_CA_BUNDLE.`,
-		Args: cli.WantArgs(1, "want the place for the backup: a new file, a folder, or s3://BUCKET/PREFIX/"),
-		RunE: func(c *cobra.Command, args []string) (err error) {
-			if s.target, err = backupstore.Parse(args[0]); err != nil {
-				return cli.UsageError(err)
-			}
-			if c.Flags().Changed("keep") && (s.keep < 1 || !s.target.IsFolder()) {
-				return cli.Usagef("--keep: want 1 or more, and a folder that exists or an S3 prefix that ends with /")
-			}
-			if every != "" || maxAge != "" {
-				return s.runSeries(c.Context(), dialer, args[0], every, maxAge)
-			}
-			return dialer.WithOperator(c.Context(), func(server *client.Client) error {
-				d, err := s.run(c.Context(), server)
-				if err != nil {
-					return err
-				}
-				return d.print(env, savedVerdict)
-			})
-		},
 	}
+	connect.AddWaitFlag(dialer, c, 1, "want the place for the backup: a new file, a folder, or s3://BUCKET/PREFIX/", func(ctx context.Context, w *connect.WaitFlag, args []string) (err error) {
+		if s.target, err = backupstore.Parse(args[0]); err != nil {
+			return cli.UsageError(err)
+		}
+		s.retryFor = w.Limit
+		switch inFolder := s.target.IsFolder() && !s.order.DirectoryOnly; {
+		case c.Flags().Changed("keep") && (s.keep < 1 || !s.target.IsFolder()):
+			return cli.Usagef("--keep: want 1 or more, and a folder that exists or an S3 prefix that ends with /")
+		case every+maxAge != "" && (s.keep > 0 || !inFolder):
+			return cli.Usagef("--every and --max-age: want a folder that exists or an S3 prefix that ends with /, and neither --keep nor --directory-only")
+		case s.expireOld && (every != "" || !inFolder):
+			return cli.Usagef("--expire-old-backups: want a folder that exists or an S3 prefix that ends with /, and neither --every nor --directory-only")
+		case inFolder:
+			return s.runSeries(ctx, dialer, args[0], every, maxAge)
+		}
+		return s.saveOnce(ctx, dialer, s.run)
+	})
+	c.Flags().Lookup("wait").Usage = "after a failure, try again for up to 5 minutes or the given time, as in --wait=1h"
+	c.Flags().BoolVar(&s.expireOld, "expire-old-backups", false, "let this cluster's backups of an earlier or another history be deleted in their turn, and passed over by a restore")
 	c.Flags().IntVar(&s.keep, "keep", 0, "afterwards, delete all but this many backups of this kind in the folder (default: delete none)")
 	c.Flags().BoolVar(&s.order.DirectoryOnly, "directory-only", false, "save only erasures, holds, principals and the schema, and no people")
 	c.Flags().BoolVar(&s.order.Audit, "audit", false, "add the audit logs of all nodes")
@@ -92,6 +94,36 @@ type saver struct {
 	keep   int
 	child  bool
 	begun  backup.Header // of the latest attempt
+
+	expireOld bool
+	retryFor  time.Duration
+	nodes     nodes
+}
+
+// saveOnce calls save until it succeeds or the time of --wait is over, and prints the result.
+func (s *saver) saveOnce(ctx context.Context, dialer *connect.Dialer, save func(context.Context, *client.Client) (*description, error)) error {
+	return s.withNodes(ctx, *dialer, func() error {
+		began := time.Now()
+		d, err := s.nodes.try(ctx, save)
+		for pause := time.Second; err != nil && ctx.Err() == nil && time.Since(began)+pause < s.retryFor; pause = min(2*pause, time.Minute) {
+			Warner(s.env)("the backup has failed, and is tried again: " + cli.ErrorText(err))
+			if wait.For(ctx, pause) == nil {
+				d, err = s.nodes.try(ctx, save)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		if err := d.print(s.env, savedVerdict); err != nil || d.Undeleted == nil {
+			return err
+		}
+		return cli.WithCode(cli.ExitFailed, cli.ErrReported)
+	})
+}
+
+// completeBut returns an error that came after the backup at path was stored.
+func completeBut(path string, err error) error {
+	return cli.WithCode(cli.ExitFailed, cli.WithHint(err, "The backup "+path+" is complete."))
 }
 
 // saveAttempts limits how often a backup is started. The node aborts a backup when the keys change, and
@@ -124,16 +156,13 @@ func (s *saver) run(ctx context.Context, server *client.Client) (*description, e
 	} else if err != nil {
 		return nil, err
 	}
-	saved := func(err error) error {
-		return cli.WithCode(cli.ExitFailed, cli.WithHint(err, "The backup "+at.String()+" is complete."))
-	}
 	a.Name = at.String()
 	d := describe(a)
-	if node, _ := server.PublicStatus(ctx); node.DiskFailed { // if this call fails, NoteBackup fails too and reports it
+	if node, _ := s.nodes.status(ctx); node.DiskFailed { // if this call fails, NoteBackup fails too and reports it
 		d.diskFailed = true
 		d.Warnings = append(d.Warnings, "the disk of "+node.Node+" has failed, so the cluster has no record of this backup, and no older one was deleted")
 	} else if err := server.NoteBackup(ctx, client.SavedBackup{Manifest: a.ManifestText, Signature: a.Signature}); err != nil {
-		return nil, saved(err)
+		return nil, completeBut(a.Name, err)
 	}
 	if a.UnknownSince != 0 {
 		d.Warnings = append(d.Warnings, "the cluster was restored, and custodians have not accepted that erasures from "+time.UnixMilli(a.UnknownSince).UTC().Format(time.RFC3339)+" on are unknown")
@@ -143,7 +172,7 @@ func (s *saver) run(ctx context.Context, server *client.Client) (*description, e
 	}
 	if s.keep > 0 && !d.diskFailed {
 		if d.Pruned, err = at.Prune(ctx, a, s.keep); err != nil {
-			return nil, saved(fmt.Errorf("--keep: %w", err))
+			return nil, completeBut(a.Name, fmt.Errorf("--keep: %w", err))
 		}
 	}
 	return d, nil
@@ -209,96 +238,4 @@ func readBackup(ctx context.Context, env *cli.Env, at backupstore.Location) (*ba
 	}
 	a.Name = at.String()
 	return a, nil
-}
-
-// description is the output of save and verify.
-type description struct {
-	File          string    `json:"file"`
-	Bytes         int64     `json:"bytes"`
-	Time          time.Time `json:"time"`
-	Cluster       string    `json:"cluster"` // fingerprint of the cluster
-	Hash          string    `json:"hash"`
-	DirectoryOnly bool      `json:"directory_only"`
-	Subjects      uint64    `json:"subjects"`
-	Audit         bool      `json:"audit"`
-	AuditGaps     []string  `json:"audit_gaps,omitempty"`
-	Shares        string    `json:"shares"` // fingerprint of the key shares
-	Threshold     int       `json:"threshold"`
-
-	Newer    string   `json:"newer,omitempty"` // a backup of the directory that a restore would add
-	Opened   *opened  `json:"opened,omitempty"`
-	Warnings []string `json:"warnings,omitempty"`
-	backupstore.Pruned
-
-	archive    *backup.Archive
-	diskFailed bool // the node's disk has failed, so no backup may be deleted
-	thinned    bool // older backups were checked against --max-age
-}
-
-func describe(a *backup.Archive) *description {
-	shares := a.KeyringHeader.Recovery
-	return &description{archive: a, File: a.Name, Bytes: a.Size, Time: time.UnixMilli(a.Created).UTC(), Cluster: a.Fingerprint(), Hash: hex.EncodeToString(a.Hash[:]),
-		DirectoryOnly: a.Shards == 0, Subjects: a.Subjects, Audit: a.Audit, AuditGaps: a.AuditGaps, Shares: shares.Fingerprint(), Threshold: shares.Threshold}
-}
-
-func (d *description) warn(warn func(string)) {
-	flag, spares := "--keep", " neither counts nor deletes "
-	if d.thinned {
-		flag, spares = "--max-age", " spares "
-	}
-	for _, text := range d.Warnings {
-		warn(text)
-	}
-	for _, node := range d.AuditGaps {
-		warn("the backup lacks audit logs of " + node + ", which did not give them")
-	}
-	if d.Foreign > 0 {
-		warn(flag + fmt.Sprintf(" leaves %d backups alone that are of another cluster, or from before a loss, a recovery or a restore: delete them once no restore will need them", d.Foreign))
-	}
-	for _, text := range d.Spared {
-		warn(flag + spares + text)
-	}
-	if d.Versioned {
-		warn("the bucket keeps versions, so " + flag + " only hides a backup, and erased people stay in it until a lifecycle rule deletes old versions (docs/operate/backups.md)")
-	}
-}
-
-func (d *description) print(env *cli.Env, verdict string) error {
-	d.warn(Warner(env))
-	if env.JSON {
-		return cli.PrintJSON(env.Out, d)
-	}
-	holds := fmt.Sprintf("%d people and the directory", d.Subjects)
-	if d.DirectoryOnly {
-		holds = "the directory, and no people"
-	}
-	if d.Audit {
-		holds += "; the audit logs"
-	}
-	rows := [][]string{{"file", d.File}, {"size", cli.FormatBytes(d.Bytes)}, {"time", d.Time.Format(time.RFC3339)}, {"holds", holds},
-		{"cluster", d.Cluster}, {"hash", d.Hash}, {"opens with", fmt.Sprintf("%d of the shares %s", d.Threshold, d.Shares)}}
-	if o := d.Opened; o != nil {
-		rows = append(rows, []string{"opened", fmt.Sprintf("%d values, %d links, %d erasures, %d principals, %s of audit logs",
-			o.Values, o.Links, o.Erasures, o.Principals, cli.FormatBytes(o.AuditBytes))})
-	}
-	if d.Newer != "" {
-		rows = append(rows, []string{"newer directory", d.Newer + ", also whole"})
-	}
-	deleted := "deleted"
-	if d.Versioned {
-		deleted = "hidden"
-	}
-	for _, file := range d.Deleted {
-		rows = append(rows, []string{deleted, file})
-	}
-	if err := cli.PrintTable(env.Out, rows); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintf(env.Out, "\n%s\n", verdict)
-	return err
-}
-
-// Warner returns a function that prints a warning.
-func Warner(env *cli.Env) func(string) {
-	return func(text string) { fmt.Fprintf(env.Err, "warning: %s\n", cli.Printable(text)) }
 }

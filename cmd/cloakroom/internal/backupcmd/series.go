@@ -7,12 +7,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
-
-	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/internal/backup"
@@ -51,31 +47,38 @@ func ParseSchedule(prefix, everyText, ageText string) (every, maxAge time.Durati
 	return every, maxAge, nil
 }
 
-// series saves backups into a folder, and deletes those that are superseded or older than the maximum age.
+// series saves backups into a folder, deletes those that are superseded or too old, and reports the folder to the cluster.
 type series struct {
 	*saver
 	folder backupstore.Series
 	every  time.Duration
 
-	last    *backup.Archive
-	savedAt time.Time
+	identified bool     // the folder has been found, so an empty one in its place is a disk that is not mounted
+	listing    []string // of the folder, before the last report
+	last       *backup.Archive
+	savedAt    time.Time
 
 	undoneAt  time.Time     // when an undo last ended a pause
 	undoDelay time.Duration // the least length of the next pause
 }
 
+// runSeries saves to a folder, once or in a loop.
 func (s *saver) runSeries(ctx context.Context, dialer *connect.Dialer, target, every, maxAge string) (err error) {
-	if s.keep > 0 || s.order.DirectoryOnly || !s.target.IsFolder() {
-		return cli.Usagef("--every and --max-age: want a folder that exists or an S3 prefix that ends with /, and neither --keep nor --directory-only")
-	}
-	r := series{saver: s}
-	if r.every, r.folder.MaxAge, err = ParseSchedule("--", every, maxAge); err != nil {
-		return err
+	r := series{saver: s, identified: s.child}
+	if every != "" || maxAge != "" {
+		if r.every, r.folder.MaxAge, err = ParseSchedule("--", every, maxAge); err != nil {
+			return err
+		}
 	}
 	if r.folder.Location, err = backupstore.ParseFolder(target); err != nil {
 		return err
 	}
-	s.target = r.folder.Location
+	if r.folder.MaxAge > 0 {
+		s.target = r.folder.Location
+	}
+	if r.every == 0 {
+		return s.saveOnce(ctx, dialer, r.round)
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if s.child {
@@ -83,31 +86,24 @@ func (s *saver) runSeries(ctx context.Context, dialer *connect.Dialer, target, e
 			_, err := s.env.In.Read(make([]byte, 1)) // a byte announces an orderly stop, and io.EOF means that the node is gone
 			cancel(err)
 		}()
-	} else if _, err := r.folder.ID(ctx, true); err != nil {
+	} else if _, err := r.folder.Identify(ctx, nil); err != nil {
 		return err
 	}
-	return dialer.WithOperator(ctx, func(server *client.Client) error {
-		if r.every > 0 {
-			r.loop(ctx, server)
-			if !errors.Is(context.Cause(ctx), io.EOF) {
-				r.saveAtStop(context.WithoutCancel(ctx), server)
-			}
-			return nil
+	return s.withNodes(ctx, *dialer, func() error {
+		r.loop(ctx)
+		if !errors.Is(context.Cause(ctx), io.EOF) {
+			r.saveAtStop(context.WithoutCancel(ctx), s.nodes.server())
 		}
-		d, err := r.round(ctx, server)
-		if err != nil {
-			return err
-		}
-		return d.print(s.env, savedVerdict)
+		return nil
 	})
 }
 
 // loop saves until ctx ends. It prints every failure, and each warning when it is new.
-func (r *series) loop(ctx context.Context, server *client.Client) {
+func (r *series) loop(ctx context.Context) {
 	var warned []string
-	for pause, failed := time.Duration(0), false; r.pause(ctx, server, pause) == nil; {
+	for pause, failed := time.Duration(0), false; r.pause(ctx, r.nodes.server(), pause) == nil; {
 		began := time.Now()
-		d, err := r.round(ctx, server)
+		d, err := r.nodes.try(ctx, r.round)
 		pause = r.every - time.Since(began)
 		switch {
 		case ctx.Err() != nil:
@@ -174,7 +170,7 @@ func (r *series) saveAtStop(ctx context.Context, server *client.Client) {
 	if r.last != nil {
 		changed, err = server.ChangedSinceBackup(brief, r.saved())
 	} else {
-		_, err = server.PublicStatus(brief)
+		_, err = r.nodes.status(brief)
 	}
 	var d *description
 	if changed && err == nil {
@@ -192,51 +188,87 @@ func (r *series) saved() client.SavedBackup {
 	return client.SavedBackup{Manifest: r.last.ManifestText, Signature: r.last.Signature}
 }
 
-// round saves a backup, deletes superseded ones, and reports the folder to the cluster.
+// round saves a backup, deletes superseded ones, and reports the folder to the cluster, or why it could not save.
 // It returns nil, nil if the last backup is still current.
 func (r *series) round(ctx context.Context, server *client.Client) (*description, error) {
 	ctx, cancel := context.WithCancel(ctx) // a context that never ends would keep every opened file in memory
 	defer cancel()
-	id, err := r.folder.ID(ctx, false)
-	if err != nil || r.isCurrent(ctx, server) {
+	reports, err := r.loadReports(ctx, server)
+	if err != nil {
+		return nil, err
+	}
+	d, err := r.saveAndThin(ctx, reports)
+	if err != nil && ctx.Err() == nil && r.deletes() {
+		reports.fail(ctx, reports.id, cli.ErrorText(err))
+	}
+	return d, err
+}
+
+// deletes reports whether the command is meant to be repeated on its folder, and to delete older backups there.
+func (r *series) deletes() bool { return r.folder.MaxAge > 0 || r.keep > 0 }
+
+func (r *series) saveAndThin(ctx context.Context, reports *reports) (*description, error) {
+	server := reports.server
+	listing, err := r.identify(ctx, reports)
+	if err != nil {
+		return nil, cli.WithHint(err, untouched)
+	}
+	if r.isCurrent(ctx, server) {
+		if !slices.Equal(listing, r.listing) || !reports.isCurrent() {
+			r.listing, err = listing, r.thin(ctx, reports, describe(r.last))
+		}
 		return nil, err
 	}
 	d, err := r.run(ctx, server)
-	if backupstore.IsFull(err) && r.makeRoom(ctx, server) {
+	if backupstore.IsFull(err) && r.folder.MaxAge > 0 && r.makeRoom(ctx) {
 		d, err = r.run(ctx, server)
 	}
 	if err != nil || d.diskFailed {
 		return d, err
 	}
-	r.last, r.savedAt = d.archive, time.Now()
-	t, err := r.folder.Thin(ctx, d.archive)
-	if err == nil {
-		d.Pruned, d.thinned = t.Pruned, true
-		err = r.report(ctx, server, id, t)
+	r.last, r.savedAt, r.listing = d.archive, time.Now(), listing
+	if r.expireOld {
+		d.Expiring, err = r.folder.ExpireOld(ctx, d.Cluster, d.archive)
 	}
-	if d.thinned && !feature.Level(d.archive.Level).BackupReports() && err != nil {
-		d.Warnings = append(d.Warnings, "below cluster level 4, receipts and `cloakroom health` know nothing of this folder")
-	} else if err != nil {
-		return nil, fmt.Errorf("%s is complete, but --max-age: %w", d.File, err)
+	if err == nil {
+		err = r.thin(ctx, reports, d)
+	}
+	if err != nil {
+		return nil, completeBut(d.File, err)
 	}
 	return d, nil
 }
 
-// report tells the cluster what is left in the folder.
-func (r *series) report(ctx context.Context, server *client.Client, id string, t backupstore.Thinned) error {
-	store := client.BackupStore{ID: id, Name: r.target.String(), Oldest: t.Oldest, Unbounded: t.Unbounded,
-		MaxAgeSec: uint32(r.folder.MaxAge.Seconds()), EverySec: uint32(r.every.Seconds()), UsableFrom: t.Usable.Completed(), UsableEpoch: int(t.Usable.Lowest)}
-	err := server.ReportBackupStore(ctx, store)
-	if errors.Is(err, cloakroom.ErrMalformed) { // a node of 0.5.0
-		store.UsableFrom, store.UsableEpoch = time.Time{}, 0
-		err = server.ReportBackupStore(ctx, store)
+// thin deletes what d supersedes, reports the rest, and adds the results to d.
+func (r *series) thin(ctx context.Context, reports *reports, d *description) error {
+	var contents *backupstore.Thinned
+	if r.deletes() || r.expireOld { // reading every backup's manifest would slow down a plain save
+		t, err := r.folder.Thin(ctx, d.archive)
+		if err != nil {
+			return err
+		}
+		contents = &t
+		d.addContents(&t, r.folder.MaxAge > 0)
 	}
-	return err
+	for _, other := range reports.known {
+		if other.ID != reports.id && other.Failure == notMounted {
+			d.Warnings = append(d.Warnings, "the cluster knows "+other.Name+" with other files, so its disk may not be mounted, and this backup may be on the wrong disk: see `cloakroom health`")
+		}
+	}
+	err := reports.saved(ctx, d.archive, contents)
+	if r.folder.MaxAge > 0 && !feature.Level(d.archive.Level).BackupReports() {
+		d.Warnings = append(d.Warnings, "below cluster level 4, receipts and `cloakroom health` know nothing of this folder")
+	} else if err != nil && r.folder.MaxAge == 0 {
+		d.Warnings = append(d.Warnings, "receipts and `cloakroom health` know nothing of this backup's folder: "+cli.ErrorText(err))
+	} else {
+		return err
+	}
+	return nil
 }
 
 // makeRoom deletes superseded backups from a full folder, and reports whether it deleted any.
-func (r *series) makeRoom(ctx context.Context, server *client.Client) bool {
-	if node, err := server.PublicStatus(ctx); err != nil || node.DiskFailed {
+func (r *series) makeRoom(ctx context.Context) bool {
+	if node, err := r.nodes.status(ctx); err != nil || node.DiskFailed {
 		return false
 	}
 	deleted, err := r.folder.MakeRoom(ctx, r.begun)
@@ -261,22 +293,4 @@ func (r *series) isCurrent(ctx context.Context, server *client.Client) bool {
 	file.Close()
 	changed, err := server.ChangedSinceBackup(ctx, r.saved())
 	return err == nil && !changed
-}
-
-func forgetCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	return connect.UseOperatorPort(&cobra.Command{
-		Use:   "forget FOLDER",
-		Short: "Tell the cluster that a folder of backups is gone",
-		Long: `Forget removes what 'backup save --max-age' has reported about a folder or an S3 prefix,
-so that receipts and health no longer take that folder into account. It deletes no
-backup, so delete them yourself first.`,
-		Args: cli.WantArgs(1, "want the absolute path of the folder, or s3://BUCKET/PREFIX/"),
-		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
-			err := server.ReportBackupStore(ctx, client.BackupStore{Name: strings.TrimSuffix(args[0], "/") + "/"})
-			if err == nil {
-				_, err = fmt.Fprintln(env.Out, "The cluster has forgotten that folder.")
-			}
-			return err
-		}),
-	})
 }

@@ -77,6 +77,9 @@ func runVerify(ctx context.Context, env *cli.Env, args []string, cluster string,
 	newest := set.Files[0]
 	d := describe(cmp.Or(set.People, newest))
 	d.Warnings, d.Shares, d.Threshold = set.Warnings, newest.KeyringHeader.Recovery.Fingerprint(), newest.KeyringHeader.Recovery.Threshold
+	if set.People != nil {
+		d.Memory = set.People.Memory()
+	}
 	if d.File != newest.Name {
 		d.Newer = newest.Name
 	}
@@ -108,6 +111,7 @@ func readBackups(ctx context.Context, env *cli.Env, args []string, cluster strin
 		if err != nil {
 			return nil, cli.UsageError(err)
 		}
+		at.Cluster = cluster
 		found, err := at.Newest(ctx, Warner(env))
 		if err != nil {
 			return nil, err

@@ -31,6 +31,10 @@ func (l Location) AllBefore(ctx context.Context, t time.Time, warn func(string))
 	if err != nil {
 		return nil, err
 	}
+	if i := slices.IndexFunc(list, func(e entry) bool { return e.fault == nil && !e.expires }); i >= 0 {
+		kept := list[i].archive
+		list = slices.DeleteFunc(list, func(e entry) bool { return e.expires && e.fault == nil && conflicts(e.archive, kept) })
+	}
 	var early []*backup.Archive
 	oldest, at := "", map[*backup.Archive]Location{}
 	for _, e := range list {
@@ -48,10 +52,8 @@ func (l Location) AllBefore(ctx context.Context, t time.Time, warn func(string))
 		return nil, fmt.Errorf("%s has no backup with people from before %s%s", l, t.UTC().Format(time.RFC3339), oldest)
 	}
 	set := backup.Choose(early)
-	if slices.ContainsFunc(early, func(a *backup.Archive) bool {
-		return a.Cluster != set.Newest.Cluster || a.Recoveries == set.Newest.Recoveries && !a.SameLineage(set.Newest)
-	}) {
-		return nil, fmt.Errorf("%s holds backups of several clusters or rehearsals: name the file. The newest of each are:%s", l, choices(set.Files))
+	if slices.ContainsFunc(early, func(a *backup.Archive) bool { return conflicts(a, set.Newest) }) {
+		return nil, fmt.Errorf("%s holds backups of several clusters or rehearsals, or of copies of a node: name the file, or see `cloakroom health`. The newest of each are:%s", l, choices(set.Files))
 	}
 	for _, a := range slices.SortedFunc(slices.Values(early), backup.NewestFirst) {
 		if len(files) == 0 || a.Completed().Before(files[len(files)-1].Archive.Completed()) {
@@ -62,10 +64,19 @@ func (l Location) AllBefore(ctx context.Context, t time.Time, warn func(string))
 	return files, nil
 }
 
+// conflicts reports whether a cannot be from the past of the cluster that took b.
+func conflicts(a, b *backup.Archive) bool {
+	return a.Cluster != b.Cluster || a.Diverged(b) || a.Recoveries >= b.Recoveries && !a.SameLineage(b)
+}
+
 // all returns the backup l, or every backup in the folder l, each read with [backup.Skim].
 func (l Location) all(ctx context.Context) ([]entry, error) {
 	if l.IsFolder() {
-		return l.entries(ctx, true, func(string) bool { return true })
+		list, err := l.entries(ctx, true, func(string) bool { return true })
+		if slices.ContainsFunc(list, func(e entry) bool { return e.fault == nil && e.archive.Fingerprint() == l.Cluster }) {
+			list = slices.DeleteFunc(list, func(e entry) bool { return e.fault == nil && e.archive.Fingerprint() != l.Cluster })
+		}
+		return list, err
 	}
 	a, err := l.skim(ctx)
 	return []entry{{Location: l, archive: a}}, err

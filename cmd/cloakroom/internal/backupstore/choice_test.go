@@ -31,6 +31,9 @@ type state struct {
 	loss          bool // a data loss that nobody has accepted
 	old           bool // 0.3.0 wrote it
 	cut, unusable bool
+	other         bool   // it is of another cluster
+	start         string // the ID of a start at epoch 2
+	restoredAt    uint64 // the epoch of the lineage before, from which the cluster was restored
 }
 
 // backupFolder is a folder with signed backups.
@@ -67,6 +70,16 @@ func newBackupFolder(t *testing.T, at Location, states []state) *backupFolder {
 func (s *backupFolder) add(b state) {
 	epoch := uint64(cmp.Or(b.epoch, b.time))
 	h := backup.Header{Cluster: directory.ID{1}, Lineage: directory.ID{b.lineage}, Recoveries: uint32(b.lineage), Created: int64(b.time), Began: epoch, Audit: b.audit, Loss: b.loss}
+	m := backup.Manifest{Oldest: 1, Highest: 1, Overwrites: b.overwrites, Budgets: b.budgets}
+	if b.start != "" {
+		m.Starts = directory.Starts{{Epoch: 2, ID: b.start}}
+	}
+	if b.restoredAt > 0 {
+		m.RestoredFrom = &directory.Origin{Lineage: directory.ID{b.lineage - 1}, Epoch: b.restoredAt}
+	}
+	if b.other {
+		h.Cluster = directory.ID{2}
+	}
 	if !b.bare {
 		h.Shards = 2
 	}
@@ -92,7 +105,7 @@ func (s *backupFolder) add(b state) {
 		must(s.t, err)
 		must(s.t, sealed.Close())
 	}
-	must(s.t, w.Finish(s.keyring, backup.Manifest{Oldest: 1, Highest: 1, Overwrites: b.overwrites, Budgets: b.budgets}))
+	must(s.t, w.Finish(s.keyring, m))
 	if b.cut {
 		file.Truncate(file.Len() / 2)
 	} else if b.unusable {
@@ -148,6 +161,7 @@ func TestKeepDeletesOnlyWhatItsFileReplaces(t *testing.T) {
 		"a loss under 0.3.0":  {[]state{{time: 1, old: true}, {time: 2, old: true, restarts: 1}, {time: 3, restarts: 1}}, 1, []int{0, 2}},
 		"a directory":         {[]state{{time: 1, bare: true}, {time: 2, bare: true, restarts: 1}, {time: 3, bare: true, restarts: 1}}, 1, []int{0, 2}},
 		"a restore":           {[]state{{time: 1}, {time: 2, lineage: 1}}, 1, []int{0, 1}},
+		"a copy of the node":  {[]state{{time: 1}, {time: 2, start: "copy"}, {time: 3, start: "own"}}, 1, []int{1, 2}},
 		"a faster timer":      {[]state{{time: 1}, {time: 2}, {time: 4}, {time: 5}, {time: 3}}, 2, []int{1, 2, 3, 4}},
 		"a clock that is off": {[]state{{time: 1, epoch: 9}, {time: 2}}, 1, []int{0, 1}},
 		"damaged files":       {[]state{{time: 1}, {time: 2, cut: true}, {time: 3, unusable: true}, {time: 4}}, 2, []int{0, 1, 2, 3}},
@@ -170,6 +184,13 @@ func TestAFolderNeverSilentlyStandsForAWorseBackup(t *testing.T) {
 		says   string
 	}{
 		"a newer directory":      {[]state{{time: 1}, {time: 2, bare: true}, {time: 3}, {time: 4, bare: true}}, []int{3, 2}, ""},
+		"a restart":              {[]state{{time: 1}, {time: 2, start: "own"}}, []int{1}, ""},
+		"a copy of the node":     {[]state{{time: 1}, {time: 2, start: "own"}, {time: 3, start: "copy"}}, nil, "several histories"},
+		"a copy while it ran":    {[]state{{time: 1}, {time: 2, start: "copy"}, {time: 3}}, nil, "several histories"},
+		"a busier copy":          {[]state{{time: 2, epoch: 9, start: "copy"}, {time: 3}}, nil, "several histories"},
+		"two restores in a row":  {[]state{{time: 1, people: many}, {time: 2, lineage: 1, restoredAt: 1}, {time: 3, lineage: 2, restoredAt: 2}}, []int{2}, "restored itself"},
+		"the original goes on":   {[]state{{time: 1}, {time: 2, lineage: 1, restoredAt: 1}, {time: 3}}, nil, "several histories"},
+		"a restore and a copy":   {[]state{{time: 2, start: "copy"}, {time: 3, start: "own"}, {time: 4, start: "own", lineage: 1, restoredAt: 3}}, nil, "several histories"},
 		"expired people":         {[]state{{time: 1, people: many}, {time: 2}}, []int{1}, ""},
 		"one lost shard":         {[]state{{time: 1, people: many}, {time: 2, people: few, restarts: 1}}, nil, "people: 10"},
 		"a loss under 0.3.0":     {[]state{{time: 1, people: many, old: true}, {time: 2, restarts: 1, old: true}}, nil, "after a loss"},

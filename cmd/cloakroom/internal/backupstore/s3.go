@@ -44,7 +44,8 @@ const (
 type bucket struct {
 	client       *minio.Core
 	name, prefix string
-	versioned    bool // an object that was read has a version
+	id           string // identifies the endpoint
+	versioned    bool   // an object that was read has a version
 }
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
@@ -55,13 +56,18 @@ func parseS3(text string, dial dialFunc) (Location, error) {
 	if name == "" {
 		return Location{}, errors.New("want s3://BUCKET/PREFIX/ or s3://BUCKET/FILE")
 	}
-	client, err := newS3Client(dial)
-	return Location{&bucket{client: client, name: name, prefix: prefix}, "s3://" + name + "/" + prefix, file}, err
+	client, err := newS3Client(dial, name)
+	if err != nil {
+		return Location{}, err
+	}
+	host := sha256.Sum256([]byte(client.EndpointURL().Host))
+	b := &bucket{client: client, name: name, prefix: prefix, id: bucketIDPrefix + hex.EncodeToString(host[:8])}
+	return Location{store: b, folder: "s3://" + name + "/" + prefix, name: file}, nil
 }
 
 // newS3Client reads the usual environment variables, and nothing else. It calls only the endpoint that they name:
 // no default one, and no metadata service for credentials.
-func newS3Client(dial dialFunc) (*minio.Core, error) {
+func newS3Client(dial dialFunc, bucket string) (*minio.Core, error) {
 	endpoint, err := url.Parse(cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")))
 	if err != nil || endpoint.Scheme != "https" && endpoint.Scheme != "http" || endpoint.Host == "" || endpoint.User != nil || strings.Trim(endpoint.Path, "/") != "" {
 		return nil, errors.New("set AWS_ENDPOINT_URL to the address of the S3 service, such as https://s3.example.org")
@@ -89,10 +95,33 @@ func newS3Client(dial dialFunc) (*minio.Core, error) {
 		}
 		return stallConn{conn}, nil
 	}
+	region := cmp.Or(os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*endpoint), "us-east-1")
 	// The library pauses for a second at most between attempts, so bucket.do repeats the requests instead.
-	return minio.NewCore(endpoint.Host, &minio.Options{Secure: secure, Transport: transport, MaxRetries: 1,
-		Region: cmp.Or(os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*endpoint), "us-east-1"),
-		Creds:  credentials.NewStaticV4(id, secret, os.Getenv("AWS_SESSION_TOKEN"))})
+	client, err := minio.NewCore(endpoint.Host, &minio.Options{Secure: secure, Transport: transport, MaxRetries: 1, Region: region,
+		Creds: credentials.NewStaticV4(id, secret, os.Getenv("AWS_SESSION_TOKEN"))})
+	if err != nil || !s3utils.IsAmazonEndpoint(*endpoint) {
+		return client, err
+	}
+	return client, keepEndpoint(client, endpoint, bucket, region)
+}
+
+// keepEndpoint stops the library from replacing an endpoint of AWS by one from its own table, where every region that it lacks
+// is us-east-1. It leaves only an endpoint for acceleration alone, and refuses that for a bucket with a dot in its name.
+func keepEndpoint(client *minio.Core, endpoint *url.URL, bucket, region string) error {
+	host := endpoint.Host
+	if s3utils.GetRegionFromURL(*endpoint) == "" && region != "us-east-1" { // the global endpoint does not serve the newer regions
+		host = "s3." + region + ".amazonaws.com"
+	}
+	if !strings.Contains(bucket, ".") {
+		client.SetS3TransferAccelerate(host)
+		return nil
+	}
+	client.SetS3EnableDualstack(strings.Contains(host, ".dualstack."))
+	called, err := client.PresignedGetObject(context.Background(), bucket, "a", time.Second, nil) // sends no request
+	if err == nil && !strings.Contains(called.Host, cmp.Or(s3utils.GetRegionFromURL(*endpoint), region)) {
+		err = fmt.Errorf("at %s, the name of the bucket must not have a dot", host)
+	}
+	return err
 }
 
 // stallConn fails once no read or write has begun for stallTimeout.
@@ -114,7 +143,8 @@ var errNoAnswer = errors.New("the storage has failed for a minute")
 // do repeats a request for an object as long as its error is temporary.
 func (b *bucket) do(ctx context.Context, verb, name string, request func(key string) error) error {
 	for end, pause := time.Now().Add(retryTime), time.Second/4; ; pause = min(2*pause, 8*time.Second) {
-		err := request(b.prefix + name)
+		cause := request(b.prefix + name)
+		err := cause
 		switch {
 		case err == nil:
 			return nil
@@ -129,6 +159,9 @@ func (b *bucket) do(ctx context.Context, verb, name string, request func(key str
 			if err = wait.For(ctx, pause); err == nil {
 				continue
 			}
+		}
+		if code := minio.ToErrorResponse(cause).Code; code != "" && code != minio.NoSuchKey && !strings.Contains(err.Error(), code) {
+			err = fmt.Errorf("%w (%s)", err, code) // the library prints only the message
 		}
 		return fmt.Errorf("%s s3://%s/%s%s: %w", verb, b.name, b.prefix, name, err)
 	}
@@ -150,7 +183,10 @@ func mayPass(err error) bool {
 func (b *bucket) create(ctx context.Context, name string, write func(io.Writer) error) error {
 	u := &upload{bucket: b, ctx: ctx, name: name, buffer: make([]byte, 0, partBytes)}
 	err := b.do(ctx, "write", name, func(key string) error {
-		_, err := b.client.StatObject(ctx, b.name, key, minio.StatObjectOptions{})
+		body, _, _, err := b.client.GetObject(ctx, b.name, key, minio.GetObjectOptions{}) // the answer to HEAD would lack the error's code
+		if err == nil {
+			body.Close()
+		}
 		if minio.ToErrorResponse(err).StatusCode != http.StatusNotFound {
 			return cmp.Or(err, fs.ErrExist)
 		}
@@ -166,9 +202,13 @@ func (b *bucket) create(ctx context.Context, name string, write func(io.Writer) 
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 		defer cancel()
-		_ = b.do(ctx, "abort", name, func(key string) error { return b.client.AbortMultipartUpload(ctx, b.name, key, u.id) }) // the upload's own error is more useful
+		_ = b.abort(ctx, name, u.id) // the upload's own error is more useful
 	}
 	return err
+}
+
+func (b *bucket) abort(ctx context.Context, name, upload string) error {
+	return b.do(ctx, "abort", name, func(key string) error { return b.client.AbortMultipartUpload(ctx, b.name, key, upload) })
 }
 
 // upload writes an object in parts of partBytes.

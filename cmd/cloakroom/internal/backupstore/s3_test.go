@@ -25,6 +25,7 @@ type fakeS3 struct {
 
 	mu              sync.Mutex
 	objects, drafts map[string][]byte
+	begun           time.Time // of every draft
 	versioned       bool
 	// intercept may replace the writer of an answer. If it returns nil, it has answered itself.
 	intercept func(http.ResponseWriter, *http.Request) http.ResponseWriter
@@ -48,7 +49,7 @@ func withS3(t *testing.T, endpoint string, test func(*testing.T, *fakeS3, Locati
 		t.Setenv(name, value)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		s := &fakeS3{conns: make(chan net.Conn), closed: make(chan struct{}), objects: map[string][]byte{}, drafts: map[string][]byte{}}
+		s := &fakeS3{conns: make(chan net.Conn), closed: make(chan struct{}), begun: time.Now(), objects: map[string][]byte{}, drafts: map[string][]byte{}}
 		server := &http.Server{Handler: s}
 		go server.Serve(s) // ends with Close
 		defer server.Close()
@@ -90,6 +91,11 @@ func (s *fakeS3) answer(h http.Header, r *http.Request, body []byte) func(http.R
 			text += "<Contents><Key>" + key + "</Key></Contents>"
 		}
 		text = "<ListBucketResult>" + text + "</ListBucketResult>"
+	case query.Has("uploads") && r.Method == http.MethodGet:
+		for key := range s.drafts {
+			text += "<Upload><Key>" + key + "</Key><UploadId>1</UploadId><Initiated>" + s.begun.Format(time.RFC3339) + "</Initiated></Upload>"
+		}
+		text = "<ListMultipartUploadsResult>" + text + "</ListMultipartUploadsResult>"
 	case query.Has("uploads"):
 		s.drafts[name], text = nil, "<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>"
 	case query.Has("uploadId") && !begun:
@@ -236,8 +242,11 @@ func TestABrokenUploadIsAbortedAndNeverCompleted(t *testing.T) {
 // The library treats these hosts differently.
 func TestTheEndpointsOfAmazonAndGoogle(t *testing.T) {
 	for host, want := range map[string][2]string{
-		"s3.eu-central-1.amazonaws.com": {"eu-central-1.amazonaws.com", "eu-central-1"},
-		"storage.googleapis.com":        {"storage.googleapis.com", "us-east-1"},
+		"s3.eu-central-1.amazonaws.com":       {"bucket.s3.eu-central-1.amazonaws.com", "eu-central-1"},
+		"s3.ap-southeast-6.amazonaws.com":     {"bucket.s3.ap-southeast-6.amazonaws.com", "ap-southeast-6"},
+		"s3.dualstack.xx-new-1.amazonaws.com": {"bucket.s3.dualstack.xx-new-1.amazonaws.com", "xx-new-1"},
+		"s3.amazonaws.com":                    {"bucket.s3.amazonaws.com", "us-east-1"},
+		"storage.googleapis.com":              {"storage.googleapis.com", "us-east-1"},
 	} {
 		withS3(t, "http://"+host, func(t *testing.T, s *fakeS3, at Location) {
 			s.intercept = func(w http.ResponseWriter, r *http.Request) http.ResponseWriter {
@@ -256,6 +265,37 @@ func TestKeepTellsOfAVersionedBucket(t *testing.T) {
 		s.versioned = true
 		if p := newBackupFolder(t, at, []state{{time: 1}, {time: 2}}).prune(1, 1); !p.Versioned || len(p.Deleted) != 1 {
 			t.Errorf("got %+v", p)
+		}
+	})
+}
+
+func TestABucketWithADotIsNotSentToAnotherRegion(t *testing.T) {
+	for region, works := range map[string]bool{"eu-central-1": true, "xx-new-1": false} {
+		withS3(t, "https://s3."+region+".amazonaws.com", func(t *testing.T, _ *fakeS3, _ Location) {
+			if _, err := parseS3("my.bucket/", nil); works != (err == nil) {
+				t.Errorf("%s: got %v", region, err)
+			}
+		})
+	}
+}
+
+// refuse makes the bucket answer 403 with an error code to the requests that match.
+func (s *fakeS3) refuse(code string, matches func(*http.Request) bool) {
+	s.intercept = func(w http.ResponseWriter, r *http.Request) http.ResponseWriter {
+		if !matches(r) {
+			return w
+		}
+		w.WriteHeader(http.StatusForbidden)
+		io.WriteString(w, "<Error><Code>"+code+"</Code><Message>No.</Message></Error>")
+		return nil
+	}
+}
+
+func TestAnErrorHasTheCodeOfS3(t *testing.T) {
+	withS3(t, "http://s3.example.org", func(t *testing.T, s *fakeS3, at Location) {
+		s.refuse("RequestTimeTooSkewed", func(*http.Request) bool { return true })
+		if err := roundTrip(t, at, nil); err == nil || !strings.Contains(err.Error(), "No. (RequestTimeTooSkewed)") {
+			t.Errorf("got %v", err)
 		}
 	})
 }

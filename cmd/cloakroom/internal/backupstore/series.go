@@ -1,12 +1,10 @@
 package backupstore
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,20 +14,17 @@ import (
 	"cloakroom/internal/backup"
 )
 
-const (
-	day = 24 * time.Hour
-	// idPrefix begins the name of the file that identifies a folder. A mount point without its disk lacks that file.
-	idPrefix = "cloakroom-folder-"
-	// sparedSuffix follows a backup's name in the name of a file that exempts it from thinning.
-	sparedSuffix = ".spared"
-)
+const day = 24 * time.Hour
 
 // Series is a folder of backups, of which [Series.Thin] keeps fewer the older they are. It is not safe for concurrent use.
 type Series struct {
 	Location
-	MaxAge time.Duration
+	MaxAge time.Duration // if it is 0, Thin only counts the backups
 
 	skimmed []entry // by the last call of Thin; skimming a file takes many requests to S3
+	// refused has the backups that could not be deleted since refusedAt. A bucket with locks may have thousands.
+	refused   map[string]error
+	refusedAt time.Time
 }
 
 // ParseFolder is [Parse] for a folder, which need not exist. It makes a path absolute.
@@ -45,44 +40,22 @@ func ParseFolder(text string) (_ Location, err error) {
 	return Parse(strings.TrimSuffix(text, "/") + "/")
 }
 
-// ID returns the identifier of the folder l. With create, a folder without one gets one.
-func (l Location) ID(ctx context.Context, create bool) (string, error) {
-	all, err := l.store.list(ctx)
-	if err != nil {
-		return "", err
-	}
-	for _, name := range all {
-		if id, ok := strings.CutPrefix(name, idPrefix); ok && id != "" {
-			return id, nil
-		}
-	}
-	if !create {
-		return "", fmt.Errorf("%s has lost its file %s…, so its disk may not be mounted. If the folder is right, save one backup there by hand, with --max-age", l, idPrefix)
-	}
-	id := rand.Text()
-	return id, l.note(ctx, idPrefix+id, "This file identifies a folder of Cloakroom's backups. Leave it here.")
-}
-
-// note stores a line of text in the folder, unless the name is taken.
-func (l Location) note(ctx context.Context, name, text string) error {
-	err := l.store.create(ctx, name, func(w io.Writer) error { _, err := fmt.Fprintln(w, text); return err })
-	if errors.Is(err, fs.ErrExist) {
-		return nil
-	}
-	return err
-}
-
 // Thinned is the result of [Series.Thin].
 type Thinned struct {
 	Pruned
 	Oldest    [][2]uint64     // the lowest [backup.Archive.Positions] of the cluster's backups that are left; nil if unknown
 	Unbounded bool            // some of the backups that are left will not be deleted at the maximum age
 	Usable    *backup.Archive // the oldest backup that is left and that a revert can use
+
+	// Earlier counts the backups from before a restore or a loss, and Diverged those of another history. Both leave out
+	// the backups that [Location.ExpireOld] has marked.
+	Earlier, Diverged int
+	Predecessor       *backup.Archive // see [predecessor]
 }
 
 // keep records that a stays in the folder beside own.
 func (t *Thinned) keep(a, own *backup.Archive) {
-	if a.SameLineage(own) && a.Lowest >= own.Oldest && a.Created < t.Usable.Created {
+	if a.SameLineage(own) && !a.Diverged(own) && a.Lowest >= own.Oldest && a.Created < t.Usable.Created {
 		t.Usable = a
 	}
 	for i, at := range a.Positions() {
@@ -105,7 +78,7 @@ func (s *Series) MakeRoom(ctx context.Context, h backup.Header) (deleted []strin
 	list, err := s.entries(ctx, false, hasPeople)
 	i := slices.IndexFunc(list, func(e entry) bool {
 		a := e.archive
-		return e.fault == nil && a.Cluster == h.Cluster && a.Lineage == h.Lineage && a.Restarts == h.Restarts && a.Created <= h.Created
+		return e.fault == nil && a.Cluster == h.Cluster && a.Lineage == h.Lineage && a.Restarts == h.Restarts && a.Created <= h.Created && !e.expires
 	})
 	if i < 0 {
 		return nil, err
@@ -134,15 +107,22 @@ func (s *Series) thinAt(ctx context.Context, own *backup.Archive, now time.Time)
 		return t, err
 	}
 	t.Oldest, t.Usable = own.Positions(), own
-	older, err := s.replacedBy(ctx, own, all, &t)
+	older, expiring, err := s.replacedBy(ctx, own, all, &t)
 	if err != nil {
 		return t, err
 	}
-	marked, suspect, err := s.markChanges(ctx, own, older, all)
-	if err != nil {
-		return t, err
+	s.removeLeftovers(ctx, all, &t)
+	if s.MaxAge == 0 {
+		for _, e := range slices.Concat(older, expiring) {
+			t.keep(e.archive, own)
+		}
+		return t, nil
 	}
-	now, next := trustedTime(now, older), own.Completed()
+	marked, suspect := s.markChanges(ctx, own, older, all)
+	if now.Sub(s.refusedAt).Abs() > time.Hour {
+		s.refused, s.refusedAt = map[string]error{}, now
+	}
+	now, next := trustedTime(now, slices.Concat(older, expiring)), own.Completed()
 	for i, e := range older {
 		at := e.archive.Completed()
 		age := now.Sub(at)
@@ -152,16 +132,30 @@ func (s *Series) thinAt(ctx context.Context, own *backup.Archive, now time.Time)
 		case age <= s.MaxAge && i > 0 && marked[i-1]: // the change may have begun just before that backup
 		case age <= s.MaxAge && suspect >= 0 && (i == suspect || i == suspect+1): // the change after it may still become large
 		case age > s.MaxAge, samePeriod(at, next, age) && (own.Audit || !e.archive.Audit):
-			if err := e.removeWithMark(ctx, marked[i]); err != nil {
-				return t, err
-			}
-			t.Deleted = append(t.Deleted, e.String())
+			s.removeOrKeep(ctx, e, own, &t)
 			continue
 		}
 		t.keep(e.archive, own)
 		next = at
 	}
-	return t, nil
+	for _, e := range expiring {
+		if now.Sub(e.archive.Completed()) > s.MaxAge {
+			s.removeOrKeep(ctx, e, own, &t)
+		} else {
+			t.keep(e.archive, own)
+		}
+	}
+	return t, ctx.Err()
+}
+
+// removeOrKeep deletes a backup. If it cannot, the backup still counts.
+func (s *Series) removeOrKeep(ctx context.Context, e entry, own *backup.Archive, t *Thinned) {
+	if s.refused[e.name] == nil && t.remove(ctx, e.Location) {
+		return
+	}
+	t.Undeleted = cmp.Or(s.refused[e.name], t.Undeleted)
+	s.refused[e.name], t.Unbounded = t.Undeleted, true
+	t.keep(e.archive, own)
 }
 
 // samePeriod reports whether a and b are in the same hour, or the same day if age is over a day, so that one backup is enough for
@@ -184,50 +178,50 @@ func trustedTime(now time.Time, older []entry) time.Time {
 	return now
 }
 
-func (e entry) removeWithMark(ctx context.Context, marked bool) error {
-	err := e.Remove(ctx)
-	if err == nil && marked {
-		err = e.store.remove(ctx, e.name+sparedSuffix)
-	}
-	if errors.Is(err, fs.ErrNotExist) { // another command was faster
-		return nil
-	}
-	return err
-}
-
-// replacedBy returns the backups that own supersedes, newest first, and records the others in t. all is the folder's listing.
-func (s *Series) replacedBy(ctx context.Context, own *backup.Archive, all []string, t *Thinned) (older []entry, _ error) {
+// replacedBy returns the backups that own supersedes, and those of other histories that may be deleted at the maximum age.
+// Both lists have the newest first. It records the others in t. all is the folder's listing.
+func (s *Series) replacedBy(ctx context.Context, own *backup.Archive, all []string, t *Thinned) (older, expiring []entry, _ error) {
 	known := map[string]*backup.Archive{}
 	for _, e := range s.skimmed {
 		known[e.name] = e.archive
 	}
 	list, err := s.entriesOf(ctx, all, known, true, hasPeople)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	s.skimmed = list
+	s.skimmed, t.Predecessor = list, predecessor(own, list)
 	if b, ok := s.store.(*bucket); ok && b.versioned {
 		t.Versioned, t.Oldest, t.Unbounded = true, nil, true
 	}
+	inLine := lineOf(own, list)
 	for _, e := range list {
-		switch a := e.archive; {
+		a := e.archive
+		if e.fault != nil || a.Cluster == own.Cluster && !inLine[a] { // log positions of two histories cannot be compared
+			t.Oldest, t.Unbounded = nil, true
+		}
+		switch current := inLine[a] && own.SameHistory(a); {
 		case e.fault != nil:
-			t.Spared, t.Oldest, t.Unbounded = append(t.Spared, e.fault.Error()), nil, true
+			t.Spared = append(t.Spared, e.fault.Error())
 			continue
 		case a.Cluster != own.Cluster:
 			t.Foreign++
 			continue
-		case !own.SameHistory(a):
-			t.Foreign, t.Unbounded = t.Foreign+1, true
+		case !current && !e.expires && inLine[a]:
+			t.Foreign, t.Earlier, t.Unbounded = t.Foreign+1, t.Earlier+1, true
+		case !current && !e.expires:
+			t.Foreign, t.Diverged = t.Foreign+1, t.Diverged+1
 		case e.name != e.usual:
 			t.Spared, t.Unbounded = append(t.Spared, a.Name+": it was renamed"), true
 		case a.Completed().Sub(own.Completed()) > time.Hour:
 			t.Spared, t.Unbounded = append(t.Spared, a.Name+": its time is in the future"), true
+		case !current:
+			expiring = append(expiring, e)
+			continue
 		case a.Created < own.Created && a.Began <= own.Began && a.Index <= own.Index:
 			older = append(older, e)
 			continue
 		}
 		t.keep(e.archive, own)
 	}
-	return older, nil
+	return older, expiring, nil
 }

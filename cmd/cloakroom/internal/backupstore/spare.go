@@ -29,7 +29,7 @@ type timeline []point
 
 // markChanges writes a ".spared" file for each backup after which many people changed, and reports which of older have one.
 // suspect is the one of older after which a change has begun that is not large yet, or -1.
-func (s *Series) markChanges(ctx context.Context, own *backup.Archive, older []entry, all []string) (marked []bool, suspect int, _ error) {
+func (s *Series) markChanges(ctx context.Context, own *backup.Archive, older []entry, all []string) (marked []bool, suspect int) {
 	var t timeline
 	for _, e := range slices.Backward(older) {
 		t = t.add(e.archive, slices.Contains(all, e.name+sparedSuffix))
@@ -40,13 +40,11 @@ func (s *Series) markChanges(ctx context.Context, own *backup.Archive, older []e
 	for i, e := range older {
 		marked = append(marked, t[len(older)-1-i].marked)
 		if marked[i] && !slices.Contains(all, e.name+sparedSuffix) {
-			err := s.note(ctx, e.name+sparedSuffix, "Many people were changed or erased after this backup. This file keeps it until the maximum age.")
-			if err != nil && !IsFull(err) { // on a full disk, the next call finds the change again and writes the file then
-				return nil, 0, err
-			}
+			// If this fails, as on a full disk, the next call finds the change again and writes the file then.
+			_ = s.note(ctx, e.name+sparedSuffix, "Many people were changed or erased after this backup. This file keeps it until the maximum age.")
 		}
 	}
-	return marked, slices.IndexFunc(older, func(e entry) bool { return start >= 0 && e.archive == t[start].Archive }), nil
+	return marked, slices.IndexFunc(older, func(e entry) bool { return start >= 0 && e.archive == t[start].Archive })
 }
 
 func (t timeline) add(a *backup.Archive, marked bool) timeline {

@@ -37,20 +37,27 @@ With --wait it repeats the check until the cluster is healthy, even while the no
 down. Run that after each node of a rolling restart. After you start a new node, add
 --nodes, because the cluster also counts as healthy before that node has joined.
 
+With --backups, a cluster is healthy only if it has a backup, and nothing is wrong with
+saving them. Use that in a monitor.
+
 With --node it only asks whether that one node serves requests. This needs no
 token and no fingerprint, so it suits the health check of a container.`,
 	}
 	alone := c.Flags().Bool("node", false, "ask only about the node at --addr, without a token")
 	nodes := c.Flags().Uint("nodes", 0, "the cluster is healthy only with at least `N` nodes that are admitted, up and not draining")
+	backups := c.Flags().Bool("backups", false, "the cluster is healthy only if it has a backup, and saving has not stopped")
 	return env.JSONFlag(connect.UseOperatorOrDevPort(connect.AddWaitFlag(dialer, c, 0, "health takes no arguments: choose the node with --addr", func(ctx context.Context, w *connect.WaitFlag, _ []string) error {
 		if *alone && *nodes > 0 {
 			return cli.Usagef("give --node or --nodes, not both")
 		}
-		return runHealth(ctx, env, dialer, w, *alone, *nodes)
+		if *alone && *backups {
+			return cli.Usagef("give --node or --backups, not both")
+		}
+		return runHealth(ctx, env, dialer, w, *alone, *backups, *nodes)
 	})))
 }
 
-func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *connect.WaitFlag, alone bool, minNodes uint) error {
+func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *connect.WaitFlag, alone, backups bool, minNodes uint) error {
 	lacksToken := !alone && dialer.TokenFile == ""
 	if lacksToken && w.Limit > 0 {
 		return errHealthToken
@@ -60,7 +67,7 @@ func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *con
 		return err
 	}
 	defer p.Close()
-	p.MinNodes = minNodes
+	p.MinNodes, p.Backups = minNodes, backups
 	report := health.Unreachable(dialer.Addr, "timeout")
 	err = w.Repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
 		now, err := p.Check(ctx)
@@ -89,7 +96,9 @@ func printHealth(env *cli.Env, subject string, r health.Report) error {
 		return cli.PrintJSON(env.Out, r)
 	}
 	text := subject + " is not well\n"
-	if r.Well {
+	if r.Well && r.WarnsOfBackups() {
+		text = subject + " is well, but its backups are not\n"
+	} else if r.Well {
 		text = subject + " is well\n"
 	} else if r.Has("unreachable") {
 		text = "cannot tell whether " + subject + " is well\n"

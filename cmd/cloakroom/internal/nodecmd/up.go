@@ -37,6 +37,9 @@ type upFlags struct {
 	cluster, before string
 	accept          bool
 
+	revokeOld, oldWiped, expireOld bool
+	initOnce                       bool
+
 	safety safety
 }
 
@@ -59,9 +62,10 @@ Anybody who can read the folder can read all data, until you move the share out 
 A backup opens only with the share, so keep a copy of it on another machine. With
 both, --restore brings the node back in a new folder.
 
-For real people, add --safe and --backup-to. Later runs remember both.
+For real people, add --safe and --backup-to. Later runs remember both. Keep --backup-to
+and --init-once in a service unit, so that a lost disk does not become a new cluster.
 
-  cloakroom up cloakroom-data --safe --backup-to /mnt/backups
+  cloakroom up cloakroom-data --safe --backup-to /mnt/backups --init-once
 
 --backup-to saves a backup every few minutes if something has changed, and also after
 an undo and before the node stops. With --safe, an erasure by app.token takes effect
@@ -94,6 +98,10 @@ docs/start/one-node.md shows a backup, a restore, and how to grow to three nodes
 	c.Flags().StringVar(&f.cluster, "cluster", "", "with --restore: fingerprint of the cluster that must have signed the backup")
 	c.Flags().BoolVar(&f.accept, "accept-unknown-erasures", false, "let a restored node serve, although it lacks the erasures and the new people from after its backup")
 	c.Flags().StringVar(&f.before, "before", "", "with --restore: take the people from the newest backup before this time; later erasures still apply")
+	c.Flags().BoolVar(&f.revokeOld, "revoke-old-tokens", false, "with --restore: end the tokens of the lost folder, app.token too, and give their principals the new ones")
+	c.Flags().BoolVar(&f.oldWiped, "old-disks-wiped", false, "with --restore: "+backupcmd.OldDisksUsage)
+	c.Flags().BoolVar(&f.expireOld, "expire-old-backups", false, "with --restore: let the backups in --backup-to from before the restore be deleted at their maximum age")
+	c.Flags().BoolVar(&f.initOnce, "init-once", false, "refuse to create a cluster if --backup-to has backups with people, as after the loss of a disk")
 	c.Flags().BoolVar(&f.safety.Safe, "safe", false, "delay erasures by app.token, limit its erasures and changes, and limit the audit log's size; needs --backup-to; saved for later runs")
 	c.Flags().StringVar(&f.safety.BackupTo, "backup-to", "", "folder on another disk, or s3://BUCKET/PREFIX/, for backups; none turns backups off; saved for later runs")
 	c.Flags().StringVar(&f.safety.Every, "backup-every", "", "how often to look for changes to back up; saved for later runs (default "+defaultBackupEvery+")")
@@ -128,8 +136,11 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	if err != nil {
 		return err
 	}
-	banner := banner{Folder: folder, Program: os.Args[0], Safety: safety}
-	if banner.Example, err = prepareUpFolder(ctx, env, folder, config, schema, f); err != nil {
+	banner := banner{Folder: folder, Program: os.Args[0], Safety: safety, Restored: len(f.restore) > 0, RevokedOld: f.revokeOld}
+	if banner.LostDisk, err = safety.checkLostDisk(ctx, f); err != nil {
+		return err
+	}
+	if banner.Example, err = prepareUpFolder(ctx, env, safety, config, schema, f); err != nil {
 		return err
 	}
 	if err := safety.prepare(env); err != nil {
@@ -192,6 +203,10 @@ func (f upFlags) check() error {
 		return cli.Usagef("--advertise: other machines cannot reach --listen %s: leave that out, or give it the host 0.0.0.0", f.listen)
 	case f.before != "" && len(f.restore) == 0:
 		return cli.Usagef("--before: name the backups with --restore")
+	case (f.revokeOld || f.oldWiped || f.expireOld) && len(f.restore) == 0:
+		return cli.Usagef("--revoke-old-tokens, --old-disks-wiped and --expire-old-backups belong to --restore; after a restore, `cloakroom health` names a command for each")
+	case (f.initOnce || f.expireOld) && cmp.Or(f.safety.BackupTo, noBackups) == noBackups:
+		return cli.Usagef("--init-once and --expire-old-backups: name the folder of the backups with --backup-to")
 	case f.share != "" && len(f.shareCommands) > 0:
 		return cli.Usagef("--share-file and --share-command: choose one")
 	case f.joinToken != "" && (len(f.restore) > 0 || f.schema != ""):
@@ -202,7 +217,8 @@ func (f upFlags) check() error {
 
 // prepareUpFolder makes a node with the configuration file config, or saves the addresses of an existing one.
 // If it founds a cluster, it returns a field for the banner's example.
-func prepareUpFolder(ctx context.Context, env *cli.Env, folder *upFolder, config []byte, schema *Schema, f upFlags) (*bannerField, error) {
+func prepareUpFolder(ctx context.Context, env *cli.Env, safety *safety, config []byte, schema *Schema, f upFlags) (*bannerField, error) {
+	folder := safety.folder
 	founded, err := folder.Founded()
 	if err == nil {
 		config, err = f.withAddresses(folder.Config(), config)
@@ -211,7 +227,7 @@ func prepareUpFolder(ctx context.Context, env *cli.Env, folder *upFolder, config
 	case err != nil:
 		return nil, cli.UsageError(err)
 	case len(f.restore) > 0:
-		return nil, restoreStandalone(ctx, env, folder, config, f)
+		return nil, restoreStandalone(ctx, env, safety, config, f)
 	case founded:
 		return nil, f.saveAddresses(folder.Config())
 	case f.accept || f.cluster != "":
@@ -255,29 +271,6 @@ func standaloneConfig(env *cli.Env, folder *upFolder, config []byte) (cfg node.I
 		return cfg, fmt.Errorf("%w; on a machine without swap, add --memory-lock off", err)
 	}
 	return cfg, nil
-}
-
-// restoreStandalone fills the folder from backups.
-func restoreStandalone(ctx context.Context, env *cli.Env, folder *upFolder, config []byte, f upFlags) error {
-	if f.share == "" && len(f.shareCommands) == 0 {
-		return cli.Usagef("--restore: a backup opens only with the share of its cluster: name it with --share-file or --share-command")
-	}
-	first, err := standaloneConfig(env, folder, config)
-	if err != nil {
-		return err
-	}
-	cfg := node.RestoreConfig{Name: first.Name, Memory: first.Memory, Cluster: f.cluster}
-	if err := backupcmd.ChooseSources(ctx, env, &cfg, f.restore, f.before); err != nil {
-		return err
-	}
-	made, err := folder.Restore(config, cfg)
-	if errors.Is(err, node.ErrNotEmpty) {
-		return cli.Usagef("--restore: %w; if the restore has finished, leave out --restore", err)
-	} else if err != nil {
-		return err
-	}
-	backupcmd.PrintRestore(env.Err, made)
-	return nil
 }
 
 // joinStandalone fills the folder with a new member of the join token's cluster. It tries until ctx ends.

@@ -23,6 +23,9 @@ type banner struct {
 	Example         *bannerField // a field for the example commands; nil unless the cluster is new
 
 	UnknownSince time.Time // not zero while a restore is not accepted
+	Restored     bool      // this run has restored the node
+	RevokedOld   bool      // and has ended the old tokens
+	LostDisk     string    // a warning that this new cluster may stand in for a lost disk
 }
 
 // bannerField is a declared field.
@@ -66,6 +69,13 @@ func (b *banner) Text() string {
 		say("This node was restored, and shows no value yet. Repeat the erasures, revocations, restrictions, holds and blocks")
 		say("from %s on. Then start it again with --accept-unknown-erasures.\n", b.UnknownSince.Format(time.RFC3339))
 	}
+	if b.RevokedOld {
+		say("The old tokens no longer work. Give the application the new app.token.")
+	}
+	if b.Restored {
+		say("Copy operator.token and access.token to another machine. `health` lists what else is left to do.")
+		say("An erasure that was cancelled after the backup is scheduled again, and `erase --pending` lists it.\n")
+	}
 	say("Next, in another terminal:\n")
 	say("  export CLOAKROOM_ADDR=%s CLOAKROOM_OPERATOR_ADDR=%s", quote(b.API), quote(b.Operator))
 	say("  export CLOAKROOM_TOKEN_FILE=%s", token("app"))
@@ -82,6 +92,9 @@ func (b *banner) Text() string {
 	}
 	say("  %s schema show\n  %[1]s health --token-file %s", program, token("operator"))
 	say("\nIn the same folder, access.token is for `principals`, and auditor.token for `schema sync` and `audit`.")
+	if b.LostDisk != "" { // last, so that it stays on the screen
+		say("\nWARNING: THIS IS A NEW CLUSTER WITHOUT PEOPLE.\n%s\nStop this node first. With --init-once, it would not have started.", b.LostDisk)
+	}
 	return text.String()
 }
 

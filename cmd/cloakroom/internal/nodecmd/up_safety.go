@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strconv"
@@ -52,11 +53,17 @@ type safety struct {
 	// Each limit is set once, so that the operator's later changes stay.
 	AppLimited   bool `json:"app_limited,omitempty"`
 	AuditLimited bool `json:"audit_limited,omitempty"`
+	// Path is where the folder was at its last start, which tells a copy from the original.
+	Path string `json:"path,omitempty"`
 
 	folder *upFolder
 	joined bool // the folder has no tokens of its own
 	saving bool // the backups have been started
+
+	expireOld string // the fingerprint of the restored cluster, if its old backups may expire
 }
+
+func (s *safety) savesBackups() bool { return s.BackupTo != "" && s.BackupTo != noBackups }
 
 // readSafety returns the saved settings with the flags applied. It tests a new destination for backups,
 // but not the saved one, because the node must also start while that destination is unreachable.
@@ -79,14 +86,14 @@ func (f *upFolder) readSafety(ctx context.Context, flags upFlags) (*safety, erro
 	case asked.BackupTo == "" || asked.BackupTo == noBackups:
 		s.BackupTo = cmp.Or(asked.BackupTo, s.BackupTo)
 	default:
-		if err := s.setDestination(ctx, asked.BackupTo, flags.restore); err != nil {
+		if err := s.setDestination(ctx, asked.BackupTo); err != nil {
 			return nil, cli.Usagef("--backup-to: %v", err) // not wrapped: the hints for a failed request do not fit
 		}
 	}
 	return s, nil
 }
 
-func (s *safety) setDestination(ctx context.Context, text string, restored []string) error {
+func (s *safety) setDestination(ctx context.Context, text string) error {
 	to, err := backupstore.ParseFolder(text)
 	if err != nil || to.String() == s.BackupTo {
 		return err
@@ -94,11 +101,6 @@ func (s *safety) setDestination(ctx context.Context, text string, restored []str
 	s.BackupTo = to.String()
 	if strings.HasPrefix(s.BackupTo, s.folder.dir+"/") {
 		return errors.New("the backups would be lost with the node's folder: name one outside it")
-	}
-	for _, source := range restored {
-		if from, _ := backupstore.ParseFolder(source); from.String() == s.BackupTo {
-			return errors.New("name a new folder, because a restore refuses to choose between backups from before and after another restore")
-		}
 	}
 	if !strings.HasPrefix(text, "s3://") {
 		if err = os.Mkdir(s.BackupTo, 0o700); err == nil {
@@ -108,8 +110,11 @@ func (s *safety) setDestination(ctx context.Context, text string, restored []str
 			return err
 		}
 	}
-	_, err = to.ID(ctx, true)
-	return err
+	found, err := to.Identify(ctx, nil)
+	if err != nil || !found.Empty && found.ID == backupstore.NoID { // the cluster may know the ID that it has lost
+		return err
+	}
+	return to.Mark(ctx, &found)
 }
 
 // prepare limits the audit log if --safe is set, and saves the settings. Call it once the folder holds a node.
@@ -120,7 +125,22 @@ func (s *safety) prepare(env *cli.Env) error {
 		}
 		s.AuditLimited = true
 	}
-	return s.save()
+	if err := s.save(); err != nil || s.Path == s.folder.dir {
+		return err
+	}
+	if s.Path != "" && s.savesBackups() && exists(filepath.Join(s.Path, safetyFile)) && !sameFile(s.Path, s.folder.dir) {
+		backupcmd.Warner(env)(fmt.Sprintf("this folder is a copy of %s, and saves its backups to the same place, %s. "+
+			"If it is only a trial, stop it and add --backup-to none, or a restore cannot choose between the two", s.Path, s.BackupTo))
+	}
+	s.Path = s.folder.dir
+	_ = s.save() // a full disk must not stop the node
+	return nil
+}
+
+func sameFile(a, b string) bool {
+	first, _ := os.Stat(a)
+	second, _ := os.Stat(b)
+	return os.SameFile(first, second)
 }
 
 // save writes the settings only if they have changed, so that a node can start on a full disk.
@@ -173,8 +193,11 @@ func (s *safety) start(ctx context.Context, env *cli.Env, node *daemon.Running, 
 			warn("--safe has not limited app.token, and tries again at the next start: " + cli.ErrorText(err))
 		}
 	}
-	if s.BackupTo == "" || s.BackupTo == noBackups {
+	if !s.savesBackups() {
 		return
+	}
+	if s.expireOld != "" {
+		s.expireOldBackups(ctx, env)
 	}
 	token := s.folder.Token("backup")
 	if !exists(token) {

@@ -90,6 +90,8 @@ func (r *run) checkBackup(a *backup.Archive, sent *sysapi.RevertBackup, unopened
 	switch oldest, _ := r.Keys.Epochs(); {
 	case a.Cluster != r.rules.View.ClusterID || !r.rules.View.Lineage.Follows(&directory.Lineage{ID: a.Lineage}):
 		return errors.New("it is of another cluster, or of a rehearsal")
+	case r.rules.View.Starts.Diverge(a.Starts, min(a.Began, r.rules.View.Epoch)):
+		return errors.New("it is of a copy of this cluster that ran separately: name a file of the original")
 	case a.Shards == 0:
 		return errors.New("it has only the directory")
 	case a.Lowest < oldest:

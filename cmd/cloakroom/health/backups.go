@@ -1,0 +1,31 @@
+package health
+
+import (
+	"slices"
+
+	"cloakroom/internal/sysapi"
+)
+
+// endangersRestore reports whether a finding means that the backups may not bring the cluster back.
+func endangersRestore(f Finding) bool {
+	return f.Code == sysapi.WarnBackup || f.Code == sysapi.WarnBackupFailed || f.Code == sysapi.WarnBackupMixed
+}
+
+// WarnsOfBackups reports whether a warning says that saving has stopped, or that a restore could not choose a backup.
+func (r *Report) WarnsOfBackups() bool { return slices.ContainsFunc(r.Warnings, endangersRestore) }
+
+// judgeBackups turns those warnings into problems, if the caller has asked for that.
+func (c *Cluster) judgeBackups(r *Report) {
+	if !c.NeedsBackups {
+		return
+	}
+	for _, f := range r.Warnings {
+		if endangersRestore(f) {
+			r.problem(f.Code, f.Node, f.Text, f.Action)
+		}
+	}
+	r.Warnings = slices.DeleteFunc(r.Warnings, endangersRestore)
+	if !r.Has(sysapi.WarnBackup) && (c.Backup == nil || c.Restore != nil && c.Backup.Time.Before(c.Restore.Time)) {
+		r.problem(sysapi.WarnBackup, "", "the cluster has no backup since it was created or restored", "start saving, with `up --backup-to` or `cloakroom backup save`")
+	}
+}

@@ -1,0 +1,156 @@
+package backupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/backupstore"
+	"cloakroom/internal/backup"
+	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
+	"cloakroom/internal/feature"
+)
+
+// notMounted is the failure of a folder in whose place a command has found an empty one.
+const notMounted = "an empty folder was found at that path, so its disk may not be mounted"
+
+// reports is what the cluster knows of the folders with one name, during one round. Several machines may have that path.
+type reports struct {
+	server   *client.Client
+	schedule client.BackupStore // the name, and the command's interval and maximum age
+	known    []client.BackupStore
+	id       string // of the folder at hand; "" until it is identified
+	old      bool   // the node runs 0.5.0 or earlier, and lists no folders
+	level    feature.Level
+}
+
+func (r *series) loadReports(ctx context.Context, server *client.Client) (*reports, error) {
+	all, err := server.BackupStores(ctx)
+	name := r.folder.String()
+	p := &reports{server: server, level: feature.Level(all.Level),
+		schedule: client.BackupStore{Name: name, MaxAgeSec: uint32(r.folder.MaxAge.Seconds()), EverySec: uint32(r.every.Seconds())},
+		known:    slices.DeleteFunc(all.Stores, func(s client.BackupStore) bool { return s.Name != name })}
+	if refusal, ok := errors.AsType[*client.Problem](err); ok && (refusal.Status == 404 || refusal.Status == 405) {
+		p.old, err = true, nil
+	}
+	return p, err
+}
+
+// identify finds the folder's ID, and makes the folder known before a backup is written to it. It returns the folder's listing.
+func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
+	var ids []string
+	for _, s := range p.known {
+		ids = append(ids, s.ID)
+	}
+	found, err := r.folder.Identify(ctx, ids)
+	switch {
+	case err != nil && !r.deletes() && !r.expireOld: // a plain save does not need the right to list
+		p.id = backupstore.NoID
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case found.Empty && r.identified && r.every > 0:
+		return nil, fmt.Errorf("%s has lost its backups and its file cloakroom-folder-…, so its disk may not be mounted. If the folder is right, save one backup there by hand, with --max-age", r.target)
+	}
+	// Without --keep or --max-age, another program may move each backup away.
+	replaced := found.Empty && len(ids) > 0 && (r.deletes() || !slices.Contains(ids, backupstore.NoID))
+	if replaced {
+		p.fail(ctx, "", notMounted)
+	}
+	if replaced || r.folder.MaxAge > 0 {
+		if err := r.folder.Mark(ctx, &found); err != nil {
+			return nil, err
+		}
+	}
+	p.id, r.identified = found.ID, true
+	if !p.old && p.own() == nil {
+		store := p.schedule
+		store.ID = p.id
+		if p.put(ctx, store) == nil { // otherwise the report after the backup fails too, and says why
+			p.known = append(p.known, store)
+		}
+	}
+	return found.Listing, nil
+}
+
+// own returns the report on the folder at hand, or nil.
+func (p *reports) own() *client.BackupStore {
+	if i := slices.IndexFunc(p.known, func(s client.BackupStore) bool { return s.ID == p.id }); i >= 0 {
+		return &p.known[i]
+	}
+	return nil
+}
+
+// isCurrent reports whether the cluster still has a loop's last report.
+func (p *reports) isCurrent() bool {
+	s := p.own()
+	return p.old || !p.level.BackupReports() || s != nil && s.Failure == "" && s.EverySec > 0 && !s.Saved.IsZero()
+}
+
+// isGuest reports whether the command has no maximum age, and saves to a folder that has one. It then leaves the schedule alone.
+func (p *reports) isGuest(s *client.BackupStore) bool {
+	return p.schedule.MaxAgeSec == 0 && s.MaxAgeSec > 0
+}
+
+// fail records why saving has failed, for the folder with that ID, or for all with the name if id is "".
+func (p *reports) fail(ctx context.Context, id, why string) {
+	for i := range p.known {
+		if s := &p.known[i]; (id == "" || s.ID == id) && (why == notMounted || !p.isGuest(s)) && s.Failure != why {
+			s.Failure = why
+			_ = p.put(ctx, *s) // without it, the cluster still notices that no backup comes
+		}
+	}
+}
+
+// saved reports the folder after a backup. contents is nil if the folder was not read.
+func (p *reports) saved(ctx context.Context, a *backup.Archive, contents *backupstore.Thinned) error {
+	s := client.BackupStore{ID: p.id, Name: p.schedule.Name}
+	if known := p.own(); known != nil {
+		s = *known
+	}
+	if !p.isGuest(&s) {
+		s.MaxAgeSec, s.EverySec, s.Saved, s.By, s.Failure = p.schedule.MaxAgeSec, p.schedule.EverySec, describe(a).Time, "", ""
+	}
+	if t := contents; t != nil {
+		s.Oldest, s.Unbounded, s.UsableFrom, s.UsableEpoch = t.Oldest, t.Unbounded, t.Usable.Completed(), int(t.Usable.Lowest)
+		s.Earlier, s.Diverged, s.Predecessor = t.Earlier, t.Diverged, ""
+		if t.Predecessor != nil {
+			s.Predecessor = t.Predecessor.Fingerprint()
+		}
+	}
+	return p.put(ctx, s)
+}
+
+func (p *reports) put(ctx context.Context, s client.BackupStore) error {
+	if s.MaxAgeSec == 0 && !p.level.BackupWarnings() {
+		return nil
+	}
+	if p.old {
+		s = client.BackupStore{ID: s.ID, Name: s.Name, MaxAgeSec: s.MaxAgeSec, EverySec: s.EverySec, Oldest: s.Oldest, Unbounded: s.Unbounded}
+	}
+	return p.server.ReportBackupStore(ctx, s)
+}
+
+func forgetCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	return connect.UseOperatorPort(&cobra.Command{
+		Use:   "forget FOLDER",
+		Short: "Tell the cluster that a folder of backups is gone",
+		Long: `Forget removes what 'backup save' has reported about a folder or an S3 prefix,
+so that receipts and health no longer take that folder into account. It deletes no
+backup, so delete them yourself first.`,
+		Args: cli.WantArgs(1, "want the absolute path of the folder, or s3://BUCKET/PREFIX/"),
+		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
+			err := server.ReportBackupStore(ctx, client.BackupStore{Name: strings.TrimSuffix(args[0], "/") + "/"})
+			if err == nil {
+				_, err = fmt.Fprintln(env.Out, "The cluster has forgotten that folder.")
+			}
+			return err
+		}),
+	})
+}

@@ -1,0 +1,75 @@
+package backupstore
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+	"time"
+
+	"cloakroom/internal/wholefile"
+)
+
+// leftover is a backup that is still being written, or whose command was killed. It may hold any number of people.
+type leftover struct {
+	abandoned bool
+	remove    func() error
+}
+
+// removeLeftovers deletes the abandoned leftovers, and the markers whose backup is gone. all is the folder's listing.
+// If a leftover stays, nothing is known of the oldest state in the folder.
+func (s *Series) removeLeftovers(ctx context.Context, all []string, t *Thinned) {
+	var list []leftover
+	var err error
+	switch store := s.store.(type) {
+	case folder:
+		list = store.leftovers(all)
+	case *bucket:
+		list, err = store.leftovers(ctx)
+	}
+	if err != nil {
+		t.Spared, t.Oldest, t.Unbounded = append(t.Spared, "incomplete uploads, which receipts must count: "+err.Error()), nil, true
+	}
+	for _, l := range list {
+		if !l.abandoned {
+			t.Oldest = nil
+		} else if err := l.remove(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			t.Undeleted, t.Oldest, t.Unbounded = err, nil, true
+		}
+	}
+	for _, name := range all {
+		if of := markedBackup(name); of != "" && !slices.Contains(all, of) {
+			_ = s.store.remove(ctx, name) // it holds no data, and the next call tries again
+		}
+	}
+}
+
+// leftovers finds the files that have a hidden name until they are complete, as on NFS.
+func (f folder) leftovers(all []string) (list []leftover) {
+	for _, name := range all {
+		if !wholefile.IsTemporary(name) {
+			continue
+		}
+		info, err := os.Lstat(string(f) + name)
+		list = append(list, leftover{err != nil || time.Since(info.ModTime()) > time.Hour, func() error { return os.Remove(string(f) + name) }})
+	}
+	return list
+}
+
+// leftovers finds the incomplete uploads of backups. S3 tells only when an upload began, and a large one takes hours.
+func (b *bucket) leftovers(ctx context.Context) (list []leftover, _ error) {
+	err := b.do(ctx, "list uploads to", "", func(prefix string) error {
+		list = nil
+		for upload := range b.client.ListIncompleteUploads(ctx, b.name, prefix+"cloakroom-", false) {
+			if upload.Err != nil {
+				return upload.Err
+			}
+			if name := upload.Key[min(len(prefix), len(upload.Key)):]; names.MatchString(name) {
+				list = append(list, leftover{time.Since(upload.Initiated) > day, func() error { return b.abort(ctx, name, upload.UploadID) }})
+			}
+		}
+		return ctx.Err() // the listing ends silently with ctx
+	})
+	return list, err
+}

@@ -1,0 +1,120 @@
+package backupstore
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"cloakroom/internal/backup"
+)
+
+// A marker is a small file whose name says something about the folder or about one backup. A backup's marker is
+// younger than the backup, so a rule that deletes files by age never takes it first.
+const (
+	// idPrefix begins the name of the file that identifies a folder. A mount point without its disk lacks that file.
+	idPrefix = "cloakroom-folder-"
+	// sparedSuffix follows a backup's name in the name of a file that exempts it from thinning.
+	sparedSuffix = ".spared"
+	// expiresSuffix does the same for a file that lets a backup of an earlier or another history be deleted in its turn.
+	expiresSuffix = ".expires"
+
+	// NoID stands for the ID of a folder that has no such file.
+	NoID = "-"
+	// bucketIDPrefix begins an ID that follows from the S3 endpoint.
+	bucketIDPrefix = "s3-"
+)
+
+// markedBackup returns the backup that a marker is about, or "".
+func markedBackup(name string) string {
+	for _, suffix := range []string{sparedSuffix, expiresSuffix} {
+		if of, ok := strings.CutSuffix(name, ".tar"+suffix); ok && strings.HasPrefix(of, "cloakroom-") {
+			return of + ".tar"
+		}
+	}
+	return ""
+}
+
+func isMarker(name string) bool { return strings.HasPrefix(name, idPrefix) || markedBackup(name) != "" }
+
+// note stores a line of text in the folder, unless the name is taken.
+func (l Location) note(ctx context.Context, name, text string) error {
+	err := l.store.create(ctx, name, func(w io.Writer) error { _, err := fmt.Fprintln(w, text); return err })
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	return err
+}
+
+// Identity is the result of [Location.Identify].
+type Identity struct {
+	ID      string
+	Listing []string
+	// Unmarked means that the folder has no file with the ID yet.
+	Unmarked bool
+	// Empty means that a local folder has neither that file nor a backup. So has a mount point without its disk.
+	Empty bool
+}
+
+// Identify returns the ID of the folder l. known has the IDs under which the cluster knows a folder of that name.
+func (l Location) Identify(ctx context.Context, known []string) (Identity, error) {
+	all, err := l.store.list(ctx)
+	if err != nil {
+		return Identity{}, err
+	}
+	for _, name := range all {
+		if id, ok := strings.CutPrefix(name, idPrefix); ok && id != "" {
+			return Identity{ID: id, Listing: all}, nil
+		}
+	}
+	found := Identity{ID: NoID, Listing: all, Unmarked: true}
+	b, inS3 := l.store.(*bucket)
+	switch {
+	case !inS3 && !slices.ContainsFunc(all, names.MatchString):
+		found.Empty = true
+	case len(known) == 1 && !strings.HasPrefix(known[0], bucketIDPrefix): // a rule or a job has deleted the file by its age
+		found.ID = known[0]
+	case inS3:
+		found.ID = b.id
+	}
+	return found, nil
+}
+
+// Mark writes the file with the folder's ID, if it is missing. It replaces [NoID] by a new ID.
+func (l Location) Mark(ctx context.Context, found *Identity) error {
+	if !found.Unmarked {
+		return nil
+	}
+	if found.ID == NoID {
+		found.ID = rand.Text()
+	}
+	return l.note(ctx, idPrefix+found.ID, "This file identifies a folder of Cloakroom's backups. Leave it here.")
+}
+
+// ExpireOld marks the backups of the cluster with that fingerprint that do not have the same history as own, or all of them if own is
+// nil. A restore then passes over them, and they are deleted in their turn. It returns how many it has marked.
+func (l Location) ExpireOld(ctx context.Context, cluster string, own *backup.Archive) (n int, _ error) {
+	list, err := l.all(ctx)
+	if err != nil {
+		return 0, err
+	}
+	var inLine map[*backup.Archive]bool
+	if own != nil {
+		inLine = lineOf(own, list)
+	}
+	for _, e := range list {
+		a := e.archive
+		if e.fault != nil || e.expires || inLine[a] && own.SameHistory(a) || a.Fingerprint() != cluster && (own == nil || a.Cluster != own.Cluster) {
+			continue
+		}
+		if err := l.note(ctx, e.name+expiresSuffix, "This backup is of an earlier or another history. This file lets it be deleted in its turn."); err != nil {
+			return n, err
+		}
+		n++
+	}
+	return n, nil
+}

@@ -1,0 +1,118 @@
+package backupstore
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"cloakroom/internal/backup"
+	"cloakroom/node"
+)
+
+// Newest returns the backup l, or for a folder its newest backup with shards and its backup with the newest
+// directory. If the newest backup may not be the best one to restore, it leaves the choice to the user.
+func (l Location) Newest(ctx context.Context, warn func(string)) (found []Location, err error) {
+	if !l.IsFolder() {
+		return []Location{l}, nil
+	}
+	list, err := l.all(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(list, func(e entry) bool { return e.fault == nil && !e.expires && e.archive.Shards > 0 }) {
+		list = slices.DeleteFunc(list, func(e entry) bool { return e.expires })
+	}
+	var whole []*backup.Archive
+	hasPeople := false
+	for _, e := range list {
+		switch {
+		case e.fault == nil:
+			whole, hasPeople = append(whole, e.archive), hasPeople || e.archive.Shards > 0
+		case hasPeople || len(whole) > 0 && names.FindStringSubmatch(e.usual)[1] != "":
+			warn("an older backup cannot be used: " + e.fault.Error())
+		default:
+			return nil, fmt.Errorf("%w; to use older backups of the folder, name them", e.fault)
+		}
+	}
+	if len(whole) == 0 {
+		return nil, fmt.Errorf("%s holds no backup whose name ends in .tar: name the file itself", l)
+	}
+	set := backup.Choose(whole)
+	if len(backup.Lines(whole)) > 1 {
+		return nil, fmt.Errorf("%s holds backups of several clusters, or of several histories of one, as after a copy of a node, a rehearsal or a recovery: "+
+			"name the files. The newest of each are:%s", l, choices(set.Files))
+	}
+	if newest := set.Newest; newest != nil { // a restored cluster has the erasures of the backups from before
+		whole = slices.DeleteFunc(whole, func(a *backup.Archive) bool { return a.Recoveries < newest.Recoveries })
+		if i := slices.IndexFunc(set.Files, func(a *backup.Archive) bool { return a.Recoveries < newest.Recoveries && a.Shards > 0 }); i >= 0 {
+			warn(fmt.Sprintf("the newest backup is of a cluster that was restored itself; the last one from before that restore is %s, with %d people", set.Files[i].Name, set.Files[i].Subjects))
+		}
+		set = backup.Choose(whole)
+	}
+	if set.People != set.Newest {
+		return nil, fmt.Errorf("the newest backup in %s was taken after a loss, and lacks people: name the files. "+
+			"If you name a newer one too, the older gives the people, and the newer adds its erasures:%s", l, choices(set.Files))
+	}
+	for _, text := range set.Warnings {
+		warn(text)
+	}
+	for _, e := range list {
+		if e.fault == nil && (e.archive == set.Files[0] || e.archive == set.People) {
+			found = append(found, e.Location)
+		}
+	}
+	return found, nil
+}
+
+// choices lists backups for the user to choose from, one on a line. Of those with the same history and kind, it lists the first.
+func choices(files []*backup.Archive) (text string) {
+	for i, a := range files {
+		if slices.ContainsFunc(files[:i], func(b *backup.Archive) bool { return a.SameHistory(b) && !a.Diverged(b) && a.Shards == b.Shards }) {
+			continue
+		}
+		holds := fmt.Sprintf("people: %d", a.Subjects)
+		if a.Shards == 0 {
+			holds = "only the directory"
+		}
+		if slices.ContainsFunc(files, func(b *backup.Archive) bool { return a.Fingerprint() != b.Fingerprint() }) {
+			holds += "; --cluster " + a.Fingerprint()
+		}
+		text += fmt.Sprintf("\n  %s (%s; recoveries and restores before it: %d)", a.Name, holds, a.Recoveries)
+	}
+	return text
+}
+
+// Sources returns the backups that the arguments of a restore name. The argument "-" is read from stdin.
+// Unless before is zero, a folder also contributes its newest backup from before that time. cluster is as in [Location].
+func Sources(ctx context.Context, args []string, cluster string, before time.Time, stdin io.Reader, warn func(string)) (sources []node.BackupSource, _ error) {
+	for _, arg := range args {
+		if arg == "-" {
+			sources = append(sources, node.BackupSource{Name: "standard input", Open: func() (io.ReadCloser, error) { return io.NopCloser(stdin), nil }})
+			continue
+		}
+		l, err := Parse(arg)
+		if err != nil {
+			return nil, err
+		}
+		l.Cluster = cluster
+		found, err := l.Newest(ctx, warn)
+		if err != nil {
+			return nil, err
+		}
+		if !before.IsZero() && l.IsFolder() {
+			early, _, err := l.Before(ctx, before, func(string) {}) // Newest has warned
+			if err != nil {
+				return nil, err
+			}
+			if !slices.Contains(found, early) {
+				found = append(found, early)
+			}
+		}
+		for _, l := range found {
+			sources = append(sources, node.BackupSource{Name: l.String(), Open: func() (io.ReadCloser, error) { return l.Open(ctx) }})
+		}
+	}
+	return sources, nil
+}

@@ -1,0 +1,79 @@
+package backupstore
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+
+	"cloakroom/internal/backup"
+)
+
+// Pruned is the result of [Location.Prune].
+type Pruned struct {
+	Deleted   []string `json:"deleted,omitempty"`
+	Versioned bool     `json:"versioned,omitempty"` // the bucket keeps what was deleted
+	// Foreign counts the backups of another cluster or history, or from before a loss, a recovery or a restore.
+	Foreign   int      `json:"foreign,omitempty"`
+	Spared    []string `json:"spared,omitempty"` // the other backups that were not counted, each with the reason
+	Undeleted error    `json:"-"`                // why the last of the files that could not be deleted stays
+}
+
+// remove deletes a backup, and reports whether it is gone. Once the storage has stopped answering, it tries no more.
+func (p *Pruned) remove(ctx context.Context, l Location) bool {
+	if errors.Is(p.Undeleted, errNoAnswer) {
+		return false
+	}
+	if err := l.Remove(ctx); err != nil && !errors.Is(err, fs.ErrNotExist) { // otherwise another command was faster
+		p.Undeleted = err
+		return false
+	}
+	p.Deleted = append(p.Deleted, l.String())
+	return true
+}
+
+// Prune deletes the backups that the backup own, stored at l, supersedes, except for the newest keep-1. It neither counts
+// nor deletes a backup that may hold something that own lacks. Concurrent commands therefore never delete the newest backup.
+func (l Location) Prune(ctx context.Context, own *backup.Archive, keep int) (p Pruned, err error) {
+	kind := names.FindStringSubmatch(l.name)[1]
+	// Somebody who renames a backup wants to keep it.
+	list, err := l.entries(ctx, false, func(name string) bool { return name != l.name && names.FindStringSubmatch(name)[1] == kind })
+	inLine := lineOf(own, list)
+	for _, e := range list {
+		switch a := e.archive; {
+		case e.fault != nil:
+			p.Spared = append(p.Spared, e.fault.Error())
+		case !inLine[a] || !own.SameHistory(a):
+			if !e.expires || a.Cluster != own.Cluster {
+				p.Foreign++
+			} else if keep == 1 && e.name < l.name {
+				p.remove(ctx, e.Location)
+			}
+		case e.name > l.name || a.Began > own.Began || a.Index > own.Index:
+			p.Spared = append(p.Spared, a.Name+": it is newer, by its time or its content")
+		case a.Audit && !own.Audit:
+			p.Spared = append(p.Spared, a.Name+": it has audit logs")
+		case keep > 1:
+			keep--
+		default:
+			p.remove(ctx, e.Location)
+		}
+	}
+	b, inS3 := l.store.(*bucket)
+	p.Versioned = inS3 && b.versioned
+	return p, err
+}
+
+// lineOf returns the set of the listed backups that are in the same line of history as own.
+func lineOf(own *backup.Archive, list []entry) map[*backup.Archive]bool {
+	var files []*backup.Archive
+	for _, e := range list {
+		files = append(files, e.archive)
+	}
+	line, _ := backup.Line(own, slices.DeleteFunc(files, func(a *backup.Archive) bool { return a == nil }))
+	set := map[*backup.Archive]bool{}
+	for _, a := range line {
+		set[a] = true
+	}
+	return set
+}

@@ -1,0 +1,78 @@
+package nodecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"cloakroom/cmd/cloakroom/internal/backupcmd"
+	"cloakroom/cmd/cloakroom/internal/backupstore"
+	"cloakroom/internal/cli"
+	"cloakroom/node"
+)
+
+// restoreStandalone fills the folder from backups.
+func restoreStandalone(ctx context.Context, env *cli.Env, s *safety, config []byte, f upFlags) error {
+	if f.share == "" && len(f.shareCommands) == 0 {
+		return cli.Usagef("--restore: a backup opens only with the share of its cluster: name it with --share-file or --share-command")
+	}
+	first, err := standaloneConfig(env, s.folder, config)
+	if err != nil {
+		return err
+	}
+	cfg := node.RestoreConfig{Name: first.Name, Memory: first.Memory, Cluster: f.cluster, RevokeOldTokens: f.revokeOld, OldDisksWiped: f.oldWiped}
+	if err := backupcmd.ChooseSources(ctx, env, &cfg, f.restore, f.before); err != nil {
+		return err
+	}
+	made, err := s.folder.Restore(config, cfg)
+	if errors.Is(err, node.ErrNotEmpty) {
+		return cli.Usagef("--restore: %w; if the restore has finished, leave out --restore and the flags that belong to it", err)
+	} else if err != nil {
+		return err
+	}
+	backupcmd.PrintRestore(env.Err, made, 0)
+	if f.expireOld {
+		s.expireOld = made.Cluster
+	}
+	return nil
+}
+
+// expireOldBackups marks the backups from before the restore. It waits until the share has opened them, and comes before the
+// first new backup. If it fails or is interrupted, `health` names the command that does the same.
+func (s *safety) expireOldBackups(ctx context.Context, env *cli.Env) {
+	to, err := backupstore.ParseFolder(s.BackupTo)
+	if err == nil {
+		_, err = to.ExpireOld(ctx, s.expireOld, nil)
+	}
+	if err != nil {
+		backupcmd.Warner(env)("--expire-old-backups: " + cli.ErrorText(err))
+	}
+}
+
+// checkLostDisk returns a warning if this run creates a cluster beside the backups of another. With --init-once, that is an error.
+func (s *safety) checkLostDisk(ctx context.Context, f upFlags) (warning string, _ error) {
+	if founded, err := s.folder.Founded(); founded || err != nil || len(f.restore) > 0 || f.joinToken != "" || !s.savesBackups() {
+		return "", nil // a later step reports err
+	}
+	to, err := backupstore.ParseFolder(s.BackupTo)
+	if err != nil {
+		return "", err
+	}
+	old, err := to.Predecessor(ctx)
+	switch {
+	case err != nil:
+		warning = fmt.Sprintf("%s is empty, and %s may have the backups of its lost disk (%s).", s.folder.dir, to, cli.ErrorText(err))
+	case old == nil:
+		return "", nil
+	default:
+		warning = fmt.Sprintf("%s is empty, but %s has a backup of another cluster with %d people, from %s.\n"+
+			"The data disk may be lost, or not mounted. Mount it, or restore the people into a new folder:\n\n"+
+			"    cloakroom up NEW-FOLDER --restore %s --cluster %s --share-file SHARE --accept-unknown-erasures --backup-to %[5]s\n",
+			s.folder.dir, to, old.Subjects, old.Completed().Format(time.RFC3339), quote(s.BackupTo), old.Fingerprint())
+	}
+	if f.initOnce {
+		return "", cli.WithHint(errors.New("--init-once: no cluster was created"), warning+"\nTo begin anew, name another folder with --backup-to.")
+	}
+	return warning, nil
+}

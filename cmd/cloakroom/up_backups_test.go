@@ -1,0 +1,201 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"cloakroom/internal/cli"
+	"cloakroom/internal/test/ports"
+	"cloakroom/internal/test/upuser"
+)
+
+var timedBackups = []string{"--safe", "--backup-to", "backups", "--backup-every", "1s"}
+
+func restoreFlags(more ...string) []string {
+	return append(append([]string{"--restore", "backups", "--share-file", "lost/share", "--accept-unknown-erasures"}, timedBackups...), more...)
+}
+
+// awaitHealth waits until the output of `health --backups`, followed by its exit code, is as wanted.
+func (u *upUser) awaitHealth(what string, wanted func(string) bool) (report string) {
+	u.Helper()
+	defer func() {
+		if !wanted(report) {
+			u.Log(report)
+		}
+	}()
+	upuser.Until(u.T, what, func() bool {
+		report = u.Shell("cloakroom health --backups" + asOperator + " && echo exit 0 || echo exit $?")
+		return wanted(report)
+	})
+	return report
+}
+
+// followBackups waits for the advice, and then until the remedy has ended it. The remedy gets the advice's first command.
+func (u *upUser) followBackups(advice string, remedy func(command string)) {
+	u.Helper()
+	report := u.awaitHealth("health advises "+advice, func(report string) bool { return strings.Contains(report, advice) })
+	remedy(regexp.MustCompile("`(.*?)`").FindStringSubmatch(report[strings.Index(report, advice):])[1])
+	u.awaitHealth("that has helped", func(report string) bool { return !strings.Contains(report, advice) })
+}
+
+func (u *upUser) expireOld(command string) { u.wantOutput(command+asOperator, "expiring") }
+
+// awaitNothingLeft waits until `health --backups` passes, with only the warnings that every node of up has.
+func (u *upUser) awaitNothingLeft() {
+	u.Helper()
+	u.awaitHealth("nothing is left", func(report string) bool {
+		return strings.HasSuffix(report, "exit 0") && strings.Count(report, "warning: ") == 2
+	})
+}
+
+// wantBadBackups checks that both forms of `health` tell of a fault.
+func (u *upUser) wantBadBackups(text string) {
+	u.Helper()
+	u.awaitHealth(text, func(report string) bool { return strings.Contains(report, text) && strings.HasSuffix(report, "exit 3") })
+	u.wantOutput("cloakroom health"+asOperator, "the cluster is well, but its backups are not\n", text)
+}
+
+func TestACopyOfTheFolderDoesNotSpoilTheBackups(t *testing.T) {
+	u := longUpUser(t, testing.Short())
+	p := u.Up(timedBackups...)
+	ada := u.deposit()
+	p.End(syscall.SIGTERM)
+
+	u.Shell("cp -a 'my shop' trial")
+	p = u.Background("cloakroom", "up", "trial")
+	u.Await(p, "is a copy of")
+	u.Ready(p)
+	u.Shell(`echo '{"email":"test@example.org"}' | cloakroom deposit --id ` + ada)
+	p.End(syscall.SIGTERM)
+	ofCopy := u.Shell("ls backups/*.tar | tail -1")
+
+	p = u.Up()
+	u.wantBadBackups("of another history")
+	from := time.Now().Format(time.RFC3339Nano)
+	u.Shell(`echo '{"email":"oops@example.org"}' | cloakroom deposit --id ` + ada)
+	revert := fmt.Sprintf("echo %s | cloakroom backup revert --from %s --to %s%s ", ada, from, time.Now().Format(time.RFC3339Nano), asOperator)
+	u.fails(revert+"backups", "copies of a node")
+	u.fails(revert+ofCopy, "of a copy of this cluster")
+	u.fails("cloakroom backup verify backups", "several histories")
+	u.fails("cloakroom backup verify "+ofCopy+" $(ls backups/*.tar | tail -1)", "ran separately")
+
+	u.followBackups("tell the real cluster to keep its own history, with", u.expireOld)
+	u.Shell(revert + "backups; cloakroom backup verify backups; test -e " + ofCopy)
+	u.resolves(ada, "")
+	u.awaitNothingLeft()
+	p.End(syscall.SIGTERM)
+}
+
+func TestALostDiskIsNoticedAndRestoredWithoutHomework(t *testing.T) {
+	u := longUpUser(t, testing.Short())
+	p := u.Up(append(timedBackups, "--init-once")...)
+	ada := u.deposit()
+	p.End(syscall.SIGTERM)
+	u.Shell("mv 'my shop' lost")
+
+	u.Refused(u.Start(append(timedBackups, "--init-once")...), cli.ExitFailed, "--restore")
+	u.isEmpty()
+	p = u.Up(timedBackups...)
+	u.Await(p, "The data disk may be lost")
+	u.wantBadBackups("may be lost or not mounted")
+	u.followBackups("mount the disk or run `cloakroom up NEW-FOLDER", func(command string) {
+		p.End(syscall.SIGTERM)
+		cluster := regexp.MustCompile(`--cluster '(.*?)'`).FindStringSubmatch(command)[1]
+		flags := restoreFlags("--cluster", cluster, "--revoke-old-tokens", "--old-disks-wiped", "--expire-old-backups")
+		u.Shell("rm -r 'my shop'")
+		for _, step := range []string{"The restore needs about", "the cluster is restored"} {
+			killed := u.Start(flags...)
+			u.Await(killed, step)
+			_ = killed.Process.Signal(syscall.SIGSTOP)
+			unfinished := u.Shell("grep -c restoring 'my shop/data/node.json' || true") != "0"
+			if killed.End(syscall.SIGKILL); !unfinished {
+				u.Shell("rm -r 'my shop'") // the restore was faster than the signal
+			}
+		}
+		p = u.Up(flags...)
+	})
+	u.awaitNothingLeft()
+	u.resolves(ada, "")
+	for _, name := range []string{"app", "operator", "access", "auditor", "backup"} {
+		u.fails("cloakroom principals list --token-file lost/"+name+".token", "revoked")
+	}
+	if got := u.Shell("cloakroom principals list --token-file 'my shop/access.token'"); strings.Contains(got, "-restored-") {
+		t.Errorf("got new principals:\n%s", got)
+	}
+	u.wantOutput("grep -c -e revoke-old-tokens -e note-wiped 'my shop/data/audit.log'", "2")
+	p.End(syscall.SIGTERM)
+}
+
+func TestHealthListsWhatARestoreHasLeft(t *testing.T) {
+	u := longUpUser(t, testing.Short())
+	p := u.Up(timedBackups...)
+	u.deposit()
+	u.Shell("mkdir usb; cloakroom backup save usb" + asOperator)
+	u.deposit()
+	p.End(syscall.SIGTERM)
+	u.Shell("mv 'my shop' lost")
+
+	p = u.Up(restoreFlags()...)
+	u.followBackups("once nobody is missing, let them be deleted in their turn with", u.expireOld)
+	u.followBackups("give the application its new app.token, then run", func(command string) {
+		u.wantOutput(command+" --token-file 'my shop/access.token' | wc -l", "5")
+	})
+	u.followBackups("save there again, as before the restore", func(command string) { u.Shell("rm -r usb; " + command + asOperator) })
+	u.Shell("cloakroom nodes wiped n1" + asOperator)
+	u.awaitNothingLeft()
+	p.End(syscall.SIGTERM)
+}
+
+func TestHealthSaysWhySavingHasStopped(t *testing.T) {
+	u := longUpUser(t, testing.Short())
+	p := u.Up("--safe", "--backup-to", "none")
+	u.followBackups("start saving, with `up --backup-to`", func(string) {
+		p.End(syscall.SIGTERM)
+		p = u.Up(timedBackups...)
+	})
+	u.Shell("rm backups/cloakroom-folder-*")
+	u.deposit()
+	u.awaitBackup("backups", 1)
+	u.awaitNothingLeft()
+
+	u.Shell("mv backups disk; mkdir backups")
+	u.wantBadBackups("may not be mounted")
+	u.followBackups("remove the cause, and the next backup ends this warning", func(string) { u.Shell("rmdir backups; mv disk backups") })
+
+	u.Shell("cloakroom principals revoke $(cloakroom principals list --token-file 'my shop/access.token' | grep -o '^backup-[^ ]*') --token-file 'my shop/access.token'")
+	p.End(syscall.SIGKILL)
+	p = u.Up()
+	u.wantBadBackups("is revoked")
+	u.followBackups("for `up`, delete backup.token and restart the node", func(string) {
+		p.End(syscall.SIGTERM)
+		u.Shell("rm 'my shop/backup.token'")
+		p = u.Up()
+	})
+
+	// A timer that starts beside an empty mount point saves there, and warns at each run.
+	const timer = "cloakroom backup save nightly --keep 2" + asOperator
+	u.Shell("mkdir nightly; " + timer + "; test $(ls nightly | wc -l) = 1; mv nightly disk; mkdir nightly")
+	for range 2 {
+		u.wantOutput(timer+" 2>&1", "may not be mounted")
+		u.wantBadBackups("may not be mounted")
+	}
+	u.Shell("rm -r nightly; mv disk nightly; " + timer)
+	u.awaitNothingLeft()
+
+	// A timer waits for its node, and a second saver may share the folder.
+	fingerprint := u.Shell("cloakroom backup verify backups | awk '$1 == \"cluster\" { print $2 }'")
+	p.End(syscall.SIGTERM)
+	dead, err := ports.Free(1)
+	must(t, err)
+	second := u.Background("cloakroom", "backup", "save", "backups", "--max-age", "30d", "--wait=1m", "--timeout", "1s", "--token-file", "my shop/backup.token",
+		"--addr", dead[0]+","+u.Addrs[1], "--fingerprint", fingerprint)
+	u.Await(second, "is tried again")
+	p = u.Up()
+	u.Await(second, "saved and was read back")
+	u.awaitNothingLeft()
+	p.End(syscall.SIGTERM)
+}

@@ -1,0 +1,42 @@
+package backup
+
+import "slices"
+
+// Diverged reports whether two backups are of copies of one cluster that went on separately. Below cluster level 5 it cannot tell.
+func (a *Archive) Diverged(b *Archive) bool {
+	return a.Cluster == b.Cluster && a.Starts.Diverge(b.Starts, min(a.Began, b.Began))
+}
+
+// continues reports whether a has the lineage of b, or was restored from b or from a later state of that lineage.
+func (a *Archive) continues(b *Archive) bool {
+	from := a.RestoredFrom
+	return a.SameLineage(b) || from != nil && from.Lineage == b.Lineage && b.Began <= from.Epoch && a.Fingerprint() == b.Fingerprint()
+}
+
+// Line splits files into those in the same line of history as own, and the others. A line goes on through a restore, but not through
+// a recovery, whose copy may lack erasures that a backup has. Both lists have the newest directory first.
+func Line(own *Archive, files []*Archive) (line, others []*Archive) {
+	head, last := own, own // head is the newest backup of the lineage of last
+	for _, f := range slices.SortedFunc(slices.Values(files), func(a, b *Archive) int { return b.Compare(a) }) {
+		// The starts of own may not reach back to f, but those of last do.
+		if !head.continues(f) || own.Diverged(f) || last.Diverged(f) {
+			others = append(others, f)
+			continue
+		}
+		if !head.SameLineage(f) {
+			head = f
+		}
+		line, last = append(line, f), f
+	}
+	return line, others
+}
+
+// Lines splits files into their lines of history.
+func Lines(files []*Archive) (lines [][]*Archive) {
+	for len(files) > 0 {
+		var line []*Archive
+		line, files = Line(slices.MaxFunc(files, (*Archive).Compare), files)
+		lines = append(lines, line)
+	}
+	return lines
+}

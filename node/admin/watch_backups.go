@@ -1,0 +1,122 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/internal/backups"
+	"cloakroom/node/stage"
+)
+
+const (
+	// backupGrace is how long a change may stay without a backup once one is due, if no backup schedule is reported.
+	backupGrace = 15 * time.Minute
+	// nightlyBackup is the age of the last backup at which the next is due, if no backup schedule is reported.
+	nightlyBackup = 26 * time.Hour
+	// unusedFolder is the time without a backup after which a folder counts as unused, unless its maximum age is longer.
+	unusedFolder = 35 * 24 * time.Hour
+)
+
+// checkOverdue notes if a change has stayed without a backup for too long. every is the shortest reported backup interval, or 0.
+func (m *Monitor) checkOverdue(ctx context.Context, view *directory.View, every time.Duration) {
+	h, c, last := &m.history, m.cfg.Cluster, *cmp.Or(view.Backup, &directory.Backup{})
+	empty := view.Backup == nil && !slices.ContainsFunc(c.Status().Shards, func(s cluster.ShardStatus) bool { return s.Subjects > 0 })
+	if h.savedAt == 0 || h.last != last.Hash || empty || view.Recovery == nil || !c.ChangedSince(last.Indexes) {
+		h.last, h.savedAt = last.Hash, m.cfg.Uptime()
+	}
+	if m.cfg.Uptime()-h.savedAt <= cmp.Or(3*every, backupGrace) || every == 0 && m.cfg.Now().Sub(time.UnixMilli(last.At)) < nightlyBackup {
+		h.overdue.Store(nil)
+		return
+	}
+	h.overdue.Store(&last.Hash)
+	if view.Backup != nil && !last.Overdue && view.Features().BackupWarnings() && c.Budgets().Leads() {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		last.Overdue = true
+		_ = c.Order(ctx, &directory.Command{NoteBackup: &directory.NoteBackup{Backup: last}}) // the next check tries again
+	}
+}
+
+// backupWarnings lists what is wrong with the backups, and what a restore has left to do.
+func (m *Monitor) backupWarnings() (list []cluster.Warning) {
+	view, stores := m.cfg.Cluster.Directory(), m.cfg.Backups().Stores().Stores
+	for i := range stores {
+		list = slices.Concat(list, stoppedWarning(view, &stores[i], m.cfg.Now()), contentWarnings(&stores[i]))
+	}
+	last := cmp.Or(view.Backup, &directory.Backup{})
+	if overdue := m.history.overdue.Load(); last.Overdue || overdue != nil && *overdue == last.Hash {
+		text := "the last backup is from " + dates.Stamp(time.UnixMilli(last.At)) + ", and lacks later changes"
+		if view.Backup == nil {
+			text = "the cluster has people, and no backup"
+		}
+		list = append(list, cluster.Warning{Kind: sysapi.WarnBackup, Text: text, Action: "take one with `cloakroom backup save`; if `up` or a timer should have, its log says why it has not"})
+	}
+	if names := backups.OldTokens(view, stores); len(names) > 0 {
+		list = append(list, cluster.Warning{Kind: sysapi.WarnOldTokens, Text: "these tokens from before the restore still work: " + strings.Join(names, ", "),
+			Action: "give the application its new app.token, then run `cloakroom principals revoke " + strings.Join(names, " ") + "` with the new access.token"})
+	}
+	return list
+}
+
+// savingHasStopped reports whether a backup is overdue, or saving to a folder has failed.
+func (m *Monitor) savingHasStopped() bool {
+	return m.cfg.Stage.Get() == stage.Ready &&
+		slices.ContainsFunc(m.backupWarnings(), func(w cluster.Warning) bool { return w.Kind == sysapi.WarnBackup || w.Kind == sysapi.WarnBackupFailed })
+}
+
+// stoppedWarning warns if nothing saves to a folder any more.
+func stoppedWarning(view *directory.View, s *sysapi.BackupStore, now time.Time) []cluster.Warning {
+	forget := "if that folder is no longer used, delete its backups and run `cloakroom backup forget " + shellWord(s.Name) + "`"
+	w, silence := cluster.Warning{Kind: sysapi.WarnBackupFailed}, now.Sub(s.Saved)
+	switch p := view.PrincipalNamed(s.By); {
+	case p != nil && principalState(p, now.Unix()) != "live":
+		w.Text = fmt.Sprintf("backups to %s have stopped, because their principal %s is %s", s.Name, p.Name, principalState(p, now.Unix()))
+		w.Action = "give the job a new token with the action backup, and restart it; for `up`, delete backup.token and restart the node; " + forget
+	case s.Failure != "":
+		w.Text, w.Action = fmt.Sprintf("the last backup to %s has failed (%s)", s.Name, s.Failure), "remove the cause, and the next backup ends this warning; "+forget
+	case view.Restore != nil && s.Unbounded && s.EverySec == 0 && s.Saved.UnixMilli() < view.Restore.At:
+		w.Kind, w.Text = sysapi.WarnBackupLeft, "nothing has been saved to "+s.Name+" since the restore, so nothing deletes its backups"
+		w.Action = "save there again, as before the restore; " + forget
+	case s.Saved.IsZero(), silence <= directory.SaverSilence, s.EverySec == 0 && silence <= max(unusedFolder, time.Duration(s.MaxAgeSec)*time.Second):
+		return nil
+	default:
+		w.Text, w.Action = "nothing has been saved to "+s.Name+" since "+dates.Stamp(s.Saved)+", so nothing deletes its backups", "start the job that saves there; "+forget
+		if s.EverySec == 0 {
+			w.Kind = sysapi.WarnBackupLeft
+		}
+	}
+	return []cluster.Warning{w}
+}
+
+// contentWarnings warns of the backups in a folder about which only the operator can decide.
+func contentWarnings(s *sysapi.BackupStore) (list []cluster.Warning) {
+	expire := "`cloakroom backup save " + shellWord(s.Name) + " --expire-old-backups`"
+	if s.Predecessor != "" {
+		list = append(list, cluster.Warning{Kind: sysapi.WarnBackupMixed,
+			Text: "this cluster began empty beside the backups of another in " + s.Name + ", so its data disk may be lost or not mounted",
+			Action: "stop this node, and mount the disk or run `cloakroom up NEW-FOLDER --restore " + shellWord(s.Name) + " --cluster " + shellWord(s.Predecessor) +
+				" --share-file SHARE`; if you meant to begin anew, move the older backups to another folder"})
+	}
+	if s.Diverged > 0 {
+		list = append(list, cluster.Warning{Kind: sysapi.WarnBackupMixed,
+			Text:   fmt.Sprintf("%s has %d backups of another history, from a copy of a node, a rehearsal or before a recovery, so a restore cannot choose", s.Name, s.Diverged),
+			Action: "stop the copy if it still runs; then tell the real cluster to keep its own history, with " + expire})
+	}
+	if s.Earlier > 0 {
+		list = append(list, cluster.Warning{Kind: sysapi.WarnBackupLeft,
+			Text:   fmt.Sprintf("%s keeps %d backups from before a restore or a loss, because they may have the only copy of some people", s.Name, s.Earlier),
+			Action: "once nobody is missing, let them be deleted in their turn with " + expire})
+	}
+	return list
+}
+
+// shellWord quotes what a caller has reported, for a command that an operator pastes.
+func shellWord(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }

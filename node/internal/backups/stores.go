@@ -1,0 +1,72 @@
+package backups
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+)
+
+// ReportStore records or removes the report on a folder of backups.
+func (s *Saver) ReportStore(ctx context.Context, report sysapi.BackupStore) error {
+	view := s.Node.Cluster.Directory()
+	var names []string
+	for _, known := range view.BackupStores {
+		names = append(names, known.Name)
+	}
+	switch {
+	case !view.Features().BackupReports():
+		return cloakroom.Because(cloakroom.ErrState, "a report on a folder of backups needs level 4: update every node, then run 'cloakroom settings set level 4'")
+	case report.ID == "" && !slices.Contains(names, report.Name):
+		return cloakroom.Because(cloakroom.ErrState, fmt.Sprintf("the cluster knows only these folders of backups: %q", names))
+	}
+	report.Failure = strings.ToValidUTF8(report.Failure[:min(len(report.Failure), directory.MaxFailureBytes)], "")
+	store := directory.BackupStore{ID: report.ID, Name: report.Name, MaxAgeSec: report.MaxAgeSec, EverySec: report.EverySec, Oldest: report.Oldest, Unbounded: report.Unbounded}
+	if view.Features().BackupWarnings() {
+		store.Saved, store.By, store.Failure = max(report.Saved.UnixMilli(), 0), report.By, report.Failure
+		store.Earlier, store.Diverged, store.Predecessor = report.Earlier, report.Diverged, report.Predecessor
+	}
+	err := s.Node.Cluster.Order(ctx, &directory.Command{PutBackupStore: &store})
+	if err == nil {
+		s.reports.Store([2]string{report.ID, report.Name}, report)
+	}
+	return err
+}
+
+// Stores returns the reports in the directory. It adds what only this node remembers, unless another has got a newer report since.
+func (s *Saver) Stores() sysapi.BackupStores {
+	view := s.Node.Cluster.Directory()
+	list := sysapi.BackupStores{Level: view.Settings.Level}
+	for _, store := range view.BackupStores {
+		stored, _ := s.reports.Load([2]string{store.ID, store.Name})
+		r, _ := stored.(sysapi.BackupStore)
+		if !slices.Equal(r.Oldest, store.Oldest) {
+			r = sysapi.BackupStore{}
+		}
+		r.ID, r.Name, r.MaxAgeSec, r.EverySec, r.Oldest, r.Unbounded = store.ID, store.Name, store.MaxAgeSec, store.EverySec, store.Oldest, store.Unbounded
+		if view.Features().BackupWarnings() {
+			r.By, r.Failure, r.Earlier, r.Diverged, r.Predecessor = store.By, store.Failure, store.Earlier, store.Diverged, store.Predecessor
+		}
+		if store.Saved > 0 {
+			r.Saved = time.UnixMilli(store.Saved).UTC()
+		}
+		list.Stores = append(list.Stores, r)
+	}
+	return list
+}
+
+// OldestUsable returns [sysapi.BackupStatus.OldestBackup].
+func (s *Saver) OldestUsable() (oldest time.Time) {
+	lowest, _ := s.Keys.Keyring().Epochs()
+	for _, r := range s.Stores().Stores {
+		if r.UsableEpoch >= int(lowest) && (oldest.IsZero() || r.UsableFrom.Before(oldest)) {
+			oldest = r.UsableFrom
+		}
+	}
+	return oldest
+}
