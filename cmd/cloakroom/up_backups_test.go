@@ -100,7 +100,7 @@ func TestALostDiskIsNoticedAndRestoredWithoutHomework(t *testing.T) {
 	u.Refused(u.Start(append(timedBackups, "--init-once")...), cli.ExitFailed, "--restore")
 	u.isEmpty()
 	p = u.Up(timedBackups...)
-	u.Await(p, "The data disk may be lost")
+	u.Await(p, "--accept-unknown-erasures --safe --backup-to")
 	u.wantBadBackups("may be lost or not mounted")
 	u.followBackups("mount the disk or run `cloakroom up NEW-FOLDER", func(command string) {
 		p.End(syscall.SIGTERM)
@@ -165,6 +165,11 @@ func TestHealthSaysWhySavingHasStopped(t *testing.T) {
 	u.Shell("mv backups disk; mkdir backups")
 	u.wantBadBackups("may not be mounted")
 	u.followBackups("remove the cause, and the next backup ends this warning", func(string) { u.Shell("rmdir backups; mv disk backups") })
+	u.Shell("mv backups emptied; mkdir backups")
+	u.followBackups("if the folder is right, ", func(command string) { u.Shell(command + " $PWD/backups" + asOperator) })
+	u.awaitBackup("backups", 1)
+	u.Shell("truncate -s 2000 $(ls backups/*.tar | tail -1)")
+	u.awaitBackup("backups", 1)
 
 	u.Shell("cloakroom principals revoke $(cloakroom principals list --token-file 'my shop/access.token' | grep -o '^backup-[^ ]*') --token-file 'my shop/access.token'")
 	p.End(syscall.SIGKILL)

@@ -14,7 +14,7 @@ import (
 
 func (r *Report) addRestored(since time.Time) {
 	r.problem("restored", "", "the cluster was restored, and shows no value because erasures from "+since.Format(time.RFC3339)+" on are unknown",
-		"repeat the later erasures, revocations and flags, then let custodians run `cloakroom recover --accept-unknown-erasures`")
+		"repeat the later erasures, revocations and flags, then let custodians run `cloakroom recover --accept-unknown-erasures`, or restart `up` with that flag")
 }
 
 func (c *Cluster) judgeDuplicates(r *Report) {

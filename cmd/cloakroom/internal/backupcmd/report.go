@@ -18,7 +18,7 @@ import (
 )
 
 // notMounted is the failure of a folder in whose place a command has found an empty one.
-const notMounted = "an empty folder was found at that path, so its disk may not be mounted"
+const notMounted = "an empty folder was found at that path, so its disk may not be mounted; if the folder is right, `cloakroom backup forget` alone ends this"
 
 // reports is what the cluster knows of the folders with one name, during one round. Several machines may have that path.
 type reports struct {
@@ -55,8 +55,10 @@ func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
 		return nil, nil
 	case err != nil:
 		return nil, err
-	case found.Empty && r.identified && r.every > 0:
-		return nil, fmt.Errorf("%s has lost its backups and its file cloakroom-folder-…, so its disk may not be mounted. If the folder is right, save one backup there by hand, with --max-age", r.target)
+	case found.Empty && r.identified && r.every > 0 && len(ids) > 0:
+		return nil, errors.New(notMounted)
+	case found.Empty && r.identified && r.every > 0 && !p.level.BackupReports():
+		return nil, fmt.Errorf("%s has lost its files, so its disk may not be mounted. If the folder is right, save one backup there by hand, with --max-age", r.target)
 	}
 	// Without --keep or --max-age, another program may move each backup away.
 	replaced := found.Empty && len(ids) > 0 && (r.deletes() || !slices.Contains(ids, backupstore.NoID))

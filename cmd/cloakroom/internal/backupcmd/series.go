@@ -281,7 +281,7 @@ func (r *series) makeRoom(ctx context.Context) bool {
 	return len(deleted) > 0
 }
 
-// isCurrent reports whether the last backup is recent, is still there, and surely has every change.
+// isCurrent reports whether the last backup is recent, is still there and not cut short, and surely has every change.
 func (r *series) isCurrent(ctx context.Context, server *client.Client) bool {
 	if r.last == nil || time.Since(r.savedAt) >= idleInterval {
 		return false
@@ -290,7 +290,10 @@ func (r *series) isCurrent(ctx context.Context, server *client.Client) bool {
 	if err != nil {
 		return false
 	}
-	file.Close()
+	defer file.Close()
+	if _, err := backup.Skim(file); err != nil {
+		return false
+	}
 	changed, err := server.ChangedSinceBackup(ctx, r.saved())
 	return err == nil && !changed
 }

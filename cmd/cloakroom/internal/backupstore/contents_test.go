@@ -133,6 +133,12 @@ func TestEveryFileThatMayHavePeopleCounts(t *testing.T) {
 	if all, _ := s.store.list(t.Context()); len(all) != 4 || got.Oldest == nil || got.Oldest[0][1] != 1 || !got.Unbounded {
 		t.Errorf("got %+v beside %q", got, all)
 	}
+	for i, ending := range []string{".sha256", ".gz"} {
+		must(t, os.WriteFile(s.files[0].String()+ending, nil, 0o600))
+		if _, got := s.addAndThin(state{time: 4 + i}); (got.Oldest == nil) != (ending == ".gz") {
+			t.Errorf("beside %s: got %+v", ending, got)
+		}
+	}
 }
 
 // A killed command sends no further request. The next one must find a good backup, count what is left, and finish the work.

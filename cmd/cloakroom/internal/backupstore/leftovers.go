@@ -5,7 +5,9 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"cloakroom/internal/wholefile"
@@ -38,11 +40,22 @@ func (s *Series) removeLeftovers(ctx context.Context, all []string, t *Thinned) 
 			t.Undeleted, t.Oldest, t.Unbounded = err, nil, true
 		}
 	}
+	if i := slices.IndexFunc(all, isRepacked); i >= 0 {
+		t.Spared, t.Oldest, t.Unbounded = append(t.Spared, s.folder+all[i]+" and the like: another program has compressed or copied them, and receipts count them"), nil, true
+	}
 	for _, name := range all {
 		if of := markedBackup(name); of != "" && !slices.Contains(all, of) {
 			_ = s.store.remove(ctx, name) // it holds no data, and the next call tries again
 		}
 	}
+}
+
+var checksumFiles = regexp.MustCompile(`^\.(md5|sha\d*|sig)(sum)?$`)
+
+// isRepacked reports whether a file has the name of a backup with people, and a further ending such as .gz.
+func isRepacked(name string) bool {
+	stem, ending, _ := strings.Cut(name, ".tar")
+	return ending != "" && names.MatchString(stem+".tar") && hasPeople(stem+".tar") && !isMarker(name) && !checksumFiles.MatchString(ending)
 }
 
 // leftovers finds the files that have a hidden name until they are complete, as on NFS.

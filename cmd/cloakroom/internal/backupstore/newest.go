@@ -42,7 +42,7 @@ func (l Location) Newest(ctx context.Context, warn func(string)) (found []Locati
 	set := backup.Choose(whole)
 	if len(backup.Lines(whole)) > 1 {
 		return nil, fmt.Errorf("%s holds backups of several clusters, or of several histories of one, as after a copy of a node, a rehearsal or a recovery: "+
-			"name the files. The newest of each are:%s", l, choices(set.Files))
+			"name the files, or the cluster with --cluster. The newest of each are:%s", l, choices(set.Files))
 	}
 	if newest := set.Newest; newest != nil { // a restored cluster has the erasures of the backups from before
 		whole = slices.DeleteFunc(whole, func(a *backup.Archive) bool { return a.Recoveries < newest.Recoveries })

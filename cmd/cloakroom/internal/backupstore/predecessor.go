@@ -8,7 +8,7 @@ import (
 	"cloakroom/internal/backup"
 )
 
-// Predecessor returns the backup with the most people in the folder l, or nil if none has any. A cluster that is founded beside
+// Predecessor returns the newest backup of the largest cluster in the folder l, or nil if none has people. A cluster that is founded beside
 // it may stand in for a lost disk. The error says why a file that may be such a backup cannot be read.
 func (l Location) Predecessor(ctx context.Context) (*backup.Archive, error) {
 	list, err := l.entries(ctx, true, hasPeople)
@@ -21,7 +21,7 @@ func (l Location) Predecessor(ctx context.Context) (*backup.Archive, error) {
 	return nil, err
 }
 
-// predecessor returns the backup with the most people, of the other clusters that stopped saving before that of own began to.
+// predecessor returns the newest backup of the largest of the other clusters that stopped saving before that of own began to.
 // Clusters that share a folder save in turns, so they are not each other's predecessors. A restored cluster has none.
 func predecessor(own *backup.Archive, list []entry) (found *backup.Archive) {
 	stopped := map[string]bool{}
@@ -33,7 +33,7 @@ func predecessor(own *backup.Archive, list []entry) (found *backup.Archive) {
 		if _, seen := stopped[a.Fingerprint()]; !seen {
 			stopped[a.Fingerprint()] = !slices.ContainsFunc(list, func(o entry) bool { return o.fault == nil && o.archive.Cluster == own.Cluster && o.usual < e.usual })
 		}
-		if stopped[a.Fingerprint()] && a.Subjects > 0 && (found == nil || a.Subjects > found.Subjects) {
+		if stopped[a.Fingerprint()] && a.Subjects > 0 && (found == nil || a.Cluster != found.Cluster && a.Subjects > found.Subjects) {
 			found = a
 		}
 	}

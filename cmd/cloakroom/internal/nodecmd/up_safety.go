@@ -130,7 +130,8 @@ func (s *safety) prepare(env *cli.Env) error {
 	}
 	if s.Path != "" && s.savesBackups() && exists(filepath.Join(s.Path, safetyFile)) && !sameFile(s.Path, s.folder.dir) {
 		backupcmd.Warner(env)(fmt.Sprintf("this folder is a copy of %s, and saves its backups to the same place, %s. "+
-			"If it is only a trial, stop it and add --backup-to none, or a restore cannot choose between the two", s.Path, s.BackupTo))
+			"If it is only a trial, stop it and add --backup-to none, or a restore cannot choose between the two. Otherwise delete the original", s.Path, s.BackupTo))
+		return nil
 	}
 	s.Path = s.folder.dir
 	_ = s.save() // a full disk must not stop the node
