@@ -166,7 +166,7 @@ func TestHealthSaysWhySavingHasStopped(t *testing.T) {
 	u.wantBadBackups("may not be mounted")
 	u.followBackups("remove the cause, and the next backup ends this warning", func(string) { u.Shell("rmdir backups; mv disk backups") })
 	u.Shell("mv backups emptied; mkdir backups")
-	u.followBackups("if the folder is right, ", func(command string) { u.Shell(command + " $PWD/backups" + asOperator) })
+	u.followBackups("if the folder is right, ", func(command string) { u.Shell(command + asOperator) })
 	u.awaitBackup("backups", 1)
 	u.Shell("truncate -s 2000 $(ls backups/*.tar | tail -1)")
 	u.awaitBackup("backups", 1)
@@ -188,14 +188,18 @@ func TestHealthSaysWhySavingHasStopped(t *testing.T) {
 		u.wantOutput(timer+" 2>&1", "may not be mounted")
 		u.wantBadBackups("may not be mounted")
 	}
-	u.Shell("rm -r nightly; mv disk nightly; " + timer)
+	u.Shell("rm -r nightly; mv disk nightly; " + timer + "; mv nightly disk; mkdir nightly; " + timer + "; rm -r nightly")
+	u.fails(timer, "want a folder that exists")
+	u.wantBadBackups("want a folder that exists")
+	u.Shell("mv disk nightly; cloakroom backup forget $PWD/nightly" + asOperator + "; " + timer)
 	u.awaitNothingLeft()
 
 	// A timer waits for its node, and a second saver may share the folder.
 	fingerprint := u.Shell("cloakroom backup verify backups | awk '$1 == \"cluster\" { print $2 }'")
-	p.End(syscall.SIGTERM)
 	dead, err := ports.Free(1)
 	must(t, err)
+	u.fails("cloakroom backup save backups --timeout 1s --token-file 'my shop/app.token' --fingerprint "+fingerprint+" --addr "+u.Addrs[1]+","+dead[0], "403")
+	p.End(syscall.SIGTERM)
 	second := u.Background("cloakroom", "backup", "save", "backups", "--max-age", "30d", "--wait=1m", "--timeout", "1s", "--token-file", "my shop/backup.token",
 		"--addr", dead[0]+","+u.Addrs[1], "--fingerprint", fingerprint)
 	u.Await(second, "is tried again")

@@ -30,13 +30,3 @@ func Line(own *Archive, files []*Archive) (line, others []*Archive) {
 	}
 	return line, others
 }
-
-// Lines splits files into their lines of history.
-func Lines(files []*Archive) (lines [][]*Archive) {
-	for len(files) > 0 {
-		var line []*Archive
-		line, files = Line(slices.MaxFunc(files, (*Archive).Compare), files)
-		lines = append(lines, line)
-	}
-	return lines
-}

@@ -49,7 +49,7 @@ func (m *Monitor) checkOverdue(ctx context.Context, view *directory.View, every 
 func (m *Monitor) backupWarnings() (list []cluster.Warning) {
 	view, stores := m.cfg.Cluster.Directory(), m.cfg.Backups().Stores().Stores
 	for i := range stores {
-		list = slices.Concat(list, stoppedWarning(view, &stores[i], m.cfg.Now()), contentWarnings(&stores[i]))
+		list = slices.Concat(list, stoppedWarning(view, stores, stores[i], m.cfg.Now()), contentWarnings(&stores[i]))
 	}
 	last := cmp.Or(view.Backup, &directory.Backup{})
 	if overdue := m.history.overdue.Load(); last.Overdue || overdue != nil && *overdue == last.Hash {
@@ -73,8 +73,12 @@ func (m *Monitor) savingHasStopped() bool {
 }
 
 // stoppedWarning warns if nothing saves to a folder any more.
-func stoppedWarning(view *directory.View, s *sysapi.BackupStore, now time.Time) []cluster.Warning {
+func stoppedWarning(view *directory.View, all []sysapi.BackupStore, s sysapi.BackupStore, now time.Time) []cluster.Warning {
 	forget := "if that folder is no longer used, delete its backups and run `cloakroom backup forget " + shellWord(s.Name) + "`"
+	if s.Failure == "" && slices.ContainsFunc(all, func(o sysapi.BackupStore) bool { return o.Name == s.Name && o.Saved.After(s.Saved) }) {
+		s.Name = "a second folder at " + s.Name + " (beneath the mount point, or on another machine)"
+		forget += ", after which the next backup reports the folder in use again"
+	}
 	w, silence := cluster.Warning{Kind: sysapi.WarnBackupFailed}, now.Sub(s.Saved)
 	switch p := view.PrincipalNamed(s.By); {
 	case p != nil && principalState(p, now.Unix()) != "live":

@@ -162,7 +162,7 @@ func (s *site) restoreBackup() {
 func (s *site) restoreFromTheTimer() {
 	s.servers["n3"].CutPower()
 	s.reinstall("n1")
-	s.do("monitor", "cp /var/lib/cloakroom-backups/*.tar .")
+	s.placeholders["FINGERPRINT"] = s.find(s.do("monitor", "cp /var/lib/cloakroom-backups/*.tar .; cloakroom backup verify ."), "cluster +"+printedHash)
 	s.send("monitor", "cloakroom-*.tar", "n1")
 	s.do("n1", "mkdir backups; mv cloakroom-*.tar backups")
 	s.placeholders["NODE-FINGERPRINT"] = s.find(s.follow("Restore with the Debian package", 1), "Its fingerprint is "+printedHash)

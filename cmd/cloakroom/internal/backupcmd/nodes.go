@@ -2,6 +2,7 @@ package backupcmd
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"cloakroom/client"
@@ -48,12 +49,17 @@ func (n *nodes) status(ctx context.Context) (client.Public, error) {
 }
 
 // try calls save with each node in turn until it succeeds, beginning with the last node that did.
-func (n *nodes) try(ctx context.Context, save func(context.Context, *client.Client) (*description, error)) (d *description, err error) {
+// The error of a node that answers says more than that of one that does not.
+func (n *nodes) try(ctx context.Context, save func(context.Context, *client.Client) (*description, error)) (_ *description, failure error) {
 	for range n.withToken {
-		if d, err = save(ctx, n.server()); err == nil || ctx.Err() != nil {
-			break
+		d, err := save(ctx, n.server())
+		if err == nil || ctx.Err() != nil {
+			return d, err
+		}
+		if failure == nil || !errors.As(err, new(*client.UnreachableError)) {
+			failure = err
 		}
 		n.at = (n.at + 1) % len(n.withToken)
 	}
-	return d, err
+	return nil, failure
 }

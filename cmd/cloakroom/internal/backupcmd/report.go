@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,7 +19,9 @@ import (
 )
 
 // notMounted is the failure of a folder in whose place a command has found an empty one.
-const notMounted = "an empty folder was found at that path, so its disk may not be mounted; if the folder is right, `cloakroom backup forget` alone ends this"
+func notMounted(name string) string {
+	return "an empty folder was found at that path, so its disk may not be mounted; if the folder is right, run only `cloakroom backup forget " + cli.ShellQuote(name) + "`"
+}
 
 // reports is what the cluster knows of the folders with one name, during one round. Several machines may have that path.
 type reports struct {
@@ -30,9 +33,8 @@ type reports struct {
 	level    feature.Level
 }
 
-func (r *series) loadReports(ctx context.Context, server *client.Client) (*reports, error) {
+func (r *series) loadReports(ctx context.Context, server *client.Client, name string) (*reports, error) {
 	all, err := server.BackupStores(ctx)
-	name := r.folder.String()
 	p := &reports{server: server, level: feature.Level(all.Level),
 		schedule: client.BackupStore{Name: name, MaxAgeSec: uint32(r.folder.MaxAge.Seconds()), EverySec: uint32(r.every.Seconds())},
 		known:    slices.DeleteFunc(all.Stores, func(s client.BackupStore) bool { return s.Name != name })}
@@ -56,14 +58,14 @@ func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
 	case err != nil:
 		return nil, err
 	case found.Empty && r.identified && r.every > 0 && len(ids) > 0:
-		return nil, errors.New(notMounted)
+		return nil, errors.New(notMounted(p.schedule.Name))
 	case found.Empty && r.identified && r.every > 0 && !p.level.BackupReports():
 		return nil, fmt.Errorf("%s has lost its files, so its disk may not be mounted. If the folder is right, save one backup there by hand, with --max-age", r.target)
 	}
 	// Without --keep or --max-age, another program may move each backup away.
 	replaced := found.Empty && len(ids) > 0 && (r.deletes() || !slices.Contains(ids, backupstore.NoID))
 	if replaced {
-		p.fail(ctx, "", notMounted)
+		p.fail(ctx, notMounted(p.schedule.Name))
 	}
 	if replaced || r.folder.MaxAge > 0 {
 		if err := r.folder.Mark(ctx, &found); err != nil {
@@ -100,14 +102,29 @@ func (p *reports) isGuest(s *client.BackupStore) bool {
 	return p.schedule.MaxAgeSec == 0 && s.MaxAgeSec > 0
 }
 
-// fail records why saving has failed, for the folder with that ID, or for all with the name if id is "".
-func (p *reports) fail(ctx context.Context, id, why string) {
-	for i := range p.known {
-		if s := &p.known[i]; (id == "" || s.ID == id) && (why == notMounted || !p.isGuest(s)) && s.Failure != why {
-			s.Failure = why
-			_ = p.put(ctx, *s) // without it, the cluster still notices that no backup comes
-		}
+// fail records why saving has failed: for the folder at hand, or else for the one with that name that was saved to last.
+func (p *reports) fail(ctx context.Context, why string) {
+	s := p.own()
+	if p.id == "" && len(p.known) > 0 {
+		slices.SortFunc(p.known, func(a, b client.BackupStore) int { return b.Saved.Compare(a.Saved) })
+		s = &p.known[0]
 	}
+	if s != nil && s.Failure != why && (why == notMounted(s.Name) || !p.isGuest(s)) {
+		s.Failure = why
+		_ = p.put(ctx, *s) // without it, the cluster still notices that no backup comes
+	}
+}
+
+// refuseFolder returns a usage error about a folder. Nobody reads the output of a timer, so it also tries to tell the cluster.
+func (r *series) refuseFolder(ctx context.Context, dialer *connect.Dialer, name string, why error) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	_ = r.withNodes(ctx, *dialer, func() error {
+		p, err := r.loadReports(ctx, r.nodes.server(), name)
+		p.fail(ctx, why.Error())
+		return err
+	})
+	return cli.UsageError(why)
 }
 
 // saved reports the folder after a backup. contents is nil if the folder was not read.

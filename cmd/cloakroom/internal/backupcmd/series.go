@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"cloakroom/client"
@@ -71,9 +72,12 @@ func (s *saver) runSeries(ctx context.Context, dialer *connect.Dialer, target, e
 		}
 	}
 	if r.folder.Location, err = backupstore.ParseFolder(target); err != nil {
-		return err
+		return r.refuseFolder(ctx, dialer, strings.TrimSuffix(target, "/")+"/", err)
 	}
-	if r.folder.MaxAge > 0 {
+	if !s.target.IsFolder() && s.retryFor == 0 {
+		return r.refuseFolder(ctx, dialer, r.folder.String(), fmt.Errorf("%s: want a folder that exists, on a disk that is mounted, or an S3 prefix that ends with /", target))
+	}
+	if r.folder.MaxAge > 0 || !s.target.IsFolder() {
 		s.target = r.folder.Location
 	}
 	if r.every == 0 {
@@ -193,13 +197,13 @@ func (r *series) saved() client.SavedBackup {
 func (r *series) round(ctx context.Context, server *client.Client) (*description, error) {
 	ctx, cancel := context.WithCancel(ctx) // a context that never ends would keep every opened file in memory
 	defer cancel()
-	reports, err := r.loadReports(ctx, server)
+	reports, err := r.loadReports(ctx, server, r.folder.String())
 	if err != nil {
 		return nil, err
 	}
 	d, err := r.saveAndThin(ctx, reports)
 	if err != nil && ctx.Err() == nil && r.deletes() {
-		reports.fail(ctx, reports.id, cli.ErrorText(err))
+		reports.fail(ctx, cli.ErrorText(err))
 	}
 	return d, err
 }
@@ -251,7 +255,7 @@ func (r *series) thin(ctx context.Context, reports *reports, d *description) err
 		d.addContents(&t, r.folder.MaxAge > 0)
 	}
 	for _, other := range reports.known {
-		if other.ID != reports.id && other.Failure == notMounted {
+		if other.ID != reports.id && other.Failure == notMounted(other.Name) {
 			d.Warnings = append(d.Warnings, "the cluster knows "+other.Name+" with other files, so its disk may not be mounted, and this backup may be on the wrong disk: see `cloakroom health`")
 		}
 	}

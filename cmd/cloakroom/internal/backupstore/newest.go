@@ -40,7 +40,7 @@ func (l Location) Newest(ctx context.Context, warn func(string)) (found []Locati
 		return nil, fmt.Errorf("%s holds no backup whose name ends in .tar: name the file itself", l)
 	}
 	set := backup.Choose(whole)
-	if len(backup.Lines(whole)) > 1 {
+	if _, others := backup.Line(set.Files[0], whole); len(others) > 0 {
 		return nil, fmt.Errorf("%s holds backups of several clusters, or of several histories of one, as after a copy of a node, a rehearsal or a recovery: "+
 			"name the files, or the cluster with --cluster. The newest of each are:%s", l, choices(set.Files))
 	}
