@@ -1,9 +1,12 @@
 package node
 
 import (
+	"errors"
+	"slices"
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node/audit"
 )
 
@@ -39,4 +42,17 @@ func defaultSchema() []directory.Field {
 		field("national_id", directory.Text, "identity-check"),
 		field("address", directory.JSON, "shipping"),
 	}
+}
+
+// LimitToSafeApp gives p the grant of the application of `cloakroom up --safe`, with those budgets for erasures and changes.
+// It keeps p's budgets for reads.
+func (p *Principal) LimitToSafeApp(erasures, changes []string) error {
+	g := appRole(p.Grant.Budgets).grant
+	g.Actions = slices.Clone(g.Actions)
+	g.Actions[slices.Index(g.Actions, actions.Erase)] = actions.ScheduleErase
+	var errs [2]error
+	g.EraseBudgets, errs[0] = directory.ParseBudgets(erasures)
+	g.ChangeBudgets, errs[1] = directory.ParseBudgets(changes)
+	p.Grant = g
+	return errors.Join(errs[:]...)
 }

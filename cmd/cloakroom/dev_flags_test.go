@@ -81,6 +81,19 @@ func TestDevEnforcesABudget(t *testing.T) {
 	}
 }
 
+func TestASafeDevNodeErasesOnlyWithADelay(t *testing.T) {
+	t.Parallel()
+	url, stop := startDev(t, "--token", "token", "--safe", "--people", "1")
+	defer stop()
+	erase := []string{"--addr", url, "--token-file", "-", "erase", "--yes", "d8a2b943-ea40-4c10-ac4a-beecef53d71a"}
+	if _, _, stderr := runInProcess("token", erase...); !strings.Contains(stderr, "only with a delay") {
+		t.Errorf("got %s", stderr)
+	}
+	if _, stdout, stderr := runInProcess("token", append(erase, "--schedule")...); !strings.Contains(stdout, "scheduled") {
+		t.Errorf("got %s%s", stdout, stderr)
+	}
+}
+
 func TestDevDeclaresOnlyTheFieldsOfItsSchema(t *testing.T) {
 	t.Parallel()
 	url, stop := startDev(t, "--token", "token", "--people", "3", "--schema", upuser.WriteText(t, t.TempDir(), "schema.yaml", shopSchema))

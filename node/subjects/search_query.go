@@ -26,10 +26,17 @@ const (
 )
 
 var (
-	errFewCharacters = problem.Malformed("contains needs at least 2 characters, not counting spaces and accents, or one such as 王 or 김")
-	errPunctuation   = problem.Malformed("contains has only punctuation")
+	errFewCharacters = tooShort{problem.Malformed("contains needs at least 2 characters, not counting spaces and accents, or one such as 王 or 김")}
+	errPunctuation   = tooShort{problem.Malformed("contains has only punctuation")}
 	errFieldsLevel   = cloakroom.Because(cloakroom.ErrConflict, "a search in several fields needs level 3: an operator runs 'cloakroom settings set level 3'")
 )
+
+// tooShort refuses what a visitor has typed. Its fault lets a program tell that from its own mistakes.
+type tooShort struct{ error }
+
+func (e tooShort) Unwrap() error { return e.error }
+
+func (tooShort) Faults() cloakroom.Faults { return cloakroom.Faults{{Item: -1, Reason: "too short"}} }
 
 func fieldFault(f *access.Field, reason string) error {
 	return cloakroom.Faults{{Item: -1, Field: f.Name, Reason: reason}}

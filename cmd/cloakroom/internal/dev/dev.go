@@ -41,6 +41,7 @@ type options struct {
 	people                       int
 	domains, budgets             []string
 	tls, noTLS, watchStdin, ui   bool
+	safe                         bool
 	ceiling                      int
 	hooks                        hooks
 	resets                       <-chan struct{} // nil without watchStdin
@@ -106,6 +107,7 @@ token, and dev then prints "reset done". That needs one node, and no --control.`
 	flags.BoolVar(&opts.tls, "tls", false, "serve TLS, with a certificate made for this run")
 	flags.BoolVar(&opts.noTLS, "no-tls", false, "serve plain HTTP beyond loopback too, as in a container whose port only its host can reach")
 	flags.StringArrayVar(&opts.budgets, "budget", nil, "how many distinct people the token may read in a window, such as 100/1m; can be repeated; no limit if not given")
+	flags.BoolVar(&opts.safe, "safe", false, "give the token only the rights and budgets of app.token under 'up --safe', so that it cannot erase at once")
 	flags.BoolVar(&opts.watchStdin, "watch-stdin", false, "stop when standard input closes, so that dev ends with the program that started it")
 	flags.StringVar(&opts.caOut, "ca-out", "cloakroom-dev-ca.pem", "file to write the certificate of --tls to, for --cacert")
 	flags.StringVar(&opts.memoryLock, "memory-lock", "auto", "auto, required or off: what to do when memory can't be locked")
@@ -299,6 +301,9 @@ func nodeConfig(env *cli.Env, opts *options, token []byte) (node.Config, error) 
 	if err := cfg.Principals[0].SetBudgets(opts.budgets); err != nil {
 		faults = append(faults, fmt.Errorf("--budget: %w", err))
 	}
+	if opts.safe {
+		faults = append(faults, nodecmd.LimitLikeSafe(&cfg.Principals[0]))
+	}
 	if opts.tls && opts.noTLS {
 		faults = append(faults, errors.New("--tls and --no-tls: choose one"))
 	}
@@ -410,7 +415,11 @@ func printHints(env *cli.Env, dialer *connect.Dialer, opts *options, nodes []nod
 		words = strings.ToLower(strings.Fields(generator.Person(0).DisplayName)[0])
 	}
 	curl := fmt.Sprintf("curl -sS%s -H 'Authorization: Bearer %s' -H 'Content-Type: application/json'", cacert, bearer)
-	fmt.Fprint(env.Out, "\nThe token may do everything and nothing is kept: for trying out only. Begin with\n\n")
+	may := "everything"
+	if opts.safe {
+		may = "what an application may,"
+	}
+	fmt.Fprintf(env.Out, "\nThe token may do %s and nothing is kept: for trying out only. Begin with\n\n", may)
 	if opts.schema != "" { // the user's schema may lack the fields of the examples
 		fmt.Fprintf(env.Out, "  %s %s/v1/schema\n\n", curl, url)
 	} else {

@@ -31,6 +31,7 @@ import (
 	"cloakroom/internal/feature"
 	"cloakroom/internal/wait"
 	"cloakroom/internal/wholefile"
+	"cloakroom/node"
 )
 
 const (
@@ -220,6 +221,15 @@ func (s *safety) start(ctx context.Context, env *cli.Env, node *daemon.Running, 
 			}
 		}
 	})
+}
+
+// LimitLikeSafe gives p the grant that --safe gives app.token. It keeps the budgets for reads, if p has any.
+func LimitLikeSafe(p *node.Principal) error {
+	var err error
+	if len(p.Grant.Budgets) == 0 {
+		err = p.SetBudgets([]string{AppBudget})
+	}
+	return errors.Join(err, p.LimitToSafeApp(strings.Fields(appEraseBudgets), strings.Fields(appChangeBudgets)))
 }
 
 // limitApp restricts the application's principals. Each restore adds one such principal. Their existing budgets are kept.
