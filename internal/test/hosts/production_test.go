@@ -167,7 +167,7 @@ func (s *site) restoreFromTheTimer() {
 	s.do("n1", "mkdir backups; mv cloakroom-*.tar backups")
 	s.placeholders["NODE-FINGERPRINT"] = s.find(s.follow("Restore with the Debian package", 1), "Its fingerprint is "+printedHash)
 	s.follow("Restore with the Debian package", 2)
-	s.do("operator", "export CLOAKROOM_OPERATOR_ADDR=n1.example.org:8201; cloakroom shards accept-loss --yes")
+	s.do("operator", "export CLOAKROOM_OPERATOR_ADDR=n1.example.org:8201; cloakroom shards accept-loss --yes --fingerprint NODE-FINGERPRINT")
 	s.do("monitor", "systemctl start cloakroom-backup; cloakroom backup verify /var/lib/cloakroom-backups")
 	if left := s.do("operator", "cloakroom health --backups --wait"); strings.Contains(left, "nodes wiped") || !strings.Contains(left, "--expire-old-backups") {
 		s.t.Errorf("after the restore:\n%s", left)
