@@ -88,6 +88,10 @@ type cache struct {
 	hits   atomic.Uint64
 	misses atomic.Uint64
 
+	// With [Config.TokenFunc], the cache belongs to the token of its stream, which reports only the changes that this token may see.
+	owner    atomic.Pointer[Token]
+	stranger atomic.Bool // a call has had another token, so the token may have been rotated
+
 	refusal  atomic.Pointer[error] // why the cluster refuses the stream, or nil
 	answered chan struct{}         // closed when the cluster first accepts or refuses the stream
 
@@ -162,13 +166,19 @@ const refusedPause = 10 * time.Second
 func (k *cache) follow(ctx context.Context, c *Client) {
 	answered := sync.OnceFunc(func() { close(k.answered) })
 	for ctx.Err() == nil {
-		err := c.watch(ctx, Watch{Silence: k.cfg.Silence}, func(e *Event) error {
+		err := c.watch(k.adoptToken(ctx, c), Watch{Silence: k.cfg.Silence}, func(e *Event) error {
 			k.refusal.Store(nil)
 			answered()
+			if k.stranger.Swap(false) && k.hasNewToken(ctx, c) {
+				return errNewToken
+			}
 			return k.apply(e)
 		})
 		if ctx.Err() != nil {
 			return
+		}
+		if err == errNewToken || errors.Is(err, cloakroom.ErrUnauthenticated) && k.hasNewToken(ctx, c) {
+			continue
 		}
 		if errors.Is(err, cloakroom.ErrDenied) {
 			err = fmt.Errorf(`the token's grant needs the action "events": %w`, err)
@@ -180,6 +190,45 @@ func (k *cache) follow(ctx context.Context, c *Client) {
 		answered()
 		wait.For(ctx, refusedPause) // ends with ctx
 	}
+}
+
+var errNewToken = errors.New("the token has changed")
+
+// adoptToken empties the cache, and gives it to the present token of [Config.TokenFunc]. The context makes the stream keep that token.
+func (k *cache) adoptToken(ctx context.Context, c *Client) context.Context {
+	if c.cfg.TokenFunc == nil {
+		return ctx
+	}
+	token, err := c.token.get(ctx, false)
+	for err != nil && wait.For(ctx, time.Second) == nil {
+		token, err = c.token.get(ctx, false)
+	}
+	k.known.Store(nil)
+	k.reset.Store(k.since(time.Now()))
+	k.owner.Store(&token)
+	return context.WithValue(ctx, fixedTokenKey{}, token)
+}
+
+// hasNewToken reports whether [Config.TokenFunc] now returns another token than that of the stream.
+func (k *cache) hasNewToken(ctx context.Context, c *Client) bool {
+	if c.cfg.TokenFunc == nil {
+		return false
+	}
+	token, err := c.cfg.TokenFunc(ctx)
+	return err == nil && !token.IsZero() && token != *k.owner.Load()
+}
+
+// serves reports whether the caller has the token of the stream.
+func (k *cache) serves(ctx context.Context, c *Client) bool {
+	if c.cfg.TokenFunc == nil {
+		return true
+	}
+	token, err := c.token.get(ctx, false)
+	if owner := k.owner.Load(); err == nil && owner != nil && token == *owner {
+		return true
+	}
+	k.stranger.Store(true)
+	return false
 }
 
 // sweep frees expired answers every second, and all answers when the stream has been silent

@@ -1,6 +1,8 @@
 package client
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -8,6 +10,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -499,4 +502,50 @@ func (w *simCluster) check(t *testing.T, client *Client, i int, silence time.Dur
 	if at := w.acked[i][value+1]; !at.IsZero() && time.Since(at) > silence {
 		t.Errorf("a value that was replaced %v ago", time.Since(at))
 	}
+}
+
+func TestTheCacheServesOnlyTheTokenOfItsStream(t *testing.T) {
+	type callerKey struct{}
+	synctest.Test(t, func(t *testing.T) {
+		c := &cached{t: t, server: newFakeServer(), begun: time.Now()}
+		c.server.resolve = func(ids []string) string {
+			c.asked++
+			return fmt.Sprintf(`{"subjects":{%q:{"name":"Ada"}},"missing":[]}`, ids[0])
+		}
+		var own atomic.Value
+		own.Store("staff")
+		client, err := New(Config{Addr: "localhost:1", Transport: c.server, Cache: &CacheConfig{}, TokenFunc: func(ctx context.Context) (Token, error) {
+			return NewToken([]byte(cmp.Or(ctx.Value(callerKey{}), own.Load()).(string)))
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		connect := func() {
+			c.stream, c.begun = <-c.server.streams, time.Now()
+			c.say(hello + reset + alive(0))
+			c.pass(7 * time.Second)
+		}
+		readTwice := func(caller any, wantRequests int) {
+			t.Helper()
+			c.asked = 0
+			for range 2 {
+				_, _ = client.Names(context.WithValue(t.Context(), callerKey{}, caller), []string{"0b5c1f3e-8a4d-4e6f-9b2a-7c8d9e0f1a2b"}, "name", "", Query{})
+			}
+			if c.asked != wantRequests {
+				t.Errorf("as %v: got %d requests, want %d", caller, c.asked, wantRequests)
+			}
+		}
+		connect()
+		readTwice(nil, 1)
+		readTwice("kiosk", 2)
+		c.pass(time.Second)
+		readTwice("staff", 0)
+
+		own.Store("rotated")
+		readTwice(nil, 2)
+		c.pass(time.Second)
+		connect()
+		readTwice(nil, 1)
+	})
 }

@@ -35,8 +35,11 @@ func (c *Client) Claim(ctx context.Context, id cloakroom.Pseudonym) error {
 	case len(done.Missing) > 0:
 		return fmt.Errorf("claim: %w", cloakroom.ErrNotFound)
 	}
-	return fmt.Errorf("claim: %w", cloakroom.ErrUnavailable)
+	return errNotClaimed
 }
+
+// errNotClaimed means that a node has answered, but the person's shard has not.
+var errNotClaimed = fmt.Errorf("claim: %w", cloakroom.ErrUnavailable)
 
 // ClaimAll claims any number of people, such as the newest rows of your table. Check the lists of the answer.
 func (c *Client) ClaimAll(ctx context.Context, ids []cloakroom.Pseudonym) (done Claimed, err error) {

@@ -37,7 +37,7 @@ type Config struct {
 	// LookupHost returns the IP addresses of a name in Addr, and must return when ctx ends. It runs every
 	// 10 s while the client is in use, and when a node fails. The default is that of [net.DefaultResolver].
 	LookupHost func(ctx context.Context, host string) ([]string, error)
-	// Token authenticates every call; the zero Token sends none.
+	// Token authenticates every call; the zero Token sends none, for a proxy that adds it.
 	Token Token
 	// TokenFile names a file that holds the token, instead of Token. The client reads it
 	// again after a second, and after a 401. While the file is empty or missing, the client
@@ -45,6 +45,8 @@ type Config struct {
 	TokenFile string
 	// TokenFunc returns the current token, instead of Token. It runs for every request, on any
 	// goroutine, and must return when ctx ends. While it fails, the client uses the last good token.
+	// So it is meant for rotation: create one client for each principal. The cache serves only the calls
+	// that have the token of its event stream.
 	TokenFunc func(ctx context.Context) (Token, error)
 	// Actor says on whose behalf the client calls, for a program that serves one person.
 	// A server uses [WithActor].

@@ -53,7 +53,7 @@ func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Quer
 		return people, fmt.Errorf("resolve: %w", err)
 	}
 	cache, query, wanted := c.cache, "", ids
-	if cache != nil && q.cacheable() {
+	if cache != nil && q.cacheable() && cache.serves(ctx, c) {
 		query = actor + q.key() // each actor has its own entries, so that the audit log has every actor's read
 		wanted = cache.lookup(ids, query, people)
 	} else {

@@ -48,10 +48,16 @@ func newTokenSource(cfg *Config) (*tokenSource, error) {
 	return s, nil
 }
 
+// fixedTokenKey is the context key of a Token that replaces the function's.
+type fixedTokenKey struct{}
+
 // get returns the token to send. refused says that a node has just refused it.
 func (s *tokenSource) get(ctx context.Context, refused bool) (Token, error) {
 	if last := s.last.Load(); s.read == nil || !refused && time.Since(last.read) < s.keepFor {
 		return last.token, nil
+	}
+	if token, fixed := ctx.Value(fixedTokenKey{}).(Token); fixed {
+		return token, nil
 	}
 	if token, err := s.read(ctx); err == nil && !token.IsZero() {
 		s.last.Store(&datedToken{token, time.Now()})

@@ -23,12 +23,13 @@ type NodeConfig struct {
 	Program string   // its path; "": the variable CLOAKROOM_PROGRAM, or cloakroom on PATH
 	Schema  string   // the path of a schema file; "": the fields of `cloakroom dev`
 	Budgets []string // for the token, such as "100/1m"
+	Safe    bool     // the token has only the rights and budgets of `cloakroom up --safe`, so it cannot erase at once
 }
 
 // Node is a real node that keeps nothing on disk.
 type Node struct {
 	Addr   string
-	Token  client.Token   // may do everything
+	Token  client.Token   // may do everything, unless [NodeConfig.Safe] is set
 	Client *client.Client // with the default configuration
 
 	in   io.Writer
@@ -93,6 +94,9 @@ func (cfg NodeConfig) command() *exec.Cmd {
 	cmd := exec.Command(cmp.Or(cfg.Program, os.Getenv("CLOAKROOM_PROGRAM"), "cloakroom"), "dev", "--listen=127.0.0.1:0", "--watch-stdin")
 	if cfg.Schema != "" {
 		cmd.Args = append(cmd.Args, "--schema="+cfg.Schema)
+	}
+	if cfg.Safe {
+		cmd.Args = append(cmd.Args, "--safe")
 	}
 	for _, budget := range cfg.Budgets {
 		cmd.Args = append(cmd.Args, "--budget="+budget)

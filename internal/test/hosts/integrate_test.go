@@ -17,13 +17,13 @@ import (
 )
 
 // The guides are entered as written. Only the ports and the token differ, and the Go guide takes the client from the checkout.
-func TestTheGuidesForGoAndHTTP(t *testing.T) {
+func TestTheGuidesForGoAndSearch(t *testing.T) {
 	if os.Getenv("ROOT_ONLY") != "" {
 		t.Skip("it does not take root")
 	}
 	t.Parallel()
 	for page, tools := range map[string][]string{
-		"use/go.md": {"bash"}, "use/http.md": {"bash", "curl", "jq"}, "use/search.md": {"bash", "curl", "jq"},
+		"use/go-more.md": {"bash"}, "use/search.md": {"bash", "curl", "jq"},
 	} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			for _, tool := range tools {
@@ -47,7 +47,7 @@ func TestPackagedGoClientFollowsItsGuide(t *testing.T) {
 	t.Parallel()
 	checkout := t.TempDir()
 	must(t, os.Symlink(os.Getenv("DIST"), filepath.Join(checkout, "dist")))
-	newGuideReader(t, checkout).follow(t, "use/go.md", strings.NewReplacer())
+	newGuideReader(t, checkout).follow(t, "use/go-more.md", strings.NewReplacer())
 }
 
 // follow saves the files of a page, and enters its commands with the given changes.
@@ -56,7 +56,7 @@ func (r *guideReader) follow(t *testing.T, page string, changes *strings.Replace
 	r.save(t, "main.go", blocks["go"])
 	r.save(t, "users.csv", blocks["csv"])
 	for _, entry := range strings.Split("\n"+changes.Replace(blocks["console"]), "\n$ ")[1:] {
-		if !strings.Contains(entry, r.proxy) {
+		if !strings.Contains(entry, r.proxy) && !strings.Contains(entry, r.tokenProxy) {
 			r.enter(t, entry)
 			continue
 		}
@@ -70,6 +70,7 @@ func (r *guideReader) follow(t *testing.T, page string, changes *strings.Replace
 // guideReader has a development cluster, and a folder next to the checkout.
 type guideReader struct {
 	folder, proxy string
+	tokenProxy    string // the address at which the proxy adds the token
 	env           []string
 	local         *strings.Replacer
 }
@@ -77,15 +78,16 @@ type guideReader struct {
 func newGuideReader(t *testing.T, checkout string) *guideReader {
 	const token = "the-token-of-the-guides"
 	cloakroom, top := program(t, ""), t.TempDir()
-	addrs, err := ports.Free(4)
+	addrs, err := ports.Free(5)
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := &guideReader{
-		folder: filepath.Join(top, "shop"), proxy: addrs[3],
+		folder: filepath.Join(top, "shop"), proxy: addrs[3], tokenProxy: addrs[4],
 		env: []string{"PATH=" + filepath.Dir(cloakroom) + ":" + os.Getenv("PATH"), "CLOAKROOM_CONTROL=control", "TMPDIR=" + top, "GOPROXY=off", "GOWORK=off", "no_proxy=*"},
 		local: strings.NewReplacer("TOKEN=…", "TOKEN="+token,
-			"127.0.0.1:8200", addrs[0], "127.0.0.1:8201", addrs[1], "127.0.0.1:8202", addrs[2], "127.0.0.1:8280", addrs[3]),
+			"127.0.0.1:8200", addrs[0], "127.0.0.1:8201", addrs[1], "127.0.0.1:8202", addrs[2], "127.0.0.1:8280", addrs[3],
+			"127.0.0.1:8281", addrs[4], "THE-TOKEN", token),
 	}
 	if err = errors.Join(os.Mkdir(r.folder, 0o700), os.Symlink(checkout, filepath.Join(top, "cloakroom"))); err != nil {
 		t.Fatal(err)

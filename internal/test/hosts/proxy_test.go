@@ -33,11 +33,11 @@ func TestIntegrationProxiesServeOthersAfterA503(t *testing.T) {
 					nodes[i].Start()
 				}
 			}
-			addrs, err := ports.Free(1)
+			addrs, err := ports.Free(2)
 			must(t, err)
 			r, url := &guideReader{folder: t.TempDir()}, "http://"+addrs[0]
 			at := func(i int) string { return nodes[i].Listener.Addr().String() }
-			r.local = strings.NewReplacer("127.0.0.1:8200", at(0), "127.0.0.1:8201", at(1), "127.0.0.1:8202", at(2), "127.0.0.1:8280", addrs[0],
+			r.local = strings.NewReplacer("127.0.0.1:8200", at(0), "127.0.0.1:8201", at(1), "127.0.0.1:8202", at(2), "127.0.0.1:8280", addrs[0], "127.0.0.1:8281", addrs[1],
 				"n1.example.org:8443", at(0), "n2.example.org:8443", at(1), "n3.example.org:8443", at(2), "listen 443", "listen "+addrs[0],
 				"names.shop.example", "example.com", "/etc/ssl/names", r.folder, "/etc/ssl/certs/ca-certificates.crt", r.folder+"/fullchain.pem")
 			if secure {
