@@ -53,9 +53,9 @@ $ (commit() { touch rows/$1; (commit() { touch rows/$1; }; sign_up other-$FORM W
 $ page $(log_in race@example.org); echo $(($(ls rows | wc -l) - before))
 Winner
 1
-$ for i in $(seq ${VISITORS:-3}); do
+$ for i in $(seq 3); do
     sign_up $i-$FORM Twice twice$i@example.org & sign_up $i-$FORM Twice twice$i@example.org; wait
-  done | sort | uniq -c | grep -cvE '^ *2 [0-9a-f-]{36}$'; echo $(($(ls rows | wc -l) - before - 1 - ${VISITORS:-3}))
+  done | sort | uniq -c | grep -cvE '^ *2 [0-9a-f-]{36}$'; echo $(($(ls rows | wc -l) - before - 1 - 3))
 0
 0
 $ call GET /v1/subjects/$RESTRICTED '' -H 'Cloakroom-Purpose: display' | problem; edit $LEAVING $VERSION '{"display_name":"Mia"}' | problem
