@@ -4,14 +4,19 @@
 # pyright: reportPrivateUsage=false
 
 import asyncio
+import contextvars
 import copy
 import functools
-from collections.abc import AsyncIterable, AsyncIterator, Callable, Coroutine, Hashable, Iterable, Iterator
-from typing import Any, Concatenate, ParamSpec, TypeVar
+import inspect
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Coroutine, Hashable, Iterable, Iterator
+from typing import Any, Concatenate, ParamSpec, TypeVar, cast
 from uuid import UUID
 
+from ._claim import finish_sign_up
 from ._client import Cloakroom
 from ._dates import parse_dates
+from ._errors import CloakroomError
+from ._ids import Pseudonym
 from ._options import check_at_least
 from ._pool import Pool
 from ._process import PerProcess
@@ -20,11 +25,11 @@ from ._types import Arranged, Context, Fields, Form, Hidden, Hits, Id, Order, Pl
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
-_Batch = tuple[list[Iterable[str | None]], asyncio.Task[list[Fetched]]]
+_Batch = tuple[list[Iterable[str | None]], list[contextvars.Context], asyncio.Task[list[Fetched]]]
 
 
 class AsyncCloakroom:
-    """Makes a client's calls awaitable. Reads in one turn of an event loop share a request.
+    """Makes a client's calls awaitable. Reads in one turn of an event loop share a request, if they have one token.
 
     Up to `threads` requests run at the same time, and others wait. Cancelling a call does not stop its request.
     """
@@ -35,6 +40,7 @@ class AsyncCloakroom:
         self._pools = PerProcess(lambda: Pool(threads))
         self._batches: dict[tuple[asyncio.AbstractEventLoop, Query], _Batch] = {}
         self._is_view = False
+        self._by_caller = client._token_is_function
         self._bind(client)
 
     def as_actor(self, actor: str) -> "AsyncCloakroom":
@@ -162,6 +168,22 @@ class AsyncCloakroom:
             )
         )()
 
+    async def sign_up(
+        self,
+        fields: Fields,
+        key: str,
+        commit: Callable[[Pseudonym], Awaitable[_T] | _T],
+        *,
+        domain: str | None = None,
+        context: str | None = None,
+    ) -> _T:
+        """See `Cloakroom.sign_up`. `commit` runs in the caller's task, and may be asynchronous."""
+        id = await self._in_thread(self._client._begin_sign_up)(fields, key, domain, context)
+        result = commit(id)
+        row = cast(_T, await result if inspect.isawaitable(result) else result)
+        await self._in_thread(finish_sign_up)(self._client.claim, id, self._client._session.limits)
+        return row
+
     async def hide(
         self,
         text: str,
@@ -213,11 +235,13 @@ class AsyncCloakroom:
     async def _join(self, asked: Iterable[str | None], query: Query) -> Fetched:
         """Never join a request that is under way: it may have begun before an erasure."""
         key = asyncio.get_running_loop(), query  # a forked process has a new loop, and leaves the parent's batches
-        if key not in self._batches or self._batches[key][1].done():
-            self._batches[key] = ([], asyncio.create_task(self._flush(query)))
-        calls, task = self._batches[key]
+        if key not in self._batches or self._batches[key][2].done():
+            self._batches[key] = ([], [], asyncio.create_task(self._flush(query)))
+        calls, contexts, task = self._batches[key]
         number = len(calls)
         calls.append(asked)
+        if self._by_caller:
+            contexts.append(contextvars.copy_context())
         return (await asyncio.shield(task))[number]  # a cancelled caller must not cancel the others
 
     async def _flush(self, query: Query) -> list[Fetched]:
@@ -225,8 +249,37 @@ class AsyncCloakroom:
         try:
             await asyncio.sleep(0)  # an eager task starts before the batch is filled
         finally:
-            calls, _ = self._batches.pop(key)
+            calls, contexts, _ = self._batches.pop(key)
+        if contexts:
+            return await self._fetch_by_token(calls, contexts, query)
         return await self._in_thread(fetch_batch)(self._client._session.fetch, calls, query)
+
+    async def _fetch_by_token(
+        self, calls: list[Iterable[str | None]], contexts: list[contextvars.Context], query: Query
+    ) -> list[Fetched]:
+        """Make one request for each token. The token function runs once for callers whose variables are the same."""
+        session, pool = self._client._session, self._pools.get()
+
+        def start(context: contextvars.Context, function: Callable[..., _T], *args: object) -> asyncio.Future[_T]:
+            return asyncio.wrap_future(context.run(pool.submit, functools.partial(function, *args)))
+
+        def fetch(token: str | CloakroomError, numbers: list[int]) -> dict[int, Fetched]:
+            if isinstance(token, CloakroomError):
+                return dict.fromkeys(numbers, Fetched({}, {}, token))
+            fetched = fetch_batch(session.fetch, [calls[number] for number in numbers], query._replace(token=token))
+            return dict(zip(numbers, fetched, strict=True))
+
+        keys = [frozenset((variable, id(value)) for variable, value in one.items()) for one in contexts]
+        alike = dict(zip(keys, contexts, strict=True))
+        tokens = {key: start(one, session.token.within, session.limits.read_timeout) for key, one in alike.items()}
+        groups: dict[str | CloakroomError, list[int]] = {}
+        for number, key in enumerate(keys):
+            groups.setdefault(await tokens[key], []).append(number)
+        parts = await asyncio.gather(
+            *(start(contexts[group[0]], fetch, token, group) for token, group in groups.items())
+        )
+        results = {number: fetched for part in parts for number, fetched in part.items()}
+        return [results[number] for number in range(len(calls))]
 
     def _in_thread(self, function: Callable[_P, _T]) -> Callable[_P, Coroutine[Any, Any, _T]]:
         @functools.wraps(function)

@@ -1,5 +1,6 @@
 """The requests that one call has under way, at most one for each node."""
 
+import contextvars
 import queue
 
 from ._abort import Abort
@@ -41,7 +42,8 @@ class Attempts:
 
         self.running.append(node)
         self.count += 1
-        if not start_thread("cloakroom-request", run):  # abort or a timeout ends it
+        context = contextvars.copy_context()  # for the token function
+        if not start_thread("cloakroom-request", lambda: context.run(run)):  # abort or a timeout ends it
             run(min(connect_timeout, share), share)
 
     def next(self, timeout: float) -> tuple[Node, Answer | CloakroomError] | None:

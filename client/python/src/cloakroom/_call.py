@@ -29,6 +29,8 @@ class Call:
     """How many people it reads. A write has none."""
     once: bool = False
     """It is not safe to repeat."""
+    token: str | None = None
+    """The caller's token, if it is known already."""
 
     def __post_init__(self) -> None:
         for name, value in self.headers.items():

@@ -2,17 +2,20 @@
 
 import copy
 import functools
+import hmac
+import inspect
+import json
 import os
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import date
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 from uuid import UUID, uuid4
 
 from ._addresses import Addresses
 from ._cache import CacheOptions, CacheStats
 from ._call import Answer, Call, encode, read_headers
-from ._claim import check_claim, claim_all
+from ._claim import check_claim, claim_all, finish_sign_up
 from ._cluster import Limits
 from ._dates import parse_dates, to_text
 from ._errors import CloakroomError, OnError, warner
@@ -53,6 +56,8 @@ from ._types import (
 if TYPE_CHECKING:
     from .sealed import Sealer
 
+_T = TypeVar("_T")
+
 
 class Cloakroom:
     """A client for one cluster. Create one for the whole program: threads and forked processes may share it.
@@ -60,9 +65,11 @@ class Cloakroom:
     Args:
         addresses: A URL whose name has an address for each node, or URLs of the nodes or of a proxy, as a list or
             separated by commas. Only loopback may use http.
-        token: The token, or a function that returns the current one. The function runs for every request, in any
-            thread.
+        token: The token, or a function that returns the current one. The function runs for every read and
+            write, in any thread, and sees the caller's context variables but not their thread-local ones. While it
+            fails, the client uses the last token, whoever it came from. So use one client for each principal.
         token_file: Instead of `token`: a file that holds it. The client reads it again after a second, and after a 401.
+        no_token: Instead of `token`: send none, because a proxy beside the application adds it.
         ca_file: PEM certificates to trust instead of the system's. `cloakroom nodes ca` prints the cluster's.
         purpose: Why you call. Required if the grant lists purposes.
         actor: On whose behalf all calls are made, in a program that serves one person. A server uses `as_actor`.
@@ -90,6 +97,7 @@ class Cloakroom:
         token: str | Callable[[], str] | None = None,
         *,
         token_file: str | os.PathLike[str] | None = None,
+        no_token: bool = False,
         ca_file: str | os.PathLike[str] | None = None,
         purpose: str | None = None,
         actor: str | None = None,
@@ -108,9 +116,10 @@ class Cloakroom:
     ) -> None:
         check_at_least(0.001, read_timeout=read_timeout, write_timeout=write_timeout, attempt_timeout=attempt_timeout)
         check_at_least(0, retries=retries)
-        bearer = Token(token, token_file)
+        bearer = Token(token, token_file, no_token)
         urls = parse_addresses(addresses)
         trust = Trust(ca_file) if any(url.scheme == "https" for url in urls) else None
+        self._token_is_function = bearer.is_function
         self._purpose = purpose
         self._noun = noun
         self._id = cast(type[Pseudonym], str if plain_ids else Pseudonym)
@@ -123,7 +132,9 @@ class Cloakroom:
         limits = Limits(read_timeout, write_timeout, attempt_timeout, retries)
         options = CacheOptions() if cache is True else cache or None
         self._sessions = PerProcess(
-            lambda: Session(Addresses([Node(url, bearer, trust) for url in urls], keep_order), limits, options, report)
+            lambda: Session(
+                Addresses([Node(url, bearer, trust) for url in urls], keep_order), bearer, limits, options, report
+            )
         )
         self._closed = False
 
@@ -392,6 +403,32 @@ class Cloakroom:
         self._session.writes.add(id, None)
         return Written(self._id(id), "", created=False, index=None)
 
+    def sign_up(
+        self,
+        fields: Fields,
+        key: str,
+        commit: Callable[[Pseudonym], _T],
+        *,
+        domain: str | None = None,
+        context: str | None = None,
+    ) -> _T:
+        """Store a new person, let `commit` save their pseudonym in your database, and return what it returns.
+
+        `key` is random for each rendered form, and has at least 16 characters. A form that is sent twice gives one
+        person, and calls `commit` twice with one pseudonym, so make that column unique. If `commit` raises, so does
+        this call: the person expires, and their unique values stay free.
+
+        Raise "value-taken" if somebody has a unique value; `faults` names the field. An error after the commit has a
+        `pseudonym`. If that one is "value-taken", another sign-up has won the value, so delete your row.
+        """
+        id = self._begin_sign_up(fields, key, domain, context)
+        result = commit(id)
+        if inspect.iscoroutine(result):
+            result.close()
+            raise TypeError("an asynchronous commit needs AsyncCloakroom")
+        finish_sign_up(self.claim, id, self._session.limits)
+        return result
+
     def claim(self, id: str | UUID) -> None:
         """Keep a provisional person. Call it after your database has committed their pseudonym. You can repeat it.
 
@@ -626,9 +663,23 @@ class Cloakroom:
 
     def _cached_names(self, ids: list[Id], query: Query, context: Context | None) -> dict[Id, str] | None:
         """Return the page if the cache has all its names. The cache holds only pseudonyms, so the ids need no check."""
-        if not (cache := self._session.cache) or self._sealing.concerns(query.fields, context):
+        session = self._session
+        if not (cache := session.cache) or self._sealing.concerns(query.fields, context):
             return None
-        return cache.names(ids, query)
+        if session.token.is_fixed:
+            return cache.names(ids, query)
+        token = session.token.at_hand()
+        return cache.names(ids, query._replace(token=token)) if session.follows(token) else None
+
+    def _begin_sign_up(self, fields: Fields, key: object, domain: str | None, context: str | None) -> Pseudonym:
+        """A node refuses a repeated key with another body, so the key of a corrected form must differ."""
+        if not isinstance(key, str) or len(key) < 16:
+            raise ValueError("key must be a random string of at least 16 characters")
+        values = json.loads(encode(fields={name: to_text(value) for name, value in fields.items()}))["fields"]
+        text = json.dumps(values, sort_keys=True, separators=(",", ":"))
+        mac = hmac.digest(key.encode(errors="replace"), text.encode(), "sha256")
+        once = str(UUID(bytes=mac[:16], version=4)) if self._sealing.among(values) else mac.hex()
+        return self.deposit(json.loads(text), domain=domain, idempotency_key=once, context=context, provisional=True).id
 
     def _revealer(self, map: Placeholders, purpose: str | None) -> Revealer:
         return Revealer(self._reader(purpose, linearizable=False), map, self._noun)

@@ -7,8 +7,10 @@ import re
 import time
 import traceback
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, ParamSpec, TypeVar
+
+from ._ids import Pseudonym
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -16,7 +18,7 @@ _T = TypeVar("_T")
 
 @dataclass(eq=False)
 class CloakroomError(Exception):
-    """A failed call. It holds no value, query, pseudonym or token."""
+    """A failed call. Its text holds no value, query, pseudonym or token."""
 
     code: str
     """The server's problem type, such as "denied" or "value-taken".
@@ -35,6 +37,15 @@ class CloakroomError(Exception):
     """The request's id, which an operator can look up."""
     faults: Sequence[Mapping[str, str]] = ()
     """The `field` and `reason` of each value that does not fit the schema, or cannot be sealed or opened."""
+    pseudonym: Pseudonym | None = field(default=None, repr=False)
+    """The pseudonym of a sign-up that failed after its row was committed."""
+
+    @property
+    def too_short(self) -> bool:
+        """The text of a search is too short, or only punctuation. The code is "malformed"."""
+        # Older nodes send no fault, and an empty text gets none.
+        said = re.search("contains (needs at least|has only punctuation|is empty)", self.message)
+        return self.code == "malformed" and (bool(said) or any(one.get("reason") == "too short" for one in self.faults))
 
     def __str__(self) -> str:
         return self.message

@@ -14,6 +14,7 @@ from ._errors import CloakroomError, OnError, is_outage
 from ._node import Node
 from ._process import ForkLock, start_thread
 from ._stream import now, read_events
+from ._token import Token
 
 _FIRST_PAUSE = 0.1
 _MAX_PAUSE = 5
@@ -21,7 +22,10 @@ _DENIED_PAUSE = 10
 
 
 class Follower:
-    def __init__(self, addresses: Addresses, cache: Cache, on_error: OnError) -> None:
+    def __init__(self, addresses: Addresses, cache: Cache, token: Token, on_error: OnError) -> None:
+        self.token = ""
+        """The token of the stream, which reports only the people whom that token may see."""
+        self._tokens = token
         self._addresses = addresses
         self._cache = cache
         self._on_error = on_error
@@ -66,7 +70,7 @@ class Follower:
         begun, silence = now(), self._cache.options.silence
         with ExitStack() as stack:
             with self._connecting.lock:
-                response = stack.enter_context(node.open(call, self._abort, silence, silence))
+                response = stack.enter_context(node.open(call, self._abort, silence, silence, on_token=self._use))
             if response.status != 200:
                 read_answer(response, call)  # raises the problem
             if now().monotonic - begun.monotonic > silence / 2:
@@ -75,6 +79,14 @@ class Follower:
                 self._cache.apply(event)
                 self._cursor = event.cursor or self._cursor
                 self._pause = _FIRST_PAUSE
+                if self._tokens.has_replaced(self.token):
+                    return
+
+    def _use(self, token: str) -> None:
+        if self.token and token != self.token:
+            self._cache.reset()
+            self._cursor = None
+        self.token = token
 
     def _refused(self, error: CloakroomError) -> None:
         self._cache.reset()

@@ -8,7 +8,7 @@ import re
 import socket
 import threading
 import time
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from dataclasses import replace
 from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
@@ -56,7 +56,7 @@ class Node:
         Return None, having sent nothing, if something could block: a new connection, or the caller's token function.
         """
         usual = os.getpid() == self._pid and time.monotonic() >= self._old[1]
-        if not usual or not (token := self._token.at_hand()) or not (connection := self._take()):
+        if not usual or (token := call.token or self._token.at_hand()) is None or not (connection := self._take()):
             return None
         exchange, answer = Exchange(connection, token), None
         start = f"{call.method} {self._url.path}{call.path} HTTP/1.1\r\nHost: {self._url.netloc}\r\n"
@@ -95,14 +95,22 @@ class Node:
 
     @contextmanager
     def open(
-        self, call: Call, abort: Abort, connect_timeout: float, timeout: float, begun: Exchange | None = None
+        self,
+        call: Call,
+        abort: Abort,
+        connect_timeout: float,
+        timeout: float,
+        begun: Exchange | None = None,
+        on_token: Callable[[str], object] = lambda _: None,
     ) -> Generator[HTTPResponse, None, None]:
         """Repeat a request once if the token has changed. That is always safe: a 401 means that nothing was done."""
-        token = begun.token if begun else self._token.get()
+        token = begun.token if begun else call.token or self._token.get()
+        on_token(token)
         with self._request(call, token, abort, connect_timeout, timeout, begun) as response:
             if response.status != 401 or (newer := self._token.get(refused=True)) == token:
                 yield response
                 return
+        on_token(newer)
         with self._request(call, newer, abort, connect_timeout, timeout, None) as response:
             yield response
 
@@ -192,7 +200,7 @@ class Node:
 def _headers(call: Call, token: str, request_id: str) -> dict[str, str]:
     headers = {
         **call.headers,
-        "Authorization": f"Bearer {token}",
+        "Authorization": token and f"Bearer {token}",
         "Cloakroom-Actor": call.actor,
         "Content-Type": "application/json" if call.body else None,
         _REQUEST_ID: request_id,

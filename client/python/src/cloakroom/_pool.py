@@ -1,6 +1,7 @@
 """The threads in which calls from asyncio wait."""
 
 import concurrent.futures
+import contextvars
 import threading
 from collections.abc import Callable
 from contextlib import suppress
@@ -22,11 +23,12 @@ class Pool:
     def submit(self, function: Callable[[], _T]) -> concurrent.futures.Future[_T]:
         future: concurrent.futures.Future[_T] = concurrent.futures.Future()
         once = threading.Lock()  # an executor that cannot start a thread raises, but keeps the work
+        context = contextvars.copy_context()  # for the token function
 
         def run() -> None:
             if once.acquire(blocking=False) and future.set_running_or_notify_cancel():
                 try:
-                    future.set_result(function())
+                    future.set_result(context.run(function))
                 except BaseException as error:
                     future.set_exception(error)
 

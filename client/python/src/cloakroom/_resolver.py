@@ -28,6 +28,8 @@ class Query(NamedTuple):
     partial_budget: bool
     actor: str | None
     """Batches and the cache are keyed by the query, so two actors share neither a request nor a value."""
+    token: str | None = None
+    """The caller's token, for the same reason. A fixed token is left out."""
 
 
 @dataclass(repr=False)
@@ -201,6 +203,7 @@ def _resolve_call(ids: list[str], query: Query) -> Call:
         body=bodies[0],
         older_bodies=bodies[1:],
         actor=query.actor,
+        token=query.token,
         about=ids,
         expect="subjects",
         reads=len(ids),

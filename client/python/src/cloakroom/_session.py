@@ -9,17 +9,22 @@ from ._cluster import Cluster, Limits
 from ._errors import CloakroomError, OnError, hides_variables
 from ._follower import Follower
 from ._resolver import Fetched, Query, fetch
+from ._token import Token
 from ._writes import Writes
 
 
 class Session:
     """Two processes must never share one: they would read each other's answers, and miss each other's events."""
 
-    def __init__(self, addresses: Addresses, limits: Limits, cache: CacheOptions | None, on_error: OnError) -> None:
+    def __init__(
+        self, addresses: Addresses, token: Token, limits: Limits, cache: CacheOptions | None, on_error: OnError
+    ) -> None:
+        self.token = token
+        self.limits = limits
         self._cluster = Cluster(addresses, limits)
         self.writes = Writes()
         self.cache = Cache(cache) if cache else None
-        self._follower = Follower(addresses, self.cache, on_error) if self.cache else None
+        self._follower = Follower(addresses, self.cache, token, on_error) if self.cache else None
 
     @hides_variables
     def send(self, call: Call, changes: str | None = None) -> Answer:
@@ -43,9 +48,18 @@ class Session:
         return answer
 
     def fetch(self, ids: Iterable[str | None], query: Query) -> Fetched:
-        if self._follower:
-            self._follower.start()  # only now, so that a server can create the client and fork without a thread
-        return fetch(self.send, self.cache, ids, query)
+        if not self._follower:
+            return fetch(self.send, None, ids, query)
+        if not self.token.is_fixed and not query.token:
+            if isinstance(token := self.token.within(self.limits.read_timeout), CloakroomError):
+                return Fetched({}, {}, token)
+            query = query._replace(token=token)
+        self._follower.start()  # only now, so that a server can create the client and fork without a thread
+        return fetch(self.send, self.cache if self.follows(query.token) else None, ids, query)
+
+    def follows(self, token: str | None) -> bool:
+        """Report whether the cache may serve a caller with this token."""
+        return self.token.is_fixed or bool(self._follower and self._follower.token == token)
 
     def close(self) -> None:
         if self._follower:

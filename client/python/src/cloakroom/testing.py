@@ -28,7 +28,7 @@ class Node:
         self._process = process
         self.address = address
         self.token = token
-        """May do everything."""
+        """May do everything, unless the node is `safe`."""
         self.client = Cloakroom(address, token, sealed=sealed)
         """A client with the default options."""
 
@@ -59,6 +59,7 @@ def start_node(
     budget: str | Iterable[str] = (),
     program: str | os.PathLike[str] | None = None,
     sealed: "Sealer | None" = None,
+    safe: bool = False,
 ) -> Node:
     """Start a real, empty node on a free port. It ends with this process at the latest.
 
@@ -67,11 +68,13 @@ def start_node(
         budget: Budgets for the token, such as "100/1m".
         program: The path of the program. The default is the variable CLOAKROOM_PROGRAM, or `cloakroom` on PATH.
         sealed: The option `sealed` of the node's client.
+        safe: Give the token the grant and the budgets of `cloakroom up --safe`. It then cannot erase at once.
     """
     program = os.fspath(program or os.environ.get("CLOAKROOM_PROGRAM") or "cloakroom")
     # The system closes the node's standard input when this process ends, however it ends.
     args = [program, "dev", "--listen=127.0.0.1:0", "--watch-stdin"]
     args += [f"--schema={os.fspath(schema)}"] if schema else []
+    args += ["--safe"] if safe else []
     args += [f"--budget={one}" for one in ([budget] if isinstance(budget, str) else budget)]
     # The settings for a real cluster must not reach the node.
     env = {name: value for name, value in os.environ.items() if not name.startswith("CLOAKROOM_")}
