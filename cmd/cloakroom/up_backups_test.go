@@ -198,7 +198,7 @@ func TestHealthSaysWhySavingHasStopped(t *testing.T) {
 	fingerprint := u.Shell("cloakroom backup verify backups | awk '$1 == \"cluster\" { print $2 }'")
 	dead, err := ports.Free(1)
 	must(t, err)
-	u.fails("cloakroom backup save backups --timeout 1s --token-file 'my shop/app.token' --fingerprint "+fingerprint+" --addr "+u.Addrs[1]+","+dead[0], "403")
+	u.fails("cloakroom backup save backups --wait=1h --timeout 1s --token-file 'my shop/app.token' --fingerprint "+fingerprint+" --addr "+u.Addrs[1]+","+dead[0], "403")
 	p.End(syscall.SIGTERM)
 	second := u.Background("cloakroom", "backup", "save", "backups", "--max-age", "30d", "--wait=1m", "--timeout", "1s", "--token-file", "my shop/backup.token",
 		"--addr", dead[0]+","+u.Addrs[1], "--fingerprint", fingerprint)

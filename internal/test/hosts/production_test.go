@@ -141,6 +141,7 @@ func (s *site) startBackupTimer() {
 	token := s.find(s.do("monitor", "cloakroom principals token backup.token"), printedHash)
 	request := s.find(s.do("access-1", "cloakroom principals create nightly --action backup --token-hash "+token), printedHash)
 	s.do("access-2", "cloakroom principals approve nightly "+request)
+	s.placeholders["FINGERPRINT"] = s.find(s.do("operator", "cloakroom backup save first.tar"), "cluster +"+printedHash)
 	s.follow("With the Debian package", 1)
 	s.do("monitor", "systemctl is-active cloakroom-backup.timer; cloakroom backup verify /var/lib/cloakroom-backups")
 	s.awaitQuery(`absent(ALERTS{alertname="CloakroomBackupOld"})`)
@@ -162,7 +163,7 @@ func (s *site) restoreBackup() {
 func (s *site) restoreFromTheTimer() {
 	s.servers["n3"].CutPower()
 	s.reinstall("n1")
-	s.placeholders["FINGERPRINT"] = s.find(s.do("monitor", "cp /var/lib/cloakroom-backups/*.tar .; cloakroom backup verify ."), "cluster +"+printedHash)
+	s.do("monitor", "cp /var/lib/cloakroom-backups/*.tar .")
 	s.send("monitor", "cloakroom-*.tar", "n1")
 	s.do("n1", "mkdir backups; mv cloakroom-*.tar backups")
 	s.placeholders["NODE-FINGERPRINT"] = s.find(s.follow("Restore with the Debian package", 1), "Its fingerprint is "+printedHash)

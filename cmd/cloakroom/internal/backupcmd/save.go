@@ -108,7 +108,7 @@ func (s *saver) saveOnce(ctx context.Context, dialer *connect.Dialer, save func(
 	return s.withNodes(ctx, *dialer, func() error {
 		began := time.Now()
 		d, err := s.nodes.try(ctx, save)
-		for pause := time.Second; err != nil && ctx.Err() == nil && time.Since(began)+pause < s.retryFor; pause = min(2*pause, time.Minute) {
+		for pause := time.Second; err != nil && time.Since(began)+pause < s.retryFor && s.mayPass(ctx, err); pause = min(2*pause, time.Minute) {
 			Warner(s.env)("the backup has failed, and is tried again: " + cli.ErrorText(err))
 			if wait.For(ctx, pause) == nil {
 				d, err = s.nodes.try(ctx, save)
@@ -122,6 +122,15 @@ func (s *saver) saveOnce(ctx context.Context, dialer *connect.Dialer, save func(
 		}
 		return cli.WithCode(cli.ExitFailed, cli.ErrReported)
 	})
+}
+
+// mayPass reports whether waiting may help. It does not with a wrong fingerprint or token, but a starting node refuses every token.
+func (s *saver) mayPass(ctx context.Context, err error) bool {
+	if errors.Is(err, cloakroom.ErrUnauthenticated) {
+		node, _ := s.nodes.status(ctx)
+		return !node.Ready
+	}
+	return ctx.Err() == nil && !errors.Is(err, cloakroom.ErrDenied) && !errors.As(err, new(*client.FingerprintError))
 }
 
 // completeBut returns an error that came after the backup at path was stored.
