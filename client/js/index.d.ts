@@ -11,6 +11,16 @@ export type Fields = Record<string, Json>;
 /** A write rejects with a TypeError if a value holds NaN, an invalid Date or a Map. */
 export type NewFields = Record<string, Json | Date>;
 
+/** The type T without what JSON cannot carry. */
+type Storable<T> = T extends Json | Date | undefined
+  ? T
+  : T extends bigint | symbol | ((...args: never) => unknown)
+    ? never
+    : { [K in keyof T]: Storable<T[K]> };
+
+/** The fields of a write. Their type may be an interface. An undefined value counts as not given. */
+export type FieldsToWrite<F> = NewFields | (F & object & Storable<F>);
+
 /** All times are in milliseconds. */
 export interface Options {
   /**
@@ -20,8 +30,12 @@ export interface Options {
   addresses: string | readonly string[];
   /** Asks the nodes in the given order, and leaves one only when it fails. By default, clients spread over the nodes. */
   keepOrder?: boolean;
-  /** The token, or a function that returns the current one. The function runs for every request. */
-  token?: string | (() => string | Promise<string>);
+  /**
+   * The token, or false to send none because a proxy adds it, or a function that returns the current one.
+   * The function runs for every call, and reads share a request only if their callers have the same token.
+   * It is meant for rotation: if it fails, the client sends the last token. So use one client for each principal.
+   */
+  token?: string | false | (() => string | Promise<string>);
   /** Instead of `token`: a file that holds it. The client reads it again after a second, and after a 401. */
   tokenFile?: string;
   /** PEM certificates to trust instead of the default ones. `cloakroom nodes ca` prints the cluster's. */
@@ -107,7 +121,8 @@ export interface NameOptions extends ResolveOptions, OpenOptions {
 
 /**
  * `equals` ignores case. `contains` also ignores accents and punctuation, and wants every word somewhere in the value.
- * With `contains`, a search takes a list of up to 4 fields.
+ * With `contains`, a search takes a list of up to 4 fields. If the text is too short for a search, such as one Latin
+ * letter, the error has `tooShort`.
  */
 export type Match = { equals: string | Date; contains?: undefined } | { contains: string; equals?: undefined };
 
@@ -308,13 +323,23 @@ export interface Fault {
   reason: string;
 }
 
-/** A failed call. It holds no value, query, pseudonym or token. */
+/** The problem types of a node. A newer node may add more, so give a `switch` a default. */
+// biome-ignore format: one code on each line is too long
+export type NodeErrorCode =
+  | "malformed-id" | "malformed" | "incomplete-body" | "unauthenticated" | "denied" | "purpose" | "not-found"
+  | "no-route" | "method-not-allowed" | "slow-body" | "erased" | "held" | "blocked" | "value-taken" | "conflict"
+  | "approval-needed" | "version" | "too-large" | "media-type" | "schema" | "not-random-id" | "idempotency" | "rate"
+  | "budget" | "budget-unavailable" | "sealed" | "starting" | "overloaded" | "memory-full" | "unavailable"
+  | "directory-stale" | "audit-unavailable" | "schema-stale" | "outcome-unknown" | "internal";
+
+/** A node's problem type, or one that the client adds. */
+// biome-ignore format: as above
+export type ErrorCode = NodeErrorCode
+  | "unreachable" | "bad-answer" | "closed" | "no-token" | "incomplete" | "ambiguous" | "cannot-seal" | "cannot-open";
+
+/** A failed call. It holds no value, query or token, and prints no pseudonym. */
 export class CloakroomError extends Error {
-  /**
-   * The server's problem type, such as "denied" or "value-taken". The client adds "unreachable", "bad-answer",
-   * "closed", "no-token", "incomplete", "ambiguous", "cannot-seal" and "cannot-open".
-   */
-  code: string;
+  code: ErrorCode;
   /** The HTTP status, or 0 if there was no answer. */
   status: number;
   /** The write may have been applied. */
@@ -325,11 +350,22 @@ export class CloakroomError extends Error {
   instance: string | undefined;
   /** The fields that do not fit the schema, or that cannot be sealed or opened. */
   faults: Fault[];
+  /** The field that a node has refused with "value-taken" or "schema". A claim does not name the field. */
+  field?: string | undefined;
+  /** The text of a search is too short, or only punctuation. The code is "malformed". */
+  tooShort?: boolean;
+  /** Present if `signUp` fails after its commit. With "value-taken" or "not-found", delete this person's row. */
+  readonly pseudonym?: string;
 }
 
 /** A client for one cluster. Create one for the whole process. */
 export class Cloakroom {
   constructor(options: Options);
+  /**
+   * Returns the process's client of this name, and creates it unless it is open. So hot reloading leaves no second
+   * client behind. Only the first call's options count. Give each principal its own name.
+   */
+  static shared(name: string, options: Options): Cloakroom;
   /**
    * Returns a view whose calls the audit log records on behalf of the actor, such as an employee's id. A view is
    * cheap and shares the connections. The actor has 1 to 256 bytes, no control characters and no outer spaces.
@@ -359,7 +395,19 @@ export class Cloakroom {
   /** Filters and sorts up to 5,000 ids by a field. Every id counts against the budget. Never cached. */
   arrange<Id>(ids: Iterable<Id>, field: string, options?: ArrangeOptions): Promise<Arranged<Id>>;
   /** Stores a person under a new pseudonym. */
-  deposit(fields: NewFields, options?: WriteOptions & NewPerson): Promise<Written>;
+  deposit<F>(fields: FieldsToWrite<F>, options?: WriteOptions & NewPerson): Promise<Written>;
+  /**
+   * Stores a provisional person, calls `commit` with their pseudonym, claims them, and returns what `commit` returned.
+   * The key is random for each rendered form, and has at least 16 characters. The same key and fields give the same
+   * pseudonym, so `commit` must accept a row that exists. If it throws, the person expires and their address stays free.
+   * Rejects with "value-taken" if somebody has a unique value. An error after the commit has a `pseudonym`.
+   */
+  signUp<F, Row>(
+    fields: FieldsToWrite<F>,
+    key: string,
+    commit: (pseudonym: string) => Row | PromiseLike<Row>,
+    options?: Omit<WriteOptions, "idempotencyKey"> & NewPerson,
+  ): Promise<Row>;
   /**
    * Keeps a provisional person. Call it after your database has committed their pseudonym. You can repeat it.
    * Rejects with "not-found" if the person is missing, and with "value-taken" if they are kept, but another sign-up
@@ -369,7 +417,7 @@ export class Cloakroom {
   /** Claims any number of people, such as the newest rows of your table. Check the result's lists. */
   claimAll<Id>(ids: Iterable<Id>): Promise<Claimed<Id>>;
   /** Replaces the named fields; null erases one. With `version`, it fails if somebody else has written since. */
-  update(id: string, fields: NewFields, options?: WriteOptions & { version?: string }): Promise<Written>;
+  update<F>(id: string, fields: FieldsToWrite<F>, options?: WriteOptions & { version?: string }): Promise<Written>;
   /** Erases a person permanently. Repeating it returns the same receipt. */
   erase(id: string): Promise<Receipt>;
   /**
@@ -387,7 +435,11 @@ export class Cloakroom {
    */
   cancelErasure(id: string, options?: { takeBack?: boolean }): Promise<ErasureStatus>;
   /** Returns the pseudonym for a login. It stores the fields only if the person is new. */
-  findOrCreate(source: Source, fields: NewFields, options?: WriteOptions & { domain?: string }): Promise<Written>;
+  findOrCreate<F>(
+    source: Source,
+    fields: FieldsToWrite<F>,
+    options?: WriteOptions & { domain?: string },
+  ): Promise<Written>;
   /** Returns the pseudonym for a login, or undefined. It changes nothing. */
   lookUp(source: Source, options?: { domain?: string }): Promise<Found | undefined>;
   /** Ties a login to an existing person. */

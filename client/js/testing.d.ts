@@ -6,6 +6,8 @@ export interface NodeOptions {
   program?: string;
   /** The path of a schema file. Default: the fields of `cloakroom dev`. */
   schema?: string;
+  /** Gives the token the grant and budgets that it has under `cloakroom up --safe`. Default: false. */
+  safe?: boolean;
   /** Budgets for the token, such as "100/1m". Default: none. */
   budget?: string | readonly string[];
   /** The option `sealed` of the node's client. */
@@ -16,7 +18,7 @@ export interface NodeOptions {
 
 export interface TestNode {
   address: string;
-  /** May do everything. */
+  /** May do everything, unless the node is `safe`. */
   token: string;
   /** A client with the default options. */
   client: Cloakroom;

@@ -72,8 +72,8 @@ class Addresses {
     await this.lookUp(Infinity);
     for (const node of [...this.nodes].sort(byRank)) {
       if (this.#keepOrder || node === this.inOrder[0]) return;
-      const response = await node.open(PROBE, this.#closing).catch(() => undefined);
-      if (response?.resume().statusCode === 200) {
+      const opened = await node.open(PROBE, this.#closing).catch(() => undefined);
+      if (opened?.response.resume().statusCode === 200) {
         this.preferred = node;
         return;
       }

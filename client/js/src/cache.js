@@ -25,6 +25,8 @@ class Cache {
   /** Every erasure before this time has been reported. */
   #known = { monotonic: -Infinity, wall: -Infinity };
   #counts = { hits: 0, misses: 0, bytes: 0 };
+  /** @type {string | undefined} The token of the event stream. */
+  #token;
 
   /** @param {import("../index.js").CacheOptions} options */
   constructor({ maxBytes = 32 << 20, maxAge = 60_000, silence = 5000 }) {
@@ -38,6 +40,17 @@ class Cache {
   /** Checks two clocks: one stops while the machine sleeps, and the other can be set. */
   get #live() {
     return Math.max(performance.now() - this.#known.monotonic, Date.now() - this.#known.wall) < this.silence;
+  }
+
+  /** @param {string} token The one with which a new stream has been opened. */
+  useToken(token) {
+    if (this.#token !== undefined && this.#token !== token) this.reset();
+    this.#token = token;
+  }
+
+  /** @param {string | undefined} token */
+  serves(token) {
+    return token !== undefined && token === this.#token;
   }
 
   stats() {

@@ -11,6 +11,10 @@ const { parseActor } = require("./options.js");
 const { keyOf, readHeaders } = require("./resolver.js");
 const { arrange, onlyHit, search, searchPages } = require("./search.js");
 const { Shared } = require("./shared.js");
+const { claimCommitted, signUpKey, sorted } = require("./sign-up.js");
+
+/** Hot reloading may evaluate this module again, so the shared clients are kept on globalThis. */
+const CLIENTS = Symbol.for("cloakroom.clients");
 
 /**
  * The public calls. index.d.ts documents them.
@@ -31,6 +35,19 @@ class Cloakroom {
     this.#shared = options instanceof Shared ? options : new Shared(options);
   }
 
+  /** @type {typeof api.Cloakroom.shared} */
+  static shared(name, options) {
+    const holder = /** @type {{ [CLIENTS]?: Map<string, { client: Cloakroom, closing: { fired: boolean } }> }} */ (
+      globalThis
+    );
+    holder[CLIENTS] ??= new Map();
+    const known = holder[CLIENTS].get(name);
+    if (known && !known.closing.fired) return known.client;
+    const client = new Cloakroom(options);
+    holder[CLIENTS].set(name, { client, closing: client.#shared.closing });
+    return client;
+  }
+
   /** @type {api.Cloakroom["as"]} */
   as(actor) {
     const view = new Cloakroom(this.#shared);
@@ -49,8 +66,10 @@ class Cloakroom {
     const { field = "display_name", noun = this.#shared.defaults.noun } = options ?? {};
     const asked = list(ids);
     const query = this.#query([field], options);
-    const { cache, sealer } = this.#shared;
-    const cached = !sealer?.has(field) && typeof query.context !== "string" && cache?.names(asked, keyOf(query));
+    const { cache, sealer, token } = this.#shared;
+    const usable = cache && (!token.varies || cache.serves(token.recent));
+    const cached =
+      usable && !sealer?.has(field) && typeof query.context !== "string" && cache.names(asked, keyOf(query));
     if (cached) return cached;
     const { result, error } = await this.#resolve(asked, query);
     if (error) this.#shared.report(error);
@@ -114,7 +133,7 @@ class Cloakroom {
   async deposit(fields, options) {
     const { domain, ttl, context, provisional } = options ?? {};
     const headers = keyHeader(options);
-    const id = this.#shared.sealer?.pseudonym(fields, headers["Idempotency-Key"]);
+    const id = this.#shared.sealer?.pseudonym(/** @type {api.NewFields} */ (fields), headers["Idempotency-Key"]);
     const body = await this.#encode({ fields, domain, ttl, provisional: provisional || undefined }, context ?? id);
     if (!id) return this.#store({ method: "POST", path: "/v1/subjects", headers, body });
     try {
@@ -130,6 +149,23 @@ class Cloakroom {
       this.#shared.writes.add(id);
       return { id, version: "", index: undefined, created: false };
     }
+  }
+
+  /** @type {api.Cloakroom["signUp"]} */
+  async signUp(given, key, commit, options) {
+    if (typeof commit !== "function") throw new TypeError("commit must be a function");
+    const { dates, sealer, limits } = this.#shared;
+    const fields = sorted(formatDates(/** @type {api.NewFields} */ (given), dates));
+    const sealed = Object.keys(fields ?? {}).some((name) => sealer?.has(name));
+    const idempotencyKey = signUpKey(key, fields, sealed);
+    const { id } = await this.deposit(fields, {
+      ...options,
+      provisional: options?.provisional || true,
+      idempotencyKey,
+    });
+    const row = await commit(id);
+    await claimCommitted(this, id, limits);
+    return row;
   }
 
   /** @type {api.Cloakroom["claim"]} */
@@ -256,12 +292,12 @@ class Cloakroom {
 
   /**
    * Makes the body of a write. Every value that the client sends passes through here.
-   * @param {{ fields: api.NewFields } & Record<string, unknown>} body
+   * @param {{ fields: object } & Record<string, unknown>} body
    * @param {string | undefined} context
    */
   async #encode(body, context) {
     const { sealer, dates } = this.#shared;
-    const fields = formatDates(body.fields, dates);
+    const fields = formatDates(/** @type {api.NewFields} */ (body.fields), dates);
     return encode({ ...body, fields: sealer ? await sealer.sealFields(fields, context) : fields });
   }
 

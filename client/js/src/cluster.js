@@ -10,7 +10,6 @@ const CONNECT_TIMEOUT = 1500;
 
 /** Chooses the nodes for a call, and retries it. */
 class Cluster {
-  #limits;
   #closed = false;
 
   /** @param {import("../index.js").Options} options */
@@ -19,8 +18,10 @@ class Cluster {
     checkAtLeast(1, { readTimeout, writeTimeout, attemptTimeout });
     checkAtLeast(0, { retries });
     if (ca && !Buffer.from(ca).includes("-----BEGIN")) throw new TypeError("ca must be PEM text, not a path");
-    this.#limits = { readTimeout, writeTimeout, attemptTimeout, retries };
-    this.addresses = new Addresses(parseAddresses(addresses), new Token(options), options);
+    this.limits = { readTimeout, writeTimeout, attemptTimeout, retries };
+    const urls = parseAddresses(addresses);
+    this.token = new Token(options);
+    this.addresses = new Addresses(urls, this.token, options);
   }
 
   /**
@@ -30,7 +31,7 @@ class Cluster {
    */
   async send(call) {
     const { addresses } = this;
-    const timeout = call.reads ? this.#limits.readTimeout : this.#limits.writeTimeout;
+    const timeout = call.reads ? this.limits.readTimeout : this.limits.writeTimeout;
     const deadline = performance.now() + timeout;
     const lookup = addresses.refresh(timeout);
     if (lookup) await lookup;
@@ -79,7 +80,7 @@ class Cluster {
         nextStart = 0;
         const again = hurried.delete(outcome.node) && failure.code === "unreachable";
         const due = performance.now() + (again ? 0 : pause(failure, retries));
-        if (due < deadline && retries++ < this.#limits.retries) queue.push({ node: outcome.node, due });
+        if (due < deadline && retries++ < this.limits.retries) queue.push({ node: outcome.node, due });
       }
       addresses.avoid(attempts.running.keys());
       throw failure ?? new CloakroomError("unreachable", `no answer within ${timeout} ms`);
@@ -98,7 +99,7 @@ class Cluster {
    */
   #patience({ reads }, timeout) {
     const usual = reads ? 300 * Math.ceil(reads / 200) : timeout;
-    return this.#limits.attemptTimeout ?? Math.min(usual, timeout / this.addresses.nodes.length);
+    return this.limits.attemptTimeout ?? Math.min(usual, timeout / this.addresses.nodes.length);
   }
 
   close() {

@@ -1,5 +1,7 @@
 /** @import * as api from "../index.js" */
 
+const BRAND = Symbol.for("cloakroom.error");
+
 /** @implements {api.CloakroomError} */
 class CloakroomError extends Error {
   name = "CloakroomError";
@@ -10,9 +12,26 @@ class CloakroomError extends Error {
   instance;
   /** @type {api.Fault[]} */
   faults = [];
+  tooShort = false;
+  /** @type {string | undefined} */
+  field;
 
   /**
-   * @param {string} code
+   * Also accepts the errors of another copy of this module, which a shared client throws after hot reloading.
+   * @param {any} value
+   * @returns {value is CloakroomError}
+   */
+  static [Symbol.hasInstance](value) {
+    // biome-ignore lint/complexity/noThisInStatic: a subclass keeps the usual rule
+    return this === CloakroomError ? !!value?.[BRAND] : Function.prototype[Symbol.hasInstance].call(this, value);
+  }
+
+  get [BRAND]() {
+    return true;
+  }
+
+  /**
+   * @param {api.ErrorCode} code
    * @param {string} message
    * @param {Partial<api.CloakroomError>} [details]
    */
@@ -36,7 +55,7 @@ function badAnswer(status) {
  */
 function problem(response, body) {
   const status = response.statusCode ?? 0;
-  const code = /\/problems\/([a-z-]+)$/.exec(body?.type)?.[1];
+  const code = /** @type {api.ErrorCode | undefined} */ (/\/problems\/([a-z-]+)$/.exec(body?.type)?.[1]);
   if (!code) return badAnswer(status);
   /** @type {api.Fault[]} */
   const faults = body.faults ?? [];
@@ -47,6 +66,11 @@ function problem(response, body) {
     retryAfter: retryAfter(response),
     instance: body.instance,
     faults,
+    // Older nodes say this only in the detail.
+    tooShort:
+      faults.some(({ reason }) => reason === "too short") ||
+      /contains (needs at least|has only punct)/.test(body.detail),
+    field: faults[0]?.field ?? /the field (\S+) is unique/.exec(body.detail)?.[1],
   });
 }
 

@@ -12,12 +12,12 @@ const now = () => ({ monotonic: performance.now(), wall: Date.now() });
 
 /**
  * Feeds the cache from /v1/events until the client closes. It does not keep the process alive.
- * @param {import("./addresses.js").Addresses} addresses
+ * @param {import("./cluster.js").Cluster} cluster
  * @param {import("./cache.js").Cache} cache
  * @param {import("./attempts.js").Abort} closing
  * @param {(error: CloakroomError) => void} onError
  */
-async function follow(addresses, cache, closing, onError) {
+async function follow({ addresses, token }, cache, closing, onError) {
   let cursor = "";
   let pause = 100;
   for (let turn = 0; !closing.fired; turn++) {
@@ -27,8 +27,9 @@ async function follow(addresses, cache, closing, onError) {
       const begun = now();
       const headers = { Accept: "text/event-stream", "Last-Event-ID": cursor };
       const call = { method: "GET", path: "/v1/events", headers, silence: cache.silence };
-      const response = await nodes[turn % nodes.length].open(call, closing);
+      const { response, token: used } = await nodes[turn % nodes.length].open(call, closing);
       if (response.statusCode !== 200) await read(response);
+      cache.useToken(used);
       for await (const message of messages(response.setEncoding("utf8"))) {
         if (closing.fired) return;
         // After a late start, every event of this stream would seem too old.
@@ -37,6 +38,8 @@ async function follow(addresses, cache, closing, onError) {
         cache.apply(event);
         cursor = event.cursor || cursor;
         pause = 100;
+        // After a rotation, the cache serves nobody until the stream has the new token too.
+        if (message.event !== "hello" && token.last !== used && (await token.get()) !== used) break;
       }
     } catch (error) {
       if (error instanceof CloakroomError && !isOutage(error)) {

@@ -11,13 +11,14 @@ const { badAnswer, CloakroomError, problem, retryAfter } = require("./errors.js"
  * @property {string} [body]
  * @property {string[]} [olderBodies] The bodies for nodes that refuse a member of `body`, newest first.
  * @property {string} [actor]
+ * @property {string} [token] The caller's token, if it has been read already.
  * @property {string[]} [about] The people whose recent writes a read must see. Without it, it must see everybody's.
  * @property {string} [expect] A member that every good answer has.
  * @property {number} [reads] How many people it reads. A write has none.
  * @property {boolean} [once] It is not safe to repeat.
  * @property {number} [silence] It is a background stream, which ends after so long without data.
  *
- * @typedef {{ status: number, index: string | undefined, retryAfter: number, body: any }} Answer
+ * @typedef {{ status: number, index: string | undefined, retryAfter: number, body: any, token?: string }} Answer
  */
 
 const MAX_ANSWER_BYTES = 80 << 20; // above 1,000 people of 64 KiB
@@ -69,7 +70,8 @@ class Node {
     const bodies = performance.now() < this.#old.until ? all.slice(-this.#old.bodies) : all;
     for (let i = 0; ; i++) {
       try {
-        const answer = await read(await this.open({ ...call, body: bodies[i] }, abort, connectTimeout), call.expect);
+        const { response, token } = await this.open({ ...call, body: bodies[i] }, abort, connectTimeout);
+        const answer = await read(response, call.expect, token);
         if (i) this.#old = { bodies: bodies.length - i, until: performance.now() + 60_000 };
         return answer;
       } catch (error) {
@@ -85,12 +87,12 @@ class Node {
    * @param {number} [connectTimeout]
    */
   async open(call, abort, connectTimeout) {
-    const token = await this.#token.get();
+    const token = call.token ?? (await this.#token.get());
     const response = await this.#request(call, token, abort, connectTimeout);
     const next = response.statusCode === 401 ? await this.#token.get(true) : token;
-    if (next === token) return response;
+    if (next === token) return { response, token };
     response.resume();
-    return this.#request(call, next, abort, connectTimeout);
+    return { response: await this.#request(call, next, abort, connectTimeout), token: next };
   }
 
   /**
@@ -104,7 +106,8 @@ class Node {
   #request({ method, path, headers = {}, body, actor, once, silence }, token, abort, connectTimeout) {
     const id = crypto.randomUUID();
     /** @type {Record<string, string>} */
-    const all = { Authorization: `Bearer ${token}`, [REQUEST_ID]: id };
+    const all = { [REQUEST_ID]: id };
+    if (token) all.Authorization = `Bearer ${token}`;
     if (actor) all["Cloakroom-Actor"] = actor;
     if (body) all["Content-Type"] = "application/json";
     for (const name in headers) if (headers[name]) all[name] = headers[name];
@@ -168,14 +171,22 @@ class Node {
 
 /**
  * @param {IncomingMessage} response
+ * @param {string} [expect]
+ * @param {string} [token] The one that the request carried.
  * @returns {Promise<Answer>}
  */
-async function read(response, expect = "id") {
+async function read(response, expect = "id", token) {
   const status = response.statusCode ?? 0;
   const body = await readJson(response).catch(() => undefined); // a SyntaxError quotes the text
   if (status >= 300) throw problem(response, body);
   if (!body?.[expect]) throw badAnswer(status);
-  return { status, index: response.headers["cloakroom-index"]?.toString(), retryAfter: retryAfter(response), body };
+  return {
+    status,
+    index: response.headers["cloakroom-index"]?.toString(),
+    retryAfter: retryAfter(response),
+    body,
+    token,
+  };
 }
 
 /** @param {IncomingMessage} response */

@@ -4,7 +4,8 @@ const { badAnswer, CloakroomError } = require("./errors.js");
 const { canonical } = require("./ids.js");
 
 /**
- * @typedef {api.ResolveOptions & { fields: readonly string[], actor?: string }} Query
+ * @typedef {api.ResolveOptions & { fields: readonly string[], actor?: string, token?: string }} Query
+ * A query has its caller's token unless the client's token is fixed.
  * @typedef {string | api.Fields} Packed Fields that `unpack` copies, so that callers share no object.
  * @typedef {Map<string, Packed | null>} People Null means missing.
  * @typedef {{ people: People, overBudget: Map<string, CloakroomError>, error?: CloakroomError }} Fetched
@@ -37,7 +38,7 @@ class Resolver {
   #batches = new Map();
 
   /**
-   * @param {Pick<import("./cluster.js").Cluster, "send">} cluster
+   * @param {Pick<import("./cluster.js").Cluster, "send" | "token" | "limits">} cluster
    * @param {import("./cache.js").Cache} [cache]
    */
   constructor(cluster, cache) {
@@ -52,12 +53,20 @@ class Resolver {
    * @param {Query} query
    */
   async resolve(asked, query) {
+    const { token, limits } = this.#cluster;
+    /** @type {Fetched | undefined} */
+    let fetched;
+    try {
+      if (token.varies) query = { ...query, token: token.recent ?? (await token.within(limits.readTimeout)) };
+    } catch (error) {
+      fetched = { people: new Map(), overBudget: new Map(), error: /** @type {CloakroomError} */ (error) };
+    }
     const key = keyOf(query);
     const distinct = [...new Set(asked)];
     const ids = distinct.map(canonical);
-    const cached = this.#cacheFor(query)?.get(ids, key) ?? [];
+    const cached = this.#cacheFor(query, query.token)?.get(ids, key) ?? [];
     const wanted = /** @type {string[]} */ (ids.filter((id, i) => id && !cached[i]));
-    const fetched = wanted.length ? await this.#join(wanted, query, key) : undefined;
+    if (wanted.length) fetched ??= await this.#join(wanted, query, key);
 
     /** @type {api.Resolved<Id>} */
     const result = { subjects: new Map(), missing: [], unavailable: [], invalid: [] };
@@ -79,8 +88,12 @@ class Resolver {
     return { result, error: result.unavailable.length ? fetched?.error : refusal };
   }
 
-  /** @param {Query} query */
-  #cacheFor({ after, linearizable }) {
+  /**
+   * @param {Query} query
+   * @param {string} [token]
+   */
+  #cacheFor({ after, linearizable }, token) {
+    if (this.#cluster.token.varies && !this.#cache?.serves(token)) return undefined;
     return after || linearizable ? undefined : this.#cache;
   }
 
@@ -91,16 +104,17 @@ class Resolver {
    * @param {string} key
    */
   async #join(wanted, query, key) {
-    let batch = this.#batches.get(key);
+    const batchKey = query.token ? key + query.token : key;
+    let batch = this.#batches.get(batchKey);
     if (!batch) {
       /** @type {string[][]} */
       const calls = [];
       const fetched = timers.setImmediate().then(() => {
-        this.#batches.delete(key);
+        this.#batches.delete(batchKey);
         return this.#fetchBatch(calls, query, key);
       });
       batch = { calls, fetched };
-      this.#batches.set(key, batch);
+      this.#batches.set(batchKey, batch);
     }
     batch.calls.push(wanted);
     return (await batch.fetched).get(wanted);
@@ -140,11 +154,11 @@ class Resolver {
       const part = ids.slice(from, from + MAX_IDS);
       try {
         const begun = performance.now();
-        const { body, retryAfter } = await this.#cluster.send(resolveCall(part, query));
+        const { body, retryAfter, token } = await this.#cluster.send(resolveCall(part, query));
         const values = body.values ?? part.map((id) => body.subjects[id]);
         if (values.length !== part.length) throw badAnswer(200);
         for (let i = 0; i < part.length; i++) if (values[i]) people.set(part[i], pack(values[i]));
-        this.#cacheFor(query)?.keep(part, people, key, begun);
+        this.#cacheFor(query, token)?.keep(part, people, key, begun);
         for (const id of body.missing ?? []) people.set(id, null);
         if (!body.over_budget?.length) continue;
         const refusal = new CloakroomError("budget", "some people are over the budget", { status: 429, retryAfter });
@@ -185,7 +199,7 @@ function refusedForSize(error) {
  * @param {string[]} ids
  * @param {Query} query
  */
-function resolveCall(ids, { fields, form, purpose, after, linearizable, partialBudget, actor }) {
+function resolveCall(ids, { fields, form, purpose, after, linearizable, partialBudget, actor, token }) {
   const ends = [',"partial":true,"partial_budget":true}', ',"partial":true}', "}"].slice(partialBudget ? 0 : 1);
   const start = `{"ids":["${ids.join('","')}"],`; // they need no escapes
   const query = JSON.stringify({ fields, form, purpose }).slice(1, -1);
@@ -197,6 +211,7 @@ function resolveCall(ids, { fields, form, purpose, after, linearizable, partialB
     body,
     olderBodies,
     actor,
+    token,
     about: ids,
     expect: "subjects",
     reads: ids.length,

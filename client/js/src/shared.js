@@ -12,13 +12,15 @@ class Shared {
   #cluster;
   #onError;
   #reported = new WeakSet();
-  #closing = new Abort();
+  closing = new Abort();
   writes = new Writes();
 
   /** @param {import("../index.js").Options} options */
   constructor(options) {
     const { cache, purpose, noun, partialBudget, dates = [], onError = warner() } = options;
     this.#cluster = new Cluster(options);
+    this.token = this.#cluster.token;
+    this.limits = this.#cluster.limits;
     this.#onError = onError;
     this.sealer = /** @type {import("./sealed.js").Sealer | undefined} */ (options.sealed);
     if (this.sealer && !this.sealer.sealFields) throw new TypeError("sealed must be a Sealer");
@@ -27,7 +29,7 @@ class Shared {
     this.defaults = { purpose, noun, partialBudget };
     this.cache = cache ? new Cache(cache === true ? {} : cache) : undefined;
     this.resolver = new Resolver(this, this.cache);
-    if (this.cache) follow(this.#cluster.addresses, this.cache, this.#closing, onError);
+    if (this.cache) follow(this.#cluster, this.cache, this.closing, onError);
   }
 
   /** @param {Call} call */
@@ -46,7 +48,7 @@ class Shared {
   }
 
   close() {
-    this.#closing.fire();
+    this.closing.fire();
     this.cache?.reset();
     this.#cluster.close();
   }

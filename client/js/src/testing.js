@@ -12,6 +12,7 @@ async function startNode(options = {}) {
     program = process.env.CLOAKROOM_PROGRAM || "cloakroom",
     schema,
     budget = [],
+    safe,
     sealed,
     dates,
     ...others
@@ -19,6 +20,7 @@ async function startNode(options = {}) {
   for (const name in others) throw new TypeError(`startNode has no option "${name}"`);
   // The system closes the node's standard input when this process ends, however it ends.
   const args = ["dev", "--listen=127.0.0.1:0", "--watch-stdin"];
+  if (safe) args.push("--safe");
   if (schema) args.push(`--schema=${schema}`);
   for (const one of [budget].flat()) args.push(`--budget=${one}`);
   // The settings for a real cluster must not reach the node.
@@ -26,8 +28,8 @@ async function startNode(options = {}) {
   const child = spawn(program, args, { env });
   const ended = new Promise((resolve) => child.on("close", resolve));
   const { address, token } = await ready(child, program);
-  const handles = /** @type {{ ref(): void, unref(): void }[]} */ ([child, ...child.stdio]);
-  for (const handle of handles) handle.unref();
+  const handles = /** @type {{ ref?(): void, unref?(): void }[]} */ ([child, ...child.stdio]);
+  for (const handle of handles) handle.unref?.(); // under Bun, standard input has no unref
 
   const client = new Cloakroom({ addresses: address, token, sealed, dates });
   /** @type {((done: boolean) => void)[]} */
@@ -43,7 +45,7 @@ async function startNode(options = {}) {
   }
   async function stop() {
     client.close();
-    for (const handle of handles) handle.ref();
+    for (const handle of handles) handle.ref?.();
     child.kill();
     await ended;
   }

@@ -10,17 +10,20 @@ class Token {
   #keepFor = 0;
   #readAt = -Infinity;
   #last = "";
+  #none;
 
   /** @param {Pick<import("../index.js").Options, "token" | "tokenFile">} options */
   constructor({ token, tokenFile }) {
     if (token && tokenFile) throw new TypeError("give token or tokenFile, not both");
+    this.varies = typeof token === "function" || !!tokenFile;
     this.#read = typeof token === "function" ? token : () => token;
     if (tokenFile) {
       const file = typeof tokenFile === "string" ? path.resolve(tokenFile) : tokenFile;
       this.#read = () => fs.readFileSync(file, "utf8");
       this.#keepFor = REREAD_FILE_AFTER;
     }
-    if (typeof token === "function") return;
+    this.#none = token === false && !tokenFile;
+    if (typeof token === "function" || this.#none) return;
     try {
       this.#last = parse(this.#read());
     } catch (error) {
@@ -28,8 +31,35 @@ class Token {
     }
   }
 
+  get last() {
+    return this.#last;
+  }
+
+  /** The token of a file, unless it is time to read the file again. */
+  get recent() {
+    return performance.now() - this.#readAt < this.#keepFor ? this.#last : undefined;
+  }
+
+  /**
+   * Returns the token, and does not wait for a function that hangs.
+   * @param {number} timeout
+   * @returns {Promise<string>}
+   */
+  within(timeout) {
+    return new Promise((resolve, reject) => {
+      const timer = setTimeout(
+        () => reject(new CloakroomError("unreachable", `no token within ${timeout} ms`)),
+        timeout,
+      );
+      this.get()
+        .then(resolve, reject)
+        .finally(() => clearTimeout(timer));
+    });
+  }
+
   /** @param {boolean} [refused] A node has just refused the token. */
   async get(refused) {
+    if (this.#none) return "";
     if (!refused && performance.now() - this.#readAt < this.#keepFor) return this.#last;
     try {
       this.#last = parse(await this.#read());

@@ -19,3 +19,29 @@ const value = (await new Cloakroom({ addresses: [], sealed }).get("", { context:
 export const code: string = value instanceof CloakroomError ? value.code : "";
 // @ts-expect-error: the hits of a search need a context each
 await cloakroom.search("", { equals: "", context: "" });
+
+interface Address {
+  lines: readonly string[];
+  city?: string;
+}
+interface Profile {
+  display_name: string;
+  email?: string | undefined;
+  address: Address;
+}
+declare const profile: Profile;
+declare const error: CloakroomError;
+await cloakroom.deposit(profile);
+await cloakroom.update("", { display_name: null, email: profile.email });
+await cloakroom.findOrCreate({ issuer: "", subject: "" }, profile);
+export const row: { id: string } = await cloakroom.signUp(profile, "", async (id) => ({ id }));
+export const wrapper = <T extends import("cloakroom-client").NewFields>(fields: T) => cloakroom.deposit(fields);
+// @ts-expect-error: JSON cannot carry a Map
+await cloakroom.deposit({ address: new Map() });
+// @ts-expect-error: the fields are an object
+await cloakroom.deposit("Ada");
+// @ts-expect-error: a forgotten await
+await cloakroom.deposit({ display_name: Promise.resolve("") });
+// @ts-expect-error: the code has a hyphen
+export const misspelt = error.code === "value_taken";
+export const proxied: Cloakroom = Cloakroom.shared("", { addresses: [], token: false });
