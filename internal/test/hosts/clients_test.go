@@ -44,7 +44,7 @@ var clientLanguages = []clientLanguage{{
 
 var clientGrant = []string{"--action", "deposit,update,read,resolve,erase,events", "--all-fields", "--all-issuers"}
 
-// Each language runs its tests and the examples of its page against three nodes of its own.
+// Each language runs its tests and the examples of its second page against three nodes of its own.
 func TestClients(t *testing.T) {
 	needsClients(t)
 	var old []string
@@ -60,7 +60,7 @@ func TestClients(t *testing.T) {
 			t.Parallel()
 			app := newClientApp(t)
 			app.env = append(app.env, old...)
-			examples := language.examples(t, language.name)
+			examples := language.examples(t, language.name+"-more")
 			const dies, down = "A node that dies", "Nothing reachable"
 			for heading, code := range examples {
 				if heading != dies && heading != down {
@@ -110,7 +110,7 @@ type clientApp struct {
 }
 
 // newClientApp starts three nodes. The application reaches n3 first and then n2, both under the
-// cluster's own CA. n1 speaks plain HTTP, and also stands behind a proxy.
+// cluster's own CA. n1 speaks plain HTTP, and also stands behind a proxy, and behind one that adds the token.
 func newClientApp(t *testing.T) *clientApp {
 	f := newFleet(t, nil)
 	n1 := f.Bootstrap("n1")
@@ -136,8 +136,16 @@ func newClientApp(t *testing.T) *clientApp {
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n1.Place.Address(API)})
 	proxy := httptest.NewTLSServer(http.StripPrefix("/cloakroom", forward))
 	t.Cleanup(proxy.Close)
+	sidecar := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, sent := r.Header["Authorization"]; sent {
+			t.Error("a client without a token has sent the header Authorization")
+		}
+		r.Header.Set("Authorization", "Bearer "+token)
+		forward.ServeHTTP(w, r)
+	}))
+	t.Cleanup(sidecar.Close)
 	app := &clientApp{t: t, fleet: f, env: []string{
-		"CLOAKROOM_PROGRAM=" + f.Program, "WARD_TOKEN=" + ward,
+		"SIDECAR_URL=" + sidecar.URL, "CLOAKROOM_PROGRAM=" + f.Program, "WARD_TOKEN=" + ward,
 		"PROXY_URL=" + proxy.URL + "/cloakroom/", fmt.Sprint("FIRST_PID=", f.Node("n3").Process().cmd.Process.Pid),
 	}}
 	proxyCA := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: proxy.Certificate().Raw})

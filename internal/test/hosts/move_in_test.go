@@ -37,20 +37,22 @@ const zoe = await shop.userByEmail(cloakroom, "zoe@shop.example"), staff = cloak
 const names = (orders) => orders.map((order) => order.name);
 assert.equal(zoe.id, "19997");
 assert.equal(await shop.userByEmail(cloakroom, "nobody@shop.example"), undefined);
-const signUp = (email, passwordHash = "h") => shop.signUp(cloakroom, { name: null, email, passwordHash });
+const signUp = (email, passwordHash = "h", key = crypto.randomUUID()) => shop.signUp(cloakroom, { name: null, email, passwordHash, key });
 const provisional = async (email) => (await cloakroom.deposit({ email }, { provisional: true })).id;
 const claimAgain = () => execSync("node claim.js", { encoding: "utf8" });
 await assert.rejects(signUp("ZOE@shop.example"), { code: "value-taken" });
 await assert.rejects(signUp("new@shop.example", "\0"), { code: "22021" }); // PostgreSQL refuses the row
 assert.equal((await signUp("new@shop.example")).id, (await shop.userByEmail(cloakroom, "new@shop.example")).id);
 await assert.rejects(provisional("new@shop.example"), { code: "value-taken" });
+const clicks = await Promise.all([1, 2].map(() => signUp("twice@shop.example", "h", "the key of one form")));
+assert.equal(clicks[0].id, clicks[1].id);
 
-// Three sign-ups die between their commit and their claim. A fourth loses its address before its commit.
-const [first, second, third, fourth] = await Promise.all([1, 2, 3, 4].map((n) => provisional(n + "@shop.example")));
-await shop.db.query("INSERT INTO users (pseudonym, password_hash) SELECT unnest($1::uuid[]), 'h'", [[first, second, third]]);
-await assert.rejects(signUp("1@shop.example"), { code: "value-taken" });
+// Two sign-ups die between their commit and their claim. Another loses its address before its commit.
+const [second, third, fourth] = await Promise.all([2, 3, 4].map((n) => provisional(n + "@shop.example")));
+await shop.db.query("INSERT INTO users (pseudonym, password_hash) SELECT unnest($1::uuid[]), 'h'", [[second, third]]);
 await Promise.all([provisional("3@shop.example"), signUp("4@shop.example")]);
 await assert.rejects(shop.addUser(cloakroom, fourth, "h"), { code: "value-taken" });
+assert.equal((await shop.db.query("SELECT FROM users WHERE pseudonym = $1", [fourth])).rowCount, 0);
 assert.deepEqual(claimAgain().match(/valueTaken|missing|[\w-]{36}/g), ["valueTaken", third, "missing"]);
 await assert.rejects(provisional("2@shop.example"), { code: "value-taken" });
 

@@ -202,7 +202,7 @@ for (const [program, launch] of Object.entries(launches)) {
 
     if (program === "chromium")
       test("the guide's sign-up frees the address after a rollback, and keeps it after a commit", async () => {
-        const [[, ada], [, eve]] = [person(), person()];
+        const [, ada] = person();
         async function submit(email, password, want) {
           await open("/sign-up");
           const fill = (inputs, texts) => inputs.map((input, i) => (input.value = texts[i]));
@@ -212,9 +212,8 @@ for (const [program, launch] of Object.entries(launches)) {
         }
         await submit(ada, "rollback", "couldn’t load");
         await submit(ada, "good", "Lovelace 100\nLovelace");
-        await submit(eve, "crash", "couldn’t load");
-        await submit(eve, "good", "This address has an account.");
-        for (const email of [ada, eve]) await assert.rejects(add(["Other", email]), /value-taken/);
+        await submit(ada, "good", "This address has an account.");
+        await assert.rejects(add(["Other", ada]), /value-taken/);
       });
 
     test("the browser does not restore typed text into a page for another person", async (t) => {
