@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"cloakroom/internal/test/ports"
 )
 
 // safeShop is the node that the manual recommends, `up --safe`, with three customers whom careless code harms.
@@ -19,18 +17,6 @@ type safeShop struct {
 	// Restricted is Ivo Quell, ivo@example.org, for all purposes. Leaving is Mia Roth, mia@example.org, whose erasure is scheduled.
 	// These two must get labels, and must break no page.
 	Objected, Restricted, Leaving string
-}
-
-// startSafeShop runs the node in the folder cloakroom-data of dir. The schema must have display_name and email, and the purpose newsletter.
-func startSafeShop(t *testing.T, dir, schema string) *safeShop {
-	addrs, err := ports.Free(3)
-	must(t, err)
-	r := &guideReader{folder: dir}
-	r.save(t, "schema.yaml", schema)
-	up := r.command(program(t, ""), "up", "cloakroom-data", "--safe", "--backup-to", "none", "--schema", "schema.yaml", "--listen", addrs[0], "--memory-lock", "off")
-	up.Env = append(up.Env, "RUNTIME_DIRECTORY="+dir)
-	start(t, up).AwaitLine(t, "In the same folder", defaultTimeout)
-	return addCustomers(t, dir, addrs[0], addrs[1])
 }
 
 // addCustomers stores the three customers in the node that runs in the folder cloakroom-data of dir, at those two ports.
