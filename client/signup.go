@@ -14,7 +14,8 @@ import (
 const minFormKey = 16
 
 // ClaimError is the error of a [Client.SignUp] whose row is committed, but whose claim has failed. If it matches
-// [cloakroom.ErrValueTaken], another form has won the race for a unique value, so delete the row. Otherwise claim the person later.
+// [cloakroom.ErrValueTaken], another form has won the race for a unique value, so delete the row and schedule the
+// erasure. Otherwise claim the person later.
 type ClaimError struct {
 	ID  cloakroom.Pseudonym // of the row
 	Err error

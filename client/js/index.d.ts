@@ -25,9 +25,9 @@ export type FieldsToWrite<F> = NewFields | (F & object & Storable<F>);
 export interface Options {
   /**
    * A URL whose name has an address for each node, or URLs of the nodes or of a proxy, as a list or separated by commas.
-   * Only loopback may use `http:`.
+   * Only loopback may use `http:`. The constructor throws for `undefined`, which an environment variable may be.
    */
-  addresses: string | readonly string[];
+  addresses: string | readonly string[] | undefined;
   /** Asks the nodes in the given order, and leaves one only when it fails. By default, clients spread over the nodes. */
   keepOrder?: boolean;
   /**

@@ -69,7 +69,7 @@ function problem(response, body) {
     // Older nodes say this only in the detail.
     tooShort:
       faults.some(({ reason }) => reason === "too short") ||
-      /contains (needs at least|has only punct)/.test(body.detail),
+      /contains (needs at least|has only punct|is empty)/.test(body.detail),
     field: faults[0]?.field ?? /the field (\S+) is unique/.exec(body.detail)?.[1],
   });
 }

@@ -1,6 +1,6 @@
 const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/;
 
-/** @param {string | readonly string[]} addresses */
+/** @param {string | readonly string[] | undefined} addresses */
 function parseAddresses(addresses) {
   const list = typeof addresses === "string" ? addresses.split(",") : addresses;
   if (!list?.length) throw new TypeError("addresses is empty");

@@ -51,6 +51,7 @@ for (const email of ["nora@example.org", "ivo@example.org"]) {
 const form = await newForm(zoe, "zoe@example.org");
 assert.match(await zoe("/sign-up", { ...form, email: "zoe" }), /^400/);
 for (const page of await Promise.all([zoe("/sign-up", form), zoe("/sign-up", form)])) assert.equal(names(page).length, 4);
+assert.match(await guest("/sign-up", { ...form, password: "another" }), /^401/);
 assert.match(await zoe("/edit", { name: "Zoë", email: "nora@example.org" }), /^409/);
 assert.equal(names(await zoe("/"))[0], "&#60;Zoë&#62;");
 assert.equal(names(await zoe("/edit", { name: "Zoë King", email: form.email }))[0], "Zoë King");
@@ -66,6 +67,7 @@ cloakroom.signUp = (fields, key, commit) => signUp.call(cloakroom, fields, key, 
 });
 await assert.rejects(shop.signUp(racing), { code: "value-taken" });
 assert.equal(names(await nora("/")).length, 4);
+assert.equal((await cloakroom.search("display_name", { contains: "zoe" })).ids.length, 1);
 
 // A sign-up dies between its commit and its claim.
 const { id } = await cloakroom.deposit({ email: "crash@example.org" }, { provisional: true });
