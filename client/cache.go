@@ -178,6 +178,7 @@ func (k *cache) follow(ctx context.Context, c *Client) {
 			return
 		}
 		if err == errNewToken || errors.Is(err, cloakroom.ErrUnauthenticated) && k.hasNewToken(ctx, c) {
+			wait.For(ctx, firstPause) // a function that never returns the same token must not cause a busy loop
 			continue
 		}
 		if errors.Is(err, cloakroom.ErrDenied) {
