@@ -208,3 +208,14 @@ func TestHealthSaysWhySavingHasStopped(t *testing.T) {
 	u.awaitNothingLeft()
 	p.End(syscall.SIGTERM)
 }
+
+func TestAFailureAfterTheSaveTakesNoFurtherBackups(t *testing.T) {
+	u := longUpUser(t, testing.Short())
+	u.Up()
+	u.Shell("mkdir -p nightly/unreadable.tar timed/unreadable.tar")
+	u.wantOutput("cloakroom backup save nightly --keep 14 --wait=5s"+asOperator+" 2>&1", "receipts must assume")
+	u.fails("cloakroom backup save timed --max-age 30d --wait=5s"+asOperator, "is complete")
+	if got := u.Shell("ls nightly/cloakroom-2* timed/cloakroom-2* | wc -l"); got != "2" {
+		t.Errorf("got %s backups, want one in each folder", got)
+	}
+}

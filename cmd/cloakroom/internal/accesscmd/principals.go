@@ -302,6 +302,9 @@ caught up.`,
 			return nil
 		},
 	}
+	if verb != "revoke" { // `health` names several principals only for that command
+		c.Use, c.Args = verb+" NAME", cli.ValidArgs(wantPrincipal, cloakroom.ValidName)
+	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		allowPropagation(dialer, c)
 		return dialer.WithOperator(c.Context(), func(server *client.Client) error {

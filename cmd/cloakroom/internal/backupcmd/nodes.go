@@ -53,7 +53,7 @@ func (n *nodes) status(ctx context.Context) (client.Public, error) {
 func (n *nodes) try(ctx context.Context, save func(context.Context, *client.Client) (*description, error)) (_ *description, failure error) {
 	for range n.withToken {
 		d, err := save(ctx, n.server())
-		if err == nil || ctx.Err() != nil {
+		if err == nil || ctx.Err() != nil || isComplete(err) {
 			return d, err
 		}
 		if failure == nil || !errors.As(err, new(*client.UnreachableError)) {

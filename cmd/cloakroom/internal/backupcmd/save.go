@@ -126,6 +126,9 @@ func (s *saver) saveOnce(ctx context.Context, dialer *connect.Dialer, save func(
 
 // mayPass reports whether waiting may help. It does not with a wrong fingerprint or token, but a starting node refuses every token.
 func (s *saver) mayPass(ctx context.Context, err error) bool {
+	if isComplete(err) {
+		return false
+	}
 	if errors.Is(err, cloakroom.ErrUnauthenticated) {
 		node, _ := s.nodes.status(ctx)
 		return !node.Ready
@@ -133,9 +136,17 @@ func (s *saver) mayPass(ctx context.Context, err error) bool {
 	return ctx.Err() == nil && !errors.Is(err, cloakroom.ErrDenied) && !errors.As(err, new(*client.FingerprintError))
 }
 
+// afterSaveError is an error that came after a backup was stored. Nothing repeats such an attempt,
+// because with --keep each further backup would replace one of an earlier day.
+type afterSaveError struct{ error }
+
+func (e afterSaveError) Unwrap() error { return e.error }
+
+func isComplete(err error) bool { return errors.As(err, new(afterSaveError)) }
+
 // completeBut returns an error that came after the backup at path was stored.
 func completeBut(path string, err error) error {
-	return cli.WithCode(cli.ExitFailed, cli.WithHint(err, "The backup "+path+" is complete."))
+	return cli.WithCode(cli.ExitFailed, cli.WithHint(afterSaveError{err}, "The backup "+path+" is complete."))
 }
 
 // saveAttempts limits how often a backup is started. The node aborts a backup when the keys change, and

@@ -248,8 +248,11 @@ func (r *series) thin(ctx context.Context, reports *reports, d *description) err
 	var contents *backupstore.Thinned
 	if r.deletes() || r.expireOld { // reading every backup's manifest would slow down a plain save
 		t, err := r.folder.Thin(ctx, d.archive)
-		if err != nil {
+		if err != nil && r.folder.MaxAge > 0 {
 			return err
+		} else if err != nil { // --keep has done its work, and only the count is missing
+			d.Warnings = append(d.Warnings, "receipts must assume that the folder has everybody: "+cli.ErrorText(err))
+			t = backupstore.Thinned{Unbounded: true, Usable: d.archive}
 		}
 		contents = &t
 		d.addContents(&t, r.folder.MaxAge > 0)
