@@ -1805,7 +1805,11 @@ components:
         domain: { $ref: "#/components/schemas/Name" }
         ttl: { $ref: "#/components/schemas/TTL" }
         provisional: { $ref: "#/components/schemas/Provisional" }
+        take_over: { $ref: "#/components/schemas/TakeOver" }
         fields: { $ref: "#/components/schemas/Values" }
+    TakeOver:
+      type: boolean
+      description: "With `false`, a unique value that a provisional person has gets `value-taken` too. Nodes up to version 0.5.0 answer 400."
     Provisional:
       description: |
         The new person expires unless `POST /v1/subjects/claim` names them in time: within seven days for `true`, or within a
@@ -1926,6 +1930,12 @@ components:
       properties:
         fields: { $ref: "#/components/schemas/Changes" }
         ttl: { $ref: "#/components/schemas/TTL" }
+        from:
+          description: |
+            A provisional person who has these values. The node writes them first, unique ones too, and then removes these fields
+            from that person. After a 504 both may have them, so repeat the call, and do not claim that person meanwhile. The
+            node ignores anybody who is not provisional. A browser grant gets 403, and nodes up to version 0.5.0 answer 400.
+          $ref: "#/components/schemas/Pseudonym"
     Check:
       type: object
       additionalProperties: false
@@ -2001,6 +2011,7 @@ components:
               domain: { $ref: "#/components/schemas/Name" }
               ttl: { $ref: "#/components/schemas/TTL" }
               provisional: { $ref: "#/components/schemas/Provisional" }
+              take_over: { $ref: "#/components/schemas/TakeOver" }
               fields: { $ref: "#/components/schemas/Values" }
     Deposited:
       type: object

@@ -237,7 +237,7 @@ func hash(id *cloakroom.Pseudonym) uint64 {
 	return (h ^ h>>32 ^ b) * hashSeed
 }
 
-// deposit decodes {"domain"?,"fields":{…},"ttl"?,"provisional"?}.
+// deposit decodes {"domain"?,"fields":{…},"ttl"?,"provisional"?,"take_over"?}.
 func (d *decoder) deposit(body []byte, out *Deposit) error {
 	d.Reset(body)
 	d.fields, d.ttls = d.fields[:0], d.ttls[:0]
@@ -266,6 +266,12 @@ func (d *decoder) subject(out *Deposit, source *Source, batch bool) error {
 		case "provisional":
 			if source == nil { // a write by source cannot be provisional: its retry finds the same person, so none is orphaned
 				out.Provisional, err = d.provisional()
+				return err
+			}
+		case "take_over":
+			if source == nil {
+				takes, err := d.boolean()
+				out.NoTakeover = !takes
 				return err
 			}
 		case "issuer":
@@ -373,13 +379,16 @@ func (d *decoder) patch(body []byte, out *Deposit) error {
 	d.fields, d.ttls = d.fields[:0], d.ttls[:0]
 	*out = Deposit{}
 	var hasFields bool
-	err := d.Object("an object", func(name []byte) error {
+	err := d.Object("an object", func(name []byte) (err error) {
 		switch string(name) {
 		case "fields":
 			hasFields = true
 			return d.fieldMap()
 		case "ttl":
 			return d.ttl(out)
+		case "from":
+			out.From, err = d.id()
+			return err
 		}
 		return d.Fail("unknown member")
 	})

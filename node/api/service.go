@@ -198,6 +198,11 @@ type Deposit struct {
 	// Provisional is how long the subject waits for its claim, or 0 for an ordinary subject.
 	Provisional time.Duration
 
+	// NoTakeover makes a unique value count as taken even if its holder is provisional.
+	NoTakeover bool
+	// From is a provisional subject that has the values of a patch, and loses them after the write. It may be zero.
+	From cloakroom.Pseudonym
+
 	HasNulls bool // fields that were null have been left out of Fields; never in a patch
 }
 

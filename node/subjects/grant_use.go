@@ -97,7 +97,7 @@ func (s *Service) WriteGranted(ctx context.Context, req *api.Request, id cloakro
 	switch {
 	case g.Kind == access.Read:
 		err = notGranted("reading, and writes nothing")
-	case id != g.People:
+	case id != g.People, d.From != cloakroom.Pseudonym{}:
 		err = notGranted("another person")
 	case put && g.Kind != access.Create:
 		err = notGranted("a person who exists: use PATCH")

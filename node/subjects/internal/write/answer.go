@@ -119,7 +119,7 @@ func (w *write) confirmRemovals(ctx context.Context) error {
 			removed.Add(w.drafts[0].values[i].field.Number)
 		}
 	}
-	if removed == (policy.Fields{}) || len(w.at) == 0 {
+	if removed == (policy.Fields{}) || len(w.at) == 0 || w.moved && w.base.IsProvisional() {
 		return nil
 	}
 	if w.caller.OnlySchedules() { // no ledger row, so that a backup can still undo this caller's removals

@@ -49,7 +49,7 @@ func (w *write) readBase(ctx context.Context) error {
 	}
 	w.base, w.baseTime, w.drafts[0].domain = base.Record, base.Time, base.Domain
 	w.noteTarget(0, base)
-	return nil
+	return w.readFrom(ctx)
 }
 
 // followAliases finds the targets of the puts whose id the shard reported as an alias. It refuses a put that

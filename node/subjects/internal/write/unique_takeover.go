@@ -26,16 +26,18 @@ func (x *reserver) takeOver(ctx context.Context) {
 			continue
 		}
 		taken := slices.DeleteFunc(slices.Clone(x.values[from:to]), func(v uniqueValue) bool { return !x.taken(&v) })
-		if !slices.ContainsFunc(taken, func(v uniqueValue) bool { return slices.ContainsFunc(x.holders[v.token], x.keepsValue) }) {
+		keeps := func(h holder) bool { return x.keepsValue(h, item) }
+		if !slices.ContainsFunc(taken, func(v uniqueValue) bool { return slices.ContainsFunc(x.holders[v.token], keeps) }) {
 			x.w.results[item].Err = cmp.Or(unwritten(x.free(ctx, taken)), unique.ErrContended)
 		}
 	}
 }
 
-// keepsValue reports whether h keeps a unique value that the caller wants. Only a person without a legal hold loses it, and only
+// keepsValue reports whether h keeps a unique value that an item wants. Only a person without a legal hold loses it, and only
 // if they await erasure, or are provisional and in one of the caller's domains.
-func (x *reserver) keepsValue(h holder) bool {
-	return h.record.Held || !h.awaitsErasure && (!h.record.IsProvisional() || !x.w.caller.Grant.Domains.Has(h.record.Domain))
+func (x *reserver) keepsValue(h holder, item int) bool {
+	yields := h.record.IsProvisional() && x.w.caller.Grant.Domains.Has(h.record.Domain) && !x.w.items[item].NoTakeover
+	return h.record.Held || !h.awaitsErasure && !yields
 }
 
 // free removes values from their holders, unless a holder was claimed or changed meanwhile. The next attempt sees that.

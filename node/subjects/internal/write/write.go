@@ -13,7 +13,7 @@
 //
 // If a shard refuses a command because the schema or the subject has changed, one loop repeats the stages up to
 // replicate. upsert.go and unique*.go hold what logins and unique fields add to the stages. claim.go ends the
-// provisional state of a subject.
+// provisional state of a subject, and move.go moves values from a provisional subject.
 package write
 
 import (
@@ -68,6 +68,8 @@ type Operation struct {
 	Source     *api.Source // names the subject of an upsert
 	KeepValues bool        // an upsert adds only the fields that the subject lacks
 
+	moved bool // the patch removes values that another subject has now, so it is no erasure
+
 	// FieldNames is set by a successful write to the fields that its items name.
 	FieldNames []string
 }
@@ -83,7 +85,10 @@ func (wr *Writer) Write(ctx context.Context, req *api.Request, op *Operation, it
 			err = w.attempt(ctx)
 		}
 	}
-	return w.answer(ctx, err)
+	if err := w.answer(ctx, err); err != nil {
+		return err
+	}
+	return w.removeMoved(ctx)
 }
 
 // attempt takes the pending items through every stage once.
