@@ -1,5 +1,6 @@
 import io
 import os
+import re
 from contextlib import contextmanager
 from unittest import mock
 
@@ -7,9 +8,10 @@ from django.core.management import CommandError, call_command
 from django.db import transaction
 from django.test import override_settings
 
+from cloakroom import CloakroomError
 from cloakroom._call import Call, encode
 from cloakroom._cluster import Cluster
-from cloakroom.django._connection import TEST_NODE, client
+from cloakroom.django._connection import TEST_NODE, _refused, client
 from cloakroom.testing import start_node
 
 from .models import Customer
@@ -17,6 +19,8 @@ from .models import Customer
 
 class OwnNode:
     """Gives each test an empty node that enforces unique values."""
+
+    databases = frozenset(["default", "archive"])
 
     @classmethod
     def setUpClass(cls):
@@ -57,6 +61,20 @@ def requests():
 
 
 @contextmanager
+def older_node():
+    """Refuse the members that release 0.5.0 does not know, as it does."""
+
+    def refuse(self, call):
+        if re.search(b'"(from|take_over)":', call.body or b""):
+            raise CloakroomError("malformed", "the request is malformed: unknown member at byte 1", 400)
+        return send(self, call)
+
+    send = Cluster.send
+    with mock.patch.object(Cluster, "send", refuse), mock.patch.dict(_refused):
+        yield
+
+
+@contextmanager
 def rolled_back():
     with transaction.atomic():
         yield
@@ -64,7 +82,7 @@ def rolled_back():
 
 
 def crash_after_commit():
-    return mock.patch("cloakroom.django._pending._after_commit")
+    return mock.patch("cloakroom.django._commit._after_commit")
 
 
 def sync(*args):

@@ -1,7 +1,8 @@
 from settings import *  # noqa: F403
-from settings import INSTALLED_APPS, MIDDLEWARE
+from settings import DATABASES, INSTALLED_APPS, MIDDLEWARE
 
 INSTALLED_APPS += ["cloakroom.django"]
+DATABASES["archive"] = {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}
 CLOAKROOM = {"purpose": "shop"}
 TEST_RUNNER = "cloakroom.django.testing.Runner"
 MIGRATION_MODULES = dict.fromkeys(["admin", "auth", "contenttypes", "sessions"])  # features has none

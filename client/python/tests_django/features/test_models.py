@@ -11,7 +11,7 @@ from django.core.management import call_command
 from django.db import DataError, IntegrityError, connection, models, transaction
 from django.db.models import F
 from django.db.models.functions import Lower
-from django.db.models.signals import post_save
+from django.db.models.signals import post_delete, post_save, pre_delete, pre_save
 from django.forms import modelform_factory
 from django.test import SimpleTestCase, TestCase
 from django.test.utils import isolate_apps
@@ -212,6 +212,22 @@ class Values(TestCase):
         self.addCleanup(post_save.disconnect, sender=Customer, dispatch_uid="t")
         ada.save(update_fields=["last_name", "points"])
         receiver.assert_called_once_with({"last_name", "points"})
+
+    def test_receivers_read_and_change_values(self):
+        def receive(instance, signal, **_):
+            seen.append(instance.last_name)
+            if signal is pre_save:
+                instance.last_name = instance.last_name.upper()
+
+        seen = []
+        for signal in pre_save, post_save, pre_delete, post_delete:
+            signal.connect(receive, Guest)
+            self.addCleanup(signal.disconnect, receive, Guest)
+        guest = Guest.objects.create(last_name="Abel")
+        with self.assertRaisesRegex(Exception, "concrete|Cloakroom"), transaction.atomic():
+            Guest.objects.bulk_update([guest], ["last_name"])
+        Guest.objects.all().delete()
+        self.assertEqual(seen, ["Abel", "ABEL", "ABEL", "ABEL"])
 
     def test_a_fixture_loads_twice(self):
         for _ in range(2):

@@ -1,6 +1,7 @@
 import copy
 import os
 from importlib import import_module
+from unittest import mock
 
 import yaml
 from django.apps import apps
@@ -67,6 +68,26 @@ class Packages(TestCase):
         self.assertEqual(
             [found.id for found in _check_model(type("History", (models.Model,), body))], ["cloakroom.E002"]
         )
+
+    def test_packages_that_copy_values_are_warned_of(self):
+        def found():
+            return {message.id[-4:]: message.msg for message in checks.run_checks() if message.id > "cloakroom.W006"}
+
+        self.assertEqual(found(), {})
+        with mock.patch("django.VERSION", (7, 0, 0, "final", 0)):
+            self.assertIn("not tested with Django 7.0", found()["W007"])
+        with mock.patch.object(apps, "is_installed", "watson".__eq__):
+            self.assertIn("watson", found()["W008"])
+        with self.modify_settings(INSTALLED_APPS={"append": "auditlog"}):
+            registry = import_module("auditlog.registry").auditlog
+            for options, warns in (
+                ({}, True),
+                ({"include_fields": ["host"]}, False),
+                ({"exclude_fields": ["last_name"]}, False),
+            ):
+                registry.register(Guest, **options)
+                self.assertEqual("W009" in found(), warns, options)
+                registry.unregister(Guest)
 
     def test_yaml_writes_an_id_as_text(self):
         id = client().deposit({"last_name": "King"}).id

@@ -3,7 +3,7 @@
 import functools
 import os
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Any, TypeVar
 from uuid import UUID
@@ -13,7 +13,7 @@ from django.core.exceptions import BadRequest, ImproperlyConfigured
 from django.db import connections
 
 from .. import Cloakroom, CloakroomError, Fields, Hits
-from .._call import Call, encode
+from .._call import Call, encode, read_headers
 from .._errors import hides_variables
 
 TEST_NODE = "CLOAKROOM_DJANGO_TEST_NODE"
@@ -23,6 +23,7 @@ MAX_PEOPLE = 20_000
 """How many pseudonyms one filter or order may put into an SQL statement."""
 
 _T = TypeVar("_T")
+_refused: dict[tuple[Cloakroom, str], float] = {}  # when to try a member or an action again
 
 
 class BadInputError(CloakroomError, BadRequest):
@@ -60,6 +61,17 @@ def database_names(db: str) -> list[str]:
     """Return the ways to name a database in the setting, the most exact one first."""
     host, port, name = (connections[db].settings_dict[key] for key in ("HOST", "PORT", "NAME"))
     return [f"{host}:{port}/{name}"] * bool(port) + [f"{host}/{name}"] * bool(host) + [str(name)]
+
+
+def other_databases(db: str) -> Iterator[str]:
+    """Yield the databases that the setting names besides this one, without replicas, whose rows may be outdated."""
+    names = {*real_databases()} - {*database_names(db)}
+    for other in (one for one in connections if names.intersection(database_names(one))):
+        with connections[other].cursor() as cursor:
+            cursor.execute("SELECT pg_is_in_recovery()" if connections[other].vendor == "postgresql" else "SELECT 0")
+            is_replica = cursor.fetchone()[0]
+        if not is_replica:
+            yield other
 
 
 def may_write(db: str) -> bool:
@@ -107,6 +119,46 @@ def read(people: Iterable[UUID], fields: Iterable[str]) -> dict[UUID, Fields]:
     return result.subjects
 
 
+def get(person: UUID, fields: Iterable[str]) -> dict[str, Any] | None:
+    """Return a person's `fields` and `version`, or {} if there is no such person, or None if the token may not ask."""
+    path, headers = f"/v1/subjects/{person}?fields={','.join(fields)}", read_headers(client()._purpose, None, True)
+    return _unless_refused("read", "denied", lambda: client()._find(Call("GET", path, headers, reads=1)) or {})
+
+
+def patch(person: UUID, values: Fields, version: str | None, draft: UUID | None) -> str | None:
+    """Write the values, remove them from their draft, and return the person's new version.
+
+    With a version, the request of a process that has died cannot overwrite a later write.
+    """
+    headers = {**client()._keyed(None), "If-Match": version and f'"{version}"'}
+    body = encode(fields=values, **{"from": draft and str(draft)})
+    call = Call("PATCH", f"/v1/subjects/{person}", headers, body, once=not version)
+    if not (written := _unless_refused("from", "malformed", lambda: client()._store(call, str(person)))):
+        written = client().update(person, values, version=version)
+        clear(draft, [name for name, value in values.items() if value is not None])
+    return version and written.version
+
+
+def clear(draft: UUID | None, fields: Iterable[str]) -> None:
+    try:
+        if draft:
+            client().update(draft, dict.fromkeys(fields))
+    except CloakroomError as error:
+        if error.code not in ("erased", "not-found"):
+            raise
+
+
+def _unless_refused(what: str, code: str, send: Callable[[], _T]) -> _T | None:
+    """Return None if an older node or a narrow token cannot do this. Do not ask again for a minute."""
+    try:
+        return send() if _refused.get((client(), what), 0) <= time.monotonic() else None
+    except CloakroomError as error:
+        if error.code != code or (code == "malformed" and "unknown member" not in error.message):
+            raise
+        _refused[client(), what] = time.monotonic() + 60
+        return None
+
+
 def check_answered(unavailable: Sequence[UUID]) -> None:
     if unavailable:
         raise CloakroomError("unavailable", "a shard did not answer", 503)
@@ -122,12 +174,17 @@ def search(fields: Sequence[str], /, **query: Any) -> Iterator[Hits]:
     return client().search_pages(field, domain=domain(), linearizable=True, **{"limit": 1000, **query})
 
 
-def deposit_all(people: Iterable[Fields], **members: str) -> list[dict[str, Any]]:
+def deposit_all(people: Iterable[Fields], **members: Any) -> list[dict[str, Any]]:
     """Deposit provisional people in one request. Each result has an `id`, or a `problem`."""
     where = {"domain": domain()} if domain() else {}
     body = encode(subjects=[{"fields": fields, "provisional": True, **where, **members} for fields in people])
     call = Call("POST", "/v1/subjects/batch", client()._keyed(None), body, expect="results")
     return client()._send(call).body["results"]
+
+
+def deposit_unless_taken(people: Sequence[Fields]) -> list[dict[str, Any]] | None:
+    """Like `deposit_all`, but take no unique value from a provisional person. Return None if the node is too old."""
+    return _unless_refused("take_over", "malformed", lambda: deposit_all(people, take_over=False))
 
 
 @hides_variables

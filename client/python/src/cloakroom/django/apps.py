@@ -1,6 +1,8 @@
 """Registers the app."""
 
 import functools
+import os
+import warnings
 from importlib import import_module
 from typing import Any
 
@@ -11,7 +13,7 @@ from django.core.signals import setting_changed
 from django.db import connections, migrations
 from django.db.models.signals import post_migrate, pre_migrate
 
-from ._connection import client, may_write
+from ._connection import TEST_NODE, client, may_write
 
 
 class CloakroomConfig(AppConfig):
@@ -22,6 +24,7 @@ class CloakroomConfig(AppConfig):
     def ready(self) -> None:
         import_module(".checks", __package__)
         pre_migrate.connect(_adapt_allauth, sender=self)
+        pre_migrate.connect(import_module("._historical", __package__).guard, sender=self)
         setting_changed.connect(_reconnect)
         post_migrate.connect(_finish_migrations, sender=self)
 
@@ -48,10 +51,14 @@ def _lower_only_columns(forwards: Any, apps: Any, editor: Any) -> None:
         forwards(apps, editor)
 
 
-def _finish_migrations(using: str, **_: Any) -> None:
+def _finish_migrations(using: str, plan: Any = None, **_: Any) -> None:
     """Claim the people whom a migration has moved in, also if an earlier run died before it could."""
-    from ._pending import CLAIM, PendingWrite, finish_all  # models load after this module
+    from ._commit import finish_all  # models load after this module
+    from ._pending import CLAIM, PendingWrite
 
+    if plan is None and TEST_NODE not in os.environ:
+        text = "flush erases nobody. The people stay in Cloakroom until you run cloakroom_sync --without-rows erase."
+        warnings.warn(text, RuntimeWarning, stacklevel=1)
     if may_write(using) and PendingWrite._meta.db_table in connections[using].introspection.table_names():
         finish_all(using)
         if left := PendingWrite.objects.using(using).filter(action=CLAIM).count():

@@ -4,14 +4,19 @@ from collections.abc import Iterator
 from importlib import import_module
 from typing import Any
 
+import django
 from django.apps import apps
 from django.conf import settings
 from django.core import checks
-from django.db import DEFAULT_DB_ALIAS
+from django.db import DEFAULT_DB_ALIAS, connections
 
 from ._connection import database_names, real_databases
+from ._pending import tables
 from .fields import personal_fields
 from .models import PersonModel
+
+# These packages keep changes, search indexes, login names, mails or requests in tables of their own.
+_COPYING = "easyaudit", "field_history", "watson", "haystack", "wagtail.search", "axes", "post_office", "mailer", "silk"
 
 
 @checks.register(checks.Tags.models)
@@ -20,7 +25,18 @@ def check_project(**_: Any) -> list[checks.CheckMessage]:
     if "addresses" in getattr(settings, "CLOAKROOM", {}) and not real_databases():
         hint = f'If this is the real database, add "database": "{database_names(DEFAULT_DB_ALIAS)[0]}" to CLOAKROOM.'
         found.append(checks.Warning("A copy of the database could change the real people.", hint, id="cloakroom.W001"))
-    return found
+    return [*found, *_check_untested()]
+
+
+def _check_untested() -> Iterator[checks.CheckMessage]:
+    engines = {connections[db].vendor for db in connections if tables(db)} - {"postgresql", "sqlite", "unknown"}
+    version = [] if django.VERSION[:2] in ((5, 2), (6, 0)) else [f"Django {django.get_version()}"]
+    for name in *version, *sorted(engines):
+        hint = "It is tested with Django 5.2 and 6.0, on PostgreSQL and SQLite."
+        yield checks.Warning(f"cloakroom.django is not tested with {name}.", hint, id="cloakroom.W007")
+    for app in filter(apps.is_installed, _COPYING):
+        text = f"{app} can copy personal values to where no erasure reaches them."
+        yield checks.Warning(text, "Keep the personal fields out of it, and silence this check.", id="cloakroom.W008")
 
 
 def _check_model(model: Any) -> Iterator[checks.CheckMessage]:
@@ -37,6 +53,14 @@ def _check_model(model: Any) -> Iterator[checks.CheckMessage]:
         level = checks.ERROR if real_databases() else checks.WARNING  # a project for 0.4.0 must still start
         text = "django-reversion neither saves nor restores the fields that are in Cloakroom."
         yield checks.CheckMessage(level, text, f"Register the model with exclude={names}.", model, "cloakroom.E003")
+    auditlog: Any = apps.is_installed("auditlog") and import_module("auditlog.registry").auditlog
+    if auditlog and auditlog.contains(model):
+        chosen = auditlog.get_model_fields(model)
+        if logged := [
+            n for n in names if n in (chosen["include_fields"] or names) and n not in chosen["exclude_fields"]
+        ]:
+            text = f"django-auditlog copies {logged} into its table, where no erasure reaches them."
+            yield checks.Warning(text, f"Register the model with exclude_fields={names}.", model, "cloakroom.W009")
     if apps.is_installed("allauth.account") and model._meta.label_lower == settings.AUTH_USER_MODEL.lower():
         text = "allauth keeps addresses in the table account_emailaddress, and profiles in socialaccount_socialaccount."
         hint = (

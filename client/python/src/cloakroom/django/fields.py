@@ -29,6 +29,9 @@ class PersonalField(models.Field):
     local: "PersonalField"
     """A copy for the model's `local_fields`, which `dumpdata` reads. It is not serialized, unlike this field."""
 
+    typed: "PersonalField | None" = None
+    """In a historical model, a copy of the field of today's model, which converts the values."""
+
     def __init__(self, cloakroom_field: str) -> None:
         self.cloakroom_field = cloakroom_field
         super().__init__(default=None)  # with a default, makemigrations asks for none
@@ -147,7 +150,7 @@ def _personal_class(base: type) -> type:
 
 
 def personal_fields(model: Any) -> list[PersonalField]:
-    return [field for field in model._meta.fields if isinstance(field, PersonalField)]
+    return [field.typed or field for field in model._meta.fields if isinstance(field, PersonalField)]
 
 
 def stored_names(model: Any) -> list[str]:

@@ -1,361 +1,33 @@
 """The base class of a model whose rows are people."""
 
-import copy
-import warnings
-from collections.abc import Iterable, Mapping, Sequence
-from types import MappingProxyType
+from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar
-from uuid import UUID
 
 from django.contrib.auth.signals import user_logged_in
-from django.core.exceptions import ImproperlyConfigured, ValidationError
-from django.db import DataError, IntegrityError, connections, models, router, transaction
+from django.core.exceptions import ImproperlyConfigured
+from django.db import models, router
 from django.db.models import signals
-from django.db.models.options import Options
-from django.utils.text import capfirst
 
-from .. import CloakroomError, Fields, label
-from .._errors import hides_variables
-from . import _pending, _save
-from ._batch import Batch, Snapshot, batch_of, keep_values
-from ._connection import BadInputError, faults
-from .fields import PersonalField, make_personal, personal_fields, same, stored_names, to_cloakroom, too_long
+from . import _commit, _historical, _pending, _save
+from ._batch import keep_values
+from ._instance import Person, PersonOptions, add_attribute
+from ._pseudonym import PseudonymField, warn_of_natural_keys
+from .fields import make_personal, stored_names
 
 
-class _Attribute:
-    """Reads a value into the instance's `__dict__`, where assignments go too."""
-
-    def __init__(self, field: PersonalField, own: Any) -> None:
-        self.field, self.own = field, own
-
-    def __get__(self, row: "PersonModel | None", owner: type | None = None) -> Any:
-        if row is None:
-            return self
-        if self.field.name not in vars(row):
-            row._load(self.field)
-        return self.own.__get__(row, owner)
-
-
-class _ConvertingAttribute(_Attribute):
-    """For a field whose own descriptor converts what is assigned."""
-
-    def __set__(self, row: "PersonModel", value: Any) -> None:
-        self.own.__set__(row, value)
-
-
-class _PseudonymField(models.UUIDField):
-    def deconstruct(self) -> Any:
-        name, _, args, kwargs = super().deconstruct()
-        return name, "django.db.models.UUIDField", args, kwargs
-
-    def clone(self) -> Any:
-        return models.UUIDField(**self.deconstruct()[3])
-
-    def pre_save(self, model_instance: Any, add: bool) -> Any:
-        """This is the only code of ours that `bulk_create` calls."""
-        row = model_instance
-        if isinstance(row, PersonModel) and not row._saving:  # a table of history has a copy of this field
-            db = row._state.db or router.db_for_write(type(row), instance=row)
-            if not transaction.get_connection(db).in_atomic_block:
-                raise transaction.TransactionManagementError("bulk_create() of people needs transaction.atomic().")
-            row._store(db, None, insert=True)
-        return row.pseudonym
-
-
-class PersonModel(models.Model):
+class PersonModel(Person):
     """A model whose fields in `cloakroom_fields` are in Cloakroom. Its table has a pseudonym in their place."""
 
     cloakroom_fields: ClassVar[Mapping[str, str] | Sequence[str]] = ()
     """The names of fields. A dict also gives each one's name in Cloakroom's schema."""
 
-    pseudonym = _PseudonymField(null=True, blank=True, unique=True, editable=False)
+    pseudonym = PseudonymField(null=True, blank=True, unique=True, editable=False)
 
-    _batch: Batch | None = None
-    _snapshot: Snapshot | None = None
-    _stored: Fields = MappingProxyType({})  # what was read or saved last, by attribute
-    _unknown: frozenset[str] = frozenset()  # the attributes that are empty because the person could not be read
-    _saves_all = False  # any update_fields come from only() or defer(), and lack the personal fields
-    _saving = False
-    _origin: UUID | None = None  # the person of the row that this instance was read from or saved to
-
-    class Meta:
+    class Meta:  # pyright: ignore[reportIncompatibleVariableOverride]
         abstract = True
-
-    def __str__(self) -> str:
-        """Return a label without a name, because logs and the admin's history keep it."""
-        return label(self.pseudonym, str(capfirst(self._meta.verbose_name)))
-
-    def get_display_name(self) -> str:
-        """Return what the model's own `__str__` gives. Return the label if the person cannot be read."""
-        try:
-            if not (self._batch and self._batch.failed) and self._read():
-                return self._own_str().strip() or str(self)
-        except CloakroomError as error:
-            _pending.log.warning("cloakroom: %s", error)
-            if self._batch:
-                self._batch.failed = True  # the other rows must not each wait for a timeout
-        return str(self)
-
-    def _own_str(self) -> str:
-        return str(getattr(self, personal_fields(self)[0].name))
-
-    @classmethod
-    def from_db(cls, db: Any, field_names: Any, values: Any) -> Any:
-        row = super().from_db(db, field_names, values)
-        row._batch = batch = batch_of(db, cls, field_names)
-        if person := vars(row).get("pseudonym") if batch.all_deferred else row.pseudonym:
-            row._snapshot, row._origin = batch.add(person), person
-        return row
-
-    def refresh_from_db(
-        self, using: Any = None, fields: Iterable[str] | None = None, *args: Any, **kwargs: Any
-    ) -> None:
-        names = {field.name for field in personal_fields(self)}
-        if fields is not None:
-            asked = set(fields)
-            names &= asked
-            fields = asked - names | ({"pseudonym"} if names else set())
-        super().refresh_from_db(using, fields, *args, **kwargs)
-        if fields is None or "pseudonym" in fields:
-            self._origin = self._person()
-        if names:
-            self._load_snapshot()  # the other fields keep their values
-            self._forget(names)
-            if fields is None and self._origin:
-                self._batch = Batch(self._db(), type(self))
-                self._snapshot = self._batch.add(self._origin)
-
-    def __getstate__(self) -> dict[str, Any]:
-        """Leave out the stored values, so that no cache or task queue keeps them."""
-        if unsaved := {field.name for field in self._changes()}:
-            text = f"The pickle of a {self._meta.label} has the unsaved values of {sorted(unsaved)}. Save it first."
-            warnings.warn(text, RuntimeWarning, stacklevel=3)
-        left_out = {field.name for field in personal_fields(self)} - unsaved | {"_batch", "_snapshot", "_stored"}
-        return {name: value for name, value in super().__getstate__().items() if name not in left_out}
-
-    def __copy__(self) -> Any:
-        """Unlike a pickle, a copy keeps its values."""
-        row = object.__new__(type(self))
-        row.__dict__.update(vars(self), _state=super().__getstate__()["_state"])
-        return row
-
-    def __deepcopy__(self, memo: dict[int, Any]) -> Any:
-        row = memo[id(self)] = copy.copy(self)
-        shared = {name for name, value in vars(row).items() if isinstance(value, Batch | Snapshot | memoryview)}
-        row.__dict__.update(
-            {name: copy.deepcopy(value, memo) for name, value in vars(row).items() if name not in shared}
-        )
-        return row
-
-    @hides_variables
-    def clean_fields(self, exclude: Any = None) -> None:
-        """Also check the changed values against Cloakroom's schema."""
-        errors: dict[str, Any] = {}
-        try:
-            super().clean_fields(exclude)
-        except ValidationError as error:
-            errors = error.update_error_dict(errors)
-        skipped = {*errors, *(exclude or ())}
-        changes = {f: value for f, value in self._changes().items() if value is not None and f.name not in skipped}
-        values = {field.cloakroom_field: value for field, value in changes.items()}
-        reasons = {name: reason for _, name, reason in faults([values])} if values else {}
-        if changes and self.pseudonym and self._read() is None:
-            reasons = dict.fromkeys(values, "cannot be saved, because the person is erased or restricted")
-        for field in changes:
-            if reason := reasons.get(field.cloakroom_field):
-                errors[field.name] = [ValidationError(f"This value {reason}.", code="invalid")]
-        if errors:
-            raise ValidationError(errors)
-
-    def validate_unique(self, exclude: Any = None) -> None:
-        changed = {field for field, value in self._changes().items() if value is not None}
-        super().validate_unique({*(exclude or ()), *(f.name for f in personal_fields(self) if f not in changed)})
-
-    def save(self, *args: Any, update_fields: Iterable[str] | None = None, **kwargs: Any) -> None:
-        if update_fields is None and "pseudonym" not in vars(self) and self._changes():
-            self._person()  # Django saves only the fields that are loaded
-        self._saves_all = update_fields is None
-        try:
-            super().save(*args, update_fields=update_fields, **kwargs)
-        finally:
-            self._saves_all = False
-
-    def _save_table(
-        self,
-        raw: bool = False,
-        cls: Any = None,
-        force_insert: Any = False,
-        force_update: bool = False,
-        using: Any = None,
-        update_fields: Any = None,
-    ) -> bool:
-        """Unlike `save`, this also runs for fixtures, and after the receivers of `pre_save`."""
-        if cls is not self._meta.get_field("pseudonym").model:
-            return super()._save_table(raw, cls, force_insert, force_update, using, update_fields)
-        if update_fields and "pseudonym" in update_fields:  # as in a list of all concrete fields
-            update_fields = {*update_fields, *(field.name for field in self._changes())}
-        elif update_fields and any(field.name in update_fields for field in personal_fields(self)):
-            update_fields = {*update_fields, "pseudonym"}
-        with transaction.atomic(using, savepoint=False):
-            if update_fields is None or "pseudonym" in update_fields:
-                self._prepare_row(using, raw, bool(force_insert), None if self._saves_all else update_fields)
-            self._saving = True
-            try:
-                return super()._save_table(raw, cls, force_insert, force_update, using, update_fields)
-            finally:
-                self._saving = False
-
-    def _prepare_row(self, db: str, raw: bool, insert: bool, names: Any) -> None:
-        """Lock the row, so that saves take turns. Then decide whose row it is, and store the values."""
-        found = [] if insert or self.pk is None else self._lock(db)
-        owner = found[0] if found else None
-        if self._state.adding and not self.pseudonym and not self._origin and not raw:
-            self._load_all()  # a new instance replaces a row's values by its defaults
-        copied = self._origin != owner and (self.pk is None or self._state.adding)
-        if self._origin and copied and self._person() in (None, self._origin):
-            self.pseudonym = self._origin
-            self._load_all()
-            if self._unknown:
-                raise BadInputError("not-found", "the person is erased, expired or restricted, and cannot be copied")
-            if owner or not _pending.cancel_erasure(db, self._origin):  # a copy is a new person
-                self.pseudonym = self._origin = None
-        if owner and self._person() in (None, self._origin):  # a fixture or an old instance must not replace a person
-            self._load_snapshot()
-            self.pseudonym = owner
-        elif self._origin and self._person() not in (None, self._origin):  # what was read is another person's
-            self._forget({field.name for field in personal_fields(self) if field not in self._changes()})
-        self._store(db, owner, insert=not found, raw=raw, names=names)
-
-    def _lock(self, db: str) -> list[UUID | None]:
-        """Lock the instance's row as an UPDATE would, and return its pseudonym in a list, if it exists."""
-        table, features = self._meta.get_field("pseudonym").model, connections[db].features
-        rows = models.QuerySet(table, using=db).filter(pk=self._get_pk_val(table._meta)).order_by()
-        if not features.has_select_for_update:
-            rows.update(pseudonym=models.F("pseudonym"))
-        rows = rows.select_for_update(no_key=features.has_select_for_no_key_update)
-        return list(rows.values_list("pseudonym", flat=True))
-
-    @hides_variables
-    def _store(self, db: str, owner: UUID | None, insert: bool, raw: bool = False, names: Any = None) -> None:
-        """Write the values that the instance has, as Django does with columns. `owner` is the row's person so far."""
-        person, model = self._person(), self._meta.get_field("pseudonym").model
-        fields = [f for f in personal_fields(self) if names is None or f.name in names]
-        saved = self._values_to_save(fields, insert, raw)
-        values = {field.cloakroom_field: saved[field.name] for field in fields if field.name in saved}
-        changed = {f.cloakroom_field for f in fields if f.name in saved and self._differs(f.name, saved[f.name])}
-        if not person:
-            self.pseudonym = _save.create(db, model, values)
-        else:
-            if person != owner:  # after a rollback, a deletion or a browser's sign-up
-                if _pending.cancel_erasure(db, person) and owner:
-                    raise IntegrityError(
-                        "This row has a person already. Copy a deleted row's values, not its pseudonym."
-                    )
-                _pending.add(db, person, _pending.CLAIM)
-            moves = person == self._origin if insert else owner not in (None, person)  # the row must keep its values
-            if (values or moves) and not _save.update(db, model, person, values) and (changed or moves):
-                raise BadInputError("not-found", "the person is erased, expired or restricted, and takes no values")
-            if person == owner and not raw:
-                _save.renew(db, person, {field.cloakroom_field for field in fields} - changed)
-        self._stored, self._unknown, self._origin = {**self._stored, **saved}, self._unknown - {*saved}, self._person()
-
-    def _values_to_save(self, fields: Iterable[PersonalField], insert: bool, raw: bool) -> dict[str, Any]:
-        """Return the values by attribute. One that the instance has never read is left out, like a deferred field."""
-        self._load_snapshot()
-        values: dict[str, Any] = {}
-        for field in fields:
-            hook = type(field).pre_save not in (models.Field.pre_save, models.DateField.pre_save)
-            if (
-                field.name in vars(self)
-                or not self.pseudonym
-                or (not raw and (hook or getattr(field, "auto_now", False)))
-            ):
-                given = getattr(self, field.name) if raw else field.pre_save(self, insert)
-                value = to_cloakroom(field, given)
-                if given is None and not field.null and not raw and self._differs(field.name, None):
-                    raise IntegrityError(f"{field} cannot be null.")
-                if too_long(field, value) and self._differs(field.name, value):
-                    raise DataError(f"The value of {field} is longer than its max_length.")
-                if value is not None or field.name not in self._unknown:
-                    values[field.name] = value
-        return values
-
-    @hides_variables
-    def _changes(self) -> dict[PersonalField, Any]:
-        values = {f: to_cloakroom(f, vars(self)[f.name]) for f in personal_fields(self) if f.name in vars(self)}
-        return {field: value for field, value in values.items() if self._differs(field.name, value)}
-
-    def _differs(self, name: str, value: Any) -> bool:
-        return name not in self._stored or not same(self._stored[name], value)
-
-    def _person(self) -> UUID | None:
-        person = self.pseudonym
-        return person if isinstance(person, UUID) else UUID(str(person)) if person else None
-
-    def _db(self) -> str:
-        return self._state.db or router.db_for_read(type(self))
-
-    def _read(self) -> Fields | None:
-        if not (person := self._person() or self._origin):  # emptying the pseudonym does not empty the values
-            return None
-        if not self._batch or not self._snapshot or self._snapshot.person.int != person.int:
-            self._batch = Batch(self._db(), type(self), deferred=[field.name for field in personal_fields(self)])
-            self._snapshot = self._batch.add(person)
-        if not self._snapshot.taken:
-            self._batch.read()
-        return self._snapshot.values
-
-    @hides_variables
-    def _load(self, field: PersonalField) -> None:
-        if self._state.adding and not self.pseudonym and not self._origin:
-            setattr(self, field.name, field.get_default())
-            return
-        values = self._read()
-        if self._origin and self._snapshot and self._snapshot.deleted:
-            raise self.DoesNotExist(f"The row was deleted before {field} was read.")
-        if self._origin and self._batch and field.name in self._batch.deferred and not self._batch.all_deferred:
-            values = _pending.read_current(self._db(), [self._origin], [field.cloakroom_field]).get(self._origin)
-        setattr(self, field.name, field.from_cloakroom(values.get(field.cloakroom_field) if values else None))
-        self._stored = {**self._stored, field.name: to_cloakroom(field, vars(self)[field.name])}
-        if values is None and (self.pseudonym or self._origin):
-            self._unknown |= {field.name}
-
-    def _load_all(self) -> None:
-        for field in personal_fields(self):
-            getattr(self, field.name)
-
-    def _load_snapshot(self) -> None:
-        """Load every value if that takes no request."""
-        if self._batch and self._snapshot and self._snapshot.taken:
-            for name in {field.name for field in personal_fields(self)}.difference(self._batch.deferred):
-                getattr(self, name)
-
-    def _forget(self, names: set[str]) -> None:
-        for name in names:
-            self.__dict__.pop(name, None)
-        self._stored = {name: value for name, value in self._stored.items() if name not in names}
-        self._batch, self._snapshot, self._unknown = None, None, self._unknown - names
 
 
 del PersonModel.Meta  # so that a model without a Meta still inherits that of its other bases
-
-
-class _Options(Options):
-    """Lists a personal field once. It is local, for migrations, and also private, for forms."""
-
-    @property
-    def _non_pk_concrete_field_names(self) -> Any:
-        """The names that `update_fields` can have."""
-        columns = vars(Options)["_non_pk_concrete_field_names"].func(self)
-        return columns | {field.name for field in personal_fields(self.model)}
-
-    def _get_fields(self, *args: Any, **kwargs: Any) -> Any:
-        private = {field: field for field in self.private_fields if isinstance(field, PersonalField)}
-        return tuple(
-            dict.fromkeys(
-                private.get(f, f) if isinstance(f, PersonalField) else f for f in super()._get_fields(*args, **kwargs)
-            )
-        )
 
 
 def _prepare(sender: Any, **_: Any) -> None:
@@ -375,18 +47,19 @@ def _prepare(sender: Any, **_: Any) -> None:
             raise ImproperlyConfigured(f"{field} cannot be in Cloakroom: it is a key, a file, or in another table.")
         if sender is table:
             make_personal(field, cloakroom_field)
-            own = vars(sender)[name]
-            setattr(sender, name, (_ConvertingAttribute if hasattr(own, "__set__") else _Attribute)(field, own))
+            add_attribute(sender, field, vars(sender)[name])
         sender._meta.private_fields.append(field)
-    sender._meta.__class__ = _Options
+    sender._meta.__class__ = PersonOptions
     sender._meta._expire_cache()
     if sender.__str__ is PersonModel.__str__:  # the model's own may come later among the bases, as AbstractUser's does
-        later = sender.__mro__[sender.__mro__.index(PersonModel) + 1 :]
+        later = sender.__mro__[sender.__mro__.index(Person) + 1 :]
         own = next(vars(base)["__str__"] for base in later if "__str__" in vars(base))
         if sender is table and own is not models.Model.__str__:
             sender._own_str = own
     else:
         sender._own_str, sender.__str__ = sender.__str__, PersonModel.__str__
+    if hasattr(sender, "natural_key"):
+        sender.natural_key = warn_of_natural_keys(sender.natural_key)
     if sender._meta.concrete_model is table:  # a child table's delete sends the parent's signal too
         signals.pre_delete.connect(_erase, sender)
 
@@ -406,7 +79,7 @@ def _erase(instance: PersonModel, using: str, **_: Any) -> None:
         # Every instance keeps its values, such as the address for a last mail.
         instance._read()
         keep_values(using, type(instance), person)
-        _pending.add(using, person, _pending.ERASE)
+        _commit.add(using, [person], _pending.ERASE)
 
 
 def _renew_at_login(user: Any, **_: Any) -> None:
@@ -416,3 +89,4 @@ def _renew_at_login(user: Any, **_: Any) -> None:
 
 user_logged_in.connect(_renew_at_login)
 signals.class_prepared.connect(_prepare)
+signals.class_prepared.connect(_historical.prepare)

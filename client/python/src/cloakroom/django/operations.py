@@ -13,8 +13,9 @@ from django.db.models.functions import Concat
 
 from .. import CloakroomError, Fields
 from .._errors import hides_variables
+from ._commit import finish_all
 from ._connection import batched, check_may_write, client, deposit_all, faults, read
-from ._pending import CLAIM, MOVED_OUT, PendingWrite, finish_all, read_current
+from ._pending import CLAIM, MOVED_OUT, PendingWrite, read_current
 from .fields import PersonalField, from_cloakroom, to_cloakroom, too_long
 
 _BATCH_SIZE = 250  # a node with little locked memory takes bodies of 512 KiB

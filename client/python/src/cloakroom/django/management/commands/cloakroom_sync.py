@@ -9,6 +9,7 @@ from django.db import DEFAULT_DB_ALIAS, connections
 
 from .... import CloakroomError
 from ...._errors import hides_variables
+from ..._commit import finish_all, renew_drafts
 from ..._connection import (
     batched,
     check_answered,
@@ -16,23 +17,13 @@ from ..._connection import (
     client,
     connect,
     may_write,
+    read,
     real_databases,
     schema,
     search,
     states,
 )
-from ..._pending import (
-    CLAIM,
-    ERASE,
-    MOVED_OUT,
-    UPDATE,
-    PendingWrite,
-    finish_all,
-    read_current,
-    renew_drafts,
-    tables,
-    with_rows,
-)
+from ..._pending import CLAIM, ERASE, LOST, MOVED_OUT, UPDATE, PendingWrite, read_current, tables, with_rows
 from ...fields import personal_fields, stored_names
 
 _MISSING = {
@@ -48,7 +39,7 @@ class Command(BaseCommand):
 
     def add_arguments(self, parser: Any) -> None:
         parser.add_argument("--database", default=DEFAULT_DB_ALIAS)
-        parser.add_argument("--discard-pending", action="store_true", help="Drop the changes that are still pending.")
+        parser.add_argument("--discard-pending", action="store_true", help="Drop the changes that are pending or lost.")
         parser.add_argument(
             "--erase-moved", action="store_true", help="Erase the values that migrations have moved out."
         )
@@ -73,23 +64,48 @@ class Command(BaseCommand):
         elif moved.exists():
             self.stdout.write("Cloakroom still has values that have moved out. Erase them with --erase-moved.")
         if options["discard_pending"]:
-            count = PendingWrite.objects.using(database).filter(action=UPDATE).delete()[0]
+            count = PendingWrite.objects.using(database).filter(action__in=(UPDATE, LOST)).delete()[0]
             self.stdout.write(f"Discarded {count} pending values.")
         self.db, self.faulty, self.findings = database, 0, 0
         self.officer = (file := options["cancel_erasures"]) and connect(token=None, token_file=file)
+        used = {name for table in tables() for name in stored_names(table)}
         try:
             finish_all(database, (UPDATE, CLAIM, ERASE))
             renew_drafts(database)
+            self._report_losses(used)
             for table in tables(database):
                 self._claim(table)
-            self._compare(options["without_rows"])
+            self._compare(used, options["without_rows"])
         except CloakroomError as error:
             raise CommandError(error) from error
         # Without the setting, the node may also serve other applications, and a daily job of 0.4.0 must not fail.
         faulty = self.faulty + (self.findings if real_databases() else 0)
-        if (left := PendingWrite.objects.using(database).count()) or faulty:
+        if (left := PendingWrite.objects.using(database).exclude(action=LOST).count()) or faulty:
             raise CommandError(f"{faulty} rows or people need attention, and {left} writes are pending.")
         self.stdout.write("Every row has its person, and no write is pending.")
+
+    def _report_losses(self, used: set[str]) -> None:
+        """Report the committed values that have not reached their person, until they are saved again."""
+        rows = PendingWrite.objects.using(self.db).filter(action=LOST)
+        for some in batched(list(rows.all()), 1000):
+            # Only a claim tells whether an empty draft was finished, or has expired or lost its value to somebody else.
+            drafts = {row.draft for row in some if row.draft}
+            result = client().claim_all(drafts - {id for id, values in read(drafts, used).items() if values})
+            check_answered(result.unavailable)
+            rows.filter(draft__in=result.claimed).delete()
+            people = {row.person for row in some}
+            rows.filter(person__in=people - with_rows(self.db, people)).delete()
+        for model in tables(self.db):
+            keys = dict(
+                model._base_manager.using(self.db)
+                .filter(pseudonym__in=rows.values("person"))
+                .order_by()
+                .values_list("pseudonym", "pk")
+            )
+            for row in (row for row in rows if row.person in keys):
+                advice = "save it again, or accept that with --discard-pending"
+                self.stdout.write(f"{model._meta.label} {keys[row.person]}: a change of {row.field} is lost: {advice}")
+                self.faulty += 1
 
     def _batches(self, model: Any) -> Any:
         rows = model._base_manager.using(self.db).exclude(pseudonym=None).order_by().values_list("pseudonym", "pk")
@@ -115,8 +131,7 @@ class Command(BaseCommand):
                 self.stdout.write(f"{model._meta.label} {batch[person]}: the person {problem} ({person})")
             self.faulty += len(problems)
 
-    def _compare(self, without_rows: str) -> None:
-        used = {name for table in tables() for name in stored_names(table)}
+    def _compare(self, used: set[str], without_rows: str) -> None:
         if unused := ", ".join(sorted(schema().keys() - used)):
             self.stdout.write(
                 f"No model has these fields: {unused}. Their values stay until you retire them in the schema."

@@ -1,0 +1,143 @@
+"""Lets the historical models of migrations read and write personal values, and guards the operations on them."""
+
+import copy
+import functools
+import warnings
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from django.apps import apps
+from django.core.management import CommandError
+from django.db import connections, migrations
+from django.db.models import signals
+
+from ._connection import batched
+from ._instance import Person, PersonOptions, add_attribute
+from ._pending import PendingWrite
+from ._pseudonym import PseudonymField
+from .fields import PersonalField, personal_fields
+
+_GUARDED = migrations.AlterField, migrations.RenameField, migrations.RemoveField, migrations.DeleteModel
+_ERASE_THEM = "Their people stay in Cloakroom until you run cloakroom_sync --without-rows erase."
+
+
+class _HistoricalPerson(Person):
+    _renews = False
+    _has_outbox = False
+
+    class Meta:  # pyright: ignore[reportIncompatibleVariableOverride]
+        abstract = True
+
+    def _values_to_save(self, db: str, fields: Iterable[PersonalField], insert: bool, raw: bool) -> dict[str, Any]:
+        values = super()._values_to_save(db, fields, insert, raw)
+        if not self._has_outbox and any(value is not None for value in values.values()):
+            if PendingWrite._meta.db_table not in connections[db].introspection.table_names():
+                raise CommandError(
+                    'This migration saves personal values: add the dependency ("cloakroom", "0001_initial").'
+                )
+            type(self)._has_outbox = True
+        return values
+
+
+del _HistoricalPerson.Meta
+
+
+def prepare(sender: Any, **_: Any) -> None:
+    """Make a historical model a `Person`. Its fields have no type, so they behave like those of today's models."""
+    if sender.__module__ != "__fake__":
+        return
+    meta = sender._meta
+    own = [field for field in meta.local_fields if isinstance(field, PersonalField)]
+    if own and (pseudonym := next((field for field in meta.local_fields if field.name == "pseudonym"), None)):
+        if not issubclass(sender, Person):
+            sender.__bases__ = _HistoricalPerson, *sender.__bases__
+        pseudonym.__class__ = PseudonymField
+        for field in own:
+            field.typed = typed = copy.copy(_todays_field(meta.label_lower, field))
+            typed.name, typed.attname, typed.model = field.name, field.name, sender
+            add_attribute(sender, typed, typed.descriptor_class(typed))
+        signals.pre_delete.connect(_warn_of_deletion, sender)
+    if issubclass(sender, Person):
+        meta.__class__ = PersonOptions
+
+
+def _todays_field(label: str, field: PersonalField) -> Any:
+    """Return the model's field that has the same name in Cloakroom, or else one that leaves the values as they are."""
+    todays = (one for model in apps.get_models() if model._meta.label_lower == label for one in personal_fields(model))
+    untyped = field.clone()
+    untyped.default = ""
+    return next((one for one in todays if one.cloakroom_field == field.cloakroom_field), untyped)
+
+
+def _warn_of_deletion(instance: Any, **_: Any) -> None:
+    if isinstance(instance, _HistoricalPerson):  # a signal knows its sender by an id, which a later class can get
+        warnings.warn(
+            f"A migration deletes rows of {instance._meta.label}. {_ERASE_THEM}", RuntimeWarning, stacklevel=1
+        )
+
+
+def guard(plan: Sequence[Any] = (), **_: Any) -> None:
+    """Adapt the operations that `migrate` is about to run."""
+    for migration, backwards in plan:
+        migration.operations = [_guarded(op) if isinstance(op, _GUARDED) else op for op in migration.operations]
+        added = [op for op in migration.operations if isinstance(op, migrations.AddField)]
+        if not backwards and (added := [op for op in added if isinstance(op.field, PersonalField)]):
+            migration.operations.append(
+                migrations.RunPython(functools.partial(_fill_defaults, migration.app_label, added))
+            )
+
+
+def _guarded(operation: Any) -> Any:
+    guarded = copy.copy(operation)
+    guarded.database_forwards = functools.partial(_run, operation, operation.database_forwards)
+    if isinstance(operation, migrations.RenameField):
+        guarded.database_backwards = functools.partial(_run, operation, operation.database_backwards)
+    return guarded
+
+
+def _run(operation: Any, run: Any, app_label: str, editor: Any, before: Any, after: Any) -> None:
+    model = getattr(operation, "model_name_lower", None) or operation.name_lower
+    names = getattr(operation, "old_name", operation.name), getattr(operation, "new_name", None)
+    fields = [
+        item
+        for state in (before, after)
+        if (one := state.models.get((app_label, model)))
+        for item in one.fields.items()
+    ]
+    whole = isinstance(operation, migrations.DeleteModel)
+    if any(isinstance(field, PersonalField) and (whole or name in names) for name, field in fields):
+        if isinstance(operation, migrations.RenameField):
+            return  # the field has no column
+        if isinstance(operation, migrations.AlterField):
+            raise CommandError(
+                f"{model}.{operation.name} moves into or out of Cloakroom, so the base class of its migration must be "
+                "cloakroom.django.operations.MoveMigration."
+            )
+        if (rows := _rows(before.apps, app_label, model, editor)) is not None and rows.exists():
+            rest = _ERASE_THEM if whole else "Their values stay in Cloakroom until you retire the field in the schema."
+            warnings.warn(f"{operation.describe()}: the table has rows. {rest}", RuntimeWarning, stacklevel=1)
+    run(app_label, editor, before, after)
+
+
+def _fill_defaults(app_label: str, added: Sequence[Any], historical: Any, editor: Any) -> None:
+    """Give the existing rows the default of a new field, as a column would. People who cannot be read get none."""
+    for operation in added:
+        if (rows := _rows(historical, app_label, operation.model_name_lower, editor)) is None:
+            continue
+        field = next((one for one in personal_fields(rows.model) if one.name == operation.name), None)
+        if field and field.has_default() and (default := field.get_default()) not in (None, ""):
+            for some in batched(rows.order_by("pk").iterator(), 1000):
+                for row in some:
+                    getattr(row, field.name)
+                    if row._stored[field.name] is None and not row._unknown:
+                        setattr(row, field.name, default)
+                        row.save(using=rows.db, update_fields=[field.name])
+            editor.connection.check_constraints()  # PostgreSQL alters no table that has deferred checks
+
+
+def _rows(historical: Any, app_label: str, name: str, editor: Any) -> Any:
+    """Return the rows of a historical model, or None if it has no people in this database."""
+    model, db = historical.all_models[app_label].get(name), editor.connection.alias
+    if not model or not issubclass(model, Person) or not migrations.RunSQL("").allow_migrate_model(db, model):
+        return None
+    return model._base_manager.using(db)

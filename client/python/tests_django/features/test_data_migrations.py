@@ -1,0 +1,136 @@
+import warnings
+from datetime import date
+
+from django.apps import apps
+from django.core.management import CommandError
+from django.db import connection, migrations, models, transaction
+from django.db.migrations.state import ProjectState
+from django.db.models.signals import pre_migrate
+from django.test import TransactionTestCase
+
+from cloakroom.django import client
+from cloakroom.django._pending import PendingWrite
+from cloakroom.django.fields import PersonalField
+
+from .helpers import OwnNode, customer, flag, fresh, sync
+from .models import Customer, Guest, Order
+
+
+class Migrations(OwnNode, TransactionTestCase):
+    def setUp(self):
+        super().setUp()
+        self.state = ProjectState.from_apps(apps)
+
+    def apply(self, *operations, backwards=False):
+        migration = type("Migration", (migrations.Migration,), {"operations": operations})("test", "features")
+        pre_migrate.send(apps.get_app_config("cloakroom"), plan=[(migration, backwards)])
+        with connection.schema_editor() as editor:
+            return (migration.unapply if backwards else migration.apply)(self.state.clone(), editor)
+
+    def run_python(self, code):
+        self.apply(
+            migrations.RunPython(lambda historical, _: code(lambda name: historical.get_model("features", name)))
+        )
+
+    def test_a_data_migration_reads_and_writes(self):
+        ada = customer("ada", "Lovelace", "Ada", born=date(1815, 12, 10))
+        Order.objects.create(customer=ada)
+
+        def code(model):
+            row = model("Order").objects.get().customer
+            self.assertEqual((row.born, row.address, row.phone), (date(1815, 12, 10), None, ""))
+            row.last_name, row.email = f"{row.first_name} {row.last_name}", "king@example.org"
+            row.save()
+            row.first_name = ""
+            row.save(update_fields=["first_name"])
+            model("Member").objects.create(username="member", born=date(1906, 12, 9))
+            model("Staff").objects.bulk_create([model("Staff")(username="staff")])
+            self.assertEqual(model("Customer").objects.get(email="king@example.org").pk, ada.pk)
+            model("PersonTwin").objects.create(email="twin@example.org", first_name=" eva ")
+            self.assertEqual(model("PersonTwin").objects.get().first_name, "EVA")
+
+        self.run_python(code)
+        want = {"username": "ada", "last_name": "Ada Lovelace", "email": "king@example.org", "birth_date": "1815-12-10"}
+        self.assertEqual((client().get(ada.pseudonym).fields, sync()), (want, "ok"))
+        rows = [(row.username, row.born) for row in Customer.objects.order_by("pk")[1:]]
+        self.assertEqual(rows, [("member", date(1906, 12, 9)), ("staff", None)])
+
+    def test_a_field_that_todays_model_lacks_has_text(self):
+        guest = Guest.objects.create(last_name="Noether")
+        self.state.add_field("features", "guest", "first_name", PersonalField("first_name"), True)
+
+        def code(model):
+            row = model("Guest").objects.get()
+            row.last_name, row.first_name = f"{row.first_name}{row.last_name}!", "Emmy"
+            row.save()
+            model("Guest").objects.create()
+
+        self.run_python(code)
+        self.assertEqual(client().get(guest.pseudonym).fields, {"first_name": "Emmy", "last_name": "Noether!"})
+
+    def test_a_failed_data_migration_changes_nobody(self):
+        ada = customer("ada", "Lovelace")
+
+        def code(model):
+            row = model("Customer").objects.get()
+            row.last_name = "King"
+            row.save()
+            with transaction.atomic():
+                model("Customer").objects.update(last_name="Byron")
+
+        self.assertRaisesRegex(Exception, "last_name", self.run_python, code)
+        self.assertEqual(fresh(ada).last_name, "Lovelace")
+
+    def test_a_write_before_the_apps_own_migration_names_the_dependency(self):
+        def code(model):
+            with connection.cursor() as cursor:
+                cursor.execute(f"DROP TABLE {PendingWrite._meta.db_table}")
+            with transaction.atomic():
+                model("Guest").objects.create(last_name="Noether")
+
+        self.assertRaisesRegex(CommandError, "add the dependency", self.run_python, code)
+
+    def test_existing_rows_get_the_default_of_a_new_field(self):
+        rows = [Guest.objects.create(last_name=name) for name in ("", "Noether", "Germain", "Hidden")]
+        client().update(rows[2].pseudonym, {"last_name": None, "phone": "+493012345678"})
+        flag(rows[3], restrictions={"*": True})
+        self.state.remove_field("features", "guest", "last_name")
+        self.apply(migrations.AddField("guest", "last_name", PersonalField("last_name")))
+        flag(rows[3], restrictions={"*": False})
+        self.assertEqual([fresh(row).last_name for row in rows], ["Unknown", "Noether", "Unknown", "Hidden"])
+
+    def test_a_renamed_field_keeps_its_values(self):
+        customer("ada", born=date(1815, 12, 10))
+        rename, seen = migrations.RenameField("customer", "born", "birthday"), []
+        read = migrations.RunPython(
+            lambda a, _: seen.append(a.get_model("features", "Customer").objects.get().birthday)
+        )
+        self.apply(rename, read)
+        self.apply(rename, backwards=True)
+        self.assertEqual(seen, [date(1815, 12, 10)])
+
+    def test_a_move_needs_its_base_class(self):
+        for name, field in (
+            ("points", PersonalField("phone")),
+            ("phone", models.TextField(null=True)),
+            ("phone", PersonalField("first_name")),
+        ):
+            self.assertRaisesRegex(
+                CommandError, "MoveMigration", self.apply, migrations.AlterField("customer", name, field)
+            )
+
+    def test_what_leaves_people_behind_warns(self):
+        def fail(*_):
+            raise InterruptedError
+
+        removals = migrations.RemoveField("guest", "last_name"), migrations.DeleteModel("PersonTwin")
+        with warnings.catch_warnings(action="error"):  # the tables are empty
+            self.assertRaises(InterruptedError, self.apply, *removals, migrations.RunPython(fail))
+        guest = Guest.objects.create(last_name="Noether")
+        apps.get_model("features", "PersonTwin").objects.create(email="twin@example.org")
+        for removal, text in zip(removals, ("retire the field", "--without-rows erase"), strict=True):
+            with self.assertWarnsRegex(RuntimeWarning, text), self.assertRaises(InterruptedError):
+                self.apply(removal, migrations.RunPython(fail))
+        with self.assertWarnsRegex(RuntimeWarning, "--without-rows erase"):
+            self.run_python(lambda model: model("Guest").objects.all().delete())
+        self.assertTrue(client().get(guest.pseudonym))
