@@ -84,6 +84,7 @@ type Application struct {
 	Origins      []string `key:"origins"`
 	Groups       []string `key:"groups"`
 	Domain       string   `key:"domain"`
+	FamilyName   string   `key:"family_name"` // "true", "false" or empty
 
 	secret string
 }
@@ -144,7 +145,7 @@ func (c *Config) setDefaults() {
 		paths = append(paths, &p.SecretFile)
 	}
 	for _, a := range c.Applications {
-		a.Domain = cmp.Or(a.Domain, defaultDomain)
+		a.Domain, a.FamilyName = cmp.Or(a.Domain, defaultDomain), strings.ToLower(a.FamilyName)
 		if len(c.Providers) == 1 && len(a.RedirectURIs) > 0 {
 			a.Provider = cmp.Or(a.Provider, c.Providers[0].Name)
 		}

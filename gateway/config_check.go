@@ -125,6 +125,7 @@ func (c *Config) checkApplication(path string, a *Application) {
 	c.require(c.application(a.ID) == a, path+"id", "another application has this id")
 	c.require(a.SecretFile != "", path+"secret_file", "want the file with the application's secret, which `gateway init` can write")
 	c.require(cloakroom.ValidName(a.Domain), path+"domain", wantName)
+	c.require(slices.Contains([]string{"", "true", "false"}, a.FamilyName), path+"family_name", "want true or false")
 	sends := c.Mail != nil && slices.ContainsFunc(c.Mail.Senders, func(s *Sender) bool { return s.Application == a.ID })
 	if sends && a.Provider == "" && len(a.RedirectURIs)+len(a.LogoutURIs)+len(a.Origins)+len(a.Groups) == 0 {
 		return

@@ -94,6 +94,7 @@ func TestAFileThatCannotWorkOrIsUnsafeIsRefusedWithItsLine(t *testing.T) {
 		{"admit: { claim: groups, values: [employees] }", "", "line 4: providers[0].admit: say who may sign in"},
 		{"{ claim: groups, values: [employees] }", "everybody", "line 5: providers[0].admit"},
 		{"admit:", "fields: { sign_in: name }, admit:", "line 5: providers[0].fields.sign_in"},
+		{"id: gitea", "id: gitea\n    family_name: Smith", "line 8: applications[0].family_name: want true or false"},
 		{"id: gitea", "id: git ea", "line 7: applications[0].id"},
 		{"id: gitea", "id: gitea\n    provider: google", "line 8: applications[0].provider"},
 		{"git.shop.example/back", "id.shop.example:3000/back", "line 9: applications[0].redirect_uris[0]: has the host name of url"},

@@ -45,7 +45,7 @@ providers:
 applications:
   - { id: shop, secret_file: shop.secret, redirect_uris: [https://www.shop.example/back], origins: [https://www.shop.example],
       post_logout_redirect_uris: [https://www.shop.example/bye], groups: [admins] }
-  - { id: wiki, secret_file: wiki.secret, redirect_uris: [https://wiki.shop.example/back], origins: [https://wiki.shop.example], domain: wiki }
+  - { id: wiki, secret_file: wiki.secret, redirect_uris: [https://wiki.shop.example/back], origins: [https://wiki.shop.example], domain: wiki, family_name: true }
 readers:
   - { who: signed-in, fields: [display_name], budget: 5/24h }
   - { who: { provider: staff, group: support }, fields: [display_name, email], purpose: support, budget: 8/24h }

@@ -18,6 +18,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/gateway/internal/mailtemplate"
 )
 
 const (
@@ -49,7 +50,7 @@ func (s *Server) discovery(w http.ResponseWriter, _ *http.Request) {
 		"end_session_endpoint":   s.cfg.URL + "/sign-out",
 
 		"scopes_supported":                      []string{"openid", "profile", "email", "groups"},
-		"claims_supported":                      []string{"sub", "name", "given_name", "preferred_username", "email", "email_verified", "groups", "auth_time", "acr", "amr"},
+		"claims_supported":                      []string{"sub", "name", "given_name", "family_name", "preferred_username", "email", "email_verified", "groups", "auth_time", "acr", "amr"},
 		"response_types_supported":              []string{"code"},
 		"response_modes_supported":              []string{"query", "form_post"},
 		"grant_types_supported":                 []string{"authorization_code"},
@@ -208,7 +209,11 @@ func (s *Server) claimsOf(session *session) map[string]any {
 	marker := session.Person.Marker()
 	c := map[string]any{"sub": session.Person.String(), "name": marker, "given_name": marker, "preferred_username": marker,
 		"email": marker + "@" + s.cfg.AliasDomain, "email_verified": true}
-	if len(s.cfg.application(session.App).Groups) > 0 {
+	app := s.cfg.application(session.App)
+	if app.FamilyName == "true" {
+		c["family_name"] = mailtemplate.FamilyName
+	}
+	if len(app.Groups) > 0 {
 		c["groups"] = append([]string{}, session.Groups...) // also if it is empty, so that the application removes a role
 	}
 	return c

@@ -23,6 +23,7 @@ applications:
     secret_file: app.secret # `gateway init` writes it
     redirect_uris: [https://app.example.org/callback]
     origins: [https://app.example.org]
+    family_name: true # an invisible last name, for applications that require one
 
 readers:
   - { who: self, fields: [display_name, email] }

@@ -328,3 +328,15 @@ func TestEveryMailFitsASevenBitServer(t *testing.T) {
 		equal(t, "the content", []string{string(body), entity.Header.Get("X-PM-Message-Stream")}, []string{want, "news"})
 	}
 }
+
+func TestALastNameLeavesNoSpaceOrComma(t *testing.T) {
+	for _, full := range []string{"ADA \u2060", "\u2060 ADA", "\u2060, ADA", "\u2060ADA"} {
+		word := mime.BEncoding.Encode("utf-8", marked(full))
+		for _, kind := range []string{"plain", "html"} {
+			got := mustFill(t, "From: "+word+" <a@shop.example>\r\nTo: "+word+" <ADA@people.invalid>\r\nSubject: "+word+
+				"\r\nContent-Type: text/"+kind+"; charset=utf-8\r\n\r\nBy "+full+", "+full+" "+full+".", "Ada King")
+			equal(t, fmt.Sprintf("%+q in %s", full, kind), []string{got.address("From"), got.address("To"), got.subject(), got.parts[0]},
+				[]string{"Ada King at shop@shop.example", "Ada King at ada@example.org", "Ada King", "By Ada King, Ada King Ada King."})
+		}
+	}
+}

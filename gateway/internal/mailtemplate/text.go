@@ -3,6 +3,7 @@ package mailtemplate
 import (
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -21,6 +22,10 @@ type marker struct {
 	id        cloakroom.Pseudonym
 	onlyLabel bool
 }
+
+// FamilyName is every person's last name in an application. It is the word joiner, which is invisible but is not white space,
+// so it passes as a name and shows nothing. The gateway's script has the same character.
+const FamilyName = "\u2060"
 
 // boundary stands for a tag in the visible text of HTML. It ends a word, but not a URL.
 const boundary = '\x00'
@@ -80,10 +85,17 @@ func (t text) write(w io.Writer, c Copy, escape func(string) string) error {
 			name = c.Label(m.id)
 		}
 		value, end := clean(name), m.at+cloakroom.MarkerLen
+		// The name replaces the last name beside the marker too, which would leave a space or a comma.
+		before := t.source[from:m.at]
+		if i := strings.LastIndex(before, FamilyName); i >= 0 && slices.Contains([]string{"", " ", ", "}, before[i+len(FamilyName):]) {
+			before = before[:i]
+		} else if strings.HasPrefix(t.source[end:], " "+FamilyName) {
+			end += len(" " + FamilyName)
+		}
 		if urlLike.MatchString(value) && end < len(t.source) && t.source[end] > ' ' {
 			value += " " // otherwise a name that looks like a URL would make the following text part of its link
 		}
-		if _, err := io.WriteString(w, t.source[from:m.at]+escape(value)); err != nil {
+		if _, err := io.WriteString(w, before+escape(value)); err != nil {
 			return err
 		}
 		from = end
