@@ -27,6 +27,7 @@ type page struct {
 	Message string
 	Form    *pageForm
 	SignIn  []*Application
+	Links   []pageLink // render sets them
 
 	Receipt    string
 	ReceiptURL template.URL
@@ -37,6 +38,9 @@ type page struct {
 	CanErase, Fresh bool
 }
 
+// pageLink leads back to an application.
+type pageLink struct{ App, Origin string }
+
 type pageField struct {
 	Name, Value string
 	Old, Type   string // of an input: the value that it first showed, and its type in HTML or "lines"
@@ -45,7 +49,11 @@ type pageField struct {
 // Label returns the field's name as words.
 func (f pageField) Label() string { return strings.ReplaceAll(f.Name, "_", " ") }
 
+// render adds a link to each application, so that no page is a dead end. The addresses never come from the request.
 func (s *Server) render(w http.ResponseWriter, status int, p page) {
+	for _, app := range s.cfg.signInApplications() {
+		p.Links = append(p.Links, pageLink{app.ID, originOf(parseURL(slices.Concat(app.Origins, app.RedirectURIs)[0]))})
+	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
 	_ = pageTemplate.Execute(w, p) // the visitor has gone

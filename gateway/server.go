@@ -122,7 +122,7 @@ func (s *Server) Handler() http.Handler {
 			mux.Handle(method+" "+path, s.metrics.measure(path, handler))
 		}
 	}
-	return http.MaxBytesHandler(s.withHeaders(mux), maxBody)
+	return http.MaxBytesHandler(s.withHeaders(s.withErrorPage(mux)), maxBody)
 }
 
 // MetricsHandler returns the routes for monitoring.
@@ -157,6 +157,30 @@ func (s *Server) withHeaders(next http.Handler) http.Handler {
 		next.ServeHTTP(w, r)
 	})
 }
+
+// withErrorPage shows a browser a page with links, where mux would answer 404 or 405 in plain text.
+func (s *Server) withErrorPage(mux *http.ServeMux) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(r.Header.Get("Accept"), "text/html") {
+			if refuse, pattern := mux.Handler(r); pattern == "" {
+				refusal := &withoutBody{ResponseWriter: w}
+				refuse.ServeHTTP(refusal, r)
+				s.message(w, refusal.status, "There is no page at this address.")
+				return
+			}
+		}
+		mux.ServeHTTP(w, r)
+	})
+}
+
+// withoutBody lets a handler set headers, notes its status, and sends nothing.
+type withoutBody struct {
+	http.ResponseWriter
+	status int
+}
+
+func (w *withoutBody) WriteHeader(status int)      { w.status = status }
+func (w *withoutBody) Write(b []byte) (int, error) { return len(b), nil }
 
 func script(text string) http.HandlerFunc {
 	etag := fmt.Sprintf(`"%.8x"`, sha256.Sum256([]byte(text)))

@@ -24,6 +24,8 @@ func TestGatewaySignIn(t *testing.T) {
 	t.Parallel()
 	g := newGatewayRig(t)
 	g.run("the application gets only markers", signInGivesMarkers)
+	g.run("an application that wants a last name", familyNameIsASetting)
+	g.run("no page is a dead end", pagesLinkToApplications)
 	g.run("a code works once", codeWorksOnce)
 	g.run("wrong token requests", wrongTokenRequests)
 	g.run("wrong authorization requests", wrongAuthorizationRequests)
@@ -88,6 +90,46 @@ func signInGivesMarkers(g *gatewayRig) {
 	ada.code(hint)
 	g.ahead.Store(int64(time.Hour))
 	g.equal("an old access token", ada.userinfo().status, 401)
+}
+
+// The shop does not have the setting, and signInGivesMarkers compares all its claims.
+func familyNameIsASetting(g *gatewayRig) {
+	ada, wiki := g.visitor("Ada"), "client_id=wiki&redirect_uri="+wikiOrigin+"/back"
+	ada.claims["family_name"] = "Quillfeather"
+	ada.tokens = ada.exchange(ada.code(wiki), wiki+"&client_secret="+url.QueryEscape(g.readFile("wiki.secret"))).json
+	g.equal("userinfo", ada.userinfo().json["family_name"], "\u2060")
+	payload, err := base64.RawURLEncoding.DecodeString(strings.Split(ada.tokens["id_token"].(string), ".")[1])
+	must(g.T, err)
+	g.contains("the ID token", string(payload), "\"family_name\":\"\u2060\"")
+	g.contains("discovery", ada.call("/.well-known/openid-configuration", "").text, `"family_name"`)
+}
+
+func pagesLinkToApplications(g *gatewayRig) {
+	const elsewhere = "https://elsewhere.example/"
+	ada, stranger := g.visitor("Ada").signIn(), g.visitor("Bob")
+	for _, c := range []struct {
+		who           *browserUser
+		address, body string
+		status        int
+	}{
+		{stranger, "/callback?state=old&code=old", "", 400},
+		{stranger, "/authorize?client_id=shop&redirect_uri=" + elsewhere, "", 400},
+		{stranger, "/sign-in?return_to=" + elsewhere, "", 400},
+		{stranger, "/sign-out?post_logout_redirect_uri=" + elsewhere, "", 200},
+		{stranger, "/me", "", 200},
+		{stranger, "/me", "application=shop", 403},
+		{stranger, "/me/erase", "application=shop", 403},
+		{stranger, "/me/erase", "", 405},
+		{stranger, "/nowhere", "", 404},
+		{ada, "/me", "", 200},
+		{ada, "/sign-out", "", 200},
+	} {
+		got := c.who.call(c.address, c.body, "Accept", "text/html")
+		g.equal(c.address, []any{got.status, got.header.Get("Content-Type"), strings.Contains(got.text, elsewhere)}, []any{c.status, "text/html; charset=utf-8", false})
+		g.contains(c.address, got.text, `<a href="`+shopOrigin+`/">Go to shop</a>`)
+		g.contains(c.address, got.text, `<a href="`+wikiOrigin+`/">Go to wiki</a>`)
+	}
+	g.equal("the answer to a program", stranger.call("/nowhere", "").text, "404 page not found\n")
 }
 
 func codeWorksOnce(g *gatewayRig) {
