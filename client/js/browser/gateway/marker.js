@@ -7,6 +7,9 @@
 const IN_TEXT =
   /\w:\/\/\S+|\w@[\w.-]+:\S+|(?:(?<![\w/=?&.#%-]|[\w/]@)|(?<=(?:^|[\s"(])[a-z]+:[^\s\d/:]+\/))(ck[a-z2-7]{12,26})(?:(?![\w@]|\.\w)(…|\.\.\.)?)/gi;
 const PSEUDONYM = /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/;
+/** The gateway's claim family_name is the invisible U+2060. It goes with the marker, so no space or comma is left. */
+const LAST_NAME_FIRST = /\u2060(, | )?$/;
+const LAST_NAME = " \u2060";
 const BASE32 = "abcdefghijklmnopqrstuvwxyz234567";
 
 /**
@@ -50,9 +53,11 @@ export function split(text, element) {
     const start = link.indexOf(letters.toLowerCase());
     const id = parse(start < 0 ? letters : link.slice(start, start + 28));
     if (!id) continue;
-    const marker = short ? all : letters;
-    pieces.push({ before: text.slice(end, index), marker, id });
-    end = index + marker.length;
+    const before = text.slice(end, index).replace(LAST_NAME_FIRST, "");
+    const from = end + before.length;
+    end = index + (short ? all : letters).length;
+    if (from === index && text.startsWith(LAST_NAME, end)) end += LAST_NAME.length;
+    pieces.push({ before, marker: text.slice(from, end), id });
   }
   return [pieces, text.slice(end)];
 }

@@ -29,6 +29,7 @@ const CROWD = 5;
  * @property {string[]} ids
  * @property {string} field
  * @property {number} markers How many stand together with these.
+ * @property {boolean} [listed] It is an option for one person, and `element` is its list.
  * @property {() => void} paint
  */
 
@@ -50,9 +51,7 @@ const sight = new IntersectionObserver(
   (entries) => {
     for (const { target, isIntersecting } of entries) {
       unmeasured.delete(target);
-      if (!isIntersecting) continue;
-      for (const view of far.get(target) ?? []) readers.get(view.field)?.near.add(view);
-      unobserve(target);
+      if (isIntersecting) reveal(target);
     }
     tick();
   },
@@ -62,6 +61,8 @@ const sight = new IntersectionObserver(
 const unmeasured = new Set();
 /** An answer is dropped if this changed while it was on its way. */
 let generation = 0;
+/** @type {Set<() => void>} Each runs once, when no request for names is under way. */
+export const whenIdle = new Set();
 
 /** Keeps the values of one field fresh, with one request at a time. */
 class Reader {
@@ -73,12 +74,16 @@ class Reader {
   values = new Map();
   due = 0;
   notBefore = 0;
+  busy = false;
+  /** @type {string[]} Whom the current refresh has yet to read. */
+  #stale = [];
+  /** @type {Set<string>} The people of whole lists in the current request. The page's limits do not count them. */
+  #listed = new Set();
   /** @type {Map<string, "counted" | "unknown" | "refused">} Whoever counts against the budget is free to read again. */
   #asked = new Map();
   /** What is left to the page at `path`. `room` is the most that the budget may still take at once. */
   #left = { path: "", people: 0, unknown: 0, room: 0 };
   #failures = 0;
-  #busy = false;
   #field;
 
   /** @param {string} field */
@@ -94,15 +99,18 @@ class Reader {
   }
 
   poll() {
-    if (this.#busy || now() < this.notBefore) return;
+    if (this.busy || now() < this.notBefore) return;
     if (this.#left.path !== location.pathname) {
       this.#left = { path: location.pathname, people: MAX_PEOPLE, unknown: MAX_UNKNOWN, room: MAX_UNKNOWN };
     }
     const ids = new Set(this.#choose());
     if (now() >= this.due) {
-      for (const view of this.views) for (const id of view.ids) if (this.#asked.get(id) === "counted") ids.add(id);
-      if (ids.size) this.due = now() + REFRESH;
+      // Unknown people count against the budget already, and come back if their erasure is cancelled.
+      const shown = new Set([...this.views].flatMap((view) => view.ids));
+      this.#stale = [...shown].filter((id) => (this.#asked.get(id) ?? "refused") !== "refused");
+      if (ids.size || this.#stale.length) this.due = now() + REFRESH;
     }
+    for (const id of this.#stale.splice(0, MAX_IDS - ids.size)) ids.add(id);
     if (ids.size) this.#load([...ids].slice(0, MAX_IDS));
   }
 
@@ -114,9 +122,16 @@ class Reader {
     const all = [...new Set([...views, ...crowds].flatMap((view) => view.ids))];
     // A person whose view went and came back has missed the last refresh.
     const back = all.filter((id) => this.#asked.get(id) === "counted" && !this.values.has(id));
-    const fresh = all.filter((id) => !this.#asked.has(id));
+    const isNew = (/** @type {string} */ id) => !this.#asked.has(id);
+    const whole = wholeLists(views);
+    const inWhole = (/** @type {View} */ view) => view.listed && whole.has(view.element);
+    const fresh = [...new Set([...views, ...crowds].flatMap((view) => (inWhole(view) ? [] : view.ids)))].filter(isNew);
+    this.#listed.clear();
     const most = Math.min(left.people, left.unknown, fresh.length > MAX_UNKNOWN ? STEP : MAX_UNKNOWN);
     if (fresh.length && most) return [...back, ...fresh.slice(0, most)];
+    // Lists come last, so that they do not take the budget from the rest of the page.
+    this.#listed = new Set(views.flatMap((view) => (inWhole(view) ? view.ids : [])).filter(isNew));
+    if (this.#listed.size) return [...back, ...this.#listed];
     if (fresh.length) warn("the page has too many markers, so the others keep their labels");
     const refused = all.filter((id) => this.#asked.get(id) === "refused");
     return [...back, ...refused.slice(0, Math.min(left.room, left.unknown))];
@@ -126,11 +141,11 @@ class Reader {
   async #load(ids) {
     const [until, sentIn] = [now() + MAX_AGE, generation];
     const body = JSON.stringify({ ids, fields: [this.#field], partial_budget: true, user });
-    this.#busy = true;
+    this.busy = true;
     const response = await post("v1/resolve", { body, signal: AbortSignal.timeout(TIMEOUT) }).catch(() => {});
     /** @type {Answer} */
     const answer = (await response?.json().catch(() => {})) ?? {};
-    this.#busy = false;
+    this.busy = false;
     if (sentIn === generation) {
       if (answer.subjects) this.#accept(ids, answer, until);
       else this.#fail(answer, Number(response?.headers.get("Retry-After")) * 1000);
@@ -151,8 +166,10 @@ class Reader {
       const was = this.#asked.get(id);
       const away = unavailable.includes(id);
       const is = refused.includes(id) ? "refused" : subjects[id] || away ? "counted" : "unknown";
-      if (!was) left.people--;
-      if (is === "unknown" && was !== "counted") left.unknown--;
+      if (!this.#listed.has(id)) {
+        if (!was) left.people--;
+        if (is === "unknown" && (!was || was === "refused")) left.unknown--;
+      }
       this.#asked.set(id, is);
       const text = asText(subjects[id]?.[this.#field]);
       // An entry without text keeps the next tick from asking again.
@@ -187,6 +204,18 @@ class Reader {
     const message = detail ?? title ?? `the gateway does not answer, or ${location.origin} is not among its origins`;
     report(document.documentElement, { code, message });
   }
+}
+
+/** Returns the element with the focus, or the datalist of that input. */
+function focusedList() {
+  const focused = document.activeElement;
+  return focused instanceof HTMLInputElement ? focused.list : focused;
+}
+
+/** Returns the lists that get all their names: those to be sorted, and the one in use. @param {View[]} views */
+function wholeLists(views) {
+  const lists = [...new Set(views.filter((view) => view.listed).map((view) => view.element))];
+  return new Set(lists.filter((list) => list.closest("[cloak-sort]") || (!options.limit && list === focusedList())));
 }
 
 /**
@@ -242,6 +271,12 @@ export function detach(view) {
   if (others?.delete(view) && !others.size) unobserve(view.element);
 }
 
+/** Lets the people of an element be asked for. @param {Element} element */
+function reveal(element) {
+  for (const view of far.get(element) ?? []) readers.get(view.field)?.near.add(view);
+  unobserve(element);
+}
+
 /** @param {Element} element */
 function unobserve(element) {
   far.delete(element);
@@ -252,11 +287,16 @@ function unobserve(element) {
 /** @param {boolean} [timed] The timer waits neither for the parser nor for the layout. */
 export function tick(timed) {
   if (timed) setTimeout(() => tick(true), TICK);
+  // A datalist is never on the screen by itself.
+  const list = focusedList();
+  if (list) reveal(list);
   const wait = signedOut || document.hidden || (!timed && (unmeasured.size || document.readyState === "loading"));
   for (const reader of readers.values()) {
     reader.expire(now());
     if (!wait) reader.poll();
   }
+  if (readers.get(FIELD)?.busy || unmeasured.size || document.readyState === "loading") return;
+  for (const run of whenIdle) if (whenIdle.delete(run)) run();
 }
 
 /** Reads all values again. */

@@ -18,6 +18,7 @@ if (!customElements.get("cloak-marker")) {
   watchInputs();
   document.addEventListener("readystatechange", () => tick());
   document.addEventListener("visibilitychange", () => tick());
+  document.addEventListener("focusin", () => tick());
   addEventListener("pagehide", forget);
   followApplication();
 }

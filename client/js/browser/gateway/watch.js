@@ -4,12 +4,15 @@ import { split } from "./marker.js";
 import { Name } from "./name.js";
 import { attach, detach, FIELD, labelOf, textOf } from "./reader.js";
 import { restoreSelection, saveSelection } from "./selection.js";
+import { people, sortLater } from "./sort.js";
 
 /** What is in these is code, or goes back to the server. The last is the copy in which an editor measures its text. */
 const SKIP = `script,style,noscript,textarea,pre,code,kbd,samp,cloak-marker,[cloak-skip],[role=textbox],.CodeMirror,
 .monaco-editor,.ace_editor,[contenteditable]:not([contenteditable=false]),
 :is(textarea,input)~[aria-hidden=true]>[style*="visibility: hidden"]`;
 const ATTRIBUTES = ["title", "aria-label", "label"];
+/** These also apply to all that is inside their element. */
+const INHERITED = ["contenteditable", "cloak-skip", "cloak-sort"];
 /** A text with more markers gets only labels. An element for each would take 0.1 ms, or seconds for one comment. */
 const MAX_IN_TEXT = 500;
 
@@ -33,7 +36,7 @@ const crowds = new WeakMap();
 const labelled = new WeakSet();
 /** @type {Map<string, string>} What was written for a marker and a name, */
 const stamps = new Map();
-/** @type {Map<string, string>} and the marker for what was written. */
+/** @type {Map<string, [string, string]>} and by its isolate, the marker and what was written before the isolate. */
 const markers = new Map();
 /** @type {WeakSet<Node>} New wrappers that the observer has yet to report. Their content needs no visit. */
 const inserted = new WeakSet();
@@ -64,7 +67,7 @@ function follow(records) {
     // A write to an emptied node replaces the text.
     if (!attributeName && !record.oldValue) rewritten.add(target);
     if (attributeName?.startsWith("data-")) takeBack(/** @type {Element} */ (target), attributeName);
-    if (attributeName === "contenteditable" || attributeName === "cloak-skip") collect(target, nodes);
+    if (attributeName && INHERITED.includes(attributeName)) collect(target, nodes);
   }
   for (const { target } of records) nodes.add(target);
   const kept = [];
@@ -93,7 +96,7 @@ function followAlpine() {
 }
 
 export function watch() {
-  const attributeFilter = [...ATTRIBUTES, "contenteditable", "cloak-skip"];
+  const attributeFilter = [...ATTRIBUTES, ...INHERITED];
   observer.observe(document, { subtree: true, childList: true, characterDataOldValue: true, attributeFilter });
   for (const node of collect(document, new Set())) visit(node);
   followAlpine();
@@ -126,6 +129,7 @@ function visit(node) {
       const attribute = node.getAttributeNode(name);
       if (attribute && (name !== "label" || node.matches("option,optgroup"))) overwrite(attribute, node);
     }
+    if (people.has(node)) sortLater(node);
   } else if (node instanceof Text) {
     const parent = node.parentElement;
     if (parent instanceof HTMLOptionElement) label(parent);
@@ -210,7 +214,7 @@ function unwrap(node) {
 
 /** An option without a value submits its text, so its label gets the name. @param {HTMLOptionElement} option */
 function label(option) {
-  const { text } = option;
+  const text = option.text || (option.closest("datalist") ? option.value : "");
   const attribute = option.getAttributeNode("label");
   if (attribute && (!labelled.has(option) || withMarkers(attribute.value) === text)) return;
   if (split(text, option)[0].length && fillable(option)) {
@@ -218,6 +222,7 @@ function label(option) {
     option.label = text;
   } else if (labelled.delete(option)) {
     option.removeAttribute("label");
+    people.delete(option);
   }
 }
 
@@ -231,6 +236,8 @@ function overwrite(node, owner) {
   if (old?.written === value && fillable(owner)) return;
   detach(old);
   overwritten.delete(node);
+  const option = owner instanceof HTMLOptionElement && node.nodeName === "label" ? owner : undefined;
+  if (option) people.delete(option);
   const original = withMarkers(value);
   const [pieces, rest] = owner ? split(original, owner) : [[], ""];
   if (!pieces.length || !fillable(owner)) {
@@ -238,23 +245,31 @@ function overwrite(node, owner) {
     return;
   }
   // Options and titles have no box of their own.
-  const shownBy = owner.closest("select") ?? (owner.matches("title,desc") ? owner.parentElement : owner);
+  const list = owner.closest("select,datalist");
+  const shownBy = list ?? (owner.matches("title,desc") ? owner.parentElement : owner);
+  if (option && pieces.length === 1) people.set(option, pieces[0].id);
+  // A browser compares what the reader types with the start of an option, so no isolate may stand there.
+  const mark = option && !pieces[0].before ? (owner.closest("[dir]")?.matches("[dir=rtl]") ? "\u200f" : "\u200e") : "";
   const view = {
     element: !shownBy || shownBy === document.head ? document.documentElement : shownBy,
     ids: pieces.map(({ id }) => id),
     field: FIELD,
     markers: pieces.length,
+    listed: !!option && people.has(option),
     written: value,
     paint() {
       if (node instanceof Attr && !node.ownerElement) return detach(view);
       // The page may have written since, and the observer has yet to hear of it.
       if (node.nodeValue !== view.written) return;
-      view.written = pieces.map(({ before, marker, id }) => before + stamp(marker, id)).join("") + rest;
-      if (node.nodeValue !== view.written) node.nodeValue = view.written;
+      view.written =
+        pieces.map(({ before, marker, id }, i) => before + stamp(marker, id, i ? "" : mark)).join("") + rest;
+      if (node.nodeValue === view.written) return;
+      node.nodeValue = view.written;
+      if (option) sortLater(option);
     },
   };
   overwritten.set(node, view);
-  if (node instanceof Attr) observer.observe(owner, { attributes: true });
+  if (node instanceof Attr) observer.observe(list ?? owner, { attributes: true, subtree: !!list });
   attach(view);
 }
 
@@ -263,25 +278,35 @@ function overwrite(node, owner) {
  * it in a copy. Invisible characters tell two people of one name apart.
  * @param {string} marker
  * @param {string} id
+ * @param {string} mark With a direction mark, the name stands before the isolates, and the mark protects what follows.
  */
-function stamp(marker, id) {
-  const text = textOf(id, FIELD) || labelOf(id);
+function stamp(marker, id, mark) {
+  const text = (textOf(id, FIELD) || labelOf(id)) + mark;
   let written = stamps.get(marker + text);
   if (!written) {
-    written = `\u2068${text}\u2069`;
-    for (let n = markers.size; markers.has(written); n++) {
-      written = `\u2068${text}${n.toString(4).replace(/./g, (digit) => "\u2060\u2061\u2062\u2063"[+digit])}\u2069`;
+    const [outside, inside] = mark ? [text, ""] : ["", text];
+    let isolate = `\u2068${inside}\u2069`;
+    for (let n = markers.size; markers.has(isolate); n++) {
+      isolate = `\u2068${inside}${n.toString(4).replace(/./g, (digit) => "\u2060\u2061\u2062\u2063"[+digit])}\u2069`;
     }
+    written = outside + isolate;
     stamps.set(marker + text, written);
-    markers.set(written, marker);
+    markers.set(isolate, [marker, outside]);
   }
   return written;
 }
 
 /** Puts the markers back into text that the page has copied from an attribute or a title. @param {string} text */
 function withMarkers(text) {
-  if (!markers.size) return text;
-  return text.replace(/\u2068[^\u2068\u2069]*\u2069/g, (written) => markers.get(written) ?? written);
+  if (!markers.size || !text.includes("\u2068")) return text;
+  const parts = text.split(/(\u2068[^\u2068\u2069]*\u2069)/);
+  for (let i = 1; i < parts.length; i += 2) {
+    const [marker, outside = ""] = markers.get(parts[i]) ?? [];
+    if (!marker || !parts[i - 1].endsWith(outside)) continue;
+    parts[i - 1] = parts[i - 1].slice(0, parts[i - 1].length - outside.length);
+    parts[i] = marker;
+  }
+  return parts.join("");
 }
 
 /**

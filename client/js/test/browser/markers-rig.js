@@ -46,7 +46,10 @@ export async function startSite() {
     { after },
     {
       applications: [{ id: "app", origins: [origin], redirect_uris: [`${origin}/callback`] }],
-      readers: [{ who: "signed-in", fields: ["display_name", "email"], budget: "500/24h", search: true }],
+      readers: [
+        { who: "signed-in", fields: ["display_name", "email"], budget: "500/24h", search: true },
+        { who: { provider: "staff", group: "planners" }, fields: ["display_name"], budget: "20000/24h" },
+      ],
     },
   );
   async function call(method, path, body, token = "app") {
@@ -78,9 +81,9 @@ export async function startSite() {
       browser,
       page,
       /** Signs in as somebody new, who has a whole budget. */
-      async signInAnew() {
+      async signInAnew(...groups) {
         const sub = `reader${++readers}`;
-        gateway.provider.accounts[sub] = { name: `Reader ${readers}`, groups: ["employees"] };
+        gateway.provider.accounts[sub] = { name: `Reader ${readers}`, groups: ["employees", ...groups] };
         await browser.deleteCookie(...(await browser.cookies()));
         await signIn(page, gateway, sub, `${origin}/away`);
         return sub;
@@ -110,7 +113,7 @@ function installProbes() {
     roots.set(this, attachShadow.call(this, init));
     return roots.get(this);
   };
-  globalThis.plain = (text) => text.replace(/[\u2060-\u2063\u2068\u2069]/g, "");
+  globalThis.plain = (text) => text.replace(/[\u200e\u200f\u2060-\u2063\u2068\u2069]/g, "");
   globalThis.shown = (node) => {
     const assigned = node.assignedNodes?.() ?? [];
     return node.data ?? [...(assigned.length ? assigned : (roots.get(node) ?? node).childNodes)].map(shown).join("");

@@ -11,6 +11,9 @@ import { strictPolicy } from "./shop.js";
 const { app, origin, gateway, call, add, tag, startTab } = await startSite();
 const [ada, bob] = [await add("Ada", { email: "ada@example.org" }), await add("Bob")];
 const many = await Promise.all(Array.from({ length: 250 }, (_, i) => add(`Someone ${i}`)));
+await gateway.place.run(
+  `principals create privacy --action rights --all-fields --out cloakroom-data/privacy.token --addr ${gateway.node.operator} --token-file cloakroom-data/access.token`,
+);
 // Firefox asks for an icon.
 const POLICY = `${strictPolicy(gateway.url)}; img-src 'self'`;
 const erase = ({ id }) => call("DELETE", `subjects/${id}`);
@@ -35,7 +38,7 @@ for (const program in launches) {
     let browser, page, signInAnew, open, shows, gives, pass, sent;
     before(async () => {
       ({ browser, page, signInAnew, open, shows, gives, pass, sent } = await startTab(program));
-      await signInAnew();
+      await signInAnew("planners");
     });
     after(() => browser?.close());
     afterEach(async () => assert.deepEqual(await page.evaluate("faults"), []));
@@ -84,6 +87,62 @@ for (const program in launches) {
       await gives(`[$("option").label, document.title].map(plain)`, ["Bob", "(1) Ada/shop"]);
       await page.evaluate(`$("option").textContent = "nobody"`);
       await gives(`$("option").label`, "nobody");
+    });
+
+    test("the last name of the claim family_name leaves nothing on the screen", async () => {
+      const forms = [`${ada} \u2060`, `\u2060 ${ada}`, `\u2060, ${ada}`, `\u2060${ada}`];
+      await open(forms.map((one) => `<p title="${one}">(${one})</p><select><option>${one}</select>`).join(""));
+      await shows(Array(4).fill("(Ada)"), "p");
+      await gives(
+        `[...document.querySelectorAll("p, option")].map((one) => plain(one.title || one.label))`,
+        Array(8).fill("Ada"),
+      );
+      await gives(`[...document.querySelectorAll("p")].map((one) => one.textContent.slice(1, -1))`, forms);
+    });
+
+    test("typing finds a person in a list, and a copy of an option's label gets the marker", async () => {
+      const options = `<option value="">-<option value="a">${ada}<optgroup label="x"><option value="b">${bob} (2)</optgroup>`;
+      const kinds = ["", "multiple", 'size="4"', 'dir="rtl"'];
+      await open(`${kinds.map((kind) => `<select ${kind}>${options}</select>`).join("")}<p></p>
+        <input list="people"><datalist id="people"><option value="${many[0]}"><option>${many[1]}</datalist>`);
+      await gives(attribute("[value=b]", "label"), "Bob (2)");
+      for (const select of await page.$$("select")) {
+        await select.focus();
+        await page.keyboard.type("bo");
+        assert.equal(await select.evaluate((one) => one.value), "b");
+      }
+      await gives(`[$("[value=b]").label[3], $("[dir] [value=b]").label[3]]`, ["\u200e", "\u200f"]);
+      await page.evaluate(`$("p").append("For " + $("[value=b]").label)`);
+      await gives(`$("p").textContent`, `For ${bob} (2)`);
+      await page.focus("input");
+      await gives(`[...$("datalist").options].map((one) => [plain(one.label), one.value])`, [
+        ["Someone 0", many[0].marker],
+        ["Someone 1", many[1].marker],
+      ]);
+    });
+
+    test("a long list gets all its names, and their order if the page asks for it", async () => {
+      const [unknown, known] = [invent(800), many.toReversed()];
+      const options = (people) => people.map((one) => `<option value="${one}">${one}`).join("");
+      const labels = `[...$("select").options].map((one) => plain(one.label))`;
+      const names = many.map((_, i) => `Someone ${i}`);
+      await open(`<form cloak-sort><select name="one"><option value="">-${options(unknown)}<option>Other${options(known)}</select>
+        <select name="first">${options([bob, ada])}</select>
+        <select name="some" multiple><optgroup><option selected>${many[1]}<option selected>${bob}<option>${ada}</select></form>
+        <script>$("select").value = "${many[7]}"</script>`);
+      const sorted = [...names, ...unknown.map(({ label }) => label).sort()].toSpliced(800, 0, "Other");
+      await gives(labels, ["-", ...sorted]);
+      await gives(`[...new FormData($("form")).values()]`, [many[7], bob, bob, many[1]].map(String));
+      await gives(`$("form").reset(), [...new FormData($("form")).values()]`, ["", bob, bob, many[1]].map(String));
+      await gives(`[$("[name=first] option").text, $("optgroup option").text]`, [ada.marker, ada.marker]);
+      const before = await page.evaluate("sent.length");
+      await page.evaluate("Cloakroom.refresh()");
+      await gives(`new Set(sent.slice(${before}).flatMap(({ ids }) => ids)).size`, 1052);
+
+      await open(`<select>${options(known)}</select>`);
+      await gives(`${labels}.filter((one) => one.startsWith("Someone")).length`, 200);
+      await page.focus("select");
+      await gives(labels, names.toReversed());
     });
 
     test("inputs, editors, code, URLs, aliases and near misses stay as they are", async () => {
@@ -246,7 +305,7 @@ for (const program in launches) {
       await until(async () => idsOf(await sent()).size, 100);
       await settle();
       await pass(20);
-      assert.equal((await sent()).flatMap(({ ids }) => ids).length, 100);
+      assert.equal(idsOf(await sent()).size, 100);
     });
 
     test("the rest of a budget is used up, and people who count keep their names", async () => {
@@ -279,6 +338,17 @@ for (const program in launches) {
       const before = (await sent()).length;
       await page.evaluate("Cloakroom.refresh()");
       await gives("sent.length", before + 1);
+    });
+
+    test("a name comes back after a cancelled erasure", async () => {
+      const eve = await add("Eve");
+      await open(`${eve}`);
+      await shows("Eve");
+      await call("POST", `subjects/${eve.id}/erasure`);
+      await page.evaluate("Cloakroom.refresh()");
+      await shows(eve.label);
+      await call("POST", `subjects/${eve.id}/erasure/cancel`, undefined, "privacy");
+      await until(() => page.evaluate(`clock.jump(15), shown($("main"))`), "Eve");
     });
 
     test("a hidden tab sends nothing, and its title loses the name", async () => {
