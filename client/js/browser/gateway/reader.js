@@ -206,16 +206,10 @@ class Reader {
   }
 }
 
-/** Returns the element with the focus, or the datalist of that input. */
-function focusedList() {
-  const focused = document.activeElement;
-  return focused instanceof HTMLInputElement ? focused.list : focused;
-}
-
-/** Returns the lists that get all their names: those to be sorted, and the one in use. @param {View[]} views */
+/** Returns the lists that the page wants sorted, which get all their names. @param {View[]} views */
 function wholeLists(views) {
   const lists = [...new Set(views.filter((view) => view.listed).map((view) => view.element))];
-  return new Set(lists.filter((list) => list.closest("[cloak-sort]") || (!options.limit && list === focusedList())));
+  return new Set(lists.filter((list) => list.closest("[cloak-sort]")));
 }
 
 /**
@@ -288,8 +282,8 @@ function unobserve(element) {
 export function tick(timed) {
   if (timed) setTimeout(() => tick(true), TICK);
   // A datalist is never on the screen by itself.
-  const list = focusedList();
-  if (list) reveal(list);
+  const focused = document.activeElement;
+  if (focused instanceof HTMLInputElement && focused.list) reveal(focused.list);
   const wait = signedOut || document.hidden || (!timed && (unmeasured.size || document.readyState === "loading"));
   for (const reader of readers.values()) {
     reader.expire(now());

@@ -141,8 +141,8 @@ for (const program in launches) {
 
       await open(`<select>${options(known)}</select>`);
       await gives(`${labels}.filter((one) => one.startsWith("Someone")).length`, 200);
-      await page.focus("select");
-      await gives(labels, names.toReversed());
+      await page.evaluate(`$("select").setAttribute("cloak-sort", "")`);
+      await gives(labels, names);
     });
 
     test("inputs, editors, code, URLs, aliases and near misses stay as they are", async () => {
