@@ -55,6 +55,20 @@ class Bulk(OwnNode, TransactionTestCase):
         self.assertEqual(usernames(Customer.objects.order_by("pk")), [f"user{n}" for n in (9, *range(6))])
         self.assertEqual((fresh(ada).email, sync()), ("user9@example.org", "ok"))
 
+    def test_an_error_names_the_instance(self):
+        customer("user2")
+        self.assertRaisesRegex(IntegrityError, "index 2 ", import_people, range(4))
+        self.assertRaisesRegex(CloakroomError, "email.*index 1 ", import_people, [7, "@", 8])
+
+    def test_a_copy_is_a_new_person(self):
+        first = Guest.objects.create(last_name="Noether")
+        copy = fresh(first)
+        copy.pk = None
+        with transaction.atomic():
+            Guest.objects.bulk_create([copy])
+        first.delete()
+        self.assertEqual(Guest.objects.get().last_name, "Noether")
+
     def test_conflicts_are_warned_of(self):
         self.assertWarnsRegex(RuntimeWarning, "conflicts", import_people, [1], ignore_conflicts=True)
 

@@ -1,5 +1,6 @@
 import warnings
 from datetime import date
+from unittest import mock
 
 from django.apps import apps
 from django.core.management import CommandError
@@ -98,6 +99,16 @@ class Migrations(OwnNode, TransactionTestCase):
         self.apply(migrations.AddField("guest", "last_name", PersonalField("last_name")))
         flag(rows[3], restrictions={"*": False})
         self.assertEqual([fresh(row).last_name for row in rows], ["Unknown", "Noether", "Unknown", "Hidden"])
+
+    def test_the_default_is_found_if_a_later_migration_renames_the_model(self):
+        guest = Guest.objects.create(last_name="")
+        self.state.alter_model_options("features", "guest", {"db_table": Guest._meta.db_table})
+        self.state.rename_model("features", "Guest", "Visitor")
+        self.state.remove_field("features", "visitor", "last_name")
+        later = {("features", "0002"): mock.Mock(operations=[migrations.RenameModel("Visitor", "Guest")])}
+        with mock.patch("cloakroom.django._historical.MigrationLoader", return_value=mock.Mock(disk_migrations=later)):
+            self.apply(migrations.AddField("visitor", "last_name", PersonalField("last_name")))
+        self.assertEqual(fresh(guest).last_name, "Unknown")
 
     def test_a_renamed_field_keeps_its_values(self):
         customer("ada", born=date(1815, 12, 10))

@@ -78,6 +78,8 @@ class Packages(TestCase):
             self.assertIn("not tested with Django 7.0", found()["W007"])
         with mock.patch.object(apps, "is_installed", "watson".__eq__):
             self.assertIn("watson", found()["W008"])
+        with mock.patch.object(Customer._meta.get_field("password"), "_populate_from", ["last_name"], create=True):
+            self.assertIn("password copies", found()["W010"])
         with self.modify_settings(INSTALLED_APPS={"append": "auditlog"}):
             registry = import_module("auditlog.registry").auditlog
             for options, warns in (

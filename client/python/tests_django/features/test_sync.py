@@ -1,5 +1,7 @@
 """The database and the node after a restore, a copy or an expiry."""
 
+from unittest import mock
+
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connection
@@ -35,6 +37,10 @@ class Sync(OwnNode, TransactionTestCase):
             said = sync()
         self.assertIn(f"Customer {ada.pk}: username has expired", said)
         self.assertIn("Guest has no field phone", said)
+
+    def test_a_table_that_differs_from_its_model_gets_advice(self):
+        with mock.patch.object(Guest._meta, "db_table", "renamed"):
+            self.assertIn("run migrate", sync())
 
     def test_a_copy_of_the_database_changes_nobody(self):
         self.assertIn("cloakroom.W001", [message.id for message in checks.run_checks()])

@@ -9,6 +9,7 @@ from typing import Any
 from django.apps import apps
 from django.core.management import CommandError
 from django.db import connections, migrations
+from django.db.migrations.loader import MigrationLoader
 from django.db.models import signals
 
 from ._connection import batched
@@ -63,10 +64,22 @@ def prepare(sender: Any, **_: Any) -> None:
 
 def _todays_field(label: str, field: PersonalField) -> Any:
     """Return the model's field that has the same name in Cloakroom, or else one that leaves the values as they are."""
-    todays = (one for model in apps.get_models() if model._meta.label_lower == label for one in personal_fields(model))
+    labels = {label} if label in (model._meta.label_lower for model in apps.get_models()) else _later_labels(label)
+    todays = (one for model in apps.get_models() if model._meta.label_lower in labels for one in personal_fields(model))
     untyped = field.clone()
     untyped.default = ""
     return next((one for one in todays if one.cloakroom_field == field.cloakroom_field), untyped)
+
+
+@functools.cache
+def _later_labels(label: str) -> set[str]:
+    """Return the labels that the app's migrations give to a model by renaming it."""
+    labels = {label}
+    for (app, _), migration in sorted(MigrationLoader(None).disk_migrations.items()):
+        for operation in migration.operations:
+            if isinstance(operation, migrations.RenameModel) and f"{app}.{operation.old_name_lower}" in labels:
+                labels.add(f"{app}.{operation.new_name_lower}")
+    return labels
 
 
 def _warn_of_deletion(instance: Any, **_: Any) -> None:
@@ -126,6 +139,9 @@ def _fill_defaults(app_label: str, added: Sequence[Any], historical: Any, editor
             continue
         field = next((one for one in personal_fields(rows.model) if one.name == operation.name), None)
         if field and field.has_default() and (default := field.get_default()) not in (None, ""):
+            if (count := rows.count()) > 1000:
+                text = f"{count} people get the default of {field}, one by one. Each counts against the change budget."
+                warnings.warn(text, RuntimeWarning, stacklevel=1)
             for some in batched(rows.order_by("pk").iterator(), 1000):
                 for row in some:
                     getattr(row, field.name)

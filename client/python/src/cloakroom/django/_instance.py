@@ -193,6 +193,16 @@ class Person(models.Model):
         owner = found[0] if found else None
         if self._state.adding and not self.pseudonym and not self._origin and not raw:
             self._load_all()  # a new instance replaces a row's values by its defaults
+        self._detach_copy(db, owner)
+        if owner and self._person() in (None, self._origin):  # a fixture or an old instance must not replace a person
+            self._load_snapshot()
+            self.pseudonym = owner
+        elif self._origin and self._person() not in (None, self._origin):  # what was read is another person's
+            self._forget({field.name for field in personal_fields(self) if field not in self._changes()})
+        self._store(db, owner, insert=not found, raw=raw, names=names)
+
+    def _detach_copy(self, db: str, owner: UUID | None) -> None:
+        """If the instance is about to become another row, load its values and drop its person."""
         copied = self._origin != owner and (self.pk is None or self._state.adding)
         if self._origin and copied and self._person() in (None, self._origin):
             self.pseudonym = self._origin
@@ -201,12 +211,6 @@ class Person(models.Model):
                 raise BadInputError("not-found", "the person is erased, expired or restricted, and cannot be copied")
             if owner or not _pending.cancel_erasure(db, self._origin):  # a copy is a new person
                 self.pseudonym = self._origin = None
-        if owner and self._person() in (None, self._origin):  # a fixture or an old instance must not replace a person
-            self._load_snapshot()
-            self.pseudonym = owner
-        elif self._origin and self._person() not in (None, self._origin):  # what was read is another person's
-            self._forget({field.name for field in personal_fields(self) if field not in self._changes()})
-        self._store(db, owner, insert=not found, raw=raw, names=names)
 
     def _lock(self, db: str) -> list[UUID | None]:
         """Lock the instance's row as an UPDATE would, and return its pseudonym in a list, if it exists."""
@@ -225,7 +229,8 @@ class Person(models.Model):
         if person == self._origin and person != owner and self._state.db not in (None, db):
             raise NotSupportedError(
                 f"A {self._meta.label} cannot be saved to a second database, because deleting either row would erase "
-                "the person. Create a new instance from its values there. If one is unique, delete the old row first."
+                "the person. Create a new instance from its values there. If one is unique, first delete the old row "
+                "and commit."
             )
         fields = [f for f in personal_fields(self) if names is None or f.name in names]
         saved = self._values_to_save(db, fields, insert, raw)

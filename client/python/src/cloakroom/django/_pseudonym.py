@@ -78,8 +78,10 @@ def warn_of_natural_keys(natural_key: Callable[[Any], Any]) -> Callable[[Any], A
 def _insert(db: str, rows: Sequence[Person]) -> None:
     if not transaction.get_connection(db).in_atomic_block:
         raise transaction.TransactionManagementError("bulk_create() of people needs transaction.atomic().")
-    for row in filter(Person._person, rows):
-        row._store(db, None, insert=True)
+    for row in rows:
+        row._detach_copy(db, None)
+        if row.pseudonym:
+            row._store(db, None, insert=True)
     rows[0]._store_new(db, [row for row in rows if not row.pseudonym], insert=True)
 
 

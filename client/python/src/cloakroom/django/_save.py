@@ -101,7 +101,7 @@ def _deposit(
         stored = _send(model, some, take_over=False) if _unique.is_enforced(unique) else {}
         yield stored
         for distinct in _unique.distinct_groups(model, {i: some[i] for i in some if i not in stored}):
-            _unique.check_free(db, model, list(distinct.values()), own)
+            _unique.check_free(db, model, distinct, own)
             yield _send(model, distinct, take_over=True)
 
 
@@ -114,7 +114,8 @@ def _send(model: Any, people: _People, take_over: bool) -> dict[int, UUID]:
             halves = map(dict, batched(people.items(), (len(people) + 1) // 2))
             return {i: id for half in halves for i, id in _send(model, half, take_over).items()}
         if error.code in ("schema", "too-large"):
-            raise BadInputError(**vars(error)) from None
+            position = list(people)[int(error.faults[0].get("item", 0))] if error.faults else 0
+            raise BadInputError(**{**vars(error), "message": error.message + _unique.where(position)}) from None
         raise
     stored: dict[int, UUID] = {}
     for i, result in zip(people, results or (), strict=False):
@@ -123,5 +124,5 @@ def _send(model: Any, people: _People, take_over: bool) -> dict[int, UUID]:
         elif (error := problem(result["problem"]["status"], 0, result["problem"])).code != "value-taken":
             raise error
         elif take_over:
-            raise _unique.taken(model, " or ".join(_unique.names(model, people[i])) or "a unique field")
+            raise _unique.taken(model, " or ".join(_unique.names(model, people[i])) or "a unique field", i)
     return stored

@@ -32,8 +32,13 @@ class _TakenError(IntegrityError, BadRequest):
     """A form cannot always see who has a unique value, so Django answers 400."""
 
 
-def taken(model: Any, name: str) -> IntegrityError:
-    return _TakenError(f"{model._meta.label}: another person has this value of {name}")
+def taken(model: Any, name: str, position: int = 0) -> IntegrityError:
+    return _TakenError(f"{model._meta.label}: another person has this value of {name}{where(position)}")
+
+
+def where(position: int) -> str:
+    """Name an instance of `bulk_create` in an error, which must not quote its values."""
+    return f" (at index {position} of the batch)" if position else ""
 
 
 def names(model: Any, values: Fields) -> list[str]:
@@ -71,15 +76,18 @@ def own_holder(db: str, model: Any, name: str, value: str, own: Collection[UUID 
     return next((one for one in _holders(db, model, name, value, own) if one in own), None)
 
 
-def check_free(db: str, model: Any, people: Sequence[Fields], own: Collection[UUID | None]) -> None:
+def check_free(db: str, model: Any, people: Mapping[int, Fields], own: Collection[UUID | None]) -> None:
     """Refuse a value that a row or a draft has. If somebody else has one, wait until their transaction has ended."""
-    values = values_of(model, people)
-    _wait(db, _LOCK_EACH, _keys(values))  # a large transaction does not have these locks
+
+    def holders() -> list[UUID]:
+        values = ((i, *value) for i in people for value in values_of(model, [people[i]]))
+        return [one for i, name, value in values for one in _holders(db, model, name, value, own, i)]
+
+    _wait(db, _LOCK_EACH, _keys(values_of(model, people.values())))  # a large transaction does not have these locks
     alone = _wait(db, "SELECT pg_try_advisory_xact_lock(%s)", _LARGE)
-    if [one for name, value in values for one in _holders(db, model, name, value, own)] and not alone:
+    if holders() and not alone:
         _wait(db, "SELECT pg_advisory_xact_lock(%s)", _LARGE)
-        for name, value in values:
-            _holders(db, model, name, value, own)
+        holders()
 
 
 def distinct_groups(model: Any, people: Mapping[int, Fields]) -> Iterator[dict[int, Fields]]:
@@ -96,7 +104,7 @@ def distinct_groups(model: Any, people: Mapping[int, Fields]) -> Iterator[dict[i
         yield group
 
 
-def _holders(db: str, model: Any, name: str, value: str, own: Collection[UUID | None]) -> list[UUID]:
+def _holders(db: str, model: Any, name: str, value: str, own: Collection[UUID | None], position: int = 0) -> list[UUID]:
     if TEST_NODE in os.environ:  # it has no unique fields, and a TestCase never commits
         holders, pending = [one for one in find(db, [name], equals=value) if one not in own], Q(pk__in=[])
     else:
@@ -105,7 +113,7 @@ def _holders(db: str, model: Any, name: str, value: str, own: Collection[UUID | 
     rows, writes = model._base_manager.using(db), PendingWrite.objects.using(db)
     others = holders and not any(one in own for one in holders)
     if others and (rows.filter(pseudonym__in=holders).exists() or writes.filter(pending).exists()):
-        raise taken(model, name)
+        raise taken(model, name, position)
     return holders
 
 

@@ -54,12 +54,15 @@ def _lower_only_columns(forwards: Any, apps: Any, editor: Any) -> None:
 def _finish_migrations(using: str, plan: Any = None, **_: Any) -> None:
     """Claim the people whom a migration has moved in, also if an earlier run died before it could."""
     from ._commit import finish_all  # models load after this module
-    from ._pending import CLAIM, PendingWrite
+    from ._pending import CLAIM, UPDATE, PendingWrite
 
     if plan is None and TEST_NODE not in os.environ:
         text = "flush erases nobody. The people stay in Cloakroom until you run cloakroom_sync --without-rows erase."
         warnings.warn(text, RuntimeWarning, stacklevel=1)
     if may_write(using) and PendingWrite._meta.db_table in connections[using].introspection.table_names():
         finish_all(using)
+        if plan and (left := PendingWrite.objects.using(using).filter(action=UPDATE).count()):
+            text = f"{left} changes are pending, and only Django sees them yet. Run cloakroom_sync until it succeeds."
+            warnings.warn(text, RuntimeWarning, stacklevel=1)
         if left := PendingWrite.objects.using(using).filter(action=CLAIM).count():
             raise CommandError(f"{left} people are not claimed yet, and vanish within seven days. Run migrate again.")

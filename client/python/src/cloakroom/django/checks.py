@@ -53,6 +53,11 @@ def _check_model(model: Any) -> Iterator[checks.CheckMessage]:
         level = checks.ERROR if real_databases() else checks.WARNING  # a project for 0.4.0 must still start
         text = "django-reversion neither saves nor restores the fields that are in Cloakroom."
         yield checks.CheckMessage(level, text, f"Register the model with exclude={names}.", model, "cloakroom.E003")
+    for field in model._meta.concrete_fields:  # the slugs of django-extensions and django-autoslug
+        source = getattr(field, "_populate_from", None) or getattr(field, "populate_from", None)
+        if any(one in names for one in (source if isinstance(source, list | tuple) else [source])):
+            text = f"{field.name} copies a personal value into the table, where no erasure reaches it."
+            yield checks.Warning(text, "Populate it from another field.", model, "cloakroom.W010")
     auditlog: Any = apps.is_installed("auditlog") and import_module("auditlog.registry").auditlog
     if auditlog and auditlog.contains(model):
         chosen = auditlog.get_model_fields(model)

@@ -5,7 +5,7 @@ from typing import Any
 from uuid import UUID
 
 from django.core.management import BaseCommand, CommandError
-from django.db import DEFAULT_DB_ALIAS, connections
+from django.db import DEFAULT_DB_ALIAS, OperationalError, ProgrammingError, connections
 
 from .... import CloakroomError
 from ...._errors import hides_variables
@@ -78,6 +78,10 @@ class Command(BaseCommand):
             self._compare(used, options["without_rows"])
         except CloakroomError as error:
             raise CommandError(error) from error
+        except (OperationalError, ProgrammingError) as error:
+            raise CommandError(
+                f"The rows cannot be compared. If the tables differ from the models, run migrate. {error}"
+            ) from error
         # Without the setting, the node may also serve other applications, and a daily job of 0.4.0 must not fail.
         faulty = self.faulty + (self.findings if real_databases() else 0)
         if (left := PendingWrite.objects.using(database).exclude(action=LOST).count()) or faulty:
