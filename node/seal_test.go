@@ -212,7 +212,9 @@ func TestShareCommands(t *testing.T) {
 	}
 
 	for want, command := range map[string]string{
-		"exit status 3":          script(t, "echo "+share(0)+"; echo "+share(0)+" >&2; exit 3"),
+		"exit status 3": script(t, "echo "+share(0)+"; echo "+share(0)+" >&2; exit 3"),
+		"status 4, and printed: (IncorrectKeyException) [hidden] for cloakroom-share-1.[hidden]": script(t, `echo "(IncorrectKeyException) $1 for `+share(0)+`" >&2; set -x; true rubbish; exit 4`) + " rubbish",
+		"y y [hidden] the end":   script(t, "(yes | head -c 200000; printf %s "+share(0)+" | base64 -w0 | tr -d =; echo ' the end') >&2; exit 1"),
 		"did not print a share":  "echo rubbish-" + share(0),
 		"another cluster":        "echo " + foreign,
 		"it is empty":            "true",
@@ -230,10 +232,10 @@ func TestShareCommands(t *testing.T) {
 	}
 
 	// A command that fails runs again. One custodian and one command make an unseal, in either order.
-	cfg.ShareCommands = []string{script(t, "test -e "+ran+" && echo "+share(0))}
+	cfg.ShareCommands = []string{script(t, "echo no device >&2; test -e "+ran+" && echo "+share(0))}
 	c = openNode(t, cfg).runInBackground()
 	await(t, "the status names the fault", func() bool {
-		return c.node.Stage() == node.Sealed && c.node.Operators().Public().ShareCommands == "share command 1: it failed: exit status 1"
+		return c.node.Stage() == node.Sealed && c.node.Operators().Public().ShareCommands == "share command 1: it failed: exit status 1, and the node's log has what it printed"
 	})
 	if _, err := c.node.Membership().Unseal(t.Context(), []byte(share(2))); err != nil {
 		t.Fatal(err)
@@ -242,7 +244,7 @@ func TestShareCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.waitReady()
-	if log := c.logs.String(); strings.Count(log, "a share command has failed") != 1 {
+	if log := c.logs.String(); strings.Count(log, "a share command has failed") != 1 || !strings.Contains(log, "printed: no device") {
 		t.Errorf("want the fault once in the log:\n%s", log)
 	}
 	c.close()

@@ -22,6 +22,7 @@ import (
 // kmsStandIn answers the calls Encrypt and Decrypt of AWS KMS. Its ciphertexts are random names for what it remembers.
 type kmsStandIn struct {
 	down       atomic.Bool
+	aliasMoved atomic.Bool // the alias names another key than the one that has encrypted
 	plaintexts sync.Map
 }
 
@@ -35,13 +36,15 @@ func (k *kmsStandIn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		Plaintext, CiphertextBlob []byte
 	}
 	err := json.NewDecoder(r.Body).Decode(&call)
-	name := func(blob []byte) string { return fmt.Sprint(call.KeyID, call.EncryptionContext, blob) }
+	name := func(blob []byte) string { return fmt.Sprint(call.EncryptionContext, blob) }
 	plaintext, known := k.plaintexts.Load(name(call.CiphertextBlob))
 	switch target := r.Header.Get("X-Amz-Target"); {
 	case err == nil && target == "TrentService.Encrypt":
 		blob := []byte("\x00\xff" + rand.Text())
 		k.plaintexts.Store(name(blob), call.Plaintext)
 		json.NewEncoder(w).Encode(map[string]any{"CiphertextBlob": blob})
+	case call.KeyID != "" && k.aliasMoved.Load():
+		http.Error(w, `{"__type":"IncorrectKeyException"}`, http.StatusBadRequest)
 	case known && target == "TrentService.Decrypt":
 		json.NewEncoder(w).Encode(map[string]any{"Plaintext": plaintext})
 	default:
@@ -90,7 +93,8 @@ func TestIntegrationShareInACloudKMS(t *testing.T) {
 	p.Kill()
 
 	kms.down.Store(true)
-	p = up("", "a share command has failed")
+	kms.aliasMoved.Store(true)
+	p = up("", "and printed: Connection was closed")
 	do("cloakroom status --token-file '' | grep 'share command 1: it failed'")
 	kms.down.Store(false)
 	p.AwaitLine(t, "ready http", defaultTimeout)

@@ -34,7 +34,7 @@ func (u *Unsealer) StartCommands() {
 	}
 	header, _ := keyring.ReadFileHeader(u.file) // beginUnseal has read it
 	ctx, cancel := context.WithCancel(u.node.Context)
-	u.stopCommands, u.faults = cancel, make([]string, len(u.cfg.Commands))
+	u.stopCommands, u.faults, u.logged = cancel, make([]string, len(u.cfg.Commands)), make([]string, len(u.cfg.Commands))
 	u.commands.Go(func() { u.runCommands(ctx, &header.Recovery) }) // ends with stopCommands
 }
 
@@ -82,10 +82,13 @@ func (u *Unsealer) takeResult(ctx context.Context, i int, own ownShare, err erro
 		}
 	}
 	if err != nil {
-		if ctx.Err() == nil && u.faults[i] != err.Error() {
+		if ctx.Err() == nil && u.logged[i] != err.Error() {
 			u.node.Logger.Error("a share command has failed, and will run again; custodians can still unseal this node", "command", i+1, "reason", err)
 		}
-		u.faults[i] = err.Error()
+		u.logged[i], u.faults[i] = err.Error(), err.Error()
+		if printed, ok := errors.AsType[outputError](err); ok {
+			u.faults[i] = printed.error.Error() + ", and the node's log has what it printed"
+		}
 		return false
 	}
 	u.faults[i], u.own.list = "", append(u.own.list, own)
@@ -135,13 +138,40 @@ func CheckCommands(ctx context.Context, memory *securemem.Memory, file []byte, c
 }
 
 // runCommand runs a program and its arguments, which white space separates, and checks the share that it prints.
-// The errors quote neither the line, which may hold a PIN, nor the output.
+// The errors quote neither the line, which may hold a PIN, nor the standard output.
 func runCommand(ctx context.Context, memory *securemem.Memory, public *recovery.Public, line string) (ownShare, error) {
+	args := strings.Fields(line)
+	if len(args) == 0 {
+		return ownShare{}, errors.New("it failed: no program is named")
+	}
+	buffer, err := memory.NewSecret(errorOutputBytes)
+	if err != nil {
+		return ownShare{}, err
+	}
+	defer buffer.Destroy()
+	r, stderr, err := os.Pipe()
+	if err != nil {
+		return ownShare{}, err
+	}
+	defer r.Close()
+	printed := make(chan string)
+	go func() { printed <- readErrorOutput(buffer, r, args[1:]) }() // ends with the deadline below
+
+	own, err := shareFromCommand(ctx, memory, public, args, stderr)
+	stderr.Close()
+	_ = r.SetReadDeadline(time.Now().Add(time.Second)) // a process that the command has started may keep the pipe open
+	if output := <-printed; err != nil && output != "" {
+		err = outputError{err, output}
+	}
+	return own, err
+}
+
+func shareFromCommand(ctx context.Context, memory *securemem.Memory, public *recovery.Public, args []string, stderr *os.File) (ownShare, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	var failed error
 	own, err := readShare(memory, public, func(buf []byte) error {
-		failed = fillFromCommand(ctx, strings.Fields(line), buf)
+		failed = fillFromCommand(ctx, args, stderr, buf)
 		return failed
 	})
 	switch {
@@ -161,12 +191,8 @@ func runCommand(ctx context.Context, memory *securemem.Memory, public *recovery.
 	return own, fmt.Errorf("it failed: %w", err)
 }
 
-// fillFromCommand reads the standard output of a program straight into buf. It discards standard error, which might
-// hold the share too.
-func fillFromCommand(ctx context.Context, args []string, buf []byte) error {
-	if len(args) == 0 {
-		return errors.New("no program is named")
-	}
+// fillFromCommand reads the standard output of a program straight into buf.
+func fillFromCommand(ctx context.Context, args []string, stderr *os.File, buf []byte) error {
 	out, in, err := os.Pipe()
 	if err != nil {
 		return err
@@ -175,7 +201,7 @@ func fillFromCommand(ctx context.Context, args []string, buf []byte) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-	cmd.Stdout = in
+	cmd.Stdout, cmd.Stderr = in, stderr
 	killWithChildren(cmd)
 	err = cmd.Start()
 	in.Close() // the child has its own copy

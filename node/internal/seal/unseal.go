@@ -42,6 +42,7 @@ type Unsealer struct {
 
 	stopCommands context.CancelFunc // nil until the share commands have started
 	faults       []string           // why each share command has given no share, or ""
+	logged       []string           // the last error of each share command in the log
 }
 
 // NewUnsealer returns an Unsealer, and reads the share files into guarded memory. Harden the process first.
