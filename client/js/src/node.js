@@ -123,6 +123,7 @@ class Node {
         timeout: silence,
         ca: this.#ca,
         lookup: this.#lookup,
+        servername: /(.*)\.$/.exec(this.#hostname)?.[1], // a final dot is for DNS, and RFC 6066 forbids it in TLS
       });
       const drop = () => {
         request.destroy(new Error());

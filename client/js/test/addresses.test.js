@@ -15,12 +15,12 @@ const pem = execSync(
 );
 
 /** Starts servers on one port. The name has the addresses in `ips`, and a good server answers with its own as the version. */
-async function named(t) {
+async function named(t, host = NAME) {
   let port = 0;
   for (const ip of [A, B, SEALED, HANGS]) {
     const answer = ip === SEALED ? problem(503, "sealed") : json(200, { id: ID, version: ip });
     const serve = (request, response) => {
-      assert.deepEqual([request.headers.host, request.socket.servername], [`${NAME}:${port}`, NAME]);
+      assert.deepEqual([request.headers.host, request.socket.servername], [`${host}:${port}`, NAME]);
       answer(response);
     };
     const server =
@@ -31,7 +31,7 @@ async function named(t) {
   }
   const name = {
     ips: [],
-    connect: (options) => connect(t, [{ url: `https://${NAME}:${port}` }], { ca: pem, ...options }),
+    connect: (options) => connect(t, [{ url: `https://${host}:${port}` }], { ca: pem, ...options }),
   };
   t.mock.method(dns, "lookup", (_name, _options, done) => {
     const found = name.ips?.map((address) => ({ address, family: 4 }));
@@ -51,6 +51,12 @@ function clock(t) {
 }
 
 const where = async (client) => (await client.update(ID, {})).version;
+
+test("a name may end with a dot", async (t) => {
+  const name = await named(t, `${NAME}.`);
+  name.ips = [A];
+  assert.equal(await where(name.connect()), A);
+});
 
 test("a call passes over the bad addresses of a name", async (t) => {
   const name = await named(t);

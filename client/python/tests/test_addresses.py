@@ -51,7 +51,7 @@ class Names(Case):
         self.addCleanup(patch.stopall)
 
     def look_up(self, host, port, *_):
-        ips = self.ips if host == NAME else [host]
+        ips = self.ips if host in (NAME, f"{NAME}.") else [host]
         if ips is None:
             self.ended.wait()
         if not ips:
@@ -65,6 +65,10 @@ class Names(Case):
         self.ips = [HANGS, REFUSES, SEALED, A]
         self.assertEqual(where(self.named(keep_order=True)), A)
         self.assertEqual([request.headers["Host"] for request in self.requests], [f"{NAME}:{self.port}"] * 2)
+
+    def test_a_name_may_end_with_a_dot(self):
+        self.ips = [A]
+        self.assertEqual(where(self.connect(addresses=f"https://{NAME}.:{self.port}", ca_file=self.ca)), A)
 
     def test_a_call_looks_the_name_up_when_all_addresses_fail_and_keeps_the_last_answer(self):
         client = self.named(attempt_timeout=1)

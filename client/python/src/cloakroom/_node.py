@@ -169,10 +169,11 @@ class Node:
         return connection
 
     def _connect(self, connection: HTTPConnection) -> None:
-        if self.ip and self._trust:  # a name always has https
-            connection.sock = plain = socket.create_connection((self.ip, self.port), connection.timeout)
+        if self.name and self._trust:  # a name always has https
+            connection.sock = plain = socket.create_connection((self.ip or self.name, self.port), connection.timeout)
             plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            connection.sock = self._trust.context().wrap_socket(plain, server_hostname=self.name)
+            # A final dot is for DNS. RFC 6066 forbids it in TLS.
+            connection.sock = self._trust.context().wrap_socket(plain, server_hostname=self.name.removesuffix("."))
         else:
             connection.connect()
 
