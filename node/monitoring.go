@@ -37,6 +37,7 @@ func (n *Node) sample() *metrics.Sample {
 	s.EventGaps, s.SnapshotsOpened, s.Certificate = n.feed.Gaps(), n.storage.SnapshotsOpened(), expiryOf(n.Certificate)
 	if first := dates.FirstToEnd(n.cfg.apiChain()); first != nil {
 		s.APICertificate = first.NotAfter.Unix()
+		s.CertificateLifetimes = map[string]int64{"api": first.NotAfter.Unix() - first.NotBefore.Unix()}
 	}
 	if n.server != nil {
 		s.API = n.server.Stats()

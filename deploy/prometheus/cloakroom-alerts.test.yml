@@ -288,6 +288,24 @@ tests:
           - labels: '{alertname="CloakroomGrantEnds", cluster="a", principal="prometheus"}'
             value: 1
 
+  - name: of two certificates for a week, one has missed its renewal
+    interval: 1m
+    input_series:
+      - series: cloakroom_certificate_expiry_timestamp_seconds{job="cloakroom", cluster="a", instance="n1", certificate="api"}
+        values: 200000x10
+      - series: cloakroom_certificate_lifetime_seconds{job="cloakroom", cluster="a", instance="n1", certificate="api"}
+        values: 604800x10
+      - series: cloakroom_certificate_expiry_timestamp_seconds{job="cloakroom", cluster="a", instance="n2", certificate="api"}
+        values: 140000x10
+      - series: cloakroom_certificate_lifetime_seconds{job="cloakroom", cluster="a", instance="n2", certificate="api"}
+        values: 604800x10
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="CloakroomCertificateEnds", cluster="a", instance="n2", certificate="api"}'
+            value: 1
+
   - name: only the directory has a recent backup, beside a cluster with a full one
     interval: 1m
     input_series:

@@ -176,13 +176,18 @@ groups:
           summary: "The ledger of erasures of cluster {{ $labels.cluster }} is more than 80% full."
           runbook: docs/operate/alerts.md#cloakroomledgernearlyfull
 
+      # Automatic renewal is usually due when a third of the lifetime is left. Without a known lifetime, the notice is 14 days.
       - alert: CloakroomCertificateEnds
-        expr: cloakroom_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: |
+          cloakroom_certificate_expiry_timestamp_seconds - time() < (
+            clamp_max(cloakroom_certificate_lifetime_seconds / 4, 14 * 86400)
+            or cloakroom_certificate_expiry_timestamp_seconds * 0 + 14 * 86400
+          )
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 14 days, or has expired."
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires soon, or has expired."
           runbook: docs/operate/alerts.md#cloakroomcertificateends
 
       - alert: CloakroomAuditLogNearLimit

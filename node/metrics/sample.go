@@ -82,6 +82,8 @@ type Sample struct {
 	ExpiredValues               uint64
 	EventGaps, SnapshotsOpened  uint64
 	Certificate, APICertificate int64 // when each expires, in unix seconds
+
+	CertificateLifetimes map[string]int64 // in seconds
 }
 
 // metric is one line of the catalogue.
