@@ -44,6 +44,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -90,6 +91,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -140,6 +142,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -199,6 +202,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -259,6 +263,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
       requestBody:
@@ -294,6 +299,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Traceparent" }
       requestBody:
         required: true
@@ -368,6 +374,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -419,6 +426,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -467,6 +475,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -503,6 +512,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -560,6 +570,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -609,6 +620,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -656,6 +668,7 @@ paths:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/IfMatch" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       responses:
@@ -686,6 +699,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       responses:
@@ -724,6 +738,7 @@ paths:
             If the subject has lost no source, the answer is 404, and nothing is changed.
           schema: { type: boolean }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       responses:
@@ -758,6 +773,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -802,6 +818,7 @@ paths:
           schema: { type: array, minItems: 1, items: { $ref: "#/components/schemas/Name" } }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/IfMatch" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -837,6 +854,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       responses:
@@ -870,6 +888,7 @@ paths:
           description: "The member `next` of the previous page."
           schema: { type: integer }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       responses:
@@ -909,6 +928,7 @@ paths:
           description: "List the duplicates that the unique fields would have with `compare: canonical`."
           schema: { type: string, enum: [canonical] }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       responses:
@@ -953,6 +973,7 @@ paths:
         Needs the action `rights`.
       parameters:
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       responses:
@@ -982,6 +1003,7 @@ paths:
         A hold refuses erasures and writes with 409 `held`, and keeps expired values from being wiped.
       parameters:
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       requestBody:
@@ -1019,6 +1041,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       requestBody:
@@ -1055,6 +1078,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       requestBody:
@@ -1097,6 +1121,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -1146,6 +1171,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
@@ -1189,6 +1215,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -1229,6 +1256,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -1316,6 +1344,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -1360,6 +1389,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -1426,6 +1456,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -1477,6 +1508,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -1568,6 +1600,7 @@ paths:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/ActorEncoded" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -1620,6 +1653,11 @@ components:
       in: header
       description: "The person on whose behalf the service calls, for the audit log: 1 to 256 bytes of UTF-8 without control characters. A grant can require it."
       schema: { type: string, minLength: 1, maxLength: 256 }
+    ActorEncoded:
+      name: Cloakroom-Actor-Encoded
+      in: header
+      description: "The actor in ASCII, encoded like a parameter of a URL: `j%C3%BCrgen`, with `+` for a space. It must not differ from Cloakroom-Actor. Nodes up to version 0.5.0 ignore it."
+      schema: { type: string, minLength: 1, maxLength: 768 }
     Index:
       name: Cloakroom-Index
       in: header

@@ -204,3 +204,24 @@ func TestThePersonsHistoryNamesTheActor(t *testing.T) {
 		}
 	})
 }
+
+func TestAnEncodedActorIsTheSameActor(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withActorBudget(1, 9))
+		encoded := func(actor string) []string {
+			return []string{"Authorization", "Bearer token-ward", "Cloakroom-Actor-Encoded", actor}
+		}
+		read := func(headers ...string) response {
+			return h.callWithRetry("GET", "/v1/subjects/"+newID(), "", headers...)
+		}
+		read(asActor("jürgen m")...).want(t, 404, "not-found")
+		read(encoded("j%C3%B6rgen+m")...).want(t, 404, "not-found")
+		for _, same := range [][]string{encoded("j%C3%BCrgen+m"), encoded("j%c3%bcrgen%20m"), append(encoded("j%C3%BCrgen+m"), "Cloakroom-Actor", "jürgen m")} {
+			read(same...).want(t, 429, "budget")
+		}
+		for _, bad := range []string{"j%FCrgen", "j?rgen", "jürgen", "100%", "a%0Ab", strings.Repeat("%61", 257)} {
+			read(encoded(bad)...).want(t, 400, "malformed")
+		}
+		read(append(encoded("mallory"), "Cloakroom-Actor", "anna")...).want(t, 400, "malformed")
+	})
+}

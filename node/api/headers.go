@@ -1,9 +1,11 @@
 package api
 
 import (
+	"bytes"
 	"encoding/hex"
 	"mime"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -70,16 +72,31 @@ func readHeaders(h http.Header, req *Request) error {
 	return nil
 }
 
-// actorOf returns the header Cloakroom-Actor, or nil.
+// actorOf returns the actor of the header Cloakroom-Actor or Cloakroom-Actor-Encoded, or nil. They must not disagree, because a
+// proxy that sets the first may pass on the second.
 func actorOf(h http.Header) ([]byte, error) {
 	value, there, err := single(h, "Cloakroom-Actor")
-	if err != nil || !there {
+	if err != nil {
 		return nil, err
 	}
-	if !httpspec.ValidActor(value) {
+	if there && !httpspec.ValidActor(value) {
 		return nil, problem.Malformed("header Cloakroom-Actor: " + httpspec.BadActor)
 	}
-	return bytesOf(value), nil
+	encoded, err := bounded(h, "Cloakroom-Actor-Encoded", 3*256)
+	switch {
+	case err != nil || encoded == nil && !there:
+		return nil, err
+	case encoded == nil:
+		return bytesOf(value), nil
+	}
+	decoded, err := url.QueryUnescape(string(encoded))
+	switch {
+	case err != nil || !httpspec.ValidActor(decoded) || bytes.ContainsRune(encoded, '?'): // a library's replacement for a letter
+		return nil, problem.Malformed("header Cloakroom-Actor-Encoded: encode the actor like a parameter of a URL; " + httpspec.BadActor)
+	case there && decoded != value:
+		return nil, problem.Malformed("the headers Cloakroom-Actor and Cloakroom-Actor-Encoded differ: send only one")
+	}
+	return bytesOf(decoded), nil
 }
 
 // bounded returns a header of visible ASCII, or nil.
