@@ -51,6 +51,7 @@ func (s *site) nodes() []*Server { return []*Server{s.servers["n1"], s.servers["
 func (s *site) provision(server *Server) {
 	server.Receive(s.monitor.Path(".ssh/id_ed25519.pub"), "authorized_keys")
 	server.Do(`useradd -m deploy; install -D -t ~deploy/.ssh authorized_keys; echo "deploy ALL=NOPASSWD: ALL" >/etc/sudoers.d/deploy
+		chmod 440 /etc/sudoers.d/deploy
 		echo "SYS_UID_MAX $(hostname | tr -d n)90" >>/etc/login.defs`)
 	s.copyPackage(server)
 }

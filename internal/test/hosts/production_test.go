@@ -84,6 +84,7 @@ func dailyOperation(s *site) {
 
 	load := s.startLoad()
 	s.restartWithoutWarnings()
+	s.reboot()
 	s.finish(load)
 	s.follow("Copy a folder", 1)
 	s.startBackupTimer()
@@ -126,6 +127,28 @@ func (s *site) restartWithoutWarnings() {
 	}
 }
 
+// reboot runs the page's loop. systemd-nspawn ends at a reboot, so the test turns each server on again.
+func (s *site) reboot() {
+	script, ended := s.page.Take(s.t, "Reboot the machines", 1).Script, make(chan error, 1)
+	go func() { // ends with the script, which has a time limit
+		if stdout, stderr, code := s.try("operator", script); code != 0 {
+			ended <- fmt.Errorf("the loop for reboots: exit code %d\n%s%s", code, stdout, stderr)
+		}
+		close(ended)
+	}()
+	for _, server := range s.nodes() {
+		server.power.AwaitEnd(s.t, 2*defaultTimeout)
+		server.CutPower()
+		for _, other := range s.nodes() {
+			if other != server {
+				other.Do("cloakroom health --node")
+			}
+		}
+		Boot(server)
+	}
+	must(s.t, <-ended)
+}
+
 // sealAndUnseal checks that a node restarts itself under systemd's restrictions, and ignores its shares then.
 func (s *site) sealAndUnseal() {
 	s.try("operator", "cloakroom seal") // ignore errors: a slow node is sealed a moment later
@@ -138,12 +161,15 @@ func (s *site) sealAndUnseal() {
 }
 
 func (s *site) startBackupTimer() {
-	token := s.find(s.do("monitor", "cloakroom principals token backup.token"), printedHash)
-	request := s.find(s.do("access-1", "cloakroom principals create nightly --action backup --token-hash "+token), printedHash)
-	s.do("access-2", "cloakroom principals approve nightly "+request)
-	s.placeholders["FINGERPRINT"] = s.find(s.do("operator", "cloakroom backup save first.tar"), "cluster +"+printedHash)
+	s.placeholders["TOKEN-HASH"] = s.find(s.follow("Take backups", 1), printedHash)
+	s.placeholders["REQUEST-HASH"] = s.find(s.follow("Take backups", 2), printedHash)
+	s.follow("Take backups", 3)
+	s.placeholders["FINGERPRINT"] = s.find(s.follow("Take backups", 4), `cluster_fingerprint\W+`+printedHash)
 	s.follow("With the Debian package", 1)
-	s.do("monitor", "systemctl is-active cloakroom-backup.timer; cloakroom backup verify /var/lib/cloakroom-backups")
+	// The timer makes up for a night that it has missed.
+	s.do("monitor", `systemctl stop cloakroom-backup.timer; rm /var/lib/cloakroom-backups/*.tar
+		touch -d '2 days ago' /var/lib/systemd/timers/stamp-cloakroom-backup.timer; systemctl start cloakroom-backup.timer`)
+	s.await("monitor", "cloakroom backup verify /var/lib/cloakroom-backups")
 	s.awaitQuery(`absent(ALERTS{alertname="CloakroomBackupOld"})`)
 }
 
