@@ -73,13 +73,25 @@ func TestManifestsKeepWhatAClusterNeeds(t *testing.T) {
 	expect(t, all, map[string]any{
 		"Namespace/cloakroom metadata labels pod-security.kubernetes.io/enforce": "restricted",
 
+		"Service/cloakroom-api spec selector":                     labels,
 		"Service/cloakroom spec selector":                         labels,
 		"PodDisruptionBudget/cloakroom spec maxUnavailable":       1,
 		"PodDisruptionBudget/cloakroom spec selector matchLabels": labels,
 	})
-	if at(all, "Service/cloakroom spec publishNotReadyAddresses") != nil {
-		t.Error("the API's Service leads to sealed pods")
+	for _, name := range []string{"cloakroom", "cloakroom-api"} {
+		if at(all, "Service/"+name+" spec publishNotReadyAddresses") != nil {
+			t.Errorf("the Service %s leads to sealed pods", name)
+		}
 	}
+	if at(all, "Service/cloakroom spec clusterIP") != nil {
+		t.Error("kubectl cannot change the cluster IP of a released Service")
+	}
+	backup := documents(t, "kubernetes/backup/cronjob.yaml")
+	expect(t, at(backup[1], "spec"), map[string]any{
+		"podSelector matchLabels":                  labels,
+		"ingress 0 from 0 podSelector matchLabels": at(backup[0], "spec jobTemplate spec template metadata labels"),
+		"ingress 0 ports":                          "[map[port:8201]]",
+	})
 	expect(t, at(all, "NetworkPolicy/cloakroom spec"), map[string]any{
 		"podSelector matchLabels":                  labels,
 		"ingress 0 from 0 podSelector matchLabels": labels,

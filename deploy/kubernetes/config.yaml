@@ -19,7 +19,10 @@ data:
       listen: 0.0.0.0:8200
       advertise: !env "${POD_NAME}.cloakroom-nodes.${POD_NAMESPACE}.svc:8200"
       tls: internal
-      names: !env "cloakroom cloakroom.${POD_NAMESPACE} cloakroom.${POD_NAMESPACE}.svc cloakroom.${POD_NAMESPACE}.svc.cluster.local"
+      # The names of the three Services.
+      names: !env "cloakroom-api cloakroom-api.${POD_NAMESPACE} cloakroom-api.${POD_NAMESPACE}.svc cloakroom-api.${POD_NAMESPACE}.svc.cluster.local
+        cloakroom-nodes cloakroom-nodes.${POD_NAMESPACE} cloakroom-nodes.${POD_NAMESPACE}.svc cloakroom-nodes.${POD_NAMESPACE}.svc.cluster.local
+        cloakroom cloakroom.${POD_NAMESPACE} cloakroom.${POD_NAMESPACE}.svc cloakroom.${POD_NAMESPACE}.svc.cluster.local"
 
     operator:
       listen: 0.0.0.0:8201

@@ -1,4 +1,17 @@
-# The API, at the pods that are ready.
+# The API, with an address for each pod that is ready. So a client can leave a pod that stops answering.
+apiVersion: v1
+kind: Service
+metadata:
+  name: cloakroom-api
+  namespace: cloakroom
+  labels: { app.kubernetes.io/name: cloakroom }
+spec:
+  clusterIP: None
+  selector: { app.kubernetes.io/name: cloakroom }
+  ports:
+    - { name: api, port: 8200, targetPort: api }
+---
+# The API at one address, for callers that cannot choose among several.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,10 +1,4 @@
-# A nightly backup to S3. docs/operate/backups.md explains it. Fill in the image, the fingerprint and the
-# two addresses below, make the Secret, and apply this file:
-#
-#   kubectl -n cloakroom create secret generic cloakroom-backup --from-file=token=backup.token \
-#     --from-file=key-id --from-file=secret-key --from-file=ca.pem=/etc/ssl/certs/ca-certificates.crt
-#
-# The two files with the key must not end with a newline. The image has no CA certificates of its own.
+# A nightly backup to S3. docs/operate/kubernetes.md says what to fill in, and makes the Secret.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -36,10 +30,11 @@ spec:
               image: cloakroom:VERSION # replace this with the image in your registry
               args: [backup, save, "s3://backups/cloakroom/", --keep, "14", --wait=1h, --token-file, /run/backup/token]
               env:
-                - { name: CLOAKROOM_OPERATOR_ADDR, value: "cloakroom-nodes:8201" }
+                # A pod's certificate always covers the pod's own name, whatever api.names says.
+                - { name: CLOAKROOM_OPERATOR_ADDR, value: "cloakroom-0.cloakroom-nodes.cloakroom.svc:8201,cloakroom-1.cloakroom-nodes.cloakroom.svc:8201,cloakroom-2.cloakroom-nodes.cloakroom.svc:8201" }
                 - { name: CLOAKROOM_FINGERPRINT, value: FINGERPRINT } # the cluster's
                 - { name: AWS_ENDPOINT_URL, value: "https://s3.example.org" }
-                - { name: AWS_CA_BUNDLE, value: /run/backup/ca.pem }
+                - { name: AWS_CA_BUNDLE, value: /run/backup/ca.pem } # the image has no CA certificates
                 - { name: XDG_CONFIG_HOME, value: /tmp }
                 - name: AWS_ACCESS_KEY_ID
                   valueFrom: { secretKeyRef: { name: cloakroom-backup, key: key-id } }

@@ -22,6 +22,7 @@ type composeProject struct {
 		ReadOnly            bool   `yaml:"read_only"`
 		MemLimit            string `yaml:"mem_limit"`
 		WorkingDir          string `yaml:"working_dir"`
+		Networks            struct{ Default struct{ Aliases []string } }
 		Healthcheck         struct{ Test []string }
 	}
 }
@@ -40,11 +41,9 @@ func (p *composeProject) up(name string) { p.launch(name, p.workload(name)) }
 
 func (p *composeProject) workload(name string) workload {
 	s := p.services[name]
-	w := workload{entrypoint: s.Entrypoint, args: s.Command, dir: s.WorkingDir, readOnly: s.ReadOnly, memory: p.size(s.MemLimit), dnsNames: []string{name}}
+	w := workload{entrypoint: s.Entrypoint, args: s.Command, dir: s.WorkingDir, readOnly: s.ReadOnly, memory: p.size(s.MemLimit), dnsNames: append([]string{name}, s.Networks.Default.Aliases...)}
 	if strings.HasPrefix(s.User, "${GATEWAY_USER:") {
 		_, s.User, _ = strings.Cut(p.read(p.path("home", ".env")), "\nGATEWAY_USER=")
-	} else {
-		w.dnsNames = append(w.dnsNames, "cloakroom")
 	}
 	_, err := fmt.Sscanf(s.User, "%d:%d", &w.uid, &w.gid)
 	p.must(err)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -23,7 +24,10 @@ type podContainer struct {
 	Command, Args []string
 	Env           []struct {
 		Name, Value string
-		ValueFrom   struct{ FieldRef struct{ FieldPath string } }
+		ValueFrom   struct {
+			FieldRef     struct{ FieldPath string }
+			SecretKeyRef *struct{ Name, Key string }
+		}
 	}
 	Ports []struct {
 		Name          string
@@ -54,6 +58,11 @@ type podSpec struct {
 	Volumes         []podVolume
 }
 
+type service struct {
+	Metadata struct{ Name, Namespace string }
+	Spec     struct{ ClusterIP string }
+}
+
 // kubelet does with deploy/kubernetes what Kubernetes would.
 type kubelet struct {
 	*engine
@@ -61,6 +70,7 @@ type kubelet struct {
 	names              []string // of the pods
 	pod                podSpec
 	config             map[string]string
+	services           []service // that select the pods
 }
 
 func newKubelet(t *testing.T) *kubelet {
@@ -76,6 +86,10 @@ func newKubelet(t *testing.T) *kubelet {
 	}
 	k.decode("statefulset.yaml", &set)
 	k.decode("config.yaml", &struct{ Data any }{&k.config})
+	for document := range strings.SplitSeq(k.read(k.manifest("services.yaml")), "\n---\n") {
+		k.services = append(k.services, service{})
+		k.unmarshal(document, &k.services[len(k.services)-1])
+	}
 	k.namespace, k.service, k.pod = set.Metadata.Namespace, set.Spec.ServiceName, set.Spec.Template.Spec
 	for i := range set.Spec.Replicas {
 		k.names = append(k.names, fmt.Sprint(set.Metadata.Name, "-", i))
@@ -83,21 +97,46 @@ func newKubelet(t *testing.T) *kubelet {
 	return k
 }
 
+// manifest returns the path of the reader's copy of a file.
+func (k *kubelet) manifest(file string) string { return k.path("home/deploy/kubernetes", file) }
+
+// decode reads the first document of a file.
 func (k *kubelet) decode(file string, into any) {
-	first, _, _ := strings.Cut(k.read("../../../deploy/kubernetes/"+file), "\n---\n")
-	text, err := yaml.YAMLToJSON([]byte(first))
+	first, _, _ := strings.Cut(k.read(k.manifest(file)), "\n---\n")
+	k.unmarshal(first, into)
+}
+
+func (k *kubelet) unmarshal(document string, into any) {
+	text, err := yaml.YAMLToJSON([]byte(document))
 	k.must(err)
 	k.must(json.Unmarshal(text, into))
+}
+
+// dnsNames returns the names that lead to a pod. The first pod stands in for a cluster IP.
+func (k *kubelet) dnsNames(pod string) (names []string) {
+	for _, s := range k.services {
+		name := s.Metadata.Name + "." + s.Metadata.Namespace
+		if s.Spec.ClusterIP == "None" || pod == k.names[0] {
+			names = append(names, s.Metadata.Name, name, name+".svc", name+".svc.cluster.local")
+		}
+		if s.Metadata.Name == k.service {
+			names = append(names, pod+"."+name+".svc")
+		}
+	}
+	return names
 }
 
 func (k *kubelet) create(name string) *instance {
 	c, user := k.pod.Containers[0], k.pod.SecurityContext
 	w := workload{
 		entrypoint: c.Command, args: c.Args, uid: user.RunAsUser, gid: user.RunAsGroup, readOnly: c.SecurityContext.ReadOnlyRootFilesystem,
-		memory: k.size(c.Resources.Limits.Memory), dnsNames: []string{name + "." + k.service + "." + k.namespace + ".svc", "cloakroom." + k.namespace + ".svc"},
+		memory: k.size(c.Resources.Limits.Memory), dnsNames: k.dnsNames(name),
 	}
 	fields := map[string]string{"metadata.name": name, "metadata.namespace": k.namespace}
 	for _, v := range c.Env {
+		if secret := v.ValueFrom.SecretKeyRef; secret != nil {
+			v.Value = k.read(k.path("home", secret.Name, secret.Key))
+		}
 		w.env = append(w.env, v.Name+"="+v.Value+fields[v.ValueFrom.FieldRef.FieldPath])
 	}
 	for _, m := range c.VolumeMounts {
@@ -197,6 +236,8 @@ func (k *kubelet) mountShares() {
 	k.pod.Volumes = append(k.pod.Volumes, more.Volumes...)
 }
 
+const releasedNames = `names: !env "cloakroom cloakroom.${POD_NAMESPACE} cloakroom.${POD_NAMESPACE}.svc cloakroom.${POD_NAMESPACE}.svc.cluster.local"`
+
 func TestPackagedKubernetesFollowsItsPage(t *testing.T) {
 	t.Parallel()
 	k := newKubelet(t)
@@ -217,18 +258,28 @@ func TestPackagedKubernetesFollowsItsPage(t *testing.T) {
 		},
 	})
 
+	// The cluster is founded with the names of the released manifests, and gets the current ones in the update.
+	current := k.config["node.yaml"]
+	k.config["node.yaml"] = regexp.MustCompile(`names: !env "[^"]*"`).ReplaceAllLiteralString(current, releasedNames)
 	r.follow("kubernetes", "Start the pods")
 	k.await(http.StatusServiceUnavailable, k.names...)
 	r.reachFirstResolve()
-	k.addGateways(r)
+	k.takeBackup(r)
+	k.config["node.yaml"] = current
 	r.follow("kubernetes", "Update")
+	k.addGateways(r)
+	k.freezePod(r)
 
 	k.cutPower()
 	k.createAll()
 	k.await(http.StatusServiceUnavailable, k.names...)
 	r.follow("containers", "After a power cut")
 	k.await(http.StatusOK, k.names...)
-	r.resolveEverywhere("cloakroom.cloakroom.svc")
+	for _, name := range k.dnsNames(k.names[0]) {
+		if !strings.HasPrefix(name, k.names[0]) {
+			r.resolveEverywhere(name)
+		}
+	}
 
 	// A power cut takes the place of a second rolling update.
 	r.platform["kubectl apply -f deploy/kubernetes"] = func() { k.cutPower(); k.createAll() }

@@ -36,7 +36,8 @@ cloakroom() { XDG_CONFIG_HOME=$STATE/.. nsenter --target "$(cat "$STATE/../cloak
 kubectl() {
 	case $* in
 	"-n cloakroom exec -i $5 -- "*) inside "$5" "${@:7}" ;;
-	"-n cloakroom create secret generic "*) mkdir "$6"; for f in "${@:7}"; do f=${f#--from-file=}; cat "${f#*=}" > "$6/${f%=*}"; done ;;
+	"-n cloakroom create secret generic "*) mkdir "$6"; for f in "${@:7}"; do f=${f#--from-file=}; cat "${f#*=}" > "$6/${f%=*}" || return; done ;;
+	"-n cloakroom logs "*) platform kubectl "$@" && cat "$4.log" ;;
 	*) platform kubectl "$@" ;;
 	esac
 }
@@ -50,7 +51,8 @@ var (
 	printedValues = map[string]*regexp.Regexp{
 		"FINGERPRINT":  regexp.MustCompile(`(?m)^fingerprint (\S+)`),
 		"TOKEN-HASH":   regexp.MustCompile(`(\S*[0-9a-f]{64})`),
-		"REQUEST-HASH": regexp.MustCompile(`approve trial (\S+)`),
+		"REQUEST-HASH": regexp.MustCompile(`approve (?:trial|nightly) (\S+)`),
+		"CLUSTER-HASH": regexp.MustCompile(`cluster_fingerprint\W+(sha256:[\w-]+)`),
 		"PSEUDONYM":    regexp.MustCompile("(" + pseudonym.String() + ")"),
 	}
 )

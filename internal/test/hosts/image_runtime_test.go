@@ -39,13 +39,14 @@ func bindMount(from, to string, readOnly bool) ociMount {
 
 // engine runs the image of `make dist` under runc. Each start gets a new IP address.
 type engine struct {
-	t        *testing.T
-	network  *Network
-	dir      string
-	image    struct{ Entrypoint, Env []string }
-	lockable int // bytes
-	started  []*instance
-	running  map[string]*instance
+	t          *testing.T
+	network    *Network
+	dir        string
+	image      struct{ Entrypoint, Env []string }
+	lockable   int    // bytes
+	otherNames string // lines of the hosts file for what is no container
+	started    []*instance
+	running    map[string]*instance
 }
 
 // instance is one run of a container.
@@ -55,7 +56,8 @@ type instance struct {
 	host *Host
 }
 
-func newEngine(t *testing.T) *engine {
+// imageArchive returns the path of the image that `make dist` has built.
+func imageArchive(t *testing.T) string {
 	if os.Getenv("DIST") == "" {
 		t.Skip("`make packages` runs this test")
 	}
@@ -63,9 +65,14 @@ func newEngine(t *testing.T) *engine {
 	if len(archives) != 1 {
 		t.Fatalf("got the images %q, want one", archives)
 	}
+	return archives[0]
+}
+
+func newEngine(t *testing.T) *engine {
+	archive := imageArchive(t)
 	e := &engine{t: t, network: NewNetwork(t), dir: t.TempDir(), lockable: 8 << 20, running: map[string]*instance{}}
 	layout := e.path("layout:image")
-	e.tool("skopeo", "copy", "oci-archive:"+archives[0], "oci:"+layout)
+	e.tool("skopeo", "copy", "oci-archive:"+archive, "oci:"+layout)
 	e.tool("umoci", "raw", "unpack", "--image", layout, e.path("rootfs"))
 	e.must(json.Unmarshal([]byte(e.tool("skopeo", "inspect", "--config", "oci:"+layout)), &struct{ Config any }{&e.image}))
 	t.Cleanup(func() {
@@ -111,7 +118,7 @@ func (e *engine) runc(args ...string) *exec.Cmd {
 func (e *engine) launch(name string, w workload) *instance {
 	c := &instance{workload: w, host: e.network.Host(fmt.Sprint(name, ".", len(e.started)))}
 	e.running[name] = c
-	names := "127.0.0.1 localhost\n"
+	names := "127.0.0.1 localhost\n" + e.otherNames
 	for _, c := range e.running {
 		names += c.host.IP + " " + strings.Join(c.dnsNames, " ") + "\n"
 	}

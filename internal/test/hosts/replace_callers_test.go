@@ -29,7 +29,7 @@ import (
 // runCaller is the main function of a caller of TestEveryMachineIsReplaced. It needs a process
 // of its own for the name server of that test.
 func runCaller(kind string) {
-	if err := map[string]func() error{"go": callWithGo, "gateway": callGateway}[kind](); err != nil {
+	if err := map[string]func() error{"go": callWithGo, "gateway": callGateway, "pages": timePages}[kind](); err != nil {
 		fmt.Println("failed:", err)
 	}
 }

@@ -1,0 +1,76 @@
+package deploy_test
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// runBy names the test that runs each shipped file with the file's own values.
+var runBy = map[string]string{
+	"compose/compose.yaml":         "TestPackagedComposeFollowsItsPage",
+	"compose/compose.gateway.yaml": "TestPackagedComposeFollowsItsPage",
+	"compose/gateway.yaml":         "TestPackagedComposeFollowsItsPage",
+	"compose/node.yaml":            "TestPackagedComposeFollowsItsPage",
+
+	"debian/cloakroom.service": "TestPackagedProduction",
+	"debian/node.yaml":         "TestPackagedProduction",
+	"debian/postinst":          "TestInstallingStartsNothing",
+	"debian/prerm":             "TestRemovingStopsTheNodeAndPurgingKeepsItsData",
+	"debian/postrm":            "TestRemovingStopsTheNodeAndPurgingKeepsItsData",
+	"debian/needrestart.conf":  "TestUpgradesAndDowngradesLeaveTheNodeAlone",
+
+	// CI runs these only with ALL=1.
+	"debian/cloakroom-backup.service":  "TestPackagedProduction",
+	"debian/cloakroom-backup.timer":    "TestPackagedProduction",
+	"debian/cloakroom-gateway.service": "TestPackagedProduction",
+	"debian/gateway.yaml":              "TestPackagedProduction",
+	"prometheus/prometheus.yml":        "TestPackagedProduction",
+
+	"kubernetes/backup/cronjob.yaml":     "TestPackagedKubernetesFollowsItsPage",
+	"kubernetes/config.yaml":             "TestPackagedKubernetesFollowsItsPage",
+	"kubernetes/gateway/deployment.yaml": "TestPackagedKubernetesFollowsItsPage",
+	"kubernetes/patches/shares.yaml":     "TestPackagedKubernetesFollowsItsPage",
+	"kubernetes/services.yaml":           "TestPackagedKubernetesFollowsItsPage",
+	"kubernetes/statefulset.yaml":        "TestPackagedKubernetesFollowsItsPage",
+
+	"prometheus/cloakroom-alerts.yml":      "TestPrometheusAndHAProxyFollowAnOutage",
+	"prometheus/cloakroom-alerts.test.yml": "TestTheRulesPassTheirTests",
+}
+
+// readBy names the test that checks each shipped file that starts no command.
+var readBy = map[string]string{
+	"grafana/cloakroom.json":               "TestEveryPanelParses",
+	"kubernetes/00-namespace.yaml":         "TestManifestsKeepWhatAClusterNeeds",
+	"kubernetes/disruption-budget.yaml":    "TestManifestsKeepWhatAClusterNeeds",
+	"kubernetes/network-policy.yaml":       "TestManifestsKeepWhatAClusterNeeds",
+	"kubernetes/gateway/00-namespace.yaml": "TestGatewaysAreConfined",
+	"kubernetes/gateway/service.yaml":      "TestGatewaysAreConfined",
+}
+
+func TestEveryShippedFileHasATest(t *testing.T) {
+	var tests strings.Builder
+	for _, pattern := range []string{"*_test.go", "*/*_test.go", "../internal/test/hosts/*_test.go"} {
+		files, _ := filepath.Glob(pattern)
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			must(t, err)
+			tests.Write(text)
+		}
+	}
+	must(t, filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
+		if path == "pack" {
+			return fs.SkipDir
+		}
+		// Only lintian reads its overrides.
+		if err != nil || entry.IsDir() || strings.HasSuffix(path, "_test.go") || path == "README.md" || path == "debian/lintian-overrides" {
+			return err
+		}
+		if name := runBy[path] + readBy[path]; !strings.Contains(tests.String(), "\nfunc "+name+"(") {
+			t.Errorf("%s: got the test %q, want one that exists. Run the file's commands in a test, and name that in runBy.", path, name)
+		}
+		return nil
+	}))
+}
