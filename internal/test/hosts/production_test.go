@@ -167,9 +167,10 @@ func (s *site) startBackupTimer() {
 	s.placeholders["FINGERPRINT"] = s.find(s.follow("Take backups", 4), `cluster_fingerprint\W+`+printedHash)
 	s.follow("With the Debian package", 1)
 	// The timer makes up for a night that it has missed.
-	s.do("monitor", `systemctl stop cloakroom-backup.timer; rm /var/lib/cloakroom-backups/*.tar
+	s.do("monitor", `systemctl stop cloakroom-backup.timer
 		touch -d '2 days ago' /var/lib/systemd/timers/stamp-cloakroom-backup.timer; systemctl start cloakroom-backup.timer`)
-	s.await("monitor", "cloakroom backup verify /var/lib/cloakroom-backups")
+	s.await("monitor", "ls /var/lib/cloakroom-backups/*.tar | wc -l | grep -x 2")
+	s.do("monitor", "cloakroom backup verify /var/lib/cloakroom-backups")
 	s.awaitQuery(`absent(ALERTS{alertname="CloakroomBackupOld"})`)
 }
 
