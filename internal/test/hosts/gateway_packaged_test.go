@@ -122,22 +122,25 @@ func (p *composeProject) addGateway(r *pageReader) {
 	p.checkGateway("gateway")
 }
 
-func (k *kubelet) addGateways(r *pageReader) {
+func (k *kubelet) prepareGateways(r *pageReader) {
+	k.write(k.path("home/deploy/compose/gateway.yaml"), k.read("../../../deploy/compose/gateway.yaml"), 0o644)
+	r.platform["kubectl -n cloakroom port-forward cloakroom-0 8200 8201"] = func() {}
+	r.follow("kubernetes", "Add a gateway")
+	r.initGateway()
+}
+
+func (k *kubelet) startGateways(r *pageReader) {
 	var deployment struct {
 		Metadata struct{ Namespace string }
 		Spec     struct{ Template struct{ Spec podSpec } }
 	}
 	k.decode("gateway/deployment.yaml", &deployment)
 	g := &kubelet{engine: k.engine, namespace: deployment.Metadata.Namespace, names: []string{"gateway-0", "gateway-1"}, pod: deployment.Spec.Template.Spec}
-	k.write(k.path("home/deploy/compose/gateway.yaml"), k.read("../../../deploy/compose/gateway.yaml"), 0o644)
 
 	const kubectl = "kubectl -n cloakroom-gateway "
-	r.platform["kubectl -n cloakroom port-forward cloakroom-0 8200 8201"] = func() {}
 	r.platform["kubectl apply -f deploy/kubernetes/gateway"] = func() {} // the pods wait for their Secret
 	r.platform[kubectl+"create secret generic gateway --from-file=gateway"] = g.createAll
 	r.platform[kubectl+"rollout status deployment/gateway"] = func() { g.await(http.StatusOK, g.names...) }
-	r.follow("kubernetes", "Add a gateway")
-	r.initGateway()
 	r.follow("kubernetes", "Start the gateways")
 	for _, name := range g.names {
 		g.checkGateway(name)

@@ -264,10 +264,11 @@ func TestPackagedKubernetesFollowsItsPage(t *testing.T) {
 	r.follow("kubernetes", "Start the pods")
 	k.await(http.StatusServiceUnavailable, k.names...)
 	r.reachFirstResolve()
+	k.prepareGateways(r) // just after an update, this takes much longer
 	k.takeBackup(r)
 	k.config["node.yaml"] = current
 	r.follow("kubernetes", "Update")
-	k.addGateways(r)
+	k.startGateways(r)
 	k.freezePod(r)
 
 	k.cutPower()
