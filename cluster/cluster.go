@@ -218,6 +218,8 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 		return callGate(ctx, c.local.Config.Network.Gate.OfferKeys, from, body)
 	case wire.Seal:
 		return callGate(ctx, c.local.Config.Network.Gate.Seal, from, body)
+	case wire.Stall:
+		return callGate(ctx, c.local.Config.Network.Gate.Stall, from, body)
 	case wire.Retire:
 		return nil, c.serveRetire(ctx)
 	case wire.ViewLease:

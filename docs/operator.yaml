@@ -1235,6 +1235,7 @@ components:
         unseal: { $ref: "#/components/schemas/Unseal" }
         reason: { type: string, description: "Why a node that has its keys is not ready, if it knows." }
         advice: { type: string, description: "Why this node, or a node whose address has changed, cannot rejoin the cluster, and which command fixes that." }
+        waits_for: { description: "What the start of the node waits for, and the remedy, if it knows.", type: object, additionalProperties: false, required: [kind, text, action], properties: { kind: { type: string }, text: { type: string }, action: { type: string } } }
         disk_failed: { type: boolean, description: "The node's folder was deleted, or its disk has failed or is frozen." }
         old_folders:
           type: object

@@ -115,7 +115,7 @@ func (n *Node) port() (*cluster.Network, error) {
 		Gate: cluster.Gate{
 			HandleAnonymous: n.membership.JoinServer.Serve, Keys: n.giver.Serve, Renew: n.membership.Certs.ServeRenew,
 			ExchangeAddresses: n.membership.Book.ServeExchange, OfferKeys: n.membership.Book.ServeOffer, Seal: n.sealer.Serve,
-			Rotation: n.rotator.Serve, NewKeys: n.giver.ServeNewKeys,
+			Rotation: n.rotator.Serve, NewKeys: n.giver.ServeNewKeys, Stall: n.monitor.ServeStall,
 			Pin: n.membership.List.Pinned, Prove: n.keys.Prove, Unregistered: n.folder == nil, // nodes of one process join without a join token
 		},
 	}

@@ -147,6 +147,8 @@ func (n *Node) openAdmin() error {
 		Certs:        n.membership.Certs,
 		Clocks:       n.membership.Clocks,
 		Joins:        n.membership.JoinServer,
+		Joiner:       n.membership.JoinClient,
+		Restoring:    n.restoring != nil,
 		Giver:        n.giver,
 		Taker:        n.taker,
 		Rotator:      n.rotator,

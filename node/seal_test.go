@@ -183,7 +183,7 @@ func TestASealWithoutDataOnDiskNeedsConsent(t *testing.T) {
 			t.Fatal(err)
 		}
 		i := s.start("n1")
-		i.waitLog("waits for its keys")
+		i.waitLog("this node waits")
 		s.unseal(i).waitReady()
 		s.kill("n1")
 		s.start("n1").waitReady() // share files count again

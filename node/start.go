@@ -33,6 +33,9 @@ func (n *Node) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(n.ctx, cancel)()
+	if n.folder != nil {
+		n.running.Go(func() { n.monitor.WatchStart(ctx) }) // ends when Run returns
+	}
 	for _, step := range append(n.firstSteps(), n.startShards, n.finishRestore, n.finish) {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("start node: %w", err)
@@ -63,7 +66,6 @@ func (n *Node) firstSteps() []func(context.Context) error {
 // startDirectory starts the directory. Operators can be authenticated from then on.
 func (n *Node) startDirectory(ctx context.Context) error {
 	n.stage.Set(Starting)
-	defer n.monitor.WarnUnlessStarted()()
 	err := n.cluster.Enter(ctx)
 	if errors.Is(err, cluster.ErrRemoved) || errors.Is(err, ErrSuperseded) {
 		n.unsealer.NoteRemoval()

@@ -98,9 +98,11 @@ const (
 	// Generic carries a named question and its reply as JSON. Package cluster/internal/network defines
 	// the messages. A new question to a member uses it, and needs no method of its own.
 	Generic Method = 37
+	// Stall asks a node what its start waits for. The request is empty, and package node/admin defines the reply.
+	Stall Method = 38
 
 	// Last is the highest method number.
-	Last = Generic
+	Last = Stall
 )
 
 var methodNames = [...]string{
@@ -111,7 +113,7 @@ var methodNames = [...]string{
 	Keys: "keys", Renew: "renew", GiveLead: "give-lead", Audit: "audit", Living: "living",
 	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state", Copy: "copy",
 	ExchangeAddresses: "meet", OfferKeys: "beckon", Retire: "retire", Compare: "compare", Search: "search",
-	Backup: "backup", Rotation: "rotation", NewKeys: "new-keys", Usage: "usage", Generic: "generic",
+	Backup: "backup", Rotation: "rotation", NewKeys: "new-keys", Usage: "usage", Generic: "generic", Stall: "stall",
 }
 
 // String returns the method's name, for logs and metrics.

@@ -44,6 +44,8 @@ type Public struct {
 	Advice string `json:"advice,omitempty"`
 	// Reason says why a node that has its keys is not ready, if it knows.
 	Reason string `json:"reason,omitempty"`
+	// WaitsFor says what the start of the node waits for, and the remedy, if it knows.
+	WaitsFor *Warning `json:"waits_for,omitempty"`
 	// OldFolders names the outdated copies of folders that keep this node from serving, and the remedy.
 	OldFolders *Warning `json:"old_folders,omitempty"`
 	// DiskFailed says that the node's folder was deleted, or that its disk has failed or is frozen.
@@ -57,6 +59,9 @@ type Public struct {
 	// SinglePerson says that one person alone can read everything.
 	SinglePerson bool `json:"single_person,omitempty"`
 }
+
+// KeptOut is the kind of a [Public.WaitsFor] that repeats [Public.Advice].
+const KeptOut = "kept-out"
 
 // LevelHeader, in the answer to /readyz, is the newest cluster level that the node's program knows. Programs below level 4 omit it.
 const LevelHeader = "Cloakroom-Level"

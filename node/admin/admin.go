@@ -43,17 +43,19 @@ type Config struct {
 	SpareMemory  int64        // the part of the record memory that deposits leave free
 	WorkerMemory func() int64 // the further part that they leave to the workers of slow fields
 
-	Keys     *keys.Manager
-	Sealer   *seal.Sealer
-	Unsealer *seal.Unsealer
-	Members  *membership.List
-	Book     *membership.AddressBook
-	Certs    *membership.Certificates
-	Clocks   *membership.ClockReader
-	Joins    *membership.JoinServer
-	Giver    *handover.Giver
-	Taker    *handover.Taker
-	Rotator  *rotation.Rotator
+	Keys      *keys.Manager
+	Sealer    *seal.Sealer
+	Unsealer  *seal.Unsealer
+	Members   *membership.List
+	Book      *membership.AddressBook
+	Certs     *membership.Certificates
+	Clocks    *membership.ClockReader
+	Joins     *membership.JoinServer
+	Joiner    *membership.JoinClient
+	Restoring bool // this start restores a backup
+	Giver     *handover.Giver
+	Taker     *handover.Taker
+	Rotator   *rotation.Rotator
 
 	// Service returns the node's Service, or nil while the node is sealed.
 	Service func() *Service

@@ -22,6 +22,7 @@ type Monitor struct {
 	missed  sync.Map // the names of the nodes whose absence the log has reported
 	catchUp catchUp
 	history history
+	start   startWatch
 }
 
 // NewMonitor returns a Monitor.
@@ -36,7 +37,7 @@ func (m *Monitor) Public() sysapi.Public {
 		Fingerprint: m.cfg.Certs.Fingerprint(), Advice: m.cfg.Taker.Advice(),
 	}
 	p.Ready, p.Reason = m.readiness(at)
-	p.OldFolders = m.oldFolders()
+	p.OldFolders, p.WaitsFor = m.oldFolders(), m.waitsFor()
 	if p.OldFolders != nil && !p.Ready {
 		p.Reason = "a node runs on an old copy of its folder, and `cloakroom health` says what to do"
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/placement"
 	"cloakroom/internal/sysapi"
@@ -30,19 +31,32 @@ func (m *Monitor) checkup(ctx context.Context) *sysapi.Checkup {
 		}
 		if a := answers[info.Name]; a != nil {
 			n.Answers, n.Refusal, n.Unheard, n.Behind = true, a.Refusal, a.Unheard, a.Behind
-			continue
 		}
-		asked.Go(func() { // bounded by its own timeout
-			if again, err := m.restarted(ctx, &info); again {
-				n.Refusal = "starting"
-			} else {
-				_, n.Missed = m.missed.Load(info.Name)
-				n.Unresolved = unresolved(err)
+		asked.Go(func() { // bounded by its own timeouts
+			if !n.Answers {
+				m.checkSilent(ctx, &info, n)
+			}
+			if n.Refusal == "starting" && m.cfg.Cluster.Addr() != "" {
+				n.WaitsFor = m.contactAt(ctx, info.Address, time.Second/2).WaitsFor
 			}
 		})
 	}
 	asked.Wait()
 	return all
+}
+
+// checkSilent adds to n what is known about a node that does not answer as a member.
+func (m *Monitor) checkSilent(ctx context.Context, info *directory.NodeInfo, n *sysapi.NodeCheckup) {
+	again, err := m.restarted(ctx, info)
+	if again {
+		n.Refusal = "starting"
+		return
+	}
+	_, n.Missed = m.missed.Load(info.Name)
+	n.Unresolved = unresolved(err)
+	if errors.Is(err, cluster.ErrRefused) {
+		n.WaitsFor = new(callFault(info.Name+" at "+info.Address, err))
+	}
 }
 
 // restarted reports whether a new incarnation of a node is running that is not registered yet.

@@ -13,14 +13,8 @@ import (
 	"cloakroom/internal/wait"
 )
 
-const (
-	// missedAfter is the number of seconds that a node must be silent before the others log it.
-	// A restart takes less.
-	missedAfter = 15
-	// directoryWarnAfter is how long a node with keys waits for the directory before it logs a warning.
-	// With other nodes running, the wait takes a few seconds.
-	directoryWarnAfter = missedAfter * time.Second
-)
+// missedAfter is the number of seconds that a node must be silent before the others log it. A restart takes less.
+const missedAfter = 15
 
 // unheard counts the seconds for which each node has been silent.
 type unheard map[string]int
@@ -62,14 +56,6 @@ func (m *Monitor) WatchOthers(ctx context.Context) {
 			m.cfg.Logger.Info("a node is heard of again, or was taken out", "node", name)
 		}
 	})
-}
-
-// WarnUnlessStarted starts a timer that logs a warning if the directory does not come up soon. The caller must
-// call stop.
-func (m *Monitor) WarnUnlessStarted() (stop func() bool) {
-	return time.AfterFunc(directoryWarnAfter, func() {
-		m.cfg.Logger.Warn("this node has its keys and waits for others: most of the nodes that have the directory must run", "others", strings.Join(m.cfg.Book.Others(), ", "))
-	}).Stop
 }
 
 // WatchReadiness logs when this node stops answering requests, and when it answers again, until ctx ends.

@@ -56,9 +56,9 @@ func (n *Network) validate() []error {
 type Gate struct {
 	// HandleAnonymous answers a caller that has no certificate yet; see [peer.Config].
 	HandleAnonymous func(ctx context.Context, from peer.AnonymousCaller, request []byte) (reply []byte)
-	// Keys, Renew, ExchangeAddresses, OfferKeys and Seal answer the RPCs of these names. The caller has a
+	// Keys, Renew, ExchangeAddresses, OfferKeys, Seal and Stall answer the RPCs of these names. The caller has a
 	// certificate of the cluster, and the TLS key that is registered for its node.
-	Keys, Renew, ExchangeAddresses, OfferKeys, Seal func(ctx context.Context, from peer.Peer, request []byte) (reply []byte, err error)
+	Keys, Renew, ExchangeAddresses, OfferKeys, Seal, Stall func(ctx context.Context, from peer.Peer, request []byte) (reply []byte, err error)
 	// Pin returns the remembered digest of a node's TLS key. It is used only while this node
 	// has no copy of the directory.
 	Pin func(node string) (key [32]byte, ok bool)

@@ -116,7 +116,7 @@ func (n *Network) NodeInfo() (directory.NodeInfo, error) {
 // guestMethods returns the RPCs that are open to a caller that has only a certificate, even an
 // expired one.
 func guestMethods() []uint8 {
-	return []uint8{uint8(wire.Ping), uint8(wire.Keys), uint8(wire.Renew), uint8(wire.OfferKeys), uint8(wire.Seal)}
+	return []uint8{uint8(wire.Ping), uint8(wire.Keys), uint8(wire.Renew), uint8(wire.OfferKeys), uint8(wire.Seal), uint8(wire.Stall)}
 }
 
 // newcomerMethods returns the RPCs that are open to a node that has the keys, but whose incarnation

@@ -22,6 +22,10 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 	case len(reported.ClosedTo) > 0 && !reported.Unresolved && reported.Refusal != "starting":
 		r.problem("link-down", name, name+" runs, but "+strings.Join(reported.ClosedTo, " and ")+" cannot connect to its cluster port "+n.Address,
 			"open that port in the firewalls between them; if the address is wrong, correct cluster.advertise")
+	case reported.WaitsFor != nil && reported.Refusal != "":
+		r.addStall("starting", name, name+" is starting", reported.WaitsFor)
+	case reported.WaitsFor != nil:
+		r.addStall("node-down", name, name+" does not answer "+c.Node, reported.WaitsFor)
 	case down && reported.Refusal != "":
 		r.addRefusal(name, reported.Refusal)
 	case down && c.draining(name) && listed.Replicas == 0:

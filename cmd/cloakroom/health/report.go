@@ -73,7 +73,7 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 		r.problem("sealed", name, "the cluster was sealed by order", "find out who ordered it in the log; then custodians run `cloakroom unseal`")
 	}
 	if !p.Ready && p.Advice != "" {
-		r.addKeptOut(name, p.Advice)
+		r.addKeptOut(name, p.Advice, p.WaitsFor)
 	}
 	switch {
 	case p.OldFolders != nil:
@@ -83,23 +83,31 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 	case p.Ready, p.Seal != nil:
 	case p.Empty:
 		r.problem("empty", name, name+" is in no cluster yet", "run `cloakroom node join` there, or `cloakroom node init` for the first node of a new cluster")
-	case p.Stage == "pending":
+	case p.Stage == "pending" && (p.WaitsFor == nil || p.WaitsFor.Kind == "admission"):
 		r.addWaiting(name)
+	case p.Stage == "pending":
+		r.addStall("node-waits", name, name+" waits for a custodian", p.WaitsFor)
 	case p.Sealed:
 		text := name + " is sealed"
 		if u := p.Unseal; u != nil && u.Given > 0 {
 			text += fmt.Sprintf(" and has %d of %d shares", u.Given, u.Needed)
 		}
-		if p.ShareCommands != "" {
+		if p.ShareCommands != "" && (p.WaitsFor == nil || p.WaitsFor.Kind != "share-command") {
 			text += " (" + p.ShareCommands + ")"
 		}
-		r.addSealed(name, text)
+		if p.WaitsFor != nil {
+			r.addStall("sealed", name, text, p.WaitsFor)
+		} else {
+			r.addSealed(name, text)
+		}
 	case p.Stage == "removed":
 		r.problem("removed", name, name+" was removed from the cluster", "ask another node")
 	case p.Stage == "ready" && refusal == "starting":
 		r.addStopping(name)
 	case p.Reason == sysapi.NoDirectory:
 		r.problem("directory-lost", name, name+" cannot start, because "+p.Reason, "keep its folder, and run `cloakroom recover --from BACKUP`")
+	case p.WaitsFor != nil:
+		r.addStall("starting", name, name+" is starting", p.WaitsFor)
 	case p.Stage == "starting" && p.Reason != "":
 		r.problem("starting", name, name+" is starting, and "+p.Reason, "it needs most nodes, so start them; if most are gone for good, see `cloakroom recover --help`")
 	case p.Stage == "joining" || p.Stage == "starting":
@@ -108,6 +116,11 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 		r.addRefusal(name, refusal)
 	}
 	return r
+}
+
+// addStall adds the problem of a node that has said what its start waits for.
+func (r *Report) addStall(code, node, text string, w *sysapi.Warning) {
+	r.problem(code, node, text+", and "+w.Text, w.Action)
 }
 
 func (r *Report) addSealed(node, text string) {
@@ -119,11 +132,13 @@ func (r *Report) addWaiting(node string) {
 }
 
 // addKeptOut adds the problem "kept-out" with the node's own explanation. A command at the end of that text becomes the action.
-func (r *Report) addKeptOut(node, advice string) {
+func (r *Report) addKeptOut(node, advice string, w *sysapi.Warning) {
 	action := "wait; if this lasts, read the log of " + node
 	text, command, found := strings.Cut(advice, ": cloakroom ")
 	if found {
 		action = "`cloakroom " + command + "`"
+	} else if w != nil {
+		action = w.Action
 	}
 	r.problem("kept-out", node, text, action)
 }

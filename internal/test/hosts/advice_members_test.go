@@ -32,7 +32,7 @@ func TestAdviceForNodesThatAreDown(t *testing.T) {
 		n.Process().Kill()
 	}
 	n1.restart()
-	n1.follow("it needs most nodes, so start them", func(string) { n2.Start(""); n3.Start("") })
+	n1.follow("start that node; if it runs", func(string) { n2.Start(""); n3.Start("") })
 	n1.awaitHealthy()
 
 	n1.Do("operator", "settings", "set", "cluster.handover_window", "1s")

@@ -91,7 +91,7 @@ func TestAdviceForOneNode(t *testing.T) {
 	n1.stop()
 	n1.editConfig("api: { ", "api: { linger: 1m, ")
 	n1.follow("start the node, or name another operator port", func(string) { n1.Start("") })
-	n1.follow("running nodes give it the keys; if most nodes have stopped", func(string) { n1.unseal() })
+	n1.follow("custodians must run `cloakroom unseal`", func(string) { n1.unseal() })
 	served(n1)
 
 	n1.Process().Terminate() // it keeps running for the connection that served left open
@@ -137,7 +137,7 @@ func TestAdviceForANodeThatJoins(t *testing.T) {
 	n2.editConfig("api: { ", "api: { tls: { cert: api.crt, key: api.key }, ")
 	n1.stop()
 	n2.Start(token)
-	n2.follow("wait; if this lasts, check that most nodes run", func(string) { n1.restart() })
+	n2.follow("start that node; if it runs", func(string) { n1.restart() })
 	n1.follow("replace the file", func(string) { n2.writeCertificate(80) })
 	n1.awaitHealthy()
 }

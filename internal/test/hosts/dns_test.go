@@ -178,7 +178,7 @@ func TestNodesFollowTheirNames(t *testing.T) {
 	n2.Start("")
 	z.awaitLookups(t, "n2")
 	z.set("n2", "10.78.0.1")
-	n2.Process().AwaitLine(t, "does not get its keys yet", defaultTimeout)
+	n2.Process().AwaitLine(t, "at its registered address", defaultTimeout)
 	z.awaitLookups(t, "n2")
 	z.set("n2", "10.78.0.2", "10.78.0.12")
 	settle("the old address, a member's, then old and new")

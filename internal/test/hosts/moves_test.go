@@ -115,7 +115,7 @@ func TestANodeWithoutItsDiskTakesItsOldPlace(t *testing.T) {
 		t.Fatal(err)
 	}
 	n2.Start(token).AwaitLine(t, "cannot do without it now", defaultTimeout)
-	n2.follow("wait; if this lasts, read the log of ", func(string) { n3.Run("") })
+	n2.follow("run `cloakroom health` at the node that says so", func(string) { n3.Run("") })
 	n2.Process().AwaitLine(t, readyLine, defaultTimeout)
 	f.AwaitSettled(3, defaultTimeout)
 	n1.awaitOutput("counts as wiped", "nodes", "wiped", "n2")

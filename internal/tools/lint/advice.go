@@ -10,18 +10,23 @@ import (
 
 // notFollowed lists the advice that no test follows, with the reason.
 var notFollowed = map[string]string{
-	"wait for the election":                                              "it passes before a test can be sure to see it",
-	"wait; `cloakroom shards list` shows them":                           "it passes before a test can be sure to see it",
-	"ask again; the count needs every shard":                             "it passes before a test can be sure to see it",
-	"wait; if this lasts, check its disk and its log":                    "it passes, or becomes a frozen disk, before a test can be sure to see it",
-	"lift those that you no longer need; below level 4, raise the level": "it takes 240,000 flags; package directory tests the limits",
-	"see CloakroomLedgerNearlyFull in docs/operate/alerts.md":            "it takes 13 million erasures",
-	"ask another node":                                                   "the process of a removed node ends within a moment",
-	"if this lasts, read its log":                                        "it is for refusals that no present node gives",
-	"`cloakroom shards list` says why":                                   "it is for older nodes and the API port, and names no remedy",
-	"keep the node running; `cloakroom health` says what to do":          "health puts its own advice in that place",
-	"guard that machine as you would guard the shares":                   "the warning stays",
-	"check the clocks; if they are right, …":                             "it takes up to an hour; package cluster tests the rewind with a fake clock",
+	"wait for the election":                                                                         "it passes before a test can be sure to see it",
+	"wait; `cloakroom shards list` shows them":                                                      "it passes before a test can be sure to see it",
+	"ask again; the count needs every shard":                                                        "it passes before a test can be sure to see it",
+	"wait; if this lasts, check its disk and its log":                                               "it passes, or becomes a frozen disk, before a test can be sure to see it",
+	"lift those that you no longer need; below level 4, raise the level":                            "it takes 240,000 flags; package directory tests the limits",
+	"see CloakroomLedgerNearlyFull in docs/operate/alerts.md":                                       "it takes 13 million erasures",
+	"wait; if this lasts, check that the other nodes can connect to …":                              "it passes before a test can be sure to see it",
+	"wait; if this lasts, check that most nodes run, and read its log":                              "it is for older nodes, and for the first second of a start",
+	"running nodes give it the keys; if most nodes have stopped, run `cloakroom unseal`":            "it is for older nodes, and for the first second of a start",
+	"it needs most nodes, so start them; if most are gone for good, see `cloakroom recover --help`": "it is for older nodes",
+	"wait; if this lasts, read the log of …":                                                        "it is for older nodes",
+	"ask another node":                                          "the process of a removed node ends within a moment",
+	"if this lasts, read its log":                               "it is for refusals that no present node gives",
+	"`cloakroom shards list` says why":                          "it is for older nodes and the API port, and names no remedy",
+	"keep the node running; `cloakroom health` says what to do": "health puts its own advice in that place",
+	"guard that machine as you would guard the shares":          "the warning stays",
+	"check the clocks; if they are right, …":                    "it takes up to an hour; package cluster tests the rewind with a fake clock",
 }
 
 // adviceIsFollowed requires that a test quotes each piece of advice in `health` and in a node's exit

@@ -20,12 +20,8 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// askInterval is how often a sealed node asks the others for the keys. After warnAfterRounds rounds
-// without success it logs a warning. A node that restarts beside running nodes gets its keys sooner.
-const (
-	askInterval     = time.Second
-	warnAfterRounds = 3
-)
+// askInterval is how often a sealed node asks the others for the keys.
+const askInterval = time.Second
 
 // Taker gets the keys for a sealed node. Only [Taker.Advice] may be called concurrently.
 type Taker struct {
@@ -53,7 +49,6 @@ func (t *Taker) AwaitKeys(ctx context.Context) (ring *keyring.Keyring, byCustodi
 	}
 	pause := time.NewTicker(askInterval)
 	defer pause.Stop()
-	var waiting waitLog
 	for {
 		ring, err := t.askForKeys(ctx)
 		if errors.Is(err, errRemoved) || errors.Is(err, cluster.ErrSuperseded) {
@@ -69,7 +64,6 @@ func (t *Taker) AwaitKeys(ctx context.Context) (ring *keyring.Keyring, byCustodi
 		if t.unsealItself(ctx) {
 			return t.unsealed(<-t.unsealer.Unsealed())
 		}
-		t.logWaiting(&waiting)
 		select {
 		case ring := <-t.unsealer.Unsealed():
 			return t.unsealed(ring)
@@ -125,37 +119,6 @@ func (t *Taker) Advice() string {
 		}
 	}
 	return ""
-}
-
-// waitLog tracks which messages about the wait for the keys have been logged.
-type waitLog struct {
-	alone   int           // rounds in which no node with keys answered
-	refused bool          // a node has answered "not now"
-	since   time.Duration // the first such answer, by the uptime
-	warned  bool
-}
-
-// warnAfterRefused is how long "not now" may last before the node warns. Name servers may return an
-// old address for 30 s.
-const warnAfterRefused = time.Minute
-
-// logWaiting logs why a round of requests brought no keys, once for each kind of reason.
-func (t *Taker) logWaiting(w *waitLog) {
-	switch r := t.refusal.Load(); {
-	case t.node.Stage.Get() != stage.Sealed:
-	case r == nil:
-		w.alone++
-		if w.alone == warnAfterRounds {
-			t.node.Logger.Warn("this node is sealed and waits for its keys: another node gives them as soon as it has them; if all nodes stood still, give one of them the shares with 'cloakroom unseal'",
-				"asked", strings.Join(t.book.Others(), ", "))
-		}
-	case !w.refused:
-		w.refused, w.since = true, t.node.Uptime()
-		t.node.Logger.Info("this node does not get its keys yet, and asks again", "reason", r.Error())
-	case !w.warned && t.node.Uptime()-w.since >= warnAfterRefused:
-		w.warned = true
-		t.node.Logger.Warn("this node still does not get its keys", "reason", r.Error())
-	}
 }
 
 // askForKeys asks each of the other nodes once for the keys. It returns nil, nil if none gives them now,

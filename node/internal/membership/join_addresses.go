@@ -14,7 +14,7 @@ import (
 const lookupTimeout = 5 * time.Second
 
 // addresses yields the addresses at which to present a join token: first those in the token, and then every
-// address of the cluster's DNS names. It yields an error in place of an address that is not worth asking.
+// address of the cluster's DNS names. It yields an error with an address that is not worth asking.
 func (c *JoinClient) addresses(ctx context.Context, token *JoinToken) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		if !c.probe(ctx, token.Pin, token.Addresses, yield) {
@@ -23,7 +23,7 @@ func (c *JoinClient) addresses(ctx context.Context, token *JoinToken) iter.Seq2[
 		for _, name := range c.names {
 			addrs, err := lookUp(ctx, name)
 			addrs = slices.DeleteFunc(addrs, func(addr string) bool { return slices.Contains(token.Addresses, addr) })
-			if err != nil && !yield("", err) || !c.probe(ctx, token.Pin, addrs, yield) {
+			if err != nil && !yield(name, err) || !c.probe(ctx, token.Pin, addrs, yield) {
 				return
 			}
 		}

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -26,7 +27,7 @@ import (
 // cluster, and this start has no join token.
 var ErrNotJoined = errors.New("the node in this folder has not joined a cluster yet, and has no join token")
 
-// JoinClient joins this node to a cluster. Only [JoinClient.Refusal] may be called concurrently.
+// JoinClient joins this node to a cluster. Only [JoinClient.Refusal] and [JoinClient.Faults] may be called concurrently.
 type JoinClient struct {
 	node     *self.Node
 	members  *List
@@ -35,7 +36,17 @@ type JoinClient struct {
 	names    []string // see Config.JoinNames
 	settings JoinSettings
 	refusal  atomic.Pointer[Refusal]
+	faults   atomic.Pointer[[]Fault]
 }
+
+// Fault is the error of a request to join at one address.
+type Fault struct {
+	Addr string
+	Err  error
+}
+
+// Faults returns the errors of the last round of requests to join.
+func (c *JoinClient) Faults() []Fault { return *cmp.Or(c.faults.Load(), new([]Fault)) }
 
 // HasToken reports whether the node was given a join token.
 func (c *JoinClient) HasToken() bool { return len(c.token) > 0 }
@@ -135,6 +146,7 @@ func (c *JoinClient) PresentToken(ctx context.Context) error {
 // joinRound sends the join request to each address once. done reports whether the result is final.
 func (c *JoinClient) joinRound(ctx context.Context, token *JoinToken, request []byte) (done bool, _ error) {
 	var faults []error
+	var byAddress []Fault
 	var refusal, unknown *Refusal
 	for addr, err := range c.addresses(ctx, token) {
 		final := false
@@ -149,8 +161,9 @@ func (c *JoinClient) joinRound(ctx context.Context, token *JoinToken, request []
 		case refused && (refusal == nil || refusal.Text == SealedText):
 			refusal = r
 		}
-		faults = append(faults, err)
+		faults, byAddress = append(faults, err), append(byAddress, Fault{addr, err})
 	}
+	c.faults.Store(&byAddress)
 	switch {
 	case unknown != nil && (refusal == nil || refusal.Text == SealedText):
 		return true, unknown

@@ -62,6 +62,11 @@ func overview(document []byte) ([][]string, error) {
 		rows = slices.Insert(rows, 0, restoredRow(r.UnknownSince))
 	}
 	rows = append(rows, adviceRows(&public)...)
+	for _, n := range cmp.Or(s.Checkup, &sysapi.Checkup{}).Nodes {
+		if w := n.WaitsFor; w != nil && n.Refusal != "" {
+			rows = append(rows, []string{cli.Printable(n.Name + " waits"), cli.Printable(w.Text + ": " + w.Action)})
+		}
+	}
 	rows = append(rows, backupRows(&s.BackupStatus)...)
 	if k := s.Keys; k != nil && k.Phase != sysapi.PhaseIdle {
 		rows = append(rows, []string{"key rotation", cli.Printable("in the phase " + k.Phase + ": see `cloakroom keys show`")})
@@ -161,10 +166,13 @@ func publicRows(status *client.Public) (rows [][]string) {
 		rows = append(rows, []string{"empty", failure.NoNodeYet})
 	}
 	rows = append(rows, adviceRows(status)...)
+	if w := status.WaitsFor; w != nil && w.Kind != "admission" {
+		rows = append(rows, []string{"waits", cli.Printable(w.Text + ": " + w.Action)})
+	}
 	if status.Stage == "pending" {
 		rows = append(rows, []string{"waits for", fmt.Sprintf("a custodian to run this against another node: cloakroom nodes admit %s %s", status.Node, status.Fingerprint)})
 	}
-	if status.Stage == "starting" && status.Advice == "" {
+	if status.Stage == "starting" && status.Advice == "" && status.WaitsFor == nil {
 		rows = append(rows, []string{"waits for", "the other nodes, if this takes longer than some seconds: most of them have to run; if they are gone for good, see `recover`"})
 	}
 	if status.ShareCommands != "" {

@@ -1,0 +1,136 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"net"
+	"slices"
+	"strings"
+	"syscall"
+
+	"cloakroom/cluster"
+	"cloakroom/internal/dates"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/stage"
+)
+
+// waitsFor returns what keeps this node from finishing its start, and the remedy, or nil if it knows no reason.
+// Callers without a token read it, so it names nodes and their addresses, but quotes no error of the network or the disk.
+func (m *Monitor) waitsFor() *sysapi.Warning {
+	at, seen, name := m.cfg.Stage.Get(), m.start.latest(), m.cfg.Name
+	if at == stage.Opening || at >= stage.Ready {
+		return nil
+	}
+	switch old, advice := m.oldFolders(), m.cfg.Taker.Advice(); {
+	case seen.disk != "":
+		return &sysapi.Warning{Kind: "disk", Text: "its disk " + seen.disk, Action: "make room in the node.data of " + name + ", or repair that disk"}
+	case old != nil:
+		return old
+	case at > stage.Joining && m.cfg.Sealer.Status() != nil:
+		return &sysapi.Warning{Kind: "unseal", Text: "the cluster was sealed by order", Action: "find out who ordered it in the log; then custodians run `cloakroom unseal`"}
+	case advice != "":
+		return keptOut(advice, name)
+	case at == stage.Joining:
+		return unreached(seen.peers, "")
+	case m.cfg.Keys.Present():
+		return m.waitsWithKeys(seen.peers)
+	}
+	return m.waitsForKeys(seen.peers)
+}
+
+// keptOut returns the reason of a node that another one refuses, or whose address has changed.
+func keptOut(advice, name string) *sysapi.Warning {
+	if text, command, found := strings.Cut(advice, ": cloakroom "); found {
+		return &sysapi.Warning{Kind: sysapi.KeptOut, Text: text, Action: "`cloakroom " + command + "`"}
+	}
+	if strings.Contains(advice, "at its registered address") {
+		return &sysapi.Warning{Kind: sysapi.KeptOut, Text: advice, Action: "make that address lead to " + name + ": check its cluster.advertise, DNS and the firewalls"}
+	}
+	return &sysapi.Warning{Kind: sysapi.KeptOut, Text: advice, Action: "run `cloakroom health` at the node that says so, and follow its advice"}
+}
+
+// waitsForKeys asks for an unseal only if it knows that no other node has the keys.
+func (m *Monitor) waitsForKeys(peers []contact) *sysapi.Warning {
+	why := "no other node has the keys"
+	switch {
+	case m.cfg.Book.OnlyMember():
+		why = "it is the only node"
+	case slices.ContainsFunc(peers, func(c contact) bool { return c.HasKeys }) && m.cfg.Stage.Get() == stage.Pending:
+		return &sysapi.Warning{Kind: "admission", Text: "it waits for a custodian", Action: "run `cloakroom nodes admit " + m.cfg.Name + " FINGERPRINT` at another node, with the fingerprint from the log of " + m.cfg.Name}
+	case len(peers) == 0 || slices.ContainsFunc(peers, func(c contact) bool { return c.err != nil || c.HasKeys || c.older }):
+		return unreached(peers, "; it needs an unseal only if all other nodes are stopped or sealed")
+	}
+	faults := m.cfg.Unsealer.CommandFaults()
+	for _, c := range peers {
+		if faults == "" && c.ShareCommands != "" {
+			faults = "on " + c.name + ", " + c.ShareCommands
+		}
+	}
+	if faults != "" {
+		return &sysapi.Warning{Kind: "share-command", Text: why + " (" + faults + ")", Action: "repair the share command, which the node repeats by itself; if you cannot, run `cloakroom unseal`"}
+	}
+	return &sysapi.Warning{Kind: "unseal", Text: why, Action: "custodians must run `cloakroom unseal`"}
+}
+
+// waitsWithKeys names the step at which the start stands, and a node that may hold it up.
+func (m *Monitor) waitsWithKeys(peers []contact) *sysapi.Warning {
+	step := "it waits for a majority of the directory to register it"
+	if own, _ := m.cfg.Cluster.Directory().Node(m.cfg.Name); m.cfg.Restoring {
+		step = "it restores the backup"
+	} else if own.Incarnation == m.cfg.Cluster.Incarnation() {
+		step = "it waits for the shards to load their logs and elect leaders"
+	} else if m.cfg.Cluster.LacksDirectory() && m.cfg.Book.OnlyMember() {
+		return &sysapi.Warning{Kind: "directory-lost", Text: sysapi.NoDirectory, Action: "keep its folder, and run `cloakroom recover --from BACKUP`"}
+	}
+	if w := unreached(peers, "; if most nodes are gone for good, see `cloakroom recover --help`"); w != nil {
+		w.Text = step + ", but " + w.Text
+		return w
+	}
+	for _, c := range peers {
+		if w := c.WaitsFor; w != nil && !c.HasKeys && w.Kind != "unseal" { // "unseal" is outdated, now that this node has the keys
+			return &sysapi.Warning{Kind: w.Kind, Text: step + ", but " + c.name + " is sealed, and " + w.Text, Action: w.Action}
+		}
+	}
+	return &sysapi.Warning{Kind: "loading", Text: step, Action: "wait; if this lasts, check that the other nodes can connect to " + m.cfg.Cluster.Addr()}
+}
+
+// unreached lists the failed calls, with the remedy for each kind and then lastResort. It returns nil if none has failed.
+func unreached(peers []contact, lastResort string) *sysapi.Warning {
+	var texts, actions []string
+	kind := ""
+	for _, c := range peers {
+		if c.err != nil {
+			w := callFault(c.name, c.err)
+			kind, texts = cmp.Or(kind, w.Kind), append(texts, w.Text)
+			if !slices.Contains(actions, w.Action) {
+				actions = append(actions, w.Action)
+			}
+		}
+	}
+	if kind == "" {
+		return nil
+	}
+	return &sysapi.Warning{Kind: kind, Text: strings.Join(texts, ", and "), Action: strings.Join(actions, "; ") + lastResort}
+}
+
+// callFault explains why a call to the cluster port of another node has failed.
+func callFault(whom string, err error) sysapi.Warning {
+	_, lookup := errors.AsType[*net.DNSError](err)
+	_, foreign := errors.AsType[x509.UnknownAuthorityError](err)
+	dial, _ := errors.AsType[*net.OpError](err)
+	switch {
+	case lookup:
+		return sysapi.Warning{Kind: "dns", Text: "it cannot look up " + whom, Action: "repair DNS on the machine that waits, or create the missing name"}
+	case dates.Refused(err) != nil:
+		return sysapi.Warning{Kind: sysapi.WarnClock, Text: "the certificate of " + whom + " is not valid at this time", Action: "compare the clocks of both machines, and correct the wrong one"}
+	case foreign || errors.Is(err, cluster.ErrPin):
+		return sysapi.Warning{Kind: "other-cluster", Text: "another cluster or service answers in place of " + whom, Action: "stop what answers there, or correct the address"}
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return sysapi.Warning{Kind: "network", Text: whom + " refuses the connection", Action: "start that node; if it runs, check its cluster.listen and the firewalls"}
+	case errors.Is(err, context.DeadlineExceeded) || dial != nil && dial.Op == "dial":
+		return sysapi.Warning{Kind: "network", Text: whom + " does not answer", Action: "start that machine, or open its cluster port in the firewalls"}
+	}
+	return sysapi.Warning{Kind: "handshake", Text: "the handshake with " + whom + " fails", Action: "check that this is its cluster port, compare the clocks, and read its log"}
+}
