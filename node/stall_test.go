@@ -84,6 +84,9 @@ func (h *testNode) followStall(reason, advice string, remedy func(), others ...*
 }
 
 func TestASealedNodeNamesWhatKeepsItFromTheOthers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("restarts a node seven times")
+	}
 	bubble(t, func(t *testing.T) {
 		s, foreign := newCluster(t, options{nodes: 3, disk: "continuous"}), newCluster(t, options{disk: "continuous"})
 		n1, direct := s.nodes["n1"], network(t)
@@ -118,12 +121,16 @@ func TestASealedNodeNamesWhatKeepsItFromTheOthers(t *testing.T) {
 		n3.followStall("the handshake with n1", "check that this is its cluster port", mend, n1)
 
 		var wall clock
-		wall.set(-400 * 24 * time.Hour)
+		wall.set(time.Until(time.Unix(60, 0)))
 		s.kill("n3")
 		s.start("n3", withClock(&wall)).followStall("is not valid at this time", "compare the clocks of both machines, and correct", func() {
 			n1.waitProblem("the handshake with n3", "compare the clocks")
 			wall.set(0)
 		})
+
+		s.kill("n3")
+		wall.set(-4 * hundredDays) // it gets the keys, and then signs a certificate that has expired
+		s.start("n3").followStall("the clock of n3 is 400 days behind", "check its time synchronization", func() { wall.set(0) }, n1)
 	})
 }
 

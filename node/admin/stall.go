@@ -88,6 +88,10 @@ func (m *Monitor) waitsWithKeys(peers []contact) *sysapi.Warning {
 		w.Text = step + ", but " + w.Text
 		return w
 	}
+	if w, wrong := m.clocks().wrong()[m.cfg.Name]; wrong { // the others refuse a certificate that was signed at a very wrong time
+		w.Text = step + ", and " + w.Text
+		return &w
+	}
 	for _, c := range peers {
 		if w := c.WaitsFor; w != nil && !c.HasKeys && w.Kind != "unseal" { // "unseal" is outdated, now that this node has the keys
 			return &sysapi.Warning{Kind: w.Kind, Text: step + ", but " + c.name + " is sealed, and " + w.Text, Action: w.Action}
