@@ -47,27 +47,21 @@ func (m *Monitor) checkup(ctx context.Context) *sysapi.Checkup {
 
 // checkSilent adds to n what is known about a node that does not answer as a member.
 func (m *Monitor) checkSilent(ctx context.Context, info *directory.NodeInfo, n *sysapi.NodeCheckup) {
-	again, err := m.restarted(ctx, info)
-	if again {
-		n.Refusal = "starting"
-		return
-	}
 	_, n.Missed = m.missed.Load(info.Name)
-	n.Unresolved = unresolved(err)
-	if errors.Is(err, cluster.ErrRefused) {
-		n.WaitsFor = new(callFault(info.Name+" at "+info.Address, err))
-	}
-}
-
-// restarted reports whether a new incarnation of a node is running that is not registered yet.
-func (m *Monitor) restarted(ctx context.Context, info *directory.NodeInfo) (bool, error) {
 	if info.Address == "" || m.cfg.Cluster.Addr() == "" {
-		return false, nil
+		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second/2)
 	defer cancel()
 	who, err := m.cfg.Cluster.Identify(ctx, info.Address)
-	return err == nil && who.Node == info.Name && who.Incarnation != info.Incarnation, err
+	// A node that starts has a new incarnation, or has registered it and cannot go on.
+	if err == nil && who.Node == info.Name && (who.Incarnation != info.Incarnation || m.contactAt(ctx, info.Address, time.Second/2).WaitsFor != nil) {
+		n.Refusal, n.Missed = "starting", false
+	}
+	n.Unresolved = unresolved(err)
+	if errors.Is(err, cluster.ErrRefused) {
+		n.WaitsFor = new(callFault(info.Name+" at "+info.Address, err))
+	}
 }
 
 // unresolved reports whether a dial failed because the host name does not resolve. A DNS timeout does
