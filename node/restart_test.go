@@ -198,7 +198,7 @@ func TestASealedNodeSaysWhatItWaitsFor(t *testing.T) {
 		s := newCluster(t, options{disk: "continuous"})
 		s.kill("n1")
 		i := s.start("n1")
-		i.waitLog("'cloakroom unseal'")
+		i.waitLog("`cloakroom unseal`")
 		s.unseal(i).waitReady()
 	})
 }
