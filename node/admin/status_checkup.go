@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/placement"
 	"cloakroom/internal/sysapi"
@@ -30,14 +31,13 @@ func (m *Monitor) checkup(ctx context.Context) *sysapi.Checkup {
 		}
 		if a := answers[info.Name]; a != nil {
 			n.Answers, n.Refusal, n.Unheard, n.Behind = true, a.Refusal, a.Unheard, a.Behind
-			continue
 		}
-		asked.Go(func() { // bounded by its own timeout
-			if again, err := m.restarted(ctx, &info); again {
-				n.Refusal = "starting"
-			} else {
-				_, n.Missed = m.missed.Load(info.Name)
-				n.Unresolved = unresolved(err)
+		asked.Go(func() { // bounded by its own timeouts
+			if !n.Answers {
+				m.checkSilent(ctx, &info, n)
+			}
+			if n.Refusal == "starting" && m.cfg.Cluster.Addr() != "" {
+				n.WaitsFor = m.contactAt(ctx, info.Address, time.Second/2).WaitsFor
 			}
 		})
 	}
@@ -45,15 +45,23 @@ func (m *Monitor) checkup(ctx context.Context) *sysapi.Checkup {
 	return all
 }
 
-// restarted reports whether a new incarnation of a node is running that is not registered yet.
-func (m *Monitor) restarted(ctx context.Context, info *directory.NodeInfo) (bool, error) {
+// checkSilent adds to n what is known about a node that does not answer as a member.
+func (m *Monitor) checkSilent(ctx context.Context, info *directory.NodeInfo, n *sysapi.NodeCheckup) {
+	_, n.Missed = m.missed.Load(info.Name)
 	if info.Address == "" || m.cfg.Cluster.Addr() == "" {
-		return false, nil
+		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second/2)
 	defer cancel()
 	who, err := m.cfg.Cluster.Identify(ctx, info.Address)
-	return err == nil && who.Node == info.Name && who.Incarnation != info.Incarnation, err
+	// A node that starts has a new incarnation, or has registered it and cannot go on.
+	if err == nil && who.Node == info.Name && (who.Incarnation != info.Incarnation || m.contactAt(ctx, info.Address, time.Second/2).WaitsFor != nil) {
+		n.Refusal, n.Missed = "starting", false
+	}
+	n.Unresolved = unresolved(err)
+	if errors.Is(err, cluster.ErrRefused) {
+		n.WaitsFor = new(callFault(info.Name+" at "+info.Address, err))
+	}
 }
 
 // unresolved reports whether a dial failed because the host name does not resolve. A DNS timeout does
