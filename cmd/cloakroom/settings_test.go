@@ -31,4 +31,5 @@ func TestSettingsSet(t *testing.T) {
 			t.Errorf("%s %q: %d %s%s, want %d and %q", step.name, step.value, code, out, stderr, step.code, step.want)
 		}
 	}
+	wantParts(t, succeeds(t, "settings", "show", "--addr", f.operator, "--token-file", f.tokens["operator"]), "only lowered")
 }

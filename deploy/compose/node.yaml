@@ -6,6 +6,9 @@ node:
 
 cluster:
   advertise: !env "${NODE_NAME}:8202"
+  # How long a node may be down and still get the keys without a custodian. Choose it before
+  # `node init`: afterwards it can only be lowered.
+  # handover_window: 10m
 
 api:
   listen: 0.0.0.0:8200

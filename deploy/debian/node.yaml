@@ -11,6 +11,9 @@ node:
 
 cluster:
   advertise: "" # such as n1.example.org:8202; where the other nodes reach this one
+  # How long a node may be down and still get the keys without a custodian. Choose it before
+  # `node init`: afterwards it can only be lowered.
+  # handover_window: 10m
 
 api:
   listen: 0.0.0.0:8200

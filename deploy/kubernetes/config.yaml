@@ -14,6 +14,9 @@ data:
     cluster:
       # A pod keeps this name when its IP address changes.
       advertise: !env "${POD_NAME}.cloakroom-nodes.${POD_NAMESPACE}.svc:8202"
+      # How long a node may be down and still get the keys without a custodian. Choose it before
+      # `node init`: afterwards it can only be lowered.
+      # handover_window: 10m
 
     api:
       listen: 0.0.0.0:8200

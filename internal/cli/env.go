@@ -22,6 +22,8 @@ type Env struct {
 	Interrupted  <-chan struct{} // closed by the first Ctrl-C
 	KeepDumpable bool            // do not harden or re-execute the process; for tests, which share it
 
+	TokenRead atomic.Bool // the command has read a token
+
 	Log     atomic.Pointer[slog.Logger] // the log of a running node; nil in other commands
 	OnlyLog bool                        // a program reads standard error, so the final error is written as a log line
 

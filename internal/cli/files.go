@@ -165,6 +165,7 @@ func (env *Env) ReadToken(path string) (client.Token, error) {
 	if err != nil {
 		return client.Token{}, err
 	}
+	env.TokenRead.Store(true)
 	token, err := client.NewToken(text)
 	switch {
 	case err == nil:

@@ -30,6 +30,15 @@ func (d *Dialer) Hint(err error, code int) string {
 	return hint
 }
 
+// NoTokenHint says how to give a command its token.
+func NoTokenHint() string {
+	hint := "Name the token's file with --token-file or CLOAKROOM_TOKEN_FILE."
+	if os.Getenv("CLOAKROOM_TOKEN") != "" {
+		hint += " CLOAKROOM_TOKEN is set, but the command line ignores it. To use it: printenv CLOAKROOM_TOKEN | cloakroom … --token-file -"
+	}
+	return hint
+}
+
 // certificateHint returns advice for a rejected server certificate, or "" for other errors.
 func certificateHint(err error) string {
 	var authority x509.UnknownAuthorityError

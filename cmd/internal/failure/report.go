@@ -29,6 +29,9 @@ func Report(env *cli.Env, dialer *connect.Dialer, err error) int {
 		return cli.ExitOK
 	}
 	code := ExitCode(err)
+	if errors.Is(err, cloakroom.ErrUnauthenticated) && !env.TokenRead.Load() && env.Log.Load() == nil { // a server has its own tokens
+		err = cli.WithHint(errors.New("this command needs a token, and none was given"), connect.NoTokenHint())
+	}
 	if log := env.Log.Load(); log != nil && env.OnlyLog {
 		logFailure(log, err, Hint(dialer, err, code), code)
 		return code
@@ -144,7 +147,8 @@ func Hint(dialer *connect.Dialer, err error, code int) string {
 	}
 	var start *StartError
 	if errors.As(err, &start) {
-		return start.hint()
+		given, _ := cli.HintOf(err)
+		return cmp.Or(given, start.hint())
 	}
 	if hint := dialer.Hint(err, code); hint != "" {
 		return hint

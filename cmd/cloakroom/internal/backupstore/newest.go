@@ -37,7 +37,7 @@ func (l Location) Newest(ctx context.Context, warn func(string)) (found []Locati
 		}
 	}
 	if len(whole) == 0 {
-		return nil, fmt.Errorf("%s holds no backup whose name ends in .tar: name the file itself", l)
+		return nil, fmt.Errorf("%s holds no backup whose name ends in .tar: check the path, or name the file if it has another ending", l)
 	}
 	set := backup.Choose(whole)
 	if _, others := backup.Line(set.Files[0], whole); len(others) > 0 {

@@ -19,7 +19,7 @@ import (
 var errUnhealthy = cli.WithCode(cli.ExitNotNow, cli.ErrReported)
 
 var errHealthToken = cli.WithHint(errors.New("a question about the whole cluster needs a token with the action status or operate"),
-	"Name its file with --token-file or CLOAKROOM_TOKEN_FILE. `cloakroom health --node` asks about one node and needs no token.")
+	"`cloakroom health --node` asks about one node and needs no token. "+connect.NoTokenHint())
 
 func healthCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{

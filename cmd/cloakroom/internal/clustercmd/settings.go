@@ -28,6 +28,9 @@ matter only when the node founds the cluster or joins it.`,
 	return connect.UseOperatorPort(cli.Group(c, settingsShowCommand(env, dialer), settingsSetCommand(env, dialer)))
 }
 
+// oneWay describes the settings that change in one direction only.
+var oneWay = map[string]string{"level": "only raised", "cluster.handover_window": "only lowered", "recovery.mode": "only to continuous"}
+
 func settingsShowCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{Use: "show", Short: "List the settings, and which can't be changed", Args: cobra.NoArgs}
 	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, _ []string) error {
@@ -40,7 +43,7 @@ func settingsShowCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		}
 		rows := [][]string{{"SETTING", "VALUE", "CAN BE CHANGED"}}
 		for _, s := range list {
-			change := "yes"
+			change := cmp.Or(oneWay[s.Name], "yes")
 			if s.Fixed != "" {
 				change = "no: " + s.Fixed
 			}

@@ -81,7 +81,13 @@ shard can lose, and how many entries the replica is behind. A parked replica is 
 service until it is replaced.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return showStatus(c.Context(), env, dialer, printShards, shardRows)
+			return showStatus(c.Context(), env, dialer, printShards, func(document []byte) ([][]string, error) {
+				rows, err := shardRows(document)
+				if dialer.TokenFile == "" { // the public status has no shards
+					rows = [][]string{{"The list needs a token, and none was given. " + connect.NoTokenHint()}}
+				}
+				return rows, err
+			})
 		},
 	}
 	return connect.UseOperatorOrDevPort(cli.Group(&cobra.Command{Use: "shards", Short: "List the shards, or accept a loss"}, env.JSONFlag(list), acceptLossCommand(env, dialer)))

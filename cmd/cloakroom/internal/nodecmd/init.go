@@ -45,6 +45,10 @@ A custodian is a person who keeps one share. After all nodes have stopped, it ta
 --threshold shares to start the cluster again. After init, start the node with
 'cloakroom node run'.
 
+Choose these keys in the file first: afterwards cluster.shards and cluster.replication
+are fixed, cluster.handover_window can only be lowered, and recovery.mode can only
+change to continuous.
+
 Each share and each token is encrypted to one person (age, age-encryption.org):
 
   cloakroom node init --config n1.yaml --dual-control --threshold 2 --out init/ \

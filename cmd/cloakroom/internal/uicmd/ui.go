@@ -77,7 +77,7 @@ func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *option
 		opts.tokenFiles = []string{dialer.TokenFile}
 	}
 	if len(opts.tokenFiles) == 0 {
-		return cli.Usagef("name the file of each token with --token-file")
+		return cli.WithHint(cli.Usagef("the console needs at least one token, and none was given"), connect.NoTokenHint())
 	}
 	dialer.Timeout = max(dialer.Timeout, minTimeout)
 	cfg := console.Config{
