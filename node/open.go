@@ -57,12 +57,39 @@ func (n *Node) harden() error {
 	if n.cfg.KeepDumpable {
 		return nil
 	}
-	for _, check := range n.memory.Harden() {
-		if !check.OK && n.cfg.Memory.Lock == securemem.LockRequired {
-			return fmt.Errorf("harden process: %s: %s", check.Name, check.Detail)
-		}
+	if checks := n.memory.Harden(); n.cfg.Memory.Lock == securemem.LockRequired {
+		return unmetChecks(checks)
 	}
 	return nil
+}
+
+// CheckHardening hardens this process, and returns what `memory.lock: required` demands in vain, besides locked memory.
+func CheckHardening() error {
+	memory, err := securemem.Open(securemem.Config{Limit: 1 << 20})
+	if err != nil {
+		return nil // securemem.Config.CheckLock reports it
+	}
+	defer memory.Close()
+	return unmetChecks(memory.Harden())
+}
+
+// unmetChecks returns an error with every failed check and its remedy, or nil.
+func unmetChecks(checks []securemem.Check) error {
+	remedies := map[string]string{
+		"self_read":    " (it needs memfd_secret: Linux 5.14, before 6.5 with the boot option secretmem.enable=1)",
+		"ptrace_scope": " (it needs a kernel with Yama, and kernel.yama.ptrace_scope=3 in /etc/sysctl.d)",
+		"swap":         " (run `swapoff -a`, and remove swap from /etc/fstab: MemorySwapMax=0 is not enough)",
+	}
+	var unmet string
+	for _, check := range checks {
+		if !check.OK {
+			unmet += check.Name + ": " + check.Detail + remedies[check.Name] + "; "
+		}
+	}
+	if unmet == "" {
+		return nil
+	}
+	return fmt.Errorf("harden process: %smemory.lock: required demands this, and auto does not", unmet)
 }
 
 // openAudit opens the audit log. Call it after the folder is locked, so that a second process on the same

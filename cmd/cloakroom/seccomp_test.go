@@ -76,6 +76,7 @@ func TestASeccompFilterKillsNoCommand(t *testing.T) {
 	wantParts(t, s.log.String(), remedy)
 
 	f.rewrite(t, "memory: { lock: required, limit: 4MiB }\n")
+	wantParts(t, run(unix.SECCOMP_RET_KILL_PROCESS, "node", "check-config"), "would refuse to run: harden process", "memory.lock: required demands")
 	s = f.service(t)
 	startFiltered(t, s.cmd, unix.SECCOMP_RET_KILL_PROCESS)
 	wantParts(t, s.await("STATUS=Failed"), remedy)

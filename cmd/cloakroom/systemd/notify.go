@@ -1,5 +1,5 @@
 // Package systemd implements the two protocols that a service needs: sd_notify(3) in [Notify], and the
-// journal's priorities in [Journal]. It sees no secret, and is safe for concurrent use.
+// journal's priorities in [Journal]. [Unit] tells what the node's unit forbids. The package sees no secret, and is safe for concurrent use.
 package systemd
 
 import (

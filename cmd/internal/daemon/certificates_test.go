@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/internal/cli"
 	"cloakroom/internal/dates"
 	"cloakroom/node"
 )
@@ -91,7 +92,7 @@ func TestACertificateThatEndsSoonIsNamedByCheckConfigAndAReload(t *testing.T) {
 		var f nodefile.File
 		f.Node.Data, f.API.Cert, f.API.Key = t.TempDir(), folder+"/tls.crt", folder+"/tls.key"
 		var checked, logged strings.Builder
-		for _, w := range startWarnings(t.Context(), &f, &node.Budget{}) {
+		for _, w := range startWarnings(t.Context(), new(cli.Env), &f, &node.Budget{}) {
 			if w.Key == "api.tls" {
 				checked.WriteString(w.Text)
 			}
@@ -154,7 +155,7 @@ func TestCheckConfigWarnsOfTheBrowserCertificate(t *testing.T) {
 	var f nodefile.File
 	f.Node.Data, f.Browser.Cert, f.Browser.Key = t.TempDir(), folder+"/tls.crt", folder+"/tls.key"
 	must(t, os.Chmod(f.Browser.Key, 0o644))
-	got := fmt.Sprint(startWarnings(t.Context(), &f, &node.Budget{}), permissionWarnings(&f, &Options{}))
+	got := fmt.Sprint(startWarnings(t.Context(), new(cli.Env), &f, &node.Budget{}), permissionWarnings(&f, &Options{}))
 	for _, want := range []string{"browser.tls", "the certificate expires on", f.Browser.Key} {
 		if !strings.Contains(got, want) {
 			t.Errorf("got %s, want %q", got, want)

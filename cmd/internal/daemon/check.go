@@ -105,7 +105,7 @@ func checkSocketPath(path string) error {
 
 // startWarnings returns the conditions on this machine that may stop `node run`. They are only
 // warnings, because they depend on how and where the node is started.
-func startWarnings(ctx context.Context, f *nodefile.File, budget *node.Budget) (list []nodefile.Fault) {
+func startWarnings(ctx context.Context, env *cli.Env, f *nodefile.File, budget *node.Budget) (list []nodefile.Fault) {
 	warn := func(key, text string) {
 		if text != "" {
 			line, _ := f.Given(key)
@@ -118,6 +118,11 @@ func startWarnings(ctx context.Context, f *nodefile.File, budget *node.Budget) (
 	warn("node.data", lowDiskWarning(f.Node.Data, node.FreeSpace))
 	warn("cluster.advertise", unresolvedHostWarning(ctx, f.Cluster.Advertise, net.DefaultResolver.LookupHost))
 	warn("memory.lock", memoryLockWarning(f, budget))
+	if f.Memory.Lock == "required" && !env.KeepDumpable {
+		if err := node.CheckHardening(); err != nil {
+			warn("memory.lock", "the node would refuse to run: "+err.Error())
+		}
+	}
 	warn("memory.limit", memoryLimitWarning(f.Memory.Limit, budget))
 	if certs := (&certReloader{cert: f.API.Cert, key: f.API.Key}); f.TLSFiles() && certs.load() == nil {
 		warn("api.tls", certs.expiryWarning())

@@ -62,14 +62,20 @@ and opens no port, so you can use it while the node runs. It runs each
 --share-command once, and checks the share against the node's keyring file.
 
 It warns if the folder holds no node yet, the disk is nearly full, memory is short, too
-little memory can be locked, a certificate expires soon, the name in cluster.advertise
-does not resolve, or other users can read a secret file. Warnings leave the exit code at
-0.`,
+little memory can be locked, the machine lacks what "memory.lock: required" demands, a
+certificate expires soon, the name in cluster.advertise does not resolve, or other users
+can read a secret file. If the systemd unit cloakroom runs this file, it also warns of
+the paths, ports and share commands that the unit or its user cannot use. Run it as root
+for that. Warnings leave the exit code at 0.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			file, err := ReadConfigAndWarn(env, path)
 			if err != nil {
 				return err
+			}
+			denied, _ := unitWarnings(c.Context(), file, &run)
+			for _, warning := range denied {
+				fmt.Fprintf(env.Err, "warning: %s\n", cli.Printable(warning.String()))
 			}
 			if faults := append(checkFilesAndFolders(file), checkShareCommands(c.Context(), env, file, run.ShareCommands)...); len(faults) > 0 {
 				return cli.UsageError(nodefile.Faults{Path: path, List: faults})
@@ -85,7 +91,7 @@ does not resolve, or other users can read a secret file. Warnings leave the exit
 			if err != nil {
 				budget.There = math.MaxInt64 // unknown, so assume no limit
 			}
-			for _, warning := range append(startWarnings(c.Context(), file, &budget), permissionWarnings(file, &run)...) {
+			for _, warning := range append(startWarnings(c.Context(), env, file, &budget), permissionWarnings(file, &run)...) {
 				fmt.Fprintf(env.Err, "warning: %s\n", cli.Printable(warning.String()))
 			}
 			return nil

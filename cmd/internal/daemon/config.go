@@ -99,13 +99,14 @@ func NotifyHangup() (hangup chan os.Signal, stop func()) {
 // startReloader reloads the configuration file on each SIGHUP, and watches the files of api.tls and
 // browser.tls, until stop is called.
 func (s *server) startReloader(ctx context.Context, hangup <-chan os.Signal) (stop func()) {
+	s.noteReload(true) // the unit waits for a result only if the file exists
 	return InBackground(ctx, func(ctx context.Context) {
 		ticker := time.NewTicker(certCheckInterval)
 		defer ticker.Stop()
 		for {
 			select {
 			case <-hangup:
-				s.whileReloading(s.reload)
+				s.noteReload(s.whileReloading(s.reload))
 			case <-ticker.C:
 				for _, c := range []*certReloader{s.certs, s.browserCerts} {
 					if c != nil {
@@ -120,21 +121,23 @@ func (s *server) startReloader(ctx context.Context, hangup <-chan os.Signal) (st
 }
 
 // reload applies the settings that can change at run time, and logs the changes that need a restart.
-// An invalid file changes nothing.
-func (s *server) reload() {
+// An invalid file changes nothing. It returns false if it has refused the file, its certificate or its limits.
+func (s *server) reload() bool {
 	next, err := nodefile.Read(s.file.Path)
 	if err != nil {
 		for _, fault := range failure.Faults(err) {
 			s.log.Error("configuration fault", "file", s.file.Path, "fault", fault)
 		}
 		s.log.Error("the new configuration was not applied: correct it and send SIGHUP again", "error", err)
-		return
+		return false
 	}
+	applied := true
 	taken, restart := s.running.Compare(next)
 	if s.certs != nil && next.TLSFiles() {
 		s.certs.cert, s.certs.key = next.API.Cert, next.API.Key
 		if changed, err := s.certs.replace(s.log); err != nil {
 			s.log.Error(msgCertificateKept, "error", err)
+			applied = false
 		} else if changed {
 			taken = append(taken, "api.tls")
 		}
@@ -144,6 +147,7 @@ func (s *server) reload() {
 	l := &next.Limits
 	if err := s.node.LimitCallers(l.Connections, l.Requests, l.Streams, l.StreamsEach); err != nil {
 		s.log.Error("the new limits were not applied", "error", err)
+		applied = false
 	}
 	s.log.Info("configuration read again", "taken_over", strings.Join(taken, ", "))
 	shared := slices.DeleteFunc(slices.Clone(restart), func(key string) bool { return !nodefile.Shared(key) })
@@ -156,4 +160,5 @@ func (s *server) reload() {
 	}
 	s.running.Log.Level, s.running.API.Cert, s.running.API.Key = next.Log.Level, next.API.Cert, next.API.Key
 	s.running.Limits, s.running.Cluster.Moved = next.Limits, next.Cluster.Moved
+	return applied
 }

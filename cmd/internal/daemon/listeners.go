@@ -1,7 +1,9 @@
 package daemon
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 
 	"cloakroom/cmd/cloakroom/nodefile"
@@ -58,5 +60,8 @@ func CheckPorts(f *nodefile.File) error {
 }
 
 func listenError(key string, err error) error {
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("open %s: %w (a port below 1024 needs the capability CAP_NET_BIND_SERVICE, and a socket needs a writable folder)", key, err)
+	}
 	return fmt.Errorf("open %s: %w (another process may be using it: name another address in the configuration file)", key, err)
 }

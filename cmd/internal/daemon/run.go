@@ -70,7 +70,9 @@ HSM. It runs without a shell, and only when no other node gives the keys.
 Once the node answers requests, "ready" and its addresses are printed. Until then,
 'cloakroom status' shows what the node is waiting for.`,
 		Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error { return NotifyFailure(dialer, Run(c.Context(), env, f)) },
+		RunE: func(c *cobra.Command, _ []string) error {
+			return NotifyFailure(dialer, withUnitAdvice(c.Context(), dialer, &f, Run(c.Context(), env, f)))
+		},
 	}
 	c.Flags().StringVar(&f.JoinToken, "join-token-file", "", "file with a token to join with, - for standard input")
 	c.Flags().StringArrayVar(&f.Shares, "share-file", nil, "file with a share in clear, to unseal this node with; once for each share")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -105,12 +106,19 @@ func (s *server) state() string {
 }
 
 // whileReloading tells systemd when a reload begins and ends.
-func (s *server) whileReloading(reload func()) {
+func (s *server) whileReloading(reload func() bool) bool {
 	if s.started.Load() {
 		s.notify(systemd.Reloading()...)
 		defer s.notify("READY=1")
 	}
-	reload()
+	return reload()
+}
+
+// noteReload writes the result of a reload for the unit's ExecReload=, because sd_notify cannot make a reload fail.
+func (s *server) noteReload(applied bool) {
+	if systemd.Listens() {
+		_ = os.WriteFile(filepath.Join(connect.RuntimeFolders()[0], "reloaded"), fmt.Appendln(nil, applied), 0o600) // other units may have no such folder
+	}
 }
 
 func (s *server) notify(assignments ...string) {

@@ -57,7 +57,7 @@ func quickSetup(s *site) {
 		s.t.Errorf("the guide has %d commands, want 8", commands)
 	}
 	const well = "cloakroom health --wait=1m --token-file init/operator.token"
-	s.do("n1", "systemctl reload cloakroom")
+	s.refuseReload("n1")
 	s.do("n1", well)
 
 	// The usual hardening lacks memfd_secret, and kills a process that calls it.
@@ -66,6 +66,8 @@ func quickSetup(s *site) {
 		systemctl daemon-reload; systemctl restart cloakroom`)
 	s.do("n1", well)
 	s.find(s.do("n2", "journalctl -u cloakroom -p warning"), "SystemCallFilter")
+
+	s.followUnitAdvice("n3")
 }
 
 func (s *site) copyJoinTokens() {
