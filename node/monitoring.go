@@ -2,6 +2,7 @@ package node
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"net/http"
 
@@ -34,10 +35,12 @@ func (n *Node) sample() *metrics.Sample {
 	s.OperatorRefused, s.OperatorEvicted = n.shed.Refused.Load(), n.shed.Evicted.Load()
 	s.ExpiredSubjects, s.ExpiredValues = n.unsealed.Load().sweeper.Wiped()
 	s.SlowWaiting, s.SlowDerived, s.SlowRefused = n.unsealed.Load().subjects.SlowStats()
-	s.EventGaps, s.SnapshotsOpened, s.Certificate = n.feed.Gaps(), n.storage.SnapshotsOpened(), expiryOf(n.Certificate)
+	s.EventGaps, s.SnapshotsOpened, s.CertificateLifetimes = n.feed.Gaps(), n.storage.SnapshotsOpened(), map[string]int64{}
+	if own, err := n.Certificate(&tls.ClientHelloInfo{}); err == nil && own.Leaf != nil {
+		s.Certificate, s.CertificateLifetimes["node"] = datesOf(own.Leaf)
+	}
 	if first := dates.FirstToEnd(n.cfg.apiChain()); first != nil {
-		s.APICertificate = first.NotAfter.Unix()
-		s.CertificateLifetimes = map[string]int64{"api": first.NotAfter.Unix() - first.NotBefore.Unix()}
+		s.APICertificate, s.CertificateLifetimes["api"] = datesOf(first)
 	}
 	if n.server != nil {
 		s.API = n.server.Stats()
@@ -50,11 +53,7 @@ func (n *Node) usage() (reads, writes, memory uint64) {
 	return n.counts.Reads.Load(), n.counts.Writes.Load(), uint64(n.memory.Arena().Stats().Used)
 }
 
-// expiryOf returns when a certificate expires, in unix seconds, or 0 if there is none.
-func expiryOf(get func(*tls.ClientHelloInfo) (*tls.Certificate, error)) int64 {
-	shown, err := get(&tls.ClientHelloInfo{})
-	if err != nil || shown.Leaf == nil {
-		return 0
-	}
-	return shown.Leaf.NotAfter.Unix()
+// datesOf returns when a certificate expires, in unix seconds, and its lifetime in seconds.
+func datesOf(c *x509.Certificate) (expiry, lifetime int64) {
+	return c.NotAfter.Unix(), c.NotAfter.Unix() - c.NotBefore.Unix()
 }

@@ -218,7 +218,7 @@ var catalogue = []topic{
 		{gauge, "cloakroom_certificate_expiry_timestamp_seconds", source{[]string{"certificate"}, certificates},
 			"When a certificate expires, in Unix time. node: the node renews it 30 days before. api: the one in api.tls.cert, which you must replace."},
 		{gauge, "cloakroom_certificate_lifetime_seconds", by("certificate", func(s *Sample) map[string]int64 { return s.CertificateLifetimes }),
-			"How long the certificate in api.tls.cert is valid from its start to its expiry."},
+			"How long a certificate is valid, from its start to its expiry."},
 		{gauge, "cloakroom_certificate_expires_seconds", one(func(s *Sample) int64 { return s.Certificate }),
 			"The older name for the expiry of the node's certificate, in Unix time. 0: it has none."},
 		{gauge, "cloakroom_api_certificate_expires_seconds", one(func(s *Sample) int64 { return s.APICertificate }),
