@@ -152,7 +152,7 @@ func TestANodeThatJoinsNamesWhatItWaitsFor(t *testing.T) {
 
 		cfg = s.joinerConfig("n3", s.token())
 		cfg.Network.Advertise = freePort(t)
-		s.run(cfg).followStall("it was not reached at its registered address", ": check its cluster.advertise, DNS and the firewalls", func() {
+		s.run(cfg).followStall("it was not reached at its registered address", ": check its cluster.listen and cluster.advertise", func() {
 			forward(t, cfg.Network.Advertise, cfg.Network.Listen)
 		})
 	})

@@ -57,6 +57,9 @@ func Open(cfg Config) (*Memory, error) {
 		p.backend, p.small = BackendMemguard, memguardPages
 		return openPlanned(cfg, p)
 	}
+	if errors.Is(err, errSecretTaken) && cfg.Lock == LockRequired {
+		err = fmt.Errorf("%w; memory.lock: required demands such pages, and auto does not", err)
+	}
 	return m, err
 }
 

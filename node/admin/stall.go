@@ -43,10 +43,13 @@ func (m *Monitor) waitsFor() *sysapi.Warning {
 // keptOut returns the reason of a node that another one refuses, or whose address has changed.
 func keptOut(advice, name string) *sysapi.Warning {
 	if text, command, found := strings.Cut(advice, ": cloakroom "); found {
+		if strings.Contains(text, "Put cluster.advertise back") {
+			return &sysapi.Warning{Kind: sysapi.KeptOut, Text: text, Action: "correct cluster.advertise if the change is a mistake, or else run `cloakroom " + command + "`"}
+		}
 		return &sysapi.Warning{Kind: sysapi.KeptOut, Text: text, Action: "`cloakroom " + command + "`"}
 	}
 	if strings.Contains(advice, "at its registered address") {
-		return &sysapi.Warning{Kind: sysapi.KeptOut, Text: advice, Action: "make that address lead to " + name + ": check its cluster.advertise, DNS and the firewalls"}
+		return &sysapi.Warning{Kind: sysapi.KeptOut, Text: advice, Action: "make that address lead to " + name + ": check its cluster.listen and cluster.advertise, DNS and the firewalls"}
 	}
 	return &sysapi.Warning{Kind: sysapi.KeptOut, Text: advice, Action: "run `cloakroom health` at the node that says so, and follow its advice"}
 }
@@ -58,7 +61,7 @@ func (m *Monitor) waitsForKeys(peers []contact) *sysapi.Warning {
 	case m.cfg.Book.OnlyMember():
 		why = "it is the only node"
 	case slices.ContainsFunc(peers, func(c contact) bool { return c.HasKeys }) && m.cfg.Stage.Get() == stage.Pending:
-		return &sysapi.Warning{Kind: "admission", Text: "it waits for a custodian", Action: "run `cloakroom nodes admit " + m.cfg.Name + " FINGERPRINT` at another node, with the fingerprint from the log of " + m.cfg.Name}
+		return &sysapi.Warning{Kind: "admission", Text: "it waits for a custodian, because it is new or was down for longer than cluster.handover_window", Action: "run `cloakroom nodes admit " + m.cfg.Name + " FINGERPRINT` at another node, with the fingerprint from the log of " + m.cfg.Name}
 	case len(peers) == 0 || slices.ContainsFunc(peers, func(c contact) bool { return c.err != nil || c.HasKeys || c.older }):
 		return unreached(peers, "; it needs an unseal only if all other nodes are stopped or sealed")
 	}

@@ -10,6 +10,7 @@ import (
 
 // notFollowed lists the advice that no test follows, with the reason.
 var notFollowed = map[string]string{
+	"correct cluster.advertise if the change is a mistake, or else run `cloakroom …`": "it repeats the node's own advice, which TestSetAddress follows",
 	"wait for the election":                                                                         "it passes before a test can be sure to see it",
 	"wait; `cloakroom shards list` shows them":                                                      "it passes before a test can be sure to see it",
 	"ask again; the count needs every shard":                                                        "it passes before a test can be sure to see it",
