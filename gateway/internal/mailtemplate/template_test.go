@@ -330,7 +330,7 @@ func TestEveryMailFitsASevenBitServer(t *testing.T) {
 }
 
 func TestALastNameLeavesNoSpaceOrComma(t *testing.T) {
-	for _, full := range []string{"ADA \u2060", "\u2060 ADA", "\u2060, ADA", "\u2060ADA"} {
+	for _, full := range []string{"ADA \u2060", "\u2060 ADA", "\u2060, ADA", "\u2060,\u00a0ADA", "\u2060ADA"} {
 		word := mime.BEncoding.Encode("utf-8", marked(full))
 		for _, kind := range []string{"plain", "html"} {
 			got := mustFill(t, "From: "+word+" <a@shop.example>\r\nTo: "+word+" <ADA@people.invalid>\r\nSubject: "+word+

@@ -3,7 +3,6 @@ package mailtemplate
 import (
 	"io"
 	"regexp"
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -26,6 +25,8 @@ type marker struct {
 // FamilyName is every person's last name in an application. It is the word joiner, which is invisible but is not white space,
 // so it passes as a name and shows nothing. The gateway's script has the same character.
 const FamilyName = "\u2060"
+
+var afterFamilyName = regexp.MustCompile(`^(,(\s|\x{a0}|&nbsp;)*| )?$`)
 
 // boundary stands for a tag in the visible text of HTML. It ends a word, but not a URL.
 const boundary = '\x00'
@@ -87,7 +88,7 @@ func (t text) write(w io.Writer, c Copy, escape func(string) string) error {
 		value, end := clean(name), m.at+cloakroom.MarkerLen
 		// The name replaces the last name beside the marker too, which would leave a space or a comma.
 		before := t.source[from:m.at]
-		if i := strings.LastIndex(before, FamilyName); i >= 0 && slices.Contains([]string{"", " ", ", "}, before[i+len(FamilyName):]) {
+		if i := strings.LastIndex(before, FamilyName); i >= 0 && afterFamilyName.MatchString(before[i+len(FamilyName):]) {
 			before = before[:i]
 		} else if strings.HasPrefix(t.source[end:], " "+FamilyName) {
 			end += len(" " + FamilyName)

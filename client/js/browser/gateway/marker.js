@@ -8,7 +8,7 @@ const IN_TEXT =
   /\w:\/\/\S+|\w@[\w.-]+:\S+|(?:(?<![\w/=?&.#%-]|[\w/]@)|(?<=(?:^|[\s"(])[a-z]+:[^\s\d/:]+\/))(ck[a-z2-7]{12,26})(?:(?![\w@]|\.\w)(…|\.\.\.)?)/gi;
 const PSEUDONYM = /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/;
 /** The gateway's claim family_name is the invisible U+2060. It goes with the marker, so no space or comma is left. */
-const LAST_NAME_FIRST = /\u2060(, | )?$/;
+const LAST_NAME_FIRST = /\u2060(,\s*| )?$/;
 const LAST_NAME = " \u2060";
 const BASE32 = "abcdefghijklmnopqrstuvwxyz234567";
 

@@ -90,7 +90,7 @@ for (const program in launches) {
     });
 
     test("the last name of the claim family_name leaves nothing on the screen", async () => {
-      const forms = [`${ada} \u2060`, `\u2060 ${ada}`, `\u2060, ${ada}`, `\u2060${ada}`];
+      const forms = [`${ada} \u2060`, `\u2060 ${ada}`, `\u2060,\u00a0${ada}`, `\u2060${ada}`];
       await open(forms.map((one) => `<p title="${one}">(${one})</p><select><option>${one}</select>`).join(""));
       await shows(Array(4).fill("(Ada)"), "p");
       await gives(

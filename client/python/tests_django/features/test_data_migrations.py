@@ -142,6 +142,10 @@ class Migrations(OwnNode, TransactionTestCase):
         for removal, text in zip(removals, ("retire the field", "--without-rows erase"), strict=True):
             with self.assertWarnsRegex(RuntimeWarning, text), self.assertRaises(InterruptedError):
                 self.apply(removal, migrations.RunPython(fail))
+        self.state.remove_field("features", "guest", "last_name")
+        with self.assertWarnsRegex(RuntimeWarning, "retire the field"):
+            self.apply(migrations.AddField("guest", "last_name", PersonalField("last_name")), backwards=True)
+        self.state = ProjectState.from_apps(apps)
         with self.assertWarnsRegex(RuntimeWarning, "--without-rows erase"):
             self.run_python(lambda model: model("Guest").objects.all().delete())
         self.assertTrue(client().get(guest.pseudonym))

@@ -177,7 +177,7 @@ def _write(rows: Sequence[PendingWrite], values: Fields, version: str | None) ->
 def _claim(rows: Iterable[PendingWrite]) -> None:
     result = client().claim_all(row.person for row in rows)
     for person in result.missing:
-        log.error("cloakroom: %s has a row, but has expired or was erased", person)
+        log.error("cloakroom: %s has a row, but has expired, or is or will be erased: run cloakroom_sync", person)
     for person in result.value_taken:
         log.error("cloakroom: %s has a row, but another sign-up has taken over a unique value", person)
     check_answered(result.unavailable)

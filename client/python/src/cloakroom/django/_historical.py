@@ -18,7 +18,7 @@ from ._pending import PendingWrite
 from ._pseudonym import PseudonymField
 from .fields import PersonalField, personal_fields
 
-_GUARDED = migrations.AlterField, migrations.RenameField, migrations.RemoveField, migrations.DeleteModel
+_CHANGES = migrations.AlterField, migrations.RenameField
 _ERASE_THEM = "Their people stay in Cloakroom until you run cloakroom_sync --without-rows erase."
 
 
@@ -92,7 +92,14 @@ def _warn_of_deletion(instance: Any, **_: Any) -> None:
 def guard(plan: Sequence[Any] = (), **_: Any) -> None:
     """Adapt the operations that `migrate` is about to run."""
     for migration, backwards in plan:
-        migration.operations = [_guarded(op) if isinstance(op, _GUARDED) else op for op in migration.operations]
+        removals = (
+            (migrations.AddField, migrations.CreateModel)
+            if backwards
+            else (migrations.RemoveField, migrations.DeleteModel)
+        )
+        migration.operations = [
+            _guarded(op) if isinstance(op, _CHANGES + removals) else op for op in migration.operations
+        ]
         added = [op for op in migration.operations if isinstance(op, migrations.AddField)]
         if not backwards and (added := [op for op in added if isinstance(op.field, PersonalField)]):
             migration.operations.append(
@@ -103,8 +110,7 @@ def guard(plan: Sequence[Any] = (), **_: Any) -> None:
 def _guarded(operation: Any) -> Any:
     guarded = copy.copy(operation)
     guarded.database_forwards = functools.partial(_run, operation, operation.database_forwards)
-    if isinstance(operation, migrations.RenameField):
-        guarded.database_backwards = functools.partial(_run, operation, operation.database_backwards)
+    guarded.database_backwards = functools.partial(_run, operation, operation.database_backwards)
     return guarded
 
 
@@ -117,7 +123,7 @@ def _run(operation: Any, run: Any, app_label: str, editor: Any, before: Any, aft
         if (one := state.models.get((app_label, model)))
         for item in one.fields.items()
     ]
-    whole = isinstance(operation, migrations.DeleteModel)
+    whole = isinstance(operation, migrations.CreateModel | migrations.DeleteModel)
     if any(isinstance(field, PersonalField) and (whole or name in names) for name, field in fields):
         if isinstance(operation, migrations.RenameField):
             return  # the field has no column
@@ -128,7 +134,7 @@ def _run(operation: Any, run: Any, app_label: str, editor: Any, before: Any, aft
             )
         if (rows := _rows(before.apps, app_label, model, editor)) is not None and rows.exists():
             rest = _ERASE_THEM if whole else "Their values stay in Cloakroom until you retire the field in the schema."
-            warnings.warn(f"{operation.describe()}: the table has rows. {rest}", RuntimeWarning, stacklevel=1)
+            warnings.warn(f"The table of {model} has rows. {rest}", RuntimeWarning, stacklevel=1)
     run(app_label, editor, before, after)
 
 
