@@ -30,7 +30,7 @@ import (
 )
 
 const (
-	// partBytes is the size of an upload's buffer. S3 allows 10,000 parts, so a backup may have up to 156 GiB.
+	// partBytes is the size of the first parts of an upload; see partSize.
 	partBytes = 16 << 20
 	// retryTime is how long a request is repeated. A node waits two minutes for the reader of a backup.
 	retryTime = time.Minute
@@ -211,7 +211,16 @@ func (b *bucket) abort(ctx context.Context, name, upload string) error {
 	return b.do(ctx, "abort", name, func(key string) error { return b.client.AbortMultipartUpload(ctx, b.name, key, upload) })
 }
 
-// upload writes an object in parts of partBytes.
+// partSize returns the size of the part after so many others. S3 allows 10,000 parts, so the last thousand grow from 128 MiB to
+// 2 GiB, and a backup may have 915 GiB. They grow only so late because a part is kept in memory, and Cloudflare R2 wants equal parts.
+func partSize(before int) int64 {
+	if before < 9000 {
+		return partBytes
+	}
+	return 128 << 20 << min((before-9000)/200, 4)
+}
+
+// upload writes an object in parts.
 type upload struct {
 	*bucket
 	ctx      context.Context
@@ -222,10 +231,10 @@ type upload struct {
 
 func (u *upload) Write(p []byte) (n int, err error) {
 	for n < len(p) && err == nil {
-		if len(u.buffer) == partBytes {
+		if int64(len(u.buffer)) == partSize(len(u.parts)) {
 			err = u.sendPart()
 		}
-		more := min(len(p)-n, partBytes-len(u.buffer))
+		more := int(min(int64(len(p)-n), partSize(len(u.parts))-int64(len(u.buffer))))
 		u.buffer, n = append(u.buffer, p[n:n+more]...), n+more
 	}
 	return n, err
