@@ -9,6 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/reconcile"
 	"cloakroom/cluster/internal/replicas"
 	"cloakroom/cluster/state"
 )
@@ -20,6 +21,8 @@ type (
 	BackupPart = local.BackupPart
 	// Restore names the backup files from which a node makes a cluster.
 	Restore = local.Restore
+	// RestoreNeeds says what the node with the backup needs before it loads more shards.
+	RestoreNeeds = reconcile.RestoreNeeds
 )
 
 // OpenSnapshot takes a snapshot of a group with every write that was acknowledged before. When it returns,
@@ -100,3 +103,6 @@ func (c *Cluster) Erasures(ctx context.Context) (iter.Seq[directory.Erasure], er
 	}
 	return m.DirState.Erasures(), nil
 }
+
+// RestoreNeeds returns what keeps this node from loading the next shard of a restore. The node must have a folder.
+func (c *Cluster) RestoreNeeds() RestoreNeeds { return c.reconciler.RestoreNeeds() }

@@ -99,7 +99,8 @@ func (c *Cluster) unlessRecovered(ctx context.Context, enter func(context.Contex
 
 // Start starts the shard groups. On a founder it returns when the node leads every shard and
 // has set its time. On a joiner it returns when every shard's leader has answered; the node's own
-// replicas start in the background, and [Cluster.Status] shows their progress.
+// replicas start in the background, and [Cluster.Status] shows their progress. During a restore, it first waits until
+// every shard is loaded.
 //
 // Start can be called once. After an error the caller must call Close.
 func (c *Cluster) Start(ctx context.Context) error {
@@ -129,6 +130,9 @@ func (c *Cluster) Start(ctx context.Context) error {
 			c.running.Go(func() { c.reconciler.Run(s.Group) }) // stopped by shutdown
 		}
 		c.running.Go(c.readLeases.renewLeasesLoop) // stopped by shutdown
+	}
+	if err := c.local.Views.Await(ctx, func(v *directory.View) bool { return !v.Restoring() }); err != nil {
+		return fmt.Errorf("start shards: %w", err)
 	}
 	if !founder {
 		if err := c.awaitShards(ctx, shards); err != nil {

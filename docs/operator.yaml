@@ -1386,6 +1386,7 @@ components:
             alone: { type: boolean, description: "The directory recovers from one copy, and every other node is removed." }
             newest: { type: string, format: date-time, description: "The time of that copy. Later erasures and revocations may be missing." }
             wait_s: { type: integer, description: "Seconds until the leases of the missing nodes end." }
+            unloaded: { type: integer, description: "How many shards an accepted restore has yet to load." }
             new_keys:
               type: object
               description: "The keys that become active when the plan is confirmed."

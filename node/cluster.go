@@ -8,6 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/node/internal/search"
 	"cloakroom/node/subjects"
 	"cloakroom/snapshot"
 )
@@ -53,6 +54,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		UnmapLog:      n.memory.UnmapPlain,
 		LogBudget:     n.cfg.LogBudget,
 		RecordMemory:  n.recordMemory,
+		IndexBytes:    search.BytesPerSubject,
 		Installs:      n.cfg.Installs,
 	}
 	cfg.Settings = directory.Settings{Replication: 1, RecoveryMode: "none", LeaseMillis: leaseMillis, SinglePerson: !n.cfg.Approvals}
@@ -74,6 +76,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 	}
 	if n.restoring != nil {
 		cfg.Disk.Restore = n.restoring.Restore(n.restoreCommands, n.amendRestore)
+		cfg.Disk.Restore.Spread = n.spreadRestore
 	}
 	if n.cluster, err = cluster.Assemble(cfg); err != nil {
 		return err

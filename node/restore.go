@@ -65,6 +65,11 @@ type RestoreConfig struct {
 	RevokeOldTokens bool
 	// OldDisksWiped records that the disks of the former nodes are wiped or destroyed.
 	OldDisksWiped bool
+
+	// Nodes, if above 1, makes the restore wait for so many nodes. It is refused if they cannot hold Replication copies of each
+	// shard in Limit bytes of record memory each. A Limit of 0 is not known.
+	Nodes, Replication int
+	Limit              int64
 }
 
 // PreparedRestore is the result of [PrepareRestore].
@@ -73,6 +78,7 @@ type PreparedRestore struct {
 	Fingerprint  string    `json:"fingerprint"`            // of the new node's TLS key
 	Subjects     uint64    `json:"subjects"`               // before later erasures are applied
 	Memory       int64     `json:"memory"`                 // an estimate of the record memory that the node needs, in bytes
+	Nodes        int       `json:"nodes,omitempty"`        // an estimate of how many nodes with RestoreConfig.Limit hold the shards; 0: none do, or the limit is not known
 	ErasedLater  uint64    `json:"erased_later,omitempty"` // pseudonyms erased from ShardsTime to the newest shards, even of later sign-ups
 	ShardsTime   time.Time `json:"shards_time"`            // later writes are lost
 	UnknownSince time.Time `json:"unknown_since"`          // later erasures, revocations and flags are unknown
@@ -96,14 +102,15 @@ func PrepareRestore(cfg RestoreConfig) (*PreparedRestore, error) {
 	owner := folder.ForeignOwner(cfg.Folder)
 	defer owner.Restore(cfg.Folder, "") // if this fails for lack of CAP_CHOWN, the node's first start says how to fix it
 	f, set, err := backups.Prepare(backups.Order{FS: disk.OS(), Folder: cfg.Folder, Name: cfg.Name, Sources: cfg.Backups, Before: cfg.Before,
-		Fingerprint: cfg.Cluster, TokenHashes: tokens, Progress: cfg.Progress, Choices: backups.Choices{RevokeOldTokens: cfg.RevokeOldTokens, OldDisksWiped: cfg.OldDisksWiped}})
+		Fingerprint: cfg.Cluster, TokenHashes: tokens, Progress: cfg.Progress, Check: cfg.checkNodes,
+		Choices: backups.Choices{RevokeOldTokens: cfg.RevokeOldTokens, OldDisksWiped: cfg.OldDisksWiped, Nodes: cfg.Nodes}})
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", folder.AddRemedy(cfg.Folder, err))
 	}
 	shares := set.Files[0].KeyringHeader.Recovery
 	made := &PreparedRestore{Cluster: set.People.Fingerprint(), Subjects: set.People.Subjects, Threshold: shares.Threshold, Shares: shares.Fingerprint(),
 		ShardsTime: time.UnixMilli(set.People.Created).UTC(), UnknownSince: time.UnixMilli(set.Known()).UTC(), Warnings: set.Warnings,
-		ErasedLater: set.Newest.ErasedSince(set.People), Memory: set.People.Memory()}
+		ErasedLater: set.Newest.ErasedSince(set.People), Memory: set.People.Memory(), Nodes: cfg.nodesFor(set.People, set.People.Memory())}
 	for _, file := range set.Files {
 		made.Files = append(made.Files, file.Name)
 	}
@@ -148,7 +155,7 @@ func Restoring(dir string) bool {
 }
 
 // openRestore reads the backups of an unfinished restore. A restore is atomic, like a founding: the node
-// acknowledges nothing until it has loaded every shard, and a start before that begins again.
+// acknowledges nothing until it has loaded every shard or called spreadRestore, and a start before that begins again.
 func (n *Node) openRestore() (err error) {
 	if err := n.folder.AdoptNewKeys(); err != nil {
 		return fmt.Errorf("adopt new keys: %w", err)
@@ -202,30 +209,31 @@ func (n *Node) openBackup(path string, g directory.GroupID) (*cluster.BackupPart
 	return backups.OpenPart(n.folder.FS(), path, n.local.ClusterID, g, n.keys.Keyring())
 }
 
-// finishRestore waits until every shard has loaded its state, however long that takes. The log says why
-// a shard cannot.
+// finishRestore waits until every shard has loaded its state, however long that takes, and deletes the copies of the backups.
+// The log says why a shard cannot.
 func (n *Node) finishRestore(ctx context.Context) error {
-	if n.restoring == nil {
+	if n.folder == nil || !n.folder.Node().Restoring && !n.folder.RestoreIsSpread() {
 		return nil
 	}
-	loaded := func() bool {
-		return !slices.ContainsFunc(n.cluster.Directory().Shards, func(s directory.ShardInfo) bool { return s.Seed != nil || !n.cluster.Leads(s.ID) })
+	if n.folder.Node().Restoring {
+		loaded := func() bool {
+			return !slices.ContainsFunc(n.cluster.Directory().Shards, func(s directory.ShardInfo) bool { return s.Seed != nil || !n.cluster.Leads(s.ID) })
+		}
+		if !wait.Until(ctx, math.MaxInt64, loaded) {
+			return ctx.Err()
+		}
+		if err := n.recordRestore(); err != nil {
+			return err
+		}
 	}
-	if !wait.Until(ctx, math.MaxInt64, loaded) {
-		return ctx.Err()
-	}
-	if err := n.local.RecordOwn("restore", "backup "+fmt.Sprintf("%x", n.restoring.Files[0].Hash[:]), "ok"); err != nil {
-		return err
-	}
-	if err := n.recordChoices(); err != nil {
-		return err
-	}
-	people := 0
+	view, people := n.cluster.Directory(), 0
 	for _, s := range n.cluster.Status().Shards {
 		people += s.Subjects
 	}
-	n.cfg.Logger.Warn("the cluster is restored, and does not know later erasures; it shows values once that is accepted, with --accept-unknown-erasures",
-		"unknown_since", time.UnixMilli(n.cluster.Directory().Restore.Known).UTC(), "people", people, "scheduled_erasures", n.cluster.Directory().Flags.Count(directory.ScheduledErasure))
+	if view.AwaitsAcceptance() {
+		n.cfg.Logger.Warn("the cluster is restored, and does not know later erasures; it shows values once that is accepted, with --accept-unknown-erasures",
+			"unknown_since", time.UnixMilli(view.Restore.Known).UTC(), "people", people, "scheduled_erasures", view.Flags.Count(directory.ScheduledErasure))
+	}
 	return n.folder.EndRestore()
 }
 

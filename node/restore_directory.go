@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"slices"
 
 	"cloakroom/cluster/directory"
@@ -65,9 +66,10 @@ func (n *Node) amendRestore(m *directory.Machine) {
 	}
 }
 
-// recordChoices writes the operator's choices to the audit log.
-func (n *Node) recordChoices() (err error) {
-	if n.restoring.RevokeOldTokens {
+// recordRestore writes the restore and the operator's choices to the audit log, once no start can undo them.
+func (n *Node) recordRestore() error {
+	err := n.local.RecordOwn("restore", fmt.Sprintf("backup %x", n.restoring.Files[0].Hash[:]), "ok")
+	if n.restoring.RevokeOldTokens && err == nil {
 		err = n.local.RecordOwn("revoke-old-tokens", "the folder of the backup", "ok")
 	}
 	if n.restoring.OldDisksWiped && err == nil {

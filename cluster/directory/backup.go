@@ -82,6 +82,27 @@ type AcceptRestore struct {
 // AwaitsAcceptance reports whether the cluster was restored, and may not show or store values yet.
 func (v *View) AwaitsAcceptance() bool { return v.Restore != nil && !v.Restore.Accepted }
 
+// BackupFile is the [Seed.Copy] of a shard whose state is in a backup file.
+const BackupFile = "backup-file"
+
+// InBackup reports whether the shard has yet to load its state from a backup file.
+func (s *ShardInfo) InBackup() bool { return s.Seed != nil && s.Seed.Copy == BackupFile }
+
+// Unloaded counts the shards that have yet to load their state from a backup file.
+func (v *View) Unloaded() (n int) {
+	for i := range v.Shards {
+		if v.Shards[i].InBackup() {
+			n++
+		}
+	}
+	return n
+}
+
+// Restoring reports whether a restore has yet to load some shards. Unlike a later recovery of single shards, it has given every shard a loss.
+func (v *View) Restoring() bool {
+	return v.Restore != nil && v.Unloaded() > 0 && !slices.ContainsFunc(v.Shards, func(s ShardInfo) bool { return s.Loss == nil })
+}
+
 func acceptRestore(next *View, cmd *AcceptRestore) Result {
 	switch {
 	case next.Restore == nil || next.Restore.At != cmd.At:

@@ -104,6 +104,7 @@ type planner struct {
 	nodes    map[string]*nodeState
 	order    []*nodeState // sorted by name
 	groups   []group      // the groups that can change
+	unloaded int          // shards that a restore has yet to load, which cannot change
 	zoned    bool
 }
 
@@ -145,6 +146,7 @@ func newPlanner(v *directory.View, health Health, installs int) *planner {
 		p.order = append(p.order, &nodeState{NodeInfo: n, alive: alive, dead: dead, replaced: !alive && v.Holds(n.Name) == 0, accepting: alive && !n.Emptying()})
 		p.nodes[n.Name] = p.order[len(p.order)-1]
 	}
+	restoring := v.Restoring()
 	for g := range v.Groups() {
 		info, _ := v.Group(g)
 		group := group{id: g, total: len(info.Replicas)}
@@ -159,7 +161,9 @@ func newPlanner(v *directory.View, health Health, installs int) *planner {
 				at.load++
 			}
 		}
-		if p.canElect(&group) {
+		if shard, ok := g.Shard(); ok && restoring && v.Shards[shard].InBackup() {
+			p.unloaded++
+		} else if p.canElect(&group) {
 			p.groups = append(p.groups, group)
 			p.countInstalls(&group)
 		}

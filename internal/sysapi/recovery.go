@@ -72,6 +72,7 @@ type RecoveryPlan struct {
 	WaitSec  int         `json:"wait_s"` // seconds until the leases of the missing nodes expire
 	Warnings []string    `json:"warnings,omitempty"`
 	NewKeys  *NewKeys    `json:"new_keys,omitempty"`
+	Unloaded int         `json:"unloaded,omitempty"` // shards that an accepted restore has yet to load
 }
 
 // ShardPlan names the copy from which one shard recovers.

@@ -133,7 +133,7 @@ func (r *Recoverer) runRecovery(ctx context.Context, j *recoveryJob, order sysap
 	if failed := r.cfg.RecordOwn("recover", target, problem.Outcome(err)); failed != nil {
 		r.cfg.Logger.Error("the end of a recovery cannot be written to the audit log", "error", failed)
 	}
-	if err == nil && !wait.Until(ctx, seedTimeout, func() bool { return r.recovered(plan) }) {
+	if err == nil && !wait.Until(ctx, seedTimeout, func() bool { return r.recovered(plan) || r.spreadsRestore() }) {
 		return errors.New("the recovery is decided, but not every shard answers yet: the logs of the nodes say why")
 	}
 	return err

@@ -5,10 +5,12 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/backup"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/internal/backups"
@@ -35,7 +37,7 @@ func (r *Recoverer) nothingToAccept(view *directory.View, share []byte) (sysapi.
 // is the [sysapi.Restore.UnknownSince] that the custodians agreed to, and the job fails if the true time is earlier. That can
 // happen because a sealed node takes shown from the backup's header, where release 0.3.0 omits earlier restores.
 func (r *Recoverer) runAcceptance(ctx context.Context, j *recoveryJob, shown time.Time) error {
-	if !wait.Until(ctx, seedTimeout, func() bool { return r.cfg.Stage.Get() == stage.Ready }) {
+	if !wait.Until(ctx, seedTimeout, func() bool { return r.cfg.Stage.Get() == stage.Ready || r.spreadsRestore() }) {
 		return errors.New("this node does not get ready: its log says why")
 	}
 	if since := r.cfg.Unaccepted(); !since.IsZero() && since.Before(shown) {
@@ -46,8 +48,16 @@ func (r *Recoverer) runAcceptance(ctx context.Context, j *recoveryJob, shown tim
 		return err
 	}
 	known := time.UnixMilli(r.cfg.Cluster.Directory().Restore.Known).UTC()
-	j.setProgress(sysapi.RecoveryProgress{State: sysapi.Recovering, Plan: &sysapi.RecoveryPlan{Alone: true, Newest: known, Shards: []sysapi.ShardPlan{}}})
+	plan := &sysapi.RecoveryPlan{Alone: true, Newest: known, Shards: []sysapi.ShardPlan{}, Unloaded: r.cfg.Cluster.Directory().Unloaded()}
+	j.setProgress(sysapi.RecoveryProgress{State: sysapi.Recovering, Plan: plan})
 	return nil
+}
+
+// spreadsRestore reports whether this node is a member of a cluster that loads a backup into several nodes. No start undoes that.
+func (r *Recoverer) spreadsRestore() bool {
+	view := r.cfg.Cluster.Directory()
+	own, _ := view.Node(r.cfg.Name)
+	return view.Restoring() && own.Incarnation == r.cfg.Cluster.Incarnation() && !r.cfg.Folder.Node().Restoring
 }
 
 // AcceptRestore lets a restored cluster show and store values. The caller has checked the custodians' shares.
@@ -75,6 +85,8 @@ func (r *Recoverer) checkFile(order sysapi.RecoveryOrder, ring *keyring.Keyring)
 		return err
 	}
 	switch oldest, newest := ring.Epochs(); {
+	case restoresAnother(r.cfg.Cluster.Directory(), a):
+		return fmt.Errorf("%s is not the backup from which the other shards were restored: name the file that had the people", order.From)
 	case a.Cluster != r.cfg.ClusterID:
 		return fmt.Errorf("%s is of the cluster %s, and this is %s", order.From, a.Cluster, r.cfg.ClusterID)
 	case !a.SignedBy(ring):
@@ -85,6 +97,14 @@ func (r *Recoverer) checkFile(order sysapi.RecoveryOrder, ring *keyring.Keyring)
 		return fmt.Errorf("%s has newer keys than this node: make a new cluster from it with 'cloakroom backup restore'", order.From)
 	}
 	return nil
+}
+
+// restoresAnother reports whether a restore takes its shards from another backup than a. People from different times could have
+// the same unique value or login.
+func restoresAnother(view *directory.View, a *backup.Archive) bool {
+	return view.Restoring() && slices.ContainsFunc(view.Shards, func(s directory.ShardInfo) bool {
+		return s.InBackup() && backups.IsCopyOfAnother(s.Seed.Backup, a)
+	})
 }
 
 // backupStatus returns the last backups and the last restore.

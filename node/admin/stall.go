@@ -79,8 +79,10 @@ func (m *Monitor) waitsForKeys(peers []contact) *sysapi.Warning {
 
 // waitsWithKeys names the step at which the start stands, and a node that may hold it up.
 func (m *Monitor) waitsWithKeys(peers []contact) *sysapi.Warning {
-	step := "it waits for a majority of the directory to register it"
-	if own, _ := m.cfg.Cluster.Directory().Node(m.cfg.Name); m.cfg.Restoring {
+	step, view := "it waits for a majority of the directory to register it", m.cfg.Cluster.Directory()
+	if own, _ := view.Node(m.cfg.Name); view.Restoring() && own.Incarnation == m.cfg.Cluster.Incarnation() {
+		return m.waitsForRestore(view, peers)
+	} else if m.cfg.Restoring {
 		step = "it restores the backup"
 	} else if own.Incarnation == m.cfg.Cluster.Incarnation() {
 		step = "it waits for the shards to load their logs and elect leaders"

@@ -13,6 +13,9 @@ import (
 // restoreDir holds copies of the backups until the node has restored them.
 const restoreDir = ".restore"
 
+// spreadFile, in restoreDir, says that the restore goes on with other nodes. The backups then stay, although the node has its logs.
+const spreadFile = "spread"
+
 // ErrNotEmpty says that a folder holds files that a restore must not touch.
 var ErrNotEmpty = errors.New("the folder is not empty: a restore needs a new or empty one")
 
@@ -83,7 +86,7 @@ func (f *Folder) RestoreDir() string { return filepath.Join(f.dir, restoreDir) }
 // acknowledged nothing. If the restore is finished, it removes the backups instead, in case EndRestore was interrupted.
 func (f *Folder) ResetRestore() (err error) {
 	if !f.Node().Restoring {
-		if _, missing := f.fs.Stat(f.RestoreDir()); missing != nil {
+		if _, missing := f.fs.Stat(f.RestoreDir()); missing != nil || f.RestoreIsSpread() {
 			return nil
 		}
 		return errors.Join(f.fs.RemoveAll(f.RestoreDir()), f.fs.SyncDir(f.dir))
@@ -95,10 +98,24 @@ func (f *Folder) ResetRestore() (err error) {
 	return errors.Join(err, f.Update(func(node *Node) { node.DirectoryBoot, node.CA = 0, nil }))
 }
 
+// SpreadRestore records that other nodes may depend on this one's logs, so that no start begins the restore again.
+func (f *Folder) SpreadRestore() error {
+	if err := disk.Replace(f.fs, filepath.Join(f.RestoreDir(), spreadFile), nil); err != nil {
+		return err
+	}
+	return f.Update(func(node *Node) { node.Restoring = false })
+}
+
+// RestoreIsSpread reports whether the folder has the backups of a restore that goes on with other nodes.
+func (f *Folder) RestoreIsSpread() bool {
+	_, err := f.fs.Stat(filepath.Join(f.RestoreDir(), spreadFile))
+	return !f.Node().Restoring && !errors.Is(err, fs.ErrNotExist)
+}
+
 // EndRestore records that the node has loaded every shard, and deletes its copies of the backups.
 func (f *Folder) EndRestore() error {
 	if err := f.Update(func(node *Node) { node.Restoring = false }); err != nil {
 		return err
 	}
-	return f.ResetRestore()
+	return errors.Join(f.remove(filepath.Join(restoreDir, spreadFile)), f.ResetRestore())
 }

@@ -53,6 +53,9 @@ func (rc *Recoverer) CannotElect(view *directory.View, s *directory.ShardInfo) b
 // AcceptLoss accepts the losses of the given shards, or of all if none is given. Without forGood it is a dry run.
 func (rc *Recoverer) AcceptLoss(ctx context.Context, shards []cloakroom.ShardID, forGood bool) ([]Loss, error) {
 	view := rc.local.Directory()
+	if view.Restoring() {
+		return nil, stateError("the restore has not loaded every shard yet: 'cloakroom health' says what it waits for")
+	}
 	losses := slices.DeleteFunc(rc.Losses(), func(l Loss) bool { return len(shards) > 0 && !slices.Contains(shards, l.Shard) })
 	for _, shard := range shards {
 		if !slices.ContainsFunc(losses, func(l Loss) bool { return l.Shard == shard }) {

@@ -24,6 +24,9 @@ func (rc *Recoverer) RestartLostShards(ctx context.Context) bool {
 	}
 	view := rc.local.Directory()
 	rc.recoverStuckRemovals(ctx, view)
+	if view.Restoring() {
+		return false // the backup still has these shards
+	}
 	asking, cancel := context.WithTimeout(ctx, local.ProbeTimeout) // for all shards together, since this blocks the directory's loop
 	defer cancel()
 	for i := range view.Shards {

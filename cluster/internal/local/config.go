@@ -109,6 +109,8 @@ type Config struct {
 	// RecordMemory returns the free and the total bytes of record memory. Every Propose calls
 	// it, and deposits leave a tenth free. If it is nil or the limit is 0, there is no bound.
 	RecordMemory func() (free, limit int64)
+	// IndexBytes returns the record memory that a ready node needs for each subject besides its records. It may be nil.
+	IndexBytes func(*directory.Schema) int64
 	// QueueBytes bounds the commands that wait for one shard; default 8 MiB.
 	QueueBytes int
 

@@ -22,6 +22,11 @@ type Restore struct {
 	Shards string   // the file to take the shards from
 	Known  int64    // when the first file was taken, in Unix milliseconds
 
+	Memory int64 // an estimate of the record memory of all shards
+	Nodes  int   // if above 1, no shard is loaded before so many nodes run
+
+	// Spread is called if the restore needs further nodes. From then on, a start must keep the logs, and not restore again.
+	Spread func() error
 	// Commands returns commands to apply to the restored directory, before it belongs to a group.
 	Commands func(*directory.View) []directory.Command
 	// Amend, if set, then makes the changes for which there is no command.

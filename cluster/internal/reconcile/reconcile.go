@@ -31,6 +31,8 @@ type Reconciler struct {
 
 	Policy Policy
 
+	loader loader
+
 	// Only the directory's Run uses these; see reconcilePlacement.
 	missing      placement.Step  // the step that would add a missing directory replica, if any
 	missingSince int64           // a tick of this node

@@ -74,7 +74,15 @@ func (gr *groupReconciler) seedShard(ctx context.Context, view *directory.View, 
 	if gr.groups.DirState().Load().Epoch < view.Epoch {
 		return onNextEvent // a new directory replica publishes its view before SetMember is called for it
 	}
+	shard, _ := gr.g.ID.Shard()
+	restores := view.Restoring() && view.Shards[shard].InBackup() && gr.local.Config.Disk != nil
+	if restores && gr.seeding.copy == nil && !gr.mayLoad(view, shard) {
+		return onNextEvent
+	}
 	index, err := gr.prepareSeed(view)
+	if restores {
+		gr.noteLoad(shard, gr.seeding.copy != nil, err)
+	}
 	if err == nil {
 		err = gr.installSeed(replica.Identity{ID: want.ID, Addr: want.Address}, want.Durable, index)
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // BackupFile stands for the replica's ID in a copy from a backup file.
-const BackupFile = "backup-file"
+const BackupFile = directory.BackupFile
 
 // readPart restores a state from the snapshot of g in a backup file.
 func (rs *Manager) readPart(file string, g directory.GroupID, restore func(io.Reader) error) (generation uint32, last wal.Snapshot, err error) {

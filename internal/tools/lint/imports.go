@@ -82,7 +82,7 @@ var allowed = map[string][]string{
 
 	"node/internal/backups": {"", "cluster", "cluster/command", "cluster/directory", "cluster/disk", "cluster/state", "internal/backup", "internal/sysapi", "node/audit", "node/audittrail", "node/folder", "node/internal/keys", "node/internal/self", "node/internal/seal", "node/record", "securemem", "securemem/*", "snapshot", "node/operator"},
 
-	"node/internal/search": {"", "cluster/command", "node/internal/fold", "node/record", "securemem"},
+	"node/internal/search": {"", "cluster/command", "cluster/directory", "node/internal/fold", "node/record", "securemem"},
 	"node/internal/unique": {"", "cluster/command"},
 	"node/internal/gate":   {"", "cluster/directory", "internal/problem", "node/audit", "node/audittrail", "node/budget", "node/policy", "node/record"},
 

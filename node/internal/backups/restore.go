@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -36,10 +37,11 @@ type Set struct {
 	Choices
 }
 
-// Choices is what the operator has decided about the former cluster.
+// Choices is what the operator has decided about the former cluster and the new one.
 type Choices struct {
 	RevokeOldTokens bool `json:"revoke_old_tokens"` // the new tokens replace those of the roles of `cloakroom up`
 	OldDisksWiped   bool `json:"old_disks_wiped"`   // the disks of the former nodes are wiped or destroyed
+	Nodes           int  `json:"nodes"`             // how many nodes the new cluster has, or 0
 }
 
 // choicesFile holds Set.Choices, as JSON. A restore that 0.5.0 has prepared lacks it.
@@ -60,6 +62,7 @@ type Order struct {
 	Fingerprint  string    // of the cluster; "" accepts any
 	TokenHashes  map[string]directory.Digest
 	Progress     func(done, of int) // may be nil
+	Check        func(*Set) error   // may refuse the backups, or be nil
 	Choices
 }
 
@@ -68,11 +71,14 @@ func Prepare(o Order) (f *folder.Folder, set *Set, err error) {
 	f, err = folder.CreateForRestore(o.FS, o.Folder, func(dir string) (folder.Node, error) {
 		files := make([]*backup.Archive, len(o.Sources))
 		for i, source := range o.Sources {
-			if files[i], err = o.copy(source, filepath.Join(dir, fmt.Sprintf("%d.tar", i))); err != nil {
+			if files[i], err = o.copy(source, dir); err != nil {
 				return folder.Node{}, fmt.Errorf("%s: %w", source.Name, err)
 			}
 		}
-		if set, err = newSet(files, o.TokenHashes, o.Before); err == nil && !o.Before.IsZero() {
+		if set, err = newSet(files, o.TokenHashes, o.Before); err == nil && o.Check != nil {
+			err = o.Check(set)
+		}
+		if err == nil && !o.Before.IsZero() {
 			err = disk.Replace(o.FS, filepath.Join(dir, beforeFile), []byte(o.Before.Format(time.RFC3339Nano)))
 		}
 		if err != nil {
@@ -86,7 +92,19 @@ func Prepare(o Order) (f *folder.Folder, set *Set, err error) {
 	return f, set, err
 }
 
-func (o *Order) copy(source Source, path string) (a *backup.Archive, err error) {
+// copyName returns the name of a backup in the folder of a node that restores it. The directory has that path for each shard
+// that is not loaded yet, so every node can tell this backup from another.
+func copyName(a *backup.Archive) string { return fmt.Sprintf("%x.tar", a.Hash[:]) }
+
+var copyNames = regexp.MustCompile(`/[0-9a-f]{64}\.tar$`)
+
+// IsCopyOfAnother reports whether path names a node's copy of another backup than a.
+func IsCopyOfAnother(path string, a *backup.Archive) bool {
+	return copyNames.MatchString(path) && filepath.Base(path) != copyName(a)
+}
+
+func (o *Order) copy(source Source, dir string) (a *backup.Archive, err error) {
+	path := filepath.Join(dir, "copy")
 	in, err := source.Open()
 	if err != nil {
 		return nil, err
@@ -101,7 +119,7 @@ func (o *Order) copy(source Source, path string) (a *backup.Archive, err error) 
 		return nil, cmp.Or(unusable, err)
 	}
 	a.Name = source.Name
-	return a, a.CheckCluster(o.Fingerprint)
+	return a, cmp.Or(a.CheckCluster(o.Fingerprint), o.FS.Rename(path, filepath.Join(dir, copyName(a))))
 }
 
 func newSet(files []*backup.Archive, tokens map[string]directory.Digest, before time.Time) (*Set, error) {
@@ -188,7 +206,7 @@ func (s *Set) Check(ring *keyring.Keyring) error {
 
 // Restore describes the set to package cluster.
 func (s *Set) Restore(commands func(*directory.View) []directory.Command, amend func(*directory.Machine)) *cluster.Restore {
-	r := &cluster.Restore{Shards: s.People.Name, Known: s.Known(), Commands: commands, Amend: amend}
+	r := &cluster.Restore{Shards: s.People.Name, Known: s.Known(), Memory: s.People.Memory(), Nodes: s.Nodes, Commands: commands, Amend: amend}
 	for _, f := range s.Directories() {
 		r.Files = append(r.Files, f.Name)
 	}

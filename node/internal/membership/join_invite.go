@@ -17,7 +17,7 @@ import (
 // CreateJoinTokens creates count join tokens on behalf of the principal caller. Each lets one node join,
 // once, within ttl. The directory stores only a hash of each token's secret.
 func (s *JoinServer) CreateJoinTokens(ctx context.Context, caller string, ttl time.Duration, count int) ([]string, error) {
-	if err := s.node.Stage.Get().Err(); err != nil {
+	if err := s.checkReady(); err != nil {
 		return nil, err
 	}
 	token := JoinToken{Cluster: s.node.ClusterID, Pin: s.certs.Pin(), Addresses: s.joinAddresses()}
@@ -84,7 +84,7 @@ func (s *JoinServer) joinSecret(ticket *[JoinSecretBytes]byte) (secret [JoinSecr
 // node itself shows. Admit does nothing if the node's registered incarnation answers: that node has the
 // keys, and a repeated admission must not carry over to its next start.
 func (s *JoinServer) Admit(ctx context.Context, caller, name, fingerprint string) error {
-	if err := s.node.Stage.Get().Err(); err != nil {
+	if err := s.checkReady(); err != nil {
 		return err
 	}
 	key, err := cert.ParseFingerprint(fingerprint)
@@ -100,4 +100,12 @@ func (s *JoinServer) Admit(ctx context.Context, caller, name, fingerprint string
 	}
 	s.node.Logger.Info("a node was admitted and may have the keys", "node", name, "by", caller)
 	return nil
+}
+
+// checkReady returns an error unless this node is ready, or waits for the further nodes of a restore.
+func (s *JoinServer) checkReady() error {
+	if s.node.Stage.Unsealed() == nil && s.node.Cluster.Directory().Restoring() {
+		return nil
+	}
+	return s.node.Stage.Get().Err()
 }

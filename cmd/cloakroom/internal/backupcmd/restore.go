@@ -36,8 +36,11 @@ prefix, restore uses its newest backups. - means standard input.
 
   cloakroom backup restore /var/backups/cloakroom --config n1.yaml --cluster sha256:…
 
+If the node cannot hold every shard, it waits for other nodes to join, and hands
+shards to them. Only this node needs the backups.
+
 The restored cluster does not call or stop the original one. You can repeat the
-command until the node has become ready. For one node, see 'cloakroom up --restore'.`,
+command until the node is ready or waits for others. For one node, see 'cloakroom up --restore'.`,
 		Args: wantBackups,
 		RunE: func(c *cobra.Command, args []string) error {
 			return runRestore(c.Context(), env, args, cfg, config, before)
@@ -46,6 +49,7 @@ command until the node has become ready. For one node, see 'cloakroom up --resto
 	c.Flags().StringVar(&config, "config", "", "configuration file of the new node")
 	c.Flags().StringVar(&cfg.Cluster, "cluster", "", "fingerprint of the cluster, as 'backup save' printed it")
 	c.Flags().StringVar(&before, "before", "", "take the people from the newest backup before this time; later erasures still apply")
+	c.Flags().IntVar(&cfg.Nodes, "nodes", 0, "spread the shards over this many nodes, and refuse if they are too small (default: one, or as many as needed)")
 	c.Flags().BoolVar(&cfg.OldDisksWiped, "old-disks-wiped", false, OldDisksUsage)
 	return env.JSONFlag(c)
 }
@@ -61,6 +65,8 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, cfg node.Resto
 	switch {
 	case config == "":
 		return cli.Usagef("name the configuration file of the new node: --config FILE")
+	case cfg.Nodes < 0 || cfg.Nodes > 64:
+		return cli.Usagef("--nodes: want 1 to 64")
 	case cfg.Cluster == "":
 		return cli.WithHint(cli.Usagef("name the cluster: --cluster FINGERPRINT"),
 			"Anybody can make a file that the shares open, and only the fingerprint tells it from yours. `backup save` and `backup verify` print it: compare it with the one that you noted.")
@@ -78,6 +84,7 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, cfg node.Resto
 		fmt.Fprintf(env.Err, "warning: %s\n", warning)
 	}
 	cfg.Folder, cfg.Name, cfg.Progress = file.Node.Data, file.Node.Name, progressbar.New(env.Err, "parts copied")
+	cfg.Limit, cfg.Replication = recordLimit(file.Memory.Limit), file.Cluster.Replication
 	if err := ChooseSources(ctx, env, &cfg, args, before); err != nil {
 		return err
 	}
@@ -120,6 +127,14 @@ func memoryText(records int64) string {
 	return fmt.Sprintf("about %s of memory for the records, so %s on the machine", cli.FormatBytes(records), cli.FormatBytes(max(4*records, 512<<20)))
 }
 
+// recordLimit returns the record memory of a node on this machine with that memory.limit, or 0 if it is not known.
+func recordLimit(limit int64) int64 {
+	if budget, err := node.FindBudget(); limit == 0 && err == nil {
+		return budget.Records
+	}
+	return limit
+}
+
 // PrintRestore says what a restore brings back, what it needs, and what it cannot know. limit is the node's memory.limit, or 0.
 func PrintRestore(w io.Writer, made *node.PreparedRestore, limit int64) {
 	for _, text := range made.Warnings {
@@ -130,10 +145,9 @@ func PrintRestore(w io.Writer, made *node.PreparedRestore, limit int64) {
 	}
 	fmt.Fprintf(w, "The backup of the cluster %s has %d people, as of %s. Later writes are lost.\n", made.Cluster, made.Subjects, made.ShardsTime.Format(time.RFC3339))
 	fmt.Fprintf(w, "The restore needs %s.\n", memoryText(made.Memory))
-	if budget, err := node.FindBudget(); limit == 0 && err == nil {
-		limit = budget.Records
-	}
-	if limit > 0 && limit < made.Memory {
+	if limit = recordLimit(limit); made.Nodes > 1 {
+		fmt.Fprintf(w, "This node has only %s for records, so the restore takes about %d such nodes. It serves once they have joined.\n", cli.FormatBytes(limit), made.Nodes)
+	} else if limit > 0 && limit < made.Memory {
 		fmt.Fprintf(w, "warning: this node has only %s for records, so it may not load every shard: raise memory.limit, or use a machine with more memory\n", cli.FormatBytes(limit))
 	}
 	if n := made.ErasedLater; n > 0 {

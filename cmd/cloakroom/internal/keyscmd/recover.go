@@ -162,6 +162,11 @@ func printAccepted(env *cli.Env, p client.RecoveryProgress) error {
 	if env.JSON {
 		return cli.PrintJSON(env.Out, p)
 	}
+	if p.Plan.Unloaded > 0 {
+		_, err := fmt.Fprintf(env.Out, "The restore is accepted, as of %s. The cluster serves once it has loaded every shard.\n"+
+			"Join the other nodes now. `cloakroom health` says how many it waits for.\n", moment(p.Plan.Newest))
+		return err
+	}
 	_, err := fmt.Fprintf(env.Out, "The cluster serves again, as of %s.\n%s", moment(p.Plan.Newest), nextSteps)
 	return err
 }

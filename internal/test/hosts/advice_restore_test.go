@@ -1,0 +1,258 @@
+//go:build linux
+
+package hosts
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// lostCluster is what is left of a cluster whose disks are gone.
+type lostCluster struct {
+	*Fleet
+	backups string // a full backup, and a later one of the directory that has an erasure
+	full    string
+	worker  string // a token
+	people  int
+	unique  bool   // phone numbers are
+	login   string // the pseudonym of somebody who has logged in
+	records int64  // the record memory of one copy of all people
+}
+
+func personNumber(i int) string { return fmt.Sprintf("00000000-0000-4000-8000-%012d", i) }
+func phoneNumber(i int) string  { return fmt.Sprintf("+4930%08d", 10_000_000+i) }
+
+const loginBody = `{"issuer":"https://id.example.org","subject":"7","fields":{"display_name":"Grace"}}`
+
+func (n *Node) mappedRecords() int64 {
+	var status struct{ Arena struct{ Mapped int64 } }
+	out, _, _ := n.As("operator", "status", "--json")
+	_ = json.Unmarshal([]byte(out), &status) // a node that does not answer counts as empty
+	return status.Arena.Mapped
+}
+
+// loseCluster fills a cluster of those nodes with people whose names have that length, saves it, and destroys it.
+func loseCluster(f *Fleet, people, nameBytes int, names ...string) *lostCluster {
+	t, c := f.t, &lostCluster{Fleet: f, people: people, backups: filepath.Join(f.Dir, "backups")}
+	n1 := f.startCluster(f.Shards, names...)
+	c.unique = people <= 100_000
+	if c.unique { // a unique value makes a deposit many times as slow
+		n1.declareFields()
+	}
+	c.worker = f.Principal(n1, "worker", append([]string{"--all-issuers"}, workerGrant...)...)
+	for from, size := 0, min(10_000, 1_000_000/nameBytes); from < people; from += size {
+		var items []string
+		for i := from; i < min(from+size, people); i++ {
+			items = append(items, fmt.Sprintf(`{"id":%q,"fields":{"display_name":"%0*d","phone":%q}}`, personNumber(i), nameBytes, i, phoneNumber(i)))
+		}
+		Await(t, defaultTimeout, func() error {
+			if a := n1.send(f.operators, c.worker, "POST", "/v1/subjects/batch", `{"subjects":[`+strings.Join(items, ",")+`]}`); a.code != 200 || strings.Contains(string(a.body), "problem") {
+				return fmt.Errorf("deposit: %.300s", fmt.Sprint(a.code, a.err, string(a.body)))
+			}
+			return nil
+		})
+	}
+	c.login = string(regexp.MustCompile(`"id":"[^"]+"`).Find(n1.sendWithRetry(f.operators, c.worker, "POST", "/v1/subjects/by-source", loginBody).body))
+	must(t, os.Mkdir(c.backups, 0o700))
+	c.full = filepath.Join(c.backups, "full.tar")
+	n1.Do("operator", "backup", "save", c.full)
+	n1.awaitStatus(c.worker, "DELETE", "/v1/subjects/"+personNumber(0), 200)
+	n1.Do("operator", "backup", "save", "--directory-only", filepath.Join(c.backups, "directory.tar"))
+	for _, name := range names {
+		c.records += f.Node(name).mappedRecords() / int64(min(len(names), 3))
+	}
+	if len(names) == 1 {
+		n1.Do("operator", "backup", "save", filepath.Join(f.Dir, "later.tar"))
+	}
+	for _, name := range names {
+		f.Node(name).Process().Kill()
+		must(t, os.RemoveAll(f.Node(name).Data()))
+	}
+	return c
+}
+
+func (c *lostCluster) prepare(n *Node, more ...string) (stdout, stderr string, code int) {
+	cluster := regexp.MustCompile(`sha256:\S+`).FindString(c.Do("backup", "verify", c.full))
+	files := []string{"backup", "restore", c.full, filepath.Join(c.backups, "directory.tar")}
+	return c.Try(append(append(files, "--config", n.Config(), "--cluster", cluster), more...)...)
+}
+
+// restore prepares and starts the first node, and gives it the share.
+func (c *lostCluster) restore(n *Node, more ...string) (prepared, accepted string) {
+	prepared, stderr, code := c.prepare(n, more...)
+	c.must(more, prepared, stderr, code)
+	n.Start("").AwaitLine(c.t, "stage=sealed", defaultTimeout)
+	c.write("share", c.Shares[0])
+	fingerprint := regexp.MustCompile(`Its fingerprint is (\S+)\.`).FindStringSubmatch(prepared)[1]
+	return prepared, c.Do("recover", "--accept-unknown-erasures", "--share-file", c.token("share"), "--addr", n.Place.Address(Operator), "--fingerprint", fingerprint)
+}
+
+// join starts new nodes, and does not wait until they serve.
+func (c *lostCluster) join(at *Node, names ...string) {
+	for _, name := range names {
+		c.Node(name).Start(c.JoinToken(at, name))
+	}
+}
+
+// wantEverybody checks the promises of a restore at a node.
+func (c *lostCluster) wantEverybody(n *Node) {
+	t := c.t
+	n.Process().AwaitLine(t, readyLine, 20*time.Minute)
+	for from := 0; from < c.people; from += 1000 {
+		var ids []string
+		for i := from; i < min(from+1000, c.people); i++ {
+			ids = append(ids, personNumber(i))
+		}
+		list, _ := json.Marshal(ids)
+		Await(t, defaultTimeout, func() error {
+			a := n.send(c.operators, c.worker, "POST", "/v1/resolve", `{"fields":["phone"],"ids":`+string(list)+`}`)
+			if from == 0 && strings.Contains(string(a.body), phoneNumber(0)) {
+				t.Fatal("an erased person is back")
+			}
+			if got := strings.Count(string(a.body), `"phone"`); got != len(ids)-max(1-from, 0) {
+				return fmt.Errorf("%d of the %d people from %d on are back: %d", got, len(ids), from, a.code)
+			}
+			return nil
+		})
+	}
+	n.runAdvice("`cloakroom shards accept-loss --yes`")
+	if a := n.sendWithRetry(c.operators, c.worker, "POST", "/v1/subjects", `{"fields":{"phone":"`+phoneNumber(c.people-1)+`"}}`); c.unique && a.code != 409 {
+		t.Errorf("a unique value is free again: %v", a)
+	}
+	if a := n.sendWithRetry(c.operators, c.worker, "POST", "/v1/subjects/by-source", loginBody); c.login == "" || !strings.Contains(string(a.body), c.login) {
+		t.Errorf("a login finds another person: %v", a)
+	}
+}
+
+var sixNodes = []string{"n1", "n2", "n3", "n4", "n5", "n6"}
+
+func TestAdviceForARestoreOnSmallNodes(t *testing.T) {
+	t.Parallel()
+	f := slowFleet(t)
+	f.Memory, f.Shards = "limit: 128MiB, lock: off", 6
+	c := loseCluster(f, 70_000, 1000, sixNodes...)
+	limit := fmt.Sprintf("limit: %dMiB, lock: off", c.records*2/3>>20)
+
+	f.Memory = limit
+	if _, stderr, code := c.prepare(f.Node("early"), "--nodes", "3"); code == 0 || !strings.Contains(stderr, "each needs a memory.limit of about") {
+		t.Errorf("three nodes are not refused: %s", stderr)
+	}
+	f.Memory = "limit: 8MiB, lock: off"
+	first := f.Node("new1")
+	if _, accepted := c.restore(first); !strings.Contains(accepted, "Join the other nodes now") {
+		t.Errorf("the custodians are told: %s", accepted)
+	}
+	first.followStanding("raise the memory.limit of that node", func(string) {
+		f.Memory = limit
+		first.Process().Kill()
+		first.Configure("")
+		first.Start("")
+		first.unseal()
+	})
+	first.followStanding("join more nodes", func(string) { c.join(first, "new2", "new3", "lost") })
+	f.Node("lost").awaitOutput("of which 4 run", "health")
+	for _, name := range []string{"new1", "new2"} {
+		if a := f.Node(name).send(f.operators, c.worker, "GET", "/v1/subjects/"+personNumber(1), ""); a.code == 200 || a.code == 404 {
+			t.Errorf("%s answers before every shard is loaded: %v", name, a)
+		}
+	}
+	f.Node("lost").Process().Kill()
+	first.followStanding("join another node in its place", func(action string) {
+		c.join(first, "new4")
+		first.runAdvice(action)
+	})
+	c.join(first, "new5", "new6")
+	first.awaitLoaded(2)
+	first.Process().Kill()
+	first.Start("")
+	c.wantEverybody(f.Node("new6"))
+	first.awaitHealthy()
+	if left, _ := filepath.Glob(filepath.Join(first.Data(), ".restore")); len(left) > 0 {
+		t.Error("the copies of the backups are left")
+	}
+}
+
+func TestAdviceWhenARestoreLosesItsFirstNode(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"continuous", "none"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			f := slowFleet(t)
+			f.Mode, f.Shards = mode, 2
+			c := loseCluster(f, 10, 10, "n1")
+			first, second := f.Node("new1"), f.Node("new2")
+			c.restore(first, "--nodes", "4")
+			c.join(first, "new2", "new3")
+			first.awaitOutput("of which 3 run", "health")
+			first.awaitOutput(`"directory_voters": 3`, "status", "--json")
+			first.Process().Kill()
+			if mode == "none" { // the replicas were in memory
+				first.Start("")
+				second.followStanding("copy the backup to a running node", func(string) { second.recover("--from", c.full) })
+				c.wantEverybody(second)
+				return
+			}
+			second.followStanding("copy the backup to another node", func(string) {
+				_, stderr, _ := f.Try("recover", "--yes", "--share-file", f.token("share"), "--addr", second.Place.Address(Operator), "--gone", "new1", "--from", filepath.Join(f.Dir, "later.tar"))
+				if !strings.Contains(stderr, "is not the backup from which") {
+					t.Errorf("another backup is not refused: %s", stderr)
+				}
+				second.recover("--gone", "new1", "--from", c.full)
+			})
+			c.wantEverybody(second)
+		})
+	}
+}
+
+// TestRestoreFigures compares a restore on six small nodes with one on a large node.
+func TestRestoreFigures(t *testing.T) {
+	people := rounds("RESTORED", 0)
+	if people == 0 {
+		t.Skip("a measurement: set RESTORED to the number of people")
+	}
+	f := newFleet(t, nil)
+	f.Memory, f.Shards = "limit: 8GiB, lock: off", 16
+	c := loseCluster(f, people, 16, sixNodes...)
+	begun, large := time.Now(), f.Node("large")
+	c.restore(large)
+	large.Process().AwaitLine(t, readyLine, 20*time.Minute)
+	alone := time.Since(begun)
+	large.Process().Kill()
+
+	limit := c.records * 2 / 3 >> 20
+	f.Memory = fmt.Sprintf("limit: %dMiB, lock: off", limit)
+	begun, first := time.Now(), f.Node("new1")
+	c.restore(first, "--nodes", "6")
+	names := []string{"new2", "new3", "new4", "new5", "new6"}
+	c.join(first, names...)
+	first.Process().AwaitLine(t, readyLine, 20*time.Minute)
+	spread := time.Since(begun)
+	t.Logf("one node serves after %v, and six after %v", alone, spread)
+	c.wantEverybody(first)
+	first.awaitHealthy()
+	var most int64
+	for _, name := range append(names, "new1") {
+		most = max(most, f.Node(name).mappedRecords())
+		if strings.Contains(f.Node(name).Process().Log(), "memory is full") {
+			t.Errorf("%s has run out of memory", name)
+		}
+	}
+	t.Logf("%d people take %d MiB. The limit is %d MiB, and the fullest node has %d MiB in the end", people, c.records>>20, limit, most>>20)
+}
+
+// awaitLoaded waits until a restore has loaded at least so many shards.
+func (n *Node) awaitLoaded(shards int) {
+	Await(n.fleet.t, defaultTimeout, func() error {
+		_, printed := n.findings()
+		if regexp.MustCompile(fmt.Sprintf(`loaded [%d-9] of|"ready": ?true|accept-loss`, shards)).MatchString(printed) {
+			return nil
+		}
+		return fmt.Errorf("too few shards are loaded: %s", printed)
+	})
+}

@@ -1,0 +1,32 @@
+package node_test
+
+import (
+	"path/filepath"
+	"testing"
+
+	"cloakroom/internal/sysapi"
+	"cloakroom/node"
+)
+
+// Most of these shards are empty, and the custodians must admit each node while no node is ready.
+func TestCustodiansRestoreOnSeveralNodes(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous", shards: 3, custodians: true})
+		cfg := restoreConfig(filepath.Join(t.TempDir(), "new1"), takeBackup(t, l.node, sysapi.BackupOrder{}))
+		cfg.Nodes = 2
+		_, err := node.PrepareRestore(cfg)
+		l.must(err)
+		r := emptyCluster(t, cfg.Name)
+		r.made, r.configs[cfg.Name] = l.made, folderConfig(t, cfg.Name, cfg.Folder)
+		r.startSealed()
+		r.accept()
+		if view := r.node.DirectoryView(); view.Unloaded() != 3 || r.node.Stage() != node.Starting {
+			t.Fatalf("the node is %s, with %d shards to load", r.node.Stage(), view.Unloaded())
+		}
+		r.admit(r.join("new2"))
+		r.waitAllReady()
+		if view := r.node.DirectoryView(); view.Restoring() || view.AwaitsAcceptance() {
+			t.Error("the restore is not over, or needs the shares again")
+		}
+	})
+}
