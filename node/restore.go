@@ -78,7 +78,7 @@ type PreparedRestore struct {
 	Fingerprint  string    `json:"fingerprint"`            // of the new node's TLS key
 	Subjects     uint64    `json:"subjects"`               // before later erasures are applied
 	Memory       int64     `json:"memory"`                 // an estimate of the record memory that the node needs, in bytes
-	Nodes        int       `json:"nodes,omitempty"`        // an estimate of how many nodes with RestoreConfig.Limit hold the shards; 0: none do, or the limit is not known
+	Nodes        int       `json:"nodes,omitempty"`        // at most how many nodes with RestoreConfig.Limit hold the shards; 0: none do, or the limit is not known
 	ErasedLater  uint64    `json:"erased_later,omitempty"` // pseudonyms erased from ShardsTime to the newest shards, even of later sign-ups
 	ShardsTime   time.Time `json:"shards_time"`            // later writes are lost
 	UnknownSince time.Time `json:"unknown_since"`          // later erasures, revocations and flags are unknown
@@ -215,6 +215,7 @@ func (n *Node) finishRestore(ctx context.Context) error {
 	if n.folder == nil || !n.folder.Node().Restoring && !n.folder.RestoreIsSpread() {
 		return nil
 	}
+	log := n.cfg.Logger
 	if n.folder.Node().Restoring {
 		loaded := func() bool {
 			return !slices.ContainsFunc(n.cluster.Directory().Shards, func(s directory.ShardInfo) bool { return s.Seed != nil || !n.cluster.Leads(s.ID) })
@@ -225,14 +226,15 @@ func (n *Node) finishRestore(ctx context.Context) error {
 		if err := n.recordRestore(); err != nil {
 			return err
 		}
+		people := 0 // only a node with every shard can count them
+		for _, s := range n.cluster.Status().Shards {
+			people += s.Subjects
+		}
+		log = log.With("people", people)
 	}
-	view, people := n.cluster.Directory(), 0
-	for _, s := range n.cluster.Status().Shards {
-		people += s.Subjects
-	}
-	if view.AwaitsAcceptance() {
-		n.cfg.Logger.Warn("the cluster is restored, and does not know later erasures; it shows values once that is accepted, with --accept-unknown-erasures",
-			"unknown_since", time.UnixMilli(view.Restore.Known).UTC(), "people", people, "scheduled_erasures", view.Flags.Count(directory.ScheduledErasure))
+	if view := n.cluster.Directory(); view.AwaitsAcceptance() {
+		log.Warn("the cluster is restored, and does not know later erasures; it shows values once that is accepted, with --accept-unknown-erasures",
+			"unknown_since", time.UnixMilli(view.Restore.Known).UTC(), "scheduled_erasures", view.Flags.Count(directory.ScheduledErasure))
 	}
 	return n.folder.EndRestore()
 }

@@ -27,10 +27,10 @@ func (cfg *RestoreConfig) checkNodes(set *backups.Set) error {
 		return nil
 	}
 	perNode := (a.Shards*min(max(cfg.Replication, 1), cfg.Nodes) + cfg.Nodes - 1) / cfg.Nodes
-	text := fmt.Sprintf("%d nodes with %d MiB for records cannot hold the people: each needs a memory.limit of about %d MiB",
+	text := fmt.Sprintf("the people do not fit into %d times %d MiB of record memory: each node needs a memory.limit of up to %d MiB",
 		cfg.Nodes, cfg.Limit>>20, a.Memory()/int64(a.Shards)*int64(perNode)*10/9>>20+1)
 	if nodes := cfg.nodesFor(a, a.Memory()); nodes > 0 {
-		text += fmt.Sprintf(", or it takes about %d such nodes", nodes)
+		text += fmt.Sprintf(", or it takes %d to %d such nodes", cfg.nodesFor(a, a.PeopleBytes()), nodes)
 	}
 	return errors.New(text)
 }

@@ -20,10 +20,8 @@ func TestCustodiansRestoreOnSeveralNodes(t *testing.T) {
 		r.made, r.configs[cfg.Name] = l.made, folderConfig(t, cfg.Name, cfg.Folder)
 		r.startSealed()
 		r.accept()
-		if view := r.node.DirectoryView(); view.Unloaded() != 3 || r.node.Stage() != node.Starting {
-			t.Fatalf("the node is %s, with %d shards to load", r.node.Stage(), view.Unloaded())
-		}
-		r.admit(r.join("new2"))
+		second := r.join("new2")
+		r.followStall("loaded 1 of 3 shards", ", and likewise for the other new nodes", func() { r.admit(second) })
 		r.waitAllReady()
 		if view := r.node.DirectoryView(); view.Restoring() || view.AwaitsAcceptance() {
 			t.Error("the restore is not over, or needs the shares again")

@@ -41,7 +41,7 @@ func (m *Monitor) waitsToLoad(view *directory.View, text string, peers []contact
 	if needs.ShardBytes > 0 {
 		text += fmt.Sprintf(", which take %d MiB each", needs.ShardBytes>>20+1)
 	}
-	room := fmt.Sprintf("the smallest node has %d MiB for shards", needs.Smallest>>20)
+	room := fmt.Sprintf("the smallest node has %d MiB for shards besides its reserve", needs.Smallest>>20)
 	for i := range view.Nodes {
 		n := &view.Nodes[i]
 		if n.Active() && slices.ContainsFunc(peers, func(c contact) bool { return c.err != nil && strings.HasPrefix(c.name, n.Name+" at ") }) {
@@ -49,11 +49,15 @@ func (m *Monitor) waitsToLoad(view *directory.View, text string, peers []contact
 				Action: "start " + n.Name + "; if it is gone for good, join another node in its place, and run `cloakroom nodes remove " + n.Name + " --dead`"}
 		}
 	}
-	switch {
+	switch pending := slices.IndexFunc(view.Nodes, func(n directory.NodeInfo) bool { return n.State == directory.Pending }); {
 	case needs.TooLarge:
 		return &sysapi.Warning{Kind: kindRestore, Text: text + ", and " + room + ", which is too little for one", Action: "raise the memory.limit of that node, and restart it"}
+	case needs.Running < needs.Nodes && pending >= 0:
+		name := view.Nodes[pending].Name
+		return &sysapi.Warning{Kind: kindRestore, Text: fmt.Sprintf("%s, and needs %d nodes, but %s is not admitted yet", text, needs.Nodes, name),
+			Action: "let a custodian run `cloakroom nodes admit " + name + " FINGERPRINT`, and likewise for the other new nodes"}
 	case needs.Running < needs.Nodes:
-		return &sysapi.Warning{Kind: kindRestore, Text: fmt.Sprintf("%s, and waits for %d nodes, of which %d run; %s", text, needs.Nodes, needs.Running, room),
+		return &sysapi.Warning{Kind: kindRestore, Text: fmt.Sprintf("%s, and needs %d nodes, but has %d; %s", text, needs.Nodes, needs.Running, room),
 			Action: "join more nodes with `cloakroom join-token create`, or restart the running ones with a higher memory.limit"}
 	}
 	return &sysapi.Warning{Kind: kindRestore, Text: text, Action: "wait while it loads and moves them; if this lasts, read the log of " + m.cfg.Name}

@@ -23,7 +23,7 @@ type Restore struct {
 	Known  int64    // when the first file was taken, in Unix milliseconds
 
 	Memory int64 // an estimate of the record memory of all shards
-	Nodes  int   // if above 1, no shard is loaded before so many nodes run
+	Nodes  int   // if above 1, only one shard is loaded before so many nodes run
 
 	// Spread is called if the restore needs further nodes. From then on, a start must keep the logs, and not restore again.
 	Spread func() error

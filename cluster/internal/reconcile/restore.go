@@ -61,9 +61,12 @@ func (rec *Reconciler) mayLoad(view *directory.View, shard cloakroom.ShardID) bo
 		l.admitted[shard] = true
 	case atomic:
 		err := restore.Spread()
-		if l.spread = err == nil; err != nil {
+		l.spread = err == nil
+		if err != nil {
 			rec.groups.LogFailure(rec.groups.Dir, "cannot open the restore to other nodes", err)
 		}
+	case view.Unloaded() == len(view.Shards): // the first shard shows how many nodes are needed
+		l.admitted[shard] = held == 0
 	case needs.Running >= needs.Nodes:
 		l.admitted[shard] = held == 0 || l.perShard > 0 && int64(held+1)*needs.ShardBytes <= rec.usable(limit)
 	}
@@ -115,7 +118,7 @@ func (rec *Reconciler) needs(view *directory.View) RestoreNeeds {
 	if n.TooLarge && n.ShardBytes > 0 {
 		n.Nodes = n.Running + 1 // load nothing more
 	}
-	if restore := rec.local.Config.Disk.Restore; restore != nil && view.Unloaded() == len(view.Shards) {
+	if restore := rec.local.Config.Disk.Restore; restore != nil && view.Unloaded() >= len(view.Shards)-1 {
 		n.Nodes = max(n.Nodes, restore.Nodes)
 	}
 	return n

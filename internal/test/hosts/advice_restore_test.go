@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -18,6 +19,7 @@ type lostCluster struct {
 	*Fleet
 	backups string // a full backup, and a later one of the directory that has an erasure
 	full    string
+	cluster string // its fingerprint
 	worker  string // a token
 	people  int
 	unique  bool   // phone numbers are
@@ -61,13 +63,14 @@ func loseCluster(f *Fleet, people, nameBytes int, names ...string) *lostCluster 
 	c.login = string(regexp.MustCompile(`"id":"[^"]+"`).Find(n1.sendWithRetry(f.operators, c.worker, "POST", "/v1/subjects/by-source", loginBody).body))
 	must(t, os.Mkdir(c.backups, 0o700))
 	c.full = filepath.Join(c.backups, "full.tar")
-	n1.Do("operator", "backup", "save", c.full)
+	saved := c.mustRun(append([]string{"backup", "save", c.full}, n1.At("operator")...)...)
+	c.cluster = regexp.MustCompile(`cluster +(\S+)`).FindStringSubmatch(saved)[1]
 	n1.awaitStatus(c.worker, "DELETE", "/v1/subjects/"+personNumber(0), 200)
 	n1.Do("operator", "backup", "save", "--directory-only", filepath.Join(c.backups, "directory.tar"))
 	for _, name := range names {
 		c.records += f.Node(name).mappedRecords() / int64(min(len(names), 3))
 	}
-	if len(names) == 1 {
+	if people < 100 {
 		n1.Do("operator", "backup", "save", filepath.Join(f.Dir, "later.tar"))
 	}
 	for _, name := range names {
@@ -77,20 +80,28 @@ func loseCluster(f *Fleet, people, nameBytes int, names ...string) *lostCluster 
 	return c
 }
 
-func (c *lostCluster) prepare(n *Node, more ...string) (stdout, stderr string, code int) {
-	cluster := regexp.MustCompile(`sha256:\S+`).FindString(c.Do("backup", "verify", c.full))
-	files := []string{"backup", "restore", c.full, filepath.Join(c.backups, "directory.tar")}
-	return c.Try(append(append(files, "--config", n.Config(), "--cluster", cluster), more...)...)
+// run is like [Fleet.Try], but gives a command the time that a large backup takes.
+func (c *lostCluster) run(args ...string) (stdout, stderr string, code int) {
+	return run(c.t.Context(), prepare(exec.CommandContext(c.t.Context(), c.Program, args...), c.Dir))
+}
+
+func (c *lostCluster) mustRun(args ...string) string {
+	stdout, stderr, code := c.run(args...)
+	c.must(args, stdout, stderr, code)
+	return stdout
+}
+
+func (c *lostCluster) restoreArgs(n *Node, more ...string) []string {
+	return append([]string{"backup", "restore", c.full, filepath.Join(c.backups, "directory.tar"), "--config", n.Config(), "--cluster", c.cluster}, more...)
 }
 
 // restore prepares and starts the first node, and gives it the share.
-func (c *lostCluster) restore(n *Node, more ...string) (prepared, accepted string) {
-	prepared, stderr, code := c.prepare(n, more...)
-	c.must(more, prepared, stderr, code)
+func (c *lostCluster) restore(n *Node, more ...string) (accepted string) {
+	prepared := c.mustRun(c.restoreArgs(n, more...)...)
 	n.Start("").AwaitLine(c.t, "stage=sealed", defaultTimeout)
 	c.write("share", c.Shares[0])
 	fingerprint := regexp.MustCompile(`Its fingerprint is (\S+)\.`).FindStringSubmatch(prepared)[1]
-	return prepared, c.Do("recover", "--accept-unknown-erasures", "--share-file", c.token("share"), "--addr", n.Place.Address(Operator), "--fingerprint", fingerprint)
+	return c.mustRun("recover", "--accept-unknown-erasures", "--share-file", c.token("share"), "--addr", n.Place.Address(Operator), "--fingerprint", fingerprint)
 }
 
 // join starts new nodes, and does not wait until they serve.
@@ -130,22 +141,20 @@ func (c *lostCluster) wantEverybody(n *Node) {
 	}
 }
 
-var sixNodes = []string{"n1", "n2", "n3", "n4", "n5", "n6"}
-
 func TestAdviceForARestoreOnSmallNodes(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
 	f.Memory, f.Shards = "limit: 128MiB, lock: off", 6
-	c := loseCluster(f, 70_000, 1000, sixNodes...)
+	c := loseCluster(f, 70_000, 1000, "n1", "n2", "n3", "n4", "n5", "n6")
 	limit := fmt.Sprintf("limit: %dMiB, lock: off", c.records*2/3>>20)
 
 	f.Memory = limit
-	if _, stderr, code := c.prepare(f.Node("early"), "--nodes", "3"); code == 0 || !strings.Contains(stderr, "each needs a memory.limit of about") {
+	if _, stderr, code := c.run(c.restoreArgs(f.Node("early"), "--nodes", "3")...); code == 0 || !strings.Contains(stderr, "each node needs a memory.limit of up to") {
 		t.Errorf("three nodes are not refused: %s", stderr)
 	}
 	f.Memory = "limit: 8MiB, lock: off"
 	first := f.Node("new1")
-	if _, accepted := c.restore(first); !strings.Contains(accepted, "Join the other nodes now") {
+	if accepted := c.restore(first); !strings.Contains(accepted, "Join the other nodes now") {
 		t.Errorf("the custodians are told: %s", accepted)
 	}
 	first.followStanding("raise the memory.limit of that node", func(string) {
@@ -156,7 +165,7 @@ func TestAdviceForARestoreOnSmallNodes(t *testing.T) {
 		first.unseal()
 	})
 	first.followStanding("join more nodes", func(string) { c.join(first, "new2", "new3", "lost") })
-	f.Node("lost").awaitOutput("of which 4 run", "health")
+	f.Node("lost").awaitOutput("but has 4", "health")
 	for _, name := range []string{"new1", "new2"} {
 		if a := f.Node(name).send(f.operators, c.worker, "GET", "/v1/subjects/"+personNumber(1), ""); a.code == 200 || a.code == 404 {
 			t.Errorf("%s answers before every shard is loaded: %v", name, a)
@@ -189,7 +198,7 @@ func TestAdviceWhenARestoreLosesItsFirstNode(t *testing.T) {
 			first, second := f.Node("new1"), f.Node("new2")
 			c.restore(first, "--nodes", "4")
 			c.join(first, "new2", "new3")
-			first.awaitOutput("of which 3 run", "health")
+			first.awaitOutput("but has 3", "health")
 			first.awaitOutput(`"directory_voters": 3`, "status", "--json")
 			first.Process().Kill()
 			if mode == "none" { // the replicas were in memory
@@ -218,7 +227,7 @@ func TestRestoreFigures(t *testing.T) {
 	}
 	f := newFleet(t, nil)
 	f.Memory, f.Shards = "limit: 8GiB, lock: off", 16
-	c := loseCluster(f, people, 16, sixNodes...)
+	c := loseCluster(f, people, 16, "n1") // one node is filled sooner, and has the same backup
 	begun, large := time.Now(), f.Node("large")
 	c.restore(large)
 	large.Process().AwaitLine(t, readyLine, 20*time.Minute)
