@@ -76,7 +76,7 @@ func CheckHardening() error {
 // unmetChecks returns an error with every failed check and its remedy, or nil.
 func unmetChecks(checks []securemem.Check) error {
 	remedies := map[string]string{
-		"self_read":    " (it needs memfd_secret: Linux 5.14, before 6.5 with the boot option secretmem.enable=1)",
+		"self_read":    " (it needs memfd_secret: Linux 5.14, before 6.5 with the boot option secretmem.enable=1; and room in the limit on locked memory)",
 		"ptrace_scope": " (it needs a kernel with Yama, and kernel.yama.ptrace_scope=3 in /etc/sysctl.d)",
 		"swap":         " (run `swapoff -a`, and remove swap from /etc/fstab: MemorySwapMax=0 is not enough)",
 	}

@@ -43,8 +43,8 @@ func (m *Monitor) waitsFor() *sysapi.Warning {
 // keptOut returns the reason of a node that another one refuses, or whose address has changed.
 func keptOut(advice, name string) *sysapi.Warning {
 	if text, command, found := strings.Cut(advice, ": cloakroom "); found {
-		if strings.Contains(text, "Put cluster.advertise back") {
-			return &sysapi.Warning{Kind: sysapi.KeptOut, Text: text, Action: "correct cluster.advertise if the change is a mistake, or else run `cloakroom " + command + "`"}
+		if fact, _, moved := strings.Cut(text, ". Put cluster.advertise back"); moved {
+			return &sysapi.Warning{Kind: sysapi.KeptOut, Text: fact, Action: "correct cluster.advertise if the change is a mistake, or else run `cloakroom " + command + "` at a node that has the keys"}
 		}
 		return &sysapi.Warning{Kind: sysapi.KeptOut, Text: text, Action: "`cloakroom " + command + "`"}
 	}
@@ -72,7 +72,7 @@ func (m *Monitor) waitsForKeys(peers []contact) *sysapi.Warning {
 		}
 	}
 	if faults != "" {
-		return &sysapi.Warning{Kind: "share-command", Text: why + " (" + faults + ")", Action: "repair the share command, which the node repeats by itself; if you cannot, run `cloakroom unseal`"}
+		return &sysapi.Warning{Kind: "share-command", Text: why + " (" + faults + ")", Action: "repair the share command, which the node repeats within a minute; if you cannot, run `cloakroom unseal`"}
 	}
 	return &sysapi.Warning{Kind: "unseal", Text: why, Action: "custodians must run `cloakroom unseal`"}
 }

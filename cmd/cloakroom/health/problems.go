@@ -93,7 +93,7 @@ func (c *Cluster) setAddressPrompt(needs string) string {
 	case "operator":
 		return "a custodian has agreed; an operator must now run, at " + c.Node + ","
 	}
-	return "if you moved it, run"
+	return "if its cluster.advertise is a mistake, correct that; if you moved it, run"
 }
 
 // judgeGroups reports the worst problem of each group.

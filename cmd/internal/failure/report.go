@@ -158,7 +158,7 @@ func Hint(dialer *connect.Dialer, err error, code int) string {
 	}
 	var p *client.Problem
 	if errors.As(err, &p) && p.Name() == "no-route" {
-		return "That server has no such call. Operator commands go to the operator listener of a node, port 8201 unless its configuration says otherwise: --addr or CLOAKROOM_OPERATOR_ADDR. `cloakroom dev` has one only with --ui: see `cloakroom dev --help` for its own commands."
+		return "That server has no such call. Operator commands go to the operator listener of a node, port 8201 unless its configuration says otherwise: --addr or CLOAKROOM_OPERATOR_ADDR. The other commands go to its API, port 8200. `cloakroom dev` has one only with --ui: see `cloakroom dev --help` for its own commands."
 	}
 	if errors.Is(err, cloakroom.ErrDenied) && p != nil && strings.Contains(p.Detail, "Cloakroom-Actor") {
 		return "Say on whose behalf you call: --actor or CLOAKROOM_ACTOR."
