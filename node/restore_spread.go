@@ -9,15 +9,13 @@ import (
 	"cloakroom/node/internal/backups"
 )
 
-// usable returns the part of a node's record memory that shards may fill. Deposits leave a tenth free.
-func usable(limit int64) int64 { return limit - limit/10 }
-
 // nodesFor returns how many nodes hold the shards of a, if those take so many bytes of record memory, or 0 if no number does.
 func (cfg *RestoreConfig) nodesFor(a *backup.Archive, bytes int64) int {
-	if bytes <= cfg.Limit {
+	if bytes <= cfg.Limit && cfg.Nodes <= 1 { // a restore on one node may fill the reserve
 		return 1
 	}
-	return placement.NodesFor(a.Shards, max(cfg.Replication, 1), int(usable(cfg.Limit)/(bytes/int64(a.Shards)+1)))
+	usable := cfg.Limit - placement.Reserve(cfg.Limit, a.Shards)
+	return placement.NodesFor(a.Shards, max(cfg.Replication, 1), int(usable/(bytes/int64(a.Shards)+1)))
 }
 
 // checkNodes refuses a number of nodes that is certainly too small. Records take at least as much memory as their snapshots.
@@ -26,9 +24,9 @@ func (cfg *RestoreConfig) checkNodes(set *backups.Set) error {
 	if least := cfg.nodesFor(a, a.PeopleBytes()); cfg.Nodes == 0 || cfg.Limit == 0 || least > 0 && least <= cfg.Nodes {
 		return nil
 	}
-	perNode := (a.Shards*min(max(cfg.Replication, 1), cfg.Nodes) + cfg.Nodes - 1) / cfg.Nodes
-	text := fmt.Sprintf("the people do not fit into %d times %d MiB of record memory: each node needs a memory.limit of up to %d MiB",
-		cfg.Nodes, cfg.Limit>>20, a.Memory()/int64(a.Shards)*int64(perNode)*10/9>>20+1)
+	limit := placement.LimitFor(a.Shards, max(cfg.Replication, 1), cfg.Nodes, a.Memory()/int64(a.Shards))
+	text := fmt.Sprintf("%d MiB of record memory is too little with --nodes %d: each node needs a memory.limit of up to %d MiB",
+		cfg.Limit>>20, cfg.Nodes, limit>>20+1)
 	if nodes := cfg.nodesFor(a, a.Memory()); nodes > 0 {
 		text += fmt.Sprintf(", or it takes %d to %d such nodes", cfg.nodesFor(a, a.PeopleBytes()), nodes)
 	}

@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"cloakroom/internal/sysapi"
@@ -25,6 +26,25 @@ func TestCustodiansRestoreOnSeveralNodes(t *testing.T) {
 		r.waitAllReady()
 		if view := r.node.DirectoryView(); view.Restoring() || view.AwaitsAcceptance() {
 			t.Error("the restore is not over, or needs the shares again")
+		}
+	})
+}
+
+// A small limit has a reserve of one half, which the estimate must leave free as the node does.
+func TestARestoreCountsTheReserveOfEachNode(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous", shards: 3})
+		saved := takeBackup(t, l.node, sysapi.BackupOrder{})
+		prepare := func(limit int64) (*node.PreparedRestore, error) {
+			cfg := restoreConfig(filepath.Join(t.TempDir(), "new1"), saved)
+			cfg.Nodes, cfg.Replication, cfg.Limit = 2, 3, limit
+			return node.PrepareRestore(cfg)
+		}
+		made, err := prepare(1 << 30)
+		l.must(err)
+		snapshots := (made.Memory - 4<<20) * 2 / 3
+		if _, err := prepare(snapshots * 3 / 2); err == nil || !strings.Contains(err.Error(), "too little with --nodes 2") {
+			t.Errorf("two nodes without room for the reserve are not refused: %v", err)
 		}
 	})
 }

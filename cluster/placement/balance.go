@@ -4,17 +4,6 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// NodesFor returns how many nodes hold all replicas of the shards in balance, if each has room for perNode. It returns 0 if no number does.
-func NodesFor(shards, replication, perNode int) int {
-	switch {
-	case perNode <= 0:
-		return 0
-	case perNode >= shards:
-		return 1
-	}
-	return (shards*replication + perNode - 1) / perNode
-}
-
 // balance starts a move that spreads a group over more zones or evens out the load. It adds a replica,
 // and removeSurplus later removes another. It does nothing while other changes are in progress or any
 // node is silent, because that node's replicas may have to be replaced.

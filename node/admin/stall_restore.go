@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/placement"
 	"cloakroom/internal/sysapi"
 )
 
@@ -57,7 +58,12 @@ func (m *Monitor) waitsToLoad(view *directory.View, text string, peers []contact
 		return &sysapi.Warning{Kind: kindRestore, Text: fmt.Sprintf("%s, and needs %d nodes, but %s is not admitted yet", text, needs.Nodes, name),
 			Action: "let a custodian run `cloakroom nodes admit " + name + " FINGERPRINT`, and likewise for the other new nodes"}
 	case needs.Running < needs.Nodes:
-		return &sysapi.Warning{Kind: kindRestore, Text: fmt.Sprintf("%s, and needs %d nodes, but has %d; %s", text, needs.Nodes, needs.Running, room),
+		text += fmt.Sprintf(", and needs %d nodes, but has %d running; %s", needs.Nodes, needs.Running, room)
+		limit := placement.LimitFor(len(view.Shards), view.Settings.Replication, needs.Running, needs.ShardBytes)
+		if limit-placement.Reserve(limit, len(view.Shards)) > needs.Smallest { // otherwise it waits only because of --nodes
+			text += fmt.Sprintf(", and with no further node each needs a memory.limit of %d MiB", limit>>20+1)
+		}
+		return &sysapi.Warning{Kind: kindRestore, Text: text,
 			Action: "join more nodes with `cloakroom join-token create`, or restart the running ones with a higher memory.limit"}
 	}
 	return &sysapi.Warning{Kind: kindRestore, Text: text, Action: "wait while it loads and moves them; if this lasts, read the log of " + m.cfg.Name}

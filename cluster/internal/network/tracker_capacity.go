@@ -6,20 +6,12 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/placement"
 )
 
-// Deposits leave a reserve of record memory free, so that erasures always succeed and accepted
-// writes can be stored. A record of a new size takes a new block of memory in its shard, and fills
-// only a part of it.
-const (
-	memoryReserve = 10      // the reserve is at least a tenth of the limit
-	shardSlack    = 2 << 20 // spare bytes per shard: one block for each size of record
-)
-
-// Reserve returns how much record memory deposits must leave free. If limit is too small for the
-// slack of all shards, the reserve is half of it.
+// Reserve returns how much record memory deposits must leave free.
 func (tr *Tracker) Reserve(limit int64) int64 {
-	return max(limit/memoryReserve, min(limit/2, int64(len(tr.local.Directory().Shards))*shardSlack))
+	return placement.Reserve(limit, len(tr.local.Directory().Shards))
 }
 
 // MemoryOf returns the record memory that deposits may still use on another node, and that node's

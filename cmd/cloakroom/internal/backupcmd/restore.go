@@ -146,7 +146,7 @@ func PrintRestore(w io.Writer, made *node.PreparedRestore, limit int64) {
 	fmt.Fprintf(w, "The backup of the cluster %s has %d people, as of %s. Later writes are lost.\n", made.Cluster, made.Subjects, made.ShardsTime.Format(time.RFC3339))
 	fmt.Fprintf(w, "The restore needs %s.\n", memoryText(made.Memory))
 	if limit = recordLimit(limit); made.Nodes > 1 {
-		fmt.Fprintf(w, "This node has only %s for records, so the restore takes up to %d such nodes. Once it has its keys, `cloakroom health` names the exact number.\n", cli.FormatBytes(limit), made.Nodes)
+		fmt.Fprintf(w, "This node has only %s for records, so the restore takes up to about %d such nodes. Once it has its keys, `cloakroom health` names the exact number.\n", cli.FormatBytes(limit), made.Nodes)
 	} else if limit > 0 && limit < made.Memory {
 		fmt.Fprintf(w, "warning: this node has only %s for records, so it may not load every shard: raise memory.limit, or use a machine with more memory\n", cli.FormatBytes(limit))
 	}

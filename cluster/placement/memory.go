@@ -1,0 +1,32 @@
+package placement
+
+// Deposits leave a reserve of record memory free, so that erasures always succeed and accepted
+// writes can be stored. A record of a new size takes a new block of memory in its shard, and fills
+// only a part of it.
+const (
+	memoryReserve = 10      // the reserve is at least a tenth of the limit
+	shardSlack    = 2 << 20 // spare bytes per shard: one block for each size of record
+)
+
+// Reserve returns how much record memory deposits must leave free in a cluster with so many shards. If limit is too small for the
+// slack of all shards, the reserve is half of it.
+func Reserve(limit int64, shards int) int64 {
+	return max(limit/memoryReserve, min(limit/2, int64(shards)*shardSlack))
+}
+
+// NodesFor returns how many nodes hold all replicas of the shards in balance, if each has room for perNode. It returns 0 if no number does.
+func NodesFor(shards, replication, perNode int) int {
+	switch {
+	case perNode <= 0:
+		return 0
+	case perNode >= shards:
+		return 1
+	}
+	return (shards*replication + perNode - 1) / perNode
+}
+
+// LimitFor returns the record memory that each of so many nodes needs for its replicas and its reserve, if a shard takes shardBytes.
+func LimitFor(shards, replication, nodes int, shardBytes int64) int64 {
+	bytes := int64((shards*min(replication, nodes)+nodes-1)/nodes) * shardBytes
+	return bytes + max(bytes/(memoryReserve-1), min(bytes, int64(shards)*shardSlack))
+}
