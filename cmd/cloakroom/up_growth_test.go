@@ -41,7 +41,7 @@ func TestUpLeavesOnlyLoopbackWithoutAnUnseal(t *testing.T) {
 	p = u.Up("--api-name", "127.0.0.13", "--listen", u.at("0.0.0.0"))
 	u.resolves(id, "--addr https://"+u.at("127.0.0.13"))
 	p.End(syscall.SIGTERM)
-	u.Await(u.Start("--advertise", "127.0.0.12", "--listen", u.at("127.0.0.12")), "this node is sealed")
+	u.Await(u.Start("--advertise", "127.0.0.12", "--listen", u.at("127.0.0.12")), "this node waits")
 }
 
 func TestTheCertificateNamesTheHostOfClusterListen(t *testing.T) {
@@ -49,7 +49,7 @@ func TestTheCertificateNamesTheHostOfClusterListen(t *testing.T) {
 	u.Up("--listen", u.at("0.0.0.0")).End(syscall.SIGTERM)
 	u.Shell("sed -i '/^cluster/s/127.0.0.1/127.0.0.11/' 'my shop/node.yaml'")
 	p := u.Start("--listen", u.at("0.0.0.0"))
-	u.Await(p, "this node is sealed")
+	u.Await(p, "this node waits")
 	u.Shell("cloakroom unseal < 'my shop/share'")
 	u.Ready(p)
 	u.resolves(u.deposit(), "--addr https://"+u.at("127.0.0.11"))

@@ -132,7 +132,7 @@ func TestUpRunsWithItsShareElsewhere(t *testing.T) {
 
 	p = u.Start()
 	u.Await(p, "waits for: cloakroom unseal --addr "+u.Addrs[1])
-	u.Await(p, "this node is sealed")
+	u.Await(p, "this node waits")
 	u.Shell("cloakroom unseal < moved")
 	u.Ready(p)
 	u.resolves(id, "")
@@ -145,7 +145,7 @@ func TestUpStaysSealedDespiteItsShare(t *testing.T) {
 	id := u.deposit()
 	u.Shell("cloakroom seal --token-file 'my shop/operator.token'")
 	u.Await(p, "custodians open it with")
-	u.Await(p, "this node is sealed")
+	u.Await(p, "this node waits")
 	u.Shell("cloakroom unseal < 'my shop/share'")
 	upuser.Until(t, "the second banner", func() bool { return strings.Count(p.Out.String(), "In the same folder") == 2 })
 	u.resolves(id, "")
