@@ -63,7 +63,7 @@ def admin():
 
 def sign_ups(first, last, seed):
     """Sign each visitor up until they see a success. Print the next visitor's number before a kill."""
-    from cloakroom.django import _pending
+    from cloakroom.django import _commit
 
     def die(*_):
         print(number, flush=True)
@@ -73,8 +73,8 @@ def sign_ups(first, last, seed):
     for number in range(first, last):
         while True:
             fate = chance.choices(["ok", "rollback", "lost", "die", "commit and die"], [60, 20, 16, 2, 2])[0]
-            finish = die if fate == "commit and die" else _pending._after_commit
-            with suppress(IntegrityError), mock.patch.object(_pending, "_after_commit", finish), transaction.atomic():
+            finish = die if fate == "commit and die" else _commit._after_commit
+            with suppress(IntegrityError), mock.patch.object(_commit, "_after_commit", finish), transaction.atomic():
                 Customer.objects.create(name=f"Visitor {number}", email=f"visitor{number}@shop.example")
                 if fate == "die":
                     die()
