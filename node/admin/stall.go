@@ -30,7 +30,7 @@ func (m *Monitor) waitsFor() *sysapi.Warning {
 		return old
 	case at > stage.Joining && m.cfg.Sealer.Status() != nil:
 		return &sysapi.Warning{Kind: "unseal", Text: "the cluster was sealed by order", Action: "find out who ordered it in the log; then custodians run `cloakroom unseal`"}
-	case advice != "" && (m.cfg.Keys.Present() || !m.cfg.Book.OnlyMember()): // the only node needs an unseal first
+	case advice != "" && (at == stage.Joining || m.cfg.Keys.Present() || !m.cfg.Book.OnlyMember()): // the only node needs an unseal first
 		return keptOut(advice, name)
 	case at == stage.Joining:
 		return unreached(seen.peers, "")
