@@ -141,8 +141,8 @@ func (c *lostCluster) wantEverybody(n *Node) {
 	}
 }
 
+// It does not run in parallel, because six nodes take most of two cores, and their handshakes time out beside other clusters.
 func TestAdviceForARestoreOnSmallNodes(t *testing.T) {
-	t.Parallel()
 	f := slowFleet(t)
 	f.Memory, f.Shards = "limit: 128MiB, lock: off", 6
 	c := loseCluster(f, 70_000, 1000, "n1", "n2", "n3", "n4", "n5", "n6")
