@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 	"strings"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,6 +16,8 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk/disktest"
+	"cloakroom/cluster/internal/reconcile"
+	"cloakroom/cluster/replica"
 	"cloakroom/internal/test/simnet"
 	"cloakroom/securemem"
 )
@@ -25,6 +28,8 @@ type recoveryCluster struct {
 	cellar *crashDisks
 	net    *simnet.Net
 	behind atomic.Int64 // by how much all wall clocks were set back
+
+	stopAtSecondVoter atomic.Bool // the members of the shard stay as they are once two of them vote
 
 	serial uint64
 	living map[uint64]string
@@ -58,6 +63,11 @@ func newRecoveryCluster(t *testing.T, mode string) *recoveryCluster {
 		w.cellar.change(name, cfg)
 		cfg.Clock, cfg.Settings.RecoveryMode, cfg.Settings.ForgetSec = w, mode, forgetSeconds
 		cfg.Network.Carrier, cfg.Network.Listen = hosts[name], name+":8202"
+		rewire := cfg.rewire
+		cfg.rewire = func(c *Cluster) {
+			rewire(c)
+			w.limitMoves(c)
+		}
 	})
 	w.patience = time.Minute
 	w.order("n1", &directory.Command{SetSchema: &directory.SetSchema{Fields: []directory.Field{
@@ -66,6 +76,18 @@ func newRecoveryCluster(t *testing.T, mode string) *recoveryCluster {
 	w.erase("n1", 1)
 	advance(2 * witnessTime)
 	return w
+}
+
+// limitMoves makes c obey stopAtSecondVoter.
+func (w *recoveryCluster) limitMoves(c *Cluster) {
+	moves := c.reconciler.Policy.Moves
+	c.reconciler.Policy.Moves = func(info *directory.GroupInfo, members []replica.Member, committed bool, most int, fits reconcile.VoteRank) []reconcile.Move {
+		voters := slices.DeleteFunc(slices.Clone(members), func(m replica.Member) bool { return !m.Voter })
+		if g, _, _ := c.Directory().Replica(members[0].ID); w.stopAtSecondVoter.Load() && g != directory.DirectoryGroup && len(voters) > 1 {
+			return nil
+		}
+		return moves(info, members, committed, most, fits)
+	}
 }
 
 const forgetSeconds = 60

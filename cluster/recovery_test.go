@@ -65,6 +65,48 @@ func TestAShardGoesOnFromItsLastCopy(t *testing.T) {
 	})
 }
 
+// The only voter has promoted a second one, and is lost before the directory learns that.
+func TestRecoveryCountsAVoterThatTheDirectoryDoesNotKnow(t *testing.T) {
+	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
+		w.stopWithTwoVoters()
+		w.lose("n1")
+		advance(10 * time.Second)
+		w.stopAtSecondVoter.Store(false)
+		w.recover("n2", without("n1"))
+		w.check("n3")
+	})
+}
+
+// The same, but the unknown voter is the node that is lost.
+func TestRecoveryCountsALostVoterThatTheDirectoryDoesNotKnow(t *testing.T) {
+	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
+		second := w.stopWithTwoVoters()
+		w.lose(second)
+		advance(10 * time.Second)
+		w.stopAtSecondVoter.Store(false)
+		w.recover("n1", without(second))
+		w.check("n1")
+	})
+}
+
+// stopWithTwoVoters gives the shard a voter besides n1, which the directory lists as preparing. It returns that node.
+func (w *recoveryCluster) stopWithTwoVoters() (second string) {
+	w.lose("n2", "n3")
+	w.recover("n1", without("n2", "n3"))
+	w.check("n1")
+	w.stopAtSecondVoter.Store(true)
+	w.join("n1", "n2", "n3")
+	w.await("the directory has three voters, and the shard two", func() (bool, string) {
+		for _, name := range []string{"n2", "n3"} {
+			if m := w.node(name).groups.Group(directory.ShardGroup(0)).Member(); m != nil && m.IsVoter() {
+				second = name
+			}
+		}
+		return second != "" && w.node("n2").Directory().Voters(directory.DirectoryGroup) == 3, second
+	})
+	return second
+}
+
 func (w *recoveryCluster) twoLoseTheShard(names ...string) {
 	for _, name := range names {
 		w.kill(name)

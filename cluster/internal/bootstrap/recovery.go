@@ -63,9 +63,10 @@ type Finding struct {
 	Backup string         // the backup folder that has the copy, or "" for the node's own
 	Faults []string       // errors from folders that cannot be read
 
-	votes int // number of available voters
-	led   bool
-	read  []string // replicas whose copies were compared
+	votes     int      // number of available voters
+	nonvoters []string // nodes that have answered, and have no voter
+	led       bool
+	read      []string // replicas whose copies were compared
 }
 
 // survey asks nodes for their copies of a shard. It fails unless each of them answers.
@@ -83,6 +84,9 @@ func (rc *Recoverer) survey(ctx context.Context, shard cloakroom.ShardID, nodes 
 			return f, cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("%s cannot say what it has of %s: %v", node, g, err))
 		}
 		f.add(node, "", &reply)
+		if !reply.Votes {
+			f.nonvoters = append(f.nonvoters, node)
+		}
 		if f.led {
 			break
 		}
@@ -105,9 +109,15 @@ func (f *Finding) add(node, backup string, reply *wire.CopyReply) {
 	}
 }
 
-// lacksMajority reports whether the shard has no leader and too few voters to elect one.
+// lacksMajority reports whether the shard has no leader and too few voters to elect one. A leader promotes a replica before it
+// tells the directory, so a preparing replica counts as a voter unless it has said that it is none.
 func (f *Finding) lacksMajority(view *directory.View) bool {
-	voters, _ := votesOf(view, &view.Shards[f.Shard])
+	voters := 0
+	for _, r := range view.Shards[f.Shard].Replicas {
+		if r.State != directory.Preparing || !view.LogSurvives(&r) || !slices.Contains(f.nonvoters, r.Node) {
+			voters++
+		}
+	}
 	return !f.led && f.votes <= voters/2
 }
 

@@ -91,8 +91,8 @@ func (rc *Recoverer) checkOldCopies(p *Plan) error {
 	return nil
 }
 
-// staleLeaderChecks is how often, a second apart, planShard asks again while a replica still names a leader that may be gone.
-const staleLeaderChecks = 5
+// leaderChecks is how often, a second apart, planShard asks again while it is unsure whether a shard can have a leader.
+const leaderChecks = 5
 
 // planShard adds a shard to the plan, unless the shard works. A copy must never replace a working shard.
 func (rc *Recoverer) planShard(ctx context.Context, p *Plan, s *directory.ShardInfo) error {
@@ -102,7 +102,13 @@ func (rc *Recoverer) planShard(ctx context.Context, p *Plan, s *directory.ShardI
 	}
 	f, err := rc.survey(ctx, s.ID, nodes, p.dirState)
 	voters, _ := votesOf(p.view, s)
-	for look := 0; err == nil && f.led && p.Alone && voters > 1 && look < staleLeaderChecks; look++ {
+	unsure := func() bool {
+		if p.Alone {
+			return f.led && voters > 1 // the replica may name a leader that is gone
+		}
+		return f.lacksMajority(p.view) && f.votes > voters/2 // it can elect one if its preparing replicas have no votes
+	}
+	for look := 0; err == nil && unsure() && look < leaderChecks; look++ {
 		if err = rc.local.Sleep(ctx, nil, time.Second); err == nil {
 			f, err = rc.survey(ctx, s.ID, nodes, p.dirState)
 		}
