@@ -74,10 +74,13 @@ func (c *Cluster) Status() Status {
 	}
 	s.Directory, ready = c.net.Monitor.GroupStatus(c.groups.Dir, led)
 	shards := c.groups.Ready.Load()
+	s.Ready = ready && shards != nil
+	if shards == nil && c.Directory().Restoring() {
+		shards = c.groups.Shards.Load() // the operator wants to see which are loaded
+	}
 	if shards == nil {
 		return s
 	}
-	s.Ready = ready
 	for _, shard := range *shards {
 		status := ShardStatus{QueueBytes: c.writer.queued(shard), Lease: c.readLeases.leaseStatus(shard)}
 		status.GroupStatus, ready = c.net.Monitor.GroupStatus(shard.Group, led)

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/stage"
@@ -80,11 +81,11 @@ func (m *Monitor) waitsForKeys(peers []contact) *sysapi.Warning {
 // waitsWithKeys names the step at which the start stands, and a node that may hold it up.
 func (m *Monitor) waitsWithKeys(peers []contact) *sysapi.Warning {
 	step, view := "it waits for a majority of the directory to register it", m.cfg.Cluster.Directory()
-	if own, _ := view.Node(m.cfg.Name); view.Restoring() && own.Incarnation == m.cfg.Cluster.Incarnation() {
+	if view.Restoring() && m.registered(view) {
 		return m.waitsForRestore(view, peers)
 	} else if m.cfg.Restoring {
 		step = "it restores the backup"
-	} else if own.Incarnation == m.cfg.Cluster.Incarnation() {
+	} else if m.registered(view) {
 		step = "it waits for the shards to load their logs and elect leaders"
 	} else if m.cfg.Cluster.LacksDirectory() && m.cfg.Book.OnlyMember() {
 		return &sysapi.Warning{Kind: "directory-lost", Text: sysapi.NoDirectory, Action: "keep its folder, and run `cloakroom recover --from BACKUP`"}
@@ -103,6 +104,12 @@ func (m *Monitor) waitsWithKeys(peers []contact) *sysapi.Warning {
 		}
 	}
 	return &sysapi.Warning{Kind: "loading", Text: step, Action: "wait; if this lasts, check that the other nodes can connect to " + m.cfg.Cluster.Addr()}
+}
+
+// registered reports whether view knows the present run of this node.
+func (m *Monitor) registered(view *directory.View) bool {
+	own, _ := view.Node(m.cfg.Name)
+	return own.Incarnation == m.cfg.Cluster.Incarnation()
 }
 
 // unreached lists the failed calls, with the remedy for each kind and then lastResort. It returns nil if none has failed.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/placement"
 	"cloakroom/internal/sysapi"
@@ -50,6 +51,10 @@ func (m *Monitor) waitsToLoad(view *directory.View, text string, peers []contact
 				Action: "start " + n.Name + "; if it is gone for good, join another node in its place, and run `cloakroom nodes remove " + n.Name + " --dead`"}
 		}
 	}
+	if slices.ContainsFunc(m.cfg.Cluster.Losses(), func(l cluster.Loss) bool { return l.Stopped && !view.Shards[l.Shard].InBackup() }) {
+		return &sysapi.Warning{Kind: kindRestore, Text: text + ", and one of them has lost its majority",
+			Action: "let custodians run `cloakroom recover --from BACKUP` at " + m.cfg.Name}
+	}
 	switch pending := slices.IndexFunc(view.Nodes, func(n directory.NodeInfo) bool { return n.State == directory.Pending }); {
 	case needs.TooLarge:
 		return &sysapi.Warning{Kind: kindRestore, Text: text + ", and " + room + ", which is too little for one", Action: "raise the memory.limit of that node, and restart it"}
@@ -66,5 +71,5 @@ func (m *Monitor) waitsToLoad(view *directory.View, text string, peers []contact
 		return &sysapi.Warning{Kind: kindRestore, Text: text,
 			Action: "join more nodes with `cloakroom join-token create`, or restart the running ones with a higher memory.limit"}
 	}
-	return &sysapi.Warning{Kind: kindRestore, Text: text, Action: "wait while it loads and moves them; if this lasts, read the log of " + m.cfg.Name}
+	return &sysapi.Warning{Kind: kindRestore, Text: text, Action: "wait while " + m.cfg.Name + " loads them"}
 }

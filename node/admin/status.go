@@ -45,7 +45,11 @@ func (m *Monitor) Public() sysapi.Public {
 		p.Unseal, p.ShareCommands = new(m.cfg.Unsealer.Progress()), m.cfg.Unsealer.CommandFaults()
 	}
 	if at > stage.Joining {
-		p.Seal, p.UnknownSince = m.cfg.Sealer.Status(), m.cfg.Unaccepted()
+		p.Seal = m.cfg.Sealer.Status()
+	}
+	// Until the directory has registered a node that restarts, its copy may be from before the acceptance.
+	if at > stage.Joining && (at != stage.Starting || m.cfg.Restoring || m.registered(m.cfg.Cluster.Directory())) {
+		p.UnknownSince = m.cfg.Unaccepted()
 	}
 	if m.cfg.Stage.Unsealed() == nil {
 		view := m.cfg.Cluster.Directory()

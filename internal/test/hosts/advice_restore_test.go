@@ -219,6 +219,46 @@ func TestAdviceWhenARestoreLosesItsFirstNode(t *testing.T) {
 	}
 }
 
+func TestAdviceWhenALoadedShardLosesItsMajority(t *testing.T) {
+	t.Parallel()
+	f := slowFleet(t)
+	f.Shards = 2
+	c := loseCluster(f, 10, 10, "n1")
+	first := f.Node("new1")
+	c.restore(first, "--nodes", "4")
+	c.join(first, "new2", "new3")
+	Await(t, defaultTimeout, func() error {
+		if out, _, _ := first.As("operator", "shards", "list"); !regexp.MustCompile(`(?m)^\d.* one node .*new1, new2, new3 *$`).MatchString(out) {
+			return fmt.Errorf("no shard has three voters: %s", out)
+		}
+		return nil
+	})
+	others := []*Node{f.Node("new2"), f.Node("new3")}
+	for _, n := range others {
+		n.Process().Kill()
+		must(t, os.RemoveAll(filepath.Join(n.Data(), "shards")))
+	}
+	for _, n := range others {
+		n.Start("")
+	}
+	first.followStanding("let custodians run `cloakroom recover --from BACKUP` at", func(string) { first.recover("--from", c.full) })
+
+	// Alone, a node that restarts has a copy of the directory from before the acceptance.
+	for _, n := range append(others, first) {
+		n.Process().Kill()
+	}
+	first.Start("")
+	first.unseal()
+	first.awaitOutput("waits for a majority", "health")
+	if _, printed := first.findings(); strings.Contains(printed, "--accept-unknown-erasures") {
+		t.Errorf("health asks for a second acceptance: %s", printed)
+	}
+	for _, n := range others {
+		n.Start("")
+	}
+	c.wantEverybody(first)
+}
+
 // TestRestoreFigures compares a restore on six small nodes with one on a large node.
 func TestRestoreFigures(t *testing.T) {
 	people := rounds("RESTORED", 0)

@@ -48,7 +48,7 @@ func overview(document []byte) ([][]string, error) {
 		{"version", s.Version},
 		{"cluster", s.Cluster},
 		{"recovery", s.Recovery},
-		{"subjects", fmt.Sprintf("%d, and %d erased", s.Subjects, s.Erased)},
+		{"subjects", s.subjects()},
 		{"schema epoch", fmt.Sprint(s.Schema)},
 		{"nodes", s.nodes()},
 		{"directory", fmt.Sprintf("led by %s, %s", cmp.Or(s.Directory.Leader, "nobody"), tolerance(&s.Directory))},
@@ -186,6 +186,23 @@ func publicRows(status *client.Public) (rows [][]string) {
 		rows = append(rows, []string{"unseal", text})
 	}
 	return rows
+}
+
+// roleAbsent is the role of a node that has no replica of a shard.
+const roleAbsent = "absent"
+
+// subjects counts the people on this node, and says so if the cluster has others.
+func (s *nodeStatus) subjects() string {
+	text, held := fmt.Sprintf("%d, and %d erased", s.Subjects, s.Erased), 0
+	for i := range s.Shards {
+		if s.Shards[i].Role != roleAbsent {
+			held++
+		}
+	}
+	if held < len(s.Shards) {
+		text += fmt.Sprintf(", in the %d of %d shards that this node holds", held, len(s.Shards))
+	}
+	return text
 }
 
 // nodes lists the cluster's nodes, and marks this node and the silent ones.
@@ -341,7 +358,11 @@ func shardRows(document []byte) ([][]string, error) {
 	}
 	add("directory", "", &s.Directory)
 	for i := range s.Shards {
-		add(fmt.Sprint(i), fmt.Sprint(s.Shards[i].Subjects), &s.Shards[i].GroupStatus)
+		subjects := fmt.Sprint(s.Shards[i].Subjects)
+		if s.Shards[i].Role == roleAbsent {
+			subjects = "not known here"
+		}
+		add(fmt.Sprint(i), subjects, &s.Shards[i].GroupStatus)
 	}
 	return rows, nil
 }

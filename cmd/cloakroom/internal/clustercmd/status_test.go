@@ -56,6 +56,13 @@ func TestStatusSaysOnlyWhatTheNodeKnows(t *testing.T) {
 	if text := fmt.Sprint(rows); err != nil || !strings.Contains(text, "a copy with 2999 subjects") || strings.Contains(text, "2998") {
 		t.Errorf("a copy that is newer than the last count: %s, %v", text, err)
 	}
+	some := []byte(`{"node":"n1","subjects":7,"shards":[{"role":"absent"},{"role":"leader","subjects":7}]}`)
+	if rows, err = overview(some); err != nil || !strings.Contains(fmt.Sprint(rows), "7, and 0 erased, in the 1 of 2 shards that this node holds") {
+		t.Errorf("a node without every shard: %v, %v", rows, err)
+	}
+	if rows, err = shardRows(some); err != nil || rows[2][5] != "not known here" || rows[3][5] != "7" {
+		t.Errorf("shards list on that node: %v, %v", rows, err)
+	}
 	silent := &client.Public{Seal: &client.Seal{Nodes: []client.SealedNode{{Name: "n2", Reason: client.NotReached}}}}
 	if text := fmt.Sprint(publicRows(silent)); !strings.Contains(text, "not known to be sealed n2") {
 		t.Errorf("a node that does not answer: %s", text)
