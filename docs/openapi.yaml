@@ -2703,6 +2703,7 @@ components:
         lag: { type: integer, description: "Entries known to be committed and not applied here." }
         log_bytes: { type: integer }
         parked: { type: string, description: "Why the replica stopped; absent while it is in service." }
+        unloaded: { type: boolean, description: "A restore has yet to load this shard." }
         queue_bytes: { type: integer, description: "Bytes of commands queued at this node." }
         lease_ms: { type: integer, description: "How much longer this replica may serve reads by itself. At 0 it asks the leader." }
         leases: { type: integer, description: "At the leader, the number of replicas that hold a read lease from it." }

@@ -88,6 +88,16 @@ type GroupsStatus struct {
 	Shards    []ShardStatus `json:"shards"`
 }
 
+// Unloaded counts the shards that a restore has yet to load.
+func (s *GroupsStatus) Unloaded() (n int) {
+	for i := range s.Shards {
+		if s.Shards[i].Unloaded {
+			n++
+		}
+	}
+	return n
+}
+
 // NodeStatus is one registered node.
 type NodeStatus struct {
 	Name    string `json:"name"`
@@ -128,6 +138,7 @@ type ShardStatus struct {
 	Leases     int   `json:"leases"`   // read leases that this node's replica has granted
 	Subjects   int   `json:"subjects"` // subjects in this node's replica
 	Erased     int   `json:"erased"`
+	Unloaded   bool  `json:"unloaded,omitempty"` // a restore has yet to load it
 }
 
 // Condition is a node's report on itself. For a node that does not answer, it holds at most a

@@ -71,5 +71,5 @@ func (m *Monitor) waitsToLoad(view *directory.View, text string, peers []contact
 		return &sysapi.Warning{Kind: kindRestore, Text: text,
 			Action: "join more nodes with `cloakroom join-token create`, or restart the running ones with a higher memory.limit"}
 	}
-	return &sysapi.Warning{Kind: kindRestore, Text: text, Action: "wait while " + m.cfg.Name + " loads them"}
+	return &sysapi.Warning{Kind: kindRestore, Text: text, Action: "wait while " + m.cfg.Name + " loads them and hands them to the other nodes"}
 }

@@ -182,6 +182,7 @@ func (m *Monitor) status() status {
 	for i := range s.Shards {
 		s.Subjects += s.Shards[i].Subjects
 		s.Erased += s.Shards[i].Erased
+		s.Shards[i].Unloaded = view.Restoring() && view.Shards[i].InBackup()
 	}
 	return s
 }

@@ -35,9 +35,11 @@ func (c *Cluster) Judge() Report {
 		r.addRefusal(c.Node, c.Refusal)
 	}
 	c.judgeSize(&r)
-	c.judgeLosses(&r)
-	c.judgeDuplicates(&r)
-	c.judgeGroups(&r)
+	if c.Unloaded() == 0 { // otherwise the nodes say what the restore waits for
+		c.judgeLosses(&r)
+		c.judgeDuplicates(&r)
+		c.judgeGroups(&r)
+	}
 	c.judgeCapacity(&r)
 	c.judgeRefusedWrites(&r)
 	c.addWarnings(&r)

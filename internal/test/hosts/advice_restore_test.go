@@ -233,6 +233,11 @@ func TestAdviceWhenALoadedShardLosesItsMajority(t *testing.T) {
 		}
 		return nil
 	})
+	first.awaitOutput("not loaded yet", "shards", "list")
+	status, _, _ := first.As("operator", "status")
+	if _, health := first.findings(); !strings.Contains(status, "2, of which the restore has loaded 1") || regexp.MustCompile(`accept-loss|no leader|election`).MatchString(status+health) {
+		t.Errorf("a restore that waits looks like a failure: %s%s", status, health)
+	}
 	others := []*Node{f.Node("new2"), f.Node("new3")}
 	for _, n := range others {
 		n.Process().Kill()

@@ -62,8 +62,10 @@ func overview(document []byte) ([][]string, error) {
 		rows = slices.Insert(rows, 0, restoredRow(r.UnknownSince))
 	}
 	rows = append(rows, adviceRows(&public)...)
+	var reasons []string // during a restore all nodes give the same one
 	for _, n := range cmp.Or(s.Checkup, &sysapi.Checkup{}).Nodes {
-		if w := n.WaitsFor; w != nil && n.Refusal != "" {
+		if w := n.WaitsFor; w != nil && n.Refusal != "" && (s.Unloaded() == 0 || !slices.Contains(reasons, w.Text)) {
+			reasons = append(reasons, w.Text)
 			rows = append(rows, []string{cli.Printable(n.Name + " waits"), cli.Printable(w.Text + ": " + w.Action)})
 		}
 	}
@@ -71,7 +73,9 @@ func overview(document []byte) ([][]string, error) {
 	if k := s.Keys; k != nil && k.Phase != sysapi.PhaseIdle {
 		rows = append(rows, []string{"key rotation", cli.Printable("in the phase " + k.Phase + ": see `cloakroom keys show`")})
 	}
-	rows = append(rows, s.lossRows()...)
+	if s.Unloaded() == 0 { // the loss can be accepted only after a restore
+		rows = append(rows, s.lossRows()...)
+	}
 	for _, d := range s.Duplicates {
 		rows = append(rows, []string{"unique", cli.Printable(health.DuplicatesText(d))})
 	}
@@ -242,6 +246,9 @@ func (s *nodeStatus) nearlyFull() (rows [][]string) {
 
 // shards summarizes the shards in one line.
 func (s *nodeStatus) shards() string {
+	if n := s.Unloaded(); n > 0 {
+		return fmt.Sprintf("%d, of which the restore has loaded %d", len(s.Shards), len(s.Shards)-n)
+	}
 	led := 0
 	var least *sysapi.GroupStatus
 	var notable []string
@@ -358,6 +365,10 @@ func shardRows(document []byte) ([][]string, error) {
 	}
 	add("directory", "", &s.Directory)
 	for i := range s.Shards {
+		if s.Shards[i].Unloaded {
+			rows = append(rows, []string{fmt.Sprint(i), "", "", "", "", "not loaded yet", "", ""})
+			continue
+		}
 		subjects := fmt.Sprint(s.Shards[i].Subjects)
 		if s.Shards[i].Role == roleAbsent {
 			subjects = "not known here"
