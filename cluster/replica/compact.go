@@ -82,14 +82,13 @@ func (r *Replica) takeSnapshot() error {
 	return r.raft.Snapshot().Error()
 }
 
-// setTimeouts sets raft's timeouts for a leader or a follower. raft derives from one setting both how
-// often a leader sends heartbeats and how long a follower waits for them.
-func (r *Replica) setTimeouts(leads bool) {
+// setElectionTimeout sets raft's election timeout for a leader or a follower.
+func (r *Replica) setElectionTimeout(leads bool) {
 	timeout := electionTimeout
 	if leads {
-		timeout = leaderHeartbeatTimeout
+		timeout = leaderElectionTimeout
 	}
-	r.reload(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout, c.ElectionTimeout = timeout, timeout })
+	r.reload(func(c *raft.ReloadableConfig) { c.ElectionTimeout = timeout })
 }
 
 // extendElectionTimeout is called when a replica requests votes. For a candidate with a store, whose election must wait for

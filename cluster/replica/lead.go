@@ -65,7 +65,7 @@ func (r *Replica) leadershipLoop() {
 	for {
 		select {
 		case elected := <-r.raft.LeaderCh():
-			r.setTimeouts(elected)
+			r.setElectionTimeout(elected)
 			if elected {
 				r.takeLead()
 			}

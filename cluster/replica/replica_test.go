@@ -171,8 +171,8 @@ func TestLeadsWithoutWaitingForATimeout(t *testing.T) {
 	if best > 250*time.Millisecond {
 		t.Fatalf("led after %v at best, want far less than the 500 ms timeout", best)
 	}
-	if got := r.raft.ReloadableConfig().HeartbeatTimeout; got != time.Second {
-		t.Fatalf("heartbeat timeout of a leader: got %v, want 1 s", got)
+	if got := r.raft.ReloadableConfig().ElectionTimeout; got != time.Second {
+		t.Fatalf("election timeout of a leader: got %v, want 1 s", got)
 	}
 }
 

@@ -18,9 +18,8 @@ const (
 	// followers have noticed. In 400 runs that took 0.93 s at the median and 1.8 s at worst;
 	// with 500 ms it took 1.05 s and 2 s.
 	electionTimeout = 450 * time.Millisecond
-	// leaderHeartbeatTimeout replaces electionTimeout on a leader, which sends a heartbeat every tenth
-	// to fifth of it.
-	leaderHeartbeatTimeout = time.Second
+	// leaderElectionTimeout replaces electionTimeout on a leader, which waits that long for a leadership transfer.
+	leaderElectionTimeout = time.Second
 	// diskElectionTimeout is how long a candidate with a store waits for votes once a round has timed out.
 	// raft randomizes the wait up to twice this value. An election on disk takes eight fsyncs in sequence.
 	diskElectionTimeout = 2 * time.Second

@@ -36,7 +36,8 @@ type transport struct {
 	mu             sync.Mutex
 	connLocks      map[raft.ServerAddress]chan struct{} // each holds a value while the pooled connection is in use
 	snapshotTimers map[raft.ServerAddress]*time.Timer   // each fires when the peer may be sent its next snapshot
-	responded      map[raft.ServerID]bool               // peers that responded; see answered
+	nextHeartbeat  map[raft.ServerAddress]time.Time
+	responded      map[raft.ServerID]bool // peers that responded; see answered
 
 	failing sync.Map // holds the raft.ServerID of each peer whose last AppendEntries failed, not counting heartbeats
 }
@@ -46,6 +47,7 @@ func newTransport(streams *streams, logger hclog.Logger) *transport {
 		streams:        streams,
 		connLocks:      make(map[raft.ServerAddress]chan struct{}),
 		snapshotTimers: make(map[raft.ServerAddress]*time.Timer),
+		nextHeartbeat:  make(map[raft.ServerAddress]time.Time),
 		responded:      make(map[raft.ServerID]bool),
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: streams, MaxPool: pooled, Timeout: rpcTimeout, Logger: logger,
@@ -66,6 +68,9 @@ func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 // anyway. But a large batch on a slow link must not delay heartbeats, so each waits at most connWait.
 func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if isHeartbeat(req) {
+		t.awaitHeartbeat(addr)
+	}
 	connLock := t.connLock(addr)
 	select {
 	case connLock <- struct{}{}:

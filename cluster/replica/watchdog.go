@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// watchEvery is the interval of the watchdog.
-const watchEvery = time.Second
+// watchEvery is the interval of the watchdog: a second, as a multiple of the heartbeats' interval.
+const watchEvery = 6 * heartbeatInterval
 
 // gapChecks is how many of the watchdog's checks must find that a follower lacks entries, with none
 // stored in between, before the replica is parked.
@@ -28,14 +28,16 @@ var (
 // watchdog runs the replica's periodic checks until it halts. It closes stalled connections, and detects
 // the states from which raft never recovers by itself.
 func (r *Replica) watchdog() {
-	ticker := time.NewTicker(watchEvery)
-	defer ticker.Stop()
+	timer := time.NewTimer(watchEvery)
+	defer timer.Stop()
 	for {
 		select {
-		case <-ticker.C:
+		case <-timer.C:
 		case <-r.halted:
 			return
 		}
+		// All replicas check at the same moment, which wakes an idle process once. Two checks are at least half an interval apart.
+		timer.Reset(watchEvery/2 + untilMultiple(time.Now().Add(watchEvery/2), watchEvery))
 		r.streams.sweep()
 		r.raftLog.tick()
 		r.watchDisk()
