@@ -3,8 +3,6 @@ package disk
 import (
 	"io/fs"
 	"os"
-
-	"cloakroom/internal/osfile"
 )
 
 // OS returns the operating system's file system.
@@ -58,6 +56,3 @@ func (f osFile) extend(size int64) error {
 	}
 	return f.Truncate(size)
 }
-
-// Sync implements File.
-func (f osFile) Sync() error { return osfile.Sync(f.File) }

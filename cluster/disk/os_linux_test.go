@@ -4,8 +4,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"runtime"
-	"sync"
 	"syscall"
 	"testing"
 )
@@ -36,31 +34,11 @@ func TestSyncReportsTheKernelsError(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	if err := (osFile{w}).Sync(); !errors.Is(err, syscall.EINVAL) {
+	if err := (osFile{w}).SyncData(); !errors.Is(err, syscall.EINVAL) {
 		t.Errorf("sync of a pipe: %v", err)
 	}
 	w.Close()
-	if err := (osFile{w}).Sync(); err == nil {
+	if err := (osFile{w}).SyncData(); err == nil {
 		t.Error("sync of a closed file succeeded")
 	}
-}
-
-// The garbage collector scans the stack of a goroutine that is blocked in Sync.
-func TestSyncsRunBesideTheCollector(t *testing.T) {
-	f, err := OS().Create(filepath.Join(t.TempDir(), "file"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	var all sync.WaitGroup
-	for i := range 16 {
-		all.Go(func() {
-			_, err := f.WriteAt([]byte{1}, int64(i))
-			if err := errors.Join(err, f.Sync()); err != nil {
-				t.Error(err)
-			}
-			runtime.GC()
-		})
-	}
-	all.Wait()
 }

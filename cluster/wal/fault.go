@@ -43,10 +43,14 @@ type syncError struct{ err error }
 func (u *syncError) Error() string { return "not durable: " + u.err.Error() }
 func (u *syncError) Unwrap() error { return u.err }
 
-// syncFile syncs f, and returns a failure as a syncError, which stops the store. A temporary file
+// syncFile syncs the content of f, and returns a failure as a syncError, which stops the store. A temporary file
 // calls Sync directly instead, since it is simply removed after a failure.
 func syncFile(f disk.File) error {
-	if err := f.Sync(); err != nil {
+	sync := f.Sync
+	if quick, ok := f.(interface{ SyncData() error }); ok {
+		sync = quick.SyncData
+	}
+	if err := sync(); err != nil {
 		return &syncError{err}
 	}
 	return nil

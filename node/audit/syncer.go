@@ -7,8 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"sync"
-
-	"cloakroom/internal/osfile"
 )
 
 // syncer makes one open file durable. After an fsync has failed, the kernel treats the pages
@@ -30,14 +28,9 @@ type syncable interface {
 	Sync() error
 }
 
-// osFile is a file whose Sync lets other goroutines use the Go processor during the fsync, which takes milliseconds.
-type osFile struct{ *os.File }
-
-func (f osFile) Sync() error { return osfile.Sync(f.File) }
-
 // newSyncer takes ownership of f. It opens the second descriptor now, before the file can be renamed.
 func newSyncer(f *os.File, info fs.FileInfo) *syncer {
-	s := &syncer{file: osFile{f}, durable: info.Size()}
+	s := &syncer{file: f, durable: info.Size()}
 	if !info.Mode().IsRegular() {
 		return s
 	}
