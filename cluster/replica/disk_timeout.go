@@ -55,10 +55,12 @@ func (l *diskLog) writeWithTimeout(logs []*raft.Log) error {
 }
 
 // mayAbandon reports whether this replica is the leader and may give up storing these entries. It must
-// not give up a configuration, because raft adopts one whether or not it was stored.
+// not give up a configuration, because raft adopts one whether or not it was stored. Without two other members nobody could
+// take over, so the write needs no goroutine of its own.
 func (r *Replica) mayAbandon(logs []*raft.Log) bool {
 	lead := r.gaps.raft.Load()
-	return lead != nil && lead.State() == raft.Leader &&
+	_, members := r.members.latest()
+	return len(members) > 2 && lead != nil && lead.State() == raft.Leader &&
 		!slices.ContainsFunc(logs, func(log *raft.Log) bool { return log.Type == raft.LogConfiguration })
 }
 

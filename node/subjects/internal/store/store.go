@@ -125,17 +125,22 @@ func (s *Store) ProposeToShards(ctx context.Context, n int, item func(i int) (cl
 		shard, c := item(i)
 		numbers[shard], commands[shard] = append(numbers[shard], i), append(commands[shard], c)
 	}
+	propose := func(shard cloakroom.ShardID) {
+		results, _, err := s.Cluster.Propose(ctx, shard, commands[shard])
+		if err != nil {
+			results = make([]command.Result, len(numbers[shard]))
+		}
+		for k, i := range numbers[shard] {
+			done(i, results[k], err)
+		}
+	}
 	var proposals sync.WaitGroup
 	for shard := range numbers {
-		proposals.Go(func() { // ends with the shard's answer or ctx
-			results, _, err := s.Cluster.Propose(ctx, shard, commands[shard])
-			if err != nil {
-				results = make([]command.Result, len(numbers[shard]))
-			}
-			for k, i := range numbers[shard] {
-				done(i, results[k], err)
-			}
-		})
+		if len(numbers) == 1 {
+			propose(shard) // a goroutine would cost a lone caller 25 µs
+		} else {
+			proposals.Go(func() { propose(shard) }) // ends with the shard's answer or ctx
+		}
 	}
 	proposals.Wait()
 }
