@@ -74,7 +74,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 // Read clears p before it waits, so that an idle connection does not retain the previous body. A failed Read
 // clears net/http's whole buffer, because net/http returns it to a pool before it closes the connection.
 //
-// Between two requests, Read serves plain reads on the direct path. net/http never sees them.
+// Between two requests, Read serves plain requests on the direct path. net/http never sees them.
 func (c *conn) Read(p []byte) (n int, err error) {
 	if c.reader == nil {
 		c.reader, c.phase = p[:cap(p)], awaiting

@@ -11,7 +11,10 @@ import (
 // maxStray is how many bytes of CR and LF net/http ignores after a POST (RFC 9112, 2.2).
 const maxStray = 4
 
-// direct serves plain reads (the resolves, searches and GETs that [head] accepts) without net/http, while net/http waits in
+// yieldEvery is how many requests a connection may have answered in a row while no other is in flight.
+const yieldEvery = 16
+
+// direct serves plain requests (those that [head] accepts) without net/http, while net/http waits in
 // [conn.Read] for the next request. It borrows net/http's empty read buffer, and also acts as the request's body.
 type direct struct {
 	conn   *conn
@@ -21,7 +24,7 @@ type direct struct {
 	stray  int    // bytes of CR and LF that may still be ignored
 }
 
-// serve answers requests until it meets one that is not a plain read. It moves the unread bytes to the start of
+// serve answers requests until it meets one that is not a plain request. It moves the unread bytes to the start of
 // net/http's buffer, and returns their number.
 func (d *direct) serve() (int, error) {
 	c, s := d.conn, d.conn.server
@@ -47,9 +50,10 @@ func (d *direct) serve() (int, error) {
 			return 0, io.EOF
 		}
 		// Yield if other requests are running. The client's next request usually arrives meanwhile, which saves an empty read and
-		// a wait. Also yield if requests come back to back, so that no connection keeps the processor.
+		// a wait. Also yield now and then if requests come back to back, so that no connection keeps the processor. Each yield wakes
+		// another thread.
 		c.socket.readAhead.streak++
-		if s.inFlight.Load() > 0 || c.socket.readAhead.streak > 1 {
+		if s.inFlight.Load() > 0 || c.socket.readAhead.streak%yieldEvery == 0 {
 			runtime.Gosched()
 		}
 		c.socket.SetWriteDeadline(time.Time{})             // a socket never fails here
@@ -78,7 +82,7 @@ func (d *direct) await() error {
 	}
 }
 
-// answer serves the next request if it is a plain read, and returns when it ended.
+// answer serves the next request if it is a plain request, and returns when it ended.
 func (d *direct) answer() (ended time.Time, ok bool) {
 	s := d.conn.server
 	x := s.exchanges.Get().(*exchange)

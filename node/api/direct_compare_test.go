@@ -96,7 +96,7 @@ func (both serverPair) compare(t *testing.T, pieces ...string) {
 
 // assortedRequests are good, refused and odd requests.
 func assortedRequests() []string {
-	return slices.Concat(slices.Sorted(maps.Values(usualReads())), oddReads(), []string{
+	return slices.Concat(slices.Sorted(maps.Values(usualRequests())), oddRequests(), []string{
 		request("POST", "/v1/resolve", manyIDs(300)),
 		request("POST", "/v1/resolve", okIDs) + "\r\n",
 		request("POST", "/v1/resolve", `{"ids":`),

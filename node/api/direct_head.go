@@ -14,6 +14,7 @@ import (
 const (
 	resolveLine   = "POST /v1/resolve" + lineEnd
 	searchLine    = "POST /v1/search" + lineEnd
+	depositLine   = "POST /v1/subjects" + lineEnd
 	subjectPrefix = "GET /v1/subjects/"
 	lineEnd       = " HTTP/1.1\r\n"
 	headerEnd     = "\r\n\r\n"
@@ -27,7 +28,7 @@ const (
 //
 // The parser refuses no request. It accepts this grammar and leaves the rest to net/http:
 //
-//	head  = ("POST /v1/resolve" / "POST /v1/search" / "GET /v1/subjects/" id ["?" query]) " HTTP/1.1" CRLF *field CRLF
+//	head  = ("POST /v1/resolve" / "POST /v1/search" / "POST /v1/subjects" / "GET /v1/subjects/" id ["?" query]) " HTTP/1.1" CRLF *field CRLF
 //	field = 1*(letter / digit / "-" / "_") ":" *(visible ASCII / SP) CRLF
 //
 // No name may occur twice, and [head.add] has the rules for single fields.
@@ -42,7 +43,8 @@ type head struct {
 // parse reports whether input starts with a whole head. It does not change input.
 // The caller calls wipe in either case.
 func (h *head) parse(input []byte) bool {
-	if !bytes.HasPrefix(input, bytesOf(resolveLine)) && !bytes.HasPrefix(input, bytesOf(subjectPrefix)) && !bytes.HasPrefix(input, bytesOf(searchLine)) {
+	begins := func(text string) bool { return bytes.HasPrefix(input, bytesOf(text)) }
+	if !begins(resolveLine) && !begins(subjectPrefix) && !begins(searchLine) && !begins(depositLine) {
 		return false
 	}
 	end := bytes.Index(input[:min(len(input), maxHeadBytes)], bytesOf(headerEnd))

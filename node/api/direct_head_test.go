@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// usualReads are requests as the usual clients write them. All must take the direct path.
-func usualReads() map[string]string {
+// usualRequests are requests as the usual clients write them. All must take the direct path.
+func usualRequests() map[string]string {
 	fill := strings.NewReplacer("|", "\r\n", "TOKEN", "Bearer "+testToken, "JSON", "application/json", "LENGTH", itoa(len(okIDs)))
 	reads := map[string]string{
 		"Go":      "Host: [::1]:7400|User-Agent: Go-http-client/1.1|Content-Length: LENGTH|Authorization: TOKEN|Content-Type: JSON",
@@ -25,13 +25,14 @@ func usualReads() map[string]string {
 		reads[name] = resolveLine + fill.Replace(fields+"||") + okIDs
 	}
 	reads["a search"] = request("POST", "/v1/search", `{"field":"name","equals":"Ada"}`)
+	reads["a deposit"] = request("POST", "/v1/subjects", `{"fields":{"name":"Ada"}}`, "Idempotency-Key: one")
 	reads["a subject"] = request("GET", sub, "")
 	reads["some fields"] = request("GET", sub+"?fields=name%2Cemail", "", "Cloakroom-Purpose: support", "Cloakroom-Index: "+strings.Repeat("i", MaxIndexBytes))
 	return reads
 }
 
-// oddReads are nearly plain reads. None may take the direct path.
-func oddReads() (odd []string) {
+// oddRequests are nearly plain requests. None may take the direct path.
+func oddRequests() (odd []string) {
 	post, get, length := request("POST", "/v1/resolve", okIDs), request("GET", sub, ""), itoa(len(okIDs))
 	for _, line := range []string{
 		"Transfer-Encoding: chunked", "transfer-encoding: identity", "Transfer-Encoding : chunked", "X: a\nTransfer-Encoding: chunked",
@@ -47,7 +48,7 @@ func oddReads() (odd []string) {
 	for _, change := range [][2]string{{"1.1", "1.0"}, {"1.1", "1.1 "}, {"\r\n", "\n"}, {"Host: test\r\n", ""}, {"Host: test", "Host:"},
 		{"Host: test", "Host: a b"}, {" /v1", " //v1"}, {" /v1", " http://test/v1"}, {" HTTP", "? HTTP"}, {" HTTP", "?a#b HTTP"}, {" HTTP", "/report HTTP"}} {
 		odd = append(odd, strings.ReplaceAll(post, change[0], change[1]), strings.ReplaceAll(get, change[0], change[1]),
-			strings.ReplaceAll(usualReads()["a search"], change[0], change[1]))
+			strings.ReplaceAll(usualRequests()["a search"], change[0], change[1]), strings.ReplaceAll(usualRequests()["a deposit"], change[0], change[1]))
 	}
 	var many []string
 	for i := range maxHeadFields {
@@ -56,14 +57,14 @@ func oddReads() (odd []string) {
 	return append(odd, request("GET", sub, get), request("HEAD", sub, ""), request("GET", sub, "", many...))
 }
 
-func TestOnlyPlainReadsAreParsed(t *testing.T) {
+func TestOnlyPlainRequestsAreParsed(t *testing.T) {
 	h := new(head)
-	for i, text := range oddReads() {
+	for i, text := range oddRequests() {
 		if checkHead(t, h, []byte(text)) {
 			t.Errorf("odd request %d was taken", i)
 		}
 	}
-	for name, text := range usualReads() {
+	for name, text := range usualRequests() {
 		if !checkHead(t, h, []byte(text)) {
 			t.Errorf("%s was not taken", name)
 		}
@@ -82,10 +83,10 @@ func TestEveryByteOfAHeadMeansTheSameToNetHTTP(t *testing.T) {
 }
 
 func FuzzHead(f *testing.F) {
-	for _, text := range usualReads() {
+	for _, text := range usualRequests() {
 		f.Add([]byte(text))
 	}
-	for _, text := range oddReads() {
+	for _, text := range oddRequests() {
 		f.Add([]byte(text))
 	}
 	h := new(head)

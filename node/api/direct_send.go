@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"slices"
 	"time"
 
 	"cloakroom/internal/httpspec"
@@ -14,6 +15,8 @@ func (x *exchange) sendDirect(status int, contentType []string, now time.Time) e
 	h := appendInt(append(c.heldBuf[:0], "HTTP/1.1 "...), status)
 	h = append(append(h, ' '), http.StatusText(status)...)
 	h = appendField(h, "Cache-Control", noStore)
+	h = appendField(h, "Cloakroom-Index", x.directHeader["Cloakroom-Index"])
+	delete(x.directHeader, "Cloakroom-Index") // net/http sorts the fields, and all others come last
 	h = appendField(h, httpspec.RequestIDHeader, x.echo)
 	if x.last {
 		h = appendField(h, "Connection", closeValue)
@@ -22,8 +25,13 @@ func (x *exchange) sendDirect(status int, contentType []string, now time.Time) e
 		h = appendInt(append(h, "\r\nContent-Length: "...), len(x.payload)-headroom)
 		h = appendField(h, "Content-Type", contentType)
 	}
-	for name, values := range x.directHeader {
-		h = appendField(h, name, values)
+	names := make([]string, 0, 8) // on the stack
+	for name := range x.directHeader {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		h = appendField(h, name, x.directHeader[name])
 	}
 	h = append(append(h, "\r\nDate: "...), x.date.of(now)...)
 	c.held = append(h, headerEnd...)

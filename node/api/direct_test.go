@@ -33,7 +33,7 @@ func TestWithoutTheDirectPath(t *testing.T) {
 	}
 }
 
-func TestReadsBetweenWritesAreDirect(t *testing.T) {
+func TestPlainRequestsBetweenOthersAreDirect(t *testing.T) {
 	for _, f := range []*testServer{startServer(t, new(fakeService)), startTLS(t, new(fakeService))} {
 		if f.client != nil {
 			f.client.DynamicRecordSizingDisabled = true // or the longest header would take two records
@@ -48,10 +48,14 @@ func TestReadsBetweenWritesAreDirect(t *testing.T) {
 				t.Errorf("%s: status %d, and net/http served %d; want %d and %d", name, a.status, got, status, handled)
 			}
 		}
-		for name, text := range usualReads() {
-			ask(name, 200, 0, text)
-			ask("a write", 201, 1, request("POST", "/v1/subjects", depositBody))
-			ask(name+", in two packets", 200, 0, strings.SplitAfter(text, "\r\n\r\n")...)
+		for name, text := range usualRequests() {
+			status := 200
+			if name == "a deposit" {
+				status = 201
+			}
+			ask(name, status, 0, text)
+			ask("a change", 200, 1, request("PUT", sub, depositBody))
+			ask(name+", in two packets", status, 0, strings.SplitAfter(text, "\r\n\r\n")...)
 			ask("chunks", 200, 1, request("POST", "/v1/resolve", chunked(okIDs, 7), "Transfer-Encoding: chunked"))
 		}
 		ask("the largest page", 200, 0, request("POST", "/v1/resolve", manyIDs(1000)))

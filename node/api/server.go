@@ -29,7 +29,7 @@ type Server struct {
 	observe func(call string, status int, took time.Duration)
 	counts  *Counts
 	fixed   func(method, path string) []byte
-	direct  bool // plain reads take the direct path; only tests turn it off
+	direct  bool // plain requests take the direct path; only tests turn it off
 
 	reads     *wait.Reads
 	bulkSlots chan struct{} // a semaphore; see bulk.go
