@@ -30,7 +30,7 @@ type scenario struct {
 
 // scenarios are in the order of a run.
 var scenarios = []scenario{
-	{"clients", (*run).clients},
+	{"clients", (*run).clients}, {"caller", (*run).caller}, {"idle", (*run).idle},
 	{"reads", (*run).reads}, {"wrk", (*run).wrk}, {"large", (*run).large}, {"latency", (*run).latency}, {"busy", (*run).busy},
 	{"memory", (*run).memory}, {"import", (*run).imports}, {"five", (*run).five},
 	{"three", (*run).three}, {"recovery", (*run).recovery},

@@ -14,7 +14,8 @@ type Config struct {
 	Cloakroom string // the program; required
 	Against   string // another build, for the scenario "against"
 	Peer      string // valkey-server or redis-server; "" leaves it out
-	Postgres  string // folder with initdb and postgres, for the scenario "search"; "" leaves it out
+	Postgres  string // folder with initdb and postgres, for the scenarios "caller" and "search"; "" leaves it out
+	Etcd      string // etcd, for the scenario "idle"; "" leaves it out
 	Source    string // the project's root, for the scenario "clients"; "" is the current folder
 	Out       string // folder for the parts and the report; required
 	Log       io.Writer
@@ -40,8 +41,8 @@ type Config struct {
 	Clients      int // concurrent writers to three nodes
 	SingleWrites int // single writes in a round of the scenario "search"
 	Queries      int // searches of one kind in a round
-	ClientRounds int // turns in each of the Repeats rounds of the scenario "clients"
-	ClientPages  int // pages in each of them
+	ClientRounds int // turns in each of the Repeats rounds of the scenario "clients", and in a row of "caller"
+	ClientPages  int // pages in each of them, or half as many deposits
 }
 
 // largeFactor multiplies People for the scenario "large".

@@ -68,6 +68,7 @@ func (p *Part) write(b *bytes.Buffer) {
 		fmt.Fprintf(b, "\n**Failed after %.0f s:**\n\n```\n%s\n```\n", p.Seconds, p.Failure)
 	}
 	p.clientsTable(b)
+	p.costTable(b)
 	p.searchTable(b)
 	p.slowTable(b)
 	p.rowTable(b)
@@ -88,6 +89,15 @@ func (p *Part) clientsTable(b *bytes.Buffer) {
 	}
 	for _, c := range p.Clients {
 		line(b, c.Language, c.Node.String(), c.Cache.String(), c.Peer.String(), ratio(c.Node.Median, c.Peer.Median), ratio(c.Cache.Median, c.Peer.Median))
+	}
+}
+
+func (p *Part) costTable(b *bytes.Buffer) {
+	if len(p.Costs) > 0 {
+		head(b, "lower is better", ours, "beside", "its figure", "ratio")
+	}
+	for _, c := range p.Costs {
+		line(b, c.What, c.Ours.String(), c.Peer, c.Theirs.String(), ratio(c.Ours.Median, c.Theirs.Median))
 	}
 }
 

@@ -40,8 +40,8 @@ var planners = []string{
 	"SET plan_cache_mode = force_custom_plan; SET enable_seqscan = off",
 }
 
-// startPostgres starts an empty PostgreSQL, and returns a connection for each of the planners.
-func (r *run) startPostgres(ctx context.Context) (conns []*pgx.Conn, err error) {
+// startPostgres starts an empty PostgreSQL, and returns a connection for each of the planners. fsync is "on" or "off".
+func (r *run) startPostgres(ctx context.Context, fsync string) (conns []*pgx.Conn, err error) {
 	addrs, err := ports.Free(1)
 	if err != nil {
 		return nil, err
@@ -78,7 +78,7 @@ func (r *run) startPostgres(ctx context.Context) (conns []*pgx.Conn, err error) 
 		Until: "ready to accept connections",
 		Command: []string{filepath.Join(r.Postgres, "postgres"),
 			"-D", data, "-h", host, "-p", port, "-k", "", "--shared_buffers=2GB", "--work_mem=64MB", "--maintenance_work_mem=1GB",
-			"--random_page_cost=1.1", "--jit=off", "--fsync=off", "--max_wal_size=8GB"},
+			"--random_page_cost=1.1", "--jit=off", "--fsync=" + fsync, "--max_wal_size=8GB"},
 	})
 	if err != nil {
 		return nil, err

@@ -31,6 +31,19 @@ type Part struct {
 
 	Clients []ClientPages `json:"clients,omitempty"`
 	Busy    []Busy        `json:"busy,omitempty"`
+	Costs   []Cost        `json:"costs,omitempty"`
+}
+
+// Cost is a time that Cloakroom takes, beside that of another server.
+type Cost struct {
+	What   string `json:"what"`
+	Peer   string `json:"peer"`
+	Ours   Spread `json:"ours"`
+	Theirs Spread `json:"theirs"`
+}
+
+func (r *run) addCost(what, peer string, figures [2][]float64) {
+	r.part.Costs = append(r.part.Costs, Cost{what, peer, *spreadOf(figures[0]), *spreadOf(figures[1])})
 }
 
 // Spread is the median and range of a figure over the rounds.

@@ -77,6 +77,12 @@ func TestSmoke(t *testing.T) {
 	if s := report.part("slow").Slow; min(s.Read.Median, s.Derivation.Median, s.QuietP99.Median, s.BusyP99.Median) <= 0 || s.BusyBytes <= 0 {
 		t.Errorf("slow %+v", s)
 	}
+	if c := report.part("caller").Costs; len(c) != 3 || slices.ContainsFunc(c, func(c Cost) bool { return c.Ours.Min <= 0 }) {
+		t.Errorf("caller %+v", c)
+	}
+	if c := report.part("idle").Costs; len(c) != 1 || c[0].Ours.Min < 0 { // the clock of a process may not tick in so short a time
+		t.Errorf("idle %+v", c)
+	}
 	var saved Report
 	if err := json.Unmarshal(mustContain(t, filepath.Join(cfg.Out, "bench.json")), &saved); err != nil || !bytes.Equal(saved.Markdown(), report.Markdown()) {
 		t.Errorf("bench.json holds another report: %v", err)

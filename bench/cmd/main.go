@@ -9,6 +9,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/signal"
 	"strings"
 	"syscall"
@@ -50,7 +51,9 @@ func parse(args []string) (cfg bench.Config, publish bool, err error) {
 	against := flags.String("against", "", "another build of the program, to compare resolves and imports with")
 	peer := flags.String("peer", bench.FindPeer(), "valkey-server or redis-server to compare with; empty for none")
 	flags.StringVar(peer, "redis", *peer, "the same as -peer")
-	postgres := flags.String("postgres", bench.FindPostgres(), "folder with PostgreSQL's initdb and postgres, to compare search with; empty for none")
+	postgres := flags.String("postgres", bench.FindPostgres(), "folder with PostgreSQL's initdb and postgres, to compare deposits and search with; empty for none")
+	etcd, _ := exec.LookPath("etcd")
+	flags.StringVar(&etcd, "etcd", etcd, "etcd, to compare idle nodes with; empty for none")
 	out := flags.String("out", "", "folder for the parts and the report (default bench/out, or bench/out/quick)")
 	limit := flags.Duration("limit", bench.Full().Limit, "time after which a scenario has failed")
 	only := flags.String("only", "", "scenarios, separated by commas: "+strings.Join(bench.Scenarios(), ", "))
@@ -67,7 +70,7 @@ func parse(args []string) (cfg bench.Config, publish bool, err error) {
 	if *quick {
 		cfg, folder = bench.Quick(), "bench/out/quick"
 	}
-	cfg.Cloakroom, cfg.Against, cfg.Peer, cfg.Postgres = *cloakroom, *against, *peer, *postgres
+	cfg.Cloakroom, cfg.Against, cfg.Peer, cfg.Postgres, cfg.Etcd = *cloakroom, *against, *peer, *postgres, etcd
 	cfg.Out, cfg.Log, cfg.Limit = cmp.Or(*out, folder), os.Stderr, *limit
 	if n := *people; n > 0 {
 		cfg.People, cfg.FewerPeople = n, n/4
