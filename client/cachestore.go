@@ -1,6 +1,7 @@
 package client
 
 import (
+	"strings"
 	"sync"
 
 	"cloakroom"
@@ -24,9 +25,12 @@ type cacheEntry struct {
 	newer  *cacheEntry
 }
 
-// newEntry copies e and its fields, which share an array with the rest of their answer.
+// newEntry copies e and its fields, which share memory with the rest of their answer.
 // A single field is stored next to the entry, which saves each hit a fetch from memory.
 func newEntry(e cacheEntry) *cacheEntry {
+	for i := range e.fields {
+		e.fields[i].value.text = strings.Clone(e.fields[i].value.text)
+	}
 	if len(e.fields) != 1 {
 		e.fields = append(fieldList{}, e.fields...)
 		return new(e)

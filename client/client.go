@@ -39,6 +39,7 @@ type Client struct {
 	cache      *cache                   // nil: none
 	token      *tokenSource
 	writes     ownWrites
+	hang       hang
 
 	refreshed              atomic.Pointer[time.Time] // when route last began a refresh; nil before the first call
 	lookingUp, rebalancing task
@@ -85,6 +86,8 @@ func (c *Client) Close() {
 	if c.cache != nil {
 		c.cache.close()
 	}
+	c.hang.closed.Store(true)
+	c.hang.probing.stop()
 	c.rebalancing.stop()
 	c.lookingUp.stop()
 	for _, e := range *c.known.Load() {
@@ -171,7 +174,11 @@ func (c *Client) open(ctx context.Context, to *endpoint, call *call, inUse *sync
 		if err != nil {
 			return nil, err
 		}
-		return to.roundTrip(req)
+		resp, err := to.roundTrip(req)
+		if err == nil {
+			c.hang.suspected.Store(nil)
+		}
+		return resp, err
 	}
 	token, err := c.token.get(ctx, false)
 	if err != nil {

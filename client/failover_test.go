@@ -25,6 +25,7 @@ type fakeNode struct {
 	delay  time.Duration
 	status int
 	old    bool // it does not know "partial"
+	ready  bool // it answers /readyz without the delay
 }
 
 var vanished = fakeNode{delay: time.Hour}
@@ -33,7 +34,7 @@ var vanished = fakeNode{delay: time.Hour}
 type fakeCluster struct {
 	nodes [3]fakeNode
 	mu    sync.Mutex
-	asked string // one letter for each request
+	asked string // one letter for each request but the probes
 }
 
 func (f *fakeCluster) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -45,10 +46,14 @@ func (f *fakeCluster) RoundTrip(req *http.Request) (*http.Response, error) {
 		json.NewDecoder(req.Body).Decode(&q)
 		req.Body.Close()
 	}
-	f.mu.Lock()
-	f.asked += req.URL.Host
-	f.mu.Unlock()
 	n := f.nodes[req.URL.Host[0]-'a']
+	if req.URL.Path != "/readyz" {
+		f.mu.Lock()
+		f.asked += req.URL.Host
+		f.mu.Unlock()
+	} else if n.ready {
+		n.delay = 0
+	}
 	select {
 	case <-time.After(n.delay):
 	case <-req.Context().Done():

@@ -108,6 +108,8 @@ func (c *Client) hasName(e *endpoint) bool {
 
 // updateAddresses looks all names up. A name without an answer keeps its addresses.
 func (c *Client) updateAddresses(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, staleAfter)
+	defer cancel()
 	before, found := *c.known.Load(), make([]ring, len(c.nodes))
 	var lookups sync.WaitGroup
 	for i := range c.nodes {
@@ -175,9 +177,9 @@ func (t *task) start(f func(context.Context)) (done <-chan struct{}, begun time.
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.done == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), staleAfter)
+		ctx, cancel := context.WithCancel(context.Background())
 		t.done, t.begun, t.cancel = make(chan struct{}), time.Now(), cancel
-		go func() { // stop or the timeout ends it
+		go func() { // stop ends it
 			defer cancel()
 			f(ctx)
 			t.mu.Lock()

@@ -35,7 +35,7 @@ type InvalidID struct {
 func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page, error) {
 	page := &Page{Subjects: make(map[string]Fields, len(ids))}
 	parsed, result := parseIDs(ids), &Resolved{}
-	people, err := c.resolve(ctx, parsed.distinct, &q, result)
+	people, err := c.resolve(ctx, parsed.distinct, &q, result, false)
 	page.Invalid = parsed.invalid
 	page.RetryAfter = result.RetryAfter
 	listOf, listed := map[cloakroom.Pseudonym]*[]string{}, map[string]bool{}
@@ -66,11 +66,12 @@ func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page,
 // Names returns what [Page.Name] would give for each id, in the order of ids. It reads only field, whatever q.Fields
 // says. It is faster than [Client.ResolveText], because it builds no map for each person.
 //
-// Even with an error, the list has a name or a [Label] for every id.
+// Even with an error, the list has a name or a [Label] for every id. While all nodes hang, only the first call waits
+// for them, and later ones return labels and an [UnreachableError] at once.
 func (c *Client) Names(ctx context.Context, ids []string, field, noun string, q Query) ([]string, error) {
 	q.Fields = []string{field}
 	parsed, names := parseIDs(ids), make([]string, len(ids))
-	people, err := c.resolve(ctx, parsed.distinct, &q, &Resolved{})
+	people, err := c.resolve(ctx, parsed.distinct, &q, &Resolved{}, true)
 	for i, at := range parsed.positions {
 		var v Value
 		if at >= 0 {

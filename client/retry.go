@@ -23,7 +23,10 @@ func (c *Client) do(ctx context.Context, call *call) (answer *reply, err error) 
 		defer time.AfterFunc(slowCall, c.cfg.Slow).Stop()
 	}
 	call.begun = time.Now()
-	if call.actor, err = c.actor(ctx); err == nil {
+	call.actor, err = c.actor(ctx)
+	if err == nil && call.resolve != nil {
+		answer, err = c.watchRead(ctx, call)
+	} else if err == nil {
 		answer, err = c.seeOwnWrites(ctx, call)
 	}
 	if err != nil {

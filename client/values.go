@@ -1,15 +1,16 @@
 package client
 
 import (
-	"bytes"
+	"strings"
 	"unicode/utf8"
 )
 
 // plainValues is the fast path for the usual answer to a resolve, in which all n people are found and all values are
 // text without escapes. It takes a sixth of the time of encoding/json. For any other answer it returns nil.
-func plainValues(body []byte, n int) []fieldList {
-	body, ok := bytes.CutPrefix(body, []byte(`{"subjects":{},"values":[`))
-	if !ok || !isPlain(body) {
+// The values of a short answer are parts of one string, which saves an allocation for each.
+func plainValues(answer []byte, n int) []fieldList {
+	body, ok := strings.CutPrefix(string(answer), `{"subjects":{},"values":[`)
+	if !ok || !isPlain(answer) {
 		return nil
 	}
 	values, all := make([]fieldList, n), make(fieldList, 0, n)
@@ -23,22 +24,25 @@ func plainValues(body []byte, n int) []fieldList {
 			if k > 0 && !skip(&body, ',') {
 				return nil
 			}
-			name := quoted(&body)
-			if name == nil || !skip(&body, ':') {
+			name, ok := quoted(&body)
+			if !ok || !skip(&body, ':') {
 				return nil
 			}
-			text := quoted(&body)
-			if text == nil {
+			text, ok := quoted(&body)
+			if !ok {
 				return nil
 			}
-			if k == len(names) || names[k] != string(name) {
-				names = append(names[:k], string(name))
+			if k == len(names) || names[k] != name {
+				names = append(names[:k], strings.Clone(name))
 			}
-			all = append(all, namedValue{names[k], Text(string(text))})
+			if len(answer) > 8<<10 { // a caller who keeps one value would keep too much else
+				text = strings.Clone(text)
+			}
+			all = append(all, namedValue{names[k], Text(text)})
 		}
 		values[i] = all[first:]
 	}
-	if rest := string(body); rest != `],"missing":[],"invalid":[]}` && rest != `],"missing":[],"over_budget":[],"invalid":[]}` {
+	if body != `],"missing":[],"invalid":[]}` && body != `],"missing":[],"over_budget":[],"invalid":[]}` {
 		return nil
 	}
 	return values
@@ -55,7 +59,7 @@ func isPlain(text []byte) bool {
 }
 
 // skip removes c from the start of text, and reports whether it was there.
-func skip(text *[]byte, c byte) bool {
+func skip(text *string, c byte) bool {
 	if len(*text) == 0 || (*text)[0] != c {
 		return false
 	}
@@ -63,15 +67,10 @@ func skip(text *[]byte, c byte) bool {
 	return true
 }
 
-// quoted removes a string without escapes from the start of text. It returns its content, or nil if there is none.
-func quoted(text *[]byte) (content []byte) {
-	if !skip(text, '"') {
-		return nil
+// quoted removes a string without escapes from the start of text. It returns its content, and whether there was one.
+func quoted(text *string) (content string, ok bool) {
+	if skip(text, '"') {
+		content, *text, ok = strings.Cut(*text, `"`)
 	}
-	content, rest, found := bytes.Cut(*text, []byte{'"'})
-	if !found {
-		return nil
-	}
-	*text = rest
-	return content
+	return content, ok
 }
