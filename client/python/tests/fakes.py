@@ -62,7 +62,9 @@ class Handler(BaseHTTPRequestHandler):
         requests, answers = self.server.requests, self.server.answers
         self.body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "{}")
         port = self.client_address[1]
-        requests.append(SimpleNamespace(method=self.command, headers=self.headers, body=self.body, port=port))
+        requests.append(
+            SimpleNamespace(method=self.command, path=self.path, headers=self.headers, body=self.body, port=port)
+        )
         answers[min(len(requests), len(answers)) - 1](self)
 
     do_POST = do_PUT = do_PATCH = do_DELETE = do_GET  # noqa: N815

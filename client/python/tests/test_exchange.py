@@ -12,7 +12,7 @@ from uuid import UUID
 from fakes import ID, Case, answer, everyone_is_ada, hang_up, problem, silent
 
 from cloakroom import CloakroomError, _exchange
-from cloakroom._call import Call
+from cloakroom._call import Call, plain_names
 from cloakroom._ids import canonical, canonical_all
 
 
@@ -114,3 +114,29 @@ class Exchange(Case):
                 text[chance.randrange(len(text))] = chance.choice(["", "\ud800", *"048bcA- |?ä"])
             ids = "".join(text).split("|")
             self.assertEqual(canonical_all(ids), [canonical(id) for id in ids])
+
+
+class PlainNames(Case):
+    def test_they_agree_with_json(self):
+        texts = ["Zoë 李", "", 'a"},{"n":"b', "a\\", "a\n", "},{", 7, {"n": "Bo"}]
+        people = [None, {}, {"n": "Ada", "m": "Bo"}, {"m": "Bo"}, *({"n": text} for text in texts)]
+        taken = 0
+        for values in ([first, second] for first in people for second in people):
+            members = {"subjects": {}, "values": values, "missing": [], "invalid": []}
+            body = json.dumps(members, separators=(",", ":"), ensure_ascii=False).encode()
+            self.assertEqual([plain_names(body, "n", 3), plain_names(body[:-1], "n", 2)], [None, None])
+            if names := plain_names(body, "n", 2):
+                self.assertEqual([{"n": name} for name in names], values)
+                taken += 1
+        self.assertEqual(taken, 4)
+
+    def test_a_page_keeps_each_name_with_its_id(self):
+        def echo(handler):
+            values = [{"display_name": id} for id in handler.body["ids"]]
+            body = json.dumps({"subjects": {}, "values": values, "missing": [], "invalid": []}, separators=(",", ":"))
+            answer(200, body, f"Cloakroom-Request-Id: {handler.headers['Cloakroom-Request-Id']}\r\n")(handler)
+
+        client, other = self.connect(self.fake(echo)), f"0{ID[1:]}"
+        for ids in [ID], [other, UUID(ID)], [ID.upper(), other, ID, other], [None, ID, other]:
+            self.assertEqual(client.names(ids), {id: str(id).lower() if id else "Customer" for id in ids})
+        self.assertEqual(client.resolve([ID], ["display_name"]).subjects, {ID: {"display_name": ID}})

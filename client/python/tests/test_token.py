@@ -69,7 +69,8 @@ class Tokens(Case):
         release = threading.Event()
         self.addCleanup(release.set)
         hanging = self.connect(node, token=release.wait, read_timeout=0.02)
-        self.assertEqual((self.failure(hanging.get, ID).code, node.requests), ("unreachable", []))
+        self.assertEqual(self.failure(hanging.get, ID).code, "unreachable")
+        self.assertLessEqual({request.path for request in node.requests}, {"/readyz"})
 
     def test_no_token_is_sent_only_when_told_so(self):
         node = self.fake(everyone_is_ada, everyone_is_ada, refuse)

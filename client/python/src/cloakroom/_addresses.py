@@ -28,7 +28,7 @@ class Addresses:
         self._groups = [[node] for node in nodes]
         self._keep_order = keep_order
         self._refreshed = -math.inf
-        self._closing = Abort()
+        self.closing = Abort()
         self._resolving, self._probing = ForkLock(), ForkLock()
         self._lock = threading.Lock()
         self._lookup: tuple[threading.Event, float] | None = None  # the end and the start of the one that runs
@@ -59,7 +59,7 @@ class Addresses:
 
         The caller keeps at least half of its `timeout`.
         """
-        if not self.has_names or self._closing.fired.is_set():
+        if not self.has_names or self.closing.fired.is_set():
             return
         with self._lock:
             running = self._lookup
@@ -69,7 +69,7 @@ class Addresses:
         done.wait(max(min(begun + limit - time.monotonic(), timeout / 2), 0))
 
     def close(self) -> None:
-        self._closing.fire()
+        self.closing.fire()
         for node in self.nodes:
             node.close()
 
@@ -77,9 +77,9 @@ class Addresses:
         """Move the client to the ready node with the lowest rank."""
         self.look_up(math.inf)
         for node in sorted(self.nodes, key=lambda node: node.rank):
-            if self._keep_order or node is self.in_order()[0] or self._closing.fired.is_set():
+            if self._keep_order or node is self.in_order()[0] or self.closing.fired.is_set():
                 return
-            probe = node.open(Call("GET", "/readyz", {}), self._closing, _PROBE_TIMEOUT, _PROBE_TIMEOUT)
+            probe = node.open(Call("GET", "/readyz", {}), self.closing, _PROBE_TIMEOUT, _PROBE_TIMEOUT)
             with suppress(CloakroomError), self._probing.lock, probe as response:
                 response.read(1 << 16)
                 if response.status == 200:

@@ -116,7 +116,10 @@ class AsyncCloakroom:
             await asyncio.sleep(0)  # a loop over cached pages must let other tasks run
             return cached
         asked = parse_ids(given)
-        fetched = await self._join(asked.values(), query)
+        if fetched := self._client._session.fetch_if_hung(asked.values(), query):
+            await asyncio.sleep(0)
+        else:
+            fetched = await self._join(asked.values(), query)
         subjects = fetched.subjects(asked, self._client._on_error)
         await self._open(subjects, [field], context, several=len(asked) > 1)
         return names(asked, subjects, field, noun or self._client._noun, self._client._on_error)

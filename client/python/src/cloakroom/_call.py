@@ -31,6 +31,8 @@ class Call:
     """It is not safe to repeat."""
     token: str | None = None
     """The caller's token, if it is known already."""
+    field: str | None = None
+    """It is a resolve whose caller needs only the text of this field."""
 
     def __post_init__(self) -> None:
         for name, value in self.headers.items():
@@ -44,6 +46,8 @@ class Answer:
     index: str | None
     body: dict[str, Any]
     retry_after: float
+    names: Sequence[str] = ()
+    """Instead of `body`: the text of `Call.field` for each person."""
 
 
 def encode(**members: object) -> bytes:
@@ -88,6 +92,19 @@ def read_answer(response: HTTPResponse, call: Call) -> Answer:
     if body.get(call.expect) is None:
         raise bad_answer(response.status)
     return Answer(response.status, response.getheader("Cloakroom-Index"), body, retry_after)
+
+
+def plain_names(body: bytes, field: str, count: int) -> list[str] | None:
+    """Read the usual answer to a resolve, in which everybody has a name without escapes. It saves a dict for each."""
+    try:
+        before, _, rest = body.decode().partition(f'"values":[{{"{field}":"')
+    except UnicodeDecodeError:
+        return None
+    values, _, after = rest.rpartition('"}],"missing":[],')
+    names = values.split(f'"}},{{"{field}":"')
+    usual = before == '{"subjects":{},' and after in ('"invalid":[]}', '"over_budget":[],"invalid":[]}')
+    plain = "\\" not in values and '"' not in "".join(names)
+    return names if usual and plain and len(names) == count and all(names) else None
 
 
 def decode(text: bytes) -> dict[str, Any]:

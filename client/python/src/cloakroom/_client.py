@@ -19,7 +19,7 @@ from ._claim import check_claim, claim_all, finish_sign_up
 from ._cluster import Limits
 from ._dates import parse_dates, to_text
 from ._errors import CloakroomError, OnError, warner
-from ._ids import Pseudonym, canonical
+from ._ids import Pseudonym, canonical, canonical_all
 from ._mint import mint, pseudonyms
 from ._node import Node
 from ._options import check_at_least, parse_actor, parse_addresses
@@ -188,9 +188,13 @@ class Cloakroom:
         given, query = listed(ids), self._query([field], form, purpose, after, linearizable)
         if cached := self._cached_names(given, query, context):
             return cached
-        asked = parse_ids(given)
-        fetched = self._session.fetch(asked.values(), query)
-        if not self._sealing.concerns(query.fields, context) and (page := fetched.names(asked, field)):
+        texts, plain = canonical_all(given), not self._sealing.concerns(query.fields, context)
+        session = self._session
+        fetched = session.fetch_if_hung(texts, query) or session.fetch(texts, query, field if plain else None)
+        if fetched.in_order:
+            return dict(zip(given, fetched.in_order, strict=True))
+        asked = dict(zip(given, texts, strict=True))
+        if plain and (page := fetched.names(asked, field)):
             return page
         subjects = fetched.subjects(asked, self._on_error)
         self._sealing.open(subjects, context, several=len(asked) > 1)

@@ -11,6 +11,7 @@ from ._attempts import Attempts
 from ._call import Answer, Call
 from ._errors import CloakroomError, is_outage
 from ._exchange import Exchange
+from ._hang import Hang
 from ._node import Node
 
 _CONNECT_TIMEOUT = 1.5  # at an address of a name while others are untried; TCP resends after 1 s
@@ -29,6 +30,7 @@ class Cluster:
         self._addresses = addresses
         self._limits = limits
         self._closed = False
+        self.hang = Hang(addresses)
 
     @property
     def _nodes(self) -> list[Node]:
@@ -38,8 +40,10 @@ class Cluster:
         started = time.monotonic()
         self._addresses.refresh(started, self._limits.read_timeout if call.reads else self._limits.write_timeout)
         nodes = self._nodes
-        begun = nodes[0].begin(call, min(self._times(call))) if call.reads and not self._closed else None
+        timeout, patience = self._times(call)
+        begun = nodes[0].begin(call, min(timeout / 2, patience)) if call.reads and not self._closed else None
         if isinstance(begun, Answer):
+            self.hang.suspected = None
             return begun
         attempts = Attempts()
         try:
@@ -52,6 +56,7 @@ class Cluster:
 
     def close(self) -> None:
         self._closed = True
+        self.hang.suspected = None
         self._addresses.close()
 
     def _send(
@@ -67,10 +72,14 @@ class Cluster:
         retries = 0
         hurried: set[Node] = set()  # they may only be slow to connect, so they get another turn
         failure = None
+        suspect_at = started + timeout / 2 if call.reads else math.inf
         look_up_next = bool(begun) and self._addresses.has_names  # when the latest attempt fails or is silent
         while (queue or attempts.running or look_up_next) and (now := time.monotonic()) < deadline:
             if self._closed:
                 raise CloakroomError("closed", "the client is closed")
+            if now >= suspect_at:
+                suspect_at = math.inf
+                self.hang.suspect(timed_out=False)
             start = next_start if look_up_next else max(next_start, queue[0][0] if queue else deadline)
             is_due = start <= now and not attempts.has_outcome
             if is_due and look_up_next:
@@ -89,11 +98,12 @@ class Cluster:
                     hurried.add(node)
                 attempts.start(node, call, connect_timeout, timeout, share, None)
                 next_start = deadline if call.once else now + patience
-            elif ended := attempts.next(max(min(start, deadline) - now, 0)):
+            elif ended := attempts.next(max(min(start, deadline, suspect_at) - now, 0)):
                 node, outcome = ended
                 if isinstance(outcome, Answer):
                     if attempts.count > 1:
                         self._addresses.preferred = node
+                    self.hang.suspected = None
                     return outcome
                 failure = outcome
                 if not _another_node_may_help(failure):
@@ -109,6 +119,8 @@ class Cluster:
                     retries += 1
                     queue.append((due, node))
         self._addresses.avoid(*attempts.running)
+        if call.reads and attempts.running:
+            self.hang.suspect(timed_out=True)
         raise failure or CloakroomError("unreachable", f"no answer within {timeout} s")
 
     def _times(self, call: Call) -> tuple[float, float]:

@@ -10,7 +10,7 @@ import time
 from collections.abc import Mapping
 from http.client import HTTPConnection, HTTPResponse
 
-from ._call import Answer, Call, decode
+from ._call import Answer, Call, decode, plain_names
 from ._response import OwnResponse, wait_for_data
 
 _MAX_REQUEST_BYTES = 8 << 10  # fits the socket's buffer, so sending does not wait
@@ -80,6 +80,8 @@ class Exchange:
             return None
         if len(body) < int(length):
             return _MORE
+        if call.field and (names := plain_names(body, call.field, call.reads)):
+            return Answer(200, None, {}, 0, names)
         members = decode(body)
         return None if members.get(call.expect) is None else Answer(200, None, members, 0)
 

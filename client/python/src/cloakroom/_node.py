@@ -104,7 +104,7 @@ class Node:
         on_token: Callable[[str], object] = lambda _: None,
     ) -> Generator[HTTPResponse, None, None]:
         """Repeat a request once if the token has changed. That is always safe: a 401 means that nothing was done."""
-        token = begun.token if begun else call.token or self._token.get()
+        token = begun.token if begun else self._token.get() if call.token is None else call.token
         on_token(token)
         with self._request(call, token, abort, connect_timeout, timeout, begun) as response:
             if response.status != 401 or (newer := self._token.get(refused=True)) == token:

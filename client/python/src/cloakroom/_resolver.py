@@ -44,6 +44,8 @@ class Fetched:
     reported: bool = False
     shared: bool = False
     """Other calls or the cache hold the same objects."""
+    in_order: Sequence[str] = ()
+    """Instead of `found`: everybody's name, if `fetch` was given a field."""
 
     def resolved(self, asked: Asked[Id]) -> Resolved[Id]:
         result = self._sort(asked)
@@ -120,10 +122,20 @@ def parse_ids(ids: Iterable[Id]) -> Asked[Id]:
     return dict(zip(given, canonical_all(given), strict=True))
 
 
-def fetch(send: Callable[[Call], Answer], cache: Cache | None, asked: Iterable[str | None], query: Query) -> Fetched:
+def fetch(
+    send: Callable[[Call], Answer],
+    cache: Cache | None,
+    asked: Iterable[str | None],
+    query: Query,
+    field: str | None = None,
+) -> Fetched:
+    """With `field`, the caller can take the names in the order of `asked`."""
     if query.after or query.linearizable:
         cache = None
+    asked = list(asked)
     ids = list(dict.fromkeys(filter(None, asked)))
+    if cache or not len(ids) == len(asked) <= MAX_IDS:
+        field = None
     found: dict[str, Any] = cache.get(ids, query) if cache else {}
     fetched = Fetched(found, {}, shared=bool(cache))
     if len(found) == len(ids):
@@ -134,12 +146,14 @@ def fetch(send: Callable[[Call], Answer], cache: Cache | None, asked: Iterable[s
         part = wanted[start : start + MAX_IDS]
         begun = time.monotonic()
         try:
-            answer = send(_resolve_call(part, query))
+            answer = send(_resolve_call(part, query, field))
         except CloakroomError as error:
             if not query.partial_budget or error.code != "budget":
                 return replace(fetched, error=error)
             over_budget.update(dict.fromkeys(part, error))  # an older node refuses the whole request
             continue
+        if answer.names:
+            return Fetched({}, {}, in_order=answer.names)
         body = answer.body
         values: list[Any] = body.get("values") or list(map(body["subjects"].get, part))
         if len(values) != len(part):
@@ -191,7 +205,7 @@ def _members(fields: tuple[str, ...], form: Form | None, purpose: str | None) ->
     return encode(fields=fields, form=form, purpose=purpose)[1:-1]
 
 
-def _resolve_call(ids: list[str], query: Query) -> Call:
+def _resolve_call(ids: list[str], query: Query, field: str | None) -> Call:
     # The ids need no escapes, and the encoder would take 10 µs for each body.
     start = b'{"ids":["%b"],%b' % ('","'.join(ids).encode(), _members(query.fields, query.form, query.purpose))
     ends = [b',"partial":true,"partial_budget":true}'] if query.partial_budget else []
@@ -207,4 +221,5 @@ def _resolve_call(ids: list[str], query: Query) -> Call:
         about=ids,
         expect="subjects",
         reads=len(ids),
+        field=field,
     )

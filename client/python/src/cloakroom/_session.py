@@ -47,15 +47,22 @@ class Session:
             self.writes.add(answer.body["id"], answer.index)
         return answer
 
-    def fetch(self, ids: Iterable[str | None], query: Query) -> Fetched:
+    def fetch(self, ids: Iterable[str | None], query: Query, field: str | None = None) -> Fetched:
         if not self._follower:
-            return fetch(self.send, None, ids, query)
+            return fetch(self.send, None, ids, query, field)
         if not self.token.is_fixed and not query.token:
             if isinstance(token := self.token.within(self.limits.read_timeout), CloakroomError):
                 return Fetched({}, {}, token)
             query = query._replace(token=token)
         self._follower.start()  # only now, so that a server can create the client and fork without a thread
-        return fetch(self.send, self.cache if self.follows(query.token) else None, ids, query)
+        return fetch(self.send, self.cache if self.follows(query.token) else None, ids, query, field)
+
+    def fetch_if_hung(self, ids: Iterable[str | None], query: Query) -> Fetched | None:
+        """If all nodes hang, return what the cache has. This never blocks."""
+        if not self._cluster.hang.confirmed():
+            return None
+        token = None if self.token.is_fixed else self.token.at_hand()
+        return fetch(_give_up, self.cache if self.follows(token) else None, ids, query._replace(token=token))
 
     def follows(self, token: str | None) -> bool:
         """Report whether the cache may serve a caller with this token."""
@@ -65,3 +72,7 @@ class Session:
         if self._follower:
             self._follower.close()
         self._cluster.close()
+
+
+def _give_up(_: Call) -> Answer:
+    raise CloakroomError("unreachable", "no node has answered since a read timed out")
