@@ -40,6 +40,8 @@ export interface Options {
   tokenFile?: string;
   /** PEM certificates to trust instead of the default ones. `cloakroom nodes ca` prints the cluster's. */
   ca?: string | Uint8Array;
+  /** The module "undici", from version 5 on. `name`, `names` and `resolve` then use it, and are faster. */
+  undici?: { Client: new (origin: string, options: object) => object };
   /** Why you call. Required if the grant lists purposes. */
   purpose?: string;
   /** On whose behalf all calls are made, in a program that serves one person. A server uses `as`. */

@@ -17,7 +17,7 @@ class Addresses {
   #newNode;
   #keepOrder;
   #refreshed = -Infinity;
-  #closing = new Abort();
+  closing = new Abort();
   /** @type {{ done: Promise<unknown>, begun: number } | undefined} */
   #lookup;
 
@@ -26,8 +26,8 @@ class Addresses {
    * @param {import("./token.js").Token} token
    * @param {import("../index.js").Options} options
    */
-  constructor(urls, token, { ca, keepOrder }) {
-    this.#newNode = (/** @type {URL} */ url, ip = "") => new Node(url, token, ca, ip);
+  constructor(urls, token, { ca, undici, keepOrder }) {
+    this.#newNode = (/** @type {URL} */ url, ip = "") => new Node(url, token, { ca, undici }, ip);
     this.#groups = urls.map((url) => ({ url, nodes: [this.#newNode(url)] }));
     this.#keepOrder = keepOrder;
     this.hasNames = urls.some(isName);
@@ -72,8 +72,9 @@ class Addresses {
     await this.lookUp(Infinity);
     for (const node of [...this.nodes].sort(byRank)) {
       if (this.#keepOrder || node === this.inOrder[0]) return;
-      const opened = await node.open(PROBE, this.#closing).catch(() => undefined);
-      if (opened?.response.resume().statusCode === 200) {
+      const opened = await node.open(PROBE, this.closing).catch(() => undefined);
+      opened?.response.resume?.();
+      if (opened?.response.statusCode === 200) {
         this.preferred = node;
         return;
       }
@@ -109,7 +110,7 @@ class Addresses {
   }
 
   close() {
-    this.#closing.fire();
+    this.closing.fire();
     for (const node of this.nodes) node.close();
   }
 }

@@ -8,7 +8,7 @@ const { CloakroomError, isOutage } = require("./errors.js");
 const { canonical, label } = require("./ids.js");
 const { BrowserGrant, mint, pseudonyms } = require("./mint.js");
 const { parseActor } = require("./options.js");
-const { keyOf, readHeaders } = require("./resolver.js");
+const { keyOf, namesOf, readHeaders, sortOut } = require("./resolver.js");
 const { arrange, onlyHit, search, searchPages } = require("./search.js");
 const { Shared } = require("./shared.js");
 const { claimCommitted, signUpKey, sorted } = require("./sign-up.js");
@@ -66,14 +66,17 @@ class Cloakroom {
     const { field = "display_name", noun = this.#shared.defaults.noun } = options ?? {};
     const asked = list(ids);
     const query = this.#query([field], options);
-    const { cache, sealer, token } = this.#shared;
+    const { cache, resolver, sealer, token } = this.#shared;
+    const plain = !sealer?.has(field) && typeof query.context !== "string";
     const usable = cache && (!token.varies || cache.serves(token.recent));
-    const cached =
-      usable && !sealer?.has(field) && typeof query.context !== "string" && cache.names(asked, keyOf(query));
+    const cached = usable && plain && cache.names(asked, keyOf(query));
     if (cached) return cached;
-    const { result, error } = await this.#resolve(asked, query);
+    const names = new Map(); // it also removes repeated ids, which saves a Set
+    for (const id of asked) names.set(id, "");
+    const known = await resolver.read(names.size < asked.length ? [...names.keys()] : asked, query, true);
+    if (plain && namesOf(known, field, names)) return names;
+    const { result, error } = await this.#open(known, query);
     if (error) this.#shared.report(error);
-    const names = new Map();
     for (const id of asked) {
       const name = result.subjects.get(id)?.[field];
       if (name instanceof CloakroomError) this.#shared.report(name);
@@ -84,7 +87,8 @@ class Cloakroom {
 
   /** @type {api.Cloakroom["resolve"]} */
   async resolve(ids, fields, options) {
-    const { result, error } = await this.#resolve(list(ids), this.#query(list(fields), options));
+    const query = this.#query(list(fields), options);
+    const { result, error } = await this.#open(await this.#shared.resolver.read([...new Set(list(ids))], query), query);
     const answered = result.subjects.size + result.missing.length + (result.overBudget?.length ?? 0);
     if (error && result.unavailable.length && !(answered && isOutage(error))) throw error;
     parseDates(result.subjects.values(), this.#shared.dates);
@@ -281,12 +285,12 @@ class Cloakroom {
 
   /**
    * @template Id
-   * @param {Id[]} ids
+   * @param {import("./resolver.js").Known<Id>} known
    * @param {import("./resolver.js").Query & api.OpenOptions} query
    */
-  async #resolve(ids, query) {
-    const answer = await this.#shared.resolver.resolve(ids, query);
-    await this.#shared.sealer?.openPeople(answer.result.subjects, query.context, new Set(ids).size);
+  async #open(known, query) {
+    const answer = sortOut(known, query.partialBudget);
+    await this.#shared.sealer?.openPeople(answer.result.subjects, query.context, known.given.length);
     return answer;
   }
 

@@ -2,6 +2,7 @@
 const { Addresses } = require("./addresses.js");
 const { Attempts } = require("./attempts.js");
 const { CloakroomError, isOutage } = require("./errors.js");
+const { Hang } = require("./hang.js");
 const { checkAtLeast, parseAddresses } = require("./options.js");
 const { Token } = require("./token.js");
 
@@ -18,10 +19,12 @@ class Cluster {
     checkAtLeast(1, { readTimeout, writeTimeout, attemptTimeout });
     checkAtLeast(0, { retries });
     if (ca && !Buffer.from(ca).includes("-----BEGIN")) throw new TypeError("ca must be PEM text, not a path");
+    if (options.undici && !options.undici.Client) throw new TypeError("undici must be the module");
     this.limits = { readTimeout, writeTimeout, attemptTimeout, retries };
     const urls = parseAddresses(addresses);
     this.token = new Token(options);
     this.addresses = new Addresses(urls, this.token, options);
+    this.hang = new Hang(this.addresses);
   }
 
   /**
@@ -43,6 +46,7 @@ class Cluster {
     let nextStart = 0;
     let retries = 0;
     let lookUpNext = false; // when the latest attempt fails or is silent
+    let suspectAt = call.reads ? deadline - timeout / 2 : Infinity;
     let failure;
     try {
       while ((queue.length || attempts.running.size || lookUpNext) && performance.now() < deadline) {
@@ -67,10 +71,15 @@ class Cluster {
           lookUpNext = addresses.hasNames;
           continue;
         }
-        const outcome = await attempts.next(wait);
+        if (performance.now() >= suspectAt) {
+          suspectAt = Infinity;
+          this.hang.suspect(false);
+        }
+        const outcome = await attempts.next(Math.min(wait, suspectAt - performance.now()));
         if (!outcome) continue;
         if ("answer" in outcome) {
           if (attempts.count > 1) addresses.preferred = outcome.node;
+          this.hang.clear();
           return outcome.answer;
         }
         failure = outcome.error;
@@ -83,6 +92,7 @@ class Cluster {
         if (due < deadline && retries++ < this.limits.retries) queue.push({ node: outcome.node, due });
       }
       addresses.avoid(attempts.running.keys());
+      if (call.reads && attempts.running.size) this.hang.suspect(true);
       throw failure ?? new CloakroomError("unreachable", `no answer within ${timeout} ms`);
     } catch (error) {
       if (error instanceof CloakroomError) error.outcomeUnknown = !call.reads && attempts.mayHaveArrived;
@@ -104,6 +114,7 @@ class Cluster {
 
   close() {
     this.#closed = true;
+    this.hang.clear();
     this.addresses.close();
   }
 }

@@ -50,7 +50,7 @@ function badAnswer(status) {
 
 /**
  * Quotes only Cloakroom's own problems, because a proxy's page may repeat the request.
- * @param {import("node:http").IncomingMessage} response
+ * @param {Pick<import("node:http").IncomingMessage, "statusCode" | "headers">} response
  * @param {any} body
  */
 function problem(response, body) {
@@ -74,7 +74,7 @@ function problem(response, body) {
   });
 }
 
-/** @param {import("node:http").IncomingMessage} response */
+/** @param {Pick<import("node:http").IncomingMessage, "statusCode" | "headers">} response */
 function retryAfter({ headers }) {
   return Number(headers["retry-after"]) * 1000 || 0;
 }

@@ -30,7 +30,8 @@ async function follow({ addresses, token }, cache, closing, onError) {
       const { response, token: used } = await nodes[turn % nodes.length].open(call, closing);
       if (response.statusCode !== 200) await read(response);
       cache.useToken(used);
-      for await (const message of messages(response.setEncoding("utf8"))) {
+      const stream = /** @type {import("node:http").IncomingMessage} */ (response);
+      for await (const message of messages(stream.setEncoding("utf8"))) {
         if (closing.fired) return;
         // After a late start, every event of this stream would seem too old.
         if (message.event === "hello" && performance.now() - begun.monotonic > cache.silence / 2) break;

@@ -2,6 +2,7 @@
 /** @import { Abort } from "./attempts.js" */
 const { crypto, http, https } = require("./builtins.js");
 const { badAnswer, CloakroomError, problem, retryAfter } = require("./errors.js");
+const { UndiciPool } = require("./undici.js");
 
 /**
  * @typedef {object} Call
@@ -17,14 +18,18 @@ const { badAnswer, CloakroomError, problem, retryAfter } = require("./errors.js"
  * @property {number} [reads] How many people it reads. A write has none.
  * @property {boolean} [once] It is not safe to repeat.
  * @property {number} [silence] It is a background stream, which ends after so long without data.
+ * @property {number} [dialTimeout] Limits its wait for TCP's handshake, during which the process cannot exit.
  *
+ * @typedef {Pick<IncomingMessage, "statusCode" | "headers"> & { chunks: Buffer[], resume?: never }} Whole
+ * A response that has been read.
  * @typedef {{ status: number, index: string | undefined, retryAfter: number, body: any, token?: string }} Answer
  */
 
 const MAX_ANSWER_BYTES = 80 << 20; // above 1,000 people of 64 KiB
 const REQUEST_ID = "cloakroom-request-id";
+const WRONG_ANSWER = "the answer belongs to another request";
 
-/** Speaks HTTP to one address. It uses node:http because `fetch` takes no private CA. */
+/** Speaks HTTP to one address. It does not use `fetch`, which takes no private CA. */
 class Node {
   #url;
   #hostname;
@@ -32,22 +37,21 @@ class Node {
   #token;
   #http;
   #agent;
-  #ca;
-  /** @type {import("node:net").LookupFunction | undefined} */
-  #lookup;
+  #socket;
+  #pool;
   /** How many of the oldest bodies this node takes, if it has refused a newer one. */
   #old = { bodies: 0, until: 0 };
 
   /**
    * @param {URL} url
    * @param {import("./token.js").Token} token
-   * @param {string | Uint8Array} [ca]
+   * @param {Pick<import("../index.js").Options, "ca" | "undici">} options
    * @param {string} [ip] Where to connect. The Host header and TLS still use the name in the URL.
    */
-  constructor(url, token, ca, ip) {
-    const family = ip?.includes(":") ? 6 : 4;
-    if (ip)
-      this.#lookup = (_, { all }, done) => process.nextTick(done, null, all ? [{ address: ip, family }] : ip, family);
+  constructor(url, token, { ca, undici }, ip = "") {
+    const family = ip.includes(":") ? 6 : 4;
+    /** @type {import("node:net").LookupFunction} */
+    const lookup = (_, { all }, done) => process.nextTick(done, null, all ? [{ address: ip, family }] : ip, family);
     this.ip = ip;
     /** Random, so that each client prefers another node. IPv4 comes first. */
     this.rank = family + Math.random();
@@ -55,7 +59,14 @@ class Node {
     this.#hostname = url.hostname.replace(/^\[|]$/g, "");
     this.#prefix = url.pathname.replace(/\/$/, "");
     this.#token = token;
-    this.#ca = ca && Buffer.from(ca).toString();
+    this.#socket = {
+      ca: ca && Buffer.from(ca).toString(),
+      lookup: ip ? lookup : undefined,
+      servername: /(.*)\.$/.exec(this.#hostname)?.[1], // a final dot is for DNS, and RFC 6066 forbids it in TLS
+    };
+    // Bun has its own module of that name, which cannot dispatch.
+    if (undici?.Client?.prototype.dispatch)
+      this.#pool = new UndiciPool(undici, url.origin, this.#socket, MAX_ANSWER_BYTES);
     this.#http = url.protocol === "https:" ? https : http;
     this.#agent = new this.#http.Agent({ keepAlive: true, maxFreeSockets: 64, timeout: 30_000 });
   }
@@ -87,13 +98,17 @@ class Node {
    * @param {number} [connectTimeout]
    */
   async open(call, abort, connectTimeout) {
-    const token = call.token ?? (await this.#token.get());
+    const token = call.token ?? (this.#token.varies ? await this.#token.get() : this.#token.last);
     const response = await this.#request(call, token, abort, connectTimeout);
     const next = response.statusCode === 401 ? await this.#token.get(true) : token;
     if (next === token) return { response, token };
-    response.resume();
+    response.resume?.();
     return { response: await this.#request(call, next, abort, connectTimeout), token: next };
   }
+
+  /** @type {(reason: string, sent: boolean) => CloakroomError} */
+  #unreachable = (reason, sent) =>
+    new CloakroomError("unreachable", `no answer from ${this.#url.host}: ${reason}`, { outcomeUnknown: sent });
 
   /**
    * A `once` call gets a new connection. If that cannot be made, nothing was sent, and another node may be asked.
@@ -101,9 +116,10 @@ class Node {
    * @param {string} token
    * @param {Abort} abort
    * @param {number} [connectTimeout] Without it, or with 0, there is no limit.
-   * @returns {Promise<IncomingMessage>}
+   * @returns {Promise<IncomingMessage | Whole>}
    */
-  #request({ method, path, headers = {}, body, actor, once, silence }, token, abort, connectTimeout) {
+  async #request(call, token, abort, connectTimeout) {
+    const { method, path, headers = {}, body, actor, once, silence, dialTimeout } = call;
     const id = crypto.randomUUID();
     /** @type {Record<string, string>} */
     const all = { [REQUEST_ID]: id };
@@ -111,8 +127,16 @@ class Node {
     if (actor) all["Cloakroom-Actor"] = actor;
     if (body) all["Content-Type"] = "application/json";
     for (const name in headers) if (headers[name]) all[name] = headers[name];
+    if (abort.fired) throw new CloakroomError("closed", "the call has ended");
+    // Other calls would gain little, and undici shows a request's body, with its values, to the diagnostics channels.
+    if (this.#pool && path === "/v1/resolve") {
+      const request = { method, path: this.#prefix + path, headers: all, body };
+      const response = await this.#pool.request(request, abort, connectTimeout, this.#unreachable);
+      if ((response.headers[REQUEST_ID] ?? id) === id) return response;
+      this.#pool.dropIdle();
+      throw this.#unreachable(WRONG_ANSWER, true);
+    }
     return new Promise((resolve, reject) => {
-      if (abort.fired) throw new CloakroomError("closed", "the call has ended");
       const request = this.#http.request({
         hostname: this.#hostname,
         port: this.#url.port,
@@ -121,9 +145,7 @@ class Node {
         headers: all,
         agent: once || silence ? false : this.#agent,
         timeout: silence,
-        ca: this.#ca,
-        lookup: this.#lookup,
-        servername: /(.*)\.$/.exec(this.#hostname)?.[1], // a final dot is for DNS, and RFC 6066 forbids it in TLS
+        ...this.#socket,
       });
       const drop = () => {
         request.destroy(new Error());
@@ -139,6 +161,7 @@ class Node {
       };
       request.on("socket", (socket) => {
         if (silence) socket.unref().on("timeout", drop);
+        if (dialTimeout) setTimeout(() => socket.connecting && drop(), dialTimeout).unref();
         if (request.reusedSocket) connected();
         else socket.once(this.#http === https ? "secureConnect" : "connect", connected);
       });
@@ -148,16 +171,14 @@ class Node {
       });
       /** @param {string} reason */
       const fail = (reason) => {
-        reject(
-          new CloakroomError("unreachable", `no answer from ${this.#url.host}: ${reason}`, { outcomeUnknown: sent }),
-        );
+        reject(this.#unreachable(reason, sent));
         drop();
       };
       request.on("error", (/** @type {NodeJS.ErrnoException} */ { code = "ETIMEDOUT" }) => fail(code));
       request.on("response", (response) => {
         // Older nodes repeat no id.
         if ((response.headers[REQUEST_ID] ?? id) === id) resolve(response);
-        else fail("the answer belongs to another request");
+        else fail(WRONG_ANSWER);
       });
       // Send the body as a Buffer. With a string body, node:http would write the headers as UTF-8 too, and so encode
       // the Cloakroom-Actor header, which parseActor has already encoded, a second time.
@@ -167,18 +188,23 @@ class Node {
 
   close() {
     this.#agent.destroy();
+    this.#pool?.dropIdle(true);
   }
 }
 
 /**
- * @param {IncomingMessage} response
+ * @param {IncomingMessage | Whole} response
  * @param {string} [expect]
  * @param {string} [token] The one that the request carried.
  * @returns {Promise<Answer>}
  */
 async function read(response, expect = "id", token) {
   const status = response.statusCode ?? 0;
-  const body = await readJson(response).catch(() => undefined); // a SyntaxError quotes the text
+  let body;
+  try {
+    const chunks = "chunks" in response ? response.chunks : await readChunks(response);
+    body = JSON.parse((chunks.length === 1 ? chunks[0] : Buffer.concat(chunks)).toString());
+  } catch {} // a SyntaxError quotes the text
   if (status >= 300) throw problem(response, body);
   if (!body?.[expect]) throw badAnswer(status);
   return {
@@ -191,7 +217,7 @@ async function read(response, expect = "id", token) {
 }
 
 /** @param {IncomingMessage} response */
-async function readJson(response) {
+async function readChunks(response) {
   /** @type {Buffer[]} */
   const chunks = [];
   let bytes = 0;
@@ -206,7 +232,7 @@ async function readJson(response) {
         else chunks.push(chunk);
       });
   });
-  return JSON.parse(Buffer.concat(chunks).toString());
+  return chunks;
 }
 
 module.exports = { Node, read };

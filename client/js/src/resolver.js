@@ -8,7 +8,14 @@ const { canonical } = require("./ids.js");
  * A query has its caller's token unless the client's token is fixed.
  * @typedef {string | api.Fields} Packed Fields that `unpack` copies, so that callers share no object.
  * @typedef {Map<string, Packed | null>} People Null means missing.
- * @typedef {{ people: People, overBudget: Map<string, CloakroomError>, error?: CloakroomError }} Fetched
+ * @typedef {{ people: People, overBudget: Map<string, CloakroomError>, error?: CloakroomError, all?: Packed[] }} Fetched
+ * A call that shares nothing, and whose people were all found, gets them in `all`, in order, instead of in `people`.
+ */
+
+/**
+ * What is known about the ids as the caller gave them. `ids` has their pseudonyms, and `found` some of their fields.
+ * @template Id
+ * @typedef {{ given: Id[], ids: (string | undefined)[], found: (Packed | undefined)[], fetched?: Fetched }} Known
  */
 
 const MAX_IDS = 1000;
@@ -38,7 +45,7 @@ class Resolver {
   #batches = new Map();
 
   /**
-   * @param {Pick<import("./cluster.js").Cluster, "send" | "token" | "limits">} cluster
+   * @param {Pick<import("./cluster.js").Cluster, "send" | "token" | "limits" | "hang">} cluster
    * @param {import("./cache.js").Cache} [cache]
    */
   constructor(cluster, cache) {
@@ -47,45 +54,34 @@ class Resolver {
   }
 
   /**
-   * Returns what is known, and the error that kept the rest unavailable or over the budget.
    * @template Id
-   * @param {Id[]} asked
+   * @param {Id[]} given No two are the same.
    * @param {Query} query
+   * @param {boolean} [hasLabels] The caller shows labels, which is better than to wait for nodes that hang.
+   * @returns {Promise<Known<Id>>}
    */
-  async resolve(asked, query) {
-    const { token, limits } = this.#cluster;
-    /** @type {Fetched | undefined} */
-    let fetched;
+  async read(given, query, hasLabels) {
+    const { token, limits, hang } = this.#cluster;
+    let error;
     try {
       if (token.varies) query = { ...query, token: token.recent ?? (await token.within(limits.readTimeout)) };
-    } catch (error) {
-      fetched = { people: new Map(), overBudget: new Map(), error: /** @type {CloakroomError} */ (error) };
+    } catch (caught) {
+      error = /** @type {CloakroomError} */ (caught);
     }
     const key = keyOf(query);
-    const distinct = [...new Set(asked)];
-    const ids = distinct.map(canonical);
+    const ids = given.map(canonical);
     const cached = this.#cacheFor(query, query.token)?.get(ids, key) ?? [];
     const wanted = /** @type {string[]} */ (ids.filter((id, i) => id && !cached[i]));
-    if (wanted.length) fetched ??= await this.#join(wanted, query, key);
-
-    /** @type {api.Resolved<Id>} */
-    const result = { subjects: new Map(), missing: [], unavailable: [], invalid: [] };
-    if (query.partialBudget) result.overBudget = [];
-    let refusal;
-    for (let i = 0; i < ids.length; i++) {
-      const given = distinct[i];
-      const id = ids[i];
-      const packed = id && (cached[i] ?? fetched?.people.get(id));
-      if (packed) result.subjects.set(given, unpack(packed));
-      else if (!id) result.invalid.push(given);
-      else if (packed === null) result.missing.push(given);
-      else if (fetched?.overBudget.has(id)) {
-        result.overBudget?.push(given);
-        refusal = fetched.overBudget.get(id);
-      } else result.unavailable.push(given);
+    if (wanted.length && hasLabels && hang.confirmed) {
+      error ??= new CloakroomError("unreachable", "no node has answered since a read timed out");
     }
-    if (refusal) result.retryAfter = refusal.retryAfter;
-    return { result, error: result.unavailable.length ? fetched?.error : refusal };
+    const unshared = !this.#cache && ids.every((id, i) => !id || id === given[i]); // no person has two spellings
+    /** @type {Fetched | undefined} */
+    let fetched = error && { people: new Map(), overBudget: new Map(), error };
+    if (wanted.length) fetched ??= await this.#join(wanted, query, key, unshared);
+    const all = fetched?.all;
+    let next = 0;
+    return { given, ids, found: all ? ids.map((id) => (id ? all[next++] : undefined)) : cached, fetched };
   }
 
   /**
@@ -102,8 +98,9 @@ class Resolver {
    * @param {string[]} wanted
    * @param {Query} query
    * @param {string} key
+   * @param {boolean} unshared The ids are distinct, and no cache keeps their fields.
    */
-  async #join(wanted, query, key) {
+  async #join(wanted, query, key, unshared) {
     const batchKey = query.token ? key + query.token : key;
     let batch = this.#batches.get(batchKey);
     if (!batch) {
@@ -111,7 +108,8 @@ class Resolver {
       const calls = [];
       const fetched = timers.setImmediate().then(() => {
         this.#batches.delete(batchKey);
-        return this.#fetchBatch(calls, query, key);
+        if (calls.length > 1 || !unshared) return this.#fetchBatch(calls, query, key);
+        return this.#fetch(wanted, query, key).then((fetched) => new Map([[wanted, fetched]]));
       });
       batch = { calls, fetched };
       this.#batches.set(batchKey, batch);
@@ -127,7 +125,7 @@ class Resolver {
    * @param {string} key
    */
   async #fetchBatch(calls, query, key) {
-    let fetched = await this.#fetch(calls.length > 1 ? calls.flat() : calls[0], query, key);
+    let fetched = await this.#fetch(calls.length > 1 ? calls.flat() : calls[0], query, key, new Map());
     const alone = (fetched.overBudget.size || refusedForSize(fetched.error)) && new Set(calls.map(String)).size > 1;
     /** @type {Map<string[], Fetched>} */
     const results = new Map();
@@ -144,11 +142,12 @@ class Resolver {
    * @param {string[]} wanted
    * @param {Query} query
    * @param {string} key
-   * @param {People} people What is known already. The answers are added to it.
+   * @param {People} [shared] What the calls of a batch know already. The answers are added to it.
    * @returns {Promise<Fetched>}
    */
-  async #fetch(wanted, query, key, people = new Map()) {
-    const ids = [...new Set(wanted)].filter((id) => !people.has(id));
+  async #fetch(wanted, query, key, shared) {
+    const people = shared ?? new Map();
+    const ids = shared ? [...new Set(wanted)].filter((id) => !people.has(id)) : wanted;
     const overBudget = new Map();
     for (let from = 0; from < ids.length; from += MAX_IDS) {
       const part = ids.slice(from, from + MAX_IDS);
@@ -157,6 +156,7 @@ class Resolver {
         const { body, retryAfter, token } = await this.#cluster.send(resolveCall(part, query));
         const values = body.values ?? part.map((id) => body.subjects[id]);
         if (values.length !== part.length) throw badAnswer(200);
+        if (!shared && part.length === ids.length && values.every(Boolean)) return { people, overBudget, all: values };
         for (let i = 0; i < part.length; i++) if (values[i]) people.set(part[i], pack(values[i]));
         this.#cacheFor(query, token)?.keep(part, people, key, begun);
         for (const id of body.missing ?? []) people.set(id, null);
@@ -172,6 +172,49 @@ class Resolver {
     if (ids.every((id) => people.has(id) || overBudget.has(id))) return { people, overBudget };
     return { people, overBudget, error: new CloakroomError("unavailable", "a shard did not answer", { status: 503 }) };
   }
+}
+
+/**
+ * Fills in the names, and reports whether everybody has one. That needs no lists and no copies of the fields.
+ * @template Id
+ * @param {Known<Id>} known
+ * @param {string} field
+ * @param {Map<Id, string>} names
+ */
+function namesOf({ given, ids, found, fetched }, field, names) {
+  for (let i = 0; i < ids.length; i++) {
+    const packed = found[i] ?? fetched?.people.get(ids[i] ?? "");
+    const name = typeof packed === "object" && packed?.[field];
+    if (!name || typeof name !== "string") return false;
+    names.set(given[i], name);
+  }
+  return true;
+}
+
+/**
+ * Returns the lists of a resolve, and the error that kept some ids unavailable or over the budget.
+ * @template Id
+ * @param {Known<Id>} known
+ * @param {boolean} [partialBudget]
+ */
+function sortOut({ given, ids, found, fetched }, partialBudget) {
+  /** @type {api.Resolved<Id>} */
+  const result = { subjects: new Map(), missing: [], unavailable: [], invalid: [] };
+  if (partialBudget) result.overBudget = [];
+  let refusal;
+  for (let i = 0; i < ids.length; i++) {
+    const id = ids[i];
+    const packed = id && (found[i] ?? fetched?.people.get(id));
+    if (packed) result.subjects.set(given[i], unpack(packed));
+    else if (!id) result.invalid.push(given[i]);
+    else if (packed === null) result.missing.push(given[i]);
+    else if (fetched?.overBudget.has(id)) {
+      result.overBudget?.push(given[i]);
+      refusal = fetched.overBudget.get(id);
+    } else result.unavailable.push(given[i]);
+  }
+  if (refusal) result.retryAfter = refusal.retryAfter;
+  return { result, error: result.unavailable.length ? fetched?.error : refusal };
 }
 
 /**
@@ -218,4 +261,4 @@ function resolveCall(ids, { fields, form, purpose, after, linearizable, partialB
   };
 }
 
-module.exports = { keyOf, MAX_IDS, readHeaders, Resolver };
+module.exports = { keyOf, MAX_IDS, namesOf, readHeaders, Resolver, sortOut };

@@ -18,7 +18,10 @@ const pem = execSync(
 async function named(t, host = NAME) {
   let port = 0;
   for (const ip of [A, B, SEALED, HANGS]) {
-    const answer = ip === SEALED ? problem(503, "sealed") : json(200, { id: ID, version: ip });
+    const answer =
+      ip === SEALED
+        ? problem(503, "sealed")
+        : json(200, { id: ID, version: ip, subjects: {}, values: [{ display_name: ip }] });
     const serve = (request, response) => {
       assert.deepEqual([request.headers.host, request.socket.servername], [`${host}:${port}`, NAME]);
       answer(response);
@@ -50,31 +53,44 @@ function clock(t) {
   };
 }
 
+/** undici.test.js imports this file with a query. The tests that make no resolve need not run again. */
+const testOnce = import.meta.url.includes("?") ? () => {} : test;
+
 const where = async (client) => (await client.update(ID, {})).version;
 
 test("a name may end with a dot", async (t) => {
   const name = await named(t, `${NAME}.`);
   name.ips = [A];
   assert.equal(await where(name.connect()), A);
+  assert.equal(await name.connect().name(ID), A);
 });
 
-test("a call passes over the bad addresses of a name", async (t) => {
+testOnce("a call passes over the bad addresses of a name", async (t) => {
   const name = await named(t);
   name.ips = [HANGS, REFUSES, SEALED, A];
   assert.equal(await where(name.connect({ keepOrder: true })), A);
 });
 
-test("a call looks the name up when all addresses fail, and the last answer outlasts the name servers", async (t) => {
-  const [name, skip] = [await named(t), clock(t)];
-  const client = name.connect({ attemptTimeout: 1000 });
-  for (name.ips of [[], [REFUSES, SEALED], [HANGS]]) await assert.rejects(where(client), { outcomeUnknown: false });
-  for (name.ips of [[A], [], undefined]) {
-    assert.equal((await client.get(ID)).version, A);
-    skip(60_000);
-  }
+test("a resolve passes over the bad addresses of a name", async (t) => {
+  const name = await named(t);
+  name.ips = [HANGS, REFUSES, SEALED, A];
+  assert.equal(await name.connect({ keepOrder: true }).name(ID), A);
 });
 
-test("clients spread, and some move to a new node", async (t) => {
+testOnce(
+  "a call looks the name up when all addresses fail, and the last answer outlasts the name servers",
+  async (t) => {
+    const [name, skip] = [await named(t), clock(t)];
+    const client = name.connect({ attemptTimeout: 1000 });
+    for (name.ips of [[], [REFUSES, SEALED], [HANGS]]) await assert.rejects(where(client), { outcomeUnknown: false });
+    for (name.ips of [[A], [], undefined]) {
+      assert.equal((await client.get(ID)).version, A);
+      skip(60_000);
+    }
+  },
+);
+
+testOnce("clients spread, and some move to a new node", async (t) => {
   const [name, skip] = [await named(t), clock(t)];
   const many = () => Array.from({ length: 24 }, () => name.connect());
   const used = async (clients) => {
@@ -91,7 +107,7 @@ test("clients spread, and some move to a new node", async (t) => {
   await until(async () => (await used(running)) === 2);
 });
 
-test("clients with a list begin at its first address, and then spread", async (t) => {
+testOnce("clients with a list begin at its first address, and then spread", async (t) => {
   const [nodes, skip] = [[await fake(t, stored), await fake(t, json(200, { id: ID, version: "02" }))], clock(t)];
   const clients = Array.from({ length: 24 }, () => connect(t, nodes));
   const moved = async () => (await Promise.all(clients.map(where))).includes("02");

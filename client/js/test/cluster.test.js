@@ -5,6 +5,7 @@ import { readFileSync } from "node:fs";
 import { env } from "node:process";
 import { test } from "node:test";
 import { label } from "cloakroom-client";
+import undici from "undici";
 import { connect, ID, until } from "./fakes.js";
 
 const addresses = env.CLOAKROOM_ADDR.split(",");
@@ -63,7 +64,11 @@ test("a taken value is refused, and every page of a search comes", async (t) => 
   assert.deepEqual(listed, ids);
 });
 
-for (const [kind, options] of Object.entries({ new: {}, old: { addresses: env.OLD_ADDR, token: env.OLD_TOKEN } })) {
+for (const [kind, options] of Object.entries({
+  new: {},
+  undici: { undici },
+  old: { addresses: env.OLD_ADDR, token: env.OLD_TOKEN },
+})) {
   test(`odd ids take no name off a page at ${kind} nodes`, { skip: kind === "old" && !env.OLD_ADDR }, async (t) => {
     const client = real(t, options);
     const { id, index } = await client.deposit({ display_name: "Ada" });
@@ -91,11 +96,12 @@ test("each actor has a budget of their own", async (t) => {
 
 test("a node's certificate is refused without its CA", async (t) => {
   await assert.rejects(real(t, { addresses: addresses[0], ca: undefined }).get(ID), /CERT|VERIFY/);
+  await assert.rejects(real(t, { addresses: addresses[0], ca: undefined, undici }).resolve([ID], []), /CERT|VERIFY/);
 });
 
 test("calls and the cache go on when a node falls silent and dies", async (t) => {
   const reader = real(t, { cache: { silence: 2000, maxAge: 3_600_000 } });
-  const writer = real(t);
+  const writer = real(t, { undici });
   const [ada, bo, cy] = await Promise.all(["Ada", "Bo", "Cy"].map((name) => writer.deposit({ display_name: name })));
   await untilCached(reader, ada.id);
   await reader.erase(ada.id);

@@ -8,6 +8,8 @@ import { Cloakroom } from "cloakroom-client";
 
 export const ID = "63b6f1c2-8a4d-4e6f-9b2a-7c8d9e0f1a2b";
 export const PATIENT = { readTimeout: 60_000, writeTimeout: 60_000, attemptTimeout: 60_000 };
+/** undici.test.js puts the option `undici` here. */
+export const transport = {};
 
 export const json = (status, body, headers) => (response) =>
   response.writeHead(status, headers).end(JSON.stringify(body));
@@ -25,7 +27,7 @@ export async function fake(t, ...answers) {
   const requests = [];
   const server = createServer(async (request, response) => {
     const body = JSON.parse((await text(request).catch(() => "")) || '{"ids":[]}');
-    requests.push({ headers: request.headers, body, port: request.socket.remotePort });
+    requests.push({ url: request.url, headers: request.headers, body, port: request.socket.remotePort });
     answers[Math.min(requests.length, answers.length) - 1](response, body);
   });
   server.keepAliveTimeout = 0;
@@ -35,7 +37,13 @@ export async function fake(t, ...answers) {
 }
 
 export function connect(t, nodes, options) {
-  const client = new Cloakroom({ addresses: nodes.map(({ url }) => url), token: "secret", ...PATIENT, ...options });
+  const client = new Cloakroom({
+    addresses: nodes.map(({ url }) => url),
+    token: "secret",
+    ...PATIENT,
+    ...transport,
+    ...options,
+  });
   t.after(() => client.close());
   return client;
 }

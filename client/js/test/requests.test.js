@@ -251,3 +251,31 @@ test("values belong to the ids by position, and a list of another length is refu
   assert.equal(node.requests[0].headers.prefer, "ordered");
   await assert.rejects(client.resolve(ids, ["display_name"]), { code: "bad-answer" });
 });
+
+test("a resolve drops a wrong or broken answer with its connection, and never quotes it", async (t) => {
+  const wrong = json(200, { subjects: {}, values: [{ display_name: "Bo" }] }, { "Cloakroom-Request-Id": "another" });
+  const cut = (r) => r.socket.end("HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\nsecret");
+  for (const bad of [wrong, cut, hangUp, (r) => r.socket.end("secret\r\n")]) {
+    const node = await fake(t, bad, bad, everyoneIsAda);
+    const refused = connect(t, [node], { retries: 0 }).resolve([ID], ["display_name"]);
+    await assert.rejects(refused, (error) => !inspect(error, true, 9).includes("secret"));
+    assert.equal(await connect(t, [node]).name(ID), "Ada");
+    assert.notEqual(node.requests[1].port, node.requests[2].port);
+  }
+});
+
+test("a page keeps each name with its id, among repeated ids, other spellings and no ids", async (t) => {
+  const node = await fake(t, (response, { ids }) =>
+    json(200, { subjects: {}, values: ids.map((id) => ({ display_name: id })) })(response),
+  );
+  const [client, other] = [connect(t, [node]), randomUUID()];
+  const nearly = [..."/:@`g"].flatMap((char) => [char + ID.slice(1), ID.slice(0, 19) + char + ID.slice(20)]);
+  for (const ids of [
+    [null, ID, ...nearly, other, ID],
+    [ID.toUpperCase(), ID, other],
+  ]) {
+    const name = (id) => [ID, other].find((known) => known === id?.toLowerCase()) ?? label(id);
+    assert.deepEqual([...(await client.names(ids))], [...new Map(ids.map((id) => [id, name(id)]))]);
+    assert.deepEqual(node.requests.at(-1).body.ids, [ID, other]);
+  }
+});

@@ -62,5 +62,5 @@ test("a token function that fails or hangs ends the call, and is not quoted", as
   assert.throws(() => connect(t, [node], { token: undefined, tokenFile: "secret" }), discreet);
   const hanging = connect(t, [node], { token: () => new Promise(silent), readTimeout: 20 });
   await assert.rejects(hanging.get(ID), { code: "unreachable" });
-  assert.equal(node.requests.length, 0);
+  assert.equal(node.requests.filter(({ url }) => url !== "/readyz").length, 0);
 });

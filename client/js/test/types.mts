@@ -1,8 +1,9 @@
 // tsc checks that the declarations reach a user under the package's name.
 import { Cloakroom, CloakroomError } from "cloakroom-client";
 import { Sealer } from "cloakroom-client/sealed";
+import * as undici from "undici";
 
-const cloakroom = new Cloakroom({ addresses: [], token: "", ca: Buffer.alloc(0), cache: { maxAge: 1000 } });
+const cloakroom = new Cloakroom({ addresses: [], token: "", ca: Buffer.alloc(0), undici, cache: { maxAge: 1000 } });
 export const names: Map<string | null, string> = await cloakroom.names(["", null]);
 // @ts-expect-error: a source needs an issuer
 await cloakroom.lookUp({ subject: "" });

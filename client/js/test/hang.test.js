@@ -1,0 +1,68 @@
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { describe, test } from "node:test";
+import { promisify } from "node:util";
+import { label } from "cloakroom-client";
+import { connect, everyoneIsAda, fake, ID, json, silent, stored, transport, until } from "./fakes.js";
+
+const isProbe = (response) => response.req.url === "/readyz";
+const probes = (node) => node.requests.filter(({ url }) => url === "/readyz");
+
+/** Returns a client, and a function that reads a name and reports whether that sent nothing. */
+function impatient(t, nodes) {
+  let message;
+  const client = connect(t, nodes, { readTimeout: 200, attemptTimeout: 1, onError: (e) => (message = e.message) });
+  return [client, async () => (await client.name(ID)) === label(ID) && /since a read timed out/.test(message)];
+}
+
+describe("nodes that hang", { concurrency: true }, () => {
+  test("only names gives up, and a probe's answer ends that", async (t) => {
+    let answer = silent;
+    const nodes = [await fake(t, silent), await fake(t, (...request) => answer(...request))];
+    const [client, givesUp] = impatient(t, nodes);
+    assert.equal(await givesUp(), false);
+    await until(givesUp);
+    await assert.rejects(client.resolve([ID], ["display_name"]), { message: /within 200 ms/ });
+    await until(() => nodes.every((node) => probes(node).length > 1));
+    assert.ok(await givesUp());
+    assert.equal(probes(nodes[0])[0].headers.authorization, undefined);
+    answer = (response, body) => (isProbe(response) ? json(503, {}) : everyoneIsAda)(response, body);
+    await until(async () => (await client.name(ID)) === "Ada");
+  });
+
+  test("a write is sent, and its answer ends it too", async (t) => {
+    const node = await fake(t, (response) => response.req.url === "/v1/subjects" && stored(response));
+    const [client, givesUp] = impatient(t, [node]);
+    await until(givesUp);
+    await client.deposit({});
+    assert.equal(await givesUp(), false);
+  });
+
+  test("one page is slow", async (t) => {
+    const messages = [];
+    const onError = ({ message }) => messages.push(message);
+    const client = connect(t, [await fake(t, silent)], { readTimeout: 3000, onError });
+    await client.name(ID);
+    await client.name(ID);
+    assert.match(messages.join(), /within 3000 ms,no node has answered/);
+  });
+
+  test("a slow node that answers its probes is always asked", async (t) => {
+    const node = await fake(t, (response) => isProbe(response) && response.end());
+    const [, givesUp] = impatient(t, [await fake(t, silent), node]);
+    for (const end = performance.now() + 1500; performance.now() < end; ) assert.equal(await givesUp(), false);
+  });
+
+  test("the process exits, although its probes get no connection", async (t) => {
+    const listen = `require("node:net").createServer().listen({ host: "127.0.0.1", backlog: 1, port: 0 }, function () {
+      require("node:fs").writeSync(1, String(this.address().port)); Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60000); })`;
+    const stopped = spawn(process.execPath, ["--eval", listen]);
+    t.after(() => stopped.kill("SIGKILL"));
+    const [port] = await once(stopped.stdout, "data");
+    const program = `const { Cloakroom } = require("cloakroom-client"), undici = ${!!transport.undici} && require("undici");
+      const client = new Cloakroom({ addresses: "http://127.0.0.1:${port}", token: "t", readTimeout: 100, undici, onError() {} });
+      for (const purpose of "abcd") client.name("${ID}", { purpose }); // they fill the backlog`;
+    await promisify(execFile)(process.execPath, ["--input-type=commonjs", "--eval", program], { timeout: 30_000 });
+  });
+});
