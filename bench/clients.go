@@ -65,12 +65,14 @@ func (r *run) clients(ctx context.Context) error {
 	}
 	python, pythonErr := r.startScript(ctx, at, "python3", "pages.py")
 	node, nodeErr := r.startScript(ctx, at, "node", "pages.cjs")
+	undici, undiciErr := r.startScript(ctx, at, "node", "pages.cjs", "undici")
 	names, namesErr := r.goReader(ctx, at, false)
 	maps, mapsErr := r.goReader(ctx, at, true)
-	if err := errors.Join(pythonErr, nodeErr, namesErr, mapsErr); err != nil {
+	if err := errors.Join(pythonErr, nodeErr, undiciErr, namesErr, mapsErr); err != nil {
 		return err
 	}
 	return errors.Join(r.timePages("Python, beside redis-py with hiredis", python), r.timePages("Node.js, beside iovalkey", node),
+		r.timePages("Node.js with the option `undici`", undici),
 		r.timePages("Go, `Names`, beside valkey-go", names), r.timePages("Go, `ResolveText` and `Name`", maps))
 }
 
@@ -147,8 +149,8 @@ func (r *run) drawPages(g group, turn int) (pages [][]string, names []string) {
 }
 
 // startScript starts a script of bench/clients. It ends with the scenario.
-func (r *run) startScript(ctx context.Context, addresses clientAddresses, program, script string) (pageReader, error) {
-	cmd := exec.CommandContext(ctx, program, filepath.Join(r.Source, "bench/clients", script))
+func (r *run) startScript(ctx context.Context, addresses clientAddresses, program, script string, args ...string) (pageReader, error) {
+	cmd := exec.CommandContext(ctx, program, append([]string{filepath.Join(r.Source, "bench/clients", script)}, args...)...)
 	cmd.Env = append(os.Environ(), "NODE_URL="+addresses.url, "NODE_TOKEN="+addresses.token, "PEER_ADDRESS="+addresses.peer,
 		"PYTHONPATH="+filepath.Join(r.Source, "client/python/src")+":"+os.Getenv("PYTHONPATH"), "PYTHONDONTWRITEBYTECODE=1")
 	cmd.Stderr = r.Log

@@ -4,7 +4,8 @@ const { Valkey } = require("iovalkey");
 const { Cloakroom } = require("cloakroom-client");
 
 async function main() {
-  const options = { addresses: `${process.env.NODE_URL}`, token: process.env.NODE_TOKEN, purpose: "display" };
+  const undici = process.argv[2] === "undici" ? require("undici") : undefined;
+  const options = { addresses: `${process.env.NODE_URL}`, token: process.env.NODE_TOKEN, purpose: "display", undici };
   const [plain, cached] = [new Cloakroom(options), new Cloakroom({ ...options, cache: true })];
   const peer = new Valkey(`redis://${process.env.PEER_ADDRESS}`);
   for await (const line of createInterface(process.stdin)) {
