@@ -29,11 +29,6 @@ func (r Report) headline(b *bytes.Buffer) {
 	}
 }
 
-// summary writes the figures that the project's README repeats.
-func (r Report) summary(b *bytes.Buffer) {
-	headlineTable(b, r.comparedWithPeer(), ours, r[0].Setting.Peer)
-}
-
 func headlineTable(b *bytes.Buffer, rows []headlineRow, first, second string) {
 	rows = slices.DeleteFunc(rows, func(c headlineRow) bool { return len(c.figures) == 0 })
 	if len(rows) > 0 {

@@ -39,8 +39,8 @@ func loadParts(dir string) (all Report, faults error) {
 }
 
 // Publish writes the parts saved in dir into sections of Markdown files. A section lies between
-// <!-- bench:NAME --> and <!-- /bench -->. NAME is a scenario, "headline", "summary" or
-// "protections". A section whose parts are missing or have failed stays as it is. The error
+// <!-- bench:NAME --> and <!-- /bench -->. NAME is a scenario, "headline" or "protections".
+// A section whose parts are missing or have failed stays as it is. The error
 // names that section, unless a default run leaves its scenario out.
 func Publish(dir string, files ...string) error {
 	all, faults := loadParts(dir)
@@ -72,8 +72,6 @@ func (r Report) section(name string) ([]byte, error) {
 	switch name {
 	case "headline":
 		needs, write = headlineScenarios, func(parts Report, b *bytes.Buffer) { parts.headline(b); parts.settings(b) }
-	case "summary":
-		needs, write = []string{"reads", "wrk", "latency", "memory"}, Report.summary
 	case "protections":
 		needs, write = []string{"reads"}, Report.protections
 	}

@@ -94,14 +94,13 @@ func TestSmoke(t *testing.T) {
 }
 
 func checkPublish(t *testing.T, cfg Config, report Report) {
-	for page, place := range map[string]string{"README.md": "bench:headline", "../README.md": "bench:summary"} {
-		copied := filepath.Join(t.TempDir(), "README.md")
-		text := regexp.MustCompile("bench:(clients|"+strings.Join(slowScenarios, "|")+")").ReplaceAll(mustContain(t, page, place), nil)
-		if err := errors.Join(writeFile(copied, text), Publish(cfg.Out, copied)); err != nil {
-			t.Error(err)
-		}
-		mustContain(t, copied, place+" -->\n\n| what | Cloakroom | "+report[0].Setting.Peer+" | ratio | better |\n|---|--:|--:|--:|--:|\n| requests a second, 100 names each, with TLS")
+	const place = "bench:headline"
+	copied := filepath.Join(t.TempDir(), "README.md")
+	text := regexp.MustCompile("bench:(clients|"+strings.Join(slowScenarios, "|")+")").ReplaceAll(mustContain(t, "README.md", place), nil)
+	if err := errors.Join(writeFile(copied, text), Publish(cfg.Out, copied)); err != nil {
+		t.Error(err)
 	}
+	mustContain(t, copied, place+" -->\n\n| what | Cloakroom | "+report[0].Setting.Peer+" | ratio | better |\n|---|--:|--:|--:|--:|\n| requests a second, 100 names each, with TLS")
 }
 
 func TestIntegrationBackupsAndKeys(t *testing.T) {

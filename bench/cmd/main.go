@@ -36,7 +36,7 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	if publish {
-		return bench.Publish(cfg.Out, "bench/README.md", "README.md")
+		return bench.Publish(cfg.Out, "bench/README.md")
 	}
 	report, err := bench.Run(ctx, cfg)
 	os.Stdout.Write(report.Markdown())
@@ -45,7 +45,7 @@ func run(ctx context.Context, args []string) error {
 
 func parse(args []string) (cfg bench.Config, publish bool, err error) {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	flags.BoolVar(&publish, "publish", false, "measure nothing, but write the saved parts into bench/README.md and README.md")
+	flags.BoolVar(&publish, "publish", false, "measure nothing, but write the saved parts into bench/README.md")
 	quick := flags.Bool("quick", false, "only try the scenarios; the figures mean nothing")
 	cloakroom := flags.String("cloakroom", "bin/cloakroom", "program to measure")
 	against := flags.String("against", "", "another build of the program, to compare resolves and imports with")
