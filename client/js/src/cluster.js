@@ -9,6 +9,8 @@ const { Token } = require("./token.js");
 /** At an address of a name while others are untried. TCP resends after 1 s. */
 const CONNECT_TIMEOUT = 1500;
 
+const closed = () => new CloakroomError("closed", "the client is closed");
+
 /** Chooses the nodes for a call, and retries it. */
 class Cluster {
   #closed = false;
@@ -50,7 +52,7 @@ class Cluster {
     let failure;
     try {
       while ((queue.length || attempts.running.size || lookUpNext) && performance.now() < deadline) {
-        if (this.#closed) throw new CloakroomError("closed", "the client is closed");
+        if (this.#closed) throw closed();
         if (lookUpNext && performance.now() >= nextStart) {
           lookUpNext = false;
           await addresses.lookUp(deadline - performance.now(), attempts.count < nodes.length ? 50 : 1000);
@@ -82,7 +84,7 @@ class Cluster {
           this.hang.clear();
           return outcome.answer;
         }
-        failure = outcome.error;
+        failure = this.#closed ? closed() : outcome.error;
         if (!anotherNodeMayHelp(failure)) throw failure;
         addresses.avoid([outcome.node]);
         if (call.once && failure.outcomeUnknown) throw failure;

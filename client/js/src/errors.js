@@ -98,4 +98,7 @@ function warner() {
   };
 }
 
-module.exports = { badAnswer, CloakroomError, isOutage, problem, retryAfter, warner };
+/** What a trace says of a request that the client has ended. */
+const GIVEN_UP = "no answer in time";
+
+module.exports = { badAnswer, CloakroomError, GIVEN_UP, isOutage, problem, retryAfter, warner };

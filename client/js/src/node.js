@@ -1,7 +1,7 @@
 /** @import { IncomingMessage } from "node:http" */
 /** @import { Abort } from "./attempts.js" */
 const { crypto, http, https } = require("./builtins.js");
-const { badAnswer, CloakroomError, problem, retryAfter } = require("./errors.js");
+const { badAnswer, CloakroomError, GIVEN_UP, problem, retryAfter } = require("./errors.js");
 const { UndiciPool } = require("./undici.js");
 
 /**
@@ -148,7 +148,7 @@ class Node {
         ...this.#socket,
       });
       const drop = () => {
-        request.destroy(new Error());
+        request.destroy(new Error(GIVEN_UP));
         // They are probably broken too, and each would cost another call its time.
         for (const idle of Object.values(this.#agent.freeSockets).flat()) idle?.destroy();
       };
@@ -188,7 +188,7 @@ class Node {
 
   close() {
     this.#agent.destroy();
-    this.#pool?.dropIdle(true);
+    this.#pool?.close();
   }
 }
 

@@ -1,6 +1,7 @@
 /** @import { Whole } from "./node.js" */
+const { GIVEN_UP } = require("./errors.js");
 
-/** @typedef {{ client: { dispatch(request: object, handler: object): void, destroy(): Promise<void> }, closing: AbortController }} Connection */
+/** @typedef {{ client: { dispatch(request: object, handler: object): void, destroy(reason: Error): Promise<void> }, closing: AbortController }} Connection */
 
 /** Sends requests to one address through undici. Unlike undici's own pool, it can end one that still connects. */
 class UndiciPool {
@@ -8,6 +9,8 @@ class UndiciPool {
   #closed = false;
   /** @type {Connection[]} */
   #idle = [];
+  /** @type {Set<() => void>} Each ends a request that is under way. */
+  #busy = new Set();
 
   /**
    * @param {Required<import("../index.js").Options>["undici"]} undici
@@ -41,6 +44,7 @@ class UndiciPool {
       const end = (error) => {
         if (!abort.listeners.delete(drop)) return; // it has ended already
         clearTimeout(timer);
+        this.#busy.delete(drop);
         this.#idle.push(connection);
         if (error || this.#closed) this.dropIdle(); // the others are probably broken too
         if (error) reject(unreachable(error.code ?? "EPROTO", sent));
@@ -53,6 +57,7 @@ class UndiciPool {
         clearTimeout(timer);
       };
       abort.listeners.add(drop);
+      this.#busy.add(drop);
       connection.client.dispatch(request, {
         // undici 5 and 6 call these,
         onConnect: connected,
@@ -78,10 +83,15 @@ class UndiciPool {
     });
   }
 
-  dropIdle(forGood = false) {
-    this.#closed ||= forGood;
+  close() {
+    this.#closed = true;
+    for (const drop of this.#busy) drop();
+    this.dropIdle();
+  }
+
+  dropIdle() {
     for (const { client, closing } of this.#idle.splice(0)) {
-      client.destroy().catch(() => {});
+      client.destroy(new Error(GIVEN_UP)).catch(() => {});
       closing.abort();
     }
   }

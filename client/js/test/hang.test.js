@@ -17,6 +17,17 @@ function impatient(t, nodes) {
 }
 
 describe("nodes that hang", { concurrency: true }, () => {
+  test("close ends a read that waits", async (t) => {
+    let dropped = false;
+    const node = await fake(t, (response) => response.on("close", () => (dropped = true)));
+    const client = connect(t, [node], { readTimeout: 600_000 });
+    const refused = assert.rejects(client.resolve([ID], ["display_name"]), { code: "closed" });
+    await until(() => node.requests.length);
+    client.close();
+    await until(() => dropped);
+    await refused;
+  });
+
   test("only names gives up, and a probe's answer ends that", async (t) => {
     let answer = silent;
     const nodes = [await fake(t, silent), await fake(t, (...request) => answer(...request))];
