@@ -367,6 +367,26 @@ func TestTheGoldenBackupOpensAndRestores(t *testing.T) {
 	})
 }
 
+// docs/reference/storage-format.md offers this backup to people who write their own reader, so it never changes.
+func TestTheExampleOfTheStorageFormatOpens(t *testing.T) {
+	data, err := os.ReadFile("../internal/backup/testdata/example.tar")
+	text, missing := os.ReadFile("../internal/backup/testdata/example.shares")
+	page, unread := os.ReadFile("../docs/reference/storage-format.md")
+	if err := errors.Join(err, missing, unread); err != nil {
+		t.Fatal(err)
+	}
+	b, shares := readBackup(t, data), bytes.Fields(text)
+	if !bytes.Contains(page, []byte(b.Fingerprint())) {
+		t.Errorf("the page lacks the fingerprint %s", b.Fingerprint())
+	}
+	for i := range 3 {
+		got, err := b.verify(shares[i], shares[(i+1)%3])
+		if err != nil || got.Values != 18 || got.Links != 3 || got.Erasures != 3 {
+			t.Errorf("from share %d on: got %+v, %v", i+1, got, err)
+		}
+	}
+}
+
 // The backup is taken at a node that leads no shard or not all, while another node is down.
 func TestABackupOfThreeNodesWithOneDown(t *testing.T) {
 	bubble(t, func(t *testing.T) {

@@ -1,7 +1,7 @@
 // Package snapshot defines the format in which a replica's state is written to disk or sent to another
 // node. A snapshot has three parts: a public header, the state as an age stream (age-encryption.org/v1)
 // encrypted to the post-quantum snapshot identity of its key epoch, and the cluster's signature over
-// both. format.go has the byte table.
+// both. docs/reference/storage-format.md has the byte table.
 //
 // To write one, call [NewWriter] with a [Header] that gives the length of the state, write the state, and
 // call [Writer.Close], which signs it. To read one, call [NewReader] with the expected [Origin] and read

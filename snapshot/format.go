@@ -10,31 +10,7 @@ import (
 	"cloakroom"
 )
 
-// Format 1 of a snapshot. Integers are big-endian.
-//
-//	offset  size  content
-//	0       8     "CLKSNAPS"
-//	8       2     format, 1
-//	10      16    cluster id
-//	26      4     group: 0 the directory, 1+n shard n
-//	30      4     generation of the group, from 1
-//	34      8     log index of the last entry in the state
-//	42      8     its term
-//	50      8     created, Unix milliseconds
-//	58      2     key epoch of the snapshot identity, from 1
-//	60      2     lowest key epoch that a record may have; 0: no encrypted records
-//	62      2     highest such epoch; 0: no encrypted records
-//	64      8     number of records
-//	72      8     number of living subjects
-//	80      8     number of tombstones
-//	88      8     payload: bytes of the state in the age stream
-//	96      1643  age header and nonce, for one mlkem768x25519 recipient
-//	1739    …     chunks: 65536 bytes of the payload (fewer in the last) and a tag of 16;
-//	              the last chunk is empty only if the payload is
-//	        8     id of the signing key: the first bytes of SHA-256 of its public half
-//	        64    signature, in context "snapshot", of
-//	              bytes 0–95 ‖ SHA-256 of everything from byte 96 up to the key id
-//
+// Format 1 of a snapshot. docs/reference/storage-format.md#a-snapshot has the table of its bytes.
 // The payload's length determines the total length; see [Size]. Nothing may follow the signature.
 const (
 	magic       = "CLKSNAPS"

@@ -42,7 +42,7 @@ func TestGoldenSnapshot(t *testing.T) {
 	}
 }
 
-// The header as the table in format.go draws it.
+// The header as the table in docs/reference/storage-format.md draws it.
 func TestHeaderBytes(t *testing.T) {
 	h := headerFor(goldenState)
 	want := "434c4b534e415053" + "0001" + "c1010203000000000000000000000000" + "00000004" + "00000002" +

@@ -9,31 +9,7 @@ import (
 )
 
 // Formats 2 and 3 of the state stream. A shard writes format 3 once it has a cluster level.
-// Integers are big-endian.
-//
-//	offset  size  content
-//	0       8     "CLKSTATE"
-//	8       2     format
-//	10      8     log index of the last entry applied
-//	18      32    rolling hash of the applied prefix
-//	50      8     shard time, unix milliseconds
-//	58      4     highest schema epoch seen
-//	62      8     number of records
-//	70      8     number of living subjects
-//	78      8     number of tombstones
-//	86      4     number of superseded writes
-//	90      4     [format 3: level, 2 or higher]
-//	94      4     [format 3: lowest key epoch that a record may have, up to 65535; 0: any]
-//	        …     records, tokens strictly ascending:
-//	                16  token
-//	                4   bit 31: subject record, also of an alias or a handle;
-//	                    bits 0–30: length
-//	                …   record
-//	        …     superseded writes, oldest first:
-//	                16  token of the subject
-//	                8   tag of the idempotency key, not 0
-//	                8   version that the write produced
-//	        32    SHA-256 of everything before
+// docs/reference/storage-format.md#a-shard has the table of their bytes.
 const (
 	streamMagic  = "CLKSTATE"
 	streamFormat = 2

@@ -23,17 +23,7 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// Format 1 of a backup is a tar archive of regular files, in this order:
-//
-//	name                  content
-//	backup.json           the Header
-//	shard-N.snap          a snapshot of each shard, from 0 on; none in a backup of the directory alone
-//	directory.snap        a snapshot of the directory
-//	audit/NODE/F-P.snap   [piece P of file F of that node's audit log, in the format of a snapshot]
-//	keyring.age           the keyring file
-//	manifest.json         the Manifest
-//	manifest.sig          64 bytes: the signature of manifest.json, in the context "backup"
-//
+// Format 1 of a backup is a tar archive of regular files. docs/reference/storage-format.md#the-archive lists them.
 // Manifest.Content covers every byte up to the end of keyring.age. The rest has exactly one encoding,
 // and nothing may follow it.
 const Format = 1

@@ -8,24 +8,8 @@ import (
 	"cloakroom"
 )
 
-// Record format 1, all numbers big-endian:
-//
-//	offset  bytes  what
-//	     0      1  format << 4 | flags; format 1 names AES-256-GCM under
-//	               HKDF-SHA-256(data key of the epoch, subkey number)
-//	     1      2  epoch of the data key
-//	     3      4  subkey number
-//	     7      2  domain
-//	     9  0|2|4  expiry: none; days since 2000-01-01 (flag 1); Unix seconds
-//	               (flag 2)
-//	     …     12  nonce, random
-//	     …      c  ciphertext, c one of 16, 32, 64, 128, 192, …, 65536
-//	     …     16  tag
-//
-// Additional data: everything before the nonce ‖ cluster id (16) ‖ record token (16)
-// ‖ field number (2). Plaintext: length (2) ‖ value ‖ zeros up to c.
-//
-// So a subject with one 25-byte name and no expiry has a record of
+// Record format 1. docs/reference/storage-format.md#a-record has the table of its bytes.
+// A subject with one 25-byte name and no expiry has a record of
 // 9 + 12 + 32 + 16 = 69 bytes.
 const (
 	format1 = 1

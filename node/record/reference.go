@@ -3,12 +3,8 @@ package record
 import "cloakroom"
 
 // Reference points from a handle to a person's pseudonym. It is stored, encrypted, under the handle.
-// Its plaintext has one of three lengths:
-//
-//	offset  size  content
-//	0       16    ID
-//	16      8     [Issuer, from cluster level 1 on]
-//	24      32    [From and Root, if the source was tied to an existing person]
+// Its plaintext is ID, then Issuer if that is known or the source is tied, then From and Root if the source is tied.
+// docs/reference/storage-format.md#record-tokens has the bytes.
 type Reference struct {
 	ID     cloakroom.Pseudonym
 	Domain cloakroom.Domain // the domain of ID; stored in the record's header

@@ -15,23 +15,8 @@ import (
 )
 
 // The value of a slow field is encrypted twice. The record is an ordinary one, so that changing its dates or
-// its key needs no derivation. Its value is this envelope, format 1:
-//
-//	offset  bytes  what
-//	     0      1  format, 1
-//	     1      1  algorithm: 1 Argon2id, 2 scrypt
-//	     2      1  memory in MiB
-//	     3      1  passes
-//	     4     16  salt, random
-//	    20     12  nonce, random
-//	    32      c  AES-256-GCM of the value, padded like a record's; additional data: the first 20 bytes
-//	     …     16  tag
-//
-// The slow function works on the Go heap, so it sees neither the pepper nor the key:
-//
-//	x   = HMAC(pepper, "in", the first 20 bytes)
-//	y   = Argon2id(x, salt) or scrypt(x, salt)
-//	key = HMAC(pepper, "out", y)
+// its key needs no derivation. Its value is an envelope, and docs/reference/storage-format.md#slow-fields has
+// its bytes and the derivation. The slow function works on the Go heap, so it sees neither the pepper nor the key.
 const (
 	slowFormat = 1
 	saltOffset = 4

@@ -3,15 +3,10 @@ package record
 import "encoding/binary"
 
 // Formats 2 and 3 record when a value was collected and written. They are format 1 with dates
-// between expiry and nonce, and need cluster level 1:
+// between expiry and nonce (docs/reference/storage-format.md#a-record), and need cluster level 1.
 //
-//	format  dates
-//	     2  written, which is also when the value was collected
-//	     3  written, collected (0: unknown)
-//
-// If the expiry is in seconds, a date is 4 bytes of Unix seconds. Otherwise it is 2 bytes of days
-// since 2000-01-01, because headers are not encrypted, and equal seconds would show which
-// records belong to one person.
+// A date is in days unless the expiry is in seconds, because headers are not encrypted, and equal seconds
+// would show which records belong to one person.
 const (
 	formatCollected = 2
 	formatRewritten = 3

@@ -9,17 +9,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// Keyring blob, all numbers big-endian:
-//
-//	offset  bytes  what
-//	     0      4  "ckrg"
-//	     4      1  format: 1, or 2 if the keys were replaced
-//	     5      8  version, from 1
-//	    13     32  SHA-256 of the blob of the previous version; zeros in version 1
-//	    45     16  cluster id
-//	    61      2  number of keys
-//	    63     45  per key, ascending by purpose and number, none twice:
-//	               purpose (1) ‖ number (4) ‖ created, Unix seconds (8) ‖ key (32)
+// The blob of a keyring is the plaintext of its file, from "ckrg" on. docs/reference/storage-format.md#the-keyring
+// has the table of its bytes.
 //
 // There is one index key, number 0. Every other purpose has at least one key, numbered from 1. An
 // epoch, up to 65535, is a data key and a snapshot identity with the same number; neither exists

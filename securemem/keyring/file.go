@@ -17,12 +17,7 @@ import (
 )
 
 // Keyring file, format 1. Each node stores on its disk the blob of one version, encrypted to the
-// recovery recipient:
-//
-//	one JSON object (FileHeader, canonical) and a line feed
-//	an age file (age-encryption.org/v1) of
-//	  32 bytes  SHA-256 of the header, its line feed included
-//	  …         the blob
+// recovery recipient. docs/reference/storage-format.md#the-keyring has the table of its bytes.
 //
 // The header can be read without a key. It gives the version and says which shares decrypt the file.
 // The encrypted hash binds the header to the content, so an attacker who can write to the disk cannot

@@ -7,15 +7,7 @@ import (
 	"errors"
 )
 
-// Share, format 1: "cloakroom-share-1." and 62 characters of base64url of
-//
-//	offset  bytes  what
-//	     0      8  fingerprint: the first bytes of SHA-256 of the recipient's text
-//	     8      1  k, how many shares restore the secret
-//	     9      1  index, from 1
-//	    10     32  value: a scalar of Ristretto255 (RFC 9496)
-//	    42      4  checksum: the first bytes of SHA-256 of the preceding bytes
-//
+// Share, format 1. docs/reference/storage-format.md#the-shares has the table of its bytes.
 // The checksum only detects typing mistakes. The SHA-256 of all 46 bytes shows whether the share
 // was issued; see [Public].
 const (
