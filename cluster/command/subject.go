@@ -41,30 +41,9 @@ const (
 // IsProvisional reports whether nobody has claimed the subject yet.
 func (s *SubjectRecord) IsProvisional() bool { return s.SignUp&Provisional != 0 }
 
-// Format 1 of a subject record. Integers are big-endian. A subject without key tag, expiry and
-// links takes 11 bytes.
-//
-//	offset  size  content
-//	0       1     bits 4–5: 1; bit 0 erased, 1 key tag, 2 expiry, 3 links, 6 sign-up (level 3), 7 held (level 1)
-//	1       8     version
-//	9       2     domain
-//	11      8     [key tag, not zero]
-//	        4     [expiry or time of the erasure, unix seconds, not zero]
-//	        1     [sign-up, 1 to 7]
-//	       17 ×   [links, 1 to MaxLinks, tokens strictly ascending; no handle if erased]
-//	                1   kind: 1 handle, 2 alias
-//	                16  token
-//
-// Under the token of an alias:
-//
-//	0       1     bits 4–7: 2; the others are zero
-//	1       2     domain
-//	3       …     encrypted pseudonym of the subject, 1 to MaxLinkRecordBytes
-//
-// Under the token of a handle (this is not a subject record):
-//
-//	0       1     bits 4–7: 3; bit 0 forwarded (level 1); the others are zero
-//	1       …     encrypted pseudonym of the subject, 1 to MaxLinkRecordBytes
+// Format 1 of the records of subjects, aliases and handles. docs/reference/storage-format.md#a-shard has the tables
+// of their bytes. A subject without key tag, expiry and links takes 11 bytes. An optional part is never zero, the tokens of
+// the links ascend strictly, and a tombstone links to no handle. Holds and forwards need level 1, and sign-ups level 3.
 const (
 	formatSubject    = 1
 	formatAlias      = 2

@@ -8,18 +8,8 @@ import (
 	"cloakroom"
 )
 
-// A snapshot holds the flags in order, as one base64 text. Each flag is, big-endian:
-//
-//	offset  bytes  what
-//	0       2      slot
-//	2       16     token
-//	18      1      kind
-//	19      4      since, unix seconds
-//	23      1      length of the rest
-//	24      …      the purpose of a restriction or an objection; of another kind, those of these that it has:
-//	        4      due, unix seconds
-//	        16     first
-//	        8      issuer
+// A snapshot holds the flags in order, as one base64 text. docs/reference/storage-format.md#the-directory has the
+// table of their bytes.
 const flagBytes = 24
 
 // IsZero keeps an empty set out of a snapshot, where cluster level 0 would refuse it.

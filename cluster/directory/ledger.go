@@ -27,19 +27,8 @@ func (v *View) LedgerLimit() int {
 	return MaxErasures
 }
 
-// row is one entry of the ledger, in memory and in a snapshot. Numbers are big-endian:
-//
-//	offset  bytes  what
-//	0       16     token of the subject record
-//	16      2      field; 0: the whole subject; 65535: several fields, from cluster level 4 on
-//	18      2      shard
-//	20      4      generation of the shard
-//	24      8      index in the shard
-//	32      6      shard time, unix milliseconds
-//	38      8      version of the tombstone, or the [FieldSet] of several fields; not in a snapshot of format 1
-//	46      2      domain of the tombstone; not in a snapshot of format 1
-//
-// The first four columns are the row's key. The ledger has one row for each key.
+// row is one entry of the ledger, in memory and in a snapshot. docs/reference/storage-format.md#the-directory has the
+// table of its bytes. Token, field, shard and generation are the row's key. The ledger has one row for each key.
 type row [markedBytes]byte
 
 const (

@@ -14,14 +14,8 @@ import (
 	"cloakroom"
 )
 
-// SnapshotFormat is the number of the snapshot encoding:
-//
-//	offset  bytes  what
-//	0       1      format, 1
-//	1       4      n, bytes of the JSON object, big-endian
-//	5       n      one JSON object: index, hash of the applied prefix, view, audit heads, holdings, spending
-//	5+n     4      number of rows in the ledger of erasures, big-endian
-//	9+n     38 …   the rows, in insertion order; see row
+// SnapshotFormat is the number of the snapshot encoding. docs/reference/storage-format.md#the-directory has the
+// table of its bytes. The rows of the ledger are in insertion order.
 //
 // From cluster level 1 on, snapshots have format 2, whose rows have 48 bytes. From level 2 on, they have format 3
 // if any budget stores person hashes. The hashes then follow the JSON object; see appendHashes. From level 3 on,
