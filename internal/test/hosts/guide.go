@@ -49,7 +49,8 @@ func ReadGuide(t testing.TB, setupPath, dailyPath string) *Guide {
 		t.Fatal(err)
 	}
 	g := &Guide{daily: string(daily)}
-	for _, block := range fenced.FindAllStringSubmatch(string(setup), -1) {
+	steps, _, _ := strings.Cut(string(setup), "\n## Grow to three nodes\n") // the rest is about `up`, and has its own test
+	for _, block := range fenced.FindAllStringSubmatch(steps, -1) {
 		if block[1] == "yaml" {
 			g.config = block[2]
 		}

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// upMachines enters the commands of docs/start/one-node.md on hosts with a home folder each.
+// upMachines enters the commands for `up` in docs/operate/three-machines.md on hosts with a home folder each.
 type upMachines struct {
 	*Fleet
 	running map[string]*Process
@@ -33,7 +33,7 @@ func (m *upMachines) enter(machine, line string) string {
 // follow enters the commands under a heading, of which there may be at most limit.
 func (m *upMachines) follow(heading string, limit int) {
 	m.t.Helper()
-	steps := prompt.FindAllStringSubmatch(ReadRunbook(m.t, "../../../docs/start/one-node.md").Take(m.t, heading, 1).Script, -1)
+	steps := prompt.FindAllStringSubmatch(ReadRunbook(m.t, "../../../docs/operate/three-machines.md").Take(m.t, heading, 1).Script, -1)
 	if len(steps) > limit {
 		m.t.Errorf("%q takes %d commands, want at most %d", heading, len(steps), limit)
 	}
