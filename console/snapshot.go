@@ -10,9 +10,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/health"
 	"cloakroom/internal/actions"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/health"
 	"cloakroom/internal/probe"
 )
 

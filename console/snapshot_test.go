@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/health"
+	"cloakroom/internal/health"
 )
 
 func TestTheHeadingNamesANodeOnlyIfOthersAreNotSealed(t *testing.T) {

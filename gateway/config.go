@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"cloakroom/cmd/cloakroom/charset"
-	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/internal/charset"
+	"cloakroom/internal/nodefile"
 )
 
 // Config is gateway.yaml, checked and with its defaults filled in. docs/operate/gateway.md describes every key.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/internal/nodefile"
 )
 
 const sample = `url: https://id.shop.example

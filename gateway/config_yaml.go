@@ -12,8 +12,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"cloakroom/cmd/cloakroom/charset"
-	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/internal/charset"
+	"cloakroom/internal/nodefile"
 )
 
 // document collects the faults of a file by key, as in "providers[0].issuer", and knows the line of each key.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/cmd/cloakroom/health"
+	"cloakroom/internal/health"
 	"cloakroom/node"
 	"cloakroom/node/audit"
 )

@@ -15,7 +15,7 @@ import (
 
 	"cloakroom/cluster/disk"
 	"cloakroom/cluster/peer"
-	"cloakroom/cmd/cloakroom/health"
+	"cloakroom/internal/health"
 	"cloakroom/node"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/cmd/cloakroom/health"
+	"cloakroom/internal/health"
 	"cloakroom/internal/test/upuser"
 )
 

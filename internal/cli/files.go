@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/internal/charset"
 	"cloakroom/internal/wholefile"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"cloakroom/cmd/cloakroom/values"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/values"
 )
 
 var (

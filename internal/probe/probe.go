@@ -10,8 +10,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/health"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/health"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/wait"
 	"cloakroom/node"

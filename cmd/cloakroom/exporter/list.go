@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 
 	"cloakroom"
-	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/internal/charset"
 	"cloakroom/internal/idtext"
 )
 

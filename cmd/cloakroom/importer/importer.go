@@ -30,7 +30,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/client/sealed"
 	"cloakroom/cmd/cloakroom/rows"
-	"cloakroom/cmd/cloakroom/values"
+	"cloakroom/internal/values"
 	"cloakroom/internal/wait"
 )
 

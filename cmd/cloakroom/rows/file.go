@@ -8,7 +8,7 @@ import (
 	"io"
 	"regexp"
 
-	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/internal/charset"
 )
 
 // Config describes how to read a file. Only Fields and JSON must be set.

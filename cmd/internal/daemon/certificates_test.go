@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/nodefile"
 	"cloakroom/node"
 )
 

@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/nodefile"
 	"cloakroom/node"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/nodefile"
 	"cloakroom/node"
 )
 

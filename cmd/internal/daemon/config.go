@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/cmd/internal/failure"
+	"cloakroom/internal/nodefile"
 	"cloakroom/node"
 )
 

@@ -16,9 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom"
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/nodefile"
 	"cloakroom/node"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"net"
 
-	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/internal/nodefile"
 )
 
 // nodeListeners holds a node's listeners until they are passed to the node.

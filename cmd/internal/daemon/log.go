@@ -3,9 +3,9 @@ package daemon
 import (
 	"log/slog"
 
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/cmd/cloakroom/systemd"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/nodefile"
 )
 
 // OpenLog returns the node's logger, which writes to standard error.

@@ -13,11 +13,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom"
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/cmd/cloakroom/systemd"
 	"cloakroom/cmd/internal/failure"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/nodefile"
 	"cloakroom/node"
 )
 

@@ -10,11 +10,11 @@ import (
 	"syscall"
 	"time"
 
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/cmd/cloakroom/systemd"
 	"cloakroom/cmd/internal/failure"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/nodefile"
 	"cloakroom/node"
 )
 

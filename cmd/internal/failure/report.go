@@ -16,9 +16,9 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/importer"
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/nodefile"
 	"cloakroom/internal/problem"
 	"cloakroom/node"
 )

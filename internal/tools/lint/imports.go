@@ -86,20 +86,16 @@ var allowed = map[string][]string{
 	"node/internal/unique": {"", "cluster/command"},
 	"node/internal/gate":   {"", "cluster/directory", "internal/problem", "node/audit", "node/audittrail", "node/budget", "node/policy", "node/record"},
 
-	"cmd/cloakroom/nodefile": {"", "cmd/cloakroom/charset"},
-	"securemem/recovery":     {"", "securemem", "securemem/hybrid", "internal/collector"},
+	"securemem/recovery": {"", "securemem", "securemem/hybrid", "internal/collector"},
 
-	"cmd/cloakroom/charset":  {},
 	"cmd/cloakroom/systemd":  {},
-	"cmd/cloakroom/health":   {"internal/sysapi"},
-	"cmd/cloakroom/values":   {},
-	"cmd/cloakroom/rows":     {"", "cmd/cloakroom/charset", "cmd/cloakroom/internal/xlsx"},
-	"cmd/cloakroom/importer": {"", "client", "client/sealed", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/wholefile", "internal/idtext", "internal/jsonscan"},
-	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset", "internal/idtext"},
+	"cmd/cloakroom/rows":     {"", "internal/charset", "cmd/cloakroom/internal/xlsx"},
+	"cmd/cloakroom/importer": {"", "client", "client/sealed", "cmd/cloakroom/rows", "internal/values", "internal/wholefile", "internal/idtext", "internal/jsonscan"},
+	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "internal/charset", "internal/idtext"},
 
 	"cmd/cloakroom-node":                 {"cmd/internal/*", "internal/cli", "internal/connect", "internal/kdf", "node"},
-	"cmd/internal/daemon":                command("node", "cmd/internal/failure", "cmd/cloakroom/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi"),
-	"cmd/cloakroom/internal/nodecmd":     command("node", "cluster/disk", "securemem", "cmd/internal/daemon", "cmd/cloakroom/charset", "cmd/cloakroom/nodefile", "cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/schemafile", "internal/wholefile"),
+	"cmd/internal/daemon":                command("node", "cmd/internal/failure", "internal/nodefile", "cmd/cloakroom/systemd", "internal/problem", "internal/sysapi"),
+	"cmd/cloakroom/internal/nodecmd":     command("node", "cluster/disk", "securemem", "cmd/internal/daemon", "internal/charset", "internal/nodefile", "cmd/cloakroom/internal/backupcmd", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/schemafile", "internal/wholefile"),
 	"cmd/cloakroom/internal/progressbar": {"internal/cli"},
 	"cmd/cloakroom/internal/demo":        {"", "client"}, // an example, so only public packages
 	"internal/wholefile":                 {},
@@ -107,34 +103,44 @@ var allowed = map[string][]string{
 
 	"cmd/cloakroom/internal/backupstore": {"internal/wholefile", "internal/backup", "node"},
 
-	"gateway":                           {"", "client", "cluster/directory", "cmd/cloakroom/charset", "gateway/internal/mailtemplate", "internal/wholefile", "cmd/cloakroom/nodefile", "internal/elements", "internal/problem"}, // the directory only for the syntax of budgets
+	"gateway":                           {"", "client", "cluster/directory", "internal/charset", "gateway/internal/mailtemplate", "internal/wholefile", "internal/nodefile", "internal/elements", "internal/problem"}, // the directory only for the syntax of budgets
 	"gateway/internal/mailtemplate":     {""},
-	"cmd/cloakroom/internal/changelist": {"client", "cmd/cloakroom/charset", "internal/idtext"},
-	"cmd/cloakroom/internal/schemafile": {"", "client", "cmd/cloakroom/charset", "internal/kdf"},
+	"cmd/cloakroom/internal/changelist": {"client", "internal/charset", "internal/idtext"},
+	"cmd/cloakroom/internal/schemafile": {"", "client", "internal/charset", "internal/kdf"},
 
-	"internal/cli":                      {"client", "", "cmd/cloakroom/charset", "internal/wholefile", "cmd/cloakroom/values"},
-	"internal/connect":                  command("client", "internal/wholefile", "", "cmd/cloakroom/charset", "internal/cli", "internal/idtext", "internal/sysapi"),
-	"cmd/internal/failure":              {"", "client", "cmd/cloakroom/importer", "internal/cli", "internal/connect", "cmd/cloakroom/nodefile", "internal/problem", "node"},
-	"cmd/cloakroom/internal/clustercmd": command("cmd/cloakroom/health", "internal/probe", "internal/problem", "node", "cmd/internal/failure", "internal/wholefile", "cmd/cloakroom/nodefile", "internal/sysapi"),
+	"internal/cli":                      {"client", "", "internal/charset", "internal/wholefile", "internal/values"},
+	"internal/connect":                  command("client", "internal/wholefile", "", "internal/charset", "internal/cli", "internal/idtext", "internal/sysapi"),
+	"cmd/internal/failure":              {"", "client", "cmd/cloakroom/importer", "internal/cli", "internal/connect", "internal/nodefile", "internal/problem", "node"},
+	"cmd/cloakroom/internal/clustercmd": command("internal/health", "internal/probe", "internal/problem", "node", "cmd/internal/failure", "internal/wholefile", "internal/nodefile", "internal/sysapi"),
 	"cmd/cloakroom/internal/uicmd":      command("console", "cmd/internal/failure", "cmd/cloakroom/internal/privacycmd"),
-	"console":                           {"", "client", "cmd/cloakroom/health", "internal/cli", "internal/connect", "internal/idtext", "internal/probe", "internal/problem"},
-	"internal/probe":                    {"", "client", "cmd/cloakroom/health", "internal/connect", "internal/problem", "node"},
+	"console":                           {"", "client", "internal/health", "internal/cli", "internal/connect", "internal/idtext", "internal/probe", "internal/problem"},
+	"internal/probe":                    {"", "client", "internal/health", "internal/connect", "internal/problem", "node"},
 
-	"cmd/cloakroom/internal/datacmd":    command("client/sealed", "internal/kdf", "internal/problem", "cmd/cloakroom/charset", "cmd/cloakroom/exporter", "cmd/cloakroom/importer", "cmd/cloakroom/internal/schemacmd", "internal/wholefile", "cmd/cloakroom/rows", "cmd/cloakroom/values"),
-	"cmd/cloakroom/internal/schemacmd":  command("cmd/cloakroom/charset", "cmd/cloakroom/internal/schemafile", "internal/kdf"),
-	"cmd/cloakroom/internal/privacycmd": command("cmd/cloakroom/charset", "cmd/cloakroom/internal/datacmd"),
+	"cmd/cloakroom/internal/datacmd":    command("client/sealed", "internal/kdf", "internal/problem", "internal/charset", "cmd/cloakroom/exporter", "cmd/cloakroom/importer", "cmd/cloakroom/internal/schemacmd", "internal/wholefile", "cmd/cloakroom/rows", "internal/values"),
+	"cmd/cloakroom/internal/schemacmd":  command("internal/charset", "cmd/cloakroom/internal/schemafile", "internal/kdf"),
+	"cmd/cloakroom/internal/privacycmd": command("internal/charset", "cmd/cloakroom/internal/datacmd"),
 	"cmd/cloakroom/internal/accesscmd":  command("cmd/cloakroom/internal/keyscmd", "internal/wholefile"),
-	"cmd/cloakroom/internal/auditcmd":   command("cmd/cloakroom/internal/changelist", "cmd/cloakroom/charset", "node/audit"),
-	"cmd/cloakroom/internal/backupcmd":  command("cmd/cloakroom/internal/changelist", "internal/sysapi", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/keyscmd", "cmd/cloakroom/nodefile", "internal/backup", "node"),
+	"cmd/cloakroom/internal/auditcmd":   command("cmd/cloakroom/internal/changelist", "internal/charset", "node/audit"),
+	"cmd/cloakroom/internal/backupcmd":  command("cmd/cloakroom/internal/changelist", "internal/sysapi", "cmd/cloakroom/internal/backupstore", "cmd/cloakroom/internal/keyscmd", "internal/nodefile", "internal/backup", "node"),
 	"cmd/cloakroom/internal/gatewaycmd": command("gateway", "cmd/internal/daemon", "cmd/cloakroom/systemd", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/internal/schemafile", "internal/wholefile"),
 	"cmd/cloakroom/internal/keyscmd":    command("internal/connect", "internal/wholefile", "internal/sysapi", "securemem/recovery"),
 	"cmd/cloakroom/internal/dev":        command("console", "cmd/cloakroom/internal/nodecmd", "cmd/cloakroom/internal/privacycmd", "cmd/cloakroom/internal/demo", "cmd/internal/failure", "cmd/internal/daemon", "internal/wholefile", "internal/elements", "internal/people", "node"),
+
+	// These have only deprecated names.
+	"cmd/cloakroom/charset":  {"internal/charset"},
+	"cmd/cloakroom/health":   {"internal/health", "internal/sysapi"},
+	"cmd/cloakroom/nodefile": {"internal/nodefile"},
+	"cmd/cloakroom/values":   {"internal/values"},
 
 	"deploy/pack": {}, // a module of its own
 
 	"internal/actions":        {},
 	"internal/backup":         {"", "cluster/cert", "cluster/directory", "securemem/keyring", "snapshot"},
 	"internal/bearer":         {"", "securemem"},
+	"internal/charset":        {},
+	"internal/health":         {"internal/sysapi"},
+	"internal/nodefile":       {"", "internal/charset"},
+	"internal/values":         {},
 	"internal/dates":          {},
 	"internal/feature":        {},
 	"internal/fieldtype":      {},
@@ -185,7 +191,11 @@ func checkImports(t *Tree, report func(string, int, string)) {
 		}
 		for _, spec := range f.AST.Imports {
 			pkg, ours := packageOf(importPath(spec))
-			if ours && !covers(forAll, pkg) && !covers(list, pkg) {
+			switch {
+			case !ours:
+			case strings.HasPrefix(pkg, "cmd/") && !strings.HasPrefix(f.Package, "cmd/"): // whatever the table says
+				report(f.Path, t.line(spec), fmt.Sprintf("only packages under cmd may import %q: move it to internal", pkg))
+			case !covers(forAll, pkg) && !covers(list, pkg):
 				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Package, pkg))
 			}
 		}
@@ -253,7 +263,7 @@ var owners = map[string][]string{
 	"github.com/dgraph-io/ristretto/v2":        {"node/subjects/internal/access"},
 	"github.com/getkin/kin-openapi":            {"internal/test/described", "internal/tools/surface"},
 	"github.com/go-json-experiment/json":       {"node/subjects/internal/scan", "node/subjects/internal/schema", "node/api", "node/operator", "node/record", "client", "gateway", "cmd/cloakroom/internal/schemacmd", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},
-	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile", "cmd/cloakroom/internal/schemafile", "test"},
+	"github.com/goccy/go-yaml":                 {"internal/nodefile", "cmd/cloakroom/internal/schemafile", "test"},
 	"github.com/hashicorp/go-hclog":            {"cluster/replica"},
 	"github.com/hashicorp/memberlist":          {"cluster/gossip"}, // gossip gives only hints, and no other package may rely on it
 	"github.com/jackc/pgx/v5":                  {"bench"},
@@ -261,7 +271,7 @@ var owners = map[string][]string{
 	"github.com/KimMachineGun/automemlimit":    {"node"},
 	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal"},     // only these two know how replicas agree and what they store
 	"github.com/minio/minio-go/v7":             {"cmd/cloakroom/internal/backupstore"}, // no node calls S3
-	"github.com/nyaruka/phonenumbers":          {"cmd/cloakroom/values", "internal/phone"},
+	"github.com/nyaruka/phonenumbers":          {"internal/values", "internal/phone"},
 	"github.com/prometheus/client_golang":      {"node/metrics", "gateway"},
 	"github.com/prometheus/procfs":             {"bench/server"},
 	"github.com/rogpeppe/go-internal":          {"test"},
@@ -269,7 +279,7 @@ var owners = map[string][]string{
 	"github.com/spf13/cobra":                   {"cmd/cloakroom", "cmd/cloakroom-node", "cmd/cloakroom/internal/*", "cmd/internal/*", "internal/cli", "internal/connect"},
 	"github.com/spf13/pflag":                   {"cmd/cloakroom/internal/auditcmd", "internal/cli", "cmd/cloakroom/internal/uicmd"},
 	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom/internal/datacmd", "cmd/cloakroom/internal/progressbar", "bench"},
-	"golang.org/x/text":                        {"cmd/cloakroom/charset", "gateway/internal/mailtemplate", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/unicode15", "node/internal/fold", "node/internal/search", "bench"},
+	"golang.org/x/text":                        {"internal/charset", "gateway/internal/mailtemplate", "cmd/cloakroom/rows", "internal/values", "internal/unicode15", "node/internal/fold", "node/internal/search", "bench"},
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "internal/kdf", "securemem/keyring", "test"},
 	"golang.org/x/mod":                         {"deploy/pack", "internal/tools/lint", "test"},

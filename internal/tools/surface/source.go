@@ -55,7 +55,7 @@ func (s *Source) inPackage(dir string, visit func(ast.Node)) {
 }
 
 // programFolders hold the commands and servers of the programs.
-var programFolders = []string{"cmd/", "console/", "gateway/", "internal/cli/", "internal/connect/"}
+var programFolders = []string{"cmd/", "console/", "gateway/", "internal/cli/", "internal/connect/", "internal/nodefile/"}
 
 // Environment lists the variables that the program reads.
 func (s *Source) Environment() []string {

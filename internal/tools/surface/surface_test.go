@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/internal/nodefile"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/tools/surface"
 )

@@ -11,8 +11,8 @@ import (
 
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/progressbar"
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/nodefile"
 	"cloakroom/node"
 )
 

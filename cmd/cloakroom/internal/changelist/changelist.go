@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/internal/charset"
 	"cloakroom/internal/idtext"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/nodefile"
 )
 
 // settingsCommand returns the commands for cluster-wide settings.

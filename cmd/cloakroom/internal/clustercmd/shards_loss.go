@@ -12,9 +12,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/health"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/health"
 	"cloakroom/internal/probe"
 	"cloakroom/internal/sysapi"
 )

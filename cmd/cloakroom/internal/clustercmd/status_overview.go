@@ -11,9 +11,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/health"
 	"cloakroom/cmd/internal/failure"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/health"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )

@@ -13,7 +13,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/internal/charset"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/idtext"
 )

@@ -17,8 +17,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/exporter"
+	"cloakroom/internal/charset"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
 )

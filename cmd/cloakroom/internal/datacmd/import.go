@@ -18,9 +18,9 @@ import (
 	"cloakroom/cmd/cloakroom/importer"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/cmd/cloakroom/rows"
-	"cloakroom/cmd/cloakroom/values"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/values"
 	"cloakroom/internal/wholefile"
 )
 

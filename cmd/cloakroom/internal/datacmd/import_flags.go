@@ -14,9 +14,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/rows"
-	"cloakroom/cmd/cloakroom/values"
+	"cloakroom/internal/charset"
+	"cloakroom/internal/values"
 )
 
 // importFlags are the flags of import.

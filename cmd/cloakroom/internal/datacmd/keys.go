@@ -15,8 +15,8 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/client/sealed"
-	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
+	"cloakroom/internal/charset"
 	"cloakroom/internal/cli"
 )
 

@@ -18,7 +18,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/internal/charset"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
 	"cloakroom/internal/dates"

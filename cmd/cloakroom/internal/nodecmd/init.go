@@ -17,9 +17,9 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/cmd/internal/daemon"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/nodefile"
 	"cloakroom/node"
 )
 

@@ -18,10 +18,10 @@ import (
 	"cloakroom"
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/cmd/internal/daemon"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/nodefile"
 	"cloakroom/node"
 )
 

@@ -11,10 +11,10 @@ import (
 	"strings"
 
 	"cloakroom"
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/cmd/internal/daemon"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/nodefile"
 	"cloakroom/internal/wholefile"
 )
 

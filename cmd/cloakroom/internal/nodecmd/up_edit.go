@@ -9,7 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/internal/charset"
 )
 
 // editConfig returns the text of a valid configuration file with new values for keys such as "api.listen". It keeps

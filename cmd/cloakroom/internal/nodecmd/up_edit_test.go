@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/internal/nodefile"
 )
 
 func TestEditKeepsTheRestOfTheFile(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/internal/charset"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
 )

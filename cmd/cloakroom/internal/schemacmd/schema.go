@@ -18,8 +18,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/internal/schemafile"
+	"cloakroom/internal/charset"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
 	"cloakroom/internal/kdf"

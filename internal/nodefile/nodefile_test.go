@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/internal/nodefile"
 )
 
 var update = flag.Bool("update", false, "write docs/reference/configuration.md")
@@ -223,7 +223,7 @@ func TestRead(t *testing.T) {
 
 // TestReference fails if docs/reference/configuration.md is stale.
 func TestReference(t *testing.T) {
-	const path = "../../../docs/reference/configuration.md"
+	const path = "../../docs/reference/configuration.md"
 	want := nodefile.Reference()
 	if *update {
 		if err := os.WriteFile(path, want, 0o644); err != nil {
@@ -235,7 +235,7 @@ func TestReference(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got, want) {
-		t.Error("docs/reference/configuration.md is not what the code says: go test ./cmd/cloakroom/nodefile -update")
+		t.Error("docs/reference/configuration.md is not what the code says: go test ./internal/nodefile -update")
 	}
 }
 

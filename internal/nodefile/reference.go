@@ -23,7 +23,7 @@ func Reference() []byte {
 
 const referenceHead = `# The configuration file of a node
 
-Generated from the code (` + "`go test ./cmd/cloakroom/nodefile -update`" + `): do not edit it here.
+Generated from the code (` + "`go test ./internal/nodefile -update`" + `): do not edit it here.
 
 Each node has one YAML file, without anchors. Unknown and repeated keys are errors.
 ` + "`cloakroom node check-config --config FILE`" + ` lists all faults with their lines. It then checks that the files and folders that ` + "`node run`" + `

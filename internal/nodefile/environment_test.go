@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/internal/nodefile"
 )
 
 func TestOnlyTaggedValuesComeFromTheEnvironment(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/internal/charset"
 )
 
 // MaxBytes bounds a configuration file.
