@@ -16,20 +16,6 @@ import (
 
 var update = flag.Bool("update", false, "write docs/reference/commands.md")
 
-// audiences are the sections of the list of commands. Each names its top-level commands.
-var audiences = []struct{ title, commands string }{
-	{"Trying it out", "dev"},
-	{"Application data", "deposit resolve get search reveal events import export schema sealed"},
-	{"Privacy", "erase receipts report restrict object hold flags duplicates sources"},
-	{"Access", "principals approvals domains"},
-	{"Audit", "audit canaries"},
-	{"Running a node", "up node"},
-	{"Running a gateway", "gateway"},
-	{"Operating a cluster", "ui health status nodes shards join-token settings backup"},
-	{"Custodians", "seal unseal recover keys"},
-	{"Other", "version"},
-}
-
 const referenceHead = "# All commands\n\n" +
 	"Generated from the code (`go test ./cmd/cloakroom -run TestReference -update`): do not edit it here.\n\n" +
 	"`cloakroom COMMAND --help` describes a command and its flags. The exit codes are 0 (done), 1 (failed, or the\n" +
@@ -41,9 +27,9 @@ func reference(t *testing.T, root *cobra.Command) string {
 	var page strings.Builder
 	page.WriteString(referenceHead)
 	unlisted := slices.DeleteFunc(slices.Clone(root.Commands()), func(c *cobra.Command) bool { return c.Hidden })
-	for _, audience := range audiences {
-		fmt.Fprintf(&page, "\n## %s\n\n| command | what it does |\n|---|---|\n", audience.title)
-		for name := range strings.FieldsSeq(audience.commands) {
+	for _, group := range helpGroups {
+		fmt.Fprintf(&page, "\n## %s\n\n| command | what it does |\n|---|---|\n", group.title)
+		for name := range strings.FieldsSeq(group.commands) {
 			i := slices.IndexFunc(unlisted, func(c *cobra.Command) bool { return c.Name() == name })
 			if i < 0 {
 				t.Fatalf("there is no command %s", name)
@@ -53,7 +39,7 @@ func reference(t *testing.T, root *cobra.Command) string {
 		}
 	}
 	for _, c := range unlisted {
-		t.Errorf("add the command %s to audiences", c.Name())
+		t.Errorf("add the command %s to helpGroups", c.Name())
 	}
 	return page.String()
 }

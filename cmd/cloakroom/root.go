@@ -25,6 +25,19 @@ import (
 	"cloakroom/node"
 )
 
+// helpGroups are the sections of --help and of docs/reference/commands.md, in the order in which people need them.
+// Each names its top-level commands. Cobra sorts those within a section of --help.
+var helpGroups = []struct{ title, commands string }{
+	{"Getting started", "dev up"},
+	{"Application data", "deposit resolve get search reveal events import export schema sealed"},
+	{"Daily operation", "ui health status backup settings"},
+	{"Privacy", "erase receipts report restrict object hold flags duplicates sources"},
+	{"Access and audit", "principals approvals domains audit canaries"},
+	{"Nodes and gateways", "node nodes shards join-token gateway"},
+	{"Keys and recovery", "seal unseal recover keys"},
+	{"Other", "version"},
+}
+
 // newRoot returns the tree of all commands.
 func newRoot(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	root := &cobra.Command{
@@ -59,9 +72,24 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 		keyscmd.Commands(env, dialer),
 		nodecmd.Commands(env, dialer),
 	)...)
+	groupCommands(root)
 	cli.AcceptDays(root)
 	root.SetFlagErrorFunc(cli.ExplainFlagError)
 	return root
+}
+
+// groupCommands puts the commands of root into their [helpGroups].
+func groupCommands(root *cobra.Command) {
+	for _, group := range helpGroups {
+		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title + ":"})
+		for _, c := range root.Commands() {
+			if slices.Contains(strings.Fields(group.commands), c.Name()) {
+				c.GroupID = group.title
+			}
+		}
+	}
+	root.SetHelpCommandGroupID("Other")
+	root.SetCompletionCommandGroupID("Other")
 }
 
 func versionCommand(env *cli.Env) *cobra.Command {

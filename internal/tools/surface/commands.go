@@ -83,12 +83,14 @@ func readHelp(text string) help {
 		switch section {
 		case "Usage:":
 			h.usage = append(h.usage, strings.TrimSpace(line))
-		case "Available Commands:":
-			name, short, _ := strings.Cut(strings.TrimSpace(line), " ")
-			h.commands = append(h.commands, [2]string{name, strings.TrimSpace(short)})
 		case "Flags:", "Global Flags:":
 			if flag := readFlag(line); flag != "" {
 				h.flags = append(h.flags, flag)
+			}
+		case "Aliases:", "Examples:":
+		default: // after the usage, any other section is a group of commands
+			if name, short, _ := strings.Cut(strings.TrimSpace(line), " "); len(h.usage) > 0 {
+				h.commands = append(h.commands, [2]string{name, strings.TrimSpace(short)})
 			}
 		}
 	}
