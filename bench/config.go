@@ -102,9 +102,9 @@ func (c *Config) complete() error {
 	}
 	need(c.Cloakroom != "", "no program to measure")
 	need(c.Out != "", "no folder for the report")
-	need(min(c.Connections, c.Rounds, c.Repeats, c.Clients, c.SingleWrites, c.Queries, c.ClientRounds, c.ClientPages) > 0, "counts must be above zero")
-	need(min(c.People/recurringStep, budgetPeople(c.People)/max(c.Rounds, 1), c.FewerPeople) >= page, "too few people for pages of %d", page)
-	need(min(c.Round, c.WarmUp, c.Observe, c.Tail, c.Limit) > 0, "times must be above zero")
+	need(c.Connections > 0 && c.Rounds > 0 && c.Repeats > 0 && c.Clients > 0 && c.SingleWrites > 0 && c.Queries > 0 && c.ClientRounds > 0 && c.ClientPages > 0, "counts must be above zero")
+	need(c.People/recurringStep >= page && budgetPeople(c.People)/max(c.Rounds, 1) >= page && c.FewerPeople >= page, "too few people for pages of %d", page)
+	need(c.Round > 0 && c.WarmUp > 0 && c.Observe > 0 && c.Tail > 0 && c.Limit > 0, "times must be above zero")
 	need((c.Against != "") == slices.Contains(c.Only, "against"), "another build and the scenario \"against\" need each other")
 	for _, name := range c.Only {
 		need(slices.Contains(Scenarios(), name), "no scenario %q, there are %s", name, strings.Join(Scenarios(), ", "))

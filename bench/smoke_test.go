@@ -71,10 +71,10 @@ func TestSmoke(t *testing.T) {
 		}
 	}
 	checkRecovery(t, report)
-	if s := report.part("search").Search; min(s.Contains[0].Median, s.Miss[0].Median, s.Equals[0].Median, s.Sorted[1].Median, s.ArrangeNew.Median) <= 0 || s.Name[0].Bytes <= 0 {
+	if s := report.part("search").Search; s.Contains[0].Median <= 0 || s.Miss[0].Median <= 0 || s.Equals[0].Median <= 0 || s.Sorted[1].Median <= 0 || s.ArrangeNew.Median <= 0 || s.Name[0].Bytes <= 0 {
 		t.Errorf("search %+v", s)
 	}
-	if s := report.part("slow").Slow; min(s.Read.Median, s.Derivation.Median, s.QuietP99.Median, s.BusyP99.Median) <= 0 || s.BusyBytes <= 0 {
+	if s := report.part("slow").Slow; s.Read.Median <= 0 || s.Derivation.Median <= 0 || s.QuietP99.Median <= 0 || s.BusyP99.Median <= 0 || s.BusyBytes <= 0 {
 		t.Errorf("slow %+v", s)
 	}
 	if c := report.part("caller").Costs; len(c) != 3 || slices.ContainsFunc(c, func(c Cost) bool { return c.Ours.Min <= 0 }) {
@@ -114,13 +114,13 @@ func TestIntegrationBackupsAndKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if v := report.part("busy").Busy; len(v) != 4 || slices.ContainsFunc(v, func(b Busy) bool { return min(b.P99.Min, b.QuietP99.Min, b.Seconds.Min) <= 0 }) {
+	if v := report.part("busy").Busy; len(v) != 4 || slices.ContainsFunc(v, func(b Busy) bool { return b.P99.Min <= 0 || b.QuietP99.Min <= 0 || b.Seconds.Min <= 0 }) {
 		t.Errorf("busy %+v", v)
 	}
-	if v := report.part("backups").Backups; min(v.Beside.Quiet, v.Beside.Busy, v.Restore, v.Saves[0].Seconds.Min) <= 0 {
+	if v := report.part("backups").Backups; v.Beside.Quiet <= 0 || v.Beside.Busy <= 0 || v.Restore <= 0 || v.Saves[0].Seconds.Min <= 0 {
 		t.Errorf("backups %+v", v)
 	}
-	if v := report.part("keys").Keys; min(v.Beside.Busy, v.Quiet.Whole, v.Seal) <= 0 {
+	if v := report.part("keys").Keys; v.Beside.Busy <= 0 || v.Quiet.Whole <= 0 || v.Seal <= 0 {
 		t.Errorf("keys %+v", v)
 	}
 	if saves := report.part("largebackup").Backups.Saves; saves[1].Bytes < 5*saves[0].Bytes {
@@ -141,7 +141,7 @@ func TestClientsBesideThePeer(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range report[0].Clients {
-		if min(c.Node.Min, c.Cache.Min, c.Peer.Min) <= 0 {
+		if c.Node.Min <= 0 || c.Cache.Min <= 0 || c.Peer.Min <= 0 {
 			t.Errorf("got %+v", c)
 		}
 	}

@@ -91,7 +91,7 @@ func (c *Client) Arrange(ctx context.Context, ids []cloakroom.Pseudonym, a Arran
 	result.IDs, err1 = appendIDs(nil, wire.IDs)
 	result.Missing, err2 = appendIDs(result.Missing, wire.Missing)
 	result.Unavailable, err3 = appendIDs(nil, wire.Unavailable)
-	if errors.Join(err1, err2, err3) != nil || wire.IDs == nil {
+	if err1 != nil || err2 != nil || err3 != nil || wire.IDs == nil {
 		return nil, fmt.Errorf("%s: %w", verb, errReply)
 	}
 	return result, nil

@@ -172,7 +172,7 @@ func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym) 
 	r.Missing, err1 = appendIDs(r.Missing, wire.Missing)
 	r.Unavailable, err2 = appendIDs(r.Unavailable, wire.Unavailable)
 	r.OverBudget, err3 = appendIDs(r.OverBudget, wire.OverBudget)
-	if errors.Join(err1, err2, err3) != nil {
+	if err1 != nil || err2 != nil || err3 != nil {
 		return nil, fmt.Errorf("%s: %w", verb, errReply)
 	}
 	if len(wire.OverBudget) > 0 {

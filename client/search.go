@@ -163,7 +163,7 @@ func (c *Client) FindByEmail(ctx context.Context, address string) (id cloakroom.
 // [ErrAmbiguous] if it finds several, and [ErrIncomplete] if it finds nobody but could
 // not look everywhere. A blank query finds nobody. It ignores s.Limit, s.Cursor, s.Fields and the sort order.
 func (c *Client) FindOne(ctx context.Context, s Search) (id cloakroom.Pseudonym, found bool, err error) {
-	if strings.TrimSpace(s.Equals+s.Contains) == "" {
+	if strings.TrimSpace(s.Equals) == "" && strings.TrimSpace(s.Contains) == "" {
 		return id, false, nil
 	}
 	s.Limit, s.Cursor, s.Fields = 2, "", nil

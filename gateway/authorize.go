@@ -113,7 +113,7 @@ func checkAuthorization(q url.Values) *oauthError {
 		return badRequest("invalid_request", "The response_mode must be query or form_post.")
 	case !slices.Contains(strings.Fields(q.Get("scope")), "openid"):
 		return badRequest("invalid_scope", "The scope must have openid.")
-	case q.Get("code_challenge")+q.Get("code_challenge_method") != "" && (q.Get("code_challenge_method") != "S256" || !s256Challenge.MatchString(q.Get("code_challenge"))):
+	case (q.Get("code_challenge") != "" || q.Get("code_challenge_method") != "") && (q.Get("code_challenge_method") != "S256" || !s256Challenge.MatchString(q.Get("code_challenge"))):
 		return badRequest("invalid_request", "PKCE needs the method S256, and a challenge of 43 characters.")
 	case !seconds.MatchString(q.Get("max_age")):
 		return badRequest("invalid_request", "The max_age must be a number of seconds.")

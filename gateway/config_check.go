@@ -127,7 +127,7 @@ func (c *Config) checkApplication(path string, a *Application) {
 	c.require(cloakroom.ValidName(a.Domain), path+"domain", wantName)
 	c.require(slices.Contains([]string{"", "true", "false"}, a.FamilyName), path+"family_name", "want true or false")
 	sends := c.Mail != nil && slices.ContainsFunc(c.Mail.Senders, func(s *Sender) bool { return s.Application == a.ID })
-	if sends && a.Provider == "" && len(a.RedirectURIs)+len(a.LogoutURIs)+len(a.Origins)+len(a.Groups) == 0 {
+	if sends && a.Provider == "" && len(a.RedirectURIs) == 0 && len(a.LogoutURIs) == 0 && len(a.Origins) == 0 && len(a.Groups) == 0 {
 		return
 	}
 	c.require(c.provider(a.Provider) != nil, path+"provider", "want the name of one of the providers")

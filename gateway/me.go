@@ -104,7 +104,7 @@ func (s *Server) ownPage(r *http.Request, app *Application, session *session) (p
 			continue
 		}
 		result, err := s.cluster(rule.Name, app).Resolve(ctx, []cloakroom.Pseudonym{session.Person}, client.Query{Fields: rule.Fields, Level: cloakroom.Linearizable})
-		if err == nil && len(result.Unavailable)+len(result.OverBudget) > 0 {
+		if err == nil && (len(result.Unavailable) > 0 || len(result.OverBudget) > 0) {
 			err = cloakroom.ErrUnavailable
 		}
 		if err != nil {

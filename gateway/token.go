@@ -118,7 +118,7 @@ func (s *Server) redeem(r *http.Request) (c code, _ *oauthError) {
 		return c, badRequest("invalid_grant", "The code has expired, or is not for this application.")
 	case form.Get("redirect_uri") != c.RedirectURI:
 		return c, badRequest("invalid_grant", "The redirect_uri is not that of the authorization request.")
-	case c.Challenge+verifier != "" && oauth2.S256ChallengeFromVerifier(verifier) != c.Challenge: // also without a challenge: RFC 9700, section 4.8
+	case (c.Challenge != "" || verifier != "") && oauth2.S256ChallengeFromVerifier(verifier) != c.Challenge: // also without a challenge: RFC 9700, section 4.8
 		return c, badRequest("invalid_grant", "The code_verifier does not match the code_challenge.")
 	}
 	err := s.checkSession(r.Context(), c.Session)

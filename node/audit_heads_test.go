@@ -39,7 +39,7 @@ func TestTheDirectoryKnowsWhereAnAuditLogEnded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r := verify(t, kept, log); r.Proven < kept[1].Seq || len(r.Faults)+len(r.Absent)+r.Begun > 0 {
+		if r := verify(t, kept, log); r.Proven < kept[1].Seq || len(r.Faults) > 0 || len(r.Absent) > 0 || r.Begun > 0 {
 			t.Errorf("got %+v", r)
 		}
 		if r := verify(t, kept, bytes.Replace(log, []byte("ok"), []byte("no"), 1)); len(r.Faults) == 0 {

@@ -185,7 +185,7 @@ func TestChangesAreDoneOnceWhenTheirLeaderDies(t *testing.T) {
 		}
 		writeOnce(t, rest, "DELETE", path, "", "k3")
 		rest[1].call("PATCH", path, `{"fields":{"email":null}}`, "Idempotency-Key", "k2").want(t, 409, "erased")
-		await(t, "no replica has it any more", func() bool { return rest[0].node.Subjects()+rest[1].node.Subjects() == 0 })
+		await(t, "no replica has it any more", func() bool { return rest[0].node.Subjects() == 0 && rest[1].node.Subjects() == 0 })
 	})
 }
 

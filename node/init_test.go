@@ -213,7 +213,7 @@ func TestInitDeliversToCustodians(t *testing.T) {
 		return nil
 	}
 	made := mustInit(t, cfg)
-	if len(made.Shares)+len(made.Tokens) != 0 {
+	if len(made.Shares) != 0 || len(made.Tokens) != 0 {
 		t.Error("secrets are left in clear")
 	}
 	founding, _ := readFounding(t, cfg.Folder)

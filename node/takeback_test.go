@@ -63,7 +63,7 @@ func TestTakingBackReturnsEveryLoginAndTheAddress(t *testing.T) {
 		h.scheduleErasure(first)
 		second, secondShop, third := h.logIn(201, "s"), h.post("", 201, upsertBody("s", "shop", "Ada")), h.post("", 201, atOther)
 		h.setFlags(second, `{"objections":{"display":true}}`)
-		if got := h.cancelErasure(first); !got.SourcesTaken || !got.ValueTaken || len(got.ValueHolders)+len(got.TakenFrom) > 0 {
+		if got := h.cancelErasure(first); !got.SourcesTaken || !got.ValueTaken || len(got.ValueHolders) > 0 || len(got.TakenFrom) > 0 {
 			t.Errorf("a plain cancellation gives %+v", got)
 		}
 

@@ -77,7 +77,7 @@ func TestOnlyOneExchangeOfACodeWins(t *testing.T) {
 			})
 		}
 		all.Wait()
-		if a, b := won[0].Load(), won[1].Load(); a+b != 3 || a*b != 0 {
+		if a, b := won[0].Load(), won[1].Load(); a+b != 3 || a != 0 && b != 0 {
 			t.Fatalf("%d and %d processes got a token, want 3 and 0", a, b)
 		}
 		winner := files[won[1].Load()/3]

@@ -344,7 +344,7 @@ func TestRecordsAt(t *testing.T) {
 		t.Errorf("cap of a record = %d, want 2: an append would overwrite the next", got)
 	}
 	r.Reset()
-	if len(r.Buf)+len(r.Spans) != 0 || r.Time != 0 {
+	if len(r.Buf) != 0 || len(r.Spans) != 0 || r.Time != 0 {
 		t.Errorf("after Reset: %+v", r)
 	}
 }

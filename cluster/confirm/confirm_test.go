@@ -395,7 +395,7 @@ func TestClose(t *testing.T) {
 		g.linger = time.Millisecond
 		start := time.Now()
 		g.rounds.Close()
-		if took := time.Since(start); took != g.linger || len(g.asks["b"])+len(g.asks["c"]) > 0 {
+		if took := time.Since(start); took != g.linger || len(g.asks["b"]) > 0 || len(g.asks["c"]) > 0 {
 			t.Errorf("Close took %v with asks that take %v to end", took, g.linger)
 		}
 		sharing.wantAnswerNow(false)

@@ -119,11 +119,11 @@ func (a *account) expire(now int64) (forgotten int) {
 	})
 	maps.DeleteFunc(a.counts, func(_ string, n nodeCount) bool {
 		people, spare := n.used(a.longest(), now)
-		return people+spare == 0 && n.Until <= now
+		return people == 0 && spare == 0 && n.Until <= now
 	})
 	return forgotten
 }
 
 func (a *account) empty() bool {
-	return len(a.slices)+len(a.counts) == 0 && !slices.ContainsFunc(a.windows, func(w *window) bool { return len(w.counts) > 0 })
+	return len(a.slices) == 0 && len(a.counts) == 0 && !slices.ContainsFunc(a.windows, func(w *window) bool { return len(w.counts) > 0 })
 }

@@ -24,7 +24,7 @@ func TestActorsHaveTheirOwnBudgetsUpToALimit(t *testing.T) {
 		}
 		return answer
 	}
-	if claim("a", 0, 1, 2).Wait+claim("a", 0, 2).Wait+claim("b", 0, 3, 4).Wait > 0 || claim("a", 0, 3).Wait == 0 {
+	if claim("a", 0, 1, 2).Wait > 0 || claim("a", 0, 2).Wait > 0 || claim("b", 0, 3, 4).Wait > 0 || claim("a", 0, 3).Wait == 0 {
 		t.Fatal("each actor must get two people, any number of times")
 	}
 	for i := range MaxActors + 1000 {

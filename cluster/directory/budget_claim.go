@@ -102,11 +102,11 @@ func StampClaim(data []byte, incarnation string, uptime time.Duration) ([]byte, 
 func (c *Claim) valid() bool {
 	keep := MaxSlice
 	if c.Counts != nil {
-		if keep = MaxSpare; !countsValid(c.Counts) || len(c.Spent)+len(c.Want) > 0 || c.Need < 0 || c.Need > MaxSpare {
+		if keep = MaxSpare; !countsValid(c.Counts) || len(c.Spent) > 0 || len(c.Want) > 0 || c.Need < 0 || c.Need > MaxSpare {
 			return false
 		}
 	}
-	if c.Actor != "" && (len(c.Actor) > maxActorHash || c.Counts != nil || len(c.Spent)+c.Keep > 0) ||
+	if c.Actor != "" && (len(c.Actor) > maxActorHash || c.Counts != nil || len(c.Spent) > 0 || c.Keep > 0) ||
 		slices.ContainsFunc(c.Actors, func(a ActorWant) bool { return a.Actor == "" || len(a.Actor) > maxActorHash }) {
 		return false
 	}

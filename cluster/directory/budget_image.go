@@ -132,7 +132,7 @@ func (i *spendingImage) readHashes(r *bufio.Reader) error {
 		}
 		i.hashCount += len(w.last)
 	}
-	if i.hashCount+len(i.Packed) == 0 {
+	if i.hashCount == 0 && len(i.Packed) == 0 {
 		return cloakroom.ErrMalformed
 	}
 	return nil

@@ -123,7 +123,7 @@ func TestAtTheLimitOnlyNewActorsAreRefused(t *testing.T) {
 	for i := range MaxPackedActors - 2 {
 		accounts[strconv.Itoa(i)] = accounts["first"]
 	}
-	if w.read("last", 1).Wait+w.read("first", 2).Wait > 0 || !w.read("late", 1).Full || !w.spending.PredictActor("ward", "late", DefaultBudgets(), nil).Full {
+	if w.read("last", 1).Wait > 0 || w.read("first", 2).Wait > 0 || !w.read("late", 1).Full || !w.spending.PredictActor("ward", "late", DefaultBudgets(), nil).Full {
 		t.Error("want a refusal for the new actor alone")
 	}
 	w.uptime = 2 * time.Hour
@@ -149,7 +149,7 @@ func TestPeopleCountWhenPackedAccountsHaveNoSpaceForHashes(t *testing.T) {
 	w := newBudgetFixture(t, 3, Budget{People: 3, Seconds: 3600})
 	w.read("a", 1)
 	w.spending.packed["ward"].words += maxPackedWords
-	if w.read("a", 1, 2).Wait+w.read("a", 1, 2).Wait > 0 || w.read("a", 3).Wait == 0 {
+	if first, again := w.read("a", 1, 2), w.read("a", 1, 2); first.Wait > 0 || again.Wait > 0 || w.read("a", 3).Wait == 0 {
 		t.Error("the first person must count once, and the second each time")
 	}
 }

@@ -41,7 +41,7 @@ func (m *Machine) Spending() *Spending { return &m.spending }
 func (s *Spending) Idle() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return len(s.accounts)+len(s.packed) == 0
+	return len(s.accounts) == 0 && len(s.packed) == 0
 }
 
 // Used returns how many people count against a budget, and how much further capacity is reserved.

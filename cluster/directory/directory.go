@@ -85,7 +85,7 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	m.Load().maskNewerValues(&cmd)
 	if cmd.Claim == nil && cmd.RaiseBoot == nil && cmd.NotePositions == nil && cmd.PutAuditHead == nil {
 		m.decisions.Add(1)
-		if f := cmd.SetFlags; f != nil && len(f.Lift)+len(f.Place) == 0 {
+		if f := cmd.SetFlags; f != nil && len(f.Lift) == 0 && len(f.Place) == 0 {
 			m.undone.Store(index)
 		} else if cmd.NoteBackup == nil && cmd.PutBackupStore == nil && cmd.NextSealing == nil {
 			m.changed.Store(index)

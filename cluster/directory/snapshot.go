@@ -184,7 +184,7 @@ func readHead(r io.Reader) (*Image, error) {
 // membershipFault returns what is wrong with the nodes, join tokens and groups of a decoded view, or "".
 func (v *View) membershipFault() string {
 	if v.Epoch == 0 {
-		if len(v.Nodes)+len(v.Directory.Replicas)+len(v.Shards)+len(v.JoinTokens) > 0 {
+		if len(v.Nodes) > 0 || len(v.Directory.Replicas) > 0 || len(v.Shards) > 0 || len(v.JoinTokens) > 0 {
 			return "nodes or groups before the first command"
 		}
 		return ""

@@ -117,7 +117,7 @@ func (m *marker) set(at position) error {
 // lower calls set if the mark is above at, on disk or in memory.
 func (m *marker) lower(at position) error {
 	m.mu.Lock()
-	below := max(m.want.index, m.written.index) <= at.index
+	below := m.want.index <= at.index && m.written.index <= at.index
 	m.mu.Unlock()
 	if below {
 		return nil

@@ -49,7 +49,7 @@ func certificateHint(err error) string {
 			"A sealed node cannot renew its own certificate: reach it with --fingerprint and the fingerprint in its log."
 	case errors.As(err, &authority):
 		return "Nothing was sent. If the node has `api.tls: internal`, have `cloakroom nodes ca` print the certificate of its authority and name the file: --cacert FILE or CLOAKROOM_CACERT."
-	case errors.As(err, &name) && len(name.Certificate.DNSNames)+len(name.Certificate.IPAddresses) == 0:
+	case errors.As(err, &name) && len(name.Certificate.DNSNames) == 0 && len(name.Certificate.IPAddresses) == 0:
 		return "Nothing was sent. A node's certificate names no host until a custodian has admitted the node: ask another one with --addr, and see `cloakroom nodes list`. " +
 			"If the certificate is your own api.tls.cert, it needs subject alternative names."
 	case errors.As(err, &name):

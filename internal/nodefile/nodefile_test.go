@@ -195,7 +195,7 @@ func TestCompare(t *testing.T) {
 	if !slices.Equal(taken, []string{"log.level"}) || !slices.Equal(restart, []string{"memory.limit", "log.format"}) {
 		t.Errorf("taken %v, restart %v", taken, restart)
 	}
-	if taken, restart = now.Compare(parse(t, minimal)); len(taken)+len(restart) > 0 {
+	if taken, restart = now.Compare(parse(t, minimal)); len(taken) > 0 || len(restart) > 0 {
 		t.Errorf("the same file: %v %v", taken, restart)
 	}
 }

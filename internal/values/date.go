@@ -83,7 +83,7 @@ func OrderOf(value []byte, separator string) Order {
 	first, _ := strconv.Atoi(m[1])
 	second, _ := strconv.Atoi(m[3])
 	switch {
-	case max(first, second) <= 12, max(first, second) > 31, min(first, second) > 12, min(first, second) == 0:
+	case first <= 12 && second <= 12, first > 12 && second > 12, first > 31, second > 31, first == 0, second == 0:
 		return 0
 	case first > second:
 		return DayFirst

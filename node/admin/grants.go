@@ -91,7 +91,7 @@ func setWriteLimits(view *directory.View, g *directory.Grant, want *sysapi.Grant
 	case delay != directory.DefaultEraseDelay: // the default is never stored explicitly, so that equal grants have equal hashes
 		g.EraseDelaySec = int64(delay / time.Second)
 	}
-	if !view.Features().WriteLimits() && (len(g.EraseBudgets)+len(g.ChangeBudgets) > 0 || want.EraseDelay != "") {
+	if !view.Features().WriteLimits() && (len(g.EraseBudgets) > 0 || len(g.ChangeBudgets) > 0 || want.EraseDelay != "") {
 		faults = append(faults, "budgets for erasures and changes, and the delay of an erasure, need level 4: update every node, then run 'cloakroom settings set level 4'")
 	}
 	return faults

@@ -66,7 +66,7 @@ func asFounded(p *directory.Principal) bool {
 	case name == "app":
 		role, _ := actions.RoleNamed(name)
 		founded := directory.Grant{Actions: role.Actions, AllFields: true, AllIssuers: true, Form: directory.FormPlain, Domains: []cloakroom.Domain{cloakroom.DefaultDomain}}
-		return !g.Widens(&founded) && len(g.EraseBudgets)+len(g.ChangeBudgets) == 0 // these budgets show that it was limited once
+		return !g.Widens(&founded) && len(g.EraseBudgets) == 0 && len(g.ChangeBudgets) == 0 // these budgets show that it was limited once
 	}
 	return false
 }

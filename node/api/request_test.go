@@ -60,15 +60,15 @@ func TestRequestKeepsNothingOfThePreviousOne(t *testing.T) {
 		first := service.req.ID
 		f.do("PUT", sub, `{"fields":{}}`)
 		r, d := service.req, service.deposit
-		if r.HasIfMatch || r.HasTrace || r.Level != cloakroom.Lease || len(r.IdempotencyKey)+len(r.Purpose)+len(r.Index) > 0 || r.ID == first {
+		if r.HasIfMatch || r.HasTrace || r.Level != cloakroom.Lease || len(r.IdempotencyKey) > 0 || len(r.Purpose) > 0 || len(r.Index) > 0 || r.ID == first {
 			t.Fatalf("request %+v", r)
 		}
-		if d.HasTTL || len(d.Domain)+len(d.Fields)+len(d.TTLs) > 0 {
+		if d.HasTTL || len(d.Domain) > 0 || len(d.Fields) > 0 || len(d.TTLs) > 0 {
 			t.Fatalf("deposit %+v", d)
 		}
 		f.do("POST", "/v1/resolve", `{"ids":`+oneID+`,"fields":["a"],"form":"masked","purpose":"p"}`)
 		f.do("GET", sub, "")
-		if q := service.query; len(q.IDs)+len(q.Fields)+len(q.Form) > 0 {
+		if q := service.query; len(q.IDs) > 0 || len(q.Fields) > 0 || len(q.Form) > 0 {
 			t.Fatalf("query %+v", q)
 		}
 	}

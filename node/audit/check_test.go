@@ -48,10 +48,10 @@ func check(t *testing.T, kept []audit.Head, files ...[]byte) audit.Report {
 func TestAWholeLogIsProvenUpToItsLastHead(t *testing.T) {
 	lines, heads := record(t, 9)
 	r := check(t, []audit.Head{heads[2], heads[6]}, slices.Concat(lines[:4]...), slices.Concat(lines[4:]...))
-	if r.Entries != 9 || r.First != 1 || r.Last != heads[8] || r.Proven != 7 || len(r.Faults)+len(r.Absent)+r.Torn+r.Begun != 0 {
+	if r.Entries != 9 || r.First != 1 || r.Last != heads[8] || r.Proven != 7 || len(r.Faults) != 0 || len(r.Absent) != 0 || r.Torn != 0 || r.Begun != 0 {
 		t.Errorf("got %+v", r)
 	}
-	if r := check(t, heads[:6], slices.Concat(lines[4:]...)); r.First != 5 || r.Proven != 1 || len(r.Faults)+len(r.Absent) != 0 {
+	if r := check(t, heads[:6], slices.Concat(lines[4:]...)); r.First != 5 || r.Proven != 1 || len(r.Faults) != 0 || len(r.Absent) != 0 {
 		t.Errorf("without its first file: got %+v", r)
 	}
 }
@@ -124,7 +124,7 @@ func TestALogGoesOnAfterARestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := check(t, kept, data)
-	if r.Entries != 6 || r.Last.Seq != 6 || r.Proven != 6 || r.Torn != 1 || len(r.Faults)+len(r.Absent)+r.Begun != 0 {
+	if r.Entries != 6 || r.Last.Seq != 6 || r.Proven != 6 || r.Torn != 1 || len(r.Faults) != 0 || len(r.Absent) != 0 || r.Begun != 0 {
 		t.Errorf("got %+v", r)
 	}
 
@@ -169,7 +169,7 @@ func TestADiskThatIsFullByOneByteLeavesTheLogWhole(t *testing.T) {
 		f.set(func(f *faultyFile) { f.free = -1 })
 		write(t, log, nil)
 		closeLog(t, log)
-		if r := check(t, nil, f.bytes); r.Entries != 3 || len(r.Faults)+r.Torn != 0 {
+		if r := check(t, nil, f.bytes); r.Entries != 3 || len(r.Faults) != 0 || r.Torn != 0 {
 			t.Errorf("got %+v", r)
 		}
 	})

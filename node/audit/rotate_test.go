@@ -86,7 +86,7 @@ func TestAfterOldFilesAreDeletedTheRestVerifiesAndASearchHasAGap(t *testing.T) {
 	deleted := checkAll(t, path).Last
 	writeRotating(t, path, 1)
 	r := checkAll(t, path, deleted, checkAll(t, path).Last)
-	if len(r.Faults)+len(r.Absent) > 0 || r.First <= deleted.Seq || r.Proven != r.Entries-1 {
+	if len(r.Faults) > 0 || len(r.Absent) > 0 || r.First <= deleted.Seq || r.Proven != r.Entries-1 {
 		t.Errorf("%+v", r)
 	}
 	for _, span := range []audit.Span{{}, {From: time.Now().Add(-time.Hour)}, {To: time.Now().Add(-48 * time.Hour)}} {

@@ -194,7 +194,7 @@ const retryAfter = 2 * time.Second
 // retry writes an entry to find out whether a failed file works again. The log cannot rely on a
 // request to do that, because load balancers avoid a node that is not ready. l.mu is held.
 func (l *Log) retry(now time.Time) {
-	if failed := l.state.writeFailedAt; !failed.IsZero() && now.Sub(failed).Abs() >= retryAfter && len(l.pending)+len(l.writing) == 0 && l.ready(now) {
+	if failed := l.state.writeFailedAt; !failed.IsZero() && now.Sub(failed).Abs() >= retryAfter && len(l.pending) == 0 && len(l.writing) == 0 && l.ready(now) {
 		l.enqueue(l.waiterFor(now, &Entry{Action: "audit-resumed", Outcome: "ok"})) // no request waits for the result
 		l.wakeWriter()
 	}

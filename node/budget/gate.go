@@ -164,7 +164,7 @@ type Stats struct {
 func (g *Gate) Stats(principals []*directory.Principal) Stats {
 	stats := Stats{Claims: g.claims.Load(), Unavailable: g.unavailable.Load(), Refused: map[string]uint64{}}
 	for _, p := range principals {
-		if !p.Revoked && (p.Grant.ReadsValues() || len(p.Grant.Budgets)+len(p.Grant.ChangeBudgets)+len(p.Grant.EraseBudgets) > 0) {
+		if !p.Revoked && (p.Grant.ReadsValues() || len(p.Grant.Budgets) > 0 || len(p.Grant.ChangeBudgets) > 0 || len(p.Grant.EraseBudgets) > 0) {
 			stats.Refused[p.Name] = 0
 			for _, kind := range directory.BudgetKinds() {
 				if a, known := g.accounts.Load(kind.Account(p.Name)); known {

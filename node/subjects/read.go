@@ -481,7 +481,7 @@ func (s *Service) missingState(r *read, i int) idState {
 // From here on they are treated like people who do not exist. It computes a token only for an id
 // whose slot has flags.
 func (r *read) dropRestricted(list *directory.Flags, records *record.Codec, purpose []byte) error {
-	if list.Count(directory.Restriction)+list.Count(directory.Objection)+list.Count(directory.ScheduledErasure) == 0 {
+	if list.Count(directory.Restriction) == 0 && list.Count(directory.Objection) == 0 && list.Count(directory.ScheduledErasure) == 0 {
 		return nil
 	}
 	for i, slot := range r.slots {

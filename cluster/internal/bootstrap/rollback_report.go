@@ -85,7 +85,7 @@ func (r *DiskReporter) reportPositions(ctx context.Context) error {
 			cmd.Positions[m.Self.ID] = now
 		}
 	}
-	if len(cmd.Positions)+len(cmd.Gone) == 0 {
+	if len(cmd.Positions) == 0 && len(cmd.Gone) == 0 {
 		return nil
 	}
 	return r.dirClient.OrderWithTimeout(ctx, &directory.Command{NotePositions: &cmd})

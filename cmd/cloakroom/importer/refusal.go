@@ -65,7 +65,7 @@ func (s *sender) handleDenied(ctx context.Context, b *batch, items []item, refus
 		}
 		return nil
 	}
-	if len(items) == len(b.items) && items[0].scope.domain == 0 && s.imp.deposited.Load()+s.imp.skipped.Load() == 0 {
+	if len(items) == len(b.items) && items[0].scope.domain == 0 && s.imp.deposited.Load() == 0 && s.imp.skipped.Load() == 0 {
 		s.imp.inFlight.Add(-int64(len(items)))
 		return refusal // no row has succeeded, so the token may lack the right to deposit
 	}

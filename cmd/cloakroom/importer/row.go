@@ -33,7 +33,7 @@ func (imp *Importer) addRow(row *rows.Row, unreadable *rows.Fault, b *batch) *ro
 	if it.subject != "" && (imp.cfg.Journal != nil || imp.cfg.Key == "") { // only a source's first row may take its person
 		it.mayLink = imp.subjects.add(imp.hasher.sum(row.Subject)) && !it.inMap
 	}
-	onlySource := imp.cfg.Key != "" && imp.cfg.Journal == nil && it.subject != "" && len(row.Cells)+len(row.Bad) == 0
+	onlySource := imp.cfg.Key != "" && imp.cfg.Journal == nil && it.subject != "" && len(row.Cells) == 0 && len(row.Bad) == 0
 	if it.inMap && !imp.cfg.Restore || onlySource {
 		imp.skipped.Add(1)
 		b.tieLater(&it)

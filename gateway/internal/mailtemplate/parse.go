@@ -119,7 +119,7 @@ func (p *parser) parsePart(header textproto.Header, body io.Reader, defaultType 
 	result := &part{header: keep(header, partHeaders)}
 	result.mediaType, result.parameters = parseType(cmp.Or(header.Get("Content-Type"), defaultType))
 	disposition, about := parseType(header.Get("Content-Disposition"))
-	attached := disposition == "attachment" || about["filename"]+result.parameters["name"] != ""
+	attached := disposition == "attachment" || about["filename"] != "" || result.parameters["name"] != ""
 	switch {
 	case depth > maxDepth || p.parts > maxParts:
 		return nil, errNested

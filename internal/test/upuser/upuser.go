@@ -110,7 +110,7 @@ func (p *Program) HasEnded() bool {
 // Await waits until the process has printed want on either stream.
 func (u *User) Await(p *Program, want string) {
 	u.Helper()
-	printed := func() bool { return strings.Contains(p.Out.String()+p.Log.String(), want) }
+	printed := func() bool { return strings.Contains(p.Out.String(), want) || strings.Contains(p.Log.String(), want) }
 	Until(u.T, want, func() bool { return printed() || p.HasEnded() })
 	if !printed() {
 		u.Fatalf("no %q in:\n%s%s", want, &p.Out, &p.Log)

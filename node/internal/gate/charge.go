@@ -31,7 +31,7 @@ func (g *Gate) ChargeSome(ctx context.Context, e *Entry, ids []cloakroom.Pseudon
 }
 
 func (g *Gate) charge(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, some bool) (n int, over *budget.Exceeded, err error) {
-	if n = len(ids); len(e.budgets)+len(e.ActorBudgets) > 0 {
+	if n = len(ids); len(e.budgets) > 0 || len(e.ActorBudgets) > 0 {
 		h, _ := g.scratch.Get().(*chargeScratch)
 		if h == nil {
 			h = new(chargeScratch)

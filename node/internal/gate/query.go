@@ -24,7 +24,7 @@ func (g *Gate) ChargeMatch(ctx context.Context, e *Entry, query cloakroom.Pseudo
 // ChargeHits charges a query and as many of its hits as fit, and returns how many the answer may show. cut means that
 // the answer must end there as if more hits followed.
 func (g *Gate) ChargeHits(ctx context.Context, e *Entry, query cloakroom.Pseudonym, hits []cloakroom.Pseudonym) (n int, cut bool, err error) {
-	if len(e.budgets)+len(e.ActorBudgets) == 0 {
+	if len(e.budgets) == 0 && len(e.ActorBudgets) == 0 {
 		return len(hits), false, g.Charge(ctx, e, hits...)
 	}
 	ids := append(append(make([]cloakroom.Pseudonym, 0, len(hits)+1), hits...), query)

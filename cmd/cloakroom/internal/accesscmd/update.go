@@ -141,7 +141,7 @@ a second person's approval. Principals list shows the budgets and what was used.
 	var writes client.GrantChange
 	writeBudgetFlags(c, &writes.EraseBudgets, &writes.ChangeBudgets)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		ofWrites := len(writes.EraseBudgets)+len(writes.ChangeBudgets) > 0
+		ofWrites := len(writes.EraseBudgets) > 0 || len(writes.ChangeBudgets) > 0
 		if ofWrites && change.Unblock {
 			return cli.Usagef("--unblock is for reads: give it in a command of its own")
 		}

@@ -84,7 +84,7 @@ is missing, and exits with 1.`,
 		}
 		id, badSubject := idtext.ParseTyped([]byte(subject))
 		switch {
-		case subject != "" && principal != "", subject+principal+actor == "":
+		case subject != "" && principal != "", subject == "" && principal == "" && actor == "":
 			return cli.Usagef("want either --subject or --principal, or --actor")
 		case subject != "" && changes:
 			return cli.Usagef("--changes needs --principal or --actor: --subject always shows changes")

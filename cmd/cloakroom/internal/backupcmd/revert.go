@@ -103,7 +103,7 @@ func (r *reverter) readList() error {
 	}
 	for i := range r.people {
 		switch d := &r.people[i]; {
-		case !d.First.IsZero() && r.from+r.to+r.principal != "":
+		case !d.First.IsZero() && (r.from != "" || r.to != "" || r.principal != ""):
 			return cli.Usagef("the list has its own times: --from, --to and --principal are for plain pseudonyms")
 		case !d.First.IsZero():
 		case from.IsZero() || !from.Before(to.Time):

@@ -115,7 +115,7 @@ func (r *reverter) printTotals() {
 		if p.TakenBack {
 			takenBack++
 		}
-		if len(p.Fields)+len(p.Skipped) == 0 && !p.Cancelled && !p.TakenBack {
+		if len(p.Fields) == 0 && len(p.Skipped) == 0 && !p.Cancelled && !p.TakenBack {
 			unchanged++
 		}
 	}

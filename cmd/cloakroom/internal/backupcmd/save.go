@@ -62,14 +62,14 @@ if needed AWS_REGION, AWS_SESSION_TOKEN and AWS_CA_BUNDLE.`,
 	connect.AddWaitFlag(dialer, c, 1, "want the place for the backup: a new file, a folder, or s3://BUCKET/PREFIX/", func(ctx context.Context, w *connect.WaitFlag, args []string) (err error) {
 		s.retryFor = w.Limit
 		s.target, err = backupstore.Parse(args[0])
-		repeated := (s.keep > 0 || every+maxAge != "") && !s.order.DirectoryOnly
+		repeated := (s.keep > 0 || every != "" || maxAge != "") && !s.order.DirectoryOnly
 		// runSeries reports a missing folder or a missing variable for S3.
 		switch inFolder := repeated || s.target.IsFolder() && !s.order.DirectoryOnly; {
 		case err != nil && !(repeated && strings.HasPrefix(args[0], "s3://")):
 			return cli.UsageError(err)
 		case c.Flags().Changed("keep") && (s.keep < 1 || !inFolder && !s.target.IsFolder()):
 			return cli.Usagef("--keep: want 1 or more, and a folder that exists or an S3 prefix that ends with /")
-		case every+maxAge != "" && (s.keep > 0 || !inFolder):
+		case (every != "" || maxAge != "") && (s.keep > 0 || !inFolder):
 			return cli.Usagef("--every and --max-age: want a folder that exists or an S3 prefix that ends with /, and neither --keep nor --directory-only")
 		case s.expireOld && (every != "" || !inFolder):
 			return cli.Usagef("--expire-old-backups: want a folder that exists or an S3 prefix that ends with /, and neither --every nor --directory-only")

@@ -52,7 +52,7 @@ func TestOtherHistoriesLeaveByAgeOnlyAfterTheOperatorsWord(t *testing.T) {
 			t.Errorf("a revert gets %v, %v", found, err)
 		}
 		_, got = s.addAndThin(restored(2*dayMs + 2*hourMs))
-		if s.wantLeft(2, 3, 4, 5); got.Earlier+got.Diverged != 0 || got.Oldest != nil {
+		if s.wantLeft(2, 3, 4, 5); got.Earlier != 0 || got.Diverged != 0 || got.Oldest != nil {
 			t.Errorf("the copy's backup does not count: %+v", got)
 		}
 		s.addAndThin(restored(400 * dayMs)) // the clock jumps

@@ -232,7 +232,7 @@ func TestABrokenUploadIsAbortedAndNeverCompleted(t *testing.T) {
 				return w
 			}
 			at.name = "a.tar"
-			if err := at.Create(t.Context(), writing(source)); err == nil || len(s.drafts)+len(s.objects) > 0 {
+			if err := at.Create(t.Context(), writing(source)); err == nil || len(s.drafts) > 0 || len(s.objects) > 0 {
 				t.Errorf("%s broke: got %v, and the bucket has %v and %v", name, err, s.drafts, s.objects)
 			}
 		})

@@ -67,7 +67,7 @@ func parseRow(cells []string) (client.Damage, error) {
 		return d, errors.New("it has too few cells")
 	}
 	d.Actions, d.Fields, d.Principal = strings.Fields(cells[1]), strings.Fields(cells[2]), cells[3]
-	if min(len(cells[4]), len(cells[5])) < len(layout) || d.First.UnmarshalText([]byte(cells[4])) != nil || d.Last.UnmarshalText([]byte(cells[5])) != nil {
+	if len(cells[4]) < len(layout) || len(cells[5]) < len(layout) || d.First.UnmarshalText([]byte(cells[4])) != nil || d.Last.UnmarshalText([]byte(cells[5])) != nil {
 		return d, errors.New("a time is cut short or was reformatted, and needs its microseconds")
 	}
 	return d, nil

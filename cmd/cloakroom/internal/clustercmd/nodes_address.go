@@ -51,7 +51,7 @@ func parseAddresses(args []string) (map[string]string, error) {
 	if len(args) == 0 {
 		return nil, cli.Usagef(want)
 	}
-	if len(args) == 2 && !strings.Contains(args[0]+args[1], "=") {
+	if len(args) == 2 && !strings.Contains(args[0], "=") && !strings.Contains(args[1], "=") {
 		args = []string{args[0] + "=" + args[1]}
 	}
 	addresses := map[string]string{}

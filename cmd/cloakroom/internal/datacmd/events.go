@@ -104,7 +104,7 @@ func printEvent(out io.Writer, e *client.Event) error {
 
 // printEventJSON prints an event on one line. It skips events that report no change.
 func printEventJSON(out io.Writer, e *client.Event) error {
-	if !e.Reset && len(e.Erased)+len(e.Changed) == 0 {
+	if !e.Reset && len(e.Erased) == 0 && len(e.Changed) == 0 {
 		return nil
 	}
 	line := struct {

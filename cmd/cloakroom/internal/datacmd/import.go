@@ -188,7 +188,7 @@ func (f *importFlags) protect(env *cli.Env, cfg *importer.Config, schema []clien
 		cfg.Parallel = most
 	}
 	out := env.Err
-	if env.JSON && f.key+f.id == "" && (f.out == "" || f.out == "-") {
+	if env.JSON && f.key == "" && f.id == "" && (f.out == "" || f.out == "-") {
 		out = io.Discard // standard error must stay JSON
 	}
 	eta, batches := newEstimate(out, "rows"), 0
@@ -238,7 +238,7 @@ func importRun(ctx context.Context, env *cli.Env, cfg importer.Config, report *r
 	if line := imp.StoppedAt(); line > 0 && !(env.JSON && cfg.Out == env.Out) { // in that case standard error must stay JSON
 		printStopped(env.Err, line, &cfg, err)
 	}
-	if err != nil && summary.Deposited+summary.Unknown+summary.Tied > 0 {
+	if err != nil && (summary.Deposited > 0 || summary.Unknown > 0 || summary.Tied > 0) {
 		return &cli.PartialError{Err: err}
 	}
 	return err

@@ -97,7 +97,7 @@ func (k *KeyFlags) Load(env *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	if k.context+k.contextColumn != "" && len(k.fields) == 0 {
+	if (k.context != "" || k.contextColumn != "") && len(k.fields) == 0 {
 		return cli.Usagef("a context is only for sealed fields: give their keys too")
 	}
 	return eachPair("--label", "LABEL", k.labels, func(names []string, label string) error {

@@ -268,7 +268,7 @@ func (r *resealer) explain(ctx context.Context, id cloakroom.Pseudonym, err erro
 	switch {
 	case errors.Is(err, cloakroom.ErrNotFound):
 		return "unknown or expired"
-	case err != nil || report.State == "stored" && len(report.Flags.Restrictions)+len(report.Flags.Objections) == 0:
+	case err != nil || report.State == "stored" && len(report.Flags.Restrictions) == 0 && len(report.Flags.Objections) == 0:
 		return "erased, expired, restricted or unknown"
 	case report.State == "stored":
 		return "restricted"

@@ -149,7 +149,7 @@ func (r *revealer) copy(in io.Reader) error {
 // write prints text with names in place of ids, and returns the bytes consumed. The rest may be an id that
 // continues in the next read.
 func (r *revealer) write(text []byte, last bool) (done int, _ error) {
-	if now := r.now(); !now.Before(r.namesExpire) || max(len(r.names), len(r.markers)) >= revealPeople {
+	if now := r.now(); !now.Before(r.namesExpire) || len(r.names) >= revealPeople || len(r.markers) >= revealPeople {
 		r.names, r.markers = map[cloakroom.Pseudonym]shownName{}, map[[cloakroom.MarkerLen]byte]cloakroom.Pseudonym{}
 		r.namesExpire = now.Add(revealFor)
 	}

@@ -49,7 +49,7 @@ func (s *setup) completeSchema(ctx context.Context) error {
 		return err
 	}
 	domains := slices.DeleteFunc(s.cfg.Domains(), func(name string) bool { return slices.Contains(existing, name) })
-	if len(fields)+len(domains) == 0 {
+	if len(fields) == 0 && len(domains) == 0 {
 		return nil
 	}
 	document, _ := json.Marshal(map[string]any{"fields": fields}) // plain data

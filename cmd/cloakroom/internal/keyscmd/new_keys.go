@@ -35,7 +35,7 @@ func (f *newKeysFlags) addTo(c *cobra.Command) {
 func (f *newKeysFlags) apply(order *client.RecoveryOrder, ticket string) error {
 	entries, err := os.ReadDir(f.out)
 	switch {
-	case !f.set && (len(f.to.Custodians)+len(f.to.Access)+f.to.Threshold > 0 || f.to.Operator+f.to.Auditor+f.out != ""):
+	case !f.set && (len(f.to.Custodians) > 0 || len(f.to.Access) > 0 || f.to.Threshold > 0 || f.to.Operator != "" || f.to.Auditor != "" || f.out != ""):
 		return cli.Usagef("recipients, --threshold and --out belong to --new-keys")
 	case !f.set:
 		return nil

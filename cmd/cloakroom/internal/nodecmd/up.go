@@ -205,7 +205,7 @@ func (f upFlags) check() error {
 		return cli.Usagef("--before: name the backups with --restore")
 	case (f.revokeOld || f.oldWiped || f.expireOld) && len(f.restore) == 0:
 		return cli.Usagef("--revoke-old-tokens, --old-disks-wiped and --expire-old-backups belong to --restore; after a restore, `cloakroom health` names a command for each")
-	case (f.initOnce || f.expireOld) && cmp.Or(f.safety.BackupTo, noBackups) == noBackups:
+	case (f.initOnce || f.expireOld) && (f.safety.BackupTo == "" || f.safety.BackupTo == noBackups):
 		return cli.Usagef("--init-once and --expire-old-backups: name the folder of the backups with --backup-to")
 	case f.share != "" && len(f.shareCommands) > 0:
 		return cli.Usagef("--share-file and --share-command: choose one")

@@ -82,7 +82,7 @@ func (f *upFolder) readSafety(ctx context.Context, flags upFlags) (*safety, erro
 	switch _, _, err := backupcmd.ParseSchedule("--backup-", s.Every, s.MaxAge); {
 	case err != nil:
 		return nil, err
-	case asked.BackupTo+s.BackupTo == "" && (s.Safe && !s.joined || asked.Every+asked.MaxAge != ""):
+	case asked.BackupTo == "" && s.BackupTo == "" && (s.Safe && !s.joined || asked.Every != "" || asked.MaxAge != ""):
 		return nil, cli.Usagef("name a folder on another disk, or s3://BUCKET/PREFIX/, with --backup-to; if something else takes the backups, write --backup-to none")
 	case asked.BackupTo == "" || asked.BackupTo == noBackups:
 		s.BackupTo = cmp.Or(asked.BackupTo, s.BackupTo)

@@ -186,7 +186,7 @@ func forEachID(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym, don
 	if len(ids) > 1 {
 		fmt.Fprintf(env.Err, "%d %s, %d failed%s%s.\n", succeeded, done, failed, ifAny(unknown, "with an unknown outcome"), ifAny(untried, "not tried"))
 	}
-	if first != nil && succeeded+unknown > 0 && len(ids) > 1 {
+	if first != nil && (succeeded > 0 || unknown > 0) && len(ids) > 1 {
 		return &cli.PartialError{Err: first}
 	}
 	return first

@@ -46,7 +46,7 @@ func runPreview(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path 
 		return err
 	case env.JSON:
 		return cli.PrintJSON(env.Out, preview)
-	case len(preview.Fields)+len(preview.Retired) == 0:
+	case len(preview.Fields) == 0 && len(preview.Retired) == 0:
 		fmt.Fprintln(env.Out, "No stored value expires earlier. A shorter retention would reach them only from level 1 on, and with access.strict.")
 	}
 	printPreview(env.Out, preview)

@@ -200,7 +200,7 @@ func (r *run) find(ctx context.Context) error {
 func (r *run) lists(p *person, match func(*sysapi.Damage) bool) bool {
 	return slices.ContainsFunc(p.rows, func(row int) bool {
 		d := &r.order.People[row]
-		return len(d.Actions)+len(d.Fields) == 0 || match(d)
+		return len(d.Actions) == 0 && len(d.Fields) == 0 || match(d)
 	})
 }
 

@@ -77,7 +77,7 @@ func (p *workspaces) put(m *workspace) {
 	resize(&m.encrypted, 0)
 	resize(&m.commands, 0)
 	m.takeIDs() // wipes the ids and tokens, since no drafts are left
-	if max(cap(m.values), cap(m.tokens), cap(m.fields)) <= keptFields && cap(m.encrypted) <= keptEncrypted {
+	if cap(m.values) <= keptFields && cap(m.tokens) <= keptFields && cap(m.fields) <= keptFields && cap(m.encrypted) <= keptEncrypted {
 		p.idle.Put(m)
 	}
 }
