@@ -21,14 +21,14 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cluster/disk"
-	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
-	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/cmd/internal/daemon"
+	"cloakroom/internal/charset"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
 	"cloakroom/internal/feature"
+	"cloakroom/internal/nodefile"
 	"cloakroom/internal/wait"
 	"cloakroom/internal/wholefile"
 	"cloakroom/node"
@@ -82,7 +82,7 @@ func (f *upFolder) readSafety(ctx context.Context, flags upFlags) (*safety, erro
 	switch _, _, err := backupcmd.ParseSchedule("--backup-", s.Every, s.MaxAge); {
 	case err != nil:
 		return nil, err
-	case asked.BackupTo+s.BackupTo == "" && (s.Safe && !s.joined || asked.Every+asked.MaxAge != ""):
+	case asked.BackupTo == "" && s.BackupTo == "" && (s.Safe && !s.joined || asked.Every != "" || asked.MaxAge != ""):
 		return nil, cli.Usagef("name a folder on another disk, or s3://BUCKET/PREFIX/, with --backup-to; if something else takes the backups, write --backup-to none")
 	case asked.BackupTo == "" || asked.BackupTo == noBackups:
 		s.BackupTo = cmp.Or(asked.BackupTo, s.BackupTo)
