@@ -78,7 +78,7 @@ node then needs only its own host name and a token from 'join-token create':
 
   cloakroom up cloakroom-data --advertise n2.example.org --join-token-file join.token
 
-docs/start/one-node.md shows a backup, a restore, and how to grow to three nodes.`,
+docs/start/one-node.md shows a backup and a restore.`,
 		Args: cli.WantArgs(1, "want the folder for the node's data, such as ./cloakroom-data"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return daemon.NotifyFailure(dialer, runUp(c.Context(), env, dialer, args[0], f))
