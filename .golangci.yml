@@ -45,9 +45,9 @@ linters:
             - { pkg: net/http, desc: *config }
             - { pkg: os/, desc: *config }
         unsafe:
-          files: ["!$test", "!**/securemem/*.go", "!**/securemem/keyring/*.go", "!**/internal/prefetch/*.go", "!**/internal/osfile/*.go"]
+          files: ["!$test", "!**/securemem/*.go", "!**/securemem/keyring/*.go", "!**/internal/prefetch/*.go"]
           deny:
-            - { pkg: unsafe, desc: "it is only for guarded memory, prefetching and fsync" }
+            - { pkg: unsafe, desc: "it is only for guarded memory and prefetching" }
     forbidigo:
       analyze-types: true
       forbid:

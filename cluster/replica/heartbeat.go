@@ -18,25 +18,26 @@ func isHeartbeat(req *raft.AppendEntriesRequest) bool {
 // theirs together, and an idle process wakes once for them. It never waits beyond heartbeatInterval after the previous heartbeat,
 // so neither a slow response nor a clock that is set can lengthen the gap.
 func (t *transport) awaitHeartbeat(addr raft.ServerAddress) {
-	now := time.Now()
 	t.mu.Lock()
-	due := t.nextHeartbeat[addr]
+	timer := t.heartbeatTimers[addr]
+	delete(t.heartbeatTimers, addr) // the routine of an earlier term may still run, and a timer wakes only one
 	t.mu.Unlock()
-	if now.Before(due) {
-		timer := time.NewTimer(due.Sub(now))
-		defer timer.Stop()
+	if timer != nil {
 		select {
 		case <-timer.C:
 		case <-t.streams.ended:
 		}
-		now = time.Now()
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.nextHeartbeat[addr] = now.Add(untilMultiple(now, heartbeatInterval))
+	t.heartbeatTimers[addr] = time.NewTimer(t.untilMultiple(heartbeatInterval, 0))
 }
 
-// untilMultiple returns the time from now until the clock shows the next multiple of d.
-func untilMultiple(now time.Time, d time.Duration) time.Duration {
-	return now.Truncate(d).Add(d).Sub(now.Round(0))
+// untilMultiple returns the time until the clock shows a multiple of d, and more than least.
+func (t *transport) untilMultiple(d, least time.Duration) time.Duration {
+	if t.now == nil {
+		return d
+	}
+	from := t.now().Round(0).Add(least)
+	return least + from.Truncate(d).Add(d).Sub(from)
 }

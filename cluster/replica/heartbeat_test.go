@@ -11,11 +11,12 @@ import (
 func TestHeartbeatsOfAllGroupsLeaveTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent []time.Time
-		begun := time.Now().Add(untilMultiple(time.Now(), heartbeatInterval))
+		begun := time.Now().Truncate(heartbeatInterval).Add(heartbeatInterval)
 		<-time.After(time.Until(begun))
 		groups := []*transport{newTransport(newStreams("a", nil), hclog.NewNullLogger()), newTransport(newStreams("a", nil), hclog.NewNullLogger())}
 		for _, group := range groups {
 			defer group.Close()
+			group.now = time.Now
 			<-time.After(30 * time.Millisecond)
 			asked := time.Now()
 			if group.awaitHeartbeat("b"); !time.Now().Equal(asked) {

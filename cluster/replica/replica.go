@@ -24,6 +24,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -94,6 +95,9 @@ type Config struct {
 	// SnapshotSlots is a semaphore that replicas can share. Its capacity limits how many of them write a
 	// snapshot to disk at the same time. nil means no limit.
 	SnapshotSlots chan struct{}
+
+	// Now lets replicas do their periodic work at the same moments. It changes no timeout, and may be nil.
+	Now func() time.Time
 
 	Logger *slog.Logger // default: none
 
@@ -255,7 +259,7 @@ func (r *Replica) start() (err error) {
 	logger, raftLog := raftLogger(r.cfg.Logger, r.cfg.Group)
 	r.raftLog = raftLog
 	r.trans = newTransport(r.streams, logger)
-	r.trans.beforeVote = r.extendElectionTimeout
+	r.trans.beforeVote, r.trans.now = r.extendElectionTimeout, r.cfg.Now
 	r.steps = r.newSteps()
 	guardedLogs.before = r.steps.BeforeStore
 	conf := settings(r.cfg.Identity.ID, logger)

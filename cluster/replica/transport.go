@@ -30,25 +30,26 @@ const (
 type transport struct {
 	*raft.NetworkTransport
 	streams    *streams
-	beforeVote func() // if not nil, called before a vote is requested
+	beforeVote func()           // if not nil, called before a vote is requested
+	now        func() time.Time // see Config.Now
 	notices    notices
 
-	mu             sync.Mutex
-	connLocks      map[raft.ServerAddress]chan struct{} // each holds a value while the pooled connection is in use
-	snapshotTimers map[raft.ServerAddress]*time.Timer   // each fires when the peer may be sent its next snapshot
-	nextHeartbeat  map[raft.ServerAddress]time.Time
-	responded      map[raft.ServerID]bool // peers that responded; see answered
+	mu              sync.Mutex
+	connLocks       map[raft.ServerAddress]chan struct{} // each holds a value while the pooled connection is in use
+	snapshotTimers  map[raft.ServerAddress]*time.Timer   // each fires when the peer may be sent its next snapshot
+	heartbeatTimers map[raft.ServerAddress]*time.Timer   // each fires when the peer may be sent its next heartbeat
+	responded       map[raft.ServerID]bool               // peers that responded; see answered
 
 	failing sync.Map // holds the raft.ServerID of each peer whose last AppendEntries failed, not counting heartbeats
 }
 
 func newTransport(streams *streams, logger hclog.Logger) *transport {
 	return &transport{
-		streams:        streams,
-		connLocks:      make(map[raft.ServerAddress]chan struct{}),
-		snapshotTimers: make(map[raft.ServerAddress]*time.Timer),
-		nextHeartbeat:  make(map[raft.ServerAddress]time.Time),
-		responded:      make(map[raft.ServerID]bool),
+		streams:         streams,
+		connLocks:       make(map[raft.ServerAddress]chan struct{}),
+		snapshotTimers:  make(map[raft.ServerAddress]*time.Timer),
+		heartbeatTimers: make(map[raft.ServerAddress]*time.Timer),
+		responded:       make(map[raft.ServerID]bool),
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: streams, MaxPool: pooled, Timeout: rpcTimeout, Logger: logger,
 			// No pipelining: with one entry in flight there is nothing to overlap, and a pipeline costs

@@ -37,7 +37,7 @@ func (r *Replica) watchdog() {
 			return
 		}
 		// All replicas check at the same moment, which wakes an idle process once. Two checks are at least half an interval apart.
-		timer.Reset(watchEvery/2 + untilMultiple(time.Now().Add(watchEvery/2), watchEvery))
+		timer.Reset(r.trans.untilMultiple(watchEvery, watchEvery/2))
 		r.streams.sweep()
 		r.raftLog.tick()
 		r.watchDisk()

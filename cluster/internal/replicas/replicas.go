@@ -100,6 +100,7 @@ func (rs *Manager) replicaConfig(g *groups.Group, self replica.Identity, machine
 		Generation:    g.Generation.Load(),
 		Identity:      self,
 		Machine:       machine,
+		Now:           rs.local.Config.Clock.Now,
 		MapLog:        rs.local.Config.MapLog,
 		UnmapLog:      rs.local.Config.UnmapLog,
 		LogBudget:     rs.local.Config.LogBudget,
