@@ -458,7 +458,7 @@ export class Cloakroom {
   mintUpdate(id: string, fields: readonly string[], options: MintOptions): Promise<BrowserGrant>;
   /** Returns undefined without a cache. */
   cacheStats(): CacheStats | undefined;
-  /** Drops the cache and closes the connections, for all views too. On a view it does nothing. */
+  /** Drops the cache, ends waiting reads and closes the connections, for all views too. On a view it does nothing. */
   close(): void;
 }
 

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -60,16 +61,20 @@ func (m *Monitor) WatchOthers(ctx context.Context) {
 
 // WatchReadiness logs when this node stops answering requests, and when it answers again, until ctx ends.
 func (m *Monitor) WatchReadiness(ctx context.Context) {
+	watchReadiness(ctx, m.cfg.Logger, m.cfg.Ready, m.unreachable)
+}
+
+func watchReadiness(ctx context.Context, log *slog.Logger, ready func() error, unreachable func() []string) {
 	down := false
 	wait.Every(ctx, time.Second, func() {
-		err := m.cfg.Ready()
+		err := ready()
 		switch {
 		case ctx.Err() != nil || errors.Is(err, cloakroom.ErrStarting) || (err != nil) == down:
 			return
 		case err != nil:
-			m.cfg.Logger.Error("this node refuses all requests", "reason", err, "not_heard_of", strings.Join(m.unreachable(), ", "))
+			log.Error("this node refuses all requests", "reason", err, "not_heard_of", strings.Join(unreachable(), ", "))
 		default:
-			m.cfg.Logger.Info("this node answers requests again")
+			log.Warn("this node answers requests again") // `up` shows nothing below a warning
 		}
 		down = err != nil
 	})
