@@ -142,6 +142,7 @@ for (const program in launches) {
       await open(`<select>${options(known)}</select>`);
       await gives(`${labels}.filter((one) => one.startsWith("Someone")).length`, 200);
       await page.evaluate(`$("select").setAttribute("cloak-sort", "")`);
+      await pass(1);
       await gives(labels, names);
     });
 
