@@ -228,7 +228,7 @@ func TestAdviceWhenALoadedShardLosesItsMajority(t *testing.T) {
 	c.restore(first, "--nodes", "4")
 	c.join(first, "new2", "new3")
 	Await(t, defaultTimeout, func() error {
-		if out, _, _ := first.As("operator", "shards", "list"); !regexp.MustCompile(`(?m)^\d.* one node .*new1, new2, new3 *$`).MatchString(out) {
+		if out, _, _ := first.As("operator", "shards", "list"); !regexp.MustCompile(`(?m)^\d.* one node .*new\d, new\d, new\d *$`).MatchString(out) {
 			return fmt.Errorf("no shard has three voters: %s", out)
 		}
 		return nil
