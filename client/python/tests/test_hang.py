@@ -32,7 +32,7 @@ class Hang(Program):
     def test_other_calls_are_sent_and_their_answer_ends_it(self):
         client = self.impatient(self.fake(lambda handler: handler.path == "/v1/subjects" and stored(handler)))
         until(lambda: self.gives_up(client))
-        self.assertIn("within", self.failure(client.resolve, [ID], ["display_name"]).message)
+        self.assertRegex(self.failure(client.resolve, [ID], ["display_name"]).message, "^no answer ")
         client.deposit({})
         self.assertFalse(self.gives_up(client))
 
@@ -53,5 +53,6 @@ class Hang(Program):
             client.name(ID)
             print(errors[-1], flush=True)
         """
-        lines = self.run_program([self.fake(silent)], MAKE, program)
-        self.assertEqual(lines, ["no answer within 0.1 s", "no node has answered since a read timed out"])
+        child, parent = self.run_program([self.fake(silent)], MAKE, program)
+        self.assertRegex(child, "^no answer (within 0.1 s|from .*: timed out)$")
+        self.assertEqual(parent, "no node has answered since a read timed out")

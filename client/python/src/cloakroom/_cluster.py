@@ -119,7 +119,7 @@ class Cluster:
                     retries += 1
                     queue.append((due, node))
         self._addresses.avoid(*attempts.running)
-        if call.reads and attempts.running:
+        if call.reads and time.monotonic() >= deadline:  # the socket's own timeout may have ended the attempt first
             self.hang.suspect(timed_out=True)
         raise failure or CloakroomError("unreachable", f"no answer within {timeout} s")
 
