@@ -97,7 +97,7 @@ func TestALostDiskIsNoticedAndRestoredWithoutHomework(t *testing.T) {
 	p.End(syscall.SIGTERM)
 	u.Shell("mv 'my shop' lost")
 
-	u.Refused(u.Start(append(timedBackups, "--init-once")...), cli.ExitFailed, "--restore")
+	u.Refused(u.Start(append(timedBackups, "--init-once", "--advertise", "localhost")...), cli.ExitFailed, " --advertise localhost --listen 127.0.0.1:")
 	u.isEmpty()
 	p = u.Up(timedBackups...)
 	u.Await(p, "--accept-unknown-erasures --safe --backup-to")

@@ -59,9 +59,18 @@ func (s *safety) checkLostDisk(ctx context.Context, f upFlags) (warning string, 
 	if err != nil {
 		return "", err
 	}
-	safe := ""
+	flags := "--backup-to " + quote(s.BackupTo) // those of this run that the restored node needs too
 	if s.Safe {
-		safe = "--safe "
+		flags = "--safe " + flags
+	}
+	if f.advertise != "" {
+		flags += " --advertise " + quote(f.advertise)
+	}
+	if f.listen != "" {
+		flags += " --listen " + quote(f.listen)
+	}
+	for _, name := range f.apiNames {
+		flags += " --api-name " + quote(name)
 	}
 	old, err := to.Predecessor(ctx)
 	switch {
@@ -72,8 +81,8 @@ func (s *safety) checkLostDisk(ctx context.Context, f upFlags) (warning string, 
 	default:
 		warning = fmt.Sprintf("%s is empty, but %s has a backup of another cluster with %d people, from %s.\n"+
 			"The data disk may be lost, or not mounted. Mount it, or restore the people into a new folder:\n\n"+
-			"    cloakroom up NEW-FOLDER --restore %s --cluster %s --share-file SHARE --accept-unknown-erasures %[7]s--backup-to %[5]s\n",
-			s.folder.dir, to, old.Subjects, old.Completed().Format(time.RFC3339), quote(s.BackupTo), old.Fingerprint(), safe)
+			"    cloakroom up NEW-FOLDER --restore %s --cluster %s --share-file SHARE --accept-unknown-erasures %s\n",
+			s.folder.dir, to, old.Subjects, old.Completed().Format(time.RFC3339), quote(s.BackupTo), old.Fingerprint(), flags)
 	}
 	if f.initOnce {
 		return "", cli.WithHint(errors.New("--init-once: no cluster was created"), warning+"\nTo begin anew, name another folder with --backup-to.")
