@@ -36,7 +36,7 @@ creating the wider grant would. A looser budget or a shorter --erase-delay needs
 approval too. The first attempt then says how to get it. The actions operate, access,
 custody and audit cannot be added or removed.
 
-The command returns when every node has applied the change. It needs cluster level 2.`,
+The command returns when every node has applied the change.`,
 		Args: cli.ValidArgs(wantPrincipal, cloakroom.ValidName),
 	}
 	var g client.Grant

@@ -73,16 +73,16 @@ Turning it off again needs a second person.
 
 "settings set access.dual_control true" stops custodians from approving in place of a
 principal with the action access. A canary that suspends its readers then also needs a
-second person's approval. The setting needs cluster level 2 and access.strict. Turning
-it off again needs a second person. In a single-person cluster it needs level 4, and
-ends single-person mode permanently. Read docs/govern/access.md first.
+second person's approval. The setting needs access.strict, and turning it off again
+needs a second person. In a single-person cluster it ends single-person mode
+permanently. Read docs/govern/access.md first.
 
 "settings set cluster.remove_dead true" removes each member that has been down for
 cluster.dead_after, once other nodes have rebuilt its replicas.
 
 "settings set keys.rotate_every 90d" rotates the data key every 90 days, and the value
-"off" stops that. It needs cluster level 2. Each rotation ends the undo of earlier
-changes with "backup revert". The first begins at once if the key is already that old.
+"off" stops that. Each rotation ends the undo of earlier changes with "backup revert".
+The first begins at once if the key is already that old.
 
 cluster.handover_window can only be made shorter. If a node is down for longer, a
 custodian must admit it when it restarts.`,

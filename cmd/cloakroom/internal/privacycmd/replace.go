@@ -24,8 +24,8 @@ their old pseudonym or marker, and --subject-file has the provider's identifier 
 new account. The new login then finds them in every domain, and the old one no longer
 does.
 
-It needs the action rights, a grant for the issuer, and cluster level 4. A second person
-must approve it, except in a single-person cluster. Repeating it is safe.`,
+It needs the action rights and a grant for the issuer. A second person must approve it,
+except in a single-person cluster. Repeating it is safe.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := idtext.ParseTyped([]byte(args[0]))

@@ -206,9 +206,8 @@ func restoreCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Long: `Restore makes retired fields live again, with their values. Values that have
 expired or were erased or replaced since then stay gone.
 
-It works for seven days, unless another field has taken the name. The cluster must
-have been at level 2 when the field was retired. With access.strict, a second person
-must approve it.`,
+It works for seven days, unless another field has taken the name. With access.strict,
+a second person must approve it.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return cli.Usagef("want the names of retired fields; `schema show` lists them")

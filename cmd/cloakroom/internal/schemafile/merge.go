@@ -121,7 +121,7 @@ func costOf(f client.SchemaField) kdf.Cost { return kdf.Cost(f.KDF).WithDefaults
 func Warn(w io.Writer, fields []client.SchemaField) {
 	for _, f := range fields {
 		if f.Unique && f.Compare == "" && f.Type != "phone" && !f.Retired {
-			fmt.Fprintf(w, "warning: the unique field %q admits values that look the same: add `compare: canonical`, which needs level 3\n", f.Name)
+			fmt.Fprintf(w, "warning: the unique field %q admits values that look the same: add `compare: canonical`\n", f.Name)
 		}
 		if cost := costOf(f); kdf.Weak(cost) && !f.Retired {
 			fmt.Fprintf(w, "warning: the cost of the slow field %q, %s, is below OWASP's minimum: "+
