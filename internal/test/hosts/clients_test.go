@@ -60,7 +60,7 @@ func TestClients(t *testing.T) {
 			t.Parallel()
 			app := newClientApp(t)
 			app.env = append(app.env, old...)
-			examples := language.examples(t, language.name+"-more")
+			examples := language.examples(t, "../../../docs/use/"+language.name+"-more.md", "testdata/"+language.name+"_examples.md")
 			const dies, down = "A node that dies", "Nothing reachable"
 			for heading, code := range examples {
 				if heading != dies && heading != down {
@@ -187,11 +187,13 @@ func (a *clientApp) command(args []string) *exec.Cmd {
 	return cmd
 }
 
-// examples returns the language's code on a page by heading. Each begins with the page's first block.
-func (l clientLanguage) examples(t *testing.T, name string) map[string]string {
-	page, err := os.ReadFile("../../../docs/use/" + name + ".md")
-	if err != nil {
-		t.Fatal(err)
+// examples returns the language's code in the files by heading. Each begins with the first block of all.
+func (l clientLanguage) examples(t *testing.T, files ...string) map[string]string {
+	var page []byte
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		must(t, err)
+		page = append(page, text...)
 	}
 	blocks := regexp.MustCompile("(?s)```" + l.fence + "\n(.*?)```")
 	examples, setup := map[string]string{}, ""

@@ -30,7 +30,7 @@ func TestClientsHideAndReveal(t *testing.T) {
 	}
 	shell := clientLanguage{fence: "sh", eval: []string{"sh", "-ec"}}
 	for _, language := range append(slices.Clone(clientLanguages), shell) {
-		examples := language.examples(t, "text")
+		examples := language.examples(t, "../../../docs/use/text.md")
 		if len(examples) == 0 {
 			t.Fatalf("no example in %s", language.fence)
 		}

@@ -118,9 +118,9 @@ func TestTheHTTPGuideBuildsAShop(t *testing.T) {
 	}
 }
 
-func TestTheSecondHTTPGuide(t *testing.T) {
+func TestThePageOnTheHTTPAPI(t *testing.T) {
 	needsHTTPTools(t)
-	newGuideReader(t, t.TempDir()).follow(t, "use/http-more.md", strings.NewReplacer())
+	newGuideReader(t, t.TempDir()).follow(t, "use/http-api.md", strings.NewReplacer())
 }
 
 func needsHTTPTools(t *testing.T) {

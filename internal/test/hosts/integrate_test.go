@@ -160,7 +160,7 @@ func (r *guideReader) enter(t *testing.T, entry string) {
 // await repeats a command until its output matches, because on a stalled machine a page
 // rightly shows labels.
 func (r *guideReader) await(t *testing.T, command string, want *regexp.Regexp) {
-	script := ". ./state\n{ " + command + "\n} || exit\n{ declare -p TOKEN NODES ADA GRACE IDS LIST PAGE ${!CLOAKROOM_*}; declare -f; set +o; } > state 2> /dev/null"
+	script := ". ./state\n{ " + command + "\n} || exit\n{ declare -p TOKEN NODES API ID ADA GRACE IDS LIST PAGE ${!CLOAKROOM_*}; declare -f; set +o; } > state 2> /dev/null"
 	Await(t, defaultTimeout, func() error {
 		stdout, stderr, code := run(t.Context(), r.command("bash", "-c", script))
 		if code != 0 || !want.MatchString(strings.TrimSpace(stdout)) {
