@@ -52,7 +52,7 @@ To try it out:
 
 To run one node that keeps its data:
 
-  cloakroom up ./cloakroom-data --safe --backup-to /mnt/backups
+  cloakroom up ./cloakroom-data --safe --backup-to /mnt/backups --init-once
 
 Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 (try again later).`,

@@ -101,6 +101,7 @@ func TestALostDiskIsNoticedAndRestoredWithoutHomework(t *testing.T) {
 	u.isEmpty()
 	p = u.Up(timedBackups...)
 	u.Await(p, "--accept-unknown-erasures --safe --backup-to")
+	u.Await(p, "erased after the backup reappear")
 	u.wantBadBackups("may be lost or not mounted")
 	u.followBackups("mount the disk or run `cloakroom up NEW-FOLDER", func(command string) {
 		p.End(syscall.SIGTERM)

@@ -42,7 +42,7 @@ func domainsListCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	return env.JSONFlag(c)
 }
 
-const wantDomain = "want the name of the domain: lower-case letters, digits, '_', '-' and '.', a letter first"
+const wantDomain = "want the name of the domain: 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first"
 
 func domainsCreateCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c := &cobra.Command{

@@ -50,7 +50,7 @@ resuming needs a second person's approval if creating the grant would. See appro
 principal still waits for approval, the request is withdrawn.`, (*client.Client).RevokePrincipal)))
 }
 
-const wantPrincipal = "want the name of a principal: lower-case letters, digits, '_', '-' and '.', a letter first"
+const wantPrincipal = "want the name of a principal: 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first"
 
 func checkPrincipalName(name string) error {
 	if !cloakroom.ValidName(name) {

@@ -209,7 +209,7 @@ func printAuditReport(env *cli.Env, r audit.Report) error {
 	case len(r.Faults) > 0:
 		return changed
 	case len(r.Absent) > 0:
-		return cli.WithHint(changed, "A running node goes on writing, so export again if only the newest entry is missing. If several nodes have had this name, give the files of all of them. Those of a removed one are in audit-removed/NAME/ beside another node's log.")
+		return cli.WithHint(changed, "A running node goes on writing, so export again if only the newest entry is missing. After a restore, the entries of a lost disk are missing too. If several nodes have had this name, give the files of all of them. Those of a removed one are in audit-removed/NAME/ beside another node's log.")
 	}
 	return nil
 }

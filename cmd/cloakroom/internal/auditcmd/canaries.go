@@ -35,7 +35,7 @@ func isCanaryName(text string) bool {
 }
 
 func canariesAddCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	const want = "want a name for the canary (lower-case letters, digits, '_', '-' and '.'), then its pseudonym"
+	const want = "want a name for the canary (1 to 64 lower-case letters, digits, '_', '-' and '.'), then its pseudonym"
 	var canary client.Canary
 	c := &cobra.Command{Use: "add NAME ID", Short: "Mark a stored person as a canary, or change a canary's settings", Args: cli.WantArgs(2, want)}
 	c.Flags().BoolVar(&canary.Suspend, "suspend", false, "also suspend a principal that reads it")

@@ -70,7 +70,7 @@ func (b *banner) Text() string {
 		say("from %s on. Then start it again with --accept-unknown-erasures.\n", b.UnknownSince.Format(time.RFC3339))
 	}
 	if b.RevokedOld {
-		say("The old tokens no longer work. Give the application the new app.token.")
+		say("The lost folder's tokens no longer work, but those that you created do. Give the application the new app.token.")
 	}
 	if b.Restored {
 		say("Copy operator.token and access.token to another machine. `health` lists what else is left to do.")

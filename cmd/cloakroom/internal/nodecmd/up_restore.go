@@ -81,7 +81,8 @@ func (s *safety) checkLostDisk(ctx context.Context, f upFlags) (warning string, 
 	default:
 		warning = fmt.Sprintf("%s is empty, but %s has a backup of another cluster with %d people, from %s.\n"+
 			"The data disk may be lost, or not mounted. Mount it, or restore the people into a new folder:\n\n"+
-			"    cloakroom up NEW-FOLDER --restore %s --cluster %s --share-file SHARE --accept-unknown-erasures %s\n",
+			"    cloakroom up NEW-FOLDER --restore %s --cluster %s --share-file SHARE --accept-unknown-erasures %s\n\n"+
+			"People who were erased after the backup reappear. To erase them again before the node serves, leave out --accept-unknown-erasures.",
 			s.folder.dir, to, old.Subjects, old.Completed().Format(time.RFC3339), quote(s.BackupTo), old.Fingerprint(), flags)
 	}
 	if f.initOnce {

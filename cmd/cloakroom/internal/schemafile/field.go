@@ -80,7 +80,7 @@ func readMember(f *client.SchemaField, key string, value ast.Node) (err error) {
 	case "name":
 		f.Name = text
 		if !cloakroom.ValidName(text) || strings.ContainsAny(text, ".-") {
-			err = errors.New("want lower-case letters, digits and _, a letter first")
+			err = errors.New("want 1 to 64 lower-case letters, digits and _, a letter first")
 		}
 	case "type":
 		f.Type, err = oneOf(text, fieldtype.Names()...)
@@ -165,7 +165,7 @@ func readPurposes(value ast.Node) (purposes []string, err error) {
 	}
 	for _, item := range list.Values {
 		if !cloakroom.ValidName(scalar(item)) {
-			return nil, errors.New("want names of lower-case letters, digits, _, - and ., a letter first")
+			return nil, errors.New("want names of 1 to 64 lower-case letters, digits, _, - and ., a letter first")
 		}
 		purposes = append(purposes, scalar(item))
 	}
