@@ -82,7 +82,8 @@ func (s *safety) checkLostDisk(ctx context.Context, f upFlags) (warning string, 
 		warning = fmt.Sprintf("%s is empty, but %s has a backup of another cluster with %d people, from %s.\n"+
 			"The data disk may be lost, or not mounted. Mount it, or restore the people into a new folder:\n\n"+
 			"    cloakroom up NEW-FOLDER --restore %s --cluster %s --share-file SHARE --accept-unknown-erasures %s\n\n"+
-			"People who were erased after the backup reappear. To erase them again before the node serves, leave out --accept-unknown-erasures.",
+			"People who were erased after the backup reappear, and later revocations and restrictions are lost. To repeat those before the node\n"+
+			"serves, leave out --accept-unknown-erasures. Add --revoke-old-tokens to end the lost folder's tokens and keep their names.",
 			s.folder.dir, to, old.Subjects, old.Completed().Format(time.RFC3339), quote(s.BackupTo), old.Fingerprint(), flags)
 	}
 	if f.initOnce {
