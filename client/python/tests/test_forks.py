@@ -93,6 +93,39 @@ class Forks(Program):
         """
         self.assertEqual(self.run_program([self.fake(serve)], MAKE, program), ["True"])
 
+    def test_a_fork_waits_until_a_finished_thread_has_exited(self):
+        program = """
+            import ctypes, threading, time
+            libc, key = ctypes.CDLL(None), ctypes.c_uint()
+            libc.pthread_key_create(ctypes.byref(key), libc.usleep)  # like OpenSSL's destructor, but slow
+
+            def token():
+                libc.pthread_setspecific(key, ctypes.c_void_p(500_000))
+                return "secret"
+
+            Cloakroom(sys.argv[1], token, **options).name(ID)
+            while threading.active_count() > 1:
+                time.sleep(0.001)
+            if not os.fork():
+                os._exit(0)
+            print(len(os.listdir("/proc/self/task")))
+        """
+        self.assertEqual(self.run_program([self.fake(everyone_is_ada)], MAKE, program), ["1"])
+
+    def test_a_fork_waits_for_a_request_of_another_thread(self):
+        program = """
+            import threading, time
+            sending = threading.Event()
+            client = Cloakroom(sys.argv[1], lambda: sending.set() or "secret", **options)
+            threading.Thread(target=client.erase, args=[ID], daemon=True).start()
+            sending.wait()
+            begun = time.monotonic()
+            if not os.fork():
+                os._exit(0)
+            print(time.monotonic() - begun > 1)
+        """
+        self.assertEqual(self.run_program([self.fake(silent)], MAKE, program), ["True"])
+
     def test_a_child_does_not_serve_an_erased_person_and_the_parent_hears_of_it(self):
         for fork in FORKS:
             program = """

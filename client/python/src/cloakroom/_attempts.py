@@ -43,7 +43,8 @@ class Attempts:
         self.running.append(node)
         self.count += 1
         context = contextvars.copy_context()  # for the token function
-        if not start_thread("cloakroom-request", lambda: context.run(run)):  # abort or a timeout ends it
+        # Abort or a timeout ends the thread. The call may return, and its caller fork, while it still connects.
+        if not start_thread("cloakroom-request", lambda: context.run(run), fork_waits=True):
             run(min(connect_timeout, share), share)
 
     def next(self, timeout: float) -> tuple[Node, Answer | CloakroomError] | None:

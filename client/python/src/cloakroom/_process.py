@@ -10,6 +10,7 @@ import threading
 import time
 import weakref
 from collections.abc import Callable
+from contextlib import nullcontext
 from typing import Any, Generic, TypeVar
 
 _T = TypeVar("_T")
@@ -57,6 +58,34 @@ _fork_locks: weakref.WeakValueDictionary[int, ForkLock] = weakref.WeakValueDicti
 _held: dict[int, list[ForkLock]] = {}  # by the thread that forks
 
 
+class _Exits:
+    """The threads that have finished their work. A fork waits until Linux no longer lists them.
+
+    OpenSSL takes a lock of the whole process when a thread exits, after Python has let go of that thread.
+    """
+
+    def __init__(self) -> None:
+        self._no_fork = ForkLock()
+        self._ids: list[int] = []
+
+    def add_this_thread(self) -> None:
+        with self._no_fork.lock:
+            if len(self._ids) >= 64:
+                self._ids = [*filter(_thread_exists, self._ids)]
+            self._ids.append(threading.get_native_id())
+
+    def wait(self, deadline: float) -> None:
+        while any(map(_thread_exists, self._ids)) and time.monotonic() < deadline:
+            time.sleep(0.001)
+
+
+_exits = PerProcess(_Exits)
+
+
+def _thread_exists(native_id: int) -> bool:
+    return os.path.exists(f"/proc/self/task/{native_id}")
+
+
 def _before_fork() -> None:
     deadline = time.monotonic() + 2
     held = _held[threading.get_ident()] = []
@@ -64,6 +93,7 @@ def _before_fork() -> None:
         one = ref()
         if one and one.pid == os.getpid() and one.lock.acquire(timeout=max(deadline - time.monotonic(), 0)):
             held.append(one)
+    _exits.get().wait(deadline)
 
 
 def _release_fork_locks() -> None:
@@ -82,12 +112,28 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(before=_before_fork, after_in_parent=_release_fork_locks, after_in_child=_after_fork)
 
 
-def start_thread(name: str, run: Callable[[], object]) -> bool:
-    """Start a thread that does not keep the process alive. Return False if there can be none now."""
+def start_thread(name: str, run: Callable[[], object], fork_waits: bool = False) -> bool:
+    """Start a thread that does not keep the process alive. Return False if there can be none now.
+
+    With `fork_waits`, the thread holds a ForkLock while it runs.
+    """
     if not threads_are_safe():
         return False
+    exits, starter = _exits.get(), threading.get_native_id()
+
+    def run_and_exit() -> None:
+        if threading.get_native_id() == starter:  # a greenlet, which is never inside OpenSSL while another forks
+            run()
+            return
+        no_fork = ForkLock()
+        try:
+            with no_fork.lock if fork_waits else nullcontext():
+                run()
+        finally:
+            exits.add_this_thread()
+
     try:
-        threading.Thread(target=run, name=name, daemon=True).start()
+        threading.Thread(target=run_and_exit, name=name, daemon=True).start()
     except RuntimeError:  # from Python 3.12 on at exit, or at the limit of threads
         return False
     return True
