@@ -15,7 +15,6 @@ ARGS     ?=
 DIST     ?= dist
 ARCHES   ?= amd64 arm64
 DESKTOPS ?= darwin/amd64 darwin/arm64 windows/amd64
-PGO      ?= $(PROFILE)
 
 # The Go command needs a home for its caches. Where there is none, one is made here.
 ifeq ($(strip $(HOME)),)
@@ -70,18 +69,11 @@ install: ## build the same program, and cloakroom-node, into GOBIN, by default ~
 # deploy/pack is a module of its own, and runs in its own folder.
 PACK         = $(GO) -C deploy/pack run . -go '$(GO)'
 DIST_PATH    = $(if $(filter /%,$(firstword $(DIST))),,$(CURDIR)/)$(or $(DIST),dist)
-PROFILE      = deploy/pack/pages.pprof
 KEY_PATH     = $(if $(SIGNING_KEY),$(if $(filter /%,$(firstword $(SIGNING_KEY))),,$(CURDIR)/)$(SIGNING_KEY))
 RELEASED_DEB = bin/cloakroom_first-release.deb
 
-dist: ## build packages, archives, the image, the clients and SBOMs into DIST=dist; ARCHES=amd64 DESKTOPS= builds fewer, VERSION=1.2.3 names them, SIGNING_KEY=FILE signs them, PGO=off builds without the profile
-	$(PACK) -out '$(DIST_PATH)' -arches '$(ARCHES)' -desktops '$(DESKTOPS)' -key '$(KEY_PATH)' -pgo '$(PGO)'
-
-# pprof leaves out the benchmark's own callers, and replaces the program's path by the name that it is given.
-.PHONY: profile
-profile: ## renew the profile with which dist optimises the programs; needs a quiet machine for a minute
-	$(GO) test -vet=off -run '^$$' -bench '^BenchmarkPagesWithTLS$$' -benchtime 30s -o bin/node.test -cpuprofile bin/node.pprof ./node
-	cd bin && $(GO) run cmd/pprof -proto -symbolize=none -ignore '^cloakroom/node_test\.' -output ../$(PROFILE) node.test node.pprof
+dist: ## build packages, archives, the image, the clients and SBOMs into DIST=dist; ARCHES=amd64 DESKTOPS= builds fewer, VERSION=1.2.3 names them, SIGNING_KEY=FILE signs them
+	$(PACK) -out '$(DIST_PATH)' -arches '$(ARCHES)' -desktops '$(DESKTOPS)' -key '$(KEY_PATH)'
 
 # The first release as a package, for tests of upgrades. There is none without its source.
 released-deb:

@@ -16,13 +16,10 @@ type benchNode struct {
 	caller api.Caller
 }
 
-func startBenchNode(b *testing.B, changes ...func(*node.Config)) *benchNode {
+func startBenchNode(b *testing.B) *benchNode {
 	b.Helper()
 	cfg := node.DevConfig([]byte(allToken))
 	cfg.KeepDumpable, cfg.Domains = true, []string{"shop"}
-	for _, change := range changes {
-		change(&cfg)
-	}
 	n, err := node.New(b.Context(), cfg)
 	if err != nil {
 		b.Fatal(err)

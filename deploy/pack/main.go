@@ -23,7 +23,6 @@ type release struct {
 	work       string // a temporary folder
 	goCommand  string
 	maintainer string
-	pgo        string // the profile for the programs for Linux, from the top of the tree; or "off"
 }
 
 const summary = "pseudonymization cluster that keeps personal data encrypted in memory"
@@ -39,7 +38,6 @@ func run() (err error) {
 	r := &release{maintainer: cmp.Or(os.Getenv("MAINTAINER"), "Cloakroom maintainers")}
 	flag.StringVar(&r.tree, "tree", "../..", "the top of the source tree")
 	flag.StringVar(&r.goCommand, "go", "go", "the go command")
-	flag.StringVar(&r.pgo, "pgo", "off", "the `file` of the profile that guides the compiler, from the top of the tree")
 	out := flag.String("out", "../../dist", "the folder for the files")
 	list := flag.String("arches", "amd64 arm64", "the architectures")
 	desktopList := flag.String("desktops", strings.Join(allDesktops, " "), "the other systems that get the command line")

@@ -72,12 +72,8 @@ func (r *release) program(source, system, arch string) (*program, error) {
 // traces and profiles still name functions and lines.
 func (r *release) compile(source, pkg, system, arch string) (string, error) {
 	path := filepath.Join(r.work, filepath.Base(pkg)+"-"+system+"-"+arch)
-	pgo := "off"
-	if system == "linux" && source == r.tree { // only these programs serve pages
-		pgo = r.pgo
-	}
 	_, err := output(source, buildEnvironment(system, arch), r.goCommand,
-		"build", "-pgo", pgo, "-ldflags", "-s -w -X cloakroom/node.stamp="+r.version, "-o", path, pkg)
+		"build", "-ldflags", "-s -w -X cloakroom/node.stamp="+r.version, "-o", path, pkg)
 	return path, err
 }
 
