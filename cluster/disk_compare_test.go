@@ -261,6 +261,31 @@ func TestANodeThatFollowsAnOldFolderStops(t *testing.T) {
 	})
 }
 
+// n2 first stops because it follows n3, and learns only later that its own folder is old too.
+func TestANodeThatStoppedForAnotherReportsItsOwnOldFolder(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newRecoveryCluster(t, directory.Continuous)
+		copies := w.backUp(twoOld...)
+		w.changeSubjects()
+		w.restore(copies, "n1", "n2", "n3")
+		w.startAll("n2", "n3")
+		w.net.SetCut("n1", "n2", simnet.Swallow)
+		w.net.SetCut("n2", "n1", simnet.Swallow)
+		up := w.startAlone("n1")
+		w.wantsStopped([]string{"n3"}, "n2", "n3")
+
+		w.net.SetCut("n1", "n2", simnet.Open)
+		w.net.SetCut("n2", "n1", simnet.Open)
+		w.wantsStopped(twoOld, "n1", "n2", "n3")
+		for _, name := range twoOld {
+			w.kill(name)
+			w.startAlone(name)
+			w.wantsStopped(twoOld, "n1", "n2", "n3")
+		}
+		w.recoverAtWitness(up)
+	})
+}
+
 func TestThreeOldFoldersOfFiveStop(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, directory.Continuous)

@@ -43,7 +43,7 @@ func (r *Rollback) String() string {
 //	…       4     number of nodes in that directory, at most 64
 //	…       …     the registered Start of each
 //	…       1     1: the sender follows a leader of the directory, else 0
-//	…       1     in a reply, 1: the request showed that the sender's own folder is old; else 0
+//	…       1     in a reply, 1: the sender's own folder is old, as this or an earlier comparison showed; else 0
 //	…       2+…   witness of the rollback that has stopped the sender; empty: there is none
 //	…       …     the Start of that rollback, if there is one
 type Comparison struct {

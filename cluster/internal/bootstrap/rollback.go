@@ -36,6 +36,8 @@ type Comparer struct {
 	// rejoinAbove is set once a working cluster can readmit this stopped node. The node's next boot
 	// number must be above it.
 	rejoinAbove atomic.Uint64
+	// newerReply is the last reply that showed this node's folder to be an old copy.
+	newerReply atomic.Pointer[comparison]
 
 	mu      sync.Mutex
 	callers map[string]string  // by node name: an address to call in the next round
@@ -237,6 +239,9 @@ func (cp *Comparer) checkOwnFolder(r *comparison, sent *wire.Rollback) {
 	own := r.Of(cp.local.Name)
 	h := cp.local.History()
 	behind := h.Lacks(own, r.Epoch)
+	if behind {
+		cp.newerReply.Store(r)
+	}
 	if behind && (h.Stopped == nil || h.Stopped.Witness != r.who.Node && cp.allVerdicts()[h.Stopped.Witness].refused) { // the earlier witness may itself be old
 		cp.stop(func(h *local.History) *wire.Rollback {
 			if !h.Lacks(own, r.Epoch) {
@@ -252,6 +257,13 @@ func (cp *Comparer) checkOwnFolder(r *comparison, sent *wire.Rollback) {
 		cp.rejoinAbove.Store(max(own.Boot, cp.local.History().Boot()))
 		cp.roundDone.Notify()
 	}
+}
+
+// ownFolderIsOld reports whether a reply has shown that this node's folder is an old copy. The history records only the first
+// reason for a stop, and that can be another node's folder.
+func (cp *Comparer) ownFolderIsOld() bool {
+	r := cp.newerReply.Load()
+	return r != nil && cp.local.History().Lacks(r.Of(cp.local.Name), r.Epoch)
 }
 
 // stopIfFollowing stops this node if its directory has registered the incarnation that rollback reports as running on an old
@@ -301,7 +313,7 @@ func (cp *Comparer) ServeCompare(from peer.Peer, body []byte) ([]byte, error) {
 		cp.stopIfFollowing(request.Stopped)
 	}
 	reply := cp.describe()
-	reply.Old = cp.local.History().Lacks(request.Of(cp.local.Name), request.Epoch)
+	reply.Old = cp.local.History().Lacks(request.Of(cp.local.Name), request.Epoch) || reply.Stopped != nil && cp.ownFolderIsOld()
 	if v, known := cp.verdictOn(from); !known && cp.CheckPeer(from) != nil || reply.Old && reply.Stopped == nil && !v.refused {
 		cp.callSoon(from.Node, request.Address)
 	}

@@ -26,6 +26,9 @@ func (cp *Comparer) OldFolders() *OldFolders {
 	old, out := map[string]bool{}, map[string]bool{}
 	if r := cp.local.History().Stopped; r != nil {
 		found.Witness, old[r.Node], out[r.Node], out[cp.local.Name] = r.Witness, true, true, true
+		if cp.ownFolderIsOld() {
+			old[cp.local.Name] = true
+		}
 	}
 	verdicts := cp.allVerdicts()
 	for node, v := range verdicts {
