@@ -192,12 +192,17 @@ check: ## lint and test what differs from BASE, and test what imports that, with
 steady: ## run the quick tests RUNS=20 times in random order, half of them beside a load; ALL=1 adds the long tests, SEED=… repeats an order, LOAD=1 loads every run
 	@TEST='$(TEST) $(if $(ALL),,-short)' LOAD='$(LOAD)' .ci/steady $(RUNS) $(SEED)
 
+# These tests run `dev --nodes 3`. Under the race detector, its TLS handshakes take so much processor time that they
+# miss their deadlines on a busy machine, so the tests run alone.
+DEV_CLUSTERS = ^Test(ClusterScripts|LockingScripts|NoAcknowledgedDeposit|GoClientReadsItsOwnWritesAtAnotherNode|ThePrintedKillCommand)
+
 # The race detector of Go 1.26 can crash when two timers of a synctest bubble fire at once.
 # Without atexit_sleep_ms=0, every process waits a second before it exits.
 race: export GORACE := atexit_sleep_ms=0
 race: ## run the quick tests under the race detector; ALL=1 adds the long tests (needs Go 1.27 and a C compiler)
 	$(RACE) -skip '^TestASignalAfter' ./securemem
-	$(RACE) $(RACED)
+	$(RACE) -skip '$(DEV_CLUSTERS)' $(RACED)
+	$(if $(filter ./cmd/cloakroom,$(RACED)),$(RACE) -parallel 1 -run '$(DEV_CLUSTERS)' ./cmd/cloakroom)
 	cd bench && $(RACE) $(QUICK_BENCH)
 
 chaos: ## simulate the cluster under SEEDS=1000 schedules of faults, FROM=1 on, then trouble real processes (needs root); TIME=30m at most, each
