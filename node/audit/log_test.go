@@ -362,15 +362,18 @@ func TestPendingLinesAreBounded(t *testing.T) {
 		var group sync.WaitGroup
 		var mu sync.Mutex
 		denied := 0
-		for range 100 {
-			group.Go(func() {
-				entry := sample()
-				if err := log.Write(t.Context(), &entry); err != nil {
-					mu.Lock()
-					denied++
-					mu.Unlock()
-				}
-			})
+		request := func() {
+			entry := sample()
+			if err := log.Write(t.Context(), &entry); err != nil {
+				mu.Lock()
+				denied++
+				mu.Unlock()
+			}
+		}
+		group.Go(request)
+		synctest.Wait() // the writer now hangs, and takes none of the following lines
+		for range 99 {
+			group.Go(request)
 		}
 		synctest.Wait()
 		if got := log.Stats().PendingBytes; got < 4096 || got > 4096+1024 {
