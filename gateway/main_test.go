@@ -5,13 +5,13 @@ import (
 	"io/fs"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
 	"cloakroom/internal/test/ports"
+	"cloakroom/internal/test/server"
 	"cloakroom/internal/test/upuser"
 )
 
@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-var buildProgram = sync.OnceValues(func() ([]byte, error) {
+var buildProgram = sync.OnceValues(func() (string, error) {
 	// go test repeats a cached result unless a file that the test has looked at has changed.
 	_ = filepath.WalkDir("..", func(path string, _ fs.DirEntry, _ error) error {
 		if strings.HasSuffix(path, ".go") {
@@ -38,13 +38,12 @@ var buildProgram = sync.OnceValues(func() ([]byte, error) {
 		}
 		return nil
 	})
-	return exec.Command("go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", programFolder, "cloakroom/cmd/cloakroom").CombinedOutput()
+	return server.BuildProgram(programFolder, "")
 })
 
 func newUser(t *testing.T) *upuser.User {
-	if out, err := buildProgram(); err != nil {
-		t.Fatalf("build the program: %v\n%s", err, out)
-	}
+	_, err := buildProgram()
+	must(t, err)
 	return upuser.New(t)
 }
 

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"cloakroom/internal/test/server"
 	"cloakroom/securemem"
 )
 
@@ -131,7 +132,7 @@ func buildOnce(t testing.TB, version string) string {
 	if err := os.Mkdir(folder, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	path, err := build(folder, version)
+	path, err := server.BuildProgram(folder, version)
 	if err != nil {
 		t.Fatal(err)
 	}

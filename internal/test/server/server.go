@@ -1,4 +1,4 @@
-// Package server runs servers as child processes, for the benchmark and the tests of dumps.
+// Package server builds the program, and runs servers as child processes, for the benchmark and tests.
 // It pauses and stops them by their own process id.
 //
 // A [Server] is safe for concurrent use, except for Stop.

@@ -149,7 +149,7 @@ var allowed = map[string][]string{
 	"internal/phone":          {},
 	"internal/elements":       {},
 	"internal/test/history":   {},
-	"internal/test/hosts":     {"", "internal/test/history", "internal/people", "internal/test/ports"}, // it knows nodes from outside only
+	"internal/test/hosts":     {"", "internal/test/history", "internal/people", "internal/test/ports", "internal/test/server"}, // it knows nodes from outside only
 	"internal/people":         {""},
 	"internal/tools/changed":  {},
 	"internal/collector":      {},

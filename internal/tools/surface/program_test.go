@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/internal/test/server"
 	"cloakroom/internal/tools/surface"
 
 	// These are most of the program's packages. Importing them here compiles them once, before the test, instead of again during it.
@@ -29,10 +30,8 @@ func TestProgram(t *testing.T) {
 	t.Parallel()
 	code := source(t)
 	p := program{folder: t.TempDir()}
-	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", p.path("cloakroom"), "./cmd/cloakroom")
-	build.Dir = root
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
+	if _, err := server.BuildProgram(p.folder, ""); err != nil {
+		t.Fatal(err)
 	}
 	t.Run("commands", func(t *testing.T) {
 		lines, withJSON, err := surface.Commands(func(command ...string) (string, error) {
