@@ -40,7 +40,7 @@ build install dist released-deb packages test test-all test-long race race-compi
 # is compiled already; a plain build would compile the standard library anew.
 ERASING = ./securemem/... ./node/record/...
 
-# .ci/run installs the same version.
+# .ci/step installs the same version.
 HAVE_GOLANGCI = $(shell command -v golangci-lint)
 GET_GOLANGCI  = golangci-lint is not on PATH. Get it with: go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2
 
@@ -82,9 +82,9 @@ released-deb:
 
 PACKAGED = DIST='$(DIST_PATH)' RELEASED_DEB="$$(ls '$(CURDIR)/$(RELEASED_DEB)' 2>/dev/null)" $(GOTEST) -count=1 -vet=off
 
-packages: dist released-deb bin/gotestsum ## test what dist builds and the rest of deploy (needs root, and the programs that .ci/run lists)
+packages: dist released-deb bin/gotestsum ## test what dist builds and the rest of deploy (needs root, and the programs that .ci/install lists)
 	shellcheck deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm deploy/pack/testdata/*.sh
-	shellcheck .ci/run .ci/gotest .ci/check-skips
+	shellcheck $$(grep -rl "^#!/usr/bin/env bash" .ci)
 	cd deploy/pack && $(PACKAGED) ./...
 	$(PACKAGED) ./deploy/...
 	$(PACKAGED) -timeout 15m -run '^TestPackaged' ./internal/test/hosts
@@ -141,7 +141,7 @@ race-compile:
 # For CI: the part of test-all that `make test` has left.
 test-long:
 	$(TEST) ./securemem
-	.ci/long $(TEST) $(SLOWEST)
+	.ci/long $(TEST) -timeout 25m ./internal/test/hosts $(SLOWEST)
 	cd bench && $(TEST) ./...
 	$(TEST) -tags noerasure $(ERASING)
 
@@ -154,8 +154,8 @@ elements: ## generate the scripts that the node and the gateway serve from clien
 	script=$$(.ci/clients/elements gateway) && printf '%s\n' "$$script" > internal/elements/gateway.js
 
 root: dumps ## run the tests that only root can run: dumps of a node, network namespaces, full disks
-	ROOT_ONLY=1 $(GOTEST) -p 1 -count=1 -vet=off -timeout 15m ./internal/test/hosts
-	$(GOTEST) -count=1 -vet=off -run 'TestSudo|TestRootGivesFilesAway|TestRegionsComeAndGo' ./cmd/cloakroom ./node/folder ./securemem
+	ROOT_ONLY=1 $(GOTEST) -count=1 -vet=off -timeout 25m -parallel 4 ./internal/test/hosts
+	$(GOTEST) -count=1 -vet=off -run 'TestSudo|TestRootGivesFilesAway|TestRegionsComeAndGo|TestCIRunsSteps' ./cmd/cloakroom ./node/folder ./securemem ./internal/tools/lint
 
 .PHONY: dumps
 dumps: export NO_SKIPS := 1
@@ -169,7 +169,7 @@ advice: bin/gotestsum ## follow the advice of health and of a node's exit messag
 	ADVICE=1 $(GOTEST) -count=1 -vet=off -timeout 15m -parallel 4 -run '^TestAdvice' ./internal/test/hosts
 
 .PHONY: integration
-integration: bin/gotestsum ## test upgrades, backups and keys with real nodes, and with SeaweedFS, SoftHSM and swtpm (needs the programs that .ci/run lists)
+integration: bin/gotestsum ## test upgrades, backups and keys with real nodes, and with SeaweedFS, SoftHSM and swtpm (needs the programs that .ci/install and .ci/step list)
 	INTEGRATION=1 $(GOTEST) -count=1 -vet=off -timeout 15m -run '^TestIntegration' $(ARGS) ./internal/test/hosts
 	cd bench && INTEGRATION=1 $(GOTEST) -count=1 -vet=off -timeout 15m -run '^TestIntegration' $(ARGS) .
 

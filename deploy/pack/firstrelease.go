@@ -20,12 +20,12 @@ var auditSection = regexp.MustCompile(`(?m)^(#.*\n)*audit:.*\n( .*\n)*`)
 const recoverySection = "recovery:\n  mode: none\n"
 
 // packFirstRelease writes a package with the old program and today's unit and scripts.
-// The source comes from the archive that RELEASED names, or from git. Without either,
+// The source is COMMIT.tar in the folder that RELEASES names, or comes from git. Without either,
 // it writes nothing.
 func (r *release) packFirstRelease(to string) error {
 	r.identity = firstRelease
-	archive := os.Getenv("RELEASED")
-	if archive == "" {
+	archive := filepath.Join(os.Getenv("RELEASES"), r.commit+".tar")
+	if _, err := os.Stat(archive); err != nil {
 		archive = filepath.Join(r.work, "source.tar")
 		if _, err := output(r.tree, os.Environ(), "git", "archive", "-o", archive, r.commit); err != nil {
 			fmt.Fprintln(os.Stderr, "pack: the source of the first release is not here, so tests of upgrades skip:", err)

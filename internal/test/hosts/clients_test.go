@@ -51,7 +51,7 @@ func TestClients(t *testing.T) {
 	// The subtest skips without the old source. The node belongs to t, and outlives it.
 	t.Run("start a node of the first release", func(sub *testing.T) {
 		f := newFleet(t, nil)
-		f.Program, f.Mode = Released(sub), "none"
+		f.Program, f.Mode = buildRelease(sub, firstRelease), "none"
 		n := f.Bootstrap("old")
 		old = []string{"OLD_ADDR=" + n.URL(), "OLD_TOKEN=" + f.Principal(n, "app", clientGrant...)}
 	})

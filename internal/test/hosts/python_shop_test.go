@@ -64,6 +64,7 @@ same(shop.find_account("nora@example.org"), None)
 // The files of docs/use/python.md run against the node that the page starts.
 func TestClientsPythonShop(t *testing.T) {
 	site := filepath.Join(needsClients(t), "site")
+	t.Parallel()
 	text, err := os.ReadFile("../../../docs/use/python.md")
 	must(t, err)
 	page := string(text)

@@ -6,8 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
-	"strings"
 	"testing"
 )
 
@@ -18,43 +18,29 @@ const (
 	thirdRelease  = "00dea4a8" // cluster level 2
 	fourthRelease = "891a5037" // cluster level 3
 	fifthRelease  = "f42c6efb" // cluster level 4
+	sixthRelease  = "b2196e02" // cluster level 5
 )
 
-// Released builds the program of the first release and returns its path. Its source
-// is taken from the history of this repository, or from the archive that RELEASED
-// names. Where there is neither, the test is skipped.
-func Released(t testing.TB) string { return buildRelease(t, firstRelease, "RELEASED") }
-
-// buildRelease builds a release. The environment variable can name an archive of its source.
-func buildRelease(t testing.TB, commit, variable string) string {
+// buildRelease returns the path of a release's program. The source is COMMIT.tar in the folder that RELEASES
+// names, or else comes from the history of this repository. Where there is neither, the test is skipped.
+func buildRelease(t testing.TB, commit string) string {
 	t.Helper()
-	folder := t.TempDir()
-	archive := os.Getenv(variable)
-	if archive == "" {
-		archive = filepath.Join(folder, "source.tar")
-		root, err := exec.Command("go", "env", "GOMOD").Output()
-		if err != nil {
-			t.Fatal(err)
-		}
-		cmd := exec.Command("git", "archive", "-o", archive, commit)
-		cmd.Dir = filepath.Dir(strings.TrimSpace(string(root)))
-		if out, err := cmd.CombinedOutput(); err != nil {
+	archive := filepath.Join(os.Getenv("RELEASES"), commit+".tar")
+	if _, err := os.Stat(archive); err != nil {
+		archive = filepath.Join(t.TempDir(), commit+".tar")
+		if out, err := exec.Command("git", "-C", sourceTree, "archive", "-o", archive, commit).CombinedOutput(); err != nil {
 			t.Skipf("the source of %s is not here: %v: %s", commit, err, out)
 		}
 	}
-	for _, args := range [][]string{
-		{"tar", "-xf", archive, "-C", folder},
-		{"go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", "cloakroom-released", "./cmd/cloakroom"},
-	} {
-		cmd := exec.Command(args[0], args[1:]...)
-		cmd.Dir = folder
-		cmd.Env = append(os.Environ(), "GOEXPERIMENT=runtimesecret", "GOWORK=off", "GOGC=400") // GOGC makes the compiler faster
-		if !strings.HasPrefix(runtime.Version(), "go1.26") {
-			cmd.Env = append(cmd.Env, "GOTOOLCHAIN=go1.26.8", "GOROOT=") // the releases up to 0.4.0 work with no other Go
-		}
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", args[0], err, out)
-		}
+	toolchain := regexp.MustCompile(`^go1\.26\.\d+`).FindString(runtime.Version())
+	if toolchain == "" {
+		toolchain = "go1.26.8" // the releases up to 0.4.0 work only with Go 1.26
 	}
+	// With the Makefile's flags, the libraries are compiled already. GOGC makes the compiler faster.
+	folder := cached(t, "release-"+commit, archive, "--", "env", "GOTOOLCHAIN="+toolchain, "GOROOT=", "GOWORK=off",
+		"GOEXPERIMENT=runtimesecret", "CGO_ENABLED=0", "GOFLAGS=-trimpath -buildvcs=false -gcflags=all=-dwarf=false", "GOGC=400",
+		"sh", "-ec", `mkdir source; tar -xf *.tar -C source
+			go -C source build -ldflags '-s -w' -o ../cloakroom-released ./cmd/cloakroom
+			rm -r source *.tar`)
 	return filepath.Join(folder, "cloakroom-released")
 }

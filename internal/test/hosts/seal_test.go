@@ -107,7 +107,7 @@ func TestIntegrationSealNamesAnOlderNode(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, nil)
 	current := f.Program
-	f.Program, f.Mode = Released(t), "none"
+	f.Program, f.Mode = buildRelease(t, firstRelease), "none"
 	n1 := f.Bootstrap("n1")
 	f.Join(n1, "n2", "n3")
 	f.AwaitSettled(3, time.Minute)

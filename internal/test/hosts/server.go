@@ -16,22 +16,21 @@ import (
 	"time"
 )
 
-// Debian installs a minimal Debian into a folder and returns its path. It has neither Go nor
-// a checkout. DEBIAN_ROOT names a folder that keeps it for the next run.
+// Debian returns the path of a folder with a minimal Debian, which has neither Go nor a checkout. The caller must not
+// change it. A cached one is replaced when apt knows a newer point release, or a newer version of a package below.
 func Debian(t testing.TB) string {
 	t.Helper()
-	root := os.Getenv("DEBIAN_ROOT")
-	if root == "" {
-		root = filepath.Join(t.TempDir(), "debian")
-	} else if _, err := os.Stat(root); err == nil {
-		return root
+	packages := []string{"base-files", "systemd", "dbus", "age", "sudo", "openssh-server", "prometheus"}
+	versions, err := exec.Command("apt-get", append([]string{"download", "--print-uris"}, packages...)...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("apt-get: %v\n%s", err, versions)
 	}
-	cmd := exec.CommandContext(t.Context(), "mmdebstrap", "--variant=apt", "--dpkgopt=force-unsafe-io", `--aptopt=Acquire::Retries "5"`,
-		"--include=systemd,dbus,age,sudo,openssh-server,prometheus", "bookworm", root)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("mmdebstrap: %v\n%s", err, out)
+	folder := cached(t, "debian", "--", "env", "VERSIONS="+string(versions), "mmdebstrap", "--variant=apt", "--dpkgopt=force-unsafe-io",
+		`--aptopt=Acquire::Retries "5"`, "--include="+strings.Join(packages, ","), "bookworm", "root")
+	if err := os.Chmod(folder, 0o700); err != nil { // it has setuid programs that get no updates
+		t.Fatal(err)
 	}
-	return root
+	return filepath.Join(folder, "root")
 }
 
 // Server is a [Host] that boots systemd from its own copy of [Debian].

@@ -3,12 +3,14 @@
 package hosts
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/backup"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/test/ports"
 )
@@ -28,31 +31,37 @@ func TestIntegrationUpgradeFromTheFirstRelease(t *testing.T) {
 	integration(t)
 	t.Parallel()
 	needsLock(t) // the first release locks at init, whatever its file says
-	upgrade(t, Released(t), 0)
+	upgrade(t, buildRelease(t, firstRelease), 0)
 }
 
 func TestIntegrationUpgradeFromTheSecondRelease(t *testing.T) {
 	integration(t)
 	t.Parallel()
-	upgrade(t, buildRelease(t, secondRelease, "SECOND_RELEASE"), 1)
+	upgrade(t, buildRelease(t, secondRelease), 1)
 }
 
 func TestIntegrationUpgradeFromTheThirdRelease(t *testing.T) {
 	integration(t)
 	t.Parallel()
-	upgrade(t, buildRelease(t, thirdRelease, "THIRD_RELEASE"), 2)
+	upgrade(t, buildRelease(t, thirdRelease), 2)
 }
 
 func TestIntegrationUpgradeFromTheFourthRelease(t *testing.T) {
 	integration(t)
 	t.Parallel()
-	upgrade(t, buildRelease(t, fourthRelease, "FOURTH_RELEASE"), 3)
+	upgrade(t, buildRelease(t, fourthRelease), 3)
 }
 
 func TestIntegrationUpgradeFromTheFifthRelease(t *testing.T) {
 	integration(t)
 	t.Parallel()
-	upgrade(t, buildRelease(t, fifthRelease, "FIFTH_RELEASE"), 4)
+	upgrade(t, buildRelease(t, fifthRelease), 4)
+}
+
+func TestIntegrationUpgradeFromTheSixthRelease(t *testing.T) {
+	integration(t)
+	t.Parallel()
+	upgrade(t, buildRelease(t, sixthRelease), 5)
 }
 
 // upgrade begins with the program old, whose highest level is from.
@@ -81,6 +90,9 @@ func upgrade(t *testing.T, old string, from int) {
 	}
 	if from >= 4 {
 		check, revert = storeAtLevel4(t, f, worker, check)
+	}
+	if from >= 5 {
+		check, revert = storeAtLevel5(t, f, check, revert)
 	}
 	load := f.StartLoad(worker, 4, 40*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 30)
@@ -336,6 +348,99 @@ func storeAtLevel4(t *testing.T, f *Fleet, token string, also func()) (check, re
 	return check, func() {
 		n1.Do("operator", "backup", "revert", folder, "--list", list, "--accept-gaps") // the power cut has left gaps in the audit logs
 		call(n1, token, "GET", changed, "", 200, `"display_name":"Ada"`)
+	}
+}
+
+// storeAtLevel5 lets second people take over logins, blocks a login with a scheduled erasure, and saves a backup into a folder without
+// a maximum age. check calls alsoCheck, and looks for that state at every node. Each time, n2 takes back a login that the old program
+// has recorded as taken, and n3 one that n2 has recorded. undo calls alsoUndo, and lifts the block.
+func storeAtLevel5(t *testing.T, f *Fleet, alsoCheck, alsoUndo func()) (check, undo func()) {
+	n1, n2, n3 := f.Node("n1"), f.Node("n2"), f.Node("n3") // n2 is upgraded first, and n3 is the last to run the old program
+	token := f.Principal(n1, "support", "--action", "deposit,update,erase,rights", "--all-fields", "--all-issuers")
+	call := func(n *Node, method, path, body, want string) (id string) {
+		t.Helper()
+		var got struct{ ID string }
+		a := n.sendWithRetry(f.Client(), token, method, "/v1/subjects/"+path, body)
+		if json.Unmarshal(a.body, &got) != nil || !strings.Contains(string(a.body), want) {
+			t.Fatalf("%s %s at %s: got %v, want %s", method, path, n.Name, a, want)
+		}
+		return got.ID
+	}
+	login := func(n *Node, subject, want string) (id string) {
+		t.Helper()
+		return call(n, "POST", "by-source", `{"issuer":"https://id.example.org","subject":"`+subject+`","fields":{"display_name":"Ada"}}`, want)
+	}
+	type takeover struct{ subject, first, second string }
+	takeOver := func(n *Node, subject string) takeover {
+		first := login(n, subject, "version")
+		call(n, "POST", first+"/erasure", "", `"state":"scheduled"`)
+		return takeover{subject, first, login(n, subject, "version")}
+	}
+	waiting := []takeover{takeOver(n1, "a"), takeOver(n1, "b"), takeOver(n1, "c")} // one for each check
+	var returned []takeover
+	takeBack := func(n *Node, taken takeover) {
+		call(n, "POST", taken.first+"/erasure/cancel?take_back=true", "", `"taken_from":["`+taken.second+`"]`)
+		returned = append(returned, taken)
+	}
+	blocked, answer := login(n1, "unwelcome", "version"), "blocked"
+	call(n1, "POST", blocked+"/erasure?block_source=true", "", `"blocked_sources":1`)
+	checkBackups := saveAtLevel5(t, f)
+	check = func() {
+		alsoCheck()
+		checkBackups()
+		takeBack(n2, waiting[0])
+		takeBack(n3, takeOver(n2, waiting[0].subject+"-later"))
+		waiting = waiting[1:]
+		for _, n := range []*Node{n1, n2, n3} {
+			login(n, "unwelcome", answer)
+			for _, taken := range waiting {
+				login(n, taken.subject, taken.second)
+			}
+			for _, taken := range returned {
+				login(n, taken.subject, taken.first)
+				call(n, "GET", taken.second+"/erasure", "", `"replaced":true`)
+			}
+		}
+	}
+	return check, func() {
+		alsoUndo()
+		call(n1, "POST", blocked+"/erasure/cancel", "", `"state":"cancelled"`)
+		answer = blocked
+		login(n1, "unwelcome", blocked)
+	}
+}
+
+// saveAtLevel5 saves a backup into a folder without a maximum age. The returned function checks that every node knows that folder,
+// and that the nodes' backups all list the same starts: those of the last call, and later ones.
+func saveAtLevel5(t *testing.T, f *Fleet) func() {
+	folder := t.TempDir()
+	f.Node("n1").Do("operator", "backup", "save", folder)
+	startsAt := func(n *Node) directory.Starts {
+		path := filepath.Join(t.TempDir(), "directory.tar")
+		n.Do("operator", "backup", "save", "--directory-only", path)
+		data, err := os.ReadFile(path)
+		must(t, err)
+		saved, err := backup.Read(bytes.NewReader(data), nil)
+		must(t, err)
+		return saved.Starts
+	}
+	starts := startsAt(f.Node("n1"))
+	return func() {
+		earlier := starts
+		starts = startsAt(f.Node("n1"))
+		if len(earlier) == 0 || len(starts) <= len(earlier) || !slices.Equal(starts[:len(earlier)], earlier) {
+			t.Errorf("the starts %v do not continue %v", starts, earlier)
+		}
+		for _, name := range []string{"n2", "n3"} {
+			if got := startsAt(f.Node(name)); !slices.Equal(got, starts) {
+				t.Errorf("the starts at %s: got %v, want %v", name, got, starts)
+			}
+		}
+		for _, name := range []string{"n1", "n2", "n3"} {
+			if _, stderr, _ := f.Node(name).As("operator", "backup", "forget", "/unknown"); !strings.Contains(stderr, folder) {
+				t.Errorf("%s does not list the folder without a maximum age: %s", name, stderr)
+			}
+		}
 	}
 }
 

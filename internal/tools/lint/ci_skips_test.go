@@ -1,10 +1,7 @@
 package lint
 
 import (
-	"os"
 	"os/exec"
-	"path/filepath"
-	"strings"
 	"testing"
 )
 
@@ -29,22 +26,7 @@ func TestCIFailsForATestThatDidNotRun(t *testing.T) {
 	if _, err := exec.LookPath("jq"); err != nil || testing.Short() {
 		t.Skip("it is long, and needs jq")
 	}
-	tree := t.TempDir()
-	sh := func(script string, succeeds bool, want ...string) {
-		t.Helper()
-		cmd := exec.Command("sh", "-ec", "unset TEST_RESULTS NO_SKIPS\n"+script, "sh", skippingTests)
-		root, _ := filepath.Abs("../../..")
-		cmd.Dir, cmd.Env = tree, append(os.Environ(), "ROOT="+root)
-		out, err := cmd.CombinedOutput()
-		if (err == nil) != succeeds {
-			t.Fatalf("%s: got %v, want success: %t\n%s", script, err, succeeds, out)
-		}
-		for _, text := range want {
-			if !strings.Contains(string(out), text) {
-				t.Errorf("%s: want %q in\n%s", script, text, out)
-			}
-		}
-	}
+	sh := shellIn(t, t.TempDir(), skippingTests)
 	sh(`mkdir .ci results; cp "$ROOT/.ci/gotest" "$ROOT/.ci/check-skips" .ci
 		go -C "$ROOT" build -modfile=tools.mod -o "$PWD/bin/" gotest.tools/gotestsum
 		go mod init cloakroom; echo "$1" | tr -d "\t" >sample_test.go
