@@ -3,6 +3,7 @@ package directory
 import (
 	"bytes"
 	"encoding/base64"
+	"os"
 	"reflect"
 	"slices"
 	"testing"
@@ -52,6 +53,41 @@ func TestTakeoversAreRecordedFromLevel5On(t *testing.T) {
 	}
 	for _, f := range []Flag{{Kind: Successor}, {Kind: Successor, First: ID{1}, Issuer: 1}, {Kind: TakenSource, First: ID{1}, Purpose: "*"}, {Kind: LegalHold, First: ID{1}}} {
 		l.want(Invalid, &Command{SetFlags: &SetFlags{Place: []Flag{f}}})
+	}
+}
+
+// Level 5 adds members to the snapshot, but no new format.
+func TestASnapshotOfLevel5(t *testing.T) {
+	const name = "snapshot-2-level-5.golden"
+	stores := []BackupStore{
+		{ID: "a", Name: "/b/", MaxAgeSec: 3600, Saved: 5, By: "nightly", Failure: "full", Earlier: 1, Diverged: 2, Predecessor: "sha256:x"},
+		{ID: "a", Name: "/copy/", Saved: 4},
+	}
+	l, backup := atLevel(t, 5, false), indexedBackup()
+	l.want(Done, &Command{SetFlags: &SetFlags{Place: takeoverFlags()}})
+	l.want(Done, &Command{PutBackupStore: &stores[0]})
+	l.want(Done, &Command{PutBackupStore: &stores[1]})
+	l.want(Done, &Command{NoteBackup: &NoteBackup{Backup: backup}})
+	backup.Overdue = true
+	l.want(Done, &Command{NoteBackup: &NoteBackup{Backup: backup}})
+	n := l.Load().Nodes[0]
+	started := l.want(Done, &Command{PutNode: &PutNode{Replaces: n.Incarnation, Level: 5,
+		Node: NodeInfo{Name: n.Name, Incarnation: "0123456789abcdef0123456789abcdef", Address: n.Address, Boot: n.Boot + 1}}})
+	golden(t, name, image(t, l.Machine))
+
+	file, err := os.ReadFile("testdata/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := New()
+	if err := m.Restore(bytes.NewReader(file)); err != nil {
+		t.Fatal(err)
+	}
+	v := m.Load()
+	got := []any{v.Starts, v.BackupStores, v.Backup, slices.Collect(v.Flags.All())}
+	want := []any{Starts{{Epoch: started.Epoch, ID: "0123456789ab"}}, stores, &backup, takeoverFlags()}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
