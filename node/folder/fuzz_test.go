@@ -16,6 +16,7 @@ func TestGolden(t *testing.T) {
 	compareGolden(t, 3, "node-3.golden")
 	compareGolden(t, 4, "node-4.golden")
 	compareGolden(t, 5, "node-5.golden")
+	compareGolden(t, 6, "node-6.golden")
 }
 
 func compareGolden(t *testing.T, format int, name string) {
@@ -34,6 +35,10 @@ func compareGolden(t *testing.T, format int, name string) {
 	}
 	if got := encoded(t, &node); !bytes.Equal(got, want) {
 		t.Errorf("node.json = %s, want %s", got, want)
+	}
+	var read Node
+	if err := read.decode(want); err != nil || !bytes.Equal(encoded(t, &read), want) {
+		t.Errorf("%s is read as %+v, %v", name, read, err)
 	}
 }
 
