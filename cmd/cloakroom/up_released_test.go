@@ -1,17 +1,23 @@
 package main
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"cloakroom/cluster/directory"
+	"cloakroom/cmd/cloakroom/internal/backupstore"
+	"cloakroom/internal/backup"
 	"cloakroom/internal/test/upuser"
 )
 
-// These tests open a folder that `up --safe --backup-to` of release 0.5.0 wrote. testdata/released/up-0.5.0.sh says what is in it.
+// These tests open folders that `up --safe --backup-to` of a release wrote. The scripts in testdata/released say what is in them.
 //
 // They must pass on any later day. The values are kept for 75 years. A node renews its own certificates, counts budgets by its
 // uptime, and waits an hour after its start before it carries out an erasure that is due. After a gap of days, old backups are kept
@@ -25,9 +31,9 @@ const (
 )
 
 // newReleasedUser returns a user whose home folder has a copy of the released folder and its backups.
-func newReleasedUser(t *testing.T) *upUser {
+func newReleasedUser(t *testing.T, version string) *upUser {
 	u := newUpUser(t)
-	archive, err := filepath.Abs("testdata/released/up-0.5.0.tar.gz")
+	archive, err := filepath.Abs("testdata/released/up-" + version + ".tar.gz")
 	must(t, err)
 	if out, err := u.Command("tar", "--no-same-owner", "-xmzf", archive).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -43,6 +49,14 @@ func (u *upUser) replaceIn(name string, pairs ...string) string {
 	text := strings.NewReplacer(pairs...).Replace(string(old))
 	upuser.WriteText(u.T, u.Dir, name, text)
 	return text
+}
+
+// unsealMoved unseals a node. At a new address, it does not use the share by itself.
+func (u *upUser) unsealMoved(p *upuser.Program, share string) {
+	u.Helper()
+	upuser.Until(u.T, "the node is unsealed", func() bool {
+		return p.HasEnded() || u.Command("cloakroom", "unseal", "--addr", u.Addrs[1], "--share-file", share).Run() == nil
+	})
 }
 
 // wantOutput fails the test unless the shell lines print each of want.
@@ -82,16 +96,14 @@ func (u *upUser) wantReleasedLimits() {
 
 func TestUpOpensTheFolderOfRelease050(t *testing.T) {
 	t.Parallel()
-	u := newReleasedUser(t)
+	u := newReleasedUser(t, "0.5.0")
 	backups := filepath.Join(u.Home, "backups") + "/"
 	settings := u.replaceIn("up.json", "/tmp/up-0.5.0/backups/", backups)
 	u.replaceIn("node.yaml", "127.0.0.1:28200", u.Addrs[0], "127.0.0.1:28201", u.Addrs[1], "127.0.0.1:28202", u.Addrs[2])
 	marker, spared := u.Shell("ls backups/cloakroom-folder-*"), u.Shell("basename backups/*.spared .spared")
 
 	p := u.Start()
-	upuser.Until(t, "the node is unsealed", func() bool { // at a new address, it does not use the share by itself
-		return p.HasEnded() || u.Command("cloakroom", "unseal", "--addr", u.Addrs[1], "--share-file", "my shop/share").Run() == nil
-	})
+	u.unsealMoved(p, "my shop/share")
 	u.Ready(p)
 	u.wantPeople("1 Oops ada@example.org, 2 Oops oops@example.org, 3 Cem", "")
 	u.wantOutput("cloakroom erase --status "+releasedID+"4 "+releasedID+"5", u.Shell("cat scheduled.json"), `"state":"erased"`)
@@ -120,7 +132,7 @@ func TestUpOpensTheFolderOfRelease050(t *testing.T) {
 // The people come from the first backup. The erasures, the scheduled erasure and the spent budgets come from the second.
 func TestUpRestoresTheBackupsOfRelease050(t *testing.T) {
 	t.Parallel()
-	u := newReleasedUser(t)
+	u := newReleasedUser(t, "0.5.0")
 	firstChange := u.Shell("mv 'my shop' lost; sed -n 2p changes.csv | cut -d, -f5")
 	u.Up("--restore", "backups", "--before", firstChange, "--share-file", "lost/share", "--accept-unknown-erasures")
 	u.wantPeople(releasedPeople, "--token-file lost/app.token")
@@ -135,7 +147,7 @@ func TestARestoreOfRelease050GoesOnInTheSameFolder(t *testing.T) {
 		t.Skip("it restores twice")
 	}
 	t.Parallel()
-	u := newReleasedUser(t)
+	u := newReleasedUser(t, "0.5.0")
 	u.Shell("mv 'my shop' lost")
 	p := u.Up(restoreFlags("--revoke-old-tokens", "--old-disks-wiped")...)
 	u.followBackups("let them be deleted in their turn with", u.expireOld)
@@ -146,4 +158,87 @@ func TestARestoreOfRelease050GoesOnInTheSameFolder(t *testing.T) {
 	p = u.Up(restoreFlags()...)
 	u.Await(p, "has 5 people")
 	p.End(syscall.SIGTERM)
+}
+
+// releasedLogin returns a command that overwrites the person with that login of release 0.6.0, and prints their pseudonym or the refusal.
+func releasedLogin(name string) string {
+	return `echo '{"name":"New"}' | cloakroom deposit --issuer https://id.example.org --subject ` + name + " 2>&1 || true"
+}
+
+func TestUpOpensTheFolderOfRelease060(t *testing.T) {
+	t.Parallel()
+	const privacy = " --token-file 'my shop/privacy.token'"
+	u := newReleasedUser(t, "0.6.0")
+	original := t.TempDir()
+	settings := u.replaceIn("up.json", "/tmp/up-0.6.0/my shop", original, "/tmp/up-0.6.0", u.Home)
+	upuser.WriteText(t, original, "up.json", settings)
+	u.replaceIn("node.yaml", "127.0.0.1:7820", u.Addrs[0], "127.0.0.1:7821", u.Addrs[1], "127.0.0.1:7822", u.Addrs[2])
+
+	p := u.Start("--share-file", "share")
+	u.unsealMoved(p, "share")
+	u.Ready(p)
+	u.Await(p, "this folder is a copy of "+original)
+	if got := u.Shell("cat 'my shop/up.json'"); got != settings {
+		t.Errorf("up.json: got %s, want %s", got, settings)
+	}
+	u.wantOutput("cloakroom backup forget /unknown --token-file 'my shop/operator.token' 2>&1 || true", "/tmp/up-0.6.0/plain/")
+	u.wantOutput("cloakroom erase --pending"+privacy, u.Shell("cat pending.json"))
+	u.wantOutput(releasedLogin("bea"), u.Shell("cat bea.id"))
+	u.wantOutput(releasedLogin("cem"), "blocked")
+
+	ada := u.Shell("cat ada.id")
+	u.wantOutput("cloakroom erase --cancel --take-back "+ada+privacy, `"taken_from":["`+u.Shell("cat ada-second.id"))
+	u.resolves(ada, "")
+	u.wantOutput(releasedLogin("ada"), ada)
+}
+
+// The oldest backup is from before a restore, and the newest from after that restore and one further start.
+func TestTheBackupsOfRelease060KeepTheirHistory(t *testing.T) {
+	t.Parallel()
+	u := newReleasedUser(t, "0.6.0")
+	name := u.Shell("ls backups/*.tar | tail -n 1")
+	data, err := os.ReadFile(filepath.Join(u.Home, name))
+	must(t, err)
+	newest, err := backup.Read(bytes.NewReader(data), nil)
+	must(t, err)
+	if from := newest.RestoredFrom; from == nil || *from != (directory.Origin{Epoch: 11}) ||
+		!slices.Equal(newest.Starts, directory.Starts{{Epoch: 16777241, ID: "d8b6d7b7eea9"}}) {
+		t.Errorf("got the origin %v and the starts %v", from, newest.Starts)
+	}
+	if got, err := json.Marshal(newest.Manifest); err != nil || string(got) != u.Shell("tar -xOf "+name+" manifest.json") {
+		t.Errorf("the manifest is written as %s, %v", got, err)
+	}
+
+	folder, err := backupstore.ParseFolder(filepath.Join(u.Home, "backups"))
+	must(t, err)
+	wantMarked := func(want int) {
+		t.Helper()
+		if got, err := folder.ExpireOld(t.Context(), newest.Fingerprint(), newest); err != nil || got != want {
+			t.Errorf("marked %d backups, %v, want %d", got, err, want)
+		}
+	}
+	wantMarked(0)
+	u.Shell("mv backups/*.expires .")
+	wantMarked(1)
+	u.Shell("for marker in *.expires; do cmp $marker backups/$marker; done")
+}
+
+// The release had loaded one of two shards, and waited for a second node. After a restart, a node with enough memory goes on alone.
+func TestASpreadRestoreOfRelease060GoesOn(t *testing.T) {
+	t.Parallel()
+	u := newReleasedUser(t, "0.6.0")
+	u.replaceIn("../spread.yaml", "127.0.0.1:7820", u.Addrs[0], "127.0.0.1:7821", u.Addrs[1], "127.0.0.1:7822", u.Addrs[2])
+
+	// This program prepares the same files for that restore.
+	u.Shell(`sed s,/spread,/again, spread.yaml > again.yaml
+		cloakroom backup restore plain --config again.yaml --cluster "$(cat fingerprint)" --nodes 2 --old-disks-wiped
+		diff -r -x spread spread/.restore again/.restore`)
+
+	p := u.Background("cloakroom", "node", "run", "--config", "spread.yaml")
+	u.unsealMoved(p, "share")
+	u.Await(p, "node ready")
+	u.wantOutput("cloakroom resolve --field name $(cat ada.id ada-second.id bea.id) --token-file 'my shop/app.token' --addr "+u.Addrs[0]+
+		" | grep -cE '[[:space:]](ada|bea)$'", "3")
+	u.wantOutput("cloakroom backup save after.tar --token-file 'my shop/operator.token' --addr "+u.Addrs[1], " 5 people")
+	u.Shell("test ! -e spread/.restore")
 }
