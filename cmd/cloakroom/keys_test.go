@@ -15,7 +15,7 @@ import (
 
 func TestUpRotatesItsKeyAndReplacesItsShare(t *testing.T) {
 	t.Parallel()
-	u := newUpUser(t)
+	u := newUpUser(t).withTwoShards()
 	p, share := u.Up(), filepath.Join(u.Dir, "share")
 	id, first := u.deposit(), u.Shell(`cat "my shop/share"`)
 	const operator = ` --token-file "my shop/operator.token"`

@@ -18,22 +18,12 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/test/upuser"
-	"cloakroom/node"
-	"cloakroom/securemem"
 )
 
 const daySchema = `fields:
   - {name: name, type: text, purposes: [display], max_retention: 10y}
   - {name: email, type: email, purposes: [contact, login, display], max_retention: 10y, retention_from: last_write, unique: true}
   - {name: city, type: text, purposes: [display], max_retention: 10y}
-`
-
-const dayConfig = `node: { name: n1, data: data }
-api: { listen: %s }
-operator: { listen: %s }
-cluster: { listen: %s }
-memory: { lock: off, limit: 64MiB }
-log: { level: warn }
 `
 
 var dayFields = []string{"name", "email", "city"}
@@ -88,29 +78,13 @@ type day struct {
 }
 
 func newDay(t *testing.T, seed int) *day {
-	d := &day{User: upuser.New(t), random: rand.New(rand.NewPCG(uint64(seed), 0)), counts: map[string]int{"days": 1}}
+	d := &day{User: newUpUser(t).withTwoShards().User, random: rand.New(rand.NewPCG(uint64(seed), 0)), counts: map[string]int{"days": 1}}
 	must(t, os.Mkdir(d.folder(), 0o700))
-	d.found()
 	d.start("--schema", upuser.WriteText(t, d.Home, "schema.yaml", daySchema))
 	d.Shell("cloakroom nodes ca > ca.pem")
 	d.command("access", "", "principals", "create", "script", "--like", "app", "--out", d.token("script"))
 	d.connect()
 	return d
-}
-
-// found fills the folder of up as its first run would, but with two shards, so that backups take less time.
-func (d *day) found() {
-	cfg := node.InitConfig{Folder: filepath.Join(d.Dir, "data"), Name: "n1", Shards: 2, SinglePerson: true, AppBudgets: []string{"500000/1h"}}
-	cfg.Memory.Lock, cfg.KeepDumpable = securemem.LockOff, true
-	must(d.T, os.Mkdir(d.Dir, 0o700))
-	made, err := node.Init(cfg)
-	must(d.T, err)
-	defer made.Close()
-	made.Shares[0].Use(func(text []byte) { upuser.WriteText(d.T, d.Dir, "share", string(text)) })
-	for _, role := range made.Tokens {
-		role.Token.Use(func(text []byte) { upuser.WriteText(d.T, d.Dir, role.Principal+".token", string(text)) })
-	}
-	upuser.WriteText(d.T, d.Dir, "node.yaml", fmt.Sprintf(dayConfig, d.Addrs[0], d.Addrs[1], d.Addrs[2]))
 }
 
 func (d *day) folder() string          { return filepath.Join(d.Home, "backups") }

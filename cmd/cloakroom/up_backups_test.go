@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"strings"
@@ -10,13 +11,25 @@ import (
 
 	"cloakroom/internal/cli"
 	"cloakroom/internal/test/ports"
-	"cloakroom/internal/test/upuser"
+	"cloakroom/internal/wait"
 )
 
 var timedBackups = []string{"--safe", "--backup-to", "backups", "--backup-every", "1s"}
 
 func restoreFlags(more ...string) []string {
 	return append(append([]string{"--restore", "backups", "--share-file", "lost/share", "--accept-unknown-erasures"}, timedBackups...), more...)
+}
+
+// poll is upuser.Until for a condition that starts the program. It asks less often, and so leaves the processor to the node.
+func (u *upUser) poll(what string, ask func() bool) {
+	u.Helper()
+	ctx, cancel := context.WithTimeout(u.Context(), time.Minute)
+	defer cancel()
+	for !ask() {
+		if wait.For(ctx, 250*time.Millisecond) != nil {
+			u.Fatalf("gave up waiting until %s", what)
+		}
+	}
 }
 
 // awaitHealth waits until the output of `health --backups`, followed by its exit code, is as wanted.
@@ -27,7 +40,7 @@ func (u *upUser) awaitHealth(what string, wanted func(string) bool) (report stri
 			u.Log(report)
 		}
 	}()
-	upuser.Until(u.T, what, func() bool {
+	u.poll(what, func() bool {
 		report = u.Shell("cloakroom health --backups" + asOperator + " && echo exit 0 || echo exit $?")
 		return wanted(report)
 	})
@@ -60,7 +73,7 @@ func (u *upUser) wantBadBackups(text string) {
 }
 
 func TestACopyOfTheFolderDoesNotSpoilTheBackups(t *testing.T) {
-	u := longUpUser(t, testing.Short())
+	u := longUpUser(t, testing.Short()).withTwoShards()
 	p := u.Up(timedBackups...)
 	ada := u.deposit()
 	p.End(syscall.SIGTERM)
@@ -132,7 +145,7 @@ func TestALostDiskIsNoticedAndRestoredWithoutHomework(t *testing.T) {
 }
 
 func TestHealthListsWhatARestoreHasLeft(t *testing.T) {
-	u := longUpUser(t, testing.Short())
+	u := longUpUser(t, testing.Short()).withTwoShards()
 	p := u.Up(timedBackups...)
 	u.deposit()
 	u.Shell("mkdir usb; cloakroom backup save usb" + asOperator)
@@ -152,7 +165,7 @@ func TestHealthListsWhatARestoreHasLeft(t *testing.T) {
 }
 
 func TestHealthSaysWhySavingHasStopped(t *testing.T) {
-	u := longUpUser(t, testing.Short())
+	u := longUpUser(t, testing.Short()).withTwoShards()
 	p := u.Up("--safe", "--backup-to", "none")
 	u.followBackups("start saving, with `up --backup-to`", func(string) {
 		p.End(syscall.SIGTERM)
@@ -211,7 +224,7 @@ func TestHealthSaysWhySavingHasStopped(t *testing.T) {
 }
 
 func TestAFailureAfterTheSaveTakesNoFurtherBackups(t *testing.T) {
-	u := longUpUser(t, testing.Short())
+	u := longUpUser(t, testing.Short()).withTwoShards()
 	u.Up()
 	u.Shell("mkdir -p nightly/unreadable.tar timed/unreadable.tar")
 	u.wantOutput("cloakroom backup save nightly --keep 14 --wait=5s"+asOperator+" 2>&1", "receipts must assume")

@@ -56,7 +56,7 @@ func TestTheCertificateNamesTheHostOfClusterListen(t *testing.T) {
 }
 
 func TestAShareCommandMustGiveTheShareToAcceptARestore(t *testing.T) {
-	u := longUpUser(t, testing.Short())
+	u := longUpUser(t, testing.Short()).withTwoShards()
 	p := u.Up()
 	u.Shell("cloakroom backup save backup.tar --token-file 'my shop/operator.token'; cp 'my shop/share' .")
 	p.End(syscall.SIGKILL)

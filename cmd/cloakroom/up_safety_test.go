@@ -17,7 +17,7 @@ import (
 // awaitBackup waits until the newest backup in a folder has that many people.
 func (u *upUser) awaitBackup(folder string, people int) {
 	u.Helper()
-	upuser.Until(u.T, fmt.Sprint("a backup has ", people), func() bool {
+	u.poll(fmt.Sprint("a backup has ", people), func() bool {
 		return strings.Contains(u.Shell("cloakroom backup verify "+folder+" || true"), fmt.Sprintf(" %d people", people))
 	})
 }
@@ -83,7 +83,7 @@ func TestASafeNodeSavesAndIsRestoredFromBeforeAMistake(t *testing.T) {
 		t.Skip("it waits for several backups")
 	}
 	t.Parallel()
-	u := newUpUser(t)
+	u := newUpUser(t).withTwoShards()
 	p := u.Up()
 	u.Await(p, "runs without --safe")
 	ada, erased := u.deposit(), u.deposit()

@@ -12,9 +12,12 @@ import (
 	"syscall"
 	"testing"
 
+	"cloakroom/cmd/cloakroom/internal/nodecmd"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/test/ports"
 	"cloakroom/internal/test/upuser"
+	"cloakroom/node"
+	"cloakroom/securemem"
 )
 
 const shopSchema = `fields:
@@ -26,6 +29,31 @@ const shopSchema = `fields:
 type upUser struct{ *upuser.User }
 
 func newUpUser(t *testing.T) *upUser { return &upUser{upuser.New(t)} }
+
+const upConfig = `node: { name: n1, data: data }
+api: { listen: %s }
+operator: { listen: %s }
+cluster: { listen: %s }
+memory: { lock: off, limit: 64MiB }
+log: { level: warn }
+`
+
+// withTwoShards fills the folder as the first run of up would, but with 2 shards instead of 16. Each shard adds to
+// the cost of every start, backup and rotation. Tests of the first run itself do without this.
+func (u *upUser) withTwoShards() *upUser {
+	cfg := node.InitConfig{Folder: filepath.Join(u.Dir, "data"), Name: "n1", Shards: 2, SinglePerson: true, AppBudgets: []string{nodecmd.AppBudget}}
+	cfg.Memory.Lock, cfg.KeepDumpable = securemem.LockOff, true
+	must(u.T, os.Mkdir(u.Dir, 0o700))
+	made, err := node.Init(cfg)
+	must(u.T, err)
+	defer made.Close()
+	made.Shares[0].Use(func(text []byte) { upuser.WriteText(u.T, u.Dir, "share", string(text)+"\n") })
+	for _, role := range made.Tokens {
+		role.Token.Use(func(text []byte) { upuser.WriteText(u.T, u.Dir, role.Principal+".token", string(text)+"\n") })
+	}
+	upuser.WriteText(u.T, u.Dir, "node.yaml", fmt.Sprintf(upConfig, u.Addrs[0], u.Addrs[1], u.Addrs[2]))
+	return u
+}
 
 func (u *upUser) deposit() (id string) {
 	u.Helper()
@@ -47,6 +75,7 @@ func (u *upUser) isEmpty() {
 }
 
 func TestUpPrintsCommandsThatWork(t *testing.T) {
+	t.Setenv("GODEBUG", "")
 	for _, host := range []string{"127.0.0.1", "0.0.0.0"} { // without and with TLS
 		u := newUpUser(t)
 		_, port, _ := net.SplitHostPort(u.Addrs[0])
@@ -63,7 +92,7 @@ func TestUpPrintsCommandsThatWork(t *testing.T) {
 
 func TestUpPrintsTheAddressForBrowsers(t *testing.T) {
 	t.Parallel()
-	u := newUpUser(t)
+	u := newUpUser(t).withTwoShards()
 	addrs, err := ports.Free(1)
 	must(t, err)
 	url := "http://" + addrs[0]
@@ -116,8 +145,7 @@ func TestUpKeepsItsDataAndSyncsTheSchema(t *testing.T) {
 }
 
 func TestUpRunsWithItsShareElsewhere(t *testing.T) {
-	t.Parallel()
-	u := newUpUser(t)
+	u := longUpUser(t, testing.Short()).withTwoShards()
 	p := u.Up()
 	u.Await(p, "move the file to another disk and name it with --share-file")
 	id := u.deposit()
@@ -140,7 +168,7 @@ func TestUpRunsWithItsShareElsewhere(t *testing.T) {
 
 func TestUpStaysSealedDespiteItsShare(t *testing.T) {
 	t.Parallel()
-	u := newUpUser(t)
+	u := newUpUser(t).withTwoShards()
 	p := u.Up()
 	id := u.deposit()
 	u.Shell("cloakroom seal --token-file 'my shop/operator.token'")
@@ -199,8 +227,7 @@ func TestUpLeavesAForeignFolderAlone(t *testing.T) {
 }
 
 func TestUpStartsFromACopyOfItsFolder(t *testing.T) {
-	t.Parallel()
-	u := newUpUser(t)
+	u := longUpUser(t, testing.Short()).withTwoShards()
 	p := u.Up()
 	id := u.deposit()
 	p.End(syscall.SIGTERM)
@@ -214,7 +241,7 @@ func TestUpStartsFromACopyOfItsFolder(t *testing.T) {
 // The steps are those of docs/start/one-node.md.
 func TestUpRestoresABackup(t *testing.T) {
 	t.Parallel()
-	u := newUpUser(t)
+	u := newUpUser(t).withTwoShards()
 	p := u.Up()
 	u.Await(p, "another machine")
 	id, erased := u.deposit(), u.deposit()
@@ -258,7 +285,7 @@ func TestUpRestoresABackup(t *testing.T) {
 
 func TestUpNeverFoundsOverMissingData(t *testing.T) {
 	t.Parallel()
-	u := newUpUser(t)
+	u := newUpUser(t).withTwoShards()
 	u.Up().End(syscall.SIGTERM)
 	before := u.Shell("mv 'my shop/data' elsewhere; cat 'my shop/share'")
 	u.Refused(u.Start(), cli.ExitFailed, "there is no folder")

@@ -56,7 +56,7 @@ func TestChangesAreAddedUpAcrossRestartsAndCountOnce(t *testing.T) {
 		t.Skip("it restarts a node twice")
 	}
 	t.Parallel()
-	u := newUpUser(t)
+	u := newUpUser(t).withTwoShards()
 	p := u.Up()
 	ids := u.deposits(6)
 	u.overwrite(ids...)
@@ -94,7 +94,7 @@ func TestScheduledErasuresAndReachedBudgetsSpareABackup(t *testing.T) {
 		"change budget": {"--change-budget 2/1h", 2, func(u *upUser, id string) { u.overwrite(id) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			u := newUpUser(t)
+			u := newUpUser(t).withTwoShards()
 			u.Up("--safe", "--backup-to", "none")
 			ids := u.deposits(10)
 			u.Shell("cloakroom principals update app " + c.budget + asAccess + "; mkdir backups; " + timerSaves)
@@ -113,7 +113,7 @@ func TestAnUndoIsSavedSoon(t *testing.T) {
 		t.Skip("it waits for several backups")
 	}
 	t.Parallel()
-	u := newUpUser(t)
+	u := newUpUser(t).withTwoShards()
 	u.Up("--safe", "--backup-to", "backups", "--backup-every", "12h")
 	u.awaitBackup("backups", 0)
 	u.Shell("cloakroom principals create privacy --action rights --all-fields --all-domains --purpose any --out privacy.token" + asAccess)
@@ -139,7 +139,7 @@ func TestAnOrderlyStopSavesABackup(t *testing.T) {
 		t.Skip("it restarts a node three times")
 	}
 	t.Parallel()
-	u := newUpUser(t)
+	u := newUpUser(t).withTwoShards()
 	up := func() *upuser.Program {
 		before := len(u.inBackups(".tar"))
 		p := u.Up("--backup-to", "backups", "--backup-every", "12h")
@@ -178,7 +178,7 @@ func TestARotationSaysThatItEndsTheUndo(t *testing.T) {
 		t.Skip("it rotates the keys")
 	}
 	t.Parallel()
-	u := newUpUser(t)
+	u := newUpUser(t).withTwoShards()
 	u.Up()
 	must(t, os.Mkdir(filepath.Join(u.Home, "backups"), 0o700))
 	undoFrom := func() time.Time {
@@ -196,7 +196,7 @@ func TestARotationSaysThatItEndsTheUndo(t *testing.T) {
 
 	began := time.Now()
 	u.wantOutput("cloakroom keys rotate 2>&1"+asOperator, "ends the undo")
-	upuser.Until(t, "the rotation has ended", func() bool {
+	u.poll("the rotation has ended", func() bool {
 		return strings.Contains(u.Shell(timerSaves+"; cloakroom keys show"+asOperator), "none is under way")
 	})
 	u.Shell(timerSaves)
