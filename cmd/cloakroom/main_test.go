@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -13,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -22,11 +24,35 @@ import (
 	"golang.org/x/sys/unix"
 
 	"cloakroom/internal/cli"
+	"cloakroom/internal/collector"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/wait"
 )
 
 func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){"cloakroom": main, "locking": locking, "demoshop": demoShop})
+	if filepath.Base(os.Args[0]) == "cloakroom" { // if testscript knew this name, scripts could not give it to their runner
+		os.Args[0] = "cloakroom"
+		main()
+	}
+	testscript.Main(suite{m}, map[string]func(){"scriptrunner": runnerMain, "locking": locking, "demoshop": demoShop})
+}
+
+// suite prepares the process of the tests, after testscript has put its programs on PATH.
+type suite struct{ *testing.M }
+
+func (s suite) Run() int {
+	program := got(exec.LookPath("scriptrunner"))
+	if err := os.Link(program, filepath.Join(filepath.Dir(program), "cloakroom")); err != nil {
+		panic(err)
+	}
+	// Most tests wait for a node. The command line is parsed later, so it can set another number.
+	_ = flag.Set("test.parallel", strconv.Itoa(max(4, runtime.GOMAXPROCS(0)))) // the flag exists
+
+	// Without this setting a node starts its program a second time. Services and TestUpPrintsCommandsThatWork still do.
+	os.Setenv("GODEBUG", "asyncpreemptoff=1")
+
+	collector.DisableForTest() // only for the nodes in this process, whose memory no test inspects
+	return s.M.Run()
 }
 
 // locking runs a program with a limit on locked memory, also for root: locking KIB COMMAND [ARG…].
@@ -76,6 +102,9 @@ func TestOfflineScripts(t *testing.T) {
 // TestClusterScripts runs scripts against three nodes in a process of their own.
 // $NODE1 to $NODE3 are their addresses.
 func TestClusterScripts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: one of three real nodes dies and comes back")
+	}
 	t.Parallel()
 	runScripts(t, "testdata/cluster", func(env *testscript.Env, token string) error {
 		p := startProcess(t, 3)
@@ -115,28 +144,59 @@ func runScripts(t *testing.T, folder string, setup func(env *testscript.Env, tok
 			}
 			env.Setenv("CLOAKROOM_TOKEN_FILE", token)
 			env.Setenv("GOGC", "400") // then most commands end before their first garbage collection
-			return setup(env, token)
+			if err := setup(env, token); err != nil {
+				return err
+			}
+			return startRunner(env)
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			"setid":    setID,
 			"setindex": setIndex, "setcursor": setCursor,
-			"exits": exits, "until": untilOutput,
+			"cloakroom": cloakroomCommand, "exits": exits, "until": untilOutput,
 		},
 	})
 }
 
-// exits runs a command and checks its exit code: exits CODE COMMAND [ARG…].
-func exits(ts *testscript.TestScript, _ bool, args []string) {
-	got := 0
-	err := ts.Exec(args[1], args[2:]...)
+// runLine runs `cloakroom ARG…` in the script's [runner], and `[exec] PROGRAM ARG…` as a process.
+func runLine(ts *testscript.TestScript, args []string) runnerResult {
+	switch args[0] {
+	case "cloakroom":
+		return ts.Value(runnerKey{}).(*runner).run(ts, args[1:])
+	case "exec":
+		args = args[1:]
+	}
+	code := 0
+	err := ts.Exec(args[0], args[1:]...)
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
-		got = exit.ExitCode()
+		code = exit.ExitCode()
 	} else {
 		ts.Check(err)
 	}
-	if strconv.Itoa(got) != args[0] {
-		ts.Fatalf("exit code %d, want %s\n%s", got, args[0], ts.ReadFile("stderr"))
+	return runnerResult{code, ts.ReadFile("stdout"), ts.ReadFile("stderr")}
+}
+
+// show gives the output to the next lines of the script.
+func (r runnerResult) show(ts *testscript.TestScript) {
+	fmt.Fprint(ts.Stdout(), r.Stdout)
+	fmt.Fprint(ts.Stderr(), r.Stderr)
+}
+
+// cloakroomCommand runs a command that must succeed, or fail after "!": cloakroom [ARG…].
+func cloakroomCommand(ts *testscript.TestScript, neg bool, args []string) {
+	result := runLine(ts, append([]string{"cloakroom"}, args...))
+	result.show(ts)
+	if (result.Code != 0) != neg {
+		ts.Fatalf("unexpected exit code %d", result.Code)
+	}
+}
+
+// exits runs a command and checks its exit code: exits CODE COMMAND [ARG…].
+func exits(ts *testscript.TestScript, _ bool, args []string) {
+	result := runLine(ts, args[1:])
+	result.show(ts)
+	if strconv.Itoa(result.Code) != args[0] {
+		ts.Fatalf("exit code %d, want %s", result.Code, args[0])
 	}
 }
 
@@ -144,13 +204,15 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 // COMMAND [ARG…].
 func untilOutput(ts *testscript.TestScript, _ bool, args []string) {
 	want := regexp.MustCompile("(?m)" + args[0])
-	for end := time.Now().Add(time.Minute); ; {
-		ts.Check(ts.Exec(args[1], args[2:]...))
-		if out := ts.ReadFile("stdout"); want.MatchString(out) {
-			return
-		} else if time.Now().After(end) {
-			ts.Fatalf("no match for %s within a minute, last:\n%s", want, out)
-		}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	result := runLine(ts, args[1:])
+	for result.Code == 0 && !want.MatchString(result.Stdout) && wait.For(ctx, 50*time.Millisecond) == nil {
+		result = runLine(ts, args[1:])
+	}
+	result.show(ts)
+	if result.Code != 0 || !want.MatchString(result.Stdout) {
+		ts.Fatalf("exit code %d, want 0 and a match for %s within a minute", result.Code, want)
 	}
 }
 

@@ -40,7 +40,7 @@ func (f *testNode) service(t *testing.T, args ...string) *service {
 	t.Cleanup(func() { socket.Close() })
 	s := &service{t: t, socket: socket}
 	s.cmd = exec.CommandContext(t.Context(), "cloakroom", append([]string{"node", "run", "--config", f.config}, args...)...)
-	s.cmd.Env = append(os.Environ(), "HOME=", "XDG_CONFIG_HOME=", "CLOAKROOM_EXIT_78=1", "NOTIFY_SOCKET="+name, "RUNTIME_DIRECTORY="+f.folder)
+	s.cmd.Env = append(os.Environ(), "GODEBUG=", "HOME=", "XDG_CONFIG_HOME=", "CLOAKROOM_EXIT_78=1", "NOTIFY_SOCKET="+name, "RUNTIME_DIRECTORY="+f.folder)
 	s.cmd.Stdout, s.cmd.Stderr = &s.out, &s.log
 	return s
 }
