@@ -17,7 +17,8 @@ import (
 	"cloakroom/internal/dates"
 )
 
-var extraHeader = regexp.MustCompile(`^[Xx]-[\w-]{1,70}\n[ -~]{1,900}$`) // a name, a line feed and a value
+// extraHeader matches a name, a line feed and a value. A count of 900 in the pattern would add 2 ms to every start of the program.
+var extraHeader = regexp.MustCompile(`^[Xx]-[\w-]{1,70}\n[ -~]+$`)
 
 // Mail is the section of the SMTP relay. docs/use/mail.md describes every key.
 type Mail struct {
@@ -114,7 +115,7 @@ func (c *Config) checkSender(at string, s *Sender) {
 	c.require(c.application(s.Application) != nil, at+"application", "want the id of one of the applications")
 	c.require(cloakroom.ValidName(s.Purpose), at+"purpose", wantName)
 	for name, value := range s.Headers {
-		c.require(extraHeader.MatchString(name+"\n"+value), at+"headers."+name, "want a name that begins with X-, and one line of ASCII")
+		c.require(extraHeader.MatchString(name+"\n"+value) && len(value) <= 900, at+"headers."+name, "want a name that begins with X-, and one line of ASCII")
 	}
 	s.from, s.bounces = c.checkAddress(at+"from", s.From), c.checkAddress(at+"bounces", s.Bounces)
 	if rate, err := directory.ParseBudgets([]string{s.Rate}); c.require(err == nil && len(rate) == 1, at+"rate", "want mails/window, such as 1000/1h") {
