@@ -30,6 +30,9 @@ func TestSlowDamageKeepsItsLastGoodBackup(t *testing.T) {
 		"amid steady traffic":         {[]phase{{26, 60, 30, nil}, {3, 4, 2, nil}, {3, 4, 50, nil}}, []int{0, 29}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if testing.Short() && name != "amid steady traffic" && slices.ContainsFunc(c.phases, func(p phase) bool { return p.backups >= 10 }) {
+				t.Skip("long: each of dozens of backups reads all the others")
+			}
 			t.Parallel()
 			folder, err := ParseFolder(t.TempDir())
 			must(t, err)
