@@ -406,7 +406,7 @@ func TestFullMemoryStopsTheMachineBetweenCommands(t *testing.T) {
 	}
 	r := seeded(t)
 	record := []byte(strings.Repeat("x", 5000))
-	var before, after bytes.Buffer
+	var after bytes.Buffer
 	for index := uint64(1); ; index++ {
 		c := command.Command{Kind: command.Put, Subject: randomToken(r), Fields: []command.Field{
 			{Token: randomToken(r), Record: record}, {Token: randomToken(r), Record: record[:3000]}}}
@@ -415,8 +415,6 @@ func TestFullMemoryStopsTheMachineBetweenCommands(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		before.Reset()
-		v.WriteTo(&before)
 		v.Release()
 		stats := m.Stats()
 		_, err = m.Apply(index, commandtest.AppendBatch(nil, []command.Command{c}), nil)

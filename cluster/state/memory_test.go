@@ -16,7 +16,11 @@ const maxSubjectBytes = 129
 func TestMemoryOfASubject(t *testing.T) {
 	m := newMachine(t)
 	r := seeded(t)
-	for n := 50_000; n <= 300_000; n += 50_000 {
+	most := 300_000
+	if testing.Short() {
+		most = 50_000
+	}
+	for n := 50_000; n <= most; n += 50_000 {
 		fill(t, m, 50_000, r)
 		s := m.Stats()
 		perSubject := float64(s.Slab.Mapped) / float64(n)
@@ -36,7 +40,11 @@ const maxLinkedBytes = 360
 func TestMemoryOfALinkedSubject(t *testing.T) {
 	m := newMachine(t)
 	r := seeded(t)
-	for n := 50_000; n <= 150_000; n += 50_000 {
+	most := 150_000
+	if testing.Short() {
+		most = 50_000
+	}
+	for n := 50_000; n <= most; n += 50_000 {
 		fillLinked(t, m, 50_000, r)
 		perSubject := float64(m.Stats().Slab.Mapped) / float64(n)
 		t.Logf("%d subjects: %.1f bytes each", n, perSubject)
