@@ -34,7 +34,7 @@ export GOFLAGS     := $(strip $(GOFLAGS) -trimpath -buildvcs=false -gcflags=all=
 
 # Compilers, checkers and tests collect garbage less often: a sixth of the time for
 # some memory. What `make run` and `make cluster` start keeps Go's own setting.
-build install dist released-deb packages test test-all test-long race race-compile generated check steady lint vuln: export GOGC := $(or $(GOGC),400)
+build install dist released-deb packages test test-all test-long race race-compile generated clients check steady lint vuln bin/gotestsum: export GOGC := $(or $(GOGC),400)
 
 # These packages differ in a build that erases nothing. The tag reuses what
 # is compiled already; a plain build would compile the standard library anew.
@@ -104,7 +104,7 @@ AT_ONCE = $(shell expr $$(getconf _NPROCESSORS_ONLN) \* 3 / 2)
 TEST    = $(if $(TEST_RESULTS),'$(CURDIR)/.ci/gotest',$(GO) test) -p $(AT_ONCE) -vet=off -timeout 15m
 
 # The slowest packages begin first, so that the end does not wait for one of them alone.
-SLOWEST = ./node ./cmd/cloakroom ./gateway ./cluster ./internal/test/hosts
+SLOWEST = ./node ./cmd/cloakroom ./gateway ./cluster ./node/api ./internal/test/hosts
 
 QUICK = $$($(GO) list -e -find ./... | grep -vx cloakroom/securemem)
 
@@ -141,7 +141,7 @@ race-compile:
 # For CI: the part of test-all that `make test` has left.
 test-long:
 	$(TEST) ./securemem
-	.ci/long $(TEST) -timeout 25m ./internal/test/hosts $(SLOWEST)
+	.ci/long $(TEST) -timeout 25m ./internal/test/hosts ./cmd/cloakroom ./node ./cluster
 	cd bench && $(TEST) ./...
 	$(TEST) -tags noerasure $(ERASING)
 

@@ -243,6 +243,7 @@ func (f *Fleet) try(at Place, home, stdin string, args []string) (stdout, stderr
 	ctx, cancel := context.WithTimeout(context.Background(), defaultTimeout)
 	defer cancel()
 	cmd := prepare(at.Command(ctx, f.Program, args...), home)
+	cmd.Env = append(cmd.Env, "GOGC=400") // then most commands end before their first garbage collection
 	cmd.Stdin = strings.NewReader(stdin)
 	return run(ctx, cmd)
 }

@@ -50,7 +50,7 @@ const sampleStep = `#!/bin/sh
 echo "$1 runs as $(id -u) with $GOFLAGS"
 [ $1 != build ] || .ci/cached tool -- echo making the tool
 [ $1 = root ] && action=${AS_ROOT:-pass} || action=skip
-echo '{"Action":"'$action'","Package":"cloakroom","Test":"TestOne"}' >"$(mktemp "$TEST_RESULTS/XXXXXX.full")"
+echo '{"Action":"'$action'","Package":"cloakroom","Test":"TestOne"}' >"$(mktemp -p "$TEST_RESULTS")"
 [ $1 != "$BUSY" ] || (ulimit -t 2; while :; do :; done)
 [ $1 != "$STOP" ] || { kill $RUN; exec tail -f /dev/null; }
 [ $1 != "$BREAK" ]`

@@ -5,31 +5,15 @@ import (
 	"testing"
 )
 
-// skippingTests is indented, or CI would take its functions for tests of this package.
-const skippingTests = `package sample
-
-import "testing"
-
-	func TestPasses(t *testing.T)  {}
-	func TestLong(t *testing.T)    { if testing.Short() { t.Skip("long") } }
-	func TestListed(t *testing.T)  { t.Skip("no moon") }
-	func TestListed2(t *testing.T) { t.Skip("no gdb") }
-	func TestShrinks(t *testing.T) { if !testing.Short() { t.Skip("no redis") } }
-	func TestParts(t *testing.T) {
-		t.Run("slow", func(t *testing.T) { if !testing.Short() { t.Error("the slow part ran") } })
-		t.Run("missing", func(t *testing.T) { t.Skip("no nginx") })
-	}
-`
-
 // The scripts of .ci run the tests of a small module, as the steps of .ci/run do.
 func TestCIFailsForATestThatDidNotRun(t *testing.T) {
 	if _, err := exec.LookPath("jq"); err != nil || testing.Short() {
 		t.Skip("it is long, and needs jq")
 	}
-	sh := shellIn(t, t.TempDir(), skippingTests)
+	sh := shellIn(t, t.TempDir())
 	sh(`mkdir .ci results; cp "$ROOT/.ci/gotest" "$ROOT/.ci/check-skips" .ci
 		go -C "$ROOT" build -modfile=tools.mod -o "$PWD/bin/" gotest.tools/gotestsum
-		go mod init cloakroom; echo "$1" | tr -d "\t" >sample_test.go
+		go mod init cloakroom; cp "$ROOT/internal/tools/lint/testdata/skipping_test.go.txt" sample_test.go
 		printf '%s\n' 'skip TestListed  needs a moon' 'long TestParts/slow  takes a day' 'skip TestPasses' >.ci/skips`, true)
 
 	sh(`.ci/gotest -run Listed2 .`, true, "no gdb")
