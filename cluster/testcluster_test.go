@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -25,6 +27,7 @@ import (
 type testCluster struct {
 	t      testing.TB
 	ca     *peertest.CA
+	roots  *x509.CertPool // the CA, and the first certificate of each initial node
 	id     directory.ID
 	shards int
 	change func(name string, cfg *nodeConfig)
@@ -34,6 +37,7 @@ type testCluster struct {
 
 	mu    sync.Mutex
 	nodes map[string]*testNode
+	certs map[string]tls.Certificate // those in roots that no node has taken yet
 }
 
 // testNode is one incarnation of one node.
@@ -69,12 +73,35 @@ func newTestClusterOver(t testing.TB, carrier peer.Carrier, nodes, shards int, c
 	t.Helper()
 	h := &testCluster{t: t, id: directory.ID{7}, shards: shards, change: change, carrier: carrier, patience: 20 * time.Second, nodes: make(map[string]*testNode)}
 	h.ca = peertest.NewCA(t, [16]byte(h.id))
+	h.issueFirstCertificates(nodes)
 	t.Cleanup(h.closeAll)
 	for i := range nodes {
 		h.start(fmt.Sprintf("n%d", i+1))
 	}
 	h.awaitTolerance(min(nodes, 3)/2 - (1 - min(nodes, 3)%2))
 	return h
+}
+
+// issueFirstCertificates issues certificates that all nodes trust directly, which spares each handshake two checks of the CA's
+// signature. Later certificates are verified by their chain.
+func (h *testCluster) issueFirstCertificates(nodes int) {
+	h.roots, h.certs = h.ca.Roots(), map[string]tls.Certificate{}
+	for i := range nodes {
+		name := fmt.Sprintf("n%d", i+1)
+		h.certs[name] = h.ca.Node(name)
+		h.roots.AddCert(h.certs[name].Leaf)
+	}
+}
+
+// certificate returns a certificate whose key no node has used.
+func (h *testCluster) certificate(name string) tls.Certificate {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if first, there := h.certs[name]; there {
+		delete(h.certs, name)
+		return first
+	}
+	return h.ca.Node(name)
 }
 
 // config is what a node of the cluster is made from.
@@ -89,7 +116,7 @@ func (h *testCluster) config(name string, memory *securemem.Memory) nodeConfig {
 		Machine: func(id cloakroom.ShardID) (Machine, error) {
 			return StateMachine(StateConfig{Slab: memory.Arena().NewSlab(fmt.Sprintf("shard %d", id))})
 		},
-		Network: &Network{Listen: "127.0.0.1:0", Certificate: h.ca.Node(name), Roots: h.ca.Roots(), Carrier: h.carrier,
+		Network: &Network{Listen: "127.0.0.1:0", Certificate: h.certificate(name), Roots: h.roots, Carrier: h.carrier,
 			Gate: Gate{Prove: peertest.Keys("").Prove, Unregistered: true}},
 	}}
 	if os.Getenv("CLOAKROOM_TEST_LOG") != "" {
