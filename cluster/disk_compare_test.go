@@ -111,6 +111,9 @@ func TestTwoOldFoldersDoNotOutvoteTheCurrentOne(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if testing.Short() && name != "it starts when they serve" {
+				t.Skip("long: one case is enough for the quick tests")
+			}
 			inBubble(t, func(t *testing.T) {
 				w := newRecoveryCluster(t, directory.Continuous)
 				copies := w.backUp(twoOld...)
@@ -126,6 +129,9 @@ func TestTwoOldFoldersDoNotOutvoteTheCurrentOne(t *testing.T) {
 
 // Without logs on disk, the memory of that node is the only copy.
 func TestANodeThatKeptRunningKeepsItsData(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestTwoOldFoldersDoNotOutvoteTheCurrentOne")
+	}
 	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		copies := w.backUp(twoOld...)
 		w.changeSubjects()
@@ -145,6 +151,9 @@ func TestANodeThatKeptRunningKeepsItsData(t *testing.T) {
 }
 
 func TestOldFoldersThatLackOnlyDepositsStop(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestTwoOldFoldersDoNotOutvoteTheCurrentOne")
+	}
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, directory.Continuous)
 		copies := w.backUp(twoOld...)
@@ -174,6 +183,9 @@ func stopTwo(t *testing.T) (w *recoveryCluster, current map[string]*diskCopy, n1
 }
 
 func TestOldFoldersStayStoppedWithoutTheWitness(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestTwoOldFoldersDoNotOutvoteTheCurrentOne")
+	}
 	inBubble(t, func(t *testing.T) {
 		w, _, _ := stopTwo(t)
 		w.restore(nil, "n1", "n2", "n3")
@@ -199,6 +211,9 @@ func TestOldFoldersStayStoppedWithoutTheWitness(t *testing.T) {
 }
 
 func TestAnOldFolderIsNoBackupForTheWitness(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestTwoOldFoldersDoNotOutvoteTheCurrentOne")
+	}
 	inBubble(t, func(t *testing.T) {
 		w, _, _ := stopTwo(t)
 		w.restore(nil, "n2", "n3")
@@ -247,6 +262,9 @@ func TestOneOldFolderIsReplacedAfterAStopOfAllNodes(t *testing.T) {
 
 // n3's folder is genuine, but n3 was down. Together with an old copy of n2 it forms a majority that lacks writes.
 func TestANodeThatFollowsAnOldFolderStops(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestTwoOldFoldersDoNotOutvoteTheCurrentOne")
+	}
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, directory.Continuous)
 		copies := w.backUp("n2")
@@ -263,6 +281,9 @@ func TestANodeThatFollowsAnOldFolderStops(t *testing.T) {
 
 // n2 first stops because it follows n3, and learns only later that its own folder is old too.
 func TestANodeThatStoppedForAnotherReportsItsOwnOldFolder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestTwoOldFoldersDoNotOutvoteTheCurrentOne")
+	}
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, directory.Continuous)
 		copies := w.backUp(twoOld...)
@@ -287,6 +308,9 @@ func TestANodeThatStoppedForAnotherReportsItsOwnOldFolder(t *testing.T) {
 }
 
 func TestThreeOldFoldersOfFiveStop(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestTwoOldFoldersDoNotOutvoteTheCurrentOne")
+	}
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, directory.Continuous)
 		w.startAll("n4", "n5")
@@ -307,6 +331,9 @@ func TestThreeOldFoldersOfFiveStop(t *testing.T) {
 }
 
 func TestOldLogsOfTheDirectoryAloneElectNobody(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestTwoOldFoldersDoNotOutvoteTheCurrentOne")
+	}
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, directory.Continuous)
 		copies := w.backUp(twoOld...)

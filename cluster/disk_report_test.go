@@ -44,6 +44,9 @@ func TestAnOlderDiskIsNotUsed(t *testing.T) {
 		"the shards alone of a second ago": {shardsAlone: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if testing.Short() && name != "of a second ago" {
+				t.Skip("long: one case is enough for the quick tests")
+			}
 			inBubble(t, func(t *testing.T) {
 				c := newCrashDisks(t)
 				h := newTestCluster(t, 3, 1, c.change)

@@ -31,6 +31,9 @@ func (m failingState) Apply(index uint64, batch []byte, results []command.Result
 
 // Such a replica used to look healthy between its failures, so the group's other nodes were reported as safe to stop.
 func TestNobodyCountsOnAReplicaThatFailsInALoop(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestAFailedReplicaIsRebuilt")
+	}
 	t.Parallel()
 	for _, mode := range []string{directory.Continuous, "none"} {
 		t.Run(mode, func(t *testing.T) { inBubble(t, func(t *testing.T) { failInALoop(t, mode) }) })

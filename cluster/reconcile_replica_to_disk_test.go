@@ -53,6 +53,9 @@ func (h *testCluster) awaitDurable() {
 // For a while the disks cannot store a replica's state. The replica that was stopped for the move keeps its state in memory and tries
 // again. No subject is lost, even on a single node.
 func TestNobodyIsLostWhenNoLogCanBeMoved(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestAClusterGetsItsLogsOntoTheDisks")
+	}
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {

@@ -79,6 +79,9 @@ func TestRecoveryCountsAVoterThatTheDirectoryDoesNotKnow(t *testing.T) {
 
 // The same, but the unknown voter is the node that is lost.
 func TestRecoveryCountsALostVoterThatTheDirectoryDoesNotKnow(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestOneSurvivorIsEnough")
+	}
 	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		second := w.stopWithTwoVoters()
 		w.lose(second)
@@ -243,6 +246,9 @@ func TestThoseWhoWereOnlyCutOffGiveWay(t *testing.T) {
 }
 
 func TestNoRecoveryIfTheOthersComeBackInTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestOneSurvivorIsEnough")
+	}
 	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		w.cutOff("n1")
 		plan := w.plan("n1", without("n2", "n3"))
@@ -294,6 +300,9 @@ func TestADeadNodeComesBackWithItsOldFolder(t *testing.T) {
 
 // After a power cut at any point of a recovery, the node either starts or can be recovered again.
 func TestKilledInTheMiddleOfARecovery(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestOneSurvivorIsEnough")
+	}
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, directory.Continuous)
 		w.lose("n2", "n3")
@@ -323,11 +332,11 @@ func TestKilledInTheMiddleOfARecovery(t *testing.T) {
 
 // Each seed has five losses of any kind, one after the other.
 func TestRandomLossesAndRecoveries(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: combines the losses of the other tests")
+	}
 	t.Parallel()
 	seeds := simNumber(t, "SIM_SEEDS", 4)
-	if testing.Short() {
-		seeds = 1
-	}
 	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {

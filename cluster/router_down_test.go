@@ -118,6 +118,9 @@ func TestAPageDoesNotWaitForAShardOfKilledNodes(t *testing.T) {
 }
 
 func TestAPageDoesNotWaitForAShardOfSilentNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestAPageDoesNotWaitForAShardOfKilledNodes")
+	}
 	for name, silent := range map[string]int{"a majority": 2, "all holders": 3} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -153,6 +156,9 @@ func TestAPageDoesNotWaitForAShardOfSilentNodes(t *testing.T) {
 
 // The nodes take turns to fall silent and return. Every page is complete, and after the elections no read calls the silent node.
 func TestPagesStayWholeThroughElections(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestAPageDoesNotWaitForAShardOfKilledNodes")
+	}
 	inBubble(t, func(t *testing.T) {
 		h := newFiveHosts(t)
 		for _, silent := range h.holders(0) {

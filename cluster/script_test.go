@@ -31,10 +31,14 @@ func TestScripts(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no scripts: %v", err)
 	}
+	long := []string{"comeback_all_together.txt", "drain_rolling_restart.txt", "repair_many_dead.txt"}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			if testing.Short() && strings.Contains(file, "under_load") {
 				t.Skip("long: clients write all the time")
+			}
+			if testing.Short() && slices.Contains(long, filepath.Base(file)) {
+				t.Skip("long: more rounds or more nodes than the other scripts of its kind")
 			}
 			lines := readScript(t, file)
 			inBubble(t, func(t *testing.T) {

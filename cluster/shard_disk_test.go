@@ -51,17 +51,19 @@ func (h *testCluster) writers(shards int, from uint64) (stop func() map[uint64]s
 // All nodes lose power at a random moment during writes, and keep only what reached their disks. No acknowledged write is lost.
 func TestAPowerCutLosesNobody(t *testing.T) {
 	seeds := simNumber(t, "SIM_SEEDS", 4) // three cuts each
+	spread := 1000
 	if testing.Short() {
-		seeds = 1
+		seeds, spread = 1, 50
 	}
 	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			inBubble(t, func(t *testing.T) { powerCuts(t, seed) })
+			inBubble(t, func(t *testing.T) { powerCuts(t, seed, spread) })
 		})
 	}
 }
 
-func powerCuts(t *testing.T, seed uint64) {
+// powerCuts cuts the power after 20 ms of writes, and up to spread milliseconds more.
+func powerCuts(t *testing.T, seed uint64, spread int) {
 	const shards, cuts = 2, 3
 	rng := rand.New(rand.NewPCG(seed, 0))
 	c := newCrashDisks(t)
@@ -70,7 +72,7 @@ func powerCuts(t *testing.T, seed uint64) {
 	all := map[uint64]string{}
 	for round := range cuts {
 		stop := h.writers(shards, uint64(1+round)<<20)
-		<-time.After(time.Duration(rng.IntN(1000)) * time.Millisecond) // in the bubble
+		<-time.After(time.Duration(20+rng.IntN(spread)) * time.Millisecond) // in the bubble
 		said := stop()
 		c.cut(h, rng.IntN)
 		if len(said) == 0 {

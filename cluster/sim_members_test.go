@@ -117,7 +117,7 @@ func (w *simWorld) readmit(n *simNode) {
 func TestSimulationOfMembers(t *testing.T) {
 	seeds := simNumber(t, "SIM_SEEDS", 6)
 	if testing.Short() || raceEnabled {
-		seeds = 2
+		seeds = 1
 	}
 	memory := simMemory(t)
 	for seed := range uint64(seeds) {

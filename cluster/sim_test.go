@@ -26,7 +26,7 @@ import (
 // How many seeds a run takes; SIM_SEEDS and SIM_FROM say otherwise.
 const (
 	simSeeds      = 200
-	simSeedsShort = 6
+	simSeedsShort = 2
 )
 
 // simBudget returns a function that skips a seed once the time of SIM_BUDGET is used up.

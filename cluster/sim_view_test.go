@@ -248,7 +248,7 @@ func playViews(t *testing.T, seed uint64, memory *securemem.Memory, left hazards
 func TestSettledViewsHoldEverywhere(t *testing.T) {
 	seeds := simNumber(t, "SIM_SEEDS", 24)
 	if testing.Short() || raceEnabled {
-		seeds = 6
+		seeds = 3
 	}
 	memory := simMemory(t)
 	var barriers, behind atomic.Int64

@@ -13,6 +13,9 @@ import (
 
 // Each update used to count as growth of every follower's memory, until that follower answered again.
 func TestUpdatesDoNotFillTheMemoryOfAFollower(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: writes 35 MiB to each of three clusters")
+	}
 	for name, fault := range map[string]func(w *recoveryCluster, node string){
 		"that answers":    func(*recoveryCluster, string) {},
 		"that is dead":    func(w *recoveryCluster, node string) { w.kill(node) },

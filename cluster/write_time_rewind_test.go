@@ -59,6 +59,9 @@ func TestShardTimeComesBackFromAFoundingInTheFuture(t *testing.T) {
 
 // Earlier programs of level 1 skip a Rewind, and then decide writes by another time.
 func TestShardTimeGoesBackOnlyWhenEveryNodeKnowsHow(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestShardTimeComesBackFromAFoundingInTheFuture")
+	}
 	inBubble(t, func(t *testing.T) {
 		c, clock := newCrashDisks(t), new(setClock)
 		clock.ahead.Store(int64(31 * year))
