@@ -36,13 +36,13 @@ func advises(t *testing.T, n *node.Node, advice string) bool {
 func follow(t *testing.T, n *node.Node, advice string, remedy func()) {
 	t.Helper()
 	followStanding(t, n, advice, remedy)
-	await(t, "the advice has helped: "+advice, func() bool { return !advises(t, n, advice) })
+	awaitSlowly(t, "the advice has helped: "+advice, func() bool { return !advises(t, n, advice) })
 }
 
 // followStanding is follow for advice that stays, so remedy must check the result.
 func followStanding(t *testing.T, n *node.Node, advice string, remedy func()) {
 	t.Helper()
-	await(t, "the advice: "+advice, func() bool { return advises(t, n, advice) })
+	awaitSlowly(t, "the advice: "+advice, func() bool { return advises(t, n, advice) })
 	remedy()
 }
 

@@ -105,7 +105,20 @@ func httpClient(t *testing.T, conf *tls.Config) *http.Client {
 // await polls a condition every few milliseconds, for at most a minute.
 func await(t *testing.T, what string, met func() bool) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); !met(); <-time.After(5 * time.Millisecond) {
+	awaitEvery(t, 5*time.Millisecond, what, met)
+}
+
+// awaitSlowly is [await] for a condition that is costly to check, and that lasts once it is met.
+func awaitSlowly(t *testing.T, what string, met func() bool) {
+	t.Helper()
+	awaitEvery(t, slowPoll, what, met)
+}
+
+const slowPoll = 200 * time.Millisecond
+
+func awaitEvery(t *testing.T, pause time.Duration, what string, met func() bool) {
+	t.Helper()
+	for end := time.Now().Add(time.Minute); !met(); <-time.After(pause) {
 		if time.Now().After(end) {
 			t.Fatalf("gave up waiting until %s", what)
 		}

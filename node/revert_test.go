@@ -196,7 +196,7 @@ func TestARevertUndoesOnlyTheDamage(t *testing.T) {
 			erased: "erased", field: "erased", held: "held", taken: "value-taken", newer: "not-in-backup"})
 		b.wantValues(map[deposited]string{before: "b b", erased: "<nil> <nil>", field: "f <nil>"})
 
-		await(t, "the old key is retired", func() bool { takeBackup(t, b.node, full); return hasOnlyEpoch(b.node, 2) })
+		awaitSlowly(t, "the old key is retired", func() bool { takeBackup(t, b.node, full); return hasOnlyEpoch(b.node, 2) })
 		b.wantRefusal(b.backup.data, "retired")
 	})
 }
