@@ -84,6 +84,9 @@ func setAddresses(t *testing.T, at *node.Node, caller string, addresses map[stri
 }
 
 func TestWithCustodiansNobodyMovesOrReplacesANodeAlone(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestAMovedNodeNeedsAnOperatorAndACustodian")
+	}
 	bubble(t, func(t *testing.T) {
 		e := newCluster(t, options{disk: "continuous", custodians: true, init: shortHandover})
 		e.admit(e.join("n3"))
@@ -128,6 +131,9 @@ func TestWithCustodiansNobodyMovesOrReplacesANodeAlone(t *testing.T) {
 }
 
 func TestNodesAreFoundByTheirKeys(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestAllNodesMoveToNewAddresses")
+	}
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{nodes: 3, disk: "continuous"})
 		at := func(name string) string { return s.configs[name].Network.Listen }

@@ -408,6 +408,9 @@ func TestABackupOfThreeNodesWithOneDown(t *testing.T) {
 
 // The power is cut at many moments of a restore. Each start afterwards must end up with all people.
 func TestARestoreSurvivesPowerCuts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestARestoreBringsBackEverythingButTheErased")
+	}
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})
 		ids := l.depositAll(slices.Repeat([]string{ada}, 20))

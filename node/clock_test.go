@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/internal/wait"
 	"cloakroom/node"
 )
 
@@ -45,12 +44,14 @@ func TestANodeComesBackAfterARunWithAFastClock(t *testing.T) {
 // waitWarning waits until the node's status contains text or, if want is false, no longer contains it.
 func (c *testNode) waitWarning(want bool, text string) {
 	c.t.Helper()
-	var status []byte
-	if !wait.Until(c.t.Context(), time.Minute, func() bool {
-		status, _ = c.node.Operators().FullStatus(c.t.Context())
-		return status != nil && strings.Contains(string(status), text) == want
-	}) {
-		c.t.Fatalf("%q in the status: want %v:\n%s", text, want, status)
+	for end := time.Now().Add(time.Minute); ; <-time.After(slowPoll) {
+		status, _ := c.node.Operators().FullStatus(c.t.Context())
+		if status != nil && strings.Contains(string(status), text) == want {
+			return
+		}
+		if time.Now().After(end) {
+			c.t.Fatalf("%q in the status: want %v:\n%s", text, want, status)
+		}
 	}
 }
 
@@ -94,6 +95,9 @@ func TestClockSkewWarningLastsUntilCorrected(t *testing.T) {
 
 // When the certificates were not yet valid, each node used to need its own unseal.
 func TestOneUnsealIsEnoughWithInvalidCertificates(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestANodeComesBackWithAnExpiredCertificate")
+	}
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{nodes: 2, disk: "continuous"})
 		for _, ahead := range []time.Duration{4 * hundredDays, 8 * hundredDays, 0} {

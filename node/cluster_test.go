@@ -212,6 +212,9 @@ func TestWithoutAMajority(t *testing.T) {
 
 // If some shards have lost their majority, a resolve still serves the ids of the other shards.
 func TestSomeShardsCannotAnswer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestNoReadWaitsForAShardThatIsDown")
+	}
 	bubble(t, func(t *testing.T) {
 		h, ids := loseSomeShards(t, 500*time.Millisecond)
 		somePage(t, h, ids)
@@ -228,7 +231,7 @@ func TestNoReadWaitsForAShardThatIsDown(t *testing.T) {
 		if got := h.arrange(ids, `,"order":"ascending"`); len(got.IDs) == 0 || len(got.Unavailable) == 0 || len(got.IDs)+len(got.Unavailable) != len(ids) {
 			t.Errorf("arrange: %+v", got)
 		}
-		await(t, "a search finds the people of the other shards", func() bool {
+		awaitSlowly(t, "a search finds the people of the other shards", func() bool {
 			// A shard without a majority answers until its lease ends, so the first page may have had more people.
 			resolved, got := somePage(t, h, ids), h.search(hasEmail("ada@example.org")+`,"limit":100`)
 			return !got.Complete && slices.Equal(slices.Sorted(slices.Values(got.IDs)), slices.Sorted(maps.Keys(resolved.Subjects)))
@@ -285,7 +288,7 @@ func loseSomeShards(t *testing.T, readLimit time.Duration) (*testNode, []string)
 
 func somePage(t *testing.T, h *testNode, ids []string) (p page) {
 	t.Helper()
-	await(t, "some ids are answered and some are unavailable", func() bool {
+	awaitSlowly(t, "some ids are answered and some are unavailable", func() bool {
 		a := h.call("POST", "/v1/resolve", `{"ids":["`+strings.Join(ids, `","`)+`"],"fields":["email"]}`)
 		if a.status == 503 { // elections are under way
 			return false

@@ -193,6 +193,9 @@ func TestAScheduledErasureWaitsForHoldsAndForAClockThatJumps(t *testing.T) {
 }
 
 func TestAnErasureAndItsCancellationNeverBothSucceed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestAScheduledErasureHidesThePersonUntilItIsCancelled")
+	}
 	bubble(t, func(t *testing.T) {
 		var c clock
 		nodes := mustStartCluster(t, 3, withDelayed(time.Minute), withClock(&c), withShards(1))

@@ -14,6 +14,9 @@ import (
 // That must work although the directory has no majority until they have the keys, and even after half
 // a year, when all certificates have expired.
 func TestTheWholeClusterComesBack(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestAllNodesComeBack")
+	}
 	bubble(t, func(t *testing.T) {
 		e := newCluster(t, options{nodes: 3, disk: "continuous", custodians: true, init: func(cfg *node.InitConfig) { cfg.Settings.HandoverSec = 60 }})
 		all := e.list()

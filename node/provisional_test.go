@@ -224,6 +224,9 @@ func claimSome(t *testing.T, h *testNode, ids []string) {
 // Visitors who share a few addresses sign up concurrently, and some are rolled back. Each committed person ends up with their
 // address, unless the claim reported its loss. No other person remains.
 func TestNoCommittedPersonLosesAValueInSilence(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestANewAttemptTakesOverOnlyTheUniqueValue")
+	}
 	bubble(t, func(t *testing.T) {
 		var c clock
 		h := mustStart(t, withUniqueEmail, func(cfg *node.Config) { cfg.Now, cfg.Shards = c.now, 4 })
@@ -259,7 +262,7 @@ func TestNoCommittedPersonLosesAValueInSilence(t *testing.T) {
 			answers[d] = h.claim([]deposited{d})
 		}
 		c.advance(8 * 24 * time.Hour)
-		await(t, "the people without a row have vanished", func() bool { return len(h.resolveLatest(orphans, `["display_name"]`).Subjects) == 0 })
+		awaitSlowly(t, "the people without a row have vanished", func() bool { return len(h.resolveLatest(orphans, `["display_name"]`).Subjects) == 0 })
 		t.Logf("%d people were committed, and %d were not", len(committed), len(orphans))
 		owners := map[string]int{}
 		for d, email := range committed {

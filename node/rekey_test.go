@@ -143,6 +143,9 @@ func TestRekeyReplacesTheSharesOnceAllAreConfirmed(t *testing.T) {
 
 // A node that has missed the last confirmation has a file that only the old shares open.
 func TestRekeySurvivesAPowerCutWithEitherSetOfShares(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestRekeyReplacesTheSharesOnceAllAreConfirmed")
+	}
 	bubble(t, func(t *testing.T) {
 		s := newRotatingCluster(t, "continuous")
 		old := s.share(0)

@@ -86,6 +86,9 @@ func TestANodeComesBackByItself(t *testing.T) {
 // A node was down while another joined, so it does not know the new node. After a stop of the whole
 // cluster, it is unsealed first. It must not reject the new node as removed.
 func TestStaleMembershipRejectsNoNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestAllNodesComeBack")
+	}
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{nodes: 3, disk: "continuous"})
 		s.kill("n3")
@@ -206,6 +209,9 @@ func TestASealedNodeSaysWhatItWaitsFor(t *testing.T) {
 // After all nodes have stopped, no peer can tell a sealed node that its folder is an old copy. The
 // node detects that once it has the keys, however often it was started before.
 func TestUnsealedOldCopyStartsOver(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestAnOldCopyOfAFolderGetsNoKeys")
+	}
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{nodes: 3, disk: "continuous"})
 		s.kill("n2")

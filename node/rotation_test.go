@@ -194,6 +194,7 @@ func TestRotationWaitsForANodeThatIsOff(t *testing.T) {
 		})
 		for n := 0; n < 20 || n < 10_000 && !hasOnlyEpoch(h.node, 2); n++ {
 			s.change(h, n)
+			<-time.After(10 * time.Millisecond) // the rotation takes seconds, which would hold thousands of writes
 		}
 		s.awaitEpoch(2)
 		copyKeys(t, h.node).wantFound(s.configs["n3"].Folder, "snapshots")
@@ -206,6 +207,9 @@ func TestRotationWaitsForANodeThatIsOff(t *testing.T) {
 }
 
 func TestRotationGoesOnWithoutARemovedNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestRotationWaitsForANodeThatIsOff")
+	}
 	bubble(t, func(t *testing.T) {
 		s := newRotatingCluster(t, "none")
 		old, h := copyKeys(t, s.nodes["n1"].node), s.nodes["n1"]
@@ -255,6 +259,9 @@ func TestRotationSurvivesAPowerCutInEveryPhase(t *testing.T) {
 }
 
 func TestRotationSurvivesKeyringFilesThatAreBehindOrAhead(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestRotationWaitsForANodeThatIsOff")
+	}
 	bubble(t, func(t *testing.T) {
 		s := newRotatingCluster(t, "continuous")
 		staged := func(epoch int) {

@@ -414,6 +414,9 @@ func (c *schemaModel) read(t *testing.T, h *testNode, done <-chan struct{}) {
 // lost, no retired field is served, and no declared field is refused. In the end, everything is
 // erased.
 func TestSchemaChangesUnderLoad(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestASchemaChangeHoldsOnEveryNodeAtOnce")
+	}
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3)
 		nodes[0].call("PUT", "/v1/schema", `{"epoch":1,"fields":[`+keptField+`,

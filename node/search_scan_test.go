@@ -137,6 +137,9 @@ func compareWithScan(t *testing.T, nodes []*testNode, people, queries int, halfw
 }
 
 func TestSearchEqualsAPlainScanOverSeveralBlocks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestSearchEqualsAPlainScanOnFiveNodes")
+	}
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withSearch, withShards(1))
 		compareWithScan(t, []*testNode{h}, 9000, *scanQueries/4, nil)

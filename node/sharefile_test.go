@@ -32,6 +32,9 @@ func (s *testCluster) shareFiles() []string {
 }
 
 func TestNodesWithShareFilesComeBackWithoutPeople(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestShareFilesCountTowardAnUnseal")
+	}
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{nodes: 3, disk: "continuous"})
 		all := []string{"n1", "n2", "n3"}

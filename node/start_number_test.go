@@ -8,6 +8,9 @@ import (
 // Nodes raise their start numbers while they run. After a power cut of all nodes, their logs must
 // still be accepted, and no subject is lost.
 func TestAllNodesRestartAfterRaisingStartNumbers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestAllNodesComeBack")
+	}
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{nodes: 3, shards: 2, disk: "continuous"})
 		await(t, "all have counted on", func() bool {

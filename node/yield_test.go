@@ -37,6 +37,9 @@ func largeBatch(people int) string {
 
 // Batches used to take all memory for bodies, and each resolve then waited behind them.
 func TestResolvesDoNotQueueBehindLargeBatches(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestLargeBatchesBesideReadsWithANodeDown")
+	}
 	bubble(t, func(t *testing.T) {
 		h := newCluster(t, options{}).testNode
 		stop := h.keepReading(h.deposit(`{"fields":{"display_name":"Ada"}}`).ID)
