@@ -145,7 +145,8 @@ func TestUpKeepsItsDataAndSyncsTheSchema(t *testing.T) {
 }
 
 func TestUpRunsWithItsShareElsewhere(t *testing.T) {
-	u := longUpUser(t, testing.Short()).withTwoShards()
+	t.Parallel()
+	u := newUpUser(t).withTwoShards()
 	p := u.Up()
 	u.Await(p, "move the file to another disk and name it with --share-file")
 	id := u.deposit()
