@@ -103,9 +103,6 @@ func TestAPowerCutDuringASnapshotLosesNobody(t *testing.T) {
 // One of three nodes is killed at some disk operation while the logs move from memory to disk. The others keep all subjects, and the
 // move completes.
 func TestANodeIsKilledWhileLogsAreMoved(t *testing.T) {
-	if testing.Short() {
-		t.Skip("long: a further case of TestAClusterGetsItsLogsOntoTheDisks")
-	}
 	atMoments(t, 40, func(t *testing.T, at int64, _ *rand.Rand) {
 		c, h := inMemoryFirst(t, 3, 1)
 		said := map[uint64]string{7: "from before"}

@@ -93,9 +93,6 @@ func TestANodeComesBackWithAnExpiredCertificate(t *testing.T) {
 // Start-up and the renewal loop both renew an expired certificate. One used to remove the other's
 // half-written file, and the start failed.
 func TestTwoRenewalsAtOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("long: a further case of TestCertificatesAreRenewed")
-	}
 	bubble(t, func(t *testing.T) {
 		n := newCluster(t, options{disk: "continuous"}).node
 		var renewing sync.WaitGroup

@@ -302,9 +302,6 @@ func TestTwoLoginsAtOnceAreOnePerson(t *testing.T) {
 // An erasure races with logins. The erased person is gone under every pseudonym, and all later logins
 // lead to one new person.
 func TestEraseRacesWithLogins(t *testing.T) {
-	if testing.Short() {
-		t.Skip("long: a further case of TestAnErasureRacesWithWrites")
-	}
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3, allowEvents, withOperators)
 		before, people := countSubjects(t, nodes), newKey()
