@@ -62,7 +62,7 @@ func TestCIRunsStepsByName(t *testing.T) {
 	sh := shellIn(t, t.TempDir(), sampleStep)
 	sh(`chmod 755 . ..; git init -q; mkdir .ci; for file in run cached check-skips; do cp "$ROOT/.ci/$file" .ci; done
 		echo "$1" >.ci/step; touch .ci/install .ci/skips CHANGELOG.md; chmod +x .ci/*
-		echo 'my cache' >.gitignore; echo 'func TestOne(t *testing.T)' >one_test.go`, true)
+		echo 'my cache' >.gitignore; echo func 'TestOne(t *testing.T)' >one_test.go`, true)
 
 	sh(`.ci/run test tset`, false, `^FAIL: nothing ran, because there is no step 'tset'. The steps are: build test `)
 	sh(`mkdir -m 700 private; CI_CACHE=private .ci/run`, false, "every user must be able to reach it")
