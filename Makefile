@@ -21,6 +21,9 @@ ifeq ($(strip $(HOME)),)
 export HOME := $(CURDIR)/.cache
 endif
 
+# A hook of git sets these. Tests that make a repository would then commit to yours.
+unexport GIT_DIR GIT_WORK_TREE GIT_INDEX_FILE GIT_COMMON_DIR
+
 # Go wipes what a working thread leaves in registers, stack and heap only when
 # built so. A plain `go build` works too and says `erasure: off` in its status.
 export GOEXPERIMENT := runtimesecret

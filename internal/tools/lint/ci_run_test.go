@@ -13,7 +13,7 @@ import (
 func shellIn(t *testing.T, dir string, args ...string) func(script string, succeeds bool, want ...string) {
 	return func(script string, succeeds bool, want ...string) {
 		t.Helper()
-		cmd := exec.Command("sh", append([]string{"-ec", "unset TEST_RESULTS NO_SKIPS ALL\n" + script, "sh"}, args...)...)
+		cmd := exec.Command("sh", append([]string{"-ec", "unset TEST_RESULTS NO_SKIPS ALL GIT_DIR GIT_INDEX_FILE\n" + script, "sh"}, args...)...)
 		root, _ := filepath.Abs("../../..")
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "ROOT="+root, "CI_CACHE="+filepath.Join(dir, "my cache"))
 		out, err := cmd.CombinedOutput()
@@ -48,6 +48,7 @@ func TestCIMakesACachedFolderOnce(t *testing.T) {
 // sampleStep takes the place of .ci/step. Its one test passes only in the step root.
 const sampleStep = `#!/bin/sh
 echo "$1 runs as $(id -u) with $GOFLAGS"
+[ -z "$GIT_DIR" ] || exit 1
 [ $1 != build ] || .ci/cached tool -- echo making the tool
 [ $1 = root ] && action=${AS_ROOT:-pass} || action=skip
 echo '{"Action":"'$action'","Package":"cloakroom","Test":"TestOne"}' >"$(mktemp -p "$TEST_RESULTS")"
@@ -65,6 +66,8 @@ func TestCIRunsStepsByName(t *testing.T) {
 		echo 'my cache' >.gitignore; echo func 'TestOne(t *testing.T)' >one_test.go`, true)
 
 	sh(`.ci/run test tset`, false, `^FAIL: nothing ran, because there is no step 'tset'. The steps are: build test `)
+	sh(`ALL=0 .ci/run fuzz`, false, "needs ALL=1")
+	sh(`CI_CACHE= GIT_DIR=$PWD/.git .ci/run build`, true) // as in a hook of git
 	sh(`mkdir -m 700 private; CI_CACHE=private .ci/run`, false, "every user must be able to reach it")
 	sh(`BUSY=test GOFLAGS= .ci/run root test`, true, "making the tool", `test runs as 2\d+ with +-count=1`, "root runs as 0",
 		`\n\nbuild .*\ntest +passed +\d+ s elapsed +[12] s of processor time\nroot .*\nSkipped tests were not checked.*\nPARTIAL RUN of root test: passed`)
@@ -74,8 +77,8 @@ func TestCIRunsStepsByName(t *testing.T) {
 
 	// The latest run of a step counts, however it has ended.
 	sh(`BREAK=race .ci/run race lint`, false, "race +FAILED", "lint +passed")
-	sh(`.ci/run skips`, false, "race +FAILED.*in an earlier run")
-	sh(`STOP=lint RUN=$$ exec .ci/run race lint`, false)
+	sh(`.ci/run skips`, false, "race +FAILED.*in an earlier run", "Run: .ci/run race skips")
+	sh(`STOP=lint RUN=$$ exec .ci/run race lint`, false, "FAILED: the run was interrupted")
 	sh(`.ci/run skips`, false, "Run: .ci/run lint skips")
 	sh(`AS_ROOT=skip .ci/run`, false, "NOT RUN: cloakroom TestOne")
 	sh(`BREAK=lint .ci/run`, false, "lint +FAILED.*beside other steps")
