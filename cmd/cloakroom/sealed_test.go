@@ -340,7 +340,8 @@ func TestSlowFieldsAreSpreadInSmallCalls(t *testing.T) {
 	n.write("people.csv", rows)
 	spread := func(command string) (stdout string) {
 		t.Helper()
-		stdout, stderr := n.run(both, 0, command)
+		// After half of the timeout, the client also sends a call to the other node. A busy machine reaches that with the default.
+		stdout, stderr := n.run(both, 0, command+" --timeout 1h")
 		if a, b := calls[0].Swap(0), calls[1].Swap(0); a < 2 || b < 2 || !strings.Contains(stderr, " of 42 ") {
 			t.Errorf("%s: %d and %d calls, and this progress:\n%s", command, a, b, stderr)
 		}
