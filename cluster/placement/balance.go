@@ -1,117 +1,96 @@
 package placement
 
 import (
+	"slices"
+
 	"cloakroom/cluster/directory"
 )
 
-// balance starts a move that spreads a group over more zones or evens out the load. It adds a replica,
-// and removeSurplus later removes another. It does nothing while other changes are in progress or any
-// node is silent, because that node's replicas may have to be replaced.
+// balance starts the most useful move. It adds a replica, and removeSurplus later removes another.
 func (p *planner) balance() (Step, bool) {
-	if !p.canBalance() {
-		return Step{}, false
-	}
-	for i := range p.groups {
-		if step, found := p.spread(&p.groups[i]); found {
-			return step, true
+	moves := 0
+	for _, g := range p.groups {
+		if g.id != directory.DirectoryGroup && len(g.staying) > p.wanted && !slices.Contains(p.waiting, g) {
+			moves++
+			old := p.mostExpendable(g, g.staying)
+			p.assumeLeaving(g, old, 1)
+			defer p.assumeLeaving(g, old, -1)
 		}
 	}
-	var best struct {
-		g    *group
-		n    *nodeState
-		gain int
+	freeing := !p.stopped && slices.ContainsFunc(p.order, func(n *nodeState) bool { return n.leaving > 0 }) // a stopped group drops no replica
+	if moves >= maxMoves || len(p.waiting) > 0 && (moves > 0 || freeing) {                                  // a waiting group may be about to get its room
+		return Step{}, false
 	}
-	for i := range p.groups {
-		g := &p.groups[i]
+	var best Step
+	var bestScore moveScore
+	quiet := p.quiet()
+	for _, g := range p.groups {
 		if !p.movable(g) {
 			continue
 		}
 		for _, n := range p.order {
-			if !p.canTake(g, n) {
+			if !n.accepting || p.atInstallLimit(g, n) || g.isOn(n) || !p.fits(g, n, 0) {
 				continue
 			}
-			from := p.nodeOf(p.mostExpendable(withReplicaOn(g, n)))
-			if gain := from.load - n.load; from != n && gain >= 2 && gain > best.gain {
-				best.g, best.n, best.gain = g, n, gain
+			if why, score := p.rateMove(g, n, quiet); slices.Compare(score[:], bestScore[:]) > 0 {
+				best, _ = p.add(g, n, why)
+				bestScore = score
 			}
 		}
 	}
-	if best.g == nil {
-		return Step{}, false
-	}
-	return p.add(best.g, best.n, Unbalanced)
+	return best, best.Why != ""
 }
 
-// canBalance reports whether all nodes are alive or replaced, and the only changes in progress are fewer than
-// maxMoves moves. As a side effect, it subtracts from each node's load the replicas that these moves
-// will remove.
-func (p *planner) canBalance() bool {
-	for _, n := range p.order {
-		if !n.alive && !(n.dead && n.replaced) {
-			return false
-		}
+// assumeLeaving counts a replica as leaving, or with a sign of -1 as staying again.
+func (p *planner) assumeLeaving(g *group, r *directory.ReplicaInfo, sign int) {
+	p.charge(g, r, -sign)
+	p.nodeOf(r).leaving += int64(sign) * p.sizeOf(g, r)
+}
+
+// moveScore orders moves: by their reason, the pressure on both nodes, and the difference of the loads. It is zero for a useless move.
+type moveScore [4]int
+
+// rateMove rates the move that begins with a new replica of g on the node to. Only a move for memory is worth making
+// while the cluster is not quiet.
+func (p *planner) rateMove(g *group, to *nodeState, quiet bool) (Reason, moveScore) {
+	added := &directory.ReplicaInfo{Node: to.Name}
+	more := append(slices.Clip(g.staying), added)
+	p.charge(g, added, 1)
+	defer p.charge(g, added, -1)
+	old := p.mostExpendable(g, more)
+	from := p.nodeOf(old)
+	score := func(rank int) moveScore {
+		return moveScore{rank, from.pressure(0), -to.pressure(0), from.load - to.load}
 	}
-	if len(p.groups)+p.unloaded <= len(p.v.Shards) {
-		return false // p.groups lacks a shard or the directory, which therefore cannot elect a leader
+	relieves := to.fill(0) <= from.fill(0)-minRelief
+	switch {
+	case from == to || from.Emptying(): // drain moves the latter
+	case p.unblocks(g, old) > 0:
+		return Memory, score(4)
+	case quiet && p.zonesOf(more, old) > p.zonesOf(g.staying, nil) && to.fill(0) <= max(highWatermark, p.highestFill(g)+equallyFull):
+		return Zones, score(3)
+	case relieves && from.fill(0) > highWatermark:
+		return Memory, score(2)
+	case quiet && from.load > to.load && (relieves || to.pressure(0) == 0):
+		return Unbalanced, score(1)
 	}
-	moves := 0
-	for i := range p.groups {
-		g := &p.groups[i]
-		preparing := false
-		for _, r := range g.staying {
-			preparing = preparing || r.State == directory.Preparing && g.id != directory.DirectoryGroup
+	return "", moveScore{}
+}
+
+// quiet reports whether moves are the only changes in progress, every group can elect a leader, and no node is silent. The replicas
+// of a silent node may have to be replaced.
+func (p *planner) quiet() bool {
+	silent := func(n *nodeState) bool { return !n.alive && !(n.dead && n.replaced) }
+	changing := func(g *group) bool {
+		if g.id == directory.DirectoryGroup {
+			return g.leaving
 		}
-		surplus := g.id != directory.DirectoryGroup && len(g.staying) > p.wanted
-		if surplus {
-			moves++
-			p.nodeOf(p.mostExpendable(g.staying)).load--
-		} else if g.leaving || preparing {
-			return false
-		}
+		return len(g.staying) <= p.wanted && (g.leaving || slices.ContainsFunc(g.staying, p.installing))
 	}
-	return moves < maxMoves
+	return !p.stopped && !slices.ContainsFunc(p.order, silent) && !slices.ContainsFunc(p.groups, changing)
 }
 
 // movable reports whether a replica of g may move for balance.
 func (p *planner) movable(g *group) bool {
-	return g.id != directory.DirectoryGroup && len(g.staying) == p.wanted && g.total < directory.MaxReplicas
-}
-
-// canTake reports whether n may be given a replica of g.
-func (p *planner) canTake(g *group, n *nodeState) bool {
-	if !n.accepting || p.atInstallLimit(g, n) {
-		return false
-	}
-	for _, r := range g.staying {
-		if r.Node == n.Name {
-			return false
-		}
-	}
-	return true
-}
-
-// withReplicaOn returns the staying replicas of g plus a new one on n.
-func withReplicaOn(g *group, n *nodeState) []*directory.ReplicaInfo {
-	return append(append([]*directory.ReplicaInfo{}, g.staying...), &directory.ReplicaInfo{Node: n.Name, Incarnation: n.Incarnation})
-}
-
-// spread adds a replica if moving one would put g into more zones.
-func (p *planner) spread(g *group) (Step, bool) {
-	if !p.zoned || !p.movable(g) {
-		return Step{}, false
-	}
-	var best *nodeState
-	for _, n := range p.order {
-		if !p.canTake(g, n) {
-			continue
-		}
-		more := withReplicaOn(g, n)
-		if p.zonesOf(more, p.mostExpendable(more)) > p.zonesOf(g.staying, nil) && (best == nil || n.load < best.load) {
-			best = n
-		}
-	}
-	if best == nil {
-		return Step{}, false
-	}
-	return p.add(g, best, Zones)
+	return g.id != directory.DirectoryGroup && g.total == p.wanted && p.liveVoters(g) == p.wanted
 }

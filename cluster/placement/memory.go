@@ -14,6 +14,10 @@ func Reserve(limit int64, shards int) int64 {
 	return max(limit/memoryReserve, min(limit/2, int64(shards)*shardSlack))
 }
 
+// Headroom returns how much record memory a new replica must leave for deposits, besides the [Reserve].
+// A node with less than that is nearly full.
+func Headroom(limit int64) int64 { return limit / 20 }
+
 // NodesFor returns how many nodes hold all replicas of the shards in balance, if each has room for perNode. It returns 0 if no number does.
 func NodesFor(shards, replication, perNode int) int {
 	switch {

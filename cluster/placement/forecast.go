@@ -1,0 +1,225 @@
+package placement
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"cloakroom/cluster/directory"
+)
+
+// Shortage is the room that a cluster will lack once [Next] has no more steps. The zero value means that it lacks none.
+type Shortage struct {
+	// Bytes is the size of the replicas that find no room. If all do, it is what the nearly full nodes hold too much.
+	Bytes     int64
+	Missing   []directory.GroupID            // shards that have too few copies
+	Undrained map[string][]directory.GroupID // shards that stay on a draining node, by its name
+	Disks     []string                       // nodes whose disks are too full for one of those shards
+	Full      []string                       // nodes that are nearly full
+	// Without, if set, means that the cluster lacks nothing now. The other fields then describe it after the loss of this node.
+	Without string
+}
+
+// Remedy has two ways to end a [Shortage]. Either is empty if it cannot help.
+type Remedy struct {
+	Join []string // the zone of each node that must join; "" if zones do not count
+	Like string   // the node whose memory each of them needs
+
+	Raise []string // the nodes that need more memory, if none joins
+	Limit int64    // the record memory that each of them needs
+}
+
+// FindShortage predicts what the cluster will lack. It counts silent nodes as dead. It finds nothing during a restore,
+// or if a living node has not reported its usage.
+func FindShortage(v *directory.View, health Health) Shortage {
+	if p := newForecast(v, health); p != nil {
+		return p.shortage(true)
+	}
+	return Shortage{}
+}
+
+// FindRemedy returns the fewest further nodes, and the lowest limit, that end s, which is the result of [FindShortage].
+func FindRemedy(v *directory.View, health Health, s *Shortage) (r Remedy) {
+	if p := newForecast(v, health); p != nil && s.Bytes > 0 {
+		p.settle(true)
+		r.Raise, r.Limit = p.limitFor(s)
+		r.Join, r.Like = p.nodesFor(s)
+	}
+	return r
+}
+
+// newForecast returns a planner for the shards alone, in which all changes in progress have ended. It returns nil if it cannot predict.
+func newForecast(v *directory.View, health Health) *planner {
+	p := newPlanner(v, health, math.MaxInt)
+	if p.restoring || slices.ContainsFunc(p.order, func(n *nodeState) bool { return n.alive && !n.reported }) {
+		return nil
+	}
+	for _, n := range p.order {
+		n.dead, n.leaving = !n.alive, 0
+	}
+	p.groups = slices.DeleteFunc(p.groups, func(g *group) bool { return g.id == directory.DirectoryGroup })
+	for _, g := range p.groups {
+		g.leaving, g.total, g.sized = false, len(g.staying), true
+		if step, found := p.giveUp(g); found {
+			p.apply(step)
+		}
+		for i, r := range g.staying {
+			g.staying[i] = &directory.ReplicaInfo{ID: r.ID, Node: r.Node, State: directory.Voter}
+		}
+	}
+	p.failed = nil
+	return p
+}
+
+// apply carries out a step of a forecast at once.
+func (p *planner) apply(step Step) {
+	g := p.groups[slices.IndexFunc(p.groups, func(g *group) bool { return g.id == step.Group })]
+	if step.Kind == Add {
+		r := &directory.ReplicaInfo{ID: step.Node, Node: step.Node, State: directory.Voter}
+		g.staying = append(g.staying, r)
+		p.charge(g, r, 1)
+		p.nodeOf(r).incoming += g.size
+	} else {
+		at := slices.IndexFunc(g.staying, func(r *directory.ReplicaInfo) bool { return r.ID == step.Replica })
+		p.charge(g, g.staying[at], -1)
+		g.staying = slices.Delete(g.staying, at, at+1)
+	}
+	g.total = len(g.staying)
+}
+
+// settle applies steps until there is none. Unless fully is set, it stops as soon as every replica has its place.
+func (p *planner) settle(fully bool) {
+	const maxStepsPerShard = 64 // the steps end long before that
+	for range maxStepsPerShard * len(p.groups) {
+		step, found := p.required()
+		if !found && (fully || len(p.waiting) > 0) {
+			step, found = p.balance()
+		}
+		if !found {
+			return
+		}
+		p.apply(step)
+	}
+}
+
+func (p *planner) clone() *planner {
+	c := *p
+	c.nodes, c.order, c.groups, c.waiting = make(map[string]*nodeState), nil, nil, nil
+	for _, n := range p.order {
+		c.addNode(new(*n))
+	}
+	for _, g := range p.groups {
+		copied := *g
+		copied.staying = slices.Clone(g.staying)
+		c.groups = append(c.groups, &copied)
+	}
+	return &c
+}
+
+// shortage settles p and returns what it lacks. If that is nothing and withLoss is set, it returns the most that p would lack without one node.
+func (p *planner) shortage(withLoss bool) Shortage {
+	p.settle(true)
+	s, excess := p.waitingShortage(), int64(0)
+	for _, n := range p.order {
+		if lacks := Headroom(n.limit) - n.free(); n.limit > 0 && n.load > 0 && lacks > 0 {
+			s.Full, excess = append(s.Full, n.Name), excess+lacks
+		}
+	}
+	s.Bytes = cmp.Or(s.Bytes, excess)
+	if s.Bytes > 0 || !withLoss || p.wanted == 1 {
+		return s
+	}
+	for i := range p.order {
+		c := p.clone()
+		n := c.order[i]
+		n.alive, n.dead, n.accepting = false, true, false
+		c.settle(false)
+		if without := c.waitingShortage(); without.Bytes > s.Bytes {
+			s = without
+			s.Without = n.Name
+		}
+	}
+	return s
+}
+
+// waitingShortage describes p.waiting.
+func (p *planner) waitingShortage() Shortage {
+	s := Shortage{Undrained: map[string][]directory.GroupID{}}
+	for _, g := range p.waiting {
+		s.Bytes += int64(p.unplaced(g)) * g.size
+		if p.copies(g) < p.wanted {
+			s.Missing = append(s.Missing, g.id)
+		}
+		for _, n := range p.order {
+			if n.Emptying() && g.isOn(n) {
+				s.Undrained[n.Name] = append(s.Undrained[n.Name], g.id)
+			} else if n.accepting && !g.isOn(n) && n.disk-n.incoming < g.size && !slices.Contains(s.Disks, n.Name) {
+				s.Disks = append(s.Disks, n.Name)
+			}
+		}
+	}
+	slices.Sort(s.Missing)
+	return s
+}
+
+// nodesFor adds nodes like the largest one to p until s has ended, each in the zone with the least memory.
+func (p *planner) nodesFor(s *Shortage) (zones []string, like string) {
+	largest := slices.MaxFunc(p.order, func(a, b *nodeState) int { return cmp.Compare(a.limit, b.limit) })
+	if slices.ContainsFunc(p.groups, func(g *group) bool { return g.size > largest.usable-Headroom(largest.limit) }) {
+		return nil, ""
+	}
+	for len(p.order) < directory.MaxNodes {
+		info := &directory.NodeInfo{Name: fmt.Sprint("new node ", len(zones)), Zone: p.smallestZone()}
+		n := &nodeState{NodeInfo: info, alive: true, accepting: true, capacity: capacity{reported: true, disk: math.MaxInt64}}
+		p.setLimit(n, largest.limit)
+		p.addNode(n)
+		p.wanted, zones = min(p.v.Settings.Replication, len(p.order)), append(zones, n.Zone)
+		if p.shortage(s.Without != "").Bytes == 0 {
+			return zones, largest.Name
+		}
+	}
+	return nil, ""
+}
+
+// smallestZone returns the zone that has the least memory for replicas, or "" if zones do not count.
+func (p *planner) smallestZone() string {
+	if !p.zoned {
+		return ""
+	}
+	memory := map[string]int64{}
+	for _, n := range p.order {
+		if n.accepting {
+			memory[n.Zone] += n.usable
+		}
+	}
+	return slices.MinFunc(p.order, func(a, b *nodeState) int { return cmp.Compare(memory[a.Zone], memory[b.Zone]) }).Zone
+}
+
+// limitFor returns the lowest limit that ends s, and the nodes that have less. A higher limit takes a restart, so it leaves out the
+// nodes without which a shard with too few copies would stop.
+func (p *planner) limitFor(s *Shortage) (nodes []string, limit int64) {
+	ends := func(limit int64) bool {
+		c := p.clone()
+		nodes = nil
+		for _, n := range c.order {
+			needed := slices.ContainsFunc(p.waiting, func(g *group) bool { return g.isOn(n) && p.copies(g) < p.wanted })
+			if n.accepting && n.limit < limit && !needed {
+				c.setLimit(n, limit)
+				nodes = append(nodes, n.Name)
+			}
+		}
+		return len(nodes) > 0 && c.shortage(s.Without != "").Bytes == 0
+	}
+	const mib, plenty = 1 << 20, 1 << 42
+	if !ends(plenty) {
+		return nil, 0
+	}
+	for least := int64(mib); least < plenty; least += least / 25 {
+		limit = (least + least/25 + mib - 1) / mib * mib // one step more, because sizes differ a little after a restart
+		if ends(least) && ends(limit) {
+			return nodes, limit
+		}
+	}
+	return nil, 0
+}
