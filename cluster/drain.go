@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,6 +23,9 @@ type DrainStatus struct {
 	Leads       int // groups that the node leads
 	// Stuck lists the groups whose replica has no other node to go to.
 	Stuck []string
+	// Shortage and Remedy are set if other nodes could take some of those, but lack the room.
+	Shortage placement.Shortage
+	Remedy   placement.Remedy
 	// Done means that every replica and leadership that can move has moved.
 	Done bool
 }
@@ -49,21 +53,28 @@ func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 	case !ok:
 		return fmt.Errorf("remove %s: no such node: %w", node, cloakroom.ErrNotFound)
 	case dead && info.Active() && (node == c.local.Name || c.net.PingAddress(ctx, &info)):
-		return fmt.Errorf("remove %s: %w", node, cloakroom.Because(cloakroom.ErrConflict,
-			"it lives at "+info.Address+": stop it first, or drain it and remove it without dead"))
+		advice := "stop it first, or drain it and remove it without dead"
+		if safe, _ := c.CanStop(node); !safe || len(c.Lagging(ctx, node)) > 0 {
+			advice = "the cluster cannot go on without it, so keep it running; `cloakroom nodes safe-to-stop " + node + "` says what is missing"
+		}
+		return fmt.Errorf("remove %s: %w", node, cloakroom.Because(cloakroom.ErrConflict, "it lives at "+info.Address+": "+advice))
 	case !dead:
 		if err := c.Retire(ctx, node); err != nil {
 			return fmt.Errorf("remove %s: %w", node, err)
 		}
 	}
 	cmd := &directory.Command{RemoveNode: &directory.RemoveNode{Name: node, Dead: dead}}
+	var err error
 	if node != c.local.Name {
-		return c.orderIfMajority(ctx, "remove "+node, cmd)
+		err = c.orderIfMajority(ctx, "remove "+node, cmd)
+	} else if err = c.removeSelf(ctx, cmd); err != nil {
+		err = fmt.Errorf("remove %s: %w", node, err)
 	}
-	if err := c.removeSelf(ctx, cmd); err != nil {
-		return fmt.Errorf("remove %s: %w", node, err)
+	if left := c.Directory().Holds(node); errors.Is(err, cloakroom.ErrConflict) && left > 0 && info.Emptying() && c.Alive(node) {
+		return fmt.Errorf("remove %s: %w", node, cloakroom.Because(cloakroom.ErrConflict, fmt.Sprintf(
+			"the node holds %d replicas, because its drain has not finished: `cloakroom nodes drain %s` waits for that, or says what is missing", left, node)))
 	}
-	return nil
+	return err
 }
 
 // removeSelf applies cmd, which removes this node. It does not wait for the local view, because the
@@ -128,7 +139,10 @@ func (c *Cluster) DrainStatus(node string) (DrainStatus, error) {
 		}
 	}
 	if info.Emptying() {
-		s.Stuck = c.stuckGroups(view, node)
+		if shortage, remedy := c.shortageIn(c.local.Ctx, view); shortage.Without == "" && len(shortage.Undrained[node]) > 0 {
+			s.Shortage, s.Remedy = shortage, remedy()
+		}
+		s.Stuck = c.stuckGroups(view, node, s.Shortage.Undrained[node])
 	}
 	s.Done = s.Draining && relievable == 0 && (s.LeadersOnly || s.Replicas == len(s.Stuck) && !c.cleanupPending(node))
 	return s, nil
@@ -148,8 +162,8 @@ func (c *Cluster) canMoveLead(view *directory.View, g directory.GroupID, node st
 }
 
 // stuckGroups lists the groups whose replica on node has nowhere to go, because every other
-// node already has one, is being drained, or is silent.
-func (c *Cluster) stuckGroups(view *directory.View, node string) (groups []string) {
+// node already has one, is being drained, or is silent. It includes the groups in noRoom.
+func (c *Cluster) stuckGroups(view *directory.View, node string, noRoom []directory.GroupID) (groups []string) {
 	for g := range view.Groups() {
 		group, _ := view.Group(g)
 		keeps, elsewhere, candidates := false, 0, 0
@@ -171,7 +185,7 @@ func (c *Cluster) stuckGroups(view *directory.View, node string) (groups []strin
 				candidates++
 			}
 		}
-		if keeps && elsewhere+candidates < view.Wanted() {
+		if keeps && (elsewhere+candidates < view.Wanted() || slices.Contains(noRoom, g)) {
 			groups = append(groups, g.String())
 		}
 	}

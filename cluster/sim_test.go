@@ -83,9 +83,11 @@ func simNumber(t *testing.T, name string, otherwise int) int {
 }
 
 // simMemory returns record memory that many concurrent worlds share.
-func simMemory(t testing.TB) *securemem.Memory {
+func simMemory(t testing.TB) *securemem.Memory { return limitedMemory(t, 256<<20) }
+
+func limitedMemory(t testing.TB, limit int64) *securemem.Memory {
 	t.Helper()
-	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 256 << 20})
+	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: limit})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,7 +32,6 @@ type simWorld struct {
 	sketched bool          // see shrink
 	net      *simnet.Net
 	roots    *x509.CertPool // the CA and the nodes' own certificates; see newSimWorld
-	memory   *securemem.Memory
 	nodes    []*simNode
 	truth    *simInvariants
 	history  *simHistory
@@ -61,10 +60,11 @@ type simWorld struct {
 
 // simNode is a machine that runs successive incarnations of a node.
 type simNode struct {
-	world *simWorld
-	name  string
-	clock *simClock
-	cert  tls.Certificate // shared by all its incarnations
+	world  *simWorld
+	name   string
+	clock  *simClock
+	memory *securemem.Memory
+	cert   tls.Certificate // shared by all its incarnations
 
 	mu          sync.Mutex
 	up          *simUptime
@@ -106,14 +106,14 @@ func newSimWorld(t testing.TB, seed uint64, n, shards int, memory *securemem.Mem
 		t.Fatal(err)
 	}
 	ca := peertest.NewCA(t, [16]byte{9})
-	w := &simWorld{t: t, seed: seed, shards: shards, net: net, memory: memory,
+	w := &simWorld{t: t, seed: seed, shards: shards, net: net,
 		roots: ca.Roots(), truth: newSimInvariants(), history: newSimHistory(), open: make(chan struct{})}
 	w.log = newSimLog(w.truth)
 	w.logs = &simLogs{truth: w.truth, out: make(map[*byte][]byte)}
 	draw := rand.New(rand.NewPCG(seed, 1))
 	ups := drawUptimes(draw, n)
 	for i := range n {
-		w.nodes = append(w.nodes, &simNode{world: w, name: fmt.Sprintf("n%d", i+1), up: ups[i], cert: ca.Node(fmt.Sprintf("n%d", i+1)),
+		w.nodes = append(w.nodes, &simNode{world: w, memory: memory, name: fmt.Sprintf("n%d", i+1), up: ups[i], cert: ca.Node(fmt.Sprintf("n%d", i+1)),
 			clock: newSimClock(1 + (draw.Float64()-0.5)/500)}) // 0.1 % fast or slow
 		// Trusting each certificate directly spares every handshake two checks of the CA's signature.
 		// The tests on a testCluster and those of package peer verify chains.
@@ -205,7 +205,7 @@ func (l *simIncarnation) config(found bool) nodeConfig {
 		Node: n.name, ClusterID: directory.ID{9}, Shards: w.shards, Clock: n.clock, Uptime: n.uptime().now,
 		Settings: directory.Settings{Replication: 3, RecoveryMode: "none", LeaseMillis: 3000, DeadAfterSec: simDeadAfter},
 		Rand:     &simRand{rand.New(rand.NewPCG(w.seed, hashed(l.String())))},
-		Logger:   w.log.logger(l.String()), Machine: l.machine,
+		Logger:   w.log.logger(l.String()), Machine: l.machine, RecordMemory: n.memory.Arena().Free,
 		SealBatch:    seal,
 		SealSnapshot: func(w io.Writer, _ SnapshotInfo) (io.WriteCloser, error) { return simSealed{w}, nil },
 		OpenSnapshot: func(r io.Reader, _ SnapshotInfo) (io.Reader, error) { return simOpened{r}, nil },
@@ -248,7 +248,7 @@ func (l *simIncarnation) machineOf(shard cloakroom.ShardID) *simMachine {
 
 // machine makes the state of a shard.
 func (l *simIncarnation) machine(shard cloakroom.ShardID) (Machine, error) {
-	slab := l.world.memory.Arena().NewSlab("simulation")
+	slab := l.node.memory.Arena().NewSlab("simulation")
 	m, err := state.New(state.Config{Slab: slab})
 	if err != nil {
 		slab.Close()

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"cloakroom/cluster/directory"
@@ -166,13 +167,26 @@ func (c *Cluster) Lags(ctx context.Context) string {
 		return ""
 	}
 	view := c.Directory()
+	shortage := sync.OnceValue(func() placement.Shortage {
+		s, _ := c.shortageIn(ctx, view)
+		return s
+	})
 	for g := range view.Groups() {
-		if reason := c.lagReason(ctx, view, g); reason != "" {
+		reason := c.lagReason(ctx, view, g)
+		if (reason == lagNoReplica || reason == lagNoVote) && shortage().Without == "" && slices.Contains(shortage().Missing, g) {
+			continue // no node has room for the replica that the shard waits for
+		}
+		if reason != "" {
 			return g.String() + ": " + reason
 		}
 	}
 	return ""
 }
+
+const (
+	lagNoReplica = "a replica is still to be made"
+	lagNoVote    = "the replica here has no vote yet"
+)
 
 // lagReason is Lags for one group.
 func (c *Cluster) lagReason(ctx context.Context, view *directory.View, g directory.GroupID) string {
@@ -203,13 +217,13 @@ func (c *Cluster) lagReason(ctx context.Context, view *directory.View, g directo
 	case noMajority:
 		return "" // waiting does not help, and the other shards need this node
 	case own == nil && living < view.Wanted() && !self.Emptying():
-		return "a replica is still to be made"
+		return lagNoReplica
 	case own == nil || own.State == directory.Leaving:
 		return ""
 	case own.State == directory.Preparing && g == directory.DirectoryGroup && living >= view.Wanted():
 		return "" // every node has a replica of the directory, but only some vote
 	case own.State == directory.Preparing && !placement.AwaitsThirdNode(view, g):
-		return "the replica here has no vote yet"
+		return lagNoVote
 	}
 	commit, answers := uint64(0), 0
 	for _, r := range heard {

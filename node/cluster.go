@@ -55,6 +55,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		LogBudget:     n.cfg.LogBudget,
 		RecordMemory:  n.recordMemory,
 		IndexBytes:    search.BytesPerSubject,
+		IndexSize:     func() int64 { return search.Size(arena) },
 		Installs:      n.cfg.Installs,
 	}
 	cfg.Settings = directory.Settings{Replication: 1, RecoveryMode: "none", LeaseMillis: leaseMillis, SinglePerson: !n.cfg.Approvals}

@@ -125,6 +125,13 @@ func (m *Machine) Stats() Stats {
 // Size returns the bytes of records and index. It takes no lock.
 func (m *Machine) Size() int64 { return m.slab.Stats().Used }
 
+// Footprint returns the record memory that the machine holds, including its free slots, and the number of living subjects.
+func (m *Machine) Footprint() (bytes int64, subjects int) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.slab.Stats().Mapped, m.counts.living
+}
+
 // Hash returns the rolling hash of the applied prefix: replicas that applied
 // the same entries have the same hash, unless one has [Config.SkipHash].
 func (m *Machine) Hash() [32]byte {

@@ -16,7 +16,7 @@ type Group struct {
 	ID         directory.GroupID
 	Generation atomic.Uint32 // grows when the group starts over
 
-	Failure atomic.Pointer[error] // why this node's replica failed, until it has caught up again
+	Failure atomic.Pointer[Failure] // set from a failure of this node's replica until it has caught up again
 
 	member       atomic.Pointer[Member] // the local replica, or nil
 	changed      notify.Notifier        // notified when member changes
@@ -29,6 +29,12 @@ type Group struct {
 	CancelOutcomes context.CancelFunc
 
 	failureLog failureLog // used only by the goroutine that reconciles the group
+}
+
+// Failure is why a replica has stopped, or has not started.
+type Failure struct {
+	Replica string // its ID
+	Err     error
 }
 
 // newGroup returns a group without a local replica.

@@ -160,6 +160,18 @@ func (gs *Table) Count(s *Shard) (subjects, erased, records int) {
 	return 0, 0, 0
 }
 
+// Size returns the local replica of s, or nil, with the record memory that it holds and the number of its subjects.
+func (gs *Table) Size(s *Shard) (m *Member, bytes int64, subjects int) {
+	gs.MembersMu.RLock()
+	defer gs.MembersMu.RUnlock()
+	if m = s.Member(); m != nil {
+		if sized, ok := m.Machine.(interface{ Footprint() (int64, int) }); ok {
+			bytes, subjects = sized.Footprint()
+		}
+	}
+	return m, bytes, subjects
+}
+
 // LogFailure logs a failed reconcile step, which the next tick retries. Only the goroutine that
 // reconciles g may call it.
 func (gs *Table) LogFailure(g *Group, what string, err error) {

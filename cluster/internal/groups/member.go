@@ -36,6 +36,10 @@ type Member struct {
 	// 0 after a snapshot was restored. See GrantIndex.
 	Written atomic.Uint64
 
+	// VoteIndex holds, by replica ID, the index that a replica must apply before this leader gives it a vote. Only the
+	// goroutine that reconciles the group uses it.
+	VoteIndex map[string]uint64
+
 	Granted       lease.Table  // leases that it granted as the leader
 	Lease         lease.Holder // the replica's own read lease
 	PendingLeases atomic.Int32 // leases that it was granted, but cannot use until it has applied their index

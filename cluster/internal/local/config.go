@@ -111,6 +111,8 @@ type Config struct {
 	RecordMemory func() (free, limit int64)
 	// IndexBytes returns the record memory that a ready node needs for each subject besides its records. It may be nil.
 	IndexBytes func(*directory.Schema) int64
+	// IndexSize returns the record memory that the search index takes now. It may be nil.
+	IndexSize func() int64
 	// QueueBytes bounds the commands that wait for one shard; default 8 MiB.
 	QueueBytes int
 

@@ -10,6 +10,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/placement"
 	"cloakroom/cluster/wire"
 )
 
@@ -23,6 +24,7 @@ type Monitor struct {
 
 	rounds *confirm.Rounds
 	report *Question[struct{}, State]
+	sizes  *Question[struct{}, placement.Usage]
 	links  *Question[linksRequest, linksReply]
 
 	shutdowns sync.Map // :: node → shutdownNotice

@@ -17,8 +17,9 @@ import (
 
 // Checkup is the current health of a node and its replicas.
 type Checkup struct {
-	wire.ReadyReply     // empty for a node of an earlier release
-	Behind          int // number of its voters that are out of service or have not caught up
+	wire.ReadyReply                     // empty for a node of an earlier release
+	Behind          int                 // number of its voters that are out of service or have not caught up
+	Complete        []directory.GroupID // groups whose replica on the node has caught up, and has no vote
 }
 
 // catchUpTimeout is how long a replica gets to apply the entries committed before a checkup.
@@ -36,11 +37,14 @@ func (mo *Monitor) Checkups(ctx context.Context) map[string]*Checkup {
 	var asked sync.WaitGroup
 	for g := range view.Groups() {
 		asked.Go(func() { // ends when its RPCs time out
-			late := mo.lateVoters(ctx, view, g, all)
+			late, complete := mo.checkReplicas(ctx, view, g, all)
 			mu.Lock()
 			defer mu.Unlock()
 			for _, node := range late {
 				all[node].Behind++
+			}
+			for _, node := range complete {
+				all[node].Complete = append(all[node].Complete, g)
 			}
 		})
 	}
@@ -84,38 +88,42 @@ func (mo *Monitor) localReady() (reply wire.ReadyReply) {
 	return reply
 }
 
-// lateVoters returns those of the answering nodes whose voter of g is out of service, or lacks
+// checkReplicas returns those of the answering nodes whose voter of g is out of service, or lacks
 // entries that another voter knew to be committed when the call began. The second replica in a
-// cluster of two nodes counts as a voter.
-func (mo *Monitor) lateVoters(ctx context.Context, view *directory.View, g directory.GroupID, answering map[string]*Checkup) (late []string) {
+// cluster of two nodes counts as a voter. complete lists the nodes whose replica has those entries, and no vote.
+func (mo *Monitor) checkReplicas(ctx context.Context, view *directory.View, g directory.GroupID, answering map[string]*Checkup) (late, complete []string) {
 	if mo.groups.Group(g) == nil {
-		return nil // this node is starting, and its own checkup reports that
+		return nil, nil // this node is starting, and its own checkup reports that
 	}
 	group, _ := view.Group(g)
+	votes := func(r *directory.ReplicaInfo) bool {
+		return r.State == directory.Voter || placement.AwaitsThirdNode(view, g)
+	}
 	var newest replica.Progress
 	found := map[*directory.ReplicaInfo]replica.Progress{}
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
-		if r.State != directory.Voter && !placement.AwaitsThirdNode(view, g) || !view.LogSurvives(r) || answering[r.Node] == nil {
+		if r.State == directory.Leaving && !votes(r) || !view.LogSurvives(r) || answering[r.Node] == nil {
 			continue
 		}
-		p, err := mo.router.ProgressOf(ctx, g, r)
-		if err != nil {
+		if p, err := mo.router.ProgressOf(ctx, g, r); err == nil {
+			found[r], newest.Term, newest.Commit = p, max(newest.Term, p.Term), max(newest.Commit, p.Commit)
+		} else if votes(r) {
 			late = append(late, r.Node)
-			continue
 		}
-		found[r], newest.Term, newest.Commit = p, max(newest.Term, p.Term), max(newest.Commit, p.Commit)
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	for r, p := range found {
-		for p.Term < newest.Term || p.Applied+MaxLag < newest.Commit {
-			if wait.For(ctx, catchUpTimeout/10) != nil {
-				late = append(late, r.Node)
-				break
-			}
+		behind := func() bool { return p.Term < newest.Term || p.Applied+MaxLag < newest.Commit }
+		for votes(r) && behind() && wait.For(ctx, catchUpTimeout/10) == nil {
 			p, _ = mo.router.ProgressOf(ctx, g, r) // an error counts as no progress
 		}
+		if behind() && votes(r) {
+			late = append(late, r.Node)
+		} else if !behind() && r.State == directory.Preparing && p.Applied > 0 {
+			complete = append(complete, r.Node)
+		}
 	}
-	return late
+	return late, complete
 }

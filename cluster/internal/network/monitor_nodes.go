@@ -154,7 +154,7 @@ func (mo *Monitor) failureWarnings() []wire.Warning {
 	for id := range mo.local.Directory().Groups() {
 		if g := mo.groups.Group(id); g != nil {
 			if failure := g.Failure.Load(); failure != nil {
-				failed, reason = append(failed, g), *failure
+				failed, reason = append(failed, g), failure.Err
 			}
 		}
 	}

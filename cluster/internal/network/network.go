@@ -50,6 +50,7 @@ func New(cfg Config) (n *Network, err error) {
 	n.Router = &Router{local: cfg.Local, groups: cfg.Groups, tracker: n.Tracker, net: n}
 	monitor := &Monitor{local: cfg.Local, groups: cfg.Groups, tracker: n.Tracker, net: n, router: n.Router}
 	monitor.report = NewQuestion(n, "report", monitor.ownReport)
+	monitor.sizes = NewQuestion(n, "sizes", monitor.ownUsage)
 	monitor.links = NewQuestion(n, "links", monitor.serveLinks)
 	monitor.rounds, err = confirm.New(confirm.Config{Ask: monitor.askToConfirm, Led: monitor.leadInfo, Here: monitor.answerQuestion, Now: cfg.Local.Config.Clock.Now})
 	n.Monitor = monitor

@@ -17,10 +17,16 @@ func (tr *Tracker) Reserve(limit int64) int64 {
 // MemoryOf returns the record memory that deposits may still use on another node, and that node's
 // total. Both are 0 if unknown.
 func (tr *Tracker) MemoryOf(node string) (left, limit int64) {
+	free, limit := tr.reportedMemory(node)
+	return max(free-tr.Reserve(limit), 0), limit
+}
+
+// reportedMemory returns the free and the total record memory that a node has last reported.
+func (tr *Tracker) reportedMemory(node string) (free, limit int64) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
-	if v := tr.nodes[node]; v != nil && v.limit > 0 {
-		return max(v.free-tr.Reserve(v.limit), 0), v.limit
+	if v := tr.nodes[node]; v != nil {
+		return v.free, v.limit
 	}
 	return 0, 0
 }

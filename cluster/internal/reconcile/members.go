@@ -134,7 +134,7 @@ func (rec *Reconciler) promoteInPairs(ctx context.Context, g *groups.Group, m *g
 			others = append(others, next)
 		} else if theirs, ok := rec.progressIfAlive(ctx, g, next.node, next.id.ID); ok {
 			answering++
-			if theirs.CaughtUp(own, network.MaxLag) {
+			if mayVote(m, next.id.ID, theirs, own) {
 				caughtUp++
 			}
 		}
@@ -197,10 +197,23 @@ func (rec *Reconciler) applyMove(ctx context.Context, g *groups.Group, m *groups
 	if next.Kind == MoveAdd {
 		return true, m.Replica.AddNonvoter(ctx, next.id, prev)
 	}
-	if !theirs.CaughtUp(own, network.MaxLag) {
+	if !mayVote(m, next.id.ID, theirs, own) {
 		return false, nil
 	}
+	delete(m.VoteIndex, next.id.ID)
 	return true, m.Replica.Promote(ctx, next.id, prev)
+}
+
+// mayVote reports whether the replica id has caught up with its leader m. The few entries that it may lag can be large batches, for which
+// it may lack the memory. So a replica of a shard must also apply every write that the leader had when it first came that close.
+func mayVote(m *groups.Member, id string, theirs, own replica.Progress) bool {
+	if !theirs.CaughtUp(own, network.MaxLag) {
+		return false
+	}
+	if _, set := m.VoteIndex[id]; !set && m.Machine != nil {
+		m.VoteIndex[id] = m.GrantIndex()
+	}
+	return theirs.Applied >= m.VoteIndex[id]
 }
 
 // canRemove reports whether a group can work without member id: id has no vote, or more than half

@@ -28,7 +28,8 @@ func (rec *Reconciler) reconcilePlacement(ctx context.Context) time.Duration {
 	}
 	health := rec.liveness(view, rec.ledSince)
 	again := rec.findBuilt(ctx, view)
-	health.Built = rec.built
+	health.Built, health.Usage = rec.built, rec.net.Monitor.MemoryUsage(ctx, view, health.Alive)
+	rec.history.addTo(&health, view, rec.local.Ticks())
 	step, due := placement.Next(view, health, rec.local.Config.Installs)
 	if !due {
 		rec.missing = placement.Step{}
@@ -41,6 +42,9 @@ func (rec *Reconciler) reconcilePlacement(ctx context.Context) time.Duration {
 	if err := rec.applyPlacement(ctx, step); err != nil {
 		rec.groups.LogFailure(rec.groups.Dir, "replica not placed", err)
 		return onNextEvent
+	}
+	if step.Why == placement.Failed {
+		rec.history.noteFailure(view, step.Replica, rec.local.Ticks())
 	}
 	return immediately
 }

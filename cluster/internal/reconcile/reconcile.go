@@ -5,6 +5,7 @@
 package reconcile
 
 import (
+	"sync/atomic"
 	"time"
 
 	"cloakroom/cluster/directory"
@@ -31,7 +32,8 @@ type Reconciler struct {
 
 	Policy Policy
 
-	loader loader
+	loader    loader
+	retriedAt atomic.Int64 // the last tick at which a replica that had run out of memory was started
 
 	// Only the directory's Run uses these; see reconcilePlacement.
 	missing      placement.Step  // the step that would add a missing directory replica, if any
@@ -39,6 +41,7 @@ type Reconciler struct {
 	ledTerm      uint64          // term in which this node last led the directory
 	ledSince     int64           // the tick at which that leadership began
 	built        map[string]bool // IDs of replicas that have caught up but have no vote yet; see findBuilt
+	history      moveHistory
 }
 
 // Policy holds the pure functions that decide. The reconciler carries out their steps.
@@ -64,7 +67,8 @@ func New(cfg Config) *Reconciler {
 	return &Reconciler{
 		local: cfg.Local, groups: cfg.Groups, net: cfg.Net, dirClient: cfg.DirClient, replicas: cfg.Replicas,
 		joiner: cfg.Bootstrap.Joiner, recoverer: cfg.Bootstrap.Recoverer, leaderChanged: cfg.LeaderChanged,
-		Policy: Policy{Votes: placement.Votes, Moves: pendingMoves, NextLead: placement.NextLead},
+		history: moveHistory{backoffs: map[placement.Target]backoff{}},
+		Policy:  Policy{Votes: placement.Votes, Moves: pendingMoves, NextLead: placement.NextLead},
 	}
 }
 

@@ -181,12 +181,18 @@ func (gr *groupReconciler) start(self replica.Identity) time.Duration {
 }
 
 func (gr *groupReconciler) startAndSet(self replica.Identity) error {
+	if gr.awaitsMemory(self.ID) {
+		return gr.g.Failure.Load().Err
+	}
 	m, err := gr.replicas.StartMember(gr.g, self, false)
+	gr.startedAt = gr.local.Ticks()
+	if errors.Is(err, cloakroom.ErrMemoryFull) {
+		gr.countFailure()
+	}
 	if err != nil {
-		gr.failToStart(err)
+		gr.failToStart(self.ID, err)
 		return err
 	}
-	gr.startedAt = gr.local.Ticks()
 	gr.groups.SetMember(gr.g, m)
 	return nil
 }
@@ -239,7 +245,9 @@ func (gr *groupReconciler) countFailure() {
 // handleParked restarts a parked replica if its log on disk is intact, and otherwise removes it so
 // that a new one takes its place. The last voter stays parked: a successor could not catch up.
 func (gr *groupReconciler) handleParked(ctx context.Context, m *groups.Member) time.Duration {
-	if gr.inBackoff() || m.Store != nil && gr.mayBeLastCopy() {
+	// A replica on disk that has run out of memory frees it at once, and waits in awaitsMemory instead.
+	urgent := m.Store != nil && gr.ranOutOfMemory(m.Self.ID)
+	if gr.inBackoff() && !urgent || m.Store != nil && gr.mayBeLastCopy() {
 		return onNextEvent
 	}
 	if m.Store != nil && m.Replica.Retired() == nil {

@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"sync/atomic"
@@ -8,7 +9,9 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/placement"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/state"
 )
@@ -22,6 +25,7 @@ type decryptingMachine struct {
 	lastTimeIndex     uint64         // index of the last time command; 0 if there was none since Restore
 	written           *atomic.Uint64 // see groups.Member.Written
 	wrote             *atomic.Bool   // see groups.Table.Wrote
+	restore           func(io.Reader) error
 }
 
 // Apply implements replica.Machine. A decryption error takes this replica out of service. Skipping the entry would let the
@@ -60,6 +64,25 @@ func (m *decryptingMachine) Apply(index uint64, data []byte) (any, error) {
 func (m *decryptingMachine) Restore(r io.Reader) error {
 	m.lastTimeIndex = 0
 	m.written.Store(0)
+	return m.restore(r)
+}
+
+// ErrReload stops a replica that has not failed, and only needs a restart.
+var ErrReload = errors.New("the snapshot does not fit beside the old state, so the replica restarts from its disk")
+
+// restore loads a snapshot into the state of m, which keeps its old records until the new ones are complete. A node that was away may
+// get snapshots for all its shards at once, and they must not take the memory of deposits. So they take turns, and a replica
+// that still lacks room restarts empty. That needs a log on disk, which has the snapshot by now.
+func (rs *Manager) restore(m *groups.Member, r io.Reader) error {
+	const smallState = 1 << 20
+	if old, ok := m.Machine.(interface{ Size() int64 }); ok && old.Size() > smallState && m.Store != nil {
+		rs.replaceSlot <- struct{}{}
+		defer func() { <-rs.replaceSlot }()
+		free, limit := rs.local.Config.RecordMemory()
+		if limit > 0 && free-old.Size() < rs.net.Tracker.Reserve(limit)+placement.Headroom(limit) {
+			return ErrReload
+		}
+	}
 	return m.Machine.Restore(r)
 }
 
@@ -78,6 +101,7 @@ type SeedableMachine interface {
 	local.Machine
 	io.Closer
 	Stats() state.Stats
+	Footprint() (bytes int64, subjects int)
 	Subject(cloakroom.Token) (command.SubjectRecord, bool)
 	PutTombstone(subject cloakroom.Token, mark command.SubjectRecord, fields []cloakroom.Token) error
 	DropFields(subject cloakroom.Token, fields []cloakroom.Token) error

@@ -15,7 +15,7 @@ import (
 // is applied. After a snapshot, all applied entries count.
 func TestGrantsLeaveTheLastTimeOut(t *testing.T) {
 	var m groups.Member
-	machine := &decryptingMachine{Machine: keepsNothing{}, written: &m.Written, wrote: new(atomic.Bool),
+	machine := &decryptingMachine{Machine: keepsNothing{}, written: &m.Written, wrote: new(atomic.Bool), restore: keepsNothing{}.Restore,
 		open: func(dst []byte, _, _ uint32, encrypted []byte) ([]byte, error) { return append(dst, encrypted...), nil }}
 	timed := commandtest.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}})
 	wrote := commandtest.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}, {Kind: command.Put}})

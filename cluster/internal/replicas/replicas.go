@@ -28,6 +28,7 @@ type Manager struct {
 	NewReplica func(replica.Config) (*replica.Replica, error)
 
 	snapshotSlot chan struct{} // lets one shard at a time write its snapshot to disk
+	replaceSlot  chan struct{} // lets one shard at a time hold two states; see restore
 
 	mu       sync.Mutex
 	used     map[string]bool // IDs of the replicas that this process has started
@@ -53,7 +54,7 @@ func New(cfg Config) *Manager {
 		Transfers: transfers,
 		Epochs:    &Epochs{Local: cfg.Local, Groups: cfg.Groups, Propose: cfg.Propose, Order: cfg.Order},
 		local:     cfg.Local, groups: cfg.Groups, net: cfg.Net, propose: cfg.Propose, NewReplica: replica.New,
-		snapshotSlot: make(chan struct{}, 1), used: make(map[string]bool), migrated: make(map[string]bool),
+		snapshotSlot: make(chan struct{}, 1), replaceSlot: make(chan struct{}, 1), used: make(map[string]bool), migrated: make(map[string]bool),
 	}
 }
 
@@ -90,7 +91,7 @@ func (rs *Manager) StartSeeded(g *groups.Group, self replica.Identity, p *Copy, 
 }
 
 func newMember(g *groups.Group, self replica.Identity) *groups.Member {
-	return &groups.Member{Self: self, Generation: g.Generation.Load(), WireID: []byte(self.ID)}
+	return &groups.Member{Self: self, Generation: g.Generation.Load(), WireID: []byte(self.ID), VoteIndex: map[string]uint64{}}
 }
 
 // replicaConfig returns the configuration that all local replicas of g have in common.
@@ -214,6 +215,7 @@ func (rs *Manager) attachMachine(g *groups.Group, m *groups.Member, machine loca
 		generation: m.Generation,
 		written:    &m.Written,
 		wrote:      &rs.groups.Wrote,
+		restore:    func(r io.Reader) error { return rs.restore(m, r) },
 	}
 }
 

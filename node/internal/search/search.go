@@ -111,7 +111,7 @@ func New(cfg Config) (*Index, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make search keys: %w", err)
 	}
-	x.store.slab, x.store.hasCapacity = cfg.Memory.Arena().NewSlab("search"), cfg.HasFreeMemory
+	x.store.slab, x.store.hasCapacity = cfg.Memory.Arena().NewSlab(slabPurpose), cfg.HasFreeMemory
 	return x, nil
 }
 

@@ -1,6 +1,15 @@
 package search
 
-import "cloakroom/cluster/directory"
+import (
+	"cloakroom/cluster/directory"
+	"cloakroom/securemem"
+)
+
+// slabPurpose names the index in the counters of its arena.
+const slabPurpose = "search"
+
+// Size returns the record memory that the index takes in an arena, or 0 if there is no index yet.
+func Size(arena *securemem.Arena) int64 { return arena.Stats().Purposes[slabPurpose] }
 
 // BytesPerSubject returns the least record memory that the index of a schema takes for one subject. DESIGN.md has the parts.
 func BytesPerSubject(schema *directory.Schema) (bytes int64) {

@@ -1,0 +1,73 @@
+package network
+
+import (
+	"context"
+	"math"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/placement"
+	"cloakroom/cluster/wal"
+)
+
+// MemoryUsage asks the nodes that are alive what their record memory holds. A node that does not answer is missing from the result.
+func (mo *Monitor) MemoryUsage(ctx context.Context, view *directory.View, alive map[string]bool) map[string]placement.Usage {
+	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
+	defer cancel()
+	return askAll(view, func(node string) (placement.Usage, bool) {
+		if !alive[node] {
+			return placement.Usage{}, false
+		}
+		usage, err := mo.sizes.Ask(ctx, node, struct{}{})
+		if unknownCall(err) && mo.Ping(ctx, node) {
+			return mo.estimateUsage(view, node), true
+		}
+		return usage, err == nil
+	})
+}
+
+// ownUsage answers the [Question] named "sizes".
+func (mo *Monitor) ownUsage(context.Context, struct{}) (placement.Usage, error) {
+	free, limit := mo.local.Config.RecordMemory()
+	u := placement.Usage{Used: limit - free, Limit: limit, Disk: -1, Replicas: map[string]placement.ReplicaUsage{}}
+	if mo.groups.DiskFault() == nil {
+		u.Disk = int64(min(mo.local.FreeDisk(), math.MaxInt64)) - wal.DefaultFloor
+	}
+	subjects, total := map[string]int64{}, int64(0)
+	for _, s := range mo.groups.AllShards() {
+		if m, bytes, count := mo.groups.Size(s); m != nil {
+			u.Replicas[m.Self.ID] = placement.ReplicaUsage{Bytes: bytes, Leads: m.Replica.Leads(), Failed: m.Replica.Parked() != nil}
+			subjects[m.Self.ID], total = int64(count), total+int64(count)
+		}
+		if f := s.Failure.Load(); f != nil {
+			u.Replicas[f.Replica] = placement.ReplicaUsage{Bytes: u.Replicas[f.Replica].Bytes, Failed: true}
+		}
+	}
+	if cfg := &mo.local.Config; total > 0 && cfg.IndexBytes != nil && cfg.IndexSize != nil {
+		each := max(cfg.IndexBytes(mo.local.Directory().Schema), cfg.IndexSize()/total) // the index may not be built yet
+		for id, r := range u.Replicas {
+			r.Bytes += each * subjects[id]
+			u.Replicas[id] = r
+		}
+	}
+	return u, nil
+}
+
+// estimateUsage returns the usage of a node of an earlier release, which reports only its free memory. Subjects are spread at
+// random, so its replicas are about equally large.
+func (mo *Monitor) estimateUsage(view *directory.View, node string) placement.Usage {
+	free, limit := mo.tracker.reportedMemory(node)
+	u := placement.Usage{Used: limit - free, Limit: limit, Estimated: true, Replicas: map[string]placement.ReplicaUsage{}}
+	var ids []string
+	for i := range view.Shards {
+		for _, r := range view.Shards[i].Replicas {
+			if r.Node == node && view.LogSurvives(&r) && !view.Shards[i].InBackup() {
+				ids = append(ids, r.ID)
+			}
+		}
+	}
+	for _, id := range ids {
+		u.Replicas[id] = placement.ReplicaUsage{Bytes: u.Used / int64(len(ids))}
+	}
+	return u
+}
