@@ -22,6 +22,9 @@ type Node = sysapi.Node
 // Drain is the progress of draining a node.
 type Drain = sysapi.Drain
 
+// Shortage is the room for replicas that the cluster lacks.
+type Shortage = sysapi.Shortage
+
 // AuditHandOver is the progress of copying the audit log of a drained node.
 type AuditHandOver = sysapi.AuditHandOver
 

@@ -2617,6 +2617,15 @@ components:
           properties:
             replication: { type: integer, description: "The setting cluster.replication." }
             directory_voters: { type: integer, description: "How many voters the directory should have." }
+            shortage:
+              type: object
+              description: "The room for replicas that the cluster lacks now, or would lack after the loss of one node."
+              required: [bytes, text, action]
+              properties:
+                bytes: { type: integer }
+                shards: { type: array, items: { type: integer }, description: "Shards that have too few copies now because of it." }
+                text: { type: string }
+                action: { type: string, description: "How many nodes, or how much memory, would end it." }
             nodes:
               type: array
               items:
@@ -2697,6 +2706,7 @@ components:
               node: { type: string }
               state: { type: string, enum: [preparing, voter, leaving] }
               alive: { type: boolean, description: "Its node was heard from recently, in the run that created this replica." }
+              complete: { type: boolean, description: "It is preparing, has caught up, and only has no vote. Only the operator port has it." }
         generation: { type: integer }
         term: { type: integer }
         applied: { type: integer, description: "Log index of the newest command applied." }

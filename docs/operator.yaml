@@ -1459,6 +1459,15 @@ components:
             done: { type: boolean }
             left: { type: integer, description: "The number of replicas left, or with `leaders_only` of groups that it still leads." }
             nowhere: { type: boolean, description: "No other node can take the replicas." }
+            shortage:
+              type: object
+              description: "Present if the reason for `nowhere` is that the other nodes lack room."
+              required: [bytes, text, action]
+              properties:
+                bytes: { type: integer }
+                shards: { type: array, items: { type: integer }, description: "Shards that have too few copies now because of it." }
+                text: { type: string }
+                action: { type: string, description: "How many nodes, or how much memory, would end it." }
             detail: { type: string, description: "What the drain is waiting for." }
             audit:
               type: object

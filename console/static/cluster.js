@@ -146,13 +146,14 @@ function chart(title, kind) {
 }
 
 /**
- * Returns what a node is to a group: "leader", "voter", "preparing", "leaving", or "".
+ * Returns what a node is to a group: "leader", "voter", "non-voter", "preparing", "leaving", or "".
  * @param {Group} group
  * @param {string} node
  */
 function roleIn(group, node) {
   const members = group.members?.filter((m) => m.node === node) ?? [];
   const member = members.find((m) => m.state !== "leaving") ?? members[0];
+  if (member?.complete) return "non-voter";
   return member && group.leader === node ? "leader" : (member?.state ?? "");
 }
 
@@ -179,7 +180,7 @@ function shardMap(status) {
       </tr></thead>
       <tbody>${nodes.map((node) => mapRow(status, node, groups))}</tbody>
     </table></div>`,
-    html`<p class="legend" aria-hidden="true">D: directory <i class="leader"></i>leader <i class="voter"></i>replica <i class="preparing"></i>moving <i class="lost"></i>down</p>`,
+    html`<p class="legend" aria-hidden="true">D: directory <i class="leader"></i>leader <i class="voter"></i>replica <i class="non-voter"></i>no vote <i class="preparing"></i>moving <i class="lost"></i>down</p>`,
   );
 }
 

@@ -65,7 +65,7 @@ export interface Group {
   leader?: string;
   majority: boolean;
   tolerates: number;
-  members: { node: string; state: string; alive: boolean }[] | null;
+  members: { node: string; state: string; alive: boolean; complete?: boolean }[] | null;
 }
 
 export interface NodeStatus {

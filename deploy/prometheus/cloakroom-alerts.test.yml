@@ -244,6 +244,8 @@ tests:
         values: 11x15 9x15
       - series: cloakroom_arena_limit_bytes{job="cloakroom", cluster="a", instance="n1"}
         values: 100x30
+      - series: cloakroom_capacity_shortage_bytes{job="cloakroom", cluster="a", instance="n1"}
+        values: 0x15 1e6x15
       - series: cloakroom_flags_used_ratio{job="cloakroom", cluster="a", instance="n1"}
         values: 0.79x15 0.81x15
       - series: cloakroom_ledger_erasures{job="cloakroom", cluster="a", instance="n1"}
@@ -260,6 +262,8 @@ tests:
           - labels: '{alertname="CloakroomDiskLow", cluster="a", instance="n1"}'
             value: 1
           - labels: '{alertname="CloakroomMemoryLow", cluster="a", instance="n1"}'
+            value: 1
+          - labels: '{alertname="CloakroomCapacityLow", cluster="a"}'
             value: 1
           - labels: '{alertname="CloakroomFlagsNearlyFull", cluster="a"}'
             value: 1

@@ -158,6 +158,15 @@ groups:
           summary: "{{ $labels.instance }} has less than 10% of its record memory left."
           runbook: docs/operate/alerts.md#cloakroommemorylow
 
+      - alert: CloakroomCapacityLow
+        expr: max by (job, cluster) (cloakroom_capacity_shortage_bytes) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} lacks room for its replicas, now or after the loss of one node."
+          runbook: docs/operate/alerts.md#cloakroomcapacitylow
+
       - alert: CloakroomFlagsNearlyFull
         expr: max by (job, cluster) (cloakroom_flags_used_ratio) > 0.8
         for: 10m

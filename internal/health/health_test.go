@@ -66,6 +66,8 @@ func TestFindingsOfACluster(t *testing.T) {
 		change     func(*Cluster)
 	}{
 		{"three nodes", "/", func(*Cluster) {}},
+		{"no room for a repair", "/capacity", func(c *Cluster) { c.Checkup.Shortage = &sysapi.Shortage{Bytes: 1, Action: "join"} }},
+		{"no room for a third copy", "replicas-missing/", func(c *Cluster) { c.Checkup.Shortage = &sysapi.Shortage{Bytes: 1, Shards: []int{0}, Action: "join"} }},
 		{"five nodes", "/", func(c *Cluster) { *c = *healthyCluster(5, 3) }},
 		{"as many nodes as asked for", "/", func(c *Cluster) { c.MinNodes = 3 }},
 		{"a node that has not joined yet", "nodes-missing/", func(c *Cluster) { c.MinNodes = 4 }},

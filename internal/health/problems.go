@@ -98,7 +98,7 @@ func (c *Cluster) setAddressPrompt(needs string) string {
 
 // judgeGroups reports the worst problem of each group.
 func (c *Cluster) judgeGroups(r *Report) {
-	var stuck, parked, leaderless, moving, missing groups
+	var stuck, parked, leaderless, moving, missing, noRoom groups
 	for shard, g := range c.groups() {
 		switch wanted := c.wantedVoters(shard); {
 		case slices.ContainsFunc(c.Losses, func(l sysapi.Loss) bool { return l.Stopped && l.Shard == shard }):
@@ -110,6 +110,8 @@ func (c *Cluster) judgeGroups(r *Report) {
 			if c.canElect(g) && !c.DiskFailed(c.Node) { // otherwise the findings about the group's nodes give the advice
 				leaderless.add(shard)
 			}
+		case slices.Contains(c.shortage().Shards, shard):
+			noRoom.add(shard)
 		case c.awaitsThirdNode(g):
 		case c.isMoving(shard, g) || len(voters(g)) > wanted:
 			moving.add(shard)
@@ -128,6 +130,9 @@ func (c *Cluster) judgeGroups(r *Report) {
 	}
 	if moving.some() {
 		r.problem("catching-up", "", "replicas of "+moving.String()+" are being copied or moved", "wait; `cloakroom shards list` shows them")
+	}
+	if s := c.shortage(); noRoom.some() {
+		r.problem("replicas-missing", "", "replicas of "+noRoom.String()+" are missing, and "+s.Text, s.Action)
 	}
 	if missing.some() {
 		r.problem("replicas-missing", "", "replicas of "+missing.String()+" are missing", "the cluster makes them once enough nodes run")
@@ -160,41 +165,4 @@ func (c *Cluster) isMoving(shard int, g *sysapi.GroupStatus) bool {
 		}
 		return m.State == "leaving" || !m.Alive && !c.Down(m.Node) && !c.DiskFailed(m.Node)
 	})
-}
-
-// leastMemory is the free record memory below which a full batch of deposits may not fit.
-const leastMemory = 1 << 20
-
-// judgeCapacity reports full disks and memory. It follows the nodes' rule: a deposit needs memory on
-// every node of its shard, and disk space on a majority of them.
-func (c *Cluster) judgeCapacity(r *Report) {
-	full, refusing := map[string]bool{}, map[string]bool{}
-	for _, n := range c.Nodes {
-		full[n.Name] = n.DiskLow && n.DiskFree < c.LeastRoom
-	}
-	for shard, g := range c.groups() {
-		all := voters(g)
-		without := slices.DeleteFunc(voters(g), func(node string) bool { return !full[node] })
-		withSpace := len(all) - len(without)
-		if shard == directoryGroup && withSpace == 0 || shard != directoryGroup && c.Recovery == "continuous" && withSpace <= len(all)/2 {
-			for _, node := range without {
-				refusing[node] = true
-			}
-		}
-	}
-	const moreMemory = "raise its memory.limit and restart it, or erase subjects"
-	for _, n := range c.Nodes {
-		if refusing[n.Name] {
-			r.problem("disk-full", n.Name, "writes are refused because the disk of "+n.Name+" is too full", "make room in its node.data")
-		} else if n.DiskLow && n.DiskFree < sysapi.FullDisk {
-			r.problem("disk-full", n.Name, "the disk of "+n.Name+" is full, so its replicas cannot write", "make room in its node.data")
-		} else if n.DiskLow {
-			r.warn("disk-low", n.Name, "the disk of "+n.Name+" is nearly full", "make room in its node.data")
-		}
-		if n.MemoryLow && n.MemoryFree < leastMemory {
-			r.problem("memory-full", n.Name, "deposits are refused because the record memory of "+n.Name+" is full", moreMemory)
-		} else if n.MemoryLow {
-			r.warn("memory-low", n.Name, "the record memory of "+n.Name+" is nearly full", moreMemory)
-		}
-	}
 }

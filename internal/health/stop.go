@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"cloakroom/internal/sysapi"
 )
 
 // Obstacle returns what an operator must do before the named node can become safe to stop.
@@ -39,8 +41,17 @@ func (c *Cluster) Obstacle(name string) string {
 		return "cluster.replication is 1. Run `cloakroom nodes drain " + name + "` first. " + cost
 	case c.replication() > 1 && spare < 2:
 		return "A cluster needs three nodes to go on without one. Join more nodes first. " + cost
+	case c.votesInShortShard(name) && (len(absent) > 0 || !slices.ContainsFunc(c.Nodes, func(n sysapi.NodeStatus) bool { return c.Down(n.Name) })):
+		return "Shards on " + name + " have too few copies, and no running node has room for more. `cloakroom health` says what to do."
 	}
 	return ""
+}
+
+// votesInShortShard reports whether a node votes in a shard that has too few copies for lack of room.
+func (c *Cluster) votesInShortShard(name string) bool {
+	return slices.ContainsFunc(c.Shards, func(s sysapi.ShardStatus) bool {
+		return slices.Contains(c.shortage().Shards, s.Shard) && slices.Contains(voters(&s.GroupStatus), name)
+	})
 }
 
 // stoppedShardsOn counts the stopped shards that have a voter on a node.

@@ -8,7 +8,16 @@ type Checkup struct {
 	Replication int           `json:"replication"`
 	Nodes       []NodeCheckup `json:"nodes"`
 
-	DirectoryVoters int `json:"directory_voters,omitempty"` // the intended number; earlier releases omit it
+	DirectoryVoters int       `json:"directory_voters,omitempty"` // the intended number; earlier releases omit it
+	Shortage        *Shortage `json:"shortage,omitempty"`
+}
+
+// Shortage is the room for replicas that the cluster lacks now, or would lack after the loss of one node.
+type Shortage struct {
+	Bytes  int64  `json:"bytes"`
+	Shards []int  `json:"shards,omitempty"` // shards that have too few copies now because of it
+	Text   string `json:"text"`
+	Action string `json:"action"`
 }
 
 // NodeCheckup is one node's part of a [Checkup].

@@ -106,11 +106,12 @@ type Node struct {
 
 // Drain is the progress of draining a node.
 type Drain struct {
-	LeadersOnly bool   `json:"leaders_only,omitempty"`
-	Done        bool   `json:"done"`
-	Left        int    `json:"left"`              // replicas still on the node, or leaders if LeadersOnly
-	Nowhere     bool   `json:"nowhere,omitempty"` // no other node can take them
-	Detail      string `json:"detail,omitempty"`  // what the drain waits for, in words
+	LeadersOnly bool      `json:"leaders_only,omitempty"`
+	Done        bool      `json:"done"`
+	Left        int       `json:"left"`               // replicas still on the node, or leaders if LeadersOnly
+	Nowhere     bool      `json:"nowhere,omitempty"`  // no other node can take them
+	Shortage    *Shortage `json:"shortage,omitempty"` // set if the reason for Nowhere is a lack of room
+	Detail      string    `json:"detail,omitempty"`   // what the drain waits for, in words
 	// Audit is set once the node has no replicas left. Done is false while its log is being copied.
 	Audit AuditHandOver `json:"audit,omitzero"`
 }

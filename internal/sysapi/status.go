@@ -127,6 +127,8 @@ type MemberStatus struct {
 	Node  string `json:"node"`
 	State string `json:"state"` // preparing, voter or leaving
 	Alive bool   `json:"alive"`
+	// Complete says that a preparing replica has caught up, and only has no vote. Only the operator port sets it.
+	Complete bool `json:"complete,omitempty"`
 }
 
 // ShardStatus is the group of one shard.

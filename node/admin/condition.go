@@ -5,16 +5,14 @@ import (
 	"math"
 
 	"cloakroom/cluster"
+	"cloakroom/cluster/placement"
 	"cloakroom/cluster/wal"
 	"cloakroom/internal/sysapi"
 )
 
 // A disk counts as low when its free space is under lowDiskFactor times the required minimum, which leaves
-// time to act. Record memory counts as low when less than 1/lowMemoryDivisor of it is free for deposits.
-const (
-	lowDiskFactor    = 2
-	lowMemoryDivisor = 20
-)
+// time to act.
+const lowDiskFactor = 2
 
 // conditions returns the self-reported condition of each node that answers now, with clock warnings added.
 func (m *Monitor) conditions(ctx context.Context) map[string]sysapi.Condition {
@@ -37,7 +35,7 @@ func conditionOf(s *cluster.State) sysapi.Condition {
 		c.DiskFree, c.DiskLow = int64(s.FreeDisk), s.FreeDisk < lowDiskFactor*wal.DefaultFloor
 	}
 	if s.Limit > 0 {
-		c.MemoryFree, c.MemoryLow = s.Memory, s.Memory < s.Limit/lowMemoryDivisor
+		c.MemoryFree, c.MemoryLow = s.Memory, s.Memory < placement.Headroom(s.Limit)
 	}
 	for _, w := range s.Warnings {
 		c.Warnings = append(c.Warnings, sysapi.Warning(w))

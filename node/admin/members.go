@@ -75,10 +75,12 @@ func keyFingerprint(key directory.Digest) string {
 
 // drainOf converts the progress of a drain to the document for operators.
 func drainOf(s *cluster.DrainStatus) *sysapi.Drain {
-	d := &sysapi.Drain{LeadersOnly: s.LeadersOnly, Done: s.Done, Left: s.Replicas, Nowhere: len(s.Stuck) > 0}
+	d := &sysapi.Drain{LeadersOnly: s.LeadersOnly, Done: s.Done, Left: s.Replicas, Nowhere: len(s.Stuck) > 0, Shortage: shortageOf(&s.Shortage, s.Remedy)}
 	switch {
 	case s.LeadersOnly:
 		d.Left = s.Leads
+	case d.Shortage != nil:
+		d.Detail = d.Shortage.Text + ": " + d.Shortage.Action
 	case d.Nowhere && s.Done && s.Leads == 0:
 		d.Detail = fmt.Sprintf("%d replicas have no other node to go to: add a node; the leads are gone", len(s.Stuck))
 	case d.Nowhere:

@@ -27,6 +27,8 @@ func (m *Monitor) Sample() *metrics.Sample {
 	s.Entries, s.Handovers = m.cfg.Joins.Verdicts.ByName(), m.cfg.Giver.Verdicts.ByName()
 	s.LedgerLimit = max(view.LedgerLimit(), s.Cluster.ErasureLimit)
 	s.BackupOverdue, s.AuditNearLimit = m.savingHasStopped(), m.history.audit.Load() != nil
+	shortage, _ := m.cfg.Cluster.Shortage(m.cfg.Context)
+	s.Shortage = shortage.Bytes
 	s.Keys = m.cfg.Rotator.Status()
 	s.ClockOffset = m.clocks().offset(m.cfg.Name).Seconds()
 	s.BudgetsUsed = fullestBudgets(m.cfg.Cluster.Budgets().Spending(), view)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -35,6 +36,9 @@ func (m *Monitor) waitsFor() *sysapi.Warning {
 		return keptOut(advice, name)
 	case at == stage.Joining:
 		return unreached(seen.peers, "")
+	case seen.removed && at != stage.Pending && !m.cfg.Restoring && !slices.ContainsFunc(seen.peers, func(c contact) bool { return c.HasKeys || c.older }):
+		return &sysapi.Warning{Kind: "removed", Text: "it was removed from the cluster, and reaches no member",
+			Action: "stop it; to bring it back, start it with a new token from `cloakroom join-token create`"}
 	case m.cfg.Keys.Present():
 		return m.waitsWithKeys(seen.peers)
 	}
@@ -63,8 +67,10 @@ func (m *Monitor) waitsForKeys(peers []contact) *sysapi.Warning {
 		why = "it is the only node"
 	case slices.ContainsFunc(peers, func(c contact) bool { return c.HasKeys }) && m.cfg.Stage.Get() == stage.Pending:
 		return &sysapi.Warning{Kind: "admission", Text: "it waits for a custodian, because it is new or was down for longer than cluster.handover_window", Action: "run `cloakroom nodes admit " + m.cfg.Name + " FINGERPRINT` at another node, with the fingerprint from the log of " + m.cfg.Name}
+	case len(peers) > 0 && !slices.ContainsFunc(peers, func(c contact) bool { return c.err == nil }):
+		return m.reachesNobody(peers)
 	case len(peers) == 0 || slices.ContainsFunc(peers, func(c contact) bool { return c.err != nil || c.HasKeys || c.older }):
-		return unreached(peers, "; it needs an unseal only if all other nodes are stopped or sealed")
+		return unreached(peers, unsealLast)
 	}
 	faults := m.cfg.Unsealer.CommandFaults()
 	for _, c := range peers {
@@ -78,6 +84,20 @@ func (m *Monitor) waitsForKeys(peers []contact) *sysapi.Warning {
 	return &sysapi.Warning{Kind: "unseal", Text: why, Action: "custodians must run `cloakroom unseal`"}
 }
 
+const unsealLast = "; it needs an unseal only if all other nodes are stopped or sealed"
+
+// reachesNobody returns the reason of a sealed node whose calls have all failed. If it was removed while it was down,
+// it does not know that, and the nodes that it knows may have been removed too.
+func (m *Monitor) reachesNobody(peers []contact) *sysapi.Warning {
+	w, name := unreached(peers, unsealLast), m.cfg.Name
+	ifRemoved := "if `cloakroom nodes list` at a running node shows " + name + " as removed, stop it, or start it with a new join token"
+	if slices.ContainsFunc(m.cfg.Members.Known(), func(n directory.NodeInfo) bool { return n.Name == name && n.Emptying() }) {
+		w.Text, w.Action = "it was drained and may have been removed since; "+w.Text, "the present members must run and be reachable"+unsealLast
+	}
+	w.Action = ifRemoved + "; otherwise " + w.Action
+	return w
+}
+
 // waitsWithKeys names the step at which the start stands, and a node that may hold it up.
 func (m *Monitor) waitsWithKeys(peers []contact) *sysapi.Warning {
 	step, view := "it waits for a majority of the directory to register it", m.cfg.Cluster.Directory()
@@ -85,6 +105,10 @@ func (m *Monitor) waitsWithKeys(peers []contact) *sysapi.Warning {
 		return m.waitsForRestore(view, peers)
 	} else if m.cfg.Restoring {
 		step = "it restores the backup"
+	} else if m.cfg.Cluster.OutOfMemory() {
+		_, limit := m.cfg.Memory.Arena().Free()
+		return &sysapi.Warning{Kind: "memory", Text: fmt.Sprintf("its data does not fit into its %d MiB of record memory", mebibytes(limit)),
+			Action: "nothing is lost: restart " + m.cfg.Name + " with a higher memory.limit or, if that is not set, on a machine with more memory"}
 	} else if m.registered(view) {
 		step = "it waits for the shards to load their logs and elect leaders"
 	} else if m.cfg.Cluster.LacksDirectory() && m.cfg.Book.OnlyMember() {

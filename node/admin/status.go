@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/stage"
@@ -129,13 +130,21 @@ func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
 	var checkup *sysapi.Checkup
 	var asked sync.WaitGroup
 	asked.Go(func() { conditions = m.conditions(ctx) }) // bounded by its own timeout
-	asked.Go(func() { checkup = m.checkup(ctx) })       // bounded by its own timeout
+	var answers map[string]*cluster.Checkup
+	asked.Go(func() { // bounded by its own timeouts
+		answers = m.cfg.Cluster.Checkups(ctx)
+		checkup = m.checkup(ctx, answers)
+	})
+	var shortage *sysapi.Shortage
+	asked.Go(func() { shortage = m.shortage(ctx) }) // bounded by its own timeout
 	var duplicates []sysapi.Duplicates
 	asked.Go(func() { duplicates = m.cfg.Service().subjects.DuplicateStatus(ctx) }) // bounded by its own timeout
 	gone := m.vanished(ctx)
 	asked.Wait()
 	s := m.status()
 	s.Checkup, s.Duplicates = checkup, duplicates
+	s.Checkup.Shortage = shortage
+	s.markComplete(answers)
 	s.setConditions(conditions)
 	s.markGone(gone)
 	return json.Marshal(s)

@@ -14,9 +14,9 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// checkup collects a health report from every node. `cloakroom health` evaluates the reports.
-func (m *Monitor) checkup(ctx context.Context) *sysapi.Checkup {
-	answers, view := m.cfg.Cluster.Checkups(ctx), m.cfg.Cluster.Directory()
+// checkup turns the answers of the nodes into the reports that `cloakroom health` evaluates.
+func (m *Monitor) checkup(ctx context.Context, answers map[string]*cluster.Checkup) *sysapi.Checkup {
+	view := m.cfg.Cluster.Directory()
 	nodes := slices.DeleteFunc(slices.Clone(view.Nodes), func(info directory.NodeInfo) bool { return info.State == directory.Removed })
 	all := &sysapi.Checkup{Replication: view.Settings.Replication, Nodes: make([]sysapi.NodeCheckup, len(nodes))}
 	all.DirectoryVoters = placement.Voters(view, directory.DirectoryGroup)

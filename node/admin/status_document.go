@@ -3,6 +3,7 @@ package admin
 import (
 	"slices"
 
+	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
@@ -77,6 +78,19 @@ func (s *status) setConditions(conditions map[string]sysapi.Condition) {
 		if s.Nodes[i].DiskFailed() {
 			s.discountReplicas([]string{s.Nodes[i].Name})
 		}
+	}
+}
+
+// markComplete marks the replicas that have caught up, and only have no vote.
+func (s *status) markComplete(answers map[string]*cluster.Checkup) {
+	mark := func(id directory.GroupID, g *sysapi.GroupStatus) {
+		for i, m := range g.Members {
+			g.Members[i].Complete = m.State == string(directory.Preparing) && answers[m.Node] != nil && slices.Contains(answers[m.Node].Complete, id)
+		}
+	}
+	mark(directory.DirectoryGroup, &s.Directory)
+	for i := range s.Shards {
+		mark(directory.ShardGroup(cloakroom.ShardID(i)), &s.Shards[i].GroupStatus)
 	}
 }
 

@@ -40,8 +40,9 @@ type contact struct {
 
 // observations is what a node that starts has last found out.
 type observations struct {
-	peers []contact
-	disk  string // completes "its disk …"; "": it works
+	peers   []contact
+	disk    string // completes "its disk …"; "": it works
+	removed bool   // the folder records that this node was removed
 }
 
 // startWatch is the state of [Monitor.WatchStart].
@@ -69,6 +70,7 @@ func (m *Monitor) WatchStart(ctx context.Context) {
 		} else if m.cfg.Folder.Check() != nil {
 			seen.disk = "has failed, or its folder was deleted"
 		}
+		seen.removed = m.cfg.Folder.Removed()
 		if !frozen.Stop() {
 			return
 		}

@@ -75,6 +75,8 @@ var catalogue = []topic{
 			"Bytes of record memory that deposits may still fill."},
 		{gauge, "cloakroom_arena_mapped_bytes", one(func(s *Sample) int64 { return s.Arena.Mapped }),
 			"Bytes of record memory that are allocated to shards, whether used or not."},
+		{gauge, "cloakroom_capacity_shortage_bytes", one(func(s *Sample) int64 { return s.Shortage }),
+			"Bytes of replicas for which the cluster has no room, now or after the loss of one node. `cloakroom health` says what helps."},
 		{gauge, "cloakroom_pool_bytes", one(func(s *Sample) int { return s.Pool.Total }),
 			"Size of the pool of guarded request and reply buffers."},
 		{gauge, "cloakroom_pool_used_bytes", one(func(s *Sample) int { return s.Pool.InUse }),

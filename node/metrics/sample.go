@@ -44,6 +44,7 @@ type Sample struct {
 	BackupOverdue, AuditNearLimit bool
 
 	DiskFailed bool
+	Shortage   int64 // bytes
 
 	OperatorRefused, OperatorEvicted uint64 // numbers of connections
 

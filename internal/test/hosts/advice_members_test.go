@@ -165,7 +165,7 @@ func TestAdviceForANodeWithTooLittleMemory(t *testing.T) {
 		n1.awaitBatch(token, 1000, 200)
 	}
 	limit("64MiB", "6MiB")
-	n1.follow("raise its memory.limit and restart it, or erase subjects", func(string) { limit("6MiB", "64MiB") })
+	n1.follow("raise memory.limit to at least", func(string) { limit("6MiB", "64MiB") })
 	n1.awaitHealthy()
 	n1.awaitBatch(token, 1000, 200)
 

@@ -197,14 +197,14 @@ func (u *Unsealer) ownSource() string {
 	return "share files"
 }
 
-// NoteRemoval keeps this node from unsealing itself until it is a member again. Otherwise
+// NoteRemoval records the removal in the folder. That keeps this node from unsealing itself until it is a member again. Otherwise
 // the nodes that a recovery left out would serve their old data whenever the survivor is off.
 func (u *Unsealer) NoteRemoval() {
-	if u.ownCount() == 0 {
+	if u.node.Folder == nil {
 		return
 	}
 	if err := u.node.Folder.MarkRemoved(); err != nil {
-		u.node.Logger.Error("cannot note the removal of this node: take its share files away", "error", err)
+		u.node.Logger.Error("cannot note the removal of this node: take any share files away", "error", err)
 	}
 }
 

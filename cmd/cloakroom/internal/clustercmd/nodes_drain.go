@@ -34,6 +34,9 @@ be stopped or removed. Another node gets a copy of its audit log. Reads and writ
 continue meanwhile.
 
 If no other node can take the replicas, it moves only the leaders and exits with 3.
+If the others lack room, it says how much, moves what fits, and exits with 3. In both
+cases the drain stays in force, and continues as soon as a node has room.
+
 Before a restart, --leaders-only is enough. The drain continues if you interrupt
 this command; --cancel ends it.`,
 		Args: cli.WantArgs(1, cli.WantNodeName),
@@ -59,6 +62,9 @@ this command; --cancel ends it.`,
 				}
 				return err
 			}
+			if !cancel && !leadersOnly {
+				warnOfShortage(ctx, env, server, name)
+			}
 			switch {
 			case cancel:
 				fmt.Fprintf(env.Out, "%s is a member like the others again\n", name)
@@ -71,6 +77,13 @@ this command; --cancel ends it.`,
 		})
 	}
 	return c
+}
+
+// warnOfShortage says at the start of a drain whether the other nodes lack room.
+func warnOfShortage(ctx context.Context, env *cli.Env, server *client.Client, name string) {
+	if n, err := server.Node(ctx, name); err == nil && n.Drain != nil && n.Drain.Shortage != nil {
+		fmt.Fprintf(env.Err, "warning: %s\n", cli.Printable(n.Drain.Detail))
+	}
 }
 
 // isRemoved reports whether the cluster lists a node as removed. An unknown name is not, because it may be mistyped.
@@ -146,9 +159,12 @@ func checkDrainStuck(ctx context.Context, server *client.Client, name string) er
 	return nil
 }
 
-// printDrained prints the result of a finished drain, or returns errNoDrainTarget.
+// printDrained prints the result of a finished drain, or returns why replicas have stayed.
 func printDrained(env *cli.Env, n client.Node, leadersOnly bool) error {
 	switch audit := n.Drain.Audit; {
+	case n.Drain.Shortage != nil:
+		return cli.WithHint(cli.WithCode(cli.ExitNotNow, fmt.Errorf("%s still holds %d of its replicas, because the other nodes have no room", n.Name, n.Drain.Left)),
+			"Keep it running. The drain continues by itself when there is room, and `cloakroom health` says how much is needed. `cloakroom nodes drain "+n.Name+" --cancel` ends it.")
 	case n.Drain.Nowhere && !leadersOnly:
 		return fmt.Errorf("%s: %w", n.Name, errNoDrainTarget)
 	case leadersOnly:

@@ -238,7 +238,7 @@ func (s *nodeStatus) nearlyFull() (rows [][]string) {
 				n.Name, cli.FormatBytes(n.DiskFree), cli.FormatBytes(node.MinFreeSpace))})
 		}
 		if n.MemoryLow {
-			rows = append(rows, []string{"nearly full", fmt.Sprintf("the record memory of %s, %s left for deposits: raise its memory.limit, or erase subjects", n.Name, cli.FormatBytes(n.MemoryFree))})
+			rows = append(rows, []string{"nearly full", fmt.Sprintf("the record memory of %s, %s left for deposits: `cloakroom health` says what helps", n.Name, cli.FormatBytes(n.MemoryFree))})
 		}
 	}
 	return rows
@@ -341,9 +341,15 @@ func shardRows(document []byte) ([][]string, error) {
 	rows := [][]string{{"shard", "leader", "role here", "tolerates", "lag", "subjects", "replicas", ""}}
 	add := func(name, subjects string, g *sysapi.GroupStatus) {
 		var members []string
+		role := g.Role
 		for _, m := range g.Members {
 			text := m.Node
-			if m.State != "voter" {
+			if m.Complete && m.Node == s.Node {
+				role = "non-voter"
+			}
+			if m.Complete {
+				text += " non-voter"
+			} else if m.State != "voter" {
 				text += " " + m.State
 			}
 			if slices.ContainsFunc(s.Nodes, func(n sysapi.NodeStatus) bool { return n.Name == m.Node && n.DiskFailed() }) {
@@ -360,7 +366,7 @@ func shardRows(document []byte) ([][]string, error) {
 		case g.Leader == "":
 			losses = "not known"
 		}
-		rows = append(rows, []string{name, cmp.Or(g.Leader, "unknown"), g.Role, losses, fmt.Sprint(g.Lag),
+		rows = append(rows, []string{name, cmp.Or(g.Leader, "unknown"), role, losses, fmt.Sprint(g.Lag),
 			subjects, strings.Join(members, ", "), g.Parked})
 	}
 	add("directory", "", &s.Directory)

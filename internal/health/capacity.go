@@ -1,0 +1,78 @@
+package health
+
+import (
+	"slices"
+
+	"cloakroom/internal/sysapi"
+)
+
+// leastMemory is the free record memory below which a full batch of deposits may not fit.
+const leastMemory = 1 << 20
+
+// judgeCapacity reports full disks and memory. It follows the nodes' rule: a deposit needs memory on
+// every node of its shard, and disk space on a majority of them.
+func (c *Cluster) judgeCapacity(r *Report) {
+	full, refusing := map[string]bool{}, map[string]bool{}
+	for _, n := range c.Nodes {
+		full[n.Name] = n.DiskLow && n.DiskFree < c.LeastRoom
+	}
+	for shard, g := range c.groups() {
+		all := voters(g)
+		without := slices.DeleteFunc(voters(g), func(node string) bool { return !full[node] })
+		withSpace := len(all) - len(without)
+		if shard == directoryGroup && withSpace == 0 || shard != directoryGroup && c.Recovery == "continuous" && withSpace <= len(all)/2 {
+			for _, node := range without {
+				refusing[node] = true
+			}
+		}
+	}
+	moreMemory := "raise its memory.limit and restart it, or erase subjects"
+	if s := c.shortage(); s.Bytes > 0 {
+		moreMemory = s.Action
+	}
+	for _, n := range c.Nodes {
+		if refusing[n.Name] {
+			r.problem("disk-full", n.Name, "writes are refused because the disk of "+n.Name+" is too full", "make room in its node.data")
+		} else if n.DiskLow && n.DiskFree < sysapi.FullDisk {
+			r.problem("disk-full", n.Name, "the disk of "+n.Name+" is full, so its replicas cannot write", "make room in its node.data")
+		} else if n.DiskLow {
+			r.warn("disk-low", n.Name, "the disk of "+n.Name+" is nearly full", "make room in its node.data")
+		}
+		if n.MemoryLow && n.MemoryFree < leastMemory {
+			r.problem("memory-full", n.Name, "deposits are refused because the record memory of "+n.Name+" is full", moreMemory)
+		} else if n.MemoryLow {
+			r.warn("memory-low", n.Name, "the record memory of "+n.Name+" is nearly full", moreMemory)
+		}
+	}
+}
+
+// judgeRefusedWrites reports the nodes that recently refused writes for lack of memory,
+// unless the report already has a full memory or disk.
+func (c *Cluster) judgeRefusedWrites(r *Report) {
+	if r.Has("memory-full") || r.Has("disk-full") {
+		return
+	}
+	for _, n := range c.Nodes {
+		for _, w := range n.Warnings {
+			if w.Kind == sysapi.WarnMemoryFull {
+				r.problem("memory-full", n.Name, w.Text, w.Action)
+			}
+		}
+	}
+}
+
+// shortage returns the room that the cluster lacks. It is zero if there is enough, or if the node does not say.
+func (c *Cluster) shortage() sysapi.Shortage {
+	if c.Checkup == nil || c.Checkup.Shortage == nil {
+		return sysapi.Shortage{}
+	}
+	return *c.Checkup.Shortage
+}
+
+// warnOfShortage warns of a lack of room, unless another finding has its remedy already.
+func (c *Cluster) warnOfShortage(r *Report) {
+	s := c.shortage()
+	if s.Bytes > 0 && !slices.ContainsFunc(slices.Concat(r.Problems, r.Warnings), func(f Finding) bool { return f.Action == s.Action }) {
+		r.warn("capacity", "", s.Text, s.Action)
+	}
+}
