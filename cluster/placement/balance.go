@@ -62,7 +62,7 @@ func (p *planner) rateMove(g *group, to *nodeState, quiet bool) (Reason, moveSco
 	score := func(rank int) moveScore {
 		return moveScore{rank, from.pressure(0), -to.pressure(0), from.load - to.load}
 	}
-	relieves := to.fill(0) <= from.fill(0)-minRelief
+	relieves := !from.byCount && to.fill(0) <= from.fill(0)-minRelief
 	switch {
 	case from == to || from.Emptying(): // drain moves the latter
 	case p.unblocks(g, old) > 0:

@@ -32,6 +32,7 @@ type ReplicaUsage struct {
 // capacity is the room on one node, in bytes.
 type capacity struct {
 	reported      bool
+	byCount       bool  // the watermarks do not apply
 	limit, usable int64 // usable is limit without the reserve; both are 0 if there is no limit
 	held          int64 // the staying replicas, with those on their way at their full size
 	leaving       int64 // the other replicas
@@ -51,6 +52,9 @@ func (c *capacity) fill(more int64) float64 {
 
 // pressure returns by how many thousandths the fill is above the low watermark, or 0.
 func (c *capacity) pressure(more int64) int {
+	if c.byCount {
+		return 0
+	}
 	return int(math.Ceil(1000 * max(c.fill(more)-lowWatermark, 0)))
 }
 
@@ -79,6 +83,7 @@ func (p *planner) readUsage(n *nodeState) {
 func (p *planner) setLimit(n *nodeState, limit int64) {
 	n.limit, n.usable = limit, limit-Reserve(limit, len(p.v.Shards))
 	if p.restoring {
+		n.byCount = true            // the shards in the backup have no size yet, and only their count makes room for them
 		n.usable += Headroom(limit) // a restore plans with its smallest shard, and must not wait for ever because others are larger
 	}
 }

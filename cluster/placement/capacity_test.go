@@ -203,3 +203,34 @@ func TestSeededClustersNeverOverfillAndComeToRest(t *testing.T) {
 		}
 	}
 }
+
+func TestAVoterLeavesOnlyIfTheOthersHaveReported(t *testing.T) {
+	m := newModel(t, 1, 1, 1, 1000, 1000, 1000)
+	m.put(0, m.join(1000*mib, ""), directory.Voter)
+	m.node("n1").State = directory.Draining
+	h := m.health()
+	delete(h.Usage, "n4") // its replica may have failed
+	if step, due := placement.Next(m.v, h, 2); due {
+		t.Errorf("got %+v", step)
+	}
+}
+
+func TestTheSecondNodeKeepsItsCopy(t *testing.T) {
+	for name, fault := range map[string]func(m *model, id string){
+		"with too little memory": func(m *model, id string) { m.limits["n2"], m.failed[id] = 50*mib, true },
+		"with a nearly full disk, when a third joins": func(m *model, _ string) {
+			m.disks["n2"] = -1
+			m.join(1000*mib, "")
+		},
+	} {
+		m := newModel(t, 1, 1, 1, 1000)
+		m.resize(100 * mib)
+		id := m.put(0, m.join(1000*mib, ""), directory.Preparing)
+		fault(m, id)
+		h := m.health()
+		h.Built = map[string]bool{id: true}
+		if step, due := placement.Next(m.v, h, 2); due && step.Kind == placement.Leave {
+			t.Errorf("%s: got %+v", name, step)
+		}
+	}
+}

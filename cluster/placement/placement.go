@@ -139,9 +139,10 @@ func (p *planner) giveUp(g *group) (Step, bool) {
 		switch {
 		case r.State == directory.Voter:
 			useless = failed && p.liveVoters(g) >= p.wanted
+		case AwaitsThirdNode(p.v, g.id): // it is the only other copy, and stops no deposit while it has no vote
 		case n.fill(0) > 1:
-			useless = failed || !AwaitsThirdNode(p.v, g.id) // a copy that gets no vote stops no deposit
-		case failed || n.disk < 0:
+			useless = true
+		case failed || n.disk < 0 && !p.s.Built[r.ID]:
 			useless = len(g.staying) > p.wanted || p.bestTarget(g) != nil
 		}
 		if useless {

@@ -114,9 +114,10 @@ func (p *planner) lost(r *directory.ReplicaInfo) bool {
 	return n.dead || p.failed[r.ID] && n.fill(0) > 1
 }
 
-// serves reports whether a replica votes and works.
+// serves reports whether a replica votes, and is known to work.
 func (p *planner) serves(r *directory.ReplicaInfo) bool {
-	return r.State == directory.Voter && p.nodeOf(r).alive && !p.failed[r.ID]
+	n := p.nodeOf(r)
+	return r.State == directory.Voter && n.alive && n.reported && !p.failed[r.ID]
 }
 
 // installing reports whether a replica of a shard is still receiving its state.
