@@ -68,18 +68,16 @@ func (p *port) Close() error {
 }
 
 func (p *port) Dial(addr string, timeout time.Duration) (net.Conn, error) {
-	p.net.mu.Lock()
+	p.net.mu.Lock() // held until the connection is listed, or it could outlive a cut
 	to := p.net.ports[addr]
-	down := p.net.cuts[[2]string{p.addr, addr}]
-	p.net.mu.Unlock()
-	if to == nil || down {
+	if to == nil || p.net.cuts[[2]string{p.addr, addr}] {
+		p.net.mu.Unlock()
 		return nil, errors.New("unreachable")
 	}
 	near, far := net.Pipe()
 	a := &line{Conn: near, net: p.net, from: addr, to: p.addr, closed: make(chan struct{})}
 	b := &line{Conn: far, net: p.net, from: p.addr, to: addr, closed: make(chan struct{})}
 	a.peer, b.peer = b, a
-	p.net.mu.Lock()
 	p.net.conns[a], p.net.conns[b] = true, true
 	p.net.opened++
 	p.net.mu.Unlock()
