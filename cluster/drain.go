@@ -344,6 +344,8 @@ func (c *Cluster) stopBlocker(view *directory.View, g directory.GroupID, node st
 		return "it has lost its majority, and the only copy is there: start the others, or go on from it with 'cloakroom recover'"
 	case placement.AwaitsThirdNode(view, g):
 		return "the only voter is there until a third node joins: add a node"
+	case voters == 1 && coming == 0 && view.Settings.Replication > 1:
+		return "the only replica is there: add nodes"
 	case voters == 1 && coming == 0:
 		return "the only replica is there: add nodes, or drain it first"
 	case coming > 0:

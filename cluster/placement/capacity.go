@@ -14,6 +14,9 @@ const (
 	equallyFull   = 0.01 // nodes of the same size that hold the same shards may differ by this much
 )
 
+// leastLeft is the record memory that a full batch of deposits may need.
+const leastLeft = 1 << 20
+
 // Usage is a node's report on its record memory, in bytes. It travels between nodes as JSON under these field names.
 type Usage struct {
 	Used, Limit int64                   // a Limit of 0 means that there is none
@@ -127,8 +130,9 @@ func (p *planner) charge(g *group, r *directory.ReplicaInfo, sign int) {
 	n.held += int64(sign) * p.sizeOf(g, r)
 }
 
-// fits reports whether n has room for a replica of g, once it has freed so many bytes. The replica never takes the reserve. It takes the
-// [Headroom] only if the shard is already on a node that is as full, because deposits then stop no sooner than they would anyway.
+// fits reports whether n has room for a replica of g, once it has freed so many bytes. The replica must leave the reserve and the
+// [Headroom]. It may take most of the headroom if the shard is already on a node that is as full, so that an equal machine can
+// replace a nearly full one.
 func (p *planner) fits(g *group, n *nodeState, freed int64) bool {
 	left := n.free() + freed - g.size
 	switch {
@@ -140,8 +144,11 @@ func (p *planner) fits(g *group, n *nodeState, freed int64) bool {
 		return true
 	case !g.sized || left < 0:
 		return false
+	case left >= Headroom(n.limit) || p.restoring:
+		return true
 	}
-	return left >= Headroom(n.limit) || p.restoring || n.fill(g.size-freed) <= p.highestFill(g)+equallyFull
+	onlyCopy := p.wanted > 1 && p.v.Voters(g.id) == 1 // as at the end of a restore, which may be planned without any headroom
+	return (onlyCopy || left >= max(Headroom(n.limit)/5, leastLeft)) && n.fill(g.size-freed) <= p.highestFill(g)+equallyFull
 }
 
 // highestFill returns the fill of the fullest node on which g works.

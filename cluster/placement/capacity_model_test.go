@@ -123,7 +123,7 @@ func (m *model) short() (shards int) {
 
 // health returns the nodes' reports. It also gives the directory the voters that need no step.
 func (m *model) health() placement.Health {
-	h := placement.Health{Alive: map[string]bool{}, Dead: m.dead, Usage: map[string]placement.Usage{}, Avoid: m.avoid}
+	h := placement.Health{Alive: map[string]bool{}, Dead: m.dead, Usage: map[string]placement.Usage{}, Avoid: m.avoid, Built: map[string]bool{}}
 	m.v.Directory.Replicas = nil
 	voters := placement.Voters(m.v, directory.DirectoryGroup)
 	for _, draining := range []bool{false, true} {
@@ -144,6 +144,7 @@ func (m *model) health() placement.Health {
 			if u, alive := h.Usage[r.Node]; alive {
 				has := placement.ReplicaUsage{Bytes: m.sizes[i], Leads: j == leader, Failed: m.failed[r.ID]}
 				if r.State == directory.Preparing {
+					h.Built[r.ID] = len(m.v.Shards[i].Replicas) == 2
 					has.Bytes = m.rand.Int64N(has.Bytes + 1)
 				}
 				u.Used, u.Replicas[r.ID] = u.Used+has.Bytes, has
@@ -194,7 +195,8 @@ func (m *model) finishOne() bool {
 				s.Replicas = slices.Delete(s.Replicas, j, j+1)
 				return true
 			}
-			if r.State == directory.Preparing && !m.dead[r.Node] && !m.failed[r.ID] {
+			paired := len(s.Replicas) > 2 // a single voter gets a second only together with a third
+			if r.State == directory.Preparing && paired && !m.dead[r.Node] && !m.failed[r.ID] {
 				s.Replicas[j].State = directory.Voter
 				return true
 			}

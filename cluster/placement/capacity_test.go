@@ -234,3 +234,14 @@ func TestTheSecondNodeKeepsItsCopy(t *testing.T) {
 		}
 	}
 }
+
+// A repair used to fill a node completely if another node of the shard was nearly full.
+func TestARepairFillsNoNodeInANearlyFullCluster(t *testing.T) {
+	m := newModel(t, 1, 1, 1, 1005, 2000, 2000)
+	m.resize(900*mib - 1)
+	m.join(1000*mib, "")
+	m.dead["n3"] = true
+	if m.settle(); !m.deposit(0, mib) {
+		t.Error(m)
+	}
+}

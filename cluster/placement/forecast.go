@@ -15,6 +15,7 @@ type Shortage struct {
 	Bytes     int64
 	Missing   []directory.GroupID            // shards that have too few copies
 	Undrained map[string][]directory.GroupID // shards that stay on a draining node, by its name
+	Down      []string                       // silent nodes that hold one of those shards
 	Disks     []string                       // nodes whose disks are too full for one of those shards
 	Full      []string                       // nodes that are nearly full
 	// Without, if set, means that the cluster lacks nothing now. The other fields then describe it after the loss of this node.
@@ -152,6 +153,9 @@ func (p *planner) waitingShortage() Shortage {
 			s.Missing = append(s.Missing, g.id)
 		}
 		for _, n := range p.order {
+			if n.dead && g.isOn(n) && !slices.Contains(s.Down, n.Name) {
+				s.Down = append(s.Down, n.Name)
+			}
 			if n.Emptying() && g.isOn(n) {
 				s.Undrained[n.Name] = append(s.Undrained[n.Name], g.id)
 			} else if n.accepting && !g.isOn(n) && n.disk-n.incoming < g.size && !slices.Contains(s.Disks, n.Name) {

@@ -30,7 +30,7 @@ func TestAShortageIsKnownBeforeALossOrADrain(t *testing.T) {
 		t.Errorf("in a drain: got %+v, %+v", s, r)
 	}
 	m.dead["n4"] = true
-	if s, r := m.forecast(); len(s.Missing) != 3 || len(r.Join) != 1 || len(r.Raise) > 0 {
+	if s, r := m.forecast(); len(s.Missing) != 3 || !slices.Equal(s.Down, []string{"n4"}) || len(r.Join) != 1 || len(r.Raise) > 0 {
 		t.Errorf("after a loss, when no node can be restarted: got %+v, %+v", s, r)
 	}
 	m = newModel(t, 1, 4, 1, 1000, 1000, 1000)

@@ -37,7 +37,11 @@ func (c *Cluster) addWarnings(r *Report) {
 	c.warnOfVersions(r)
 	for _, n := range c.List {
 		if n.Drain != nil {
-			r.warn("draining", n.Name, n.Name+" is set to drain", "remove it when it is empty, or run `cloakroom nodes drain "+n.Name+" --cancel`")
+			text := n.Name + " is set to drain"
+			if n.Drain.Nowhere && n.Drain.Shortage == nil {
+				text += ", but keeps replicas until another node joins or returns"
+			}
+			r.warn("draining", n.Name, text, "remove it when it is empty, or run `cloakroom nodes drain "+n.Name+" --cancel`")
 		}
 	}
 	c.warnOfOldDisks(r)

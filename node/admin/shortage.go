@@ -62,9 +62,13 @@ func remedyText(s *placement.Shortage, r placement.Remedy) string {
 		ways = append(ways, fmt.Sprintf("raise memory.limit to at least %dMiB on %s, and restart one node at a time", mebibytes(r.Limit), strings.Join(r.Raise, ", ")))
 	}
 	if len(ways) == 0 {
-		return "join nodes that have more memory than the present ones"
+		ways = append(ways, "join nodes that have more memory than the present ones")
 	}
-	return strings.Join(ways, "; or ")
+	text := strings.Join(ways, "; or ")
+	if len(s.Down) > 0 && s.Without == "" {
+		return "start " + strings.Join(s.Down, ", ") + "; if you cannot, " + text
+	}
+	return text
 }
 
 // mebibytes rounds up.

@@ -31,6 +31,8 @@ func checkMistakes(t *testing.T, f *Fleet, n1 *Node) {
 	says(3, "Add a node and drain again", "operator", "nodes", "drain", "n3")
 	says(0, "draining, nowhere to go", "operator", "nodes", "list")
 	says(1, "its drain has not finished", "operator", "nodes", "remove", "n3")
+	says(0, "keeps replicas until another node joins", "operator", "health", "--wait")
+	says(0, "stop it only for a restart", "operator", "nodes", "safe-to-stop", "n3", "--wait")
 	says(0, "like the others again", "operator", "nodes", "drain", "n3", "--cancel")
 	says(1, "the action operate", "access", "nodes", "drain", "n3")
 	id := "00000000-0000-4000-8000-000000000000"

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -31,7 +32,8 @@ type stopAnswer struct {
 	Down    bool     `json:"down,omitempty"`   // the node is down already
 	Action  string   `json:"action,omitempty"` // what must be done, if waiting does not help
 
-	problems []health.Finding // of the cluster
+	problems  []health.Finding // of the cluster
+	undrained bool             // the node is draining, and still holds replicas
 }
 
 func nodesSafeToStopCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -75,6 +77,9 @@ func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswe
 	answer := stopAnswer{Node: name, Safe: safe, Reasons: append([]string{}, reasons...)}
 	if cluster, err := probe.ReadCluster(ctx, server); err == nil {
 		answer.Down = cluster.Down(name)
+		answer.undrained = slices.ContainsFunc(cluster.List, func(n client.Node) bool {
+			return n.Name == name && n.Drain != nil && !n.Drain.LeadersOnly && n.Replicas > 0
+		})
 		if report := cluster.Judge(); !report.OnlyElecting() {
 			answer.problems = report.Problems
 		}
@@ -130,6 +135,9 @@ func printSafe(env *cli.Env, answer stopAnswer) error {
 		}
 	} else if answer.Safe {
 		fmt.Fprintf(env.Out, "%s is safe to stop: every shard can do without this one node\n", answer.Node)
+	}
+	if answer.Safe && answer.undrained {
+		fmt.Fprintf(env.Err, "The drain of %s has not finished, so stop it only for a restart.\n", answer.Node)
 	}
 	if answer.Down {
 		fmt.Fprintf(env.Err, "%s is down already, or cut off.\n", answer.Node)
