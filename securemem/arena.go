@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"math/bits"
 	"math/rand/v2"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"unsafe"
 
 	"cloakroom"
@@ -32,11 +34,14 @@ type Arena struct {
 	limit    int64 // bytes
 	fallBack bool  // use unlocked pages when the kernel refuses to lock more
 
+	plan atomic.Pointer[groupPlan] // the newest; nil before the first
+
 	mu        sync.Mutex
 	prot      protection // protection of the next region
 	regions   []*arenaRegion
 	allocated int64 // bytes of the chunks that slabs hold
 	slabs     map[*Slab]struct{}
+	freed     bool // a chunk was freed since the last PlanCompaction
 }
 
 // arenaRegion is one region cut into chunks. Guarded by Arena.mu.
@@ -125,6 +130,11 @@ func (r *arenaRegion) alloc() unsafe.Pointer {
 	if group < 0 {
 		group = r.pick(func(taken uint16) bool { return taken != ^uint16(0) })
 	}
+	return r.allocIn(group)
+}
+
+// allocIn takes a random free chunk of a group.
+func (r *arenaRegion) allocIn(group int) unsafe.Pointer {
 	free := ^r.taken[group]
 	for range rand.IntN(bits.OnesCount16(free)) {
 		free &= free - 1
@@ -159,9 +169,10 @@ func (a *Arena) free(chunk unsafe.Pointer) {
 			continue
 		}
 		a.allocated -= chunkBytes
-		r.free(chunk)
+		a.freed = true
+		a.discardIfEmpty(r, r.free(chunk))
 		if a.canUnmap(r) {
-			a.regions = append(a.regions[:i], a.regions[i+1:]...)
+			a.regions = slices.Delete(a.regions, i, i+1)
 			_ = a.memory.unmapRegion(r.region)
 		}
 		return
@@ -183,9 +194,8 @@ func (a *Arena) canUnmap(r *arenaRegion) bool {
 	return false
 }
 
-// free marks a chunk as free. If that empties its group, the group's pages return to the kernel,
-// unless it is the region's only empty group that still has pages.
-func (r *arenaRegion) free(chunk unsafe.Pointer) {
+// free marks a chunk as free, and returns its group.
+func (r *arenaRegion) free(chunk unsafe.Pointer) int {
 	at := int((uintptr(chunk) - r.mem.addr()) / chunkBytes)
 	group, bit := at/groupChunks, uint16(1)<<(at%groupChunks)
 	if r.taken[group]&bit == 0 {
@@ -193,14 +203,21 @@ func (r *arenaRegion) free(chunk unsafe.Pointer) {
 	}
 	r.taken[group] &^= bit
 	r.numFree++
+	return group
+}
+
+// discardIfEmpty returns the pages of an empty group to the kernel, unless it is the only empty group that still has pages.
+func (a *Arena) discardIfEmpty(r *arenaRegion, group int) {
 	if r.taken[group] != 0 || r.prot == secretPages {
 		return // secretmem pages can only be returned as a whole region
 	}
-	for i := range r.groups {
-		if i != group && r.touched[i] && r.taken[i] == 0 {
-			discard(r.mem.bytes()[group*groupBytes:(group+1)*groupBytes], r.prot)
-			r.touched[group] = false
-			return
+	for _, other := range a.regions {
+		for i := range other.groups {
+			if (other != r || i != group) && other.touched[i] && other.taken[i] == 0 {
+				discard(r.mem.bytes()[group*groupBytes:(group+1)*groupBytes], r.prot)
+				r.touched[group] = false
+				return
+			}
 		}
 	}
 }

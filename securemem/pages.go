@@ -14,15 +14,18 @@ const (
 // pageRuns allocates runs of 4 KiB pages from the arena's chunks. They hold index segments, slots
 // that are too large to share a chunk, and the small first chunks of a size class.
 type pageRuns struct {
-	chunks []*pageChunk
 	byBase map[unsafe.Pointer]*pageChunk
+	// Each chunk is in one list, by the length of its longest free run.
+	staying, draining [chunkPages + 1][]*pageChunk
 }
 
 // pageChunk is one chunk cut into pages.
 type pageChunk struct {
-	base unsafe.Pointer
-	used uint32 // bit set: page taken
-	at   int    // position in pageRuns.chunks
+	base     unsafe.Pointer
+	used     uint32 // bit set: page taken
+	at       int    // position in its list
+	draining bool   // compaction is emptying the chunk's group
+	gaps     int    // bytes; see noteGaps
 }
 
 // AllocPages returns n zeroed bytes, a multiple of 4 KiB up to 128 KiB, at a
@@ -46,36 +49,53 @@ func (s *Slab) FreePages(b []byte) {
 	s.pages.free(s, unsafe.Pointer(unsafe.SliceData(b)), len(b))
 }
 
-// alloc allocates a run of n bytes in the fullest chunk that has one, or in a new chunk.
+// alloc allocates a run of n bytes in the chunk where it fits most tightly, or in a new chunk.
 func (p *pageRuns) alloc(s *Slab, n int) (unsafe.Pointer, error) {
 	pages := n / pageBytes
-	var best *pageChunk
-	bestFree := chunkPages + 1
-	for _, c := range p.chunks {
-		free := chunkPages - bits.OnesCount32(c.used)
-		if free < pages || free >= bestFree {
-			continue
-		}
-		if _, ok := c.findRun(pages); ok {
-			best, bestFree = c, free
+	for _, lists := range [...][][]*pageChunk{p.staying[pages:], p.draining[pages:]} {
+		for _, list := range lists {
+			if len(list) > 0 {
+				return p.take(s, list[0], pages), nil
+			}
 		}
 	}
-	if best == nil {
-		base, err := s.allocChunk()
-		if err != nil {
-			return nil, err
-		}
-		best = &pageChunk{base: base, at: len(p.chunks)}
-		p.chunks = append(p.chunks, best)
-		p.byBase[base] = best
+	base, err := s.allocChunk()
+	if err != nil {
+		return nil, err
 	}
-	first, _ := best.findRun(pages)
-	best.used |= runMask(first, pages)
-	return unsafe.Add(best.base, first*pageBytes), nil
+	return p.take(s, p.add(base), pages), nil
 }
 
-// free takes a wiped run back, and returns its chunk to the arena if the chunk is now empty.
-func (p *pageRuns) free(s *Slab, start unsafe.Pointer, n int) {
+// fullerThan returns another chunk that has room for a run and is at least as full as c, or nil. A draining chunk counts as empty.
+func (p *pageRuns) fullerThan(c *pageChunk, pages int) *pageChunk {
+	for _, list := range p.staying[pages:] {
+		for _, other := range list[:min(len(list), 2)] { // one of the two is not c
+			if other != c && (c.draining || bits.OnesCount32(other.used) >= bits.OnesCount32(c.used)) {
+				return other
+			}
+		}
+	}
+	return nil
+}
+
+// add adds an empty chunk.
+func (p *pageRuns) add(base unsafe.Pointer) *pageChunk {
+	c := &pageChunk{base: base}
+	p.byBase[base] = c
+	p.enlist(c)
+	return c
+}
+
+// take allocates a run in a chunk that has room for it.
+func (p *pageRuns) take(s *Slab, c *pageChunk, pages int) unsafe.Pointer {
+	first := findRun(c.used, pages)
+	p.update(c, c.used|runMask(first, pages), c.draining)
+	s.noteGaps(&c.gaps, -pages*pageBytes)
+	return unsafe.Add(c.base, first*pageBytes)
+}
+
+// locate returns the chunk of an allocated run, and the run's bits in it.
+func (p *pageRuns) locate(start unsafe.Pointer, n int) (*pageChunk, uint32) {
 	// Chunks are aligned to their size, because regions are.
 	offset := uintptr(start) % chunkBytes
 	c := p.byBase[unsafe.Add(start, -int(offset))]
@@ -83,38 +103,68 @@ func (p *pageRuns) free(s *Slab, start unsafe.Pointer, n int) {
 	if c == nil || n%pageBytes != 0 || offset%pageBytes != 0 || c.used&mask != mask {
 		panic("securemem: pages freed twice, or never allocated")
 	}
-	c.used &^= mask
-	if c.used != 0 {
+	return c, mask
+}
+
+// free takes a wiped run back, and returns its chunk to the arena if the chunk is now empty.
+func (p *pageRuns) free(s *Slab, start unsafe.Pointer, n int) {
+	c, mask := p.locate(start, n)
+	if c.used != mask {
+		p.update(c, c.used&^mask, c.draining)
+		s.noteGaps(&c.gaps, n)
 		return
 	}
-	last := len(p.chunks) - 1
-	p.chunks[c.at] = p.chunks[last]
-	p.chunks[c.at].at = c.at
-	p.chunks[last] = nil
-	p.chunks = p.chunks[:last]
+	p.unlist(c)
 	delete(p.byBase, c.base)
+	s.noteGaps(&c.gaps, -c.gaps)
 	s.freeChunk(c.base)
+}
+
+// update changes a chunk, and moves it to the list where it now belongs.
+func (p *pageRuns) update(c *pageChunk, used uint32, draining bool) {
+	p.unlist(c)
+	c.used, c.draining = used, draining
+	p.enlist(c)
+}
+
+func (p *pageRuns) listOf(c *pageChunk) *[]*pageChunk {
+	longest := 0
+	for free := ^c.used; free != 0; free &= free >> 1 {
+		longest++
+	}
+	if c.draining {
+		return &p.draining[longest]
+	}
+	return &p.staying[longest]
+}
+
+func (p *pageRuns) enlist(c *pageChunk) {
+	list := p.listOf(c)
+	c.at, *list = len(*list), append(*list, c)
+}
+
+func (p *pageRuns) unlist(c *pageChunk) {
+	list := p.listOf(c)
+	last := (*list)[len(*list)-1]
+	(*list)[c.at], last.at = last, c.at
+	*list = (*list)[:len(*list)-1]
 }
 
 // close wipes and returns all chunks.
 func (p *pageRuns) close(s *Slab) {
-	for _, c := range p.chunks {
-		clear(unsafe.Slice((*byte)(c.base), chunkBytes))
-		s.freeChunk(c.base)
+	for base := range p.byBase {
+		clear(unsafe.Slice((*byte)(base), chunkBytes))
+		s.freeChunk(base)
 	}
 	*p = pageRuns{}
 }
 
-// findRun returns the first page of the first run that is long enough.
-func (c *pageChunk) findRun(pages int) (int, bool) {
-	for first := 0; first+pages <= chunkPages; first++ {
-		if busy := c.used & runMask(first, pages); busy != 0 {
-			first = bits.Len32(busy) - 1 // continue after the last used page
-			continue
-		}
-		return first, true
+// findRun returns the first page of the first free run of that length, which must exist.
+func findRun(used uint32, pages int) (first int) {
+	for used&runMask(first, pages) != 0 {
+		first = bits.Len32(used & runMask(first, pages)) // continue after the last used page
 	}
-	return 0, false
+	return first
 }
 
 func runMask(first, pages int) uint32 {

@@ -20,19 +20,18 @@ func (s *Slab) allocLarge(n int) (Ref, []byte, error) {
 		return 0, nil, fmt.Errorf("allocate slot: %w", err)
 	}
 	s.table[r] = row{base: base, size: uint32(n), slots: 1}
-	s.slots[r] = slots{used: []uint64{^uint64(0)}, class: pageClass, at: -1}
+	s.slots[r] = slots{used: []uint64{^uint64(0)}, class: pageClass, pages: uint8(n / pageBytes), at: -1}
 	s.used.Add(int64(n))
 	s.count.Add(1)
 	return Ref(r << slotBits), s.Bytes(Ref(r << slotBits)), nil
 }
 
 // addChunk allocates a chunk for a size class and returns its row.
-func (s *Slab) addChunk(class int, c *sizeClass) (uint32, error) {
+func (s *Slab) addChunk(class int, c *sizeClass, bytes int) (uint32, error) {
 	r, err := s.newRow()
 	if err != nil {
 		return 0, err
 	}
-	bytes := c.chunkSize()
 	base, err := s.allocRun(bytes)
 	if err != nil {
 		s.vacate(r)
@@ -48,6 +47,7 @@ func (s *Slab) addChunk(class int, c *sizeClass) (uint32, error) {
 // freeRow frees a row and its chunk, which is already wiped.
 func (s *Slab) freeRow(c *sizeClass, r uint32) {
 	c.chunks--
+	s.noteGaps(&c.gaps, -int(s.table[r].slots)*c.size)
 	s.freeRun(s.table[r].base, int(s.slots[r].pages)*pageBytes)
 	s.vacate(r)
 }

@@ -5,6 +5,9 @@ import "math/rand/v2"
 // fullnessLists is the number of lists into which a class sorts its chunks, by how full they are.
 const fullnessLists = 4
 
+// drainingList comes before those lists, and has the chunks that compaction is emptying.
+const drainingList = 0
+
 const (
 	firstChunkBytes = 16 << 10 // a class begins small: most shards hold few records of most sizes
 	minChunkSlots   = 4
@@ -16,26 +19,34 @@ type sizeClass struct {
 	size    int
 	filling uint32 // row of the chunk being filled; 0 if none
 	chunks  int
-	open    [fullnessLists][]uint32 // rows with free slots, by how many quarters are in use
+	open    [1 + fullnessLists][]uint32 // rows with free slots: drainingList, then by how many quarters are in use
+	gaps    int                         // bytes; see noteGaps
+	smaller int                         // bytes of a chunk that compaction may add to replace a larger one; 0: none
 }
 
 // chunkSize is how many bytes the next chunk of the class has: it doubles from
 // 16 KiB to 128 KiB.
 func (c *sizeClass) chunkSize() int {
-	n := firstChunkBytes << min(c.chunks, 3)
-	for n < minChunkSlots*c.size && n < chunkBytes {
+	return max(firstChunkBytes<<min(c.chunks, 3), c.bytesFor(1))
+}
+
+// bytesFor returns the smallest size of a chunk with so many slots.
+func (c *sizeClass) bytesFor(slots int) int {
+	n := firstChunkBytes
+	for n < max(slots, minChunkSlots)*c.size && n < chunkBytes {
 		n <<= 1
 	}
 	return n
 }
 
 // choose removes a random row from the list of the fullest chunks and returns it, or returns 0 if all
-// lists are empty. Preferring full chunks lets the others become empty and return to the arena.
-func (s *Slab) choose(c *sizeClass) uint32 {
-	for i := fullnessLists - 1; i >= 0; i-- {
+// lists from lowest on are empty. Preferring full chunks lets the others become empty and return to the arena.
+func (s *Slab) choose(c *sizeClass, lowest int) uint32 {
+	for i := fullnessLists; i >= lowest; i-- {
 		if open := c.open[i]; len(open) > 0 {
 			r := open[rand.IntN(len(open))]
 			s.unlist(c, r)
+			s.slots[r].draining = false
 			return r
 		}
 	}
@@ -46,7 +57,10 @@ func (s *Slab) choose(c *sizeClass) uint32 {
 func (s *Slab) relist(c *sizeClass, r uint32) {
 	meta := &s.slots[r]
 	all := s.table[r].slots
-	want := uint8((all - meta.numFree) * fullnessLists / all)
+	want := 1 + uint8((all-meta.numFree)*fullnessLists/all)
+	if meta.draining {
+		want = drainingList
+	}
 	if meta.at >= 0 {
 		if meta.list == want {
 			return

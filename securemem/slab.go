@@ -26,12 +26,13 @@ type row struct {
 
 // slots is the bookkeeping of one chunk: one bit for each slot.
 type slots struct {
-	used    []uint64 // bit set: the slot is in use, or lies past the last slot
-	numFree uint32
-	at      int32  // position in the class's list, -1: in none
-	class   uint16 // pageClass: the row is one slot of whole pages
-	pages   uint8  // length of the chunk in 4 KiB
-	list    uint8  // index into the class's open lists
+	used     []uint64 // bit set: the slot is in use, or lies past the last slot
+	numFree  uint32
+	at       int32  // position in the class's list, -1: in none
+	class    uint16 // pageClass: the row is one slot of whole pages
+	pages    uint8  // length of the chunk in 4 KiB
+	list     uint8  // index into the class's open lists
+	draining bool   // compaction is moving the slots out
 }
 
 const pageClass = ^uint16(0)
@@ -55,6 +56,10 @@ type Slab struct {
 	used   atomic.Int64 // bytes
 	chunks atomic.Int64
 	count  atomic.Int64 // live slots
+
+	gaps       atomic.Int64 // bytes; see noteGaps
+	compacting atomic.Int64 // bytes of the gaps that an unfinished compaction began with
+	finished   *groupPlan   // the last plan that Compact has carried out
 }
 
 // SlabStats are counters of a [Slab].
@@ -66,7 +71,7 @@ type SlabStats struct {
 
 // NewSlab returns an empty slab. purpose names it in the counters.
 func (a *Arena) NewSlab(purpose string) *Slab {
-	s := &Slab{arena: a, purpose: purpose, table: make([]row, 1), slots: make([]slots, 1)}
+	s := &Slab{arena: a, purpose: purpose, table: make([]row, 1), slots: make([]slots, 1), finished: a.plan.Load()}
 	s.pages.byBase = make(map[unsafe.Pointer]*pageChunk)
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -90,24 +95,30 @@ func (s *Slab) Alloc(n int) (Ref, []byte, error) {
 		s.classes[class] = c
 	}
 	if c.filling == 0 {
-		c.filling = s.choose(c)
+		c.filling = s.choose(c, drainingList)
 	}
 	if c.filling == 0 {
-		r, err := s.addChunk(class, c)
+		r, err := s.addChunk(class, c, c.chunkSize())
 		if err != nil {
 			return 0, nil, fmt.Errorf("allocate slot: %w", err)
 		}
 		c.filling = r
 	}
+	ref := s.allocSlot(c)
+	return ref, s.Bytes(ref), nil
+}
+
+// allocSlot allocates a random slot of the chunk that a class is filling.
+func (s *Slab) allocSlot(c *sizeClass) Ref {
 	r := c.filling
 	slot := s.slots[r].allocRandom()
 	if s.slots[r].numFree == 0 {
 		c.filling = 0
 	}
-	s.used.Add(int64(size))
+	s.used.Add(int64(c.size))
 	s.count.Add(1)
-	ref := Ref(r<<slotBits | slot)
-	return ref, s.Bytes(ref), nil
+	s.noteGaps(&c.gaps, -c.size)
+	return Ref(r<<slotBits | slot)
 }
 
 // Bytes returns the whole slot, with the length of its size class. It reads no byte of the chunk.
@@ -140,6 +151,7 @@ func (s *Slab) Free(ref Ref) {
 	}
 	meta.free(slot)
 	c := s.classes[meta.class]
+	s.noteGaps(&c.gaps, c.size)
 	switch empty := meta.numFree == s.table[r].slots; {
 	case empty && c.filling == r:
 		c.filling = 0

@@ -1,0 +1,237 @@
+package securemem
+
+import (
+	"cmp"
+	"slices"
+	"unsafe"
+)
+
+const (
+	// Compaction starts when the gaps are 1/gapDivisor of the memory, so that its cost stays in proportion to what was freed.
+	gapDivisor = 128
+	// maxPasses ends a compaction in which writes keep making new gaps.
+	maxPasses = 8
+	// stepBytes is how much one step copies, in about 100 µs. A move counts as at least minMoveBytes, for its cache misses.
+	stepBytes, minMoveBytes = 128 << 10, 512
+)
+
+// noteGaps adds bytes, which may be negative, to the gaps of a size class or of a chunk of pages. Gaps are memory that was
+// freed and has been neither used again nor returned. The unused end of a new chunk is no gap.
+func (s *Slab) noteGaps(gaps *int, bytes int) {
+	if bytes = max(bytes, -*gaps); bytes != 0 {
+		*gaps += bytes
+		s.gaps.Add(int64(bytes))
+	}
+}
+
+// reclaimable estimates the bytes that Compact would return to the arena. It is 0 if they are not worth the work.
+func (s *Slab) reclaimable() int64 {
+	stats, gaps := s.Stats(), s.gaps.Load()+s.compacting.Load()
+	if gaps < max(chunkBytes, stats.Mapped/gapDivisor) {
+		return 0
+	}
+	return max(min(gaps, stats.Mapped-stats.Used), 0)
+}
+
+// Compaction is one pass of [Slab.Compact]. Its methods need exclusive access to the slab.
+type Compaction struct {
+	slab      *Slab
+	groups    *groupPlan // nil if the slab has already left the groups that are being emptied
+	maxChunks int64      // the slab takes no further chunk once it has that many
+	moved     int        // bytes
+	stepEnd   int        // value of moved at which the current step ends
+}
+
+// Compact moves slots and pages together, and returns the emptied chunks to the arena. It needs no free memory, and
+// does nothing if there are few gaps. Only one call may run at a time.
+//
+// locked must run a short step with exclusive access to the slab. moveAll must offer everything that the owner holds to
+// [Compaction.Move] or [Compaction.MovePages]. If either returns false, Compact stops, and the next call does the rest.
+func (s *Slab) Compact(locked func(step func()) bool, moveAll func(*Compaction) bool) {
+	groups := s.arena.plan.Load()
+	if s.reclaimable() == 0 && groups == s.finished {
+		return
+	}
+	for range maxPasses {
+		c := &Compaction{slab: s, stepEnd: stepBytes}
+		if groups != s.finished {
+			c.groups = groups
+		}
+		if !locked(c.plan) || !moveAll(c) {
+			return
+		}
+		for row := 1; row != 0; {
+			if !locked(func() { row = c.moveRows(row) }) {
+				return
+			}
+		}
+		if c.moved == 0 {
+			break
+		}
+	}
+	s.finished = groups
+	s.compacting.Store(0)
+}
+
+// StepDone reports whether so much was copied since it last returned true that the caller should release its lock.
+func (c *Compaction) StepDone() bool {
+	if c.moved < c.stepEnd {
+		return false
+	}
+	c.stepEnd = c.moved + stepBytes
+	return true
+}
+
+// plan marks the chunks to empty. New chunks are taken before old ones are returned, so it limits them to a part of the
+// free memory: a replica stops if a command finds none.
+func (c *Compaction) plan() {
+	s := c.slab
+	free, _ := s.arena.Free()
+	c.maxChunks = s.chunks.Load() + free/4/chunkBytes
+	s.compacting.Add(s.gaps.Load())
+	s.gaps.Store(0)
+	for _, class := range s.classes {
+		if class != nil {
+			s.planClass(class)
+		}
+	}
+	for _, chunk := range s.pages.byBase {
+		chunk.gaps = 0
+		if draining := c.groups.drains(chunk.base); draining != chunk.draining {
+			s.pages.update(chunk, chunk.used, draining)
+		}
+	}
+}
+
+// planClass marks the emptiest rows of a class whose slots fit into its other rows, and one whose rest fits into a smaller row.
+func (s *Slab) planClass(c *sizeClass) {
+	rows := slices.Concat(c.open[:]...)
+	if c.filling != 0 {
+		rows = append(rows, c.filling)
+	}
+	c.filling, c.gaps, c.smaller = 0, 0, 0
+	spare := 0
+	for _, r := range rows {
+		spare += int(s.slots[r].numFree)
+	}
+	live := func(r uint32) uint32 { return s.table[r].slots - s.slots[r].numFree }
+	slices.SortFunc(rows, func(a, b uint32) int { return cmp.Compare(live(a), live(b)) })
+	for _, r := range rows {
+		meta, rest := &s.slots[r], int(s.table[r].slots)-spare
+		switch {
+		case rest <= 0:
+			meta.draining, spare = true, -rest
+		case c.smaller == 0 && c.bytesFor(rest) < int(meta.pages)*pageBytes:
+			meta.draining, spare, c.smaller = true, 0, c.bytesFor(rest)
+		default:
+			meta.draining = false
+		}
+		s.relist(c, r)
+	}
+}
+
+// Move returns the reference that replaces ref. If it differs, the content now lies in a random free slot of
+// another chunk, and the old slot is wiped.
+func (c *Compaction) Move(ref Ref) Ref {
+	s, r := c.slab, ref>>slotBits
+	if !s.slots[r].draining {
+		return ref
+	}
+	number := s.slots[r].class
+	class := s.classes[number]
+	if class.filling == 0 {
+		class.filling = s.choose(class, drainingList+1)
+	}
+	if class.filling == 0 && class.smaller != 0 && c.mayGrow() {
+		class.filling, _ = s.addChunk(int(number), class, class.smaller) // without memory, a marked row stays instead
+		class.smaller = 0
+	}
+	if class.filling == 0 {
+		class.filling = s.choose(class, drainingList)
+	}
+	if class.filling == uint32(r) {
+		return ref
+	}
+	to := s.allocSlot(class)
+	c.moved += max(copy(s.Bytes(to), s.Bytes(ref)), minMoveBytes)
+	s.Free(ref)
+	return to
+}
+
+func (c *Compaction) mayGrow() bool { return c.slab.chunks.Load() < c.maxChunks }
+
+// moveRows moves the memory of some rows, which changes no reference. It returns the next row, or 0 after the last.
+func (c *Compaction) moveRows(from int) int {
+	const rowsPerStep = 512
+	s := c.slab
+	for r := from; r < len(s.table); r++ {
+		if r == from+rowsPerStep || c.StepDone() {
+			return r
+		}
+		switch row, bytes := &s.table[r], int(s.slots[r].pages)*pageBytes; {
+		case row.base == nil:
+		case bytes < chunkBytes:
+			row.base = c.moveRun(row.base, bytes)
+		case c.groups.drains(row.base):
+			if to := c.allocChunk(); to != nil {
+				c.copy(to, row.base, bytes)
+				s.freeChunk(row.base)
+				row.base = to
+			}
+		}
+	}
+	return 0
+}
+
+// MovePages returns the slice that replaces one from [Slab.AllocPages]. If it has moved, the old pages are wiped.
+func (c *Compaction) MovePages(b []byte) []byte {
+	return unsafe.Slice((*byte)(c.moveRun(unsafe.Pointer(unsafe.SliceData(b)), len(b))), len(b))
+}
+
+// moveRun moves a run of pages out of a group that is being emptied, or into a fuller chunk. Otherwise it moves the
+// run towards the start of its own chunk, which joins the free pages there.
+func (c *Compaction) moveRun(from unsafe.Pointer, bytes int) unsafe.Pointer {
+	p, pages := &c.slab.pages, bytes/pageBytes
+	own, mask := p.locate(from, bytes)
+	other := p.fullerThan(own, pages)
+	if other == nil && own.draining {
+		if base := c.allocChunk(); base != nil {
+			other = p.add(base)
+		}
+	}
+	if other != nil {
+		to := p.take(c.slab, other, pages)
+		c.copy(to, from, bytes)
+		p.free(c.slab, from, bytes)
+		return to
+	}
+	first := findRun(own.used&^mask, pages)
+	to := unsafe.Add(own.base, first*pageBytes)
+	if to != from {
+		c.copy(to, from, bytes)
+		p.update(own, own.used&^mask|runMask(first, pages), own.draining)
+	}
+	return to
+}
+
+// allocChunk returns a chunk in a group that stays, or nil.
+func (c *Compaction) allocChunk() unsafe.Pointer {
+	if !c.mayGrow() {
+		return nil
+	}
+	base := c.slab.arena.allocIn(c.groups)
+	if base != nil {
+		c.slab.chunks.Add(1)
+	}
+	return base
+}
+
+// copy copies bytes and wipes their old place. The new place may overlap the start of the old one.
+func (c *Compaction) copy(to, from unsafe.Pointer, bytes int) {
+	old := unsafe.Slice((*byte)(from), bytes)
+	c.moved += copy(unsafe.Slice((*byte)(to), bytes), old)
+	if distance := uintptr(from) - uintptr(to); distance < uintptr(bytes) {
+		old = old[bytes-int(distance):]
+	}
+	clear(old)
+}
