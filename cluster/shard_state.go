@@ -79,6 +79,26 @@ func (m stateMachine) Count() (subjects, erased, records int) {
 	return stats.Subjects, stats.Erased, stats.Records
 }
 
+// CompactMemory runs [state.Machine.Compact] for each local replica. Only one call may run at a time.
+func (c *Cluster) CompactMemory(yield func() bool) {
+	for _, s := range c.groups.AllShards() {
+		var m stateMachine
+		c.groups.MembersMu.RLock()
+		member := s.Member()
+		if member != nil {
+			m, _ = member.Machine.(stateMachine)
+		}
+		if m.Machine == nil {
+			c.groups.MembersMu.RUnlock()
+			continue
+		}
+		unpin := m.Pin() // the replica may stop meanwhile
+		c.groups.MembersMu.RUnlock()
+		m.Compact(func() bool { return yield() && s.Member() == member })
+		unpin()
+	}
+}
+
 // sweepableMachine is a Machine that supports [Cluster.Expired] and [Cluster.Living].
 type sweepableMachine interface {
 	Time() uint64

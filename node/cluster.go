@@ -87,7 +87,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		n.cluster, n.local.Cluster = nil, nil
 		return err
 	}
-	n.background(n.monitor.WatchDates)
+	n.background(n.monitor.WatchDates, n.compact)
 	if cfg.Network != nil {
 		n.background(n.membership.Clocks.Run, n.monitor.WatchClocks, n.membership.Certs.Run)
 	}

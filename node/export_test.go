@@ -102,6 +102,9 @@ func (n *Node) OpenSnapshot(r io.Reader, at cluster.SnapshotInfo) (io.Reader, er
 // Pool returns the memory pool for requests.
 func (n *Node) Pool() *securemem.Pool { return n.memory.Pool() }
 
+// Arena returns the record memory.
+func (n *Node) Arena() *securemem.Arena { return n.memory.Arena() }
+
 // AuditLines returns what the audit log keeps in memory.
 func (n *Node) AuditLines() string { return string(n.audit.Recent(nil)) }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
@@ -36,8 +37,9 @@ type Machine struct {
 
 	backedUp      func() uint64 // may be nil
 	signedStreams bool
+	restoring     atomic.Bool // Restore holds applyMu, and compaction should not wait that long
 
-	// applyMu is held while applying an entry, taking a snapshot or restoring. Take it before mu.
+	// applyMu is held while applying an entry, taking a snapshot, restoring or compacting. Take it before mu.
 	applyMu  sync.Mutex
 	digest   digest                           // guarded by applyMu; zero with SkipHash
 	commands [commandsPerLock]command.Command // guarded by applyMu; scratch

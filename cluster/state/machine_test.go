@@ -14,6 +14,11 @@ import (
 // newSlab opens unlocked record memory of its own for one test.
 func newSlab(t testing.TB, limit int64) *securemem.Slab {
 	t.Helper()
+	return newArena(t, limit).NewSlab("test")
+}
+
+func newArena(t testing.TB, limit int64) *securemem.Arena {
+	t.Helper()
 	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: limit})
 	if err != nil {
 		t.Fatal(err)
@@ -23,7 +28,7 @@ func newSlab(t testing.TB, limit int64) *securemem.Slab {
 			t.Error(err)
 		}
 	})
-	return memory.Arena().NewSlab("test")
+	return memory.Arena()
 }
 
 func newMachine(t testing.TB) *Machine {

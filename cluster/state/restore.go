@@ -32,6 +32,8 @@ func (m *Machine) Restore(r io.Reader) error {
 	if err := m.Err(); err != nil {
 		return err
 	}
+	m.restoring.Store(true)
+	defer m.restoring.Store(false)
 	l := loader{machine: m, index: &index{slab: m.slab}, in: bufio.NewReaderSize(r, 64<<10)}
 	if !m.signedStreams {
 		l.sha = checksum.New()

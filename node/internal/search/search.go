@@ -178,6 +178,7 @@ func (x *Index) Run(ctx context.Context) {
 		for id := range cloakroom.ShardID(cloakroom.MaxShards) {
 			x.noteResult(ctx, id, x.update(ctx, id, fields))
 		}
+		x.compact(ctx)
 		select {
 		case <-tick.C:
 		case <-x.wake:

@@ -12,7 +12,7 @@ import (
 	"cloakroom/node/internal/fold"
 )
 
-// segment indexes some subjects of a shard as they were at one time. It never changes.
+// segment indexes some subjects of a shard as they were at one time. Its content never changes.
 type segment struct {
 	tokens array // one for each row, ascending
 	fields []fieldIndex
@@ -131,11 +131,18 @@ func (x *Index) buildField(ctx context.Context, replica Replica, f Field, subjec
 	return nil
 }
 
-func (x *Index) free(seg *segment) {
-	x.store.free(&seg.tokens)
-	for i := range seg.fields {
-		x.store.free(&seg.fields[i].hashes)
-		x.store.free(&seg.fields[i].filter.words)
-		x.store.free(&seg.fields[i].columns)
+// arrays returns all arrays of the segment.
+func (g *segment) arrays() []*array {
+	all := []*array{&g.tokens}
+	for i := range g.fields {
+		f := &g.fields[i]
+		all = append(all, &f.hashes, &f.filter.words, &f.columns)
+	}
+	return all
+}
+
+func (x *Index) free(g *segment) {
+	for _, a := range g.arrays() {
+		x.store.free(a)
 	}
 }
