@@ -22,6 +22,7 @@ func TestHistoriesOfReleases(t *testing.T) {
 	t.Run("891a5037", func(t *testing.T) { replay(t, "history-3.golden.gz") })
 	t.Run("f42c6efb", func(t *testing.T) { replay(t, "history-4.golden.gz") })
 	t.Run("b2196e02", func(t *testing.T) { replay(t, "history-5.golden.gz") })
+	t.Run("d6e24556", func(t *testing.T) { replay(t, "history-6.golden.gz") })
 }
 
 func replay(t *testing.T, name string) {
