@@ -26,6 +26,10 @@ func TestALossExplainsOnlyTheEntriesAfterIt(t *testing.T) {
 	if write("end", end); files.LossLine(start.Add(2*time.Hour), unknown) != nil {
 		t.Error("the log would end twice")
 	}
+	// Release 0.7.0 wrote the golden file.
+	if want, err := os.ReadFile("testdata/audit-lost-1.golden"); err != nil || !bytes.Equal(end, want) {
+		t.Errorf("got the line %s, want %s, %v", end, want, err)
+	}
 	loss := []Loss{{4, start.Add(2 * time.Minute), start.Add(time.Hour)}}
 	for name, test := range map[string]struct {
 		lines, faults int

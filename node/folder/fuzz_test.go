@@ -17,6 +17,7 @@ func TestGolden(t *testing.T) {
 	compareGolden(t, 4, "node-4.golden")
 	compareGolden(t, 5, "node-5.golden")
 	compareGolden(t, 6, "node-6.golden")
+	compareGolden(t, 7, "node-7.golden")
 }
 
 func compareGolden(t *testing.T, format int, name string) {

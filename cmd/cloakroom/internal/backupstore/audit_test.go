@@ -209,3 +209,18 @@ func TestUploadsAreFoundAndJudgedOnEveryServer(t *testing.T) {
 		})
 	}
 }
+
+// Release 0.7.0 wrote the golden file. It has the name of a marker, and then its content.
+func TestTheMarkerOfAnUploadKeepsItsFormat(t *testing.T) {
+	withS3(t, "http://s3.example.org", func(t *testing.T, s *fakeS3, at Location) {
+		_, err := at.store.(*bucket).markIfUnlisted(t.Context(), "cloakroom-20260301T090000.000Z-5e000000-00000001.tar")
+		must(t, err)
+		var got []byte
+		for name, content := range s.objects {
+			got = fmt.Appendf(got, "%s\n%s", name, content)
+		}
+		if want, err := os.ReadFile("testdata/uploading-1.golden"); err != nil || !slices.Equal(got, want) {
+			t.Errorf("got %s, want %s, %v", got, want, err)
+		}
+	})
+}
