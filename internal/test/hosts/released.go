@@ -13,12 +13,13 @@ import (
 
 // The commits of the releases that run beside the current program in upgrade tests.
 const (
-	firstRelease  = "ddb4a28"  // cluster level 0
-	secondRelease = "e43c20e"  // cluster level 1
-	thirdRelease  = "00dea4a8" // cluster level 2
-	fourthRelease = "891a5037" // cluster level 3
-	fifthRelease  = "f42c6efb" // cluster level 4
-	sixthRelease  = "b2196e02" // cluster level 5
+	firstRelease   = "ddb4a28"  // cluster level 0
+	secondRelease  = "e43c20e"  // cluster level 1
+	thirdRelease   = "00dea4a8" // cluster level 2
+	fourthRelease  = "891a5037" // cluster level 3
+	fifthRelease   = "f42c6efb" // cluster level 4
+	sixthRelease   = "b2196e02" // cluster level 5
+	seventhRelease = "d6e24556" // cluster level 6
 )
 
 // buildRelease returns the path of a release's program. The source is COMMIT.tar in the folder that RELEASES

@@ -64,6 +64,12 @@ func TestIntegrationUpgradeFromTheSixthRelease(t *testing.T) {
 	upgrade(t, buildRelease(t, sixthRelease), 5)
 }
 
+func TestIntegrationUpgradeFromTheSeventhRelease(t *testing.T) {
+	integration(t)
+	t.Parallel()
+	upgrade(t, buildRelease(t, seventhRelease), 6)
+}
+
 // upgrade begins with the program old, whose highest level is from.
 func upgrade(t *testing.T, old string, from int) {
 	today, level := program(t, ""), fmt.Sprint(directory.Level)
