@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -241,6 +243,62 @@ func TestASpreadRestoreOfRelease060GoesOn(t *testing.T) {
 		" | grep -cE '[[:space:]](ada|bea)$'", "3")
 	u.wantOutput("cloakroom backup save after.tar --token-file 'my shop/operator.token' --addr "+u.Addrs[1], " 5 people")
 	u.Shell("test ! -e spread/.restore")
+}
+
+// wantReleasedCursors checks that the list of erasures has each person at the same cursor as in release 0.7.0.
+func (u *upUser) wantReleasedCursors() {
+	u.Helper()
+	token := u.Shell("cat privacy.token")
+	for line := range strings.Lines(u.Shell("cat cursors")) {
+		id, last := "", 0
+		_, err := fmt.Sscan(line, &id, &last)
+		must(u.T, err)
+		for _, from := range []int{last, last + 1} {
+			req := got(http.NewRequestWithContext(u.Context(), http.MethodGet, fmt.Sprintf("http://%s/v1/erasures?from=%d", u.Addrs[0], from), nil))
+			req.Header.Set("Authorization", "Bearer "+token)
+			resp, err := http.DefaultClient.Do(req)
+			must(u.T, err)
+			page, err := io.ReadAll(resp.Body)
+			resp.Body.Close()
+			if err != nil || resp.StatusCode != http.StatusOK || strings.Contains(string(page), id) != (from == last) {
+				u.Errorf("from %d: got %s, %v, want %s up to %d", from, page, err, id, last)
+			}
+		}
+	}
+}
+
+func TestUpOpensTheFolderOfRelease070(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it starts a node and searches its audit logs")
+	}
+	t.Parallel()
+	u := newReleasedUser(t, "0.7.0")
+	u.replaceIn("up.json", "/tmp/up-0.7.0", u.Home)
+	u.replaceIn("node.yaml", "127.0.0.1:24350", u.Addrs[0], "127.0.0.1:24351", u.Addrs[1], "127.0.0.1:24352", u.Addrs[2])
+	p := u.Start("--share-file", "share")
+	u.unsealMoved(p, "share")
+	u.Ready(p)
+	ada := u.Shell("cat ada.id")
+	u.resolves(ada, "")
+	u.wantReleasedCursors()
+	u.wantReaders(ada, 1, "staff-1")
+	u.poll("a full backup replaces that of the directory", func() bool { return len(u.inBackups("-auto.directory.tar")) == 0 })
+}
+
+// The schedule comes from the manifest, Dan's erasure from the -auto.directory.tar, and the reader from the pieces of the audit logs.
+func TestUpRestoresTheBackupsOfRelease070(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it restores a node and searches its audit logs")
+	}
+	t.Parallel()
+	u := newReleasedUser(t, "0.7.0")
+	ada := u.Shell("mv 'my shop' lost; cat ada.id")
+	p := u.Up("--restore", "backups", "--share-file", "share", "--accept-unknown-erasures", "--backup-to", "backups")
+	wantParts(t, p.Out.String()+p.Log.String(), "every 12h", "kept for 45d", "api.listen was 127.0.0.1:24350", "has 4 people")
+	u.resolves(ada, "")
+	u.fails("cloakroom get $(cat dan.id)", "erased")
+	u.wantReleasedCursors()
+	u.wantReaders(ada, 2, "staff-1")
 }
 
 func TestAnUpgradedNodeNamesTheLastStep(t *testing.T) {
