@@ -26,6 +26,7 @@ import (
 	"cloakroom/internal/cli"
 	"cloakroom/internal/collector"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/test/server"
 	"cloakroom/internal/wait"
 )
 
@@ -51,6 +52,7 @@ func (s suite) Run() int {
 	// Without this setting a node starts its program a second time. Services and TestUpPrintsCommandsThatWork still do.
 	os.Setenv("GODEBUG", "asyncpreemptoff=1")
 
+	server.CatchIgnoredSignals()
 	collector.DisableForTest() // only for the nodes in this process, whose memory no test inspects
 	return s.M.Run()
 }

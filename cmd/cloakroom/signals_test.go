@@ -9,12 +9,14 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
+
+	"cloakroom/internal/test/upuser"
 )
 
 // runWithSignal runs a command in a new folder with these files. It sends the signal when the
@@ -66,9 +68,6 @@ func wantFiles(t *testing.T, folder, want string) {
 
 func TestSignalsLeaveNoHalfFile(t *testing.T) {
 	t.Parallel()
-	if signal.Ignored(syscall.SIGHUP) { // under nohup, the commands would inherit that
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
-	}
 	server, stop := startDev(t, "--token", "signal-token")
 	defer stop()
 	people := "no,display_name\n1,\n2,Ada\n3,Bob\n4,Eve\n"
@@ -96,6 +95,63 @@ func TestSignalsLeaveNoHalfFile(t *testing.T) {
 
 	_, stderr := runWithSignal(t, server, syscall.SIGINT, "/v1/subjects/", nil, "erase", id, firstID, secondID)
 	wantParts(t, stderr, fmt.Sprintf("outcome unknown: %s (", firstID), "not tried: "+secondID, "1 erased, 0 failed, 1 with an unknown outcome, 1 not tried.")
+}
+
+// ignoring makes a command start with those signals ignored. It prints a line once they are.
+func ignoring(signals string, cmd *exec.Cmd) *exec.Cmd {
+	cmd.Path, cmd.Args = "/bin/sh", append([]string{"sh", "-c", "trap '' " + signals + `; echo; exec "$@"`, "sh"}, cmd.Args...)
+	return cmd
+}
+
+// TestHangup runs first, and its node registers SIGHUP and releases it again.
+func TestTheTestsPassIfTheirCallerIgnoresSignals(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it repeats two tests")
+	}
+	t.Parallel()
+	cmd := exec.CommandContext(t.Context(), got(os.Executable()), "-test.v", "-test.run=^(TestHangup|TestSignalsLeaveNoHalfFile)$")
+	if out, err := ignoring("HUP INT QUIT TERM PIPE", cmd).CombinedOutput(); err != nil || bytes.Count(out, []byte("--- PASS")) != 2 {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
+// signalUntil sends a signal every few milliseconds until done holds.
+func (s *service) signalUntil(signal syscall.Signal, done func() bool) {
+	s.t.Helper()
+	tick := time.NewTicker(2 * time.Millisecond)
+	defer tick.Stop()
+	for end := time.Now().Add(30 * time.Second); !done(); <-tick.C {
+		if time.Now().After(end) {
+			s.t.Fatalf("timed out while sending %v:\n%s", signal, &s.log)
+		}
+		_ = s.cmd.Process.Signal(signal) // it may have ended
+	}
+}
+
+// A node executes its program again at its start.
+func TestANodeUnderNohupSurvivesAHangupWhileItStarts(t *testing.T) {
+	t.Parallel()
+	s := initNode(t, "").service(t)
+	ignoring("HUP", s.cmd)
+	s.start()
+	upuser.Until(t, "SIGHUP is ignored", func() bool { return s.out.String() != "" })
+	s.signalUntil(syscall.SIGHUP, func() bool { return strings.Contains(s.log.String(), "node started") })
+}
+
+func TestASecondInterruptEndsAProgramWhoseCallerIgnoresIt(t *testing.T) {
+	t.Parallel()
+	f := initNode(t, "")
+	pipe := filepath.Join(f.folder, "pipe")
+	must(t, syscall.Mkfifo(pipe, 0o600))
+	s := f.service(t, "--join-token-file", pipe)
+	ignoring("INT", s.cmd)
+	s.start("GODEBUG=asyncpreemptoff=1")             // like most commands, it does not execute its program again
+	silent, err := os.OpenFile(pipe, os.O_WRONLY, 0) // from now on the node hangs in a read
+	must(t, err)
+	defer silent.Close()
+	defer time.AfterFunc(30*time.Second, func() { _ = s.cmd.Process.Kill() }).Stop()
+	s.signalUntil(syscall.SIGINT, func() bool { return strings.Contains(s.log.String(), "second signal") })
+	s.ends(130)
 }
 
 const (

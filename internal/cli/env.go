@@ -40,8 +40,12 @@ const stopTimeout = time.Minute
 func (env *Env) UntilSignal() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	env.signals = make(chan os.Signal, 2)
+	ignored := signal.Ignored(os.Interrupt) // as after & in a script; Notify clears this, and Stop ignores the signal again
 	signal.Notify(env.signals, os.Interrupt, syscall.SIGTERM)
 	die := func(cause os.Signal) {
+		if ignored && cause == os.Interrupt {
+			os.Exit(128 + int(syscall.SIGINT)) // what a shell reports for that signal
+		}
 		signal.Stop(env.signals)
 		// Resend the signal, so that the parent sees it as the cause. Windows cannot send signals.
 		if self, err := os.FindProcess(os.Getpid()); err != nil || self.Signal(cause) != nil {

@@ -5,6 +5,7 @@ package daemon
 import (
 	"fmt"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -47,6 +48,7 @@ func Restart() (err error) {
 		program, err = os.Executable()
 	}
 	if err == nil {
+		signal.Reset(syscall.SIGHUP) // keeps the effect of nohup: exec gives a caught signal its default action
 		err = syscall.Exec(program, os.Args, os.Environ())
 	}
 	return fmt.Errorf("start anew: %w", err)

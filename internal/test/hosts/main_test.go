@@ -36,6 +36,7 @@ func TestMain(m *testing.M) {
 	if !given {
 		flag.Set("test.parallel", strconv.Itoa(max(3, runtime.GOMAXPROCS(0))))
 	}
+	server.CatchIgnoredSignals()
 	code := m.Run()
 	if programs.folder != "" {
 		os.RemoveAll(programs.folder)
