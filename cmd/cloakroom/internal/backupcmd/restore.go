@@ -1,6 +1,7 @@
 package backupcmd
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/progressbar"
+	"cloakroom/internal/backup"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/nodefile"
 	"cloakroom/node"
@@ -37,7 +39,7 @@ prefix, restore uses its newest backups, and the audit logs there. - means stand
   cloakroom backup restore /var/backups/cloakroom --config n1.yaml --cluster sha256:…
 
 If the node cannot hold every shard, it waits for other nodes to join, and hands
-shards to them. Only this node needs the backups.
+shards to them. Only this node needs the backups. The number of shards stays the same.
 
 The restored cluster does not call or stop the original one. You can repeat the
 command until the node is ready or waits for others. For one node, see 'cloakroom up --restore'.`,
@@ -88,6 +90,11 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, cfg node.Resto
 	if err := ChooseSources(ctx, env, &cfg, args, before); err != nil {
 		return err
 	}
+	wanted := 0
+	if _, given := file.Given("cluster.shards"); given {
+		wanted = file.Cluster.Shards
+	}
+	PrintShards(env, cfg.Backups, wanted)
 	made, err := node.PrepareRestore(cfg)
 	cfg.Progress(0, 0)
 	switch {
@@ -120,6 +127,30 @@ func ChooseSources(ctx context.Context, env *cli.Env, cfg *node.RestoreConfig, a
 		cfg.Backups, cfg.AuditPieces, err = backupstore.Sources(ctx, args, cfg.Cluster, t.Time, env.Stdin(), Warner(env))
 	}
 	return err
+}
+
+// PrintShards says that a restore keeps the number of shards. wanted is cluster.shards in the node's file, or 0.
+// A pipe can be read only once, so each source that it opens stays open for the restore, which also reports any error.
+func PrintShards(env *cli.Env, sources []node.BackupSource, wanted int) {
+	for i, source := range sources {
+		file, err := source.Open()
+		opened := struct {
+			*bufio.Reader
+			io.Closer
+		}{bufio.NewReader(file), file}
+		sources[i].Open = func() (io.ReadCloser, error) { return opened, err }
+		if err != nil {
+			return
+		}
+		start, _ := opened.Peek(backup.HeaderBytes)
+		if h, err := backup.ReadHeader(start); err == nil && h.Shards > 0 { // a backup of the directory has none
+			fmt.Fprintf(env.Err, "The restored cluster keeps the backup's number of shards, which is %d.\n", h.Shards)
+			if wanted != 0 && wanted != h.Shards {
+				Warner(env)(fmt.Sprintf("cluster.shards is %d in the node's file, but a restore cannot change it: take it out of the files of all new nodes", wanted))
+			}
+			return
+		}
+	}
 }
 
 // memoryText says how much memory a restore needs. A node gives about a quarter of the machine's memory to its records.

@@ -26,6 +26,7 @@ func restoreStandalone(ctx context.Context, env *cli.Env, s *safety, config []by
 	if err := backupcmd.ChooseSources(ctx, env, &cfg, f.restore, f.before); err != nil {
 		return err
 	}
+	backupcmd.PrintShards(env, cfg.Backups, first.Shards)
 	made, err := s.folder.Restore(config, cfg)
 	if errors.Is(err, node.ErrNotEmpty) {
 		return cli.Usagef("--restore: %w; if the restore has finished, leave out --restore and the flags that belong to it", err)
