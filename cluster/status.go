@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/network"
@@ -92,6 +93,19 @@ func (c *Cluster) Status() Status {
 		}
 		s.Shards = append(s.Shards, status)
 	}
+	return s
+}
+
+// CheckedStatus is like Status, but asks the voters, so that Tolerates counts working replicas and not live nodes.
+func (c *Cluster) CheckedStatus(ctx context.Context) Status {
+	s := c.Status()
+	var asked sync.WaitGroup
+	for i := range s.Shards {
+		g := directory.ShardGroup(cloakroom.ShardID(i))
+		asked.Go(func() { c.net.Monitor.CheckVoters(ctx, g, &s.Shards[i].GroupStatus) }) // ends when its RPCs time out
+	}
+	c.net.Monitor.CheckVoters(ctx, directory.DirectoryGroup, &s.Directory)
+	asked.Wait()
 	return s
 }
 

@@ -2718,6 +2718,7 @@ components:
               state: { type: string, enum: [preparing, voter, leaving] }
               alive: { type: boolean, description: "Its node was heard from recently, in the run that created this replica." }
               complete: { type: boolean, description: "It is preparing, has caught up, and only has no vote. Only the operator port has it." }
+              not_working: { type: boolean, description: "It is a voter on a live node, but is loading, is out of service, or has not answered in time." }
         generation: { type: integer }
         term: { type: integer }
         applied: { type: integer, description: "Log index of the newest command applied." }

@@ -129,6 +129,8 @@ type MemberStatus struct {
 	Alive bool   `json:"alive"`
 	// Complete says that a preparing replica has caught up, and only has no vote. Only the operator port sets it.
 	Complete bool `json:"complete,omitempty"`
+	// NotWorking says that a voter on a live node is loading, is out of service, or has not answered in time.
+	NotWorking bool `json:"not_working,omitempty"`
 }
 
 // ShardStatus is the group of one shard.

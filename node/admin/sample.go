@@ -13,7 +13,7 @@ func (m *Monitor) Sample() *metrics.Sample {
 		Memory:      memory.Status(),
 		Arena:       memory.Arena().Stats(),
 		Pool:        memory.Pool().Stats(),
-		Cluster:     m.cfg.Cluster.Status(),
+		Cluster:     m.cfg.Cluster.CheckedStatus(m.cfg.Context),
 		Traffic:     m.cfg.Cluster.Traffic(),
 		Losses:      m.cfg.Cluster.Losses(),
 		Refounded:   m.cfg.Cluster.Refounded(),

@@ -150,11 +150,11 @@ func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
 	return json.Marshal(s)
 }
 
-// Status returns the status of the node as JSON, without asking other nodes.
+// Status returns the status of the node as JSON, without the conditions of the nodes.
 func (m *Monitor) Status() ([]byte, error) { return json.Marshal(m.status()) }
 
 func (m *Monitor) status() status {
-	view, all := m.cfg.Cluster.Directory(), m.cfg.Cluster.Status()
+	view, all := m.cfg.Cluster.Directory(), m.cfg.Cluster.CheckedStatus(m.cfg.Context)
 	arena, pool, log := m.cfg.Memory.Arena().Stats(), m.cfg.Memory.Pool().Stats(), m.cfg.Audit.Stats()
 	s := status{
 		Version:     m.cfg.Version,

@@ -66,7 +66,7 @@ func groupOf(s *cluster.GroupStatus) sysapi.GroupStatus {
 		Parked:     s.Parked,
 	}
 	for i, m := range s.Members {
-		g.Members[i] = sysapi.MemberStatus{Node: m.Node, State: string(m.State), Alive: m.Alive}
+		g.Members[i] = sysapi.MemberStatus{Node: m.Node, State: string(m.State), Alive: m.Alive, NotWorking: m.NotWorking}
 	}
 	return g
 }
@@ -117,13 +117,19 @@ func markGoneIn(g *sysapi.GroupStatus, gone []string) {
 	if slices.Contains(gone, g.Leader) {
 		g.Leader = ""
 	}
+	voters, heard := 0, 0
 	for i := range g.Members {
 		m := &g.Members[i]
-		if m.Alive && slices.Contains(gone, m.Node) {
-			m.Alive = false
-			if m.State == string(directory.Voter) {
-				g.Majority, g.Tolerates = g.Majority && g.Tolerates > 0, max(0, g.Tolerates-1)
-			}
+		votes, lost := m.Alive && m.State == string(directory.Voter), slices.Contains(gone, m.Node)
+		if votes && !lost {
+			heard++
+		} else if votes && !m.NotWorking {
+			g.Tolerates = max(0, g.Tolerates-1)
 		}
+		if m.State != string(directory.Preparing) {
+			voters++
+		}
+		m.Alive = m.Alive && !lost
 	}
+	g.Majority = heard > voters/2
 }

@@ -122,7 +122,7 @@ var catalogue = []topic{
 		{gauge, "cloakroom_shards_unavailable", one(func(s *Sample) int { return s.Cluster.Unavailable }),
 			"Shards for which this node can reach no leader. Their people are unavailable at this node."},
 		{gauge, "cloakroom_shard_tolerates", perGroup(func(g *cluster.GroupStatus) int { return g.Tolerates }),
-			"How many more replicas the shard can lose and still answer."},
+			"How many more replicas the shard can lose and still answer. Only replicas that work count."},
 		{gauge, "cloakroom_shard_term", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Term }),
 			"Term of this node's replica. It grows with every election."},
 		{gauge, "cloakroom_shard_applied_index", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Applied }),

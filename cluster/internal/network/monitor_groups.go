@@ -1,6 +1,8 @@
 package network
 
 import (
+	"context"
+
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/placement"
@@ -42,6 +44,9 @@ type MemberStatus struct {
 	Incarnation string                 // the node's incarnation when it got the replica
 	State       directory.ReplicaState // according to the directory
 	Alive       bool                   // the replica's node was heard recently
+	NotWorking  bool                   // see [Monitor.CheckVoters]
+
+	id string // of the replica
 }
 
 // GroupStatus returns the state of a group, and whether the group has a known leader and the local replica has its intended role.
@@ -55,7 +60,7 @@ func (mo *Monitor) GroupStatus(g *groups.Group, led map[directory.GroupID]string
 		r := &info.Replicas[i]
 		node, _ := view.Node(r.Node)
 		alive := view.LogSurvives(r) && mo.tracker.IsAlive(&node) && !(r.Node == mo.local.Name && g.LogLost.Load())
-		s.Members = append(s.Members, MemberStatus{Node: r.Node, Incarnation: r.Incarnation, State: r.State, Alive: alive})
+		s.Members = append(s.Members, MemberStatus{Node: r.Node, Incarnation: r.Incarnation, State: r.State, Alive: alive, id: r.ID})
 		if r.Node == mo.local.Name && r.State != directory.Leaving {
 			here = true
 		}
@@ -83,6 +88,18 @@ func (mo *Monitor) GroupStatus(g *groups.Group, led map[directory.GroupID]string
 		s.Leader = led[g.ID]
 	}
 	return s, ready
+}
+
+// CheckVoters asks the voters of g on live nodes whether they work, and takes the others from s.Tolerates. A replica does not work
+// while it loads, after it has failed, or if it does not answer in time. Nodes of every release answer this.
+func (mo *Monitor) CheckVoters(ctx context.Context, g directory.GroupID, s *GroupStatus) {
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Alive && m.State == directory.Voter {
+			if _, err := mo.router.ProgressOf(ctx, g, &directory.ReplicaInfo{ID: m.id, Node: m.Node}); err != nil {
+				m.NotWorking, s.Tolerates = true, max(s.Tolerates-1, 0)
+			}
+		}
+	}
 }
 
 // roleOf returns m's role, and the number of committed entries that it has not applied.

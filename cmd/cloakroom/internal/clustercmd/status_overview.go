@@ -356,6 +356,8 @@ func shardRows(document []byte) ([][]string, error) {
 				text += " (disk failed)"
 			} else if !m.Alive {
 				text += " (not heard of)"
+			} else if m.NotWorking {
+				text += " (not working)"
 			}
 			members = append(members, text)
 		}
