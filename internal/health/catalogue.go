@@ -52,6 +52,8 @@ var Catalogue = []Topic{
 			"Remove the cause that the finding names, and the node starts the replica again within about a minute. For more memory, raise `memory.limit` and restart the node."},
 		{"no-redundancy", asWarning, "The cluster cannot lose a node, because it has fewer than three, or `cluster.replication` is 1. With one node or one replica, this is a note.",
 			"[Join nodes](../operate/routine.md#add-a-node) until there are three. With one replica, drain a node before you stop it."},
+		{"zone-majority", asWarning, "The cluster has three zones or more, but a shard has most of its replicas in one of them, and would stop with that zone.",
+			"Start or join a node in the zone that needs room, or raise `memory.limit` there. The cluster then moves the replicas by itself, once all nodes run."},
 		{"memory-only", asNote, "`recovery.mode` is `none`, so no person is stored on a disk. If all nodes stop, everybody is lost.",
 			"If you did not choose that, [put the logs on disk](../operate/upgrade.md#3-put-the-logs-on-disk)."},
 		{"draining", asWarning, "A node was told to give its replicas or its leaderships to other nodes.",

@@ -43,6 +43,7 @@ func (c *Cluster) Judge() Report {
 	c.judgeCapacity(&r)
 	c.judgeRefusedWrites(&r)
 	c.warnOfShortage(&r)
+	c.warnOfZones(&r)
 	c.addWarnings(&r)
 	c.judgeBackups(&r)
 	c.judgeDisks(&r)

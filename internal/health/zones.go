@@ -1,0 +1,43 @@
+package health
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// warnOfZones warns of the shards that the loss of one zone would stop, in a cluster with enough zones to avoid that.
+func (c *Cluster) warnOfZones(r *Report) {
+	zones := map[string]bool{}
+	for _, n := range c.List {
+		if n.Zone != "" && n.State != "pending" && n.State != "removed" {
+			zones[n.Zone] = true
+		}
+	}
+	if len(zones) < 3 {
+		return
+	}
+	for _, zone := range slices.Sorted(maps.Keys(zones)) {
+		var weak groups
+		var needRoom []string
+		for i := range c.Shards {
+			s := &c.Shards[i]
+			all, count := voters(&s.GroupStatus), map[string]int{}
+			for _, node := range all {
+				count[c.listed(node).Zone]++
+			}
+			if len(all) < 3 || count[zone] <= len(all)/2 || c.isMoving(s.Shard, &s.GroupStatus) {
+				continue
+			}
+			weak.add(s.Shard)
+			unused := slices.DeleteFunc(slices.Sorted(maps.Keys(zones)), func(z string) bool { return count[z] > 0 })
+			if choice := "zone " + strings.Join(unused, " or "); !slices.Contains(needRoom, choice) {
+				needRoom = append(needRoom, choice)
+			}
+		}
+		if weak.some() {
+			r.warn("zone-majority", "", "most replicas of "+weak.String()+" are in zone "+zone+", so the loss of that zone would make people unavailable",
+				"if no replicas are moving, make room in "+strings.Join(needRoom, ", and in ")+": start or join a node there, or raise memory.limit there")
+		}
+	}
+}
