@@ -42,6 +42,9 @@ func (c *Cluster) Alive(node string) bool { return c.net.Tracker.Alive(node) }
 // cluster port of to. This node knows that only if it is one of the two.
 func (c *Cluster) CannotDial(from, to string) bool { return c.net.Tracker.CannotDial(from, to) }
 
+// DialsSlowly is like CannotDial, for a connection that opens, and then gets no answer in time.
+func (c *Cluster) DialsSlowly(from, to string) bool { return c.net.Tracker.DialsSlowly(from, to) }
+
 // SilentFor returns how long this node has not heard an incarnation of a node. It counts ticks, and
 // may overestimate by up to two seconds. It returns false if it has never heard that incarnation.
 func (c *Cluster) SilentFor(node, incarnation string) (time.Duration, bool) {

@@ -2653,6 +2653,7 @@ components:
                   unresolved: { type: boolean, description: "The host name in its address does not resolve." }
                   waits_for: { description: "What its start waits for, or why the handshake with it fails, and the remedy.", type: object, additionalProperties: false, required: [kind, text, action], properties: { kind: { type: string }, text: { type: string }, action: { type: string } } }
                   closed_to: { type: array, items: { type: string }, description: "Nodes that cannot connect to its cluster port, although it runs." }
+                  slow_to: { type: array, items: { type: string }, description: "Nodes that can connect to its cluster port, but get no answer in time." }
         unwiped: { type: array, items: { type: string }, description: "Removed nodes whose disks may still hold files." }
         ledger_limit: { type: integer, description: "The value of `ledger` at which the ledger is full. From level 4 on, a full ledger still allows erasing whole people." }
         expiring:

@@ -62,6 +62,15 @@ func (p *Port) CallLate(ctx context.Context, addr string, method uint8, body []b
 	return p.callAs(ctx, expiredGuest, addr, method, body)
 }
 
+// Accepts reports whether a connection to addr can be opened. The kernel accepts it even if the process there gets no processor time.
+func (p *Port) Accepts(ctx context.Context, addr string) bool {
+	raw, err := p.cfg.Carrier.Dial(ctx, addr)
+	if err == nil {
+		_ = raw.Close() // nothing was written
+	}
+	return err == nil
+}
+
 // callAs dials a connection of the given kind, makes one call, and closes the connection.
 func (p *Port) callAs(ctx context.Context, connKind kind, addr string, method uint8, body []byte) ([]byte, Peer, error) {
 	if len(body) > MaxMessage {

@@ -20,6 +20,8 @@ var Catalogue = []Topic{
 			"Start it, or repair the network or its DNS name. If it is gone for good, [remove it](../operate/recovery.md#one-machine-is-gone) with `nodes remove NAME --dead`."},
 		{"link-down", asProblem, "Two nodes run, but one cannot connect to the cluster port of the other.",
 			"[Open that port](../operate/routine.md#a-closed-cluster-port) in the firewalls between them, or correct `cluster.advertise`."},
+		{"node-slow", asProblem, "Two nodes run and the cluster port is open, but calls between them time out.",
+			"Reduce the load of both machines, or give the nodes more processor time. Check also for swapping, and for a network or a proxy that loses data."},
 		{"cut-off", asProblem, "A node refuses requests, because it cannot reach a majority of the nodes that vote.",
 			"Start the other nodes, or repair the network. If they are gone for good, [recover](../operate/recovery.md#two-of-three-machines-are-gone)."},
 		{"no-majority", asProblem, "Most replicas of a shard or of the directory cannot be reached, so it has lost its quorum and does not serve.",

@@ -21,7 +21,10 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 		r.addWaiting(name)
 	case len(reported.ClosedTo) > 0 && !reported.Unresolved && reported.Refusal != "starting":
 		r.problem("link-down", name, name+" runs, but "+strings.Join(reported.ClosedTo, " and ")+" cannot connect to its cluster port "+n.Address,
-			"open that port in the firewalls between them; if the address is wrong, correct cluster.advertise")
+			"open that port in the firewalls between them; if the address is wrong, correct cluster.advertise; if both are right, check the load of these machines")
+	case len(reported.SlowTo) > 0 && reported.Refusal != "starting":
+		r.problem("node-slow", name, "the cluster port of "+name+" is open, but calls from "+strings.Join(reported.SlowTo, " and ")+" time out",
+			"one of these nodes is too slow, or the network is: reduce the load of their machines, or give them more processor time")
 	case reported.WaitsFor != nil && reported.Refusal != "":
 		r.addStall("starting", name, name+" is starting", reported.WaitsFor)
 	case reported.WaitsFor != nil:
@@ -55,7 +58,7 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 // unheardBy lists the nodes, with addresses, that the named node cannot reach, unless another finding already explains why.
 func (c *Cluster) unheardBy(name string) (list []string) {
 	for _, n := range c.Nodes {
-		if slices.Contains(c.checkup(name).Unheard, n.Name) && !c.Down(n.Name) && !slices.Contains(c.checkup(n.Name).ClosedTo, name) {
+		if slices.Contains(c.checkup(name).Unheard, n.Name) && !c.Down(n.Name) && !slices.Contains(slices.Concat(c.checkup(n.Name).ClosedTo, c.checkup(n.Name).SlowTo), name) {
 			list = append(list, n.Name+" at "+n.Address)
 		}
 	}

@@ -33,6 +33,8 @@ type NodeCheckup struct {
 	Unresolved bool `json:"unresolved,omitempty"` // the host name in its address does not resolve
 	// ClosedTo lists nodes that cannot connect to its cluster port, although it runs.
 	ClosedTo []string `json:"closed_to,omitempty"`
+	// SlowTo lists nodes that can connect to its cluster port, but get no answer in time.
+	SlowTo []string `json:"slow_to,omitempty"`
 	// WaitsFor is the node's [Public.WaitsFor]. Without a Refusal, it says why the handshake with the node fails.
 	WaitsFor *Warning `json:"waits_for,omitempty"`
 }

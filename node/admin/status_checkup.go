@@ -27,6 +27,8 @@ func (m *Monitor) checkup(ctx context.Context, answers map[string]*cluster.Check
 		for _, from := range nodes {
 			if m.cfg.Cluster.CannotDial(from.Name, info.Name) || from.Name == m.cfg.Name && answers[info.Name] == nil && m.cfg.Giver.CannotDial(info.Name) {
 				n.ClosedTo = append(n.ClosedTo, from.Name)
+			} else if m.cfg.Cluster.DialsSlowly(from.Name, info.Name) {
+				n.SlowTo = append(n.SlowTo, from.Name)
 			}
 		}
 		if a := answers[info.Name]; a != nil {

@@ -2,7 +2,9 @@ package network
 
 import (
 	"context"
+	"time"
 
+	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
 )
 
@@ -14,6 +16,8 @@ type link struct {
 	calledAt, answeredAt int64 // the ticks of that node's last poll, and of its last answer to one; or neverHeard
 	// The result of the last connection test: this node could not dial the other node, or the other could not dial this one.
 	dialFailed, dialBackFailed bool
+	// That test timed out, although the port was open.
+	dialSlow, dialBackSlow bool
 }
 
 // updateLink changes the record of the link with a node.
@@ -55,10 +59,15 @@ func (tr *Tracker) Calls(node string) bool {
 
 // CannotDial reports whether the nodes from and to both run, and from cannot open a connection to to.
 // This node knows that only if it is one of the two.
-func (tr *Tracker) CannotDial(from, to string) bool {
+func (tr *Tracker) CannotDial(from, to string) bool { return tr.dialFails(from, to, false) }
+
+// DialsSlowly is like CannotDial, for a connection that opens, and then gets no answer in time.
+func (tr *Tracker) DialsSlowly(from, to string) bool { return tr.dialFails(from, to, true) }
+
+func (tr *Tracker) dialFails(from, to string, slow bool) bool {
 	return tr.countLinks(func(name string, l *link) bool {
-		return from == tr.local.Name && to == name && l.dialFailed && tr.recent(l.calledAt) ||
-			to == tr.local.Name && from == name && l.dialBackFailed && tr.recent(l.answeredAt)
+		return from == tr.local.Name && to == name && l.dialFailed && l.dialSlow == slow && tr.recent(l.calledAt) ||
+			to == tr.local.Name && from == name && l.dialBackFailed && l.dialBackSlow == slow && tr.recent(l.answeredAt)
 	}) > 0
 }
 
@@ -70,17 +79,29 @@ type (
 	linksReply struct {
 		Links      int
 		DialFailed bool
+		DialSlow   bool // it timed out at an open port; earlier releases do not say
 	}
 )
 
 func (mo *Monitor) serveLinks(ctx context.Context, req linksRequest) (reply linksReply, _ error) {
 	if info, ok := mo.local.Directory().Node(req.DialBack); ok {
-		alive, _ := mo.net.pingOnce(ctx, &info)
-		reply.DialFailed = !alive
-		mo.tracker.updateLink(info.Name, func(l *link) { l.dialFailed = !alive })
+		reply.DialFailed, reply.DialSlow = mo.testDial(ctx, &info)
+		mo.tracker.updateLink(info.Name, func(l *link) { l.dialFailed, l.dialSlow = reply.DialFailed, reply.DialSlow })
 	}
 	reply.Links = mo.tracker.Links()
 	return reply, nil
+}
+
+// testDial pings a node over a new connection. A firewall and an overloaded node both cause a timeout,
+// so after one it tests whether the port is open.
+func (mo *Monitor) testDial(ctx context.Context, info *directory.NodeInfo) (failed, slow bool) {
+	began := time.Now()
+	if alive, _ := mo.net.pingOnce(ctx, info); alive || time.Since(began) < local.PingTimeout && ctx.Err() == nil {
+		return !alive, false
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), local.PingTimeout/4) // if this node is the slow one, ctx may have ended
+	defer cancel()
+	return true, mo.net.Accepts(ctx, info.Address)
 }
 
 // TestLinks has each node that answers open a new connection to this one. It returns the number of links of
@@ -100,7 +121,7 @@ func (mo *Monitor) TestLinks(ctx context.Context) (links map[string]int, failed 
 			return answering - 1, true
 		}
 		if err == nil {
-			tr.updateLink(node, func(l *link) { l.dialBackFailed = reply.DialFailed })
+			tr.updateLink(node, func(l *link) { l.dialBackFailed, l.dialBackSlow = reply.DialFailed, reply.DialSlow })
 		}
 		return reply.Links, err == nil
 	})

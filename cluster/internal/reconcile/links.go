@@ -38,7 +38,7 @@ func (rec *Reconciler) WatchLinksLoop() {
 			next = rec.local.Ticks() + linkTestTicks
 		}
 		if worse == linkTestsToYield && len(rec.groups.LedGroupIDs()) > 0 {
-			rec.local.Logger.Warn("this node and some others cannot call each other, so it gives up what it leads: check the firewalls", "at", rec.net.Addr())
+			rec.local.Logger.Warn("this node and some others cannot call each other, so it gives up what it leads: check the firewalls, and the load of the machines", "at", rec.net.Addr())
 		}
 		if worse >= linkTestsToYield {
 			rec.transferLeads(rec.groups.AllShards(), func(node string) bool { return better[node] > 0 })
