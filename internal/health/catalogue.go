@@ -82,6 +82,8 @@ var Catalogue = []Topic{
 			"**Keep the node running**, because its memory may hold the last copy. Follow [A disk has failed](../operate/recovery.md#a-disk-has-failed)."},
 		{"shard-stopped", asProblem, "Most replicas of a shard are lost for good, so its people are unavailable.",
 			"[Run `recover`](../operate/recovery.md#a-shard-has-stopped), which continues from the newest copy that is left."},
+		{"file-damaged", asWarning, "A replica cannot start, because the snapshot or log file that the finding names is damaged. If a shard has stopped, `shard-stopped` names the file instead.",
+			"Check that disk. The cluster replaces the replica by itself if the shard has a majority. Otherwise [run `recover`](../operate/recovery.md#a-shard-has-stopped)."},
 		{"loss", asProblem, "A shard serves again after a recovery or a restore, but may lack people.",
 			"Import the missing people if you can, and then [accept the loss](../operate/recovery.md#accept-a-loss)."},
 		{"directory-lost", asProblem, "The node cannot start, because it has no usable copy of the directory.",

@@ -51,11 +51,23 @@ func (c *Cluster) judgeLosses(r *Report) {
 		}
 	}
 	if stopped.some() {
-		r.problem("shard-stopped", "", "the majority of "+stopped.String()+" is lost for good", StoppedShardAdvice(c.Unwiped))
+		r.problem("shard-stopped", "", "the majority of "+stopped.String()+" is lost for good"+c.damagedFiles(), StoppedShardAdvice(c.Unwiped))
 	}
 	if lost.some() {
 		r.problem("loss", "", lost.String()+" may have lost subjects", LossAdvice(c.Losses))
 	}
+}
+
+// damagedFiles returns what the nodes report about damaged files, as the end of a sentence.
+func (c *Cluster) damagedFiles() (text string) {
+	for _, n := range c.Nodes {
+		for _, w := range n.Warnings {
+			if w.Kind == sysapi.WarnFileDamaged {
+				text += ", and " + w.Text
+			}
+		}
+	}
+	return text
 }
 
 // refusesForLoss reports whether a node refuses requests only because every shard is stopped.

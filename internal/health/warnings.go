@@ -31,7 +31,7 @@ func (c *Cluster) addWarnings(r *Report) {
 	}
 	for _, n := range c.Nodes {
 		for _, w := range n.Warnings {
-			problem := w.Kind == sysapi.WarnMemoryFull || w.Kind == sysapi.WarnReplicaStopped ||
+			problem := w.Kind == sysapi.WarnMemoryFull || w.Kind == sysapi.WarnReplicaStopped || w.Kind == sysapi.WarnFileDamaged && r.Has("shard-stopped") ||
 				w.Kind == sysapi.WarnAudit && c.checkup(n.Name).Refusal == "audit-unavailable"
 			repeated := slices.ContainsFunc(r.Warnings, func(f Finding) bool { return f.Code == sysapi.WarnBudget && f.Text == w.Text })
 			if !problem && !repeated {

@@ -39,6 +39,8 @@ const (
 	WarnReplicaStopped = "replica-stopped"
 	// WarnDiskFailed says that the node's folder was deleted, or its disk has failed or is frozen. `health` counts it as a problem.
 	WarnDiskFailed = "disk-failed"
+	// WarnFileDamaged names the damaged file of a replica that has not been replaced yet.
+	WarnFileDamaged = "file-damaged"
 )
 
 // GatewayTokens begins the text of a [WarnUnsafeTokens] about the principals that `gateway init` has made.

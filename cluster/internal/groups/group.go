@@ -17,6 +17,7 @@ type Group struct {
 	Generation atomic.Uint32 // grows when the group starts over
 
 	Failure atomic.Pointer[Failure] // set from a failure of this node's replica until it has caught up again
+	Damage  atomic.Pointer[Failure] // the last replica of this node whose files were found damaged
 
 	member       atomic.Pointer[Member] // the local replica, or nil
 	changed      notify.Notifier        // notified when member changes

@@ -32,10 +32,11 @@ func (mo *Monitor) warnings() []wire.Warning {
 	if fault := mo.groups.DiskFault(); fault != nil {
 		return []wire.Warning{mo.diskWarning(fault)} // other warnings may advise a restart, and collecting them may block on the disk
 	}
+	list := append(mo.failureWarnings(), mo.damageWarnings()...)
 	if mo.local.Config.Warnings == nil {
-		return mo.failureWarnings()
+		return list
 	}
-	return append(mo.failureWarnings(), mo.local.Config.Warnings()...)
+	return append(list, mo.local.Config.Warnings()...)
 }
 
 // States returns the State of every active node that answers, by node name.
@@ -145,6 +146,22 @@ func (mo *Monitor) diskWarning(fault error) wire.Warning {
 		text = "the disk of %s is frozen (%v)"
 	}
 	return wire.Warning{Kind: WarnDiskFailed, Text: fmt.Sprintf(text, mo.local.Name, fault), Action: "keep the node running; `cloakroom health` says what to do"}
+}
+
+// WarnFileDamaged is the kind of the warning about a replica that cannot start from its files.
+const WarnFileDamaged = "file-damaged"
+
+// damageWarnings names the first damaged replica that has not been replaced yet. The log names all of them.
+func (mo *Monitor) damageWarnings() []wire.Warning {
+	for _, s := range mo.groups.AllShards() {
+		if d := s.Damage.Load(); d != nil && s.Member() == nil {
+			if _, _, listed := mo.local.Directory().Replica(d.Replica); listed {
+				return []wire.Warning{{Kind: WarnFileDamaged, Text: fmt.Sprintf("%s cannot use its files of %s (%v)", mo.local.Name, s.ID, d.Err),
+					Action: "check that disk; if no other node has the shard, run `cloakroom recover`"}}
+			}
+		}
+	}
+	return nil
 }
 
 // failureWarnings returns one warning if replicas of this node have failed.

@@ -364,6 +364,10 @@ func (gr *groupReconciler) startFromDisk(ctx context.Context, r *directory.Repli
 // replaceLostLog marks a replica with an unusable log as leaving. The directory refuses that for the
 // last voter, since a successor could not catch up. That replica and its folder then stay.
 func (gr *groupReconciler) replaceLostLog(ctx context.Context, id string, reason error) time.Duration {
+	if known := gr.g.Damage.Load(); errors.Is(reason, wal.ErrDamaged) && (known == nil || known.Replica != id) {
+		gr.g.Damage.Store(&groups.Failure{Replica: id, Err: reason})
+		gr.local.Logger.Warn("the files of a replica are damaged", "group", gr.g.ID.String(), "error", reason)
+	}
 	err := gr.dirClient.OrderWithTimeout(ctx, &directory.Command{SetReplica: &directory.SetReplica{Group: gr.g.ID, ID: id, State: directory.Leaving}})
 	if err != nil && !errors.Is(err, cloakroom.ErrNotFound) {
 		gr.g.LogLost.Store(true)
