@@ -142,7 +142,11 @@ func (c *Cluster) DrainStatus(node string) (DrainStatus, error) {
 		if shortage, remedy := c.shortageIn(c.local.Ctx, view); shortage.Without == "" && len(shortage.Undrained[node]) > 0 {
 			s.Shortage, s.Remedy = shortage, remedy()
 		}
-		s.Stuck = c.stuckGroups(view, node, s.Shortage.Undrained[node])
+		noRoom := s.Shortage.Undrained[node]
+		if len(s.Shortage.Compacting) > 0 {
+			noRoom = nil // they may fit in a moment
+		}
+		s.Stuck = c.stuckGroups(view, node, noRoom)
 	}
 	s.Done = s.Draining && relievable == 0 && (s.LeadersOnly || s.Replicas == len(s.Stuck) && !c.cleanupPending(node))
 	return s, nil

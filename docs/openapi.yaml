@@ -2574,6 +2574,8 @@ components:
               writes: { type: integer, description: "Successful requests that have changed people since it started." }
               disk_low: { type: boolean, description: "Its disk is nearly full." }
               memory_low: { type: boolean, description: "Its record memory is nearly full." }
+              memory_room: { type: integer, description: "Bytes of record memory that deposits may fill in all. Its fill is 1 - `memory_free` / `memory_room`. Absent if unknown." }
+              memory_reclaimable: { type: integer, description: "Bytes of record memory that compaction is about to free." }
               warnings:
                 type: array
                 description: Problems that an operator should fix on this node.

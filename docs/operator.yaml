@@ -1550,6 +1550,8 @@ components:
         memory_free: { type: integer, description: "Bytes of record memory left for deposits." }
         disk_low: { type: boolean, description: "Its disk is nearly full." }
         memory_low: { type: boolean, description: "Its record memory is nearly full." }
+        memory_room: { type: integer, description: "Bytes of record memory that deposits may fill in all. Its fill is 1 - `memory_free` / `memory_room`. Absent if unknown." }
+        memory_reclaimable: { type: integer, description: "Bytes of record memory that compaction is about to free." }
     Addresses:
       type: object
       additionalProperties: false

@@ -54,6 +54,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		UnmapLog:      n.memory.UnmapPlain,
 		LogBudget:     n.cfg.LogBudget,
 		RecordMemory:  n.recordMemory,
+		Reclaimable:   arena.Reclaimable,
 		IndexBytes:    search.BytesPerSubject,
 		IndexSize:     func() int64 { return search.Size(arena) },
 		Installs:      n.cfg.Installs,

@@ -23,6 +23,7 @@ type Usage struct {
 	Disk        int64                   // what can be written before the disk is nearly full; negative if it already is
 	Replicas    map[string]ReplicaUsage // the replicas of shards, by ID
 	Estimated   bool                    // the node's release reports only Used and Limit
+	Compacting  bool                    // Used and the sizes of the replicas are about to fall
 }
 
 // ReplicaUsage is the part of a [Usage] about one replica.
@@ -84,7 +85,7 @@ func (p *planner) readUsage(n *nodeState) {
 }
 
 func (p *planner) setLimit(n *nodeState, limit int64) {
-	n.limit, n.usable = limit, limit-Reserve(limit, len(p.v.Shards))
+	n.limit, n.usable = limit, Room(limit, len(p.v.Shards))
 	if p.restoring {
 		n.byCount = true            // the shards in the backup have no size yet, and only their count makes room for them
 		n.usable += Headroom(limit) // a restore plans with its smallest shard, and must not wait for ever because others are larger

@@ -20,6 +20,8 @@ type Shortage struct {
 	Full      []string                       // nodes that are nearly full
 	// Without, if set, means that the cluster lacks nothing now. The other fields then describe it after the loss of this node.
 	Without string
+	// Compacting lists the nodes on which compaction is freeing memory, so that the shortage may end by itself.
+	Compacting []string
 }
 
 // Remedy has two ways to end a [Shortage]. Either is empty if it cannot help.
@@ -34,10 +36,17 @@ type Remedy struct {
 // FindShortage predicts what the cluster will lack. It counts silent nodes as dead. It finds nothing during a restore,
 // or if a living node has not reported its usage.
 func FindShortage(v *directory.View, health Health) Shortage {
-	if p := newForecast(v, health); p != nil {
-		return p.shortage(true)
+	p := newForecast(v, health)
+	if p == nil {
+		return Shortage{}
 	}
-	return Shortage{}
+	s := p.shortage(true)
+	for _, n := range p.order {
+		if health.Usage[n.Name].Compacting {
+			s.Compacting = append(s.Compacting, n.Name)
+		}
+	}
+	return s
 }
 
 // FindRemedy returns the fewest further nodes, and the lowest limit, that end s, which is the result of [FindShortage].

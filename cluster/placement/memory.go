@@ -14,6 +14,9 @@ func Reserve(limit int64, shards int) int64 {
 	return max(limit/memoryReserve, min(limit/2, int64(shards)*shardSlack))
 }
 
+// Room returns the record memory that deposits may fill. A node's fill is the part of it that cannot be allocated now.
+func Room(limit int64, shards int) int64 { return limit - Reserve(limit, shards) }
+
 // Headroom returns how much record memory a new replica must leave for deposits, besides the [Reserve].
 // A node with less than that is nearly full.
 func Headroom(limit int64) int64 { return limit / 20 }

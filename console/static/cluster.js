@@ -196,10 +196,11 @@ function mapRow(status, node, groups) {
   const roles = groups.map((g) => roleIn(g, node.name));
   const summary = `${count(roles.filter(Boolean).length, "replica")}, leads ${roles.filter((r) => r === "leader").length}`;
   const [used, free] = [node.memory_used ?? 0, node.memory_free ?? 0];
+  const room = node.memory_room ?? used + free; // an older node does not report it
   return html`<tr>
     <th scope="row">${node.name}</th>
     <td>${listed?.waits ? badge("waits", "warn") : !up ? badge("down", "bad") : listed?.drain ? badge("draining", "warn") : badge("up", "good")}</td>
-    <td>${used + free > 0 ? html`<meter class=${node.memory_low ? "low" : ""} value=${used / (used + free)} aria-label="Memory of ${node.name}"></meter> ${bytes(used)}` : ""}</td>
+    <td>${room > 0 ? html`<meter class=${node.memory_low ? "low" : ""} value=${(room - free) / room} aria-label="Memory of ${node.name}"></meter> ${bytes(used)}` : ""}</td>
     <td class="end ${node.disk_low ? "low" : ""}">${node.disk_free ? bytes(node.disk_free) : ""}</td>
     <td><div class="strip" role="img" aria-label=${summary}>${roles.map(
       (role, i) =>

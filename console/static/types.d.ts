@@ -76,6 +76,7 @@ export interface NodeStatus {
   disk_free?: number;
   disk_low?: boolean;
   memory_free?: number;
+  memory_room?: number;
   memory_used?: number;
   memory_low?: boolean;
   people?: number;

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"slices"
 
 	"cloakroom/internal/sysapi"
@@ -26,10 +27,6 @@ func (c *Cluster) judgeCapacity(r *Report) {
 			}
 		}
 	}
-	moreMemory := "raise its memory.limit and restart it, or erase subjects"
-	if s := c.shortage(); s.Bytes > 0 {
-		moreMemory = s.Action
-	}
 	for _, n := range c.Nodes {
 		if refusing[n.Name] {
 			r.problem("disk-full", n.Name, "writes are refused because the disk of "+n.Name+" is too full", "make room in its node.data")
@@ -38,11 +35,27 @@ func (c *Cluster) judgeCapacity(r *Report) {
 		} else if n.DiskLow {
 			r.warn("disk-low", n.Name, "the disk of "+n.Name+" is nearly full", "make room in its node.data")
 		}
-		if n.MemoryLow && n.MemoryFree < leastMemory {
-			r.problem("memory-full", n.Name, "deposits are refused because the record memory of "+n.Name+" is full", moreMemory)
-		} else if n.MemoryLow {
-			r.warn("memory-low", n.Name, "the record memory of "+n.Name+" is nearly full", moreMemory)
-		}
+		c.judgeMemory(r, &n)
+	}
+}
+
+// warningFill is the fill, in percent, from which health warns. The alert CloakroomMemoryLow has the same.
+const warningFill = 80
+
+func (c *Cluster) judgeMemory(r *Report, n *sysapi.NodeStatus) {
+	moreMemory := "raise its memory.limit and restart it, or erase subjects"
+	if s := c.shortage(); n.MemoryReclaimable > 0 {
+		moreMemory = sysapi.AwaitCompaction
+	} else if s.Bytes > 0 && n.MemoryLow {
+		moreMemory = s.Action
+	}
+	switch {
+	case n.MemoryLow && n.MemoryFree < leastMemory:
+		r.problem("memory-full", n.Name, "deposits are refused because the record memory of "+n.Name+" is full", moreMemory)
+	case n.MemoryLow:
+		r.warn("memory-low", n.Name, "the record memory of "+n.Name+" is nearly full", moreMemory)
+	case n.MemoryRoom > 0 && sysapi.Fill(n.MemoryFree, n.MemoryRoom) >= warningFill:
+		r.warn("memory-filling", n.Name, fmt.Sprintf("the record memory of %s is %d%% full", n.Name, sysapi.Fill(n.MemoryFree, n.MemoryRoom)), moreMemory)
 	}
 }
 

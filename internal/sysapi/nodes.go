@@ -102,6 +102,9 @@ type Node struct {
 	MemoryFree int64  `json:"memory_free,omitempty"` // bytes of record memory left for deposits
 	DiskLow    bool   `json:"disk_low,omitempty"`    // the disk is nearly full
 	MemoryLow  bool   `json:"memory_low,omitempty"`  // the record memory is nearly full
+
+	MemoryRoom        int64 `json:"memory_room,omitempty"`        // bytes of record memory that deposits may fill in all; 0 if unknown
+	MemoryReclaimable int64 `json:"memory_reclaimable,omitempty"` // bytes that compaction is about to free
 }
 
 // Drain is the progress of draining a node.

@@ -155,6 +155,9 @@ type Condition struct {
 	DiskLow    bool   `json:"disk_low,omitempty"`    // the disk is nearly full
 	MemoryLow  bool   `json:"memory_low,omitempty"`  // the record memory is nearly full
 
+	MemoryRoom        int64 `json:"memory_room,omitempty"`        // bytes of record memory that deposits may fill in all; 0 if unknown
+	MemoryReclaimable int64 `json:"memory_reclaimable,omitempty"` // bytes that compaction is about to free
+
 	// Earlier releases do not report these.
 	Reads      uint64 `json:"reads,omitempty"`       // successful requests that have read people since the node started
 	Writes     uint64 `json:"writes,omitempty"`      // those that have changed people
@@ -163,3 +166,6 @@ type Condition struct {
 
 	Warnings []Warning `json:"warnings,omitempty"`
 }
+
+// Fill returns how full a node is, in whole percent, from its MemoryFree and its MemoryRoom, which must not be 0.
+func Fill(free, room int64) int64 { return 100 * (room - free) / room }

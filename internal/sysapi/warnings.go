@@ -33,6 +33,8 @@ const (
 	WarnOldFolders = "old-folders"
 	// WarnRotation says that a phase of the key rotation has lasted too long.
 	WarnRotation = "rotation-stuck"
+	// WarnSearchIndex says that the search index waits for record memory.
+	WarnSearchIndex = "search-index"
 	// WarnMemoryFull says that the node has just refused a write. `health` counts it as a problem.
 	WarnMemoryFull = "memory-full"
 	// WarnReplicaStopped says that a replica has failed and not caught up since. `health` counts it as a problem.
@@ -42,6 +44,9 @@ const (
 	// WarnFileDamaged names the damaged file of a replica that has not been replaced yet.
 	WarnFileDamaged = "file-damaged"
 )
+
+// AwaitCompaction replaces the advice to add memory while compaction is freeing some.
+const AwaitCompaction = "wait, and add no memory yet, because compaction is freeing the room of erased values"
 
 // GatewayTokens begins the text of a [WarnUnsafeTokens] about the principals that `gateway init` has made.
 const GatewayTokens = "the gateway writes for everybody who signs in"

@@ -18,7 +18,7 @@ const lowDiskFactor = 2
 func (m *Monitor) conditions(ctx context.Context) map[string]sysapi.Condition {
 	all := map[string]sysapi.Condition{}
 	for name, state := range m.cfg.Cluster.States(ctx) {
-		all[name] = conditionOf(&state)
+		all[name] = conditionOf(&state, len(m.cfg.Cluster.Directory().Shards))
 	}
 	for name, w := range m.clocks().wrong() {
 		c := all[name]
@@ -28,7 +28,7 @@ func (m *Monitor) conditions(ctx context.Context) map[string]sysapi.Condition {
 	return all
 }
 
-func conditionOf(s *cluster.State) sysapi.Condition {
+func conditionOf(s *cluster.State, shards int) sysapi.Condition {
 	c := sysapi.Condition{Version: s.Version, Level: s.Level,
 		Reads: s.Usage.Reads, Writes: s.Usage.Writes, People: int(s.Usage.Subjects), MemoryUsed: int64(s.Usage.Memory)}
 	if s.FreeDisk < math.MaxInt64 {
@@ -36,6 +36,7 @@ func conditionOf(s *cluster.State) sysapi.Condition {
 	}
 	if s.Limit > 0 {
 		c.MemoryFree, c.MemoryLow = s.Memory, s.Memory < placement.Headroom(s.Limit)
+		c.MemoryRoom, c.MemoryReclaimable = placement.Room(s.Limit, shards), s.Reclaimable
 	}
 	for _, w := range s.Warnings {
 		c.Warnings = append(c.Warnings, sysapi.Warning(w))

@@ -19,7 +19,7 @@ func TestConditionSaysWhatIsLow(t *testing.T) {
 		{cluster.State{Memory: 10 << 20, Limit: 1 << 30}, true, true},
 		{cluster.State{FreeDisk: math.MaxUint64}, false, false}, // an earlier release does not report it
 	} {
-		if c := conditionOf(&test.state); c.DiskLow != test.disk || c.MemoryLow != test.memory {
+		if c := conditionOf(&test.state, 4); c.DiskLow != test.disk || c.MemoryLow != test.memory {
 			t.Errorf("%+v: %+v", test.state, c)
 		}
 	}

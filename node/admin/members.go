@@ -46,6 +46,7 @@ func (s *Service) Nodes(ctx context.Context) ([]sysapi.Node, error) {
 			MemoryFree:  c.MemoryFree,
 			MemoryLow:   c.MemoryLow,
 		}
+		node.MemoryRoom, node.MemoryReclaimable = c.MemoryRoom, c.MemoryReclaimable
 		node.AsksFrom, node.MoveNeeds = s.cfg.Book.AsksFrom(info), s.cfg.Book.MoveNeeds(info)
 		if info.State == directory.Draining {
 			status, err := s.cluster.DrainStatus(info.Name)

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cloakroom/cluster/placement"
 	"cloakroom/node/metrics"
 )
 
@@ -29,6 +30,7 @@ func (m *Monitor) Sample() *metrics.Sample {
 	s.BackupOverdue, s.AuditNearLimit = m.savingHasStopped(), m.history.audit.Load() != nil
 	shortage, _ := m.cfg.Cluster.Shortage(m.cfg.Context)
 	s.Shortage = shortage.Bytes
+	s.Room = placement.Room(s.Own.Limit, len(view.Shards))
 	s.Keys = m.cfg.Rotator.Status()
 	s.ClockOffset = m.clocks().offset(m.cfg.Name).Seconds()
 	s.BudgetsUsed = fullestBudgets(m.cfg.Cluster.Budgets().Spending(), view)

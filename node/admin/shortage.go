@@ -22,6 +22,9 @@ func shortageOf(s *placement.Shortage, remedy placement.Remedy) *sysapi.Shortage
 		return nil
 	}
 	doc := &sysapi.Shortage{Bytes: s.Bytes, Text: shortageText(s), Action: remedyText(s, remedy)}
+	if len(s.Compacting) > 0 {
+		doc.Action = sysapi.AwaitCompaction
+	}
 	for _, g := range s.Missing {
 		if shard, _ := g.Shard(); s.Without == "" {
 			doc.Shards = append(doc.Shards, int(shard))

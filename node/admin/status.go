@@ -150,8 +150,13 @@ func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
 	return json.Marshal(s)
 }
 
-// Status returns the status of the node as JSON, without the conditions of the nodes.
-func (m *Monitor) Status() ([]byte, error) { return json.Marshal(m.status()) }
+// Status returns the status of the node as JSON. Of the conditions of the nodes, it has only the fill of this one.
+func (m *Monitor) Status() ([]byte, error) {
+	s := m.status()
+	own := conditionOf(new(m.cfg.Cluster.OwnState()), len(m.cfg.Cluster.Directory().Shards))
+	s.setConditions(map[string]sysapi.Condition{s.Node: {MemoryFree: own.MemoryFree, MemoryRoom: own.MemoryRoom, MemoryReclaimable: own.MemoryReclaimable}})
+	return json.Marshal(s)
+}
 
 func (m *Monitor) status() status {
 	view, all := m.cfg.Cluster.Directory(), m.cfg.Cluster.CheckedStatus(m.cfg.Context)

@@ -28,7 +28,7 @@ func (m *Monitor) OwnWarnings() (list []cluster.Warning) {
 	for _, w := range m.cfg.Memory.Warnings() {
 		list = append(list, cluster.Warning{Kind: sysapi.WarnMemoryProtection, Text: "on " + m.cfg.Name + ", " + w.Text, Action: w.Action})
 	}
-	return slices.Concat(list, m.fileWarnings(), m.historyWarnings(), m.manyFlags(), m.refusedWrites(), m.writeWarnings(), m.budgetWarnings(), m.stuckRotation(), m.unsafeTokens())
+	return slices.Concat(list, m.fileWarnings(), m.historyWarnings(), m.manyFlags(), m.memoryWarnings(), m.writeWarnings(), m.budgetWarnings(), m.stuckRotation(), m.unsafeTokens())
 }
 
 // stuckRotation reports a rotation that has been in one phase for too long. Only the directory's leader reports it.
@@ -56,6 +56,27 @@ func (m *Monitor) manyFlags() []cluster.Warning {
 	}
 	return []cluster.Warning{{Kind: sysapi.WarnFlags, Text: fmt.Sprintf("the cluster has %d of at most %d %s", count, limit, what),
 		Action: "lift those that you no longer need; below level 4, raise the level"}}
+}
+
+// memoryWarnings reports what this node cannot do for lack of record memory.
+func (m *Monitor) memoryWarnings() []cluster.Warning {
+	list := append(m.refusedWrites(), m.unfinishedIndex()...)
+	for i := range list {
+		if m.cfg.Memory.Arena().Reclaimable() > 0 {
+			list[i].Action = sysapi.AwaitCompaction
+		}
+	}
+	return list
+}
+
+// unfinishedIndex reports a search index that waits for memory.
+func (m *Monitor) unfinishedIndex() []cluster.Warning {
+	service, waits := m.cfg.Service(), func(f sysapi.FieldIndex) bool { return f.State == "no-memory" }
+	if service == nil || m.cfg.Stage.Get() != stage.Ready || !slices.ContainsFunc(service.subjects.SearchStatus().Search, waits) {
+		return nil
+	}
+	return []cluster.Warning{{Kind: sysapi.WarnSearchIndex, Text: m.cfg.Name + " has too little record memory to finish its search index, so searches may be incomplete",
+		Action: "raise its memory.limit and restart it, or turn `search` off for a field"}}
 }
 
 // refusedWrites reports a write that this node has just refused for lack of memory.

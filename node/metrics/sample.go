@@ -45,6 +45,7 @@ type Sample struct {
 
 	DiskFailed bool
 	Shortage   int64 // bytes
+	Room       int64 // record memory that deposits may fill in all
 
 	OperatorRefused, OperatorEvicted uint64 // numbers of connections
 

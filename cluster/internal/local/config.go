@@ -109,6 +109,8 @@ type Config struct {
 	// RecordMemory returns the free and the total bytes of record memory. Every Propose calls
 	// it, and deposits leave a tenth free. If it is nil or the limit is 0, there is no bound.
 	RecordMemory func() (free, limit int64)
+	// Reclaimable returns the bytes that compaction is about to add to the free record memory. It may be nil.
+	Reclaimable func() int64
 	// IndexBytes returns the record memory that a ready node needs for each subject besides its records. It may be nil.
 	IndexBytes func(*directory.Schema) int64
 	// IndexSize returns the record memory that the search index takes now. It may be nil.
@@ -188,6 +190,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.QueueBytes == 0 {
 		c.QueueBytes = defaultQueue
+	}
+	if c.Reclaimable == nil {
+		c.Reclaimable = func() int64 { return 0 }
 	}
 	if c.RecordMemory == nil {
 		c.RecordMemory = func() (free, limit int64) { return 0, 0 }

@@ -24,6 +24,7 @@ type State struct {
 	// Memory is the record memory that deposits may still use on the node, and Limit is its total
 	// record memory, in bytes. Both are 0 if unknown.
 	Memory, Limit int64
+	Reclaimable   int64 // record memory that compaction is about to free; earlier releases do not compact
 	Warnings      []wire.Warning
 	Usage         wire.UsageReply // only States fills it; zero if unknown
 }
@@ -82,14 +83,16 @@ func (mo *Monitor) Readiness(ctx context.Context, node string) (refusal string, 
 // State returns the State of one node without its Usage, and false if the node does not answer.
 func (mo *Monitor) State(ctx context.Context, node string) (s State, ok bool) {
 	if node == mo.local.Name {
+		reclaimable := mo.local.Config.Reclaimable() // first, so that room that is freed meanwhile is not missed
 		free, limit := mo.local.Config.RecordMemory()
 		return State{
-			Version:  mo.local.Config.Version,
-			Level:    directory.Level,
-			FreeDisk: mo.local.FreeDisk(),
-			Memory:   max(free-mo.tracker.Reserve(limit), 0),
-			Limit:    limit,
-			Warnings: mo.warnings(),
+			Version:     mo.local.Config.Version,
+			Level:       directory.Level,
+			FreeDisk:    mo.local.FreeDisk(),
+			Memory:      max(free-mo.tracker.Reserve(limit), 0),
+			Limit:       limit,
+			Reclaimable: reclaimable,
+			Warnings:    mo.warnings(),
 		}, true
 	}
 	if mo.local.Alone() {

@@ -24,7 +24,6 @@ var notFollowed = map[string]string{
 	"running nodes give it the keys; if most nodes have stopped, run `cloakroom unseal`":            "it is for older nodes, and for the first second of a start",
 	"it needs most nodes, so start them; if most are gone for good, see `cloakroom recover --help`": "it is for older nodes",
 	"wait; if this lasts, read the log of …":                                                        "it is for older nodes",
-	"raise its memory.limit and restart it, or erase subjects":                                      "it is for older nodes, and for the time in which replicas move away",
 	"ask another node":                                          "the process of a removed node ends within a moment",
 	"if this lasts, read its log":                               "it is for refusals that no present node gives",
 	"`cloakroom shards list` says why":                          "it is for older nodes and the API port, and names no remedy",

@@ -64,7 +64,7 @@ func printNodeList(env *cli.Env, list []client.Node) error {
 		}
 		return cli.PrintJSON(env.Out, map[string][]client.Node{"nodes": list})
 	}
-	rows := [][]string{{"node", "state", "heard", "zone", "cluster port", "api", "replicas", "leads", "fingerprint", "version", "level"}}
+	rows := [][]string{{"node", "state", "heard", "zone", "cluster port", "api", "replicas", "leads", "fingerprint", "version", "level", "memory"}}
 	var waiting []client.Node
 	for _, n := range list {
 		name := n.Name
@@ -72,7 +72,7 @@ func printNodeList(env *cli.Env, list []client.Node) error {
 			name += " *"
 		}
 		rows = append(rows, []string{name, nodeState(&n), yesNo(n.Alive), n.Zone, n.Address, n.API,
-			fmt.Sprint(n.Replicas), fmt.Sprint(n.Leads), n.Fingerprint, n.Version, levelOf(&n)})
+			fmt.Sprint(n.Replicas), fmt.Sprint(n.Leads), n.Fingerprint, n.Version, levelOf(&n), fillText(n.MemoryFree, n.MemoryRoom, n.MemoryReclaimable)})
 		if n.Waits {
 			waiting = append(waiting, n)
 		}

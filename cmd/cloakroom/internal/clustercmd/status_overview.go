@@ -54,7 +54,7 @@ func overview(document []byte) ([][]string, error) {
 		{"directory", fmt.Sprintf("led by %s, %s", cmp.Or(s.Directory.Leader, "nobody"), tolerance(&s.Directory))},
 		{"shards", s.shards()},
 		{"keys and buffers", fmt.Sprintf("%s, lock %s, %s locked", s.Memory.Backend, s.Memory.Lock, cli.FormatBytes(s.Memory.Locked["keys"]+s.Memory.Locked["pool"]))},
-		{"record memory", fmt.Sprintf("%s of %s used, locked: %s", cli.FormatBytes(s.Arena.Used), cli.FormatBytes(cmp.Or(s.Arena.Deposits, s.Arena.Limit)), yesNo(s.Memory.ArenaLocked))},
+		{"record memory", s.recordMemory() + ", locked: " + yesNo(s.Memory.ArenaLocked)},
 		{"request buffers", fmt.Sprintf("%s of %s in use, %d requests refused", cli.FormatBytes(int64(s.Pool.InUse)), cli.FormatBytes(int64(s.Pool.Total)), s.Pool.Refused)},
 		{"register erasure", s.Memory.Erasure},
 	}
@@ -242,6 +242,28 @@ func (s *nodeStatus) nearlyFull() (rows [][]string) {
 		}
 	}
 	return rows
+}
+
+// fillText says how full a node's record memory is, or returns "" if that is unknown.
+func fillText(free, room, reclaimable int64) string {
+	if room == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("%d%% full", sysapi.Fill(free, room))
+	if reclaimable > 0 {
+		text += ", compaction is freeing " + cli.FormatBytes(reclaimable)
+	}
+	return text
+}
+
+// recordMemory describes the record memory of this node. An older node reports only the size of its records.
+func (s *nodeStatus) recordMemory() string {
+	for _, n := range s.Nodes {
+		if n.Name == s.Node && n.MemoryRoom > 0 {
+			return fmt.Sprintf("%s, %s of %s left for deposits", fillText(n.MemoryFree, n.MemoryRoom, n.MemoryReclaimable), cli.FormatBytes(n.MemoryFree), cli.FormatBytes(n.MemoryRoom))
+		}
+	}
+	return fmt.Sprintf("%s of %s used", cli.FormatBytes(s.Arena.Used), cli.FormatBytes(cmp.Or(s.Arena.Deposits, s.Arena.Limit)))
 }
 
 // shards summarizes the shards in one line.
