@@ -22,6 +22,8 @@ type Shortage struct {
 	Without string
 	// Compacting lists the nodes on which compaction is freeing memory, so that the shortage may end by itself.
 	Compacting []string
+	// Outgrown has the silent nodes that would be full on their return, with the limit that each needs. They do not count in Bytes.
+	Outgrown map[string]int64
 }
 
 // Remedy has two ways to end a [Shortage]. Either is empty if it cannot help.
@@ -40,13 +42,30 @@ func FindShortage(v *directory.View, health Health) Shortage {
 	if p == nil {
 		return Shortage{}
 	}
+	outgrown := p.outgrown() // before the forecast moves their replicas
 	s := p.shortage(true)
+	s.Outgrown = outgrown
 	for _, n := range p.order {
 		if health.Usage[n.Name].Compacting {
 			s.Compacting = append(s.Compacting, n.Name)
 		}
 	}
 	return s
+}
+
+// outgrown returns [Shortage.Outgrown]. It leaves out a node whose limit no running node has heard.
+func (p *planner) outgrown() map[string]int64 {
+	needs, shards := map[string]int64{}, len(p.v.Shards)
+	for _, n := range p.order {
+		var limit int64
+		for _, u := range p.s.Usage {
+			limit = max(limit, u.Silent[n.Name])
+		}
+		if !n.alive && limit > 0 && Room(limit, shards)-n.held < min(Headroom(limit), leastLeft) {
+			needs[n.Name] = LimitFor(shards, 1, 1, int64(float64(n.held)/highWatermark)/int64(shards))
+		}
+	}
+	return needs
 }
 
 // FindRemedy returns the fewest further nodes, and the lowest limit, that end s, which is the result of [FindShortage].
@@ -209,15 +228,16 @@ func (p *planner) smallestZone() string {
 	return slices.MinFunc(p.order, func(a, b *nodeState) int { return cmp.Compare(memory[a.Zone], memory[b.Zone]) }).Zone
 }
 
-// limitFor returns the lowest limit that ends s, and the nodes that have less. A higher limit takes a restart, so it leaves out the
+// limitFor returns the lowest limit that ends s, and the nodes that need it. A higher limit takes a restart, so it leaves out the
 // nodes without which a shard with too few copies would stop.
 func (p *planner) limitFor(s *Shortage) (nodes []string, limit int64) {
+	spared := map[string]bool{}
 	ends := func(limit int64) bool {
 		c := p.clone()
 		nodes = nil
 		for _, n := range c.order {
 			needed := slices.ContainsFunc(p.waiting, func(g *group) bool { return g.isOn(n) && p.copies(g) < p.wanted })
-			if n.accepting && n.limit < limit && !needed {
+			if n.accepting && n.limit < limit && !needed && !spared[n.Name] {
 				c.setLimit(n, limit)
 				nodes = append(nodes, n.Name)
 			}
@@ -230,9 +250,18 @@ func (p *planner) limitFor(s *Shortage) (nodes []string, limit int64) {
 	}
 	for least := int64(mib); least < plenty; least += least / 25 {
 		limit = (least + least/25 + mib - 1) / mib * mib // one step more, because sizes differ a little after a restart
-		if ends(least) && ends(limit) {
-			return nodes, limit
+		if !ends(least) || !ends(limit) {
+			continue
 		}
+		largestFirst := func(a, b string) int { return cmp.Compare(p.nodes[b].limit, p.nodes[a].limit) }
+		raised := nodes
+		for _, name := range slices.SortedStableFunc(slices.Values(raised), largestFirst) {
+			spared[name] = true
+			if !ends(least) || !ends(limit) {
+				delete(spared, name)
+			}
+		}
+		return slices.DeleteFunc(raised, func(name string) bool { return spared[name] }), limit
 	}
 	return nil, 0
 }

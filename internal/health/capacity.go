@@ -49,7 +49,10 @@ func (c *Cluster) judgeMemory(r *Report, n *sysapi.NodeStatus) {
 	} else if s.Bytes > 0 && n.MemoryLow {
 		moreMemory = s.Action
 	}
-	switch {
+	switch needs := c.checkup(n.Name).NeedsLimit; {
+	case needs > 0:
+		r.warn("node-too-small", n.Name, "the shards of "+n.Name+" no longer fit into its record memory, so its return would stop deposits",
+			fmt.Sprintf("before you start it, raise its memory.limit to %dMiB or more", needs>>20))
 	case n.MemoryLow && n.MemoryFree < leastMemory:
 		r.problem("memory-full", n.Name, "deposits are refused because the record memory of "+n.Name+" is full", moreMemory)
 	case n.MemoryLow:

@@ -122,6 +122,8 @@ var Catalogue = []Topic{
 			"[Raise `memory.limit` and restart the node, or add nodes](../operate/routine.md#nearly-full). If this or another finding says that compaction is freeing room, wait instead."},
 		{"search-index", asWarning, "A node has too little record memory to build or update its search index, so searches may be incomplete.",
 			"Raise its `memory.limit` and restart it, or turn `search` off for a field. `schema preview` estimates the memory of a new index."},
+		{"node-too-small", asWarning, "The shards of a stopped node no longer fit into the memory that it had. On its return it would be full, and deposits to those shards would be refused.",
+			"Raise its `memory.limit` as the finding says, and then start it."},
 		{"capacity", asWarning, "If a node were lost, the others would have no room for its replicas.",
 			"Add the memory or the number of nodes that the finding names."},
 		{"ledger", asWarning, "The cluster's list of erasures is more than 80 % full.",

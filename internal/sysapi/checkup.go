@@ -35,6 +35,8 @@ type NodeCheckup struct {
 	ClosedTo []string `json:"closed_to,omitempty"`
 	// SlowTo lists nodes that can connect to its cluster port, but get no answer in time.
 	SlowTo []string `json:"slow_to,omitempty"`
+	// NeedsLimit is the memory.limit, in bytes, to give a stopped node that would be full on its return.
+	NeedsLimit int64 `json:"needs_limit,omitempty"`
 	// WaitsFor is the node's [Public.WaitsFor]. Without a Refusal, it says why the handshake with the node fails.
 	WaitsFor *Warning `json:"waits_for,omitempty"`
 }

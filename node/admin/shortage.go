@@ -11,10 +11,13 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// shortage describes the room that the cluster lacks, or returns nil.
-func (m *Monitor) shortage(ctx context.Context) *sysapi.Shortage {
+// shortage describes the room that the cluster lacks, or returns nil. outgrown is [placement.Shortage.Outgrown].
+func (m *Monitor) shortage(ctx context.Context) (_ *sysapi.Shortage, outgrown map[string]int64) {
 	s, remedy := m.cfg.Cluster.Shortage(ctx)
-	return shortageOf(&s, remedy())
+	if len(s.Compacting) == 0 { // otherwise the shards are smaller than they seem
+		outgrown = s.Outgrown
+	}
+	return shortageOf(&s, remedy()), outgrown
 }
 
 func shortageOf(s *placement.Shortage, remedy placement.Remedy) *sysapi.Shortage {

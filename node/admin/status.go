@@ -136,7 +136,8 @@ func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
 		checkup = m.checkup(ctx, answers)
 	})
 	var shortage *sysapi.Shortage
-	asked.Go(func() { shortage = m.shortage(ctx) }) // bounded by its own timeout
+	var outgrown map[string]int64
+	asked.Go(func() { shortage, outgrown = m.shortage(ctx) }) // bounded by its own timeout
 	var duplicates []sysapi.Duplicates
 	asked.Go(func() { duplicates = m.cfg.Service().subjects.DuplicateStatus(ctx) }) // bounded by its own timeout
 	gone := m.vanished(ctx)
@@ -144,6 +145,9 @@ func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
 	s := m.status()
 	s.Checkup, s.Duplicates = checkup, duplicates
 	s.Checkup.Shortage = shortage
+	for i, n := range checkup.Nodes {
+		checkup.Nodes[i].NeedsLimit = mebibytes(outgrown[n.Name]) << 20
+	}
 	s.markComplete(answers)
 	s.setConditions(conditions)
 	s.markGone(gone)

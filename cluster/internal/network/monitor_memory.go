@@ -30,7 +30,12 @@ func (mo *Monitor) MemoryUsage(ctx context.Context, view *directory.View, alive 
 func (mo *Monitor) ownUsage(context.Context, struct{}) (placement.Usage, error) {
 	compacting := mo.local.Config.Reclaimable() > 0 // first, so that room that is freed meanwhile is not missed
 	free, limit := mo.local.Config.RecordMemory()
-	u := placement.Usage{Used: limit - free, Limit: limit, Disk: -1, Compacting: compacting, Replicas: map[string]placement.ReplicaUsage{}}
+	u := placement.Usage{Used: limit - free, Limit: limit, Disk: -1, Compacting: compacting, Silent: map[string]int64{}, Replicas: map[string]placement.ReplicaUsage{}}
+	for _, n := range mo.local.Directory().Nodes {
+		if n.Active() && !mo.tracker.IsAlive(&n) {
+			_, u.Silent[n.Name] = mo.tracker.reportedMemory(n.Name)
+		}
+	}
 	if mo.groups.DiskFault() == nil {
 		u.Disk = int64(min(mo.local.FreeDisk(), math.MaxInt64)) - wal.DefaultFloor
 	}
