@@ -14,6 +14,13 @@ type SchemaPreview struct {
 
 	Retired    []RetirePreview   `json:"retired,omitempty"`    // the live fields that it retires
 	Restorable []RestorableField `json:"restorable,omitempty"` // retired fields that can still be restored, but that it leaves retired
+	Index      IndexPreview      `json:"index,omitzero"`       // zero if the search index does not grow, or the node is too old to say
+}
+
+// IndexPreview estimates the record memory that a schema adds to the search index.
+type IndexPreview struct {
+	Bytes  int64    `json:"bytes"`             // at least so much, on the node with the most replicas
+	NoRoom []string `json:"no_room,omitempty"` // the nodes that have too little left
 }
 
 // RetirePreview describes a field that a schema retires.

@@ -2429,6 +2429,14 @@ components:
         fields: { type: array, items: { $ref: "#/components/schemas/FieldPreview" } }
         retired: { type: array, items: { $ref: "#/components/schemas/RetirePreview" }, description: "The live fields that the schema retires." }
         restorable: { type: array, items: { $ref: "#/components/schemas/RestorableField" }, description: "The retired fields that the schema could restore, but does not." }
+        index: { $ref: "#/components/schemas/IndexPreview" }
+    IndexPreview:
+      type: object
+      description: "The record memory that the schema adds to the search index. Absent if it adds none."
+      required: [bytes]
+      properties:
+        bytes: { type: integer, description: "At least so much, on the node with the most replicas." }
+        no_room: { type: array, items: { type: string }, description: "The nodes that have too little left." }
     RetirePreview:
       type: object
       required: [name, stored]

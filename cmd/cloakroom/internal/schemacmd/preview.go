@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,7 +23,8 @@ func previewCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 each field that schema apply would retire, with the number of its values. With
 access.strict, a shorter retention applies to stored values 24 hours after schema apply.
 Preview counts the values that would expire early, also for a change that was applied
-and is still waiting for that time.`,
+and is still waiting for that time. It also estimates the memory of a new search index, and
+names the nodes that have no room for it.`,
 		Args: cli.WantArgs(1, "want the file with the schema, - for standard input"),
 		RunE: func(c *cobra.Command, args []string) error { return runPreview(c.Context(), env, dialer, args[0]) },
 	})
@@ -49,6 +51,9 @@ func runPreview(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path 
 	case len(preview.Fields) == 0 && len(preview.Retired) == 0:
 		fmt.Fprintln(env.Out, "No stored value expires earlier. A shorter retention would reach them only from level 1 on, and with access.strict.")
 	}
+	if preview.Index.Bytes > 0 {
+		fmt.Fprintf(env.Out, "The search index grows by at least %s of record memory on the node with the most replicas.\n", cli.FormatBytes(preview.Index.Bytes))
+	}
 	printPreview(env.Out, preview)
 	return nil
 }
@@ -64,6 +69,9 @@ func previewSchema(ctx context.Context, server *client.Client, document []byte) 
 }
 
 func printPreview(w io.Writer, preview client.SchemaPreview) {
+	if nodes := preview.Index.NoRoom; len(nodes) > 0 {
+		fmt.Fprintf(w, "The new search index does not fit on %s: searches would be incomplete until you raise memory.limit there.\n", cli.Printable(strings.Join(nodes, ", ")))
+	}
 	for _, f := range preview.Retired {
 		undo := "This cannot be undone: an undo needs level 2, and a name that no other field takes."
 		if !f.RestoreUntil.IsZero() {

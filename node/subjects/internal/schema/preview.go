@@ -12,6 +12,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
 	"cloakroom/node/api"
+	"cloakroom/node/internal/search"
 	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/store"
@@ -26,6 +27,7 @@ type census struct {
 	Retired    []retiringField   `json:"retired,omitempty"`
 	Restorable []restorableField `json:"restorable,omitempty"`
 	Estimated  bool              `json:"estimated"`
+	Index      indexEstimate     `json:"index,omitzero"`
 
 	batch store.Batch // reads only the affected fields, under the current rules
 }
@@ -74,10 +76,45 @@ func (s *Manager) Preview(ctx context.Context, req *api.Request, body []byte) ([
 	if err != nil {
 		return nil, s.Access.Refuse(entry, err)
 	}
+	c.Index = s.estimateIndex(ctx, change)
 	if err := s.Gate.Record(ctx, &entry, nil, nil); err != nil {
 		return nil, err
 	}
 	return json.Marshal(&c)
+}
+
+// indexEstimate is the least record memory that a change adds to the search index.
+type indexEstimate struct {
+	Bytes  int64    `json:"bytes"`             // on the node with the most replicas
+	NoRoom []string `json:"no_room,omitempty"` // the nodes that have less left than they need
+}
+
+// estimateIndex asks the nodes for their subjects and their memory. Subjects are spread at random, so all shards count alike.
+func (s *Manager) estimateIndex(ctx context.Context, change *directory.SetSchema) (e indexEstimate) {
+	view := s.Cluster.Directory()
+	after, before := view.SchemaAfter(change), search.BytesPerSubject(view.Schema)
+	if after == nil || search.BytesPerSubject(after) <= before {
+		return e
+	}
+	states, subjects, replicas := s.Cluster.States(ctx), int64(0), map[string]int64{}
+	for _, state := range states {
+		subjects += int64(state.Usage.Subjects)
+	}
+	for i := range view.Shards {
+		for _, r := range view.Shards[i].Replicas {
+			replicas[r.Node]++
+		}
+	}
+	for node, count := range replicas {
+		bytes := (search.BytesPerSubject(after) - before) * subjects * count / int64(len(view.Shards))
+		old := before * subjects / int64(len(view.Shards)) // a shard keeps its old index while it builds the new one
+		e.Bytes = max(e.Bytes, bytes)
+		if state := states[node]; state.Limit > 0 && state.Memory+state.Reclaimable < bytes+old {
+			e.NoRoom = append(e.NoRoom, node)
+		}
+	}
+	slices.Sort(e.NoRoom)
+	return e
 }
 
 // take counts the values of each field that the change retires, or that has a pending retention cut after it.
