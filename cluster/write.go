@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -72,6 +73,10 @@ func (c *Cluster) Propose(ctx context.Context, shard cloakroom.ShardID, commands
 	defer c.writer.putProposal(p)
 	if err := c.net.Router.SendToLeader(ctx, s.Group, &proposeRequest{c.writer, s, p}); err != nil {
 		c.net.Tracker.NoteRefusal(err)
+		// All replicas apply the same erasures, so the full node compacts when this one does.
+		if errors.Is(err, cloakroom.ErrMemoryFull) && c.local.Config.Reclaimable() > 0 && !c.net.Tracker.DisksFull(s) {
+			err = cloakroom.Because(err, "compaction is freeing the room of erased values, so try again in a few seconds")
+		}
 		return nil, cloakroom.Index{}, fmt.Errorf("propose to shard %d: %w", shard, err)
 	}
 	return p.results, s.Index(p.index), nil

@@ -135,7 +135,7 @@ var hints = []struct {
 	{cloakroom.ErrAuditUnavailable, "The node cannot write its audit log: make room on that disk or repair it. Meanwhile, ask another node with --addr."},
 	{client.ErrIncomplete, "More people may match. `cloakroom status` shows whether an index is still being built, and `cloakroom health` whether a shard is down or lost."},
 	{cloakroom.ErrUnavailable, "Nothing was done. `cloakroom health` says whether to try again later, or what must be repaired first."},
-	{cloakroom.ErrMemoryFull, "`cloakroom status` shows which node's memory or disk is full. Make room on the disk, or give the node more memory (`memory.limit` in its file, --memory-limit of dev), or erase subjects."},
+	{cloakroom.ErrMemoryFull, "`cloakroom status` shows which node's memory or disk is full. If compaction is freeing room, wait. Otherwise make room on the disk, or give the node more memory (`memory.limit` in its file, --memory-limit of dev), or erase subjects."},
 	{context.Canceled, "Interrupted. A change that the cluster has begun goes on. You can run the command again; an import with --key resumes."},
 }
 
