@@ -2,6 +2,7 @@ package network
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"cloakroom/cluster/directory"
@@ -96,7 +97,9 @@ func (mo *Monitor) serveLinks(ctx context.Context, req linksRequest) (reply link
 // so after one it tests whether the port is open.
 func (mo *Monitor) testDial(ctx context.Context, info *directory.NodeInfo) (failed, slow bool) {
 	began := time.Now()
-	if alive, _ := mo.net.pingOnce(ctx, info); alive || time.Since(began) < local.PingTimeout && ctx.Err() == nil {
+	alive, err := mo.net.pingOnce(ctx, info)
+	timedOut := errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil || time.Since(began) >= local.PingTimeout
+	if err == nil || !timedOut {
 		return !alive, false
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), local.PingTimeout/4) // if this node is the slow one, ctx may have ended

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,23 +51,23 @@ func (n *Network) PingAddress(ctx context.Context, info *directory.NodeInfo) boo
 		return false
 	}
 	for range local.PingAttempts {
-		if alive, certain := n.pingOnce(ctx, info); certain {
+		if alive, err := n.pingOnce(ctx, info); err == nil {
 			return alive
 		}
 	}
 	return false
 }
 
-// pingOnce sends one ping. The result is certain if the node answers, as the registered
+// pingOnce sends one ping. It returns no error if the node answers, as the registered
 // incarnation or as another. A reply without proof of the keys does not count: a registered
 // incarnation has them, and a process that took over the address must not block the node's name.
-func (n *Network) pingOnce(ctx context.Context, info *directory.NodeInfo) (alive, certain bool) {
+func (n *Network) pingOnce(ctx context.Context, info *directory.NodeInfo) (alive bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, local.PingTimeout)
 	defer cancel()
 	body, _, err := n.CallNew(ctx, info.Address, uint8(wire.Ping), (&wire.PingRequest{}).Append(nil))
 	var reply wire.PingReply
 	if err != nil || reply.Decode(body) != nil || reply.Node != info.Name {
-		return false, false
+		return false, cmp.Or(err, cloakroom.ErrMalformed)
 	}
-	return reply.Incarnation == info.Incarnation, true
+	return reply.Incarnation == info.Incarnation, nil
 }
