@@ -424,7 +424,7 @@ func searchRows(s *sysapi.SearchStatus) [][]string {
 			state = fmt.Sprintf("%s %d of %d shards", cli.Printable(f.Field), f.Indexed, f.Shards)
 		}
 		if f.State == "no-memory" {
-			state += " (record memory is full: raise memory.limit)"
+			state += " (record memory is full: see `cloakroom health`)"
 		}
 		fields = append(fields, state)
 	}
