@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -209,5 +210,37 @@ func TestANodeThatCannotGetItsReplicasIsNotCatchingUp(t *testing.T) {
 		if len(c.votes("n4")) > 0 {
 			t.Error("n4 has got the shard")
 		}
+	})
+}
+
+func TestDrainsAndDepositsKnowOfCompaction(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		var free, reclaimable atomic.Int64
+		free.Store(64 << 20)
+		c := newMemoryCluster(t, 1, nil, func(cfg *nodeConfig) {
+			cfg.RecordMemory, cfg.Reclaimable = func() (int64, int64) { return free.Load(), 64 << 20 }, reclaimable.Load
+		})
+		c.fill(1)
+		free.Store(0)
+		c.start("n4")
+		n1 := c.node("n1")
+		if err := n1.Drain(t.Context(), "n3", false, false); err != nil {
+			t.Fatal(err)
+		}
+		awaitDrain := func(done bool, stuck int) {
+			c.await("the drain has that status", func() (bool, string) {
+				s, _ := n1.DrainStatus("n3")
+				return s.Done == done && len(s.Stuck) == stuck, fmt.Sprintf("%+v", s)
+			})
+		}
+		awaitDrain(true, 1)
+		reclaimable.Store(32 << 20)
+		awaitDrain(false, 0)
+		_, _, err := n1.Propose(t.Context(), 0, []command.Command{put(1000, 4000)})
+		if !errors.Is(err, cloakroom.ErrMemoryFull) || !strings.Contains(err.Error(), "compaction") {
+			t.Errorf("a deposit got %v", err)
+		}
+		free.Store(reclaimable.Swap(0))
+		awaitDrain(true, 0)
 	})
 }

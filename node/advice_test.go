@@ -24,6 +24,9 @@ func advises(t *testing.T, n *node.Node, advice string) bool {
 	}
 	var c health.Cluster
 	if status, err := n.Operators().FullStatus(t.Context()); err == nil && json.Unmarshal(status, &c) == nil {
+		if n.Stage() == node.Ready {
+			c.List, _ = n.Operators().Nodes(t.Context())
+		}
 		report := c.Judge()
 		for _, f := range slices.Concat(report.Problems, report.Warnings) {
 			actions = append(actions, f.Action)

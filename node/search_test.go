@@ -386,6 +386,7 @@ func TestFullMemoryStopsTheIndexAndNothingElse(t *testing.T) {
 		batch := `{"subjects":[` + strings.Repeat(ada+",", 499) + ada + `]}`
 		d := h.deposit(withName("Grace"))
 		await(t, "memory is full", func() bool { return h.call("POST", "/v1/subjects/batch", batch).problem() == "/problems/memory-full" })
+		h.wantNoRoomForIndex()
 		h.changeField("display_name", map[string]any{"search": "partial"}).want(t, 200, "")
 		await(t, "status names the cause", func() bool { return h.searchStatus().Search[0].State == "no-memory" })
 		if got := h.search(contains("grace")); got.Complete {
@@ -393,5 +394,6 @@ func TestFullMemoryStopsTheIndexAndNothingElse(t *testing.T) {
 		}
 		h.wantServed(true, d, "")
 		h.callSubject("DELETE", d, "", "").want(t, 200, "")
+		follow(t, h.node, "turn `search` off for a field", func() { h.changeField("display_name", map[string]any{"search": nil}).want(t, 200, "") })
 	})
 }

@@ -108,3 +108,14 @@ func BenchmarkForecast(b *testing.B) {
 		})
 	}
 }
+
+// n4 is smaller than the limit that n3 needs, but only one of them has to grow.
+func TestARemedyNamesOnlyTheNodesThatNeedIt(t *testing.T) {
+	m := newModel(t, 1, 1, 1, 2000, 2000, 1000, 500)
+	m.resize(600 * mib)
+	m.settle()
+	m.resize(890 * mib)
+	if s, r := m.forecast(); len(r.Raise) != 1 {
+		t.Errorf("got %+v, %+v", s, r)
+	}
+}

@@ -126,6 +126,8 @@ func TestFindingsOfACluster(t *testing.T) {
 		{"two full disks", "disk-full/", func(c *Cluster) { c.Nodes[0].DiskLow, c.Nodes[1].DiskLow = true, true }},
 		{"two, without logs", "/disk-low memory-only", func(c *Cluster) { c.Nodes[0].DiskLow, c.Nodes[1].DiskLow, c.Recovery = true, true, "none" }},
 		{"little memory", "/memory-low", func(c *Cluster) { c.Nodes[1].MemoryLow, c.Nodes[1].MemoryFree = true, 2<<20 }},
+		{"79% full", "/", func(c *Cluster) { c.Nodes[1].MemoryFree, c.Nodes[1].MemoryRoom = 201, 1000 }},
+		{"80% full", "/memory-filling", func(c *Cluster) { c.Nodes[1].MemoryFree, c.Nodes[1].MemoryRoom = 200, 1000 }},
 		{"no memory", "memory-full/", func(c *Cluster) { c.Nodes[1].MemoryLow = true }},
 		{"a refused write", "memory-full/", func(c *Cluster) {
 			c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnMemoryFull, Action: "raise the limit"}}
@@ -232,5 +234,19 @@ func TestAReplicaWithoutAVoteCanBeTheLastCopy(t *testing.T) {
 	c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnDiskFailed}}
 	if got := fmt.Sprint(c.Judge().Problems); !strings.Contains(got, "keep n2 running") {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestNoMemoryIsAdvisedDuringCompaction(t *testing.T) {
+	c := healthyCluster(3, 3)
+	for i, free := range []int64{0, 2 << 20, 15 << 20} {
+		c.Nodes[i].Condition = sysapi.Condition{MemoryFree: free, MemoryLow: i < 2, MemoryRoom: 100 << 20, MemoryReclaimable: 50 << 20}
+	}
+	r := c.Judge()
+	check(t, "compaction", r, "memory-full/memory-low memory-filling")
+	for _, f := range slices.Concat(r.Problems, r.Warnings) {
+		if f.Action != sysapi.AwaitCompaction {
+			t.Error(f)
+		}
 	}
 }
