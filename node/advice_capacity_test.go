@@ -91,6 +91,11 @@ func TestAdviceOnAZoneWithoutRoom(t *testing.T) {
 			s.restart(small, withLimit(64<<20)).waitReady()
 			awaitSlowly(t, "the shard has moved", func() bool { return s.node.DirectoryView().Holds("n4") > 0 && s.problems() == "[]" })
 		})
+		follow(t, s.node, "and then end that drain with --cancel", func() {
+			s.must(s.node.Operators().Drain(t.Context(), "operator", "n2", false, false))
+			awaitSlowly(t, "n2 is drained", func() bool { return s.node.DirectoryView().Holds("n2") == 0 })
+			s.must(s.node.Operators().Drain(t.Context(), "operator", "n2", false, true))
+		})
 	})
 }
 

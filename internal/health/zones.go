@@ -18,6 +18,7 @@ func (c *Cluster) warnOfZones(r *Report) {
 		return
 	}
 	for _, zone := range slices.Sorted(maps.Keys(zones)) {
+		c.warnOfDirectoryZone(r, zone)
 		var weak groups
 		var needRoom []string
 		for i := range c.Shards {
@@ -39,5 +40,14 @@ func (c *Cluster) warnOfZones(r *Report) {
 			r.warn("zone-majority", "", "most replicas of "+weak.String()+" are in zone "+zone+", so the loss of that zone would make people unavailable",
 				"if no replicas are moving, make room in "+strings.Join(needRoom, ", and in ")+": start or join a node there, or raise memory.limit there")
 		}
+	}
+}
+
+// warnOfDirectoryZone warns if a zone has two of the directory's three votes. Placement spreads five votes by itself, but not three.
+func (c *Cluster) warnOfDirectoryZone(r *Report, zone string) {
+	inZone := slices.DeleteFunc(voters(&c.Directory), func(node string) bool { return c.listed(node).Zone != zone })
+	if len(voters(&c.Directory)) == 3 && c.wantedVoters(directoryGroup) == 3 && len(inZone) > 1 {
+		r.warn("zone-majority", "", "most voters of the directory are in zone "+zone+", so the loss of that zone would stop the cluster",
+			"while all nodes run, move a vote with `cloakroom nodes drain "+slices.Max(inZone)+"`, and then end that drain with --cancel")
 	}
 }
