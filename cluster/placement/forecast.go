@@ -160,16 +160,31 @@ func (p *planner) shortage(withLoss bool) Shortage {
 		return s
 	}
 	for i := range p.order {
-		c := p.clone()
-		n := c.order[i]
-		n.alive, n.dead, n.accepting = false, true, false
-		c.settle(false)
-		if without := c.waitingShortage(); without.Bytes > s.Bytes {
+		if without := p.shortageWithout(i); without.Bytes > s.Bytes {
 			s = without
-			s.Without = n.Name
 		}
 	}
 	return s
+}
+
+// shortageWithout returns what p would lack after the loss of its node i.
+func (p *planner) shortageWithout(i int) Shortage {
+	c := p.clone()
+	n := c.order[i]
+	n.alive, n.dead, n.accepting = false, true, false
+	c.settle(false)
+	s := c.waitingShortage()
+	s.Without = n.Name
+	return s
+}
+
+// suffices reports whether [planner.shortage] would find nothing. It stops at the first loss that leaves too little room.
+func (p *planner) suffices(withLoss bool) bool {
+	enough := p.shortage(false).Bytes == 0
+	for i := 0; enough && withLoss && i < len(p.order); i++ {
+		enough = p.shortageWithout(i).Bytes == 0
+	}
+	return enough
 }
 
 // waitingShortage describes p.waiting.
@@ -207,7 +222,7 @@ func (p *planner) nodesFor(s *Shortage) (zones []string, like string) {
 		p.setLimit(n, largest.limit)
 		p.addNode(n)
 		p.wanted, zones = min(p.v.Settings.Replication, len(p.order)), append(zones, n.Zone)
-		if p.shortage(s.Without != "").Bytes == 0 {
+		if p.suffices(s.Without != "") {
 			return zones, largest.Name
 		}
 	}
@@ -231,18 +246,18 @@ func (p *planner) smallestZone() string {
 // limitFor returns the lowest limit that ends s, and the nodes that need it. A higher limit takes a restart, so it leaves out the
 // nodes without which a shard with too few copies would stop.
 func (p *planner) limitFor(s *Shortage) (nodes []string, limit int64) {
-	spared := map[string]bool{}
+	var spared []string
 	ends := func(limit int64) bool {
 		c := p.clone()
 		nodes = nil
 		for _, n := range c.order {
 			needed := slices.ContainsFunc(p.waiting, func(g *group) bool { return g.isOn(n) && p.copies(g) < p.wanted })
-			if n.accepting && n.limit < limit && !needed && !spared[n.Name] {
+			if n.accepting && n.limit < limit && !needed && !slices.Contains(spared, n.Name) {
 				c.setLimit(n, limit)
 				nodes = append(nodes, n.Name)
 			}
 		}
-		return len(nodes) > 0 && c.shortage(s.Without != "").Bytes == 0
+		return len(nodes) > 0 && c.suffices(s.Without != "")
 	}
 	const mib, plenty = 1 << 20, 1 << 42
 	if !ends(plenty) {
@@ -255,13 +270,17 @@ func (p *planner) limitFor(s *Shortage) (nodes []string, limit int64) {
 		}
 		largestFirst := func(a, b string) int { return cmp.Compare(p.nodes[b].limit, p.nodes[a].limit) }
 		raised := nodes
-		for _, name := range slices.SortedStableFunc(slices.Values(raised), largestFirst) {
-			spared[name] = true
-			if !ends(least) || !ends(limit) {
-				delete(spared, name)
+		// A forecast that succeeds is slow in a large cluster, so try to spare many nodes at once.
+		for size := (len(raised) + 1) / 2; size > 0; size /= 2 {
+			for some := range slices.Chunk(slices.SortedStableFunc(slices.Values(raised), largestFirst), size) {
+				spared = append(spared, some...)
+				if !ends(least) || !ends(limit) {
+					spared = spared[:len(spared)-len(some)]
+				}
 			}
+			raised = slices.DeleteFunc(raised, func(name string) bool { return slices.Contains(spared, name) })
 		}
-		return slices.DeleteFunc(raised, func(name string) bool { return spared[name] }), limit
+		return raised, limit
 	}
 	return nil, 0
 }
