@@ -23,8 +23,8 @@ type Usage struct {
 	Disk        int64                   // what can be written before the disk is nearly full; negative if it already is
 	Replicas    map[string]ReplicaUsage // the replicas of shards, by ID
 	Estimated   bool                    // the node's release reports only Used and Limit
-	Compacting  bool                    // Used and the sizes of the replicas are about to fall
-	Silent      map[string]int64        // the last Limit that it has heard from each node that is silent now
+	Compacting  bool                    `json:",omitzero"`  // Used and the sizes of the replicas are about to fall
+	Silent      map[string]int64        `json:",omitempty"` // the last Limit that it has heard from each node that is silent now
 }
 
 // ReplicaUsage is the part of a [Usage] about one replica.

@@ -198,7 +198,7 @@ func (x *Index) noteResult(ctx context.Context, id cloakroom.ShardID, err error)
 	case !full:
 		x.cfg.Logger.Warn("cannot update the search index", "shard", id, "error", err)
 	case !s.noMemory:
-		x.cfg.Logger.Warn("record memory is too full for the search index: raise memory.limit", "shard", id)
+		x.cfg.Logger.Warn("record memory is too full for the search index: see `cloakroom health`", "shard", id)
 	}
 	s.mu.Lock()
 	s.noMemory, s.pausedUntil = full, x.cfg.Uptime()+pause
