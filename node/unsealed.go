@@ -42,6 +42,7 @@ func newUnsealed(n *Node) (_ *unsealed, err error) {
 		Log:       n.audit,
 		File:      cfg.AuditFile,
 		Restarted: n.restarted(),
+		Reads:     &n.local.Reads,
 		Logger:    cfg.Logger,
 		Now:       cfg.Now,
 	})

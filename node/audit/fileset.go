@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -23,6 +24,14 @@ type FileSet struct {
 	// Live is the name of the file that is being written. Rotated files add "." or "-" and a
 	// number or date to it. "": every file in Dir belongs to the log.
 	Live string
+
+	// compressed, if set, remembers a compressedFile for each path, because the first line of a bzip2 file takes 40 ms.
+	compressed *sync.Map
+}
+
+type compressedFile struct {
+	logFile
+	info os.FileInfo
 }
 
 // NoEntries names an empty file in the copy of a log. It shows that the log had no entries, and is not missing.
@@ -87,15 +96,27 @@ func (s FileSet) open(name string) (*os.File, logFile, error) {
 	path, v := filepath.Join(s.Dir, name), logFile{name: name}
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, v, ErrNotRegular // reading a pipe would take lines out of it
-	} else if err == nil {
-		v.size = info.Size()
 	}
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, v, err
 	}
+	info, err := f.Stat()
+	if err != nil {
+		return nil, v, errors.Join(err, f.Close())
+	}
+	v.size = info.Size()
+	if s.compressed != nil {
+		known, _ := s.compressed.Load(path)
+		if c, ok := known.(compressedFile); ok && os.SameFile(c.info, info) && c.size == v.size && c.info.ModTime().Equal(info.ModTime()) {
+			return f, c.logFile, nil
+		}
+	}
 	if err := v.readFirst(io.NewSectionReader(f, 0, 2*maxLine)); err != nil {
 		return nil, v, errors.Join(err, f.Close())
+	}
+	if s.compressed != nil && !v.plain {
+		s.compressed.Store(path, compressedFile{v, info})
 	}
 	return f, v, nil
 }
@@ -106,6 +127,7 @@ func (v *logFile) readFirst(file io.Reader) error {
 		return err
 	}
 	lines := bufio.NewScanner(io.LimitReader(text, maxLine))
+	lines.Buffer(nil, maxLine)
 	for lines.Scan() {
 		if _, head, ok := splitLine(lines.Bytes()); ok {
 			v.first, v.at, v.plain = head, timeOf(lines.Bytes()), plain

@@ -69,7 +69,7 @@ type Line struct {
 	People []cloakroom.Pseudonym `json:"-"`
 }
 
-// Search reads one log once, in constant memory. It verifies the hash chain as it reads, so it
+// Search searches one log. It verifies the hash chain as it reads, so it
 // can report where lines are missing or were changed. Call either Files or Memory, once.
 type Search struct {
 	Query
@@ -79,6 +79,8 @@ type Search struct {
 	Now          time.Time     // zero: not known
 	Found        func(*Line)
 	FoundRefused func(actor string)
+	// Index, if set, speeds up a query for People. Found then gets the newest parts of the log first, and may get a line twice.
+	Index *Index
 	// Anchors holds the reported entries to look for. The search removes those that it finds, and those that lie
 	// in files outside the span.
 	Anchors []Anchor
@@ -89,24 +91,29 @@ type Search struct {
 	// Unnamed is the time of the last change that an older release recorded without naming its people.
 	Unnamed time.Time
 
-	key      monthKey[Cipher]
-	actorKey monthKey[AEAD]
-	chain    chain
-	repeats  repeats
-	last     time.Time // time of the previous line
-	anchored bool      // the previous line's number and hash matched one of Anchors
-	by       []byte    // the "principal" member, encoded as in a line
-	tokens   [][]byte  // the quoted audit tokens of People for the current month
-	people   []cloakroom.Pseudonym
-	buffer   []byte
-	unnamed  int       // reads that an older release recorded without naming people
-	older    time.Time // time of the last of those reads
+	key       monthKey[Cipher]
+	actorKey  monthKey[AEAD]
+	chain     chain
+	repeats   repeats
+	last      time.Time // time of the previous line
+	anchored  bool      // the previous line's number and hash matched one of Anchors
+	by        []byte    // the "principal" member, encoded as in a line
+	tokens    [][]byte  // the quoted audit tokens of People for the current month
+	rawTokens []Token   // the same, not quoted
+	timedOut  bool
+	people    []cloakroom.Pseudonym
+	buffer    []byte
+	unnamed   int       // reads that an older release recorded without naming people
+	older     time.Time // time of the last of those reads
 }
 
 // Files searches the files of a log. It skips those that lie over an hour outside the span.
 func (s *Search) Files(ctx context.Context, files FileSet) {
 	s.begin()
 	defer s.end()
+	if s.Index != nil {
+		files = s.Index.cached(files)
+	}
 	list, faults := files.listFiles(ctx)
 	for _, fault := range faults {
 		s.gap("%s", fault)
@@ -120,24 +127,43 @@ func (s *Search) Files(ctx context.Context, files FileSet) {
 	for ; dated && len(list) > 1 && !s.From.IsZero() && list[1].at.Add(time.Hour).Before(s.From); list = list[1:] {
 		s.dropAnchors(func(a Anchor) bool { return a.Head.Seq >= list[0].first.Seq && a.Head.Seq < list[1].first.Seq })
 	}
+	end := slices.IndexFunc(list, func(v logFile) bool { return dated && !s.To.IsZero() && v.at.After(s.To.Add(time.Hour)) })
+	if end < 0 {
+		end = len(list)
+	}
+	if s.Index == nil || len(s.People) == 0 || s.Refused {
+		s.scan(ctx, files, list[:end])
+	} else {
+		end = s.searchPerson(ctx, files, list, end)
+	}
+	if s.timedOut {
+		s.Anchors = nil
+	} else if end < len(list) {
+		next := &list[end]
+		s.follows(next.first.Seq, next.at)
+		s.dropAnchors(func(a Anchor) bool { return !a.At.Before(next.at.Truncate(time.Second)) })
+	}
+}
+
+// scan reads every line of the files, oldest first.
+func (s *Search) scan(ctx context.Context, files FileSet, list []logFile) {
 	for _, v := range list {
-		if dated && !s.To.IsZero() && v.at.After(s.To.Add(time.Hour)) {
-			s.follows(v.first.Seq, v.at)
-			s.dropAnchors(func(a Anchor) bool { return !a.At.Before(v.at.Truncate(time.Second)) })
-			return
-		}
 		f, err := files.reopen(ctx, v.name, v.id())
 		if err == nil {
 			err = errors.Join(s.read(ctx, f), f.Close())
 		}
 		if ctx.Err() != nil {
 			s.gap("the search ran out of time in %s, at %s: ask for a shorter time", v.name, formatTime(s.last))
-			s.Anchors = nil
+			s.timedOut = true
 			return
 		} else if err != nil {
-			s.gap("%s cannot be read to its end: %v", v.name, err)
+			s.unreadable(&v, err)
 		}
 	}
+}
+
+func (s *Search) unreadable(v *logFile, err error) {
+	s.gap("%s cannot be read to its end: %v", v.name, err)
 }
 
 // Memory searches the lines of [Log.Recent].
@@ -165,9 +191,11 @@ func (s *Search) end() {
 }
 
 func (s *Search) gap(format string, args ...any) {
-	if len(s.Gaps) < maxFaults {
-		s.Gaps = append(s.Gaps, fmt.Sprintf(format, args...))
-	} else if len(s.Gaps) == maxFaults {
+	switch text := fmt.Sprintf(format, args...); {
+	case slices.Contains(s.Gaps, text):
+	case len(s.Gaps) < maxFaults:
+		s.Gaps = append(s.Gaps, text)
+	case len(s.Gaps) == maxFaults:
 		s.Gaps = append(s.Gaps, "the log has more gaps than these")
 	}
 }
@@ -184,27 +212,46 @@ func (s *Search) read(ctx context.Context, file io.Reader) error {
 	lines := bufio.NewScanner(text)
 	lines.Buffer(s.buffer, maxLine)
 	for ctx.Err() == nil && lines.Scan() {
-		if s.repeats.skip(&s.chain, lines.Bytes()) {
-			continue
-		}
-		covered, head, whole := splitLine(lines.Bytes())
-		if !whole { // a torn line: its request was never answered, or else the next entry's number shows the gap
-			continue
-		}
-		loss, lost := parseLoss(covered, head)
-		if lost && head.Seq <= s.chain.head.Seq { // somebody has put the lost entries back
-			continue
-		}
-		s.link(covered, head)
-		if lost {
-			s.Lost, s.anchored = append(s.Lost, loss), true
-			s.dropAnchors(func(a Anchor) bool { return loss.Covers(a.Head.Seq, a.At) })
-		}
-		if err := s.match(covered); err != nil {
-			s.gap("entry %d cannot be read: %v", head.Seq, err)
-		}
+		s.line(lines.Bytes())
 	}
 	return errors.Join(lines.Err(), ctx.Err())
+}
+
+// line links and matches the next line of the log.
+func (s *Search) line(line []byte) {
+	if s.repeats.skip(&s.chain, line) {
+		return
+	}
+	covered, head, whole := splitLine(line)
+	if !whole { // a torn line: its request was never answered, or else the next entry's number shows the gap
+		return
+	}
+	loss, lost := parseLoss(covered, head)
+	if lost && head.Seq <= s.chain.head.Seq { // somebody has put the lost entries back
+		return
+	}
+	s.link(covered, head)
+	if lost {
+		s.Lost, s.anchored = append(s.Lost, loss), true
+		s.dropAnchors(func(a Anchor) bool { return loss.Covers(a.Head.Seq, a.At) })
+	}
+	s.matchEntry(covered, head.Seq)
+}
+
+// matchEntry matches an entry whose time is in s.last.
+func (s *Search) matchEntry(covered []byte, seq uint64) {
+	if err := s.match(covered); err != nil {
+		s.gap("entry %d cannot be read: %v", seq, err)
+	}
+}
+
+func (s *Search) isAnchor(head Head) bool {
+	for i := range s.Anchors {
+		if s.Anchors[i].Head.Seq == head.Seq && s.Anchors[i].Head == head {
+			return true
+		}
+	}
+	return false
 }
 
 // link verifies a line's hash against the previous line, and makes it the head of the hash chain.
@@ -213,10 +260,7 @@ func (s *Search) link(covered []byte, head Head) {
 	if s.follows(head.Seq, at) && s.chain.next(covered) != head {
 		s.gap("entry %d, or the one before it, was changed", head.Seq)
 	}
-	s.chain.head, s.last, s.anchored = head, at, false
-	for i := range s.Anchors {
-		s.anchored = s.anchored || s.Anchors[i].Head.Seq == head.Seq && s.Anchors[i].Head == head
-	}
+	s.chain.head, s.last, s.anchored = head, at, s.isAnchor(head)
 	if s.anchored {
 		s.dropAnchors(func(a Anchor) bool { return a.Head == head })
 	}
@@ -330,11 +374,11 @@ func (s *Search) matchUnnamed(covered []byte) error {
 	switch {
 	case actions.Has(actions.Action(action), actions.ReadsValues):
 		if s.Overlaps(s.last, s.last) && bytes.Contains(covered, s.by) && bytes.Contains(rest, []byte(`"outcome":"ok"`)) && !bytes.Contains(rest, []byte(`"found":0,`)) {
-			s.unnamed, s.older = s.unnamed+1, s.last
+			s.unnamed, s.older = s.unnamed+1, later(s.older, s.last)
 		}
 	case s.History && namedCalls[string(action)] != "":
 		if s.Overlaps(s.last, s.last) && bytes.Contains(rest, []byte(`"outcome":"`+namedCalls[string(action)]+`"`)) {
-			s.Unnamed = s.last
+			s.Unnamed = later(s.Unnamed, s.last)
 		}
 	case string(action) == actionGap:
 		line, err := decodeLine(covered)
@@ -350,13 +394,13 @@ func (s *Search) matchUnnamed(covered []byte) error {
 func (s *Search) switchKey() error {
 	changed, err := s.key.switchTo(s.last)
 	if changed {
-		s.tokens = s.tokens[:0]
+		s.tokens, s.rawTokens = s.tokens[:0], s.rawTokens[:0]
 		for i := range s.People {
 			var token Token
 			s.key.cipher.Encrypt(token[:], s.People[i][:])
 			var quoted [quotedToken]byte
 			token.quote(&quoted)
-			s.tokens = append(s.tokens, quoted[:])
+			s.tokens, s.rawTokens = append(s.tokens, quoted[:]), append(s.rawTokens, token)
 		}
 	}
 	return err
@@ -405,6 +449,13 @@ func timeOf(line []byte) (at time.Time) {
 	text, _, _ := bytes.Cut(bytes.TrimPrefix(line, []byte(lineStart)), []byte(`"`))
 	_ = at.UnmarshalText(text) // a damaged line fails its hash
 	return at
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }

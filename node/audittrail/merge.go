@@ -111,10 +111,10 @@ func (t *merger) addRefused(actor string) {
 	}
 }
 
-// addCall adds a line about a call. The line of its outcome replaces that of its intent.
+// addCall adds a line about a call. The first line of its outcome replaces that of its intent, in whatever order they come.
 func (t *merger) addCall(c sysapi.HistoryEntry) {
 	key := [3]string{c.Request, c.Action, c.Purpose}
-	if old, there := t.calls[key]; there && old.Outcome != "intent" {
+	if old, there := t.calls[key]; there && old.Outcome != "intent" && (c.Outcome == "intent" || !c.Time.Before(old.Time)) {
 		return
 	} else if !there {
 		t.callBytes += readingBytes + 6*len(c.Actor) + len(strings.Join(slices.Concat(c.Fields, c.Cleared), `","`))

@@ -35,6 +35,7 @@ func (t *Trail) search(ctx context.Context, req *request) *response {
 			Found:        found.addLine,
 			FoundRefused: found.addRefused,
 			Anchors:      anchors,
+			Index:        t.index,
 		}
 		if s.Changes {
 			changes.attach(s)

@@ -2,8 +2,8 @@
 // audit log, answers queries from the logs of all nodes, and raises an alarm when a canary (a decoy
 // person) is read.
 //
-// A node calls [New] once it has its keys. It then runs [Trail.WriteCounts], [Trail.RaiseAlarms] and
-// [Trail.ReportHeads] in the background. Requests call [Trail.Record] or
+// A node calls [New] once it has its keys. It then runs [Trail.WriteCounts], [Trail.RaiseAlarms],
+// [Trail.UpdateIndex] and [Trail.ReportHeads] in the background. Requests call [Trail.Record] or
 // [Trail.Write] before they answer. [Trail.Readers] and [Trail.Seen] query all nodes, and each node
 // answers in [Trail.Serve].
 //
@@ -38,6 +38,7 @@ type Config struct {
 	File   string // the path of the log file; "" if there is none
 	Logger *slog.Logger
 	Now    func() time.Time
+	Reads  *wait.Reads // indexing yields to them; may be nil
 
 	Restarted bool // the node has run before, so a log in memory lacks entries
 }
@@ -64,6 +65,7 @@ type Trail struct {
 	records *record.Codec
 	keys    audit.Keys
 	reads   *audit.Reads
+	index   *audit.Index
 
 	actorKeys audit.ActorKeys
 	actors    *audit.Actors
@@ -93,6 +95,7 @@ func New(ctx context.Context, cfg Config) (*Trail, error) {
 		return nil, err
 	}
 	t.reads, t.actors = reads, audit.NewActors(t.actorKeys, t.replaced...)
+	t.index = t.newIndex()
 	return t, nil
 }
 

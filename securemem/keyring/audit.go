@@ -20,6 +20,20 @@ func (k *Keyring) ActorCipher(year int, month time.Month) (*securemem.AEAD, erro
 	return Replacement{keyring: k, parent: k.ring.Load().newest(indexKey)}.ActorCipher(year, month)
 }
 
+// AuditIndexCipher derives XChaCha20-Poly1305 for the index of the audit log. Only [Keyring.Replace] changes its key.
+// The caller destroys the cipher before the keyring's memory closes.
+func (k *Keyring) AuditIndexCipher() (aead *securemem.AEAD, err error) {
+	parent := k.ring.Load().newest(indexKey)
+	for _, r := range k.Replacements() {
+		parent = r.parent
+	}
+	err = k.deriveAudit(parent, "audit-index", 0, 0, func(key []byte) (err error) {
+		aead, err = k.cfg.Memory.NewXAEAD(key)
+		return err
+	})
+	return aead, err
+}
+
 // Replacement holds the audit keys from one [Keyring.Replace] to the next.
 type Replacement struct {
 	At time.Time // the first whole second after the keys were replaced

@@ -1,0 +1,265 @@
+package audit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// IndexConfig configures an [Index].
+type IndexConfig struct {
+	Dir      string               // holds the index alone
+	Key      func() (AEAD, error) // returns a new cipher
+	Replaced []Replacement
+	// Room returns how many bytes the index may grow by. If that is negative, the index shrinks.
+	Room func() int64
+	// Yield is called about once a millisecond while the index is built.
+	Yield func()
+	// PartBytes is the length of a part. The default of 16 MiB takes a search 0.1 s without its index.
+	PartBytes int64
+}
+
+// Index lets a search for a person skip most of a log. It is derived from the log, and can be deleted at any time.
+// Searches may use it concurrently, and one goroutine calls Update.
+type Index struct {
+	cfg        IndexConfig
+	compressed sync.Map // see [FileSet.compressed]
+
+	built      map[string]builtPart // by name: the files that Update has written or checked
+	sinceYield int                  // bytes
+}
+
+type builtPart struct {
+	source source
+	final  bool
+}
+
+// ErrNoRoom says that a part of the log has no index, because the disk is nearly full.
+var ErrNoRoom = errors.New("the disk is nearly full")
+
+// NewIndex returns an index. It does not touch the disk.
+func NewIndex(cfg IndexConfig) *Index {
+	cfg.PartBytes = cmp.Or(cfg.PartBytes, 16<<20)
+	return &Index{cfg: cfg, built: map[string]builtPart{}}
+}
+
+// partName names the index of a part after the first entry of its file, so a rename of that file changes nothing.
+func partName(v *logFile, number int) string { return fmt.Sprintf("%s.%d", v.id(), number) }
+
+var partNames = regexp.MustCompile(`^[0-9a-f]{32}r?z?\.\d+$`)
+
+// parts returns the number of parts of a plain file.
+func (x *Index) parts(v *logFile) int { return int((v.size + x.cfg.PartBytes - 1) / x.cfg.PartBytes) }
+
+// use calls read with the index of a part, and reports whether that succeeded. It deletes an index that is damaged or
+// does not fit the file, so that Update builds it again.
+func (x *Index) use(aead AEAD, f *os.File, v *logFile, number int, read func(*indexReader) error) bool {
+	name := partName(v, number)
+	file, err := os.OpenFile(filepath.Join(x.cfg.Dir, name), os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe must not block
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	r, err := newIndexReader(file, aead, name)
+	if err != nil || r.Source != sourceOf(f, v, &r.part) || read(r) != nil {
+		_ = os.Remove(file.Name()) // if it stays, the next search rejects it too
+		return false
+	}
+	return true
+}
+
+// Update indexes the closed parts of the logs, newest first, and deletes the index of the files that are gone.
+func (x *Index) Update(ctx context.Context, logs []FileSet) error {
+	u := &indexUpdate{Index: x, stored: map[string]bool{}}
+	defer func() {
+		if u.aead != nil {
+			u.aead.Destroy()
+		}
+	}()
+	entries, _ := os.ReadDir(x.cfg.Dir) // on an error, the first write fails too
+	for _, entry := range entries {
+		u.stored[entry.Name()] = partNames.MatchString(entry.Name())
+	}
+	lists := make([][]logFile, len(logs))
+	for i := range logs {
+		lists[i], _ = x.cached(logs[i]).listFiles(ctx) // searches report the faults
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	err := u.prune(slices.Concat(lists...))
+	for i, list := range lists {
+		for _, v := range slices.Backward(list) {
+			err = cmp.Or(err, u.file(ctx, x.cached(logs[i]), &v))
+		}
+	}
+	return err
+}
+
+func (x *Index) cached(files FileSet) FileSet {
+	files.compressed = &x.compressed
+	return files
+}
+
+// indexUpdate is the state of one call of Update.
+type indexUpdate struct {
+	*Index
+	stored map[string]bool // the names in the folder
+	aead   AEAD            // nil until it is needed
+	failed error           // no more can be written
+}
+
+// prune deletes the index of files that are gone, and more while room is lacking: a full disk would stop the log.
+func (u *indexUpdate) prune(files []logFile) (err error) {
+	ids := map[string]bool{}
+	for _, v := range files {
+		ids[v.id()] = true
+	}
+	full := true
+	for name, ours := range u.stored {
+		full = full && u.cfg.Room() < 0
+		if ours && (full || !ids[name[:len(name)-len(filepath.Ext(name))]]) {
+			delete(u.stored, name)
+			err = cmp.Or(err, os.RemoveAll(filepath.Join(u.cfg.Dir, name)))
+		}
+	}
+	for name := range u.built {
+		if !u.stored[name] {
+			delete(u.built, name)
+		}
+	}
+	for path := range u.compressed.Range {
+		if _, err := os.Stat(path.(string)); errors.Is(err, fs.ErrNotExist) {
+			u.compressed.Delete(path)
+		}
+	}
+	return err
+}
+
+// file indexes what is missing of one file.
+func (u *indexUpdate) file(ctx context.Context, files FileSet, v *logFile) error {
+	const smallest = 64 // a smaller fraction of a part is not worth an index
+	if !v.plain {
+		for n := 0; u.has(ctx, files, v, n); n++ {
+			if u.built[partName(v, n)].final {
+				return nil
+			}
+		}
+		return u.build(ctx, files, v, 0)
+	}
+	n := u.parts(v) - 1
+	if v.name == files.Live || v.size-int64(n)*u.cfg.PartBytes < u.cfg.PartBytes/smallest {
+		n--
+	}
+	for ; n >= 0; n-- {
+		if !u.has(ctx, files, v, n) {
+			if err := u.build(ctx, files, v, n); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// open opens a file of the log, and derives the key.
+func (u *indexUpdate) open(ctx context.Context, files FileSet, v *logFile) (*os.File, error) {
+	if u.aead == nil {
+		aead, err := u.cfg.Key()
+		if err != nil {
+			return nil, err
+		}
+		u.aead = aead
+	}
+	return files.reopen(ctx, v.name, v.id())
+}
+
+// has reports whether a part has its index. It checks each index once after the node's start.
+func (u *indexUpdate) has(ctx context.Context, files FileSet, v *logFile, number int) bool {
+	name := partName(v, number)
+	if b, known := u.built[name]; known || !u.stored[name] || ctx.Err() != nil {
+		return known && (!b.source.AtEOF || b.source.End >= v.size)
+	}
+	f, err := u.open(ctx, files, v)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return u.use(u.aead, f, v, number, func(r *indexReader) error {
+		u.built[name] = builtPart{r.Source, r.Final}
+		return nil
+	})
+}
+
+// build indexes one part of a plain file, or all parts of a compressed one.
+func (u *indexUpdate) build(ctx context.Context, files FileSet, v *logFile, number int) error {
+	if err := u.mayWrite(ctx); err != nil {
+		return err
+	}
+	f, err := u.open(ctx, files, v)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	var key monthKey[Cipher]
+	replaceKeys(&key, u.cfg.Replaced)
+	r, err := readParts(f, v.plain, number, u.cfg.PartBytes)
+	for ; err == nil; err = u.mayWrite(ctx) {
+		name, w := partName(v, r.number), newIndexWriter(&key)
+		p := r.summarize(ctx, func(covered []byte, head Head, at time.Time) {
+			w.add(covered, head, at)
+			u.yield(len(covered))
+		})
+		s := indexSummary{part: p, Source: sourceOf(f, v, &p)}
+		data, err := w.encode(u.aead, name, s, u.yield)
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		if u.failed = u.write(name, data); u.failed != nil {
+			return u.failed
+		}
+		u.built[name] = builtPart{s.Source, p.Final}
+		if v.plain || p.Final {
+			return nil
+		}
+	}
+	return err
+}
+
+func (u *indexUpdate) mayWrite(ctx context.Context) error {
+	if u.cfg.Room() < 4*u.cfg.PartBytes { // well above the point at which prune deletes
+		return ErrNoRoom
+	}
+	return cmp.Or(u.failed, ctx.Err(), os.MkdirAll(u.cfg.Dir, 0o700))
+}
+
+// write stores the index of a part. The sync keeps its pages from piling up in front of the log's own syncs.
+func (x *Index) write(name string, data []byte) error {
+	path := filepath.Join(x.cfg.Dir, "incomplete")
+	_ = os.Remove(path) // left by a crash
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	return os.Rename(path, filepath.Join(x.cfg.Dir, name))
+}
+
+func (x *Index) yield(bytes int) {
+	x.sinceYield += bytes
+	if x.sinceYield >= 64<<10 {
+		x.sinceYield = 0
+		x.cfg.Yield()
+	}
+}

@@ -1,0 +1,258 @@
+package audit
+
+import (
+	"bytes"
+	"compress/flate"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"slices"
+	"time"
+)
+
+// The index of one part is a file of blocks. Integers are big-endian.
+//
+//	bytes  what
+//	1      format, 1
+//	20     a random salt
+//	4      the length of the summary
+//	…      the summary: the JSON of [indexSummary]
+//	…      blocks of entries: the first 16 bytes of 64 hashes, then the texts of those entries under DEFLATE, one on each line
+//	…      buckets: for each audit token, its first 7 bytes, and the position of its entry within the part in 3 bytes
+//
+// The summary and each block are under XChaCha20-Poly1305. The nonce is the salt and the block's number, which is -1 for the
+// summary. The additional data is the file's name. The text of an entry ends where its list of people begins, and is empty if it names
+// nobody. An entry that every search must see is whole, and listed under the zero token.
+const (
+	indexFormat  = 1
+	saltBytes    = 20
+	indexHeader  = 1 + saltBytes + 4
+	summaryBlock = -1
+
+	blockEntries = 64
+	shortHash    = 16
+
+	// A bucket has at most about 1,300 tokens, so one lookup in 10¹³ finds the entry of somebody else.
+	tokenPrefix  = 7
+	postingBytes = tokenPrefix + 3
+	maxBuckets   = 512
+	bucketBytes  = 4 << 10 // small parts have fewer buckets, of about this size
+)
+
+var errIndex = errors.New("the index is damaged")
+
+// indexSummary is what a search reads of every part.
+type indexSummary struct {
+	part
+	Source   source
+	KeyTimes []time.Time // the time of one entry for each key of audit tokens
+	Buckets  int         // a power of two
+	Ends     []byte      // where each block ends, in 4 bytes, counted from the end of the summary
+}
+
+// source ties an index to the bytes of its file, so that it is not used after the file was cut short, replaced or completed.
+type source struct {
+	End   int64
+	AtEOF bool
+	Tail  [80]byte // the bytes before End: the hash of a line, or the checksum of a compressed file
+}
+
+// sourceOf describes a file up to the end of a part, or all of a compressed one.
+func sourceOf(f *os.File, v *logFile, p *part) (s source) {
+	s.End = v.size
+	if v.plain {
+		s.End = p.End
+	}
+	s.AtEOF = s.End >= v.size
+	_, _ = f.ReadAt(s.Tail[:], max(s.End-int64(len(s.Tail)), 0)) // a failure shows as a difference
+	return s
+}
+
+func bucketOf(t *Token, buckets int) int {
+	return int(binary.BigEndian.Uint16(t[tokenPrefix:])) % buckets
+}
+
+func blockNonce(salt []byte, block int) []byte {
+	return binary.BigEndian.AppendUint32(slices.Clip(salt), uint32(block))
+}
+
+// indexWriter collects the index of one part.
+type indexWriter struct {
+	key      *monthKey[Cipher] // only tells which entries share a key
+	keyTimes map[keyID]time.Time
+	entries  int
+	hashes   [blockEntries * shortHash]byte // of the block being filled
+	texts    []byte                         // likewise
+	deflate  *flate.Writer
+	blocks   [][]byte
+	buckets  [maxBuckets][]byte
+	postings int
+}
+
+func newIndexWriter(key *monthKey[Cipher]) *indexWriter {
+	deflate, _ := flate.NewWriter(nil, flate.BestSpeed) // the level is valid
+	return &indexWriter{key: key, keyTimes: map[keyID]time.Time{}, deflate: deflate}
+}
+
+func (w *indexWriter) add(covered []byte, head Head, at time.Time) {
+	_, list, read := bytes.Cut(covered, []byte(peopleKey))
+	if !read {
+		_, list, _ = bytes.Cut(covered, []byte(subjectsKey))
+	}
+	var token Token
+	if !read && concernsEverybody(covered, at, list != nil) {
+		w.post(&token)
+		w.texts = append(w.texts, covered...)
+	} else if people, _, _ := bytes.Cut(list, []byte("]")); len(people) > 0 {
+		for i := 0; i+quotedToken <= len(people); i += quotedToken + 1 {
+			if _, err := base64.RawURLEncoding.Decode(token[:], people[i+1:i+quotedToken-1]); err == nil {
+				w.post(&token)
+			}
+		}
+		w.texts = append(w.texts, covered[:len(covered)-len(list)]...)
+		w.keyTimes[w.key.idAt(at)] = at
+	}
+	w.texts = append(w.texts, '\n')
+	copy(w.hashes[w.entries%blockEntries*shortHash:], head.Hash[:shortHash])
+	w.entries++
+	if w.entries%blockEntries == 0 {
+		w.endBlock()
+	}
+}
+
+// concernsEverybody reports whether a line without the people of a read can make the answer about any person incomplete.
+func concernsEverybody(covered []byte, at time.Time, hasSubjects bool) bool {
+	s := Search{Query: Query{History: !hasSubjects}, last: at}
+	return s.matchUnnamed(covered) != nil || s.unnamed > 0 || !s.Unnamed.IsZero() || len(s.Gaps) > 0
+}
+
+func (w *indexWriter) post(t *Token) {
+	b := &w.buckets[bucketOf(t, maxBuckets)]
+	*b = append(append(*b, t[:tokenPrefix]...), byte(w.entries>>16), byte(w.entries>>8), byte(w.entries))
+	w.postings++
+}
+
+func (w *indexWriter) endBlock() {
+	block := bytes.NewBuffer(slices.Clone(w.hashes[:]))
+	w.deflate.Reset(block)
+	_, _ = w.deflate.Write(w.texts) // a buffer does not fail
+	_ = w.deflate.Close()
+	w.blocks, w.texts = append(w.blocks, block.Bytes()), w.texts[:0]
+}
+
+// encode returns the content of the file with that name.
+func (w *indexWriter) encode(aead AEAD, name string, s indexSummary, yield func(bytes int)) ([]byte, error) {
+	if w.entries%blockEntries != 0 {
+		w.endBlock()
+	}
+	for s.Buckets = maxBuckets; s.Buckets > 1 && w.postings*postingBytes < s.Buckets*bucketBytes; s.Buckets /= 2 {
+		for i, upper := range w.buckets[s.Buckets/2 : s.Buckets] {
+			w.buckets[i] = append(w.buckets[i], upper...)
+		}
+	}
+	for _, at := range w.keyTimes {
+		s.KeyTimes = append(s.KeyTimes, at)
+	}
+	var salt [saltBytes]byte
+	rand.Read(salt[:])
+	var body []byte
+	for i, block := range slices.Concat(w.blocks, w.buckets[:s.Buckets]) {
+		body = aead.Seal(slices.Grow(body, len(block)+16), blockNonce(salt[:], i), block, []byte(name))
+		s.Ends = binary.BigEndian.AppendUint32(s.Ends, uint32(len(body)))
+		yield(len(block))
+	}
+	summary, err := json.Marshal(s)
+	summary = aead.Seal(slices.Grow(summary, 16)[:0], blockNonce(salt[:], summaryBlock), summary, []byte(name))
+	return slices.Concat([]byte{indexFormat}, salt[:], binary.BigEndian.AppendUint32(nil, uint32(len(summary))), summary, body), err
+}
+
+// indexReader reads the index of one part. It parses only what it has authenticated.
+type indexReader struct {
+	indexSummary
+	file   io.ReaderAt
+	aead   AEAD
+	name   string
+	header [indexHeader]byte
+	start  int64  // offset of the first block
+	first  uint64 // number of the first entry
+}
+
+func newIndexReader(file io.ReaderAt, aead AEAD, name string) (*indexReader, error) {
+	r := &indexReader{file: file, aead: aead, name: name}
+	_, err := file.ReadAt(r.header[:], 0)
+	r.start = indexHeader + int64(binary.BigEndian.Uint32(r.header[1+saltBytes:]))
+	if err != nil || r.header[0] != indexFormat || r.start > 2*maxLine {
+		return nil, errIndex
+	}
+	summary, err := r.decrypt(summaryBlock, indexHeader, r.start)
+	if err != nil || json.Unmarshal(summary, &r.indexSummary) != nil {
+		return nil, errIndex
+	}
+	_, first, _ := splitLine(r.First)
+	r.first = first.Seq
+	return r, nil
+}
+
+func (r *indexReader) decrypt(number int, from, to int64) ([]byte, error) {
+	b := make([]byte, to-from)
+	if _, err := r.file.ReadAt(b, from); err != nil {
+		return nil, err
+	}
+	return r.aead.Open(b[:0], blockNonce(r.header[1:1+saltBytes], number), b, []byte(r.name))
+}
+
+func (r *indexReader) block(number int) ([]byte, error) {
+	from := r.start
+	if number > 0 {
+		from += int64(binary.BigEndian.Uint32(r.Ends[4*number-4:]))
+	}
+	return r.decrypt(number, from, r.start+int64(binary.BigEndian.Uint32(r.Ends[4*number:])))
+}
+
+// has reports whether a regular part has that entry.
+func (r *indexReader) has(head Head) (bool, error) {
+	if r.First == nil || head.Seq < r.first || head.Seq > r.Last.Seq {
+		return false, nil
+	}
+	at := int(head.Seq - r.first)
+	block, err := r.block(at / blockEntries)
+	return err == nil && bytes.HasPrefix(block[at%blockEntries*shortHash:], head.Hash[:shortHash]), err
+}
+
+// lookup passes each entry of a regular part that has a token to visit, as a line that names nobody else.
+func (r *indexReader) lookup(t *Token, inflate io.Reader, visit func(covered []byte, seq uint64)) error {
+	bucket, err := r.block(len(r.Ends)/4 - r.Buckets + bucketOf(t, r.Buckets))
+	var quoted [quotedToken]byte
+	t.quote(&quoted)
+	var text bytes.Buffer
+	var texts [][]byte
+	for loaded := -1; err == nil && len(bucket) > 0; bucket = bucket[postingBytes:] {
+		if [tokenPrefix]byte(bucket) != [tokenPrefix]byte(t[:]) {
+			continue
+		}
+		at := int(binary.BigEndian.Uint32(bucket[tokenPrefix-1:]) & (1<<24 - 1))
+		if at/blockEntries != loaded {
+			loaded = at / blockEntries
+			block, err := r.block(loaded)
+			if err != nil {
+				return err
+			}
+			text.Reset()
+			_ = inflate.(flate.Resetter).Reset(bytes.NewReader(block[blockEntries*shortHash:]), nil) // never fails
+			if _, err := text.ReadFrom(inflate); err != nil {
+				return err
+			}
+			texts = bytes.Split(text.Bytes(), []byte("\n"))
+		}
+		covered := texts[at%blockEntries]
+		if *t != (Token{}) {
+			covered = slices.Concat(covered, quoted[:])
+		}
+		visit(covered, r.first+uint64(at))
+	}
+	return err
+}

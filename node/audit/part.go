@@ -1,0 +1,93 @@
+package audit
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"io"
+	"math"
+	"os"
+	"time"
+)
+
+// part summarizes the lines that start within one stretch of a file's text. Part n begins at n × [IndexConfig.PartBytes],
+// so the parts of a plain file can be read in any order.
+type part struct {
+	First    []byte // the first entry; nil if there is none
+	Last     Head
+	LastTime time.Time
+	// Irregular says that the entries do not simply follow each other: the part has a gap, a loss or repeated lines, or
+	// cannot be read. A search reads such a part from the log.
+	Irregular bool
+	Repeats   bool  // lines may be copies of those in an earlier part
+	Final     bool  // the file ends with this part
+	End       int64 // offset after the last line, in the file's text
+}
+
+// partReader reads the parts of a file one after the other.
+type partReader struct {
+	lines     *bufio.Scanner
+	partBytes int64
+	number    int   // of the next part
+	offset    int64 // of the next line
+}
+
+// readParts starts at the part with that number, or at part 0 if the file is compressed.
+func readParts(f *os.File, plain bool, number int, partBytes int64) (r *partReader, err error) {
+	if !plain {
+		number = 0
+	}
+	r = &partReader{partBytes: partBytes, number: number, offset: max(int64(number)*partBytes-1, 0)}
+	var text io.Reader = io.NewSectionReader(f, r.offset, math.MaxInt64)
+	if !plain {
+		if text, _, err = Decompress(text); err != nil {
+			return nil, err
+		}
+	}
+	r.lines = bufio.NewScanner(text)
+	r.lines.Buffer(make([]byte, min(128<<10, partBytes)), maxLine)
+	r.lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+		n, line, err := bufio.ScanLines(data, atEOF)
+		r.offset += int64(n)
+		return n, line, err
+	})
+	if number > 0 {
+		r.lines.Scan() // the end of a line of the part before
+	}
+	return r, nil
+}
+
+// eachLine passes the lines of the next part to visit, and reports whether the file ended within it.
+func (r *partReader) eachLine(ctx context.Context, visit func(line []byte)) (final bool, err error) {
+	r.number++
+	for r.offset < int64(r.number)*r.partBytes {
+		if ctx.Err() != nil || r.lines.Err() != nil || !r.lines.Scan() {
+			return true, cmp.Or(ctx.Err(), r.lines.Err())
+		}
+		visit(r.lines.Bytes())
+	}
+	return false, nil
+}
+
+// summarize verifies the hash chain within the next part, and passes its entries to visit.
+func (r *partReader) summarize(ctx context.Context, visit func(covered []byte, head Head, at time.Time)) (p part) {
+	c := newChain(Head{})
+	final, err := r.eachLine(ctx, func(line []byte) {
+		covered, head, whole := splitLine(line)
+		if !whole {
+			p.Repeats = p.Repeats || len(line) == 0
+			return
+		}
+		if _, lost := parseLoss(covered, head); lost || p.First != nil && c.next(covered) != head {
+			p.Irregular = true
+		}
+		if p.First == nil {
+			p.First = bytes.Clone(line)
+		}
+		c.head, p.LastTime = head, timeOf(covered)
+		visit(covered, head, p.LastTime)
+	})
+	p.Last, p.Final, p.End, p.Irregular = c.head, final, r.offset, p.Irregular || p.Repeats || err != nil
+	return p
+}

@@ -1,0 +1,216 @@
+package audit
+
+import (
+	"cmp"
+	"compress/flate"
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+)
+
+// personSearch searches the files of a log for a person, in two passes. The first finds the lines of each part, newest
+// first, in the index or else in the log. The second links the parts to each other and to the anchors, oldest first.
+type personSearch struct {
+	*Search
+	files   FileSet
+	aead    AEAD // nil: the index cannot be read
+	inflate io.Reader
+	next    []byte // in the first pass: the entry after the current part; nil if there is none
+}
+
+// searchedPart is what the first pass knows of a part.
+type searchedPart struct {
+	part
+	file    *logFile
+	number  int
+	anchors []Head // those that it has
+}
+
+// searchPerson searches the files before list[end], and returns where it has ended. If they have an index, it goes on
+// to the last file, which links that index to the newest anchor.
+func (s *Search) searchPerson(ctx context.Context, files FileSet, list []logFile, end int) int {
+	p := &personSearch{Search: s, files: files, inflate: flate.NewReader(nil)}
+	if end == len(list) || slices.ContainsFunc(list[:end], func(v logFile) bool { return p.stored(&v, 0) }) {
+		if aead, err := s.Index.cfg.Key(); err == nil {
+			defer aead.Destroy()
+			p.aead, end = aead, len(list)
+		}
+	}
+	var parts []searchedPart
+	for i := end - 1; i >= 0 && ctx.Err() == nil; i-- {
+		found, err := p.find(ctx, &list[i])
+		if err != nil {
+			s.unreadable(&list[i], err)
+		}
+		parts = append(parts, found...)
+	}
+	slices.Reverse(parts)
+	p.linkAll(ctx, parts)
+	if ctx.Err() != nil {
+		s.gap("the search ran out of time, so older entries may be missing: try again when the node has indexed its log")
+		s.timedOut = true
+	}
+	return end
+}
+
+// stored reports whether the index has a file for a part.
+func (s *personSearch) stored(v *logFile, number int) bool {
+	_, err := os.Stat(filepath.Join(s.Index.cfg.Dir, partName(v, number)))
+	return err == nil
+}
+
+// find is the first pass over one file. It returns the parts newest first.
+func (s *personSearch) find(ctx context.Context, v *logFile) (parts []searchedPart, err error) {
+	f, err := s.files.reopen(ctx, v.name, v.id())
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	last := s.Index.parts(v) - 1
+	if !v.plain {
+		for last = 0; s.stored(v, last+1); {
+			last++
+		}
+	}
+	for n := last; n >= 0 && ctx.Err() == nil; n-- {
+		p, ok := s.fromIndex(f, v, n)
+		if !ok || !v.plain && p.Final != (n == last) {
+			r, err := readParts(f, v.plain, n, s.Index.cfg.PartBytes)
+			if err != nil {
+				return nil, err
+			}
+			p = s.fromLog(ctx, r, v)
+			if !v.plain { // it can only be read from its start
+				s.next, parts = p.First, []searchedPart{p}
+				for !parts[0].Final {
+					parts = slices.Insert(parts, 0, s.fromLog(ctx, r, v))
+				}
+				return parts, nil
+			}
+		}
+		if p.First != nil {
+			s.next = p.First
+		}
+		parts = append(parts, p)
+	}
+	return parts, nil
+}
+
+// continues reports whether a line is the unchanged entry after a head.
+func continues(before Head, line []byte) bool {
+	covered, head, whole := splitLine(line)
+	c := newChain(before)
+	return whole && c.next(covered) == head
+}
+
+func (s *personSearch) fromLog(ctx context.Context, r *partReader, v *logFile) searchedPart {
+	p := searchedPart{file: v, number: r.number}
+	p.part = r.summarize(ctx, func(covered []byte, head Head, at time.Time) {
+		if s.isAnchor(head) {
+			p.anchors = append(p.anchors, head)
+		}
+		s.last = at
+		s.matchEntry(covered, head.Seq)
+	})
+	return p
+}
+
+// fromIndex reports false if the part has no sound index, or is irregular. The log may have been edited while it was indexed,
+// so the part must also end at an anchor, or lead to the entry after it.
+func (s *personSearch) fromIndex(f *os.File, v *logFile, number int) (p searchedPart, ok bool) {
+	ok = s.aead != nil && s.Index.use(s.aead, f, v, number, func(r *indexReader) (err error) {
+		p = searchedPart{part: r.part, file: v, number: number}
+		p.Irregular = p.Irregular || p.First != nil && !s.isAnchor(p.Last) && !continues(p.Last, s.next)
+		tokens := []Token{{}}
+		for _, s.last = range r.KeyTimes {
+			p.Irregular = p.Irregular || s.switchKey() != nil // reading the log reports that
+			tokens = append(tokens, s.rawTokens...)
+		}
+		if p.Irregular {
+			return nil
+		}
+		for _, a := range s.Anchors {
+			has, failure := r.has(a.Head)
+			if has {
+				p.anchors = append(p.anchors, a.Head)
+			}
+			err = cmp.Or(err, failure)
+		}
+		for i := 0; i < len(tokens) && err == nil; i++ {
+			err = r.lookup(&tokens[i], s.inflate, func(covered []byte, seq uint64) {
+				s.last = timeOf(covered)
+				s.matchEntry(covered, seq)
+			})
+		}
+		return err
+	}) && !p.Irregular
+	return p, ok
+}
+
+// linkAll is the second pass. It reads a part from the log unless the part is regular and follows the one before it.
+// So the gaps are those that a scan would report.
+func (s *personSearch) linkAll(ctx context.Context, parts []searchedPart) {
+	for i := range parts {
+		for before := max(i-2, 0); parts[i].Repeats && before < i; before++ {
+			parts[before].Irregular = true // only their lines show which are repeated
+		}
+	}
+	s.last = time.Time{}
+	var again partRereader
+	defer again.close()
+	for i := 0; i < len(parts) && ctx.Err() == nil; i++ {
+		p := &parts[i]
+		covered, first, whole := splitLine(p.First)
+		oldest := i == 0 && first.Seq > 1 && first == p.file.first && timeOf(covered).Equal(p.file.at) // of a trimmed log
+		switch {
+		case p.Irregular, s.repeats.expected, whole && !oldest && !continues(s.chain.head, p.First):
+			counted := s.unnamed
+			if err := again.read(ctx, s, p); err != nil && ctx.Err() == nil {
+				s.unreadable(p.file, err)
+			}
+			s.unnamed = cmp.Or(counted, s.unnamed)
+		case whole:
+			s.link(covered, first)
+			if p.Last != first {
+				s.chain.head, s.last, s.anchored = p.Last, p.LastTime, s.isAnchor(p.Last)
+			}
+			s.repeats.hashes = nil
+			s.dropAnchors(func(a Anchor) bool { return slices.Contains(p.anchors, a.Head) })
+		}
+	}
+}
+
+// partRereader reads parts again, in ascending order. It keeps a compressed file open between its parts.
+type partRereader struct {
+	of     *logFile
+	file   *os.File
+	reader *partReader
+}
+
+func (a *partRereader) read(ctx context.Context, s *personSearch, p *searchedPart) (err error) {
+	if v := p.file; v != a.of || v.plain {
+		a.close()
+		if a.file, err = s.files.reopen(ctx, v.name, v.id()); err != nil {
+			return err
+		}
+		if a.reader, err = readParts(a.file, v.plain, p.number, s.Index.cfg.PartBytes); err != nil {
+			return err
+		}
+		a.of = v
+	}
+	for a.reader.number < p.number {
+		_, _ = a.reader.eachLine(ctx, func([]byte) {}) // an error stays
+	}
+	_, err = a.reader.eachLine(ctx, s.line)
+	return err
+}
+
+func (a *partRereader) close() {
+	if a.file != nil {
+		a.file.Close()
+	}
+	*a = partRereader{}
+}

@@ -1,0 +1,63 @@
+package audittrail
+
+import (
+	"context"
+	"math"
+	"path/filepath"
+	"time"
+
+	"cloakroom/cluster/disk"
+	"cloakroom/internal/wait"
+	"cloakroom/node/audit"
+)
+
+const (
+	// indexEvery is how often the node looks for closed parts of its logs.
+	indexEvery = 30 * time.Second
+	// indexLeavesFree is the disk space that the index gives up. A node calls its disk nearly full at 256 MiB.
+	indexLeavesFree = 512 << 20
+	// While reads arrive, indexing pauses that many times as long as it has run, but at most for maxIndexPause.
+	indexPauseFactor, maxIndexPause = 12, 25 * time.Millisecond
+)
+
+// newIndex returns the index of this node's log and of the logs that it keeps. Its folder is named after the log, since nodes may
+// share the folder of their logs. The name begins differently, so that a pattern such as audit.log* does not match it.
+func (t *Trail) newIndex() *audit.Index {
+	files, resumed := t.files(), time.Now()
+	return audit.NewIndex(audit.IndexConfig{
+		Dir:      filepath.Join(files.Dir, "audit-index", files.Live+".d"),
+		Key:      func() (audit.AEAD, error) { return t.cfg.Keys.AuditIndexCipher() },
+		Replaced: t.replaced,
+		Room: func() int64 {
+			if free, err := disk.OS().Free(files.Dir); err == nil {
+				return int64(free) - indexLeavesFree
+			}
+			return math.MaxInt64
+		},
+		Yield: func() {
+			if t.cfg.Reads.Active() {
+				_ = wait.For(t.ctx, min(indexPauseFactor*time.Since(resumed), maxIndexPause)) // the caller checks its context
+			}
+			resumed = time.Now()
+		},
+	})
+}
+
+// UpdateIndex keeps the index of the logs up to date, until ctx ends.
+func (t *Trail) UpdateIndex(ctx context.Context) {
+	for failed := 0; t.cfg.File != ""; {
+		logs := []audit.FileSet{t.files()}
+		for _, node := range t.removedLogs() {
+			logs = append(logs, audit.FileSet{Dir: RemovedDir(t.cfg.File, node)})
+		}
+		failed++
+		if err := t.index.Update(ctx, logs); err == nil || ctx.Err() != nil {
+			failed = 0
+		} else if failed == 2 { // warn once, and not of a file that was just being compressed
+			t.cfg.Logger.Warn("cannot index the audit log, so a person's report may be slow or incomplete", "error", err)
+		}
+		if wait.For(ctx, indexEvery) != nil {
+			return
+		}
+	}
+}
