@@ -121,7 +121,8 @@ func (n *Node) finish(context.Context) error {
 	collector.Run() // wipes copies of the keys that start-up left on the heap
 	n.ready.Store(true)
 	n.stage.Set(Ready)
-	u.background(u.trail.ReportHeads, u.trail.UpdateIndex)
+	u.background(u.trail.ReportHeads)
+	u.trail.StartIndexing()
 	if n.folder != nil {
 		u.background(n.monitor.WatchLosses)
 		n.background(n.monitor.WatchDisk, n.watchMembership)

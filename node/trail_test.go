@@ -1,6 +1,8 @@
 package node_test
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +14,7 @@ import (
 	"cloakroom"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
+	"cloakroom/node/audit"
 )
 
 func idOf(t *testing.T, text string) cloakroom.Pseudonym {
@@ -87,6 +90,48 @@ func TestReadersAreFoundOnAllNodesUnderAllPseudonyms(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.wantReaders(first, "", both...)
+	})
+}
+
+func TestTheLogsAreIndexedInTheBackground(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		dir := t.TempDir()
+		h := mustStart(t, withTwoShops, func(cfg *node.Config) {
+			cfg.Shards, cfg.AuditFile, cfg.AuditMaxSize = 1, filepath.Join(dir, "audit.log"), 400_000
+		})
+		first := h.upsert(201, upsertBody("ada", "shop", "Ada"), "Idempotency-Key", "1").ID
+		alias := h.upsert(201, upsertBody("ada", "clinic", "Ada"), "Idempotency-Key", "2").ID
+		h.resolveLatest([]string{alias}, `["display_name"]`, asClinic...)
+		for range 2 {
+			if err := h.node.Trail().Write(t.Context(), &audit.Entry{Action: "deposit"}, make([]cloakroom.Pseudonym, 12_000)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		h.resolveLatest([]string{first}, `["display_name"]`, asShop...)
+		indexed := func() bool {
+			parts, _ := filepath.Glob(filepath.Join(dir, "audit-index", "*", "*.0"))
+			return len(parts) == 1
+		}
+		awaitSlowly(t, "the rotated file is indexed", indexed)
+		rotate(t, h.node)
+		h.awaitEpoch(2)
+		h.callWithRetry("DELETE", "/v1/subjects/"+first, "").want(t, 200, "")
+
+		// Somebody copies the whole folder, as for a removed node, and edits both logs.
+		rotated := filepath.Join(dir, "audit.log.000000001")
+		text, _ := os.ReadFile(rotated)
+		copied := t.TempDir()
+		err := errors.Join(os.WriteFile(rotated, bytes.ReplaceAll(text, []byte(`"people"`), []byte(`"nobody"`)), 0o600),
+			os.CopyFS(copied, os.DirFS(dir)), os.CopyFS(filepath.Join(dir, "audit-removed", "n2"), os.DirFS(copied)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		h.wantReaders(first, "", "clinic@127.0.0.1", "shop@127.0.0.1")
+		if err := errors.Join(os.Remove(rotated), os.RemoveAll(filepath.Join(dir, "audit-removed"))); err != nil {
+			t.Fatal(err)
+		}
+		h.wantReaders(first, "are missing", "shop@127.0.0.1")
+		awaitSlowly(t, "the index has gone with its file", func() bool { return !indexed() })
 	})
 }
 

@@ -37,6 +37,9 @@ type compressedFile struct {
 // NoEntries names an empty file in the copy of a log. It shows that the log had no entries, and is not missing.
 const NoEntries = "no-entries"
 
+// IndexFolder names the folder beside a log that holds its [Index]. In the copy of a log, it is ignored.
+const IndexFolder = "audit-index"
+
 // ErrNotRegular says that a log goes to a pipe or a device.
 var ErrNotRegular = errors.New("it is not a regular file")
 
@@ -88,7 +91,7 @@ func Decompress(file io.Reader) (text io.Reader, plain bool, err error) {
 func (s FileSet) holds(name string) bool {
 	rest, ours := strings.CutPrefix(name, s.Live)
 	rotated := len(rest) > 1 && (rest[0] == '.' || rest[0] == '-') && rest[1] >= '0' && rest[1] <= '9'
-	return ours && name == filepath.Base(name) && (s.Live == "" || rest == "" || rotated)
+	return ours && name == filepath.Base(name) && (s.Live == "" && name != IndexFolder || rest == "" || rotated)
 }
 
 // open opens a file and reads its first entry. An empty file has the zero Head.

@@ -223,7 +223,8 @@ func (u *indexUpdate) build(ctx context.Context, files FileSet, v *logFile, numb
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
-		if u.failed = u.write(name, data); u.failed != nil {
+		u.failed = u.write(name, data)
+		if u.failed != nil {
 			return u.failed
 		}
 		u.built[name] = builtPart{s.Source, p.Final}

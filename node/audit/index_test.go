@@ -318,6 +318,35 @@ func TestTheIndexAnswersInPlaceOfTheLog(t *testing.T) {
 	}
 }
 
+// The forged entries end early, and their times put the gap outside the span.
+func TestAnIndexOfAForgedFileIsNotBelieved(t *testing.T) {
+	l, s := newIndexedLog(t, smallPart), newShop(t, rand.New(rand.NewPCG(3, 0)), nil)
+	for range 5 {
+		s.call(24*time.Hour, 1, 1)
+	}
+	lines := s.lines()
+	covered, _, _ := strings.Cut(strings.Replace(lines[3], `"seq":4`, `"seq":2`, 1), `,"hash"`)
+	first := anchorOf(lines[0]).Head.Hash
+	forged := fmt.Sprintf("%s%s,\"hash\":\"%x\"}\n", lines[0], covered, sha256.Sum256(append(first[:], covered...)))
+	whole := strings.Join(lines[:4], "")
+	l.store(files{"log.1": forged + strings.ReplaceAll(whole[len(forged):], `,"seq"`, `_"seq"`), "log": lines[4]})
+	l.update()
+	l.store(files{"log.1": whole, "log": lines[4]})
+	if got := l.ask(l.index, audit.Query{People: ids(0), History: true, Span: audit.Span{From: day(2), To: day(3)}}); len(got.Lines) != 1 {
+		t.Errorf("got %v", got)
+	}
+}
+
+// The log in testdata was edited after it was indexed, so only its index knows the principal "web".
+func TestIndexFormat1(t *testing.T) {
+	l := newIndexedLog(t, smallPart)
+	l.must(os.CopyFS(l.files.Dir, os.DirFS("testdata/index-1")))
+	got := l.ask(l.index, audit.Query{People: ids(0)})
+	if text := fmt.Sprint(got.Lines); !got.complete() || len(got.Lines) != 3 || strings.Contains(text, "bob") {
+		t.Errorf("got %v", got)
+	}
+}
+
 func TestAnIndexedLogKeepsTheLossOfARestore(t *testing.T) {
 	l, q := newIndexedLog(t, smallPart), audit.Query{People: ids(1)}
 	lines := twoMonths(t, rand.New(rand.NewPCG(1, 0)))

@@ -20,12 +20,12 @@ const (
 	indexPauseFactor, maxIndexPause = 12, 25 * time.Millisecond
 )
 
-// newIndex returns the index of this node's log and of the logs that it keeps. Its folder is named after the log, since nodes may
-// share the folder of their logs. The name begins differently, so that a pattern such as audit.log* does not match it.
+// newIndex returns the index of this node's log and of the logs that it keeps. It has a subfolder named after the log,
+// since several nodes may write their logs into one folder.
 func (t *Trail) newIndex() *audit.Index {
 	files, resumed := t.files(), time.Now()
 	return audit.NewIndex(audit.IndexConfig{
-		Dir:      filepath.Join(files.Dir, "audit-index", files.Live+".d"),
+		Dir:      filepath.Join(files.Dir, audit.IndexFolder, files.Live+".d"),
 		Key:      func() (audit.AEAD, error) { return t.cfg.Keys.AuditIndexCipher() },
 		Replaced: t.replaced,
 		Room: func() int64 {
@@ -43,8 +43,16 @@ func (t *Trail) newIndex() *audit.Index {
 	})
 }
 
-// UpdateIndex keeps the index of the logs up to date, until ctx ends.
-func (t *Trail) UpdateIndex(ctx context.Context) {
+// StartIndexing keeps the index of the logs up to date in the background. Call it once.
+func (t *Trail) StartIndexing() {
+	t.indexing <- struct{}{}
+	go func() { // ends with t.ctx; Close waits for it, but not for ever, because its disk may hang
+		defer func() { <-t.indexing }()
+		t.updateIndex(t.ctx)
+	}()
+}
+
+func (t *Trail) updateIndex(ctx context.Context) {
 	for failed := 0; t.cfg.File != ""; {
 		logs := []audit.FileSet{t.files()}
 		for _, node := range t.removedLogs() {

@@ -55,7 +55,7 @@ func (t *Trail) querySubject(ctx context.Context, id cloakroom.Pseudonym, query 
 		c.gap("", "%s", p.gap)
 	}
 	if found.More {
-		c.gap("", "there are more than %d rows, or too many with an actor: ask for a shorter time", q.Limit)
+		c.gap("", "there are more than %d rows, or too many with an actor: use `audit query` with a shorter time", q.Limit)
 	}
 	if found.MoreCalls {
 		c.gap("", "the history is too long: ask for a shorter time")

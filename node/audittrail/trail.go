@@ -2,8 +2,8 @@
 // audit log, answers queries from the logs of all nodes, and raises an alarm when a canary (a decoy
 // person) is read.
 //
-// A node calls [New] once it has its keys. It then runs [Trail.WriteCounts], [Trail.RaiseAlarms],
-// [Trail.UpdateIndex] and [Trail.ReportHeads] in the background. Requests call [Trail.Record] or
+// A node calls [New] once it has its keys. It then runs [Trail.WriteCounts], [Trail.RaiseAlarms] and
+// [Trail.ReportHeads] in the background, and calls [Trail.StartIndexing]. Requests call [Trail.Record] or
 // [Trail.Write] before they answer. [Trail.Readers] and [Trail.Seen] query all nodes, and each node
 // answers in [Trail.Serve].
 //
@@ -59,6 +59,7 @@ type Trail struct {
 	closed   atomic.Bool
 
 	collecting chan struct{} // holds an element while this node copies the log of another
+	indexing   chan struct{} // holds an element while the index is kept up to date
 	finished   atomic.Bool   // Finish was called
 
 	cluster *cluster.Cluster
@@ -81,6 +82,7 @@ func New(ctx context.Context, cfg Config) (*Trail, error) {
 		records:    cfg.Records,
 		searches:   make(chan struct{}, maxSearches),
 		collecting: make(chan struct{}, 1),
+		indexing:   make(chan struct{}, 1),
 		watch:      watch{matches: map[reader]canarySet{}, blocked: map[string]uint64{}, found: map[alarm]bool{}},
 	}
 	t.keys = func(year int, month time.Month) (audit.Cipher, error) { return cfg.Keys.AuditCipher(year, month) }
@@ -159,5 +161,10 @@ func (t *Trail) Close() error {
 			return fmt.Errorf("end audit query: %w", cloakroom.ErrAuditUnavailable)
 		}
 	}
-	return nil
+	select {
+	case t.indexing <- struct{}{}:
+		return nil
+	case <-limit:
+		return fmt.Errorf("end indexing of the audit log: %w", cloakroom.ErrAuditUnavailable)
+	}
 }

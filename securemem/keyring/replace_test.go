@@ -65,6 +65,11 @@ func TestReplaceKeepsOnlyWhatOldDataNeeds(t *testing.T) {
 			"request":    {false, func(k *Keyring, dst *[32]byte) { k.RequestMAC(dst, "c") }},
 			"grant":      {false, func(k *Keyring, dst *[32]byte) { k.GrantIDCipher().Encrypt(dst[:16], dst[16:]) }},
 			"CA":         {false, func(k *Keyring, dst *[32]byte) { copy(dst[:], k.CAPublicKey()) }},
+			"audit index": {false, func(k *Keyring, dst *[32]byte) {
+				aead, _ := k.AuditIndexCipher()
+				defer aead.Destroy()
+				aead.Seal(dst[:0], make([]byte, 24), nil, nil)
+			}},
 		} {
 			var before, after [32]byte
 			c.sum(old, &before)
