@@ -105,7 +105,7 @@ func (g *Gate) GrantOf(caller string) (operator.Grant, error) {
 func (g *Gate) Record(ctx context.Context, call *operator.Call, outcome string) error {
 	call.Entry.Entry = audit.Entry{Request: hex.AppendEncode(nil, call.ID[:]), Principal: call.Caller, Action: call.Name, Address: call.Address}
 	if call.Caller != "" { // an unauthenticated caller could put anything into the target
-		call.Entry.Target, call.Entry.Value, call.Entry.Subjects = call.Target, call.Value, call.Subjects
+		call.Entry.Target, call.Entry.Value, call.Entry.Subjects = g.loggedTarget(call.Target), call.Value, call.Subjects
 	}
 	writer := gate.Gate{Log: g.cfg.Audit}
 	if s := g.cfg.Service(); s != nil { // otherwise no caller is authenticated, so no entry names people
