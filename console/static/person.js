@@ -198,6 +198,9 @@ function actionsOf(person, purposes) {
   const list = [];
   if (reporter) list.push(button("Download report", () => report(reporter, person)));
   if (officer && flags) {
+    list.push(button("Record objection", () => object(officer, person, [...purposes, "*"], true)));
+    const objected = Object.keys(flags.objections);
+    if (objected.length > 0) list.push(button("Lift objection", () => object(officer, person, objected, false)));
     list.push(button("Restrict", () => restrict(officer, person, ["*", ...purposes], true)));
     const restricted = Object.keys(flags.restrictions);
     if (restricted.length > 0)
@@ -250,6 +253,38 @@ function restrict(holder, person, purposes, place) {
     async run({ purpose }) {
       await setFlags(holder, person, { restrictions: { [purpose]: place } });
       return `The restriction for ${purposeName(purpose)} ${place ? "holds" : "is lifted"} on every node.`;
+    },
+  });
+}
+
+/**
+ * @param {Holder} holder
+ * @param {Person} person
+ * @param {string[]} purposes
+ * @param {boolean} place
+ */
+function object(holder, person, purposes, place) {
+  const effect = place
+    ? "The values stay. Readers with that purpose, and those who name none, find the person missing."
+    : "Readers with that purpose find the person again, unless a restriction or another objection covers it.";
+  // No purpose is chosen in advance, because the wrong one can lock a customer out.
+  const prompt = place || purposes.length > 1 ? html`<option value="">Choose a purpose</option>` : "";
+  confirm({
+    title: place ? "Record this person's objection?" : "Lift the objection?",
+    verb: place ? "Record" : "Lift",
+    api: true,
+    holder,
+    body: html`<p>${effect}</p><label>Objection to<select name="purpose" required>${prompt}${purposes.map((p) => html`<option value=${p}>${purposeName(p)}</option>`)}</select></label>
+      ${place && purposes.length === 1 ? whoseJob("Listing the single purposes", "schema-read") : ""}`,
+    command: ({ purpose }) => [
+      "object",
+      person.id,
+      ...(purpose === "*" ? ["--all"] : ["--purpose", purpose || "PURPOSE"]),
+      ...(place ? [] : ["--lift"]),
+    ],
+    async run({ purpose }) {
+      await setFlags(holder, person, { objections: { [purpose]: place } });
+      return `The objection to ${purposeName(purpose)} ${place ? "holds" : "is lifted"} on every node.`;
     },
   });
 }

@@ -175,6 +175,17 @@ test("an officer finds a person, sees who has read them, and erases them", async
   await sees(page, /read this person: .*shop/);
   await checkLooks(page, "privacy");
 
+  await press(page, "Record objection");
+  assert.equal(await page.locator("dialog select:invalid").count(), 1);
+  await page.getByLabel("Objection to").selectOption("support");
+  await checkLooks(page, "objection");
+  await press(page, "Record");
+  await sees(page, "objects to support");
+  await checkLooks(page, "objected");
+  assert.equal((await api("shop", "GET", `subjects/${ada.id}`)).status, 404);
+  await press(page, "Lift objection");
+  await press(page, "Lift");
+  await sees(page, "no restriction or hold");
   await press(page, "Restrict");
   await press(page, "Restrict");
   await sees(page, "restricted for all purposes");
