@@ -31,6 +31,9 @@ type ErasureStatus struct {
 	// taken a login. Both have only pseudonyms in the domain of ID.
 	ValueHolders []cloakroom.Pseudonym `json:"value_holders,omitempty"`
 	TakenFrom    []cloakroom.Pseudonym `json:"taken_from,omitempty"`
+	// FormerHolders is the reverse of ValueHolders: the people from whom this person has taken over a unique value, such as a
+	// returning customer's first account. Only a caller with the action "rights" gets it.
+	FormerHolders []cloakroom.Pseudonym `json:"former_holders,omitempty"`
 
 	ScheduledAt    time.Time `json:"scheduled_at,omitzero"`     // set only by [Client.PendingErasures]
 	Replaced       bool      `json:"replaced,omitempty"`        // [Client.TakeBack] has scheduled this erasure, and the customer stays

@@ -2368,6 +2368,7 @@ components:
         sources_taken: { type: boolean, description: "After a cancellation: the subject has no source, because another subject has taken one over." }
         second_erased: { type: boolean, description: "After a cancellation: a source of the subject has created another subject, which is erased or awaits erasure." }
         value_holders: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "With `value_taken`: who has taken the value, if they have a pseudonym in the domain of `id`." }
+        former_holders: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Only with the action `rights`: the subjects whose `value_holders` would name this one. It omits those whose shard does not answer." }
         taken_from: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "After `take_back`: the subjects that now await erasure instead, in the domain of `id`." }
         blocked_sources: { type: integer, description: "After `block_source`: how many sources are blocked." }
         scheduled_at: { type: string, format: date-time, description: "Only in the list of scheduled erasures." }

@@ -63,6 +63,8 @@ func TestTakingBackReturnsEveryLoginAndTheAddress(t *testing.T) {
 		h.scheduleErasure(first)
 		second, secondShop, third := h.logIn(201, "s"), h.post("", 201, upsertBody("s", "shop", "Ada")), h.post("", 201, atOther)
 		h.setFlags(second, `{"objections":{"display":true}}`)
+		wantIDs(t, h.callErasure("GET", "", "none", second).FormerHolders) // a login has made this pair
+		wantIDs(t, h.callErasure("POST", "/cancel", "none", secondShop).FormerHolders)
 		if got := h.cancelErasure(first); !got.SourcesTaken || !got.ValueTaken || len(got.ValueHolders) > 0 || len(got.TakenFrom) > 0 {
 			t.Errorf("a plain cancellation gives %+v", got)
 		}
@@ -162,6 +164,36 @@ func TestTheHolderOfAnAddressIsNamedOnlyInTheSameDomain(t *testing.T) {
 			h.takeBack(first, asCaller("officer")...).want(t, 404, "not-found")
 			wantIDs(t, h.callErasure("POST", "/cancel", "cancelled", first, asCaller("officer")...).ValueHolders, holders...)
 		}
+	})
+}
+
+func TestTheSecondAccountNamesTheFirstOnlyWhereTheFirstWouldNameIt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withUniqueEmail, withTwoShops, withOfficer("officer"), withOfficer("app"), func(cfg *node.Config) {
+			cfg.Principals[len(cfg.Principals)-1].Grant.Actions = []directory.Action{actions.ScheduleErase}
+		})
+		comeBack := func(from string) (first, second deposited) {
+			email := withEmail(from + "@example.org")[1:]
+			first = h.deposit(`{"domain":"` + from + `",` + email)
+			h.scheduleErasure(first)
+			return first, h.deposit(`{"domain":"shop",` + email)
+		}
+		wantNamed := func(second deposited, first ...deposited) {
+			t.Helper()
+			wantIDs(t, h.callErasure("GET", "", "none", second, asCaller("officer")...).FormerHolders, first...)
+			wantIDs(t, h.callErasure("POST", "/cancel", "none", second, asCaller("officer")...).FormerHolders, first...)
+			wantIDs(t, h.callErasure("GET", "", "none", second, asCaller("app")...).FormerHolders)
+		}
+		_, fromClinic := comeBack("clinic")
+		first, second := comeBack("shop")
+		wantNamed(fromClinic)
+		wantNamed(second, first)
+		h.cancelErasure(first)
+		h.setFlags(first, `{"restrictions":{"*":true},"hold":true}`)
+		wantNamed(second, first)
+		h.setFlags(first, `{"hold":false}`)
+		h.call("DELETE", "/v1/subjects/"+first.ID, "").want(t, 200, "")
+		wantNamed(second)
 	})
 }
 

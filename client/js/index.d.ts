@@ -312,6 +312,8 @@ export interface ErasureStatus {
   second_erased?: boolean;
   /** With `value_taken`: who has taken the value, if they have a pseudonym in the domain of `id`. */
   value_holders?: string[];
+  /** The reverse of `value_holders`, such as a returning customer's first account. It needs the action `rights`. */
+  former_holders?: string[];
   /** After `takeBack`: the second people, who now await erasure, in the domain of `id`. Move their rows to `id`. */
   taken_from?: string[];
   /** `takeBack` has scheduled this erasure, and the customer is still stored as the first person. */

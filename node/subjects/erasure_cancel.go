@@ -47,6 +47,7 @@ func (r Rights) CancelErasure(ctx context.Context, req *api.Request, id cloakroo
 		}
 	}
 	r.s.describeLosses(ctx, c, &p, &status)
+	status.FormerHolders = r.s.formerHolders(ctx, c, &p)
 	return mustJSON(status), nil
 }
 

@@ -43,6 +43,7 @@ type erasureStatus struct {
 	SecondErased   bool                  `json:"second_erased,omitempty"`
 	TakenFrom      []cloakroom.Pseudonym `json:"taken_from,omitempty"`
 	ValueHolders   []cloakroom.Pseudonym `json:"value_holders,omitempty"`
+	FormerHolders  []cloakroom.Pseudonym `json:"former_holders,omitempty"`
 }
 
 // ScheduleErasure hides a person on every node, and has them erased after the delay of the caller's grant. A repeated
@@ -162,5 +163,6 @@ func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakr
 			status.BlockedSources = new(len(blocks))
 		}
 	}
+	status.FormerHolders = s.formerHolders(ctx, c, &p)
 	return mustJSON(status), nil
 }

@@ -11,6 +11,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/node/approval"
 	"cloakroom/node/audit"
+	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/flags"
 	"cloakroom/node/subjects/internal/store"
@@ -98,12 +99,43 @@ func (s *Service) describeLosses(ctx context.Context, c *access.Caller, p *flags
 	if err != nil || !status.ValueTaken {
 		return
 	}
-	var holders []cloakroom.Token
-	for _, f := range s.flags.OfKind(p, directory.ValueHolder) {
+	status.ValueHolders, _ = s.mover().PseudonymsIn(ctx, p.Domain, s.valueHolders(&plan))
+}
+
+// valueHolders returns the record tokens of those who have taken a unique value from the plan's person, and may be named.
+func (s *Service) valueHolders(plan *takeback.Plan) (holders []cloakroom.Token) {
+	for _, f := range s.flags.OfKind(&plan.Person, directory.ValueHolder) {
 		// Whom a login has created is told only after an approved call has taken that login back.
 		if !slices.ContainsFunc(plan.Successors, func(other flags.Person) bool { return other.Token == cloakroom.Token(f.First) }) {
 			holders = append(holders, cloakroom.Token(f.First))
 		}
 	}
-	status.ValueHolders, _ = s.mover().PseudonymsIn(ctx, p.Domain, holders)
+	return holders
+}
+
+// formerHolders returns the people whose cancellation would tell c that p holds their unique value. It leaves out whom it cannot
+// read, because an error would give away a pair that c may not see. It goes through all flags.
+func (s *Service) formerHolders(ctx context.Context, c *access.Caller, p *flags.Person) []cloakroom.Pseudonym {
+	all := &s.cluster.Directory().Flags
+	if all.Count(directory.ValueHolder) == 0 || !c.Grant.Actions.Has(policy.Rights) || !p.VisibleTo(c) || p.Record.Erased {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)
+	defer cancel()
+	var former []cloakroom.Token
+	for f := range all.All() {
+		if f.Kind != directory.ValueHolder || cloakroom.Token(f.First) != p.Token {
+			continue
+		}
+		id, err := s.records.IDOf(cloakroom.SubjectField, cloakroom.Token(f.Token))
+		if err != nil {
+			continue
+		}
+		plan, err := s.mover().Plan(ctx, id)
+		if err == nil && plan.Record.SignUp&command.ValueTaken != 0 && slices.Contains(s.valueHolders(&plan), p.Token) {
+			former = append(former, plan.Token)
+		}
+	}
+	ids, _ := s.mover().PseudonymsIn(ctx, p.Domain, former)
+	return ids
 }

@@ -26,6 +26,9 @@ func printErasures(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym,
 		if status.ValueTaken {
 			fmt.Fprintf(env.Err, "warning: %s lacks a unique value, which somebody else has taken over meanwhile\n", id)
 		}
+		for _, first := range status.FormerHolders {
+			fmt.Fprintf(env.Err, "Note: %s has taken over a unique value from %s, which may be the customer's first account.\n", id, first)
+		}
 		if status.SecondErased {
 			fmt.Fprintf(env.Err, "warning: %s has logged in again, and that second person is erased or awaits erasure. If the customer has asked for that, schedule this erasure again\n", id)
 		} else if status.SourcesTaken {
@@ -52,8 +55,11 @@ func cancel(ctx context.Context, env *cli.Env, server *client.Client, ids []cloa
 	return printErasures(ctx, env, ids, "kept", func(ctx context.Context, id cloakroom.Pseudonym) (client.ErasureStatus, error) {
 		status, err := server.CancelErasure(ctx, id)
 		if err == nil && status.State == "none" && !status.SourcesTaken && !status.ValueTaken {
-			fmt.Fprintf(env.Err, "warning: %s awaits no erasure, so nothing was cancelled. If the customer has logged in since asking for it, this is their "+
-				"second account: find the first in your application\n", id)
+			advice := ". If the customer has logged in since asking for it, this is their second account: find the first in your application"
+			if len(status.FormerHolders) > 0 {
+				advice = ""
+			}
+			fmt.Fprintf(env.Err, "warning: %s awaits no erasure, so nothing was cancelled%s\n", id, advice)
 		}
 		return status, err
 	})
