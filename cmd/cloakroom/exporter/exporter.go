@@ -24,6 +24,8 @@ type Config struct {
 	Query   client.Query
 	JSON    []string // the fields of type json
 	NDJSON  bool     // instead of CSV
+	// LeftJoin keeps every row and column of the list, and adds the fields. Do not call [List.Peek] before [Run] then.
+	LeftJoin bool
 
 	MaxWait time.Duration       // the longest pause for a budget
 	Waiting func(time.Duration) // is called before each such pause
@@ -40,31 +42,44 @@ type Summary struct {
 func Run(ctx context.Context, cfg Config, list *List, out io.Writer) (Summary, error) {
 	var summary Summary
 	format := newFormat(&cfg, list.keyColumn)
+	if cfg.LeftJoin {
+		format = newJoinFormat(&cfg, list.names)
+	}
+	list.allowBlank, list.keepCells = true, cfg.LeftJoin
 	paced := pacer{cfg: &cfg, size: cloakroom.MaxResolveIDs}
 	for text := format.header(); ; text = text[:0] {
 		people, err := list.Peek(cloakroom.MaxResolveIDs)
 		if err != nil {
 			return summary, err
 		}
-		ids, contexts := make([]cloakroom.Pseudonym, len(people)), map[cloakroom.Pseudonym]string{}
+		ids, contexts := make([]cloakroom.Pseudonym, 0, len(people)), map[cloakroom.Pseudonym]string{}
+		var rowOf []int // for each of ids, and then the end of the page
 		for i, p := range people {
-			ids[i] = p.ID
+			if p.ID != (cloakroom.Pseudonym{}) {
+				ids, rowOf = append(ids, p.ID), append(rowOf, i)
+			}
 			if p.Context != "" {
 				contexts[p.ID] = p.Context
 			}
 		}
+		rowOf = append(rowOf, len(people))
 		cfg.Query.SealContext = func(id cloakroom.Pseudonym) string { return contexts[id] }
-		got, done, err := paced.resolve(ctx, ids)
+		got, resolved, err := paced.resolve(ctx, ids)
 		if err != nil {
 			return summary, err
 		}
 		if n := len(got.Unavailable); n > 0 {
 			return summary, fmt.Errorf("resolve %d people: %w", n, cloakroom.ErrUnavailable)
 		}
-		before := summary
+		before, done := summary, rowOf[resolved]
 		for _, p := range people[:done] {
-			if fields, found := got.Subjects[p.ID]; found {
+			fields, found := got.Subjects[p.ID]
+			if cfg.LeftJoin {
+				text = format.appendRow(text, p.cells, fields)
+			} else if found {
 				text = format.appendPerson(text, p.Key, p.ID, fields)
+			}
+			if found {
 				summary.Exported++
 			} else {
 				summary.Missing++

@@ -1,7 +1,9 @@
 package exporter
 
 import (
+	"regexp"
 	"slices"
+	"strconv"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -13,18 +15,35 @@ import (
 // format writes people as CSV or NDJSON that import can read back.
 type format struct {
 	*Config
-	columns []string // key, pseudonym, fields
+	columns []string // key and pseudonym, or all columns of the list; then the fields
 }
 
 func newFormat(cfg *Config, key string) *format {
 	columns := append([]string{rows.PseudonymColumn}, cfg.Query.Fields...)
-	for slices.ContainsFunc(columns, func(name string) bool { return rows.Fold(name) == rows.Fold(key) }) {
-		key = "key_" + key
-	}
 	if key != "" {
-		columns = slices.Insert(columns, 0, key)
+		columns = slices.Insert(columns, 0, unusedName(key, columns))
 	}
 	return &format{cfg, columns}
+}
+
+func newJoinFormat(cfg *Config, names []string) *format {
+	columns := slices.Clone(cfg.Query.Fields)
+	for i, name := range names {
+		name = unusedName(name, cfg.Query.Fields)
+		for cfg.NDJSON && slices.Contains(columns, name) { // only CSV can repeat a name
+			name += "_" + strconv.Itoa(i+1)
+		}
+		columns = slices.Insert(columns, i, name)
+	}
+	return &format{cfg, columns}
+}
+
+// unusedName renames a column of the list until it differs from all columns.
+func unusedName(name string, columns []string) string {
+	for slices.ContainsFunc(columns, func(other string) bool { return rows.Fold(other) == rows.Fold(name) }) {
+		name = "key_" + name
+	}
+	return name
 }
 
 func (f *format) header() (text []byte) {
@@ -38,17 +57,23 @@ func (f *format) header() (text []byte) {
 }
 
 func (f *format) appendPerson(text []byte, key string, id cloakroom.Pseudonym, fields client.Fields) []byte {
+	cells := []string{key, id.String()}
+	return f.appendRow(text, cells[len(cells)+len(f.Query.Fields)-len(f.columns):], fields)
+}
+
+// noFormula matches cells of the list that must not get an apostrophe: a negative amount, a database's null, and text that has one already.
+var noFormula = regexp.MustCompile(`^(-\d[\d.,]*$|NULL$|\\N$|')`)
+
+// appendRow appends cells of the list, and then the fields.
+func (f *format) appendRow(text []byte, cells []string, fields client.Fields) []byte {
 	end := "\n"
 	if f.NDJSON {
 		text, end = append(text, '{'), "}\n"
 	}
 	for i, name := range f.columns {
 		value, has := fields[name]
-		switch len(f.columns) - len(f.Query.Fields) - i {
-		case 2:
-			value, has = client.Text(key), true
-		case 1:
-			value, has = client.Text(id.String()), true
+		if i < len(cells) {
+			value, has = client.Text(cells[i]), true
 		}
 		switch {
 		case f.NDJSON && has:
@@ -57,7 +82,9 @@ func (f *format) appendPerson(text []byte, key string, id cloakroom.Pseudonym, f
 		case f.NDJSON:
 		case !has:
 			text = append(text, ',')
-		case slices.Contains(f.JSON, name):
+		case f.LeftJoin && i < len(cells) && noFormula.MatchString(cells[i]):
+			text = append(rows.AppendCell(text, []byte(cells[i])), ',')
+		case i >= len(cells) && slices.Contains(f.JSON, name):
 			text = appendCell(text, appendJSON(nil, value))
 		default:
 			text = appendCell(text, []byte(value.Text()))

@@ -1,7 +1,6 @@
 package exporter
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"errors"
@@ -12,21 +11,28 @@ import (
 
 	"cloakroom"
 	"cloakroom/cmd/cloakroom/rows"
-	"cloakroom/internal/charset"
 	"cloakroom/internal/idtext"
 )
 
 // List reads the people to export. Its input has one pseudonym or marker on each line, or is a table with a
-// column "pseudonym", "id" or "marker". The first other column of a table is the user's key.
+// column "pseudonym", "id" or "marker". The first other column of a table is the user's key. The people that `audit query`
+// lists count as such a table.
 type List struct {
-	csv       *rows.CSV
+	source    source
 	id, key   int    // columns; key is -1 if there is none
 	keyColumn string // name of the key column
 	width     int
+	names     []string // of the columns, as the input has them
 	header    []string // names of the columns, normalized by rows.Fold
 	context   int      // column with the context of sealed values, or -1
 	ahead     []Person // read, but not yet exported
 	ended     bool
+
+	// [Run] sets these.
+	allowBlank bool // a row may lack its pseudonym
+	keepCells  bool
+
+	blanks int // rows without a pseudonym so far
 }
 
 // Person is one line of a list.
@@ -34,22 +40,17 @@ type Person struct {
 	ID      cloakroom.Pseudonym
 	Key     string
 	Context string // what the person's sealed values are bound to; "" means the pseudonym
+
+	cells []string // the whole row, for [Config.LeftJoin]
 }
 
 // OpenList reads the first line of a list.
 func OpenList(src io.Reader) (*List, error) {
-	text := bufio.NewReader(charset.NewReader(src, nil))
-	top, _ := text.Peek(text.Size())
-	top, _, _ = bytes.Cut(bytes.TrimSpace(top), []byte("\n"))
-	comma := byte(',')
-	if i := bytes.LastIndexAny(top, ",;\t"); i >= 0 {
-		comma = top[i]
-	}
-	csv, err := rows.NewCSV(text, comma)
+	records, err := openSource(src)
 	if err != nil {
 		return nil, err
 	}
-	l := &List{csv: csv, key: -1, context: -1}
+	l := &List{source: records, key: -1, context: -1}
 	cells, _, err := l.record()
 	if err == io.EOF {
 		return nil, rows.ErrEmpty
@@ -59,13 +60,14 @@ func OpenList(src io.Reader) (*List, error) {
 	l.width = len(cells)
 	id, err := idtext.ParseTyped(bytes.TrimSpace(cells[0]))
 	if err == nil && l.width == 1 {
-		l.ahead = []Person{{ID: id}}
+		l.names, l.ahead = []string{rows.PseudonymColumn}, []Person{{ID: id, cells: []string{string(cells[0])}}}
 		return l, nil
 	}
 	if errors.As(err, new(idtext.MarkerError)) && l.width == 1 {
 		return nil, fmt.Errorf("the first line of the list: %w", err)
 	}
 	for _, cell := range cells {
+		l.names = append(l.names, string(cell))
 		l.header = append(l.header, rows.Fold(string(cell)))
 	}
 	for _, name := range []string{rows.PseudonymColumn, "id", "marker"} {
@@ -82,10 +84,13 @@ func OpenList(src io.Reader) (*List, error) {
 	return nil, errors.New("the first line is neither a pseudonym nor a header with the column pseudonym")
 }
 
-// record returns the next record that is not empty.
+// record returns the next record that is not empty. A left join also gets the rows of empty cells.
 func (l *List) record() (cells [][]byte, line int, err error) {
 	for err == nil && !slices.ContainsFunc(cells, func(cell []byte) bool { return len(bytes.TrimSpace(cell)) > 0 }) {
-		cells, line, _, err = l.csv.Record()
+		cells, line, _, err = l.source.Record()
+		if l.keepCells && len(cells) == l.width {
+			break
+		}
 	}
 	return cells, line, err
 }
@@ -114,6 +119,23 @@ func (l *List) Peek(n int) ([]Person, error) {
 	return l.ahead[:min(n, len(l.ahead))], nil
 }
 
+// Warnings says after [Run] what the export lacks because of its input.
+func (l *List) Warnings() (warnings []string) {
+	if j, ok := l.source.(*auditJSON); ok && j.gaps {
+		warnings = append(warnings, "the audit query has reported gaps, so the list may lack people")
+	}
+	if l.keepCells {
+		return warnings
+	}
+	if l.width > 2 {
+		warnings = append(warnings, fmt.Sprintf("the export drops %d of the list's %d columns; --left-join keeps them", l.width-2, l.width))
+	}
+	if l.blanks > 0 {
+		warnings = append(warnings, fmt.Sprintf("the pseudonym is empty in %d of the rows, which count as missing; --left-join keeps them", l.blanks))
+	}
+	return warnings
+}
+
 func (l *List) read() (p Person, err error) {
 	cells, line, err := l.record()
 	switch {
@@ -123,7 +145,7 @@ func (l *List) read() (p Person, err error) {
 		return p, fmt.Errorf("read the list: %w", err)
 	case len(cells) != l.width:
 		return p, fmt.Errorf("line %d of the list has %d cells instead of %d", line, len(cells), l.width)
-	case l.key >= 0 && !utf8.Valid(cells[l.key]):
+	case l.key >= 0 && !utf8.Valid(cells[l.key]), l.keepCells && !utf8.Valid(bytes.Join(cells, []byte(","))):
 		return p, fmt.Errorf("line %d of the list is not UTF-8", line)
 	case l.key >= 0:
 		p.Key = string(cells[l.key])
@@ -131,7 +153,17 @@ func (l *List) read() (p Person, err error) {
 	if l.context >= 0 {
 		p.Context = string(bytes.TrimSpace(cells[l.context]))
 	}
-	if p.ID, err = idtext.ParseTyped(bytes.TrimSpace(cells[l.id])); err != nil {
+	if l.keepCells {
+		for _, cell := range cells {
+			p.cells = append(p.cells, string(cell))
+		}
+	}
+	id := bytes.TrimSpace(cells[l.id])
+	if l.allowBlank && slices.Contains([]string{"", "NULL", `\N`}, string(id)) {
+		l.blanks++
+		return p, nil
+	}
+	if p.ID, err = idtext.ParseTyped(id); err != nil {
 		return p, fmt.Errorf("line %d of the list: %w", line, err)
 	}
 	return p, nil

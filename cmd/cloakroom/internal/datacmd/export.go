@@ -27,6 +27,7 @@ import (
 type exportFlags struct {
 	out, format string
 	bom         bool
+	leftJoin    bool
 	maxWait     time.Duration
 	query       client.Query
 	keys        KeyFlags
@@ -38,13 +39,17 @@ func exportCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Use:   "export MAP|LIST|-",
 		Short: "Export the values of the people in an import's map or a list of pseudonyms",
 		Long: `Export resolves people and writes their values as CSV or NDJSON. Its input is the map of
-keys and pseudonyms that import wrote, or a list with one pseudonym on each line:
+keys and pseudonyms that import wrote, a list with one pseudonym on each line, a table
+with a column pseudonym or id, or the people that 'audit query' lists:
 
   cloakroom export map.csv --field display_name --field email --out people.csv
 
 Each row has your key from the map, the pseudonym and the fields. People who are
 erased, restricted or unknown are left out and counted. You need the action resolve,
 and the audit log records every request.
+
+With --left-join, the output has every row and column of the input, and then the
+fields. They are empty for the people who would be left out.
 
 In CSV, a value that begins with =, +, - or @ gets an apostrophe in front, so that
 a spreadsheet keeps it as text. Import removes it again.
@@ -61,6 +66,7 @@ as {"error":…}, and the exit code is 1. For slow fields, give --addr several n
 	flags.StringVar(&f.query.Form, "form", "", "\"masked\" for masked values")
 	flags.StringVar(&f.out, "out", "", "new file, created with mode 0600; standard output if not given")
 	flags.StringVar(&f.format, "format", "", "csv or ndjson; taken from the name of --out if not given")
+	flags.BoolVar(&f.leftJoin, "left-join", false, "keep every row and column of the input, and add the fields")
 	flags.BoolVar(&f.bom, "bom", false, "begin CSV with a byte order mark, which Excel needs to recognise UTF-8")
 	flags.DurationVar(&f.maxWait, "max-wait", 5*time.Minute, "the longest single wait for room in the budget; the export fails if it would have to wait longer")
 	return env.JSONFlag(c)
@@ -148,8 +154,11 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	if err == nil && summary.Exported > 0 && len(empty) > 0 {
 		fmt.Fprintf(notes, "warning: empty for everybody: %s. Either nobody has a value, or your grant or purpose does not cover the field.\n", strings.Join(slices.Sorted(maps.Keys(empty)), ", "))
 	}
+	for _, warning := range list.Warnings() {
+		fmt.Fprintln(notes, "warning:", warning)
+	}
 	switch {
-	case err != nil && stream && summary.Exported > 0:
+	case err != nil && stream && (summary.Exported > 0 || f.leftJoin && summary.Missing > 0):
 		return &cli.PartialError{Err: fmt.Errorf("the export is incomplete: it covers only the first %d people of the list: %w", summary.Exported+summary.Missing, err)}
 	case err != nil:
 		return err
@@ -158,7 +167,7 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	case env.JSON:
 		err = cli.PrintJSON(env.Out, summary)
 	default:
-		fmt.Fprintf(env.Err, "%d exported, %d missing (erased, expired, restricted or unknown)\n", summary.Exported, summary.Missing)
+		fmt.Fprintf(env.Err, "%d exported, %d missing (erased, expired, objected, restricted or unknown)\n", summary.Exported, summary.Missing)
 	}
 	return errors.Join(err, closed.err())
 }
@@ -217,7 +226,7 @@ func watchExport(r *resolver, list *exporter.List, closed *unopened, empty map[s
 // config builds the exporter's configuration. It checks --field against the schema, if the grant
 // allows reading the schema.
 func (f *exportFlags) config(schema []client.SchemaField) (exporter.Config, error) {
-	cfg := exporter.Config{Query: f.query, NDJSON: f.format == "ndjson"}
+	cfg := exporter.Config{Query: f.query, NDJSON: f.format == "ndjson", LeftJoin: f.leftJoin}
 	cfg.Query.Fields, cfg.Query.Level = nil, cloakroom.Linearizable // so that people imported a moment ago are included
 	if schema == nil && len(f.query.Fields) == 0 {
 		return cfg, cli.Usagef("this token may not read the schema: name the fields with --field")

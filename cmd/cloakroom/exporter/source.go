@@ -1,0 +1,112 @@
+package exporter
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"io"
+	"regexp"
+	"strings"
+
+	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/internal/charset"
+)
+
+// source yields the records of a list, as [rows.CSV] does.
+type source interface {
+	Record() (cells [][]byte, line, cell int, err error)
+}
+
+var (
+	auditTableStart = regexp.MustCompile(`^ID +FIRST +LAST `)
+	auditJSONStart  = regexp.MustCompile(`^\{\s*"`)
+)
+
+// openSource tells CSV from the two forms in which `audit query` lists people.
+func openSource(src io.Reader) (source, error) {
+	text := bufio.NewReader(charset.NewReader(src, nil))
+	top, _ := text.Peek(text.Size())
+	switch top = bytes.TrimSpace(top); {
+	case auditTableStart.Match(top):
+		return &auditTable{lines: bufio.NewScanner(text)}, nil
+	case auditJSONStart.Match(top):
+		return &auditJSON{pages: json.NewDecoder(text), ahead: [][][]byte{cellsOf("id", "first", "last", "actions", "fields", "addresses")}}, nil
+	}
+	top, _, _ = bytes.Cut(top, []byte("\n"))
+	comma := byte(',')
+	if i := bytes.LastIndexAny(top, ",;\t"); i >= 0 {
+		comma = top[i]
+	}
+	return rows.NewCSV(text, comma)
+}
+
+// auditTable reads columns that are aligned with spaces. No cell contains a space.
+type auditTable struct {
+	lines       *bufio.Scanner
+	line, width int
+}
+
+func (t *auditTable) Record() (cells [][]byte, line, cell int, err error) {
+	if !t.lines.Scan() {
+		return nil, t.line, 0, cmp.Or(t.lines.Err(), io.EOF)
+	}
+	t.line++
+	cells = bytes.Fields(t.lines.Bytes())
+	t.width = cmp.Or(t.width, len(cells))
+	for i := range cells {
+		if string(cells[i]) == "-" {
+			cells[i] = nil
+		}
+	}
+	for len(cells) >= 3 && len(cells) < t.width { // only ID, FIRST and LAST are always filled
+		cells = append(cells, nil)
+	}
+	return cells, t.line, 0, nil
+}
+
+// auditJSON reads one JSON document for each page of the answer. Its lines are those of the equivalent table.
+type auditJSON struct {
+	pages      *json.Decoder
+	ahead      [][][]byte
+	line       int
+	more, gaps bool
+}
+
+func (j *auditJSON) Record() (cells [][]byte, line, cell int, err error) {
+	for len(j.ahead) == 0 {
+		var page struct {
+			People []struct {
+				ID, First, Last            string
+				Actions, Fields, Addresses []string
+				MoreAddresses              bool `json:"more_addresses"`
+			}
+			Next string
+			Gaps []struct{}
+		}
+		switch err := j.pages.Decode(&page); {
+		case err == io.EOF && !j.more:
+			return nil, j.line, 0, err
+		case err != nil, page.People == nil: // the decoder's error may quote the input
+			return nil, j.line, 0, errors.New("the JSON is cut short, or is not a list of people as `audit query --json` prints it")
+		}
+		j.more, j.gaps = page.Next != "", j.gaps || len(page.Gaps) > 0
+		for _, p := range page.People {
+			if p.MoreAddresses {
+				p.Addresses = append(p.Addresses, "...")
+			}
+			j.ahead = append(j.ahead, cellsOf(p.ID, p.First, p.Last, strings.Join(p.Actions, ","), strings.Join(p.Fields, ","), strings.Join(p.Addresses, ",")))
+		}
+	}
+	j.line++
+	cells, j.ahead = j.ahead[0], j.ahead[1:]
+	return cells, j.line, 0, nil
+}
+
+func cellsOf(texts ...string) (cells [][]byte) {
+	for _, text := range texts {
+		cells = append(cells, []byte(text))
+	}
+	return cells
+}
