@@ -31,7 +31,7 @@ nav:
       - docs/use/http-api.md
       - docs/use/command-line.md
   - Govern: [docs/govern/access.md, docs/govern/budgets.md, docs/govern/audit.md, docs/govern/retention.md, docs/govern/rights.md,
-      docs/govern/scheduled-erasure.md]
+      docs/govern/scheduled-erasure.md, docs/govern/breach.md]
   - Operate:
       - Set up: [docs/operate/three-machines.md, docs/operate/production.md, docs/operate/containers.md, docs/operate/kubernetes.md,
           docs/operate/gateway.md, docs/operate/tls.md]
