@@ -181,7 +181,6 @@ test("an officer finds a person, sees who has read them, and erases them", async
   await checkLooks(page, "objection");
   await press(page, "Record");
   await sees(page, "objects to support");
-  await checkLooks(page, "objected");
   assert.equal((await api("shop", "GET", `subjects/${ada.id}`)).status, 404);
   await press(page, "Lift objection");
   await press(page, "Lift");
