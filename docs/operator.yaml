@@ -1861,6 +1861,16 @@ components:
         to: { type: string, format: date-time }
         after: { type: string, description: "`next` of the previous page." }
         changes: { type: boolean, description: "Lists writes and erasures instead of reads. The times are then exact." }
+        address: { type: string, description: "Selects the calls from one IP address. The approval of the whole list covers it." }
+        search: { type: string, description: "A random text that names this search. Without it, the search ends after about 20 seconds, with a gap. With it, repeat the call at once at the same node while the answer has `progress`." }
+    AuditProgress:
+      type: object
+      additionalProperties: false
+      required: [done, total]
+      description: "The search goes on, and the rest of the answer is empty. It ends ten seconds after the last call."
+      properties:
+        done: { type: integer, format: int64, description: "The bytes of the logs that it has read." }
+        total: { type: integer, format: int64, description: "An estimate, which may grow." }
     Seen:
       type: object
       additionalProperties: false
@@ -1868,6 +1878,7 @@ components:
       properties:
         people: { type: array, items: { $ref: "#/components/schemas/SeenPerson" } }
         next: { type: string, description: "Absent on the last page." }
+        progress: { $ref: "#/components/schemas/AuditProgress" }
         refused_actors: { type: array, maxItems: 1000, items: { type: string }, description: "The actors whom a budget has refused. Only on the first page of a query by principal." }
         from: { type: string, format: date-time }
         to: { type: string, format: date-time }
@@ -1884,6 +1895,8 @@ components:
         last: { type: string, format: date-time, description: "More reads may have followed in that hour." }
         fields: { type: array, items: { type: string } }
         actions: { type: array, items: { type: string }, description: "Present in a query by actor or for changes. In the latter, `?` follows an action whose outcome is unknown." }
+        addresses: { type: array, maxItems: 16, items: { type: string }, description: "The IP addresses from which the calls came, and an empty text for calls without one. Nodes up to 0.7.0 give none." }
+        more_addresses: { type: boolean, description: "`addresses` may lack some." }
     AuditGap:
       type: object
       additionalProperties: false

@@ -92,6 +92,17 @@ type SeenQuery struct {
 	After     string    `json:"after,omitempty"` // Next of the previous page
 	// Changes asks for writes and erasures instead of reads. From and To are then not rounded to whole hours.
 	Changes bool `json:"changes,omitempty"`
+	// Address selects the calls from one IP address. The approval of the whole list covers it.
+	Address string `json:"address,omitempty"`
+	// Search is a random text that names this search, which then has no time limit. While the answer has Progress, repeat the
+	// query at once at the same node, or else the search ends.
+	Search string `json:"search,omitempty"`
+}
+
+// AuditProgress says how many bytes of the logs an unfinished search has read. Total is an estimate, and may grow.
+type AuditProgress struct {
+	Done  int64 `json:"done"`
+	Total int64 `json:"total"`
 }
 
 // Seen is one page of the answer to a [SeenQuery].
@@ -101,6 +112,8 @@ type Seen struct {
 	// RefusedActors lists up to 1,000 actors whom a budget has refused. It is set on the first
 	// page of a query by principal.
 	RefusedActors []string `json:"refused_actors,omitempty"`
+	// Progress is set while the search of [SeenQuery.Search] goes on. All else is then empty.
+	Progress *AuditProgress `json:"progress,omitempty"`
 	AuditCoverage
 }
 
@@ -113,6 +126,11 @@ type SeenPerson struct {
 
 	// Actions is set in a query by actor or for changes. In the latter, "?" follows an action whose outcome is unknown.
 	Actions []string `json:"actions,omitempty"`
+
+	// Addresses has up to 16 IP addresses from which the calls came, and "" for calls without one. Nodes up to 0.7.0 give none.
+	Addresses []string `json:"addresses,omitempty"`
+	// MoreAddresses says that Addresses may lack some.
+	MoreAddresses bool `json:"more_addresses,omitempty"`
 }
 
 // AuditExport asks for the list of a node's audit files or, with File, for a piece of one.

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"time"
 
 	"cloakroom"
@@ -64,6 +65,13 @@ func (s *Service) seen(ctx context.Context, call *operator.Call, q sysapi.SeenQu
 	if !cloakroom.ValidName(q.Principal) && q.Actor == "" || q.From.IsZero() || q.To.IsZero() {
 		return seen, problem.Malformed("this call needs from, to, and the name of a principal or an actor")
 	}
+	if q.Address != "" {
+		address, err := netip.ParseAddr(q.Address)
+		if err != nil {
+			return seen, problem.Malformed("address must be one IP address, without a port")
+		}
+		q.Address = address.Unmap().String() // as the log spells it
+	}
 	err = cmp.Or(checkSpan(q.From, q.To), checkActor(q.Actor))
 	var after *cloakroom.Pseudonym
 	if err == nil && q.After != "" {
@@ -78,17 +86,14 @@ func (s *Service) seen(ctx context.Context, call *operator.Call, q sysapi.SeenQu
 	}
 	switch {
 	case q.Changes:
-		if err = s.trail.MayListChanged(ctx, call.Caller, q); err == nil {
-			seen = s.trail.Changed(ctx, q, after)
-		}
+		err = s.trail.MayListChanged(ctx, call.Caller, q)
 	case q.Actor != "":
-		if err = s.trail.MaySeeByActor(ctx, call.Caller, q); err == nil {
-			seen = s.trail.SeenByActor(ctx, q, after)
-		}
+		err = s.trail.MaySeeByActor(ctx, call.Caller, q)
 	default:
-		if err = s.trail.MaySee(ctx, call.Caller, q.Principal, q.From, q.To); err == nil {
-			seen = s.trail.Seen(ctx, q.Principal, q.From, q.To, after)
-		}
+		err = s.trail.MaySee(ctx, call.Caller, q.Principal, q.From, q.To)
+	}
+	if err == nil {
+		seen, err = s.trail.List(ctx, call.Caller, q, after)
 	}
 	for _, person := range seen.People {
 		if id, err := pseudonymIn("id", person.ID); err == nil {

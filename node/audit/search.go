@@ -55,6 +55,8 @@ type Query struct {
 	Refused bool
 	// Changes, with History, leaves out reads, and lists people even without Principal and Actor.
 	Changes bool `json:",omitempty"`
+	// Address, if set, selects only the calls from this IP address.
+	Address string `json:",omitempty"`
 }
 
 // Line is a line that a [Search] found.
@@ -79,6 +81,10 @@ type Search struct {
 	Now          time.Time     // zero: not known
 	Found        func(*Line)
 	FoundRefused func(actor string)
+	// Progress, if set, gets the increases of the bytes that a scan of files has read, and of those that it must read.
+	Progress func(done, total int64)
+	// Yield, if set, runs after each line of a scan.
+	Yield func()
 	// Index, if set, speeds up a query for People. Found then gets the newest parts of the log first, and may get a line twice.
 	Index *Index
 	// Anchors holds the reported entries to look for. The search removes those that it finds, and those that lie
@@ -98,6 +104,7 @@ type Search struct {
 	last      time.Time // time of the previous line
 	anchored  bool      // the previous line's number and hash matched one of Anchors
 	by        []byte    // the "principal" member, encoded as in a line
+	address   []byte    // the same for "address"
 	tokens    [][]byte  // the quoted audit tokens of People for the current month
 	rawTokens []Token   // the same, not quoted
 	timedOut  bool
@@ -148,9 +155,12 @@ func (s *Search) Files(ctx context.Context, files FileSet) {
 // scan reads every line of the files, oldest first.
 func (s *Search) scan(ctx context.Context, files FileSet, list []logFile) {
 	for _, v := range list {
+		s.Progress(0, v.size)
+	}
+	for _, v := range list {
 		f, err := files.reopen(ctx, v.name, v.id())
 		if err == nil {
-			err = errors.Join(s.read(ctx, f), f.Close())
+			err = errors.Join(s.read(ctx, progressReader{f, s.Progress}), f.Close())
 		}
 		if ctx.Err() != nil {
 			s.gap("the search ran out of time in %s, at %s: ask for a shorter time", v.name, formatTime(s.last))
@@ -160,6 +170,17 @@ func (s *Search) scan(ctx context.Context, files FileSet, list []logFile) {
 			s.unreadable(&v, err)
 		}
 	}
+}
+
+type progressReader struct {
+	file     io.Reader
+	progress func(done, total int64)
+}
+
+func (r progressReader) Read(p []byte) (int, error) {
+	n, err := r.file.Read(p)
+	r.progress(int64(n), 0)
+	return n, err
 }
 
 func (s *Search) unreadable(v *logFile, err error) {
@@ -180,6 +201,10 @@ func (s *Search) begin() {
 	replaceKeys(&s.key, s.Replaced)
 	replaceActorKeys(&s.actorKey, s.Replaced)
 	s.by = appendMember(nil, `,"principal":`, s.Principal)
+	s.address = appendMember(nil, `,"address":`, s.Address)
+	if s.Progress == nil {
+		s.Progress = func(int64, int64) {}
+	}
 }
 
 func (s *Search) end() {
@@ -213,6 +238,9 @@ func (s *Search) read(ctx context.Context, file io.Reader) error {
 	lines.Buffer(s.buffer, maxLine)
 	for ctx.Err() == nil && lines.Scan() {
 		s.line(lines.Bytes())
+		if s.Yield != nil {
+			s.Yield()
+		}
 	}
 	return errors.Join(lines.Err(), ctx.Err())
 }
@@ -302,7 +330,7 @@ func (s *Search) match(covered []byte) error {
 		return s.matchUnnamed(covered)
 	}
 	people, _, _ = bytes.Cut(people, []byte("]"))
-	if len(people) == 0 || !s.Overlaps(s.last, s.last) || !bytes.Contains(front, s.by) || s.Actor != "" && !bytes.Contains(front, []byte(`,"actor":"`)) {
+	if len(people) == 0 || !s.Overlaps(s.last, s.last) || !s.byCaller(front) || s.Actor != "" && !bytes.Contains(front, []byte(`,"actor":"`)) {
 		return nil
 	}
 	if err := s.switchKey(); err != nil {
@@ -325,13 +353,18 @@ func (s *Search) match(covered []byte) error {
 	return err
 }
 
+// byCaller reports whether a line has the principal and the address of the query.
+func (s *Search) byCaller(front []byte) bool {
+	return bytes.Contains(front, s.by) && bytes.Contains(front, s.address)
+}
+
 // matchRefused passes the actor of a line to s.FoundRefused if a budget refused all or part of the request.
 func (s *Search) matchRefused(front []byte) error {
 	if !s.Refused {
 		return nil
 	}
 	_, actor, has := bytes.Cut(front, []byte(`,"actor":"`))
-	if !has || !s.Overlaps(s.last, s.last) || !bytes.Contains(front, s.by) ||
+	if !has || !s.Overlaps(s.last, s.last) || !s.byCaller(front) ||
 		!bytes.Contains(front, []byte(`,"outcome":"budget"`)) && !bytes.Contains(front, []byte(`,"over_budget":`)) {
 		return nil
 	}

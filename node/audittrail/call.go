@@ -1,8 +1,10 @@
 package audittrail
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"math"
 	"time"
 
 	"cloakroom"
@@ -29,6 +31,20 @@ type request struct {
 	Within  time.Duration
 	Besides []Damage `json:",omitempty"` // in a search for changes: only the other writes of these pseudonyms
 	Timed   bool     `json:",omitempty"` // with Besides: also the times of all their writes
+
+	Addresses bool `json:",omitempty"` // list the addresses for each person
+
+	// Job names a search that goes on while the request is repeated. JobWithin then replaces Within, and 0 means no limit.
+	// Up to 0.7.0, a node ignores both.
+	Job       string        `json:",omitempty"`
+	JobWithin time.Duration `json:",omitempty"`
+
+	progress *progress // of the job on this node; nil without a job
+}
+
+// unlimited reports whether the request is a search without a time limit.
+func (r *request) unlimited() bool {
+	return r.Job != "" && r.JobWithin == 0
 }
 
 // response is a node's reply to a request.
@@ -51,6 +67,10 @@ type response struct {
 	History   bool // the node supports Query.History and Query.Actor; an older release ignores them
 	Changes   bool `json:",omitempty"` // the node supports Query.Changes and has applied it
 	Timed     bool `json:",omitempty"` // the same for request.Timed
+	Addresses bool `json:",omitempty"` // the same for request.Addresses and Query.Address
+
+	Unfinished *sysapi.AuditProgress `json:",omitempty"` // the job goes on
+	Scanned    int64                 `json:",omitempty"` // with Unfinished: the bytes that all jobs of the node have read
 }
 
 // logResult describes the gaps of one log that a node has searched.
@@ -91,6 +111,30 @@ func (t *Trail) ask(ctx context.Context, node string, req *request) (*response, 
 	return &a, decode(body, &a)
 }
 
+// await repeats a request until the node has finished it. timeout limits each call. It gives up on a node
+// that reads nothing for searchTimeout, neither for this job nor for those that it waits for.
+func (t *Trail) await(ctx context.Context, node string, req *request, timeout time.Duration) (*response, error) {
+	var before sysapi.AuditProgress
+	for scanned, moved := int64(0), time.Now(); time.Since(moved) < searchTimeout; {
+		call, cancel := context.WithTimeout(ctx, timeout)
+		a, err := t.ask(call, node, req)
+		cancel()
+		if err != nil || req.Job == "" {
+			return a, err
+		}
+		if a.Unfinished == nil {
+			req.progress.add(before.Total-before.Done, 0)
+			return a, nil
+		}
+		req.progress.add(a.Unfinished.Done-before.Done, a.Unfinished.Total-before.Total)
+		before = *a.Unfinished
+		if a.Scanned != scanned {
+			scanned, moved = a.Scanned, time.Now()
+		}
+	}
+	return nil, cloakroom.ErrAuditUnavailable
+}
+
 // Serve answers the call of another node.
 func (t *Trail) Serve(ctx context.Context, body []byte) ([]byte, error) {
 	var q request
@@ -104,16 +148,35 @@ func (t *Trail) Serve(ctx context.Context, body []byte) ([]byte, error) {
 	return encode(a)
 }
 
-// handle runs a request on this node. The work has its own goroutine, because a read from a hung disk
-// cannot be interrupted.
+// handle answers a request on this node.
 func (t *Trail) handle(ctx context.Context, req *request) (*response, error) {
 	if t.closed.Load() {
 		return nil, cloakroom.ErrSealed
 	}
+	if req.Job == "" {
+		return t.run(ctx, req)
+	}
+	a, unfinished, err := t.searchJobs.poll(ctx, req.Job, func(ctx context.Context, p *progress) (*response, error) {
+		own := *req
+		own.Within, own.progress = cmp.Or(req.JobWithin, math.MaxInt64), p
+		return t.run(ctx, &own)
+	})
+	if unfinished != nil {
+		a = &response{Unfinished: unfinished, Scanned: t.scanned.Load()}
+	}
+	return a, err
+}
+
+// run carries out a request. The work has its own goroutine, because a read from a hung disk cannot be interrupted.
+func (t *Trail) run(ctx context.Context, req *request) (*response, error) {
+	slots := t.searches
+	if req.unlimited() {
+		slots = t.longSearches
+	}
 	work, cancel := context.WithTimeout(t.ctx, req.Within)
 	defer cancel()
 	select {
-	case t.searches <- struct{}{}:
+	case slots <- struct{}{}:
 	case <-work.Done():
 		return nil, cloakroom.ErrOverloaded
 	case <-ctx.Done():
@@ -121,7 +184,7 @@ func (t *Trail) handle(ctx context.Context, req *request) (*response, error) {
 	}
 	done := make(chan *response, 1)
 	go func() { // ends when the context work does; Close waits for it
-		defer func() { <-t.searches }()
+		defer func() { <-slots }()
 		switch {
 		case req.Export != nil:
 			done <- t.piece(work, req)

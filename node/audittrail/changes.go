@@ -25,8 +25,8 @@ var changeActions = []string{"deposit", "update", "erase", "schedule-erase", "ca
 
 // Changed is like [Trail.Seen] for the people whom a principal or an actor has changed. It does not round to whole hours.
 func (t *Trail) Changed(ctx context.Context, q sysapi.SeenQuery, after *cloakroom.Pseudonym) sysapi.Seen {
-	query := audit.Query{Span: audit.Span{From: q.From, To: q.To}, Principal: q.Principal, Actor: q.Actor, History: true, Changes: true}
-	return t.list(ctx, &request{Query: query, After: after, Limit: t.rows(seenPersonBytes + actionsBytes)})
+	q.Changes = true
+	return t.list(ctx, q, after, nil)
 }
 
 // changeFinder pairs the intent of each write with its outcome, and passes on the writes that were not refused.
@@ -110,11 +110,12 @@ func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
 		return
 	}
 	at, fields, actions := began.UnixMicro(), union(union([]string{}, l.Fields), l.Cleared), []string{action}
+	addresses := f.found.addressOf(l)
 	covers := func(d Damage) bool {
 		return d.First <= at && at <= d.Last && (d.Principal == "" || d.Principal == l.Principal)
 	}
 	for _, id := range l.People {
-		s, times := seenPerson{ID: id, First: at, Last: at, Fields: fields, Actions: actions}, Writes{Began: at, Ended: l.Time.UnixMicro()}
+		s, times := seenPerson{ID: id, First: at, Last: at, Fields: fields, Actions: actions, Addresses: addresses}, Writes{Began: at, Ended: l.Time.UnixMicro()}
 		switch damage := f.damage[id]; {
 		case len(f.damage) == 0:
 		case damage == nil:

@@ -106,3 +106,34 @@ func (c *coverage) close(view *directory.View) {
 		slices.SortStableFunc(gaps, func(a, b sysapi.AuditGap) int { return cmp.Compare(a.Node, b.Node) })
 	}
 }
+
+// allowForOlder adds a gap for each part of req that an older node has ignored, and drops the rows of a that are therefore wrong.
+func (c *coverage) allowForOlder(node string, req *request, a *response) {
+	if req.Query.History && !a.History {
+		const older = "the node runs an older program, which records no actors and names nobody in changes"
+		c.historyGap(node, older)
+		if req.Query.Actor != "" {
+			c.gap(node, older)
+			a.Reads, a.People, a.More = nil, nil, false // the node has ignored the actor filter
+		}
+	}
+	if req.Query.Changes && !a.Changes {
+		c.gap(node, "the node runs an older program, which cannot list changes")
+		a.People, a.More = nil, false
+	}
+	if req.Timed && !a.Timed {
+		c.untimed = true
+		for i := range a.People {
+			a.People[i].guessWrites()
+		}
+	}
+	if req.Addresses && !a.Addresses {
+		if req.Query.Address != "" {
+			c.gap(node, "the node runs an older program, which cannot select an address")
+			a.People, a.Refused, a.More = nil, nil, false
+		}
+		for i := range a.People {
+			a.People[i].MoreAddresses = true
+		}
+	}
+}

@@ -125,7 +125,7 @@ func (t *Trail) Histories(ctx context.Context, since time.Time, damage []Damage)
 	query := audit.Query{Span: audit.Span{From: since}, History: true, Changes: true}
 	rows := t.rows(seenPersonBytes+actionsBytes+(2+len(t.cluster.Directory().Schema.Fields))*writesBytes) * 2 / 3 // a row has each name up to three times
 	for after := (*cloakroom.Pseudonym)(nil); ; {
-		found, c := t.askAll(ctx, &request{Query: query, Besides: damage, Timed: true, After: after, Limit: rows})
+		found, c := t.askAll(ctx, &request{Query: query, Besides: damage, Timed: true, After: after, Limit: rows, progress: new(progress)})
 		for _, gap := range c.Gaps {
 			all.gap(gap.Node, "%s", gap.Detail)
 		}

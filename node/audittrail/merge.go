@@ -28,9 +28,12 @@ type merger struct {
 	refused               []string
 }
 
-// extraBytes bounds the JSON of the actors in reads, and separately the JSON of the calls. One byte of
-// an actor takes at most six bytes of JSON.
+// extraBytes bounds the JSON of the actors in reads, and separately that of the calls and that of a page's addresses.
+// One byte of an actor takes at most six bytes of JSON.
 const extraBytes = 6 << 20
+
+// maxAddresses bounds the addresses of one person in a list.
+const maxAddresses = 16
 
 // seenPerson is one pseudonym that a principal has read.
 type seenPerson struct {
@@ -39,6 +42,9 @@ type seenPerson struct {
 	Fields      []string
 	Actions     []string `json:",omitempty"` // set only in a search by actor or for changes
 	Earlier     []string `json:",omitempty"` // the fields that others wrote before the damage began; only 0.5.0 reads this
+
+	Addresses     []string `json:",omitempty"`
+	MoreAddresses bool     `json:",omitempty"`
 
 	Writes map[string]Writes `json:",omitempty"` // see [History]
 }
@@ -51,7 +57,7 @@ func (t *merger) addLine(l *audit.Line) {
 	fields := union([]string{}, l.Fields)
 	switch {
 	case t.q.Query.Lists():
-		s := seenPerson{First: l.Time.UnixMicro(), Last: l.Time.UnixMicro(), Fields: union(fields, l.Cleared)}
+		s := seenPerson{First: l.Time.UnixMicro(), Last: l.Time.UnixMicro(), Fields: union(fields, l.Cleared), Addresses: t.addressOf(l)}
 		if t.q.Query.Actor != "" {
 			s.Actions = []string{l.Action}
 		}
@@ -86,7 +92,18 @@ func (t *merger) addLine(l *audit.Line) {
 	}
 }
 
+// addressOf returns the seenPerson.Addresses of one line.
+func (t *merger) addressOf(l *audit.Line) []string {
+	if !t.q.Addresses {
+		return nil
+	}
+	return []string{l.Address}
+}
+
 func (t *merger) addResponse(a *response) {
+	if n := len(a.People); a.More && n > 0 { // the node's page may be shorter than the limit
+		t.endAt(a.People[n-1].ID)
+	}
 	t.more, t.moreCalls = t.more || a.More, t.moreCalls || a.MoreCalls
 	for _, r := range a.Reads {
 		t.addReading(r)
@@ -147,6 +164,8 @@ func (t *merger) addSeenPerson(s seenPerson) {
 	if old, there := t.people[s.ID]; there {
 		s.First, s.Last, s.Fields = min(old.First, s.First), max(old.Last, s.Last), union(old.Fields, s.Fields)
 		s.Actions, s.Earlier, s.Writes = union(old.Actions, s.Actions), union(old.Earlier, s.Earlier), mergeWrites(old.Writes, s.Writes)
+		all := union(old.Addresses, s.Addresses)
+		s.Addresses, s.MoreAddresses = all[:min(len(all), maxAddresses)], old.MoreAddresses || s.MoreAddresses || len(all) > maxAddresses
 	}
 	t.people[s.ID] = s
 	if len(t.people) > t.q.Limit+t.q.Limit/2 {
@@ -157,14 +176,25 @@ func (t *merger) addSeenPerson(s seenPerson) {
 // page drops the people who belong to a later page, and returns the ids of the others in order.
 func (t *merger) page() []cloakroom.Pseudonym {
 	ids := slices.SortedFunc(maps.Keys(t.people), compareIDs)
-	if len(ids) <= t.q.Limit {
-		return ids
+	size := 0
+	for i, id := range ids {
+		if i == t.q.Limit || size > extraBytes {
+			t.endAt(ids[i-1])
+			return ids[:i]
+		}
+		for _, address := range t.people[id].Addresses {
+			size += len(address) + len(`"",`)
+		}
 	}
-	for _, id := range ids[t.q.Limit:] {
-		delete(t.people, id)
+	return ids
+}
+
+// endAt leaves the people after last to a later page.
+func (t *merger) endAt(last cloakroom.Pseudonym) {
+	if t.last == nil || compareIDs(last, *t.last) < 0 {
+		t.last, t.more = &last, true
+		maps.DeleteFunc(t.people, func(id cloakroom.Pseudonym, _ seenPerson) bool { return compareIDs(id, last) > 0 })
 	}
-	t.last, t.more = &ids[t.q.Limit-1], true
-	return ids[:t.q.Limit]
 }
 
 func (t *merger) response() *response {

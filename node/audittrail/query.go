@@ -2,6 +2,7 @@ package audittrail
 
 import (
 	"context"
+	"crypto/rand"
 	"slices"
 	"sync"
 	"time"
@@ -64,39 +65,6 @@ func (t *Trail) querySubject(ctx context.Context, id cloakroom.Pseudonym, query 
 		HistoryGaps: append([]sysapi.AuditGap{}, c.historyGaps...), AuditCoverage: c.AuditCoverage}
 }
 
-// Seen returns one page of the people whom a principal has read, at any node. after is nil
-// for the first page. It does not check permissions.
-func (t *Trail) Seen(ctx context.Context, principal string, from, to time.Time, after *cloakroom.Pseudonym) sysapi.Seen {
-	return t.list(ctx, &request{Query: audit.Query{Span: audit.Span{From: from, To: to}, Principal: principal, Refused: after == nil}, After: after, Limit: t.rows(seenPersonBytes)})
-}
-
-// SeenByActor is like [Trail.Seen] for the people whom an actor has read or changed.
-func (t *Trail) SeenByActor(ctx context.Context, q sysapi.SeenQuery, after *cloakroom.Pseudonym) sysapi.Seen {
-	query := audit.Query{Span: audit.Span{From: q.From, To: q.To}, Principal: q.Principal, Actor: q.Actor, History: true}
-	return t.list(ctx, &request{Query: query, After: after, Limit: t.rows(seenPersonBytes + actionsBytes)})
-}
-
-func (t *Trail) list(ctx context.Context, req *request) sysapi.Seen {
-	found, c := t.askAll(ctx, req)
-	if name := req.Query.Principal; name != "" && t.cluster.Directory().PrincipalNamed(name) == nil { // not an error: a recovery can lose a principal
-		c.gap("", "the cluster knows no principal of this name")
-	}
-	seen := sysapi.Seen{People: make([]sysapi.SeenPerson, len(found.People)), RefusedActors: found.Refused, AuditCoverage: c.AuditCoverage}
-	for i, s := range found.People {
-		seen.People[i] = sysapi.SeenPerson{
-			ID:      s.ID.String(),
-			First:   time.UnixMicro(s.First).UTC(),
-			Last:    time.UnixMicro(s.Last).UTC(),
-			Fields:  s.Fields,
-			Actions: s.Actions,
-		}
-		if found.More {
-			seen.Next = seen.People[i].ID
-		}
-	}
-	return seen
-}
-
 // rows returns how many rows fit into a response, even if each names all fields.
 func (t *Trail) rows(rowBytes int) int {
 	for _, f := range t.cluster.Directory().Schema.Fields {
@@ -105,14 +73,16 @@ func (t *Trail) rows(rowBytes int) int {
 	return min(maxRows, maxResponseBytes/rowBytes)
 }
 
-// askAll sends a request to all nodes concurrently, and merges the responses.
+// askAll sends a request to all nodes concurrently, and merges the responses. With req.progress, only ctx limits its time.
 func (t *Trail) askAll(ctx context.Context, req *request) (*response, *coverage) {
 	timeout := searchTimeout
 	if end, limited := ctx.Deadline(); limited {
 		timeout = min(timeout, time.Until(end)/10*9)
+		req.JobWithin = max(time.Until(end)/10*8, 1)
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+	if req.progress != nil {
+		req.Job = rand.Text()
+	}
 	if !req.Query.Changes {
 		req.Query.Span = req.Query.WholeHours()
 	}
@@ -128,32 +98,17 @@ func (t *Trail) askAll(ctx context.Context, req *request) (*response, *coverage)
 			continue
 		}
 		asked.Go(func() { // ends with ctx
-			a, err := t.ask(ctx, n.Name, req)
+			a, err := t.await(ctx, n.Name, req, timeout)
 			merging.Lock()
 			defer merging.Unlock()
 			if err != nil {
-				t.cfg.Logger.Warn("a node did not answer an audit query", "node", n.Name, "error", err)
+				if ctx.Err() == nil {
+					t.cfg.Logger.Warn("a node did not answer an audit query", "node", n.Name, "error", err)
+				}
 				c.addUnanswered(n.Name, view)
 				return
 			}
-			if req.Query.History && !a.History {
-				const older = "the node runs an older program, which records no actors and names nobody in changes"
-				c.historyGap(n.Name, older)
-				if req.Query.Actor != "" {
-					c.gap(n.Name, older)
-					a.Reads, a.People, a.More = nil, nil, false // the node has ignored the actor filter
-				}
-			}
-			if req.Query.Changes && !a.Changes {
-				c.gap(n.Name, "the node runs an older program, which cannot list changes")
-				a.People, a.More = nil, false
-			}
-			if req.Timed && !a.Timed {
-				c.untimed = true
-				for i := range a.People {
-					a.People[i].guessWrites()
-				}
-			}
+			c.allowForOlder(n.Name, req, a)
 			found.addResponse(a)
 			c.add(a.Logs)
 		})

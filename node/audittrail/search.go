@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/internal/wait"
 	"cloakroom/node/audit"
 )
 
@@ -37,6 +38,15 @@ func (t *Trail) search(ctx context.Context, req *request) *response {
 			Anchors:      anchors,
 			Index:        t.index,
 		}
+		if req.Job != "" {
+			s.Progress = func(done, total int64) {
+				req.progress.add(done, total)
+				t.scanned.Add(done)
+			}
+		}
+		if req.unlimited() {
+			s.Yield = (&wait.Pacer{Reads: t.cfg.Reads}).Yield
+		}
 		if s.Changes {
 			changes.attach(s)
 		}
@@ -50,7 +60,7 @@ func (t *Trail) search(ctx context.Context, req *request) *response {
 	}
 	changes.flush()
 	a := found.response()
-	a.Logs, a.History, a.Changes, a.Timed = logs, true, req.Query.Changes, req.Timed
+	a.Logs, a.History, a.Changes, a.Timed, a.Addresses = logs, true, req.Query.Changes, req.Timed, req.Addresses
 	return a
 }
 

@@ -4,7 +4,7 @@
 //
 // A node calls [New] once it has its keys. It then runs [Trail.WriteCounts], [Trail.RaiseAlarms] and
 // [Trail.ReportHeads] in the background, and calls [Trail.StartIndexing]. Requests call [Trail.Record] or
-// [Trail.Write] before they answer. [Trail.Readers] and [Trail.Seen] query all nodes, and each node
+// [Trail.Write] before they answer. [Trail.Readers] and [Trail.List] query all nodes, and each node
 // answers in [Trail.Serve].
 //
 // The package sees pseudonyms, but never a value. A [Trail] is safe for concurrent use.
@@ -21,6 +21,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/internal/problem"
+	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/audit"
 	"cloakroom/node/record"
@@ -38,13 +39,17 @@ type Config struct {
 	File   string // the path of the log file; "" if there is none
 	Logger *slog.Logger
 	Now    func() time.Time
-	Reads  *wait.Reads // indexing yields to them; may be nil
+	Reads  *wait.Reads // indexing and long searches yield to them; may be nil
 
 	Restarted bool // the node has run before, so a log in memory lacks entries
 }
 
-// maxSearches bounds the requests that one node handles at the same time.
+// maxSearches bounds the requests that one node handles at the same time. Searches without a time limit have
+// as many places of their own, so that nothing else waits for them.
 const maxSearches = 2
+
+// A node merges at most maxListJobs lists for its callers, and keeps at most maxSearchJobs searches for all nodes.
+const maxListJobs, maxSearchJobs = 4, 64
 
 // maxSubjects bounds the people in one line, which then has 500 kB. Every batch deposit fits.
 const maxSubjects = 20_000
@@ -57,6 +62,11 @@ type Trail struct {
 	watch    watch
 	alarms   atomic.Uint64
 	closed   atomic.Bool
+
+	longSearches chan struct{} // like searches, for those without a time limit
+	listJobs     *jobs[sysapi.Seen]
+	searchJobs   *jobs[*response]
+	scanned      atomic.Int64 // bytes that searchJobs have read
 
 	collecting chan struct{} // holds an element while this node copies the log of another
 	indexing   chan struct{} // holds an element while the index is kept up to date
@@ -84,6 +94,10 @@ func New(ctx context.Context, cfg Config) (*Trail, error) {
 		collecting: make(chan struct{}, 1),
 		indexing:   make(chan struct{}, 1),
 		watch:      watch{matches: map[reader]canarySet{}, blocked: map[string]uint64{}, found: map[alarm]bool{}},
+
+		longSearches: make(chan struct{}, maxSearches),
+		listJobs:     newJobs[sysapi.Seen](ctx, maxListJobs),
+		searchJobs:   newJobs[*response](ctx, maxSearchJobs),
 	}
 	t.keys = func(year int, month time.Month) (audit.Cipher, error) { return cfg.Keys.AuditCipher(year, month) }
 	t.actorKeys = func(year int, month time.Month) (audit.AEAD, error) { return cfg.Keys.ActorCipher(year, month) }
@@ -153,10 +167,13 @@ func (t *Trail) Close() error {
 	}
 	t.reads.Close()
 	t.actors.Close()
+	t.listJobs.wait()
+	t.searchJobs.wait()
 	limit := time.After(searchTimeout)
-	for range maxSearches {
+	for range 2 * maxSearches {
 		select {
 		case t.searches <- struct{}{}:
+		case t.longSearches <- struct{}{}:
 		case <-limit:
 			return fmt.Errorf("end audit query: %w", cloakroom.ErrAuditUnavailable)
 		}

@@ -95,3 +95,41 @@ func BenchmarkWatch100(b *testing.B) {
 		}
 	}
 }
+
+func TestAPageThatAddressesShortenLosesNoRead(t *testing.T) {
+	ids, long := someIDs(50), strings.Repeat("x", extraBytes/maxAddresses/10)
+	q := &request{Query: audit.Query{Principal: "web"}, Limit: 30, Addresses: true}
+	listed := 0
+	for more := true; more; {
+		all := newMerger(q)
+		for _, suffix := range []string{"a", "b" + long} { // the short addresses displace the long ones
+			one := newMerger(q)
+			for i := range maxAddresses {
+				one.addLine(&audit.Line{People: ids, Fields: []string{suffix[:1]}, Address: fmt.Sprint(suffix[:1], i, suffix)})
+			}
+			all.addResponse(one.response())
+		}
+		page := all.response()
+		for _, s := range page.People {
+			if len(page.People) > 10 || len(s.Fields) != 2 || len(s.Addresses) != maxAddresses || !s.MoreAddresses {
+				t.Fatalf("one of %d people has the fields %v and %d addresses", len(page.People), s.Fields, len(s.Addresses))
+			}
+			listed, q.After = listed+1, &s.ID
+		}
+		more = page.More
+	}
+	if listed != len(ids) {
+		t.Errorf("got %d people, want %d", listed, len(ids))
+	}
+}
+
+func TestAnOlderNodeIsAGapOnlyInAListForOneAddress(t *testing.T) {
+	for address, people := range map[string]int{"": 1, "192.0.2.1": 0} {
+		q, a := &request{Query: audit.Query{Address: address}, Addresses: true}, &response{People: make([]seenPerson, 1)}
+		c := newCoverage(q)
+		c.allowForOlder("n1", q, a)
+		if len(a.People) != people || c.Complete != (address == "") || people > 0 && !a.People[0].MoreAddresses {
+			t.Errorf("address %q: got %+v with the gaps %v", address, a.People, c.Gaps)
+		}
+	}
+}
