@@ -2,8 +2,12 @@ package client
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
 	"io"
+	"strings"
 
+	"cloakroom"
 	"cloakroom/internal/sysapi"
 )
 
@@ -34,6 +38,8 @@ type (
 	SeenQuery = sysapi.SeenQuery
 	// Seen is one page of the answer to a [SeenQuery].
 	Seen = sysapi.Seen
+	// AuditProgress says how far an unfinished search has come.
+	AuditProgress = sysapi.AuditProgress
 	// SeenPerson is somebody whom a principal has read.
 	SeenPerson = sysapi.SeenPerson
 )
@@ -46,8 +52,28 @@ func (c *Client) AuditReaders(ctx context.Context, q ReadersQuery) (Readers, err
 // AuditSeen returns one page of the people whom a principal has read. Pass Next as After
 // until it is empty, and check Complete on every page. The call fails with
 // [cloakroom.ErrApproval] until a second person has approved it.
+//
+// It waits as long as the search takes, or until ctx ends. To follow the progress, set q.Search, and repeat the call
+// while the answer has Progress.
 func (c *Client) AuditSeen(ctx context.Context, q SeenQuery) (Seen, error) {
-	return invoke(ctx, c, sysapi.AuditSeen, q)
+	wait := q.Search == ""
+	if wait {
+		q.Search = rand.Text()
+	}
+	for {
+		seen, err := invoke(ctx, c, sysapi.AuditSeen, q)
+		// Nodes up to 0.7.0 know neither Search nor Address, and refuse them in these words.
+		older := errors.Is(err, cloakroom.ErrMalformed) && strings.Contains(err.Error(), "not valid JSON for this call")
+		switch {
+		case older && q.Address != "":
+			gap := AuditGap{Detail: "the node that was asked runs an older program, which cannot select an address: ask an updated node"}
+			return Seen{People: []SeenPerson{}, AuditCoverage: AuditCoverage{Logs: []string{}, Gaps: []AuditGap{gap}}}, nil
+		case older && q.Search != "":
+			q.Search = ""
+		case err != nil || seen.Progress == nil || !wait:
+			return seen, err
+		}
+	}
 }
 
 // AuditFiles returns the files of a node's audit log, oldest first. Rotated files may be

@@ -504,6 +504,10 @@ func auditWithOlderNodes(t *testing.T, f *Fleet, token string) {
 	if out, stderr, code := n1.As("auditor", "audit", "query", "--subject", id, "--actor", "other"); code == 0 {
 		t.Errorf("an older node has ignored the actor:\n%s%s", out, stderr)
 	}
+	if _, stderr, code := n1.As("auditor", "audit", "query", "--principal", "worker", "--from", "1h", "--to", "now", "--address", "127.0.0.9"); code != 1 ||
+		!strings.Contains(stderr, "cannot select an address") {
+		t.Errorf("by address at an older node: %d\n%s", code, stderr)
+	}
 }
 
 // consoleWithOlderNodes asks for the console's first view at an older node, and at n2, which is upgraded.

@@ -4,8 +4,10 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -16,19 +18,15 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/changelist"
+	"cloakroom/cmd/cloakroom/internal/progressbar"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/idtext"
+	"cloakroom/node/audit"
 )
 
-func queryCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	var subject, principal, actor, fromText, toText string
-	var exact, changes bool
-	c := &cobra.Command{
-		Use:   "query (--subject ID | --principal NAME | --actor ACTOR) [--from TIME --to TIME]",
-		Short: "Show a person's history, or whom a principal or an actor has read or changed",
-		Long: `Query searches the audit logs of all nodes. You need the action audit.
+const queryHelp = `Query searches the audit logs of all nodes. You need the action audit.
 
 --subject shows who has read a person, under any of the person's pseudonyms. It also
 shows changes, erasures, holds, look-ups by source and auditors' queries. Add --actor
@@ -37,7 +35,10 @@ to see only what was done for that actor.
 --principal lists everybody whom a principal has read, and --actor everybody whom an
 actor has read or changed. Both need --from and --to, and a second person's approval.
 The first attempt says how to get it. With --json, a long answer is printed as several
-JSON documents.
+JSON documents. The search takes as long as the logs need, and Ctrl-C ends it.
+
+The table and the JSON show up to 16 IP addresses for each person, and "..." if there
+may be more. --address lists only the calls from one, and needs no further approval.
 
 With --changes, they instead list the people whom the principal or actor has written,
 erased or scheduled for erasure, as CSV that 'backup revert' reads. An action marked
@@ -54,12 +55,21 @@ duration before now (7d). A day in --to is included. The range is widened to who
 hours, except with --changes.
 
 If a node does not answer or a log has a gap, query prints what it found, says what
-is missing, and exits with 1.`,
-		Args: cobra.NoArgs,
+is missing, and exits with 1.`
+
+func queryCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+	var subject, principal, actor, address, fromText, toText string
+	var exact, changes bool
+	c := &cobra.Command{
+		Use:   "query (--subject ID | --principal NAME | --actor ACTOR) [--from TIME --to TIME]",
+		Short: "Show a person's history, or whom a principal or an actor has read or changed",
+		Long:  queryHelp,
+		Args:  cobra.NoArgs,
 	}
 	c.Flags().StringVar(&subject, "subject", "", "any `pseudonym` or marker of the person")
 	c.Flags().StringVar(&principal, "principal", "", "`name` of the principal")
 	c.Flags().StringVar(&actor, "actor", "", "the `actor`, as the service names them")
+	c.Flags().StringVar(&address, "address", "", "list only the calls from this `IP` address")
 	c.Flags().BoolVar(&changes, "changes", false, "list writes and erasures instead of reads")
 	c.Flags().BoolVar(&exact, "exact", false, "do not turn a marker in --actor into its pseudonym")
 	c.Flags().StringVar(&fromText, "from", "", "`time` at which the search starts")
@@ -83,6 +93,7 @@ is missing, and exits with 1.`,
 			to = time.Now().UTC().Truncate(dates.Day).AddDate(0, 0, 1) // constant for the whole day, so that a repeated command matches its approval
 		}
 		id, badSubject := idtext.ParseTyped([]byte(subject))
+		_, badAddress := netip.ParseAddr(address)
 		switch {
 		case subject != "" && principal != "", subject == "" && principal == "" && actor == "":
 			return cli.Usagef("want either --subject or --principal, or --actor")
@@ -90,10 +101,14 @@ is missing, and exits with 1.`,
 			return cli.Usagef("--changes needs --principal or --actor: --subject always shows changes")
 		case subject != "" && badSubject != nil:
 			return cli.Usagef("--subject: %w", badSubject)
+		case address != "" && subject != "":
+			return cli.Usagef("--address does not go with --subject, which shows the address of each call")
+		case c.Flags().Changed("address") && badAddress != nil:
+			return cli.Usagef("--address: want one IP address, such as 203.0.113.7")
 		case badFrom != nil || badTo != nil:
 			return cmp.Or(badFrom, badTo)
 		case subject == "" && (from.IsZero() || to.IsZero()):
-			return cli.Usagef("--principal needs --from and --to, and so does --actor without --subject")
+			return missingTime(c, from)
 		case !to.IsZero() && !from.Before(to):
 			return cli.Usagef("--from must be before --to")
 		}
@@ -104,10 +119,31 @@ is missing, and exits with 1.`,
 			if subject != "" {
 				return showReaders(c.Context(), env, server, client.ReadersQuery{Subject: id.String(), Actor: actor, From: from, To: to})
 			}
-			return showSeen(c.Context(), env, server, client.SeenQuery{Principal: principal, Actor: actor, From: from, To: to, Changes: changes})
+			return showSeen(c.Context(), env, server, client.SeenQuery{Principal: principal, Actor: actor, Address: address, From: from, To: to, Changes: changes})
 		})
 	}
 	return env.JSONFlag(c)
+}
+
+// missingTime returns the error for a list without --from or --to. If only --to is missing, its hint is the command with definite times.
+func missingTime(c *cobra.Command, from time.Time) error {
+	err := cli.Usagef("--principal needs --from and --to, and so does --actor without --subject")
+	if from.IsZero() || from.After(time.Now()) {
+		return err
+	}
+	words := []string{c.CommandPath()}
+	c.Flags().Visit(func(f *pflag.Flag) {
+		switch value := cli.ShellQuote(f.Value.String()); {
+		case f.Name == "from", f.Name == "to":
+		case f.NoOptDefVal == "":
+			words = append(words, "--"+f.Name, value)
+		case f.NoOptDefVal == value:
+			words = append(words, "--"+f.Name)
+		}
+	})
+	span := audit.Span{From: from, To: time.Now()}.WholeHours()
+	words = append(words, "--from", span.From.Format(time.RFC3339), "--to", span.To.Format(time.RFC3339))
+	return cli.WithHint(err, "An approval covers a definite time. To search up to the end of this hour, run:\n  "+strings.Join(words, " "))
 }
 
 // withinYears clamps a time to the years that a node accepts. No log has entries outside them.
@@ -191,7 +227,7 @@ const actorNote = "The actor is the word of the service that called. Cloakroom c
 func showSeen(ctx context.Context, env *cli.Env, server *client.Client, q client.SeenQuery) error {
 	var gaps []client.AuditGap
 	for {
-		page, err := server.AuditSeen(ctx, q)
+		page, err := awaitPage(ctx, env, server, q)
 		if err == nil {
 			err = printSeen(env, &page, &q)
 		} else if q.Changes && errors.Is(err, cloakroom.ErrMalformed) {
@@ -212,6 +248,36 @@ func showSeen(ctx context.Context, env *cli.Env, server *client.Client, q client
 	}
 }
 
+// awaitPage returns one page of a list, and shows the progress of its search on a terminal.
+func awaitPage(ctx context.Context, env *cli.Env, server *client.Client, q client.SeenQuery) (client.Seen, error) {
+	show := progressbar.New(env.Err, "MiB of audit log")
+	defer show(0, 0)
+	q.Search = rand.Text()
+	for total := int64(0); ; {
+		page, err := server.AuditSeen(ctx, q)
+		if err != nil || page.Progress == nil {
+			return page, err
+		}
+		if page.Progress.Total != total { // a bar's total is fixed
+			show(0, 0)
+			total = page.Progress.Total
+		}
+		show(int(page.Progress.Done>>20), int(total>>20)+1)
+	}
+}
+
+// addressesOf returns a cell of the column ADDRESSES.
+func addressesOf(p *client.SeenPerson) string {
+	var list []string
+	for _, address := range p.Addresses {
+		list = append(list, cmp.Or(address, "none"))
+	}
+	if p.MoreAddresses || len(list) == 0 {
+		list = append(list, "...")
+	}
+	return strings.Join(list, ",")
+}
+
 func printSeen(env *cli.Env, page *client.Seen, q *client.SeenQuery) error {
 	if env.JSON {
 		return cli.PrintJSON(env.Out, page)
@@ -226,17 +292,22 @@ func printSeen(env *cli.Env, page *client.Seen, q *client.SeenQuery) error {
 		}
 		return w.Flush()
 	}
-	row := func(id, first, last, actions, fields string) {
+	width := len("FIELDS")
+	for _, p := range page.People {
+		width = max(width, len(strings.Join(p.Fields, ",")))
+	}
+	row := func(id, first, last, actions, fields, addresses string) {
+		fields = fmt.Sprintf("%-*s  %s", width, cmp.Or(fields, "-"), addresses)
 		if q.Actor != "" {
 			fields = fmt.Sprintf("%-20s  %s", actions, fields)
 		}
 		fmt.Fprintf(w, "%-36s  %-20s  %-20s  %s\n", cli.Printable(id), first, last, cli.Printable(fields))
 	}
 	if q.After == "" {
-		row("ID", "FIRST", "LAST", "ACTIONS", "FIELDS")
+		row("ID", "FIRST", "LAST", "ACTIONS", "FIELDS", "ADDRESSES")
 	}
 	for _, p := range page.People {
-		row(p.ID, p.First.Format(time.RFC3339), p.Last.Format(time.RFC3339), strings.Join(p.Actions, ","), strings.Join(p.Fields, ","))
+		row(p.ID, p.First.Format(time.RFC3339), p.Last.Format(time.RFC3339), strings.Join(p.Actions, ","), strings.Join(p.Fields, ","), addressesOf(&p))
 	}
 	for _, actor := range page.RefusedActors {
 		defer fmt.Fprintf(env.Err, "A budget has refused the actor %s, as the service names them.\n", cli.Printable(actor))
