@@ -1,6 +1,6 @@
 // The view "Privacy": finding a person, whom a principal has read, receipts, and the schema.
 
-/** @import { Field, Found, Inputs, Loaded, Principal, Seen, Verified, View } from "./types.js" */
+/** @import { Field, Found, Inputs, Loaded, Verified, View } from "./types.js" */
 import { html } from "./lit-html.js";
 import {
   badge,
@@ -18,7 +18,8 @@ import {
   time,
   whoseJob,
 } from "./parts.js";
-import { gapsOf, openPerson, person } from "./person.js";
+import { openPerson, person } from "./person.js";
+import { seenBy } from "./seen.js";
 import { holder, holders, load, redraw, state } from "./state.js";
 
 /** @type {Loaded<{ fields: Field[] }>} */
@@ -26,8 +27,6 @@ const schema = {};
 let schemaLoaded = 0;
 /** @type {Loaded<Found> & { args?: string[], scope?: string, everywhere?: boolean }} */
 let found = {};
-/** @type {Loaded<Seen> & { query?: Inputs }} */
-let seen = {};
 /** @type {Loaded<Verified>} */
 let verified = {};
 
@@ -144,49 +143,6 @@ function hitList() {
       ${new Set(hits.map((h) => h.domain)).size > 1 ? "One person has another pseudonym in each domain." : ""}
       ${complete ? "" : html`<b>The search was incomplete, so more people may have that address.</b>`}</p>
     ${hits.length > 1 ? html`<ul>${links}</ul>` : ""}`;
-}
-
-const DAY = 86_400_000;
-const day = (/** @type {number} */ at) => new Date(at).toISOString().slice(0, 10);
-
-function seenBy() {
-  const auditor = holder("audit");
-  if (!auditor) return whoseJob("Listing whom a principal has read", "audit");
-  /**
-   * @param {Inputs} query
-   * @param {string} [after]
-   */
-  const ask = async (query, after) => {
-    /** @type {Loaded<Principal[]>} */
-    const known = {};
-    seen = { query, busy: true };
-    await load(known, "principals", { as: auditor.as });
-    if (known.value?.every((p) => p.name !== query.principal.trim())) {
-      seen = { error: new Error("No principal has that name. The view Access lists them.") }; // nobody should approve a typing error
-      return redraw();
-    }
-    const [from, to] = [new Date(query.from), new Date(Date.parse(query.to) + DAY)];
-    return load(seen, "seen", { as: auditor.as, seen: { principal: query.principal.trim(), from, to, after } });
-  };
-  const { value, query } = seen;
-  const rows = value?.people.map((p) => [
-    button(p.id, () => openPerson(p.id), { style: "link" }),
-    time(p.first),
-    time(p.last),
-    p.fields?.join(", "),
-  ]);
-  return html`<p class="job">A principal is a service or a member of staff. Unless one person runs the cluster, a second person must approve this list.</p>
-    <form class="row" @submit=${submit((inputs) => ask(inputs))}>
-      <label class="wide">Principal<input name="principal" required autocomplete="off" spellcheck="false"></label>
-      <label>From<input name="from" type="date" required value=${day(Date.now() - 7 * DAY)}></label>
-      <label>To<input name="to" type="date" required value=${day(Date.now())}></label>
-      <button>${seen.busy ? "Searching…" : "List people"}</button>
-    </form>
-    ${problem(seen.error)}
-    ${value ? gapsOf(value.gaps) : ""}
-    ${rows?.length ? html`<div class="long">${table("People who were read", ["Pseudonym", "First read", "Last read", "Fields"], rows)}</div>` : ""}
-    ${value && query ? html`<p role="status">${count(value.people.length, "person", "people")}${value.next ? [" on this page ", button("Next page", () => ask(query, value.next))] : ""}</p>` : ""}
-    ${query ? command(["audit", "query", "--principal", query.principal.trim(), "--from", query.from, "--to", query.to], auditor) : ""}`;
 }
 
 function verifier() {

@@ -211,7 +211,15 @@ export interface Readers extends Coverage {
 }
 
 export interface Seen extends Coverage {
-  people: { id: string; first: string; last: string; fields: string[] | null }[];
+  people: {
+    id: string;
+    first: string;
+    last: string;
+    fields: string[] | null;
+    addresses?: string[];
+    more_addresses?: boolean;
+  }[];
+  progress?: { done: number; total: number };
   next?: string;
 }
 

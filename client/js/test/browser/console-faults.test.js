@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { gzipSync } from "node:zlib";
-import { checkLooks, complaints, openConsole, press, sees, type, workplace } from "./console-rig.js";
+import { checkLooks, complaints, openConsole, press, saved, sees, type, workplace } from "./console-rig.js";
 import { openPage, serve, startBrowser, startCluster, until } from "./rig.js";
 
 const browser = await startBrowser({ after });
@@ -158,6 +158,24 @@ test("48 nodes, 64 shards and 1,000 principals", async (t) => {
   await type(page, "Filter the principals", "SERVICE-777");
   await sees(page, "1 of 1");
   assert.deepEqual(complaints(page), []);
+});
+
+test("a long list is awaited, counted and saved with all its pages", async (t) => {
+  const answers = answersOf({ nodes: 1, shards: 1, principals: 2 });
+  const read = { id: ID, first: AT, last: AT, fields: ["city", "email"] };
+  const pages = [
+    { people: [], gaps: [], progress: { done: 1, total: 2 } },
+    { people: Array(1000).fill({ ...read, addresses: ["", "::1"] }), gaps: [{ detail: "n2 is down" }], next: ID },
+    { people: [read], gaps: [] },
+  ];
+  answers["/v1/sys/audit/seen"] = () => pages.shift();
+  const page = await openOn(t, answers);
+  await press(page, "Privacy", "link");
+  await type(page, "Principal", "service-1");
+  await press(page, "List people");
+  await sees(page, "1,001 people, of whom the table shows 1,000");
+  await sees(page, "n2 is down");
+  assert.match(await saved(page, "Download the list"), /^id,.*\n(.*,city email,none ::1\n){1000}.*,\.\.\.\n$/);
 });
 
 test("markup in any text stays text", async (t) => {

@@ -262,6 +262,10 @@ test("an officer finds a person, sees who has read them, and erases them", async
   await press(page, "List people");
   await page.getByRole("button", { name: ada.id }).waitFor();
   await checkLooks(page, "privacy-erased");
+  assert.match(await saved(page, "Download the list"), new RegExp(`^${ada.id},.*,127.0.0.1$`, "m"));
+  await type(page, "IP address (optional)", "127.0.0.9");
+  await press(page, "List people");
+  await sees(page, "0 people");
 
   assert.doesNotMatch(await page.content(), /Lovelace|ada@/i);
   const secrets = new RegExp(
