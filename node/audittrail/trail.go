@@ -44,9 +44,9 @@ type Config struct {
 	Restarted bool // the node has run before, so a log in memory lacks entries
 }
 
-// maxSearches bounds the requests that one node handles at the same time. Searches without a time limit have
-// as many places of their own, so that nothing else waits for them.
-const maxSearches = 2
+// maxSearches bounds the requests that one node handles at the same time. Searches without a time limit count
+// against maxLongSearches instead, so that nothing else waits for them. Two of those would leave reads neither of two cores.
+const maxSearches, maxLongSearches = 2, 1
 
 // A node merges at most maxListJobs lists for its callers, and keeps at most maxSearchJobs searches for all nodes.
 const maxListJobs, maxSearchJobs = 4, 64
@@ -95,7 +95,7 @@ func New(ctx context.Context, cfg Config) (*Trail, error) {
 		indexing:   make(chan struct{}, 1),
 		watch:      watch{matches: map[reader]canarySet{}, blocked: map[string]uint64{}, found: map[alarm]bool{}},
 
-		longSearches: make(chan struct{}, maxSearches),
+		longSearches: make(chan struct{}, maxLongSearches),
 		listJobs:     newJobs[sysapi.Seen](ctx, maxListJobs),
 		searchJobs:   newJobs[*response](ctx, maxSearchJobs),
 	}
@@ -170,7 +170,7 @@ func (t *Trail) Close() error {
 	t.listJobs.wait()
 	t.searchJobs.wait()
 	limit := time.After(searchTimeout)
-	for range 2 * maxSearches {
+	for range maxSearches + maxLongSearches {
 		select {
 		case t.searches <- struct{}{}:
 		case t.longSearches <- struct{}{}:
