@@ -159,16 +159,14 @@ func (s *personSearch) linkAll(ctx context.Context, parts []searchedPart) {
 		}
 	}
 	s.last = time.Time{}
-	var again partRereader
-	defer again.close()
 	for i := 0; i < len(parts) && ctx.Err() == nil; i++ {
 		p := &parts[i]
 		covered, first, whole := splitLine(p.First)
 		oldest := i == 0 && first.Seq > 1 && first == p.file.first && timeOf(covered).Equal(p.file.at) // of a trimmed log
 		switch {
 		case p.Irregular, s.repeats.expected, whole && !oldest && !continues(s.chain.head, p.First):
-			counted := s.unnamed
-			if err := again.read(ctx, s, p); err != nil && ctx.Err() == nil {
+			counted := s.unnamed // by the first pass
+			if err := s.rescan(ctx, p); err != nil && ctx.Err() == nil {
 				s.unreadable(p.file, err)
 			}
 			s.unnamed = cmp.Or(counted, s.unnamed)
@@ -183,34 +181,19 @@ func (s *personSearch) linkAll(ctx context.Context, parts []searchedPart) {
 	}
 }
 
-// partRereader reads parts again, in ascending order. It keeps a compressed file open between its parts.
-type partRereader struct {
-	of     *logFile
-	file   *os.File
-	reader *partReader
-}
-
-func (a *partRereader) read(ctx context.Context, s *personSearch, p *searchedPart) (err error) {
-	if v := p.file; v != a.of || v.plain {
-		a.close()
-		if a.file, err = s.files.reopen(ctx, v.name, v.id()); err != nil {
-			return err
-		}
-		if a.reader, err = readParts(a.file, v.plain, p.number, s.Index.cfg.PartBytes); err != nil {
-			return err
-		}
-		a.of = v
+// rescan links and matches each line of a part.
+func (s *personSearch) rescan(ctx context.Context, p *searchedPart) error {
+	f, err := s.files.reopen(ctx, p.file.name, p.file.id())
+	if err != nil {
+		return err
 	}
-	for a.reader.number < p.number {
-		_, _ = a.reader.eachLine(ctx, func([]byte) {}) // an error stays
+	defer f.Close()
+	r, err := readParts(f, p.file.plain, p.number, s.Index.cfg.PartBytes)
+	for err == nil && r.number < p.number {
+		_, err = r.eachLine(ctx, func([]byte) {})
 	}
-	_, err = a.reader.eachLine(ctx, s.line)
+	if err == nil {
+		_, err = r.eachLine(ctx, s.line)
+	}
 	return err
-}
-
-func (a *partRereader) close() {
-	if a.file != nil {
-		a.file.Close()
-	}
-	*a = partRereader{}
 }

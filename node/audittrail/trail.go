@@ -159,8 +159,8 @@ func (t *Trail) suspended(principal string) bool {
 // WriteCounts writes the counted reads once a minute, until ctx ends.
 func (t *Trail) WriteCounts(ctx context.Context) { wait.Every(ctx, time.Minute, t.reads.Flush) }
 
-// Close writes the remaining counts and waits for running searches. Call it after the context of New has
-// ended. An error means that a search hangs on its disk and still uses key memory.
+// Close writes the remaining counts and waits for searches and indexing. Call it after the context of New has
+// ended. An error means that one of them hangs on its disk and still uses key memory.
 func (t *Trail) Close() error {
 	if t.closed.Swap(true) {
 		return nil
@@ -170,18 +170,14 @@ func (t *Trail) Close() error {
 	t.listJobs.wait()
 	t.searchJobs.wait()
 	limit := time.After(searchTimeout)
-	for range maxSearches + maxLongSearches {
+	for range cap(t.searches) + cap(t.longSearches) + cap(t.indexing) {
 		select {
 		case t.searches <- struct{}{}:
 		case t.longSearches <- struct{}{}:
+		case t.indexing <- struct{}{}:
 		case <-limit:
 			return fmt.Errorf("end audit query: %w", cloakroom.ErrAuditUnavailable)
 		}
 	}
-	select {
-	case t.indexing <- struct{}{}:
-		return nil
-	case <-limit:
-		return fmt.Errorf("end indexing of the audit log: %w", cloakroom.ErrAuditUnavailable)
-	}
+	return nil
 }
