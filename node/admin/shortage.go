@@ -65,7 +65,11 @@ func remedyText(s *placement.Shortage, r placement.Remedy) string {
 		ways = append(ways, "join "+nodes+" with as much memory as "+r.Like)
 	}
 	if len(r.Raise) > 0 {
-		ways = append(ways, fmt.Sprintf("raise memory.limit to at least %dMiB on %s, and restart one node at a time", mebibytes(r.Limit), strings.Join(r.Raise, ", ")))
+		way := fmt.Sprintf("raise memory.limit to at least %dMiB on %s, and restart one node at a time", mebibytes(r.Limit), strings.Join(r.Raise, ", "))
+		if slices.ContainsFunc(s.Full, func(node string) bool { return !slices.Contains(r.Raise, node) }) {
+			way += ", so that replicas can move there"
+		}
+		ways = append(ways, way)
 	}
 	if len(ways) == 0 {
 		ways = append(ways, "join nodes that have more memory than the present ones")

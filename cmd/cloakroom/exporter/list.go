@@ -164,6 +164,9 @@ func (l *List) read() (p Person, err error) {
 		return p, nil
 	}
 	if p.ID, err = idtext.ParseTyped(id); err != nil {
+		if l.width > 1 && l.header[l.id] == "id" {
+			err = fmt.Errorf("%w; if another column than id has the pseudonyms, name it pseudonym", err)
+		}
 		return p, fmt.Errorf("line %d of the list: %w", line, err)
 	}
 	return p, nil

@@ -54,6 +54,7 @@ func TestTablesAndAuditListsAreExported(t *testing.T) {
 		{join, `{"reads":[]}`, "", "not a list of people"},
 		{join, "a,b,id\n1,\xff,ADA\n", "", "UTF-8"},
 		{join, "a,id\n1,nobody\n", "", "line 2"},
+		{join, "id,customer\n1,nobody\n", "", "name it pseudonym"},
 	} {
 		got, says, err := exportNames(t, fill(c.input), c.cfg)
 		if err != nil {

@@ -27,7 +27,7 @@ func printErasures(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym,
 			fmt.Fprintf(env.Err, "warning: %s lacks a unique value, which somebody else has taken over meanwhile\n", id)
 		}
 		for _, first := range status.FormerHolders {
-			fmt.Fprintf(env.Err, "Note: %s has taken over a unique value from %s, which may be the customer's first account.\n", id, first)
+			fmt.Fprintf(env.Err, "Note: %s has taken over a unique value from %s, which may be another account of the same customer.\n", id, first)
 		}
 		if status.SecondErased {
 			fmt.Fprintf(env.Err, "warning: %s has logged in again, and that second person is erased or awaits erasure. If the customer has asked for that, schedule this erasure again\n", id)
