@@ -33,6 +33,9 @@ func (s *Service) allowTakeBack(ctx context.Context, c *access.Caller, p *flags.
 	if !s.cluster.Directory().Features().TakeBack() {
 		return errTakeBackLevel
 	}
+	if err := s.flags.CatchUp(ctx); err != nil {
+		return err
+	}
 	plan, err := s.mover().Plan(ctx, p.ID)
 	switch {
 	case err != nil:

@@ -395,7 +395,11 @@ func storeAtLevel5(t *testing.T, f *Fleet, alsoCheck, alsoUndo func()) (check, u
 		alsoCheck()
 		checkBackups()
 		takeBack(n2, waiting[0])
-		takeBack(n3, takeOver(n2, waiting[0].subject+"-later"))
+		later := takeOver(n2, waiting[0].subject+"-later")
+		// Up to 0.7.0, a node takes back only what its view already has. A change of flags returns once the view is current.
+		call(n3, "PATCH", later.first+"/flags", `{"objections":{"display":true}}`, "display")
+		call(n3, "PATCH", later.first+"/flags", `{"objections":{"display":false}}`, "{")
+		takeBack(n3, later)
 		waiting = waiting[1:]
 		for _, n := range []*Node{n1, n2, n3} {
 			login(n, "unwelcome", answer)

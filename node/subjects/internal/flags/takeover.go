@@ -3,6 +3,7 @@ package flags
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"slices"
 
 	"cloakroom"
@@ -26,6 +27,14 @@ func (m *Manager) WithFormerOwners(list []directory.Flag) (all []directory.Flag)
 		}
 	}
 	return append(all, list...)
+}
+
+// CatchUp waits until this node's view has every takeover that was recorded before the call. A login does not wait for other nodes.
+func (m *Manager) CatchUp(ctx context.Context) error {
+	if _, err := m.propose(ctx, directory.SetFlags{}); err != nil { // it changes nothing, so its outcome is never unknown
+		return fmt.Errorf("%w: read the directory: %v", cloakroom.ErrUnavailable, err)
+	}
+	return nil
 }
 
 // ForgetTakeover lifts the records of the sources that a person has lost.
