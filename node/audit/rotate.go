@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -57,12 +58,53 @@ func (d *diskFile) rotate() error {
 	if err := errors.Join(d.open(), syncDir(filepath.Dir(d.path))); err != nil || d.rotation.Keep <= 0 {
 		return err
 	}
-	for _, number := range numbers[:max(0, len(numbers)+1-d.rotation.Keep)] {
+	old := numbers[:max(0, len(numbers)+1-d.rotation.Keep)]
+	err = d.recordRetired(old) // they are deleted even if this fails, because the disk may be full
+	for _, number := range old {
 		if gone := os.Remove(d.rotatedPath(number)); !errors.Is(gone, os.ErrNotExist) {
 			err = errors.Join(err, gone)
 		}
 	}
 	return err
+}
+
+// maxRetired bounds the list of the files that [Rotation.Keep] has deleted.
+const maxRetired = 4096
+
+// retiredList is that list on disk. It is one line of JSON, so in a copy of the log's folder it counts as a file without entries.
+type retiredList struct {
+	Format int      `json:"format"`
+	Files  []string `json:"files"`
+}
+
+func (s FileSet) retiredPath() string { return filepath.Join(s.Dir, "."+s.Live+".retired") }
+
+// Retired returns the ids of the last files that [Rotation.Keep] has deleted, or none if their list cannot be read.
+func (s FileSet) Retired() []string {
+	var list retiredList
+	if text, err := os.ReadFile(s.retiredPath()); err != nil || json.Unmarshal(text, &list) != nil || list.Format != 1 {
+		return nil
+	}
+	return list.Files
+}
+
+// recordRetired adds files to the list. It does not sync, because requests wait, and without the list backups only keep them longer.
+func (d *diskFile) recordRetired(numbers []int) error {
+	if len(numbers) == 0 {
+		return nil
+	}
+	s := FileSet{Dir: filepath.Dir(d.path), Live: filepath.Base(d.path)}
+	ids, path := s.Retired(), s.retiredPath()
+	for _, number := range numbers {
+		if id, _, found := strings.Cut(s.Handle(filepath.Base(d.rotatedPath(number))), ":"); found {
+			ids = append(ids, id)
+		}
+	}
+	text, err := json.Marshal(retiredList{1, ids[max(0, len(ids)-maxRetired):]})
+	if err = errors.Join(err, os.WriteFile(path+".tmp", text, 0o600)); err != nil {
+		return err
+	}
+	return os.Rename(path+".tmp", path)
 }
 
 const numberDigits = 9

@@ -66,6 +66,24 @@ func TestRotationKeepsTheChainAndTheNewestFiles(t *testing.T) {
 	}
 }
 
+func TestOnlyWhatKeepDeletesCountsAsRetired(t *testing.T) {
+	set := audit.FileSet{Dir: t.TempDir(), Live: "audit.log"}
+	path := filepath.Join(set.Dir, set.Live)
+	writeRotating(t, path, 0)
+	deleted, retired := set.Handle("audit.log.000000001")[:32], set.Handle("audit.log.000000002")[:32]
+	if err := errors.Join(os.Remove(path+".000000001"), os.WriteFile(set.Dir+"/.audit.log.retired", []byte(`{"format":1,"files":["earlier"]}`), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	writeRotating(t, path, 1)
+	writeRotating(t, path, 1)
+	if got := strings.Join(set.Retired(), " "); !strings.HasPrefix(got, "earlier "+retired) || strings.Contains(got, deleted) {
+		t.Errorf("got %s, want %s and not %s", got, retired, deleted)
+	}
+	if _, err := (audit.FileSet{Dir: set.Dir}).Files(t.Context()); err != nil {
+		t.Errorf("a copy of the folder: %v", err)
+	}
+}
+
 // checkAll checks the files of a log as a shell lists them.
 func checkAll(t *testing.T, path string, kept ...audit.Head) audit.Report {
 	t.Helper()
