@@ -233,3 +233,13 @@ func (k *recordingIdentity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 	}
 	return key, err
 }
+
+// Signed reports whether verify, which is like [Open.Verify], accepts the signature of a whole snapshot. It decrypts nothing.
+func Signed(stored []byte, verify func(key [keyIDBytes]byte, context string, message, sig []byte) bool) bool {
+	end := len(stored) - trailerBytes
+	if end < headerBytes {
+		return false
+	}
+	sum := sha256.Sum256(stored[headerBytes:end]) // not secret: ciphertext
+	return verify([keyIDBytes]byte(stored[end:]), Context, append(stored[:headerBytes:headerBytes], sum[:]...), stored[end+keyIDBytes:])
+}

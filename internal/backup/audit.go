@@ -3,7 +3,9 @@ package backup
 import (
 	"bytes"
 	"cmp"
+	"crypto/ed25519"
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -144,6 +146,42 @@ func (p StoredPiece) Decrypt(cluster directory.ID, ring *keyring.Keyring) ([]byt
 		return nil, snapshot.ErrFormat
 	}
 	return io.ReadAll(r)
+}
+
+// StoredSize returns the length of the piece's stored form.
+func (p Piece) StoredSize() int64 { return snapshot.Size(p.To - p.From) }
+
+// Intact checks a stored piece with the public key that has signed a. In a piece of another epoch that names another
+// key, it can check only the header and the length.
+func (a *Archive) Intact(p Piece, stored []byte) bool {
+	h, unread := snapshot.ReadHeader(bytes.NewReader(stored))
+	signer, err := x509.ParseCertificate(a.Signer)
+	if unread != nil || err != nil || h.Origin != p.origin(a.Cluster) || int64(len(stored)) != p.StoredSize() {
+		return false
+	}
+	public, _ := signer.PublicKey.(ed25519.PublicKey)
+	return snapshot.Signed(stored, func(key [8]byte, context string, message, sig []byte) bool {
+		if key != keyring.KeyID(public) {
+			return p.Epoch != a.Highest
+		}
+		return keyring.Verify(public, context, message, sig)
+	})
+}
+
+// Holes describes each piece that is damaged, and each range that the pieces of a file leave out. It needs no shares.
+func (a *Archive) Holes(pieces []StoredPiece) (holes []string) {
+	ends := map[Piece]int64{}
+	for p := range ReadPieces(pieces) {
+		file := Piece{Node: p.Node, File: p.File, Version: p.Version}
+		if p.From > ends[file] {
+			holes = append(holes, fmt.Sprintf("the saved audit log of %s lacks %d bytes before the piece %s", p.Node, p.From-ends[file], p.Name()))
+		}
+		if stored, err := p.Read(); err != nil || !a.Intact(p.Piece, stored) {
+			holes = append(holes, fmt.Sprintf("the saved audit log of %s has a piece that is damaged or cannot be read: %s", p.Node, p.Name()))
+		}
+		ends[file] = max(ends[file], p.To)
+	}
+	return holes
 }
 
 // HasKey reports whether the keyring of a has the key of that epoch.
