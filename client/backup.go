@@ -1,10 +1,13 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -145,4 +148,11 @@ func (c *Client) BackupAuditFiles(ctx context.Context) (AuditFileList, error) {
 // BackupAuditPiece returns up to 4 MiB of such a file, encrypted and signed.
 func (c *Client) BackupAuditPiece(ctx context.Context, order AuditPieceOrder) (EncryptedAuditPiece, error) {
 	return invoke(ctx, c, sysapi.BackupsTakeAudit, order)
+}
+
+// ReturnAuditPiece gives the node a saved piece of a lost node's log, with the name that it has in the folder. last says that no
+// further piece of that log follows. Nodes up to 0.7.0 have no such call.
+func (c *Client) ReturnAuditPiece(ctx context.Context, name string, data []byte, last bool) error {
+	query := url.Values{"piece": {name}, "last": {strconv.FormatBool(last)}}
+	return invokeOnly(ctx, c, sysapi.BackupsReturnAudit.With(query), sysapi.Upload{Reader: bytes.NewReader(data)})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -45,6 +46,9 @@ func operatorCall[Req, Resp any](endpoint sysapi.Endpoint[Req, Resp], req Req) (
 	c.path, c.query, _ = strings.Cut(endpoint.Path, "?")
 	switch req := any(req).(type) {
 	case sysapi.None:
+	case sysapi.Upload: // read in full, so that another node can be tried
+		c.header = [][2]string{{"Content-Type", "application/octet-stream"}}
+		c.body, err = io.ReadAll(req)
 	case sysapi.Share:
 		c.body = slices.Concat([]byte(`{"share":"`), req, []byte(`"}`)) // encoding/json would keep a copy
 	default:

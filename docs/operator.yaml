@@ -484,7 +484,32 @@ paths:
                 properties:
                   epoch: { type: integer, description: "The epoch of the key that encrypts pieces now." }
                   files: { type: array, items: { $ref: "#/components/schemas/AuditFile" } }
-                  gaps: { type: array, items: { type: string }, description: "The nodes that did not list their files, each with the reason." }
+                  gaps: { type: array, items: { type: string }, description: "The nodes that did not list all their files, each with the reason." }
+                  unreadable: { type: integer, description: "How many of the gaps are only about one file." }
+                  node: { type: string, description: "The node that answers." }
+                  members: { type: array, items: { type: string }, description: "The nodes that write a log." }
+                  lowest: { type: integer, description: "The oldest epoch that is not retired." }
+                  retired: { type: object, additionalProperties: { type: array, items: { type: string } }, description: "By node, the ids of the last files that `audit.keep` has deleted." }
+        default: { $ref: "#/components/responses/Problem" }
+    put:
+      operationId: returnAuditBackup
+      tags: [keys]
+      summary: "Return a saved piece of a lost node's audit log"
+      description: |
+        Needs the action `backup` or `operate`. The node checks the signature, appends the bytes that its copy lacks, and ends the copy with a gap.
+        It is safe to repeat. The answer is 409 if the node lacks the bytes before the piece or has too little room, or if a member still writes that log.
+      parameters:
+        - { name: piece, in: query, required: true, schema: { type: string }, description: "The name of the piece in the folder." }
+        - { name: last, in: query, schema: { type: boolean }, description: "No further piece of this log follows." }
+      requestBody:
+        required: true
+        content:
+          application/octet-stream: { schema: { type: string, format: binary } }
+      responses:
+        "200":
+          description: "The node has the bytes."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Empty" } }
         default: { $ref: "#/components/responses/Problem" }
     post:
       operationId: takeAuditBackup
@@ -567,8 +592,10 @@ paths:
                 earlier: { type: integer, description: "The backups from before a restore or a loss that nothing deletes." }
                 diverged: { type: integer, description: "The backups of this cluster that are not in its history." }
                 predecessor: { type: string, description: "The fingerprint of another cluster that saved people there until this one began to." }
-                stuck: { type: string, description: "Names a file that the caller cannot read or delete. Only the called node remembers this and `only_logs`, until it stops." }
+                stuck: { type: string, description: "Names a file that the caller cannot read or delete. Only the called node remembers this and the members below, until it stops." }
                 only_logs: { type: array, items: { type: string }, description: "The nodes with audit files that only the folder has." }
+                audit_gap: { type: string, description: "A running node whose log is not all saved, with the reason." }
+                audit_nearly_full: { type: boolean, description: "The audit logs take over 80 % of the room that the disk has for them." }
       responses:
         "200":
           description: "The report is recorded."

@@ -193,6 +193,8 @@ func operatorCalls(t *testing.T, share string) []operatorCall {
 		{"operator", "PUT", "/v1/sys/backups/store", `{"id":"a","name":"/backups/","max_age_s":3600,"oldest":[[1,2]]}`, 200},
 		{"operator", "GET", "/v1/sys/backups/store", "", 200},
 		{"operator", "GET", "/v1/sys/backups/audit", "", 200},
+		{"operator", "PUT", "/v1/sys/backups/audit?piece=../node.key", "{}\n", 400},
+		{"auditor", "PUT", "/v1/sys/backups/audit?piece=a", "{}\n", 403},
 		{"auditor", "GET", "/v1/sys/backups/audit", "", 403},
 		{"operator", "POST", "/v1/sys/backups/audit", `{"file":{"node":"n1","removed":"..","handle":"a:node.key","size":9},"epoch":1}`, 400},
 		{"operator", "GET", "/v1/sys/losses", "", 200},
@@ -276,7 +278,7 @@ func exchangeWith(t *testing.T, way http.RoundTripper, token, method, target, bo
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
-	if strings.HasSuffix(target, "/revert") {
+	if strings.HasSuffix(target, "/revert") || strings.Contains(target, "?piece=") {
 		req.Header.Set("Content-Type", "application/octet-stream")
 	} else if body != "" {
 		req.Header.Set("Content-Type", "application/json")

@@ -82,10 +82,19 @@ func TestReadersAreFoundOnAllNodesUnderAllPseudonyms(t *testing.T) {
 		h.wantReaders(first, "", both...)
 		h.wantReaders(alias, "", both...)
 
+		pieces := h.takePieces("n3")
+		if h.returnPiece(pieces[0]) == nil {
+			t.Error("a node has stored a copy of a member's log")
+		}
 		nodes[2].crash()
 		h.wantReaders(first, "n3 the node did not answer", both[0])
 		await(t, "n3 is removed", func() bool { return h.node.RemoveDead(t.Context(), "n3") == nil })
 		h.wantReaders(first, "n3 the node was removed", both[0])
+		h.returnLog(pieces)
+		h.wantReaders(first, "log was restored from a backup", both...)
+		if err := os.RemoveAll(filepath.Join(dir, "n1", "audit-removed")); err != nil {
+			t.Fatal(err)
+		}
 		if err := os.CopyFS(filepath.Join(dir, "n2", "audit-removed", "n3"), os.DirFS(filepath.Join(dir, "n3"))); err != nil {
 			t.Fatal(err)
 		}

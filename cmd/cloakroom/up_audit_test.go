@@ -88,8 +88,8 @@ func TestAuditLogsOutliveRotationsKillsAndTwoRestores(t *testing.T) {
 	u.fails("sed -i 3d log; cloakroom audit verify --node n1 --heads heads log", "not as it was written")
 
 	u.Shell("mv 'my shop/data/audit-removed' gone") // as if the node that kept them had died
-	u.followBackups("take them out with `cloakroom backup verify", func(command string) {
-		u.Shell(strings.Replace(command, "SHARE", "lost/share", 1) + "; rm -f logs/n1/audit.log.end-*; mv logs 'my shop/data/audit-removed'")
+	u.poll("the logs are back", func() bool {
+		return u.Shell(`for d in gone 'my shop/data/audit-removed'; do cat "$d"/n1/* | wc -c; done 2>/dev/null | uniq | wc -l || true`) == "1"
 	})
 	u.wantReaders(ada, 2, "staff-1", "staff-4")
 
@@ -98,6 +98,22 @@ func TestAuditLogsOutliveRotationsKillsAndTwoRestores(t *testing.T) {
 	u.fails("cloakroom backup verify backups --share-file lost/share", "1 pieces cannot be read")
 	u.Await(u.restoreAgain(), "the restored audit logs lack a piece")
 	u.resolves(ada, "")
+}
+
+func TestADeletedLogAndAnUnreadableFileAreReported(t *testing.T) {
+	u := longUpUser(t, testing.Short()).withTwoShards()
+	u.Up("--backup-to", "none")
+	ada, save := u.deposit(), "; cloakroom backup save backups --keep 2 --incremental-audit"+asOperator
+	u.readAs("staff-1", ada)
+	u.Shell("mkdir backups; echo xz >'my shop/data/audit.log.1.xz'" + save)
+	u.wantOutput("printf damage | dd of=$(ls backups/audit-*/*) bs=1 seek=2000 conv=notrunc; cloakroom backup verify backups 2>&1", "a piece that is damaged")
+	u.followBackups("let the node read every file of its log", func(string) { u.Shell("rm 'my shop/data/audit.log.1.xz'" + save) })
+	u.Shell("cloakroom backup verify backups --share-file 'my shop/share' 2>warnings; ! grep audit warnings")
+	u.Shell("rm 'my shop/data/audit.log'" + save)
+	u.followBackups("take them out with `cloakroom backup verify", func(command string) {
+		u.Shell(strings.Replace(command, "SHARE", "'my shop/share'", 1) + "; mv logs 'my shop/data/audit-removed'" + save)
+	})
+	u.wantOutput("! cloakroom audit query --json --subject "+ada+withAuditorToken, "staff-1")
 }
 
 func TestWhatARestoreMustNotUndoIsSavedAtOnce(t *testing.T) {
@@ -196,7 +212,7 @@ func TestSudoAuditLogsYieldToPeopleOnAFullDisk(t *testing.T) {
 	u.deposit()
 	u.awaitBackup("backups", 1)
 	u.wantBadBackups("the people are saved, but not all audit logs")
-	u.Shell("rm backups/filler")
+	u.followBackups("give that disk more room, or lower audit.keep", func(string) { u.Shell("rm backups/filler") })
 	u.awaitNothingLeft()
 }
 

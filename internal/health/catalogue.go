@@ -104,7 +104,7 @@ var Catalogue = []Topic{
 			"Remove the cause that the finding names. If you have deleted that folder, run `backup forget FOLDER`."},
 		{"backup-mixed", asBackups, "A folder also has backups from a copy of this cluster, so a restore cannot choose. Or this cluster began empty beside the backups of another.",
 			"Stop the copy, and run the command in the finding. If the cluster began empty, stop it, and mount its data disk or restore the backups."},
-		{"backup-left", asWarning, "A folder has [backups that nothing deletes](../operate/backups.md#what-is-never-deleted), so erased people stay in them. Or it has the only copy of a lost node's audit log.",
+		{"backup-left", asWarning, "A folder has [backups that nothing deletes](../operate/backups.md#what-is-never-deleted), so erased people stay in them. Or it has the only copy of some audit files, or lacks one that a node cannot read.",
 			"Once you no longer need those backups, follow the finding, which names the file or the command. [Take an audit log out](../operate/backups.md#keep-the-audit-logs) soon. On a copy for staging or a rehearsal, ignore this, because the folder belongs to the original."},
 		{"old-tokens", asWarning, "The tokens from the folder that a restore has replaced still work.",
 			"Give the application its new `app.token`, and then revoke the principals that the finding lists."},
@@ -136,7 +136,7 @@ var Catalogue = []Topic{
 			"Make room on the disk of that log, or repair the disk."},
 		{"audit", asWarning, "A node has trouble writing its audit log, but still answers.",
 			"Make room on the disk of that log, or repair the disk."},
-		{"audit-limit", asWarning, "An audit log will soon fill its disk, or reach `audit.keep`, at which the node deletes its oldest files.",
+		{"audit-limit", asWarning, "An audit log will soon fill its disk or that of the backups, or reach `audit.keep`, at which the node deletes its oldest files.",
 			"[Archive the oldest files, or give the log more room](../govern/audit.md#keep-the-log-small)."},
 	}},
 	{"Callers", []Code{

@@ -24,14 +24,27 @@ var (
 		Needs: needs(actions.Backup, actions.Operate), Doc: "lists the files of all audit logs, with their sizes"}
 	BackupsTakeAudit = Endpoint[AuditPieceOrder, EncryptedAuditPiece]{Method: "POST", Path: "/v1/sys/backups/audit", Name: "take-audit-backup",
 		Needs: needs(actions.Backup, actions.Operate), Audited: true, Repeat: true, Doc: "returns an encrypted piece of an audit log"}
+	BackupsReturnAudit = Endpoint[Upload, None]{Method: "PUT", Path: "/v1/sys/backups/audit", Name: "return-audit-backup", Query: true,
+		Needs: needs(actions.Backup, actions.Operate), Audited: true, Doc: "stores a saved piece of a lost node's audit log"}
 )
 
 // AuditFileList answers [BackupsListAudit].
 type AuditFileList struct {
 	Epoch cloakroom.Epoch `json:"epoch"`           // of the key that encrypts pieces now
 	Files []AuditFile     `json:"files,omitempty"` // those of each log oldest first
-	Gaps  []string        `json:"gaps,omitempty"`  // the nodes that did not list their files, each with the reason
+	Gaps  []string        `json:"gaps,omitempty"`  // the nodes that did not list all their files, each with the reason
+
+	// Nodes up to 0.7.0 leave out the members below.
+
+	Node       string              `json:"node,omitempty"`       // the node that answers
+	Members    []string            `json:"members,omitempty"`    // the nodes that write a log
+	Lowest     cloakroom.Epoch     `json:"lowest,omitempty"`     // the oldest epoch that is not retired
+	Unreadable int                 `json:"unreadable,omitempty"` // how many of Gaps are only about one file
+	Retired    map[string][]string `json:"retired,omitempty"`    // by node: the ids of the last files that audit.keep has deleted
 }
+
+// GapDown is the reason in [AuditFileList.Gaps] for a node that is down.
+const GapDown = "it is down"
 
 // AuditFile describes a file of an audit log.
 type AuditFile struct {
@@ -116,6 +129,11 @@ type BackupStore struct {
 
 	Stuck    string   `json:"stuck,omitempty"`     // names a file that the command cannot read or delete, and says why
 	OnlyLogs []string `json:"only_logs,omitempty"` // the nodes with audit files that only the folder has
+
+	// The same holds for the members below, and nodes of 0.7.0 refuse them too.
+
+	AuditGap        string `json:"audit_gap,omitempty"`         // a running node whose log is not all saved, with the reason
+	AuditNearlyFull bool   `json:"audit_nearly_full,omitempty"` // the audit logs take over 80 % of the room that the disk has for them
 }
 
 // The codes with which a [BackupStore.Failure] may begin, before a colon and its text.

@@ -141,8 +141,16 @@ func (m *Monitor) localFolderWarnings() (list []cluster.Warning) {
 		}
 		if len(s.OnlyLogs) > 0 {
 			list = append(list, cluster.Warning{Kind: sysapi.WarnBackupLeft,
-				Text:   "only " + s.Name + " has some audit files of " + strings.Join(s.OnlyLogs, ", ") + ", so queries lack them, and after a key rotation they end with the older backups",
-				Action: "take them out with `cloakroom backup verify " + shellWord(s.Name) + " --share-file SHARE --audit-out logs`, and copy the missing files into audit-removed/NAME/ beside a node's audit log"})
+				Text:   "only " + s.Name + " has some audit files of " + strings.Join(s.OnlyLogs, ", ") + ", so queries lack them, and the folder may keep them for only 30 days",
+				Action: "take them out with `cloakroom backup verify " + shellWord(s.Name) + " --share-file SHARE --audit-out logs`, and copy the missing files into audit-removed/NAME/ beside a node's audit log; if logrotate deletes old files, let audit.keep do that instead"})
+		}
+		if s.AuditGap != "" {
+			list = append(list, cluster.Warning{Kind: sysapi.WarnBackupLeft, Text: s.Name + " lacks audit entries of " + s.AuditGap,
+				Action: "let the node read every file of its log, in plain text, gzip or bzip2; the next backup ends this warning"})
+		}
+		if s.AuditNearlyFull {
+			list = append(list, cluster.Warning{Kind: sysapi.WarnAuditLimit, Text: "the audit logs need over 80% of the room that " + s.Name + " has for them",
+				Action: "give that disk more room, or lower audit.keep: see \"Keep the log small\" in docs/govern/audit.md"})
 		}
 	}
 	return list

@@ -3,7 +3,6 @@ package audit
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"slices"
 	"time"
@@ -18,22 +17,23 @@ type FileInfo struct {
 	Needed int64     // Size without the routine entries at the end of the log
 }
 
-// Describe lists the files, oldest first. routine has the actions whose entries need no backup of their own.
-func (s FileSet) Describe(ctx context.Context, routine []string) (files []FileInfo, _ error) {
+// Describe lists the files, oldest first, and a fault for each that cannot be read.
+// routine has the actions whose entries need no backup of their own.
+func (s FileSet) Describe(ctx context.Context, routine []string) (files []FileInfo, faults []string, _ error) {
 	list, faults := s.listFiles(ctx)
-	if len(faults) > 0 {
-		return nil, errors.New(faults[0])
+	if ctx.Err() != nil {
+		return nil, nil, ctx.Err()
 	}
 	for _, v := range list {
 		files = append(files, FileInfo{v.id() + ":" + v.name, v.first.Seq, v.at, v.size, v.size})
 	}
 	if len(list) == 0 || s.Live == "" {
-		return files, nil
+		return files, faults, nil
 	}
 	last := list[len(list)-1]
 	f, err := s.reopen(ctx, last.name, last.id())
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer f.Close()
 	_ = f.Sync() // otherwise a power cut could take back bytes that a backup has; a failing disk must still give its log
@@ -45,5 +45,5 @@ func (s FileSet) Describe(ctx context.Context, routine []string) (files []FileIn
 		}
 		files[len(files)-1].Needed -= int64(len(line))
 	}
-	return files, err
+	return files, faults, err
 }

@@ -17,36 +17,44 @@ import (
 
 // backupActions returns the actions that saving a backup writes to the log.
 func backupActions() []string {
-	return []string{sysapi.BackupsTake.Name, sysapi.BackupsNote.Name, sysapi.BackupsReport.Name, sysapi.BackupsTakeAudit.Name}
+	return []string{sysapi.BackupsTake.Name, sysapi.BackupsNote.Name, sysapi.BackupsReport.Name, sysapi.BackupsTakeAudit.Name, sysapi.BackupsReturnAudit.Name}
 }
 
-// ListFiles lists the files of all logs, with those that nodes keep of removed nodes. gaps says which nodes did not list theirs.
-func (t *Trail) ListFiles(ctx context.Context) (files []sysapi.AuditFile, gaps []string) {
+// ListFiles lists the files of all logs, with those that nodes keep of removed nodes.
+func (t *Trail) ListFiles(ctx context.Context) (list sysapi.AuditFileList) {
+	list.Node, list.Retired = t.cfg.Node, map[string][]string{}
 	for _, n := range t.cluster.Directory().Nodes {
 		if n.State == directory.Removed || n.LastIncarnation() == "" {
 			continue
 		}
+		list.Members = append(list.Members, n.Name)
 		for logs := []string{""}; len(logs) > 0; logs = logs[1:] {
-			a, err := &response{}, errors.New("it is down")
+			a, err := &response{}, errors.New(sysapi.GapDown)
 			if n.Name == t.cfg.Node || t.cluster.Alive(n.Name) {
-				a, err = t.export(ctx, request{Export: &sysapi.AuditExport{Node: n.Name}, Removed: logs[0], Describe: true})
+				a, err = t.export(ctx, request{Export: &sysapi.AuditExport{Node: n.Name}, Removed: logs[0], Describe: true, Partial: true})
 			}
 			if err == nil && len(a.Piece.Files) > 0 {
 				err = errors.New("it runs an older release, or keeps its log in memory")
 			}
 			if err != nil {
-				gaps = append(gaps, n.Name+": "+err.Error())
+				list.Gaps = append(list.Gaps, n.Name+": "+err.Error())
 				continue
 			}
+			for _, fault := range a.Faults {
+				list.Gaps, list.Unreadable = append(list.Gaps, n.Name+": "+fault), list.Unreadable+1
+			}
+			if len(a.Retired) > 0 {
+				list.Retired[n.Name] = a.Retired
+			}
 			for _, f := range a.Files {
-				files = append(files, sysapi.AuditFile{Node: n.Name, Removed: logs[0], Handle: f.Handle, First: f.First, Start: f.Start, Size: f.Size, Needed: f.Needed})
+				list.Files = append(list.Files, sysapi.AuditFile{Node: n.Name, Removed: logs[0], Handle: f.Handle, First: f.First, Start: f.Start, Size: f.Size, Needed: f.Needed})
 			}
 			if logs[0] == "" {
 				logs = append(logs, a.Removed...)
 			}
 		}
 	}
-	return files, gaps
+	return list
 }
 
 // ReadFile returns up to 4 MiB of a file from [Trail.ListFiles]. It does not check permissions.

@@ -22,6 +22,7 @@ type request struct {
 	Export   *sysapi.AuditExport
 	Removed  string `json:",omitempty"` // export the log that the node keeps of this removed node; since cluster level 2
 	Describe bool   `json:",omitempty"` // list the files with their sizes; 0.6.0 ignores it
+	Partial  bool   `json:",omitempty"` // with Describe: the caller reads response.Faults; 0.7.0 does not
 	Collect  string `json:",omitempty"` // the node whose logs are to be copied; an older release refuses this as a malformed search
 
 	Query   audit.Query
@@ -53,6 +54,8 @@ type response struct {
 	Refusal string           // why there is no piece
 	Removed []string         `json:",omitempty"` // with a list of files: the removed nodes whose logs the node keeps
 	Files   []audit.FileInfo `json:",omitempty"` // answers request.Describe
+	Faults  []string         `json:",omitempty"` // with Files: those that cannot be read
+	Retired []string         `json:",omitempty"` // with Files: see [audit.FileSet.Retired]
 
 	HandOver sysapi.AuditHandOver `json:",omitzero"`
 

@@ -77,8 +77,12 @@ func (t *Trail) piece(ctx context.Context, req *request) *response {
 	case t.cfg.File == "":
 		a.Refusal = noPath
 	case req.Describe:
-		a.Files, err = files.Describe(ctx, backupActions())
-		a.Removed = t.removedLogs()
+		a.Files, a.Faults, err = files.Describe(ctx, backupActions())
+		a.Files = slices.DeleteFunc(a.Files, func(f audit.FileInfo) bool { return strings.Contains(f.Handle, ":"+interimEnd) })
+		a.Removed, a.Retired = t.removedLogs(), files.Retired()
+		if len(a.Faults) > 0 && !req.Partial {
+			a.Refusal = a.Faults[0]
+		}
 	case want.File == "":
 		p.Files, err = files.Files(ctx)
 		a.Removed = t.removedLogs()

@@ -68,6 +68,7 @@ type logWriter struct {
 	written          map[string]bool // paths
 	bytes            int64
 	damaged, keyless []string
+	spans            spans // nil: not wanted
 }
 
 func (w *logWriter) writeAll(ctx context.Context, set *backup.Set, ring *keyring.Keyring, open Opener) error {
@@ -117,6 +118,9 @@ func (w *logWriter) writePieces(ctx context.Context, set *backup.Set, ring *keyr
 			continue
 		}
 		data, err := p.Decrypt(set.Files[0].Cluster, ring)
+		if err == nil && w.spans != nil {
+			w.spans.add(p.Piece, data)
+		}
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()

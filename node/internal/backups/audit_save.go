@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
+	"io"
 
 	"cloakroom"
 	"cloakroom/internal/backup"
@@ -16,8 +17,9 @@ const tagBytes = 128
 
 // ListAudit lists the files of the audit logs.
 func (s *Saver) ListAudit(ctx context.Context) (list sysapi.AuditFileList) {
+	list = s.Trail.ListFiles(ctx)
 	list.Epoch, _ = s.Keys.Keyring().SnapshotRecipient()
-	list.Files, list.Gaps = s.Trail.ListFiles(ctx)
+	list.Lowest, _ = s.Keys.Keyring().Epochs()
 	return list
 }
 
@@ -50,4 +52,17 @@ func (s *Saver) TakeAudit(ctx context.Context, order sysapi.AuditPieceOrder) (pi
 		return sysapi.EncryptedAuditPiece{}, cloakroom.Because(cloakroom.ErrConflict, "the keys changed meanwhile")
 	}
 	return piece, err
+}
+
+// ReturnAudit checks the signature of a saved piece of a lost log, and stores its entries.
+func (s *Saver) ReturnAudit(ctx context.Context, p backup.Piece, body io.Reader, last bool) error {
+	stored, err := io.ReadAll(io.LimitReader(body, backup.MaxPieceBytes))
+	if err != nil {
+		return err
+	}
+	data, err := backup.StoredPiece{Piece: p, Read: func() ([]byte, error) { return stored, nil }}.Decrypt(s.Node.ClusterID, s.Keys.Keyring())
+	if err != nil {
+		return cloakroom.Because(cloakroom.ErrMalformed, "the piece is damaged, renamed, of another cluster, or under a retired key")
+	}
+	return s.Trail.StoreReturned(ctx, p.Node, p.File, p.From, data, last)
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"io"
 
+	"cloakroom"
+	"cloakroom/internal/backup"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/operator"
 )
@@ -29,6 +31,17 @@ func Register(mux *operator.Mux, saver func() *Saver) {
 	})
 	operator.Handle(mux, sysapi.BackupsTakeAudit, func(ctx context.Context, _ *operator.Call, order sysapi.AuditPieceOrder) (sysapi.EncryptedAuditPiece, error) {
 		return saver().TakeAudit(ctx, order)
+	})
+	operator.Handle(mux, sysapi.BackupsReturnAudit, func(ctx context.Context, call *operator.Call, body sysapi.Upload) (sysapi.None, error) {
+		query, err := call.Query("piece", "last")
+		p, valid := backup.ParsePiece(query.Get("piece"))
+		if err != nil || !valid {
+			return sysapi.None{}, cloakroom.Because(cloakroom.ErrMalformed, "the query takes only piece, with the name of a piece, and last")
+		}
+		if err = saver().ReturnAudit(ctx, p, body, query.Get("last") == "true"); err == nil {
+			call.Target = p.Node
+		}
+		return sysapi.None{}, err
 	})
 	operator.Handle(mux, sysapi.BackupsStores, func(context.Context, *operator.Call, sysapi.None) (sysapi.BackupStores, error) {
 		return saver().Stores(), nil

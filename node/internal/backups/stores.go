@@ -28,6 +28,7 @@ func (s *Saver) ReportStore(ctx context.Context, report sysapi.BackupStore) erro
 	report.Failure = strings.ToValidUTF8(report.Failure[:min(len(report.Failure), directory.MaxFailureBytes)], "")
 	report.Stuck, report.OnlyLogs = strings.ToValidUTF8(report.Stuck[:min(len(report.Stuck), directory.MaxFailureBytes)], ""),
 		slices.DeleteFunc(report.OnlyLogs[:min(len(report.OnlyLogs), 8)], func(name string) bool { return !cloakroom.ValidName(name) })
+	report.AuditGap = strings.ToValidUTF8(report.AuditGap[:min(len(report.AuditGap), directory.MaxFailureBytes)], "")
 	store := directory.BackupStore{ID: report.ID, Name: report.Name, MaxAgeSec: report.MaxAgeSec, EverySec: report.EverySec, Oldest: report.Oldest, Unbounded: report.Unbounded}
 	if view.Features().BackupWarnings() {
 		store.Saved, store.By, store.Failure = max(report.Saved.UnixMilli(), 0), report.By, report.Failure
@@ -55,7 +56,7 @@ func (s *Saver) Stores() sysapi.BackupStores {
 			r.By, r.Failure, r.Earlier, r.Diverged, r.Predecessor = store.By, store.Failure, store.Earlier, store.Diverged, store.Predecessor
 		}
 		if store.Saved > max(r.Saved.UnixMilli(), 0) {
-			r.Stuck, r.OnlyLogs = "", nil
+			r.Stuck, r.OnlyLogs, r.AuditGap, r.AuditNearlyFull = "", nil, "", false
 		}
 		if store.Saved > 0 {
 			r.Saved = time.UnixMilli(store.Saved).UTC()

@@ -51,12 +51,14 @@ func Verify(memory *securemem.Memory, set *backup.Set, open Opener, shares [][]b
 	}
 	defer v.records.Close()
 	var lineage directory.Lineage
+	var heads []directory.AuditHead
 	for _, a := range set.Directories() {
 		dir := directory.New()
 		if err := v.readPart(a, directory.DirectoryGroup, dir.Restore); err != nil {
 			return nil, err
 		}
 		if view := dir.Load(); a == newest {
+			heads = dir.AuditHeads()
 			lineage, v.fields, v.Erasures, v.Principals = view.Lineage, view.Schema.Fields, dir.ErasureCount(), len(view.Principals)
 		} else if !lineage.Follows(&view.Lineage) {
 			return nil, fmt.Errorf("%s and %s are of clusters that went on from different recoveries or restores: name the backups of one", newest.Name, a.Name)
@@ -69,11 +71,14 @@ func Verify(memory *securemem.Memory, set *backup.Set, open Opener, shares [][]b
 		}
 	}
 	logs := &logWriter{dir: auditOut}
+	if !newest.Audit { // otherwise the backup itself has the logs
+		logs.spans = spans{}
+	}
 	if err = logs.writeAll(context.Background(), set, ring, open); err == nil && len(logs.damaged) > 0 {
 		err = fmt.Errorf("the audit logs: the people are whole, but %d pieces cannot be read; delete them, and the next backup saves them again if a node still has the log:\n%s",
 			len(logs.damaged), strings.Join(logs.damaged[:min(len(logs.damaged), 10)], "\n"))
 	}
-	v.AuditBytes, v.Warnings = logs.bytes, logs.keyless
+	v.AuditBytes, v.Warnings = logs.bytes, append(logs.keyless, logs.spans.holes(heads)...)
 	return &v.Contents, errors.Join(err, logs.markEnds(time.Now()))
 }
 

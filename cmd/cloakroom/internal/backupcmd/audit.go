@@ -3,12 +3,15 @@ package backupcmd
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
+	"cloakroom/internal/backup"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/sysapi"
 )
 
 // auditSlice is how long a loop saves audit logs before it looks for more urgent work.
@@ -20,6 +23,8 @@ type auditState struct {
 	failure    error
 	warnings   []string
 	onlyHere   []string // nodes with a log that only the folder has
+	gap        string   // see [client.BackupStore]
+	nearlyFull bool
 }
 
 // saveAudit stores the new entries of the audit logs beside the last backup. After a backup, all must be set, because its
@@ -28,7 +33,6 @@ func (r *series) saveAudit(ctx context.Context, server *client.Client, all bool)
 	if !r.incrementalAudit {
 		return
 	}
-	r.audit = auditState{}
 	err := r.saveAuditOnce(ctx, server, all)
 	if errors.Is(err, cloakroom.ErrConflict) { // a file or the key has changed meanwhile
 		err = r.saveAuditOnce(ctx, server, all)
@@ -44,23 +48,62 @@ func (r *series) saveAudit(ctx context.Context, server *client.Client, all bool)
 }
 
 func (r *series) saveAuditOnce(ctx context.Context, server *client.Client, all bool) error {
-	logs, err := r.folder.AuditLogs(ctx, r.last.Header) // first, so that no other command's piece is newer than the list
-	if err != nil {
+	r.audit = auditState{}
+	round := backupstore.AuditRound{Take: server.BackupAuditPiece, Intact: r.last.Intact, MaxAge: r.folder.MaxAge, All: all, Reserve: 2*r.last.Size + 1<<20, Until: r.sliceEnd(ctx)}
+	logs, err := r.returnAudit(ctx, server, r.last, &round)
+	if err != nil || !r.last.HasKey(round.Epoch) { // a piece has no keyring, so a backup with the new key comes first
 		return err
 	}
-	list, err := server.BackupAuditFiles(ctx)
-	if err != nil || !r.last.HasKey(list.Epoch) { // a piece has no keyring, so a backup with the new key comes first
-		return err
-	}
-	for _, gap := range list.Gaps {
+	for _, gap := range round.Gaps {
 		r.audit.warnings = append(r.audit.warnings, "the backups lack new audit entries of "+gap)
+		if !strings.HasSuffix(gap, sysapi.GapDown) { // health reports that by itself
+			r.audit.gap = gap
+		}
 	}
-	round := backupstore.AuditRound{AuditFileList: list, Take: server.BackupAuditPiece, All: all, Reserve: 2*r.last.Size + 1<<20}
-	if _, stopping := ctx.Deadline(); r.every > 0 && !stopping {
-		round.Until = time.Now().Add(auditSlice)
-	}
+	round.Until = r.sliceEnd(ctx)
 	r.audit.onlyHere, err = logs.Save(ctx, round)
+	r.audit.nearlyFull = logs.NearlyFull(ctx, round.Reserve)
+	if logs.Locked {
+		r.audit.warnings = append(r.audit.warnings, "the bucket refuses to delete old pieces of the audit logs, so later rounds try again")
+	}
 	return err
+}
+
+// sliceEnd returns the value for [backupstore.AuditRound.Until].
+func (r *series) sliceEnd(ctx context.Context) time.Time {
+	if _, stopping := ctx.Deadline(); r.every == 0 || stopping {
+		return time.Time{}
+	}
+	return time.Now().Add(auditSlice)
+}
+
+// returnAudit lists the pieces beside a, gives the node those of lost nodes, and puts the nodes' files into round.
+func (r *series) returnAudit(ctx context.Context, server *client.Client, a *backup.Archive, round *backupstore.AuditRound) (*backupstore.AuditLogs, error) {
+	logs, err := r.folder.AuditLogs(ctx, a.Header) // first, so that no other command's piece is newer than the list
+	if err != nil {
+		return nil, err
+	}
+	if round.AuditFileList, err = server.BackupAuditFiles(ctx); err != nil {
+		return nil, err
+	}
+	round.Return = server.ReturnAuditPiece
+	sent, failure := logs.Return(ctx, *round)
+	if errors.Is(failure, backupstore.ErrUnfinished) {
+		r.audit.unfinished = true
+	} else if failure != nil {
+		r.audit.warnings = append(r.audit.warnings, "only the backups have a part of a lost node's audit log: "+cli.ErrorText(failure))
+	}
+	if sent {
+		round.AuditFileList, err = server.BackupAuditFiles(ctx)
+	}
+	return logs, err
+}
+
+// returnDuringRotation returns lost logs without a time limit, because a rotation retires their key once it learns of the backup a.
+func (r *series) returnDuringRotation(ctx context.Context, server *client.Client, a *backup.Archive) {
+	if r.incrementalAudit && a.Shards > 0 && a.Oldest < a.Highest {
+		_, _ = r.returnAudit(ctx, server, a, new(backupstore.AuditRound)) // saveAudit follows, and reports what is left
+	}
 }
 
 // dropAudit deletes pieces of the audit logs to make room for a backup of the people, and reports whether it deleted any.

@@ -103,7 +103,7 @@ func (d *description) print(env *cli.Env, verdict string) error {
 			o.Values, o.Links, o.Erasures, o.Principals, cli.FormatBytes(o.AuditBytes))})
 	}
 	if d.AuditPieceBytes > 0 && d.Opened == nil {
-		rows = append(rows, []string{"audit logs", cli.FormatBytes(d.AuditPieceBytes) + " beside the backups; checking them takes the shares"})
+		rows = append(rows, []string{"audit logs", cli.FormatBytes(d.AuditPieceBytes) + " beside the backups; opening them takes the shares"})
 	}
 	if d.Memory > 0 {
 		rows = append(rows, []string{"a restore needs", memoryText(d.Memory)})

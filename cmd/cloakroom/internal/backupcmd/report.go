@@ -113,9 +113,10 @@ func (p *reports) isCurrent() bool {
 	return p.old || !p.level.BackupReports() || s != nil && s.Failure == "" && s.EverySec > 0 && !s.Saved.IsZero()
 }
 
-// hasOnlyLogs reports whether the node still has that part of a loop's last report.
-func (p *reports) hasOnlyLogs(nodes []string) bool {
-	return p.own() == nil || slices.Equal(p.own().OnlyLogs, nodes)
+// hasAudit reports whether the node still has that part of a loop's last report.
+func (p *reports) hasAudit(audit *auditState) bool {
+	s := p.own()
+	return s == nil || slices.Equal(s.OnlyLogs, audit.onlyHere) && s.AuditGap == audit.gap && s.AuditNearlyFull == audit.nearlyFull
 }
 
 // stuckFile names a file that the command cannot read, or may not delete.
@@ -166,7 +167,7 @@ func (p *reports) saved(ctx context.Context, a *backup.Archive, contents *backup
 	}
 	if !p.isGuest(&s) {
 		s.MaxAgeSec, s.EverySec, s.Saved, s.By, s.Failure = p.schedule.MaxAgeSec, p.schedule.EverySec, describe(a).Time, "", ""
-		s.OnlyLogs = audit.onlyHere
+		s.OnlyLogs, s.AuditGap, s.AuditNearlyFull = audit.onlyHere, audit.gap, audit.nearlyFull
 		if audit.failure != nil {
 			s.Failure = audit.failure.Error()
 		}
@@ -191,6 +192,10 @@ func (p *reports) put(ctx context.Context, s client.BackupStore) error {
 		s = client.BackupStore{ID: s.ID, Name: s.Name, MaxAgeSec: s.MaxAgeSec, EverySec: s.EverySec, Oldest: s.Oldest, Unbounded: s.Unbounded}
 	}
 	err := p.server.ReportBackupStore(ctx, s)
+	if errors.Is(err, cloakroom.ErrMalformed) && (s.AuditGap != "" || s.AuditNearlyFull) { // the node runs 0.7.0 or earlier
+		s.AuditGap, s.AuditNearlyFull = "", false
+		err = p.server.ReportBackupStore(ctx, s)
+	}
 	if errors.Is(err, cloakroom.ErrMalformed) && (s.Stuck != "" || len(s.OnlyLogs) > 0) { // the node runs 0.6.0
 		s.Stuck, s.OnlyLogs = "", nil
 		err = p.server.ReportBackupStore(ctx, s)

@@ -108,6 +108,7 @@ type saver struct {
 	expireOld        bool
 	retryFor         time.Duration
 	nodes            nodes
+	beforeNote       func(context.Context, *client.Client, *backup.Archive) // may be nil
 }
 
 // saveOnce calls save until it succeeds or the time of --wait is over, and prints the result.
@@ -188,6 +189,9 @@ func (s *saver) run(ctx context.Context, server *client.Client) (*description, e
 	}
 	a.Name = at.String()
 	d := describe(a)
+	if s.beforeNote != nil {
+		s.beforeNote(ctx, server, a)
+	}
 	if node, _ := s.nodes.status(ctx); node.DiskFailed { // if this call fails, NoteBackup fails too and reports it
 		d.diskFailed = true
 		d.Warnings = append(d.Warnings, "the disk of "+node.Node+" has failed, so the cluster has no record of this backup, and no older one was deleted")

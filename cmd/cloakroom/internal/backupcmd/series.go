@@ -73,6 +73,7 @@ type series struct {
 // runSeries saves to a folder, once or in a loop.
 func (s *saver) runSeries(ctx context.Context, dialer *connect.Dialer, target, every, maxAge string) (err error) {
 	r := series{saver: s, identified: s.child}
+	s.beforeNote = r.returnDuringRotation
 	if every != "" || maxAge != "" {
 		if r.every, r.folder.MaxAge, err = ParseSchedule("--", every, maxAge); err != nil {
 			return err
@@ -276,7 +277,7 @@ func (r *series) saveAndThin(ctx context.Context, reports *reports) (*descriptio
 	}
 	if r.isCurrent(ctx, server) {
 		r.saveAudit(ctx, server, false)
-		if !slices.Equal(listing, r.listing) || !reports.isCurrent() || r.stuck || r.audit.failure != nil || !reports.hasOnlyLogs(r.audit.onlyHere) {
+		if !slices.Equal(listing, r.listing) || !reports.isCurrent() || r.stuck || r.audit.failure != nil || !reports.hasAudit(&r.audit) {
 			r.listing, err = listing, r.thin(ctx, reports, describe(r.last))
 		}
 		return nil, err

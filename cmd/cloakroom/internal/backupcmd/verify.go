@@ -93,7 +93,10 @@ func verifyOnce(ctx context.Context, env *cli.Env, args []string, cluster, audit
 	newest := set.Files[0]
 	d := describe(cmp.Or(set.People, newest))
 	d.Warnings, d.Shares, d.Threshold = set.Warnings, newest.KeyringHeader.Recovery.Fingerprint(), newest.KeyringHeader.Recovery.Threshold
-	set.Pieces = pieces
+	set.Pieces, d.Warnings = pieces, append(d.Warnings, newest.Holes(pieces)...)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
 	for _, p := range pieces {
 		d.AuditPieceBytes += p.To - p.From
 	}

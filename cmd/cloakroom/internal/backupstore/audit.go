@@ -10,9 +10,11 @@ import (
 	"io/fs"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"cloakroom"
@@ -25,13 +27,20 @@ import (
 // leave a hundred thousand files a year.
 const smallPiece = 64 << 10
 
-// AuditLogs is the subfolder with the pieces of one cluster's audit logs. The names of the pieces are all its state.
+// AuditLogs is the subfolder with the pieces of one cluster's audit logs. The names of its files are all its state.
 type AuditLogs struct {
 	Location
 	parent Location
 	of     backup.Header
 	others []string                   // the names of the files that are no pieces
 	files  map[fileKey][]backup.Piece // in the order of [backup.Piece.Compare]
+
+	damaged   map[backup.Piece]bool
+	returning map[fileKey]bool // a node has only a part of the file so far
+	full      bool             // a piece did not fit
+
+	// Locked says that a bucket has refused to delete a piece. A later round tries again.
+	Locked bool
 }
 
 // fileKey identifies a file of a log, whether or not it is compressed.
@@ -43,15 +52,17 @@ func keyOf(node, file string) fileKey { return fileKey{node, strings.TrimSuffix(
 func (l Location) AuditLogs(ctx context.Context, of backup.Header) (*AuditLogs, error) {
 	sub := fmt.Sprintf("audit-%x/", of.Cluster[:4])
 	s := &AuditLogs{Location: Location{store: folder(l.folder + sub), folder: l.folder + sub}, parent: l, of: of, files: map[fileKey][]backup.Piece{}}
+	s.damaged, s.returning = map[backup.Piece]bool{}, map[fileKey]bool{}
 	if b, ok := l.store.(*bucket); ok {
 		s.store = &bucket{client: b.client, name: b.name, prefix: b.prefix + sub}
 	}
-	all, err := s.store.list(ctx)
+	sizes, err := s.store.sizes(ctx)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	for _, name := range all {
+	for name, size := range sizes {
 		if p, ok := backup.ParsePiece(name); ok {
+			s.damaged[p] = size != p.StoredSize()
 			s.files[keyOf(p.Node, p.File)] = append(s.files[keyOf(p.Node, p.File)], p)
 		} else {
 			s.others = append(s.others, name)
@@ -84,15 +95,15 @@ func (f *pieceFolder) List() ([]backup.StoredPiece, error) {
 
 func (s *AuditLogs) piecesIn(f *pieceFolder) (list []backup.StoredPiece) {
 	for _, p := range slices.Concat(slices.Collect(maps.Values(s.files))...) {
-		list = append(list, backup.StoredPiece{Piece: p, Folder: f, Read: func() ([]byte, error) { return s.read(f.ctx, p) }})
+		list = append(list, backup.StoredPiece{Piece: p, Folder: f, Read: func() ([]byte, error) { return s.read(f.ctx, p.Name()) }})
 	}
 	return backup.SortPieces(list)
 }
 
-func (s *AuditLogs) read(ctx context.Context, p backup.Piece) ([]byte, error) {
+func (s *AuditLogs) read(ctx context.Context, name string) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	file, err := s.store.open(ctx, p.Name())
+	file, err := s.store.open(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -104,9 +115,25 @@ func (s *AuditLogs) read(ctx context.Context, p backup.Piece) ([]byte, error) {
 type AuditRound struct {
 	sysapi.AuditFileList
 	Take    func(context.Context, sysapi.AuditPieceOrder) (sysapi.EncryptedAuditPiece, error)
-	All     bool      // also save a log whose only new entries are those of the backups
-	Reserve int64     // bytes that must stay free on a disk
-	Until   time.Time // if set, no further piece is begun after this time
+	Return  func(ctx context.Context, name string, data []byte, last bool) error
+	Intact  func(backup.Piece, []byte) bool
+	MaxAge  time.Duration // of the backups
+	All     bool          // also save a log whose only new entries are those of the backups
+	Reserve int64         // bytes that must stay free on a disk
+	Until   time.Time     // if set, no further piece is begun after this time
+}
+
+func (r *AuditRound) isOver() bool { return !r.Until.IsZero() && time.Now().After(r.Until) }
+
+// reachedAll reports whether every node has listed the files that it can read.
+func (r *AuditRound) reachedAll() bool { return len(r.Gaps) == r.Unreadable }
+
+// oldestOwn returns the oldest file of the log that a node writes, or the zero value.
+func (r *AuditRound) oldestOwn(node string) sysapi.AuditFile {
+	if at := slices.IndexFunc(r.Files, func(f sysapi.AuditFile) bool { return f.Node == node && f.Removed == "" }); at >= 0 {
+		return r.Files[at]
+	}
+	return sysapi.AuditFile{}
 }
 
 // ErrUnfinished says that a round has reached [AuditRound.Until]. The next one continues.
@@ -123,8 +150,7 @@ func listed(files []sysapi.AuditFile) map[fileKey]sysapi.AuditFile {
 	return byKey
 }
 
-// Save stores what the folder lacks of the listed files, the newest first. It deletes the files that a node has deleted from the
-// start of its log. It keeps those that no node has for another reason, and returns the nodes that wrote them.
+// Save stores what the folder lacks of the listed files, the newest first. It returns the nodes with entries that only the folder has.
 func (s *AuditLogs) Save(ctx context.Context, r AuditRound) (onlyHere []string, err error) {
 	if dir, local := s.store.(folder); local {
 		for _, l := range slices.DeleteFunc(dir.leftovers(s.others), func(l leftover) bool { return !l.abandoned }) {
@@ -132,26 +158,55 @@ func (s *AuditLogs) Save(ctx context.Context, r AuditRound) (onlyHere []string, 
 		}
 	}
 	files := listed(r.Files)
-	for key, pieces := range s.files {
-		if _, there := files[key]; there || len(r.Gaps) > 0 || len(pieces) == 0 {
-			continue
-		}
-		oldest := slices.IndexFunc(r.Files, func(f sysapi.AuditFile) bool { return f.Node == key.node && f.Removed == "" })
-		if oldest >= 0 && r.Files[oldest].First > 1 && pieces[0].Start <= r.Files[oldest].Start.Unix() {
-			err = cmp.Or(err, s.removeIf(ctx, key, func(backup.Piece) bool { return true }))
-		} else {
-			onlyHere = append(onlyHere, key.node)
+	for node, ids := range r.Retired {
+		for _, id := range ids {
+			if key := keyOf(node, id); files[key].Size == 0 && len(s.files[key]) > 0 {
+				err = cmp.Or(err, s.removeIf(ctx, key, func(backup.Piece) bool { return true }))
+				delete(s.files, key)
+			}
 		}
 	}
-	onlyHere = slices.Compact(slices.Sorted(slices.Values(onlyHere)))
+	s.checkSome(ctx, &r)
 	for _, key := range slices.SortedFunc(maps.Keys(files), func(a, b fileKey) int { return files[b].Start.Compare(files[a].Start) }) {
+		if s.returning[key] {
+			continue
+		}
 		failure := s.saveFile(ctx, &r, key, files[key])
-		if failure != nil && !errors.Is(failure, errUndeleted) {
-			return onlyHere, failure
+		if failure != nil && !errors.Is(failure, errUndeleted) && !errors.Is(failure, cloakroom.ErrConflict) { // those concern one file
+			err = failure
+			break
 		}
 		err = cmp.Or(err, failure)
 	}
-	return onlyHere, err
+	onlyHere, failure := s.keepMissing(ctx, &r, files)
+	return onlyHere, cmp.Or(err, failure)
+}
+
+// checkSome reads pieces at random, until it has read eight or 1 MiB. So in time it finds the damage that their sizes do not show.
+func (s *AuditLogs) checkSome(ctx context.Context, r *AuditRound) {
+	pieces, left := s.Pieces(ctx), 1<<20
+	for _, i := range rand.Perm(len(pieces)) {
+		if left <= 0 {
+			return
+		}
+		stored, err := pieces[i].Read()
+		if err != nil && !errors.Is(err, syscall.EIO) { // the piece may be whole
+			return
+		}
+		if p := pieces[i].Piece; !r.Intact(p, stored) {
+			s.damaged[p] = true
+		}
+		left -= max(len(stored), 128<<10)
+	}
+}
+
+// NearlyFull reports whether the logs need over 80 % of the room that a disk has for them.
+func (s *AuditLogs) NearlyFull(ctx context.Context, reserve int64) bool {
+	var used int64
+	for _, p := range s.Pieces(ctx) {
+		used += p.StoredSize()
+	}
+	return s.full || s.free()-reserve < used/4
 }
 
 // saveFile completes one file under the current key, and then deletes its pieces under older keys.
@@ -168,16 +223,17 @@ func (s *AuditLogs) saveFile(ctx context.Context, r *AuditRound, key fileKey, f 
 		var last backup.Piece
 		used := map[backup.Piece]bool{}
 		for _, q := range s.files[key] {
-			if current(q) && q.From <= last.To && q.To > last.To {
+			if current(q) && !s.damaged[q] && q.From <= last.To && q.To > last.To {
 				last, used[q] = q, true
 			}
 		}
 		if last.To >= f.Size || last.To >= f.Needed && !r.All {
 			return s.removeIf(ctx, key, func(q backup.Piece) bool {
-				return !used[q] && q.Version == p.Version && q.Epoch <= p.Epoch && (q.To <= last.To || q.File != p.File)
+				replaced := q.File == p.File && q.To <= last.To || q.File != p.File && !mayBeLonger(q, &f)
+				return replaced && !used[q] && q.Version == p.Version && q.Epoch <= p.Epoch
 			})
 		}
-		if !r.Until.IsZero() && time.Now().After(r.Until) {
+		if r.isOver() {
 			return ErrUnfinished
 		}
 		p.From = last.To
@@ -195,14 +251,24 @@ func (s *AuditLogs) saveFile(ctx context.Context, r *AuditRound, key fileKey, f 
 		case !valid || p.To <= last.To:
 			return fmt.Errorf("the node's piece of the audit log of %s: %w", p.Node, cloakroom.ErrMalformed)
 		case s.free()-int64(len(piece.Data)) < r.Reserve:
-			return fmt.Errorf("the last %d MiB of the disk are reserved for backups of the people", r.Reserve>>20)
+			s.full = true
+			return fmt.Errorf("the last %d MiB of the disk are reserved for backups of the people: give it more room, or lower audit.keep", r.Reserve>>20)
 		}
-		if err := s.write(ctx, p, piece.Data); err != nil {
+		if s.damaged[p] {
+			_ = s.store.remove(ctx, p.Name()) // if it stays, writing fails or replaces it
+		}
+		if err := s.write(ctx, p.Name(), piece.Data); err != nil {
 			return err
 		}
+		s.damaged[p] = false
 		at, _ := slices.BinarySearchFunc(s.files[key], p, backup.Piece.Compare)
-		s.files[key] = slices.Insert(s.files[key], at, p)
+		s.files[key] = slices.Compact(slices.Insert(s.files[key], at, p))
 	}
+}
+
+// mayBeLonger reports whether p is of a compressed file, and f is only a plain copy, which may be from before the file was complete.
+func mayBeLonger(p backup.Piece, f *sysapi.AuditFile) bool {
+	return f.Removed != "" && p.File == f.ID()+"z"
 }
 
 // free returns the free bytes of the folder's disk. A bucket does not tell them.
@@ -215,19 +281,19 @@ func (s *AuditLogs) free() int64 {
 	return math.MaxInt64 / 2
 }
 
-// write stores a piece and reads it back.
-func (s *AuditLogs) write(ctx context.Context, p backup.Piece, data []byte) (err error) {
+// write stores a file and reads it back.
+func (s *AuditLogs) write(ctx context.Context, name string, data []byte) (err error) {
 	if b, inS3 := s.store.(*bucket); inS3 {
-		err = b.put(ctx, p.Name(), data)
+		err = b.put(ctx, name, data)
 	} else if err = s.makeFolder(ctx); err == nil || errors.Is(err, fs.ErrExist) {
-		err = s.store.create(ctx, p.Name(), func(w io.Writer) error { _, err := w.Write(data); return err })
+		err = s.store.create(ctx, name, func(w io.Writer) error { _, err := w.Write(data); return err })
 	}
 	if err != nil {
 		return err
 	}
-	stored, err := s.read(ctx, p)
+	stored, err := s.read(ctx, name)
 	if err == nil && !bytes.Equal(stored, data) {
-		err = errors.Join(fmt.Errorf("%s%s was read back with other bytes", s, p.Name()), s.store.remove(ctx, p.Name()))
+		err = errors.Join(fmt.Errorf("%s%s was read back with other bytes", s, name), s.store.remove(ctx, name))
 	}
 	return err
 }
@@ -244,10 +310,15 @@ var errUndeleted = errors.New("an old piece cannot be deleted")
 
 func (s *AuditLogs) removeIf(ctx context.Context, key fileKey, which func(backup.Piece) bool) error {
 	var p Pruned
+	// The oldest go first, because their lock ends first.
+	slices.SortFunc(s.files[key], func(a, b backup.Piece) int { return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.To, b.To)) })
 	s.files[key] = slices.DeleteFunc(s.files[key], func(q backup.Piece) bool {
 		return p.Undeleted == nil && which(q) && p.remove(ctx, Location{store: s.store, name: q.Name()})
 	})
-	if p.Undeleted != nil {
+	slices.SortFunc(s.files[key], backup.Piece.Compare)
+	if _, inS3 := s.store.(*bucket); inS3 && p.Undeleted != nil && !errors.Is(p.Undeleted, errNoAnswer) {
+		s.Locked = true
+	} else if p.Undeleted != nil {
 		return fmt.Errorf("%w: %w", errUndeleted, p.Undeleted)
 	}
 	return nil

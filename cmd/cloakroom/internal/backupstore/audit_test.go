@@ -11,8 +11,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"cloakroom"
 	"cloakroom/internal/backup"
 	"cloakroom/internal/sysapi"
 )
@@ -32,6 +34,7 @@ func newFakeLogs(t *testing.T) *fakeLogs {
 	must(t, err)
 	l := &fakeLogs{T: t, at: at, text: map[string]string{}}
 	l.Epoch, l.Take = 1, l.take
+	l.Retired, l.Intact = map[string][]string{}, func(_ backup.Piece, data []byte) bool { return !slices.Contains(data, '!') }
 	return l
 }
 
@@ -39,13 +42,17 @@ func (l *fakeLogs) take(_ context.Context, o sysapi.AuditPieceOrder) (p sysapi.E
 	if l.calls++; l.calls == l.failAt {
 		return p, errors.New("killed")
 	}
-	text := l.text[o.File.Handle]
+	text, readable := l.text[o.File.Handle]
+	if !readable {
+		return p, cloakroom.ErrConflict
+	}
 	tag := func(end int64) string {
 		return fmt.Sprintf("%016x", crc64.Checksum([]byte(text[max(end-128, 0):end]), crc64.MakeTable(crc64.ISO)))
 	}
 	p.To = min(o.From+100_000, o.File.Size)
 	p.Differs, p.Tag, p.Data = o.Saved > 0 && tag(o.Saved) != o.Tag, tag(p.To), []byte(text[o.From:p.To])
 	l.sent += len(p.Data)
+	p.Data = append(p.Data, make([]byte, backup.Piece{From: o.From, To: p.To}.StoredSize()-int64(len(p.Data)))...)
 	return p, nil
 }
 
@@ -83,7 +90,7 @@ func (l *fakeLogs) stored(handle string, version int) (text string) {
 		if end := int64(len(text)); p.File == handle && p.Version == version && p.From <= end && p.To > end {
 			data, err := p.Read()
 			must(l.T, err)
-			text += string(data[end-p.From:])
+			text += string(data[end-p.From : p.To-p.From])
 		}
 	}
 	return text
@@ -121,6 +128,7 @@ func TestInterruptedRoundsLoseNoAuditEntry(t *testing.T) {
 		case 1:
 			l.Epoch++
 		case 2:
+			l.Retired["n1"] = append(l.Retired["n1"], l.Files[0].Handle)
 			l.Files = l.Files[min(1, len(l.Files)-1):]
 		}
 		l.grow(random.IntN(90_000))
@@ -164,7 +172,7 @@ func TestPiecesOfLostLogsStay(t *testing.T) {
 	l.save()
 	l.rotate("n2", 1)
 	l.Epoch++
-	if only := l.save(); !slices.Equal(only, []string{"n2"}) || l.stored(own, 1) != l.text[own] || l.stored(own, 0) != before {
+	if only := l.save(); !slices.Equal(only, []string{"n1", "n2"}) || l.stored(own, 1) != l.text[own] || l.stored(own, 0) != before {
 		t.Errorf("only the folder has %v, and its pieces are %v", only, l.open().files)
 	}
 	if !l.open().MakeRoom(t.Context(), l.AuditFileList) || l.stored(dead, 0) != l.text[dead] || l.stored(own, 0) != before {
@@ -172,14 +180,130 @@ func TestPiecesOfLostLogsStay(t *testing.T) {
 	}
 }
 
-func TestAMissingPieceIsSavedAgain(t *testing.T) {
+func TestAMissingOrDamagedPieceIsSavedAgain(t *testing.T) {
 	l := newFakeLogs(t)
 	l.rotate("n1", 1)
 	l.grow(400_000)
 	l.save()
-	must(t, os.Remove(l.open().String()+l.open().Pieces(t.Context())[1].Name()))
-	if l.save(); l.sent != 100_000 || l.stored(l.Files[0].Handle, 0) != l.text[l.Files[0].Handle] {
-		t.Errorf("the round stored %d bytes", l.sent)
+	p := l.open().Pieces(t.Context())[1]
+	for name, damage := range map[string]func(string) error{
+		"deleted": os.Remove,
+		"emptied": func(path string) error { return os.Truncate(path, 0) },
+		"changed": func(path string) error {
+			return os.WriteFile(path, slices.Repeat([]byte("!"), int(p.StoredSize())), 0o600)
+		},
+	} {
+		must(t, damage(l.open().String()+p.Name()))
+		if l.save(); l.sent != 100_000 || l.stored(l.Files[0].Handle, 0) != l.text[l.Files[0].Handle] {
+			t.Errorf("%s: the round stored %d bytes", name, l.sent)
+		}
+	}
+}
+
+func TestADeletedLogStaysInTheFolderForItsTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newFakeLogs(t)
+		l.rotate("n2", 1)
+		for first := range uint64(3) {
+			l.rotate("n1", first+1)
+		}
+		l.save()
+		all := l.Files
+		l.Retired["n1"] = []string{all[1].Handle}
+		for i, step := range []struct {
+			after, maxAge  time.Duration
+			oldest, pieces int
+			only           string
+		}{
+			{0, 0, 3, 3, "n1 n2"},
+			{20 * day, 0, 2, 3, "n2"}, // the file is back
+			{20 * day, 0, 3, 3, "n1 n2"},
+			{29 * day, time.Hour, 3, 3, "n1 n2"},
+			{2 * day, 90 * day, 3, 3, "n1 n2"},
+			{0, 0, 3, 2, "n1 n2"},
+			{900 * day, 0, 3, 2, "n2"},
+		} {
+			<-time.After(step.after)
+			l.Files, l.MaxAge = all[step.oldest:], step.maxAge
+			if only := strings.Join(l.save(), " "); only != step.only || len(l.open().Pieces(t.Context())) != step.pieces {
+				t.Errorf("step %d: only the folder has %q, and its pieces are %v", i, only, l.open().files)
+			}
+			if want := "n1." + all[2].Handle + ".1.missing-20000101T000000.000Z"; i == 0 && !slices.Equal(l.open().others, []string{want}) {
+				t.Errorf("markers: got %v, want %s", l.open().others, want)
+			}
+		}
+	})
+}
+
+func TestAnUnreadableFileStopsNoOther(t *testing.T) {
+	l := newFakeLogs(t)
+	l.rotate("n1", 1)
+	l.rotate("n1", 2)
+	delete(l.text, l.Files[1].Handle)
+	if _, err := l.open().Save(t.Context(), l.AuditRound); err == nil || l.stored(l.Files[0].Handle, 0) == "" {
+		t.Errorf("got %v, and the pieces %v", err, l.open().files)
+	}
+}
+
+func TestALockedBucketFailsNoRound(t *testing.T) {
+	withS3(t, "http://s3.example.org", func(t *testing.T, s *fakeS3, at Location) {
+		l, end := newFakeLogs(t), time.Now().Add(time.Hour)
+		s.intercept = func(w http.ResponseWriter, r *http.Request) http.ResponseWriter {
+			if r.Method == http.MethodDelete && time.Now().Before(end) {
+				w.WriteHeader(http.StatusForbidden)
+				return nil
+			}
+			return w
+		}
+		l.at = at
+		l.rotate("n1", 1)
+		for _, want := range []int{1, 2, 1} {
+			l.grow(100)
+			if l.save(); len(s.objects) != want {
+				t.Errorf("got %d pieces, want %d", len(s.objects), want)
+			}
+			<-time.After(40 * time.Minute)
+		}
+	})
+}
+
+func TestWhichPiecesAreReturned(t *testing.T) {
+	l := newFakeLogs(t)
+	l.rotate("n3", 1)
+	l.rotate("n3", 2)
+	l.grow(150_000)
+	l.save()
+	copies := func(node string, size int64) []sysapi.AuditFile {
+		return []sysapi.AuditFile{{Node: node, Removed: "n3", Handle: l.Files[0].Handle, Size: 100}, {Node: node, Removed: "n3", Handle: l.Files[1].Handle, Size: size}}
+	}
+	own := func(first uint64) []sysapi.AuditFile {
+		return []sysapi.AuditFile{{Node: "n3", Handle: "new", First: first, Start: time.Now(), Size: 1}}
+	}
+	const whole = "100 false,100000 false,150100 true,"
+	for name, c := range map[string]struct {
+		list sysapi.AuditFileList
+		want string
+	}{
+		"removed":         {sysapi.AuditFileList{Node: "n1"}, whole},
+		"name used again": {sysapi.AuditFileList{Node: "n1", Files: own(1)}, whole},
+		"begun here":      {sysapi.AuditFileList{Node: "n1", Files: copies("n1", 100_000)}, "150100 true,"},
+		"begun elsewhere": {sysapi.AuditFileList{Node: "n1", Files: copies("n2", 100_000)}, whole},
+		"drained":         {list: sysapi.AuditFileList{Node: "n1", Files: copies("n2", 150_100)}},
+		"trimmed":         {list: sysapi.AuditFileList{Node: "n1", Files: own(9)}},
+		"member":          {list: sysapi.AuditFileList{Node: "n1", Members: []string{"n3"}}},
+		"node down":       {list: sysapi.AuditFileList{Node: "n1", Gaps: []string{"n2"}}},
+		"retired key":     {list: sysapi.AuditFileList{Node: "n1", Lowest: 2}},
+		"older node":      {},
+	} {
+		got := ""
+		_, err := l.open().Return(t.Context(), AuditRound{AuditFileList: c.list, Return: func(_ context.Context, name string, _ []byte, last bool) error {
+			p, _ := backup.ParsePiece(name)
+			got += fmt.Sprint(p.To, last, ",")
+			return nil
+		}})
+		if err != nil || got != c.want {
+			t.Errorf("%s: got %q, %v, want %q", name, got, err, c.want)
+		}
 	}
 }
 

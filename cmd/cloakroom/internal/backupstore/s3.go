@@ -14,11 +14,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -370,18 +372,23 @@ func (o *object) Close() error {
 	return nil
 }
 
-func (b *bucket) list(ctx context.Context) (names []string, err error) {
+func (b *bucket) list(ctx context.Context) ([]string, error) {
+	sizes, err := b.sizes(ctx)
+	return slices.Sorted(maps.Keys(sizes)), err
+}
+
+func (b *bucket) sizes(ctx context.Context) (sizes map[string]int64, err error) {
 	err = b.do(ctx, "list", "", func(prefix string) error {
-		names = nil
+		sizes = map[string]int64{}
 		for object := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: prefix}) {
 			if object.Err != nil {
 				return object.Err
 			}
-			names = append(names, strings.TrimPrefix(object.Key, prefix))
+			sizes[strings.TrimPrefix(object.Key, prefix)] = object.Size
 		}
 		return ctx.Err() // the iterator ends silently with ctx
 	})
-	return names, err
+	return sizes, err
 }
 
 func (b *bucket) remove(ctx context.Context, name string) error {

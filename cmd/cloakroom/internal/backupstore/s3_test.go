@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -88,7 +89,7 @@ func (s *fakeS3) answer(h http.Header, r *http.Request, body []byte) func(http.R
 	switch {
 	case query.Has("list-type"):
 		for _, key := range slices.Sorted(maps.Keys(s.objects)) {
-			text += "<Contents><Key>" + key + "</Key></Contents>"
+			text += "<Contents><Key>" + key + "</Key><Size>" + strconv.Itoa(len(s.objects[key])) + "</Size></Contents>"
 		}
 		text = "<ListBucketResult>" + text + "</ListBucketResult>"
 	case query.Has("uploads") && r.Method == http.MethodGet:

@@ -27,6 +27,7 @@ type store interface {
 	create(ctx context.Context, name string, write func(io.Writer) error) error
 	open(ctx context.Context, name string) (io.ReadSeekCloser, error)
 	list(ctx context.Context) ([]string, error)
+	sizes(ctx context.Context) (map[string]int64, error) // of the files that list returns
 	remove(ctx context.Context, name string) error
 }
 
@@ -243,6 +244,18 @@ func (f folder) list(context.Context) (names []string, err error) {
 		}
 	}
 	return names, err
+}
+
+func (f folder) sizes(ctx context.Context) (map[string]int64, error) {
+	names, err := f.list(ctx)
+	sizes := map[string]int64{}
+	for _, name := range names {
+		sizes[name] = -1
+		if info, err := os.Stat(string(f) + name); err == nil {
+			sizes[name] = info.Size()
+		}
+	}
+	return sizes, err
 }
 
 func (f folder) remove(_ context.Context, name string) error { return os.Remove(string(f) + name) }

@@ -183,5 +183,5 @@ func printDrained(env *cli.Env, n client.Node, leadersOnly bool) error {
 
 func saveAuditLog(node string) string {
 	return "To keep its audit log by hand, copy the files into audit-removed/" + node + "/ beside another node's log, and its own audit-removed too. " +
-		"If its disk is lost, `cloakroom backup verify --audit-out` takes the log out of the backups."
+		"If its disk is lost, a backup job with --incremental-audit returns the saved log after the removal."
 }

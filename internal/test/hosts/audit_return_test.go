@@ -1,0 +1,34 @@
+//go:build linux
+
+package hosts
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestALostLogReturnsBeforeItsKeyRetires(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: loses one of three processes")
+	}
+	t.Parallel()
+	const id = "00000000-0000-4000-8000-000000000000"
+	f := newFleet(t, nil)
+	f.Shards = 1
+	n1 := f.startCluster(1, "n1", "n2", "n3")
+	f.depositPeople(n1, 1)
+	n3, save := f.Node("n3"), []string{"backup", "save", t.TempDir(), "--incremental-audit"}
+	if a := n3.sendWithRetry(f.operators, f.Principal(n3, "reception", workerGrant...), "GET", "/v1/subjects/"+id, ""); a.code != 200 {
+		t.Fatal(a)
+	}
+	n1.Do("operator", save...)
+	n3.stop()
+	n1.awaitOutput("n3 is removed", "nodes", "remove", "n3", "--dead")
+	n1.Do("operator", "keys", "rotate")
+	n1.awaitOutput("the last backup needs the old key", "keys", "show")
+	n1.Do("operator", save...)
+	out, _, _ := n1.As("auditor", "audit", "query", "--json", "--subject", id)
+	if !strings.Contains(out, "reception") || strings.Count(out, `"detail"`) != 1 || !strings.Contains(out, "restored from a backup") {
+		t.Errorf("want the read and one gap: %s", out)
+	}
+}

@@ -1,0 +1,93 @@
+package audittrail
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/disk"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/audit"
+)
+
+// interimEnd names the file with the gap at the end of a log that is still being returned. Each piece replaces it, so it is not saved.
+const interimEnd = "audit.log.interim-end"
+
+// StoreReturned adds bytes from the backups to this node's copy of a lost log, and ends the copy with a gap. The caller has checked
+// the signature over node, id, from and data. Only those decide where bytes go, so a replay stores nothing.
+func (t *Trail) StoreReturned(ctx context.Context, node, id string, from int64, data []byte, last bool) error {
+	switch free, err := disk.OS().Free(filepath.Dir(t.cfg.File)); {
+	case !t.hasFile() || t.cluster.DiskFault() != nil || err == nil && free < indexLeavesFree:
+		return cloakroom.Because(cloakroom.ErrState, fmt.Sprintf("%s needs an audit file on a working disk with %d MiB free", t.cfg.Node, indexLeavesFree>>20))
+	case !t.isLost(ctx, node, id):
+		return cloakroom.Because(cloakroom.ErrState, "the piece may belong to the log that "+node+" still writes")
+	}
+	select {
+	case t.collecting <- struct{}{}:
+		defer func() { <-t.collecting }()
+	case <-ctx.Done():
+		return cloakroom.ErrOverloaded
+	}
+	files := audit.FileSet{Dir: RemovedDir(t.cfg.File, node)}
+	if grown, err := extendCopy(ctx, files, id, from, data); err != nil || !grown {
+		return err
+	}
+	end, finalEnd := filepath.Join(files.Dir, interimEnd), filepath.Join(files.Dir, audit.CopyName(id)+".end")
+	err := cmp.Or(os.RemoveAll(end), os.RemoveAll(finalEnd))
+	if last {
+		end = finalEnd
+	}
+	if line := files.LossLine(t.cfg.Now(), func(audit.Head) time.Time { return time.Time{} }); line != nil {
+		err = cmp.Or(err, disk.Replace(disk.OS(), end, line))
+	}
+	return err
+}
+
+// isLost reports whether a file is surely no part of a member's log. A member may have the name of a lost node.
+func (t *Trail) isLost(ctx context.Context, node, id string) bool {
+	if n, known := t.cluster.Directory().Node(node); !known || n.State == directory.Removed || n.LastIncarnation() == "" {
+		return true
+	}
+	a, err := t.export(ctx, request{Export: &sysapi.AuditExport{Node: node}, Describe: true})
+	return err == nil && len(a.Files) > 0 && a.Files[0].First == 1 &&
+		!slices.ContainsFunc(a.Files, func(f audit.FileInfo) bool { return strings.HasPrefix(f.Handle, strings.TrimSuffix(id, "z")) })
+}
+
+// extendCopy appends those bytes that the copy of a file lacks. It never changes a byte, and leaves no hole.
+func extendCopy(ctx context.Context, files audit.FileSet, id string, from int64, data []byte) (grown bool, _ error) {
+	path, size := filepath.Join(files.Dir, audit.CopyName(id)), int64(0)
+	list, _, err := files.Describe(ctx, nil)
+	for _, f := range list {
+		if name, same := strings.CutPrefix(f.Handle, id+":"); same {
+			path = filepath.Join(files.Dir, name)
+		}
+	}
+	if info, err := os.Stat(path); err == nil {
+		size = info.Size()
+	}
+	if from > size {
+		return false, cloakroom.Because(cloakroom.ErrConflict, "the node lacks the bytes before this piece")
+	}
+	if err := cmp.Or(err, os.MkdirAll(files.Dir, 0o700)); err != nil {
+		return false, err
+	}
+	out, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return false, err
+	}
+	defer out.Close()
+	had := make([]byte, min(size-from, int64(len(data))))
+	if _, err := out.ReadAt(had, from); err != nil || !bytes.HasPrefix(data, had) {
+		return false, cmp.Or[error](err, cloakroom.Because(cloakroom.ErrMalformed, "the node's copy has other bytes than this piece"))
+	}
+	n, err := out.Write(data[len(had):])
+	return n > 0, cmp.Or(err, out.Sync())
+}
