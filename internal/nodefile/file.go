@@ -67,6 +67,7 @@ type File struct {
 		Keep        int    // 0: all
 		OnFailure   string // "deny" or "count"
 		EachRequest bool
+		Stdout      bool
 	}
 	Limits struct {
 		Connections, Requests, Streams, StreamsEach int

@@ -17,6 +17,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -68,6 +69,8 @@ type Config struct {
 	OnFailure OnFailure
 	// CountRepeats makes [Reads] count a read instead of writing a line, if the log already names all its people for that hour.
 	CountRepeats bool
+	// Copy, if set, also gets the lines that were written to File. No request waits for it.
+	Copy io.Writer
 
 	SyncEvery     time.Duration // pause between two fsyncs, default 500 ms, at most 1 s
 	Deadline      time.Duration // longest wait of one request for the file, default 2 s
@@ -128,6 +131,7 @@ type Log struct {
 	stop    chan struct{} // closed by Close
 	stopped chan struct{} // closed when both goroutines ended and the file is closed
 
+	copier       copier
 	syncFailures atomic.Uint64 // atomic, because every read checks it
 
 	mu            sync.Mutex
@@ -166,6 +170,7 @@ type Stats struct {
 	WriteFailures uint64        // writes of the file that failed or fell short
 	SyncFailures  uint64        // fsyncs that failed
 	Stalls        uint64        // times a request gave up waiting for the file
+	NotCopied     uint64        // lines that Config.Copy did not take
 	PendingBytes  int           // waiting for the file now
 	Unsynced      time.Duration // age of the oldest line not yet fsynced
 }
@@ -189,6 +194,10 @@ func New(cfg Config) (*Log, error) {
 		l.ring.bytes = make([]byte, cfg.RingBytes)
 		close(l.stopped)
 		return l, nil
+	}
+	if cfg.Copy != nil {
+		l.copier.queue, l.copier.done = make(chan []byte, maxCopyWrites), make(chan struct{})
+		go l.copier.run(cfg.Copy) // writeLoop stops it, and waits for it
 	}
 	synced := make(chan struct{})
 	go l.syncLoop(synced) // Close stops it, writeLoop waits for it
@@ -319,7 +328,7 @@ func (l *Log) Stats() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.stats
-	s.SyncFailures = l.syncFailures.Load()
+	s.SyncFailures, s.NotCopied = l.syncFailures.Load(), l.copier.dropped.Load()
 	if !l.state.dirtySince.IsZero() {
 		s.Unsynced = max(0, now.Sub(l.state.dirtySince))
 	}

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"bytes"
 	"runtime"
 	"slices"
 	"time"
@@ -35,6 +36,7 @@ const yieldEvery = 8
 // writeLoop writes batches until Close. Then it writes the remaining lines, and syncs and closes the file.
 func (l *Log) writeLoop(synced <-chan struct{}) {
 	defer close(l.stopped)
+	defer l.copier.close()
 	var current batch
 	out := output{chain: l.chain}
 	for open, round := true, 0; open; round++ {
@@ -106,6 +108,8 @@ func (l *Log) writeBatch(b batch, out *output) {
 			w.notify(syncErr)
 		}
 	}
+	inFile := out.lines[:min(written+1, len(out.lines))] // as in batch.head, a line may lack its newline
+	l.copier.add(inFile[:bytes.LastIndexByte(inFile, '\n')+1])
 }
 
 // head returns the head of the log after the first written bytes of b. A line that lacks only its

@@ -269,6 +269,8 @@ var catalogue = []topic{
 			"Requests denied because the audit log could not be written."},
 		{counter, "cloakroom_audit_lost_total", one(func(s *Sample) uint64 { return s.Audit.Lost }),
 			"Requests answered although their audit entry may be lost (on_failure: count)."},
+		{counter, "cloakroom_audit_stdout_dropped_total", one(func(s *Sample) uint64 { return s.Audit.NotCopied }),
+			"Audit lines that are in the file, but that standard output did not take (audit.stdout)."},
 	}},
 }
 

@@ -70,6 +70,9 @@ func (s *server) config() (node.Config, error) {
 	}
 	cfg.AuditMaxSize, cfg.AuditKeep = f.Audit.MaxSize, f.Audit.Keep
 	cfg.Audit.CountRepeats = !f.Audit.EachRequest
+	if f.Audit.Stdout {
+		cfg.Audit.Copy = s.env.Out
+	}
 	return cfg, cfg.RecordIn(f.Audit.File, f.Audit.OnFailure)
 }
 
