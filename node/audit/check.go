@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // maxLine bounds a line that is checked. Names are bounded, so no entry comes
@@ -24,9 +25,11 @@ type Check struct {
 	report Report
 
 	repeats repeats
-	ended   Head   // the last entry that records a loss
-	lines   uint64 // lines read so far
-	opening bool   // the file has had no entry yet
+	logs    []extent // one for each hash chain so far
+	apart   bool     // the next entry is the first of another folder
+	copied  bool     // the folder has a copy, which may end early
+	lines   uint64   // lines read so far
+	opening bool     // the file has had no entry yet
 }
 
 // Report is the result of a [Check].
@@ -42,8 +45,13 @@ type Report struct {
 	More    int // faults beyond those listed
 	Between int // faults that are only entries missing between two files
 
-	Lost    []Loss // the losses that restores have recorded
-	Unknown int    // faults that are only a restored log whose heads were all lost
+	Lost    []Loss   // the losses that restores have recorded
+	Unknown int      // faults that are only an earlier log whose heads were lost
+	Trimmed []uint64 // the first entry of each later log whose oldest entries are gone
+
+	// Changed has the absent heads that the files contradict, and Missing those whose files were not there.
+	// A restore has lost the other absent heads.
+	Changed, Missing []Head
 }
 
 // Fault is a place where entries were changed, removed or inserted.
@@ -60,6 +68,9 @@ func NewCheck(kept []Head) *Check {
 	}
 	return c
 }
+
+// Folder says that the next files do not continue those before. copied is false for the files that a node is still writing.
+func (c *Check) Folder(copied bool) { c.apart, c.copied, c.repeats = true, copied, repeats{} }
 
 // Read checks one file. Several are read in the order in which they were
 // written.
@@ -85,23 +96,20 @@ func (c *Check) line(number uint64, line []byte) {
 	covered, stated, ok := splitLine(line)
 	if !ok {
 		c.report.Torn++
+		c.opening = c.opening || string(line) == "{" // a restore marks a missing piece like this
 		return
 	}
-	if loss, lost := parseLoss(covered, stated); lost && stated.Seq <= c.chain.head.Seq {
+	loss, lost := parseLoss(covered, stated)
+	if lost && stated.Seq <= c.chain.head.Seq && !c.apart {
 		return // somebody has put the lost entries back
-	} else if lost {
-		c.report.Lost, c.ended = append(c.report.Lost, loss), stated
+	} else if lost && !slices.Contains(c.report.Lost, loss) {
+		c.report.Lost = append(c.report.Lost, loss)
 	}
 	c.since++
 	switch expected := c.chain.next(covered); {
-	case c.report.Entries == 0 && stated.Seq > 1: // the previous entry is in an earlier file,
-		c.since = 0 // so this one cannot be verified
+	case len(c.logs) == 0, c.apart, stated != expected && (stated.Seq == 1 || c.log().closed && stated != c.chain.head):
+		c.beginLog(number, covered, stated)
 	case stated == expected:
-	case stated.Seq == 1 && c.report.Entries > 0:
-		c.restartChain(number)
-		if c.chain.next(covered) != stated {
-			c.fault(number, "the entry was changed")
-		}
 	case stated.Seq > expected.Seq && c.opening:
 		c.report.Between++
 		c.fault(number, fmt.Sprintf("entries %d to %d are missing before it, between two files", expected.Seq, stated.Seq-1))
@@ -114,25 +122,57 @@ func (c *Check) line(number uint64, line []byte) {
 	if c.report.Entries == 1 {
 		c.report.First = stated.Seq
 	}
-	c.chain.head, c.opening = stated, false
-	if _, kept := c.heads[stated]; kept {
+	c.chain.head, c.opening, c.apart = stated, false, false
+	_, kept := c.heads[stated]
+	log := c.log()
+	log.last, log.to, log.atHead = stated.Seq, timeOf(covered), kept
+	if lost { // a dead node's log may return long after the next node has started
+		log.to = log.to.Add(min(loss.To.Sub(log.to), headDelay))
+	}
+	log.lost, log.closed = lost, lost || hasAction(covered, ActionEnd)
+	if kept {
 		c.heads[stated], c.known = true, c.known || c.since > 0
 		c.report.Proven += c.since
 		c.since = 0
 	}
 }
 
-// restartChain handles an entry number 1 in the middle of the log. The hashes use no key, so anybody
-// could have written the earlier entries. That is a fault unless a stored head was found among them.
-func (c *Check) restartChain(number uint64) {
-	if !c.known && c.ended == c.chain.head {
+func (c *Check) log() *extent { return &c.logs[len(c.logs)-1] }
+
+// beginLog handles the first entry of a hash chain.
+func (c *Check) beginLog(number uint64, covered []byte, first Head) {
+	if len(c.logs) > 0 {
+		c.endLog(number, first.Seq)
+	}
+	c.logs = append(c.logs, extent{first: first.Seq, from: timeOf(covered), copied: c.copied})
+	c.chain.head, c.known, c.since = Head{}, false, 1
+	if first.Seq > 1 {
+		c.since = 0 // it cannot be verified without the entry before it
+	} else if c.chain.next(covered) != first {
+		c.fault(number, "the entry was changed")
+	}
+}
+
+// endLog judges a chain that another follows. The hashes use no key, so anybody could have written it,
+// unless a stored head was found in it.
+func (c *Check) endLog(number, next uint64) {
+	switch log := c.log(); {
+	case log.lost && !c.known:
 		c.report.Unknown++
 		c.fault(number, "the entries before this one come from a backup, and the heads that would prove them were lost")
-	} else if !c.known {
+	case log.lost, c.apart, c.known && (next == 1 || log.atHead):
+	case log.closed:
+		c.report.Unknown++
+		c.fault(number, "the log of a drained node ends before this entry, and no head proves its end")
+	default:
 		c.fault(number, "the log begins here, and the cluster remembers nothing of what stands before it")
 	}
-	c.report.Begun++
-	c.chain.head, c.known, c.since = Head{}, false, 1
+	if next > 1 {
+		c.report.Trimmed = append(c.report.Trimmed, next)
+	}
+	if !c.apart || c.log().lost { // two folders may have the same log
+		c.report.Begun++
+	}
 }
 
 // fault records that an entry differs from what was written. A later head proves neither this entry

@@ -170,7 +170,7 @@ func (s FileSet) listFiles(ctx context.Context) (list []logFile, faults []string
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		faults = append(faults, fmt.Sprintf("the files cannot be listed: %v", err))
 	}
-	sortFiles(list)
+	s.sortFiles(list)
 	return slices.CompactFunc(list, func(a, b logFile) bool { return a.first == b.first && a.blanks == b.blanks }), faults
 }
 

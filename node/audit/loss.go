@@ -11,6 +11,15 @@ import (
 // one before it, so that it sorts before the log of a new node with the same name.
 const actionLost = "audit-lost"
 
+// ActionEnd is the action of the last entry of a drained node. Without it, the trimmed log of a later node with
+// the same name would look like the same log with entries taken out.
+const ActionEnd = "audit-end"
+
+// hasAction reports whether a line belongs to no request, and has that action.
+func hasAction(line []byte, action string) bool {
+	return bytes.Contains(line[:min(len(line), 96)], []byte(`"request":"","action":"`+action+`"`))
+}
+
 // Loss is a time for which a restore has found no entries in the backups.
 type Loss struct {
 	Seq  uint64    `json:"seq"` // number of the first entry that may be lost
@@ -29,7 +38,7 @@ func (l Loss) Covers(seq uint64, reported time.Time) bool {
 
 // parseLoss returns the loss that a line records, if it records one.
 func parseLoss(covered []byte, head Head) (_ Loss, found bool) {
-	if !bytes.Contains(covered[:min(len(covered), 96)], []byte(`"request":"","action":"`+actionLost+`"`)) {
+	if !hasAction(covered, actionLost) {
 		return Loss{}, false
 	}
 	var line struct{ Since, Value time.Time }

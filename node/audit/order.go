@@ -10,7 +10,7 @@ import (
 
 // sortFiles sorts files in the order in which they were written. A clock can be wrong, so it sorts
 // by the number of the first entry. If the chain has restarted, numbers repeat, and it sorts by time.
-func sortFiles(list []logFile) {
+func (s FileSet) sortFiles(list []logFile) {
 	byNumber := func(a, b logFile) int {
 		return cmp.Or(cmp.Compare(a.first.Seq, b.first.Seq), cmp.Compare(a.blanks, b.blanks))
 	}
@@ -22,9 +22,26 @@ func sortFiles(list []logFile) {
 		}
 		return cmp.Or(byTime(a, b), byNumber(a, b), longer, cmp.Compare(len(a.name), len(b.name)))
 	})
-	if !slices.ContainsFunc(list, func(v logFile) bool { return v.first.Seq == 1 && v.first != list[0].first }) {
-		slices.SortStableFunc(list, byNumber)
+	for i := 1; i < len(list); i++ {
+		if v := list[i]; v.first.Seq == 1 && v.first != list[0].first || s.Live == "" && byNumber(list[i-1], v) > 0 && s.endsLog(list[i-1].name) {
+			return
+		}
 	}
+	slices.SortStableFunc(list, byNumber)
+}
+
+// endsLog reports whether a file ends with a loss or an [ActionEnd].
+func (s FileSet) endsLog(name string) bool {
+	covered, _ := s.lastLineOf(name)
+	return hasAction(covered, actionLost) || hasAction(covered, ActionEnd)
+}
+
+// End returns the head of the last entry if that is an [ActionEnd], and otherwise the zero Head.
+func (s FileSet) End() Head {
+	if covered, head := s.lastLine(); hasAction(covered, ActionEnd) {
+		return head
+	}
+	return Head{}
 }
 
 func byTime(a, b logFile) int { return a.at.Compare(b.at) }
@@ -45,7 +62,7 @@ func InOrder(paths []string) []string {
 			list = append(list, v)
 		}
 	}
-	sortFiles(list)
+	FileSet{}.sortFiles(list)
 	for _, v := range list {
 		sorted = append(sorted, v.name)
 	}
@@ -65,7 +82,11 @@ func (s FileSet) lastLine() (covered []byte, head Head) {
 	if len(list) == 0 {
 		return nil, Head{}
 	}
-	f, newest, err := s.open(list[len(list)-1].name)
+	return s.lastLineOf(list[len(list)-1].name)
+}
+
+func (s FileSet) lastLineOf(name string) (covered []byte, head Head) {
+	f, newest, err := s.open(name)
 	if err != nil {
 		return nil, Head{}
 	}
