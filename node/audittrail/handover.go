@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/audit"
@@ -21,10 +22,11 @@ import (
 // HandOver makes a remaining node copy the audit log of a leaving node, and the logs of removed nodes that
 // the leaving node keeps. It copies for about the given time, and the next call continues.
 func (t *Trail) HandOver(ctx context.Context, leaving string, within time.Duration) sysapi.AuditHandOver {
-	if !t.cluster.Alive(leaving) {
-		return sysapi.AuditHandOver{State: sysapi.HandOverSkipped, Reason: leaving + " does not answer"}
-	}
 	result := sysapi.AuditHandOver{State: sysapi.HandOverSkipped, Reason: "no other node has both an audit file and a program that can take it"}
+	down := !t.cluster.Alive(leaving)
+	if down {
+		result.Reason, within = leaving+" does not answer", within/10 // an older node would spend that time calling it
+	}
 	// The order is fixed, so that all calls pick the same node, and reversed because the last name is usually the newest machine.
 	for _, n := range slices.Backward(t.cluster.Directory().Nodes) {
 		if n.Name == leaving || n.Emptying() || !t.cluster.Alive(n.Name) {
@@ -34,6 +36,7 @@ func (t *Trail) HandOver(ctx context.Context, leaving string, within time.Durati
 		a, err := t.ask(soon, n.Name, &request{Collect: leaving, Within: within})
 		cancel()
 		switch {
+		case down && (err != nil || a.HandOver.State != sysapi.HandOverDone):
 		case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrDenied), err == nil && a.Refusal != "": // it cannot store a copy
 		case err != nil:
 			result = sysapi.AuditHandOver{State: sysapi.HandOverCopying, To: n.Name}
@@ -67,7 +70,7 @@ func (t *Trail) collect(ctx context.Context, from string) *response {
 		_, err = logCopy{t, from, kept[i]}.run(ctx)
 	}
 	switch {
-	case err == nil:
+	case err == nil, errors.Is(err, errInterrupted) && len(kept) == 0 && t.hasEnd(from):
 		a.HandOver.State = sysapi.HandOverDone
 	case errors.Is(err, errNoFiles):
 		a.HandOver = sysapi.AuditHandOver{State: sysapi.HandOverSkipped, Reason: from + " " + errNoFiles.Error()}
@@ -75,6 +78,13 @@ func (t *Trail) collect(ctx context.Context, from string) *response {
 		a.HandOver.State, a.HandOver.Reason = sysapi.HandOverFailed, err.Error()
 	}
 	return a
+}
+
+// hasEnd reports whether this node has the entry with which a drained node has ended its last run.
+func (t *Trail) hasEnd(node string) bool {
+	n, _ := t.cluster.Directory().Node(node)
+	end := audit.FileSet{Dir: RemovedDir(t.cfg.File, node)}.End()
+	return slices.ContainsFunc(t.cluster.AuditHeads(), func(h directory.AuditHead) bool { return h.Incarnation == n.LastIncarnation() && h.Hash == end.Hash })
 }
 
 // hasFile reports whether the log goes to a regular file, and not to memory or a link such as /dev/stdout.

@@ -68,8 +68,11 @@ func (t *Trail) Finish() {
 		t.ReportLastHead()
 		return
 	}
-	t.finished.Store(true)
+	again := t.finished.Swap(true)
 	t.reads.Flush()
+	if !again {
+		t.cfg.Log.Note(&audit.Entry{Action: audit.ActionEnd, Outcome: "ok"})
+	}
 	t.ReportLastHead()
 	if got := t.HandOver(t.ctx, t.cfg.Node, lastCopyTimeout); got.State == sysapi.HandOverCopying || got.State == sysapi.HandOverFailed {
 		t.cfg.Logger.Error("the end of this node's audit log was not handed over: save the log before you wipe the disk", "reason", cmp.Or(got.Reason, "timeout"))

@@ -138,12 +138,16 @@ again, it learns that it was removed and needs a new token to join.`,
 			return err
 		}
 		fmt.Fprintf(env.Out, "%s is removed\n", name)
-		if *dead {
+		switch {
+		case *dead:
 			fmt.Fprintf(env.Err, "Its disk may still hold encrypted files. Keep it until `cloakroom health` says to wipe it, then run `cloakroom nodes wiped %s`.\n%s\n", name, saveAuditLog(name))
-		} else if before.Drain != nil && !before.Alive {
+		case before.Drain == nil:
+		case before.Drain.Audit.State == sysapi.HandOverDone:
+			fmt.Fprintf(env.Err, "%s has its audit log.\n", cli.Printable(before.Drain.Audit.To))
+		case !before.Alive:
 			fmt.Fprintf(env.Err, "It was down. Unless it had stopped in order, the audit lacks the requests since its drain. %s\n", saveAuditLog(name))
-		} else if before.Drain != nil && before.Drain.Audit.State != sysapi.HandOverDone {
-			fmt.Fprintf(env.Err, "Its drain had not handed its audit log over, so check that `cloakroom audit query` reports no gap. %s\n", saveAuditLog(name))
+		default:
+			fmt.Fprintf(env.Err, "No node is known to have its audit log up to the last entry, so check that `cloakroom audit query` reports no gap. %s\n", saveAuditLog(name))
 		}
 		return nil
 	})
