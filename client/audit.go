@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 
 	"cloakroom"
@@ -79,14 +80,47 @@ func (c *Client) AuditSeen(ctx context.Context, q SeenQuery) (Seen, error) {
 // AuditFiles returns the files of a node's audit log, oldest first. Rotated files may be
 // compressed. Each reader fetches its file piece by piece, as long as ctx lasts.
 func (c *Client) AuditFiles(ctx context.Context, node string) (files []io.Reader, err error) {
+	want := sysapi.AuditExport{Node: node}
+	list, err := invoke(ctx, c, sysapi.AuditRead, want)
+	return c.auditFiles(ctx, want, list.Files), err
+}
+
+func (c *Client) auditFiles(ctx context.Context, log sysapi.AuditExport, names []string) (files []io.Reader) {
 	fetch := func(want sysapi.AuditExport) (sysapi.AuditPiece, error) {
 		return invoke(ctx, c, sysapi.AuditRead, want)
 	}
-	list, err := fetch(sysapi.AuditExport{Node: node})
-	for _, file := range list.Files {
-		files = append(files, &auditFile{fetch: fetch, next: sysapi.AuditExport{Node: node, File: file}})
+	for _, log.File = range names {
+		files = append(files, &auditFile{fetch: fetch, next: log})
 	}
-	return files, err
+	return files
+}
+
+// AuditLog is a node's own audit log, or a copy that a node keeps.
+type AuditLog struct {
+	Node   string      // the node that wrote it
+	KeptBy string      // the node that has the copy; "" for a node's own log
+	Files  []io.Reader // as from [Client.AuditFiles]
+	Err    error       // why the files could not be listed
+}
+
+// AuditLogs returns all audit logs of the cluster, the copies first. If a node's own log has an Err, the copies that it keeps are not listed.
+func (c *Client) AuditLogs(ctx context.Context) ([]AuditLog, error) {
+	heads, err := invoke(ctx, c, sysapi.AuditHeads, none)
+	if err == nil && heads.Nodes == nil {
+		err = errors.New("the node that was asked runs an older program, which cannot list all audit logs: ask an updated node")
+	}
+	var copies, own []AuditLog
+	for _, node := range heads.Nodes {
+		want := sysapi.AuditExport{Node: node}
+		list, err := invoke(ctx, c, sysapi.AuditRead, want)
+		list.Files = slices.DeleteFunc(list.Files, func(name string) bool { return strings.HasPrefix(name, sysapi.EarlierFile) })
+		own = append(own, AuditLog{node, "", c.auditFiles(ctx, want, list.Files), err})
+		for _, want.Log = range list.Kept {
+			kept, err := invoke(ctx, c, sysapi.AuditRead, want)
+			copies = append(copies, AuditLog{want.Log, node, c.auditFiles(ctx, want, kept.Files), err})
+		}
+	}
+	return append(copies, own...), err
 }
 
 // auditFile reads one file of a log.

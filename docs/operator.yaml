@@ -1937,6 +1937,7 @@ components:
       required: [node]
       properties:
         node: { $ref: "#/components/schemas/Name" }
+        log: { type: string, description: "One of `kept`, instead of the node's own log." }
         file: { type: string, description: "One of `files`." }
         offset: { type: integer, format: int64, minimum: 0 }
     AuditPiece:
@@ -1946,6 +1947,7 @@ components:
         files: { type: array, items: { type: string }, description: "Oldest first." }
         data: { type: string, format: byte, description: "The bytes as they are stored, so they may be compressed." }
         more: { type: boolean, description: "The file has more data after this chunk." }
+        kept: { type: array, items: { type: string }, description: "With `files`: the former nodes whose logs the node keeps." }
     Canaries:
       type: object
       additionalProperties: false
@@ -1978,6 +1980,7 @@ components:
       additionalProperties: false
       required: [heads]
       properties:
+        nodes: { type: array, items: { type: string }, description: "The present nodes that have a log." }
         heads:
           type: array
           items:

@@ -138,6 +138,8 @@ type AuditExport struct {
 	Node   string `json:"node"`
 	File   string `json:"file,omitempty"`
 	Offset int64  `json:"offset,omitempty"`
+	// Log selects one of [AuditPiece.Kept] instead of the log of Node. Nodes up to 0.7.0 refuse it.
+	Log string `json:"log,omitempty"`
 }
 
 // AuditPiece answers an [AuditExport].
@@ -145,7 +147,11 @@ type AuditPiece struct {
 	Files []string `json:"files,omitempty"` // oldest first
 	Data  []byte   `json:"data,omitempty"`  // the log's bytes as stored, so they may be compressed
 	More  bool     `json:"more,omitempty"`  // more of the file follows
+	Kept  []string `json:"kept,omitempty"`  // with Files: the former nodes whose logs the node keeps
 }
+
+// EarlierFile begins the name of a file that a node keeps of an earlier node with its own name.
+const EarlierFile = "earlier/"
 
 // AuditHead is the last audit entry that a node reported in one incarnation (one run of
 // its process).
@@ -160,4 +166,5 @@ type AuditHead struct {
 // AuditHeadList is the answer to [AuditHeads].
 type AuditHeadList struct {
 	Heads []AuditHead `json:"heads"`
+	Nodes []string    `json:"nodes,omitempty"` // the present nodes that have a log; nodes up to 0.7.0 omit it
 }

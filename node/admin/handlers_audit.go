@@ -16,7 +16,7 @@ import (
 func handleAudit(mux *operator.Mux, service func() *Service) {
 	operator.Handle(mux, sysapi.AuditHeads, func(ctx context.Context, _ *operator.Call, _ none) (sysapi.AuditHeadList, error) {
 		list, err := service().AuditHeads(ctx)
-		return sysapi.AuditHeadList{Heads: list}, err
+		return sysapi.AuditHeadList{Heads: list, Nodes: service().trail.Nodes()}, err
 	})
 	operator.Handle(mux, sysapi.AuditReaders, func(ctx context.Context, call *operator.Call, query sysapi.ReadersQuery) (sysapi.Readers, error) {
 		id, err := pseudonymIn("subject", query.Subject)
@@ -32,6 +32,9 @@ func handleAudit(mux *operator.Mux, service func() *Service) {
 	operator.Handle(mux, sysapi.AuditRead, func(ctx context.Context, call *operator.Call, req sysapi.AuditExport) (sysapi.AuditPiece, error) {
 		if req.Offset < 0 {
 			return sysapi.AuditPiece{}, problem.Malformed("offset must not be negative")
+		}
+		if req.Log != "" && !cloakroom.ValidName(req.Log) {
+			return sysapi.AuditPiece{}, problem.Malformed("log must be the name of a node")
 		}
 		if err := setTarget(call, req.Node); err != nil {
 			return sysapi.AuditPiece{}, err

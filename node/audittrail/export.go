@@ -17,13 +17,20 @@ const pieceBytes = 4 << 20
 // memoryFile is the file name under which an export lists a log that is kept in memory.
 const memoryFile = "memory"
 
-// earlierPrefix begins the handle of a file that a node keeps of an earlier node with its own name.
-const earlierPrefix = "earlier/"
+// Nodes returns the present nodes that have a log.
+func (t *Trail) Nodes() (names []string) {
+	for _, n := range t.cluster.Directory().Nodes {
+		if n.State != directory.Removed && n.LastIncarnation() != "" {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
 
 // Export lists the audit files of any node, or returns a piece of one. It does not check permissions.
 func (t *Trail) Export(ctx context.Context, want sysapi.AuditExport) (sysapi.AuditPiece, error) {
-	removed := ""
-	if handle, earlier := strings.CutPrefix(want.File, earlierPrefix); earlier {
+	removed := want.Log
+	if handle, earlier := strings.CutPrefix(want.File, sysapi.EarlierFile); earlier {
 		want.File, removed = handle, want.Node
 	}
 	a, err := t.export(ctx, request{Export: &want, Removed: removed})
@@ -36,9 +43,10 @@ func (t *Trail) Export(ctx context.Context, want sysapi.AuditExport) (sysapi.Aud
 			return sysapi.AuditPiece{}, err
 		}
 		for i, handle := range earlier.Piece.Files {
-			a.Piece.Files = slices.Insert(a.Piece.Files, i, earlierPrefix+handle)
+			a.Piece.Files = slices.Insert(a.Piece.Files, i, sysapi.EarlierFile+handle)
 		}
 	}
+	a.Piece.Kept = a.Removed
 	return a.Piece, nil
 }
 

@@ -67,7 +67,9 @@ func TestAuditKeepsTheReadsOfRemovedNodes(t *testing.T) {
 	n1.Do("operator", "nodes", "drain", "n4")
 	read(n4)
 	n4.stop()
-	n1.Do("operator", "nodes", "remove", "n4")
+	if _, stderr, code := n1.As("operator", "nodes", "remove", "n4"); code != 0 || !strings.Contains(stderr, "n3 has its audit log") {
+		t.Fatalf("exit code %d: %s", code, stderr)
+	}
 	wantAll()
 
 	// n3 has served nobody.
@@ -76,4 +78,12 @@ func TestAuditKeepsTheReadsOfRemovedNodes(t *testing.T) {
 	wantAll()
 	copies, _ := filepath.Glob(filepath.Join(f.Node("n2").Data(), "audit-removed", "n5", "*"))
 	n1.Do("auditor", append([]string{"audit", "verify", "--node", "n5"}, copies...)...)
+	if out := n1.Do("auditor", "audit", "verify"); strings.Count(out, "\npassed") != 5 {
+		t.Errorf("want the logs of five nodes:\n%s", out)
+	}
+	copies, _ = filepath.Glob(filepath.Join(f.Node("n2").Data(), "audit-removed", "n4", "*"))
+	must(t, exec.Command("sed", "-i", "s/reader-/nobody-/", copies[0]).Run())
+	if out, stderr, code := n1.As("auditor", "audit", "verify", "--json"); code != 1 || !strings.Contains(out, "not as it was written") || !strings.Contains(stderr, "for n4\n") {
+		t.Errorf("exit code %d: %s%s", code, out, stderr)
+	}
 }

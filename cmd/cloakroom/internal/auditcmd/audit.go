@@ -78,37 +78,43 @@ func fetchHeads(ctx context.Context, dialer *connect.Dialer) (heads []client.Aud
 func verifyCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var node, recorded string
 	c := &cobra.Command{
-		Use:   "verify --node NAME FILE…",
-		Short: "Check that the audit log of a node is complete and unchanged",
-		Long: `Verify checks the audit log of one node against its own hashes and the heads that
-the cluster keeps. If the log was rotated, name all its files, in any order.
+		Use:   "verify [--node NAME FILE…]",
+		Short: "Check that the audit logs are complete and unchanged",
+		Long: `Verify checks audit logs against their own hashes and the heads that the cluster
+keeps. Without arguments it fetches and checks all logs of the cluster, including those
+of removed nodes, and fails if a node does not answer.
+
+With --node it checks files. If the log was rotated, name all its files, in any order.
 They may be compressed with gzip or bzip2. Lines are counted from the oldest file on.
 
 Exit code 0: no entry was changed, removed or inserted between the first entry in the
 files and the last one that the cluster knows. Exit code 1: an entry was changed,
-removed or inserted, and the output says where. Verify does not notice entries missing
-at the beginning, so check that the first has the number 1. It skips exact copies of
+removed, inserted or lost, and the output says which. Verify accepts a log whose oldest
+entries are gone, and says with which entry it begins. It skips exact copies of
 recent entries after an empty line, which a node may write during a rotation.
 
---heads reads the heads from a file that 'audit heads --json' wrote earlier. Verify
-then neither contacts nor trusts the cluster.`,
-		Args: cobra.MinimumNArgs(1),
+--heads reads the heads from a file that 'audit heads --json' wrote earlier. With files,
+verify then neither contacts nor trusts the cluster.`,
+		Args: cobra.ArbitraryArgs,
 	}
 	c.Flags().StringVar(&node, "node", "", "`name` of the node whose log it is")
 	c.Flags().StringVar(&recorded, "heads", "", "`file` with the heads, instead of the cluster's")
 	c.RunE = func(c *cobra.Command, files []string) error {
-		if node == "" {
-			return cli.Usagef("want --node with the name of the node that wrote the log")
+		if (node == "") != (len(files) == 0) {
+			return cli.Usagef("want --node with the name of the node that wrote the log, and its files; or neither, to check all logs")
 		}
 		heads, err := loadHeads(c.Context(), env, dialer, recorded)
 		if err != nil {
 			return err
 		}
+		if node == "" {
+			return dialer.WithOperator(c.Context(), func(server *client.Client) error { return verifyCluster(c.Context(), env, server, heads) })
+		}
 		report, err := verifyLog(env, files, node, heads)
 		if err != nil {
 			return err
 		}
-		return printAuditReport(env, report, heads)
+		return printAuditReport(env, report)
 	}
 	return env.JSONFlag(c)
 }
@@ -129,9 +135,8 @@ func loadHeads(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	return list.Heads, nil
 }
 
-// verifyLog checks a node's audit log files against its heads: the sequence numbers and hashes of entries that it has reported.
-func verifyLog(env *cli.Env, files []string, node string, heads []client.AuditHead) (audit.Report, error) {
-	var recorded []audit.Head
+// anchorsOf returns the heads that the nodes with that name have reported.
+func anchorsOf(node string, heads []client.AuditHead) (recorded []audit.Anchor, _ error) {
 	for _, h := range heads {
 		if h.Node != node {
 			continue
@@ -139,10 +144,27 @@ func verifyLog(env *cli.Env, files []string, node string, heads []client.AuditHe
 		head := audit.Head{Seq: h.Seq}
 		hash, err := hex.DecodeString(h.Hash)
 		if err != nil || len(hash) != len(head.Hash) {
-			return audit.Report{}, errors.New("a head has no hash of 64 hex digits")
+			return nil, errors.New("a head has no hash of 64 hex digits")
 		}
 		copy(head.Hash[:], hash)
-		recorded = append(recorded, head)
+		recorded = append(recorded, audit.Anchor{Head: head, At: h.At})
+	}
+	return recorded, nil
+}
+
+func newCheck(recorded []audit.Anchor) *audit.Check {
+	heads := make([]audit.Head, len(recorded))
+	for i := range recorded {
+		heads[i] = recorded[i].Head
+	}
+	return audit.NewCheck(heads)
+}
+
+// verifyLog checks a node's audit log files against its heads: the sequence numbers and hashes of entries that it has reported.
+func verifyLog(env *cli.Env, files []string, node string, heads []client.AuditHead) (audit.Report, error) {
+	recorded, err := anchorsOf(node, heads)
+	if err != nil {
+		return audit.Report{}, err
 	}
 	if len(recorded) == 0 {
 		return audit.Report{}, fmt.Errorf("no head is known of a node %q: see 'cloakroom audit heads'", node)
@@ -153,22 +175,23 @@ func verifyLog(env *cli.Env, files []string, node string, heads []client.AuditHe
 	}
 	report, err := checkFiles(env, sorted, recorded)
 	if err == nil && len(report.Faults) > 0 && !slices.Equal(sorted, files) {
-		// The user's order may be the right one if the log was restarted or the clock was wrong.
-		if given, err := checkFiles(env, files, recorded); err == nil && len(given.Faults) == 0 {
+		// The user's order may be the right one if the log was restarted or the clock was wrong. It must prove
+		// more, because an edit at the start of a file shows no fault if that file comes first.
+		if given, err := checkFiles(env, files, recorded); err == nil && len(given.Faults) == 0 && given.Proven > report.Proven {
 			return given, nil
 		}
 	}
 	return report, err
 }
 
-func checkFiles(env *cli.Env, files []string, recorded []audit.Head) (audit.Report, error) {
-	check := audit.NewCheck(recorded)
+func checkFiles(env *cli.Env, files []string, recorded []audit.Anchor) (audit.Report, error) {
+	check := newCheck(recorded)
 	for _, path := range files {
 		if err := checkFile(env, check, path); err != nil {
 			return audit.Report{}, err
 		}
 	}
-	return check.Report(), nil
+	return check.Judge(recorded), nil
 }
 
 func checkFile(env *cli.Env, check *audit.Check, path string) error {
@@ -189,39 +212,43 @@ func checkFile(env *cli.Env, check *audit.Check, path string) error {
 }
 
 // printAuditReport prints r, and returns an error if the log cannot be trusted.
-func printAuditReport(env *cli.Env, r audit.Report, heads []client.AuditHead) error {
+func printAuditReport(env *cli.Env, r audit.Report) error {
 	if r.Entries == 0 && r.Torn > 0 {
 		return errors.New("no line is an entry of an audit log: is this the right file?")
 	}
 	slices.SortFunc(r.Absent, func(x, y audit.Head) int { return cmp.Compare(x.Seq, y.Seq) })
-	unexplained := slices.DeleteFunc(slices.Clone(r.Absent), func(absent audit.Head) bool {
-		return slices.ContainsFunc(heads, func(h client.AuditHead) bool {
-			return h.Hash == hex.EncodeToString(absent.Hash[:]) && slices.ContainsFunc(r.Lost, func(l audit.Loss) bool { return l.Covers(h.Seq, h.At) })
-		})
-	})
 	if env.JSON {
 		if err := cli.PrintJSON(env.Out, reportJSON(r)); err != nil {
 			return err
 		}
 	} else {
-		printAuditReportText(env.Out, r, unexplained)
+		printAuditReportText(env.Out, r)
 	}
-	if r.Between > 0 && r.Between == len(r.Faults)+r.More {
+	return verdict(r)
+}
+
+var errChanged = errors.New("the audit log is not as it was written")
+
+// verdict returns an error if the log cannot be trusted. That is errChanged only if no lost file or disk explains the report.
+func verdict(r audit.Report) error {
+	if r.Between > 0 && r.Between+r.Unknown == len(r.Faults)+r.More {
 		return errors.New("entries are missing between files. The usual causes are a file that was left out or deleted, and logrotate's copytruncate, which drops what is written during the copy")
 	}
-	changed := errors.New("the audit log is not as it was written")
 	switch {
 	case len(r.Faults)+r.More > r.Unknown:
-		return changed
-	case len(unexplained) > 0:
-		return cli.WithHint(changed, "A running node goes on writing, so export again if only the newest entry is missing. After a restore, the entries of a lost disk are missing too. If several nodes have had this name, give the files of all of them. Those of a removed one are in audit-removed/NAME/ beside another node's log.")
+		return errChanged
+	case len(r.Changed) > 0:
+		return cli.WithHint(errChanged, "A running node goes on writing, so an export can lack the newest entry. `cloakroom audit verify` without arguments fetches all files itself.")
+	case len(r.Missing) > 0:
+		return cli.WithHint(errors.New("files are missing: they were left out, deleted or lost with a disk, or are on a node that is down; the hashes of the others show no fault"),
+			"Several nodes may have had this name. The files of a removed one belong in audit-removed/NAME/ beside another node's log.")
 	case len(r.Faults) > 0 || len(r.Absent) > 0:
-		return errors.New("the log has a gap from a lost disk, so the entries before the gap are not all proven; their hashes show no fault")
+		return errors.New("the log has a gap from a lost disk or a removed node, so the entries before the gap are not all proven; their hashes show no fault")
 	}
 	return nil
 }
 
-func printAuditReportText(w io.Writer, r audit.Report, unexplained []audit.Head) {
+func printAuditReportText(w io.Writer, r audit.Report) {
 	for _, f := range r.Faults {
 		fmt.Fprintf(w, "line %d: %s\n", f.Line, f.Text)
 	}
@@ -231,7 +258,10 @@ func printAuditReportText(w io.Writer, r audit.Report, unexplained []audit.Head)
 	for _, loss := range r.Lost {
 		fmt.Fprintf(w, "gap: %s\n", loss)
 	}
-	for _, head := range unexplained {
+	for _, head := range r.Missing {
+		fmt.Fprintf(w, "entry %d, which the cluster remembers, is not there: its file is missing, or ends early\n", head.Seq)
+	}
+	for _, head := range r.Changed {
 		fmt.Fprintf(w, "entry %d, which the cluster remembers, is not there: entries were changed or taken out, or a file is missing\n", head.Seq)
 	}
 	if r.Begun > len(r.Lost) {
@@ -239,6 +269,9 @@ func printAuditReportText(w io.Writer, r audit.Report, unexplained []audit.Head)
 	}
 	if r.First > 1 {
 		fmt.Fprintf(w, "it begins with entry %d, which is not proven without the earlier file\n", r.First)
+	}
+	for _, first := range r.Trimmed {
+		fmt.Fprintf(w, "a later log under this name begins with entry %d: its oldest entries are gone\n", first)
 	}
 	if r.Torn == 1 {
 		fmt.Fprintln(w, "1 line was cut short by a crash or a full disk; its request got no answer")
@@ -267,6 +300,7 @@ type auditReportJSON struct {
 	Absent  []uint64         `json:"absent"` // sequence numbers of heads that the files lack
 	Faults  []auditFaultJSON `json:"faults"`
 	Lost    []audit.Loss     `json:"lost,omitempty"`
+	Trimmed []uint64         `json:"trimmed,omitempty"`
 }
 
 type auditFaultJSON struct {
@@ -275,7 +309,7 @@ type auditFaultJSON struct {
 }
 
 func reportJSON(r audit.Report) auditReportJSON {
-	v := auditReportJSON{Entries: r.Entries, First: r.First, Proven: r.Proven, Begun: r.Begun, Torn: r.Torn, Lost: r.Lost, Absent: []uint64{}, Faults: []auditFaultJSON{}}
+	v := auditReportJSON{Entries: r.Entries, First: r.First, Proven: r.Proven, Begun: r.Begun, Torn: r.Torn, Lost: r.Lost, Trimmed: r.Trimmed, Absent: []uint64{}, Faults: []auditFaultJSON{}}
 	for _, head := range r.Absent {
 		v.Absent = append(v.Absent, head.Seq)
 	}

@@ -1,0 +1,82 @@
+package auditcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"cloakroom/client"
+	"cloakroom/internal/cli"
+	"cloakroom/node/audit"
+)
+
+// nodeReportJSON is the result for the logs of one name. It has no report if they could not be read.
+type nodeReportJSON struct {
+	Node   string           `json:"node"`
+	Error  string           `json:"error,omitempty"`
+	Report *auditReportJSON `json:"report,omitempty"`
+}
+
+// verifyCluster checks the logs of every name that has a log or a head.
+func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, heads []client.AuditHead) error {
+	logs, err := server.AuditLogs(ctx)
+	if err != nil {
+		return err
+	}
+	byName := map[string][]client.AuditLog{}
+	for _, h := range heads {
+		byName[h.Node] = nil
+	}
+	for _, log := range logs {
+		byName[log.Node] = append(byName[log.Node], log)
+	}
+	var results []nodeReportJSON
+	var failed []string
+	var text strings.Builder
+	for _, node := range slices.Sorted(maps.Keys(byName)) {
+		result := nodeReportJSON{Node: node}
+		fmt.Fprintf(&text, "\n%s:\n", cli.Printable(node))
+		r, err := checkLogs(node, byName[node], heads)
+		if err == nil {
+			printAuditReportText(&text, r)
+			result.Report, err = new(reportJSON(r)), verdict(r)
+		}
+		if err != nil {
+			result.Error, failed = err.Error(), append(failed, node)
+			fmt.Fprintf(&text, "failed: %s\n", cli.Printable(result.Error))
+		}
+		results = append(results, result)
+	}
+	if env.JSON {
+		err = cli.PrintJSON(env.Out, map[string][]nodeReportJSON{"logs": results})
+	} else {
+		_, err = fmt.Fprint(env.Out, strings.TrimPrefix(text.String(), "\n"))
+	}
+	if len(failed) > 0 {
+		return cmp.Or(ctx.Err(), fmt.Errorf("the check has failed for %s", strings.Join(failed, ", ")))
+	}
+	return err
+}
+
+// checkLogs checks all logs that nodes with one name have written.
+func checkLogs(node string, logs []client.AuditLog, heads []client.AuditHead) (audit.Report, error) {
+	recorded, err := anchorsOf(node, heads)
+	check := newCheck(recorded)
+	for _, log := range logs {
+		check.Folder(log.KeptBy != "")
+		for i := 0; i < len(log.Files) && log.Err == nil; i++ {
+			text, _, err := audit.Decompress(log.Files[i])
+			if err == nil {
+				err = check.Read(text)
+			}
+			log.Err = err
+		}
+		if log.Err != nil {
+			return audit.Report{}, fmt.Errorf("the files on %s could not be read: %w", cmp.Or(log.KeptBy, node), log.Err)
+		}
+	}
+	return check.Judge(recorded), err
+}
