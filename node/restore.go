@@ -243,7 +243,10 @@ func (n *Node) finishRestore(ctx context.Context) error {
 		log = log.With("people", people)
 	}
 	if view := n.cluster.Directory(); view.AwaitsAcceptance() {
-		log.Warn("the cluster is restored, and does not know later erasures; it shows values once that is accepted; use --accept-unknown-erasures, unless you have given it already",
+		if n.cfg.Setup == nil { // `up` knows whether it was given the flag, and gives its own advice
+			log = log.With("hint", "it shows values once that is accepted, with --accept-unknown-erasures")
+		}
+		log.Warn("the cluster is restored, and does not know later erasures",
 			"unknown_since", time.UnixMilli(view.Restore.Known).UTC(), "scheduled_erasures", view.Flags.Count(directory.ScheduledErasure))
 	}
 	return n.folder.EndRestore()

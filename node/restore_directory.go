@@ -80,3 +80,14 @@ func (n *Node) recordRestore() error {
 	}
 	return err
 }
+
+// AppToken reports whether the role app of `cloakroom up` has a principal that may call. unused says that the restore of this
+// run has found no such role, so that its new token belongs to nobody. The node must be ready.
+func (n *Node) AppToken() (works, unused bool) {
+	all := backups.OfRole(n.cluster.Directory(), "app")
+	if len(all) == 0 {
+		return false, n.restoring != nil && len(n.restoring.TokenHashes) > 0
+	}
+	expires := all[0].Grant.Expires
+	return all[0].Live() && (expires == 0 || expires > n.cluster.Now().Unix()), false
+}

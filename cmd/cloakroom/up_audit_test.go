@@ -48,13 +48,20 @@ func (u *upUser) wantReaders(id string, losses int, actors ...string) {
 func TestARestoreKnowsWhoHasReadWhom(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t).withTwoShards()
+	u.Shell("echo 'audit: { stdout: true }' >>'my shop/node.yaml'")
 	p := u.Up(timedBackups...)
 	ada := u.deposit()
 	u.readAs("staff-1", ada)
 	p.End(syscall.SIGTERM)
 	u.Shell("! grep -r -e resolve -e principal backups/audit-*")
-	u.restoreAgain()
+	p = u.restoreAgain()
+	u.Shell("cloakroom health --backups" + asOperator) // the first backup comes before "ready"
 	u.wantReaders(ada, 1, "staff-1")
+	wantParts(t, u.Shell("cloakroom audit verify"+withAuditorToken+" || true"), "n1:\n", "gap: any entries between")
+	u.Await(p, `"action":"export-audit"`)
+	if log := p.Log.String(); strings.Contains(log, "--accept-unknown-erasures") {
+		t.Errorf("it advises a flag that was given: %s", log)
+	}
 }
 
 func TestAuditLogsOutliveRotationsKillsAndTwoRestores(t *testing.T) {

@@ -40,8 +40,11 @@ log: { level: warn }
 
 // withTwoShards fills the folder as the first run of up would, but with 2 shards instead of 16. Each shard adds to
 // the cost of every start, backup and rotation. Tests of the first run itself do without this.
-func (u *upUser) withTwoShards() *upUser {
-	cfg := node.InitConfig{Folder: filepath.Join(u.Dir, "data"), Name: "n1", Shards: 2, SinglePerson: true, AppBudgets: []string{nodecmd.AppBudget}}
+func (u *upUser) withTwoShards() *upUser { return u.withAppBudgets(nodecmd.AppBudget) }
+
+// withAppBudgets is withTwoShards with other budgets. Without any, the cluster has no principal app.
+func (u *upUser) withAppBudgets(budgets ...string) *upUser {
+	cfg := node.InitConfig{Folder: filepath.Join(u.Dir, "data"), Name: "n1", Shards: 2, SinglePerson: true, AppBudgets: budgets}
 	cfg.Memory.Lock, cfg.KeepDumpable = securemem.LockOff, true
 	must(u.T, os.Mkdir(u.Dir, 0o700))
 	made, err := node.Init(cfg)
@@ -269,6 +272,9 @@ func TestUpRestoresABackup(t *testing.T) {
 	u.Refused(u.Start(restore...), cli.ExitUsage, "not empty")
 	u.Shell("rm -r 'my shop'")
 	u.Refused(u.Start(restore[:2]...), cli.ExitUsage, "--share-file")
+	u.Refused(u.Start(append(restore, "--backup-to", "new", "--cluster", "sha256:"+strings.Repeat("A", 43))...), cli.ExitFailed, "another cluster")
+	u.isEmpty()
+	u.Shell("test ! -e new")
 	u.Refused(u.Start("--restore", "backups", "--share-file", "replaced"), cli.ExitFailed, "when the backup was taken")
 
 	p = u.Up(restore...)
@@ -379,4 +385,21 @@ func TestUpLeavesMemoryToTheWorkersOfASlowField(t *testing.T) {
 	if left := before - deposits(); left < 19<<20 {
 		t.Errorf("deposits leave %d bytes to the workers", left)
 	}
+}
+
+func TestUpAdvertisesNoTokenThatDoesNotWork(t *testing.T) {
+	u := longUpUser(t, testing.Short()).withAppBudgets()
+	u.Up(timedBackups...).End(syscall.SIGTERM)
+	if out := u.restoreAgain().Out.String(); strings.Contains(out, "app.token") {
+		t.Errorf("the cluster has no principal app: %s", out)
+	}
+	u.Shell("test ! -e 'my shop/app.token'")
+
+	u = newUpUser(t).withTwoShards()
+	p := u.Up()
+	u.Shell("cloakroom principals revoke app" + withAccessToken)
+	p.End(syscall.SIGTERM)
+	p = u.Up("--listen", strings.Replace(u.Addrs[0], "127.0.0.1", "localhost", 1))
+	wantParts(t, p.Out.String(), "does not work")
+	u.Await(p, "--listen applies to this run only")
 }

@@ -71,7 +71,8 @@ and --init-once in a service unit, so that a lost disk does not become a new clu
 an undo and before the node stops. It keeps the audit log too, and saves an erasure
 within seconds. With --safe, an erasure by app.token takes effect only after seven days,
 and app.token has budgets for erasures and changes. The node also deletes the oldest
-files of its audit log once the log takes a quarter of the free disk space.
+files of its audit log once the log takes a quarter of the free disk space. The first
+run and a restore wait up to 20 seconds for their first backup before they print "ready".
 
 --advertise opens the node's three ports to other machines, all under TLS. A further
 node then needs only its own host name and a token from 'join-token create':
@@ -136,13 +137,16 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	if err != nil {
 		return err
 	}
-	banner := banner{Folder: folder, Program: os.Args[0], Safety: safety, Restored: len(f.restore) > 0, RevokedOld: f.revokeOld}
+	defer safety.removeUnused()
+	banner := banner{Folder: folder, Program: os.Args[0], Safety: safety, Restored: len(f.restore) > 0, RevokedOld: f.revokeOld,
+		HasShareCopy: f.share != "" && !sameFile(f.share, folder.Share())}
 	if banner.LostDisk, err = safety.checkLostDisk(ctx, f); err != nil {
 		return err
 	}
 	if banner.Example, err = prepareUpFolder(ctx, env, safety, config, schema, f); err != nil {
 		return err
 	}
+	safety.unused, safety.first = nil, banner.Restored || banner.Example != nil
 	if err := safety.prepare(env); err != nil {
 		return err
 	}
@@ -168,7 +172,7 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 		if f.share == "" && !banner.HasShareCommand && f.joinToken == "" {
 			fmt.Fprintf(env.Err, "The folder has no share. To start with your copy, add --share-file. Unless other nodes have the keys, this one waits for: cloakroom unseal --addr %s\n", connect.LocalAddress(file.Operator.Listen))
 		}
-		return f.adjust(file)
+		return f.adjust(env, file)
 	}
 	run.Ready = func(ctx context.Context, s *daemon.Running) error {
 		if f.accept {
@@ -243,7 +247,13 @@ func prepareUpFolder(ctx context.Context, env *cli.Env, safety *safety, config [
 }
 
 // adjust lets the flags override the configuration file for one run.
-func (f upFlags) adjust(file *nodefile.File) error {
+func (f upFlags) adjust(env *cli.Env, file *nodefile.File) error {
+	for _, o := range []struct{ flag, given, key, saved string }{{"--listen", f.listen, "api.listen", file.API.Listen},
+		{"--browser-listen", f.browserListen, "browser.listen", file.Browser.Listen}, {"--memory-lock", f.memoryLock, "memory.lock", file.Memory.Lock}} {
+		if o.given != "" && o.given != o.saved {
+			fmt.Fprintf(env.Err, "%s applies to this run only. To keep it, set %s in %s.\n", o.flag, o.key, file.Path)
+		}
+	}
 	file.Memory.Lock = cmp.Or(f.memoryLock, file.Memory.Lock)
 	if f.listen != "" {
 		if err := file.ListenAt(f.listen); err != nil {
@@ -322,7 +332,12 @@ func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *daem
 		banner.CACert = dialer.CACert
 	}
 	banner.API, banner.Operator = s.APIURL, connect.LocalAddress(s.File.Operator.Listen)
-	banner.Joined = s.File.Cluster.Advertise != "" && !exists(banner.Folder.Token("app")) && !banner.HasShare && banner.UnknownSince.IsZero()
+	works, unused := s.Node.AppToken()
+	if unused {
+		_ = os.Remove(banner.Folder.Token("app")) // if it stays, the banner says that it does not work
+	}
+	banner.NoApp, banner.AppEnded = !exists(banner.Folder.Token("app")), !works
+	banner.Joined = s.File.Cluster.Advertise != "" && banner.NoApp && !exists(banner.Folder.Token("access")) && !banner.HasShare && banner.UnknownSince.IsZero()
 	banner.Browser = s.BrowserURL
 	if schema != nil {
 		dialer.Addr, dialer.TokenFile, dialer.Fingerprint = banner.API, banner.Folder.Token("auditor"), ""

@@ -20,6 +20,9 @@ type banner struct {
 	Joined          bool         // the node has joined a cluster, so its folder has no tokens
 	HasShare        bool         // the share is still in the folder
 	HasShareCommand bool         // the node was given --share-command
+	HasShareCopy    bool         // or --share-file, with another file than the folder's
+	NoApp           bool         // the folder has no app.token
+	AppEnded        bool         // its principal is revoked, suspended or expired
 	Example         *bannerField // a field for the example commands; nil unless the cluster is new
 
 	UnknownSince time.Time // not zero while a restore is not accepted
@@ -46,7 +49,7 @@ func (b *banner) Text() string {
 		say("ready %s\noperator %s\n\nThis folder has no tokens. Those of the cluster work at every node.", b.API, b.Operator)
 		return text.String()
 	}
-	say("ready %s\ntoken in %s\n", b.API, b.Folder.Token("app"))
+	say("ready %s\n%s\n", b.API, b.appToken())
 	if b.Example != nil {
 		say("The token does all that an application needs. Its budget of people to read is %s.\n", AppBudget)
 	}
@@ -58,9 +61,12 @@ func (b *banner) Text() string {
 	}
 	if b.HasShare {
 		say("The file %s unlocks the data, so anybody who can read this folder or a copy of it can read everybody.", b.Folder.Share())
-		if b.HasShareCommand {
+		switch {
+		case b.HasShareCommand:
 			say("Later starts ask --share-command instead. Store the share where that finds it, and then delete the file: see docs/operate/keys.md.")
-		} else {
+		case b.HasShareCopy:
+			say("This run uses the share of --share-file, so you can delete the one in the folder.")
+		default:
 			say("To prevent that, move the file to another disk and name it with --share-file, or give it to `cloakroom unseal` at each start.")
 		}
 		say("A backup opens only with that file, so keep a copy of it on another machine.\n")
@@ -70,7 +76,10 @@ func (b *banner) Text() string {
 		say("from %s on. Then start it again with --accept-unknown-erasures.\n", b.UnknownSince.Format(time.RFC3339))
 	}
 	if b.RevokedOld {
-		say("The lost folder's tokens no longer work, but those that you created do. Give the application the new app.token.")
+		say("The lost folder's tokens no longer work, but those that you created do.")
+		if !b.NoApp && !b.AppEnded {
+			say("Give the application the new app.token.")
+		}
 	}
 	if b.Restored {
 		say("Copy operator.token and access.token to another machine. `health` lists what else is left to do.")
@@ -78,7 +87,9 @@ func (b *banner) Text() string {
 	}
 	say("Next, in another terminal:\n")
 	say("  export CLOAKROOM_ADDR=%s CLOAKROOM_OPERATOR_ADDR=%s", quote(b.API), quote(b.Operator))
-	say("  export CLOAKROOM_TOKEN_FILE=%s", token("app"))
+	if !b.NoApp {
+		say("  export CLOAKROOM_TOKEN_FILE=%s", token("app"))
+	}
 	if b.CACert != "" {
 		say("  export CLOAKROOM_CACERT=%s", quote(b.CACert))
 	}
@@ -90,12 +101,27 @@ func (b *banner) Text() string {
 		}
 		say("  %s resolve $id --field %s\n  %[1]s %[3]s $id", program, f.Name, erase)
 	}
-	say("  %s schema show\n  %[1]s health --token-file %s", program, token("operator"))
+	if !b.NoApp && !b.AppEnded {
+		say("  %s schema show", program)
+	}
+	say("  %s health --token-file %s", program, token("operator"))
 	say("\nIn the same folder, access.token is for `principals`, and auditor.token for `schema sync` and `audit`.")
 	if b.LostDisk != "" { // last, so that it stays on the screen
 		say("\nWARNING: THIS IS A NEW CLUSTER WITHOUT PEOPLE.\n%s\nStop this node first. With --init-once, it would not have started.", b.LostDisk)
 	}
 	return text.String()
+}
+
+// appToken says where the application's token is.
+func (b *banner) appToken() string {
+	if b.NoApp {
+		return "This folder has no token for an application. Use one that you have, or `principals create`."
+	}
+	text := "token in " + b.Folder.Token("app")
+	if b.AppEnded {
+		text += "\nThe token that `up` wrote there does not work: `principals list` shows its principal as revoked, suspended or expired."
+	}
+	return text
 }
 
 // sample returns a valid value for the field, as JSON.

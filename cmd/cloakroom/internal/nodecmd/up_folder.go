@@ -137,15 +137,31 @@ func (f *upFolder) Restore(config []byte, cfg node.RestoreConfig) (*node.Prepare
 		return nil, cmp.Or(err, fmt.Errorf("%s: %w", f.dir, node.ErrNotEmpty))
 	}
 	cfg.Folder = f.path(foundingDir)
-	cfg.SaveToken = func(t node.RoleToken) error { return writeSecret(f.Token(t.Principal), t.Token) }
+	var tokens []string
+	cfg.SaveToken = func(t node.RoleToken) error {
+		tokens = append(tokens, f.Token(t.Principal))
+		return writeSecret(f.Token(t.Principal), t.Token)
+	}
 	if err := errors.Join(os.MkdirAll(cfg.Folder, 0o700), f.resetFounding()); err != nil {
 		return nil, err
 	}
 	made, err := node.PrepareRestore(cfg)
 	if err != nil {
+		f.discard(tokens)
 		return nil, err
 	}
 	return made, f.finish(config)
+}
+
+// discard removes the files of a refused restore. If that fails, the next attempt overwrites them.
+func (f *upFolder) discard(tokens []string) {
+	for _, path := range append(tokens, f.Config(), f.path(".gitignore"), f.path(safetyFile)) {
+		_ = os.Remove(path)
+	}
+	_ = f.resetFounding()
+	if left, _ := os.ReadDir(f.dir); len(left) == 1 { // beside other files it must stay; see resetFounding
+		_ = os.Remove(f.path(foundingDir))
+	}
 }
 
 // Join is [upFolder.Found] for a node that joins a cluster. The folder gets no share and no tokens. Join reuses the

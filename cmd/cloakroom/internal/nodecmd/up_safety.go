@@ -38,6 +38,7 @@ const (
 	safetyFile = "up.json"
 	// defaultBackupEvery leaves a minute for the backup itself, so that losing the disk loses at most five minutes of writes.
 	defaultBackupEvery = "4m"
+	firstBackupTimeout = 20 * time.Second
 	noBackups          = "none"
 
 	appEraseBudgets  = "100/1h 500/24h"
@@ -60,8 +61,10 @@ type safety struct {
 	Path string `json:"path,omitempty"`
 
 	folder *upFolder
-	joined bool // the folder has no tokens of its own
-	saving bool // the backups have been started
+	joined bool     // the folder has no tokens of its own
+	saving bool     // the backups have been started
+	first  bool     // this run has founded or restored the cluster
+	unused []string // what this run has created for --backup-to, until the node's folder is accepted
 
 	expireOld string // the fingerprint of the restored cluster, if its old backups may expire
 }
@@ -116,6 +119,7 @@ func (s *safety) setDestination(ctx context.Context, text string) error {
 	}
 	if !strings.HasPrefix(text, "s3://") {
 		if err = os.Mkdir(s.BackupTo, 0o700); err == nil {
+			s.unused = []string{s.BackupTo}
 			err = wholefile.Replace(s.BackupTo+".gitignore", 0o600, []byte("*\n")) // git would keep erased people for good
 		}
 		if err != nil && !errors.Is(err, fs.ErrExist) {
@@ -126,7 +130,21 @@ func (s *safety) setDestination(ctx context.Context, text string) error {
 	if err != nil || !found.Empty && found.ID == backupstore.NoID { // the cluster may know the ID that it has lost
 		return err
 	}
-	return to.Mark(ctx, &found)
+	err = to.Mark(ctx, &found)
+	if s.unused != nil {
+		made, _ := os.ReadDir(s.BackupTo)
+		for _, file := range made {
+			s.unused = slices.Insert(s.unused, 0, s.BackupTo+file.Name())
+		}
+	}
+	return err
+}
+
+// removeUnused removes the folder for backups if a refused run has created it.
+func (s *safety) removeUnused() {
+	for _, path := range s.unused {
+		_ = os.Remove(path) // the refusal matters more
+	}
 }
 
 // prepare limits the audit log if --safe is set, and saves the settings. Call it once the folder holds a node.
@@ -197,11 +215,15 @@ func (s *safety) start(ctx context.Context, env *cli.Env, node *daemon.Running, 
 		warn(fmt.Sprintf("the upgrade is not finished: the cluster is at level %d, so it lacks the newer fixes and features. Once you will not go back to an older release, run `cloakroom settings set level %d --addr %s --token-file %s`",
 			level, feature.Newest, quote(dialer.Addr), quote(s.folder.Token("operator"))))
 	}
-	switch {
-	case s.AppLimited:
+	switch works, _ := node.Node.AppToken(); {
+	case s.AppLimited, !works && !s.Safe:
 	case s.joined && (!s.Safe || node.File.Cluster.Advertise != ""): // app.token belongs to the cluster's first node
 	case !s.Safe:
-		warn("this node runs without --safe, so one mistake with app.token may overwrite or erase everybody for good: add --safe --backup-to FOLDER")
+		flags := "--safe"
+		if s.BackupTo == "" {
+			flags += " --backup-to FOLDER"
+		}
+		warn("this node runs without --safe, so one mistake with app.token may overwrite or erase everybody for good: add " + flags)
 	case !feature.Level(node.Node.Level()).WriteLimits():
 		warn(fmt.Sprintf("--safe has not limited app.token, because that needs cluster level 4. After the raise, older releases cannot run this node, and it cannot be undone. "+
 			"To go on, run `cloakroom settings set level 4 --addr %s --token-file %s`, and start the node again", quote(dialer.Addr), quote(s.folder.Token("operator"))))
@@ -243,6 +265,7 @@ func (s *safety) startBackups(ctx context.Context, env *cli.Env, node *daemon.Ru
 		return
 	}
 	args := []string{"backup", "save", s.BackupTo, "--child", "--incremental-audit", "--every", s.Every, "--max-age", s.MaxAge, "--addr", dialer.Addr, "--fingerprint", dialer.Fingerprint, "--token-file", token}
+	began := time.Now().Truncate(time.Second)
 	children.Go(func() { // ends with ctx
 		for pause := time.Second; ; pause = min(2*pause, 30*time.Second) {
 			err := runChild(ctx, env, args)
@@ -253,6 +276,25 @@ func (s *safety) startBackups(ctx context.Context, env *cli.Env, node *daemon.Ru
 				node.Log.Warn("the process that saves backups has ended, and starts again", "error", err)
 			}
 		}
+	})
+	if s.first && node.Node.UnacceptedRestore().IsZero() && feature.Level(node.Node.Level()).BackupWarnings() {
+		s.awaitBackup(ctx, env, dialer, began)
+	}
+}
+
+// awaitBackup waits until the first backup is saved or has failed, because until then `health` says that nothing saves.
+func (s *safety) awaitBackup(ctx context.Context, env *cli.Env, dialer *connect.Dialer, began time.Time) {
+	reported := func(b client.BackupStore) bool {
+		return b.Name == s.BackupTo && (b.Failure != "" || b.By != "" && !b.Saved.Before(began))
+	}
+	_ = dialer.WithOperator(ctx, func(c *client.Client) error { // the child reports a node that it cannot reach
+		if !wait.Until(ctx, firstBackupTimeout, func() bool {
+			known, err := c.BackupStores(ctx)
+			return err != nil || slices.ContainsFunc(known.Stores, reported)
+		}) {
+			fmt.Fprintln(env.Err, "The first backup is still under way. Until it is saved, `health` reports that there is none.")
+		}
+		return nil
 	})
 }
 
