@@ -2,6 +2,7 @@ package audit
 
 import (
 	"context"
+	"errors"
 	"io"
 	"time"
 )
@@ -25,3 +26,14 @@ func (s Span) Meets(a, b time.Time) bool { return s.Overlaps(a, b) }
 //
 // Deprecated: Use Files.
 func (s *Search) Shelf(ctx context.Context, files FileSet) { s.Files(ctx, files) }
+
+// Describe is like List, but fails if any file cannot be read.
+//
+// Deprecated: Use List.
+func (s FileSet) Describe(ctx context.Context, routine []string) ([]FileInfo, error) {
+	files, faults, err := s.List(ctx, routine)
+	if len(faults) > 0 {
+		return nil, errors.New(faults[0])
+	}
+	return files, err
+}

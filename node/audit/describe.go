@@ -17,9 +17,9 @@ type FileInfo struct {
 	Needed int64     // Size without the routine entries at the end of the log
 }
 
-// Describe lists the files, oldest first, and a fault for each that cannot be read.
+// List lists the files, oldest first, and a fault for each that cannot be read.
 // routine has the actions whose entries need no backup of their own.
-func (s FileSet) Describe(ctx context.Context, routine []string) (files []FileInfo, faults []string, _ error) {
+func (s FileSet) List(ctx context.Context, routine []string) (files []FileInfo, faults []string, _ error) {
 	list, faults := s.listFiles(ctx)
 	if ctx.Err() != nil {
 		return nil, nil, ctx.Err()

@@ -20,8 +20,8 @@ func backupActions() []string {
 	return []string{sysapi.BackupsTake.Name, sysapi.BackupsNote.Name, sysapi.BackupsReport.Name, sysapi.BackupsTakeAudit.Name, sysapi.BackupsReturnAudit.Name}
 }
 
-// ListFiles lists the files of all logs, with those that nodes keep of removed nodes.
-func (t *Trail) ListFiles(ctx context.Context) (list sysapi.AuditFileList) {
+// Files lists the files of all logs, with those that nodes keep of removed nodes.
+func (t *Trail) Files(ctx context.Context) (list sysapi.AuditFileList) {
 	list.Node, list.Retired = t.cfg.Node, map[string][]string{}
 	for _, n := range t.cluster.Directory().Nodes {
 		if n.State == directory.Removed || n.LastIncarnation() == "" {
@@ -57,7 +57,7 @@ func (t *Trail) ListFiles(ctx context.Context) (list sysapi.AuditFileList) {
 	return list
 }
 
-// ReadFile returns up to 4 MiB of a file from [Trail.ListFiles]. It does not check permissions.
+// ReadFile returns up to 4 MiB of a file from [Trail.Files]. It does not check permissions.
 func (t *Trail) ReadFile(ctx context.Context, f *sysapi.AuditFile, offset int64) ([]byte, error) {
 	if f.Handle == "" || f.Removed != "" && !cloakroom.ValidName(f.Removed) {
 		return nil, cloakroom.ErrMalformed

@@ -85,7 +85,7 @@ func (t *Trail) piece(ctx context.Context, req *request) *response {
 	case t.cfg.File == "":
 		a.Refusal = noPath
 	case req.Describe:
-		a.Files, a.Faults, err = files.Describe(ctx, backupActions())
+		a.Files, a.Faults, err = files.List(ctx, backupActions())
 		a.Files = slices.DeleteFunc(a.Files, func(f audit.FileInfo) bool { return strings.Contains(f.Handle, ":"+interimEnd) })
 		a.Removed, a.Retired = t.removedLogs(), files.Retired()
 		if len(a.Faults) > 0 && !req.Partial {

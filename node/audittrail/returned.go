@@ -64,7 +64,7 @@ func (t *Trail) isLost(ctx context.Context, node, id string) bool {
 // extendCopy appends those bytes that the copy of a file lacks. It never changes a byte, and leaves no hole.
 func extendCopy(ctx context.Context, files audit.FileSet, id string, from int64, data []byte) (grown bool, _ error) {
 	path, size := filepath.Join(files.Dir, audit.CopyName(id)), int64(0)
-	list, _, err := files.Describe(ctx, nil)
+	list, _, err := files.List(ctx, nil)
 	for _, f := range list {
 		if name, same := strings.CutPrefix(f.Handle, id+":"); same {
 			path = filepath.Join(files.Dir, name)

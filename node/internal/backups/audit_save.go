@@ -17,7 +17,7 @@ const tagBytes = 128
 
 // ListAudit lists the files of the audit logs.
 func (s *Saver) ListAudit(ctx context.Context) (list sysapi.AuditFileList) {
-	list = s.Trail.ListFiles(ctx)
+	list = s.Trail.Files(ctx)
 	list.Epoch, _ = s.Keys.Keyring().SnapshotRecipient()
 	list.Lowest, _ = s.Keys.Keyring().Epochs()
 	return list
