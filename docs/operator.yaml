@@ -588,7 +588,7 @@ paths:
                 usable_epoch: { type: integer, description: "The lowest key epoch that this backup needs." }
                 saved: { type: string, format: date-time, description: "When the last backup in the folder began. Below level 5, only the called node remembers this and the next members." }
                 by: { type: string, description: "The principal that saves there. The default is the caller." }
-                failure: { type: string, description: "Why the last attempt has failed. It may begin with the code `not-mounted` or `abandoned`, and a colon. The first 1,000 bytes are kept." }
+                failure: { type: string, description: "Why the last attempt has failed. It may begin with the code `not-mounted`, `hidden` or `abandoned`, and a colon. The first 1,000 bytes are kept." }
                 earlier: { type: integer, description: "The backups from before a restore or a loss that nothing deletes." }
                 diverged: { type: integer, description: "The backups of this cluster that are not in its history." }
                 predecessor: { type: string, description: "The fingerprint of another cluster that saved people there until this one began to." }
@@ -1326,6 +1326,7 @@ components:
         ready: { type: boolean }
         cluster: { type: string, description: "The cluster id, 32 hex digits." }
         fingerprint: { $ref: "#/components/schemas/Fingerprint" }
+        cluster_fingerprint: { type: string, description: "The fingerprint of the key that signs the cluster's backups. A node gives it in the stage `ready`." }
         unseal: { $ref: "#/components/schemas/Unseal" }
         reason: { type: string, description: "Why a node that has its keys is not ready, if it knows." }
         advice: { type: string, description: "Why this node, or a node whose address has changed, cannot rejoin the cluster, and which command fixes that." }

@@ -58,6 +58,8 @@ type Public struct {
 	ShareCommands string `json:"share_commands,omitempty"`
 	// SinglePerson says that one person alone can read everything.
 	SinglePerson bool `json:"single_person,omitempty"`
+	// ClusterFingerprint is the fingerprint of the key that signs the cluster's backups. A node gives it once it has started.
+	ClusterFingerprint string `json:"cluster_fingerprint,omitempty"`
 }
 
 // KeptOut is the kind of a [Public.WaitsFor] that repeats [Public.Advice].

@@ -45,6 +45,9 @@ func (m *Monitor) Public() sysapi.Public {
 	if p.Sealed {
 		p.Unseal, p.ShareCommands = new(m.cfg.Unsealer.Progress()), m.cfg.Unsealer.CommandFaults()
 	}
+	if at == stage.Ready { // before that, a custodian looks here for the node's own fingerprint
+		p.ClusterFingerprint = m.cfg.Certs.ClusterFingerprint()
+	}
 	if at > stage.Joining {
 		p.Seal = m.cfg.Sealer.Status()
 	}

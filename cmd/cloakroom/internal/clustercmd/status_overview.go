@@ -58,6 +58,9 @@ func overview(document []byte) ([][]string, error) {
 		{"request buffers", fmt.Sprintf("%s of %s in use, %d requests refused", cli.FormatBytes(int64(s.Pool.InUse)), cli.FormatBytes(int64(s.Pool.Total)), s.Pool.Refused)},
 		{"register erasure", s.Memory.Erasure},
 	}
+	if public.ClusterFingerprint != "" {
+		rows = slices.Insert(rows, 3, fingerprintRow(&public))
+	}
 	if r := s.Restore; r != nil && !r.Accepted {
 		rows = slices.Insert(rows, 0, restoredRow(r.UnknownSince))
 	}
@@ -137,6 +140,10 @@ func restoredRow(since time.Time) []string {
 	return []string{"restored", "erasures from " + since.Format(time.RFC3339) + " on are unknown, and no value is shown until `cloakroom recover --accept-unknown-erasures`"}
 }
 
+func fingerprintRow(status *client.Public) []string {
+	return []string{"cluster's fingerprint", status.ClusterFingerprint}
+}
+
 var healthRow = []string{"health", "`cloakroom health` says whether the cluster is well, also by its exit code"}
 
 var singlePerson = []string{"single person", "one person can read everything: no second approval, no custodian"}
@@ -158,7 +165,7 @@ func publicRows(status *client.Public) (rows [][]string) {
 		rows = append(rows, []string{"sealed", "this node has no keys, and serves nothing"})
 	}
 	rows = append(rows, [][]string{{"node", status.Node}, {"stage", status.Stage}, {"ready", yesNo(status.Ready)}, {"version", status.Version}}...)
-	for _, row := range [][]string{{"cluster", status.Cluster}, {"fingerprint", status.Fingerprint}} {
+	for _, row := range [][]string{{"cluster", status.Cluster}, {"fingerprint", status.Fingerprint}, fingerprintRow(status)} {
 		if row[1] != "" {
 			rows = append(rows, row)
 		}

@@ -338,7 +338,7 @@ func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *daem
 	}
 	banner.NoApp, banner.AppEnded = !exists(banner.Folder.Token("app")), !works
 	banner.Joined = s.File.Cluster.Advertise != "" && banner.NoApp && !exists(banner.Folder.Token("access")) && !banner.HasShare && banner.UnknownSince.IsZero()
-	banner.Browser = s.BrowserURL
+	banner.Browser, banner.Fingerprint = s.BrowserURL, s.Node.ClusterFingerprint()
 	if schema != nil {
 		dialer.Addr, dialer.TokenFile, dialer.Fingerprint = banner.API, banner.Folder.Token("auditor"), ""
 		server, err := dialer.API()

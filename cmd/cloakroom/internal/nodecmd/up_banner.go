@@ -16,6 +16,7 @@ type banner struct {
 	Program         string       // the program's name, as in os.Args[0]
 	API, Operator   string       // addresses
 	Browser         string       // the URL for browsers, or ""
+	Fingerprint     string       // of the cluster
 	CACert          string       // the file with which callers verify the API, if they need one
 	Joined          bool         // the node has joined a cluster, so its folder has no tokens
 	HasShare        bool         // the share is still in the folder
@@ -52,6 +53,7 @@ func (b *banner) Text() string {
 	say("ready %s\n%s\n", b.API, b.appToken())
 	if b.Example != nil {
 		say("The token does all that an application needs. Its budget of people to read is %s.\n", AppBudget)
+		say("The cluster's fingerprint is %s\nKeep it with your copy of the share, so that a restore can refuse a forged backup.\n", b.Fingerprint)
 	}
 	if s := b.Safety; s.saving {
 		say("Changes are backed up every %s to %s, and kept for %s. The audit log is saved there too. Only backups on another disk survive the loss of this one.\n", s.Every, s.BackupTo, s.MaxAge)
