@@ -57,6 +57,10 @@ func (u *upUser) followBackups(advice string, remedy func(command string)) {
 
 func (u *upUser) expireOld(command string) { u.wantOutput(command+asOperator, "expiring") }
 
+func (u *upUser) clusterFingerprint() string {
+	return u.Shell("cloakroom status" + asOperator + ` | sed -n "s/^cluster's fingerprint *//p"`)
+}
+
 // awaitNothingLeft waits until `health --backups` passes without a warning.
 func (u *upUser) awaitNothingLeft() {
 	u.Helper()
@@ -106,6 +110,8 @@ func TestACopyOfTheFolderDoesNotSpoilTheBackups(t *testing.T) {
 func TestALostDiskIsNoticedAndRestoredWithoutHomework(t *testing.T) {
 	u := longUpUser(t, testing.Short())
 	p := u.Up(append(timedBackups, "--init-once")...)
+	cluster := u.clusterFingerprint()
+	u.Await(p, "The cluster's fingerprint is "+cluster+"\n")
 	ada := u.deposit()
 	p.End(syscall.SIGTERM)
 	u.Shell("mv 'my shop' lost")
@@ -114,11 +120,15 @@ func TestALostDiskIsNoticedAndRestoredWithoutHomework(t *testing.T) {
 	u.isEmpty()
 	p = u.Up(timedBackups...)
 	u.Await(p, "--accept-unknown-erasures --safe --backup-to")
+	u.Await(p, "--cluster FINGERPRINT")
 	u.Await(p, "erased after the backup reappear")
 	u.wantBadBackups("may be lost or not mounted")
 	u.followBackups("mount the disk or run `cloakroom up NEW-FOLDER", func(command string) {
 		p.End(syscall.SIGTERM)
-		cluster := regexp.MustCompile(`--cluster '(.*?)'`).FindStringSubmatch(command)[1]
+		hints := command + u.Shell("cloakroom backup verify backups 2>&1 || cloakroom backup verify $(ls backups/*.tar | head -1) --cluster sha256:"+strings.Repeat("A", 43)+" 2>&1 || true")
+		if strings.Contains(hints, cluster) || strings.Count(hints, "--cluster") != 3 {
+			t.Errorf("want three hints without the backups' own fingerprint, got:\n%s", hints)
+		}
 		flags := restoreFlags("--cluster", cluster, "--revoke-old-tokens", "--old-disks-wiped", "--expire-old-backups")
 		u.Shell("rm -r 'my shop'")
 		for _, step := range []string{"The restore needs about", "the cluster is restored"} {
@@ -206,7 +216,14 @@ func TestHealthSaysWhySavingHasStopped(t *testing.T) {
 		u.wantOutput(timer+" 2>&1", "may not be mounted")
 		u.wantBadBackups("may not be mounted")
 	}
-	u.Shell("rm -r nightly; mv disk nightly; " + timer + "; mv nightly disk; mkdir nightly; " + timer + "; rm nightly/*")
+	// The disk returns and hides those backups. A second outage is reported like the first.
+	const mount, unmount = "mv nightly beneath; mv disk nightly; ", "mv nightly disk; mv beneath nightly; "
+	u.wantOutput(mount+timer+"; cloakroom health --backups"+asOperator, "hidden beneath the mount point")
+	u.wantOutput(unmount+timer+" 2>&1", "may not be mounted")
+	u.wantBadBackups("may not be mounted")
+	u.Shell(mount + timer)
+	u.followBackups("unmount the disk, delete the files that then appear in that folder", func(command string) { u.Shell("rm -r beneath; " + command + asOperator) })
+	u.Shell(timer + "; mv nightly disk; mkdir nightly; " + timer + "; rm nightly/*")
 	if got := u.Shell(timer + " 2>&1; cloakroom health" + asOperator); strings.Count(got, "may not be mounted") != 2 {
 		t.Errorf("want one warning from each command, got:\n%s", got)
 	}

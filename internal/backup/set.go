@@ -208,7 +208,7 @@ func (s *Set) Known() int64 { return cmp.Or(s.Files[0].UnknownSince, s.Files[0].
 // CheckCluster returns an error unless the cluster with that fingerprint has signed a. "" accepts any.
 func (a *Archive) CheckCluster(fingerprint string) error {
 	if fingerprint != "" && a.Fingerprint() != fingerprint {
-		return fmt.Errorf("it is of another cluster, whose fingerprint is %s; --cluster wants the one that 'backup save' printed, and not a node's", a.Fingerprint())
+		return fmt.Errorf("it is of another cluster, whose fingerprint begins with %.15s; --cluster wants the cluster's fingerprint that you noted, and not a node's", a.Fingerprint())
 	}
 	return nil
 }

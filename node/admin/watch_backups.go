@@ -88,6 +88,9 @@ func stoppedWarning(view *directory.View, all []sysapi.BackupStore, s sysapi.Bac
 	case sysapi.HasFailureCode(s.Failure, sysapi.FailureAbandoned):
 		w.Kind, w.Text = sysapi.WarnBackupLeft, "`up` no longer saves to "+s.Name+", so nothing deletes its backups, and erased people stay in them"
 		w.Action = forget
+	case sysapi.HasFailureCode(s.Failure, sysapi.FailureHidden):
+		w.Kind, w.Text = sysapi.WarnBackupLeft, "backups lie hidden beneath the mount point of "+s.Name+", so nothing deletes them, and erased people stay in them"
+		w.Action = "unmount the disk, delete the files that then appear in that folder, mount it again, and run `cloakroom backup forget " + shellWord(s.Name) + "`"
 	case p != nil && principalState(p, now.Unix()) != "live":
 		w.Text = fmt.Sprintf("backups to %s have stopped, because their principal %s is %s", s.Name, p.Name, principalState(p, now.Unix()))
 		w.Action = "give the job a new token with the action backup, and restart it; for `up`, delete backup.token and restart the node; " + forget
@@ -116,8 +119,8 @@ func contentWarnings(s *sysapi.BackupStore) (list []cluster.Warning) {
 	if s.Predecessor != "" {
 		list = append(list, cluster.Warning{Kind: sysapi.WarnBackupMixed,
 			Text: "this cluster began empty beside the backups of another in " + s.Name + ", so its data disk may be lost or not mounted",
-			Action: "stop this node, and mount the disk or run `cloakroom up NEW-FOLDER --restore " + shellWord(s.Name) + " --cluster " + shellWord(s.Predecessor) +
-				" --share-file SHARE`; if you meant to begin anew, move the older backups to another folder"})
+			Action: "stop this node, and mount the disk or run `cloakroom up NEW-FOLDER --restore " + shellWord(s.Name) +
+				" --cluster FINGERPRINT --share-file SHARE`, with the fingerprint that you noted for the lost cluster; if you meant to begin anew, move the older backups to another folder"})
 	}
 	if s.Diverged > 0 {
 		list = append(list, cluster.Warning{Kind: sysapi.WarnBackupMixed,

@@ -30,6 +30,10 @@ func isNotMounted(failure string) bool {
 	return sysapi.HasFailureCode(failure, sysapi.FailureNotMounted)
 }
 
+func isHidden(s client.BackupStore) bool {
+	return sysapi.HasFailureCode(s.Failure, sysapi.FailureHidden)
+}
+
 // reports is what the cluster knows of the folders with one name, during one round. Several machines may have that path.
 type reports struct {
 	server   *client.Client
@@ -64,13 +68,14 @@ func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
 		ids = append(ids, s.ID)
 	}
 	found, err := r.folder.Identify(ctx, ids)
+	uncovered := slices.ContainsFunc(p.known, func(s client.BackupStore) bool { return s.ID == found.ID && isHidden(s) })
 	switch {
 	case err != nil && !r.deletes() && !r.expireOld: // a plain save does not need the right to list
 		p.id = backupstore.NoID
 		return nil, nil
 	case err != nil:
 		return nil, err
-	case found.Empty && r.identified && r.every > 0 && len(ids) > 0:
+	case (found.Empty || uncovered) && r.identified && r.every > 0 && len(ids) > 0:
 		return nil, errors.New(notMounted(p.schedule.Name))
 	case found.Empty && r.identified && r.every > 0 && !p.level.BackupReports():
 		return nil, fmt.Errorf("%s has lost its files, so its disk may not be mounted. If the folder is right, save one backup there by hand, with --max-age", r.target)
@@ -78,7 +83,12 @@ func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
 	// Without --keep or --max-age, another program may move each backup away.
 	replaced := found.Empty && len(ids) > 0 && (r.deletes() || !slices.Contains(ids, backupstore.NoID))
 	if replaced {
+		found.ID = r.folder.SubstituteID()
+	}
+	if replaced || uncovered {
 		p.fail(ctx, notMounted(p.schedule.Name))
+	} else {
+		p.reportHidden(ctx, found.ID)
 	}
 	marked := replaced || r.folder.MaxAge > 0
 	if marked {
@@ -97,6 +107,16 @@ func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
 		}
 	}
 	return found.Listing, nil
+}
+
+// reportHidden reports the folders that this machine has used in place of the one with that ID, which is back.
+func (p *reports) reportHidden(ctx context.Context, id string) {
+	for _, s := range p.known {
+		if s.ID != id && backupstore.IsLocalSubstitute(s.ID) && !isHidden(s) && !isNotMounted(s.Failure) {
+			s.Failure = sysapi.FailureHidden + ": backups lie beneath the mount point"
+			_ = p.put(ctx, s) // the next round tries again
+		}
+	}
 }
 
 // own returns the report on the folder at hand, or nil.
@@ -134,12 +154,14 @@ func (p *reports) isGuest(s *client.BackupStore) bool {
 	return p.schedule.MaxAgeSec == 0 && s.MaxAgeSec > 0
 }
 
-// fail records why saving has failed: for the folder at hand, or else for the one with that name that was saved to last.
+// fail records why saving has failed: for the folder at hand, or else for the last used one with that name that is not hidden.
 func (p *reports) fail(ctx context.Context, why string) {
 	s := p.own()
-	if p.id == "" && len(p.known) > 0 {
+	if p.id == "" {
 		slices.SortFunc(p.known, func(a, b client.BackupStore) int { return b.Saved.Compare(a.Saved) })
-		s = &p.known[0]
+		if i := slices.IndexFunc(p.known, func(s client.BackupStore) bool { return !isHidden(s) }); i >= 0 {
+			s = &p.known[i]
+		}
 	}
 	if s != nil && s.Failure != why && (isNotMounted(why) || !p.isGuest(s)) {
 		s.Failure = why

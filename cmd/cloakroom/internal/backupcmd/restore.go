@@ -49,7 +49,7 @@ command until the node is ready or waits for others. For one node, see 'cloakroo
 		},
 	}
 	c.Flags().StringVar(&config, "config", "", "configuration file of the new node")
-	c.Flags().StringVar(&cfg.Cluster, "cluster", "", "fingerprint of the cluster, as 'backup save' printed it")
+	c.Flags().StringVar(&cfg.Cluster, "cluster", "", "fingerprint of the cluster, as 'status' printed it")
 	c.Flags().StringVar(&before, "before", "", "take the people from the newest backup before this time; later erasures still apply")
 	c.Flags().IntVar(&cfg.Nodes, "nodes", 0, "spread the shards over this many nodes, and refuse if they are too small (default: one, or as many as needed)")
 	c.Flags().BoolVar(&cfg.OldDisksWiped, "old-disks-wiped", false, OldDisksUsage)
@@ -71,7 +71,7 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, cfg node.Resto
 		return cli.Usagef("--nodes: want 1 to 64")
 	case cfg.Cluster == "":
 		return cli.WithHint(cli.Usagef("name the cluster: --cluster FINGERPRINT"),
-			"Anybody can make a file that the shares open, and only the fingerprint tells it from yours. `backup save` and `backup verify` print it: compare it with the one that you noted.")
+			"Anybody can make a file that the shares open, and only the fingerprint tells it from yours. Give the one that you noted from `status` or `backup save` while the cluster ran.")
 	}
 	if err := checkClusterFlag(cfg.Cluster); err != nil {
 		return err

@@ -44,7 +44,7 @@ machine that you trust with the keys:
 			return runVerify(c.Context(), env, args, cluster, auditOut, shareFiles)
 		},
 	}
-	c.Flags().StringVar(&cluster, "cluster", "", "fingerprint of the cluster that must have signed the backup, as 'backup save' printed it")
+	c.Flags().StringVar(&cluster, "cluster", "", "fingerprint of the cluster that must have signed the backup, as 'status' printed it")
 	c.Flags().StringArrayVar(&shareFiles, "share-file", nil, "file with a share, - for standard input; once for each share")
 	c.Flags().StringVar(&auditOut, "audit-out", "", "with the shares: write the audit logs into this new `folder`, with a subfolder for each node")
 	return env.JSONFlag(c)
@@ -128,7 +128,7 @@ func verifyOnce(ctx context.Context, env *cli.Env, args []string, cluster, audit
 		verdict += "\nA restore also needs a backup with people."
 	}
 	if cluster == "" {
-		verdict += "\nAnybody can sign a file: compare the cluster's fingerprint, or give it with --cluster."
+		verdict += "\nAnybody can sign a file: compare the cluster's fingerprint with the one that you noted, or give that one with --cluster."
 	}
 	return d.print(env, verdict)
 }

@@ -39,7 +39,7 @@ func (l Location) Newest(ctx context.Context, warn func(string)) (found []Locati
 	set := backup.Choose(whole)
 	if _, others := backup.Line(set.Files[0], whole); len(others) > 0 {
 		return nil, fmt.Errorf("%s holds backups of several clusters, or of several histories of one, as after a copy of a node, a rehearsal or a recovery: "+
-			"name the files, or the cluster with --cluster. The newest of each are:%s", l, choices(set.Files))
+			"name the files, or give --cluster the fingerprint that you noted. The newest of each are:%s", l, choices(set.Files))
 	}
 	if newest := set.Newest; newest != nil { // a restored cluster has the erasures of the backups from before
 		whole = slices.DeleteFunc(whole, func(a *backup.Archive) bool { return a.Recoveries < newest.Recoveries })
@@ -74,7 +74,7 @@ func choices(files []*backup.Archive) (text string) {
 			holds = "only the directory"
 		}
 		if slices.ContainsFunc(files, func(b *backup.Archive) bool { return a.Fingerprint() != b.Fingerprint() }) {
-			holds += "; --cluster " + a.Fingerprint()
+			holds += fmt.Sprintf("; signed by %.15s…", a.Fingerprint()) // too short for --cluster, which must not come from the file that it checks
 		}
 		text += fmt.Sprintf("\n  %s (%s; recoveries and restores before it: %d)", a.Name, holds, a.Recoveries)
 	}

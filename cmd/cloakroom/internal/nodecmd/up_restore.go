@@ -75,7 +75,7 @@ func (s *safety) checkLostDisk(ctx context.Context, f upFlags) (warning string, 
 			"The data disk may be lost, or not mounted. Mount it, or restore the people:\n\n%s\n\n"+
 			"People who were erased after the backup reappear, and later revocations and restrictions are lost. To repeat those before the node\n"+
 			"serves, leave out --accept-unknown-erasures. Add --revoke-old-tokens to end the lost folder's tokens and keep their names.",
-			s.folder.dir, to, old.Subjects, old.Completed().Format(time.RFC3339), s.restoreCommand(f, old.Fingerprint()))
+			s.folder.dir, to, old.Subjects, old.Completed().Format(time.RFC3339), s.restoreCommand(f))
 	}
 	if f.initOnce {
 		return "", cli.WithHint(errors.New("--init-once: no cluster was created"), warning+"\nTo begin anew, name another folder with --backup-to.")
@@ -83,8 +83,9 @@ func (s *safety) checkLostDisk(ctx context.Context, f upFlags) (warning string, 
 	return warning, nil
 }
 
-// restoreCommand returns an indented command that restores the cluster with that fingerprint, with the flags of this run.
-func (s *safety) restoreCommand(f upFlags, cluster string) string {
+// restoreCommand returns an indented command that restores the lost cluster, with the flags of this run. It leaves the
+// fingerprint to the user, because a forged backup would pass a check against its own.
+func (s *safety) restoreCommand(f upFlags) string {
 	dir := s.folder.dir
 	if !f.initOnce { // this run fills that folder
 		dir += "-restored"
@@ -98,7 +99,7 @@ func (s *safety) restoreCommand(f upFlags, cluster string) string {
 		}
 	}
 	add("--restore", s.BackupTo)
-	add("--cluster", cluster)
+	add("--cluster", "FINGERPRINT")
 	add("--share-command", f.shareCommands...)
 	if len(f.shareCommands) == 0 {
 		add("--share-file", cmp.Or(f.share, "SHARE"))
@@ -112,8 +113,9 @@ func (s *safety) restoreCommand(f upFlags, cluster string) string {
 		add(flag[0], flag[1])
 	}
 	add("--api-name", f.apiNames...)
+	line += "\n\nFINGERPRINT stands for the lost cluster's fingerprint, as you noted it. Without --cluster, a forged backup is not detected."
 	if f.share == "" && len(f.shareCommands) == 0 {
-		line += "\n\nSHARE stands for the path of your copy of the file share."
+		line += "\nSHARE stands for the path of your copy of the file share."
 	}
 	return line
 }
