@@ -161,3 +161,20 @@ func TestGatewaysAreConfined(t *testing.T) {
 		"containers 0 resources requests memory": at(pod, "containers 0 resources limits memory"),
 	})
 }
+
+func TestTheBackupDeploymentIsConfinedLikeTheCronJobAndSavesElsewhere(t *testing.T) {
+	all := documents(t, "kubernetes/continuous-backup/*.yaml")
+	cronJob := documents(t, "kubernetes/backup/cronjob.yaml")
+	pod, nightly := at(all[0], "spec template spec"), at(cronJob[0], "spec jobTemplate spec template spec")
+	labels := at(all[0], "spec template metadata labels")
+	expect(t, all[0], map[string]any{"spec selector matchLabels": labels})
+	expect(t, at(all[1], "spec"), map[string]any{
+		"podSelector": at(cronJob[1], "spec podSelector"), "ingress 0 from 0 podSelector matchLabels": labels, "ingress 0 ports": "[map[port:8201]]",
+	})
+	for _, path := range []string{"automountServiceAccountToken", "securityContext", "containers 0 securityContext"} {
+		expect(t, pod, map[string]any{path: at(nightly, path)})
+	}
+	if to := at(pod, "containers 0 args 2"); to == at(nightly, "containers 0 args 2") {
+		t.Errorf("both save to %v", to)
+	}
+}

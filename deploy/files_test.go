@@ -31,6 +31,11 @@ var runBy = map[string]string{
 	"debian/gateway.yaml":              "TestPackagedProduction",
 	"prometheus/prometheus.yml":        "TestPackagedProduction",
 
+	"debian/cloakroom-continuous-backup.service": "TestPackagedProduction", // likewise
+
+	"kubernetes/continuous-backup/deployment.yaml": "TestPackagedKubernetesFollowsItsPage",
+
+	"kubernetes/restore/pod.yaml":        "TestPackagedKubernetesFollowsItsPage",
 	"kubernetes/backup/cronjob.yaml":     "TestPackagedKubernetesFollowsItsPage",
 	"kubernetes/config.yaml":             "TestPackagedKubernetesFollowsItsPage",
 	"kubernetes/gateway/deployment.yaml": "TestPackagedKubernetesFollowsItsPage",

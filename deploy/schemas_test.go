@@ -70,7 +70,7 @@ func TestManifestsFitTheOldestSupportedKubernetes(t *testing.T) {
 	c := jsonschema.NewCompiler()
 	c.DefaultDraft(jsonschema.Draft4)
 	must(t, c.AddResource("kubernetes.json", map[string]any{"definitions": definitions}))
-	for _, m := range slices.Concat(documents(t, "kubernetes/*.yaml"), documents(t, "kubernetes/backup/*.yaml"), documents(t, "kubernetes/gateway/*.yaml")) {
+	for _, m := range slices.Concat(documents(t, "kubernetes/*.yaml"), documents(t, "kubernetes/*backup/*.yaml"), documents(t, "kubernetes/restore/*.yaml"), documents(t, "kubernetes/gateway/*.yaml")) {
 		validate(t, c, "kubernetes.json#/definitions/"+byKind[[2]any{m["apiVersion"], m["kind"]}], m, "metadata")
 	}
 }

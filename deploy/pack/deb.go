@@ -86,6 +86,8 @@ func (r *release) installed(p *program, m *manual) folder {
 		"usr/lib/systemd/system/cloakroom-backup.service": m.pages[backupUnit+".service"],
 		"usr/lib/systemd/system/cloakroom-backup.timer":   m.pages[backupUnit+".timer"],
 
+		"usr/lib/systemd/system/cloakroom-continuous-backup.service": m.pages[continuousUnitPath],
+
 		"usr/lib/systemd/system/cloakroom-gateway.service": m.pages[gatewayUnitPath],
 		shareFolder + "/gateway.yaml":                      m.pages[gatewayConfigPath],
 

@@ -87,7 +87,7 @@ func TestRemovingStopsTheNodeAndPurgingKeepsItsData(t *testing.T) {
 	contains(t, stored, "node.key")
 
 	root(`dpkg --remove cloakroom; test ! -e /usr/bin/cloakroom; rm /run/active`)
-	equal(t, root(takeOrders), "stop cloakroom.service cloakroom-backup.timer cloakroom-gateway.service\ndaemon-reload")
+	equal(t, root(takeOrders), "stop cloakroom.service cloakroom-backup.timer cloakroom-continuous-backup.service cloakroom-gateway.service\ndaemon-reload")
 	root(`dpkg -i /new.deb`)
 	equal(t, root(takeOrders), "daemon-reload")
 	equal(t, root(config), edited)

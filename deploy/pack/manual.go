@@ -25,6 +25,8 @@ const (
 	backupUnit = "deploy/debian/cloakroom-backup" // a service and a timer
 	configPath = "deploy/debian/node.yaml"
 
+	continuousUnitPath = "deploy/debian/cloakroom-continuous-backup.service"
+
 	gatewayUnitPath   = "deploy/debian/cloakroom-gateway.service"
 	gatewayConfigPath = "deploy/debian/gateway.yaml"
 )
@@ -32,7 +34,7 @@ const (
 var (
 	// firstPages are packed with every file that they link to, directly or not.
 	firstPages = []string{"README.md", "SECURITY.md", "CHANGELOG.md", "LICENSE", "docs/*.md", "docs/*/*.md", "docs/*.yaml", "deploy/README.md", unitPath, backupUnit + ".*", configPath,
-		gatewayUnitPath, gatewayConfigPath}
+		continuousUnitPath, gatewayUnitPath, gatewayConfigPath}
 
 	exampleFolders = []string{"compose", "grafana", "kubernetes", "prometheus"}
 

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"strings"
 )
 
@@ -26,7 +27,7 @@ func (e *engine) serveS3() (certificate string) {
 	return certificate
 }
 
-// takeBackup sets up the CronJob as the page says, and runs one of its jobs.
+// takeBackup sets up the Deployment and the CronJob as the page says, and lets each save a backup.
 func (k *kubelet) takeBackup(r *pageReader) {
 	r.copied["/etc/ssl/certs/ca-certificates.crt"] = k.serveS3()
 	defer delete(r.copied, "/etc/ssl/certs/ca-certificates.crt")
@@ -41,10 +42,10 @@ func (k *kubelet) takeBackup(r *pageReader) {
 		}
 	}
 	const kubectl = "kubectl -n cloakroom "
-	r.platform[kubectl+"logs cloakroom-0"] = func() { k.write(k.path("home/cloakroom-0.log"), k.running["cloakroom-0"].Log(), 0o600) }
+	r.platform["kubectl apply -f deploy/kubernetes/continuous-backup"] = k.startSaver
 	r.platform["kubectl apply -f deploy/kubernetes/backup"] = func() { k.decode("backup/cronjob.yaml", &cronJob) }
 	r.platform[kubectl+"create job first-backup --from=cronjob/cloakroom-backup"] = func() {
-		(&kubelet{engine: k.engine, namespace: k.namespace, pod: cronJob.Spec.JobTemplate.Spec.Template.Spec}).create("backup")
+		k.createOther("backup", cronJob.Spec.JobTemplate.Spec.Template.Spec)
 	}
 	r.platform[kubectl+"wait --for=condition=complete --timeout=10m job/first-backup"] = func() {
 		job := k.running["backup"]
@@ -54,4 +55,43 @@ func (k *kubelet) takeBackup(r *pageReader) {
 		k.unplug("backup")
 	}
 	r.follow("kubernetes", "Backups")
+	r.follow("kubernetes", "Nightly backups")
+	k.stop("saver") // later steps take every running pod for a node
+}
+
+// createOther starts a pod that is not a node.
+func (k *kubelet) createOther(name string, pod podSpec) *instance {
+	return (&kubelet{engine: k.engine, namespace: k.namespace, config: k.config, pod: pod}).create(name)
+}
+
+func (k *kubelet) startSaver() {
+	var deployment struct {
+		Spec struct{ Template struct{ Spec podSpec } }
+	}
+	k.decode("continuous-backup/deployment.yaml", &deployment)
+	k.createOther("saver", deployment.Spec.Template.Spec).AwaitLine(k.t, "Saved s3://backups/cloakroom-continuous/", defaultTimeout)
+}
+
+// restore loses all volumes, and brings the person and the audit log back from the Deployment's backups.
+func (k *kubelet) restore(r *pageReader) {
+	k.cutPower()
+	k.must(os.RemoveAll(k.path("data")))
+	k.create("cloakroom-0")
+	var pod struct{ Spec podSpec }
+	const kubectl = "kubectl -n cloakroom "
+	r.platform["kubectl apply -f deploy/kubernetes/restore"] = func() {
+		k.decode("restore/pod.yaml", &pod)
+		k.createOther("restore", pod.Spec)
+	}
+	r.platform[kubectl+"wait --for=jsonpath={.status.phase}=Succeeded --timeout=10m pod/cloakroom-restore"] = func() {
+		if code := k.running["restore"].AwaitEnd(k.t, defaultTimeout); code != 0 {
+			k.t.Fatalf("exit code %d\n%s", code, k.running["restore"].Log())
+		}
+	}
+	r.platform[kubectl+"logs cloakroom-restore"] = func() { k.write(k.path("home/cloakroom-restore.log"), k.running["restore"].Log(), 0o600) }
+	r.platform["kubectl delete -f deploy/kubernetes/restore"] = func() { k.unplug("restore") }
+	delete(r.copied, "FINGERPRINT")
+	r.follow("kubernetes", "Restore")
+	r.resolveEverywhere("cloakroom.cloakroom.svc")
+	k.tool("grep", "-rq", `"trial"`, k.path("data/cloakroom-0/node/audit-removed"))
 }

@@ -50,6 +50,7 @@ type podVolume struct {
 		SecretName  string
 		DefaultMode os.FileMode
 	}
+	PersistentVolumeClaim *struct{ ClaimName string }
 }
 
 type podSpec struct {
@@ -152,6 +153,8 @@ func (k *kubelet) volume(pod, name string) string {
 	switch at := slices.IndexFunc(k.pod.Volumes, func(v podVolume) bool { return v.Name == name }); {
 	case at < 0: // a claim
 		k.must(os.MkdirAll(dir+"/lost+found", 0o755))
+	case k.pod.Volumes[at].PersistentVolumeClaim != nil:
+		dir = k.path(strings.SplitN(k.pod.Volumes[at].PersistentVolumeClaim.ClaimName, "-", 2)...)
 	case k.pod.Volumes[at].EmptyDir != nil:
 		k.must(os.RemoveAll(dir))
 		k.tool("install", "-d", "-m", "1777", dir)
@@ -292,6 +295,7 @@ func TestPackagedKubernetesFollowsItsPage(t *testing.T) {
 	r.follow("containers", "Join a node again")
 	k.await(http.StatusOK, k.names...)
 	r.resolveEverywhere("cloakroom.cloakroom.svc.cluster.local")
+	k.restore(r)
 	r.finish("kubernetes")
 }
 

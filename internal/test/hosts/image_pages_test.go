@@ -46,13 +46,13 @@ kubectl() {
 var (
 	shellCommand = regexp.MustCompile(`(?m)^for .*do\n(?s:.*?)^done$|^.+$`)
 	// repeatable commands may reach a node that has not heard of the previous one, or time out.
-	repeatable = regexp.MustCompile(`node join|nodes admit|nodes remove|principals|trial.token`)
+	repeatable = regexp.MustCompile(`node join|nodes admit|nodes remove|principals|trial.token|ck 0 recover`)
 	// printedValues find what a reader copies from one command's output into the next.
 	printedValues = map[string]*regexp.Regexp{
 		"FINGERPRINT":  regexp.MustCompile(`(?m)^fingerprint (\S+)`),
 		"TOKEN-HASH":   regexp.MustCompile(`(\S*[0-9a-f]{64})`),
-		"REQUEST-HASH": regexp.MustCompile(`approve (?:trial|nightly) (\S+)`),
-		"CLUSTER-HASH": regexp.MustCompile(`cluster_fingerprint\W+(sha256:[\w-]+)`),
+		"REQUEST-HASH": regexp.MustCompile(`approve (?:trial|backup) (\S+)`),
+		"CLUSTER-HASH": regexp.MustCompile(`cluster's fingerprint +(sha256:[\w-]+)`),
 		"PSEUDONYM":    regexp.MustCompile("(" + pseudonym.String() + ")"),
 	}
 )

@@ -89,7 +89,7 @@ func dailyOperation(s *site) {
 	s.reboot()
 	s.finish(load)
 	s.follow("Copy a folder", 1)
-	s.startBackupTimer()
+	s.startBackups()
 
 	s.resolveAlerts()
 	report(s.t, "wrong after the alerts", load.Verify())
@@ -104,12 +104,13 @@ func dailyOperation(s *site) {
 	s.sealAndUnseal()
 	report(s.t, "wrong after the night", load.Verify())
 
+	erased := s.eraseJustBeforeTheLoss()
 	s.restoreBackup()
 	last := load.nodes()[2:]
 	load.nodes = func() []*Node { return last }
 	report(s.t, "wrong in the backup", load.Verify())
 
-	s.restoreFromTheTimer()
+	s.restoreFromTheService(erased)
 }
 
 // restartWithoutWarnings allows a second round, because nodes rightly warn when the machine stalls.
@@ -162,11 +163,13 @@ func (s *site) sealAndUnseal() {
 	s.do("operator", "cloakroom health --wait=2m")
 }
 
-func (s *site) startBackupTimer() {
+func (s *site) startBackups() {
 	s.placeholders["TOKEN-HASH"] = s.find(s.follow("Take backups", 1), printedHash)
 	s.placeholders["REQUEST-HASH"] = s.find(s.follow("Take backups", 2), printedHash)
 	s.follow("Take backups", 3)
-	s.placeholders["FINGERPRINT"] = s.find(s.follow("Take backups", 4), `cluster_fingerprint\W+`+printedHash)
+	s.placeholders["FINGERPRINT"] = s.find(s.follow("Take backups", 4), `cluster's fingerprint +`+printedHash)
+	s.follow("Take backups", 5)
+	s.follow("Take backups", 6)
 	s.follow("With the Debian package", 1)
 	// The timer makes up for a night that it has missed.
 	s.do("monitor", `systemctl stop cloakroom-backup.timer
@@ -174,6 +177,22 @@ func (s *site) startBackupTimer() {
 	s.await("monitor", "ls /var/lib/cloakroom-backups/*.tar | wc -l | grep -x 2")
 	s.do("monitor", "cloakroom backup verify /var/lib/cloakroom-backups")
 	s.awaitQuery(`absent(ALERTS{alertname="CloakroomBackupOld"})`)
+}
+
+const (
+	continuousBackups = "/var/lib/cloakroom-continuous-backups"
+	workerAtN1        = " --addr https://n1.example.org:8200 --cacert cloakroom-ca.pem --token-file worker.token "
+)
+
+// eraseJustBeforeTheLoss erases a person who is in the last full backup, and kills the service once it has saved that.
+func (s *site) eraseJustBeforeTheLoss() (id string) {
+	id = pseudonym.FindString(s.do("operator", `echo '{"display_name":"Grace"}' | cloakroom deposit --purpose display`+workerAtN1))
+	s.do("monitor", "systemctl restart cloakroom-continuous-backup")
+	s.await("monitor", "journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID cloakroom-continuous-backup) | grep Saved")
+	s.do("operator", "cloakroom erase"+workerAtN1+id)
+	s.await("monitor", "ls "+continuousBackups+"/*-auto.directory.tar")
+	s.do("monitor", "systemctl kill -s KILL cloakroom-continuous-backup; systemctl stop cloakroom-continuous-backup")
+	return id
 }
 
 func (s *site) restoreBackup() {
@@ -188,17 +207,22 @@ func (s *site) restoreBackup() {
 	s.follow("Example with the Debian package", 4)
 }
 
-// restoreFromTheTimer replaces the cluster by a new n1, whose next backup goes into the timer's folder.
-func (s *site) restoreFromTheTimer() {
+// restoreFromTheService replaces the cluster by a new n1, whose next backups go into the same folders.
+func (s *site) restoreFromTheService(erased string) {
 	s.servers["n3"].CutPower()
 	s.reinstall("n1")
-	s.do("monitor", "cp /var/lib/cloakroom-backups/*.tar .")
-	s.send("monitor", "cloakroom-*.tar", "n1")
-	s.do("n1", "mkdir backups; mv cloakroom-*.tar backups")
+	s.do("monitor", "tar -cf backups.tar -C "+continuousBackups+" .")
+	s.send("monitor", "backups.tar", "n1")
+	s.do("n1", "mkdir backups; tar -xf backups.tar -C backups")
 	s.placeholders["NODE-FINGERPRINT"] = s.find(s.follow("Restore with the Debian package", 1), "Its fingerprint is "+printedHash)
 	s.follow("Restore with the Debian package", 2)
 	s.do("operator", "export CLOAKROOM_OPERATOR_ADDR=n1.example.org:8201; cloakroom shards accept-loss --yes --fingerprint NODE-FINGERPRINT")
-	s.do("monitor", "systemctl start cloakroom-backup; cloakroom backup verify /var/lib/cloakroom-backups")
+	s.do("n1", `grep -rq '"app"' /var/lib/cloakroom/audit-removed/n2*`)
+	stdout, stderr, _ := s.try("operator", "cloakroom resolve --json --field display_name --purpose display"+workerAtN1+erased)
+	if !strings.Contains(stdout, erased) || strings.Contains(stdout, "Grace") {
+		s.t.Errorf("the erased person, after the restore:\n%s%s", stdout, stderr)
+	}
+	s.do("monitor", "systemctl start cloakroom-continuous-backup cloakroom-backup; cloakroom backup verify /var/lib/cloakroom-backups")
 	if left := s.do("operator", "cloakroom health --backups --wait"); strings.Contains(left, "nodes wiped") || !strings.Contains(left, "--expire-old-backups") {
 		s.t.Errorf("after the restore:\n%s", left)
 	}
