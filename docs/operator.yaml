@@ -487,7 +487,7 @@ paths:
                   gaps: { type: array, items: { type: string }, description: "The nodes that did not list all their files, each with the reason." }
                   unreadable: { type: integer, description: "How many of the gaps are only about one file." }
                   node: { type: string, description: "The node that answers." }
-                  members: { type: array, items: { type: string }, description: "The nodes that write a log." }
+                  members: { type: array, items: { type: string }, description: "The nodes that may have begun a log." }
                   lowest: { type: integer, description: "The oldest epoch that is not retired." }
                   retired: { type: object, additionalProperties: { type: array, items: { type: string } }, description: "By node, the ids of the last files that `audit.keep` has deleted." }
         default: { $ref: "#/components/responses/Problem" }

@@ -118,9 +118,13 @@ func TestADeletedLogAndAnUnreadableFileAreReported(t *testing.T) {
 	u.Shell("cloakroom backup verify backups --share-file 'my shop/share' 2>warnings; ! grep audit warnings")
 	u.Shell("rm 'my shop/data/audit.log'" + save)
 	u.followBackups("take them out with `cloakroom backup verify", func(command string) {
-		u.Shell(strings.Replace(command, "SHARE", "'my shop/share'", 1) + "; mv logs 'my shop/data/audit-removed'" + save)
+		u.Shell(strings.Replace(command, "SHARE", "'my shop/share'", 1) +
+			`; for f in logs/n1/*; do case $f in *end*) ;; *) cp $f "my shop/data/audit.log.0-${f##*.}";; esac; done` + save)
 	})
-	u.wantOutput("! cloakroom audit query --json --subject "+ada+withAuditorToken, "staff-1")
+	// The last entries of the deleted file were those of the backup itself, and stay a gap.
+	if got := u.Shell("! cloakroom audit query --json --subject " + ada + withAuditorToken); !strings.Contains(got, "staff-1") || strings.Contains(got, "entries 1 to") {
+		t.Errorf("the saved entries are not back: %s", got)
+	}
 }
 
 func TestWhatARestoreMustNotUndoIsSavedAtOnce(t *testing.T) {

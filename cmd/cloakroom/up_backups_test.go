@@ -103,7 +103,9 @@ func TestACopyOfTheFolderDoesNotSpoilTheBackups(t *testing.T) {
 	u.followBackups("tell the real cluster to keep its own history, with", u.expireOld)
 	u.Shell(revert + "backups; cloakroom backup verify backups; test -e " + ofCopy)
 	u.resolves(ada, "")
-	u.awaitNothingLeft()
+	u.awaitHealth("only the audit entries of the copy are left", func(report string) bool {
+		return strings.HasSuffix(report, "exit 0") && strings.Count(report, "warning: ") == 1 && strings.Contains(report, "has some audit files of n1")
+	})
 	p.End(syscall.SIGTERM)
 }
 

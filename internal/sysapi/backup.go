@@ -37,7 +37,7 @@ type AuditFileList struct {
 	// Nodes up to 0.7.0 leave out the members below.
 
 	Node       string              `json:"node,omitempty"`       // the node that answers
-	Members    []string            `json:"members,omitempty"`    // the nodes that write a log
+	Members    []string            `json:"members,omitempty"`    // the nodes that may have begun a log
 	Lowest     cloakroom.Epoch     `json:"lowest,omitempty"`     // the oldest epoch that is not retired
 	Unreadable int                 `json:"unreadable,omitempty"` // how many of Gaps are only about one file
 	Retired    map[string][]string `json:"retired,omitempty"`    // by node: the ids of the last files that audit.keep has deleted

@@ -49,11 +49,11 @@ func parseLoss(covered []byte, head Head) (_ Loss, found bool) {
 // LossFile returns the name of the file for a [FileSet.LossLine].
 func LossFile(restored time.Time) string { return fmt.Sprint("audit.log.end-", restored.UnixMilli()) }
 
-// LossLine returns the line that ends a restored log, or nil if the log is empty or has one. completeUntil returns a time
+// LossLine returns the line that ends a restored log, or nil if the log is empty or has ended. completeUntil returns a time
 // before which the node wrote no entry after the given one, or the zero time.
 func (s FileSet) LossLine(restored time.Time, completeUntil func(Head) time.Time) []byte {
 	covered, head := s.lastLine()
-	if _, ended := parseLoss(covered, head); ended || head.Seq == 0 {
+	if _, ended := parseLoss(covered, head); ended || head.Seq == 0 || hasAction(covered, ActionEnd) {
 		return nil
 	}
 	e := &Entry{Action: actionLost, Value: formatTime(restored.Add(time.Second - 1)), since: timeOf(covered)}

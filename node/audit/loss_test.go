@@ -37,6 +37,9 @@ func TestALossExplainsOnlyTheEntriesAfterIt(t *testing.T) {
 	}{"restored": {3, 0, loss}, "its last entry removed": {2, 1, loss}, "the lost entries put back": {5, 0, nil}} {
 		text := slices.Concat(lines[:test.lines]...)
 		write("log", text)
+		if again := files.LossLine(start.Add(2*time.Hour), unknown); (again != nil) != (test.lost == nil) {
+			t.Errorf("%s: a second restore adds %q", name, again)
+		}
 		s := &Search{Anchors: []Anchor{{Head: c.head, At: start.Add(5 * time.Minute)}}}
 		if s.Files(t.Context(), files); len(s.Gaps) != test.faults || len(s.Anchors) > 0 || !slices.Equal(s.Lost, test.lost) {
 			t.Errorf("%s: the search has the gaps %v and %v, and misses %v", name, s.Gaps, s.Lost, s.Anchors)
@@ -46,5 +49,16 @@ func TestALossExplainsOnlyTheEntriesAfterIt(t *testing.T) {
 		if r := check.Report(); err != nil || len(r.Faults) != test.faults || !slices.Equal(r.Lost, test.lost) {
 			t.Errorf("%s: the check reports %+v, %v", name, r, err)
 		}
+	}
+}
+
+// A restore reported a gap from the drain of a node until the restore, however long ago the drain was.
+func TestTheLogOfADrainedNodeLosesNothing(t *testing.T) {
+	files, c := FileSet{Dir: t.TempDir()}, newChain(Head{})
+	if err := os.WriteFile(filepath.Join(files.Dir, "log"), c.append(nil, new(encoder).line(time.Now(), &Entry{Action: ActionEnd})), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if line := files.LossLine(time.Now(), func(Head) time.Time { return time.Time{} }); line != nil {
+		t.Errorf("got %s", line)
 	}
 }

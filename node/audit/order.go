@@ -82,7 +82,13 @@ func (s FileSet) lastLine() (covered []byte, head Head) {
 	if len(list) == 0 {
 		return nil, Head{}
 	}
-	return s.lastLineOf(list[len(list)-1].name)
+	covered, head = s.lastLineOf(list[len(list)-1].name)
+	if len(list) > 1 && hasAction(covered, actionLost) && head == list[len(list)-1].first {
+		if line, before := s.lastLineOf(list[len(list)-2].name); before.Seq >= head.Seq { // somebody has put the lost entries back
+			return line, before
+		}
+	}
+	return covered, head
 }
 
 func (s FileSet) lastLineOf(name string) (covered []byte, head Head) {

@@ -49,6 +49,9 @@ func (t *Trail) Files(ctx context.Context) (list sysapi.AuditFileList) {
 			for _, f := range a.Files {
 				list.Files = append(list.Files, sysapi.AuditFile{Node: n.Name, Removed: logs[0], Handle: f.Handle, First: f.First, Start: f.Start, Size: f.Size, Needed: f.Needed})
 			}
+			if logs[0] == "" && a.Unused {
+				list.Members = list.Members[:len(list.Members)-1]
+			}
 			if logs[0] == "" {
 				logs = append(logs, a.Removed...)
 			}

@@ -56,6 +56,7 @@ type response struct {
 	Files   []audit.FileInfo `json:",omitempty"` // answers request.Describe
 	Faults  []string         `json:",omitempty"` // with Files: those that cannot be read
 	Retired []string         `json:",omitempty"` // with Files: see [audit.FileSet.Retired]
+	Unused  bool             `json:",omitempty"` // with Files: the node's own log has never had an entry
 
 	HandOver sysapi.AuditHandOver `json:",omitzero"`
 

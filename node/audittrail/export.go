@@ -88,6 +88,7 @@ func (t *Trail) piece(ctx context.Context, req *request) *response {
 		a.Files, a.Faults, err = files.List(ctx, backupActions())
 		a.Files = slices.DeleteFunc(a.Files, func(f audit.FileInfo) bool { return strings.Contains(f.Handle, ":"+interimEnd) })
 		a.Removed, a.Retired = t.removedLogs(), files.Retired()
+		a.Unused = t.cfg.Log.Written().Seq == 0 && len(a.Faults) == 0
 		if len(a.Faults) > 0 && !req.Partial {
 			a.Refusal = a.Faults[0]
 		}

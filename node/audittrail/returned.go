@@ -57,7 +57,7 @@ func (t *Trail) isLost(ctx context.Context, node, id string) bool {
 		return true
 	}
 	a, err := t.export(ctx, request{Export: &sysapi.AuditExport{Node: node}, Describe: true})
-	return err == nil && len(a.Files) > 0 && a.Files[0].First == 1 &&
+	return err == nil && (a.Unused || len(a.Files) > 0 && a.Files[0].First == 1) &&
 		!slices.ContainsFunc(a.Files, func(f audit.FileInfo) bool { return strings.HasPrefix(f.Handle, strings.TrimSuffix(id, "z")) })
 }
 

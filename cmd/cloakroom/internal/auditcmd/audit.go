@@ -281,6 +281,8 @@ func printAuditReportText(w io.Writer, r audit.Report) {
 	fmt.Fprintf(w, "%d entries, %d of them proven, %d not\n", r.Entries, r.Proven, r.Entries-r.Proven)
 	switch {
 	case len(r.Faults) > 0 || len(r.Absent) > 0:
+	case r.Proven == 0 && r.First > 1:
+		fmt.Fprintln(w, "passed, but nothing is proven: the node has reported none of the later entries to the cluster")
 	case r.Proven == 0:
 		fmt.Fprintln(w, "passed, but nothing is proven: the node has reported none of these entries to the cluster")
 	case r.Proven < r.Entries:
