@@ -91,7 +91,7 @@ func TestReadersAreFoundOnAllNodesUnderAllPseudonyms(t *testing.T) {
 		await(t, "n3 is removed", func() bool { return h.node.RemoveDead(t.Context(), "n3") == nil })
 		h.wantReaders(first, "n3 the node was removed", both[0])
 		h.returnLog(pieces)
-		h.wantReaders(first, "log was restored from a backup", both...)
+		h.wantReaders(first, "n3 any entries between", both...)
 		if err := os.RemoveAll(filepath.Join(dir, "n1", "audit-removed")); err != nil {
 			t.Fatal(err)
 		}

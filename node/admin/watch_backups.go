@@ -145,7 +145,7 @@ func (m *Monitor) localFolderWarnings() (list []cluster.Warning) {
 		if len(s.OnlyLogs) > 0 {
 			list = append(list, cluster.Warning{Kind: sysapi.WarnBackupLeft,
 				Text:   "only " + s.Name + " has some audit files of " + strings.Join(s.OnlyLogs, ", ") + ", so queries lack them, and the folder may keep them for only 30 days",
-				Action: "take them out with `cloakroom backup verify " + shellWord(s.Name) + " --share-file SHARE --audit-out logs`, and put them back as \"Keep the audit logs\" in docs/operate/backups.md says; if logrotate deletes old files, let audit.keep do that instead"})
+				Action: "take them out with `cloakroom backup verify " + shellWord(s.Name) + " --share-file SHARE --audit-out logs`, and put them back as \"Keep the audit logs\" in docs/operate/backups.md says; find out who deleted them, and if it was logrotate, let audit.keep do that instead"})
 		}
 		if s.AuditGap != "" {
 			list = append(list, cluster.Warning{Kind: sysapi.WarnBackupLeft, Text: s.Name + " lacks audit entries of " + s.AuditGap,

@@ -19,10 +19,15 @@ type coverage struct {
 	sysapi.AuditCoverage
 	anchors []audit.Anchor // the audit entries that nodes have reported to the directory
 	absent  []audit.Anchor // the anchors that no node has found
-	lost    []audit.Loss
+	lost    []nodeLoss
 
 	historyGaps []sysapi.AuditGap // gaps that affect only the history and the actors, not the reads
 	untimed     bool              // a node has ignored request.Timed
+}
+
+type nodeLoss struct {
+	audit.Loss
+	node string
 }
 
 func newCoverage(req *request) *coverage {
@@ -44,7 +49,9 @@ func (c *coverage) historyGap(node, detail string) {
 func (c *coverage) add(logs []logResult) {
 	for _, log := range logs {
 		c.Logs = union(c.Logs, []string{log.Node})
-		c.lost = append(c.lost, log.Lost...)
+		for _, loss := range log.Lost {
+			c.lost = append(c.lost, nodeLoss{loss, log.Node})
+		}
 		if !log.Unnamed.IsZero() {
 			c.historyGap(log.Node, "an older program recorded changes up to "+log.Unnamed.UTC().Format(time.RFC3339)+", and named nobody")
 		}
@@ -89,10 +96,13 @@ func (c *coverage) close(view *directory.View) {
 		}
 	}
 	at, explained := time.UnixMilli(view.Lineage.At), false
-	slices.SortFunc(c.lost, func(a, b audit.Loss) int { return cmp.Or(a.To.Compare(b.To), a.From.Compare(b.From)) })
-	for _, loss := range slices.CompactFunc(c.lost, func(a, b audit.Loss) bool { return a.To.Equal(b.To) }) { // one gap for each restore
+	slices.SortFunc(c.lost, func(a, b nodeLoss) int { return cmp.Or(a.To.Compare(b.To), a.From.Compare(b.From)) })
+	for _, loss := range slices.CompactFunc(slices.Clone(c.lost), func(a, b nodeLoss) bool { return a.To.Equal(b.To) }) { // one gap for each restore
 		if ofRestore := loss.To.Sub(at).Abs() < time.Second; c.From.Before(loss.To) && (c.From.Before(at) || !ofRestore) { // To is rounded up
-			c.gap("", "%s", loss)
+			if ofRestore || slices.ContainsFunc(c.lost, func(l nodeLoss) bool { return l.To.Equal(loss.To) && l.node != loss.node }) {
+				loss.node = "" // it is not the loss of one machine
+			}
+			c.gap(loss.node, "%s", loss.Loss)
 			explained = explained || ofRestore
 		}
 	}

@@ -269,6 +269,7 @@ func printAuditReportText(w io.Writer, r audit.Report) {
 	}
 	if r.First > 1 {
 		fmt.Fprintf(w, "it begins with entry %d, which is not proven without the earlier file\n", r.First)
+		fmt.Fprintln(w, "unless audit.keep, logrotate or you have removed the earlier entries, somebody has deleted them: look in the backups")
 	}
 	for _, first := range r.Trimmed {
 		fmt.Fprintf(w, "a later log under this name begins with entry %d: its oldest entries are gone\n", first)

@@ -45,7 +45,9 @@ func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, hea
 			result.Report, err = new(reportJSON(r)), verdict(r)
 		}
 		if err != nil {
-			result.Error, failed = err.Error(), append(failed, node)
+			result.Error = err.Error()
+			cause := result.Error[:strings.IndexAny(result.Error+".", ".,:")] // so that an edit stands out beside a known loss
+			failed = append(failed, node+" ("+cause+")")
 			fmt.Fprintf(&text, "failed: %s\n", cli.Printable(result.Error))
 		}
 		results = append(results, result)
