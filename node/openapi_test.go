@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -240,6 +241,14 @@ func operatorCalls(t *testing.T, share string) []operatorCall {
 		{"auditor", "POST", "/v1/sys/approvals/reject", `{"hash":"` + none + `"}`, 404},
 		{"access", "GET", "/v1/sys/domains", "", 200},
 		{"auditor", "POST", "/v1/sys/domains", `{"name":"school"}`, 200},
+		{"", "GET", "/v1/sys/nodes", "", 401},
+	}
+	return slices.Concat(calls, auditCalls(), keyCalls(t, share))
+}
+
+// auditCalls returns the operator calls about the audit log.
+func auditCalls() []operatorCall {
+	return []operatorCall{
 		{"operator", "GET", "/v1/sys/audit/heads", "", 200},
 		{"auditor", "POST", "/v1/sys/audit/readers", `{"subject":"` + newID() + `"}`, 200},
 		{"operator", "POST", "/v1/sys/audit/readers", `{"subject":"` + newID() + `"}`, 403},
@@ -250,9 +259,7 @@ func operatorCalls(t *testing.T, share string) []operatorCall {
 		{"auditor", "GET", "/v1/sys/canaries", "", 200},
 		{"auditor", "POST", "/v1/sys/canaries", `{"name":"other","subject":"` + newID() + `"}`, 409},
 		{"auditor", "DELETE", "/v1/sys/canaries/other", "", 409},
-		{"", "GET", "/v1/sys/nodes", "", 401},
 	}
-	return append(calls, keyCalls(t, share)...)
 }
 
 // keyCalls returns the operator calls that change the shares and the keys.

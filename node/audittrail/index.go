@@ -17,7 +17,7 @@ const (
 	// indexLeavesFree is the disk space that the index gives up. A node calls its disk nearly full at 256 MiB.
 	indexLeavesFree = 512 << 20
 	// While reads arrive, indexing pauses that many times as long as it has run, but at most for maxIndexPause.
-	indexPauseFactor, maxIndexPause = 12, 25 * time.Millisecond
+	indexPauseFactor, maxIndexPause = 20, 40 * time.Millisecond
 )
 
 // newIndex returns the index of this node's log and of the logs that it keeps. It has a subfolder named after the log,

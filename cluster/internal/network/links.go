@@ -3,7 +3,6 @@ package network
 import (
 	"context"
 	"errors"
-	"time"
 
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
@@ -96,9 +95,9 @@ func (mo *Monitor) serveLinks(ctx context.Context, req linksRequest) (reply link
 // testDial pings a node over a new connection. A firewall and an overloaded node both cause a timeout,
 // so after one it tests whether the port is open.
 func (mo *Monitor) testDial(ctx context.Context, info *directory.NodeInfo) (failed, slow bool) {
-	began := time.Now()
+	began := mo.local.Config.Uptime()
 	alive, err := mo.net.pingOnce(ctx, info)
-	timedOut := errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil || time.Since(began) >= local.PingTimeout
+	timedOut := errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil || mo.local.Config.Uptime()-began >= local.PingTimeout
 	if err == nil || !timedOut {
 		return !alive, false
 	}
