@@ -83,7 +83,7 @@ func TestAuditKeepsTheReadsOfRemovedNodes(t *testing.T) {
 	}
 	copies, _ = filepath.Glob(filepath.Join(f.Node("n2").Data(), "audit-removed", "n4", "*"))
 	must(t, exec.Command("sed", "-i", "s/reader-/nobody-/", copies[0]).Run())
-	if out, stderr, code := n1.As("auditor", "audit", "verify", "--json"); code != 1 || !strings.Contains(out, "not as it was written") || !strings.Contains(stderr, "for n4\n") {
+	if out, stderr, code := n1.As("auditor", "audit", "verify", "--json"); code != 1 || !strings.Contains(out, "not as it was written") || !strings.Contains(stderr, "for n4 (the audit log is not as it was written)\n") {
 		t.Errorf("exit code %d: %s%s", code, out, stderr)
 	}
 }
