@@ -51,7 +51,6 @@ func (p *Part) write(b *bytes.Buffer) {
 	p.latencyTable(b)
 	p.busyTable(b)
 	p.importTable(b)
-	p.recoveryTable(b)
 	if p.Repeated > 0 {
 		fmt.Fprintf(b, "\nSteps that were repeated because a server was busy: %d.\n", p.Repeated)
 	}
@@ -116,16 +115,6 @@ func (p *Part) importTable(b *bytes.Buffer) {
 	}
 }
 
-func (p *Part) recoveryTable(b *bytes.Buffer) {
-	v := p.Recovery
-	if v == nil {
-		return
-	}
-	head(b, "what", "measured")
-	line(b, "most that one of three nodes has on disk, while "+thousands(v.People)+" people are imported again and again",
-		fmt.Sprintf("%.0f MiB: %.1f × the records", mib(v.MostOnDisk), float64(v.MostOnDisk)/float64(v.Memory)))
-}
-
 func (p *Part) rowTable(b *bytes.Buffer) {
 	if len(p.Rows) > 0 {
 		head(b, "what", "server", "batch", "requests/s; higher is better", "lowest–highest", "ratio", "processor µs a request", "cores: server, generator")
@@ -135,7 +124,7 @@ func (p *Part) rowTable(b *bytes.Buffer) {
 			row.Title = ""
 		}
 		line(b, row.Title, row.Server, thousands(row.Batch), figure(row.requestRate().Median), row.requestRate().span(), ratio(row.Ratio, 1),
-			figure(row.micros()), fmt.Sprintf("%.2f, %.2f", row.ServerCores, row.GeneratorCores))
+			figure(row.CPUMicros), fmt.Sprintf("%.2f, %.2f", row.ServerCores, row.GeneratorCores))
 	}
 }
 

@@ -9,22 +9,12 @@ import (
 	"cloakroom/bench/server"
 )
 
-// recovery measures the disk that three nodes use.
-func (r *run) recovery(ctx context.Context) error {
-	out := &Recovery{People: r.FewerPeople}
-	if err := r.diskUnderWrites(ctx, out); err != nil {
-		return err
-	}
-	r.part.Recovery = out
-	return nil
-}
-
 // reimports is how often all people are imported again while the disk is watched. By then
 // every log has reached its size limit.
 const reimports = 3
 
-// diskUnderWrites imports all people repeatedly, and measures the peak size of the nodes' folders.
-func (r *run) diskUnderWrites(ctx context.Context, out *Recovery) error {
+// recovery imports all people repeatedly, and measures the peak size of the nodes' folders.
+func (r *run) recovery(ctx context.Context) error {
 	c, err := r.startCluster(ctx, options{nodes: defaultNodes})
 	if err != nil {
 		return err
@@ -32,12 +22,13 @@ func (r *run) diskUnderWrites(ctx context.Context, out *Recovery) error {
 	if err := c.nodes[0].importPeople(ctx, importColumns, r.FewerPeople); err != nil {
 		return err
 	}
+	var records int64
 	for _, n := range c.nodes {
 		s, err := n.status(ctx)
 		if err != nil {
 			return err
 		}
-		out.Memory = max(out.Memory, s.Arena.Used)
+		records = max(records, s.Arena.Used)
 	}
 	imports := make(chan error, 1)
 	go func() { // ends with the last import, or with ctx
@@ -47,8 +38,9 @@ func (r *run) diskUnderWrites(ctx context.Context, out *Recovery) error {
 		}
 		imports <- err
 	}()
-	out.MostOnDisk, err = c.peakDiskUse(imports)
-	r.logf("%-28s %.1f MiB at most, %.2f of the %.1f MiB in memory", "disk under writes", mib(out.MostOnDisk), float64(out.MostOnDisk)/float64(out.Memory), mib(out.Memory))
+	peak, err := c.peakDiskUse(imports)
+	r.addFigure("most MiB that one of three nodes has on disk, while "+thousands(r.FewerPeople)+" people are imported again and again", mib(peak))
+	r.addFigure("the same, divided by its memory for records", float64(peak)/float64(records))
 	return err
 }
 

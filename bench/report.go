@@ -22,7 +22,6 @@ type Part struct {
 	Rows        []Row        `json:"rows"`
 	Latencies   []Latency    `json:"latencies"`
 	Imports     []Import     `json:"imports,omitempty"`
-	Recovery    *Recovery    `json:"recovery,omitempty"`
 	Ways        []Way        `json:"ways,omitempty"`
 	Figures     []Figure     `json:"figures,omitempty"`
 	Search      *Search      `json:"search,omitempty"`
@@ -102,15 +101,7 @@ type Import struct {
 	PerSecond Spread `json:"rows_per_second"`
 }
 
-// Recovery holds the disk use of the logs.
-type Recovery struct {
-	People     int   `json:"people"`
-	Memory     int64 `json:"memory"` // bytes of records and their index at one node
-	MostOnDisk int64 `json:"most_on_disk"`
-}
-
-func (row Row) rate() float64   { return row.PerSecond.Median }
-func (row Row) micros() float64 { return row.CPUMicros }
+func (row Row) rate() float64 { return row.PerSecond.Median }
 
 func (row Row) requestRate() Spread {
 	s, batch := row.PerSecond, float64(row.Batch)

@@ -54,7 +54,9 @@ func TestSmoke(t *testing.T) {
 			t.Errorf("a node that locks nothing shows %+v", p)
 		}
 	}
-	checkRecovery(t, report)
+	if disk := report.part("recovery").Figures[1]; disk.Value.Min <= 1 {
+		t.Errorf("the disk holds less than the records: %+v", disk)
+	}
 	if s := report.part("search").Search; s.Contains[0].Median <= 0 || s.Miss[0].Median <= 0 || s.Equals[0].Median <= 0 || s.Sorted[1].Median <= 0 || s.ArrangeNew.Median <= 0 || s.Name[0].Bytes <= 0 {
 		t.Errorf("search %+v", s)
 	}
@@ -119,11 +121,5 @@ func checkFigures(t *testing.T, p Part) {
 		if l.P50 <= 0 || l.P50 > l.P99 || l.P99 > l.Max {
 			t.Errorf("latency %+v", l)
 		}
-	}
-}
-
-func checkRecovery(t *testing.T, report Report) {
-	if v := report.part("recovery").Recovery; v.Memory <= 0 || v.MostOnDisk <= v.Memory {
-		t.Errorf("recovery %+v", v)
 	}
 }

@@ -50,7 +50,7 @@ func (r *run) compare(ctx context.Context, title string, jobs []job) ([]Row, err
 	}
 	for i := range rows {
 		rows[i].summarise()
-		r.logf("%s, %s, batch %d: %s/s, %s µs of CPU", title, rows[i].Server, rows[i].Batch, figure(rows[i].PerSecond.Median), figure(rows[i].micros()))
+		r.logf("%s, %s, batch %d: %s/s, %s µs of CPU", title, rows[i].Server, rows[i].Batch, figure(rows[i].PerSecond.Median), figure(rows[i].CPUMicros))
 	}
 	for i := range len(rows) - 1 {
 		rows[i].Ratio = rows[i].PerSecond.Median / rows[len(rows)-1].PerSecond.Median
