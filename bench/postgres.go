@@ -19,6 +19,7 @@ import (
 	"cloakroom"
 	"cloakroom/bench/server"
 	"cloakroom/internal/test/ports"
+	child "cloakroom/internal/test/server"
 )
 
 // FindPostgres returns the folder with PostgreSQL's initdb and postgres, or "".
@@ -61,12 +62,16 @@ func (r *run) startPostgres(ctx context.Context, fsync string, planners []string
 	if err != nil {
 		return nil, err
 	}
+	env, err := child.UserNameEnv(dir)
+	if err != nil {
+		return nil, err
+	}
 	// With the locale C, pg_trgm would ignore all letters beyond ASCII.
 	initdb, err := r.launch(ctx, server.Config{
 		Name:  "initdb",
 		User:  user,
 		Until: "Success.",
-		Env:   []string{"LC_ALL=C"},
+		Env:   append(env, "LC_ALL=C"),
 		Command: []string{filepath.Join(r.Postgres, "initdb"),
 			"-D", data, "-U", "bench", "--pwfile", file, "--auth=scram-sha-256", "--no-sync", "--encoding=UTF8", "--locale=C", "--lc-ctype=C.UTF-8"},
 	})

@@ -7,15 +7,14 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"os/user"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 
 	"cloakroom/internal/test/ports"
+	"cloakroom/internal/test/server"
 )
 
 // shopRows fills the tables of the guide with 20,000 customers, as databases really have them.
@@ -154,15 +153,13 @@ func startPostgres(t *testing.T, addr string) []string {
 		return cmd
 	}
 	initdb := command("initdb", "-U", "shop", "--auth=trust", "--no-sync", "--encoding=UTF8", "--locale=C")
-	if _, err := user.LookupId(strconv.Itoa(os.Getuid())); err != nil { // initdb needs a user name, and CI's user has none
-		passwd := filepath.Join(t.TempDir(), "passwd")
-		must(t, os.WriteFile(passwd, fmt.Appendf(nil, "shop:x:%d:%d::/:/bin/false\n", os.Getuid(), os.Getgid()), 0o600))
-		initdb.Env = append(os.Environ(), "LD_PRELOAD=libnss_wrapper.so", "NSS_WRAPPER_PASSWD="+passwd, "NSS_WRAPPER_GROUP=/etc/group")
-	}
+	env, err := server.UserNameEnv(t.TempDir())
+	must(t, err)
+	initdb.Env = append(os.Environ(), env...)
 	mustRun(t, initdb)
 	host, port, _ := net.SplitHostPort(addr)
-	server := start(t, command("postgres", "-h", host, "-p", port, "-k", "", "--fsync=off"))
-	t.Cleanup(func() { _ = server.Stop(defaultTimeout) }) // a kill would leave its shared memory behind
-	server.AwaitLine(t, "ready to accept connections", defaultTimeout)
+	postgres := start(t, command("postgres", "-h", host, "-p", port, "-k", "", "--fsync=off"))
+	t.Cleanup(func() { _ = postgres.Stop(defaultTimeout) }) // a kill would leave its shared memory behind
+	postgres.AwaitLine(t, "ready to accept connections", defaultTimeout)
 	return strings.Fields(fmt.Sprintf("PGHOST=%s PGPORT=%s PGUSER=shop PGDATABASE=postgres PGCLIENTENCODING=UTF8", host, port))
 }
