@@ -58,6 +58,7 @@ func TestARestoreKnowsWhoHasReadWhom(t *testing.T) {
 	u.Shell("cloakroom health --backups" + asOperator) // the first backup comes before "ready"
 	u.wantReaders(ada, 1, "staff-1")
 	wantParts(t, u.Shell("cloakroom audit verify"+withAuditorToken+" || true"), "n1:\n", "gap: any entries between")
+	u.fails("cloakroom audit verify >/dev/null"+asOperator, "no log was checked")
 	u.Await(p, `"action":"export-audit"`)
 	if log := p.Log.String(); strings.Contains(log, "--accept-unknown-erasures") {
 		t.Errorf("it advises a flag that was given: %s", log)

@@ -28,6 +28,9 @@ func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, hea
 	if err != nil {
 		return err
 	}
+	if len(logs) > 0 && !slices.ContainsFunc(logs, func(log client.AuditLog) bool { return !errors.Is(log.Err, cloakroom.ErrDenied) }) {
+		return fmt.Errorf("no log was checked: %w", logs[0].Err)
+	}
 	byName := map[string][]client.AuditLog{}
 	for _, h := range heads {
 		byName[h.Node] = nil
