@@ -27,7 +27,7 @@ Generated from the code (` + "`go test ./internal/nodefile -update`" + `): do no
 
 Each node has one YAML file, without anchors. Unknown and repeated keys are errors.
 ` + "`cloakroom node check-config --config FILE`" + ` lists all faults with their lines. It then checks that the files and folders that ` + "`node run`" + `
-needs are usable on this machine, and changes nothing. It notes an empty folder, and warns of a missing one, of low disk space or memory, and of what the
+needs are usable on this machine, and changes nothing. It notes an empty data folder, and warns of a missing one, of low disk space or memory, and of what the
 [systemd unit](../operate/production.md#install) would not allow. The file holds no secret.
 
 ` + "```yaml" + `
