@@ -116,7 +116,7 @@ func TestScenariosGoOnAndKeepTheirParts(t *testing.T) {
 }
 
 func TestPublishFillsOnlyWhatWasMeasured(t *testing.T) {
-	cfg, dir := Config{Out: t.TempDir(), Log: io.Discard, Limit: time.Hour, Flags: " -rounds=2"}, t.TempDir()
+	cfg, dir := Config{Out: t.TempDir(), Log: io.Discard, Limit: time.Hour, Flags: " -quick=true"}, t.TempDir()
 	_, _ = runAll(t.Context(), cfg, []scenario{{"three", measuring}, {"latency", func(*run, context.Context) error { return io.EOF }}})
 	file, kept := filepath.Join(dir, "page.md"), "<!-- /bench -->prose<!-- bench:latency -->old<!-- /bench --><!-- bench:search -->old<!-- /bench -->"
 	if err := writeFile(file, []byte("<!-- bench:three -->old"+kept)); err != nil {
@@ -126,7 +126,7 @@ func TestPublishFillsOnlyWhatWasMeasured(t *testing.T) {
 		if err := Publish(cfg.Out, file); err == nil || !strings.Contains(err.Error(), "-only latency") || strings.Contains(err.Error(), "search") {
 			t.Errorf("got %v", err)
 		}
-		mustContain(t, file, "| row of three |", "| 1,234 |", `"-only three -rounds=2"`, kept)
+		mustContain(t, file, "| row of three |", "| 1,234 |", `"-only three -quick=true"`, "mean nothing", kept)
 	}
 }
 

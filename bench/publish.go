@@ -42,7 +42,7 @@ func loadParts(dir string) (all Report, faults error) {
 func Publish(dir string, files ...string) error {
 	all, faults := loadParts(dir)
 	if len(all) == 0 {
-		return errors.Join(faults, fmt.Errorf("nothing is saved in %s", dir))
+		return errors.Join(faults, fmt.Errorf("nothing is saved in %s: first run a scenario without -quick", dir))
 	}
 	section := regexp.MustCompile(`(?s)<!-- bench:(\w+) -->.*?<!-- /bench -->`)
 	for _, file := range files {

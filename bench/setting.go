@@ -33,6 +33,9 @@ func (p *Part) origin(b *bytes.Buffer) {
 	s := p.Setting
 	fmt.Fprintf(b, "\nMeasured on %s with build %s and %s, on %d cores of %s and Linux %s, by `make bench ARGS=\"-only %s%s\"`.\n",
 		p.Started.Format(time.DateOnly), s.Build, s.Go, s.Cores, s.CPU, s.Kernel, p.Scenario, s.Flags)
+	if strings.Contains(s.Flags, "-quick=true") {
+		b.WriteString("**The figures of a quick run mean nothing.**\n")
+	}
 }
 
 // revision returns the commit from which a program was built.

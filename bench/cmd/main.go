@@ -87,7 +87,7 @@ func parse(args []string) (cfg bench.Config, publish bool, err error) {
 		cfg.Round = *round
 	}
 	flags.Visit(func(f *flag.Flag) {
-		if slices.Contains([]string{"quick", "people", "rounds", "round"}, f.Name) {
+		if slices.Contains([]string{"quick", "people", "rounds", "round", "against"}, f.Name) {
 			cfg.Flags += fmt.Sprintf(" -%s=%s", f.Name, f.Value)
 		}
 	})
