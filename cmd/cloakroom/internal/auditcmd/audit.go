@@ -88,10 +88,11 @@ With --node it checks files. If the log was rotated, name all its files, in any 
 They may be compressed with gzip or bzip2. Lines are counted from the oldest file on.
 
 Exit code 0: no entry was changed, removed or inserted between the first entry in the
-files and the last one that the cluster knows. Exit code 1: an entry was changed,
-removed, inserted or lost, and the output says which. Verify accepts a log whose oldest
-entries are gone, and says with which entry it begins. It skips exact copies of
-recent entries after an empty line, which a node may write during a rotation.
+files and the last one that the cluster knows. Exit code 1: a log could not be read, or
+an entry was changed, removed, inserted or lost, and the output says which. Verify
+accepts a log whose oldest entries are gone, and says with which entry it begins. It
+skips exact copies of recent entries after an empty line, which a node may write during
+a rotation.
 
 --heads reads the heads from a file that 'audit heads --json' wrote earlier. With files,
 verify then neither contacts nor trusts the cluster.`,
