@@ -76,6 +76,10 @@ func (p *provider) RoundTrip(r *http.Request) (*http.Response, error) {
 	if parseURL(r.URL.String()) == nil {
 		return nil, errors.New("the address is not https")
 	}
+	// A provider may close an idle connection just as a request arrives. With this key, which is not sent, the transport
+	// then repeats a POST too. If the provider has used the code after all, it refuses it, and the visitor fetches another.
+	r = r.Clone(r.Context())
+	r.Header["Idempotency-Key"] = nil
 	answer, err := p.transport.RoundTrip(r)
 	if err == nil {
 		answer.Body = http.MaxBytesReader(nil, answer.Body, maxProviderBody)

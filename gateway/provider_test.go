@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -31,6 +32,7 @@ type testProvider struct {
 	key    jose.JSONWebKey
 	logins map[string]*login // by code, which is also the access token
 	hangs  bool
+	closes atomic.Bool // the next request finds its connection closed
 }
 
 // login is what the provider says about one visitor.
@@ -82,6 +84,9 @@ func (p *testProvider) answer(request *url.URL, l login) string {
 
 func (p *testProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = r.ParseForm() // so that the server notices when the caller goes
+	if p.closes.Swap(false) {
+		panic(http.ErrAbortHandler)
+	}
 	p.mu.Lock()
 	if p.hangs {
 		p.mu.Unlock()

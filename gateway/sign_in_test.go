@@ -387,6 +387,18 @@ func newGatewayKeys(g *gatewayRig) {
 	ada.signIn()
 }
 
+func TestASignInWorksWhenTheProviderClosesAnIdleConnection(t *testing.T) {
+	t.Parallel()
+	g := newGatewayRig(t)
+	g.visitor("Ada").signIn()
+	bob := g.visitor("Bob")
+	toProvider := bob.authorize("")
+	g.provider.closes.Store(true)
+	answer := bob.logIn(toProvider).location.Query()
+	g.equal("the error", answer.Get("error"), "")
+	g.equal("the application has a code", answer.Has("code"), true)
+}
+
 func TestGatewayGivesUpOnAProviderThatHangs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: it waits ten seconds beside a real node")

@@ -85,6 +85,7 @@ async function visit(sub) {
   await until(async () => apache.exitCode !== null || Boolean(await go(page, "Special:BlankPage")));
   assert.equal(apache.exitCode, null, apache.output);
   await logIn(page, sub);
+  assert.doesNotMatch(page.url(), /[?&]error=/, gateway.process.output);
   await shows(page, new RegExp(gateway.provider.accounts[sub].name));
   return Object.assign(page, { marker: await page.locator("script[data-user]").getAttribute("data-user") });
 }
