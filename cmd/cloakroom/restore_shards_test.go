@@ -15,7 +15,7 @@ func TestARestoreSaysFirstThatTheNumberOfShardsStays(t *testing.T) {
 	for _, shards := range []string{"2", "8"} {
 		upuser.WriteText(t, u.Home, shards+".yaml", "node: {name: n2, data: data"+shards+"}\ncluster: {advertise: '127.0.0.1:8202', shards: "+shards+"}\n")
 	}
-	u.Shell("ls backups/*.tar | grep -v directory | tail -n 1 | xargs cat > full.tar; head -c 3000 full.tar > short.tar")
+	u.Shell(newestBackup + " | xargs cat > full.tar; head -c 3000 full.tar > short.tar")
 	restore := "cloakroom backup restore --cluster " + u.Shell(`cloakroom backup verify full.tar | grep -oE 'sha256:[A-Za-z0-9_-]+' | head -n 1`)
 	u.wantOutput("! "+restore+" backups/*.directory.tar short.tar --config 8.yaml 2>&1", stays, ignored, "cut short")
 	u.wantOutput("! cloakroom up new --restore short.tar --share-file share --memory-lock off --listen "+u.Addrs[0]+" 2>&1", stays, "cut short")

@@ -88,7 +88,7 @@ func TestACopyOfTheFolderDoesNotSpoilTheBackups(t *testing.T) {
 	u.Ready(p)
 	u.Shell(`echo '{"email":"test@example.org"}' | cloakroom deposit --id ` + ada)
 	p.End(syscall.SIGTERM)
-	ofCopy := u.Shell("ls backups/*.tar | tail -1")
+	ofCopy := u.Shell(newestBackup)
 
 	p = u.Up()
 	u.wantBadBackups("of another history")
@@ -98,7 +98,7 @@ func TestACopyOfTheFolderDoesNotSpoilTheBackups(t *testing.T) {
 	u.fails(revert+"backups", "copies of a node")
 	u.fails(revert+ofCopy, "of a copy of this cluster")
 	u.fails("cloakroom backup verify backups", "several histories")
-	u.fails("cloakroom backup verify "+ofCopy+" $(ls backups/*.tar | tail -1)", "ran separately")
+	u.fails("cloakroom backup verify "+ofCopy+" $("+newestBackup+")", "ran separately")
 
 	u.followBackups("tell the real cluster to keep its own history, with", u.expireOld)
 	u.Shell(revert + "backups; cloakroom backup verify backups; test -e " + ofCopy)
@@ -196,7 +196,7 @@ func TestHealthSaysWhySavingHasStopped(t *testing.T) {
 	u.followBackups("only if you have emptied or replaced the folder on purpose, run", func(command string) { u.Shell(command + asOperator) })
 	u.awaitBackup("backups", 1)
 	u.awaitNothingLeft() // the saver deletes a file that is cut before it has read it back
-	u.Shell("truncate -s 2000 $(ls backups/*.tar | tail -1)")
+	u.Shell("truncate -s 2000 $(" + newestBackup + ")")
 	u.awaitBackup("backups", 1)
 
 	u.Shell("cloakroom principals revoke $(cloakroom principals list --token-file 'my shop/access.token' | grep -o '^backup-[^ ]*') --token-file 'my shop/access.token'")

@@ -115,9 +115,13 @@ func TestUpOpensTheFolderOfRelease050(t *testing.T) {
 
 	// The node saves a backup at its start. Its report replaces the old one, because the folder's marker is the same.
 	u.Await(p, "every 12h to "+backups+", and kept for 45d")
-	upuser.Until(t, "a third backup is saved", func() bool { return len(u.inBackups(".tar")) == 3 })
-	u.wantOutput("cloakroom backup forget /unknown --token-file 'my shop/operator.token' 2>&1 || true", fmt.Sprintf("[%q]", backups))
-	u.wantOutput("ls backups/*.tar | wc -l; cloakroom backup verify backups --share-file 'my shop/share'", "3\n", " 4 people")
+	u.poll("the report names only the new path", func() bool {
+		return strings.Contains(u.Shell("cloakroom backup forget /unknown"+asOperator+" 2>&1 || true"), fmt.Sprintf("[%q]", backups))
+	})
+	if got := u.inBackups(fullBackups); len(got) != 3 {
+		t.Errorf("got %q, want the two old backups and a new one", got)
+	}
+	u.wantOutput("cloakroom backup verify backups --share-file 'my shop/share'", " 4 people")
 	if got, want := u.Shell("ls backups/cloakroom-folder-* backups/"+spared+".*"), "backups/"+spared+".spared\n"+marker; got != want {
 		t.Errorf("beside the backups: got %s, want %s", got, want)
 	}

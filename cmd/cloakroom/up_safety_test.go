@@ -135,7 +135,7 @@ func TestTheRecipeEndsAllOlderBackups(t *testing.T) {
 	u := newUpUser(t)
 	u.Shell(u.Ready(u.Start("--safe", "--backup-to", "backups", "--backup-every", "1s")))
 	u.awaitBackup("backups", 1)
-	u.Shell("cp $(ls backups/*.tar | tail -1) stray.tar")
+	u.Shell("cp $(" + newestBackup + ") stray.tar")
 	u.Shell(strings.NewReplacer("cloakroom-data", "'my shop'", "/mnt/", "").Replace(strings.Split(section, "```")[1]))
 	u.fails("cloakroom backup verify stray.tar --share-file 'my shop'/share*", "opens with the shares")
 }

@@ -19,6 +19,12 @@ const (
 	timerSaves = "cloakroom backup save backups --max-age 30d" + asOperator
 )
 
+// fullBackups matches the end of the name of a backup with people. The job can save the directory alone at any time.
+const fullBackups = "[0-9a-f].tar"
+
+// newestBackup is a command that prints the path of the newest backup with people.
+const newestBackup = "ls backups/*" + fullBackups + " | tail -1"
+
 // inBackups returns the files in the folder "backups" with a suffix, the oldest first.
 func (u *upUser) inBackups(suffix string) []string {
 	files, err := filepath.Glob(filepath.Join(u.Home, "backups", "*"+suffix))
@@ -44,7 +50,7 @@ func (u *upUser) wantSpared(numbers ...int) {
 	u.Helper()
 	var want []string
 	for _, i := range numbers {
-		want = append(want, u.inBackups(".tar")[i]+".spared")
+		want = append(want, u.inBackups(fullBackups)[i]+".spared")
 	}
 	if got := u.inBackups(".spared"); strings.Join(got, " ") != strings.Join(want, " ") {
 		u.Fatalf("got %q, want %q", got, want)
@@ -129,7 +135,7 @@ func TestAnUndoIsSavedSoon(t *testing.T) {
 	u.deposit()
 	u.Shell("cloakroom erase --cancel --token-file privacy.token " + strings.Join(ids, " "))
 	u.awaitBackup("backups", 13)
-	if got := u.inBackups(".tar"); len(got) > 4 {
+	if got := u.inBackups(fullBackups); len(got) > 4 {
 		t.Errorf("got %q, want one or two backups for all cancellations", got)
 	}
 }
@@ -141,9 +147,9 @@ func TestAnOrderlyStopSavesABackup(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t).withTwoShards()
 	up := func() *upuser.Program {
-		before := len(u.inBackups(".tar"))
+		before := len(u.inBackups(fullBackups))
 		p := u.Up("--backup-to", "backups", "--backup-every", "12h")
-		upuser.Until(t, "the first backup is saved", func() bool { return len(u.inBackups(".tar")) > before })
+		upuser.Until(t, "the first backup is saved", func() bool { return len(u.inBackups(fullBackups)) > before })
 		return p
 	}
 	const verify = "cloakroom backup verify backups"
