@@ -70,6 +70,12 @@ func TestIntegrationUpgradeFromTheSeventhRelease(t *testing.T) {
 	upgrade(t, buildRelease(t, seventhRelease), 6)
 }
 
+func TestIntegrationUpgradeFromTheEighthRelease(t *testing.T) {
+	integration(t)
+	t.Parallel()
+	upgrade(t, buildRelease(t, eighthRelease), 6)
+}
+
 // upgrade begins with the program old, whose highest level is from.
 func upgrade(t *testing.T, old string, from int) {
 	today, level := program(t, ""), fmt.Sprint(directory.Level)
