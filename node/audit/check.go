@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 )
 
 // maxLine bounds a line that is checked. Names are bounded, so no entry comes
@@ -14,6 +15,9 @@ const maxLine = 1 << 20
 
 // maxFaults bounds the faults that a [Report] lists.
 const maxFaults = 20
+
+// minReplacement is less than the time in which a node can be replaced, and its successor can fill a file.
+const minReplacement = time.Second
 
 // Check verifies the files of one node's log against their hash chain and against heads that
 // were stored elsewhere. It is not safe for concurrent use.
@@ -28,6 +32,7 @@ type Check struct {
 	logs    []extent // one for each hash chain so far
 	apart   bool     // the next entry is the first of another folder
 	copied  bool     // the folder has a copy, which may end early
+	live    bool     // the folder is known to have the files that a node is still writing
 	lines   uint64   // lines read so far
 	opening bool     // the file has had no entry yet
 }
@@ -54,6 +59,11 @@ type Report struct {
 	Changed, Missing []Head
 }
 
+// Edited reports whether the files show a change that no missing file or lost disk explains.
+func (r Report) Edited() bool {
+	return len(r.Faults)+r.More > r.Between+r.Unknown || len(r.Changed) > 0
+}
+
 // Fault is a place where entries were changed, removed or inserted.
 type Fault struct {
 	Line uint64 // line number in all files together, from 1
@@ -70,7 +80,12 @@ func NewCheck(kept []Head) *Check {
 }
 
 // Folder says that the next files do not continue those before. copied is false for the files that a node is still writing.
-func (c *Check) Folder(copied bool) { c.apart, c.copied, c.repeats = true, copied, repeats{} }
+func (c *Check) Folder(copied bool) {
+	c.apart = true
+	c.copied = copied
+	c.live = !copied
+	c.repeats = repeats{}
+}
 
 // Read checks one file. Several are read in the order in which they were
 // written.
@@ -102,39 +117,70 @@ func (c *Check) line(number uint64, line []byte) {
 	loss, lost := parseLoss(covered, stated)
 	if lost && stated.Seq <= c.chain.head.Seq && !c.apart {
 		return // somebody has put the lost entries back
-	} else if lost && !slices.Contains(c.report.Lost, loss) {
-		c.report.Lost = append(c.report.Lost, loss)
 	}
+	c.link(number, covered, stated)
+	c.report.Entries++
+	if c.report.Entries == 1 {
+		c.report.First = stated.Seq
+	}
+	c.chain.head = stated
+	c.opening = false
+	c.apart = false
+
+	log := c.log()
+	log.last = stated.Seq
+	log.to = timeOf(covered)
+	log.loss = loss
+	log.lost = lost && !c.live // a restore writes that line only into a copy
+	log.closed = log.lost || hasAction(covered, ActionEnd)
+	_, log.atHead = c.heads[stated]
+	if log.atHead {
+		log.lastHead = stated.Seq
+		c.heads[stated] = true
+		c.known = c.known || c.since > 0
+		c.report.Proven += c.since
+		c.since = 0
+	}
+}
+
+// link checks that an entry continues the hash chain, or begins a new one.
+func (c *Check) link(number uint64, covered []byte, stated Head) {
 	c.since++
-	switch expected := c.chain.next(covered); {
-	case len(c.logs) == 0, c.apart, stated != expected && (stated.Seq == 1 || c.log().closed && stated != c.chain.head):
+	expected := c.chain.next(covered)
+	switch {
+	case len(c.logs) == 0, c.apart:
 		c.beginLog(number, covered, stated)
 	case stated == expected:
+	case stated.Seq == 1, c.mayBeginTrimmedLog(stated, timeOf(covered)):
+		c.beginLog(number, covered, stated)
 	case stated.Seq > expected.Seq && c.opening:
 		c.report.Between++
+		c.log().holes = append(c.log().holes, hole{first: expected.Seq, last: stated.Seq - 1})
 		c.fault(number, fmt.Sprintf("entries %d to %d are missing before it, between two files", expected.Seq, stated.Seq-1))
 	case stated.Seq > expected.Seq:
 		c.fault(number, fmt.Sprintf("entries %d to %d are missing before it, or were changed", expected.Seq, stated.Seq-1))
 	default:
 		c.fault(number, "the entry, or the one before it, was changed")
 	}
-	c.report.Entries++
-	if c.report.Entries == 1 {
-		c.report.First = stated.Seq
-	}
-	c.chain.head, c.opening, c.apart = stated, false, false
-	_, kept := c.heads[stated]
+}
+
+// mayBeginTrimmedLog reports whether an entry that breaks the chain can be the oldest that a later node with the same
+// name has kept. Anybody can write the line that closes a log, so that line alone is not enough.
+func (c *Check) mayBeginTrimmedLog(entry Head, at time.Time) bool {
 	log := c.log()
-	log.last, log.to, log.atHead = stated.Seq, timeOf(covered), kept
-	if lost { // a dead node's log may return long after the next node has started
-		log.to = log.to.Add(min(loss.To.Sub(log.to), headDelay))
+	switch {
+	case !log.closed, entry == c.chain.head:
+		return false
+	case log.atHead:
+		return true // a head proves the closing line
+	case c.live:
+		return false
+	case entry.Seq <= log.lastHead:
+		return true // the closed log has a proven entry with this number
+	case log.lost && log.loss.To.Before(log.to):
+		return false // the restore would be older than what it restored
 	}
-	log.lost, log.closed = lost, lost || hasAction(covered, ActionEnd)
-	if kept {
-		c.heads[stated], c.known = true, c.known || c.since > 0
-		c.report.Proven += c.since
-		c.since = 0
-	}
+	return at.Sub(log.to).Abs() >= minReplacement
 }
 
 func (c *Check) log() *extent { return &c.logs[len(c.logs)-1] }
@@ -191,6 +237,11 @@ func (c *Check) fault(line uint64, text string) {
 func (c *Check) Report() Report {
 	r := c.report
 	r.Last = c.chain.head
+	for _, log := range c.logs {
+		if log.lost && !slices.Contains(r.Lost, log.loss) {
+			r.Lost = append(r.Lost, log.loss)
+		}
+	}
 	for head, found := range c.heads {
 		if !found && (head.Seq >= r.First || r.Begun > 0) {
 			r.Absent = append(r.Absent, head)

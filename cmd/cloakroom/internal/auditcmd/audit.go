@@ -232,14 +232,14 @@ var errChanged = errors.New("the audit log is not as it was written")
 
 // verdict returns an error if the log cannot be trusted. That is errChanged only if no lost file or disk explains the report.
 func verdict(r audit.Report) error {
-	if r.Between > 0 && r.Between+r.Unknown == len(r.Faults)+r.More {
-		return errors.New("entries are missing between files. The usual causes are a file that was left out or deleted, and logrotate's copytruncate, which drops what is written during the copy")
-	}
+	onlyEndsEarly := len(r.Faults) == 0 && len(r.Changed) == 1 && r.Changed[0].Seq > r.Last.Seq
 	switch {
-	case len(r.Faults)+r.More > r.Unknown:
-		return errChanged
-	case len(r.Changed) > 0:
+	case onlyEndsEarly:
 		return cli.WithHint(errChanged, "A running node goes on writing, so an export can lack the newest entry. `cloakroom audit verify` without arguments fetches all files itself.")
+	case r.Edited():
+		return errChanged
+	case r.Between > 0:
+		return errors.New("entries are missing between files. The usual causes are a file that was left out or deleted, and logrotate's copytruncate, which drops what is written during the copy")
 	case len(r.Missing) > 0:
 		return cli.WithHint(errors.New("files are missing: they were left out, deleted or lost with a disk, or are on a node that is down; the hashes of the others show no fault"),
 			"Several nodes may have had this name. The files of a removed one belong in audit-removed/NAME/ beside another node's log.")

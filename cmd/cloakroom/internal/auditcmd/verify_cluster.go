@@ -39,7 +39,7 @@ func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, hea
 		byName[log.Node] = append(byName[log.Node], log)
 	}
 	var results []nodeReportJSON
-	var failed []string
+	failed := map[string]error{}
 	var text strings.Builder
 	for _, node := range slices.Sorted(maps.Keys(byName)) {
 		result := nodeReportJSON{Node: node}
@@ -56,8 +56,7 @@ func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, hea
 		}
 		if err != nil {
 			result.Error = err.Error()
-			cause := result.Error[:strings.IndexAny(result.Error+".", ".,:")] // so that an edit stands out beside a known loss
-			failed = append(failed, node+" ("+cause+")")
+			failed[node] = err
 			fmt.Fprintf(&text, "failed: %s\n", cli.Printable(result.Error))
 		}
 		results = append(results, result)
@@ -67,28 +66,69 @@ func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, hea
 	} else {
 		_, err = fmt.Fprint(env.Out, strings.TrimPrefix(text.String(), "\n"))
 	}
-	if len(failed) > 0 {
-		return cmp.Or(ctx.Err(), fmt.Errorf("the check has failed for %s", strings.Join(failed, ", ")))
+	if len(failed) == 0 {
+		return err
 	}
-	return err
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return fmt.Errorf("the check has failed for %s", listFailures(failed))
+}
+
+// listFailures names each node with the first words of its error. Edited logs come first.
+func listFailures(failed map[string]error) string {
+	var edits, others []string
+	for _, node := range slices.Sorted(maps.Keys(failed)) {
+		cause := failed[node].Error()
+		if end := strings.IndexAny(cause, ".,:"); end >= 0 {
+			cause = cause[:end]
+		}
+		item := node + " (" + cause + ")"
+		if errors.Is(failed[node], errChanged) {
+			edits = append(edits, item)
+		} else {
+			others = append(others, item)
+		}
+	}
+	return strings.Join(slices.Concat(edits, others), ", ")
 }
 
 // checkLogs checks all logs that nodes with one name have written.
 func checkLogs(node string, logs []client.AuditLog, heads []client.AuditHead) (audit.Report, error) {
 	recorded, err := anchorsOf(node, heads)
+	if err != nil {
+		return audit.Report{}, err
+	}
 	check := newCheck(recorded)
+	var unreadable error
 	for _, log := range logs {
-		check.Folder(log.KeptBy != "")
-		for i := 0; i < len(log.Files) && log.Err == nil; i++ {
-			text, _, err := audit.Decompress(log.Files[i])
-			if err == nil {
-				err = check.Read(text)
-			}
-			log.Err = err
-		}
-		if log.Err != nil {
-			return audit.Report{}, fmt.Errorf("the files on %s could not be read: %w", cmp.Or(log.KeptBy, node), log.Err)
+		if err := checkFolder(check, log); err != nil && unreadable == nil {
+			unreadable = fmt.Errorf("the files on %s could not be read: %w", cmp.Or(log.KeptBy, node), err)
 		}
 	}
-	return check.Judge(recorded), err
+	if unreadable == nil {
+		return check.Judge(recorded), nil
+	}
+	if check.Report().Edited() { // the heads are not judged, because they may be in the unread files
+		return audit.Report{}, fmt.Errorf("%w, and %w", errChanged, unreadable)
+	}
+	return audit.Report{}, unreadable
+}
+
+// checkFolder reads the files that one node has of a log.
+func checkFolder(check *audit.Check, log client.AuditLog) error {
+	if log.Err != nil {
+		return log.Err
+	}
+	check.Folder(log.KeptBy != "")
+	for _, file := range log.Files {
+		text, _, err := audit.Decompress(file)
+		if err != nil {
+			return err
+		}
+		if err := check.Read(text); err != nil {
+			return err
+		}
+	}
+	return nil
 }
