@@ -43,5 +43,14 @@ func TestAnAnswerNamesTheFieldsThatItWithholds(t *testing.T) {
 		path := "/v1/subjects/" + bare.ID + "?fields=display_name,email"
 		want("an empty field", h.call("GET", path, "").want(t, 200, "").header["Cloakroom-Withheld"])
 		want("a purpose", h.call("GET", path, "", "Cloakroom-Purpose", "display").want(t, 200, "").header["Cloakroom-Withheld"], "email")
+
+		// A cache must not go on showing what an earlier, wider read has returned.
+		tag := `"` + full.Version + `"`
+		for _, query := range []string{"", "?fields=display_name,email"} {
+			path := "/v1/subjects/" + full.ID + query
+			h.call("GET", path, "", "If-None-Match", tag).want(t, 304, "")
+			h.call("GET", path, "", "If-None-Match", tag, "Cloakroom-Purpose", "display").want(t, 200, "")
+			h.call("GET", path, "", "If-None-Match", tag, "Authorization", "Bearer token-narrow").want(t, 200, "")
+		}
 	})
 }

@@ -49,6 +49,9 @@ func versionOf(tag string) (cloakroom.Version, bool) {
 
 // unchanged reports whether the If-None-Match header of a read matches reply.
 func (x *exchange) unchanged(reply *SubjectReply) bool {
+	if x.req.Narrowed {
+		return false // the caller may have cached a wider answer with the same version
+	}
 	if reply.Lapsed || reply.values < len(x.query.Fields) {
 		return false // a value may have expired under the same version, which changes only at the wipe (never at cluster level 0)
 	}

@@ -154,6 +154,8 @@ type Request struct {
 	ReplyIndex []byte
 	// Withheld is set by Get, Resolve and Search. Bit i says that the grant or the purpose withholds the i-th requested field.
 	Withheld uint64
+	// Narrowed is set by the same calls. It says that values are masked, or that a field is withheld, named or not.
+	Narrowed bool
 
 	// Canonical makes Duplicates compare values as if every unique field had "compare: canonical" in the schema.
 	Canonical bool

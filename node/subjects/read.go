@@ -222,7 +222,9 @@ func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action pol
 		r.entry.Fields = c.Rules.Names(want.Fields) // audit the fields that were requested
 		return err
 	}
-	r.form, req.Withheld = decision.Form, 0
+	r.form = decision.Form
+	req.Narrowed = decision.Fields != want.Fields || decision.Form == policy.Masked
+	req.Withheld = 0
 	if decision.Fields != want.Fields {
 		for i, name := range q.Fields {
 			if !decision.Fields.Has(c.Rules.Field(name).Number) {
