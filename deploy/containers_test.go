@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -176,5 +177,21 @@ func TestTheBackupDeploymentIsConfinedLikeTheCronJobAndSavesElsewhere(t *testing
 	}
 	if to := at(pod, "containers 0 args 2"); to == at(nightly, "containers 0 args 2") {
 		t.Errorf("both save to %v", to)
+	}
+}
+
+// Without a rule, a versioned bucket keeps erased people for good. S3 compares prefixes as plain text.
+func TestTheManualsLifecycleRulesCoverEveryShippedPrefix(t *testing.T) {
+	page, err := os.ReadFile("../docs/operate/backups.md")
+	must(t, err)
+	manifests := fmt.Sprint(documents(t, "kubernetes/*/*.yaml"))
+	destinations := regexp.MustCompile(`s3://[^/]+/(\S+/)`).FindAllStringSubmatch(manifests, -1)
+	if len(destinations) == 0 {
+		t.Fatal("no manifest saves to S3")
+	}
+	for _, destination := range destinations {
+		if !strings.Contains(string(page), fmt.Sprintf(`"Filter": {"Prefix": %q}`, destination[1])) {
+			t.Errorf("no rule covers %s", destination[0])
+		}
 	}
 }

@@ -170,6 +170,7 @@ func (s *site) startBackups() {
 	s.placeholders["FINGERPRINT"] = s.find(s.follow("Take backups", 4), `cluster's fingerprint +`+printedHash)
 	s.follow("Take backups", 5)
 	s.follow("Take backups", 6)
+	s.remountBackupDisk()
 	s.follow("With the Debian package", 1)
 	// The timer makes up for a night that it has missed.
 	s.do("monitor", `systemctl stop cloakroom-backup.timer
@@ -183,6 +184,18 @@ const (
 	continuousBackups = "/var/lib/cloakroom-continuous-backups"
 	workerAtN1        = " --addr https://n1.example.org:8200 --cacert cloakroom-ca.pem --token-file worker.token "
 )
+
+// remountBackupDisk checks that the service, which systemd stops with its disk, comes back with the disk.
+func (s *site) remountBackupDisk() {
+	s.do("monitor", `folder=`+continuousBackups+`
+		echo "$folder $folder none bind,nofail" >> /etc/fstab
+		systemctl daemon-reload
+		systemctl start $folder
+		systemctl stop $folder
+		test "$(systemctl is-active cloakroom-continuous-backup)" != active
+		mount $folder`)
+	s.await("monitor", "systemctl is-active cloakroom-continuous-backup")
+}
 
 // eraseJustBeforeTheLoss erases a person who is in the last full backup, and kills the service once it has saved that.
 func (s *site) eraseJustBeforeTheLoss() (id string) {
