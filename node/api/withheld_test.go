@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/test/golden"
 	"cloakroom/internal/tlsrecord"
 )
 
@@ -34,4 +35,15 @@ func TestTheLongestListOfWithheldFieldsLeavesSpaceForPadding(t *testing.T) {
 	if got := f.do("POST", "/v1/resolve", body).header.Get("Cloakroom-Withheld"); got != names[0]+","+names[63] {
 		t.Errorf("a list that just fits: %q", got)
 	}
+}
+
+// The golden file has a whole list, and one that is cut.
+func TestTheListOfWithheldFieldsKeepsItsFormat(t *testing.T) {
+	f := startServer(t, &fakeService{withheld: 0b1110})
+	var got []byte
+	for _, ending := range []string{"", strings.Repeat("x", 50)} {
+		fields := fmt.Sprintf("name,email%[1]s,phone%[1]s,city%[1]s", ending)
+		got = fmt.Appendln(got, f.do("GET", sub+"?fields="+fields, "").header.Get("Cloakroom-Withheld"))
+	}
+	golden.Check(t, "testdata/withheld-1.golden", got)
 }

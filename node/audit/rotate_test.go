@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/internal/test/golden"
 	"cloakroom/node/audit"
 )
 
@@ -63,6 +64,19 @@ func TestRotationKeepsTheChainAndTheNewestFiles(t *testing.T) {
 		if content(t, path+".1") != "of logrotate" {
 			t.Error("a foreign file was changed")
 		}
+	}
+}
+
+// Release 0.8.0 wrote the golden file.
+func TestRetiredListFormat1(t *testing.T) {
+	set := audit.FileSet{Dir: t.TempDir(), Live: "audit.log"}
+	list := golden.Read(t, "testdata/retired-1.golden")
+	if err := os.WriteFile(set.Dir+"/.audit.log.retired", list, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	want := "eb7c114e6854d112a41a6bc0c3c24c61 56b39c441648093ab3323a6d8a67c849"
+	if got := strings.Join(set.Retired(), " "); got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 

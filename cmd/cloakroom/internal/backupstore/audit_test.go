@@ -17,6 +17,7 @@ import (
 	"cloakroom"
 	"cloakroom/internal/backup"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/test/golden"
 )
 
 // fakeLogs stands for the nodes. Its pieces are not encrypted, and have at most 100 kB.
@@ -228,8 +229,8 @@ func TestADeletedLogStaysInTheFolderForItsTime(t *testing.T) {
 			if only := strings.Join(l.save(), " "); only != step.only || len(l.open().Pieces(t.Context())) != step.pieces {
 				t.Errorf("step %d: only the folder has %q, and its pieces are %v", i, only, l.open().files)
 			}
-			if want := "n1." + all[2].Handle + ".1.missing-20000101T000000.000Z"; i == 0 && !slices.Equal(l.open().others, []string{want}) {
-				t.Errorf("markers: got %v, want %s", l.open().others, want)
+			if i == 0 {
+				golden.Check(t, "testdata/missing-marker-1.golden", []byte(strings.Join(l.open().others, "\n")))
 			}
 		}
 	})
@@ -368,9 +369,7 @@ func TestALostLogStaysAfterItsSuccessorIsTrimmed(t *testing.T) {
 		if only := l.save(); len(only) != 1 || l.stored(lost, 0) != l.text[lost] {
 			t.Fatalf("only the folder has %v, and its pieces are %v", only, l.open().files)
 		}
-		if got := l.open().others; !slices.Equal(got, []string{"n2." + lost + ".former"}) {
-			t.Errorf("got the markers %v", got)
-		}
+		golden.Check(t, "testdata/former-marker-1.golden", []byte(strings.Join(l.open().others, "\n")))
 		must(t, l.open().removeIf(t.Context(), keyOf("n2", lost), func(backup.Piece) bool { return true }))
 		if l.save(); len(l.open().others) > 0 {
 			t.Error("the marker outlasts its pieces")

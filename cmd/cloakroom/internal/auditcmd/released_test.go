@@ -1,0 +1,36 @@
+package auditcmd
+
+import (
+	"path/filepath"
+	"testing"
+
+	"cloakroom/internal/cli"
+	"cloakroom/node/audit"
+)
+
+// A cluster of release 0.8.0 wrote these files. Its node n4 was drained. Its node n3 died, and the backup job
+// returned that log.
+func TestTheRemovedLogsOfRelease080Pass(t *testing.T) {
+	env := new(cli.Env)
+	heads, err := loadHeads(t.Context(), env, nil, "testdata/0.8.0/heads.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for node, want := range map[string]struct {
+		proven, end uint64
+		losses      int
+	}{
+		"n3": {proven: 3, losses: 1},
+		"n4": {proven: 4, end: 4},
+	} {
+		dir := "testdata/0.8.0/audit-removed/" + node
+		files, _ := filepath.Glob(dir + "/*")
+		report, err := verifyLog(env, files, node, heads)
+		if err != nil || verdict(report) != nil || report.Proven != want.proven || len(report.Lost) != want.losses {
+			t.Errorf("%s: got %+v, %v, want %+v", node, report, err, want)
+		}
+		if got := (audit.FileSet{Dir: dir}).End().Seq; got != want.end {
+			t.Errorf("%s: audit-end is entry %d, want %d", node, got, want.end)
+		}
+	}
+}
