@@ -16,9 +16,12 @@ type Field struct {
 }
 
 // Inventor returns a function that invents a person's value of f. The value depends only on the seed, f and the
-// pseudonym. It is "" if the field is sealed, or too short for its type.
+// pseudonym. It is "" if the field is not [Field.Known], or too short for its value.
 func (p *People) Inventor(f Field) func(cloakroom.Pseudonym) string {
 	kind := f.kind()
+	if kind == "" {
+		return func(cloakroom.Pseudonym) string { return "" }
+	}
 	var salt uint64 // two fields of one kind get different numbers
 	for _, c := range []byte(f.Name) {
 		salt = mix(salt + uint64(c))
@@ -32,18 +35,50 @@ func (p *People) Inventor(f Field) func(cloakroom.Pseudonym) string {
 	}
 }
 
-// kind returns the type of the field, or for a text what its name suggests.
+// Known reports whether the field's type or name says what a believable value is.
+func (f *Field) Known() bool { return f.kind() != "" }
+
+// kind returns what the field holds, or "" if that is not known.
 func (f *Field) kind() string {
-	for _, rule := range [][2]string{
-		{"email", `e_?mail|^mail$`}, {"phone", `phone|mobile|fax`}, {"ip", `(^|_)ip($|_)`}, {"login", `user_?name|nick|login|handle`},
-		{"given", `(first|given|fore)_?name`}, {"family", `(last|family|sur)_?name`}, {"city", `(^|_)city|town`}, {"country", `country`},
-		{"postcode", `zip|post(al)?_?code`}, {"street", `street|address_?line`}, {"address", `address`}, {"name", `name`},
-	} {
-		if f.Type == "text" && regexp.MustCompile(rule[1]).MatchString(f.Name) {
-			return rule[0]
+	switch f.Type {
+	case "email", "phone", "date":
+		return f.Type
+	case "text":
+		return kindOfName(f.Name)
+	case "json":
+		if kindOfName(f.Name) == "address" {
+			return "json"
 		}
 	}
-	return f.Type
+	return ""
+}
+
+// qualifiers matches the endings of a name that do not change what the field holds, as in phone_home.
+var qualifiers = regexp.MustCompile(`(_?\d+|_(home|work|private|business|billing|shipping|of_\w+))+$`)
+
+// kindOfName goes by the end of a name, because work_phone is a phone number and phone_type is not.
+func kindOfName(name string) string {
+	name = qualifiers.ReplaceAllString(strings.ReplaceAll(name, ".", "_"), "")
+	for _, rule := range []struct{ kind, ending string }{
+		{"", `last_login|(mac|web|wallet)_?address|(file|host|domain)_?name`},
+		{"email", `(e_?mail|^mail)(_?address)?`},
+		{"phone", `(phone|(^|_)mobile|fax)(_?(number|no))?`},
+		{"ip", `(^|_)ip(_?addr(ess)?)?`},
+		{"login", `user_?name|(nick|login)(_?name)?|handle`},
+		{"given", `(first|given|fore)_?names?|name_(first|given)`},
+		{"family", `(last|family|sur)_?name|name_(last|family)`},
+		{"city", `((^|_)city|town)(_?name)?`},
+		{"country", `country(_?(code|name))?`},
+		{"postcode", `zip(_?code)?|post(al)?_?code`},
+		{"street", `street(_?(name|address))?|address_?line`},
+		{"address", `address`},
+		{"name", `name`},
+	} {
+		if regexp.MustCompile(`(` + rule.ending + `)$`).MatchString(name) {
+			return rule.kind
+		}
+	}
+	return ""
 }
 
 func (p *People) invent(f *Field, kind string, i uint64, r random) string {
@@ -56,8 +91,6 @@ func (p *People) invent(f *Field, kind string, i uint64, r random) string {
 	street, postcode, number := road+" 9"+house[:3], "000"+house[3:], r.digits(8)
 	var text string
 	switch kind {
-	case "sealed":
-		return ""
 	case "email":
 		host := "@example.org" // RFC 2606 reserves both
 		if f.MaxBytes < len(number)+len(host) {
@@ -76,11 +109,7 @@ func (p *People) invent(f *Field, kind string, i uint64, r random) string {
 	case "ip":
 		return "192.0.2.1" + number[:2] // RFC 5737
 	case "json":
-		text = `{"street":"` + street + `","postal_code":"` + postcode + `","city":"` + city + `","country":"` + c.country + `"}`
-		if !strings.Contains(f.Name, "address") || len(text) > f.MaxBytes {
-			return "{}"
-		}
-		return text
+		return `{"street":"` + street + `","postal_code":"` + postcode + `","city":"` + city + `","country":"` + c.country + `"}`
 	case "name":
 		text = string(w.appendName(make([]byte, 0, 64)))
 	case "given", "family", "city", "country", "postcode", "street":
@@ -88,8 +117,6 @@ func (p *People) invent(f *Field, kind string, i uint64, r random) string {
 			"city": city, "country": c.country, "postcode": postcode, "street": street}[kind]
 	case "address":
 		text = street + ", " + postcode + " " + city + ", " + c.country
-	default:
-		return shorten(f.Name+" ", number, f.MaxBytes)
 	}
 	if short := shorten(text, "", f.MaxBytes); short != "" && !f.Unique {
 		return short

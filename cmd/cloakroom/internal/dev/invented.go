@@ -38,10 +38,18 @@ func (opts *options) inventPeople(ctx context.Context, notes io.Writer, server *
 	}
 	inventors, empty := make([]func(cloakroom.Pseudonym) string, len(fields)), make([]map[cloakroom.Pseudonym]bool, len(fields))
 	for i, f := range fields {
-		inventors[i] = generator.Inventor(people.Field{Name: f.Name, Type: f.Type, Region: f.Region, MaxBytes: f.MaxBytes, Unique: f.Unique})
+		field := people.Field{Name: f.Name, Type: f.Type, Region: f.Region, MaxBytes: f.MaxBytes, Unique: f.Unique}
+		inventors[i] = generator.Inventor(field)
 		if f.Type == "sealed" {
 			fmt.Fprintf(notes, "%s stays empty, because it is sealed.\n", f.Name)
-		} else if empty[i] = withoutValue(ids, f, inventors[i]); len(empty[i]) > 0 {
+			continue
+		}
+		if !field.Known() {
+			fmt.Fprintf(notes, "%s stays empty, because its name and type suggest no believable value.\n", f.Name)
+			continue
+		}
+		empty[i] = withoutValue(ids, f, inventors[i])
+		if len(empty[i]) > 0 {
 			fmt.Fprintf(notes, "%s stays empty for %d of %d people, because the value is taken or exceeds max_bytes.\n", f.Name, len(empty[i]), len(ids))
 		}
 		if f.Protection == "slow" {
@@ -73,7 +81,7 @@ func (opts *options) inventPeople(ctx context.Context, notes io.Writer, server *
 // withoutValue returns the people whose value does not fit, or is unique and belongs to an earlier one.
 // The node would give a unique value to whichever batch arrives first.
 func withoutValue(ids []cloakroom.Pseudonym, f client.SchemaField, invent func(cloakroom.Pseudonym) string) map[cloakroom.Pseudonym]bool {
-	if !f.Unique && f.MaxBytes >= 16 { // every type has a value of that length
+	if !f.Unique && f.MaxBytes >= 16 && f.Type != "json" { // every other type has a value of that length
 		return nil
 	}
 	empty, taken := map[cloakroom.Pseudonym]bool{}, map[string]bool{"": true}

@@ -3,6 +3,7 @@ package dev
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -54,5 +55,26 @@ func TestPeopleAreDepositedAgain(t *testing.T) {
 	}
 	if _, err := depositPeople(t.Context(), c, samples{generator: generator}.subject, 2); err != nil || calls.Load() != 2 {
 		t.Errorf("%d calls, %v", calls.Load(), err)
+	}
+}
+
+func TestFieldsWithoutABelievableValueAreNamed(t *testing.T) {
+	generator, _ := people.New(people.Config{Seed: 1})
+	for field, wantEmpty := range map[string]bool{
+		"gender text": true, "phone_type text": true, "email_format text": true, "last_login text": true,
+		"street_number text": true, "height json": true, "ip_address json": true, "address_verified json": true,
+		"phone_home text": false, "address_line_2 text": false, "country_code text": false, "email_address text": false,
+		"display_name text": false, "billing_address json": false, "born date": false,
+	} {
+		name, kind, _ := strings.Cut(field, " ")
+		schema := []client.SchemaField{{Name: name, Type: kind, MaxBytes: 256}}
+		var notes strings.Builder
+		if err := new(options).inventPeople(t.Context(), &notes, nil, generator, schema); err != nil {
+			t.Fatal(err)
+		}
+		value := generator.Inventor(people.Field{Name: name, Type: kind, MaxBytes: 256})(generator.ID(1))
+		if named := strings.HasPrefix(notes.String(), name+" stays empty"); named != wantEmpty || (value == "") != wantEmpty {
+			t.Errorf("%s: got %q and the note %q, want empty: %v", field, value, notes.String(), wantEmpty)
+		}
 	}
 }
