@@ -3,22 +3,21 @@ package exporter
 import (
 	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"cloakroom"
 	"cloakroom/cmd/cloakroom/rows"
-	"cloakroom/internal/idtext"
 )
 
 // List reads the people to export. Its input has one pseudonym or marker on each line, or is a table with a
 // column "pseudonym", "id" or "marker". The first other column of a table is the user's key. The people that `audit query`
 // lists count as such a table.
 type List struct {
-	source    source
+	source    *rows.List
 	id, key   int    // columns; key is -1 if there is none
 	keyColumn string // name of the key column
 	width     int
@@ -44,50 +43,32 @@ type Person struct {
 	cells []string // the whole row, for [Config.LeftJoin]
 }
 
-// OpenList reads the first line of a list.
+// OpenList finds the columns of a list.
 func OpenList(src io.Reader) (*List, error) {
-	records, err := openSource(src)
+	source, err := rows.OpenList(src)
 	if err != nil {
 		return nil, err
 	}
-	l := &List{source: records, key: -1, context: -1}
-	cells, _, err := l.record()
-	if err == io.EOF {
-		return nil, rows.ErrEmpty
-	} else if err != nil {
-		return nil, err
+	l := &List{source: source, names: source.Names, id: source.ID, width: source.Width, key: -1, context: -1}
+	for _, name := range l.names {
+		l.header = append(l.header, rows.Fold(name))
 	}
-	l.width = len(cells)
-	id, err := idtext.ParseTyped(bytes.TrimSpace(cells[0]))
-	if err == nil && l.width == 1 {
-		l.names, l.ahead = []string{rows.PseudonymColumn}, []Person{{ID: id, cells: []string{string(cells[0])}}}
-		return l, nil
+	switch {
+	case l.names == nil && l.width > 1:
+		return nil, rows.ErrNoIDColumn
+	case l.names == nil:
+		l.names = []string{rows.PseudonymColumn}
+	case l.width > 1:
+		l.key = 1 - min(l.id, 1)
+		l.keyColumn = cmp.Or(strings.TrimSpace(l.names[l.key]), "key")
 	}
-	if errors.As(err, new(idtext.MarkerError)) && l.width == 1 {
-		return nil, fmt.Errorf("the first line of the list: %w", err)
-	}
-	for _, cell := range cells {
-		l.names = append(l.names, string(cell))
-		l.header = append(l.header, rows.Fold(string(cell)))
-	}
-	for _, name := range []string{rows.PseudonymColumn, "id", "marker"} {
-		l.id = slices.Index(l.header, name)
-		if l.id < 0 {
-			continue
-		}
-		if l.width > 1 {
-			l.key = 1 - min(l.id, 1)
-			l.keyColumn = cmp.Or(string(bytes.TrimSpace(cells[l.key])), "key")
-		}
-		return l, nil
-	}
-	return nil, errors.New("the first line is neither a pseudonym nor a header with the column pseudonym")
+	return l, nil
 }
 
 // record returns the next record that is not empty. A left join also gets the rows of empty cells.
 func (l *List) record() (cells [][]byte, line int, err error) {
-	for err == nil && !slices.ContainsFunc(cells, func(cell []byte) bool { return len(bytes.TrimSpace(cell)) > 0 }) {
-		cells, line, _, err = l.source.Record()
+	for err == nil && rows.Blank(cells) {
+		cells, line, err = l.source.Next()
 		if l.keepCells && len(cells) == l.width {
 			break
 		}
@@ -121,9 +102,7 @@ func (l *List) Peek(n int) ([]Person, error) {
 
 // Warnings says after [Run] what the export lacks because of its input.
 func (l *List) Warnings() (warnings []string) {
-	if j, ok := l.source.(*auditJSON); ok && j.gaps {
-		warnings = append(warnings, "the audit query has reported gaps, so the list may lack people")
-	}
+	warnings = l.source.Warnings()
 	if l.keepCells {
 		return warnings
 	}
@@ -150,6 +129,12 @@ func (l *List) read() (p Person, err error) {
 	case l.key >= 0:
 		p.Key = string(cells[l.key])
 	}
+	for i := range cells {
+		used := l.keepCells || i == l.key || i == l.context
+		if reason := l.source.Altered(i); used && reason != "" {
+			return p, fmt.Errorf("line %d of the list, column %d: %s", line, i+1, reason)
+		}
+	}
 	if l.context >= 0 {
 		p.Context = string(bytes.TrimSpace(cells[l.context]))
 	}
@@ -163,7 +148,7 @@ func (l *List) read() (p Person, err error) {
 		l.blanks++
 		return p, nil
 	}
-	if p.ID, err = idtext.ParseTyped(id); err != nil {
+	if p.ID, err = rows.ParseID(id); err != nil {
 		if l.width > 1 && l.header[l.id] == "id" {
 			err = fmt.Errorf("%w; if another column than id has the pseudonyms, name it pseudonym", err)
 		}

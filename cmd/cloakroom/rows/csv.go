@@ -23,7 +23,8 @@ type CSV struct {
 	cells  [][]byte
 	text   []byte // unquoted cells, when they differ from the file
 	spans  []span
-	rewind int // bytes of the last record that Rewind gives back
+	broken []byte // the first line of the last record with a misplaced quote
+	rewind int    // bytes of the last record that Rewind gives back
 }
 
 // span locates a cell in CSV.text or in the buffer.
@@ -139,6 +140,8 @@ func (c *CSV) quoted() (cells [][]byte, line, cell int, err error) {
 			reason = reasonTooLong
 		}
 		cell = len(c.spans)
+		first, _ := c.buf.line()
+		c.broken = append(c.broken[:0], c.buf.data[:first]...)
 		c.buf.skipLine()
 		c.line++
 		return nil, line, cell, &Fault{Line: line, Reason: reason}

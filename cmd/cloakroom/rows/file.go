@@ -54,11 +54,13 @@ const (
 
 // File is a file whose format is known.
 type File struct {
-	cfg   Config
-	in    *input
-	lines int
-	zip   bool                                // it is compressed with gzip
-	open  func(raw io.Reader) (Source, error) // reads the file's bytes as rows
+	cfg      Config
+	in       *input
+	lines    int
+	zip      bool // it is compressed with gzip
+	workbook bool
+	slashes  backslashStats
+	open     func(raw io.Reader) (Source, error) // reads the file's bytes as rows
 }
 
 var jsonStart = regexp.MustCompile(`^\s*(\{\s*["}]|\[\s*[{\]])`)
@@ -66,6 +68,26 @@ var jsonStart = regexp.MustCompile(`^\s*(\{\s*["}]|\[\s*[{\]])`)
 // Open examines a file and checks its columns against cfg. If src cannot seek,
 // it sees only the first [PipePreview] bytes.
 func Open(src io.Reader, cfg Config) (*File, error) {
+	f, err := newFile(src, cfg)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case f.workbook:
+		err = f.examineWorkbook()
+	case cfg.Format == JSON, cfg.Format == 0 && jsonStart.Match(head(f.text(f.in.preview()), 4<<10)):
+		err = f.examineJSON()
+	default:
+		err = f.examineDelimited()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// newFile detects the compression of a file, whether it is a workbook, and the encoding of a text.
+func newFile(src io.Reader, cfg Config) (*File, error) {
 	if cfg.Note == nil {
 		cfg.Note = func(string) {}
 	}
@@ -79,7 +101,7 @@ func Open(src io.Reader, cfg Config) (*File, error) {
 	begins := func(text string) bool { return bytes.HasPrefix(magic, []byte(text)) }
 	switch {
 	case begins("PK\x03\x04"):
-		err = f.examineWorkbook()
+		f.workbook = true
 	case begins("\xd0\xcf\x11\xe0"):
 		err = errors.New("the file is an .xls workbook or has a password: save it as .xlsx without a password")
 	case begins("\x28\xb5\x2f\xfd"), begins("\xfd7zXZ"), begins("BZh9"), begins("7z\xbc\xaf"):
@@ -95,12 +117,11 @@ func Open(src io.Reader, cfg Config) (*File, error) {
 
 func (f *File) examineText() error {
 	var guess charset.Guess
-	var slashes backslashStats
 	empty := true
 	err := eachPiece(f.text(f.in.preview()), func(lines []byte) {
 		f.lines += bytes.Count(lines, []byte("\n"))
 		guess.Add(lines)
-		slashes.add(lines)
+		f.slashes.add(lines)
 		empty = empty && len(bytes.TrimSpace(lines)) == 0
 	})
 	switch {
@@ -112,10 +133,7 @@ func (f *File) examineText() error {
 		f.cfg.Encoding = guess.Encoding()
 		f.cfg.Note("The file is not UTF-8 and is read as Windows-1252. --encoding names another encoding.")
 	}
-	if f.cfg.Format == JSON || f.cfg.Format == 0 && jsonStart.Match(head(f.text(f.in.preview()), 4<<10)) {
-		return f.examineJSON()
-	}
-	return f.examineDelimited(&slashes)
+	return nil
 }
 
 // Rows returns the rows from the beginning. A long pipe allows that only once.

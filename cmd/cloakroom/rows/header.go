@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,33 +24,53 @@ type header struct {
 	broken  error    // the fault of the first record
 }
 
+// topRecords yields the records that could be the header, with their cells untrimmed. For one that cannot be read,
+// it sets broken instead of names.
+func topRecords(src records) iter.Seq[header] {
+	return func(yield func(header) bool) {
+		titled := false
+		for n := range maxTitleRows + 1 {
+			cells, line, _, err := src.Record()
+			h := header{line: line, titled: titled, broken: unlessEnd(err)}
+			if h.broken != nil && !yield(h) {
+				return
+			}
+			if err != nil || Blank(cells) || (n == 0 && sepLine.Match(trim(cells[0]))) {
+				continue
+			}
+			for _, cell := range cells {
+				h.names = append(h.names, string(cell))
+			}
+			if !yield(h) {
+				return
+			}
+			titled = true
+		}
+	}
+}
+
 // findHeader returns the earliest of the top records that has the most wanted columns. It stops once
 // a record with two or more wanted columns is followed by a row of the same width.
 func (cfg *Config) findHeader(src records) (best header) {
 	var last header
-	for n := range maxTitleRows + 1 {
-		cells, line, _, err := src.Record()
-		if n == 0 {
-			best.broken = unlessEnd(err)
-		}
-		if err != nil || blank(cells) {
+	for h := range topRecords(src) {
+		if h.broken != nil {
+			if !h.titled && best.broken == nil {
+				best.broken = h.broken
+			}
 			continue
 		}
-		h := header{line: line, titled: last.line > 0}
 		folded := map[string]bool{}
-		for _, cell := range cells {
-			h.names = append(h.names, string(trim(cell)))
-			folded[Fold(string(cell))] = true
-		}
-		if n == 0 && sepLine.MatchString(h.names[0]) {
-			continue
+		for i, name := range h.names {
+			h.names[i] = string(trim([]byte(name)))
+			folded[Fold(name)] = true
 		}
 		for _, s := range newMapping(cfg, h.names).slots {
 			if folded[Fold(s.name)] {
 				h.matches++
 			}
 		}
-		if last.line == line-1 {
+		if last.line == h.line-1 {
 			h.above = last.names
 		}
 		if h.matches > best.matches || best.line == 0 && best.broken == nil {
@@ -162,7 +183,8 @@ func (h *header) personAbove() bool {
 	return len(h.above) == len(h.names) && len(filled) > cmp.Or(len(h.names)/2, 1) && strings.ContainsAny(strings.Join(filled, ""), "@0123456789")
 }
 
-func blank(cells [][]byte) bool {
+// Blank reports whether no cell has more than spaces.
+func Blank(cells [][]byte) bool {
 	for _, cell := range cells {
 		if len(trim(cell)) > 0 {
 			return false

@@ -17,7 +17,7 @@ func newLaterHeaders(names []string, needed string) *laterHeaders {
 	l := &laterHeaders{known: map[string]bool{}, needed: Fold(needed)}
 	for _, name := range names {
 		l.names = append(l.names, Fold(name))
-		if name != "" {
+		if name := string(trim([]byte(name))); name != "" {
 			l.known[Fold(name)], l.ends[name[0]|0x20][name[len(name)-1]|0x20] = true, true
 		}
 	}

@@ -11,10 +11,9 @@ import (
 	"sync"
 )
 
-// records is a table: a [CSV], or a sheet of a workbook.
+// records is a table: a [CSV], a sheet of a workbook, or a list of `audit query`.
 type records interface {
 	Record() (cells [][]byte, line, cell int, err error)
-	Rewind()
 }
 
 // sepLine is a first line that tells Excel the separator.
@@ -22,8 +21,19 @@ var sepLine = regexp.MustCompile(`^"?(?i:sep)=([^"\r\n\x{80}-\x{10ffff}]?)`)
 
 var jsonLine = regexp.MustCompile(`\n\[?\s*\{\s*"`)
 
-// examineDelimited finds the separator, the header and the meaning of backslashes.
-func (f *File) examineDelimited(slashes *backslashStats) error {
+// opener reads the bytes of a file as a table.
+type opener func(raw io.Reader) records
+
+func (f *File) examineDelimited() error {
+	h, open, err := f.findDelimited(f.cfg.findHeader)
+	if err != nil {
+		return err
+	}
+	return f.useTable(&h, open)
+}
+
+// findDelimited finds the separator, the header and the meaning of backslashes.
+func (f *File) findDelimited(findHeader func(records) header) (header, opener, error) {
 	top := head(f.text(f.in.preview()), MaxRecord+2)
 	commas := []byte(separators)
 	if m := sepLine.FindSubmatch(top); f.cfg.Comma != 0 {
@@ -33,29 +43,34 @@ func (f *File) examineDelimited(slashes *backslashStats) error {
 	}
 	var best header
 	for i, comma := range commas {
-		h := f.cfg.findHeader(&CSV{buf: newBuffer(bytes.NewReader(top)), comma: comma, line: 1, lenient: true})
-		if i == 0 || h.matches > best.matches || best.matches == 0 && len(h.names) > max(len(best.names), 1) {
-			best, f.cfg.Comma = h, comma
+		h := findHeader(&CSV{buf: newBuffer(bytes.NewReader(top)), comma: comma, line: 1, lenient: true})
+		// A tab before the only name follows a column without a name, as pandas writes its index.
+		unnamedFirst := h.matches == best.matches && len(best.names) == 1 && slices.Index(h.names, "") == 0
+		undecided := best.matches == 0 || unnamedFirst
+		wider := len(h.names) > max(len(best.names), 1)
+		if i == 0 || h.matches > best.matches || (undecided && wider) {
+			best = h
+			f.cfg.Comma = comma
 		}
 	}
 	if best.matches == 0 && f.cfg.Format == 0 && jsonLine.Match(top) {
-		return errors.New("the file looks like JSON with other text before it: remove that text")
+		return best, nil, errors.New("the file looks like JSON with other text before it: remove that text")
 	}
 	if f.cfg.Backslash == 0 {
-		f.cfg.Backslash = slashes.meaning(f.cfg.Comma)
+		f.cfg.Backslash = f.slashes.meaning(f.cfg.Comma)
 		if f.cfg.Backslash == BackslashEscape {
 			f.cfg.Note("Backslashes are read as the escapes of MySQL or PostgreSQL. --backslash text keeps them.")
 		}
 	}
 	escapes := f.cfg.Backslash == BackslashEscape
-	noQuotes := escapes && f.cfg.Comma == '\t' && !slashes.quote && !bytes.HasPrefix(top, []byte(`"`))
-	return f.useTable(&best, func(raw io.Reader) records {
+	noQuotes := escapes && f.cfg.Comma == '\t' && !f.slashes.quote && !bytes.HasPrefix(top, []byte(`"`))
+	return best, func(raw io.Reader) records {
 		return &CSV{buf: newBuffer(f.text(raw)), comma: f.cfg.Comma, line: 1, lenient: true, escapes: escapes, noQuotes: noQuotes}
-	})
+	}, nil
 }
 
 // useTable makes the records below a header the rows of the file.
-func (f *File) useTable(h *header, open func(raw io.Reader) records) error {
+func (f *File) useTable(h *header, open opener) error {
 	if err := h.check(&f.cfg); err != nil {
 		return err
 	}
@@ -157,12 +172,14 @@ func (t *table) record() (cells [][]byte, line int, err error) {
 				fault.Column = t.slots[i].name
 			}
 			return nil, line, fault
-		case blank(cells), line == t.header.line+1 && isUnderline(cells):
+		case Blank(cells), line == t.header.line+1 && isUnderline(cells):
 		case t.later.observe(cells):
 		case t.later.other && len(cells) == len(t.header.names):
 			return nil, line, &Fault{Line: line, Reason: reasonOtherHeader}
 		case len(cells) != len(t.header.names):
-			t.src.Rewind()
+			if text, ok := t.src.(*CSV); ok {
+				text.Rewind()
+			}
 			return nil, line, &Fault{Line: line, Reason: fmt.Sprintf("%d cells where the header has %d", len(cells), len(t.header.names))}
 		default:
 			return cells, line, nil

@@ -12,11 +12,24 @@ import (
 // MaxWorkbook bounds an unpacked xlsx file, in bytes.
 const MaxWorkbook = xlsx.MaxBytes
 
-// examineWorkbook finds the sheet with the people.
+var errSeveralSheets = errors.New("sheets have people")
+
 func (f *File) examineWorkbook() error {
-	book, err := xlsx.Open(f.unpacked(f.in.whole()))
+	h, open, err := f.findSheet(f.cfg.findHeader, func(h *header) bool { return h.matches > 1 || h.check(&f.cfg) == nil })
+	if errors.Is(err, errSeveralSheets) {
+		return fmt.Errorf("%w: name one with --sheet", err)
+	}
 	if err != nil {
 		return err
+	}
+	return f.useTable(&h, open)
+}
+
+// findSheet finds the sheet with the people. Only one sheet may have a header that fits.
+func (f *File) findSheet(findHeader func(records) header, fits func(*header) bool) (header, opener, error) {
+	book, err := xlsx.Open(f.unpacked(f.in.whole()))
+	if err != nil {
+		return header{}, nil, err
 	}
 	f.in.total = 0 // bytes say nothing about the progress
 	var best header
@@ -27,11 +40,11 @@ func (f *File) examineWorkbook() error {
 			continue
 		}
 		top := openSheet(candidate, 0, false)
-		h := f.cfg.findHeader(top)
+		h := findHeader(top)
 		if err := unlessEnd(top.err); err != nil {
-			return err
+			return best, nil, err
 		}
-		if h.matches > 1 || h.check(&f.cfg) == nil {
+		if fits(&h) {
 			fitting++
 		}
 		if chosen == nil || h.matches > best.matches {
@@ -40,11 +53,11 @@ func (f *File) examineWorkbook() error {
 	}
 	switch {
 	case chosen == nil:
-		return errors.New("the workbook has no such sheet: check --sheet")
+		return best, nil, errors.New("the workbook has no such sheet: check --sheet")
 	case fitting > 1:
-		return fmt.Errorf("%d sheets have people: name one with --sheet", fitting)
+		return best, nil, fmt.Errorf("%d %w", fitting, errSeveralSheets)
 	}
-	return f.useTable(&best, func(io.Reader) records { return openSheet(chosen, len(best.names), f.cfg.IgnoreUnknown) })
+	return best, func(io.Reader) records { return openSheet(chosen, len(best.names), f.cfg.IgnoreUnknown) }, nil
 }
 
 // sheet reads the rows of a sheet as records.
@@ -77,7 +90,7 @@ func (s *sheet) Record() (cells [][]byte, line, cell int, err error) {
 	for len(s.cells) < s.width {
 		s.cells = append(s.cells, nil)
 	}
-	if s.width > 0 && (s.cut || blank(s.cells[s.width:])) {
+	if s.width > 0 && (s.cut || Blank(s.cells[s.width:])) {
 		s.cells = s.cells[:s.width]
 	}
 	return s.cells, line, 0, nil
@@ -93,6 +106,3 @@ func (s *sheet) fault(column int) string {
 	}
 	return s.row[column].Fault
 }
-
-// Rewind does nothing, because a row of a sheet never spans several lines.
-func (*sheet) Rewind() {}

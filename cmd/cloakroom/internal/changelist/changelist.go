@@ -4,7 +4,6 @@ package changelist
 
 import (
 	"bytes"
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
@@ -12,8 +11,7 @@ import (
 	"strings"
 
 	"cloakroom/client"
-	"cloakroom/internal/charset"
-	"cloakroom/internal/idtext"
+	"cloakroom/cmd/cloakroom/rows"
 )
 
 // Header names the columns. A time comes last, so that a row that is cut short is malformed.
@@ -29,36 +27,44 @@ func Format(d client.Damage) string {
 
 // Parse reads a list. It ignores headers, and columns after the last. A row may also be just a pseudonym or marker.
 func Parse(text []byte) (list []client.Damage, err error) {
-	text = charset.Decode(text)
-	rows := csv.NewReader(bytes.NewReader(text))
-	rows.FieldsPerRecord = -1
-	if i := bytes.IndexAny(text, ",;\t"); i >= 0 {
-		rows.Comma = rune(text[i])
+	table, err := rows.OpenList(bytes.NewReader(text))
+	if errors.Is(err, rows.ErrEmpty) {
+		return nil, nil
+	} else if err != nil {
+		return nil, fmt.Errorf("read the list: %w; want the columns %s, or only a pseudonym", err, Header)
+	}
+	if table.ID != 0 && !isHeader(table.Names) { // the first column may have the pseudonyms of other people
+		return nil, fmt.Errorf("the list has other columns: want %s, or only a pseudonym", Header)
 	}
 	for {
-		cells, err := rows.Read()
+		record, line, err := table.Next()
 		if err == io.EOF {
 			return list, nil
 		} else if err != nil {
 			return nil, fmt.Errorf("read the list: %w", err)
 		}
-		for i := range cells {
-			cells[i] = strings.TrimSpace(cells[i])
+		var cells []string
+		for _, cell := range record {
+			cells = append(cells, string(bytes.TrimSpace(cell)))
 		}
-		if strings.Join(cells, "") == "" || slices.Contains([]string{"id", "pseudonym", "marker"}, strings.ToLower(cells[0])) {
+		if rows.Blank(record) || isHeader(cells) {
 			continue
 		}
 		d, err := parseRow(cells)
 		if err != nil {
-			line, _ := rows.FieldPos(0)
 			return nil, fmt.Errorf("line %d of the list: %w; want the columns %s, or only a pseudonym", line, err, Header)
 		}
 		list = append(list, d)
 	}
 }
 
+// isHeader recognises the header of each joined list, whether or not it has further columns.
+func isHeader(cells []string) bool {
+	return slices.Contains([]string{"id", "pseudonym", "marker"}, rows.Fold(cells[0]))
+}
+
 func parseRow(cells []string) (client.Damage, error) {
-	id, err := idtext.ParseTyped([]byte(cells[0]))
+	id, err := rows.ParseID([]byte(cells[0]))
 	d := client.Damage{ID: id.String()}
 	if err != nil || len(cells) == 1 {
 		return d, err

@@ -12,6 +12,9 @@ const row = "00000000-0000-4000-8000-000000000001,deposit? update,email phone,ap
 
 var saved = []string{
 	row,
+	"Changes, March\n" + strings.ReplaceAll(Header+"\n"+row, ",", "|"),
+	"sep=;\n" + strings.ReplaceAll(row, ",", ";"),
+	strings.Replace(row, "-", "", 4),
 	"\ufeff" + Header + "\r\n" + row + "\r\n\r\n",
 	Header + ",reason\n" + row + ",held\n" + Header,
 	`"` + strings.ReplaceAll(row, ",", `";"`) + `"`,

@@ -1,8 +1,10 @@
 package datacmd
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"regexp"
 	"strings"
@@ -13,9 +15,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/rows"
 	"cloakroom/internal/charset"
 	"cloakroom/internal/cli"
-	"cloakroom/internal/idtext"
 )
 
 // maxListMiB limits a list on standard input. It is enough for 1.7 million ids.
@@ -30,11 +32,13 @@ func ReadIDs(env *cli.Env, args []string) ([]cloakroom.Pseudonym, error) {
 // ReadIDsFrom is [ReadIDs] for a list that extract turns into pseudonyms first.
 func ReadIDsFrom(env *cli.Env, args []string, extract func(list string) (string, error)) ([]cloakroom.Pseudonym, error) {
 	list := strings.Join(args, " ")
+	var file []byte
 	if len(args) == 0 || list == "-" {
 		text, err := env.ReadFileUpTo("-", "ids", maxListMiB)
 		if err != nil {
 			return nil, err
 		}
+		file = text
 		list = string(charset.Decode(text))
 	}
 	list, err := extract(list)
@@ -44,6 +48,15 @@ func ReadIDsFrom(env *cli.Env, args []string, extract func(list string) (string,
 	ids, err := parseIDs(list)
 	if err == nil {
 		return ids, nil
+	}
+	if table, notTable := rows.OpenList(bytes.NewReader(file)); notTable == nil && !jsonMember.MatchString(list) {
+		column, tableErr := readColumn(table)
+		if len(column) > 0 {
+			return column, nil
+		}
+		if tableErr != nil && table.Names != nil {
+			err = tableErr
+		}
 	}
 	if _, missing := os.Stat(list); missing == nil && len(args) == 1 {
 		return nil, cli.Usagef("want pseudonyms, not the name of a file: give a list on standard input, with < FILE")
@@ -91,7 +104,7 @@ func parseIDs(list string) (ids []cloakroom.Pseudonym, _ error) {
 			return nil, errTable
 		}
 		for _, word := range words {
-			id, err := idtext.ParseTyped([]byte(strings.TrimPrefix(word, "urn:uuid:")))
+			id, err := rows.ParseID([]byte(word))
 			if err != nil {
 				return nil, fmt.Errorf("id number %d: %w", len(ids)+1, err)
 			}
@@ -102,6 +115,28 @@ func parseIDs(list string) (ids []cloakroom.Pseudonym, _ error) {
 		return nil, errors.New("no id given")
 	}
 	return ids, nil
+}
+
+// readColumn reads a table in which only the column of the pseudonyms has values.
+func readColumn(table *rows.List) (ids []cloakroom.Pseudonym, _ error) {
+	for {
+		cells, _, err := table.Next()
+		switch {
+		case err == io.EOF:
+			return ids, nil
+		case err != nil:
+			return nil, err
+		case rows.Blank(cells):
+			continue
+		case len(cells) <= table.ID || !rows.Blank(cells[:table.ID]) || !rows.Blank(cells[table.ID+1:]):
+			return nil, errTable
+		}
+		id, err := rows.ParseID(cells[table.ID])
+		if err != nil {
+			return nil, fmt.Errorf("id number %d: %w", len(ids)+1, err)
+		}
+		ids = append(ids, id)
+	}
 }
 
 // SourceFlags are the flags that name a source: an issuer and its name for the person.

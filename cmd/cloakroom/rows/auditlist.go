@@ -1,4 +1,4 @@
-package exporter
+package rows
 
 import (
 	"bufio"
@@ -9,37 +9,25 @@ import (
 	"io"
 	"regexp"
 	"strings"
-
-	"cloakroom/cmd/cloakroom/rows"
-	"cloakroom/internal/charset"
 )
-
-// source yields the records of a list, as [rows.CSV] does.
-type source interface {
-	Record() (cells [][]byte, line, cell int, err error)
-}
 
 var (
 	auditTableStart = regexp.MustCompile(`^ID +FIRST +LAST `)
 	auditJSONStart  = regexp.MustCompile(`^\{\s*"`)
 )
 
-// openSource tells CSV from the two forms in which `audit query` lists people.
-func openSource(src io.Reader) (source, error) {
-	text := bufio.NewReader(charset.NewReader(src, nil))
-	top, _ := text.Peek(text.Size())
-	switch top = bytes.TrimSpace(top); {
+// auditOpener recognises the two forms in which `audit query` lists people. For any other text it returns nil.
+func (f *File) auditOpener() opener {
+	switch top := bytes.TrimSpace(head(f.text(f.in.preview()), 4<<10)); {
 	case auditTableStart.Match(top):
-		return &auditTable{lines: bufio.NewScanner(text)}, nil
+		return func(raw io.Reader) records { return &auditTable{lines: bufio.NewScanner(f.text(raw))} }
 	case auditJSONStart.Match(top):
-		return &auditJSON{pages: json.NewDecoder(text), ahead: [][][]byte{cellsOf("id", "first", "last", "actions", "fields", "addresses")}}, nil
+		return func(raw io.Reader) records {
+			names := cellsOf("id", "first", "last", "actions", "fields", "addresses")
+			return &auditJSON{pages: json.NewDecoder(f.text(raw)), ahead: [][][]byte{names}}
+		}
 	}
-	top, _, _ = bytes.Cut(top, []byte("\n"))
-	comma := byte(',')
-	if i := bytes.LastIndexAny(top, ",;\t"); i >= 0 {
-		comma = top[i]
-	}
-	return rows.NewCSV(text, comma)
+	return nil
 }
 
 // auditTable reads columns that are aligned with spaces. No cell contains a space.
