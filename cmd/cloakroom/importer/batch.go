@@ -37,6 +37,7 @@ type item struct {
 	settled      bool
 	scope        grantScope
 	subject      string       // the issuer's name for the person, or "" if the row has no source
+	mask         *rows.Fault  // rejects the row if its person is stored; or nil
 	leftOut      []rows.Fault // bad values, to be reported when the person is stored
 }
 

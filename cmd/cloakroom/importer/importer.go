@@ -103,6 +103,8 @@ type Config struct {
 	LeaveOut      func(rows.Fault)
 	// Note gets warnings about the map.
 	Note func(text string)
+	// WarnOfMask gets a warning for each column whose masks a deposit may store. The default is Note.
+	WarnOfMask func(text string)
 	// Delivered, if not nil, is called after each batch with the rows that are deposited and those that are
 	// finished so far. It is never called concurrently with itself or Reject.
 	Delivered func(deposited, finished int)
@@ -147,6 +149,9 @@ type Importer struct {
 	keysInMap  int                                 // how many of the keys in seen are in the map
 	mapped     func() map[cloakroom.Pseudonym]bool // the people of the map, built at the first call
 	slowFields uint64                              // a bit for each position in Config.Fields
+
+	fileHasMask  func() bool // reads the file at the first call
+	warnedOfMask []int       // positions in Config.Fields
 
 	limit atomic.Int64 // current size limit of a body, in bytes
 	fail  context.CancelCauseFunc
@@ -194,6 +199,9 @@ func New(cfg Config) (*Importer, error) {
 	if cfg.Note == nil {
 		cfg.Note = func(string) {}
 	}
+	if cfg.WarnOfMask == nil {
+		cfg.WarnOfMask = cfg.Note
+	}
 	var faults []error
 	if cfg.Restore && cfg.Journal == nil {
 		faults = append(faults, errors.New("a restore needs a map"))
@@ -212,6 +220,7 @@ func New(cfg Config) (*Importer, error) {
 	}
 	imp := &Importer{cfg: cfg, hasher: newHasher()}
 	imp.mapped = sync.OnceValue(imp.peopleOfMap)
+	imp.fileHasMask = sync.OnceValue(imp.findMask)
 	imp.limit.Store(int64(cfg.BatchBytes))
 	// A pseudonym from the map or from an earlier seed may belong to a stored person, who must not be
 	// replaced. For a new pseudonym, "if_absent" saves the node from reading old values and from
@@ -350,7 +359,7 @@ func (imp *Importer) run(ctx context.Context) error {
 	return err
 }
 
-// checkAllRows reads the whole file without sending, and returns ErrStrict if a row is bad.
+// checkAllRows reads the whole file without sending a value, and returns ErrStrict if a row is bad.
 func (imp *Importer) checkAllRows(ctx context.Context) error {
 	source, err := imp.cfg.File.Rows()
 	if err != nil {
@@ -359,15 +368,18 @@ func (imp *Importer) checkAllRows(ctx context.Context) error {
 	imp.resetKeys()
 	var row rows.Row
 	b := &batch{}
-	for {
+	for ended := false; !ended; {
 		err := imp.next(source, &row, b)
-		if err == io.EOF {
-			break
-		}
-		if err != nil {
+		ended = err == io.EOF
+		if err != nil && !ended {
 			return err
 		}
-		b.reset()
+		if ended || b.rows() >= imp.cfg.BatchRows || len(b.body) >= imp.cfg.BatchBytes {
+			if _, err := imp.rejectMasked(ctx, b.items); err != nil {
+				return err
+			}
+			b.reset()
+		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}

@@ -11,7 +11,6 @@ import (
 	"cloakroom"
 	"cloakroom/client/sealed"
 	"cloakroom/cmd/cloakroom/rows"
-	"cloakroom/internal/idtext"
 	"cloakroom/internal/jsonscan"
 )
 
@@ -33,12 +32,13 @@ func (imp *Importer) addRow(row *rows.Row, unreadable *rows.Fault, b *batch) *ro
 	if it.subject != "" && (imp.cfg.Journal != nil || imp.cfg.Key == "") { // only a source's first row may take its person
 		it.mayLink = imp.subjects.add(imp.hasher.sum(row.Subject)) && !it.inMap
 	}
-	noChange := imp.cfg.Key != "" && imp.cfg.Journal == nil && (it.subject != "" || imp.cfg.Update != nil) && len(row.Cells) == 0 && len(row.Bad) == 0
+	noChange := imp.mayReplace() && (it.subject != "" || imp.cfg.Update != nil) && len(row.Cells) == 0 && len(row.Bad) == 0
 	if it.inMap && !imp.cfg.Restore || noChange {
 		imp.skipped.Add(1)
 		b.tieLater(&it)
 		return nil
 	}
+	imp.guardMasks(row, &it)
 	if fault := imp.convert(row, &it); fault != nil {
 		return fault
 	}
@@ -65,7 +65,7 @@ func (imp *Importer) identify(row *rows.Row, entry *item) (reason string) {
 		}
 	default:
 		var err error
-		if entry.id, err = idtext.ParseTyped(row.Key); err != nil {
+		if entry.id, err = rows.ParseID(row.Key); err != nil {
 			return err.Error()
 		}
 		d = imp.hasher.sum(entry.id[:])
@@ -132,6 +132,9 @@ func (imp *Importer) convert(row *rows.Row, entry *item) *rows.Fault {
 		default:
 			total += len(cell.Value)
 			continue
+		}
+		if slices.Contains(row.Masked, cell.Field) {
+			reason = reasonMask
 		}
 		cell.Value = nil
 		row.Bad = append(row.Bad, rows.Fault{Line: row.Line, Column: field.Column, Reason: reason})

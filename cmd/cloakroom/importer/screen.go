@@ -33,11 +33,18 @@ var refusedStates = map[cloakroom.State]string{
 // leave this process. Rows whose source belongs to a stored person are deposited here, by [sender.link].
 func (s *sender) screen(ctx context.Context, b *batch) ([]item, error) {
 	imp, unclear := s.imp, func(entry item) bool { return entry.inMap || entry.subject != "" }
-	if imp.cfg.Update != nil || !slices.ContainsFunc(b.items, unclear) {
-		return b.items, nil
+	unscreened, err := imp.rejectMasked(ctx, b.items)
+	if err != nil {
+		return nil, err
+	}
+	if imp.cfg.Strict && len(unscreened) < len(b.items) {
+		return nil, ErrStrict
+	}
+	if imp.cfg.Update != nil || !slices.ContainsFunc(unscreened, unclear) {
+		return unscreened, nil
 	}
 	var candidates []client.Candidate
-	for _, it := range b.items {
+	for _, it := range unscreened {
 		if unclear(it) {
 			candidates = append(candidates, client.Candidate{ID: it.id, Subject: it.subject})
 		}
@@ -50,12 +57,12 @@ func (s *sender) screen(ctx context.Context, b *batch) ([]item, error) {
 		imp.noteOlder.Do(func() {
 			imp.cfg.Note("The node is older than this command, so a blocked source shows only after its row is stored.")
 		})
-		return b.items, nil
+		return unscreened, nil
 	case err != nil:
 		return nil, err
 	}
 	var items, known []item
-	for _, it := range b.items {
+	for _, it := range unscreened {
 		state := cloakroom.StateAbsent
 		if unclear(it) {
 			state, states = states[0], states[1:]

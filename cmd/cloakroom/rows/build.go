@@ -59,6 +59,9 @@ func (m *mapping) build(row *Row, noKey string) error {
 	}
 	for i := range m.targets {
 		t := &m.targets[i]
+		if t.masked() {
+			row.Masked = append(row.Masked, t.field)
+		}
 		var value []byte
 		switch {
 		case t.members != nil:

@@ -1,8 +1,8 @@
 // Package rows reads the files that are imported: CSV, TSV, JSON and xlsx.
 //
 // [Open] detects a file's format, and checks its columns against a [Config]. [File.Rows] then returns
-// a [Source], whose Next method yields one [Row] or one [Fault] at a time. [CSV] is the underlying
-// tokenizer, and also reads maps and lists.
+// a [Source], whose Next method yields one [Row] or one [Fault] at a time. [OpenList] reads the same
+// tables for the commands that need only their pseudonyms. [CSV] is the underlying tokenizer.
 //
 // A Fault names a line and a column, but never their content, which is personal data. Even column
 // names are reported only if the caller knows them already, because the first line of a file without
@@ -36,6 +36,7 @@ type Row struct {
 	Context     []byte  // binds sealed values to the person
 	Cells       []Cell  // the good values; empty ones are left out
 	Bad         []Fault // the values that cannot be used
+	Masked      []int   // the fields whose value, good or bad, looks like a mask of Cloakroom
 	Domain, TTL []byte  // only from JSON: raw JSON, or nil
 }
 

@@ -154,7 +154,7 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	warnOfWithheld(notes, summary.Withheld)
 	summary.Masked = f.query.Form == "masked" || summary.Masked && !summary.plain
 	if summary.Masked || len(summary.Withheld) > 0 {
-		fmt.Fprintln(notes, "warning: the export has masked or withheld values. Importing it would overwrite or delete the true ones.")
+		fmt.Fprintln(notes, "warning: the export has masked or withheld values. Importing it can lose the true ones.")
 	}
 	if err == nil && summary.Exported > 0 && len(empty) > 0 {
 		fmt.Fprintf(notes, "warning: empty for everybody: %s. Either nobody has a value, or your grant or purpose does not cover the field.\n", strings.Join(slices.Sorted(maps.Keys(empty)), ", "))

@@ -138,6 +138,9 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 		report.discard()
 		return errors.Join(err, closeOut())
 	}
+	if env.JSON && cfg.Out == env.Out {
+		cfg.WarnOfMask = func(string) {} // standard error must stay JSON
+	}
 	cli.SurviveBrokenPipes()
 	return errors.Join(importRun(ctx, env, cfg, report), closeOut(), report.close())
 }
