@@ -1,33 +1,23 @@
 """Narrows the grant of a real node, and checks that no value is lost."""
 
-import os
-import subprocess
-import tempfile
-from contextlib import contextmanager, nullcontext
+from contextlib import nullcontext
 from dataclasses import replace
-from pathlib import Path
 from unittest import mock
 
 from django.core.management import CommandError
 from django.db import connection, migrations
 from django.forms import modelform_factory
-from django.test import TransactionTestCase, override_settings
+from django.test import TransactionTestCase
 
-from cloakroom import CloakroomError
 from cloakroom._cluster import Cluster
-from cloakroom.django._connection import TEST_NODE, _refused, client
+from cloakroom.django._connection import client
 from cloakroom.django._historical import _fill_defaults
 from cloakroom.django.fields import PersonalField
 
+from .grants import Grants
 from .helpers import crash_after_commit, customer, fresh, sync
 from .models import Customer
 from .test_moves import NAMES, Pupils
-
-GRANTS = {
-    "whole": "--all-fields",
-    "narrow": "--field username,first_name,email,phone,birth_date,address",
-    "masked": "--all-fields --form masked",
-}
 
 
 def header(*names):
@@ -41,39 +31,8 @@ def header(*names):
     return mock.patch.object(Cluster, "send", send)
 
 
-class Withheld(Pupils, TransactionTestCase):
-    databases = frozenset(["default", "archive"])
-
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
-        cls.folder = folder = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        schema = Path("schema.yaml").read_text().replace("last_name,", "last_name, retention_from: last_write,")
-        (folder / "schema.yaml").write_text(schema.replace("unique: true,", ""))
-        cls.enterClassContext(mock.patch.dict(os.environ))
-        del os.environ[TEST_NODE]
-        dev = f"cloakroom dev --ui --watch-stdin --listen 127.0.0.1:0 --schema schema.yaml --control {folder}/dev"
-        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
-        node = cls.enterClassContext(subprocess.Popen(dev.split(), cwd=folder, text=True, **pipes))
-        cls.address, token, operator = (node.stdout.readline().split()[1] for _ in range(3))
-        for name, flags in GRANTS.items():
-            create = f"cloakroom principals create {name} {flags} --out {name} --addr {operator} --token-file -"
-            create += " --purpose shop --action deposit,update,read,resolve,search,erase,schema-read"
-            subprocess.run(create.split(), cwd=folder, input=token.encode(), check=True, capture_output=True)
-
-    @contextmanager
-    def grant(self, name):
-        options = {"addresses": self.address, "token_file": self.folder / name, "purpose": "shop"}
-        with override_settings(CLOAKROOM=options), mock.patch.dict(_refused):
-            yield
-
-    def setUp(self):
-        self.enterContext(self.grant("whole"))
-        super().setUp()
-        self.ada = customer("ada", "Voss", "Ada", is_staff=True, is_superuser=True)
-
-    def refused(self):
-        return self.assertRaisesRegex(CloakroomError, "last_name|masked")
+class RaiseOnWithheld(Grants, TransactionTestCase):
+    raise_on_withheld = True
 
     def test_only_the_withheld_field_fails(self):
         customer("bob", "Berg")
@@ -105,6 +64,15 @@ class Withheld(Pupils, TransactionTestCase):
             modelform_factory(Customer, fields=["first_name"])({"first_name": "Ida"}, instance=fresh(self.ada)).save()
         self.assertEqual(fresh(self.ada).get_full_name(), "Ida Voss")
 
+    def test_an_assignment_is_not_dropped(self):
+        for name, value in ("narrow", ""), ("masked", "V***"):
+            row = fresh(self.ada)
+            row.last_name = value
+            with self.grant(name), header(), self.refused():
+                row.save()
+
+
+class Withheld(Grants, Pupils, TransactionTestCase):
     def test_a_save_neither_writes_nor_keeps_a_mask(self):
         with self.grant("masked"), self.assertLogs("cloakroom"):
             row = fresh(self.ada)
@@ -114,11 +82,13 @@ class Withheld(Pupils, TransactionTestCase):
                 row.get_full_name()
         self.assertEqual(fresh(self.ada).get_full_name(), "Ida Voss")
 
-    def test_an_assignment_is_not_dropped(self):
-        for name, value in ("narrow", ""), ("masked", "V***"):
+    def test_a_masked_grant_refuses_a_mask_but_no_empty_value(self) -> None:
+        with self.grant("masked"):
             row = fresh(self.ada)
-            row.last_name = value
-            with self.grant(name), header(), self.refused():
+            row.phone = ""
+            row.save(update_fields=["phone"])
+            row.last_name = "V***"
+            with self.refused():
                 row.save()
 
     def test_sync_keeps_a_pending_value(self):

@@ -25,6 +25,7 @@ MAX_PEOPLE = 20_000
 WITHHELD = frozenset[str]()
 """Stands for a value that the token may not read. No JSON value equals it, and it sorts like an empty one."""
 
+_OWN_SETTINGS = "domain", "database", "raise_on_withheld"
 _T = TypeVar("_T")
 _refused: dict[tuple[Cloakroom, str], float] = {}  # when to try a member or an action again
 
@@ -35,13 +36,13 @@ class BadInputError(CloakroomError, BadRequest):
 
 @functools.cache
 def client() -> Cloakroom:
-    """Return the process's client. The setting CLOAKROOM has its arguments, and optionally `domain` and `database`."""
+    """Return the process's client. The setting CLOAKROOM has its arguments, beside the options of this app."""
     return connect()
 
 
 @hides_variables
 def connect(**changes: Any) -> Cloakroom:
-    options = {k: v for k, v in getattr(settings, "CLOAKROOM", {}).items() if k not in ("domain", "database")}
+    options = {k: v for k, v in getattr(settings, "CLOAKROOM", {}).items() if k not in _OWN_SETTINGS}
     if test_node := os.environ.get(TEST_NODE):
         address, token = test_node.split()
         return Cloakroom(address, token, purpose=options.get("purpose"))
@@ -133,9 +134,28 @@ def read(people: Iterable[UUID], fields: Collection[str], partly: bool = False) 
 
 
 def mark_withheld(people: dict[_T, Fields], fields: Iterable[str], withheld: Sequence[str]) -> dict[_T, Fields]:
-    """If the list is cut, this marks every absent value. A read of one field then tells whether it is empty."""
-    marks = dict.fromkeys(fields if "*" in withheld else withheld, WITHHELD)
-    return {person: {**marks, **values} for person, values in people.items()} if marks else people
+    """Give everybody the value WITHHELD in each field that an answer withholds."""
+    if not people or not withheld:
+        return people
+    anybody = str(next(iter(people)))
+    marks = dict.fromkeys(_whole_list(anybody, list(fields), withheld), WITHHELD)
+    return {person: {**marks, **values} for person, values in people.items()}
+
+
+def _whole_list(person: str, fields: Sequence[str], withheld: Sequence[str]) -> Sequence[str]:
+    """Complete a list that the node has cut, by asking again without the fields that it names.
+
+    The list is the same for every person. One of the remaining fields is readable, so the node refuses no request.
+    """
+    if "*" not in withheld:
+        return withheld
+    named = [name for name in fields if name in withheld]
+    if not named:
+        return fields
+    rest = [name for name in fields if name not in withheld]
+    result = client().resolve([person], rest, form="plain", linearizable=True, partial_budget=False)
+    check_answered(result.unavailable)
+    return [*named, *_whole_list(person, rest, result.withheld)]
 
 
 def get(person: UUID, fields: Iterable[str]) -> dict[str, Any] | None:
@@ -198,7 +218,7 @@ def _unless_refused(what: str, code: str, send: Callable[[], _T]) -> _T | None:
         return None
 
 
-def check_answered(unavailable: Sequence[UUID]) -> None:
+def check_answered(unavailable: Sequence[UUID | str]) -> None:
     if unavailable:
         raise CloakroomError("unavailable", "a shard did not answer", 503)
 

@@ -14,7 +14,7 @@ from django.utils.text import capfirst
 
 from .. import CloakroomError, Fields, label
 from .._errors import hides_variables
-from . import _commit, _pending, _save
+from . import _commit, _pending, _save, _withheld
 from ._batch import Batch, Snapshot, batch_of
 from ._connection import WITHHELD, BadInputError, client, faults
 from .fields import PersonalField, personal_fields, same, to_cloakroom, too_long
@@ -56,6 +56,7 @@ class Person(models.Model):
     _snapshot: Snapshot | None = None
     _stored: Fields = MappingProxyType({})  # what was read or saved last, by attribute
     _unknown: frozenset[str] = frozenset()  # the attributes that are empty because the person could not be read
+    _read_as_empty: frozenset[str] = frozenset()  # the attributes that were loaded as empty because they are withheld
     _saves_all = False  # any update_fields come from only() or defer(), and lack the personal fields
     _saving = False
     _origin: UUID | None = None  # the person of the row that this instance was read from or saved to
@@ -115,7 +116,8 @@ class Person(models.Model):
         if unsaved := {field.name for field in self._changes()}:
             text = f"The pickle of a {self._meta.label} has the unsaved values of {sorted(unsaved)}. Save it first."
             warnings.warn(text, RuntimeWarning, stacklevel=3)
-        left_out = {field.name for field in personal_fields(self)} - unsaved | {"_batch", "_snapshot", "_stored"}
+        left_out = {field.name for field in personal_fields(self)} - unsaved
+        left_out |= {"_batch", "_snapshot", "_stored", "_read_as_empty"}
         return {name: value for name, value in super().__getstate__().items() if name not in left_out}
 
     def __copy__(self) -> Any:
@@ -134,12 +136,14 @@ class Person(models.Model):
 
     @hides_variables
     def clean_fields(self, exclude: Any = None) -> None:
-        """Also check the changed values against Cloakroom's schema."""
+        """Also check the changed values against Cloakroom's schema. Leave out the withheld fields."""
         errors: dict[str, Any] = {}
         try:
             super().clean_fields(exclude)
         except ValidationError as error:
             errors = error.update_error_dict(errors)
+        for name in self._still_withheld():
+            errors.pop(name, None)
         skipped = {*errors, *(exclude or ())}
         changes = {f: value for f, value in self._changes().items() if value is not None and f.name not in skipped}
         values = {field.cloakroom_field: value for field, value in changes.items()}
@@ -271,7 +275,10 @@ class Person(models.Model):
             row._note_saved(one)
 
     def _note_saved(self, saved: Fields) -> None:
-        self._stored, self._unknown, self._origin = {**self._stored, **saved}, self._unknown - {*saved}, self._person()
+        self._stored = {**self._stored, **saved}
+        self._unknown -= {*saved}
+        self._read_as_empty -= {*saved}
+        self._origin = self._person()
 
     def _values_to_save(self, db: str, fields: Iterable[PersonalField], insert: bool, raw: bool) -> dict[str, Any]:
         """Return the values by attribute. One that the instance has never read is left out, like a deferred field."""
@@ -286,6 +293,8 @@ class Person(models.Model):
             ):
                 given = getattr(self, field.name) if raw else field.pre_save(self, insert)
                 value = to_cloakroom(field, given)
+                if field.name in self._read_as_empty and not self._differs(field.name, value):
+                    continue
                 if given is None and not field.null and not raw and self._differs(field.name, None):
                     raise IntegrityError(f"{field} cannot be null.")
                 if too_long(field, value) and self._differs(field.name, value):
@@ -327,11 +336,15 @@ class Person(models.Model):
         values = self._read()
         if self._origin and self._snapshot and self._snapshot.deleted:
             raise self.DoesNotExist(f"The row was deleted before {field} was read.")
-        if self._origin and self._batch and field.name in self._batch.deferred and not self._batch.all_deferred:
-            values = _pending.read_current(self._db(), [self._origin], [field.cloakroom_field]).get(self._origin)
-        if self._snapshot and self._is_withheld(field):  # the node refuses this read, and says why
+        if self._is_withheld(field) and not _withheld.raises():
+            _withheld.warn(field.cloakroom_field)
+            self._read_as_empty |= {field.name}
+            values = {}
+        elif self._snapshot and self._is_withheld(field):  # the node refuses this read, and says why
             person = self._snapshot.person
             values = _pending.read_current(self._db(), [person], [field.cloakroom_field]).get(person)
+        elif self._origin and self._batch and field.name in self._batch.deferred and not self._batch.all_deferred:
+            values = _pending.read_current(self._db(), [self._origin], [field.cloakroom_field]).get(self._origin)
         setattr(self, field.name, field.from_cloakroom(values.get(field.cloakroom_field) if values else None))
         self._stored = {**self._stored, field.name: to_cloakroom(field, vars(self)[field.name])}
         if values is None and (self.pseudonym or self._origin):
@@ -339,6 +352,12 @@ class Person(models.Model):
 
     def _is_withheld(self, field: PersonalField) -> bool:
         return bool(self._snapshot and (self._snapshot.values or {}).get(field.cloakroom_field) is WITHHELD)
+
+    @hides_variables
+    def _still_withheld(self) -> set[str]:
+        """Return the withheld attributes that were loaded as empty, and have got no other value since."""
+        loaded = [f for f in personal_fields(self) if f.name in self._read_as_empty]
+        return {f.name for f in loaded if not self._differs(f.name, to_cloakroom(f, getattr(self, f.name)))}
 
     def _load_all(self) -> None:
         for field in personal_fields(self):
@@ -354,7 +373,10 @@ class Person(models.Model):
         for name in names:
             self.__dict__.pop(name, None)
         self._stored = {name: value for name, value in self._stored.items() if name not in names}
-        self._batch, self._snapshot, self._unknown = None, None, self._unknown - names
+        self._batch = None
+        self._snapshot = None
+        self._unknown -= names
+        self._read_as_empty -= names
 
 
 del Person.Meta  # so that a model without a Meta still inherits that of its other bases

@@ -6,7 +6,7 @@ from uuid import UUID
 
 from .. import CloakroomError, Fields
 from .._errors import problem
-from . import _commit, _pending, _unique
+from . import _commit, _pending, _unique, _withheld
 from ._batch import keep_values
 from ._connection import (
     WITHHELD,
@@ -70,8 +70,8 @@ def update(db: str, model: Any, person: UUID, values: Fields, assigned: Collecti
         rows.filter(person=person, action=UPDATE, field__in=assigned).delete()
         current, values = dict[str, Any](), {name: values[name] for name in assigned}
         drafts = {name: draft for name, draft in drafts.items() if name not in assigned}
-    elif needless := [name for name in assigned if same(values[name], current.get(name))]:
-        read([person], needless)  # fails if they only look the same, because they are withheld or masked
+    elif needless := {name: values[name] for name in assigned if same(values[name], current.get(name))}:
+        _check_needless(model, person, needless)
     values = {name: value for name, value in values.items() if not same(value, current.get(name))}
     if lost := [row.pk for row in earlier if row.action == LOST and row.field in values]:
         rows.filter(pk__in=lost).delete()
@@ -95,6 +95,26 @@ def update(db: str, model: Any, person: UUID, values: Fields, assigned: Collecti
         known = _commit.KnownDraft(draft, drafted, None, creates) if draft and creates else known
         _commit.add(db, [person], UPDATE, {name: None if v is None else draft for name, v in drafted.items()}, known)
     return True
+
+
+def _check_needless(model: Any, person: UUID, values: Fields) -> None:
+    """Check the assigned values that look like the stored ones, which may be masked or withheld.
+
+    A mask is an error. An empty value only warns, because a client of an API sends back what it has read.
+    """
+    if _withheld.raises():
+        read([person], values.keys())
+        return
+    try:
+        stored = read([person], stored_names(model), partly=True).get(person, {})
+    except CloakroomError as error:
+        all_empty = all(value is None for value in values.values())
+        if error.code == "denied" and all_empty:  # a masked grant
+            return
+        raise
+    for name in values:
+        if stored.get(name) is WITHHELD:
+            _withheld.warn(name)
 
 
 def renew(db: str, person: UUID, names: Iterable[str]) -> None:

@@ -25,6 +25,7 @@ class CloakroomConfig(AppConfig):
         import_module(".checks", __package__)
         pre_migrate.connect(_adapt_allauth, sender=self)
         pre_migrate.connect(import_module("._historical", __package__).guard, sender=self)
+        import_module("._withheld", __package__).disable_in_forms()
         setting_changed.connect(_reconnect)
         post_migrate.connect(_finish_migrations, sender=self)
 

@@ -59,6 +59,11 @@ class PersonalField(models.Field):
             for _, _, reason in faults([{self.cloakroom_field: value}]):
                 raise ValidationError(f"This value {reason}.", code="invalid")
 
+    def save_form_data(self, instance: Any, data: Any) -> None:
+        """A form can turn the empty value of a withheld field into another one, as a check box does with False."""
+        if data or self.name not in instance._still_withheld():
+            super().save_form_data(instance, data)
+
     def get_attname_column(self) -> Any:
         return self.get_attname(), None
 

@@ -1,0 +1,69 @@
+"""A real node with a whole grant and several narrow ones."""
+
+import os
+import subprocess
+import tempfile
+from contextlib import contextmanager
+from pathlib import Path
+from unittest import mock
+
+from django.test import override_settings
+
+from cloakroom import CloakroomError
+from cloakroom.django._connection import TEST_NODE, _refused
+
+from .helpers import customer
+
+GRANTS = {
+    "whole": "--all-fields",
+    "narrow": "--field username,first_name,email,phone,birth_date,address",
+    "support": "--all-fields",  # its purpose does not cover email
+    "names": "--field display_name",
+    "masked": "--all-fields --form masked",
+}
+LONG_NAMES = [f"a_field_with_a_long_name_{n}" for n in range(12)]
+
+
+class Grants:
+    """Runs each test under the whole grant, with the superuser Ada Voss."""
+
+    raise_on_withheld = False
+    databases = frozenset(["default", "archive"])
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.folder = folder = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
+        schema = Path("schema.yaml").read_text().replace("last_name,", "last_name, retention_from: last_write,")
+        schema = schema.replace("[shop]", "[shop, support]")
+        schema = schema.replace("email, purposes: [shop, support]", "email, purposes: [shop]")
+        for name in "display_name", *LONG_NAMES:
+            schema += f"  - {{ name: {name}, type: text, purposes: [shop, support], max_retention: 1y }}\n"
+        (folder / "schema.yaml").write_text(schema.replace("unique: true,", ""))
+        cls.enterClassContext(mock.patch.dict(os.environ))
+        del os.environ[TEST_NODE]
+        dev = f"cloakroom dev --ui --watch-stdin --listen 127.0.0.1:0 --schema schema.yaml --control {folder}/dev"
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
+        node = cls.enterClassContext(subprocess.Popen(dev.split(), cwd=folder, text=True, **pipes))
+        cls.address, token, operator = (node.stdout.readline().split()[1] for _ in range(3))
+        for name, flags in GRANTS.items():
+            create = f"cloakroom principals create {name} {flags} --out {name} --addr {operator} --token-file -"
+            create += " --purpose shop,support --action deposit,update,read,resolve,search,erase,schema-read"
+            subprocess.run(create.split(), cwd=folder, input=token.encode(), check=True, capture_output=True)
+
+    @contextmanager
+    def grant(self, name):
+        purpose = "support" if name == "support" else "shop"
+        options = {"addresses": self.address, "token_file": self.folder / name, "purpose": purpose}
+        if self.raise_on_withheld:
+            options["raise_on_withheld"] = True
+        with override_settings(CLOAKROOM=options), mock.patch.dict(_refused):
+            yield
+
+    def setUp(self):
+        self.enterContext(self.grant("whole"))
+        super().setUp()
+        self.ada = customer("ada", "Voss", "Ada", is_staff=True, is_superuser=True)
+
+    def refused(self):
+        return self.assertRaisesRegex(CloakroomError, "last_name|masked")
