@@ -135,9 +135,11 @@ func TestTheRecipeEndsAllOlderBackups(t *testing.T) {
 	u := newUpUser(t)
 	u.Shell(u.Ready(u.Start("--safe", "--backup-to", "backups", "--backup-every", "1s")))
 	u.awaitBackup("backups", 1)
-	u.Shell("cp $(" + newestBackup + ") stray.tar")
+	older := u.Shell(newestBackup)
+	u.Shell("cp " + older + " stray.tar")
 	u.Shell(strings.NewReplacer("cloakroom-data", "'my shop'", "/mnt/", "").Replace(strings.Split(section, "```")[1]))
 	u.fails("cloakroom backup verify stray.tar --share-file 'my shop'/share*", "opens with the shares")
+	u.Shell("test ! -e " + older)
 }
 
 func TestARehearsalRunsBesideTheOriginal(t *testing.T) {

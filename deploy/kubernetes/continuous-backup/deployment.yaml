@@ -17,7 +17,6 @@ spec:
       containers:
         - name: backup
           image: cloakroom:VERSION # replace this with the image in your registry
-          # Never use the CronJob's prefix: its --keep would delete these backups.
           args: [backup, save, "s3://backups/cloakroom-continuous/", --every=4m, --max-age=30d, --incremental-audit, --token-file, /run/backup/token]
           env:
             - { name: CLOAKROOM_OPERATOR_ADDR, value: "cloakroom-0.cloakroom-nodes.cloakroom.svc:8201,cloakroom-1.cloakroom-nodes.cloakroom.svc:8201,cloakroom-2.cloakroom-nodes.cloakroom.svc:8201" }

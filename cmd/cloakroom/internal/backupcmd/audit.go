@@ -49,7 +49,9 @@ func (r *series) saveAudit(ctx context.Context, server *client.Client, all bool)
 
 func (r *series) saveAuditOnce(ctx context.Context, server *client.Client, all bool) error {
 	r.audit = auditState{}
-	round := backupstore.AuditRound{Take: server.BackupAuditPiece, Intact: r.last.Intact, MaxAge: r.folder.MaxAge, All: all, Reserve: 2*r.last.Size + 1<<20, Until: r.sliceEnd(ctx)}
+	maxAge := max(r.folder.MaxAge, r.jobMaxAge())
+	round := backupstore.AuditRound{Take: server.BackupAuditPiece, Intact: r.last.Intact, MaxAge: maxAge, All: all,
+		Reserve: 2*r.last.Size + 1<<20, Until: r.sliceEnd(ctx)}
 	logs, err := r.returnAudit(ctx, server, r.last, &round)
 	if err != nil || !r.last.HasKey(round.Epoch) { // a piece has no keyring, so a backup with the new key comes first
 		return err

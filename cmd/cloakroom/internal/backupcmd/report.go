@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -39,20 +41,55 @@ type reports struct {
 	server   *client.Client
 	schedule client.BackupStore // the name, and the command's interval and maximum age
 	known    []client.BackupStore
-	id       string // of the folder at hand; "" until it is identified
-	old      bool   // the node runs 0.5.0 or earlier, and lists no folders
+	jobs     []client.BackupStore // the folders of any name to which a job saves with --max-age
+	id       string               // of the folder at hand; "" until it is identified
+	old      bool                 // the node runs 0.5.0 or earlier, and lists no folders
 	level    feature.Level
 }
 
 func (r *series) loadReports(ctx context.Context, server *client.Client, name string) (*reports, error) {
 	all, err := server.BackupStores(ctx)
-	p := &reports{server: server, level: feature.Level(all.Level),
+	jobs := slices.DeleteFunc(slices.Clone(all.Stores), func(s client.BackupStore) bool {
+		return s.MaxAgeSec == 0 || sysapi.HasFailureCode(s.Failure, sysapi.FailureAbandoned)
+	})
+	reported := slices.ContainsFunc(all.Stores, func(s client.BackupStore) bool { return s.Name == name })
+	if r.folder.MaxAge == 0 && !reported {
+		name = nameUsedByJob(jobs, name)
+	}
+	p := &reports{server: server, jobs: jobs, level: feature.Level(all.Level),
 		schedule: client.BackupStore{Name: name, MaxAgeSec: uint32(r.folder.MaxAge.Seconds()), EverySec: uint32(r.every.Seconds())},
 		known:    slices.DeleteFunc(all.Stores, func(s client.BackupStore) bool { return s.Name != name })}
 	if isNoRoute(err) {
 		p.old, err = true, nil
 	}
 	return p, err
+}
+
+// nameUsedByJob returns the path by which a job reaches the same local folder, as through a link, or else name.
+func nameUsedByJob(jobs []client.BackupStore, name string) string {
+	own, err := os.Stat(name)
+	if err != nil {
+		return name
+	}
+	for _, job := range jobs {
+		if other, err := os.Stat(job.Name); err == nil && os.SameFile(own, other) {
+			return job.Name
+		}
+	}
+	return name
+}
+
+// jobOf returns the report with the longest maximum age on the folder that was found, or zero.
+func (p *reports) jobOf(found backupstore.Identity) (longest client.BackupStore) {
+	// A container or another machine may have a local folder at another path. The file with the ID is the same.
+	anyPath := !found.Unmarked && filepath.IsAbs(p.schedule.Name)
+	for _, job := range p.jobs {
+		same := job.ID == found.ID && (anyPath || job.Name == p.schedule.Name)
+		if same && job.MaxAgeSec > longest.MaxAgeSec {
+			longest = job
+		}
+	}
+	return longest
 }
 
 // isNoRoute reports whether the node is too old for a call.
@@ -71,7 +108,7 @@ func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
 	uncovered := slices.ContainsFunc(p.known, func(s client.BackupStore) bool { return s.ID == found.ID && isHidden(s) })
 	switch {
 	case err != nil && !r.deletes() && !r.expireOld: // a plain save does not need the right to list
-		p.id = backupstore.NoID
+		p.id = r.folder.UnlistedID(ids)
 		return nil, nil
 	case err != nil:
 		return nil, err
@@ -81,7 +118,10 @@ func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
 		return nil, fmt.Errorf("%s has lost its files, so its disk may not be mounted. If the folder is right, save one backup there by hand, with --max-age", r.target)
 	}
 	// Without --keep or --max-age, another program may move each backup away.
-	replaced := found.Empty && len(ids) > 0 && (r.deletes() || !slices.Contains(ids, backupstore.NoID))
+	mayBeEmpty := !r.deletes() && slices.ContainsFunc(p.known, func(s client.BackupStore) bool {
+		return s.ID == backupstore.NoID && s.MaxAgeSec == 0
+	})
+	replaced := found.Empty && len(ids) > 0 && !mayBeEmpty
 	if replaced {
 		found.ID = r.folder.SubstituteID()
 	}
@@ -97,6 +137,9 @@ func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
 		}
 	}
 	p.id, r.identified = found.ID, true
+	if r.folder.MaxAge == 0 {
+		r.job = p.jobOf(found)
+	}
 	r.folder.InUse = r.deletes() && (marked || !found.Empty)
 	r.target.InUse = r.folder.InUse
 	if !p.old && p.own() == nil {
@@ -195,10 +238,15 @@ func (p *reports) saved(ctx context.Context, a *backup.Archive, contents *backup
 		}
 	}
 	if t := contents; t != nil {
+		rare := !t.Daily // such a timer deletes later than a receipt would say
+		if p.isGuest(&s) {
+			rare = s.Unbounded // only the job measures how often it runs
+		}
+		byTimer := s.MaxAgeSec > 0 && s.EverySec == 0
 		s.Oldest, s.Unbounded, s.UsableFrom, s.UsableEpoch = t.Oldest, t.Unbounded, t.Usable.Completed(), int(t.Usable.Lowest)
 		s.Earlier, s.Diverged, s.Predecessor = t.Earlier, t.Diverged, ""
 		s.Stuck = stuckFile(t)
-		s.Unbounded = s.Unbounded || s.MaxAgeSec > 0 && s.EverySec == 0 && !t.Daily // a rarer timer deletes later than a receipt would say
+		s.Unbounded = s.Unbounded || (byTimer && rare)
 		if t.Predecessor != nil {
 			s.Predecessor = t.Predecessor.Fingerprint()
 		}

@@ -43,7 +43,9 @@ not limit a backup. If a shard has no leader, save fails within a minute.
 
 In a folder the backup gets a name with its time, and --keep deletes older ones. It
 keeps those from before a loss, a recovery or a restore, and those of a copy of the
-cluster, until you have saved there once with --expire-old-backups.
+cluster, until you have saved there once with --expire-old-backups. If a job saves
+to the folder with --max-age, --keep spares the backups up to that age. Only --keep 1
+still deletes those whose shares you have replaced.
 
   cloakroom backup save /var/backups/cloakroom --keep 14
 
@@ -101,7 +103,8 @@ type saver struct {
 	order  client.BackupOrder
 	keep   int
 	child  bool
-	begun  backup.Header // of the latest attempt
+	begun  backup.Header      // of the latest attempt
+	job    client.BackupStore // the report of a job that saves to the same folder with --max-age, or zero
 
 	incrementalAudit bool
 	urgent           bool // a loop saves the directory by itself
@@ -110,6 +113,8 @@ type saver struct {
 	nodes            nodes
 	beforeNote       func(context.Context, *client.Client, *backup.Archive) // may be nil
 }
+
+func (s *saver) jobMaxAge() time.Duration { return time.Duration(s.job.MaxAgeSec) * time.Second }
 
 // saveOnce calls save until it succeeds or the time of --wait is over, and prints the result.
 func (s *saver) saveOnce(ctx context.Context, dialer *connect.Dialer, save func(context.Context, *client.Client) (*description, error)) error {
@@ -205,8 +210,12 @@ func (s *saver) run(ctx context.Context, server *client.Client) (*description, e
 		d.Warnings = append(d.Warnings, "the cluster has a loss that nobody has accepted, so this backup may lack people: keep the earlier ones, and see `cloakroom health`")
 	}
 	if s.keep > 0 && !d.diskFailed {
-		if d.Pruned, err = at.Prune(ctx, a, s.keep); err != nil {
+		if d.Pruned, err = at.Prune(ctx, a, s.keep, s.jobMaxAge()); err != nil {
 			return nil, completeBut(a.Name, fmt.Errorf("--keep: %w", err))
+		}
+		if d.Young > 0 {
+			d.Warnings = append(d.Warnings, fmt.Sprintf("--keep spares %d backups that a job with --max-age keeps; "+
+				"if that job has ended for good, run `cloakroom backup forget %s`", d.Young, cli.ShellQuote(s.job.Name)))
 		}
 	}
 	return d, nil

@@ -120,7 +120,7 @@ func (s *backupFolder) add(b state) {
 func (s *backupFolder) prune(own, keep int) Pruned {
 	a, err := s.files[own].skim(s.t.Context())
 	must(s.t, err)
-	p, err := s.files[own].Prune(s.t.Context(), a, keep)
+	p, err := s.files[own].Prune(s.t.Context(), a, keep, 0)
 	must(s.t, err)
 	return p
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"cloakroom/internal/backup"
@@ -24,7 +25,8 @@ const (
 	// expiresSuffix does the same for a file that lets a backup of an earlier or another history be deleted in its turn.
 	expiresSuffix = ".expires"
 
-	// NoID stands for the ID of a folder that has no such file.
+	// NoID stands for the ID of a folder that has no such file. A folder that was reported under it keeps it
+	// when it gets the file, because a report under a new ID would not replace the first.
 	NoID = "-"
 	// bucketIDPrefix begins an ID that follows from the S3 endpoint.
 	bucketIDPrefix = "s3-"
@@ -60,6 +62,8 @@ type Identity struct {
 	Unmarked bool
 	// Empty means that a local folder has neither that file nor a backup. So has a mount point without its disk.
 	Empty bool
+
+	reported bool // the cluster knows the unmarked folder under ID
 }
 
 // Identify returns the ID of the folder l. known has the IDs under which the cluster knows a folder of that name.
@@ -83,15 +87,24 @@ func (l Location) Identify(ctx context.Context, known []string) (Identity, error
 	case inS3:
 		found.ID = b.id
 	}
+	found.reported = !found.Empty && slices.Contains(known, found.ID)
 	return found, nil
 }
 
-// Mark writes the file with the folder's ID, if it is missing. It replaces [NoID] by a new ID.
+// UnlistedID is [Location.Identify] for a folder that cannot be listed.
+func (l Location) UnlistedID(known []string) string {
+	if b, inS3 := l.store.(*bucket); inS3 && slices.Contains(known, b.id) {
+		return b.id
+	}
+	return NoID
+}
+
+// Mark writes the file with the folder's ID, if it is missing. An unreported folder gets a new ID for [NoID].
 func (l Location) Mark(ctx context.Context, found *Identity) error {
 	if !found.Unmarked {
 		return nil
 	}
-	if found.ID == NoID {
+	if found.ID == NoID && !found.reported {
 		found.ID = rand.Text()
 	}
 	l.InUse = !found.Empty

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"time"
 
 	"cloakroom/internal/backup"
 )
@@ -17,6 +18,7 @@ type Pruned struct {
 	// Foreign counts the backups of another cluster or history, or from before a loss, a recovery or a restore.
 	Foreign   int      `json:"foreign,omitempty"`
 	Spared    []string `json:"spared,omitempty"` // the other backups that were not counted, each with the reason
+	Young     int      `json:"-"`                // how many backups stay only because of the maximum age
 	Undeleted error    `json:"-"`                // why the last of the files that could not be deleted stays
 }
 
@@ -35,12 +37,19 @@ func (p *Pruned) remove(ctx context.Context, l Location) bool {
 
 // Prune deletes the backups that the backup own, stored at l, supersedes, except for the newest keep-1. It neither counts
 // nor deletes a backup that may hold something that own lacks. Concurrent commands therefore never delete the newest backup.
-func (l Location) Prune(ctx context.Context, own *backup.Archive, keep int) (p Pruned, err error) {
+// maxAge is that of a job which saves to the same folder, or 0. Backups up to that age are left to the job.
+func (l Location) Prune(ctx context.Context, own *backup.Archive, keep int, maxAge time.Duration) (Pruned, error) {
+	var p Pruned
+	onlyOwn := keep == 1
 	kind := names.FindStringSubmatch(l.name)[1]
 	// Somebody who renames a backup wants to keep it.
 	list, err := l.entries(ctx, false, func(name string) bool { return name != l.name && names.FindStringSubmatch(name)[1] == kind })
 	inLine := lineOf(own, list)
+	var ofCluster, surplus []entry
 	for _, e := range list {
+		if e.fault == nil && e.archive.Cluster == own.Cluster {
+			ofCluster = append(ofCluster, e)
+		}
 		switch a := e.archive; {
 		case e.fault != nil:
 			p.Spared = append(p.Spared, e.fault.Error())
@@ -48,7 +57,7 @@ func (l Location) Prune(ctx context.Context, own *backup.Archive, keep int) (p P
 			if !e.expires || a.Cluster != own.Cluster {
 				p.Foreign++
 			} else if keep == 1 && e.name < l.name {
-				p.remove(ctx, e.Location)
+				surplus = append(surplus, e)
 			}
 		case !supersedes(own, a):
 			p.Spared = append(p.Spared, a.Name+": it is newer, by its time or its content")
@@ -57,6 +66,17 @@ func (l Location) Prune(ctx context.Context, own *backup.Archive, keep int) (p P
 		case keep > 1:
 			keep--
 		default:
+			surplus = append(surplus, e)
+		}
+	}
+	now := trustedTime(own.Completed(), ofCluster)
+	for _, e := range surplus {
+		young := maxAge > 0 && now.Sub(e.archive.Completed()) <= maxAge
+		// --keep 1 after a change of the shares is how an operator ends the backups that the old shares open.
+		ended := onlyOwn && e.archive.KeyringHeader.Recovery.Fingerprint() != own.KeyringHeader.Recovery.Fingerprint()
+		if young && !ended {
+			p.Young++
+		} else {
 			p.remove(ctx, e.Location)
 		}
 	}
