@@ -9,6 +9,9 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
+// Machine is what a node has on its machine, apart from its data.
+type Machine = sysapi.Machine
+
 // Public is the status that a node gives without a token. It holds nothing about
 // subjects, only what is needed to recognise and unseal the node.
 type Public = sysapi.Public

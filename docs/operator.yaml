@@ -1545,6 +1545,15 @@ components:
         move_needs: { type: string, description: "Whose approval of `asks_from` is still missing after the first approval: `operator` or `custodian`." }
         asks_from: { type: string, description: "A new address from which the node asks for the keys." }
         waits: { type: boolean, description: "The node waits for a custodian to admit it." }
+        machine:
+          type: object
+          description: "What the node had on its machine at its start, and no drain moves. Absent if it did not answer, or runs 0.8.0 or earlier."
+          additionalProperties: false
+          properties:
+            share_files: { type: array, items: { type: string }, description: "The paths of its shares." }
+            share_commands: { type: integer, description: "The number of its share commands." }
+            token_files: { type: array, items: { type: string }, description: "The paths of the tokens in the folder of `cloakroom up`." }
+            backup_to: { type: string, description: "Where `cloakroom up` saves backups." }
         drain:
           type: object
           additionalProperties: false

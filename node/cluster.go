@@ -8,6 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/wire"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/subjects"
 	"cloakroom/snapshot"
@@ -44,6 +45,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		Refounded:     n.recordRefounding,
 		RemovedDead:   n.recordDeadRemoval,
 		Warnings:      n.monitor.OwnWarnings,
+		OnMachine:     (*wire.Machine)(n.cfg.Machine),
 		Usage:         n.usage,
 		Audit:         n.serveAudit,
 		Search:        n.serveSearch,

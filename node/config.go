@@ -14,6 +14,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/folder"
@@ -103,6 +104,8 @@ type Config struct {
 
 	// Setup is stored in each backup, signed but not encrypted, so that a restore can compare its settings with it.
 	Setup map[string]string
+	// Machine is shown to an operator who drains or removes the node. It may be nil.
+	Machine *sysapi.Machine
 
 	// KeepDumpable skips the process-wide hardening (RLIMIT_CORE, PR_SET_DUMPABLE). It is for tests,
 	// which share their process.

@@ -56,3 +56,12 @@ func (m *StateReply) Decode(b []byte) error {
 	}
 	return r.end()
 }
+
+// Machine is what a node had on its machine at its start, apart from its data.
+// It travels as JSON under these field names.
+type Machine struct {
+	ShareFiles    []string
+	ShareCommands int
+	TokenFiles    []string
+	BackupTo      string
+}

@@ -138,3 +138,44 @@ func TestAScriptRunsTwice(t *testing.T) {
 	u.fails(invite+"=false", "exists")
 	u.fails("cp init/share-1 join.2;"+invite, "no join token of this cluster")
 }
+
+func TestDrainAndRemoveNameWhatStaysOnTheMachine(t *testing.T) {
+	u := longUpUser(t, testing.Short()).withTwoShards()
+	u.Up("--advertise", "127.0.0.1", "--backup-to", "backups")
+	start := func(name, listen string, more ...string) *upuser.Program {
+		args := []string{"up", name, "--name", name, "--memory-lock", "off", "--advertise", "127.0.0.1",
+			"--listen", listen}
+		p := u.Background("cloakroom", append(args, more...)...)
+		u.Await(p, "ready https")
+		return p
+	}
+	var last *upuser.Program
+	var addrs []string
+	for _, name := range []string{"n2", "n3", "n4"} {
+		u.Shell("cloakroom join-token create --out " + name + ".join" + asOperator)
+		addrs = newUpUser(t).Addrs
+		last = start(name, addrs[0], "--join-token-file", name+".join")
+	}
+	u.Shell("cloakroom health --wait=1m --nodes 4" + asOperator)
+	atLast := asOperator + " --addr " + addrs[1] + " --fingerprint " + u.clusterFingerprint() + " 2>&1"
+	if got := u.Shell("cloakroom nodes drain n2 --no-wait" + atLast); got != "n2 is draining" {
+		t.Errorf("n2 has only data, but got: %s", got)
+	}
+	u.Shell("cloakroom nodes drain n2 --cancel" + atLast)
+	for _, command := range []string{"drain n1 --no-wait", "drain n1", "remove n1"} {
+		got := u.Shell("cloakroom nodes " + command + atLast)
+		wantParts(t, got, "my shop/share", "my shop/access.token", "my shop/backup.token")
+		wantParts(t, got, "--backup-to", u.Home+"/backups/")
+		if strings.Contains(got, "holds nothing") {
+			t.Errorf("%s: got %s", command, got)
+		}
+	}
+
+	// The advice still works after the removal.
+	last.End(syscall.SIGTERM)
+	u.Shell("cp 'my shop/backup.token' n4; cp 'my shop/share' .")
+	start("n4", addrs[0], "--backup-to", "backups", "--backup-every", "1s", "--share-file", "share")
+	u.Exports += "export CLOAKROOM_ADDR=https://" + addrs[0] + "\n"
+	u.deposit()
+	u.awaitBackup("backups", 1)
+}

@@ -403,3 +403,33 @@ func TestUpAdvertisesNoTokenThatDoesNotWork(t *testing.T) {
 	wantParts(t, p.Out.String(), "does not work")
 	u.Await(p, "--listen applies to this run only")
 }
+
+func TestUpOffersNoReplacedToken(t *testing.T) {
+	u := longUpUser(t, testing.Short()).withTwoShards()
+	p := u.Up()
+	overlaps := map[string]string{"app": "0", "operator": "0", "auditor": "0", "access": "2h"}
+	for role, overlap := range overlaps {
+		hash := u.Shell("cloakroom principals token " + role + ".token")
+		u.Shell("cloakroom principals rotate " + role + " --overlap " + overlap +
+			" --token-hash " + hash + withAccessToken)
+	}
+	p.End(syscall.SIGTERM)
+	p = u.Up()
+	for role := range overlaps {
+		out := p.Out.String()
+		if strings.Count(out, role+".token") != 1 || !strings.Contains(out, role+".token no longer") {
+			t.Errorf("want %s.token only in a warning, got:\n%s", role, out)
+		}
+	}
+	p.End(syscall.SIGTERM)
+	schema := upuser.WriteText(t, u.Home, "schema.yaml", shopSchema)
+	u.Refused(u.Start("--schema", schema), cli.ExitFailed, "auditor.token no longer")
+
+	u.Shell("cp *.token 'my shop'")
+	p = u.Start()
+	u.Shell(u.Ready(p))
+	u.deposit()
+	if out := p.Out.String(); strings.Contains(out, "warning") {
+		t.Errorf("the files have the new tokens, but got:\n%s", out)
+	}
+}

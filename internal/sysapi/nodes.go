@@ -107,6 +107,16 @@ type Node struct {
 
 	MemoryRoom        int64 `json:"memory_room,omitempty"`        // bytes of record memory that deposits may fill in all; 0 if unknown
 	MemoryReclaimable int64 `json:"memory_reclaimable,omitempty"` // bytes that compaction is about to free
+
+	Machine *Machine `json:"machine,omitempty"` // nil if the node did not answer, or runs 0.8.0 or earlier
+}
+
+// Machine is what a node had on its machine at its start, apart from its data. A drain moves none of it.
+type Machine struct {
+	ShareFiles    []string `json:"share_files,omitempty"`    // paths
+	ShareCommands int      `json:"share_commands,omitempty"` // how many; their arguments may be secret
+	TokenFiles    []string `json:"token_files,omitempty"`    // paths of those in the folder of `cloakroom up`
+	BackupTo      string   `json:"backup_to,omitempty"`      // where `cloakroom up` saves backups
 }
 
 // Drain is the progress of draining a node.

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"math"
 
 	"cloakroom/cluster"
@@ -14,10 +13,10 @@ import (
 // time to act.
 const lowDiskFactor = 2
 
-// conditions returns the self-reported condition of each node that answers now, with clock warnings added.
-func (m *Monitor) conditions(ctx context.Context) map[string]sysapi.Condition {
+// conditions returns the self-reported condition of each node that has answered, with clock warnings added.
+func (m *Monitor) conditions(states map[string]cluster.State) map[string]sysapi.Condition {
 	all := map[string]sysapi.Condition{}
-	for name, state := range m.cfg.Cluster.States(ctx) {
+	for name, state := range states {
 		all[name] = conditionOf(&state, len(m.cfg.Cluster.Directory().Shards))
 	}
 	for name, w := range m.clocks().wrong() {

@@ -18,7 +18,10 @@ const auditCopyTime = 2 * time.Second
 // Nodes lists the nodes of the cluster, including removed ones, as this node sees them. It also continues
 // the hand-over of the audit logs of drained nodes.
 func (s *Service) Nodes(ctx context.Context) ([]sysapi.Node, error) {
-	view, leads, conditions := s.cluster.Directory(), map[string]int{}, s.monitor.conditions(ctx)
+	view := s.cluster.Directory()
+	states := s.cluster.States(ctx)
+	conditions := s.monitor.conditions(states)
+	leads := map[string]int{}
 	for _, node := range s.cluster.Leaders() {
 		leads[node]++
 	}
@@ -45,6 +48,7 @@ func (s *Service) Nodes(ctx context.Context) ([]sysapi.Node, error) {
 			DiskLow:     c.DiskLow,
 			MemoryFree:  c.MemoryFree,
 			MemoryLow:   c.MemoryLow,
+			Machine:     (*sysapi.Machine)(states[info.Name].Machine),
 		}
 		node.MemoryRoom, node.MemoryReclaimable = c.MemoryRoom, c.MemoryReclaimable
 		node.AsksFrom, node.MoveNeeds = s.cfg.Book.AsksFrom(info), s.cfg.Book.MoveNeeds(info)

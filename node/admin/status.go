@@ -132,7 +132,7 @@ func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
 	var conditions map[string]sysapi.Condition
 	var checkup *sysapi.Checkup
 	var asked sync.WaitGroup
-	asked.Go(func() { conditions = m.conditions(ctx) }) // bounded by its own timeout
+	asked.Go(func() { conditions = m.conditions(m.cfg.Cluster.States(ctx)) }) // bounded by its own timeout
 	var answers map[string]*cluster.Checkup
 	asked.Go(func() { // bounded by its own timeouts
 		answers = m.cfg.Cluster.Checkups(ctx)

@@ -47,6 +47,8 @@ type Config struct {
 
 	// Warnings returns further warnings for this node's cluster.State. It may be nil.
 	Warnings func() []wire.Warning
+	// OnMachine is passed on in the node's report. It may be nil.
+	OnMachine *wire.Machine
 	// Usage returns the counts of requests and the record memory for that State. It may be nil.
 	Usage func() (reads, writes, memory uint64)
 

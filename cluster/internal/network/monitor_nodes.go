@@ -27,6 +27,7 @@ type State struct {
 	Reclaimable   int64 // record memory that compaction is about to free; earlier releases do not compact
 	Warnings      []wire.Warning
 	Usage         wire.UsageReply // only States fills it; zero if unknown
+	Machine       *wire.Machine   // only States fills it; nil if unknown
 }
 
 func (mo *Monitor) warnings() []wire.Warning {
@@ -57,6 +58,7 @@ func (mo *Monitor) States(ctx context.Context) map[string]State {
 func (mo *Monitor) ownReport(ctx context.Context, _ struct{}) (State, error) {
 	state, _ := mo.State(ctx, mo.local.Name)
 	state.Usage = mo.localUsage()
+	state.Machine = mo.local.Config.OnMachine
 	return state, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -11,6 +12,7 @@ import (
 
 	"cloakroom/cmd/internal/failure"
 	"cloakroom/internal/nodefile"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
 
@@ -41,6 +43,7 @@ func (s *server) config() (node.Config, error) {
 	}
 	cfg.ShareFiles, cfg.SecretFiles = s.flags.Shares, []string{f.API.Key, f.Browser.Key, s.flags.JoinToken}
 	cfg.ShareCommands = s.flags.ShareCommands
+	cfg.Machine = s.flags.machine()
 	cfg.Installs = f.Cluster.Installs
 	if err := cfg.LimitMemory(f.Memory.Lock, f.Memory.Limit); err != nil {
 		return cfg, err
@@ -164,4 +167,19 @@ func (s *server) reload() bool {
 	s.running.Log.Level, s.running.API.Cert, s.running.API.Key = next.Log.Level, next.API.Cert, next.API.Key
 	s.running.Limits, s.running.Cluster.Moved = next.Limits, next.Cluster.Moved
 	return applied
+}
+
+// machine returns o.Machine with the shares that the flags name.
+func (o *Options) machine() *sysapi.Machine {
+	m := o.Machine
+	m.ShareCommands = len(o.ShareCommands)
+	for _, path := range o.Shares {
+		if abs, err := filepath.Abs(path); err == nil {
+			path = abs
+		}
+		if !slices.Contains(m.ShareFiles, path) {
+			m.ShareFiles = append(m.ShareFiles, path)
+		}
+	}
+	return &m
 }

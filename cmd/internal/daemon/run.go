@@ -18,6 +18,7 @@ import (
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
 	"cloakroom/internal/nodefile"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
 
@@ -33,6 +34,7 @@ type Options struct {
 	Stopping             func()                                // is called at an orderly stop, while the node still serves
 	Advertised, Restored bool                                  // it was given --advertise, or --restore
 	Setup                map[string]string                     // see [node.Config]
+	Machine              sysapi.Machine                        // without Shares and ShareCommands
 }
 
 // Running describes a node that has become ready.

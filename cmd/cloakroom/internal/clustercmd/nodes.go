@@ -133,7 +133,7 @@ again, it learns that it was removed and needs a new token to join.`,
 	dead := c.Flags().Bool("dead", false, "the node will not come back; data that only it held is lost")
 	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
 		name := args[0]
-		before, _ := server.Node(ctx, name) // RemoveNode would fail with the same error, and reports it
+		before, advice := inspectLeaving(ctx, server, name)
 		if err := server.RemoveNode(ctx, name, *dead); err != nil {
 			return err
 		}
@@ -149,6 +149,7 @@ again, it learns that it was removed and needs a new token to join.`,
 		default:
 			fmt.Fprintf(env.Err, "No node is known to have its audit log up to the last entry, so check that `cloakroom audit query` reports no gap. %s\n", saveAuditLog(name))
 		}
+		printLeavingAdvice(env, name, advice)
 		return nil
 	})
 	return c

@@ -31,7 +31,8 @@ func nodesDrainCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Short: "Move all leaders and replicas off a node",
 		Long: `Drain moves the leaders and replicas of a node to others and waits until it can
 be stopped or removed. Another node gets a copy of its audit log. Reads and writes
-continue meanwhile.
+continue meanwhile. It names the shares, token files and backup job on that machine,
+which you must move yourself.
 
 If no other node can take the replicas, it moves only the leaders and exits with 3.
 If the others lack room, it says how much, moves what fits, and exits with 3. In both
@@ -63,7 +64,9 @@ this command; --cancel ends it.`,
 				return err
 			}
 			if !cancel && !leadersOnly {
-				warnOfShortage(ctx, env, server, name)
+				n, advice := inspectLeaving(ctx, server, name)
+				warnOfShortage(env, n)
+				printLeavingAdvice(env, name, advice)
 			}
 			switch {
 			case cancel:
@@ -80,8 +83,8 @@ this command; --cancel ends it.`,
 }
 
 // warnOfShortage says at the start of a drain whether the other nodes lack room.
-func warnOfShortage(ctx context.Context, env *cli.Env, server *client.Client, name string) {
-	if n, err := server.Node(ctx, name); err == nil && n.Drain != nil && n.Drain.Shortage != nil {
+func warnOfShortage(env *cli.Env, n client.Node) {
+	if n.Drain != nil && n.Drain.Shortage != nil {
 		fmt.Fprintf(env.Err, "warning: %s\n", cli.Printable(n.Drain.Detail))
 	}
 }
@@ -161,6 +164,10 @@ func checkDrainStuck(ctx context.Context, server *client.Client, name string) er
 
 // printDrained prints the result of a finished drain, or returns why replicas have stayed.
 func printDrained(env *cli.Env, n client.Node, leadersOnly bool) error {
+	holds := "nothing"
+	if n.Machine != nil && len(machineAdvice(n.Machine)) > 0 {
+		holds = "no data"
+	}
 	switch audit := n.Drain.Audit; {
 	case n.Drain.Shortage != nil:
 		return cli.WithHint(cli.WithCode(cli.ExitNotNow, fmt.Errorf("%s still holds %d of its replicas, because the other nodes have no room", n.Name, n.Drain.Left)),
@@ -173,9 +180,11 @@ func printDrained(env *cli.Env, n client.Node, leadersOnly bool) error {
 		return cli.WithHint(cli.WithCode(cli.ExitNotNow, fmt.Errorf("%s has no replicas left, but its audit log was not copied: %s", n.Name, audit.Reason)),
 			"Fix that and drain again. "+saveAuditLog(n.Name))
 	case audit.State == sysapi.HandOverDone:
-		fmt.Fprintf(env.Out, "%s is drained: it holds nothing and can be stopped, then removed; %s has its audit log\n", n.Name, cli.Printable(audit.To))
+		fmt.Fprintf(env.Out, "%s is drained: it holds %s and can be stopped, then removed; %s has its audit log\n",
+			n.Name, holds, cli.Printable(audit.To))
 	default:
-		fmt.Fprintf(env.Out, "%s is drained: it holds nothing but its audit log, and can be stopped, then removed\n", n.Name)
+		fmt.Fprintf(env.Out, "%s is drained: it holds %s but its audit log, and can be stopped, then removed\n",
+			n.Name, holds)
 		fmt.Fprintf(env.Err, "Its audit log was not copied now, because %s. %s\n", cli.Printable(cmp.Or(audit.Reason, "the node that was asked runs an older program: drain and remove it at an upgraded node, with --addr")), saveAuditLog(n.Name))
 	}
 	return nil

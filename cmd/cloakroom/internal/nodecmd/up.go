@@ -155,6 +155,7 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	defer children.Wait()
 	defer cancel(errNodeEnded)
 	run := daemon.Options{Config: folder.Config(), ShareCommands: f.shareCommands, Advertised: f.advertise != "", Restored: len(f.restore) > 0, Setup: safety.setup()}
+	run.Machine = safety.machine()
 	if !cli.IsPipe(f.joinToken) { // a pipe can be read only once
 		run.JoinToken = f.joinToken
 	}
@@ -332,11 +333,11 @@ func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *daem
 		banner.CACert = dialer.CACert
 	}
 	banner.API, banner.Operator = s.APIURL, connect.LocalAddress(s.File.Operator.Listen)
-	works, unused := s.Node.AppToken()
-	if unused {
-		_ = os.Remove(banner.Folder.Token("app")) // if it stays, the banner says that it does not work
+	if _, unused := s.Node.AppToken(); unused {
+		_ = os.Remove(banner.Folder.Token("app")) // if it stays, the banner warns of it
 	}
-	banner.NoApp, banner.AppEnded = !exists(banner.Folder.Token("app")), !works
+	banner.NoApp = !exists(banner.Folder.Token("app"))
+	banner.Stale = banner.Folder.staleTokens(s.Node)
 	banner.Joined = s.File.Cluster.Advertise != "" && banner.NoApp && !exists(banner.Folder.Token("access")) && !banner.HasShare && banner.UnknownSince.IsZero()
 	banner.Browser, banner.Fingerprint = s.BrowserURL, s.Node.ClusterFingerprint()
 	if schema != nil {
@@ -348,6 +349,8 @@ func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *daem
 		defer server.Close()
 		if err := schemacmd.Sync(ctx, server, schema.File, env.Err); errors.Is(err, cloakroom.ErrApproval) {
 			fmt.Fprintf(env.Err, "warning: %s is not applied: %v\n", schema.Path, err) // the approver needs a running node
+		} else if why := banner.Stale["auditor"]; err != nil && why != "" {
+			return cli.WithHint(fmt.Errorf("%s: %w", schema.Path, err), why)
 		} else if err != nil {
 			return fmt.Errorf("%s: %w", schema.Path, err)
 		}

@@ -23,8 +23,9 @@ type banner struct {
 	HasShareCommand bool         // the node was given --share-command
 	HasShareCopy    bool         // or --share-file, with another file than the folder's
 	NoApp           bool         // the folder has no app.token
-	AppEnded        bool         // its principal is revoked, suspended or expired
 	Example         *bannerField // a field for the example commands; nil unless the cluster is new
+
+	Stale map[string]string // by role: why its token file is not offered
 
 	UnknownSince time.Time // not zero while a restore is not accepted
 	Restored     bool      // this run has restored the node
@@ -44,13 +45,18 @@ func (b *banner) Text() string {
 		program = abs
 	}
 	program = quote(program)
-	token := func(principal string) string { return quote(b.Folder.Token(principal)) }
+	token := func(role string) string {
+		if b.Stale[role] != "" {
+			return "FILE"
+		}
+		return quote(b.Folder.Token(role))
+	}
 
 	if b.Joined {
 		say("ready %s\noperator %s\n\nThis folder has no tokens. Those of the cluster work at every node.", b.API, b.Operator)
-		return text.String()
+		return text.String() + b.tokenWarnings()
 	}
-	say("ready %s\n%s\n", b.API, b.appToken())
+	say("ready %s\n%s\n%s", b.API, b.appToken(), b.tokenWarnings())
 	if b.Example != nil {
 		say("The token does all that an application needs. Its budget of people to read is %s.\n", AppBudget)
 		say("The cluster's fingerprint is %s\nKeep it with your copy of the share, so that a restore can refuse a forged backup.\n", b.Fingerprint)
@@ -79,7 +85,7 @@ func (b *banner) Text() string {
 	}
 	if b.RevokedOld {
 		say("The lost folder's tokens no longer work, but those that you created do.")
-		if !b.NoApp && !b.AppEnded {
+		if b.offersApp() {
 			say("Give the application the new app.token.")
 		}
 	}
@@ -89,7 +95,7 @@ func (b *banner) Text() string {
 	}
 	say("Next, in another terminal:\n")
 	say("  export CLOAKROOM_ADDR=%s CLOAKROOM_OPERATOR_ADDR=%s", quote(b.API), quote(b.Operator))
-	if !b.NoApp {
+	if b.offersApp() {
 		say("  export CLOAKROOM_TOKEN_FILE=%s", token("app"))
 	}
 	if b.CACert != "" {
@@ -103,27 +109,48 @@ func (b *banner) Text() string {
 		}
 		say("  %s resolve $id --field %s\n  %[1]s %[3]s $id", program, f.Name, erase)
 	}
-	if !b.NoApp && !b.AppEnded {
+	if b.offersApp() {
 		say("  %s schema show", program)
 	}
 	say("  %s health --token-file %s", program, token("operator"))
-	say("\nIn the same folder, access.token is for `principals`, and auditor.token for `schema sync` and `audit`.")
+	say("\nIn the same folder, %s.", b.otherTokens())
 	if b.LostDisk != "" { // last, so that it stays on the screen
 		say("\nWARNING: THIS IS A NEW CLUSTER WITHOUT PEOPLE.\n%s\nStop this node first. With --init-once, it would not have started.", b.LostDisk)
 	}
 	return text.String()
 }
 
+func (b *banner) offersApp() bool { return !b.NoApp && b.Stale["app"] == "" }
+
 // appToken says where the application's token is.
 func (b *banner) appToken() string {
-	if b.NoApp {
+	if !b.offersApp() {
 		return "This folder has no token for an application. Use one that you have, or `principals create`."
 	}
-	text := "token in " + b.Folder.Token("app")
-	if b.AppEnded {
-		text += "\nThe token that `up` wrote there does not work: `principals list` shows its principal as revoked, suspended or expired."
+	return "token in " + b.Folder.Token("app")
+}
+
+// otherTokens says what the tokens are for that no printed command uses.
+func (b *banner) otherTokens() string {
+	access := "access.token is for `principals`"
+	if b.Stale["access"] != "" {
+		access = "there is no current token for `principals`"
 	}
-	return text
+	auditor := "auditor.token"
+	if b.Stale["auditor"] != "" {
+		auditor = "no current token"
+	}
+	return access + ", and " + auditor + " for `schema sync` and `audit`"
+}
+
+// tokenWarnings returns a line for each token file that is not offered.
+func (b *banner) tokenWarnings() (lines string) {
+	for _, role := range tokenRoles() {
+		if why := b.Stale[role]; why != "" {
+			lines += "warning: " + why + "\n"
+		}
+	}
+	return lines
 }
 
 // sample returns a valid value for the field, as JSON.

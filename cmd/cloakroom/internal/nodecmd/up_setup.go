@@ -38,6 +38,23 @@ func (s *safety) setup() map[string]string {
 	return setup
 }
 
+// machine returns what an operator must move before this machine is given up.
+func (s *safety) machine() (m sysapi.Machine) {
+	if exists(s.folder.Share()) {
+		m.ShareFiles = []string{s.folder.Share()}
+	}
+	for _, role := range tokenRoles() {
+		pending := role == "backup" && s.savesBackups() // it is created once the node is ready
+		if path := s.folder.Token(role); pending || exists(path) {
+			m.TokenFiles = append(m.TokenFiles, path)
+		}
+	}
+	if s.savesBackups() {
+		m.BackupTo = s.BackupTo
+	}
+	return m
+}
+
 // continueSetup gives a restored node the lost node's settings for keeping backups and audit logs, unless a flag overrides them.
 // It only names the other differences, because addresses, paths and sizes belong to a machine.
 func (s *safety) continueSetup(env *cli.Env, lost map[string]string) error {
