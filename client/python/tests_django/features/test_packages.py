@@ -5,6 +5,7 @@ from unittest import mock
 
 import yaml
 from django.apps import apps
+from django.contrib import admin
 from django.core import checks, mail
 from django.db import models
 from django.test import TestCase, override_settings
@@ -81,6 +82,7 @@ class Packages(TestCase):
         with mock.patch.object(Customer._meta.get_field("password"), "_populate_from", ["last_name"], create=True):
             self.assertIn("password copies", found()["W010"])
         with self.modify_settings(INSTALLED_APPS={"append": "auditlog"}):
+            self.addCleanup(admin.site.unregister, apps.get_model("auditlog.LogEntry"))
             registry = import_module("auditlog.registry").auditlog
             for options, warns in (
                 ({}, True),
