@@ -37,6 +37,7 @@ func (c *Cluster) Enter(ctx context.Context) error {
 
 // enterDirectory starts the directory replica, registers this node, and starts the background loops.
 func (c *Cluster) enterDirectory(ctx context.Context) error {
+	_ = c.groups.TimeSync(c.replicas.CheckFolder) // for the first elections; WatchDisk reports a fault
 	m, kept, err := c.bootstrap.Joiner.StartDirectory()
 	if err != nil {
 		return err
@@ -224,6 +225,7 @@ func (c *Cluster) tickLoop() {
 			c.local.Tick()
 			c.writer.advanceTime(now)
 			c.net.Monitor.CheckClock()
+			c.net.Monitor.CountStalls()
 			c.replicas.Transfers.Expire()
 		case <-c.local.Ctx.Done():
 			return

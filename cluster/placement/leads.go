@@ -18,7 +18,7 @@ type Transfer struct {
 //
 //   - No draining node leads a group that another living voter could lead.
 //   - No node with a nearly full disk leads a group that is kept on disk, if another node can.
-//   - No living node leads two groups more than another node that could lead one of them.
+//   - No living node leads two groups more than another node that could lead one of its shards.
 //
 // leads names the node that leads each group, where known. Groups in skip are left alone.
 //
@@ -165,10 +165,11 @@ func (p *leadPlanner) balance() (Transfer, bool) {
 	return Transfer{}, false
 }
 
-// hops returns a hop for each group that node leads and each voter that could take it over.
+// hops returns a hop for each shard that node leads and each voter that could take it over. The directory does not
+// move for balance, because the budgets of all pages depend on it.
 func (p *leadPlanner) hops(node string) (all []hop) {
 	for _, g := range p.groups {
-		if p.leads[g] == node {
+		if p.leads[g] == node && g != directory.DirectoryGroup {
 			for _, to := range p.voters[g] {
 				all = append(all, hop{g, to})
 			}

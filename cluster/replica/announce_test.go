@@ -59,7 +59,7 @@ func TestANoticeCommitsOnlyWhatAFollowerAcknowledged(t *testing.T) {
 			synctest.Wait()
 			var got notice
 			select {
-			case rpc := <-trans.Consumer():
+			case rpc := <-trans.NetworkTransport.Consumer():
 				req := rpc.Command.(*raft.AppendEntriesRequest)
 				got = notice{req.Term, req.PrevLogEntry, req.LeaderCommitIndex}
 				rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil)

@@ -82,24 +82,6 @@ func (r *Replica) takeSnapshot() error {
 	return r.raft.Snapshot().Error()
 }
 
-// setElectionTimeout sets raft's election timeout for a leader or a follower.
-func (r *Replica) setElectionTimeout(leads bool) {
-	timeout := electionTimeout
-	if leads {
-		timeout = leaderElectionTimeout
-	}
-	r.reload(func(c *raft.ReloadableConfig) { c.ElectionTimeout = timeout })
-}
-
-// extendElectionTimeout is called when a replica requests votes. For a candidate with a store, whose election must wait for
-// fsyncs, it raises the election timeout until the replica next gains or loses leadership. That affects only later rounds of the
-// election, since raft has already started the timer of this one.
-func (r *Replica) extendElectionTimeout() {
-	if on := r.gaps.raft.Load(); r.cfg.Store != nil && on != nil && on.State() == raft.Candidate {
-		r.reload(func(c *raft.ReloadableConfig) { c.ElectionTimeout = diskElectionTimeout })
-	}
-}
-
 // reload changes raft's settings.
 func (r *Replica) reload(change func(*raft.ReloadableConfig)) {
 	r.reloading.Lock()

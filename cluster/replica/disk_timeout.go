@@ -12,6 +12,9 @@ import (
 // elect a leader, and the interval of further checks. A disk under load may take a second for an fsync.
 const diskTimeout = 1500 * time.Millisecond
 
+// syncsPerWrite bounds the fsyncs that one write of the log waits for, as when it begins a file after a compaction.
+const syncsPerWrite = 8
+
 // errDiskStalled makes raft step down. Otherwise heartbeats would continue while the main loop waits
 // for the disk, and no follower would start an election. It does not park the replica.
 var errDiskStalled = errors.New("the disk stands still, and others can lead")
@@ -38,7 +41,8 @@ func (l *diskLog) writeWithTimeout(logs []*raft.Log) error {
 			}
 		}
 	})
-	l.owner.othersCanElect() // discard responses from before this write
+	began := time.Now()
+	l.owner.trans.answered() // discard responses from before this write
 	ticker := time.NewTicker(diskTimeout)
 	defer ticker.Stop()
 	for {
@@ -46,7 +50,7 @@ func (l *diskLog) writeWithTimeout(logs []*raft.Log) error {
 		case err := <-written:
 			return err
 		case <-ticker.C:
-			if l.owner.othersCanElect() {
+			if l.owner.othersCanElect(time.Since(began)) {
 				close(late)
 				return errDiskStalled
 			}
@@ -65,7 +69,8 @@ func (r *Replica) mayAbandon(logs []*raft.Log) bool {
 }
 
 // othersCanElect reports whether the other voters that have responded since the last call are a majority.
-func (r *Replica) othersCanElect() bool {
+// A voter does not count if its own disk could need as long as this replica has waited.
+func (r *Replica) othersCanElect(waited time.Duration) bool {
 	responded := r.trans.answered()
 	_, members := r.members.latest()
 	voters, reachable := 0, 0
@@ -74,7 +79,7 @@ func (r *Replica) othersCanElect() bool {
 			continue
 		}
 		voters++
-		if responded[raft.ServerID(m.ID)] {
+		if responded[raft.ServerID(m.ID)] && syncsPerWrite*r.cfg.SyncTime(m.ID) < waited {
 			reachable++
 		}
 	}

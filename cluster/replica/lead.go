@@ -140,7 +140,7 @@ func (r *Replica) TransferLead(ctx context.Context, to Identity) error {
 	err := r.await(ctx, func() raft.IndexFuture {
 		future := r.raft.LeadershipTransferToServer(raft.ServerID(to.ID), at)
 		return transferFuture{future, func(err error) {
-			if err != nil {
+			if err != nil && r.raft.State() == raft.Leader {
 				// A transfer can wait forever for a replication that hangs in a connection (raft
 				// issue 696). Block the peer long enough for several requests to fail, since the
 				// replication may try another request first.

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -20,6 +22,8 @@ type diskLog struct {
 	budget  int
 	writeMu chan struct{} // held while the store is written
 	full    chan struct{} // signalled when a snapshot is due
+
+	storingSince atomic.Pointer[time.Time] // when raft's main loop began to store entries; nil if it stores none
 
 	mu         sync.RWMutex
 	limit      int         // bytes above which nothing is stored
@@ -141,6 +145,8 @@ func (l *diskLog) StoreLogs(logs []*raft.Log) error {
 	if err := l.append(logs); err != nil {
 		return err
 	}
+	l.storingSince.Store(new(time.Now()))
+	defer l.storingSince.Store(nil)
 	write := l.write
 	if l.owner.mayAbandon(logs) {
 		write = l.writeWithTimeout

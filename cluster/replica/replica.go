@@ -96,6 +96,10 @@ type Config struct {
 	// snapshot to disk at the same time. nil means no limit.
 	SnapshotSlots chan struct{}
 
+	// SyncTime returns how long an fsync now takes on the node of the replica with that ID, or 0 if that is unknown or
+	// the disk has failed. It may briefly wait for another node, but not for this one. By default it returns 0.
+	SyncTime func(id string) time.Duration
+
 	// Now lets replicas do their periodic work at the same moments. It changes no timeout, and may be nil.
 	Now func() time.Time
 
@@ -122,6 +126,9 @@ func (c *Config) check() error {
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.SyncTime == nil {
+		c.SyncTime = func(string) time.Duration { return 0 }
 	}
 	var faults []error
 	fault := func(bad bool, text string) {
@@ -186,7 +193,7 @@ type Replica struct {
 	// A second caller of shutdownRaft or Close waits on raftDown or closeDone. With a sync.Once,
 	// synctest's clock could not advance during the wait.
 	shuttingDown, closing atomic.Bool
-	running               sync.WaitGroup // the three loops, and goroutines that wait for raft or the disk
+	running               sync.WaitGroup // the loops, and goroutines that wait for raft or the disk
 }
 
 // New starts a replica. The only voter of a group starts its election immediately. New does not wait
@@ -259,7 +266,11 @@ func (r *Replica) start() (err error) {
 	logger, raftLog := raftLogger(r.cfg.Logger, r.cfg.Group)
 	r.raftLog = raftLog
 	r.trans = newTransport(r.streams, logger)
-	r.trans.beforeVote, r.trans.now = r.extendElectionTimeout, r.cfg.Now
+	r.trans.beforeVote = r.extendElectionTimeout
+	r.trans.afterPreVote = r.allowForDisks
+	r.trans.now = r.cfg.Now
+	r.trans.NetworkTransport.SetHeartbeatHandler(r.receiveHeartbeat)
+	r.running.Go(r.receiveLoop) // ends when the streams are disconnected
 	r.steps = r.newSteps()
 	guardedLogs.before = r.steps.BeforeStore
 	conf := settings(r.cfg.Identity.ID, logger)

@@ -255,7 +255,7 @@ func TestHeartbeatsWaitForEntriesForAWhile(t *testing.T) {
 					answers <- trans.AppendEntries("r-a", "at-a", req, new(raft.AppendEntriesResponse))
 				}
 				go ask(1)
-				first := <-trans.Consumer()
+				first := <-trans.NetworkTransport.Consumer()
 				go ask(2)
 				<-time.After(test.busy)
 				synctest.Wait()
@@ -263,7 +263,7 @@ func TestHeartbeatsWaitForEntriesForAWhile(t *testing.T) {
 					t.Errorf("connections: got %d, want %d", n/2, test.connections)
 				}
 				first.Respond(new(raft.AppendEntriesResponse), nil)
-				second := <-trans.Consumer()
+				second := <-trans.NetworkTransport.Consumer()
 				second.Respond(new(raft.AppendEntriesResponse), nil)
 				for range 2 {
 					if err := <-answers; err != nil {
@@ -286,7 +286,7 @@ func TestHeartbeatsGoThroughTheMainLoop(t *testing.T) {
 		req := &raft.AppendEntriesRequest{Term: 3, RPCHeader: raft.RPCHeader{Addr: []byte("at-b")}}
 		answer <- trans.AppendEntries("r-a", "at-a", req, new(raft.AppendEntriesResponse))
 	}()
-	rpc := <-trans.Consumer()
+	rpc := <-trans.NetworkTransport.Consumer()
 	if req, ok := rpc.Command.(*raft.AppendEntriesRequest); !ok || req.Term != 3 {
 		t.Errorf("main loop: got %+v, want the heartbeat", rpc.Command)
 	}

@@ -1,7 +1,9 @@
 package replica
 
 import (
+	"errors"
 	"io"
+	"net"
 	"sync"
 	"time"
 
@@ -16,8 +18,8 @@ const (
 	// dialTimeout bounds a dial with its handshake.
 	dialTimeout = time.Second
 	// pooled is how many idle connections to one peer are kept. raft allocates 256 KiB at each end of
-	// a connection.
-	pooled = 1
+	// a connection. The second is opened only for heartbeats beside a slow request.
+	pooled = 2
 	// connWait is how long entries and heartbeats for one peer wait for the pooled connection before
 	// they open a second one.
 	connWait = 100 * time.Millisecond
@@ -29,10 +31,12 @@ const (
 // transport wraps raft's NetworkTransport, which runs over streams.
 type transport struct {
 	*raft.NetworkTransport
-	streams    *streams
-	beforeVote func()           // if not nil, called before a vote is requested
-	now        func() time.Time // see Config.Now
-	notices    notices
+	streams      *streams
+	requests     chan raft.RPC       // to raft's main loop; see receiver.go
+	afterPreVote func(raft.ServerID) // if not nil, called before raft learns that this voter has granted a pre-vote
+	beforeVote   func()              // if not nil, called before a vote is requested
+	now          func() time.Time    // see Config.Now
+	notices      notices
 
 	mu              sync.Mutex
 	connLocks       map[raft.ServerAddress]chan struct{} // each holds a value while the pooled connection is in use
@@ -46,6 +50,7 @@ type transport struct {
 func newTransport(streams *streams, logger hclog.Logger) *transport {
 	return &transport{
 		streams:         streams,
+		requests:        make(chan raft.RPC),
 		connLocks:       make(map[raft.ServerAddress]chan struct{}),
 		snapshotTimers:  make(map[raft.ServerAddress]*time.Timer),
 		heartbeatTimers: make(map[raft.ServerAddress]*time.Timer),
@@ -58,15 +63,18 @@ func newTransport(streams *streams, logger hclog.Logger) *transport {
 	}
 }
 
+// Consumer implements raft.Transport.
+func (t *transport) Consumer() <-chan raft.RPC { return t.requests }
+
 // SetHeartbeatHandler does nothing, so that heartbeats go through raft's main loop like other requests.
 // Handling them concurrently breaks log matching (raft issue 695).
 func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntries retries once if a pooled connection turns out to be dead. raft itself would wait for a
+// AppendEntries retries if a pooled connection turns out to be dead. raft itself would wait for a
 // commit timeout, or a whole election timeout after a lost vote. All of raft's requests are idempotent.
 //
 // Heartbeats and entries share one connection, since the peer's main loop handles them in sequence
-// anyway. But a large batch on a slow link must not delay heartbeats, so each waits at most connWait.
+// anyway. But a slow link or disk must not delay heartbeats, so each waits at most connWait.
 func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(req) {
@@ -93,7 +101,7 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress,
 	default:
 		t.failing.Delete(id)
 	}
-	if err == nil {
+	if err == nil && !isEarlyAnswer(req, resp) {
 		t.noteAnswer(id, addr, req, resp)
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -102,7 +110,7 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress,
 	return err
 }
 
-// answered returns the peers that have responded to entries or a heartbeat since the last call.
+// answered returns the peers whose main loop has responded to entries or a heartbeat since the last call.
 func (t *transport) answered() map[raft.ServerID]bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -163,13 +171,16 @@ func (t *transport) RequestVote(id raft.ServerID, addr raft.ServerAddress,
 func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress,
 	req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	err := t.withRetry(addr, func() error { return t.NetworkTransport.RequestPreVote(id, addr, req, resp) })
-	if err != nil || resp.Granted || resp.Term > req.Term {
-		return err
+	if err == nil && !resp.Granted && resp.Term <= req.Term {
+		renamed := *req
+		renamed.ID = []byte(id)
+		*resp = raft.RequestPreVoteResponse{}
+		err = t.withRetry(addr, func() error { return t.NetworkTransport.RequestPreVote(id, addr, &renamed, resp) })
 	}
-	renamed := *req
-	renamed.ID = []byte(id)
-	*resp = raft.RequestPreVoteResponse{}
-	return t.withRetry(addr, func() error { return t.NetworkTransport.RequestPreVote(id, addr, &renamed, resp) })
+	if err == nil && resp.Granted && t.afterPreVote != nil {
+		t.afterPreVote(id)
+	}
+	return err
 }
 
 // TimeoutNow retries like AppendEntries.
@@ -178,13 +189,17 @@ func (t *transport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress,
 	return t.withRetry(addr, func() error { return t.NetworkTransport.TimeoutNow(id, addr, req, resp) })
 }
 
+// withRetry repeats a request once for each pooled connection, which the peer or streams.sweep may have closed.
 func (t *transport) withRetry(addr raft.ServerAddress, ask func() error) error {
-	used := t.streams.dialled(addr)
-	err := ask()
-	if err != nil && used {
-		return ask()
+	for range pooled {
+		wasOpen := t.streams.dialled(addr)
+		err := ask()
+		wasPooled := wasOpen || errors.Is(err, net.ErrClosed)
+		if err == nil || !wasPooled {
+			return err
+		}
 	}
-	return err
+	return ask()
 }
 
 // elect makes this replica start an election now instead of after a heartbeat timeout. It sends itself

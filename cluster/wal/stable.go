@@ -85,8 +85,12 @@ func (t *termFile) set(change func(*vote)) error {
 	if len(next.candidate) > maxSlot-16 {
 		return errors.New("the candidate's address is too long")
 	}
-	if err := t.file.putBoth(next.encode()); err != nil {
-		return t.store.failed("write term", err)
+	// A candidate that hears from its leader sets the term that it has. Heartbeats must not wait for those fsyncs.
+	stored := next == t.now && t.file.current == [2]bool{true, true}
+	if !stored {
+		if err := t.file.putBoth(next.encode()); err != nil {
+			return t.store.failed("write term", err)
+		}
 	}
 	t.mu.Lock()
 	t.now, t.pendingVoteTerm = next, 0

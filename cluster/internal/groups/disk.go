@@ -2,7 +2,9 @@ package groups
 
 import (
 	"errors"
+	"slices"
 	"sync"
+	"time"
 )
 
 // frozenTicks is how long a check of the disk may take before the disk counts as frozen.
@@ -17,18 +19,43 @@ type diskState struct {
 	fault    error // of the last check that has ended
 	checking bool
 	begun    int64 // the tick at which the running check began
+
+	syncingSince time.Time // zero unless TimeSync is running
+	syncs        SyncTimes
+}
+
+// SyncTimes are the durations of the latest fsyncs that have checked the disk, newest first. They are 0 at first.
+type SyncTimes [10]time.Duration
+
+// recentSyncs is how many fsyncs show that the speed of a disk has changed.
+const recentSyncs = 3
+
+// Shortest returns the least of the recent times.
+func (s SyncTimes) Shortest() time.Duration { return slices.Min(s[:recentSyncs]) }
+
+// Longest returns the greatest of the recent times.
+func (s SyncTimes) Longest() time.Duration { return slices.Max(s[:recentSyncs]) }
+
+// Usual returns the time that eight of the ten fsyncs have reached.
+func (s SyncTimes) Usual() time.Duration {
+	slices.Sort(s[:])
+	return s[2]
 }
 
 // CheckDisk runs one check of the disk, and keeps its result. Only one goroutine may call it.
 func (gs *Table) CheckDisk(check func() error) {
 	d := &gs.disk
 	d.mu.Lock()
-	d.checking, d.begun = true, gs.local.Ticks()
+	d.checking = true
+	d.begun = gs.local.Ticks()
 	d.mu.Unlock()
+
 	err := check()
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.checking, d.fault = false, err
+	d.checking = false
+	d.fault = err
 }
 
 // DiskFault returns the error with which this node's disk has failed or frozen, or nil. It does not touch the disk.
@@ -40,4 +67,44 @@ func (gs *Table) DiskFault() error {
 		return ErrDiskFrozen
 	}
 	return d.fault
+}
+
+// TimeSync calls fsync, and records how long it takes. Only one goroutine may call it at a time.
+func (gs *Table) TimeSync(fsync func() error) error {
+	d := &gs.disk
+	d.mu.Lock()
+	d.syncingSince = time.Now()
+	d.mu.Unlock()
+
+	err := fsync()
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	copy(d.syncs[1:], d.syncs[:])
+	d.syncs[0] = time.Since(d.syncingSince)
+	d.syncingSince = time.Time{}
+	return err
+}
+
+// SyncTimes returns what [Table.TimeSync] has recorded.
+func (gs *Table) SyncTimes() SyncTimes {
+	d := &gs.disk
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.syncs
+}
+
+// SyncTime returns how long an fsync may take now: the longest of the recent ones, and of one that has not ended.
+// It returns 0 if the disk has a fault, because nobody should wait for it then.
+func (gs *Table) SyncTime() time.Duration {
+	if gs.DiskFault() != nil {
+		return 0
+	}
+	d := &gs.disk
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.syncingSince.IsZero() {
+		return d.syncs.Longest()
+	}
+	return max(d.syncs.Longest(), time.Since(d.syncingSince))
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // Raft needs only the connections that a leader opens, but requests need those that others open to it.
-// Two nodes are linked if each can call the other. See "Links" in cluster/DESIGN.md.
+// Two nodes are linked if each can call the other. See "Who leads" in cluster/DESIGN.md.
 
 // link is what this node knows about its connections with another node.
 type link struct {
@@ -18,6 +18,8 @@ type link struct {
 	dialFailed, dialBackFailed bool
 	// That test timed out, although the port was open.
 	dialSlow, dialBackSlow bool
+	// At that test, the other node called itself slow; see [Monitor.Slow].
+	nodeSlow bool
 }
 
 // updateLink changes the record of the link with a node.
@@ -52,6 +54,34 @@ func (tr *Tracker) Links() int {
 	})
 }
 
+// justCutOff reports whether no node was heard during the last tick, although two were just before.
+// One node that falls silent would not show on which side the fault is.
+func (tr *Tracker) justCutOff() bool {
+	heardWithin := func(ticks int64) int {
+		since := max(tr.local.Ticks()-ticks, 0)
+		return tr.countLinks(func(_ string, l *link) bool { return max(l.calledAt, l.answeredAt) >= since })
+	}
+	return heardWithin(1) == 0 && heardWithin(3) >= 2
+}
+
+// Slow reports whether another node has called itself slow at the last test of the links.
+func (tr *Tracker) Slow(node string) bool {
+	return tr.countLinks(func(name string, l *link) bool { return name == node && l.nodeSlow }) > 0
+}
+
+// Rank says how well a node can lead. A node with more links ranks higher, and of two with as many, a slow one lower.
+type Rank int
+
+func rankOf(links int, slow bool) Rank {
+	if slow {
+		return Rank(2 * links)
+	}
+	return Rank(2*links + 1)
+}
+
+// Rank returns the rank of this node.
+func (mo *Monitor) Rank() Rank { return rankOf(mo.tracker.Links(), mo.Slow()) }
+
 // Calls reports whether a node has polled this one recently. If so, that node is running, even if this one cannot dial it.
 func (tr *Tracker) Calls(node string) bool {
 	return tr.countLinks(func(name string, l *link) bool { return name == node && tr.recent(l.calledAt) }) > 0
@@ -74,10 +104,12 @@ func (tr *Tracker) dialFails(from, to string, slow bool) bool {
 // linksRequest and linksReply are the messages of the [Question] named "links".
 type (
 	linksRequest struct {
-		DialBack string // the asking node, if the other one is to test a new connection to it
+		DialBack  string // the asking node, if the other one is to test a new connection to it
+		KnowsSlow bool   // the asking node reads Slow; up to 0.8.0 it does not
 	}
 	linksReply struct {
 		Links      int
+		Slow       bool // see [Monitor.Slow]
 		DialFailed bool
 		DialSlow   bool // it timed out at an open port; earlier releases do not say
 	}
@@ -89,6 +121,10 @@ func (mo *Monitor) serveLinks(ctx context.Context, req linksRequest) (reply link
 		mo.tracker.updateLink(info.Name, func(l *link) { l.dialFailed, l.dialSlow = reply.DialFailed, reply.DialSlow })
 	}
 	reply.Links = mo.tracker.Links()
+	reply.Slow = mo.Slow()
+	if reply.Slow && !req.KnowsSlow {
+		reply.Links-- // so that the older node hands nothing back
+	}
 	return reply, nil
 }
 
@@ -106,34 +142,38 @@ func (mo *Monitor) testDial(ctx context.Context, info *directory.NodeInfo) (fail
 	return true, mo.net.Accepts(ctx, info.Address)
 }
 
-// TestLinks has each node that answers open a new connection to this one. It returns the number of links of
+// TestLinks has each node that answers open a new connection to this one. It returns the rank of
 // each, and whether any failed to connect. A node of an earlier release neither dials nor reports, and is
 // assumed to be linked with all others that answer this node.
-func (mo *Monitor) TestLinks(ctx context.Context) (links map[string]int, failed bool) {
+func (mo *Monitor) TestLinks(ctx context.Context) (ranks map[string]Rank, failed bool) {
 	ctx, cancel := context.WithTimeout(ctx, 2*local.PingTimeout)
 	defer cancel()
 	tr := mo.tracker
 	answering := tr.countLinks(func(_ string, l *link) bool { return tr.recent(l.answeredAt) })
-	links = askAll(mo.local.Directory(), func(node string) (int, bool) {
+	ranks = askAll(mo.local.Directory(), func(node string) (Rank, bool) {
 		if node == mo.local.Name || !tr.Alive(node) {
 			return 0, false
 		}
-		reply, err := mo.links.Ask(ctx, node, linksRequest{DialBack: mo.local.Name})
+		reply, err := mo.links.Ask(ctx, node, linksRequest{DialBack: mo.local.Name, KnowsSlow: true})
 		if unknownCall(err) {
-			return answering - 1, true
+			return rankOf(answering-1, false), true
 		}
 		if err == nil {
-			tr.updateLink(node, func(l *link) { l.dialBackFailed, l.dialBackSlow = reply.DialFailed, reply.DialSlow })
+			tr.updateLink(node, func(l *link) {
+				l.dialBackFailed = reply.DialFailed
+				l.dialBackSlow = reply.DialSlow
+				l.nodeSlow = reply.Slow
+			})
 		}
-		return reply.Links, err == nil
+		return rankOf(reply.Links, reply.Slow), err == nil
 	})
-	return links, tr.countLinks(func(_ string, l *link) bool { return l.dialBackFailed && tr.recent(l.answeredAt) }) > 0
+	return ranks, tr.countLinks(func(_ string, l *link) bool { return l.dialBackFailed && tr.recent(l.answeredAt) }) > 0
 }
 
-// HasFewerLinks reports whether a node says that it has fewer links than this one.
-func (mo *Monitor) HasFewerLinks(ctx context.Context, node string) bool {
+// RanksLower reports whether a node says that its rank is below this one's.
+func (mo *Monitor) RanksLower(ctx context.Context, node string) bool {
 	ctx, cancel := context.WithTimeout(ctx, local.PingTimeout)
 	defer cancel()
-	reply, err := mo.links.Ask(ctx, node, linksRequest{})
-	return err == nil && reply.Links < mo.tracker.Links()
+	reply, err := mo.links.Ask(ctx, node, linksRequest{KnowsSlow: true})
+	return err == nil && rankOf(reply.Links, reply.Slow) < mo.Rank()
 }

@@ -26,6 +26,9 @@ type Monitor struct {
 	report *Question[struct{}, State]
 	sizes  *Question[struct{}, placement.Usage]
 	links  *Question[linksRequest, linksReply]
+	speed  *Question[struct{}, speed]
+
+	ownSpeed speedState
 
 	shutdowns sync.Map // :: node → shutdownNotice
 

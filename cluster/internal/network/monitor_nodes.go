@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"slices"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -34,7 +35,7 @@ func (mo *Monitor) warnings() []wire.Warning {
 	if fault := mo.groups.DiskFault(); fault != nil {
 		return []wire.Warning{mo.diskWarning(fault)} // other warnings may advise a restart, and collecting them may block on the disk
 	}
-	list := append(mo.failureWarnings(), mo.damageWarnings()...)
+	list := slices.Concat(mo.failureWarnings(), mo.damageWarnings(), mo.speedWarnings())
 	if mo.local.Config.Warnings == nil {
 		return list
 	}

@@ -24,6 +24,9 @@ const (
 	transferTimeout = 2 * time.Second
 	// transferBackoffTicks is how long a group is skipped after a failed transfer.
 	transferBackoffTicks = 10
+	// maxSyncToBalance is the time of an fsync above which a transfer can outlast the read leases. It takes twelve
+	// fsyncs in a row until the new leader grants one.
+	maxSyncToBalance = 150 * time.Millisecond
 )
 
 // BalanceLeadsLoop balances the leaderships once a tick while this node leads the directory. While its
@@ -126,8 +129,16 @@ func (rec *Reconciler) TransferToVoter(ctx context.Context, g *groups.Group, to 
 		return fmt.Errorf("%s: no other voter of that identity: %w", g.ID, cloakroom.ErrConflict)
 	}
 	node := rec.net.Router.NodeOf(to)
-	if rec.net.Monitor.HasFewerLinks(ctx, node) { // that node would only transfer the leadership back
+	wouldReturn := rec.net.Monitor.RanksLower(ctx, node)
+	if wouldReturn || rec.tooSlowToBalance(node) {
 		return fmt.Errorf("hand %s over to %s: %w", g.ID, node, errTransferRefused)
 	}
 	return rec.transferTo(ctx, g, m, transferee{members[at].Identity, node})
+}
+
+// tooSlowToBalance reports whether a transfer to a node would stop reads, although this node could go on leading.
+func (rec *Reconciler) tooSlowToBalance(node string) bool {
+	self, _ := rec.local.Directory().Node(rec.local.Name)
+	mustMove := self.State == directory.Draining || rec.groups.DiskNearlyFull()
+	return !mustMove && rec.net.Monitor.SyncTimeOf(node) > maxSyncToBalance
 }

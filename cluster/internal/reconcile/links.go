@@ -1,20 +1,27 @@
 package reconcile
 
-import "maps"
+import (
+	"maps"
+
+	"cloakroom/cluster/internal/network"
+)
 
 const (
 	// linkTestTicks is the time between two tests of the links while all is well. Each costs a TLS handshake for each node.
 	linkTestTicks = 10
-	// linkTestsToYield is how many tests in a row must find a node with more links before this node gives up its leaderships.
+	// linkTestsToYield is how many tests in a row must find a node of a higher rank before this node gives up its leaderships.
 	// Nodes notice another's stop or start up to two ticks apart, and that brief difference must move no leader.
 	linkTestsToYield = 3
 )
 
-// WatchLinksLoop transfers this node's leaderships to voters that are linked with more nodes, so that a
-// node that others cannot reach leads nothing. It returns when the cluster closes.
+// WatchLinksLoop transfers this node's leaderships to voters of a higher [network.Rank], so that a node leads nothing
+// while others cannot reach it, or while it is slow. It returns when the cluster closes.
 func (rec *Reconciler) WatchLinksLoop() {
-	ctx, tracker := rec.local.Ctx, rec.net.Tracker
-	own, worse, next := 0, 0, int64(linkTestTicks)
+	ctx := rec.local.Ctx
+	monitor := rec.net.Monitor
+	var own network.Rank
+	outranked := 0 // tests in a row that have found a higher rank
+	nextTest := int64(linkTestTicks)
 	for wake := rec.local.NextTick(); ; {
 		select {
 		case <-wake:
@@ -22,26 +29,32 @@ func (rec *Reconciler) WatchLinksLoop() {
 			return
 		}
 		wake = rec.local.NextTick()
+		monitor.CompareSpeed()
 		before := own
-		own = tracker.Links()
-		if own >= before && rec.local.Ticks() < next || rec.local.Leaving.Load() {
+		own = monitor.Rank()
+		leads := len(rec.groups.LedGroupIDs()) > 0
+		slow := monitor.Slow()
+		due := own < before || rec.local.Ticks() >= nextTest || (slow && leads)
+		if !due || rec.local.Leaving.Load() {
 			continue
 		}
-		better, failed := rec.net.Monitor.TestLinks(ctx)
-		own, next = tracker.Links(), 0
-		maps.DeleteFunc(better, func(_ string, links int) bool { return links <= own })
-		worse++
+
+		better, failed := monitor.TestLinks(ctx)
+		own = monitor.Rank()
+		maps.DeleteFunc(better, func(_ string, rank network.Rank) bool { return rank <= own })
+		outranked++
 		if len(better) == 0 {
-			worse = 0
+			outranked = 0
 		}
-		if worse == 0 && !failed {
-			next = rec.local.Ticks() + linkTestTicks
+		nextTest = 0
+		if !failed && (outranked == 0 || slow) {
+			nextTest = rec.local.Ticks() + linkTestTicks
 		}
-		if worse == linkTestsToYield && len(rec.groups.LedGroupIDs()) > 0 {
+		if outranked == linkTestsToYield && leads && !slow {
 			rec.local.Logger.Warn("this node and some others cannot call each other, so it gives up what it leads: check the firewalls, and the load of the machines", "at", rec.net.Addr())
 		}
-		if worse >= linkTestsToYield {
-			rec.transferLeads(rec.groups.AllShards(), func(node string) bool { return better[node] > 0 })
+		if outranked >= linkTestsToYield || slow { // being slow has taken several ticks to find out
+			rec.transferLeads(rec.groups.AllShards(), func(node string) bool { return better[node] > own })
 		}
 	}
 }

@@ -14,8 +14,12 @@ import (
 	"cloakroom/cluster/replica"
 )
 
-// transferAllTimeout limits transferLeads.
-const transferAllTimeout = time.Second
+const (
+	// transferAllTimeout limits transferLeads on quick disks.
+	transferAllTimeout = time.Second
+	// syncsBeforeTransfer is how many fsyncs a transfer may have to wait for, because an entry is in flight.
+	syncsBeforeTransfer = 3
+)
 
 // TransferAllLeads transfers, in parallel, every leadership that another node can take, so that an
 // orderly shutdown causes no election.
@@ -25,7 +29,8 @@ func (rec *Reconciler) TransferAllLeads(shards []*groups.Shard) {
 
 // transferLeads is TransferAllLeads, but only to the nodes for which fits returns true.
 func (rec *Reconciler) transferLeads(shards []*groups.Shard, fits func(node string) bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), transferAllTimeout)
+	timeout := transferAllTimeout + syncsBeforeTransfer*rec.groups.SyncTimes().Shortest()
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	groups := []*groups.Group{rec.groups.Dir}
 	for _, s := range shards {
@@ -79,7 +84,7 @@ type transferee struct {
 
 // transferees returns the voters that may take over m's leadership: those that are not leaving, on
 // other nodes that were heard recently. Nodes with the lowest count in given come first, and
-// draining nodes last.
+// draining and slow nodes last.
 func (rec *Reconciler) transferees(m *groups.Member, given map[string]int) (all []transferee) {
 	_, members, err := m.Replica.Members()
 	if err != nil {
@@ -95,7 +100,7 @@ func (rec *Reconciler) transferees(m *groups.Member, given map[string]int) (all 
 		}
 		all = append(all, transferee{other.Identity, r.Node})
 		cost[r.Node] = given[r.Node]
-		if node.State == directory.Draining {
+		if node.State == directory.Draining || rec.net.Tracker.Slow(r.Node) {
 			cost[r.Node] += cloakroom.MaxShards + 1
 		}
 	}

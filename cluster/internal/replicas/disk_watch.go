@@ -1,7 +1,6 @@
 package replicas
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
 	"syscall"
@@ -12,9 +11,22 @@ import (
 // WatchDisk checks the node's folder and those of its replicas once a tick, until the cluster closes.
 // [groups.Table.DiskFault] has the result.
 func (rs *Manager) WatchDisk() {
-	for rs.local.AwaitTick() {
-		rs.groups.CheckDisk(func() error { return cmp.Or(rs.CheckFolder(), rs.CheckReplicaFolders()) })
+	tick := rs.local.NextTick()
+	for rs.local.Ctx.Err() == nil {
+		select {
+		case <-tick:
+			tick = rs.local.NextTick() // before the check, so that a slow one is followed by the next at once
+			rs.groups.CheckDisk(rs.checkDisk)
+		case <-rs.local.Ctx.Done():
+		}
 	}
+}
+
+func (rs *Manager) checkDisk() error {
+	if err := rs.groups.TimeSync(rs.CheckFolder); err != nil {
+		return err
+	}
+	return rs.CheckReplicaFolders()
 }
 
 // CheckFolder returns an error if the node's folder is gone or cannot be written.

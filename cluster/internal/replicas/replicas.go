@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -111,6 +112,12 @@ func (rs *Manager) replicaConfig(g *groups.Group, self replica.Identity, machine
 		OpenSnapshot:  rs.local.Config.OpenSnapshot,
 		SnapshotSize:  rs.local.Config.SnapshotSize,
 		SnapshotSlots: rs.snapshotSlot,
+		SyncTime: func(id string) time.Duration {
+			if id == self.ID {
+				return rs.groups.SyncTime()
+			}
+			return rs.net.Monitor.SyncTimeOf(rs.net.Router.NodeOf(id))
+		},
 	}
 	if shard, ok := machine.(*decryptingMachine); ok {
 		if state, ok := shard.Machine.(interface{ Size() int64 }); ok {

@@ -1,0 +1,189 @@
+package network
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/wire"
+)
+
+// Each node decides for itself whether it is slow. See "Who leads" in cluster/DESIGN.md.
+
+const (
+	// quickSync is the time of an fsync up to which a disk is never slow, however quick the others are.
+	quickSync = 50 * time.Millisecond
+	// slowSync is the time of an fsync from which the operator is warned, even if all disks are alike.
+	slowSync = 100 * time.Millisecond
+	// slowFactor is how many times as long as the others' a slow node's fsyncs take.
+	slowFactor = 4
+
+	// minStall is how long a process must stand still for its followers to start an election.
+	minStall = 450 * time.Millisecond
+	// minDiskStall is how long an fsync must take to count as a stall.
+	minDiskStall = time.Second
+	// A node keeps stalling if it has had manyStalls within stallWindow ticks.
+	manyStalls  = 3
+	stallWindow = 90
+
+	// steadyTicks is how long a node still counts as slow after the cause has ended.
+	steadyTicks = 30
+	// speedTimeout limits the question for a node's speed. An election waits for the answer.
+	speedTimeout = 250 * time.Millisecond
+)
+
+// The kinds of the warnings about a slow node.
+const (
+	WarnDiskSlow = "disk-slow"
+	WarnStalling = "node-stalling"
+)
+
+// speed is the reply to the [Question] named "speed".
+type speed struct {
+	Sync   time.Duration // how long an fsync takes
+	Stalls int           // within stallWindow
+}
+
+// speedState is what this node knows about its own speed.
+type speedState struct {
+	mu       sync.Mutex
+	lastTick time.Time
+	stalled  bool    // the last tick has found a stall
+	stalls   []int64 // the ticks at which the stalls within stallWindow began
+
+	slowUntil int64        // a tick
+	cause     wire.Warning // why the node is slow until then
+}
+
+// CountStalls records whether this node's process, network or disk has just stood still. Call it after each tick.
+func (mo *Monitor) CountStalls() {
+	cutOff := mo.tracker.justCutOff()
+	diskStalled := mo.groups.SyncTimes()[0] >= minDiskStall
+	tick := mo.local.Ticks()
+
+	s := &mo.ownSpeed
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	tickIsLate := !s.lastTick.IsZero() && time.Since(s.lastTick) >= local.TickInterval+minStall
+	s.lastTick = time.Now()
+	stalled := tickIsLate || cutOff || diskStalled
+	if tickIsLate || (stalled && !s.stalled) {
+		s.stalls = append(s.stalls, tick)
+	}
+	s.stalled = stalled
+	s.stalls = slices.DeleteFunc(s.stalls, func(began int64) bool { return tick-began > stallWindow })
+}
+
+func (mo *Monitor) recentStalls() int {
+	mo.ownSpeed.mu.Lock()
+	defer mo.ownSpeed.mu.Unlock()
+	return len(mo.ownSpeed.stalls)
+}
+
+func (mo *Monitor) serveSpeed(context.Context, struct{}) (speed, error) {
+	return speed{Sync: mo.groups.SyncTime(), Stalls: mo.recentStalls()}, nil
+}
+
+// speedOf asks a node for its speed. A node of an earlier release cannot tell, and counts as quick.
+func (mo *Monitor) speedOf(node string) (_ speed, answered bool) {
+	ctx, cancel := context.WithTimeout(mo.local.Ctx, speedTimeout)
+	defer cancel()
+	reply, err := mo.speed.Ask(ctx, node, struct{}{})
+	return reply, err == nil || unknownCall(err)
+}
+
+// SyncTimeOf asks a node how long an fsync now takes there. It returns 0 if the node does not say.
+func (mo *Monitor) SyncTimeOf(node string) time.Duration {
+	reply, _ := mo.speedOf(node)
+	return reply.Sync
+}
+
+// CompareSpeed updates [Monitor.Slow]. A quick and steady node asks nobody. Call it once a tick.
+func (mo *Monitor) CompareSpeed() {
+	own := speed{Sync: mo.groups.SyncTimes().Shortest(), Stalls: mo.recentStalls()}
+	if own.Sync <= quickSync && own.Stalls < manyStalls {
+		return
+	}
+	view := mo.local.Directory()
+	answers := askAll(view, mo.speedOf)
+	var nodes, quicker, steadier int
+	for _, node := range view.Nodes {
+		if node.Active() {
+			nodes++
+		}
+		other, answered := answers[node.Name]
+		if !answered || node.Name == mo.local.Name {
+			continue
+		}
+		if own.Sync > max(quickSync, slowFactor*other.Sync) {
+			quicker++
+		}
+		if own.Stalls >= manyStalls+2*other.Stalls {
+			steadier++
+		}
+	}
+	switch {
+	case quicker > nodes/2:
+		mo.markSlow(mo.slowDiskWarning(own.Sync))
+	case steadier > nodes/2:
+		mo.markSlow(mo.stallWarning(own.Stalls))
+	}
+}
+
+func (mo *Monitor) markSlow(cause wire.Warning) {
+	cause.Text += ", so it leads nothing until it has been steady for a while"
+	if !mo.Slow() {
+		mo.local.Logger.Warn("this node is much slower than the others", "reason", cause.Text)
+	}
+	s := &mo.ownSpeed
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.slowUntil = mo.local.Ticks() + steadyTicks
+	s.cause = cause
+}
+
+// Slow reports whether most nodes have lately been much quicker or steadier than this one.
+func (mo *Monitor) Slow() bool {
+	_, slow := mo.slowCause()
+	return slow
+}
+
+func (mo *Monitor) slowCause() (_ wire.Warning, slow bool) {
+	s := &mo.ownSpeed
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.cause, mo.local.Ticks() < s.slowUntil
+}
+
+// speedWarnings returns a warning if this node is slow, beside the others or by itself.
+func (mo *Monitor) speedWarnings() []wire.Warning {
+	if cause, slow := mo.slowCause(); slow {
+		return []wire.Warning{cause}
+	}
+	if usual := mo.groups.SyncTimes().Usual(); usual >= slowSync {
+		return []wire.Warning{mo.slowDiskWarning(usual)}
+	}
+	if stalls := mo.recentStalls(); stalls >= 2*manyStalls {
+		return []wire.Warning{mo.stallWarning(stalls)}
+	}
+	return nil
+}
+
+func (mo *Monitor) slowDiskWarning(fsync time.Duration) wire.Warning {
+	return wire.Warning{
+		Kind:   WarnDiskSlow,
+		Text:   fmt.Sprintf("the disk of %s is slow (%v for an fsync)", mo.local.Name, fsync.Round(10*time.Millisecond)),
+		Action: "give that disk more IOPS or less other work, or join a new node and drain this one",
+	}
+}
+
+func (mo *Monitor) stallWarning(stalls int) wire.Warning {
+	return wire.Warning{
+		Kind:   WarnStalling,
+		Text:   fmt.Sprintf("%s keeps stalling (%d times in about %d seconds)", mo.local.Name, stalls, stallWindow),
+		Action: "check that machine's load, swap, disk and network, or join a new node and drain this one",
+	}
+}
