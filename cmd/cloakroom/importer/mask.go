@@ -22,6 +22,9 @@ func (imp *Importer) mayReplace() bool { return imp.cfg.Key != "" && imp.cfg.Jou
 
 // findMask reports whether any row of the file has a mask.
 func (imp *Importer) findMask() (found bool) {
+	if imp.cfg.File.BeginsWithMasks() {
+		return true
+	}
 	_ = imp.cfg.File.Preview(func(row *rows.Row) bool { // the import reports a read error when it gets there
 		found = len(row.Masked) > 0
 		return !found

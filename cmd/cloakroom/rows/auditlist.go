@@ -13,7 +13,7 @@ import (
 
 var (
 	auditTableStart = regexp.MustCompile(`^ID +FIRST +LAST `)
-	auditJSONStart  = regexp.MustCompile(`^\{\s*"`)
+	auditJSONStart  = regexp.MustCompile(`^(\[\s*)?\{\s*"`)
 )
 
 // auditOpener recognises the two forms in which `audit query` lists people. For any other text it returns nil.
@@ -77,7 +77,8 @@ func (j *auditJSON) Record() (cells [][]byte, line, cell int, err error) {
 		case err == io.EOF && !j.more:
 			return nil, j.line, 0, err
 		case err != nil, page.People == nil: // the decoder's error may quote the input
-			return nil, j.line, 0, errors.New("the JSON is cut short, or is not a list of people as `audit query --json` prints it")
+			return nil, j.line, 0, errors.New("the JSON is cut short, or is not a list of people as `audit query --json` prints it; " +
+				"if it is another list, save it as CSV")
 		}
 		j.more, j.gaps = page.Next != "", j.gaps || len(page.Gaps) > 0
 		for _, p := range page.People {

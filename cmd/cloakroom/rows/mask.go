@@ -31,7 +31,18 @@ func (t *target) masked() bool {
 }
 
 // hasMaskedString reports whether JSON has the string of a mask. One is enough: the others may have been edited.
-func hasMaskedString(value []byte) bool { return bytes.Contains(value, []byte(`"***"`)) }
+// A program that takes JSON for text, as SQLite does, has escaped its quotes.
+func hasMaskedString(value []byte) bool {
+	return bytes.Contains(value, []byte(`"***"`)) || bytes.Contains(value, []byte(`\"***\"`))
+}
+
+// maskInFile matches a masked text, e-mail address or date between the other cells of a file.
+var maskInFile = regexp.MustCompile(`[,;|\t"]\pL\*\*\*[,;|\t"\r\n]|@\*\*\*\.|\d{4}-\*\*-\*\*`)
+
+// BeginsWithMasks reports whether the first rows of a text file have a mask, even in a column that is not imported.
+func (f *File) BeginsWithMasks() bool {
+	return !f.workbook && maskInFile.Match(head(f.text(f.in.preview()), 64<<10))
+}
 
 // OnlyZeros reports whether the cell is JSON that has 0 or false, and no other number, boolean or string.
 // A mask of numbers and booleans looks like that, but so can a true value.
@@ -56,6 +67,10 @@ func countScalars(value []byte) (zeros, others int) {
 			}
 		}
 		return zeros, 0
+	case '"': // a program may have turned the JSON into text
+		if text, err := jsontext.AppendUnquote(nil, value); err == nil && jsontext.Value(text).IsValid() {
+			return countScalars(text)
+		}
 	case 'n':
 		return 0, 0
 	}

@@ -155,6 +155,8 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	summary.Masked = f.query.Form == "masked" || summary.Masked && !summary.plain
 	if summary.Masked || len(summary.Withheld) > 0 {
 		fmt.Fprintln(notes, "warning: the export has masked or withheld values. Importing it can lose the true ones.")
+	} else if summary.zeros && !summary.others {
+		fmt.Fprintln(notes, "warning: every value is 0 or false. If your grant is masked, importing them loses the true ones.")
 	}
 	if err == nil && summary.Exported > 0 && len(empty) > 0 {
 		fmt.Fprintf(notes, "warning: empty for everybody: %s. Either nobody has a value, or your grant or purpose does not cover the field.\n", strings.Join(slices.Sorted(maps.Keys(empty)), ", "))
@@ -185,6 +187,8 @@ type exportSummary struct {
 	Withheld   []string `json:"withheld,omitempty"`
 	Masked     bool     `json:"masked,omitempty"`
 	plain      bool     // a text lacks the asterisks of a mask
+	zeros      bool     // a value is 0 or false, like a masked number or boolean
+	others     bool     // a value is anything else
 }
 
 // openList opens the people to export: a list of pseudonyms, or the map that an import wrote. contextColumn may be "".
@@ -217,7 +221,11 @@ func watchExport(r *resolver, list *exporter.List, closed *unopened, empty map[s
 		for _, id := range ids[:n] {
 			for _, value := range got.Subjects[id] { // no answer names its form, and a refused request for plain values would be audited as a denial
 				mask := strings.Contains(value.Text(), "**")
-				s.Masked, s.plain = s.Masked || mask, s.plain || value.IsText() && !mask
+				zero := !value.IsText() && (value.Text() == "0" || value.Text() == "false")
+				s.Masked = s.Masked || mask
+				s.plain = s.plain || (value.IsText() && !mask)
+				s.zeros = s.zeros || zero
+				s.others = s.others || !zero
 			}
 			closed.check(id, got.Subjects[id])
 			for name := range empty {
