@@ -38,10 +38,8 @@ func TestSimulationWithDisks(t *testing.T) {
 			inTime(t)
 			ran.Add(1)
 			w, broken := simRun(t, uint64(seed), memory, func(w *simWorld) {
-				w.disks, w.kinds = true, simDiskFaultKinds()
-				for _, n := range w.nodes {
-					n.disk = newSimDisk(uint64(seed), n.name)
-				}
+				w.addDisks()
+				w.kinds = simDiskFaultKinds()
 			})
 			suffered.Add(int64(w.suffered.Load()))
 			if len(broken) > 0 {
@@ -64,6 +62,13 @@ type simDisk struct {
 	founded    bool
 }
 
+func (w *simWorld) addDisks() {
+	w.disks = true
+	for _, n := range w.nodes {
+		n.disk = newSimDisk(w.seed, n.name)
+	}
+}
+
 func newSimDisk(seed uint64, name string) simDisk {
 	return simDisk{fs: disktest.New(), draw: rand.New(rand.NewPCG(seed, hashed(name)))}
 }
@@ -72,10 +77,13 @@ func newSimDisk(seed uint64, name string) simDisk {
 func (d *simDisk) into(cfg *Config, n *simNode, found bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	fs := d.fs
 	note := func(change func()) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		change()
+		if d.fs == fs { // otherwise the incarnation has crashed, and its writes are lost
+			change()
+		}
 	}
 	cfg.Tokens = plainTokens{}
 	cfg.Disk = &Disk{FS: d.fs, Dir: "/directory", Shards: "/shards", History: "/history", Former: "/former", Boot: d.boot, Seen: d.seen, Returning: !found || d.founded,
@@ -94,6 +102,7 @@ func (d *simDisk) into(cfg *Config, n *simNode, found bool) {
 			})
 			return boot, nil
 		}}
+	cfg.Disk.Check = func() error { return fs.SyncDir("/") }
 	d.founded = d.founded || found
 	cfg.Disk.SegmentSize = simSegment
 	cfg.Settings.Level, cfg.Settings.RecoveryMode = directory.Level, directory.Continuous
@@ -112,6 +121,7 @@ func simDiskFaultKinds() []simFaultKind {
 	return []simFaultKind{
 		{3, drawOneWay}, {3, drawIsolation}, {2, drawSlow}, {2, drawBreak}, {4, drawFaultAtAck}, {6, drawCrash}, {2, drawPause},
 		{2, drawFailure}, {2, drawSlowApply}, {4, drawBlackout}, {3, drawFullDisk},
+		{3, drawSlowDisk}, {3, drawSlowDisks}, {2, drawStutter},
 	}
 }
 

@@ -49,9 +49,15 @@ func (tr *Tracker) countLinks(counts func(node string, l *link) bool) (n int) {
 
 // Links returns the number of nodes that this node is linked with.
 func (tr *Tracker) Links() int {
-	return tr.countLinks(func(_ string, l *link) bool {
-		return tr.recent(l.calledAt) && tr.recent(l.answeredAt) && !l.dialFailed && !l.dialBackFailed
-	})
+	return tr.countLinks(func(_ string, l *link) bool { return tr.works(l) })
+}
+
+func (tr *Tracker) linkedWith(node string) bool {
+	return tr.countLinks(func(name string, l *link) bool { return name == node && tr.works(l) }) > 0
+}
+
+func (tr *Tracker) works(l *link) bool {
+	return tr.recent(l.calledAt) && tr.recent(l.answeredAt) && !l.dialFailed && !l.dialBackFailed
 }
 
 // justCutOff reports whether no node was heard during the last tick, although two were just before.
@@ -110,6 +116,7 @@ type (
 	linksReply struct {
 		Links      int
 		Slow       bool // see [Monitor.Slow]
+		Linked     bool // Links includes the node DialBack; releases up to 0.8.0 do not say
 		DialFailed bool
 		DialSlow   bool // it timed out at an open port; earlier releases do not say
 	}
@@ -121,6 +128,7 @@ func (mo *Monitor) serveLinks(ctx context.Context, req linksRequest) (reply link
 		mo.tracker.updateLink(info.Name, func(l *link) { l.dialFailed, l.dialSlow = reply.DialFailed, reply.DialSlow })
 	}
 	reply.Links = mo.tracker.Links()
+	reply.Linked = mo.tracker.linkedWith(req.DialBack)
 	reply.Slow = mo.Slow()
 	if reply.Slow && !req.KnowsSlow {
 		reply.Links-- // so that the older node hands nothing back
@@ -165,15 +173,23 @@ func (mo *Monitor) TestLinks(ctx context.Context) (ranks map[string]Rank, failed
 				l.nodeSlow = reply.Slow
 			})
 		}
+		if reply.Linked && !tr.linkedWith(node) {
+			reply.Links-- // a node that has stood still does not know of the tests that failed meanwhile
+		}
 		return rankOf(reply.Links, reply.Slow), err == nil
 	})
 	return ranks, tr.countLinks(func(_ string, l *link) bool { return l.dialBackFailed && tr.recent(l.answeredAt) }) > 0
 }
 
-// RanksLower reports whether a node says that its rank is below this one's.
-func (mo *Monitor) RanksLower(ctx context.Context, node string) bool {
+// LeadsAsWell reports whether a node says that it has no fewer links than this one, and is no slower. Comparing ranks
+// would not do: just after a stall, a node still counts the links that the others have lost.
+func (mo *Monitor) LeadsAsWell(ctx context.Context, node string) bool {
 	ctx, cancel := context.WithTimeout(ctx, local.PingTimeout)
 	defer cancel()
 	reply, err := mo.links.Ask(ctx, node, linksRequest{KnowsSlow: true})
-	return err == nil && rankOf(reply.Links, reply.Slow) < mo.Rank()
+	if err != nil {
+		return unknownCall(err)
+	}
+	slower := reply.Slow && !mo.Slow()
+	return reply.Links >= mo.tracker.Links() && !slower
 }

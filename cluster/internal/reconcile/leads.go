@@ -129,7 +129,7 @@ func (rec *Reconciler) TransferToVoter(ctx context.Context, g *groups.Group, to 
 		return fmt.Errorf("%s: no other voter of that identity: %w", g.ID, cloakroom.ErrConflict)
 	}
 	node := rec.net.Router.NodeOf(to)
-	wouldReturn := rec.net.Monitor.RanksLower(ctx, node)
+	wouldReturn := !rec.net.Monitor.LeadsAsWell(ctx, node)
 	if wouldReturn || rec.tooSlowToBalance(node) {
 		return fmt.Errorf("hand %s over to %s: %w", g.ID, node, errTransferRefused)
 	}
