@@ -356,6 +356,9 @@ func openNode(t *testing.T, cfg node.Config) *testNode {
 	h := &testNode{t: t, cfg: cfg, logs: &logBuffer{}, client: httpClient(t, nil), ran: make(chan struct{})}
 	cfg.Logger = slog.New(slog.NewTextHandler(h.logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	cfg.SetCarrier(network(t))
+	if machine, slow := cfg.FS.(*slowMachine); slow {
+		cfg.SetCarrier(stutteringCarrier{network(t), machine})
+	}
 	cfg.FS = cmp.Or[disk.FS](cfg.FS, unsyncedFS{disk.OS()})
 	if cfg.Uptime == nil && inBubble(t) {
 		cfg.Uptime = func() time.Duration { return time.Hour + time.Since(bubbleStart) }

@@ -135,6 +135,16 @@ func (n *Node) port() (*cluster.Network, error) {
 	return conf, nil
 }
 
+// checkFolder checks the node's folder, which takes one fsync, and counts the time of that.
+func (n *Node) checkFolder() error {
+	began := time.Now()
+	err := n.folder.Check()
+	if err == nil {
+		n.metrics.ObserveFsync(time.Since(began))
+	}
+	return err
+}
+
 // disk returns the storage configuration of a node with a folder.
 func (n *Node) disk() *cluster.Disk {
 	return &cluster.Disk{
@@ -148,7 +158,7 @@ func (n *Node) disk() *cluster.Disk {
 		Recovering: n.recoverer.RecoveryOrdered,
 		Seen:       n.folder.Node().DirectoryBoot,
 		Opened:     n.folder.SaveDirectoryBoot,
-		Check:      n.folder.Check,
+		Check:      n.checkFolder,
 		History:    n.folder.HistoryFile(),
 		Former:     n.folder.FormerFile(),
 	}

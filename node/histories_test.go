@@ -94,6 +94,7 @@ type workload struct {
 	*history.History
 	ids     []string // of the subjects
 	timeout time.Duration
+	pause   time.Duration // of a client between two calls
 	states  atomic.Uint64
 	bare    sync.Map // states without an email address
 	calls   atomic.Int64
@@ -121,7 +122,7 @@ func (c *workload) run(stop <-chan struct{}) *sync.WaitGroup {
 				select {
 				case <-stop:
 					return
-				default:
+				case <-time.After(c.pause):
 					w.step()
 				}
 			}

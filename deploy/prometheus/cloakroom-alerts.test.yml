@@ -552,3 +552,25 @@ tests:
             value: 1
           - labels: '{alertname="CloakroomGatewayFails", cluster="a", instance="g3"}'
             value: 1
+
+  - name: one disk is slow, and another only now and then
+    interval: 1m
+    input_series:
+      - series: cloakroom_disk_fsync_seconds_bucket{job="cloakroom", cluster="a", instance="n1", le="0.1"}
+        values: 0+5x20
+      - series: cloakroom_disk_fsync_seconds_bucket{job="cloakroom", cluster="a", instance="n1", le="0.5"}
+        values: 0+60x20
+      - series: cloakroom_disk_fsync_seconds_bucket{job="cloakroom", cluster="a", instance="n1", le="+Inf"}
+        values: 0+60x20
+      - series: cloakroom_disk_fsync_seconds_bucket{job="cloakroom", cluster="a", instance="n2", le="0.1"}
+        values: 0+55x20
+      - series: cloakroom_disk_fsync_seconds_bucket{job="cloakroom", cluster="a", instance="n2", le="0.5"}
+        values: 0+60x20
+      - series: cloakroom_disk_fsync_seconds_bucket{job="cloakroom", cluster="a", instance="n2", le="+Inf"}
+        values: 0+60x20
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CloakroomDiskSlow", alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - labels: '{instance="n1"}'
+            value: 1

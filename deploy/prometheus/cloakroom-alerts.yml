@@ -140,6 +140,15 @@ groups:
           summary: "The folder of {{ $labels.instance }} was deleted, or its disk has failed or is frozen. Keep the node running."
           runbook: docs/operate/alerts.md#cloakroomdiskfailed
 
+      - alert: CloakroomDiskSlow
+        expr: histogram_quantile(0.5, rate(cloakroom_disk_fsync_seconds_bucket[5m])) > 0.1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An fsync usually takes over 100 ms on {{ $labels.instance }}."
+          runbook: docs/operate/alerts.md#cloakroomdiskslow
+
       - alert: CloakroomDiskLow
         expr: cloakroom_disk_free_bytes < 2 * 1024^3 or cloakroom_disk_full == 1
         for: 5m

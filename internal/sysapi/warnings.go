@@ -43,6 +43,9 @@ const (
 	WarnDiskFailed = "disk-failed"
 	// WarnFileDamaged names the damaged file of a replica that has not been replaced yet.
 	WarnFileDamaged = "file-damaged"
+	// WarnDiskSlow and WarnStalling name a node that runs, and delays every commit that needs its vote.
+	WarnDiskSlow = "disk-slow"
+	WarnStalling = "node-stalling"
 )
 
 // AwaitCompaction replaces the advice to add memory while compaction is freeing some.

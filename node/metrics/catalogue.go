@@ -19,6 +19,8 @@ const (
 
 // Page.Observe updates these two metrics at the end of each request.
 var (
+	fsyncSeconds = metric{name: "cloakroom_disk_fsync_seconds",
+		help: "Time of the fsync with which the node checks the disk of node.data, once a second."}
 	requestSeconds = metric{name: "cloakroom_request_seconds", source: source{labels: []string{"route"}},
 		help: "Time from the header of a request to the last byte of its answer."}
 	requestsTotal = metric{counter, "cloakroom_requests_total", source{labels: []string{"route", "status"}},

@@ -19,6 +19,7 @@ type Page struct {
 
 	seconds *prometheus.HistogramVec
 	total   *prometheus.CounterVec
+	fsync   prometheus.Histogram
 	byRoute sync.Map // route → *okSeries
 }
 
@@ -34,9 +35,10 @@ func New(sample, publicSample func() *Sample) *Page {
 	p := &Page{
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: requestSeconds.name, Help: requestSeconds.help, Buckets: requestBuckets}, requestSeconds.labels),
 		total:   prometheus.NewCounterVec(prometheus.CounterOpts{Name: requestsTotal.name, Help: requestsTotal.help}, requestsTotal.labels),
+		fsync:   prometheus.NewHistogram(prometheus.HistogramOpts{Name: fsyncSeconds.name, Help: fsyncSeconds.help, Buckets: fsyncBuckets}),
 	}
 	p.Public = handlerOf(newSampler(publicSample, public))
-	p.Handler = handlerOf(newSampler(sample, catalogue...), p.seconds, p.total,
+	p.Handler = handlerOf(newSampler(sample, catalogue...), p.seconds, p.total, p.fsync,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return p
 }
@@ -64,6 +66,12 @@ func (p *Page) Observe(route string, status int, took time.Duration) {
 	series.seconds.Observe(took.Seconds())
 	series.total.Inc()
 }
+
+// ObserveFsync counts one check of the disk.
+func (p *Page) ObserveFsync(took time.Duration) { p.fsync.Observe(took.Seconds()) }
+
+// fsyncBuckets are in seconds.
+var fsyncBuckets = []float64{0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5}
 
 // requestBuckets are in seconds. They are densest between 25 µs and 1 ms, where most answers lie.
 var requestBuckets = []float64{25e-6, 50e-6, 75e-6, 100e-6, 150e-6, 200e-6, 300e-6, 400e-6, 500e-6, 750e-6,

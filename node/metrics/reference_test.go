@@ -23,7 +23,7 @@ func reference() string {
 	kinds := map[prometheus.ValueType]string{gauge: "gauge", counter: "counter", untyped: "untyped", requestSeconds.kind: "histogram"}
 	var page strings.Builder
 	page.WriteString(introduction)
-	for _, part := range append([]topic{{"Requests", []metric{requestSeconds, requestsTotal}}}, catalogue...) {
+	for _, part := range append([]topic{{"Requests", []metric{requestSeconds, requestsTotal}}, {"Speed of the disk", []metric{fsyncSeconds}}}, catalogue...) {
 		fmt.Fprintf(&page, "\n## %s\n\n| name | type | labels | meaning |\n|---|---|---|---|\n", part.title)
 		for _, m := range part.metrics {
 			fmt.Fprintf(&page, "| `%s` | %s | %s | %s |\n", m.name, kinds[m.kind], strings.Join(m.labels, ", "), m.help)

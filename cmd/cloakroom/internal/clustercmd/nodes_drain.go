@@ -63,6 +63,11 @@ this command; --cancel ends it.`,
 				}
 				return err
 			}
+			if !cancel {
+				if cluster, err := probe.ReadCluster(ctx, server); err == nil {
+					warnOfSlowNodes(env, cluster.SlowWithout(name))
+				}
+			}
 			if !cancel && !leadersOnly {
 				n, advice := inspectLeaving(ctx, server, name)
 				warnOfShortage(env, n)

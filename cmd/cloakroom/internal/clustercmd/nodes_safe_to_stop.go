@@ -26,11 +26,12 @@ var (
 
 // stopAnswer says whether one node is safe to stop.
 type stopAnswer struct {
-	Node    string   `json:"node"`
-	Safe    bool     `json:"safe"`
-	Reasons []string `json:"reasons"`
-	Down    bool     `json:"down,omitempty"`   // the node is down already
-	Action  string   `json:"action,omitempty"` // what must be done, if waiting does not help
+	Node     string   `json:"node"`
+	Safe     bool     `json:"safe"`
+	Reasons  []string `json:"reasons"`
+	Down     bool     `json:"down,omitempty"`     // the node is down already
+	Action   string   `json:"action,omitempty"`   // what must be done, if waiting does not help
+	Warnings []string `json:"warnings,omitempty"` // slow nodes that a majority would need
 
 	problems  []health.Finding // of the cluster
 	undrained bool             // the node is draining, and still holds replicas
@@ -77,6 +78,7 @@ func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswe
 	answer := stopAnswer{Node: name, Safe: safe, Reasons: append([]string{}, reasons...)}
 	if cluster, err := probe.ReadCluster(ctx, server); err == nil {
 		answer.Down = cluster.Down(name)
+		answer.Warnings = cluster.SlowWithout(name)
 		answer.undrained = slices.ContainsFunc(cluster.List, func(n client.Node) bool {
 			return n.Name == name && n.Drain != nil && !n.Drain.LeadersOnly && n.Replicas > 0
 		})
@@ -139,6 +141,7 @@ func printSafe(env *cli.Env, answer stopAnswer) error {
 	if answer.Safe && answer.undrained {
 		fmt.Fprintf(env.Err, "The drain of %s has not finished, so stop it only for a restart.\n", answer.Node)
 	}
+	warnOfSlowNodes(env, answer.Warnings)
 	if answer.Down {
 		fmt.Fprintf(env.Err, "%s is down already, or cut off.\n", answer.Node)
 	}
@@ -154,4 +157,10 @@ func printSafe(env *cli.Env, answer stopAnswer) error {
 		fmt.Fprintf(env.Err, "The cluster is not well: %s. `cloakroom health` says more.\n", cli.Printable(answer.problems[0].Text))
 	}
 	return nil
+}
+
+func warnOfSlowNodes(env *cli.Env, warnings []string) {
+	for _, text := range warnings {
+		fmt.Fprintf(env.Err, "warning: %s\n", cli.Printable(text))
+	}
 }
