@@ -35,6 +35,8 @@ type options struct {
 	email   bool // the schema has only display_name and email, and writes fill both
 	tls     bool
 	budget  string // of the reader; default: maxBudget
+
+	slowDisks bool // node.disk can delay the syncs
 }
 
 // node is one member of a cluster, across restarts of its process.
@@ -44,7 +46,8 @@ type node struct {
 	api      string // address of the API port
 	peerAddr string
 	server   *server.Server // the last process
-	verified bool           // verify has found all its protections on
+	disk     server.SlowDisk
+	verified bool // verify has found all its protections on
 
 	operatorPort string // its address, for a node of `up`; the others have a socket
 }
@@ -181,13 +184,19 @@ func (c *cluster) command(ctx context.Context, args ...string) *exec.Cmd {
 // start runs the node and returns when it is ready, or when it prints until.
 func (n *node) start(ctx context.Context, until string, more ...string) (err error) {
 	command := append([]string{n.cluster.program, "node", "run", "--config", n.config()}, more...)
-	n.server, err = n.cluster.run.launch(ctx, server.Config{
+	cfg := server.Config{
 		Name:         n.name,
 		Command:      command,
 		Env:          n.cluster.environment(),
 		Until:        until,
 		ReadyTimeout: startTimeout,
-	})
+	}
+	launch := func() (*server.Server, error) { return n.cluster.run.launch(ctx, cfg) }
+	if n.cluster.slowDisks {
+		n.server, err = n.disk.Start(launch)
+	} else {
+		n.server, err = launch()
+	}
 	return err
 }
 

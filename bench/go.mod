@@ -10,7 +10,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0 // the benchmark compares columns and search with PostgreSQL
 	github.com/prometheus/procfs v0.22.0 // processor time and memory of the benchmark's servers
 	github.com/valkey-io/valkey-go v1.0.79 // the benchmark compares the Go client with it
-	golang.org/x/sys v0.49.0 // epoll, for the load generator
+	golang.org/x/sys v0.49.0 // epoll for the load generator, and seccomp for slow disks
 	golang.org/x/text v0.43.0 // numbers in the tables, and folded names for PostgreSQL
 )
 

@@ -50,6 +50,7 @@ func (p *Part) write(b *bytes.Buffer) {
 	p.rowTable(b)
 	p.latencyTable(b)
 	p.busyTable(b)
+	p.diskTable(b)
 	p.importTable(b)
 	if p.Repeated > 0 {
 		fmt.Fprintf(b, "\nSteps that were repeated because a server was busy: %d.\n", p.Repeated)

@@ -4,6 +4,7 @@ package bench
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"os"
@@ -28,7 +29,7 @@ func smallConfig(t *testing.T) Config {
 	cfg.People, cfg.FewerPeople, cfg.Connections = 1000, 500, 4
 	cfg.Observe, cfg.Tail = 50*time.Millisecond, 50*time.Millisecond
 	cfg.Only = slices.DeleteFunc(Scenarios(), func(name string) bool {
-		return name == "against" || name == "clients" || slices.Contains(slowScenarios, name)
+		return name == "against" || name == "clients" || name == "disks" || slices.Contains(slowScenarios, name)
 	})
 	cfg.shards, cfg.Round = 2, 20*time.Millisecond
 	return cfg
@@ -85,6 +86,25 @@ func TestIntegrationBackupsAndKeys(t *testing.T) {
 	}
 	checkFigures(t, *report.part("three"))
 	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "for each GiB", "`seal`", "ms to find one person")
+}
+
+func TestIntegrationPagesKeepTheirNamesOnSlowDisks(t *testing.T) {
+	if os.Getenv("INTEGRATION") == "" {
+		t.Skip("slow: `make integration` runs it")
+	}
+	cfg := smallConfig(t)
+	cfg.Tail = 9 * time.Second
+	oneRow := func(r *run, ctx context.Context) error {
+		row, err := r.measureDiskFault(ctx, defaultNodes, diskFault{name: "slow", delay: 500 * time.Millisecond})
+		r.part.Disks = append(r.part.Disks, row)
+		return err
+	}
+	report, err := runAll(t.Context(), cfg, []scenario{{"disks", oneRow}})
+	server.Must(t, err)
+	if row := report[0].Disks[0]; row.Incomplete > 0 || row.FailedDeposits > 0 || row.DepositSeconds < 1 {
+		t.Errorf("got %+v, want whole pages, and deposits that wait for two fsyncs", row)
+	}
+	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| slow | 3 | 90 | 0 |")
 }
 
 func TestClientsBesideThePeer(t *testing.T) {
