@@ -35,11 +35,11 @@ type Client struct {
 	nodes      []endpoint               // one for each address in Config.Addr
 	known      atomic.Pointer[ring]     // the same, with each DNS name replaced by its IP addresses
 	current    atomic.Pointer[endpoint] // the node that new calls try first
-	pageTime   atomic.Int64             // moving average of the time of calls with call.page, in ns
 	cache      *cache                   // nil: none
 	token      *tokenSource
 	writes     ownWrites
 	hang       hang
+	history    history
 
 	refreshed              atomic.Pointer[time.Time] // when route last began a refresh; nil before the first call
 	lookingUp, rebalancing task
@@ -115,7 +115,15 @@ type call struct {
 
 	begun time.Time // set by do
 	actor string    // set by do
+
+	minShare time.Duration // set by watchRead: the least time to wait for a node before asking another
+	oneRound bool          // set by watchRead: no node is asked twice
 }
+
+func (c *call) isRead() bool { return c.page || len(c.about) > 0 || c.aboutAll }
+
+// isSmall reports whether the call reads a page or one person.
+func (c *call) isSmall() bool { return c.page || len(c.about) == 1 }
 
 // reply is the answer to a call.
 type reply struct {
@@ -174,9 +182,10 @@ func (c *Client) open(ctx context.Context, to *endpoint, call *call, inUse *sync
 		if err != nil {
 			return nil, err
 		}
+		sent := time.Now()
 		resp, err := to.roundTrip(req)
 		if err == nil {
-			c.hang.suspected.Store(nil)
+			c.hang.noteAnswer(call, resp.StatusCode, time.Since(sent))
 		}
 		return resp, err
 	}

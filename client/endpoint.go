@@ -61,14 +61,13 @@ func isSlowQueueFull(err error) bool {
 
 // share returns how long the call waits for one node before it also asks the next. It divides
 // the remaining time among the nodes that are not yet working on the call. busy is the number of
-// nodes that are.
+// nodes that are. A read waits longer if the recent reads were slow, because asking more nodes adds to their load.
 func (c *Client) share(ctx context.Context, call *call, all, busy int) time.Duration {
 	share, nodes := c.cfg.Timeout, time.Duration(all-busy)
 	if !c.ownTimeout {
 		share /= time.Duration(all)
 		if call.page {
-			// If all small reads are slow, the cluster is probably busy, and asking more nodes only adds to its load.
-			share = min(share, max(pageShare, 2*time.Duration(c.pageTime.Load())))
+			share = min(share, pageShare)
 		}
 	}
 	if deadline, ok := ctx.Deadline(); ok {
@@ -77,11 +76,8 @@ func (c *Client) share(ctx context.Context, call *call, all, busy int) time.Dura
 	if c.cfg.Total > 0 {
 		share = min(share, (c.cfg.Total-time.Since(call.begun))/nodes)
 	}
-	return share
-}
-
-// notePage adds the duration of a small read (see call.page) to c.pageTime. Concurrent calls may lose a sample, which is
-// harmless.
-func (c *Client) notePage(took time.Duration) {
-	c.pageTime.Store((7*c.pageTime.Load() + int64(took)) / 8)
+	if c.ownTimeout {
+		return share
+	}
+	return max(share, call.minShare)
 }

@@ -26,6 +26,7 @@ type fakeNode struct {
 	status int
 	old    bool // it does not know "partial"
 	ready  bool // it answers /readyz without the delay
+	cutOff bool // it refuses /readyz without the delay
 }
 
 var vanished = fakeNode{delay: time.Hour}
@@ -46,13 +47,17 @@ func (f *fakeCluster) RoundTrip(req *http.Request) (*http.Response, error) {
 		json.NewDecoder(req.Body).Decode(&q)
 		req.Body.Close()
 	}
+	f.mu.Lock()
 	n := f.nodes[req.URL.Host[0]-'a']
+	f.mu.Unlock()
 	if req.URL.Path != "/readyz" {
 		f.mu.Lock()
 		f.asked += req.URL.Host
 		f.mu.Unlock()
 	} else if n.ready {
-		n.delay = 0
+		n = fakeNode{}
+	} else if n.cutOff {
+		n = fakeNode{status: 503}
 	}
 	select {
 	case <-time.After(n.delay):
@@ -73,6 +78,12 @@ func (f *fakeCluster) RoundTrip(req *http.Request) (*http.Response, error) {
 	body, _ := json.Marshal(map[string]any{"id": adaID, "subjects": subjects, "invalid": invalid})
 	return &http.Response{StatusCode: max(n.status, 200), Header: http.Header{"Retry-After": {"1"}},
 		ContentLength: -1, Body: io.NopCloser(strings.NewReader(string(body)))}, nil
+}
+
+func (f *fakeCluster) set(nodes [3]fakeNode) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.nodes = nodes
 }
 
 // requests returns which nodes were asked since its last call.

@@ -66,7 +66,7 @@ func TestWhenNamesGivesUp(t *testing.T) {
 	}{
 		"all hang":            {hung, time.Hour, true},
 		"a long deadline":     {hung, 6 * time.Second, true},
-		"a short deadline":    {hung, 2 * time.Second, false},
+		"a short deadline":    {hung, 2 * time.Second, true},
 		"slow, but it lives":  {[3]fakeNode{vanished, vanished, {delay: time.Hour, ready: true}}, 6 * time.Second, false},
 		"its probes are slow": {[3]fakeNode{vanished, vanished, {delay: 4 * time.Second}}, 3 * time.Second, false},
 	} {

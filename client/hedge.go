@@ -110,8 +110,8 @@ func (h *hedged) settle(ctx context.Context, o outcome) (done bool) {
 		if h.attempts > 1 && !h.stay {
 			c.current.Store(o.from)
 		}
-		if h.call.page {
-			c.notePage(o.took)
+		if h.call.isSmall() {
+			c.history.measure(o.took)
 		}
 		return true
 	}
@@ -127,7 +127,7 @@ func (h *hedged) settle(ctx context.Context, o outcome) (done bool) {
 		return false // a later attempt is running, and still within its share
 	}
 	h.overdue.Stop()
-	if pause, ok := c.backoff(o.err, true, h.attempts-1, len(h.nodes)); ok && c.hasTime(&h.call, pause+o.took) {
+	if pause, ok := c.backoff(o.err, &h.call, h.attempts-1, len(h.nodes)); ok && c.hasTime(&h.call, pause+o.took) {
 		h.start(ctx, h.nodes.after(h.latest), pause)
 	}
 	return false

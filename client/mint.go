@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/fallback"
 )
 
 // MintOptions says what a browser grant allows.
@@ -76,10 +77,7 @@ func (c *Client) MintRead(ctx context.Context, ids []string, o MintOptions) (Bro
 	if len(o.Fields) == 0 {
 		o.Fields = []string{"display_name"}
 	}
-	if c.hang.confirmed() {
-		return BrowserGrant{}, c.giveUp(mintVerb)
-	}
-	return c.mint(ctx, people, false, o)
+	return c.mint(fallback.With(ctx), people, false, o)
 }
 
 // MintDeposit lets a browser store the fields of one new person. Keep the grant's ID in the

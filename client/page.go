@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/fallback"
 )
 
 // Page is the answer of [Client.ResolveText]. It spells each id as the caller
@@ -36,7 +37,7 @@ type InvalidID struct {
 func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page, error) {
 	page := &Page{Subjects: make(map[string]Fields, len(ids))}
 	parsed, result := parseIDs(ids), &Resolved{}
-	people, err := c.resolve(ctx, parsed.distinct, &q, result, true)
+	people, err := c.resolve(fallback.With(ctx), parsed.distinct, &q, result)
 	page.Invalid = parsed.invalid
 	page.RetryAfter, page.Withheld = result.RetryAfter, result.Withheld
 	listOf, listed := map[cloakroom.Pseudonym]*[]string{}, map[string]bool{}
@@ -72,7 +73,7 @@ func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page,
 func (c *Client) Names(ctx context.Context, ids []string, field, noun string, q Query) ([]string, error) {
 	q.Fields = []string{field}
 	parsed, names := parseIDs(ids), make([]string, len(ids))
-	people, err := c.resolve(ctx, parsed.distinct, &q, &Resolved{}, true)
+	people, err := c.resolve(fallback.With(ctx), parsed.distinct, &q, &Resolved{})
 	for i, at := range parsed.positions {
 		var v Value
 		if at >= 0 {

@@ -35,7 +35,7 @@ type Resolved struct {
 func (c *Client) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q Query) (*Resolved, error) {
 	ids = distinct(ids)
 	result := &Resolved{Subjects: make(map[cloakroom.Pseudonym]Fields, len(ids))}
-	people, err := c.resolve(ctx, ids, &q, result, false)
+	people, err := c.resolve(ctx, ids, &q, result)
 	if err != nil {
 		return nil, err
 	}
@@ -49,8 +49,7 @@ func (c *Client) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q Query
 
 // resolve returns the fields of each id; ids must be distinct. An id that is missing, unavailable or over budget gets nil, and is
 // added to that list of result. It leaves result.Subjects to the caller. Even with an error, it returns the people found so far.
-// With hasLabels, it does not wait for nodes that hang.
-func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved, hasLabels bool) ([]fieldList, error) {
+func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved) ([]fieldList, error) {
 	people := make([]fieldList, len(ids))
 	defer c.openLists(ids, people, q.SealContext) // decrypts sealed values last, so the cache holds only their ciphertext
 	actor, err := c.actor(ctx)
@@ -63,9 +62,6 @@ func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Quer
 		wanted, result.Withheld = cache.lookup(ids, query, people)
 	} else {
 		cache = nil
-	}
-	if hasLabels && len(wanted) > 0 && c.hang.confirmed() {
-		return people, c.giveUp("resolve")
 	}
 	var unavailable error
 	at := 0 // position in ids; wanted is a subsequence of ids, so the search only moves forward

@@ -24,7 +24,7 @@ func (c *Client) do(ctx context.Context, call *call) (answer *reply, err error) 
 	}
 	call.begun = time.Now()
 	call.actor, err = c.actor(ctx)
-	if err == nil && call.resolve != nil {
+	if err == nil && call.isRead() {
 		answer, err = c.watchRead(ctx, call)
 	} else if err == nil {
 		answer, err = c.seeOwnWrites(ctx, call)
@@ -73,7 +73,7 @@ func (c *Client) sendSequentially(ctx context.Context, call *call, nodes ring, t
 			c.moveOn(to)
 			nodes = c.reroute(ctx, nodes, to, attempt+1)
 		}
-		pause, ok := c.backoff(err, call.repeat, attempt, len(nodes))
+		pause, ok := c.backoff(err, call, attempt, len(nodes))
 		if c.cfg.Retries < 0 || unsent {
 			ok = (unsent || nothingSent(err)) && attempt < c.retries(len(nodes))
 		}
@@ -143,13 +143,15 @@ func (c *Client) hasTime(call *call, d time.Duration) bool {
 // backoff returns how long to wait before the next attempt, and whether there
 // is one. DESIGN.md has the reasons. A node that the call has not yet asked is
 // asked without a pause.
-func (c *Client) backoff(err error, repeat bool, attempt, nodes int) (pause time.Duration, ok bool) {
+func (c *Client) backoff(err error, call *call, attempt, nodes int) (pause time.Duration, ok bool) {
 	several := nodes > 1
+	repeat := call.repeat
 	step := 50 * time.Millisecond << min(max(attempt+1-nodes, 0), 5)
 	var silent *UnreachableError
 	var p *Problem
 	switch {
 	case attempt >= c.retries(nodes):
+	case call.oneRound && attempt+1 >= nodes:
 	case errors.As(err, new(*FingerprintError)): // another address of the name may have the right server
 		ok = several
 	case errors.As(err, &silent):

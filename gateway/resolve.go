@@ -15,6 +15,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/internal/fallback"
 	"cloakroom/internal/problem"
 )
 
@@ -83,6 +84,7 @@ func (s *Server) resolve(w http.ResponseWriter, r *http.Request, app *Applicatio
 	if err != nil {
 		return nil, err
 	}
+	r = r.WithContext(fallback.With(r.Context())) // the script shows labels
 	session, err := s.readerSession(r, app, q.User)
 	if err != nil {
 		return nil, err

@@ -1,5 +1,5 @@
 /** @import { Answer, Call, Node } from "./node.js" */
-/** @typedef {{ node: Node } & ({ answer: Answer } | { error: import("./errors.js").CloakroomError })} Outcome */
+/** @typedef {{ node: Node, begun: number } & ({ answer: Answer } | { error: import("./errors.js").CloakroomError })} Outcome */
 
 /** Ends requests. An AbortController would take 25 µs for each call. */
 class Abort {
@@ -31,9 +31,10 @@ class Attempts {
    * @param {number} connectTimeout
    */
   start(node, call, connectTimeout) {
+    const begun = performance.now();
     const outcome = node.ask(call, this.#abort, connectTimeout).then(
-      (answer) => ({ node, answer }),
-      (error) => ({ node, error }),
+      (answer) => ({ node, begun, answer }),
+      (error) => ({ node, begun, error }),
     );
     this.running.set(node, outcome);
     this.count++;

@@ -3,17 +3,22 @@ const { Addresses } = require("./addresses.js");
 const { Attempts } = require("./attempts.js");
 const { CloakroomError, isOutage } = require("./errors.js");
 const { Hang } = require("./hang.js");
+const { History } = require("./history.js");
 const { checkAtLeast, parseAddresses } = require("./options.js");
 const { Token } = require("./token.js");
 
 /** At an address of a name while others are untried. TCP resends after 1 s. */
 const CONNECT_TIMEOUT = 1500;
+/** A node that refuses a read in less time does not hang. */
+const QUICK_REFUSAL = 1000;
+const PAGE_IDS = 200;
 
 const closed = () => new CloakroomError("closed", "the client is closed");
 
 /** Chooses the nodes for a call, and retries it. */
 class Cluster {
   #closed = false;
+  #history = new History();
 
   /** @param {import("../index.js").Options} options */
   constructor(options) {
@@ -41,6 +46,7 @@ class Cluster {
     const lookup = addresses.refresh(timeout);
     if (lookup) await lookup;
     const patience = this.#patience(call, timeout);
+    const maxRetries = call.hasLabels && this.#history.inOutage() ? 0 : this.limits.retries;
     const nodes = addresses.inOrder;
     const queue = nodes.map((node) => ({ node, due: 0 }));
     const attempts = new Attempts();
@@ -82,19 +88,23 @@ class Cluster {
         if ("answer" in outcome) {
           if (attempts.count > 1) addresses.preferred = outcome.node;
           this.hang.clear();
+          this.#note(call, outcome.begun, true);
           return outcome.answer;
         }
         failure = this.#closed ? closed() : outcome.error;
         if (!anotherNodeMayHelp(failure)) throw failure;
+        const refusedAtOnce = failure.status === 503 && performance.now() - outcome.begun < QUICK_REFUSAL;
+        if (call.reads && refusedAtOnce) this.hang.clear();
         addresses.avoid([outcome.node]);
         if (call.once && failure.outcomeUnknown) throw failure;
         nextStart = 0;
         const again = hurried.delete(outcome.node) && failure.code === "unreachable";
         const due = performance.now() + (again ? 0 : pause(failure, retries));
-        if (due < deadline && retries++ < this.limits.retries) queue.push({ node: outcome.node, due });
+        if (due < deadline && retries++ < maxRetries) queue.push({ node: outcome.node, due });
       }
       addresses.avoid(attempts.running.keys());
-      if (call.reads && attempts.running.size) this.hang.suspect(true);
+      this.#note(call, deadline - timeout, false);
+      if (call.reads && (attempts.running.size || this.hang.suspected)) this.hang.suspect(true);
       throw failure ?? new CloakroomError("unreachable", `no answer within ${timeout} ms`);
     } catch (error) {
       if (error instanceof CloakroomError) error.outcomeUnknown = !call.reads && attempts.mayHaveArrived;
@@ -105,13 +115,27 @@ class Cluster {
   }
 
   /**
+   * Adds a read to the history.
+   * @param {Call} call
+   * @param {number} begun
+   * @param {boolean} served
+   */
+  #note({ reads }, begun, served) {
+    if (!reads) return;
+    this.#history.end(begun, served);
+    if (reads <= PAGE_IDS && !this.hang.suspected) this.#history.measure(performance.now() - begun);
+  }
+
+  /**
    * Returns how long one node may be silent.
    * @param {Call} call
    * @param {number} timeout
    */
   #patience({ reads }, timeout) {
-    const usual = reads ? 300 * Math.ceil(reads / 200) : timeout;
-    return this.limits.attemptTimeout ?? Math.min(usual, timeout / this.addresses.nodes.length);
+    const usual = reads ? 300 * Math.ceil(reads / PAGE_IDS) : timeout;
+    const share = Math.min(usual, timeout / this.addresses.nodes.length);
+    const least = reads ? this.#history.begin() : 0;
+    return this.limits.attemptTimeout ?? Math.max(share, least);
   }
 
   close() {

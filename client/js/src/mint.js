@@ -47,6 +47,7 @@ async function mint(send, members, options) {
     about,
     expect: "grant",
     reads: about.length || 1,
+    hasLabels: !members.write,
   });
   return new BrowserGrant({ ...body, ids: members.write ? [] : about });
 }

@@ -17,6 +17,7 @@ const { UndiciPool } = require("./undici.js");
  * @property {string} [expect] A member that every good answer has.
  * @property {number} [reads] How many people it reads. A write has none.
  * @property {boolean} [once] It is not safe to repeat.
+ * @property {boolean} [hasLabels] Its caller can show labels, so in an outage it asks no node twice.
  * @property {number} [silence] It is a background stream, which ends after so long without data.
  * @property {number} [dialTimeout] Limits its wait for TCP's handshake, during which the process cannot exit.
  *

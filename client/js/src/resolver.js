@@ -4,7 +4,7 @@ const { badAnswer, CloakroomError } = require("./errors.js");
 const { canonical } = require("./ids.js");
 
 /**
- * @typedef {api.ResolveOptions & { fields: readonly string[], actor?: string, token?: string, withheld?: Set<string> }} Query
+ * @typedef {api.ResolveOptions & { fields: readonly string[], actor?: string, token?: string, withheld?: Set<string>, hasLabels?: boolean }} Query
  * A query has its caller's token unless the client's token is fixed. `withheld` collects the fields that its answers withhold.
  * @typedef {string | api.Fields} Packed Fields that `unpack` copies, so that callers share no object.
  * @typedef {Map<string, Packed | null>} People Null means missing.
@@ -41,7 +41,7 @@ function keyOf({ fields, form, purpose, after, linearizable, partialBudget, acto
 class Resolver {
   #cluster;
   #cache;
-  /** @type {Map<string, { calls: string[][], withheld: Set<string>, fetched: Promise<Map<string[], Fetched>> }>} */
+  /** @type {Map<string, { calls: string[][], common: Query & { withheld: Set<string> }, fetched: Promise<Map<string[], Fetched>> }>} */
   #batches = new Map();
 
   /**
@@ -76,7 +76,7 @@ class Resolver {
     const unshared = !this.#cache && ids.every((id, i) => !id || id === given[i]); // no person has two spellings
     /** @type {Fetched | undefined} */
     let fetched = error && { people: new Map(), overBudget: new Map(), error };
-    if (wanted.length) fetched ??= await this.#join(wanted, query, key, unshared);
+    if (wanted.length) fetched ??= await this.#join(wanted, query, key, unshared, hasLabels);
     const all = fetched?.all;
     let next = 0;
     return { given, ids, found: all ? ids.map((id) => (id ? all[next++] : undefined)) : cached, fetched };
@@ -97,25 +97,27 @@ class Resolver {
    * @param {Query} query
    * @param {string} key
    * @param {boolean} unshared The ids are distinct, and no cache keeps their fields.
+   * @param {boolean} [hasLabels]
    */
-  async #join(wanted, query, key, unshared) {
+  async #join(wanted, query, key, unshared, hasLabels) {
     const batchKey = query.token ? key + query.token : key;
     let batch = this.#batches.get(batchKey);
     if (!batch) {
       /** @type {string[][]} */
       const calls = [];
-      const common = { ...query, withheld: new Set() };
+      const common = { ...query, withheld: new Set(), hasLabels };
       const fetched = timers.setImmediate().then(() => {
         this.#batches.delete(batchKey);
         if (calls.length > 1 || !unshared) return this.#fetchBatch(calls, common, key);
         return this.#fetch(wanted, common, key).then((fetched) => new Map([[wanted, fetched]]));
       });
-      batch = { calls, fetched, withheld: common.withheld };
+      batch = { calls, fetched, common };
       this.#batches.set(batchKey, batch);
     }
     batch.calls.push(wanted);
+    batch.common.hasLabels &&= hasLabels;
     const results = await batch.fetched;
-    for (const name of batch.withheld) query.withheld?.add(name);
+    for (const name of batch.common.withheld) query.withheld?.add(name);
     return results.get(wanted);
   }
 
@@ -244,7 +246,7 @@ function refusedForSize(error) {
  * @param {string[]} ids
  * @param {Query} query
  */
-function resolveCall(ids, { fields, form, purpose, after, linearizable, partialBudget, actor, token }) {
+function resolveCall(ids, { fields, form, purpose, after, linearizable, partialBudget, actor, token, hasLabels }) {
   const ends = [',"partial":true,"partial_budget":true}', ',"partial":true}', "}"].slice(partialBudget ? 0 : 1);
   const start = `{"ids":["${ids.join('","')}"],`; // they need no escapes
   const query = JSON.stringify({ fields, form, purpose }).slice(1, -1);
@@ -260,6 +262,7 @@ function resolveCall(ids, { fields, form, purpose, after, linearizable, partialB
     about: ids,
     expect: "subjects",
     reads: ids.length,
+    hasLabels,
   };
 }
 

@@ -40,7 +40,7 @@ describe("nodes that hang", { concurrency: true }, () => {
     await until(() => nodes.every((node) => probes(node).length > 1));
     assert.ok(await givesUp());
     assert.equal(probes(nodes[0])[0].headers.authorization, undefined);
-    answer = (response, body) => (isProbe(response) ? json(503, {}) : everyoneIsAda)(response, body);
+    answer = (response, body) => (isProbe(response) ? json(200, {}) : everyoneIsAda)(response, body);
     await until(async () => (await client.name(ID)) === "Ada");
   });
 

@@ -27,7 +27,7 @@ class Hang(Program):
         for node in nodes:
             self.assertEqual([one.method for one in node.requests].count("POST"), 1)
             self.assertIsNone(node.requests[-1].headers["Authorization"])
-        answers[0] = lambda handler: (answer(503, {}) if handler.command == "GET" else everyone_is_ada)(handler)
+        answers[0] = lambda handler: (answer(200, {}) if handler.command == "GET" else everyone_is_ada)(handler)
         until(lambda: client.name(ID) == "Ada")
 
     def test_other_calls_are_sent_and_their_answer_ends_it(self):

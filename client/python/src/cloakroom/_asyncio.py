@@ -119,7 +119,7 @@ class AsyncCloakroom:
         if fetched := self._client._session.fetch_if_hung(asked.values(), query):
             await asyncio.sleep(0)
         else:
-            fetched = await self._join(asked.values(), query)
+            fetched = await self._join(asked.values(), self._client._session.for_labels(query))
         subjects = fetched.subjects(asked, self._client._on_error)
         await self._open(subjects, [field], context, several=len(asked) > 1)
         return names(asked, subjects, field, noun or self._client._noun, self._client._on_error)

@@ -19,6 +19,7 @@ from ._claim import check_claim, claim_all, finish_sign_up
 from ._cluster import Limits
 from ._dates import parse_dates, to_text
 from ._errors import CloakroomError, OnError, warner
+from ._fallback import with_fallback
 from ._ids import Pseudonym, canonical, canonical_all
 from ._mint import mint, pseudonyms
 from ._node import Node
@@ -190,7 +191,9 @@ class Cloakroom:
             return cached
         texts, plain = canonical_all(given), not self._sealing.concerns(query.fields, context)
         session = self._session
-        fetched = session.fetch_if_hung(texts, query) or session.fetch(texts, query, field if plain else None)
+        fetched = session.fetch_if_hung(texts, query)
+        if not fetched:
+            fetched = session.fetch(texts, session.for_labels(query), field if plain else None)
         if fetched.in_order:
             return dict(zip(given, fetched.in_order, strict=True))
         asked = dict(zip(given, texts, strict=True))
@@ -551,17 +554,18 @@ class Cloakroom:
             partial = self._partial_budget if partial_budget is None else partial_budget
             try:
                 self._session.raise_if_hung()
-                return mint(
-                    self._send,
-                    self._id,
-                    headers,
-                    people,
-                    fields,
-                    origin=origin,
-                    ttl=ttl,
-                    form=form,
-                    partial_budget=partial,
-                )
+                with with_fallback():
+                    return mint(
+                        self._send,
+                        self._id,
+                        headers,
+                        people,
+                        fields,
+                        origin=origin,
+                        ttl=ttl,
+                        form=form,
+                        partial_budget=partial,
+                    )
             except CloakroomError as error:
                 self._on_error(error)
         return BrowserGrant()

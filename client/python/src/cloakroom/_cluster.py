@@ -11,10 +11,14 @@ from ._attempts import Attempts
 from ._call import Answer, Call
 from ._errors import CloakroomError, is_outage
 from ._exchange import Exchange
+from ._fallback import has_fallback
 from ._hang import Hang
+from ._history import History
 from ._node import Node
 
 _CONNECT_TIMEOUT = 1.5  # at an address of a name while others are untried; TCP resends after 1 s
+_QUICK_REFUSAL = 1  # a node that refuses a read in less time does not hang
+_PAGE_IDS = 200
 
 
 @dataclass(frozen=True)
@@ -31,6 +35,7 @@ class Cluster:
         self._limits = limits
         self._closed = False
         self.hang = Hang(addresses)
+        self.history = History()
 
     @property
     def _nodes(self) -> list[Node]:
@@ -38,16 +43,18 @@ class Cluster:
 
     def send(self, call: Call) -> Answer:
         started = time.monotonic()
-        self._addresses.refresh(started, self._limits.read_timeout if call.reads else self._limits.write_timeout)
+        timeout = self._timeout(call)
+        self._addresses.refresh(started, timeout)
         nodes = self._nodes
-        timeout, patience = self._times(call)
+        patience = self._patience(call, timeout)
         begun = nodes[0].begin(call, min(timeout / 2, patience)) if call.reads and not self._closed else None
         if isinstance(begun, Answer):
             self.hang.suspected = None
+            self._note(call, started, served=True)
             return begun
         attempts = Attempts()
         try:
-            return self._send(call, attempts, started, nodes, begun)
+            return self._send(call, attempts, started, patience, nodes, begun)
         except CloakroomError as error:
             error.outcome_unknown = not call.reads and attempts.may_have_arrived
             raise
@@ -60,10 +67,12 @@ class Cluster:
         self._addresses.close()
 
     def _send(
-        self, call: Call, attempts: Attempts, started: float, nodes: list[Node], begun: Exchange | None
+        self, call: Call, attempts: Attempts, started: float, patience: float, nodes: list[Node], begun: Exchange | None
     ) -> Answer:
         """Ask the next node when one fails or is silent. The silent one may only be slow, so its answer counts."""
-        timeout, patience = self._times(call)
+        timeout = self._timeout(call)
+        max_retries = 0 if has_fallback.get() and self.history.in_outage() else self._limits.retries
+        asked_at = {nodes[0]: started}
         next_start, deadline = started, started + timeout
         queue = deque((next_start, node) for node in nodes)  # with the earliest time to ask each
         if begun:
@@ -96,6 +105,7 @@ class Cluster:
                 if node.ip and attempts.count + 1 < len(nodes) and patience > _CONNECT_TIMEOUT:
                     connect_timeout = _CONNECT_TIMEOUT
                     hurried.add(node)
+                asked_at[node] = now
                 attempts.start(node, call, connect_timeout, timeout, share, None)
                 next_start = deadline if call.once else now + patience
             elif ended := attempts.next(max(min(start, deadline, suspect_at) - now, 0)):
@@ -104,6 +114,7 @@ class Cluster:
                     if attempts.count > 1:
                         self._addresses.preferred = node
                     self.hang.suspected = None
+                    self._note(call, asked_at[node], served=True)
                     return outcome
                 failure = outcome
                 if not _another_node_may_help(failure):
@@ -112,22 +123,38 @@ class Cluster:
                 if call.once and failure.outcome_unknown:
                     raise failure
                 next_start = time.monotonic()
+                if call.reads and failure.status == 503 and next_start - asked_at[node] < _QUICK_REFUSAL:
+                    self.hang.suspected = None
                 again = node in hurried and failure.code == "unreachable"
                 hurried.discard(node)
                 due = next_start + (0 if again else _pause(failure, retries))
-                if due < deadline and retries < self._limits.retries:
+                if due < deadline and retries < max_retries:
                     retries += 1
                     queue.append((due, node))
         self._addresses.avoid(*attempts.running)
-        if call.reads and time.monotonic() >= deadline:  # the socket's own timeout may have ended the attempt first
+        self._note(call, started, served=False)
+        timed_out = time.monotonic() >= deadline  # the socket's own timeout may have ended the attempt first
+        if call.reads and (timed_out or self.hang.suspected is not None):
             self.hang.suspect(timed_out=True)
         raise failure or CloakroomError("unreachable", f"no answer within {timeout} s")
 
-    def _times(self, call: Call) -> tuple[float, float]:
-        """Return the time for the whole call, and how long one node may be silent."""
-        timeout = self._limits.read_timeout if call.reads else self._limits.write_timeout
-        usual = 0.3 * math.ceil(call.reads / 200) if call.reads else timeout
-        return timeout, self._limits.attempt_timeout or min(usual, timeout / len(self._addresses.nodes))
+    def _note(self, call: Call, begun: float, served: bool) -> None:
+        """Add a read to the history."""
+        if not call.reads:
+            return
+        self.history.end(begun, served)
+        if call.reads <= _PAGE_IDS and self.hang.suspected is None:
+            self.history.measure(time.monotonic() - begun)
+
+    def _timeout(self, call: Call) -> float:
+        return self._limits.read_timeout if call.reads else self._limits.write_timeout
+
+    def _patience(self, call: Call, timeout: float) -> float:
+        """Return how long one node may be silent."""
+        usual = 0.3 * math.ceil(call.reads / _PAGE_IDS) if call.reads else timeout
+        share = min(usual, timeout / len(self._addresses.nodes))
+        least = self.history.begin() if call.reads else 0
+        return self._limits.attempt_timeout or max(share, least)
 
 
 def _another_node_may_help(error: CloakroomError) -> bool:

@@ -1,5 +1,6 @@
 """Finds out whether all nodes hang, so that `names` need not wait for them. client/DESIGN.md has the reasons."""
 
+import math
 import os
 import time
 from contextlib import suppress
@@ -20,17 +21,24 @@ class Hang:
     def __init__(self, addresses: Addresses) -> None:
         self._addresses = addresses
         self._timed_out = False
+        self._last_begun = -math.inf
         self.suspected: float | None = None  # when the probes began; None once a node has answered
 
     def confirmed(self) -> bool:
-        """Report whether a read has timed out, and no probe has had an answer for a second."""
+        """Report whether a read has timed out, and the probes have found no node for a second."""
         since = self.suspected
         return since is not None and self._timed_out and time.monotonic() - since >= _PROBE_EVERY
 
     def suspect(self, timed_out: bool) -> None:
-        """Start the probes unless they run. `timed_out` says that a read has used up all its time, not only half."""
-        if self.suspected is None:  # if two threads get here at once, the probes of one end
-            self._timed_out, self.suspected = False, (since := time.monotonic())
+        """Start the probes, unless they run or began within the last second.
+
+        `timed_out` says that a read has failed, and not only used up half of its time.
+        """
+        since = time.monotonic()
+        if self.suspected is None and since - self._last_begun >= _PROBE_EVERY:
+            self._last_begun = since
+            self._timed_out = False
+            self.suspected = since  # if two threads get here at once, the probes of one end
             if not start_thread("cloakroom-probes", lambda: self._probe_all(since)):  # an answer or close ends it
                 self.suspected = None
         if timed_out:
@@ -48,5 +56,7 @@ class Hang:
             closed.wait(_PROBE_EVERY - _SET_UP)
 
     def _probe(self, node: Node) -> None:
-        with suppress(CloakroomError), node.open(_PROBE, self._addresses.closing, _PROBE_TIMEOUT, _PROBE_TIMEOUT):
-            self.suspected = None
+        closing = self._addresses.closing
+        with suppress(CloakroomError), node.open(_PROBE, closing, _PROBE_TIMEOUT, _PROBE_TIMEOUT) as response:
+            if response.status < 500:
+                self.suspected = None

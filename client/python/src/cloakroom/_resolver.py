@@ -30,6 +30,8 @@ class Query(NamedTuple):
     """Batches and the cache are keyed by the query, so two actors share neither a request nor a value."""
     token: str | None = None
     """The caller's token, for the same reason. A fixed token is left out."""
+    has_fallback: bool = False
+    """Set only in an outage, so that otherwise `names` and `resolve` share their requests."""
 
 
 @dataclass(repr=False)

@@ -7,6 +7,7 @@ from ._cache import Cache, CacheOptions
 from ._call import Answer, Call
 from ._cluster import Cluster, Limits
 from ._errors import CloakroomError, OnError, hides_variables
+from ._fallback import with_fallback
 from ._follower import Follower
 from ._resolver import Fetched, Query, fetch
 from ._token import Token
@@ -48,6 +49,9 @@ class Session:
         return answer
 
     def fetch(self, ids: Iterable[str | None], query: Query, field: str | None = None) -> Fetched:
+        if query.has_fallback:
+            with with_fallback():
+                return self.fetch(ids, query._replace(has_fallback=False), field)  # the cache's keys lack it
         if not self._follower:
             return fetch(self.send, None, ids, query, field)
         if not self.token.is_fixed and not query.token:
@@ -56,6 +60,10 @@ class Session:
             query = query._replace(token=token)
         self._follower.start()  # only now, so that a server can create the client and fork without a thread
         return fetch(self.send, self.cache if self.follows(query.token) else None, ids, query, field)
+
+    def for_labels(self, query: Query) -> Query:
+        """Return the query of a caller that can show labels."""
+        return query._replace(has_fallback=True) if self._cluster.history.in_outage() else query
 
     def fetch_if_hung(self, ids: Iterable[str | None], query: Query) -> Fetched | None:
         """If all nodes hang, return what the cache has. This never blocks."""

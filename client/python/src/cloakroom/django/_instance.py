@@ -14,6 +14,7 @@ from django.utils.text import capfirst
 
 from .. import CloakroomError, Fields, label
 from .._errors import hides_variables
+from .._fallback import with_fallback
 from . import _commit, _pending, _save, _withheld
 from ._batch import Batch, Snapshot, batch_of
 from ._connection import WITHHELD, BadInputError, client, faults
@@ -74,7 +75,9 @@ class Person(models.Model):
             failed = self._batch and self._batch.failed
             if not failed and not (self._snapshot and self._snapshot.taken):
                 client()._session.raise_if_hung()
-            if not failed and self._read():
+            with with_fallback():
+                found = not failed and self._read()
+            if found:
                 return self._own_str().strip() or str(self)
         except CloakroomError as error:
             _pending.log.warning("cloakroom: %s", error)
