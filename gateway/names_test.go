@@ -235,3 +235,20 @@ func gatewayAndSealedCluster(g *gatewayRig) {
 	upuser.Until(g.T, "the gateway is ready", func() bool { return ada.call("/readyz", "").status == 200 })
 	upuser.Until(g.T, "the session goes on", func() bool { return ada.sees(ada.id, "display_name") == "Ada Quillfeather" })
 }
+
+func TestGatewayStopsWaitingForAClusterThatHangs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for real timeouts")
+	}
+	t.Parallel()
+	g := newGatewayRig(t)
+	ada := g.visitor("Ada").signIn()
+	must(t, g.node.Pause())
+	defer g.node.Resume()
+	upuser.Until(t, "the gateway no longer waits", func() bool {
+		g.equal("a page", ada.sees(ada.id, "display_name"), 503)
+		return strings.Contains(g.log.String(), "no node has answered since")
+	})
+	must(t, g.node.Resume())
+	upuser.Until(t, "names are back", func() bool { return ada.sees(ada.id, "display_name") == "Ada Quillfeather" })
+}
