@@ -59,7 +59,7 @@ class Exchange(Case):
             other = self.fake(everyone_is_ada)
             client = self.connect(self.fake(says("Bo"), fault), other)
             self.assertEqual(client.name(ID), "Bo")
-            with patch.object(client._session._cluster, "_times", return_value=(60, 0.05)):
+            with patch.object(client._session._cluster, "_patience", return_value=0.05):
                 self.assertEqual((client.name(ID), len(other.requests)), ("Ada", 1))
 
     def test_an_answer_counts_that_ends_after_the_next_node_was_asked(self):
@@ -72,7 +72,7 @@ class Exchange(Case):
 
         client = self.connect(self.fake(says("Bo"), slow), self.fake(lambda _: asked.set()))
         client.name(ID)
-        with patch.object(client._session._cluster, "_times", return_value=(60, 0.05)):
+        with patch.object(client._session._cluster, "_patience", return_value=0.05):
             self.assertEqual(client.name(ID), "Cy")
 
     def test_two_spellings_share_no_object(self):
