@@ -41,13 +41,15 @@ func (p *Port) accept() {
 // handleConn runs the handshakes of an accepted connection, and then serves it according to its kind.
 // It returns when the connection is closed, or was handed to a stream or to Config.Gossip.
 func (p *Port) handleConn(l *link) {
-	ctx, cancel := context.WithTimeout(l.ctx, p.cfg.Handshake)
-	inTime := context.AfterFunc(ctx, func() { l.cut(refusedSlow) })
-	err := p.acceptHandshake(ctx, l)
+	inTime := l.cutAfter(p.cfg.Handshake, refusedSlow)
+	err := p.acceptHandshake(l, func() {
+		if inTime() {
+			inTime = l.cutAfter(p.cfg.Handshake, refusedSlow)
+		}
+	})
 	if !inTime() && (err == nil || errors.Is(err, refusedGone)) {
 		err = refusedSlow
 	}
-	cancel()
 	if err != nil {
 		l.cut(err)
 		if errors.Is(err, refusedGone) || errors.Is(err, refusedSlow) {
@@ -74,11 +76,14 @@ func (p *Port) handleConn(l *link) {
 }
 
 // acceptHandshake runs the accepting side of the TLS handshake and of the hello exchange.
-func (p *Port) acceptHandshake(ctx context.Context, l *link) error {
-	l.tls, l.waiting = tls.Server(l.raw, p.server), p.tlsCredentials.Load().waiting
-	if err := l.tls.HandshakeContext(ctx); err != nil {
+// It calls nextStep after each of the dialler's two turns in the TLS handshake.
+func (p *Port) acceptHandshake(l *link, nextStep func()) error {
+	l.tls = tls.Server(l.raw, p.listenerConfig(nextStep))
+	l.waiting = p.tlsCredentials.Load().waiting
+	if err := l.tls.HandshakeContext(l.ctx); err != nil {
 		return tlsFailure(err)
 	}
+	nextStep()
 	if l.tls.ConnectionState().NegotiatedProtocol == joinProtocol {
 		return p.readUnauthenticated(l)
 	}

@@ -93,7 +93,8 @@ type Config struct {
 	// connection, or after a timeout. nil: unauthenticated callers are refused.
 	HandleAnonymous func(ctx context.Context, from AnonymousCaller, request []byte) (reply []byte)
 
-	// Handshake bounds dialling, TLS and our own handshake together; default 2 s.
+	// Handshake bounds a caller's wait for a new connection, and each of the three steps of an incoming handshake;
+	// default 2 s.
 	Handshake time.Duration
 	// Stall is how long a write may make no progress, and how long a peer that owes
 	// an answer may be silent, before its connection is cut; default 3 s.

@@ -13,38 +13,36 @@ import (
 )
 
 // dial connects to addr, and runs the TLS handshake and the hello exchange. Its errors wrap
-// ErrUnreachable, because no request has been sent yet.
+// ErrUnreachable, because no request has been sent yet. It continues the handshake of an equal dial that timed out.
 func (p *Port) dial(ctx context.Context, addr string, h hello) (*link, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Handshake)
 	defer cancel()
-	release, err := p.acquireDialSlot(ctx, addr)
-	if err != nil {
-		return nil, fmt.Errorf("dial %s: %w: %w", addr, ErrUnreachable, err)
-	}
-	timedOut := false
-	defer func() { release(timedOut) }()
-	raw, err := p.cfg.Carrier.Dial(ctx, addr)
-	if err != nil {
-		return nil, fmt.Errorf("dial %s: %w: %w", addr, ErrUnreachable, err)
-	}
-	l := p.track(raw, false)
-	if l == nil {
-		return nil, fmt.Errorf("dial %s: %w: %w", addr, ErrUnreachable, net.ErrClosed)
-	}
-	inTime := context.AfterFunc(ctx, func() { l.cut(context.Cause(ctx)) })
-	err = p.dialHandshake(ctx, l, h)
-	if !inTime() && err == nil {
-		err = context.Cause(ctx)
-	}
-	if err != nil {
-		l.cut(err)
-		timedOut = ctx.Err() == context.DeadlineExceeded
-		if h.kind.needsProof() && clockHint(err) != "" && p.logLimiter.first(logKey{addr, "clock"}) {
-			p.cfg.Logger.Warn("another node's certificate is not valid by this node's clock: compare the clocks of both machines", "at", addr, "reason", dates.Refusal(err, p.cfg.Now()))
+	h.cluster = p.cfg.Cluster
+	h.node = p.cfg.Node
+	h.incarnation = p.incarnation
+	h.boot = p.boot.Load()
+	h.lineage, _ = p.lineage(h.kind)
+	key := dialKey{addr: addr, hello: h, credentials: p.tlsCredentials.Load()}
+	d := p.takeDial(key)
+	if d == nil {
+		var err error
+		if d, err = p.beginDial(ctx, key); err != nil {
+			return nil, fmt.Errorf("dial %s: %w: %w", addr, ErrUnreachable, err)
 		}
-		return nil, fmt.Errorf("dial %s: %w", addr, asUnreachable(l.causeOr(err)))
+	}
+	l, err := p.awaitDial(ctx, d)
+	if err != nil {
+		return nil, fmt.Errorf("dial %s: %w", addr, asUnreachable(err))
 	}
 	return l, nil
+}
+
+// logClockFault warns if err, the error of a handshake, suggests that a clock is wrong.
+func (p *Port) logClockFault(key dialKey, err error) {
+	if key.hello.kind.needsProof() && clockHint(err) != "" && p.logLimiter.first(logKey{key.addr, "clock"}) {
+		p.cfg.Logger.Warn("another node's certificate is not valid by this node's clock: compare the clocks of both machines",
+			"at", key.addr, "reason", dates.Refusal(err, p.cfg.Now()))
+	}
 }
 
 // asUnreachable returns err as an error that wraps ErrUnreachable. A rejected certificate or a TLS alert
@@ -89,8 +87,6 @@ func (p *Port) dialHandshake(ctx context.Context, l *link, h hello) error {
 	case l.tls.ConnectionState().NegotiatedProtocol != h.kind.protocol():
 		return refusedMalformed
 	}
-	h.cluster, h.incarnation, h.boot, h.node = p.cfg.Cluster, p.incarnation, p.boot.Load(), p.cfg.Node
-	h.lineage, _ = p.lineage(h.kind)
 	a, err := p.exchangeHello(l, peer, &h)
 	if err != nil {
 		return err

@@ -14,8 +14,8 @@ type dialLimiter struct {
 }
 
 // acquireDialSlot waits for a slot in the address's dialLimiter, until ctx ends. After a success the
-// caller must call release, and say whether its handshake timed out.
-func (p *Port) acquireDialSlot(ctx context.Context, addr string) (release func(timedOut bool), err error) {
+// caller must call release.
+func (p *Port) acquireDialSlot(ctx context.Context, addr string) (release func(), err error) {
 	p.mu.Lock()
 	g := p.dialLimiters[addr]
 	if g == nil {
@@ -34,22 +34,28 @@ func (p *Port) acquireDialSlot(ctx context.Context, addr string) (release func(t
 	}
 	slots := g.slots
 	if g.slow.Load() {
-		// Wait only briefly: in a long queue, each dial would get its slot too late to finish.
+		// Wait only briefly: the node may hang, and the caller may have another to ask.
 		brief, cancel := context.WithTimeout(ctx, p.cfg.Handshake/8)
 		defer cancel()
 		ctx, slots = brief, g.slowSlots
 	}
 	select {
 	case slots <- struct{}{}:
-		return func(timedOut bool) {
-			if timedOut {
-				g.slow.Store(true)
-			}
+		return func() {
 			<-slots
 			forget()
 		}, nil
 	case <-ctx.Done():
 		forget()
 		return nil, context.Cause(ctx)
+	}
+}
+
+// noteSlowHandshake lowers the limit of addr, because a caller's time ran out during a handshake.
+func (p *Port) noteSlowHandshake(addr string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if g := p.dialLimiters[addr]; g != nil {
+		g.slow.Store(true)
 	}
 }

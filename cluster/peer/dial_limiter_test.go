@@ -98,7 +98,7 @@ func TestALateHandshakeNarrowsTheQueue(t *testing.T) {
 		defer cancel()
 		leave, err := p.acquireDialSlot(ctx, "busy:1")
 		if err == nil {
-			t.Cleanup(func() { leave(false) })
+			t.Cleanup(leave)
 		}
 		return err
 	}

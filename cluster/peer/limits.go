@@ -53,6 +53,8 @@ const (
 	// maxDiallingSlow replaces maxDialling after a handshake has timed out. It is not the default,
 	// because it would delay elections on a network with high latency.
 	maxDiallingSlow = 2
+	// slowHandshakeFactor times Config.Handshake is the longest that a handshake between nodes may take.
+	slowHandshakeFactor = 4
 	// maxIdleWorkers is the most goroutines of a connection that wait for
 	// another call.
 	maxIdleWorkers = 256

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"cloakroom/cluster/cert"
 )
@@ -115,6 +116,16 @@ func (l *link) cut(cause error) {
 			onClose()
 		}
 	})
+}
+
+// cutAfter cuts the link after timeout, unless keep is called first. keep reports whether it was called in time.
+func (l *link) cutAfter(timeout time.Duration, cause error) (keep func() bool) {
+	ctx, cancel := context.WithTimeout(l.ctx, timeout)
+	stop := context.AfterFunc(ctx, func() { l.cut(cause) })
+	return func() bool {
+		defer cancel()
+		return stop()
+	}
 }
 
 // setCallbacks sets watch to run at every tick, and onClose to run when the link is cut.

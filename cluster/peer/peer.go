@@ -17,7 +17,6 @@ package peer
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"net"
 	"sync"
@@ -44,7 +43,6 @@ type Port struct {
 	incarnation    incarnation
 	boot           atomic.Uint64
 	listener       net.Listener
-	server         *tls.Config
 	tlsCredentials atomic.Pointer[tlsCredentials]
 	ctx            context.Context // ends with Close or Cut
 	cancel         context.CancelFunc
@@ -59,6 +57,7 @@ type Port struct {
 	routes       map[string]*route       // keyed by node
 	streams      map[string]*Stream      // keyed by replica
 	dialLimiters map[string]*dialLimiter // keyed by address
+	leftDials    []*pendingDial          // their callers have timed out
 	admissions   uint64                  // number of accepted connections admitted so far
 
 	ticked       atomic.Pointer[time.Time] // time of watch's last tick, on the timers' clock
@@ -87,7 +86,6 @@ func Open(cfg Config) (*Port, error) {
 	p.incarnation, _ = parseIncarnation(cfg.Incarnation) // cfg.check has validated it
 	p.boot.Store(cfg.Boot)
 	p.tlsCredentials.Store(cfg.newTLSCredentials(cfg.Certificate, cfg.Roots))
-	p.server = p.listenerConfig()
 	p.bodies = new(sync.Pool)
 	p.bodies.New = func() any { return new([]byte) }
 	p.ctx, p.cancel = context.WithCancel(context.Background())

@@ -74,10 +74,12 @@ func (c *Config) memberProtocols() []string {
 
 // listenerConfig returns the listener's TLS configuration. For each connection it picks one of the
 // current configurations, by the ALPN names that the dialler offers.
-func (p *Port) listenerConfig() *tls.Config {
+// It calls onOffer when the whole offer has arrived.
+func (p *Port) listenerConfig(onOffer func()) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			onOffer()
 			now := p.tlsCredentials.Load()
 			switch {
 			case p.cfg.HandleAnonymous != nil && slices.Contains(hello.SupportedProtos, joinProtocol):
