@@ -194,13 +194,7 @@ func (c *Cluster) startShard(ctx context.Context, s *groups.Shard, self replica.
 		return err
 	}
 	c.groups.SetMember(s.Group, m)
-	if err := m.Replica.AwaitLead(ctx); err != nil {
-		return err
-	}
-	if term, ok := m.Replica.Lead(); ok {
-		m.Granted.Bootstrap(term) // the only voter: there was no earlier leader
-	}
-	return c.writer.setTime(ctx, s, c.local.Config.Clock.Now())
+	return m.Found(ctx, func() error { return c.writer.setTime(ctx, s, c.local.Config.Clock.Now()) })
 }
 
 // tickLoop runs once a second until the cluster closes. It counts and signals the tick,

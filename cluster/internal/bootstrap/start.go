@@ -75,15 +75,15 @@ func (j *Joiner) bootstrap(ctx context.Context, m *groups.Member) error {
 	if err != nil {
 		return err
 	}
-	if err := m.Replica.AwaitLead(ctx); err != nil {
-		return err
-	}
-	if term, ok := m.Replica.Lead(); ok {
-		m.Granted.Bootstrap(term) // the only voter: there was no earlier leader
-	}
-	return j.dirClient.Order(ctx, &directory.Command{Init: &directory.Init{
+	cmd := &directory.Command{Init: &directory.Init{
 		ClusterID: j.local.Config.ClusterID, Settings: j.local.Config.Settings,
-		Nodes: []directory.NodeInfo{node}, Directory: durable, Shards: shards}})
+		Nodes: []directory.NodeInfo{node}, Directory: durable, Shards: shards}}
+	return m.Found(ctx, func() error {
+		if m.DirState.Load().Epoch > 0 {
+			return j.local.Views.Await(ctx, j.local.IsRegisteredIn) // an attempt with an unknown outcome was applied
+		}
+		return j.dirClient.Order(ctx, cmd)
+	})
 }
 
 // registerRetryDelay is the pause between a returning node's attempts to register.
