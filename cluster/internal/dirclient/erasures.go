@@ -9,11 +9,11 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/wait"
 )
 
-// recordTimeout limits one attempt to record a batch. The next attempt may go to another node;
-// recording an erasure twice is harmless.
-const recordTimeout = time.Second
+// leaderCheckInterval is how often an attempt to record a batch checks that the node it waits for still leads.
+const leaderCheckInterval = time.Second
 
 // RecordErasure adds e to the ledger, and returns once it is committed. Erasures that arrive while
 // a command is in flight share the next command.
@@ -89,16 +89,15 @@ func (dc *Client) recordBatch(ctx context.Context, list []*pendingErasure) error
 	}
 	for try := 0; ; try++ {
 		memberChanged, leaderChanged := dc.groups.Dir.Watch()
-		attempt, cancel := context.WithTimeout(ctx, recordTimeout)
-		result, err := dc.ChangeEncoded(attempt, data)
-		cancel()
+		req := &recordRequest{changeRequest{dirClient: dc, data: data}}
+		err := dc.net.Router.SendToLeader(ctx, dc.groups.Dir, req)
 		switch {
-		case err == nil && result.Code == directory.Exhausted:
+		case err == nil && req.result.Code == directory.Exhausted:
 			err = fmt.Errorf("the ledger is full: %w", cloakroom.ErrMemoryFull)
 			dc.net.Tracker.NoteRefusal(err)
 			return err
 		case err == nil:
-			return result.Err()
+			return req.result.Err()
 		case ctx.Err() != nil:
 			return fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, ctx.Err())
 		case dc.local.Alone() || !isRetryable(err):
@@ -108,6 +107,29 @@ func (dc *Client) recordBatch(ctx context.Context, list []*pendingErasure) error
 			return fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, over)
 		}
 	}
+}
+
+// recordRequest is a changeRequest that waits for a node only while it leads, however slow its commit is. The next
+// attempt then goes to the next leader; recording an erasure twice is harmless.
+type recordRequest struct{ changeRequest }
+
+func (r *recordRequest) RunLocal(ctx context.Context) error {
+	ctx, cancel := r.dirClient.whileLeading(ctx, r.dirClient.local.Name)
+	defer cancel()
+	return r.changeRequest.RunLocal(ctx)
+}
+
+func (r *recordRequest) RunRemote(ctx context.Context, node string) (string, error) {
+	ctx, cancel := r.dirClient.whileLeading(ctx, node)
+	defer cancel()
+	return r.changeRequest.RunRemote(ctx, node)
+}
+
+// whileLeading returns a context that ends at the first check at which node does not lead the directory.
+func (dc *Client) whileLeading(ctx context.Context, node string) (context.Context, context.CancelFunc) {
+	return wait.WithExtensions(ctx, leaderCheckInterval, func() bool {
+		return dc.net.Router.CurrentLeader(dc.groups.Dir) == node
+	})
 }
 
 // isRetryable reports whether recording may succeed if it is tried again. That includes an

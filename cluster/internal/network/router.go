@@ -101,6 +101,18 @@ func (rt *Router) KnownLeader(g *groups.Group) string {
 	return ""
 }
 
+// CurrentLeader returns the node that leads g, or "" without a fresh sign of a leader. Unlike KnownLeader, it may
+// return this node.
+func (rt *Router) CurrentLeader(g *groups.Group) string {
+	if m := g.Member(); m != nil && m.InService() {
+		return rt.LeaderNode(g, m)
+	}
+	if rt.local.Ticks()-g.LeaderSeenAt.Load() <= 1 { // the other nodes are polled once a tick
+		return g.LastLeader()
+	}
+	return ""
+}
+
 // NodeOf returns the node of a replica, or "" if it is unknown.
 func (rt *Router) NodeOf(id string) string {
 	if _, r, ok := rt.local.Directory().Replica(id); ok {
