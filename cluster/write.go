@@ -82,15 +82,6 @@ func (c *Cluster) Propose(ctx context.Context, shard cloakroom.ShardID, commands
 	return p.results, s.Index(p.index), nil
 }
 
-// ShardLeader returns the node that leads a shard, or "" if this node has no fresh sign of one.
-func (c *Cluster) ShardLeader(shard cloakroom.ShardID) string {
-	s, err := c.groups.Shard(shard)
-	if err != nil {
-		return ""
-	}
-	return c.net.Router.CurrentLeader(s.Group)
-}
-
 // proposeRequest sends the commands of one Propose to the shard's leader, on this node or another. It is a network.LeaderRequest.
 type proposeRequest struct {
 	writer *writer

@@ -30,6 +30,8 @@ type Manager struct {
 
 	mu      sync.RWMutex              // read-locked by Use, so that Close waits
 	current atomic.Pointer[installed] // nil while the node is sealed
+
+	acquiring atomic.Bool // AcquireSubkey runs, and its context has not ended
 }
 
 // installed is a keyring, the record codec that is derived from it, and how the node got it.
@@ -53,11 +55,14 @@ func (m *Manager) Config() keyring.Config {
 	return keyring.Config{Memory: n.Memory, Cluster: n.ClusterID, Rand: n.Random, Now: n.Now, NextSealingNumber: m.nextSubkey}
 }
 
-// subkeyTimeout is how long an encryption may wait for a subkey number from the directory.
+// subkeyTimeout is how long an encryption may wait for a subkey number from the directory. AcquireSubkey holds up no
+// request, so it waits for as long as the directory keeps its leader: the number in a late answer would be lost.
 const subkeyTimeout = 5 * time.Second
 
 func (m *Manager) nextSubkey() (cloakroom.SealingNumber, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), subkeyTimeout)
+	sameLeader := m.node.Cluster.WatchDirectoryLeader()
+	extend := func() bool { return m.acquiring.Load() && sameLeader() }
+	ctx, cancel := wait.WithExtensions(context.Background(), subkeyTimeout, extend)
 	defer cancel()
 	return m.node.Cluster.NextSealingNumber(ctx)
 }
@@ -66,6 +71,9 @@ func (m *Manager) nextSubkey() (cloakroom.SealingNumber, error) {
 // would wait for the directory, and block all other writes meanwhile.
 func (m *Manager) AcquireSubkey(ctx context.Context) error {
 	const warnEvery = 5 // tries; an election costs one or two
+	m.acquiring.Store(true)
+	defer m.acquiring.Store(false)
+	defer context.AfterFunc(ctx, func() { m.acquiring.Store(false) })()
 	for try := 1; ; try++ {
 		_, _, _, err := m.Keyring().Sealing(1)
 		transient := errors.Is(err, cloakroom.ErrUnavailable) || errors.Is(err, cloakroom.ErrOverloaded) || errors.Is(err, cloakroom.ErrOutcomeUnknown)

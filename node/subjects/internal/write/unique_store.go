@@ -9,6 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/wait"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/internal/unique"
 	"cloakroom/node/subjects/internal/access"
@@ -33,11 +34,18 @@ type holder struct {
 	awaitsErasure bool
 }
 
-// proposeEach proposes n commands within uniqueTimeout. done gets each result.
+// proposeEach proposes n commands. done gets each result. It waits beyond uniqueTimeout only while their shards keep
+// their leaders, because the commits are then merely slow.
 func (x *reserver) proposeEach(ctx context.Context, n int, item func(i int) (cloakroom.ShardID, command.Command), done func(i int, r command.Result, err error)) {
-	ctx, cancel := context.WithTimeout(ctx, uniqueTimeout)
+	shards := make([]cloakroom.ShardID, n)
+	commands := make([]command.Command, n)
+	for i := range n {
+		shards[i], commands[i] = item(i)
+	}
+	ctx, cancel := wait.WithExtensions(ctx, uniqueTimeout, x.w.Cluster.WatchShardLeaders(shards))
 	defer cancel()
-	x.w.Store.ProposeToShards(ctx, n, item, done)
+	built := func(i int) (cloakroom.ShardID, command.Command) { return shards[i], commands[i] }
+	x.w.Store.ProposeToShards(ctx, n, built, done)
 }
 
 // Reserve implements [unique.Store]. If a shard has another reservation, the next step sees it.
