@@ -122,7 +122,8 @@ func (w *simWorld) alone(fault simFaultDraw) {
 		w.truth.violated("not replicated a minute after the start: %s", w.standing())
 		return
 	}
-	<-time.After(between(d, 500*time.Millisecond, time.Second)) // until the replicas have leases
+	<-time.After(4 * time.Second) // until balancing has moved the shard, and its new leader has led for a lease
+	<-time.After(between(d, 500*time.Millisecond, time.Second))
 	f := fault(d, len(w.nodes))
 	f.at = 0
 	w.injectFaults([]simFault{f})
