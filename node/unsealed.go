@@ -82,13 +82,17 @@ func (u *unsealed) background(jobs ...func(context.Context)) {
 	}
 }
 
-// releaseTimeout bounds how long a stopping node tries to return its part of the budgets.
-const releaseTimeout = time.Second
+// A stopping node tries to return its part of the budgets for releaseTimeout, and longer while claims are slow.
+const (
+	releaseTimeout    = time.Second
+	maxReleaseTimeout = 5 * time.Second
+)
 
 // flush returns the node's part of the budgets, and reports the end of its audit log. Call it after the last
 // request, while the cluster still runs.
 func (u *unsealed) flush() {
-	ctx, cancel := context.WithTimeout(u.ctx, releaseTimeout)
+	timeout := releaseTimeout + 2*u.budgets.ClaimTime() // a claim in flight, and then the release
+	ctx, cancel := context.WithTimeout(u.ctx, min(timeout, maxReleaseTimeout))
 	defer cancel()
 	u.budgets.Release(ctx)
 	u.trail.Finish()

@@ -2,6 +2,7 @@ package budget
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -16,6 +17,8 @@ import (
 const (
 	// retryPause is the wait between a failed claim and the next.
 	retryPause = 50 * time.Millisecond
+	// claimTimeout limits a claim whose answer got lost. It is far longer than a commit on a slow disk.
+	claimTimeout = 15 * time.Second
 	// refusalBackoff is how long a node avoids claims after a refusal. Otherwise a caller over its budget
 	// could cause a write to the directory with every request.
 	refusalBackoff = time.Second
@@ -31,6 +34,7 @@ type account struct {
 	refused   [2]atomic.Pointer[Refusal] // the latest refusal of the principal, and the latest of one of its actors
 	names     names
 	actors    actors
+	queue     queue
 	counters  atomic.Pointer[[]*counter] // one for each list of window lengths in use; never nil
 
 	// turn is a lock that allows one claim at a time. Only its holder may change counters and the fields below.
@@ -45,13 +49,6 @@ func newAccount(g *Gate, principal string, kind directory.BudgetKind) *account {
 	a.actors.turn, a.actors.waiting = make(chan struct{}, 1), make(chan *waitingClaim)
 	a.counters.Store(new([]*counter))
 	return a
-}
-
-func (a *account) askForRefill() {
-	select {
-	case a.gate.low <- a:
-	default: // a request will claim when the slice is empty
-	}
 }
 
 // charge counts all of the people, or none.
@@ -107,21 +104,45 @@ func (a *account) count(ctx context.Context, budgets []directory.Budget, people 
 	if !a.takeTurn(ctx, budgets) {
 		return false
 	}
-	defer a.endTurn()
+	counted := make(chan bool, 1)
+	own := slices.Clone(people) // the caller reuses people when it has given up
+	a.gate.tasks.start(func(background context.Context) {
+		defer a.endTurn()
+		counted <- a.claimAndCount(background, ctx.Err, budgets, own)
+	})
+	select {
+	case ok := <-counted:
+		return ok
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// claimAndCount claims places until the counter covers the people, and reports whether it has counted them. It gives
+// up between two claims if requestErr returns an error. The caller holds the turn.
+func (a *account) claimAndCount(
+	ctx context.Context, requestErr func() error, budgets []directory.Budget, people directory.Persons,
+) bool {
+	uptime := a.gate.uptime
 	c := a.counterFor(budgets)
 	if c == nil {
 		c = newCounter(budgets, a.gate.MaxBytes, a.askForRefill)
 		a.counters.Store(new(append(slices.Clone(*a.counters.Load()), c)))
 	}
-	for !c.count(budgets, people, uptime) {
+	for requestErr() == nil {
+		if c.count(budgets, people, uptime) {
+			return true
+		}
 		now := uptime()
-		if ctx.Err() != nil || int64(now) < c.retryAt.Load() {
+		if int64(now) < c.retryAt.Load() {
 			return false
 		}
 		claim := c.claimFor(budgets, people, now)
 		answer, err := a.send(ctx, &claim)
 		if err != nil {
-			_ = wait.For(ctx, retryPause) // the loop checks ctx
+			if !awaitRetry(ctx, err) {
+				return false
+			}
 			continue
 		}
 		c.receive(budgets, &claim, now, answer)
@@ -129,7 +150,12 @@ func (a *account) count(ctx context.Context, budgets []directory.Budget, people 
 			c.retryAt.Store(int64(uptime() + min(refusalBackoff, termOf(budgets)/4)))
 		}
 	}
-	return true
+	return false
+}
+
+// awaitRetry pauses after a claim has failed with err, and reports whether another claim may succeed.
+func awaitRetry(ctx context.Context, err error) bool {
+	return !errors.Is(err, cloakroom.ErrBudgetUnavailable) && wait.For(ctx, retryPause) == nil
 }
 
 // chargeByHash asks the directory until it has granted or refused the people, or ctx ends.
@@ -142,29 +168,7 @@ func (a *account) chargeByHash(ctx context.Context, budgets []directory.Budget, 
 	if err := oversized(budgets, people); err != nil {
 		return err
 	}
-	if !a.takeTurn(ctx, budgets) {
-		return cloakroom.ErrBudgetUnavailable
-	}
-	defer a.endTurn()
-	for !a.names.pay(budgets, people, uptime) {
-		if ctx.Err() != nil {
-			return cloakroom.ErrBudgetUnavailable
-		}
-		if uptime() < a.backoffUntil {
-			if answer := a.gate.directory.Spending().Predict(a.kind.Account(a.principal), budgets, people); answer.Wait > 0 {
-				return refusal(answer)
-			}
-		}
-		claim := a.names.claimFor(budgets, people)
-		switch answer, err := a.sendNames(ctx, &claim); {
-		case err != nil:
-			_ = wait.For(ctx, retryPause) // the loop checks ctx
-		case answer.Wait > 0 && claim.Keep == 0: // with Keep > 0, the node's unused slice may be the cause, so retry
-			a.backoffUntil = uptime() + refusalBackoff
-			return refusal(answer)
-		}
-	}
-	return nil
+	return a.await(ctx, budgets, people)
 }
 
 // takeTurn waits until the caller may send claims, and returns false if ctx ends first. It releases the leases
@@ -175,13 +179,17 @@ func (a *account) takeTurn(ctx context.Context, budgets []directory.Budget) bool
 	case <-ctx.Done():
 		return false
 	}
+	a.releaseOtherLeases(ctx, budgets)
+	return true
+}
+
+func (a *account) releaseOtherLeases(ctx context.Context, budgets []directory.Budget) {
 	for _, c := range *a.counters.Load() {
 		if l := c.lease.Load(); l != nil && !slices.Equal(l.budgets, budgets) {
 			c.end()
 			a.sendCounts(ctx, c)
 		}
 	}
-	return true
 }
 
 func (a *account) endTurn() { <-a.turn }
@@ -197,24 +205,32 @@ func (a *account) release(ctx context.Context) {
 	}
 }
 
-// maintain sends the claims that no request waits for: refills, and reports if they are due. It
-// ignores failures, because the next report repeats what is still due.
-func (a *account) maintain(ctx context.Context, report bool) {
+// report sends the reports that are due. It ignores failures, because the next report repeats what is still due.
+func (a *account) report(ctx context.Context) {
 	select {
 	case a.turn <- struct{}{}:
 		defer a.endTurn()
 	default:
-		return // a request is sending a claim
+		return // another claim is in flight
 	}
-	claim, due := directory.Claim{}, false
-	if report {
-		claim, due = a.names.report(a.gate.uptime())
-	} else {
-		claim, due = a.names.refillClaim()
-	}
-	if due && ctx.Err() == nil {
+	if claim, due := a.names.report(a.gate.uptime()); due && ctx.Err() == nil {
 		_, _ = a.sendNames(ctx, &claim)
 	}
+	a.maintainCounters(ctx)
+}
+
+// refill refills the slices for which a request has asked. After a failure, the next request asks again.
+func (a *account) refill(ctx context.Context) {
+	if claim, due := a.names.refillClaim(a.gate.uptime()); due {
+		if _, err := a.sendNames(ctx, &claim); err != nil {
+			awaitRetry(ctx, err)
+		}
+	}
+	a.maintainCounters(ctx)
+}
+
+// maintainCounters sends the background claims of the counters, and drops idle counters.
+func (a *account) maintainCounters(ctx context.Context) {
 	counters := *a.counters.Load()
 	for _, c := range counters {
 		a.sendCounts(ctx, c)
@@ -245,14 +261,13 @@ func (a *account) sendNames(ctx context.Context, claim *directory.Claim) (direct
 	now := a.gate.uptime()
 	answer, err := a.send(ctx, claim)
 	if err == nil {
-		a.names.receive(claim, now, answer)
+		a.names.receive(claim, now, a.gate.uptime()-now, answer)
 	}
 	return answer, err
 }
 
 func (a *account) send(ctx context.Context, claim *directory.Claim) (directory.Allowance, error) {
 	a.seq++
-	a.gate.claims.Add(1)
 	claim.Principal, claim.Kind, claim.Seq = a.principal, a.kind, a.seq
-	return a.gate.directory.Claim(ctx, *claim)
+	return a.gate.claim(ctx, *claim)
 }

@@ -11,7 +11,6 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/feature"
-	"cloakroom/internal/wait"
 )
 
 // actors is a node's state for the per-actor budgets of one principal. Actors get no slices, so the node keeps
@@ -80,7 +79,9 @@ func (a *account) chargeActor(ctx context.Context, actor uint64, budgets []direc
 		}
 		switch answer, err := a.sendActor(ctx, claim); {
 		case err != nil:
-			_ = wait.For(ctx, retryPause) // the loop checks ctx
+			if !awaitRetry(ctx, err) {
+				return cloakroom.ErrBudgetUnavailable
+			}
 		case answer.Wait > 0:
 			a.actors.backoffUntil.Store(int64(g.uptime() + refusalBackoff))
 			return refusal(answer)
@@ -95,15 +96,16 @@ func (a *account) chargeActor(ctx context.Context, actor uint64, budgets []direc
 // sendActor sends an actor's claim. From cluster level 3 on, claims that arrive while one is in flight are sent together.
 func (a *account) sendActor(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
 	if !feature.Level(a.gate.directory.Level()).PackedActors() || len(claim.Want) > cloakroom.MaxResolveIDs {
-		a.gate.claims.Add(1)
-		return a.gate.directory.Claim(ctx, claim)
+		return a.gate.claim(ctx, claim)
 	}
 	own := &waitingClaim{Claim: claim, done: make(chan error, 1)}
 	select {
 	case a.actors.waiting <- own:
 	case a.actors.turn <- struct{}{}:
-		a.sendTogether(ctx, own)
-		<-a.actors.turn
+		a.gate.tasks.start(func(ctx context.Context) { // the others must not lose their claim if this request ends
+			a.sendTogether(ctx, own)
+			<-a.actors.turn
+		})
 	case <-ctx.Done():
 	}
 	select {
@@ -129,8 +131,7 @@ func (a *account) sendTogether(ctx context.Context, next *waitingClaim) {
 			}
 		}
 	}
-	a.gate.claims.Add(1)
-	answer, err := a.gate.directory.Claim(ctx, claim)
+	answer, err := a.gate.claim(ctx, claim)
 	for i, c := range all {
 		if err == nil {
 			c.answer = answer.Actors[i]

@@ -28,6 +28,7 @@ import (
 // Directory keeps the count for the cluster.
 type Directory interface {
 	// Claim sends a claim to the directory. The claim may have been applied even if Claim returns an error.
+	// [cloakroom.ErrBudgetUnavailable] means that the directory is known to be down, so requests should not wait.
 	Claim(context.Context, directory.Claim) (directory.Allowance, error)
 	// Spending returns the budget counts in this node's replica of the directory, which may be out of date.
 	Spending() *directory.Spending
@@ -45,8 +46,9 @@ type Gate struct {
 
 	directory Directory
 	uptime    clock
-	accounts  sync.Map      // [directory.BudgetKind.Account] → *account
-	low       chan *account // accounts that wait for a refill
+	accounts  sync.Map // [directory.BudgetKind.Account] → *account
+	tasks     *tasks
+	claimTime atomic.Int64 // see ClaimTime
 
 	claims, unavailable atomic.Uint64
 }
@@ -54,12 +56,9 @@ type Gate struct {
 // clock returns the uptime.
 type clock = func() time.Duration
 
-// maxRefills bounds the accounts that wait for a refill.
-const maxRefills = 64
-
 // New returns a gate without any allowance. uptime must keep advancing while the machine sleeps.
 func New(d Directory, uptime func() time.Duration) *Gate {
-	return &Gate{MaxBytes: 16 << 20, Logger: slog.New(slog.DiscardHandler), directory: d, uptime: uptime, low: make(chan *account, maxRefills)}
+	return &Gate{MaxBytes: 16 << 20, Logger: slog.New(slog.DiscardHandler), directory: d, uptime: uptime, tasks: newTasks()}
 }
 
 // Charge counts all of the people against a principal's budgets, or none of them. budgets must not be empty. The
@@ -110,19 +109,36 @@ func (g *Gate) account(principal string, kind directory.BudgetKind) *account {
 	return a.(*account)
 }
 
-// Run refills slices, reports spending and releases expired slices, until ctx ends. On the directory's leader it
+// claim sends a claim of an account.
+func (g *Gate) claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
+	if err := ctx.Err(); err != nil {
+		return directory.Allowance{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	g.claims.Add(1)
+	sent := g.uptime()
+	answer, err := g.directory.Claim(ctx, claim)
+	if err == nil {
+		g.claimTime.Store(int64(g.uptime() - sent))
+	}
+	return answer, err
+}
+
+// ClaimTime returns how long the latest claim that the directory answered took.
+func (g *Gate) ClaimTime() time.Duration { return time.Duration(g.claimTime.Load()) }
+
+// Run reports spending and releases expired slices, until ctx ends. On the directory's leader it
 // also sends empty claims that advance the budgets' clock, while any person counts against a budget.
+// Before it returns, it ends the claims in flight.
 func (g *Gate) Run(ctx context.Context) {
+	defer g.tasks.stop()
 	due := time.NewTimer(directory.ReportEvery)
 	defer due.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case a := <-g.low:
-			ctx, cancel := context.WithTimeout(ctx, directory.ReportEvery)
-			a.maintain(ctx, false)
-			cancel()
 		case <-due.C:
 			g.report(ctx)
 			due.Reset(directory.ReportEvery)
@@ -131,13 +147,13 @@ func (g *Gate) Run(ctx context.Context) {
 }
 
 func (g *Gate) report(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, directory.ReportEvery)
-	defer cancel()
 	if g.directory.Leads() && !g.directory.Spending().Idle() {
+		ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 		_, _ = g.directory.Claim(ctx, directory.Claim{}) // after a failure, the next report advances the clock
+		cancel()
 	}
 	for _, a := range g.accounts.Range {
-		a.(*account).maintain(ctx, true)
+		a.(*account).report(ctx)
 		a.(*account).actors.dropExpired(g.uptime())
 		a.(*account).writes.dropExpired(g.uptime())
 	}

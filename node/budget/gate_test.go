@@ -176,8 +176,11 @@ func TestWithoutAQuorumANodeSpendsWhatItHolds(t *testing.T) {
 func TestTheSliceOfADeadNodeStaysSpent(t *testing.T) {
 	withCluster(t, "3300/1h", func(t *testing.T, w *testCluster) {
 		w.want(nil, 0, 0, 100)
+		w.locked(func() { w.noQuorum = true })
 		w.want(nil, 0, 100, 100) // never reported
 		w.restart(0)
+		synctest.Wait()
+		w.locked(func() { w.noQuorum = false })
 		w.advance(59 * time.Minute)
 		w.want(cloakroom.ErrBudgetExceeded, 0, 200, 3101)
 		w.want(nil, 0, 200, 3100)

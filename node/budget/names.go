@@ -12,9 +12,8 @@ import (
 const (
 	// stepsInTerm is the number of time steps in a term. Entries in the set of paid people expire only at a step.
 	stepsInTerm = 32
-	// minRefill is the smallest slice that is refilled before it runs out. A smaller one
-	// means that the budget is tight, and other nodes may need the places.
-	minRefill = 256
+	// slowClaim is the duration of a claim above which half a slice may not last until a refill has arrived.
+	slowClaim = 50 * time.Millisecond
 )
 
 // termOf returns how long a claim is valid. A person counts for up to one term longer than the window.
@@ -25,7 +24,7 @@ func termOf(budgets []directory.Budget) time.Duration {
 // slice is a number of people that the directory lets a node show without asking.
 type slice struct {
 	left     int
-	refillAt int           // fewer places than this trigger a refill; 0: no refill, or already requested
+	refillAt int           // fewer places than this trigger a refill; 0: there is no slice
 	ends     time.Duration // uptime at which the slice expires
 	renewAt  time.Duration // a use after this uptime triggers a refill
 }
@@ -33,12 +32,15 @@ type slice struct {
 // receive updates the slice after a claim, for which the directory has granted people places. sent is the uptime at which the
 // claim was sent. Those places include claim.Keep, of which requests may have spent some since then.
 func (s *slice) receive(claim *directory.Claim, sent time.Duration, people int) {
-	s.left, s.refillAt = max(s.left+people-claim.Keep, 0), 0
-	if people >= minRefill {
-		s.refillAt = people / 2
-	}
+	s.left = max(s.left+people-claim.Keep, 0)
+	s.refillAt = people / 2
 	length := time.Duration(claim.For) * time.Millisecond
 	s.ends, s.renewAt = max(s.ends, sent+length), max(s.renewAt, sent+length/2)
+}
+
+// low reports whether the slice should be refilled, because few places or little time are left.
+func (s *slice) low(now time.Duration) bool {
+	return s.refillAt > 0 && (s.left < s.refillAt || now >= s.renewAt)
 }
 
 // names is a node's state for the budgets that are charged by hash: the directory knows each person's hash.
@@ -51,6 +53,9 @@ type names struct {
 	slice
 	spent    directory.Persons // paid from the slice, and not yet confirmed by the directory
 	reserved int               // the most that the directory may have reserved for this node
+	reportAt time.Duration     // uptime before which no report is sent
+	due      bool              // a refill was asked for
+	latest   uint64            // a person of the latest request that found the slice low
 }
 
 // paid holds the people who may be shown without a further claim.
@@ -103,9 +108,12 @@ func (n *names) pay(budgets []directory.Budget, people directory.Persons, uptime
 		p.put(person, steps-steps*int(person>>8&0xff)/512)
 	}
 	n.left -= len(unpaid)
-	if len(unpaid) > 0 && n.refillAt > 0 && (n.left < n.refillAt || now >= n.renewAt) {
-		n.refillAt = 0
-		n.refill()
+	if len(people) > 0 && n.low(now) { // hasPaid fails once in each step, so requests for paid people get here too
+		n.latest = people[0]
+		if !n.due {
+			n.due = true
+			n.refill()
+		}
 	}
 	return true
 }
@@ -125,13 +133,15 @@ func (n *names) claimFor(budgets []directory.Budget, people directory.Persons) d
 
 // refillClaim returns a claim that refills the slice, and whether it is still needed. The directory refills only
 // if Want is not empty, so the claim lists one person who is already paid for.
-func (n *names) refillClaim() (directory.Claim, bool) {
+func (n *names) refillClaim(now time.Duration) (directory.Claim, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.paid.Load() == nil || n.refillAt > 0 || len(n.spent) == 0 {
+	needed := n.due && n.low(now)
+	n.due = false
+	if !needed {
 		return directory.Claim{}, false
 	}
-	return n.wanting(directory.Persons{n.spent[len(n.spent)-1]}), true
+	return n.wanting(directory.Persons{n.latest}), true
 }
 
 func (n *names) wanting(people directory.Persons) directory.Claim {
@@ -147,11 +157,12 @@ func (n *names) report(now time.Duration) (directory.Claim, bool) {
 		n.slice = slice{}
 		n.paid.Store(nil)
 	}
-	return directory.Claim{Spent: slices.Clone(n.spent), Keep: n.left}, n.reserved > n.left
+	return directory.Claim{Spent: slices.Clone(n.spent), Keep: n.left}, n.reserved > n.left && now >= n.reportAt
 }
 
-// receive applies the directory's answer to a claim. sent is the uptime at which the claim was sent.
-func (n *names) receive(claim *directory.Claim, sent time.Duration, answer directory.Allowance) {
+// receive applies the directory's answer to a claim. sent is the uptime at which the claim was sent,
+// and took is how long the answer took.
+func (n *names) receive(claim *directory.Claim, sent, took time.Duration, answer directory.Allowance) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.spent = slices.Delete(n.spent, 0, len(claim.Spent))
@@ -163,6 +174,10 @@ func (n *names) receive(claim *directory.Claim, sent time.Duration, answer direc
 		n.left, n.refillAt = 0, 0
 	default:
 		n.slice.receive(claim, sent, answer.Slice)
+		if took > slowClaim {
+			n.refillAt = answer.Slice - answer.Slice/8
+			n.reportAt = min(sent+directory.ReportEvery, n.ends)
+		}
 		p := n.paid.Load()
 		if steps := p.stepAt(n.ends) - p.advance(sent); steps > 0 {
 			for _, person := range claim.Want {

@@ -1,0 +1,162 @@
+package budget
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+)
+
+// maxSharedPeople limits the people of requests that share a claim, so that the claim fits a log entry.
+const maxSharedPeople = 8192
+
+// queue holds the work for an account's sender: the goroutine that claims for waiting requests and refills slices.
+// The sender runs only while there is work.
+type queue struct {
+	mu        sync.Mutex // no lock of names or of a counter is taken while it is held
+	arrived   []*request
+	refillDue bool
+	sending   bool
+}
+
+// request is a charge that waits for a claim.
+type request struct {
+	budgets []directory.Budget
+	people  directory.Persons // distinct
+	err     func() error      // not nil once the caller has given up
+	alone   bool              // a claim that it shared was refused
+	done    chan error        // capacity 1
+}
+
+// await hands a charge to the sender, which keeps people, and waits for the result.
+func (a *account) await(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
+	r := &request{budgets: budgets, people: people, err: ctx.Err, done: make(chan error, 1)}
+	a.queue.mu.Lock()
+	a.queue.arrived = append(a.queue.arrived, r)
+	a.startSenderLocked()
+	a.queue.mu.Unlock()
+	select {
+	case err := <-r.done:
+		return err
+	case <-ctx.Done():
+		return cloakroom.ErrBudgetUnavailable
+	}
+}
+
+func (a *account) askForRefill() {
+	a.queue.mu.Lock()
+	defer a.queue.mu.Unlock()
+	a.queue.refillDue = true
+	a.startSenderLocked()
+}
+
+func (a *account) startSenderLocked() {
+	if !a.queue.sending {
+		a.queue.sending = true
+		a.gate.tasks.start(a.runSender)
+	}
+}
+
+// next adds the new requests to waiting. If none waits, it reports whether a refill is due. Without either, the
+// sender must end.
+func (q *queue) next(waiting []*request) (all []*request, refill bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	waiting = append(waiting, q.arrived...)
+	q.arrived = nil
+	if len(waiting) > 0 {
+		return waiting, false
+	}
+	refill = q.refillDue
+	q.refillDue = false
+	q.sending = refill
+	return nil, refill
+}
+
+// runSender sends claims until the queue is empty.
+func (a *account) runSender(ctx context.Context) {
+	var waiting []*request
+	for working := true; working; {
+		a.turn <- struct{}{}
+		var refill bool
+		waiting, refill = a.queue.next(waiting)
+		switch {
+		case len(waiting) > 0:
+			waiting = a.serve(ctx, waiting)
+		case refill:
+			a.refill(ctx)
+		default:
+			working = false
+		}
+		a.endTurn()
+	}
+}
+
+// serve answers the requests that need no claim, and sends one claim for the others. It returns those that still wait.
+func (a *account) serve(ctx context.Context, waiting []*request) []*request {
+	waiting = slices.DeleteFunc(waiting, a.answerLocally)
+	if len(waiting) == 0 {
+		return nil
+	}
+	first := waiting[0]
+	a.releaseOtherLeases(ctx, first.budgets)
+	sharing, people := shareClaim(waiting)
+	claim := a.names.claimFor(first.budgets, people)
+	switch answer, err := a.sendNames(ctx, &claim); {
+	case err != nil:
+		if !awaitRetry(ctx, err) {
+			for _, r := range waiting {
+				r.done <- cloakroom.ErrBudgetUnavailable
+			}
+			return nil
+		}
+	case answer.Wait == 0:
+		return slices.DeleteFunc(waiting, a.answerLocally)
+	case len(sharing) > 1:
+		for _, r := range sharing {
+			r.alone = true
+		}
+	case claim.Keep == 0: // with Keep > 0, the node's unused slice may be the cause, so retry
+		a.backoffUntil = a.gate.uptime() + refusalBackoff
+		first.done <- refusal(answer)
+		return waiting[1:]
+	}
+	return waiting
+}
+
+// answerLocally answers r if that needs no claim, and reports whether r is finished.
+func (a *account) answerLocally(r *request) bool {
+	if r.err() != nil {
+		return true
+	}
+	if a.names.pay(r.budgets, r.people, a.gate.uptime) {
+		r.done <- nil
+		return true
+	}
+	if a.gate.uptime() < a.backoffUntil {
+		answer := a.gate.directory.Spending().Predict(a.kind.Account(a.principal), r.budgets, r.people)
+		if answer.Wait > 0 {
+			r.done <- refusal(answer)
+			return true
+		}
+	}
+	return false
+}
+
+// shareClaim returns the first requests that can share a claim, at least one, and their distinct people.
+func shareClaim(waiting []*request) ([]*request, directory.Persons) {
+	first := waiting[0]
+	people := slices.Clone(first.people)
+	count := 1
+	for _, r := range waiting[1:] {
+		fits := len(people)+len(r.people) <= maxSharedPeople
+		if first.alone || !fits || !slices.Equal(r.budgets, first.budgets) {
+			break
+		}
+		people = append(people, r.people...)
+		count++
+	}
+	return waiting[:count], distinct(people)
+}
