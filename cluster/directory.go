@@ -122,9 +122,10 @@ type Budgets struct{ c *Cluster }
 func (c *Cluster) Budgets() Budgets { return Budgets{c} }
 
 // Claim submits this node's claim on a budget to the directory and returns the allowance granted.
+// It fails at once with [cloakroom.ErrBudgetUnavailable] if the directory has long been without a majority.
 func (b Budgets) Claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
 	claim.Holder, claim.Binary = b.c.local.Incarnation, feature.Level(b.Level()).LargeBudgets() && claim.Actor == ""
-	result, err := b.c.dirClient.Change(ctx, &directory.Command{Claim: &claim})
+	result, err := b.c.dirClient.Claim(ctx, &claim)
 	if err != nil {
 		return directory.Allowance{}, err
 	}

@@ -85,10 +85,15 @@ func (a Allowance) result() Result {
 	return Result{Detail: string(text)}
 }
 
+// IsClaim reports whether an encoded command is a claim.
+func IsClaim(data []byte) bool {
+	return len(data) > 0 && (data[0] == claimFormat || bytes.HasPrefix(data[1:], []byte(`{"claim":`)))
+}
+
 // StampClaim adds the leader's incarnation and uptime to an encoded claim. It returns other
 // commands unchanged.
 func StampClaim(data []byte, incarnation string, uptime time.Duration) ([]byte, error) {
-	if len(data) == 0 || data[0] != claimFormat && !bytes.HasPrefix(data[1:], []byte(`{"claim":`)) {
+	if !IsClaim(data) {
 		return data, nil
 	}
 	var cmd Command

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -51,6 +52,36 @@ func (r *Replica) Apply(data []byte) (uint64, any, error) {
 		return 0, nil, err
 	}
 	defer r.endRequest()
+	return r.applyEntry(data)
+}
+
+// Outcome holds the machine's result for one entry, or an error as [Replica.Apply] returns it.
+type Outcome struct {
+	Result any
+	Err    error
+}
+
+// ApplyAll is [Replica.Apply] for entries that may be applied in any order. They are in flight together, so
+// they share writes to disk. Each entry has its own outcome.
+func (r *Replica) ApplyAll(entries [][]byte) []Outcome {
+	outcomes := make([]Outcome, len(entries))
+	if err := r.beginRequest(context.Background()); err != nil {
+		for i := range outcomes {
+			outcomes[i].Err = err
+		}
+		return outcomes
+	}
+	defer r.endRequest()
+	var applying sync.WaitGroup
+	for i, data := range entries { // raft stores those entries together whose senders already wait
+		applying.Go(func() { _, outcomes[i].Result, outcomes[i].Err = r.applyEntry(data) }) // ends with raft's answer
+	}
+	applying.Wait()
+	return outcomes
+}
+
+// applyEntry proposes one entry and waits for its result. The caller must have called beginRequest.
+func (r *Replica) applyEntry(data []byte) (uint64, any, error) {
 	if !r.Leads() {
 		return 0, nil, fmt.Errorf("propose to %s: %w", r.cfg.Group, errNotLeader)
 	}

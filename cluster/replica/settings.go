@@ -39,7 +39,7 @@ func settings(id string, logger hclog.Logger) *raft.Config {
 		// Each entry is already a batch, so a few are enough: at most 8 MiB must be sent within
 		// rpcTimeout. raft allocates a slice of this length for every commit.
 		MaxAppendEntries: 32,
-		// Only one entry is in flight at a time. A buffered channel could also hold an entry at shutdown,
+		// Callers form their own batches. A buffered channel could also hold an entry at shutdown,
 		// which would never get a response.
 		BatchApplyCh:     false,
 		ShutdownOnRemove: false,

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -13,10 +15,12 @@ import (
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wal"
+	"cloakroom/internal/wait"
 )
 
 // proposer applies directory changes while this node leads the directory. One goroutine proposes
-// one command per entry: changes are rare, and each depends on the result of the one before.
+// one command per entry. The commands that wait are proposed together and share their writes to disk. Their
+// order is free, because none of their callers has had an answer yet.
 type proposer struct {
 	*groups.Group
 	running sync.WaitGroup
@@ -27,8 +31,17 @@ type proposer struct {
 	changes chan *change
 }
 
-// maxChanges limits the queue of changes.
-const maxChanges = 256
+const (
+	// maxChanges limits the queue of changes.
+	maxChanges = 256
+	// maxBatch and maxBatchBytes end a batch of changes. raft sends a follower 32 entries at once.
+	maxBatch      = 32
+	maxBatchBytes = 256 << 10
+	// After claims have taken longer than slowCommit, the next batch waits for claimPause. A busy node claims again as
+	// soon as it has its answer. It would otherwise just miss that batch, and wait for two commits.
+	slowCommit = 100 * time.Millisecond
+	claimPause = 10 * time.Millisecond
+)
 
 // change is one queued command.
 type change struct {
@@ -37,6 +50,13 @@ type change struct {
 	result  directory.Result
 	err     error
 	done    chan struct{}
+}
+
+func (c *change) isClaim() bool { return directory.IsClaim(c.data) }
+
+func (c *change) finish(err error) {
+	c.err = err
+	close(c.done)
 }
 
 // newProposer creates a proposer and starts its goroutine.
@@ -48,41 +68,89 @@ func newProposer(g *groups.Group, encrypt func(dst, data []byte) ([]byte, error)
 
 // run applies changes until the proposer is closed and its queue is empty.
 func (pr *proposer) run() {
-	for c := range pr.changes {
-		if !c.claimed.CompareAndSwap(false, true) {
-			continue // the caller has given up
+	for first := range pr.changes {
+		batch := pr.takeBatch(first)
+		begun := time.Now()
+		pr.apply(batch)
+		if time.Since(begun) > slowCommit && slices.ContainsFunc(batch, (*change).isClaim) {
+			_ = wait.For(pr.OutcomeCtx, claimPause) // a shorter pause does no harm
 		}
-		c.err = pr.apply(c)
-		close(c.done)
 	}
 }
 
-func (pr *proposer) apply(c *change) error {
+// takeBatch returns c and the changes that wait behind it, except those whose callers have given up.
+func (pr *proposer) takeBatch(c *change) (batch []*change) {
+	for size := 0; ; c = <-pr.changes {
+		if c.claimed.CompareAndSwap(false, true) {
+			batch = append(batch, c)
+			size += len(c.data)
+		}
+		if len(pr.changes) == 0 || len(batch) == maxBatch || size >= maxBatchBytes {
+			return batch
+		}
+	}
+}
+
+// apply commits a batch, and finishes each of its changes.
+func (pr *proposer) apply(batch []*change) {
 	m, _ := pr.Lead()
+	var proposed []*change
+	var entries [][]byte
+	for _, c := range batch {
+		entry, err := pr.prepare(m, c)
+		if err != nil {
+			c.finish(err)
+			continue
+		}
+		proposed = append(proposed, c)
+		entries = append(entries, entry)
+	}
+	if len(proposed) == 0 {
+		return
+	}
+	outcomes := m.Replica.ApplyAll(entries)
+	ctx, cancel := context.WithTimeout(pr.OutcomeCtx, groups.ShortOutcomeTimeout) // for all undecided entries together
+	defer cancel()
+	// Followers learn of the commit at once, and can update their views. Claims change no view, so they are not worth an
+	// empty entry, for whose fsync the next claim would wait.
+	onlyClaims := !slices.ContainsFunc(proposed, func(c *change) bool { return !c.isClaim() })
+	if onlyClaims {
+		m.Replica.Announce()
+	} else if len(pr.changes) == 0 {
+		m.Replica.ProposeNoop()
+	}
+	for i, c := range proposed {
+		c.finish(c.takeResult(ctx, m, outcomes[i]))
+	}
+}
+
+// prepare returns the entry for c, once the log has room. m is nil if this node does not lead.
+func (pr *proposer) prepare(m *groups.Member, c *change) ([]byte, error) {
 	if m == nil {
-		return local.ErrNotLeader
+		return nil, local.ErrNotLeader
 	}
 	if m.Replica.Full() && !isUrgent(c.data) {
-		return errDiskFull
+		return nil, errDiskFull
 	}
 	if err := m.Replica.AwaitSpace(context.Background()); err != nil {
-		return groups.RedirectIfDeposed(m, err)
+		return nil, groups.RedirectIfDeposed(m, err)
 	}
-	encrypted, err := pr.encrypt(nil, c.data)
+	entry, err := pr.encrypt(nil, c.data)
 	if err != nil {
-		return fmt.Errorf("encrypt command: %w", err)
+		return nil, fmt.Errorf("encrypt command: %w", err)
 	}
-	_, answer, err := m.Replica.Apply(encrypted)
-	if lost := new(replica.Undecided); errors.As(err, &lost) {
-		_, answer, err = groups.AwaitOutcome(pr.OutcomeCtx, lost, groups.ShortOutcomeTimeout)
+	return entry, nil
+}
+
+// takeResult sets c.result from the outcome of its entry. It waits for an outcome that is undecided.
+func (c *change) takeResult(ctx context.Context, m *groups.Member, outcome replica.Outcome) error {
+	if lost := new(replica.Undecided); errors.As(outcome.Err, &lost) {
+		_, outcome.Result, outcome.Err = groups.AwaitOutcome(ctx, lost, groups.ShortOutcomeTimeout)
 	}
-	if err != nil {
-		return groups.RedirectIfDeposed(m, err)
+	if outcome.Err != nil {
+		return groups.RedirectIfDeposed(m, outcome.Err)
 	}
-	c.result = answer.(directory.Result)
-	if len(pr.changes) == 0 {
-		m.Replica.ProposeNoop() // followers then learn of the commit at once, and can update their views
-	}
+	c.result = outcome.Result.(directory.Result)
 	return nil
 }
 

@@ -21,6 +21,9 @@ const (
 // NoteLocalLeaders notes the leaders that the local replicas know. It reports whether that
 // covers all shards. If not, the other nodes must be asked what they lead.
 func (rt *Router) NoteLocalLeaders() (all bool) {
+	if dir := rt.groups.Dir; dir.FollowsLeader() {
+		dir.SawLeader(rt.local.Ticks())
+	}
 	all = true
 	for _, s := range rt.groups.AllShards() {
 		if s.FollowsLeader() {

@@ -1,0 +1,67 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+)
+
+// timeClaim sends an empty claim, and returns how long that took.
+func (n *testNode) timeClaim(t *testing.T) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+	defer cancel()
+	begun := time.Now()
+	_, err := n.Budgets().Claim(ctx, directory.Claim{})
+	return time.Since(begun), err
+}
+
+func TestAClaimWaitsForAnElectionButNotForALostMajority(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		h := newTestCluster(t, 3, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level = 2 })
+		h.awaitDirectoryVoters(3)
+		advance(10 * time.Second)
+		leader := h.directoryLeader()
+		others := slices.DeleteFunc(h.names(), func(name string) bool { return name == leader })
+		n := h.node(others[0])
+		h.kill(leader)
+		synctest.Wait()
+		if _, err := n.timeClaim(t); err != nil {
+			t.Fatalf("during an election: %v", err)
+		}
+		h.kill(others[1])
+		advance(time.Second)
+		took, err := n.timeClaim(t)
+		if !errors.Is(err, cloakroom.ErrBudgetUnavailable) || took < 2*time.Second || took > 6*time.Second {
+			t.Errorf("as the outage begins: got %v after %v, want a refusal once an election would be over", err, took)
+		}
+		if took, err := n.timeClaim(t); !errors.Is(err, cloakroom.ErrBudgetUnavailable) || took > 0 {
+			t.Errorf("later: got %v after %v, want a refusal at once", err, took)
+		}
+	})
+}
+
+func TestAClaimTakesOneEntryAndFollowersApplyItAtOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		h := newTestCluster(t, 3, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level = 2 })
+		h.awaitDirectoryVoters(3)
+		advance(2 * time.Second)
+		synctest.Wait()
+		leader := h.node(h.directoryLeader())
+		want := leader.groups.Dir.Member().Replica.Progress().Last + 1
+		if _, err := leader.timeClaim(t); err != nil {
+			t.Fatal(err)
+		}
+		advance(20 * time.Millisecond)
+		for _, name := range h.names() {
+			if got := h.node(name).groups.Dir.Member().Replica.Progress(); got.Last != want || got.Applied != want {
+				t.Errorf("%s: got %+v, want %d entries, all applied", name, got, want)
+			}
+		}
+	})
+}

@@ -1,0 +1,71 @@
+package dirclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/local"
+)
+
+// claimCheckInterval is how often a claim in flight checks whether its answer can still come.
+const claimCheckInterval = local.TickInterval / 4
+
+var (
+	errNoMajority = fmt.Errorf("the directory has no majority: %w", cloakroom.ErrBudgetUnavailable)
+	errAbandoned  = errors.New("the directory has lost the leader that was asked")
+)
+
+// Claim applies a claim on a budget. It waits for a slow commit and for an election, but returns
+// [cloakroom.ErrBudgetUnavailable] once the directory has been without a majority for longer than an election takes.
+// After an election it sends the claim again, which is harmless, because the old leader may never answer.
+func (dc *Client) Claim(ctx context.Context, claim *directory.Claim) (directory.Result, error) {
+	for !dc.lostMajority() {
+		if result, err := dc.claimInTerm(ctx, claim); !errors.Is(err, errAbandoned) {
+			return result, err
+		}
+	}
+	return directory.Result{}, errNoMajority
+}
+
+// claimInTerm sends a claim. It returns errAbandoned if the Raft term ends or the majority is lost before the answer.
+func (dc *Client) claimInTerm(ctx context.Context, claim *directory.Claim) (directory.Result, error) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	term := dc.term()
+	watching.Go(func() { // ends with ctx
+		for dc.local.Sleep(ctx, nil, claimCheckInterval) == nil {
+			if dc.term() != term || dc.lostMajority() {
+				cancel(errAbandoned)
+				return
+			}
+		}
+	})
+	result, err := dc.Change(ctx, &directory.Command{Claim: claim})
+	if err != nil && errors.Is(context.Cause(ctx), errAbandoned) {
+		return result, errAbandoned
+	}
+	return result, err
+}
+
+// term returns the Raft term of this node's replica of the directory, or 0 if it has none.
+func (dc *Client) term() uint64 {
+	if m := dc.groups.Dir.Member(); m != nil {
+		return m.Replica.Term()
+	}
+	return 0
+}
+
+// lostMajority reports whether the directory has long had no leader, and this node hears too few voters to elect one.
+func (dc *Client) lostMajority() bool {
+	if dc.local.Alone() || !dc.net.Router.Down(dc.groups.Dir) {
+		return false
+	}
+	status, _ := dc.net.Monitor.GroupStatus(dc.groups.Dir, nil)
+	return !status.Majority
+}
