@@ -30,7 +30,7 @@ func TestAClaimWaitsForAnElectionButNotForALostMajority(t *testing.T) {
 		others := slices.DeleteFunc(h.names(), func(name string) bool { return name == leader })
 		n := h.node(others[0])
 		h.kill(leader)
-		synctest.Wait()
+		advance(100 * time.Millisecond) // the connection has closed, and no election has begun
 		if _, err := n.timeClaim(t); err != nil {
 			t.Fatalf("during an election: %v", err)
 		}
@@ -42,6 +42,25 @@ func TestAClaimWaitsForAnElectionButNotForALostMajority(t *testing.T) {
 		}
 		if took, err := n.timeClaim(t); !errors.Is(err, cloakroom.ErrBudgetUnavailable) || took > 0 {
 			t.Errorf("later: got %v after %v, want a refusal at once", err, took)
+		}
+	})
+}
+
+func TestNoRequestWaitsForAShardThatHasLongLostItsMajority(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		h := newTestCluster(t, 3, 1, nil)
+		h.awaitTolerance(1)
+		h.kill("n1")
+		h.kill("n2")
+		advance(7 * time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		begun := time.Now()
+		_, readErr := h.node("n3").readLeased(ctx, 0, 1)
+		for _, err := range []error{readErr, h.node("n3").deposit(ctx, 0, 1, "v")} {
+			if took := time.Since(begun); !errors.Is(err, cloakroom.ErrUnavailable) || took > 0 {
+				t.Errorf("got %v after %v, want a refusal at once", err, took)
+			}
 		}
 	})
 }

@@ -54,7 +54,8 @@ func newWriter(c *Cluster) *writer {
 
 // Propose applies commands to a shard. It returns one result per command, in order, and the index
 // that a read can wait for. Each command is atomic, but the call as a whole is not. The shard's
-// leader may be on any node. While there is no leader, Propose waits for one.
+// leader may be on any node. While there is no leader, Propose waits for one, unless the shard
+// has long been without a majority.
 //
 // [cloakroom.ErrOverloaded], [cloakroom.ErrMemoryFull], [cloakroom.ErrStarting] and
 // [cloakroom.ErrUnavailable] mean that no command was applied. [cloakroom.ErrOutcomeUnknown]
@@ -68,6 +69,9 @@ func (c *Cluster) Propose(ctx context.Context, shard cloakroom.ShardID, commands
 	}
 	if len(commands) == 0 {
 		return nil, cloakroom.Index{}, nil
+	}
+	if c.net.Monitor.LostMajority(s.Group) {
+		return nil, cloakroom.Index{}, fmt.Errorf("propose to shard %d: no majority: %w", shard, local.ErrNotLeader)
 	}
 	p := c.writer.newProposal(commands)
 	defer c.writer.putProposal(p)

@@ -131,6 +131,29 @@ func stall(fsys *disktest.FS) (lift func()) {
 	return func() { fsys.Before(nil); close(over) }
 }
 
+func TestEntriesThatAreAppliedTogetherShareTheirFsyncs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDurable(t, nil, "a", "b", "c")
+		d.write(d.peers["a"], 50)
+		var entries [][]byte
+		for range 10 {
+			entries = append(entries, d.entry(50))
+		}
+		lift := stall(d.disks["a"])
+		begin := time.Now()
+		for i, outcome := range d.peers["a"].ApplyAll(entries) {
+			if outcome.Err != nil {
+				t.Errorf("entry %d: %v", i, outcome.Err)
+			}
+		}
+		if took := time.Since(begin); took >= 3*stalled {
+			t.Errorf("ten entries took %v, want at most two fsyncs", took)
+		}
+		lift()
+		d.same("a", "b", "c")
+	})
+}
+
 // A briefly stalled disk, on the leader or on a follower, only delays writes. The leader stays the same.
 func TestAStalledDiskCostsNoLead(t *testing.T) {
 	for _, slow := range []string{"a", "b"} {

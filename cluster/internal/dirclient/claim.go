@@ -23,7 +23,7 @@ var (
 // [cloakroom.ErrBudgetUnavailable] once the directory has been without a majority for longer than an election takes.
 // After an election it sends the claim again, which is harmless, because the old leader may never answer.
 func (dc *Client) Claim(ctx context.Context, claim *directory.Claim) (directory.Result, error) {
-	for !dc.lostMajority() {
+	for !dc.net.Monitor.LostMajority(dc.groups.Dir) {
 		if result, err := dc.claimInTerm(ctx, claim); !errors.Is(err, errAbandoned) {
 			return result, err
 		}
@@ -40,7 +40,7 @@ func (dc *Client) claimInTerm(ctx context.Context, claim *directory.Claim) (dire
 	term := dc.term()
 	watching.Go(func() { // ends with ctx
 		for dc.local.Sleep(ctx, nil, claimCheckInterval) == nil {
-			if dc.term() != term || dc.lostMajority() {
+			if dc.term() != term || dc.net.Monitor.LostMajority(dc.groups.Dir) {
 				cancel(errAbandoned)
 				return
 			}
@@ -59,13 +59,4 @@ func (dc *Client) term() uint64 {
 		return m.Replica.Term()
 	}
 	return 0
-}
-
-// lostMajority reports whether the directory has long had no leader, and this node hears too few voters to elect one.
-func (dc *Client) lostMajority() bool {
-	if dc.local.Alone() || !dc.net.Router.Down(dc.groups.Dir) {
-		return false
-	}
-	status, _ := dc.net.Monitor.GroupStatus(dc.groups.Dir, nil)
-	return !status.Majority
 }

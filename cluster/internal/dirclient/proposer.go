@@ -111,10 +111,9 @@ func (pr *proposer) apply(batch []*change) {
 	outcomes := m.Replica.ApplyAll(entries)
 	ctx, cancel := context.WithTimeout(pr.OutcomeCtx, groups.ShortOutcomeTimeout) // for all undecided entries together
 	defer cancel()
-	// Followers learn of the commit at once, and can update their views. Claims change no view, so they are not worth an
-	// empty entry, for whose fsync the next claim would wait.
-	onlyClaims := !slices.ContainsFunc(proposed, func(c *change) bool { return !c.isClaim() })
-	if onlyClaims {
+	// Either way followers learn of the commit at once, and can update their views. A claim is often followed by
+	// another, which would wait for the fsync of an empty entry.
+	if slices.ContainsFunc(proposed, (*change).isClaim) {
 		m.Replica.Announce()
 	} else if len(pr.changes) == 0 {
 		m.Replica.ProposeNoop()

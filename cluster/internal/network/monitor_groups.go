@@ -90,6 +90,16 @@ func (mo *Monitor) GroupStatus(g *groups.Group, led map[directory.GroupID]string
 	return s, ready
 }
 
+// LostMajority reports whether g has had no leader for longer than an election takes, and this node hears too few of
+// its voters to elect one. A request for g then need not wait.
+func (mo *Monitor) LostMajority(g *groups.Group) bool {
+	if mo.local.Alone() || !mo.router.Down(g) {
+		return false
+	}
+	status, _ := mo.GroupStatus(g, nil)
+	return !status.Majority
+}
+
 // CheckVoters asks the voters of g on live nodes whether they work, and takes the others from s.Tolerates. A replica does not work
 // while it loads, after it has failed, or if it does not answer in time. Nodes of every release answer this.
 func (mo *Monitor) CheckVoters(ctx context.Context, g directory.GroupID, s *GroupStatus) {
