@@ -58,7 +58,13 @@ type clock = func() time.Duration
 
 // New returns a gate without any allowance. uptime must keep advancing while the machine sleeps.
 func New(d Directory, uptime func() time.Duration) *Gate {
-	return &Gate{MaxBytes: 16 << 20, Logger: slog.New(slog.DiscardHandler), directory: d, uptime: uptime, tasks: newTasks()}
+	return &Gate{
+		MaxBytes:  16 << 20,
+		Logger:    slog.New(slog.DiscardHandler),
+		directory: d,
+		uptime:    uptime,
+		tasks:     newTasks(),
+	}
 }
 
 // Charge counts all of the people against a principal's budgets, or none of them. budgets must not be empty. The

@@ -37,10 +37,10 @@ const (
 	// maxBatch and maxBatchBytes end a batch of changes. raft sends a follower 32 entries at once.
 	maxBatch      = 32
 	maxBatchBytes = 256 << 10
-	// After claims have taken longer than slowCommit, the next batch waits for claimPause. A busy node claims again as
-	// soon as it has its answer. It would otherwise just miss that batch, and wait for two commits.
+	// After claims have taken longer than slowCommit, the next batch waits for 1/pauseShare of that time. A busy node
+	// claims again as soon as it has its answer. It would otherwise just miss that batch, and wait for two commits.
 	slowCommit = 100 * time.Millisecond
-	claimPause = 10 * time.Millisecond
+	pauseShare = 16
 )
 
 // change is one queued command.
@@ -72,8 +72,8 @@ func (pr *proposer) run() {
 		batch := pr.takeBatch(first)
 		begun := time.Now()
 		pr.apply(batch)
-		if time.Since(begun) > slowCommit && slices.ContainsFunc(batch, (*change).isClaim) {
-			_ = wait.For(pr.OutcomeCtx, claimPause) // a shorter pause does no harm
+		if took := time.Since(begun); took > slowCommit && slices.ContainsFunc(batch, (*change).isClaim) {
+			_ = wait.For(pr.OutcomeCtx, min(took/pauseShare, slowCommit)) // a shorter pause does no harm
 		}
 	}
 }
