@@ -67,3 +67,16 @@ func TestANodeStartsWhenTheDirectoryIsSlow(t *testing.T) {
 		s.giveShares(s.startSealed()).waitReady()
 	})
 }
+
+// The removal at the provisional person was given up after three seconds, so every attempt had an unknown outcome.
+func TestAValueMovesWhenItsRemovalIsSlow(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		logs := newSlowLogs("/shards/")
+		s := newCluster(t, options{disk: "continuous", config: logs.use})
+		person := s.deposit(withEmail("old@example.org"))
+		draft := s.deposit(signUp("new@example.org"))
+		logs.delay.Store(int64(3100 * time.Millisecond))
+		defer logs.delay.Store(0)
+		s.callSubject("PATCH", person, "", moveEmail(draft, "new@example.org")).want(t, 200, "")
+	})
+}

@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 	"errors"
+	"time"
 
 	"cloakroom"
 	"cloakroom/node/api"
@@ -51,7 +52,11 @@ func (w *write) removeMoved(ctx context.Context) error {
 	}
 	req := *w.req
 	req.HasIfMatch, req.IdempotencyKey, req.ReplyIndex = false, nil, nil
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), uniqueTimeout)
+	timeout := uniqueTimeout
+	if deadline, limited := ctx.Deadline(); limited {
+		timeout = max(timeout, time.Until(deadline)) // on slow disks it may need the rest of the request's time
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	if err := w.Write(ctx, &req, &Operation{Action: policy.Update, moved: true}, items, results); err != nil && !isGone(err) {
 		return errNotRemoved
