@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"cloakroom"
 	"cloakroom/bench/load"
 	"cloakroom/client"
 	"cloakroom/internal/sysapi"
@@ -37,18 +38,20 @@ func (r *run) busy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	rows, err := r.compareResolves(ctx, ofEverybody, people, []*target{t})
-	if err != nil {
+	if err := r.resolveAll(ctx, people, t); err != nil {
 		return err
 	}
-	r.part.Rows = nil
 	works, err := r.prepareWork(ctx, t.node)
 	if err != nil {
 		return err
 	}
 	plan := resolvePlan(t, r.random(people, page))
 	for _, w := range works {
-		if err := r.compareBusy(ctx, t, plan, rows[0].rate()/page/4, w); err != nil {
+		capacity, err := r.capacity(ctx, job{t, plan}, nil)
+		if err != nil {
+			return err
+		}
+		if err := r.compareBusy(ctx, t, plan, loadShare*capacity, w); err != nil {
 			return fmt.Errorf("%s: %w", w.name, err)
 		}
 	}
@@ -60,8 +63,14 @@ func (r *run) busy(ctx context.Context) error {
 func (r *run) prepareWork(ctx context.Context, n *node) ([]work, error) {
 	admin, adminErr := n.client(ctx, "admin", "--action", "schema-read,schema-write")
 	searcher, searcherErr := n.client(ctx, "searcher", "--action", "search", "--purpose", "display", "--field", "display_name", "--budget", maxBudget)
+	nightly, nightlyErr := n.client(ctx, "nightly", "--action", "resolve", "--purpose", "display", "--all-fields", "--budget", maxBudget)
+	callers := 6 * r.Connections
+	var ids []cloakroom.Pseudonym
+	for i := range min(1000, budgetPeople(r.People)) {
+		ids = append(ids, r.population.ID(uint64(i)))
+	}
 	file, rows := n.cluster.path("people.csv"), r.FewerPeople/5
-	if err := errors.Join(adminErr, searcherErr, writeCSV(file, r.population, "key", importKey, importColumns, rows)); err != nil {
+	if err := errors.Join(adminErr, searcherErr, nightlyErr, writeCSV(file, r.population, "key", importKey, importColumns, rows)); err != nil {
 		return nil, err
 	}
 	_, err := r.buildIndex(ctx, n, admin, "display_name", func(f *client.SchemaField) { f.Search = "partial" })
@@ -74,6 +83,12 @@ func (r *run) prepareWork(ctx context.Context, n *node) ([]work, error) {
 		{"the first 100 of everybody by name", func() error {
 			_, err := searcher.Search(ctx, client.Search{Field: "display_name", Order: client.Ascending, Limit: sortedHits})
 			return err
+		}},
+		{fmt.Sprintf("%d resolves of %s ids at once, by another principal", callers, thousands(len(ids))), func() error {
+			return together(callers, func(int) error {
+				_, err := nightly.Resolve(ctx, ids, client.Query{Fields: []string{"display_name"}})
+				return err
+			})
 		}},
 		{"`import` of " + thousands(rows) + " people", func() error {
 			dir, err := os.MkdirTemp(n.cluster.dir, "") // the same map would continue the last import
@@ -123,10 +138,10 @@ func (r *run) compareBusy(ctx context.Context, t *target, plan *load.Plan, rate 
 
 func (p *Part) busyTable(b *bytes.Buffer) {
 	if len(p.Busy) > 0 {
-		head(b, "p99 of "+thousands(p.Busy[0].PageRate)+" pages a second in ms; lower is better", "during the work", "quiet", "ratio", "seconds for the work")
+		head(b, "p99 of a page in ms; lower is better", "pages/s", "during the work", "quiet", "ratio", "seconds for the work")
 	}
 	for _, v := range p.Busy {
-		line(b, v.Work, v.P99.String(), v.QuietP99.String(), ratio(v.P99.Median, v.QuietP99.Median), figure(v.Seconds.Median))
+		line(b, v.Work, thousands(v.PageRate), v.P99.String(), v.QuietP99.String(), ratio(v.P99.Median, v.QuietP99.Median), figure(v.Seconds.Median))
 	}
 }
 

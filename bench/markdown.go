@@ -47,6 +47,7 @@ func (p *Part) write(b *bytes.Buffer) {
 	p.searchTable(b)
 	p.figureTable(b)
 	p.waysTable(b, Spread.String)
+	p.writersTable(b)
 	p.rowTable(b)
 	p.latencyTable(b)
 	p.busyTable(b)
@@ -77,6 +78,18 @@ func (p *Part) waysTable(b *bytes.Buffer, text func(Spread) string) {
 		our := p.Ways[0]
 		line(b, w.Name, text(w.Page), ratio(our.Page.Median, w.Page.Median), text(w.Rate), ratio(our.Rate.Median, w.Rate.Median),
 			text(w.Write), ratio(our.Write.Median, w.Write.Median))
+	}
+}
+
+func (p *Part) writersTable(b *bytes.Buffer) {
+	if len(p.Ways) > 0 {
+		rate := fmt.Sprintf("durable writes a second for %d callers; higher is better", p.Setting.Connections)
+		head(b, "where the names are", rate, "ratio")
+	}
+	for _, w := range p.Ways {
+		if w.WriteRate.Median > 0 {
+			line(b, w.Name, w.WriteRate.String(), ratio(p.Ways[0].WriteRate.Median, w.WriteRate.Median))
+		}
 	}
 }
 
@@ -131,10 +144,11 @@ func (p *Part) rowTable(b *bytes.Buffer) {
 
 func (p *Part) latencyTable(b *bytes.Buffer) {
 	if len(p.Latencies) > 0 {
-		head(b, "latency in ms; lower is better", "server", "seconds", "pages/s", "p50", "p90", "p99", "p99.9", "max")
+		head(b, "latency in ms; lower is better", "server", "seconds", "pages/s", "p50", "p90", "p99", "p99.9", "max", "steal, %")
 	}
 	for _, l := range p.Latencies {
-		line(b, l.Title, l.Server, figure(l.Seconds), thousands(l.RequestsPerSecond), figure(l.P50), figure(l.P90), figure(l.P99), figure(l.P999), figure(l.Max))
+		line(b, l.Title, l.Server, figure(l.Seconds), thousands(l.RequestsPerSecond), figure(l.P50), figure(l.P90), figure(l.P99), figure(l.P999), figure(l.Max),
+			fmt.Sprintf("%.1f", l.StealPercent))
 	}
 }
 

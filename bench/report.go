@@ -92,6 +92,7 @@ type Latency struct {
 	P99               float64 `json:"p99_ms"`
 	P999              float64 `json:"p999_ms"`
 	Max               float64 `json:"max_ms"`
+	StealPercent      float64 `json:"steal_percent"`
 }
 
 // Import is the rate of `cloakroom import` for a file with Rows rows.
@@ -101,8 +102,6 @@ type Import struct {
 	Rows      int    `json:"rows"`
 	PerSecond Spread `json:"rows_per_second"`
 }
-
-func (row Row) rate() float64 { return row.PerSecond.Median }
 
 func (row Row) requestRate() Spread {
 	s, batch := row.PerSecond, float64(row.Batch)

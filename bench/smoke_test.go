@@ -65,7 +65,7 @@ func TestSmoke(t *testing.T) {
 	if err := json.Unmarshal(mustContain(t, filepath.Join(cfg.Out, "bench.json")), &saved); err != nil || !bytes.Equal(saved.Markdown(), report.Markdown()) {
 		t.Errorf("bench.json holds another report: %v", err)
 	}
-	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| leases | on |", "after erasing", "one slow value", "bytes a person after", "| seconds for a restart after a kill |")
+	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| leases | on |", "steal, %", "durable writes a second for 4 callers", "after erasing", "one slow value", "bytes a person after", "| seconds for a restart after a kill |")
 	copied := filepath.Join(t.TempDir(), "README.md")
 	server.Must(t, errors.Join(writeFile(copied, mustContain(t, "../README.md")), Publish(cfg.Out, copied)))
 	mustContain(t, copied, "pages a second for 4 callers")
@@ -81,7 +81,7 @@ func TestIntegrationBackupsAndKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if v := report.part("busy").Busy; len(v) != 4 || slices.ContainsFunc(v, func(b Busy) bool { return b.P99.Min <= 0 || b.QuietP99.Min <= 0 || b.Seconds.Min <= 0 }) {
+	if v := report.part("busy").Busy; len(v) != 5 || slices.ContainsFunc(v, func(b Busy) bool { return b.P99.Min <= 0 || b.QuietP99.Min <= 0 || b.Seconds.Min <= 0 }) {
 		t.Errorf("busy %+v", v)
 	}
 	checkFigures(t, *report.part("three"))

@@ -20,17 +20,21 @@ import (
 
 // Way holds the figures of one way to store names.
 type Way struct {
-	Name  string `json:"name"`
-	Page  Spread `json:"page_ms"`
-	Rate  Spread `json:"pages_per_second"`
-	Write Spread `json:"write_ms"`
+	Name      string `json:"name"`
+	Page      Spread `json:"page_ms"`
+	Rate      Spread `json:"pages_per_second"`
+	Write     Spread `json:"write_ms"`
+	WriteRate Spread `json:"writes_per_second"`
 }
 
 // way reads and writes names as an application in Go would.
 type way struct {
-	name    string
-	read    func(*roster) ([]string, error)                // safe for concurrent use
-	write   func(name string) (cloakroom.Pseudonym, error) // stores a new person; nil if that would not be durable
+	name  string
+	read  func(*roster) ([]string, error)                // safe for concurrent use
+	write func(name string) (cloakroom.Pseudonym, error) // stores a new person; nil if that would not be durable
+
+	begun   atomic.Uint64 // writes
+	mu      sync.Mutex
 	written roster
 }
 
@@ -67,8 +71,10 @@ func (w *way) check(p *roster) error {
 }
 
 func (r *run) writeNext(w *way) error {
-	name := string(r.population.AppendName(nil, uint64(len(w.written.ids))))
+	name := string(r.population.AppendName(nil, w.begun.Add(1)))
 	id, err := w.write(name)
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.written.add(id, name)
 	return err
 }
@@ -165,21 +171,28 @@ func (r *run) compareWays(ways []*way, pages []*roster, node *server.Server) err
 		rate, err := callRate(1, r.WarmUp, func() error { return r.writeNext(w) })
 		return 1e3 / rate, err
 	})
-	measure(1, func(w *way) (float64, error) { return 0, w.checkWrites() })
-	rates := measure(r.Rounds, func(w *way) (float64, error) {
+	rateAlone := func(w *way, call func() error) (float64, error) {
 		if w != ways[0] { // the node's background work must not take the cores from another way
 			if err := node.Pause(); err != nil {
 				return 0, err
 			}
 			defer node.Resume()
 		}
-		return callRate(r.Connections, r.Round, read(w))
+		return callRate(r.Connections, r.Round, call)
+	}
+	rates := measure(r.Rounds, func(w *way) (float64, error) { return rateAlone(w, read(w)) })
+	writeRates := measure(r.Rounds, func(w *way) (float64, error) { // last, because it makes the tables larger
+		if w.write == nil {
+			return 0, nil
+		}
+		return rateAlone(w, func() error { return r.writeNext(w) })
 	})
+	measure(1, func(w *way) (float64, error) { return 0, w.checkWrites() })
 	if failure != nil {
 		return failure
 	}
 	for i, w := range ways {
-		r.part.Ways = append(r.part.Ways, Way{w.name, *spreadOf(times[i]), *spreadOf(rates[i]), *spreadOf(writes[i])})
+		r.part.Ways = append(r.part.Ways, Way{w.name, *spreadOf(times[i]), *spreadOf(rates[i]), *spreadOf(writes[i]), *spreadOf(writeRates[i])})
 	}
 	return nil
 }

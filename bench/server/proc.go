@@ -29,3 +29,22 @@ func (s *Server) RSS() (int64, error) {
 	status, err := proc.NewStatus()
 	return int64(status.VmRSS), err
 }
+
+// StealDuring calls work. It returns the seconds for which the host kept this machine's processors from running
+// meanwhile, and the seconds that have passed on all of them together.
+func StealDuring(work func() error) (stolen, passed float64, _ error) {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return 0, 0, err
+	}
+	before, err := proc.Stat()
+	if err != nil {
+		return 0, 0, err
+	}
+	began := time.Now()
+	if err := work(); err != nil {
+		return 0, 0, err
+	}
+	after, err := proc.Stat()
+	return after.CPUTotal.Steal - before.CPUTotal.Steal, time.Since(began).Seconds() * float64(len(after.CPU)), err
+}
