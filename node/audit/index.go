@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -115,6 +116,7 @@ type indexUpdate struct {
 	*Index
 	stored map[string]bool // the names in the folder
 	aead   AEAD            // nil until it is needed
+	writer *indexWriter    // likewise
 	failed error           // no more can be written
 }
 
@@ -209,21 +211,22 @@ func (u *indexUpdate) build(ctx context.Context, files FileSet, v *logFile, numb
 		return err
 	}
 	defer f.Close()
-	var key monthKey[Cipher]
-	replaceKeys(&key, u.cfg.Replaced)
+	if u.writer == nil {
+		u.writer = newIndexWriter(u.cfg.Replaced)
+	}
 	r, err := readParts(f, v.plain, number, u.cfg.PartBytes)
 	for ; err == nil; err = u.mayWrite(ctx) {
-		name, w := partName(v, r.number), newIndexWriter(&key)
+		name := partName(v, r.number)
+		u.writer.reset()
 		p := r.summarize(ctx, func(covered []byte, head Head, at time.Time) {
-			w.add(covered, head, at)
+			u.writer.add(covered, head, at)
 			u.yield(len(covered))
 		})
 		s := indexSummary{part: p, Source: sourceOf(f, v, &p)}
-		data, err := w.encode(u.aead, name, s, u.yield)
-		if err := cmp.Or(err, ctx.Err()); err != nil {
+		if err := ctx.Err(); err != nil {
 			return err
 		}
-		u.failed = u.write(name, data)
+		u.failed = u.write(name, func(file io.Writer) error { return u.writer.encode(file, u.aead, name, s, u.yield) })
 		if u.failed != nil {
 			return u.failed
 		}
@@ -243,14 +246,14 @@ func (u *indexUpdate) mayWrite(ctx context.Context) error {
 }
 
 // write stores the index of a part. The sync keeps its pages from piling up in front of the log's own syncs.
-func (x *Index) write(name string, data []byte) error {
+func (x *Index) write(name string, encode func(io.Writer) error) error {
 	path := filepath.Join(x.cfg.Dir, "incomplete")
 	_ = os.Remove(path) // left by a crash
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
+	err = encode(f)
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return errors.Join(err, os.Remove(path))
 	}

@@ -3,8 +3,6 @@ package audit
 import (
 	"bytes"
 	"compress/flate"
-	"crypto/rand"
-	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -28,10 +26,11 @@ import (
 // summary. The additional data is the file's name. The text of an entry ends where its list of people begins, and is empty if it names
 // nobody. An entry that every search must see is whole, and listed under the zero token.
 const (
-	indexFormat  = 1
-	saltBytes    = 20
-	indexHeader  = 1 + saltBytes + 4
-	summaryBlock = -1
+	indexFormat   = 1
+	saltBytes     = 20
+	indexHeader   = 1 + saltBytes + 4
+	summaryBlock  = -1
+	blockTagBytes = 16
 
 	blockEntries = 64
 	shortHash    = 16
@@ -78,96 +77,6 @@ func bucketOf(t *Token, buckets int) int {
 
 func blockNonce(salt []byte, block int) []byte {
 	return binary.BigEndian.AppendUint32(slices.Clip(salt), uint32(block))
-}
-
-// indexWriter collects the index of one part.
-type indexWriter struct {
-	key      *monthKey[Cipher] // only tells which entries share a key
-	keyTimes map[keyID]time.Time
-	entries  int
-	hashes   [blockEntries * shortHash]byte // of the block being filled
-	texts    []byte                         // likewise
-	deflate  *flate.Writer
-	blocks   [][]byte
-	buckets  [maxBuckets][]byte
-	postings int
-}
-
-func newIndexWriter(key *monthKey[Cipher]) *indexWriter {
-	deflate, _ := flate.NewWriter(nil, flate.BestSpeed) // the level is valid
-	return &indexWriter{key: key, keyTimes: map[keyID]time.Time{}, deflate: deflate}
-}
-
-func (w *indexWriter) add(covered []byte, head Head, at time.Time) {
-	_, list, read := bytes.Cut(covered, []byte(peopleKey))
-	if !read {
-		_, list, _ = bytes.Cut(covered, []byte(subjectsKey))
-	}
-	var token Token
-	if !read && concernsEverybody(covered, at, list != nil) {
-		w.post(&token)
-		w.texts = append(w.texts, covered...)
-	} else if people, _, _ := bytes.Cut(list, []byte("]")); len(people) > 0 {
-		for i := 0; i+quotedToken <= len(people); i += quotedToken + 1 {
-			if _, err := base64.RawURLEncoding.Decode(token[:], people[i+1:i+quotedToken-1]); err == nil {
-				w.post(&token)
-			}
-		}
-		w.texts = append(w.texts, covered[:len(covered)-len(list)]...)
-		w.keyTimes[w.key.idAt(at)] = at
-	}
-	w.texts = append(w.texts, '\n')
-	copy(w.hashes[w.entries%blockEntries*shortHash:], head.Hash[:shortHash])
-	w.entries++
-	if w.entries%blockEntries == 0 {
-		w.endBlock()
-	}
-}
-
-// concernsEverybody reports whether a line without the people of a read can make the answer about any person incomplete.
-func concernsEverybody(covered []byte, at time.Time, hasSubjects bool) bool {
-	s := Search{Query: Query{History: !hasSubjects}, last: at}
-	return s.matchUnnamed(covered) != nil || s.unnamed > 0 || !s.Unnamed.IsZero() || len(s.Gaps) > 0
-}
-
-func (w *indexWriter) post(t *Token) {
-	b := &w.buckets[bucketOf(t, maxBuckets)]
-	*b = append(append(*b, t[:tokenPrefix]...), byte(w.entries>>16), byte(w.entries>>8), byte(w.entries))
-	w.postings++
-}
-
-func (w *indexWriter) endBlock() {
-	block := bytes.NewBuffer(slices.Clone(w.hashes[:]))
-	w.deflate.Reset(block)
-	_, _ = w.deflate.Write(w.texts) // a buffer does not fail
-	_ = w.deflate.Close()
-	w.blocks, w.texts = append(w.blocks, block.Bytes()), w.texts[:0]
-}
-
-// encode returns the content of the file with that name.
-func (w *indexWriter) encode(aead AEAD, name string, s indexSummary, yield func(bytes int)) ([]byte, error) {
-	if w.entries%blockEntries != 0 {
-		w.endBlock()
-	}
-	for s.Buckets = maxBuckets; s.Buckets > 1 && w.postings*postingBytes < s.Buckets*bucketBytes; s.Buckets /= 2 {
-		for i, upper := range w.buckets[s.Buckets/2 : s.Buckets] {
-			w.buckets[i] = append(w.buckets[i], upper...)
-		}
-	}
-	for _, at := range w.keyTimes {
-		s.KeyTimes = append(s.KeyTimes, at)
-	}
-	var salt [saltBytes]byte
-	rand.Read(salt[:])
-	var body []byte
-	for i, block := range slices.Concat(w.blocks, w.buckets[:s.Buckets]) {
-		body = aead.Seal(slices.Grow(body, len(block)+16), blockNonce(salt[:], i), block, []byte(name))
-		s.Ends = binary.BigEndian.AppendUint32(s.Ends, uint32(len(body)))
-		yield(len(block))
-	}
-	summary, err := json.Marshal(s)
-	summary = aead.Seal(slices.Grow(summary, 16)[:0], blockNonce(salt[:], summaryBlock), summary, []byte(name))
-	return slices.Concat([]byte{indexFormat}, salt[:], binary.BigEndian.AppendUint32(nil, uint32(len(summary))), summary, body), err
 }
 
 // indexReader reads the index of one part. It parses only what it has authenticated.
