@@ -34,6 +34,9 @@ type Config struct {
 	Observe func(call string, status int, took time.Duration)
 	// Counts may be nil, or shared by several servers.
 	Counts *Counts
+	// Files returns how many of the process's open files the connections may take. If that is fewer than
+	// Limits.Connections, it is the limit. It is called for each new connection, and may be nil.
+	Files func() int
 	// Reads learns of each resolve and each read of one subject. It may be nil, or shared by several servers.
 	Reads *wait.Reads
 

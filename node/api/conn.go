@@ -44,9 +44,11 @@ type conn struct {
 	heldBuf [headroom]byte
 	payload []byte // what the next ReadFrom writes
 
-	closeAfter    atomic.Int64 // Server.Close waits until ±this socket.in time: >0 for a request, <0 for its header; 0: serving
-	authenticated atomic.Bool  // the last bearer token was valid
-	linger        atomic.Bool  // input is unread: drain it, so that the client can read the reply
+	closeAfter    atomic.Int64  // Server.Close waits until ±this socket.in time: >0 for a request, <0 for its header; 0: serving
+	authenticated atomic.Bool   // the last bearer token was valid
+	principal     atomic.Uint64 // hash of the name of that token's principal
+	idleSince     atomic.Int64  // socket.in time of the last reply; 0: there was none
+	linger        atomic.Bool   // input is unread: drain it, so that the client can read the reply
 	closed        atomic.Bool
 }
 
@@ -132,6 +134,12 @@ func (c *conn) requestReceived() {
 	if c.closeAfter.Load() != 0 {
 		c.closeAfter.Store(0)
 	}
+}
+
+// replied records that the connection has waited for another request since at.
+func (c *conn) replied(at time.Time) {
+	c.idleSince.Store(c.socket.since(at))
+	c.closeAfter.Store(longAgo)
 }
 
 // idle reports whether [Server.Close] may close the connection: no reply is owed, the wait for a request is

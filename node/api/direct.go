@@ -58,7 +58,7 @@ func (d *direct) serve() (int, error) {
 		}
 		c.socket.SetWriteDeadline(time.Time{})             // a socket never fails here
 		c.socket.SetReadDeadline(ended.Add(s.limits.Idle)) // a socket never fails here
-		c.closeAfter.Store(longAgo)
+		c.replied(ended)
 	}
 }
 

@@ -25,6 +25,7 @@ func TestWithoutTheDirectPath(t *testing.T) {
 		TestRefused, TestServiceErrors, TestPanicIsInternal, TestRequestReachesService, TestRequestKeepsNothingOfThePreviousOne,
 		TestReplyGrows, TestReadsHaveLessTime, TestNoMemoryIsOverloaded, TestOrdinaryRequestsAreServed, TestAConditionalRead,
 		TestChallengesSayWhatIsWrong, TestIdleConnectionIsClosed, TestStalledBodyIsCutOff, TestSlowReaderIsCutOff, TestFloodIsShed,
+		TestIdleConnectionsOfOnePrincipalMakeWay, TestConnectionsInUseDoNotMakeWay,
 		TestConnectionIsKept, TestPipelining, TestOneWrite, TestCloseWaitsForRequests, TestCutSendsNoResponse, TestStopAnswersAcceptedConnections,
 		TestAStopWaitsForTheRestOfARecord, TestAStopIsNotHeldUpByOneByte, TestUnauthenticatedBodyIsNotAwaited,
 		TestCloseReportsAReadThatItCutOff, TestASlowHeaderAfterAReadIsCutOff, TestATokenIsCheckedAgainAfterAWait,

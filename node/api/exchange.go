@@ -186,6 +186,7 @@ func (x *exchange) authenticate() error {
 	x.conn.authenticated.Store(err == nil)
 	if err == nil {
 		x.req.Caller = caller
+		x.conn.usedBy(caller)
 	}
 	return err
 }

@@ -72,7 +72,7 @@ func TestUnauthenticatedConnectionsYieldToCallers(t *testing.T) {
 	waitFor(t, "the stranger to be idle", func() bool {
 		f.server.mu.Lock()
 		defer f.server.mu.Unlock()
-		return f.server.evictable() != nil
+		return f.server.evictable(time.Now()) != nil
 	})
 	another := f.dial()
 	ask(another, sub)

@@ -48,7 +48,7 @@ const (
 // Limits bound what clients can make a node hold at the same time. A zero field takes
 // the default.
 type Limits struct {
-	Connections int // open at the same time, 4096; a further one evicts an unauthenticated one, or gets 503
+	Connections int // open at the same time, 4096; a further one evicts an unauthenticated or idle one, or gets 503
 	Requests    int // served at the same time, 1024; more are answered 503
 
 	Header  time.Duration // time from the first byte to the end of a header, TLS handshake included; default 5 s

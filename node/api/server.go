@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"log/slog"
 	"net"
 	"net/http"
@@ -64,6 +65,8 @@ type Server struct {
 	mu       sync.Mutex
 	conns    map[*conn]struct{} // open connections
 	maxConns int                // Limits.Connections
+
+	admission admission
 }
 
 // Stats are the server's counters.
@@ -77,7 +80,7 @@ type Stats struct {
 	Dropped     uint64 // streams ended because the caller did not read
 
 	Congested        uint64 // requests that failed, in whole or in part, because guarded memory or a queue was full
-	Evicted          uint64 // unauthenticated connections that were closed for new ones
+	Evicted          uint64 // unauthenticated or idle connections that were closed for new ones
 	StreamsOverLimit uint64 // refused by Limits.Streams
 	StreamsOverEach  uint64 // refused by Limits.StreamsEach
 }
@@ -111,6 +114,7 @@ func New(cfg Config) (*Server, error) {
 	s.streams.limit, s.streams.each = cfg.Limits.Streams, cfg.Limits.StreamsEach
 	s.maxRequests.Store(int64(cfg.Limits.Requests))
 	s.ending, s.end = context.WithCancel(context.Background())
+	s.admission = admission{files: cfg.Files, seed: maphash.MakeSeed()}
 	s.exchanges.New = func() any { return newExchange(s) }
 	s.http = httpspec.NewServer(s, s.log)
 	s.http.ReadHeaderTimeout, s.http.IdleTimeout, s.http.ConnState = s.limits.Header, s.limits.Idle, s.onState
@@ -180,7 +184,7 @@ func (s *Server) onState(c net.Conn, state http.ConnState) {
 	case s.closing.Load():
 		baseConn(c).stopReading()
 	case state == http.StateIdle:
-		baseConn(c).closeAfter.Store(longAgo)
+		baseConn(c).replied(time.Now())
 		baseConn(c).phase = turnedIdle
 	}
 }
@@ -205,45 +209,6 @@ func (d limitListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 	}
-}
-
-// admit wraps and registers an accepted connection. At the limit it evicts an unauthenticated connection. If
-// there is none, it rejects the new connection and returns nil.
-func (s *Server) admit(raw net.Conn) net.Conn {
-	c, wrapped := s.wrap(raw)
-	s.mu.Lock()
-	fits := len(s.conns) < s.maxConns
-	var out *conn
-	if !fits {
-		out = s.evictable()
-		delete(s.conns, out)
-		fits = out != nil
-	}
-	if fits {
-		s.conns[c] = struct{}{} // from now on, other goroutines may close c
-	}
-	s.mu.Unlock()
-	if out != nil {
-		s.evicted.Add(1)
-		out.socket.Conn.Close() // its goroutine notices, and wipes the buffers
-	}
-	if !fits {
-		s.refused.Add(1)
-		s.reject(raw)
-		return nil
-	}
-	return wrapped
-}
-
-// evictable returns an unauthenticated connection that is not being served, or nil. Map order makes the choice
-// unpredictable. The caller must hold mu.
-func (s *Server) evictable() *conn {
-	for c := range s.conns {
-		if !c.authenticated.Load() && c.closeAfter.Load() != 0 {
-			return c
-		}
-	}
-	return nil
 }
 
 // wrap returns the conn for raw, and the net.Conn to give to net/http.

@@ -54,7 +54,7 @@ var catalogue = []topic{
 		{counter, "cloakroom_requests_shed_total", source{[]string{"reason"}, shedRequests},
 			"Requests refused as overloaded. limit: over limits.requests. congested: the buffer pool or a queue of writes was full, for the request or a part of a batch."},
 		{counter, "cloakroom_connections_shed_total", source{[]string{"port", "reason"}, shedConnections},
-			"Connections closed at the limit of the api or operator port. limit: a new connection was refused. evicted: a connection without a token was closed to make room for a new one."},
+			"Connections closed at the limit of the api or operator port. limit: a new connection was refused. evicted: a connection without a token, or an idle one of the principal that had most, was closed to make room for a new one."},
 		{counter, "cloakroom_event_streams_shed_total", source{[]string{"reason"}, shedStreams},
 			"Streams of events that were refused. limit: over limits.streams. principal: over limits.streams_each."},
 	}},
