@@ -99,6 +99,18 @@ func (n *Node) OpenSnapshot(r io.Reader, at cluster.SnapshotInfo) (io.Reader, er
 	return n.storage.DecryptSnapshot(r, at)
 }
 
+// NoteRead tells long-running work that the node is answering reads.
+func (n *Node) NoteRead() { n.local.Reads.Note(time.Now()) }
+
+// CountExpiring starts the count that a status starts, and waits for it.
+func (n *Node) CountExpiring() {
+	service := n.unsealed.Load().subjects
+	before := service.Expiring(0)
+	for end := time.Now().Add(time.Second); service.Expiring(0) == before && time.Now().Before(end); {
+		<-time.After(100 * time.Microsecond)
+	}
+}
+
 // Pool returns the memory pool for requests.
 func (n *Node) Pool() *securemem.Pool { return n.memory.Pool() }
 

@@ -14,6 +14,7 @@ type SnapshotInfo struct {
 	Index, Term uint64 // position of the last entry in the snapshot
 	View        View   // the state being encrypted; nil when decrypting
 	Payload     int64  // bytes that View writes; 0 when decrypting
+	CheckOnly   bool   // the snapshot is decrypted only to check its file, and no state is loaded from it
 }
 
 // encryptedView writes a view in encrypted form, for another replica or for the disk.

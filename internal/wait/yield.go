@@ -77,3 +77,16 @@ func (w *pacedWriter) Write(p []byte) (int, error) {
 	w.pacer.Yield()
 	return w.to.Write(p)
 }
+
+// Reader returns a reader that yields to reads before each read of from.
+func (r *Reads) Reader(from io.Reader) io.Reader { return &pacedReader{from, Pacer{Reads: r}} }
+
+type pacedReader struct {
+	from  io.Reader
+	pacer Pacer
+}
+
+func (r *pacedReader) Read(p []byte) (int, error) {
+	r.pacer.Yield()
+	return r.from.Read(p)
+}

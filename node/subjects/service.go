@@ -159,6 +159,7 @@ func New(cfg Config) (_ *Service, err error) {
 		Logger:  cfg.Logger,
 		Uptime:  cfg.Uptime,
 		Random:  cfg.Random,
+		Reads:   cfg.Reads,
 	}
 	s.expiring = expiry.NewCounter(s.expiry)
 	return s, nil

@@ -122,6 +122,7 @@ func (l *shardLogChecker) snapshot(from io.Reader, info wal.Snapshot) error {
 			Generation: l.generation,
 			Index:      info.Index,
 			Term:       info.Term,
+			CheckOnly:  l.into == nil,
 		})
 		if err != nil || l.keyOnly {
 			return err

@@ -205,25 +205,29 @@ func (r *directoryReplay) entry(index uint64, encrypted []byte) error {
 	return nil
 }
 
-// snapshot reads a snapshot to its end.
+// snapshot reads a snapshot to its end, which checks its signature. It restores only the one that the replay begins with.
 func (r *directoryReplay) snapshot(from io.Reader, info wal.Snapshot) error {
-	opened, err := from, error(nil)
+	checkOnly := r.done.Load()
 	if r.local.Config.OpenSnapshot != nil {
-		opened, err = r.local.Config.OpenSnapshot(from, replica.SnapshotInfo{Group: directory.DirectoryGroup.String(),
-			Generation: r.groups.Dir.Generation.Load(), Index: info.Index, Term: info.Term})
+		opened, err := r.local.Config.OpenSnapshot(from, replica.SnapshotInfo{Group: directory.DirectoryGroup.String(),
+			Generation: r.groups.Dir.Generation.Load(), Index: info.Index, Term: info.Term, CheckOnly: checkOnly})
 		if err != nil {
 			return err
 		}
+		from = opened
+	}
+	if checkOnly {
+		_, err := io.Copy(io.Discard, from)
+		return err
 	}
 	machine := directory.New()
-	if err := machine.Restore(opened); err != nil {
+	if err := machine.Restore(from); err != nil {
 		return err
 	}
-	if _, err := io.Copy(io.Discard, opened); err != nil {
+	if _, err := io.Copy(io.Discard, from); err != nil {
 		return err
 	}
-	if !r.done.Load() {
-		r.machine, r.index = machine, info.Index
-	}
+	r.machine = machine
+	r.index = info.Index
 	return nil
 }

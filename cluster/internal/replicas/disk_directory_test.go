@@ -2,13 +2,18 @@ package replicas
 
 import (
 	"bytes"
+	"errors"
+	"io"
 	"math/rand/v2"
+	"strings"
 	"testing"
+	"testing/iotest"
 
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/directory/directorytest"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wal"
 )
 
@@ -43,5 +48,29 @@ func TestAReplayAppliesNothingTwice(t *testing.T) {
 	got, want := r.machine.Load(), w.View()
 	if got.Epoch != want.Epoch || got.SealingNumber != want.SealingNumber {
 		t.Errorf("recalled epoch %d, number %d; want %d, %d", got.Epoch, got.SealingNumber, want.Epoch, want.SealingNumber)
+	}
+}
+
+// Each new snapshot of the directory used to be restored into a second directory, only to check its file.
+func TestANewSnapshotIsCheckedAndNotRestored(t *testing.T) {
+	node := &local.Node{}
+	node.Config.OpenSnapshot = func(r io.Reader, info replica.SnapshotInfo) (io.Reader, error) {
+		if !info.CheckOnly {
+			t.Errorf("%s: the check would not yield to reads", info.Group)
+		}
+		return r, nil
+	}
+	replay := &directoryReplay{local: node, groups: groups.New(node), machine: directory.New()}
+	replay.finish()
+	shard := &shardLogChecker{local: node, group: directory.ShardGroup(0)}
+	errSignature := errors.New("wrong signature")
+	for _, check := range []func(io.Reader, wal.Snapshot) error{replay.snapshot, shard.snapshot} {
+		if err := check(strings.NewReader("not parsed"), wal.Snapshot{}); err != nil {
+			t.Error(err)
+		}
+		damaged := io.MultiReader(strings.NewReader("not parsed"), iotest.ErrReader(errSignature))
+		if err := check(damaged, wal.Snapshot{}); !errors.Is(err, errSignature) {
+			t.Errorf("got %v, want %v", err, errSignature)
+		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/collector"
 	"cloakroom/securemem/keyring"
 	"cloakroom/snapshot"
 )
@@ -116,7 +117,7 @@ func (c *StorageCipher) EncryptSnapshot(w io.Writer, info cluster.SnapshotInfo) 
 }
 
 // DecryptSnapshot returns a reader that decrypts a snapshot from another replica. The reader returns
-// io.EOF only after it has verified the signature.
+// io.EOF only after it has verified the signature. If it only checks a file, it yields to reads.
 func (c *StorageCipher) DecryptSnapshot(r io.Reader, info cluster.SnapshotInfo) (io.Reader, error) {
 	origin, err := c.originOf(info)
 	if err != nil {
@@ -127,7 +128,23 @@ func (c *StorageCipher) DecryptSnapshot(r io.Reader, info cluster.SnapshotInfo) 
 	if err != nil {
 		return nil, err
 	}
-	return &countingReader{opened, &c.opened}, nil
+	counted := &countingReader{opened, &c.opened}
+	if !info.CheckOnly { // a replica waits for this state
+		return counted, nil
+	}
+	return collectingReader{c.keys.node.Reads.Reader(counted)}, nil
+}
+
+// collectingReader schedules a garbage collection when its stream ends. A stream that pauses can outlast the collection
+// that its start has scheduled, and its key would then stay on the heap.
+type collectingReader struct{ io.Reader }
+
+func (c collectingReader) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	if err != nil {
+		collector.Soon()
+	}
+	return n, err
 }
 
 // countingReader increments count once, when its reader returns io.EOF. For a snapshot, that means

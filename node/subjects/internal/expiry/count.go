@@ -24,6 +24,7 @@ const (
 type Counter struct {
 	Config
 	asked chan struct{}
+	pacer wait.Pacer // only Run uses it
 	last  atomic.Pointer[sysapi.Expiring]
 }
 
@@ -65,6 +66,7 @@ func (c *Counter) Run(ctx context.Context) {
 
 func (c *Counter) count(ctx context.Context) (*sysapi.Expiring, error) {
 	k, counted := store.Batch{Rules: c.Access.Rules()}, c.Cluster.Now().UTC().Truncate(time.Second)
+	c.pacer = wait.Pacer{Reads: c.Reads}
 	fields := make([]sysapi.ExpiringField, len(k.Rules.ByNumber))
 	people := &signUps{days: map[cloakroom.Domain]*[signUpDays]signUpDay{}}
 	for _, shard := range k.Rules.View.Shards {
@@ -84,11 +86,13 @@ func (c *Counter) count(ctx context.Context) (*sysapi.Expiring, error) {
 func (c *Counter) countSome(ctx context.Context, k *store.Batch, shard cloakroom.ShardID, after cloakroom.Token, fields []sysapi.ExpiringField, people *signUps) (last cloakroom.Token, err error) {
 	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 	defer cancel()
+	c.pacer.Yield()
 	tokens, err := c.Cluster.ListLiving(ctx, shard, after)
 	if err != nil || len(tokens) == 0 {
 		return last, err
 	}
 	for some := range slices.Chunk(tokens, store.BatchSize) {
+		c.pacer.Yield()
 		if err := k.Read(ctx, c.Store, shard, cloakroom.Lease, some); err != nil {
 			return last, err
 		}

@@ -42,6 +42,7 @@ type Config struct {
 	Logger  *slog.Logger
 	Uptime  func() time.Duration
 	Random  io.Reader
+	Reads   *wait.Reads // a count yields to them; may be nil
 }
 
 // Sweeper wipes expired subjects and values, and starts the scheduled erasures that are due.
