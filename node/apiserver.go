@@ -22,6 +22,7 @@ func (n *Node) Serve(listener net.Listener) error {
 		Listener:      listener,
 		TLS:           n.apiTLS(),
 		Limits:        n.cfg.Limits,
+		Files:         n.filesForListener,
 		Logger:        n.cfg.Logger,
 		Fixed:         n.cfg.Fixed,
 		Observe:       n.metrics.Observe,

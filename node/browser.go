@@ -29,6 +29,7 @@ func (n *Node) ServeBrowsers(listener net.Listener, b Browser) error {
 		TLS:      b.TLS,
 		Browser:  &api.Browser{Script: elements.Script, Demo: b.Demo},
 		Limits:   n.cfg.Limits,
+		Files:    n.filesForListener,
 		Logger:   n.cfg.Logger,
 		Observe:  n.metrics.Observe,
 		Counts:   &n.counts,

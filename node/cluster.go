@@ -111,6 +111,7 @@ func (n *Node) port() (*cluster.Network, error) {
 		Listen:      network.Listen,
 		Advertise:   n.membership.List.Advertised(),
 		Carrier:     n.cfg.carrier,
+		NonMembers:  n.openFiles.forPort(),
 		Zone:        network.Zone,
 		API:         network.API,
 		Certificate: own,

@@ -64,6 +64,7 @@ type Node struct {
 	stage stage.Tracker
 
 	// Open builds these, in this order. They need no keys, and live until Close.
+	openFiles  openFiles
 	metrics    *metrics.Page
 	counts     api.Counts
 	folder     *folder.Folder // nil: nothing is on disk

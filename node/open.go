@@ -32,6 +32,7 @@ func Open(_ context.Context, cfg Config) (*Node, error) {
 	}
 	n := &Node{cfg: cfg, gone: make(chan struct{})}
 	n.retirement.asked, n.retirement.done = make(chan struct{}), make(chan struct{})
+	n.openFiles = openFiles(openFileLimit() / max(cfg.Memory.Share, 1)) // the nodes of one process share the limit
 	n.ending.sealed = make(chan struct{})
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.apiService.node, n.service = n, &n.apiService

@@ -26,6 +26,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 		Level:         directory.Level,
 		CaughtUp:      n.monitor.CaughtUp,
 		Listener:      listener,
+		Limits:        operator.Limits{Connections: n.openFiles.forPort()},
 		Development:   n.cfg.Development,
 		Logger:        n.cfg.Logger,
 		PublicMetrics: n.publicMetrics,

@@ -99,6 +99,8 @@ type Config struct {
 	// Stall is how long a write may make no progress, and how long a peer that owes
 	// an answer may be silent, before its connection is cut; default 3 s.
 	Stall time.Duration
+	// NonMembers bounds the accepted connections that have not proven the cluster's keys; default 256.
+	NonMembers int
 
 	bodies, backlog int // default maxBodies and maxBacklog; tests set lower limits
 }
@@ -118,6 +120,9 @@ func (c *Config) check() error {
 	}
 	if c.Handshake == 0 {
 		c.Handshake = defaultHandshake
+	}
+	if c.NonMembers <= 0 {
+		c.NonMembers = maxNonMembers
 	}
 	if c.backlog == 0 {
 		c.backlog = maxBacklog

@@ -20,7 +20,7 @@ const (
 	// maxBacklog is the most bytes that may wait to be written before the connection is cut.
 	// It protects against a peer that sends requests and does not read the answers.
 	maxBacklog = 4 * maxBodies
-	// maxNonMembers is the most accepted connections that have not proven the cluster's keys: those in their
+	// maxNonMembers is the default of Config.NonMembers, which counts the connections in their
 	// handshake, of guests and of unauthenticated callers. One more evicts the oldest connection of the
 	// origin that has the most.
 	maxNonMembers = 256

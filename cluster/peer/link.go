@@ -80,7 +80,7 @@ func (p *Port) track(raw net.Conn, accepted bool) *link {
 	if accepted {
 		l.origin = Origin(raw.RemoteAddr())
 		p.nonMembers = append(p.nonMembers, l)
-		if len(p.nonMembers) > maxNonMembers {
+		if len(p.nonMembers) > p.cfg.NonMembers {
 			oldest = p.evictionCandidate()
 			p.removeNonMember(oldest)
 		}

@@ -90,7 +90,7 @@ func settings(f *File) []setting {
 			doc: "What happens to a request if its line can't be written: `deny` refuses it, `count` answers it and counts the missing line."},
 
 		{key: "limits.connections", value: number(&f.Limits.Connections, 1, 1<<20), defaultText: "4096", reload: true,
-			doc: "How many connections the API keeps open at the same time. The browser listener has separate limits of the same size, for connections and for requests."},
+			doc: "How many connections the API keeps open at the same time, if the limit on open files allows that many. The browser listener has separate limits of the same size, for connections and for requests."},
 		{key: "limits.requests", value: number(&f.Limits.Requests, 1, 1<<20), defaultText: "1024", reload: true,
 			doc: "How many requests the API serves at the same time. Further requests get 503."},
 		{key: "limits.streams", value: number(&f.Limits.Streams, 1, 1<<20), defaultText: "1024", reload: true,

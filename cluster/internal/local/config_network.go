@@ -26,6 +26,7 @@ type Network struct {
 	Certificate tls.Certificate // this node's TLS certificate
 	Roots       *x509.CertPool  // the cluster's CA
 	Carrier     peer.Carrier    // default: TCP
+	NonMembers  int             // see [peer.Config]
 
 	// Gossip lets nodes tell each other which nodes they hear. That gives only hints, and
 	// simulations leave it out.

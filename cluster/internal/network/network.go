@@ -73,6 +73,7 @@ func (n *Network) Open(handle func(context.Context, peer.Peer, uint8, []byte) ([
 		Listen:          conf.Listen,
 		Advertise:       conf.Advertise,
 		Carrier:         conf.Carrier,
+		NonMembers:      conf.NonMembers,
 		Now:             n.local.Config.Clock.Now,
 		Logger:          n.local.Logger,
 		Resolve:         n.resolve,
