@@ -41,16 +41,15 @@ func (l *diskLog) writeWithTimeout(logs []*raft.Log) error {
 			}
 		}
 	})
-	began := time.Now()
 	l.owner.trans.answered() // discard responses from before this write
 	ticker := time.NewTicker(diskTimeout)
 	defer ticker.Stop()
-	for {
+	for waited := diskTimeout; ; waited += diskTimeout {
 		select {
 		case err := <-written:
 			return err
 		case <-ticker.C:
-			if l.owner.othersCanElect(time.Since(began)) {
+			if l.owner.othersCanElect(waited) {
 				close(late)
 				return errDiskStalled
 			}

@@ -34,6 +34,8 @@ func newDurable(t testing.TB, change func(*Config), names ...string) *durable {
 	d.group = newGroup(t, func(c *Config) {
 		name := c.Identity.ID[len("r-"):]
 		c.Store = d.open(t, name, c.Identity)
+		began := time.Now()
+		c.Uptime = func() time.Duration { return time.Since(began) }
 		if change != nil {
 			change(c)
 		}

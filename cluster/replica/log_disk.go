@@ -23,7 +23,7 @@ type diskLog struct {
 	writeMu chan struct{} // held while the store is written
 	full    chan struct{} // signalled when a snapshot is due
 
-	storingSince atomic.Pointer[time.Time] // when raft's main loop began to store entries; nil if it stores none
+	storingSince atomic.Pointer[time.Duration] // the uptime at which raft's main loop began to store entries; nil if it stores none
 
 	mu         sync.RWMutex
 	limit      int         // bytes above which nothing is stored
@@ -145,7 +145,7 @@ func (l *diskLog) StoreLogs(logs []*raft.Log) error {
 	if err := l.append(logs); err != nil {
 		return err
 	}
-	l.storingSince.Store(new(time.Now()))
+	l.storingSince.Store(new(l.owner.cfg.Uptime()))
 	defer l.storingSince.Store(nil)
 	write := l.write
 	if l.owner.mayAbandon(logs) {

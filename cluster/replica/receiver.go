@@ -63,7 +63,7 @@ func (r *Replica) mayAnswerEarly(req *raft.AppendEntriesRequest) bool {
 		return false
 	}
 	began := log.storingSince.Load()
-	if began == nil || time.Since(*began) > hungAfter+syncsPerWrite*r.cfg.SyncTime(r.cfg.Identity.ID) {
+	if began == nil || r.cfg.Uptime()-*began > hungAfter+syncsPerWrite*r.cfg.SyncTime(r.cfg.Identity.ID) {
 		return false
 	}
 	_, leader := node.LeaderWithID()

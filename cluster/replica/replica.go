@@ -100,6 +100,9 @@ type Config struct {
 	// the disk has failed. It may briefly wait for another node, but not for this one. By default it returns 0.
 	SyncTime func(id string) time.Duration
 
+	// Uptime is a monotonic clock. Without it, no write of a follower counts as hung.
+	Uptime func() time.Duration
+
 	// Now lets replicas do their periodic work at the same moments. It changes no timeout, and may be nil.
 	Now func() time.Time
 
@@ -126,6 +129,9 @@ func (c *Config) check() error {
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.Uptime == nil {
+		c.Uptime = func() time.Duration { return 0 }
 	}
 	if c.SyncTime == nil {
 		c.SyncTime = func(string) time.Duration { return 0 }

@@ -37,7 +37,7 @@ type Config struct {
 // New returns a client, and starts its proposer. The caller must call Close.
 func New(cfg Config) *Client {
 	dc := &Client{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, erasures: newErasureBatcher()}
-	dc.proposer = newProposer(cfg.Groups.Dir, dc.stampAndEncrypt)
+	dc.proposer = newProposer(cfg.Groups.Dir, cfg.Local.Uptime, dc.stampAndEncrypt)
 	return dc
 }
 

@@ -25,6 +25,7 @@ type proposer struct {
 	*groups.Group
 	running sync.WaitGroup
 	encrypt func(dst, data []byte) ([]byte, error)
+	uptime  func() time.Duration
 
 	mu      sync.RWMutex // guards closed, and sends to changes
 	closed  bool
@@ -60,8 +61,8 @@ func (c *change) finish(err error) {
 }
 
 // newProposer creates a proposer and starts its goroutine.
-func newProposer(g *groups.Group, encrypt func(dst, data []byte) ([]byte, error)) *proposer {
-	d := &proposer{Group: g, encrypt: encrypt, changes: make(chan *change, maxChanges)}
+func newProposer(g *groups.Group, uptime func() time.Duration, encrypt func(dst, data []byte) ([]byte, error)) *proposer {
+	d := &proposer{Group: g, encrypt: encrypt, uptime: uptime, changes: make(chan *change, maxChanges)}
 	d.running.Go(d.run) // stopped by close
 	return d
 }
@@ -70,9 +71,9 @@ func newProposer(g *groups.Group, encrypt func(dst, data []byte) ([]byte, error)
 func (pr *proposer) run() {
 	for first := range pr.changes {
 		batch := pr.takeBatch(first)
-		begun := time.Now()
+		begun := pr.uptime()
 		pr.apply(batch)
-		if took := time.Since(begun); took > slowCommit && slices.ContainsFunc(batch, (*change).isClaim) {
+		if took := pr.uptime() - begun; took > slowCommit && slices.ContainsFunc(batch, (*change).isClaim) {
 			_ = wait.For(pr.OutcomeCtx, min(took/pauseShare, slowCommit)) // a shorter pause does no harm
 		}
 	}

@@ -20,7 +20,8 @@ type diskState struct {
 	checking bool
 	begun    int64 // the tick at which the running check began
 
-	syncingSince time.Time // zero unless TimeSync is running
+	syncing      bool          // TimeSync is running
+	syncingSince time.Duration // an uptime
 	syncs        SyncTimes
 }
 
@@ -73,7 +74,8 @@ func (gs *Table) DiskFault() error {
 func (gs *Table) TimeSync(fsync func() error) error {
 	d := &gs.disk
 	d.mu.Lock()
-	d.syncingSince = time.Now()
+	d.syncing = true
+	d.syncingSince = gs.local.Uptime()
 	d.mu.Unlock()
 
 	err := fsync()
@@ -81,8 +83,8 @@ func (gs *Table) TimeSync(fsync func() error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	copy(d.syncs[1:], d.syncs[:])
-	d.syncs[0] = time.Since(d.syncingSince)
-	d.syncingSince = time.Time{}
+	d.syncs[0] = gs.local.Uptime() - d.syncingSince
+	d.syncing = false
 	return err
 }
 
@@ -103,8 +105,8 @@ func (gs *Table) SyncTime() time.Duration {
 	d := &gs.disk
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.syncingSince.IsZero() {
+	if !d.syncing {
 		return d.syncs.Longest()
 	}
-	return max(d.syncs.Longest(), time.Since(d.syncingSince))
+	return max(d.syncs.Longest(), gs.local.Uptime()-d.syncingSince)
 }

@@ -50,9 +50,9 @@ type speed struct {
 // speedState is what this node knows about its own speed.
 type speedState struct {
 	mu       sync.Mutex
-	lastTick time.Time
-	stalled  bool    // the last tick has found a stall
-	stalls   []int64 // the ticks at which the stalls within stallWindow began
+	lastTick time.Duration // its uptime
+	stalled  bool          // the last tick has found a stall
+	stalls   []int64       // the ticks at which the stalls within stallWindow began
 
 	slowUntil int64        // a tick
 	cause     wire.Warning // why the node is slow until then
@@ -63,12 +63,13 @@ func (mo *Monitor) CountStalls() {
 	cutOff := mo.tracker.justCutOff()
 	diskStalled := mo.groups.SyncTimes()[0] >= minDiskStall
 	tick := mo.local.Ticks()
+	now := mo.local.Uptime()
 
 	s := &mo.ownSpeed
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	tickIsLate := !s.lastTick.IsZero() && time.Since(s.lastTick) >= local.TickInterval+minStall
-	s.lastTick = time.Now()
+	tickIsLate := tick > 1 && now-s.lastTick >= local.TickInterval+minStall
+	s.lastTick = now
 	stalled := tickIsLate || cutOff || diskStalled
 	if tickIsLate || (stalled && !s.stalled) {
 		s.stalls = append(s.stalls, tick)
@@ -176,7 +177,7 @@ func (mo *Monitor) slowDiskWarning(fsync time.Duration) wire.Warning {
 	return wire.Warning{
 		Kind:   WarnDiskSlow,
 		Text:   fmt.Sprintf("the disk of %s is slow (%v for an fsync)", mo.local.Name, fsync.Round(10*time.Millisecond)),
-		Action: "give that disk more IOPS or less other work, or join a new node and drain this one",
+		Action: "give that disk more IOPS or less other work, or join a new node and drain this one with the --addr of another",
 	}
 }
 

@@ -72,7 +72,8 @@ func (rec *Reconciler) moveLeads(ctx context.Context, backoff map[directory.Grou
 			leads[next.Group] = next.To
 			rec.net.Tracker.RecordTransfer(next)
 		case errors.Is(err, cloakroom.ErrConflict):
-			s.Alive[next.To] = false // the target is stopping or lags, so skip it in this tick
+			s.Alive[next.To] = false // the target is stopping, slow or behind, so skip it in this tick
+			delete(skip, next.Group) // another node may take the group
 		case !errors.Is(err, wire.ErrNotLeader): // ErrNotLeader only means that leads was out of date
 			rec.local.Logger.Debug("lead not moved", "group", next.Group.String(), "from", next.From, "to", next.To, "error", err)
 			backoff[next.Group] = tick + transferBackoffTicks

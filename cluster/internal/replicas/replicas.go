@@ -112,6 +112,7 @@ func (rs *Manager) replicaConfig(g *groups.Group, self replica.Identity, machine
 		OpenSnapshot:  rs.local.Config.OpenSnapshot,
 		SnapshotSize:  rs.local.Config.SnapshotSize,
 		SnapshotSlots: rs.snapshotSlot,
+		Uptime:        rs.local.Uptime,
 		SyncTime: func(id string) time.Duration {
 			if id == self.ID {
 				return rs.groups.SyncTime()
