@@ -9,11 +9,11 @@ import (
 // prints as "[secret]"; the slice that Bytes returns does not.
 type Buffer struct {
 	concealed
-	pool  *Pool
-	at    unsafe.Pointer // nil once released
-	n     int
-	order int
-	first bool // the buffer came from Get or GetInto
+	pool    *Pool
+	at      unsafe.Pointer // nil once released
+	n       int
+	order   int
+	account *Account // may be nil
 }
 
 // Bytes returns the buffer's memory, with the requested length and the capacity of its size
@@ -54,5 +54,5 @@ func (b *Buffer) Release() {
 	clear(whole)
 	leaf := (uintptr(b.at) - b.pool.mem.addr()) / leafBytes
 	b.at = nil
-	b.pool.free(int32(leaf), b.order, b.first)
+	b.pool.free(int32(leaf), b.order, b.account)
 }

@@ -64,6 +64,8 @@ type Config struct {
 	// Share is the number of Memory values that this process will open, 1 if 0. Each gets an
 	// equal part of the lockable memory.
 	Share int
+	// SmallestPool is for tests. It gives the pool the size that it has with the least lockable memory.
+	SmallestPool bool
 	// Logger receives a message for each protection that is unavailable. nil discards them.
 	Logger *slog.Logger
 }

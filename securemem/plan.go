@@ -54,6 +54,9 @@ func makePlan(cfg Config) (plan, error) {
 		secret := max(secretLimit()/int64(cfg.Share), minLockableBytes)
 		p.keyBytes, p.poolBytes = keyAndPoolSizes(min(p.lockable, secret))
 	}
+	if cfg.SmallestPool {
+		p.poolBytes = poolSize(minLockableBytes)
+	}
 	return p, err
 }
 

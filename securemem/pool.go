@@ -23,12 +23,19 @@ func largestBlock(n int) int {
 	return min(1<<(bits.Len(uint(quarter))-1), maxBuffer)
 }
 
-// Pool allocates guarded buffers in size classes of 4 KiB × 2^k. When it is exhausted, callers wait
-// in order of arrival, whatever their size, so that small requests cannot starve large ones.
+// MaxSmallBuffer is the largest buffer that the reserve of a [Pool] is meant for, in bytes.
+const MaxSmallBuffer = 64 << 10
+
+// BufferSize returns how many bytes of a [Pool] a buffer of n bytes takes.
+func BufferSize(n int) int { return leafBytes << orderFor(n) }
+
+// Pool allocates guarded buffers in size classes of 4 KiB × 2^k. It has two zones. The reserve is as large as the
+// largest buffer, and serves small requests whoever else waits. For the common zone, callers wait in order of
+// arrival, so that small requests cannot starve large ones.
 //
-// A request takes its first buffer from [Pool.Get] and all further ones from [Pool.More]. First
-// buffers take at most half of the pool, and callers of More are served before callers of Get.
-// Otherwise requests could deadlock, each holding one buffer and waiting for a second.
+// A request takes its first buffer from [Pool.Get] and all further ones from [Pool.More]. Get leaves a third of each
+// zone free, and callers of More are served first, so that requests can finish. Requests with an [Account] cannot
+// deadlock (DESIGN.md).
 //
 // Pool is safe for concurrent use.
 type Pool struct {
@@ -36,21 +43,33 @@ type Pool struct {
 	order int // size class of the largest buffer
 
 	mu          sync.Mutex
-	blocks      *buddy
-	inUse       int       // bytes, rounded up to size classes
-	firstBytes  int       // the part of inUse that is in first buffers
+	zones       [zoneCount]zone
+	stalled     int       // bytes of the common zone whose accounts wait
 	waiting     []*waiter // callers of Get
 	waitingMore []*waiter // callers of More
 	refused     uint64
 	closed      bool
 }
 
-// waiter is a queued call of Get or More. ready is closed when leaf is set or the pool is closed.
-type waiter struct {
-	order int
-	first bool
-	leaf  int32
-	ready chan struct{}
+const (
+	reserveZone = iota
+	commonZone
+	zoneCount
+)
+
+// zone is a part of the pool with its own allocator.
+type zone struct {
+	blocks *buddy
+	start  int32 // its first leaf
+	size   int   // bytes
+	inUse  int   // bytes, rounded up to size classes
+}
+
+// demand is a call of Get or More.
+type demand struct {
+	account *Account // may be nil
+	order   int
+	first   bool
 }
 
 // PoolStats are counters of a [Pool].
@@ -58,12 +77,16 @@ type PoolStats struct {
 	Total   int    // bytes
 	InUse   int    // bytes, rounded up to size classes
 	Waiting int    // queued requests
-	Refused uint64 // requests that gave up waiting, or found the queue full
+	Refused uint64 // requests that gave up waiting, found the queue full, or would have deadlocked
 }
 
 func newPool(mem []byte) *Pool {
 	order := orderFor(largestBlock(len(mem)))
-	return &Pool{mem: spanOf(mem), order: order, blocks: newBuddy(len(mem)/leafBytes, order)}
+	p := &Pool{mem: spanOf(mem), order: order}
+	rest := len(mem) - p.MaxBuffer()
+	p.zones[reserveZone] = zone{blocks: newBuddy(1<<order, order), size: p.MaxBuffer()}
+	p.zones[commonZone] = zone{blocks: newBuddy(rest/leafBytes, order), start: 1 << order, size: rest}
+	return p
 }
 
 // MaxBuffer is the largest buffer one request may have, in bytes.
@@ -101,122 +124,103 @@ func (p *Pool) fill(ctx context.Context, b *Buffer, n int, first bool) error {
 		return fmt.Errorf("get buffer of %d bytes: %w", n, cloakroom.ErrTooLarge)
 	}
 	order := orderFor(n)
-	leaf, err := p.alloc(ctx, order, first)
+	account, _ := ctx.Value(AccountKey{}).(*Account)
+	leaf, err := p.alloc(ctx, demand{account: account, order: order, first: first})
 	if err != nil {
 		return fmt.Errorf("get buffer: %w", err)
 	}
 	at := unsafe.Add(p.mem.at, int(leaf)*leafBytes)
-	*b = Buffer{pool: p, at: at, n: n, order: order, first: first}
+	*b = Buffer{pool: p, at: at, n: n, order: order, account: account}
 	return nil
 }
 
 // alloc allocates a block, and waits for one if necessary.
-func (p *Pool) alloc(ctx context.Context, order int, first bool) (int32, error) {
+func (p *Pool) alloc(ctx context.Context, d demand) (int32, error) {
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
 		return 0, errClosed
 	}
-	if len(p.waitingMore) == 0 && (!first || len(p.waiting) == 0) {
-		if leaf, ok := p.tryAlloc(order, first); ok {
-			p.mu.Unlock()
-			return leaf, nil
-		}
+	if d.account != nil && d.account.Held() > 0 {
+		d.first = false
+	}
+	next := len(p.waitingMore) == 0 && (!d.first || len(p.waiting) == 0)
+	if leaf, ok := p.tryAlloc(d, next); ok {
+		p.mu.Unlock()
+		return leaf, nil
 	}
 	if len(p.waiting)+len(p.waitingMore) >= maxWaiters {
 		p.refused++
 		p.mu.Unlock()
 		return 0, fmt.Errorf("%d requests wait already: %w", maxWaiters, cloakroom.ErrOverloaded)
 	}
-	w := &waiter{order: order, first: first, leaf: none, ready: make(chan struct{})}
-	queue := p.queue(first)
-	*queue = append(*queue, w)
+	w := p.enqueue(d)
 	p.mu.Unlock()
 	select {
 	case <-w.ready:
 	case <-ctx.Done():
-		return p.giveUp(ctx, w)
+		p.giveUp(ctx, w)
 	}
-	if w.leaf == none {
-		return 0, errClosed
-	}
-	return w.leaf, nil
+	return w.leaf, w.err
 }
 
-// queue returns the queue for first buffers, or the one for further buffers.
-func (p *Pool) queue(first bool) *[]*waiter {
-	if first {
-		return &p.waiting
+// tryAlloc allocates a block without waiting. next says that no waiter goes before d. p.mu is held.
+func (p *Pool) tryAlloc(d demand, next bool) (int32, bool) {
+	// A request with two largest buffers may need a third, so its small ones must not split that block.
+	keptOut := d.account != nil && d.account.Large && d.account.Held() < 2*p.MaxBuffer()
+	if !keptOut && leafBytes<<d.order <= MaxSmallBuffer {
+		if leaf, ok := p.allocIn(reserveZone, d); ok {
+			return leaf, true
+		}
 	}
-	return &p.waitingMore
-}
-
-// tryAlloc allocates a block without waiting. It refuses a first buffer if first buffers would then
-// take more than half of the pool. p.mu is held.
-func (p *Pool) tryAlloc(order int, first bool) (int32, bool) {
-	size := leafBytes << order
-	if first && p.firstBytes > 0 && p.firstBytes+size > p.mem.n/2 {
+	if !next {
 		return none, false
 	}
-	leaf, ok := p.blocks.alloc(order)
+	leaf, ok := p.allocIn(commonZone, d)
+	if !ok && d.account == nil && !d.first { // breakDeadlock cannot help a caller without an account
+		return p.allocIn(reserveZone, d)
+	}
+	return leaf, ok
+}
+
+// allocIn allocates a block in one zone. p.mu is held.
+func (p *Pool) allocIn(zone int, d demand) (int32, bool) {
+	z := &p.zones[zone]
+	size := leafBytes << d.order
+	if d.first && z.inUse > 0 && z.inUse+size > z.size*2/3 {
+		return none, false
+	}
+	leaf, ok := z.blocks.alloc(d.order)
 	if !ok {
 		return none, false
 	}
-	p.inUse += size
-	if first {
-		p.firstBytes += size
-	}
-	return leaf, true
+	p.count(zone, d.account, size)
+	return z.start + leaf, true
 }
 
-// giveUp removes w from its queue. If w has been given a block in the meantime, it returns the block.
-func (p *Pool) giveUp(ctx context.Context, w *waiter) (int32, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if w.leaf != none {
-		return w.leaf, nil
+// count adds to the bytes that are in use. p.mu is held.
+func (p *Pool) count(zone int, a *Account, bytes int) {
+	p.zones[zone].inUse += bytes
+	if a == nil {
+		return
 	}
-	queue := p.queue(w.first)
-	if i := slices.Index(*queue, w); i >= 0 {
-		*queue = slices.Delete(*queue, i, i+1)
+	a.held[zone] += bytes
+	if zone == commonZone && a.waits > 0 {
+		p.stalled += bytes
 	}
-	p.serve() // the next waiter may need less than w did
-	p.refused++
-	return 0, fmt.Errorf("%w: %w", cloakroom.ErrOverloaded, context.Cause(ctx))
 }
 
 // free takes a wiped block back and serves the waiters.
-func (p *Pool) free(leaf int32, order int, first bool) {
+func (p *Pool) free(leaf int32, order int, a *Account) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.blocks.free(leaf, order)
-	p.inUse -= leafBytes << order
-	if first {
-		p.firstBytes -= leafBytes << order
+	zone := reserveZone
+	if leaf >= p.zones[commonZone].start {
+		zone = commonZone
 	}
+	p.zones[zone].blocks.free(leaf-p.zones[zone].start, order)
+	p.count(zone, a, -(leafBytes << order))
 	p.serve()
-}
-
-// serve gives free blocks to waiters in order, first to the callers of More. p.mu is held.
-func (p *Pool) serve() {
-	p.serveQueue(&p.waitingMore)
-	if len(p.waitingMore) == 0 {
-		p.serveQueue(&p.waiting)
-	}
-}
-
-func (p *Pool) serveQueue(queue *[]*waiter) {
-	served := 0
-	for _, w := range *queue {
-		leaf, ok := p.tryAlloc(w.order, w.first)
-		if !ok {
-			break
-		}
-		w.leaf = leaf
-		close(w.ready)
-		served++
-	}
-	*queue = slices.Delete(*queue, 0, served)
 }
 
 // close fails all waiters and wipes the buffers in use. Free buffers are already wiped. The caller
@@ -224,19 +228,22 @@ func (p *Pool) serveQueue(queue *[]*waiter) {
 func (p *Pool) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for leaf := range p.blocks.used() {
-		clear(p.mem.bytes()[leaf*leafBytes:][:leafBytes])
+	for _, z := range p.zones {
+		for leaf := range z.blocks.used() {
+			clear(p.mem.bytes()[(int(z.start)+leaf)*leafBytes:][:leafBytes])
+		}
 	}
 	p.closed = true
 	for _, w := range slices.Concat(p.waiting, p.waitingMore) {
-		close(w.ready)
+		p.answer(w, none, errClosed)
 	}
-	p.waiting, p.waitingMore = nil, nil
+	p.dropAnswered()
 }
 
 // Stats returns the pool's counters.
 func (p *Pool) Stats() PoolStats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return PoolStats{Total: p.mem.n, InUse: p.inUse, Waiting: len(p.waiting) + len(p.waitingMore), Refused: p.refused}
+	inUse := p.zones[reserveZone].inUse + p.zones[commonZone].inUse
+	return PoolStats{Total: p.mem.n, InUse: inUse, Waiting: len(p.waiting) + len(p.waitingMore), Refused: p.refused}
 }

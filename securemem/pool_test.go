@@ -139,7 +139,7 @@ func TestFirstComeFirstServed(t *testing.T) {
 		synctest.Wait()
 		go get(t.Context(), "small", 4<<10)
 		synctest.Wait()
-		held[0].Release()
+		held[15].Release() // in the common zone
 		synctest.Wait()
 		if len(order) != 0 || p.Stats().Waiting != 2 {
 			t.Fatalf("served %v out of turn, %d wait", order, p.Stats().Waiting)
@@ -149,7 +149,7 @@ func TestFirstComeFirstServed(t *testing.T) {
 		if len(order) != 2 {
 			t.Fatalf("served %v", order)
 		}
-		for _, b := range held[1:] {
+		for _, b := range held[:15] {
 			b.Release()
 		}
 		if got := p.Stats(); got.InUse != 0 || got.Waiting != 0 {
