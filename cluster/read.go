@@ -90,6 +90,7 @@ func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, consistency
 func (c *Cluster) ReadParts(ctx context.Context, consistency cloakroom.Level, parts []Part, dst *command.Records) (checkedAt time.Duration) {
 	r := c.reader.reads.get()
 	r.init(c.reader, c.groups.Ready.Load(), consistency, parts, dst)
+	r.limit = dst.Limit
 	if c.local.Alone() {
 		r.readStandalone(ctx)
 	} else {
@@ -357,6 +358,9 @@ func (r *readOp) copyOut(set partSet) {
 			n := min(answered, len(p.Tokens)-from)
 			p.Spans = p.Spans[:from+n]
 			answered -= n
+			if len(p.Spans) < len(p.Tokens) {
+				r.dst.Cut = true
+			}
 		}
 	}
 }

@@ -23,6 +23,10 @@ const leaseAttemptTimeout = 400 * time.Millisecond
 // every part is answered or its shard is down, or until ctx ends.
 func (r *readOp) readWithRetries(ctx context.Context) {
 	for try := 0; r.pending != 0; try++ {
+		if r.limit > 0 && (r.dst.Cut || len(r.dst.Buf) > r.limit) {
+			r.dst.Cut = true
+			return
+		}
 		var memberChanged, leaderChanged <-chan struct{}
 		if try > 0 { // the first attempt nearly always succeeds, and needs no channels
 			memberChanged, leaderChanged = r.watch()
@@ -50,7 +54,7 @@ func (r *readOp) watch() (memberChanged, leaderChanged <-chan struct{}) {
 func (r *readOp) round(ctx context.Context, try int) bool {
 	if r.consistency == cloakroom.Lease {
 		r.readLeased(r.pending)
-		if r.pending == 0 {
+		if r.pending == 0 || r.dst.Cut {
 			return false
 		}
 	}

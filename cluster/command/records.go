@@ -14,14 +14,19 @@ type Records struct {
 	// Schema is the highest schema epoch among the shards read. A reader with an older schema may have
 	// been given fields that are retired by now.
 	Schema uint32
+
+	// Limit, unless it is 0, makes a read of the cluster stop when Buf has about that many bytes. The read then sets
+	// Cut, and an empty span no longer means that the record does not exist.
+	Limit int
+	Cut   bool
 }
 
 // Span locates a record in [Records.Buf], in bytes. Len is 0 if the record does not exist.
 type Span struct{ Off, Len uint32 }
 
-// Reset empties r and keeps its memory.
+// Reset empties r and keeps its memory and its limit.
 func (r *Records) Reset() {
-	r.Buf, r.Spans, r.Time, r.Schema = r.Buf[:0], r.Spans[:0], 0, 0
+	*r = Records{Buf: r.Buf[:0], Spans: r.Spans[:0], Limit: r.Limit}
 }
 
 // Extend appends n empty spans and returns them.
