@@ -28,6 +28,7 @@ func (n *Node) Serve(listener net.Listener) error {
 		Observe:       n.metrics.Observe,
 		Counts:        &n.counts,
 		Reads:         &n.local.Reads,
+		Turns:         n.turns,
 		PublicMetrics: n.publicMetrics,
 		ExchangeCode:  n.gate.Exchange,
 	}

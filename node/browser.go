@@ -34,6 +34,7 @@ func (n *Node) ServeBrowsers(listener net.Listener, b Browser) error {
 		Observe:  n.metrics.Observe,
 		Counts:   &n.counts,
 		Reads:    &n.local.Reads,
+		Turns:    n.turns,
 	})
 	if err != nil {
 		return err

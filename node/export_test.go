@@ -114,6 +114,8 @@ func (n *Node) CountExpiring() {
 // Pool returns the memory pool for requests.
 func (n *Node) Pool() *securemem.Pool { return n.memory.Pool() }
 
+func (n *Node) TurnStats() api.TurnStats { return n.turns.Stats() }
+
 // Arena returns the record memory.
 func (n *Node) Arena() *securemem.Arena { return n.memory.Arena() }
 

@@ -9,6 +9,7 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/node/admin"
+	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/folder"
 	"cloakroom/node/internal/backups"
@@ -134,6 +135,7 @@ func (n *Node) openMembership() (err error) {
 	if n.folder != nil {
 		n.local.ClusterID = directory.ID(n.folder.Node().Cluster)
 	}
+	n.turns = api.NewTurns(n.memory.Pool(), &n.local.Reads, n.local.Now)
 	n.keys = keys.NewManager(n.local)
 	n.membership, err = membership.New(membership.Config{
 		Node: n.local, Keys: n.keys, Moved: cfg.Moved,
@@ -163,6 +165,7 @@ func (n *Node) openMembership() (err error) {
 // openAdmin builds the parts that answer operators while the node is sealed.
 func (n *Node) openAdmin() error {
 	cfg := admin.Config{
+		Turns:        n.turns,
 		Node:         n.local,
 		Version:      Version(),
 		SpareMemory:  n.cfg.spareMemory,

@@ -124,6 +124,8 @@ var Catalogue = []Topic{
 			"[Raise `memory.limit` and restart the node, or add nodes](../operate/routine.md#nearly-full)."},
 		{"memory-filling", asWarning, "A node has used 80 % or more of its room for deposits.",
 			"[Raise `memory.limit` and restart the node, or add nodes](../operate/routine.md#nearly-full). If this or another finding says that compaction is freeing room, wait instead."},
+		{"busy-principal", asWarning, "Large requests have waited long or were refused within the last minute. The finding names the principal that had most.",
+			"Let its program send fewer requests at the same time, or [give the node more request buffers](../operate/alerts.md#cloakroomshedsrequests)."},
 		{"search-index", asWarning, "A node has too little record memory to build or update its search index, so searches may be incomplete.",
 			"Raise its `memory.limit` and restart it, or turn `search` off for a field. `schema preview` estimates the memory of a new index."},
 		{"unclaimed", asWarning, "[Claims seem to have stopped](../govern/retention.md#people-who-wait-for-a-claim), so new customers will expire.",

@@ -35,6 +35,8 @@ const (
 	WarnRotation = "rotation-stuck"
 	// WarnSearchIndex says that the search index waits for record memory.
 	WarnSearchIndex = "search-index"
+	// WarnBusyPrincipal names the principal whose large requests have waited or been refused most.
+	WarnBusyPrincipal = "busy-principal"
 	// WarnMemoryFull says that the node has just refused a write. `health` counts it as a problem.
 	WarnMemoryFull = "memory-full"
 	// WarnReplicaStopped says that a replica has failed and not caught up since. `health` counts it as a problem.

@@ -40,6 +40,7 @@ import (
 type Config struct {
 	*self.Node
 	Version      string
+	Turns        *api.Turns
 	SpareMemory  int64        // the part of the record memory that deposits leave free
 	WorkerMemory func() int64 // the further part that they leave to the workers of slow fields
 

@@ -14,6 +14,7 @@ func (m *Monitor) Sample() *metrics.Sample {
 		Memory:      memory.Status(),
 		Arena:       memory.Arena().Stats(),
 		Pool:        memory.Pool().Stats(),
+		Turns:       m.cfg.Turns.Stats(),
 		Cluster:     m.cfg.Cluster.CheckedStatus(m.cfg.Context),
 		Traffic:     m.cfg.Cluster.Traffic(),
 		Losses:      m.cfg.Cluster.Losses(),

@@ -28,7 +28,20 @@ func (m *Monitor) OwnWarnings() (list []cluster.Warning) {
 	for _, w := range m.cfg.Memory.Warnings() {
 		list = append(list, cluster.Warning{Kind: sysapi.WarnMemoryProtection, Text: "on " + m.cfg.Name + ", " + w.Text, Action: w.Action})
 	}
-	return slices.Concat(list, m.fileWarnings(), m.historyWarnings(), m.manyFlags(), m.memoryWarnings(), m.writeWarnings(), m.budgetWarnings(), m.stuckRotation(), m.unsafeTokens())
+	return slices.Concat(list, m.fileWarnings(), m.historyWarnings(), m.manyFlags(), m.memoryWarnings(), m.writeWarnings(),
+		m.budgetWarnings(), m.stuckRotation(), m.unsafeTokens(), m.busyPrincipal())
+}
+
+// busyPrincipal names the principal whose large requests have recently waited or been refused most.
+func (m *Monitor) busyPrincipal() []cluster.Warning {
+	name, delays := m.cfg.Turns.Busiest()
+	if name == "" {
+		return nil
+	}
+	text := fmt.Sprintf("large requests of %s queue at %s: in the last minute, %d waited long and %d were refused",
+		name, m.cfg.Name, delays.Waited, delays.Refused)
+	return []cluster.Warning{{Kind: sysapi.WarnBusyPrincipal, Text: text,
+		Action: "let its program send fewer requests at the same time"}}
 }
 
 // stuckRotation reports a rotation that has been in one phase for too long. Only the directory's leader reports it.

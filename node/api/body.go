@@ -21,13 +21,33 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 		return nil, problem.Malformed("a body is required")
 	case length > int64(limit):
 		return nil, bodyTooLarge(limit, x.server.pool.MaxBuffer())
-	case length < 0:
-		return x.readChunked(limit)
 	}
-	if err := x.server.pool.GetInto(x.ctx, &x.own, int(length)); err != nil {
+	size := int(length)
+	if length < 0 {
+		size = min(8<<10, limit)
+	}
+	if x.bodyTakesTurns() {
+		if err := x.admitBody(limit); err != nil {
+			return nil, err
+		}
+		if x.turn == nil && !x.arrived {
+			uploading := &x.principal().uploading
+			held := int64(securemem.BufferSize(size))
+			uploading.Add(held)
+			defer uploading.Add(-held)
+		}
+	}
+	get := x.server.pool.GetInto
+	if x.turn != nil {
+		get = x.server.pool.MoreInto // its claim already leaves room to finish
+	}
+	if err := get(x.ctx, &x.own, size); err != nil {
 		return nil, err
 	}
 	x.body = &x.own
+	if length < 0 {
+		return x.readChunked(limit)
+	}
 	b := x.body.Bytes()
 	for n := 0; n < len(b); {
 		m, err := x.readSome(b[n:], x.bodyDeadline(n))
@@ -38,6 +58,18 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 	}
 	x.conn.bodyRead(len(b))
 	return b, x.closeBody()
+}
+
+// releaseBody wipes the body and the strings that were decoded from it.
+func (x *exchange) releaseBody() {
+	for _, buf := range [...]*securemem.Buffer{x.body, x.spare} {
+		if buf != nil {
+			buf.Release()
+		}
+	}
+	x.body = nil
+	x.spare = nil
+	x.req.Body = nil
 }
 
 // bodyTooLarge returns an error that states the limit, and how to raise it if the node's memory sets it.
@@ -84,11 +116,7 @@ func (x *exchange) discardDeadline() time.Time {
 
 // readChunked reads a body of unknown length into a buffer that grows.
 func (x *exchange) readChunked(limit int) ([]byte, error) {
-	buf, err := x.server.pool.Get(x.ctx, min(8<<10, limit))
-	if err != nil {
-		return nil, err
-	}
-	x.body = buf
+	buf := x.body
 	for n := 0; ; {
 		b := buf.Bytes()
 		if n == len(b) {
@@ -114,7 +142,13 @@ func (x *exchange) growBody(buf *securemem.Buffer, n, limit int) error {
 	if n >= limit {
 		return bodyTooLarge(limit, x.server.pool.MaxBuffer())
 	}
-	return buf.Grow(x.ctx, min(2*n, limit))
+	size := min(2*n, limit)
+	if size > smallBytes && x.bodyTakesTurns() {
+		t := x.ownTurn()
+		x.server.turns.claim(t, max(t.bytes, bodyClaim(size)))
+		x.setTurn(t)
+	}
+	return buf.Grow(x.ctx, size)
 }
 
 // bodyDeadline returns the deadline for the rest of a body of which n bytes have arrived.

@@ -39,6 +39,8 @@ type Config struct {
 	Files func() int
 	// Reads learns of each resolve and each read of one subject. It may be nil, or shared by several servers.
 	Reads *wait.Reads
+	// Turns must be shared by the servers that share Pool. nil: the server has its own.
+	Turns *Turns
 
 	// Fixed is for benchmarks only. If it returns bytes, the server discards the body and sends those bytes,
 	// without authentication, decoding or the service. That gives an upper bound for the server's throughput.
@@ -60,6 +62,8 @@ func (cfg Config) clone() (Config, error) {
 	}
 	if cfg.Pool == nil {
 		faults = append(faults, errors.New("pool is missing"))
+	} else if cfg.Turns == nil {
+		cfg.Turns = NewTurns(cfg.Pool, cfg.Reads, time.Now)
 	}
 	if cfg.Listener == nil {
 		faults = append(faults, errors.New("listener is missing"))

@@ -4,13 +4,16 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"cloakroom/securemem"
 )
 
 // deadline is a context that ends at a given time or with its parent. It creates its timer at the first call of
 // Done, which most requests never make.
 type deadline struct {
-	parent context.Context
-	at     time.Time
+	parent  context.Context
+	at      time.Time
+	account *securemem.Account
 
 	mu     sync.Mutex
 	timed  context.Context // nil until Done is called
@@ -62,6 +65,9 @@ func (d *deadline) Err() error {
 // Value delegates to the timed context once that exists, so that a child context can attach to its cancellation
 // without a goroutine.
 func (d *deadline) Value(key any) any {
+	if _, asked := key.(securemem.AccountKey); asked {
+		return d.account
+	}
 	d.mu.Lock()
 	ctx := d.timed
 	d.mu.Unlock()

@@ -84,6 +84,7 @@ func (s *scriptedServer) exchange(pieces ...string) string {
 	s.scripts <- c
 	<-c.closed
 	service.req.ID, service.req.Client = RequestID{}, nil
+	service.req.Admission = nil
 	return fmt.Sprintln(varying.ReplaceAllString(c.output.String(), "*"), s.observed, service.calls, service.refused, service.req, service.query)
 }
 

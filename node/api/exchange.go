@@ -38,6 +38,9 @@ type exchange struct {
 	spare *securemem.Buffer // room for strings that held escapes
 	own   securemem.Buffer  // what body points to, if its length was known
 
+	account securemem.Account // of all its guarded buffers
+	turn    *turn             // nil: the request is small
+
 	holder   Holder // the holder of the grant; set only at the browser listener
 	reserved int64  // bytes reserved from the guarded memory that browsers share
 
@@ -50,7 +53,6 @@ type exchange struct {
 	last      bool // the connection ends with this answer
 	shed      bool // refused because of the request limit
 	sent      bool
-	bulk      bool   // holds one of the server's bulkSlots
 	streaming bool   // counts as a stream, not as a request in flight
 	payload   []byte // the reply, with headroom in front
 	length    [1]string
@@ -103,6 +105,8 @@ func (x *exchange) run(c *conn, r *http.Request, ctx *deadline) {
 		x.echo = nil // do not repeat the caller's request id: the CORS headers need its space in the headroom
 	}
 	ctx.at = x.start.Add(s.limits.Request)
+	ctx.account = &x.account
+	x.req.Admission = x
 	defer x.end()
 	if s.inFlight.Add(1) > s.maxRequests.Load() {
 		x.overLimit()
@@ -142,7 +146,7 @@ func (x *exchange) serve() error {
 	if err := x.prepare(x.call); err != nil {
 		return x.publicMetricsOr(err)
 	}
-	// Authenticate again if reading the body may have waited, for the client or for guarded memory. The
+	// Authenticate again if reading the body may have waited, for the client, a turn or guarded memory. The
 	// bearer token may have been revoked meanwhile.
 	ready := x.start
 	if x.r.ContentLength != 0 && (!x.arrived || x.ctx.waitedFor()) {
@@ -227,7 +231,6 @@ func (x *exchange) prepare(call *call) error {
 	if err := checkType(h, x.r.Method == http.MethodPatch); err != nil {
 		return err
 	}
-	x.awaitBulkSlot()
 	read := x.readBody
 	if x.server.browser != nil {
 		read = x.readBrowserBody
@@ -251,19 +254,15 @@ func (x *exchange) end() {
 	x.ctx.end()
 	bearer.Wipe(x.r.Header)
 	x.wipePseudonyms()
-	for _, buf := range [...]*securemem.Buffer{x.body, x.spare} {
-		if buf != nil {
-			buf.Release()
-		}
-	}
+	x.releaseBody()
 	if s.browser != nil {
 		s.browser.bytes.Add(-x.reserved)
 		x.closeGrant()
 	}
-	x.releaseBulkSlot()
 	x.subjectReply.Release()
 	x.resolveReply.Release()
 	x.eventReply.Release()
+	x.finishTurn()
 	if x.last {
 		c.stopReading()
 	}
@@ -309,7 +308,8 @@ func (x *exchange) reset() {
 	x.call, x.answer, x.echo = nil, 0, nil
 	x.req = Request{ReplyIndex: x.req.ReplyIndex[:0]}
 	x.query, x.subject = Query{}, Deposit{}
-	x.body, x.spare, x.holder, x.reserved = nil, nil, Holder{}, 0
+	x.holder = Holder{}
+	x.reserved = 0
 	x.id, x.location[0] = "", ""
 	x.payload, x.arrived = nil, false
 	x.bodyDone, x.last, x.shed, x.sent, x.streaming = false, false, false, false, false

@@ -22,10 +22,11 @@ const scratchSize = 1 << 10
 //	first buffer:   scratch | headroom | JSON …
 //	later buffers:            headroom | JSON …
 type reply struct {
-	ctx  context.Context
-	pool *securemem.Pool
-	err  error
-	size int // size of the JSON that prepare expects
+	ctx    context.Context
+	pool   *securemem.Pool
+	err    error
+	size   int // expected size of the JSON
+	widest int // expected size of the scratch
 
 	buf     []byte // headroom and what is written of the JSON
 	scratch []byte
@@ -51,11 +52,17 @@ func (r *reply) begin(ctx context.Context, pool *securemem.Pool, size int, holdi
 	b := first.Bytes()
 	b = b[:cap(b)]
 	*r = reply{
-		ctx: ctx, pool: pool, first: first, own: r.own,
+		ctx: ctx, pool: pool, first: first, own: r.own, size: r.size, widest: r.widest,
 		scratch: b[:0:scratchSize],
 		buf:     b[scratchSize : scratchSize+headroom],
 	}
 	return nil
+}
+
+// expect sets the sizes of the buffers that the reply takes next, so that it takes each only once.
+func (r *reply) expect(size AnswerSize) {
+	r.size = size.JSON
+	r.widest = size.Scratch
 }
 
 // release wipes the memory and gives it back.
@@ -76,7 +83,7 @@ func (r *reply) reserve(n int) bool {
 	return r.enlarge(n)
 }
 
-// enlarge moves the JSON to a buffer of twice the size. The first buffer
+// enlarge moves the JSON to a buffer of the expected size, or of twice the present one. The first buffer
 // stays: its scratch may hold the value that is being written.
 func (r *reply) enlarge(n int) bool {
 	if r.err != nil {
@@ -90,7 +97,7 @@ func (r *reply) enlarge(n int) bool {
 		return r.reserve(n)
 	}
 	need := len(r.buf) + n
-	size := max(need, min(2*cap(r.buf), r.pool.MaxBuffer()))
+	size := max(need, min(max(2*cap(r.buf), headroom+r.size), r.pool.MaxBuffer()))
 	larger, err := r.pool.More(r.ctx, size)
 	if err != nil {
 		r.err = err
@@ -113,7 +120,7 @@ func (r *reply) Scratch(n int) []byte {
 		if r.err != nil {
 			return nil
 		}
-		wide, err := r.pool.More(r.ctx, n)
+		wide, err := r.pool.More(r.ctx, max(n, min(r.widest, r.pool.MaxBuffer())))
 		if err != nil {
 			r.err = err
 			return nil

@@ -34,6 +34,13 @@ func (x *exchange) send(status int, contentType []string, buf []byte) error {
 	now := x.now()
 	x.conn.socket.SetWriteDeadline(now.Add(x.server.limits.Write)) // a socket never fails here
 	x.payload = buf
+	x.shrinkTurn(0) // the client may read slowly
+	if x.turn == nil && x.req.Caller != nil {
+		sending := &x.principal().sending
+		held := int64(x.account.Held())
+		sending.Add(held)
+		defer sending.Add(-held)
+	}
 	var err error
 	if x.w == nil {
 		err = x.sendDirect(status, contentType, now)

@@ -32,8 +32,8 @@ type Server struct {
 	fixed   func(method, path string) []byte
 	direct  bool // plain requests take the direct path; only tests turn it off
 
-	reads     *wait.Reads
-	bulkSlots chan struct{} // a semaphore; see bulk.go
+	reads *wait.Reads
+	turns *Turns
 
 	grants        Grants
 	browser       *browser // nil: this is the API for services
@@ -106,7 +106,9 @@ func New(cfg Config) (*Server, error) {
 		accepted: make(chan struct{}),
 	}
 	s.exchangeCode, s.publicMetrics = cfg.ExchangeCode, cfg.PublicMetrics
-	s.grants, s.reads, s.bulkSlots = cfg.Grants, cfg.Reads, newBulkSlots(cfg.Pool)
+	s.grants = cfg.Grants
+	s.reads = cfg.Reads
+	s.turns = cfg.Turns
 	if cfg.Browser != nil {
 		s.browser = &browser{script: newScript(cfg.Browser.Script), demo: cfg.Browser.Demo, maxBytes: int64(cfg.Pool.Stats().Total / 4)}
 	}

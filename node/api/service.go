@@ -147,6 +147,8 @@ type Request struct {
 	Body []byte
 	// Client is the connection of the request. It may be nil.
 	Client Client
+	// Admission is for reads whose answers can be large. It may be nil.
+	Admission Admission
 	// Recorded is set by the service if it audits the request itself. Refused is then not called.
 	Recorded bool
 	// ReplyIndex is the Cloakroom-Index header of the reply. The service appends visible ASCII to

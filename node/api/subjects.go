@@ -110,6 +110,7 @@ func handleDepositBatch(x *exchange) error {
 	if err != nil {
 		return err
 	}
+	x.shrinkTurn(workBytes)
 	x.req.IfAbsent = x.decoder.ifAbsent
 	results := make([]Deposited, len(items))
 	defer clear(results)

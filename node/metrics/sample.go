@@ -35,6 +35,7 @@ type Sample struct {
 	Memory  securemem.Status
 	Arena   securemem.ArenaStats
 	Pool    securemem.PoolStats
+	Turns   api.TurnStats
 	Audit   audit.Stats
 	API     api.Stats
 

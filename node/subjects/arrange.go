@@ -23,6 +23,15 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 	if err != nil {
 		return api.Arranged{}, err
 	}
+	var words []byte // encrypted, because the body does not outlast a wait for a turn
+	if a.Contains != nil {
+		securemem.Do(func() {
+			words, err = s.records.Seal(nil, cloakroom.Token{}, cloakroom.SubjectField, 0, 0, false, a.Contains)
+		})
+		if err != nil {
+			return api.Arranged{}, err
+		}
+	}
 	if err := s.fetchGranted(ctx, r, req, q, policy.Resolve, a.IDs); err != nil {
 		return api.Arranged{}, err
 	}
@@ -31,11 +40,17 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 		return api.Arranged{}, s.access.Refuse(r.entry, err)
 	}
 	defer query.Close()
+	if words != nil {
+		securemem.Do(func() { err = s.setEncryptedWords(r, query, words) })
+		if err != nil {
+			return api.Arranged{}, s.access.Refuse(r.entry, err)
+		}
+	}
 	if err := s.auditRead(ctx, r, a.Asked); err != nil {
 		return api.Arranged{}, err
 	}
 	done, kept := api.Arranged{}, make([]int, 0, len(a.IDs))
-	securemem.Do(func() { kept, err = r.filter(kept, query, a.Contains) })
+	securemem.Do(func() { kept, err = r.filter(kept, query, words != nil) })
 	if err == nil && a.Order != 0 {
 		err = query.Sort(ctx, kept, len(a.IDs), locale, a.Order,
 			func(i int) ([]byte, error) { return r.value(i, query) },
@@ -56,13 +71,21 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 	return done, err
 }
 
-// filter appends to kept the positions of the people who were found. If words is not nil, their value must
-// also match the words.
-func (r *read) filter(kept []int, query *search.Query, words []byte) ([]int, error) {
-	setWords(query, r.caller.Rules, r.fields, words)
+// setEncryptedWords decrypts the words of an arrange into its query. It runs inside securemem.Do.
+func (s *Service) setEncryptedWords(r *read, query *search.Query, encrypted []byte) error {
+	words, _, err := s.records.Open(query.Scratch(), cloakroom.Token{}, cloakroom.SubjectField, encrypted)
+	if err == nil {
+		setWords(query, r.caller.Rules, r.fields, words)
+	}
+	return err
+}
+
+// filter appends to kept the positions of the people who were found. If byWords is set, their value must
+// also match the query.
+func (r *read) filter(kept []int, query *search.Query, byWords bool) ([]int, error) {
 	for i := range r.ids {
 		keep := r.states[i] != absent && r.states[i] != unreachable
-		if keep && words != nil {
+		if keep && byWords {
 			value, err := r.value(i, query)
 			if err != nil {
 				return nil, err

@@ -70,13 +70,10 @@ func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q
 		r.entry.Asked = len(ids)
 		return s.access.Refuse(r.entry, err)
 	}
-	if err = s.fetchCurrent(ctx, r, req, q, action, ids[:fit]); err == nil {
-		err = s.deriveKeys(ctx, r, req, func() error {
-			if err := s.decideRead(r, req, q, action); err != nil {
-				return err
-			}
-			return s.fetchCurrent(ctx, r, req, q, action, ids[:fit])
-		})
+	authorize := func() error { return s.decideRead(r, req, q, action) }
+	fetch := func() error { return s.fetchCurrent(ctx, r, req, q, action, ids[:fit]) }
+	if err = r.fetchInTurn(req, authorize, fetch); err == nil {
+		err = s.deriveKeys(ctx, r, req, authorize, fetch)
 	}
 	if err != nil {
 		return s.access.Refuse(r.entry, err)
@@ -323,6 +320,9 @@ func (s *Service) readShards(ctx context.Context, r *read, req *api.Request) err
 	if err := s.access.CheckView(r.caller.Rules, checkedAt); err != nil {
 		return err
 	}
+	if r.records.Cut {
+		return errCut
+	}
 	failed := 0
 	for i := range r.parts {
 		if p := &r.parts[i]; p.Err != nil {
@@ -345,7 +345,7 @@ func (r *read) fetchFurther(ctx context.Context, s *Service, b *read, req *api.R
 	if err := s.computeTokens(b); err != nil {
 		return err
 	}
-	if err := s.readShards(ctx, b, req); err == nil || len(b.ids) == len(r.ids) {
+	if err := s.readShards(ctx, b, req); err == nil || b.records.Cut || len(b.ids) == len(r.ids) {
 		return err
 	}
 	for j := range b.states {

@@ -38,6 +38,7 @@ type read struct {
 	bounds   [cloakroom.MaxShards + 1]uint16
 	parts    []cluster.Part
 	records  command.Records
+	buffers  *recordBuffers // nil in a follow-up read
 	states   []idState
 	found    int
 	openers  []*record.Opener // one for each field
@@ -61,6 +62,8 @@ type readScope struct {
 	also   [][]byte // more such fields
 	domain []byte   // name of the domain, for an action that names one
 	hidden bool     // see [api.Search.Hidden]
+
+	bodyGone bool // the read has waited for its turn, and what pointed into the request's body is invalid
 }
 
 // idState is the result of a read for one id.
@@ -76,13 +79,16 @@ const (
 )
 
 // reads is a pool of working memory.
-type reads struct{ pool sync.Pool }
+type reads struct {
+	pool    sync.Pool
+	buffers recordBuffers
+}
 
 func (p *reads) get() *read {
 	if r, _ := p.pool.Get().(*read); r != nil {
 		return r
 	}
-	return &read{second: &read{}, aliasTargets: &read{alias: aliases{every: true}}}
+	return &read{buffers: &p.buffers, second: &read{}, aliasTargets: &read{alias: aliases{every: true}}}
 }
 
 func (p *reads) put(r *read) {
@@ -96,6 +102,9 @@ func (p *reads) put(r *read) {
 	clear(r.slowKeys)
 	r.slowKeys = r.slowKeys[:0]
 	r.closeOpeners()
+	if cap(r.records.Buf) > largeBufferBytes {
+		r.dropRecords()
+	}
 	p.pool.Put(r)
 }
 
@@ -182,6 +191,7 @@ func (r *read) subject(i, c int) (command.SubjectRecord, bool) {
 func (b *read) inheritFrom(r *read) {
 	b.caller, b.waits, b.fields, b.openers, b.form = r.caller, r.waits, r.fields, r.openers, r.form
 	b.columns, b.slowKeys, b.scope.hidden = len(b.fields)+1, r.slowKeys, r.scope.hidden
+	b.records.Limit = r.records.Limit
 }
 
 // position maps position i of the request to a position in the follow-up read b.

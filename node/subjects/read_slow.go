@@ -36,8 +36,8 @@ func checkSlowCount(fields []*access.Field, people int) error {
 }
 
 // deriveKeys derives the keys of the slow values that r has fetched. An erasure or a revocation can take effect during that slow
-// step. So it then moves the caller to the newest rules and calls refetch, which must authorize and fetch again.
-func (s *Service) deriveKeys(ctx context.Context, r *read, req *api.Request, refetch func() error) error {
+// step. So it then moves the caller to the newest rules, and authorizes and fetches again.
+func (s *Service) deriveKeys(ctx context.Context, r *read, req *api.Request, authorize, fetch func() error) error {
 	if !slices.ContainsFunc(r.fields, func(f *access.Field) bool { return f.Slow }) {
 		return nil
 	}
@@ -60,7 +60,10 @@ func (s *Service) deriveKeys(ctx context.Context, r *read, req *api.Request, ref
 			return cloakroom.ErrUnauthenticated
 		}
 		r.caller = current
-		if err := refetch(); err != nil {
+		if err := authorize(); err != nil {
+			return err
+		}
+		if err := fetch(); err != nil {
 			return err
 		}
 	}

@@ -62,19 +62,23 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 	}
 	// The audit search can take seconds, so read the values and check the caller again afterwards.
 	readers, gaps := r.seenBy(ctx, rd.caller, id)
-	p, err := r.fetchReport(ctx, rd, id)
-	if err == nil {
-		err = r.s.deriveKeys(ctx, rd, req, func() (err error) {
-			if _, err = rd.caller.Authorize(&rd.entry, &policy.Request{Action: policy.Rights}, r.s.now().Unix()); err != nil {
-				return err
-			}
-			if err = r.s.decideRead(rd, req, &api.Query{}, policy.Read); err != nil {
-				return err
-			}
-			r.addRetired(rd, string(req.Purpose))
-			p, err = r.fetchReport(ctx, rd, id)
+	authorize := func() error {
+		if _, err := rd.caller.Authorize(&rd.entry, &policy.Request{Action: policy.Rights}, r.s.now().Unix()); err != nil {
 			return err
-		})
+		}
+		if err := r.s.decideRead(rd, req, &api.Query{}, policy.Read); err != nil {
+			return err
+		}
+		r.addRetired(rd, string(req.Purpose))
+		return nil
+	}
+	var p flags.Person
+	fetch := func() (err error) {
+		p, err = r.fetchReport(ctx, rd, id)
+		return err
+	}
+	if err = rd.fetchInTurn(req, authorize, fetch); err == nil {
+		err = r.s.deriveKeys(ctx, rd, req, authorize, fetch)
 	}
 	if rules := r.s.access.Rules(); rules.Callers[rd.caller.Credential] == nil {
 		err = cloakroom.ErrUnauthenticated
@@ -129,6 +133,9 @@ func (r Rights) fetchReport(ctx context.Context, request *read, id cloakroom.Pse
 	view, domain := request.caller.Rules.View, p.Record.Domain
 	if err := r.s.cluster.Read(ctx, view.ShardOf(p.Slot), cloakroom.Linearizable, cloakroom.Index{}, request.tokens, &request.records); err != nil {
 		return p, err
+	}
+	if request.records.Cut {
+		return p, errCut
 	}
 	if request.records.Schema > view.Schema.Epoch {
 		return p, cloakroom.ErrStaleSchema

@@ -35,7 +35,10 @@ func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, s
 		return api.Found{}, err
 	}
 	found, err := s.searchPage(ctx, r, req, q)
-	for try := 0; try < store.MaxRetries && (errors.Is(err, cloakroom.ErrStaleSchema) || s.access.SchemaOutdated(ctx, r.caller.Rules, err)); try++ {
+	for try := 0; try < store.MaxRetries && !r.scope.bodyGone; try++ {
+		if !errors.Is(err, cloakroom.ErrStaleSchema) && !s.access.SchemaOutdated(ctx, r.caller.Rules, err) {
+			break
+		}
 		if err = s.reauthorizeRead(ctx, r, req, query, policy.Search); err == nil {
 			found, err = s.searchPage(ctx, r, req, q)
 		}
@@ -116,7 +119,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	if err != nil {
 		return api.Found{}, err
 	}
-	closeQuery() // it holds guarded memory, and a slow value may have to wait
+	closeQuery() // it holds guarded memory, and a large answer or a slow value may have to wait
 	cut, err := x.charge(ctx, c.binding, f.Unique && !q.Contains)
 	if err != nil {
 		return api.Found{}, err
@@ -269,16 +272,11 @@ func (s *Service) readValues(ctx context.Context, r *read, req *api.Request, q *
 		}
 		return s.fetchRecords(ctx, r, req, r.shown, false)
 	}
-	if err := fetch(); err != nil {
+	authorize := func() error { return s.decideRead(r, req, &api.Query{Fields: q.Fields}, policy.Search) }
+	if err := r.fetchInTurn(req, authorize, fetch); err != nil {
 		return false, err
 	}
-	err = s.deriveKeys(ctx, r, req, func() error {
-		if err := s.decideRead(r, req, &api.Query{Fields: q.Fields}, policy.Search); err != nil {
-			return err
-		}
-		return fetch()
-	})
-	if err != nil {
+	if err := s.deriveKeys(ctx, r, req, authorize, fetch); err != nil {
 		return false, err
 	}
 	found.IDs = found.IDs[:0]

@@ -10,6 +10,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/node/internal/fold"
+	"cloakroom/securemem"
 )
 
 // segment indexes some subjects of a shard as they were at one time. Its content never changes.
@@ -84,6 +85,7 @@ func (x *Index) build(ctx context.Context, replica Replica, fields []Field, subj
 
 // buildField fills the hashes and columns of one field, block by block.
 func (x *Index) buildField(ctx context.Context, replica Replica, f Field, subjects []cloakroom.Token, to *fieldIndex) error {
+	ctx = securemem.WithAccount(ctx)
 	pool := x.cfg.Memory.Pool()
 	w, err := x.newWorkspace(ctx, pool.Get, []Field{f}, 0)
 	if err != nil {

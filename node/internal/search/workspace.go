@@ -94,6 +94,9 @@ func (w *workspace) Open(token *cloakroom.Token, encrypted []byte) ([]byte, erro
 	return w.decrypt(0, token, encrypted)
 }
 
+// Scratch returns the empty memory into which Open decrypts. The text of a search fits too.
+func (w *workspace) Scratch() []byte { return w.value[:0] }
+
 func (w *workspace) decrypt(field int, token *cloakroom.Token, encrypted []byte) ([]byte, error) {
 	value, err := w.openers[field].Value(w.value[:0], token, encrypted)
 	if err == nil && fold.Growth*len(value) > len(w.form) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -95,8 +96,13 @@ func (s *Searcher) sortLocal(ctx context.Context, request *searchRequest, query 
 		sorters.Go(func() { errs[i] = s.sortParts(ctx, request, open, parts[i], find) }) // ends with open or ctx
 	}
 	sorters.Wait()
+	if len(open) == 0 { // the others have done the work of a sorter that got no memory
+		errs = slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, errNoSorter) })
+	}
 	return cmp.Or(errs...)
 }
+
+var errNoSorter = cloakroom.Because(cloakroom.ErrOverloaded, "the node has no free request buffer for sorting")
 
 // findFunc returns the next people of a shard who match.
 type findFunc func(shard cloakroom.ShardID, after cloakroom.Token) (search.Page, error)
@@ -104,7 +110,9 @@ type findFunc func(shard cloakroom.ShardID, after cloakroom.Token) (search.Page,
 // sortParts answers parts until none is left, and adds the first people of them all to result.
 func (s *Searcher) sortParts(ctx context.Context, request *searchRequest, open <-chan *searchPart, result *searchPart, find findFunc) error {
 	best, err := s.newRanking(ctx, request)
-	if err != nil {
+	if errors.Is(err, cloakroom.ErrOverloaded) {
+		return errNoSorter
+	} else if err != nil {
 		return err
 	}
 	defer best.close()

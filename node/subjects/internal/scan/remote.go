@@ -104,6 +104,7 @@ func (s *Searcher) ServeSearch(ctx context.Context, body []byte) ([]byte, error)
 		fields = append(fields, f.SearchField(request.Words))
 	}
 	fields[0].Canonical = request.Canonical
+	ctx = securemem.WithAccount(ctx)
 	query, err := s.index.NewQuery(ctx, s.Memory.Pool().Get, fields[0], len(request.Values), fields[1:]...)
 	if err != nil {
 		return nil, err

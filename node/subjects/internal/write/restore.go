@@ -42,6 +42,7 @@ type Holder struct {
 // record. indexed has a token that is the same for equal values. Holders changes nothing.
 func (wr *Writer) Holders(ctx context.Context, rules *access.Rules, people []*Restored) (found map[cloakroom.Token]Holder, indexed map[cloakroom.Token]cloakroom.Token, _ error) {
 	found, indexed = map[cloakroom.Token]Holder{}, map[cloakroom.Token]cloakroom.Token{}
+	ctx = securemem.WithAccount(ctx)
 	return found, indexed, wr.withUniqueValues(ctx, rules, people, func(x *reserver) error {
 		var claims []*unique.Claim
 		x.readOnly, x.claims = true, map[cloakroom.Token]*claim{}
@@ -85,6 +86,7 @@ func (wr *Writer) Restore(ctx context.Context, rules *access.Rules, people []*Re
 
 func (wr *Writer) restoreOnce(ctx context.Context, rules *access.Rules, people []*Restored) ([]error, error) {
 	errs := make([]error, len(people))
+	ctx = securemem.WithAccount(ctx)
 	return errs, wr.withUniqueValues(ctx, rules, people, func(x *reserver) error {
 		if len(x.values) > 0 {
 			defer x.release(ctx)
