@@ -87,13 +87,14 @@ func (s *slowCluster) setFsync(delay time.Duration, names []string) {
 }
 
 func (s *slowCluster) awaitLeadOf(name string) {
-	awaitSlowly(s.t, name+" leads a shard", func() bool {
-		for _, shard := range s.clusterHealth().Shards {
+	awaitSlowly(s.t, name+" leads a group", func() bool {
+		status := s.clusterHealth()
+		for _, shard := range status.Shards {
 			if shard.Leader == name {
 				return true
 			}
 		}
-		return false
+		return status.Directory.Leader == name
 	})
 }
 
