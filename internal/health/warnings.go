@@ -46,9 +46,12 @@ func (c *Cluster) addWarnings(r *Report) {
 	}
 	c.warnOfVersions(r)
 	for _, n := range c.List {
-		if n.Drain != nil {
+		if n.Drain != nil && n.Drain.LeadersOnly {
+			r.warn("draining", n.Name, n.Name+" is set to drain its leaders",
+				"to let it lead again, run `cloakroom nodes drain "+n.Name+" --cancel`")
+		} else if n.Drain != nil {
 			text := n.Name + " is set to drain"
-			if n.Drain.Done && n.Drain.Left == 0 && !n.Drain.LeadersOnly {
+			if n.Drain.Done && n.Drain.Left == 0 {
 				text += ", and is empty"
 			} else if n.Drain.Nowhere && n.Drain.Shortage == nil {
 				text += ", but keeps replicas until another node joins or returns"

@@ -56,6 +56,8 @@ func TestAdviceForNodesThatLeave(t *testing.T) {
 	n1 := f.startCluster(1, "n1", "n2", "n3", "n4")
 	n2, n4 := f.Node("n2"), f.Node("n4")
 
+	n1.Do("operator", "nodes", "drain", "n4", "--leaders-only")
+	n1.follow("to let it lead again, run", func(action string) { n1.runAdvice(action) })
 	n1.Do("operator", "nodes", "drain", "n4")
 	n1.follow("remove it when it is empty, or run", func(action string) { n1.runAdvice(action) })
 	n1.Do("operator", "nodes", "drain", "n4")
