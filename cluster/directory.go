@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -22,6 +23,9 @@ func (c *Cluster) Directory() *directory.View { return c.local.Directory() }
 // LeasedView returns the newest view of the directory with its lease. The pointer stays the same until
 // a newer view is published.
 func (c *Cluster) LeasedView() *LeasedView { return c.local.Views.Current() }
+
+// ViewLease returns for how long a node may use a view without hearing from the directory.
+func (c *Cluster) ViewLease() time.Duration { return c.local.ViewLength() }
 
 // ViewChanged returns a channel that is closed when a newer view is published.
 func (c *Cluster) ViewChanged() <-chan struct{} { return c.local.Views.Changed() }
@@ -77,8 +81,15 @@ func (c *Cluster) NextSealingNumber(ctx context.Context) (cloakroom.SealingNumbe
 // KeepAuditHead stores the head of this node's audit log in the directory: the sequence number
 // of the latest entry, and the hash over all entries.
 func (c *Cluster) KeepAuditHead(ctx context.Context, seq uint64, hash [32]byte) error {
-	head := directory.AuditHead{Node: c.local.Name, Incarnation: c.local.Incarnation, Seq: seq, Hash: hash, At: c.local.Config.Clock.Now().UnixMilli()}
-	if err := c.Order(ctx, &directory.Command{PutAuditHead: &directory.PutAuditHead{Head: head}}); err != nil {
+	return c.ReportAuditLog(ctx, directory.PutAuditHead{Head: directory.AuditHead{Seq: seq, Hash: hash}})
+}
+
+// ReportAuditLog is like KeepAuditHead for a whole report. It fills in the head's node, incarnation and time.
+func (c *Cluster) ReportAuditLog(ctx context.Context, report directory.PutAuditHead) error {
+	report.Head.Node = c.local.Name
+	report.Head.Incarnation = c.local.Incarnation
+	report.Head.At = c.local.Config.Clock.Now().UnixMilli()
+	if err := c.Order(ctx, &directory.Command{PutAuditHead: &report}); err != nil {
 		return fmt.Errorf("keep audit head: %w", err)
 	}
 	return nil
@@ -91,6 +102,14 @@ func (c *Cluster) AuditHeads() []directory.AuditHead {
 		return m.DirState.AuditHeads()
 	}
 	return nil
+}
+
+// AuditState returns which audit entries must exist, according to the local directory replica.
+func (c *Cluster) AuditState() directory.AuditState {
+	if m := c.groups.Dir.Member(); m != nil {
+		return m.DirState.AuditState()
+	}
+	return directory.AuditState{}
 }
 
 // orderIfMajority applies an operator's command, but fails at once if the directory has no majority. what prefixes the error.

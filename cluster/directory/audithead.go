@@ -17,12 +17,17 @@ type AuditHead struct {
 	Seq         uint64 `json:"seq"`   // number of the latest entry, from 1
 	Hash        Digest `json:"hash"`  // covers that entry and all earlier ones
 	At          int64  `json:"at_ms"` // time by the node's clock, unix milliseconds
+	// Chain is the ID of its [AuditChain], or 0. The directory sets it.
+	Chain uint64 `json:"chain,omitempty"`
 }
 
 // PutAuditHead stores the audit head of a node's current incarnation, replacing that incarnation's
 // previous head. It publishes no view and does not raise the epoch.
 type PutAuditHead struct {
 	Head AuditHead `json:"head"`
+	// Oldest is the first entry that the node's files had at its start. With it, the head gets an [AuditChain].
+	Oldest AuditEntry `json:"oldest,omitzero"`
+	Kept   AuditEntry `json:"kept,omitzero"` // see [AuditChain]
 }
 
 // AuditHeads returns the stored heads, in the order of each incarnation's first report.
@@ -34,23 +39,32 @@ func (m *Machine) AuditHeads() []AuditHead {
 	return nil
 }
 
-func (m *Machine) putAuditHead(head AuditHead) Result {
-	v := m.Load()
-	result := Result{Epoch: v.Epoch, SchemaEpoch: v.Schema.Epoch}
-	refuse := func(code Code, detail string) Result {
-		result.Code, result.Detail = code, detail
-		return result
-	}
+func (m *Machine) putAuditHead(v *View, cmd *PutAuditHead) Result {
+	head := cmd.Head
 	if fault := head.fault(); fault != "" {
-		return refuse(Invalid, fault)
+		return invalid(fault)
 	}
-	if node, there := v.Node(head.Node); !there || node.Incarnation != head.Incarnation {
-		return refuse(Conflict, "audit head: it is not of the node's present life")
+	for _, e := range []AuditEntry{cmd.Oldest, cmd.Kept} {
+		if e != (AuditEntry{}) && !e.valid() {
+			return invalid("audit head: an entry lacks a number or a time")
+		}
+	}
+	node, there := v.Node(head.Node)
+	if !there || node.Incarnation != head.Incarnation {
+		return conflict("audit head: it is not of the node's present life")
 	}
 	heads := m.AuditHeads()
 	at := slices.IndexFunc(heads, head.sameIncarnation)
+	hasRow := cmd.Oldest.Seq > 0
 	if at >= 0 && heads[at].Seq >= head.Seq {
-		return refuse(Already, "")
+		if !hasRow {
+			return already()
+		}
+		head = heads[at] // only its row can be new
+	}
+	head.Chain = 0
+	if hasRow {
+		head.Chain = m.extendChain(cmd, &node)
 	}
 	heads = slices.Clone(heads)
 	if at >= 0 {
@@ -60,7 +74,7 @@ func (m *Machine) putAuditHead(head AuditHead) Result {
 	}
 	heads = heads[max(0, len(heads)-MaxAuditHeads):]
 	m.heads.Store(&heads)
-	return result
+	return Result{}
 }
 
 func (h *AuditHead) sameIncarnation(other AuditHead) bool {

@@ -130,6 +130,7 @@ func (m *Machine) RestoreAlone(s *Survivor, known int64) error {
 	for i, s := range next.BackupStores { // nothing saves to these folders or deletes from them, until they are reported again
 		next.BackupStores[i] = BackupStore{ID: s.ID, Name: s.Name, MaxAgeSec: s.MaxAgeSec, Oldest: s.Oldest, Unbounded: true, Saved: s.Saved}
 	}
+	m.loseChains("", s.At)
 	m.publish(next)
 	return nil
 }

@@ -80,6 +80,10 @@ type Command struct {
 	NoteBackup     *NoteBackup    `json:"note_backup,omitempty"`
 	PutBackupStore *BackupStore   `json:"put_backup_store,omitempty"`
 	AcceptRestore  *AcceptRestore `json:"accept_restore,omitempty"`
+
+	NoteAuditSaved  *NoteAuditSaved  `json:"note_audit_saved,omitempty"`
+	NoteAuditTime   *NoteAuditTime   `json:"note_audit_time,omitempty"`
+	AcceptAuditLoss *AcceptAuditLoss `json:"accept_audit_loss,omitempty"`
 }
 
 // Init is the first command of a cluster. It is refused at any later time.
@@ -192,6 +196,7 @@ func (c *Command) members() int {
 		c.AskApproval != nil, c.DecideApproval != nil, c.ConfirmPrincipal != nil, c.UpdateGrant != nil,
 		c.Claim != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
 		c.PutCanary != nil, c.DropCanary != nil, c.NoteBackup != nil, c.PutBackupStore != nil, c.AcceptRestore != nil,
+		c.NoteAuditSaved != nil, c.NoteAuditTime != nil, c.AcceptAuditLoss != nil,
 		c.StepRotation != nil, c.BeginRekey != nil, c.ConfirmShare != nil,
 		c.RotateToken != nil, c.EndOldTokens != nil, c.ExchangeCode != nil,
 		c.PutJoinToken != nil, c.UseJoinToken != nil, c.AddReplica != nil, c.SetReplica != nil,

@@ -34,6 +34,7 @@ type Machine struct {
 	view   atomic.Pointer[View] // never nil, never changed once stored
 	ledger ledger
 	heads  atomic.Pointer[[]AuditHead] // never changed once stored
+	audit  atomic.Pointer[AuditState]  // never changed once stored
 
 	holdings  atomic.Pointer[map[string]Holding] // never changed once stored
 	decisions atomic.Uint64                      // see Decisions; not part of the replicated state
@@ -87,7 +88,8 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 		return Result{Code: Malformed, Epoch: m.Load().Epoch, Detail: err.Error()}
 	}
 	m.Load().maskNewerValues(&cmd)
-	if cmd.Claim == nil && cmd.RaiseBoot == nil && cmd.NotePositions == nil && cmd.PutAuditHead == nil {
+	auditReport := cmd.PutAuditHead != nil || cmd.NoteAuditTime != nil
+	if cmd.Claim == nil && cmd.RaiseBoot == nil && cmd.NotePositions == nil && !auditReport {
 		m.decisions.Add(1)
 		if f := cmd.SetFlags; f != nil && len(f.Lift) == 0 && len(f.Place) == 0 {
 			m.undone.Store(index)
@@ -110,7 +112,13 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 		case cmd.RecordErasures != nil:
 			return m.record(cmd.RecordErasures)
 		case cmd.PutAuditHead != nil:
-			return m.putAuditHead(cmd.PutAuditHead.Head)
+			return m.putAuditHead(v, cmd.PutAuditHead).withEpochs(v)
+		case cmd.NoteAuditSaved != nil:
+			return m.noteAuditSaved(cmd.NoteAuditSaved).withEpochs(v)
+		case cmd.NoteAuditTime != nil:
+			return m.noteAuditTime(v, cmd.NoteAuditTime).withEpochs(v)
+		case cmd.AcceptAuditLoss != nil:
+			return m.acceptAuditLoss(cmd.AcceptAuditLoss).withEpochs(v)
 		}
 	}
 	old := m.Load()
@@ -127,6 +135,7 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 			m.spending.applyBudgetChange(&next, &SetBudgets{Name: kind.Account(u.Name), Budgets: u.Grant.BudgetsOf(kind)})
 		}
 	}
+	m.noteLeavingChain(old, &cmd)
 	m.publish(&next)
 	return result.withEpochs(&next)
 }

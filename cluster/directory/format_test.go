@@ -77,13 +77,19 @@ func samples() map[string]*Command {
 		"step-rotation":    {StepRotation: &StepRotation{From: 8, To: Retire, At: asked, Hash: Digest{2}, Lowest: 2, Incarnations: []string{incarnation("n1", 1)}, Seen: 9}},
 		"begin-rekey": {BeginRekey: &Rekey{Order: Digest{1}, Replaces: "old", Fingerprint: "new", Deliveries: [][]byte{{7}}, Revoke: []string{"custodian-1"},
 			Recovery: Recovery{Recipient: "age1pq1xyz", Threshold: 1, Shares: []Digest{{1}}, Others: []string{"older"}}}},
-		"confirm-share":   {ConfirmShare: &ConfirmShare{Fingerprint: "new", Number: 1, Cancel: true, At: asked}},
-		"claim-actors":    {Claim: &Claim{Principal: "renderer", Holder: "h", Seq: 1, For: 1000, Actors: []ActorWant{{"1f", Persons{7}}}, Leader: "l", Uptime: 9000}},
-		"claim-actor":     {Claim: &Claim{Principal: "renderer", Holder: "h", Seq: 1, Want: []uint64{7}, For: 1000, Actor: "1f", Leader: "l", Uptime: 9000}},
-		"rotate-token":    {RotateToken: &RotateToken{Name: "renderer", Credential: Digest{8}, OverlapSec: 3600, WrapSec: 60, By: "access-1", At: asked}},
-		"end-old-tokens":  {EndOldTokens: &EndOldTokens{Name: "renderer", By: "access-1"}},
-		"exchange-code":   {ExchangeCode: &ExchangeCode{Code: Digest{8}, Credential: Digest{9}, At: asked}},
-		"put-audit-head":  putHead(headOf("n1", 1, 7)),
+		"confirm-share":  {ConfirmShare: &ConfirmShare{Fingerprint: "new", Number: 1, Cancel: true, At: asked}},
+		"claim-actors":   {Claim: &Claim{Principal: "renderer", Holder: "h", Seq: 1, For: 1000, Actors: []ActorWant{{"1f", Persons{7}}}, Leader: "l", Uptime: 9000}},
+		"claim-actor":    {Claim: &Claim{Principal: "renderer", Holder: "h", Seq: 1, Want: []uint64{7}, For: 1000, Actor: "1f", Leader: "l", Uptime: 9000}},
+		"rotate-token":   {RotateToken: &RotateToken{Name: "renderer", Credential: Digest{8}, OverlapSec: 3600, WrapSec: 60, By: "access-1", At: asked}},
+		"end-old-tokens": {EndOldTokens: &EndOldTokens{Name: "renderer", By: "access-1"}},
+		"exchange-code":  {ExchangeCode: &ExchangeCode{Code: Digest{8}, Credential: Digest{9}, At: asked}},
+		"put-audit-head": putHead(headOf("n1", 1, 7)),
+
+		"put-audit-head-kept": putTrimmedHead(),
+		"note-audit-saved":    noteSaved(6),
+		"note-audit-time":     {NoteAuditTime: &NoteAuditTime{Epoch: 3, At: 5, Until: 7}},
+		"accept-audit-loss":   acceptEntries(),
+
 		"record-erasures": recordErasures(erasureOf(0xab, 1<<40), erasureOf(0xcd, 7, 2, 65)),
 	}
 }

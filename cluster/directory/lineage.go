@@ -54,6 +54,7 @@ func (m *Machine) RecoverAlone(s *Survivor) error {
 		return err
 	}
 	m.spending.exhaust(next)
+	m.loseChains(s.Node.Name, 0)
 	m.publish(next)
 	return nil
 }

@@ -48,6 +48,7 @@ type Image struct {
 	AuditHeads []AuditHead        `json:"audit_heads,omitempty"`
 	Holdings   map[string]Holding `json:"holdings,omitempty"` // present from cluster level 1 on
 	Spending   spendingImage      `json:"spending,omitzero"`  // present from cluster level 1 on
+	Audit      AuditState         `json:"audit,omitzero"`     // present from cluster level 7 on
 
 	ledger ledgerSnapshot
 	format byte      // format of the snapshot that the image was read from
@@ -58,7 +59,7 @@ type Image struct {
 // ledger's chunks: views are immutable, and so are chunks that an image holds.
 func (m *Machine) Snapshot() *Image {
 	return &Image{Index: m.index, Hash: m.hash, View: m.Load(), AuditHeads: m.AuditHeads(), Holdings: m.Holdings(),
-		Spending: m.spending.image(), ledger: m.ledger.snapshot()}
+		Audit: m.AuditState(), Spending: m.spending.image(), ledger: m.ledger.snapshot()}
 }
 
 // WriteTo writes the image; the same state gives the same bytes.
@@ -125,6 +126,7 @@ func (m *Machine) Restore(r io.Reader) error {
 	m.index, m.hash = image.Index, image.Hash
 	m.ledger.replace(erasures)
 	m.heads.Store(&image.AuditHeads)
+	m.audit.Store(&image.Audit)
 	m.holdings.Store(&image.Holdings)
 	m.spending.restore(&image.Spending)
 	m.decisions.Add(1)
@@ -167,6 +169,9 @@ func readHead(r io.Reader) (*Image, error) {
 	}
 	if fault := headsFault(image.AuditHeads); fault != "" {
 		return nil, fmt.Errorf("%s: %w", fault, cloakroom.ErrMalformed)
+	}
+	if len(image.Audit.Chains) > MaxAuditChains || len(image.Audit.Accepted) > MaxAuditLosses {
+		return nil, fmt.Errorf("too many audit chains or losses: %w", cloakroom.ErrMalformed)
 	}
 	again, err := image.appendHead(nil)
 	if err != nil || !bytes.Equal(again[4:], body) {
