@@ -22,7 +22,28 @@ func (c *Client) AuditHeads(ctx context.Context) ([]AuditHead, error) {
 	return list.Heads, err
 }
 
+// AuditHeadList is like [Client.AuditHeads], and also returns the hash chains and the accepted losses.
+func (c *Client) AuditHeadList(ctx context.Context) (AuditHeadList, error) {
+	return invoke(ctx, c, sysapi.AuditHeads, none)
+}
+
+// AcceptAuditLoss records that entries are lost for good, so that `audit verify` passes without them. The call
+// fails with [cloakroom.ErrApproval] until a second person has approved it.
+func (c *Client) AcceptAuditLoss(ctx context.Context, losses AuditLosses) error {
+	return invokeOnly(ctx, c, sysapi.AuditAcceptLoss, losses)
+}
+
 type (
+	// AuditHeadList says which audit entries must exist.
+	AuditHeadList = sysapi.AuditHeadList
+	// AuditChain says which entries of one hash chain must exist.
+	AuditChain = sysapi.AuditChain
+	// AuditLoss is a range of entries that `audit verify` has not found.
+	AuditLoss = sysapi.AuditLoss
+	// AuditLosses lists such ranges of one node.
+	AuditLosses = sysapi.AuditLosses
+	// AcceptedAuditLoss records who has accepted a loss.
+	AcceptedAuditLoss = sysapi.AcceptedAuditLoss
 	// AuditCoverage says whether an answer from the audit logs is complete.
 	AuditCoverage = sysapi.AuditCoverage
 	// AuditGap is one reason why reads may be missing from an answer.

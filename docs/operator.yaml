@@ -490,6 +490,7 @@ paths:
                   members: { type: array, items: { type: string }, description: "The nodes that may have begun a log." }
                   lowest: { type: integer, description: "The oldest epoch that is not retired." }
                   retired: { type: object, additionalProperties: { type: array, items: { type: string } }, description: "By node, the ids of the last files that `audit.keep` has deleted." }
+                  kept_since: { type: object, additionalProperties: { type: string, format: date-time }, description: "By node, the time of the first entry that `audit.keep` has left." }
         default: { $ref: "#/components/responses/Problem" }
     put:
       operationId: returnAuditBackup
@@ -1246,6 +1247,24 @@ paths:
           content:
             application/json: { schema: { $ref: "#/components/schemas/AuditHeads" } }
         default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/audit/losses:
+    post:
+      operationId: acceptAuditLoss
+      tags: [audit]
+      summary: "Accept that audit entries are lost"
+      description: |
+        Needs the action `audit`. It also needs level 7, and gets 409 `approval-needed` until a second person has approved it.
+        `cloakroom audit verify --json` lists the losses as `unaccepted`. The call is safe to repeat.
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/AuditLosses" } }
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { type: object } }
+        default: { $ref: "#/components/responses/Problem" }
 components:
   securitySchemes:
     token: { type: http, scheme: bearer, description: "The token of a principal whose grant has the action that the call needs" }
@@ -1916,6 +1935,7 @@ components:
         people: { type: array, items: { $ref: "#/components/schemas/SeenPerson" } }
         next: { type: string, description: "Absent on the last page." }
         progress: { $ref: "#/components/schemas/AuditProgress" }
+        changes_exist: { type: boolean, description: "The principal has also changed people in that time, or may have. Only on the first page of a list of its reads." }
         refused_actors: { type: array, maxItems: 1000, items: { type: string }, description: "The actors whom a budget has refused. Only on the first page of a query by principal." }
         from: { type: string, format: date-time }
         to: { type: string, format: date-time }
@@ -1985,12 +2005,53 @@ components:
         name: { $ref: "#/components/schemas/Name" }
         suspend: { type: boolean }
         spare: { type: array, items: { $ref: "#/components/schemas/Name" }, description: "Principals that are reported but not suspended." }
+    AuditLoss:
+      type: object
+      additionalProperties: false
+      required: [first, last, hash]
+      properties:
+        first: { type: integer }
+        last: { type: integer, description: "0 if it is unknown." }
+        hash: { type: string, pattern: '^[0-9a-f]{64}$', description: "Covers the entries around the range." }
+    AuditLosses:
+      type: object
+      additionalProperties: false
+      required: [node, losses]
+      properties:
+        node: { $ref: "#/components/schemas/Name" }
+        losses: { type: array, maxItems: 512, items: { $ref: "#/components/schemas/AuditLoss" } }
+    AcceptedAuditLoss:
+      type: object
+      additionalProperties: false
+      required: [node, loss, by, at]
+      properties:
+        node: { $ref: "#/components/schemas/Name" }
+        loss: { $ref: "#/components/schemas/AuditLoss" }
+        by: { $ref: "#/components/schemas/Name" }
+        at: { type: string, format: date-time }
+    AuditChain:
+      type: object
+      additionalProperties: false
+      required: [node, first, end]
+      properties:
+        node: { $ref: "#/components/schemas/Name" }
+        lives: { type: array, items: { type: string }, description: "The `life` of each of its heads." }
+        began: { type: string, format: date-time, description: "From when the node is known to have written it." }
+        seen: { type: string, format: date-time, description: "Until when the node is known to have written it." }
+        first: { type: integer, description: "The first entry that `audit.keep` has left." }
+        saved: { type: integer, description: "The last entry that came back from the backups." }
+        saved_hash: { type: string, pattern: '^[0-9a-f]{64}$' }
+        copied: { type: boolean, description: "A drain has begun, so other nodes may have a part." }
+        end: { type: string, enum: [open, drained, lost] }
+        until: { type: string, format: date-time, description: "The node served nothing later." }
     AuditHeads:
       type: object
       additionalProperties: false
       required: [heads]
       properties:
         nodes: { type: array, items: { type: string }, description: "The present nodes that have a log." }
+        chains: { type: array, items: { $ref: "#/components/schemas/AuditChain" }, description: "One for each hash chain, from level 7 on." }
+        accepted: { type: array, items: { $ref: "#/components/schemas/AcceptedAuditLoss" } }
         heads:
           type: array
           items:

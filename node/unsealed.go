@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cloakroom/node/admin"
+	"cloakroom/node/api"
 	"cloakroom/node/audittrail"
 	"cloakroom/node/budget"
 	"cloakroom/node/internal/backups"
@@ -45,6 +46,8 @@ func newUnsealed(n *Node) (_ *unsealed, err error) {
 		Reads:     &n.local.Reads,
 		Logger:    cfg.Logger,
 		Now:       cfg.Now,
+
+		RequestTime: max(cfg.Limits.Request, api.DefaultRequestTime),
 	})
 	if err != nil {
 		u.cancel()

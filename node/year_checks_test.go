@@ -2,7 +2,6 @@ package node_test
 
 import (
 	"cmp"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -89,17 +88,13 @@ func (y *year) checkSearches() {
 	}
 }
 
-// checkReports asks who has read some of this month's customers. Only a node that is off and the restore excuse a gap.
+// checkReports asks who has read some of this month's customers. Only a node that is off and a restore in that month excuse a gap.
 func (y *year) checkReports() {
 	from := y.wall.now().Add(-30*dates.Day + 2*time.Hour)
 	read := y.those(func(c *customer) bool { return len(c.reads) > 0 })
 	for _, c := range read[:6] {
 		got := must[client.Readers](y.t)(y.operator().AuditReaders(y.t.Context(), client.ReadersQuery{Subject: c.id.String(), From: from}))
-		// With several domains, a restore leaves this gap for good: see docs/govern/audit.md.
-		gaps := slices.DeleteFunc(got.Gaps, func(g client.AuditGap) bool {
-			return !y.restored.IsZero() && strings.Contains(g.Detail, "links between")
-		})
-		y.same(fmt.Sprint("complete, with the gaps ", gaps), len(gaps) == 0, y.off == "" && y.restored.Before(from))
+		y.same(fmt.Sprint("complete, with the gaps ", got.Gaps), got.Complete, y.off == "" && y.restored.Before(from))
 		if y.off != "" && y.day == 30 {
 			continue // that node has some of the reads
 		}
@@ -151,15 +146,15 @@ func (y *year) checkReceipts() {
 
 // checkAuditLogs takes the steps of `cloakroom audit verify`.
 func (y *year) checkAuditLogs() bool {
-	anchors, heads := map[string][]audit.Anchor{}, map[string][]audit.Head{}
-	for _, h := range must[[]client.AuditHead](y.t)(y.operator().AuditHeads(y.t.Context())) {
-		head := audit.Head{Seq: h.Seq}
-		must[int](y.t)(hex.Decode(head.Hash[:], []byte(h.Hash)))
-		anchors[h.Node], heads[h.Node] = append(anchors[h.Node], audit.Anchor{Head: head, At: h.At}), append(heads[h.Node], head)
+	heads := must[client.AuditHeadList](y.t)(y.operator().AuditHeadList(y.t.Context()))
+	names := map[string]bool{}
+	for _, h := range heads.Heads {
+		names[h.Node] = true
 	}
 	logs := must[[]client.AuditLog](y.t)(y.operator().AuditLogs(y.t.Context()))
-	for name := range anchors {
-		check := audit.NewCheck(heads[name])
+	for name := range names {
+		want := must[audit.Expected](y.t)(audit.Expect(name, heads))
+		check := want.NewCheck()
 		for _, log := range logs {
 			if log.Node == name && name != y.off {
 				y.must(log.Err)
@@ -173,8 +168,8 @@ func (y *year) checkAuditLogs() bool {
 				}
 			}
 		}
-		r := check.Judge(anchors[name])
-		if len(r.Faults)+len(r.Changed) > 0 || len(r.Absent) > 0 && y.off == "" {
+		r := check.Compare(want)
+		if len(r.Faults)+len(r.Changed) > 0 || (len(r.Absent) > 0 && y.off == "") {
 			y.t.Errorf("the audit log of %s: %+v", name, r)
 		}
 	}

@@ -70,7 +70,7 @@ type year struct {
 	appToken  string
 	staff     string    // the name and the token of the employees' principal
 	off       string    // the node that is switched off
-	restored  time.Time // zero before the restore
+	restored  time.Time // of the last restore
 }
 
 type yearCaller struct {
@@ -112,6 +112,7 @@ func (y *year) calendar() map[int]func() {
 		near(122): func() { y.replace("n1", "n2") },
 		near(128): y.rotateKey,
 		near(140): y.restoreAll,
+		near(152): y.restoreAll,
 		near(160): y.rotateKey, // its large batches enlarge some buffers for good, so one comes before the sixth month
 		near(190): func() { y.setFields("display_name", "email", "phone", "note", "fax", "city") },
 		near(215): func() { y.setFields("display_name", "email", "phone", "note", "city") },

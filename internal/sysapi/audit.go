@@ -1,6 +1,7 @@
 package sysapi
 
 import (
+	"fmt"
 	"time"
 
 	"cloakroom/internal/actions"
@@ -16,6 +17,9 @@ var (
 		Needs: needs(actions.Audit), Audited: true, Doc: "lists the people whom a principal or an actor has read or changed"}
 	AuditRead = Endpoint[AuditExport, AuditPiece]{Method: "POST", Path: "/v1/sys/audit/export", Name: "export-audit", Verb: "export audit log",
 		Needs: needs(actions.Audit), Audited: true, Doc: "reads a node's audit log"}
+	AuditAcceptLoss = Endpoint[AuditLosses, None]{Method: "POST", Path: "/v1/sys/audit/losses", Name: "accept-audit-loss",
+		Verb: "accept loss of audit entries", Needs: needs(actions.Audit), Audited: true,
+		Doc: "accepts that audit entries are lost"}
 )
 
 // AuditCoverage says whether an answer from the audit logs is complete.
@@ -112,6 +116,9 @@ type Seen struct {
 	// RefusedActors lists up to 1,000 actors whom a budget has refused. It is set on the first
 	// page of a query by principal.
 	RefusedActors []string `json:"refused_actors,omitempty"`
+	// ChangesExist says that the principal has also changed people in that time, or may have. It is set on the
+	// first page of a list of its reads.
+	ChangesExist bool `json:"changes_exist,omitempty"`
 	// Progress is set while the search of [SeenQuery.Search] goes on. All else is then empty.
 	Progress *AuditProgress `json:"progress,omitempty"`
 	AuditCoverage
@@ -167,4 +174,56 @@ type AuditHead struct {
 type AuditHeadList struct {
 	Heads []AuditHead `json:"heads"`
 	Nodes []string    `json:"nodes,omitempty"` // the present nodes that have a log; nodes up to 0.7.0 omit it
+
+	// The members below need level 7.
+
+	Chains   []AuditChain        `json:"chains,omitempty"`
+	Accepted []AcceptedAuditLoss `json:"accepted,omitempty"`
+}
+
+// AuditChain says which entries of one hash chain must exist.
+type AuditChain struct {
+	Node  string   `json:"node"`
+	Lives []string `json:"lives,omitempty"` // the [AuditHead.Life] of each of its heads
+	// Began and Seen bound the time in which the node is known to have written the chain.
+	Began time.Time `json:"began,omitzero"`
+	Seen  time.Time `json:"seen,omitzero"`
+	First uint64    `json:"first"` // the first entry that audit.keep has left
+	// Saved and SavedHash identify the last entry that came back from the backups.
+	Saved     uint64    `json:"saved,omitempty"`
+	SavedHash string    `json:"saved_hash,omitempty"`
+	Copied    bool      `json:"copied,omitempty"` // a drain has begun, so other nodes may have a part
+	End       string    `json:"end"`              // "open", "drained" or "lost"
+	Until     time.Time `json:"until,omitzero"`   // the node served nothing later
+}
+
+// IsOpen reports whether a node still writes the chain.
+func (c *AuditChain) IsOpen() bool { return c.End == "open" }
+
+// AuditLoss is a range of entries that `audit verify` has not found.
+type AuditLoss struct {
+	First uint64 `json:"first"`
+	Last  uint64 `json:"last"` // 0 if it is unknown
+	Hash  string `json:"hash"` // in hex; covers the entries around the range
+}
+
+func (l AuditLoss) String() string {
+	if l.Last == 0 {
+		return fmt.Sprintf("any entries from %d on", l.First)
+	}
+	return fmt.Sprintf("entries %d to %d", l.First, l.Last)
+}
+
+// AuditLosses is the body of [AuditAcceptLoss].
+type AuditLosses struct {
+	Node   string      `json:"node"`
+	Losses []AuditLoss `json:"losses"`
+}
+
+// AcceptedAuditLoss records who has accepted a loss.
+type AcceptedAuditLoss struct {
+	Node string    `json:"node"`
+	Loss AuditLoss `json:"loss"`
+	By   string    `json:"by"`
+	At   time.Time `json:"at"`
 }

@@ -41,6 +41,9 @@ type AuditFileList struct {
 	Lowest     cloakroom.Epoch     `json:"lowest,omitempty"`     // the oldest epoch that is not retired
 	Unreadable int                 `json:"unreadable,omitempty"` // how many of Gaps are only about one file
 	Retired    map[string][]string `json:"retired,omitempty"`    // by node: the ids of the last files that audit.keep has deleted
+
+	// KeptSince has, by node, the time of the first entry that audit.keep has left. It needs level 7.
+	KeptSince map[string]time.Time `json:"kept_since,omitempty"`
 }
 
 // GapDown is the reason in [AuditFileList.Gaps] for a node that is down.

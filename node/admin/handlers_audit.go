@@ -14,13 +14,24 @@ import (
 )
 
 func handleAudit(mux *operator.Mux, service func() *Service) {
-	operator.Handle(mux, sysapi.AuditHeads, func(ctx context.Context, _ *operator.Call, _ none) (sysapi.AuditHeadList, error) {
-		list, err := service().AuditHeads(ctx)
-		return sysapi.AuditHeadList{Heads: list, Nodes: service().trail.Nodes()}, err
+	operator.Handle(mux, sysapi.AuditHeads, func(context.Context, *operator.Call, none) (sysapi.AuditHeadList, error) {
+		return service().trail.Heads(), nil
+	})
+	operator.Handle(mux, sysapi.AuditAcceptLoss, func(ctx context.Context, call *operator.Call, req sysapi.AuditLosses) (none, error) {
+		if err := setTarget(call, req.Node); err != nil {
+			return none{}, err
+		}
+		return none{}, service().trail.AcceptLoss(ctx, call.Caller, req)
 	})
 	operator.Handle(mux, sysapi.AuditReaders, func(ctx context.Context, call *operator.Call, query sysapi.ReadersQuery) (sysapi.Readers, error) {
 		id, err := pseudonymIn("subject", query.Subject)
-		if err := cmp.Or(err, checkSpan(query.From, query.To), checkActor(query.Actor)); err != nil {
+		if err == nil {
+			err = checkSpan(query.From, query.To)
+		}
+		if err == nil {
+			err = checkActor(query.Actor)
+		}
+		if err != nil {
 			return sysapi.Readers{}, err
 		}
 		call.Subjects = []cloakroom.Pseudonym{id}

@@ -81,7 +81,7 @@ func (l *Limits) fill() {
 	setTime(&l.Header, 5*time.Second)
 	setTime(&l.Body, 10*time.Second)
 	setTime(&l.Stall, 5*time.Second)
-	setTime(&l.Request, 10*time.Second)
+	setTime(&l.Request, DefaultRequestTime)
 	// A shard elects a new leader in about 1.2 s (median), and in under 2 s. The limits for requests and
 	// reads leave time for that.
 	setTime(&l.Read, 5*time.Second)
@@ -106,3 +106,6 @@ func (l *Limits) check() error {
 	}
 	return errors.Join(faults...)
 }
+
+// DefaultRequestTime is the default of [Limits.Request].
+const DefaultRequestTime = 10 * time.Second

@@ -126,6 +126,7 @@ func (c *Config) setDefaults() error {
 type Log struct {
 	cfg     Config
 	started time.Time     // taken from time.Now and not cfg.Now, because timers measure from it
+	opened  time.Time     // the same moment by cfg.Now
 	waiters sync.Pool     // pool of *waiter
 	wake    chan struct{} // capacity 1; signals the writer that lines are pending
 	stop    chan struct{} // closed by Close
@@ -184,6 +185,7 @@ func New(cfg Config) (*Log, error) {
 	l := &Log{
 		cfg:     cfg,
 		started: time.Now(),
+		opened:  cfg.Now(),
 		wake:    make(chan struct{}, 1),
 		stop:    make(chan struct{}),
 		stopped: make(chan struct{}),

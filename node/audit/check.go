@@ -5,8 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
+
+	"cloakroom/internal/sysapi"
 )
 
 // maxLine bounds a line that is checked. Names are bounded, so no entry comes
@@ -15,6 +16,9 @@ const maxLine = 1 << 20
 
 // maxFaults bounds the faults that a [Report] lists.
 const maxFaults = 20
+
+// maxHoles bounds the holes of an extent. Further ones count as edits.
+const maxHoles = 10_000
 
 // minReplacement is less than the time in which a node can be replaced, and its successor can fill a file.
 const minReplacement = time.Second
@@ -26,10 +30,12 @@ type Check struct {
 	heads  map[Head]bool // the stored heads; true once found in the files
 	known  bool          // a stored head was found since the chain last started
 	since  uint64        // entries read since the last stored head or fault; the next stored head proves them
+	first  Head          // the first entry that was read
 	report Report
 
 	repeats repeats
 	logs    []extent // one for each hash chain so far
+	folders int      // calls of Folder so far
 	apart   bool     // the next entry is the first of another folder
 	copied  bool     // the folder has a copy, which may end early
 	live    bool     // the folder is known to have the files that a node is still writing
@@ -57,6 +63,11 @@ type Report struct {
 	// Changed has the absent heads that the files contradict, and Missing those whose files were not there.
 	// A restore has lost the other absent heads.
 	Changed, Missing []Head
+
+	// Accepted has the losses that somebody has accepted, and that are therefore neither faults nor absent.
+	// Unaccepted has the other losses. An edit is in neither.
+	Accepted   []sysapi.AcceptedAuditLoss
+	Unaccepted []sysapi.AuditLoss
 }
 
 // Edited reports whether the files show a change that no missing file or lost disk explains.
@@ -81,6 +92,7 @@ func NewCheck(kept []Head) *Check {
 
 // Folder says that the next files do not continue those before. copied is false for the files that a node is still writing.
 func (c *Check) Folder(copied bool) {
+	c.folders++
 	c.apart = true
 	c.copied = copied
 	c.live = !copied
@@ -121,6 +133,7 @@ func (c *Check) line(number uint64, line []byte) {
 	c.link(number, covered, stated)
 	c.report.Entries++
 	if c.report.Entries == 1 {
+		c.first = stated
 		c.report.First = stated.Seq
 	}
 	c.chain.head = stated
@@ -133,8 +146,12 @@ func (c *Check) line(number uint64, line []byte) {
 	log.loss = loss
 	log.lost = lost && !c.live // a restore writes that line only into a copy
 	log.closed = log.lost || hasAction(covered, ActionEnd)
+	if !log.lost {
+		log.written = stated
+	}
 	_, log.atHead = c.heads[stated]
 	if log.atHead {
+		log.heads = appendNew(log.heads, stated)
 		log.lastHead = stated.Seq
 		c.heads[stated] = true
 		c.known = c.known || c.since > 0
@@ -153,12 +170,10 @@ func (c *Check) link(number uint64, covered []byte, stated Head) {
 	case stated == expected:
 	case stated.Seq == 1, c.mayBeginTrimmedLog(stated, timeOf(covered)):
 		c.beginLog(number, covered, stated)
-	case stated.Seq > expected.Seq && c.opening:
-		c.report.Between++
-		c.log().holes = append(c.log().holes, hole{first: expected.Seq, last: stated.Seq - 1})
-		c.fault(number, fmt.Sprintf("entries %d to %d are missing before it, between two files", expected.Seq, stated.Seq-1))
-	case stated.Seq > expected.Seq:
-		c.fault(number, fmt.Sprintf("entries %d to %d are missing before it, or were changed", expected.Seq, stated.Seq-1))
+	case stated.Seq > expected.Seq && len(c.log().holes) < maxHoles:
+		c.since = 0
+		skipped := hole{before: c.chain.head, after: stated, line: number, betweenFiles: c.opening}
+		c.log().holes = append(c.log().holes, skipped)
 	default:
 		c.fault(number, "the entry, or the one before it, was changed")
 	}
@@ -190,8 +205,16 @@ func (c *Check) beginLog(number uint64, covered []byte, first Head) {
 	if len(c.logs) > 0 {
 		c.endLog(number, first.Seq)
 	}
-	c.logs = append(c.logs, extent{first: first.Seq, from: timeOf(covered), copied: c.copied})
-	c.chain.head, c.known, c.since = Head{}, false, 1
+	c.logs = append(c.logs, extent{
+		first:  first.Seq,
+		from:   timeOf(covered),
+		line:   number,
+		folder: c.folders,
+		copied: c.copied,
+	})
+	c.chain.head = Head{}
+	c.known = false
+	c.since = 1
 	if first.Seq > 1 {
 		c.since = 0 // it cannot be verified without the entry before it
 	} else if c.chain.next(covered) != first {
@@ -204,12 +227,11 @@ func (c *Check) beginLog(number uint64, covered []byte, first Head) {
 func (c *Check) endLog(number, next uint64) {
 	switch log := c.log(); {
 	case log.lost && !c.known:
-		c.report.Unknown++
-		c.fault(number, "the entries before this one come from a backup, and the heads that would prove them were lost")
+		log.unproven = Fault{number,
+			"the entries before this one come from a backup, and the heads that would prove them were lost"}
 	case log.lost, c.apart, c.known && (next == 1 || log.atHead):
 	case log.closed:
-		c.report.Unknown++
-		c.fault(number, "the log of a drained node ends before this entry, and no head proves its end")
+		log.unproven = Fault{number, "the log of a drained node ends before this entry, and no head proves its end"}
 	default:
 		c.fault(number, "the log begins here, and the cluster remembers nothing of what stands before it")
 	}
@@ -225,23 +247,21 @@ func (c *Check) endLog(number, next uint64) {
 // nor earlier ones, because the chain is broken here.
 func (c *Check) fault(line uint64, text string) {
 	c.since = 0
-	if len(c.report.Faults) == maxFaults {
-		c.report.More++
+	c.report.addFault(line, text)
+}
+
+func (r *Report) addFault(line uint64, text string) {
+	if len(r.Faults) == maxFaults {
+		r.More++
 		return
 	}
-	c.report.Faults = append(c.report.Faults, Fault{line, text})
+	r.Faults = append(r.Faults, Fault{line, text})
 }
 
 // Report returns the result so far. It does not list heads from before the first entry as absent,
 // because their files were not given.
 func (c *Check) Report() Report {
-	r := c.report
-	r.Last = c.chain.head
-	for _, log := range c.logs {
-		if log.lost && !slices.Contains(r.Lost, log.loss) {
-			r.Lost = append(r.Lost, log.loss)
-		}
-	}
+	r := c.Compare(Expected{})
 	for head, found := range c.heads {
 		if !found && (head.Seq >= r.First || r.Begun > 0) {
 			r.Absent = append(r.Absent, head)

@@ -24,6 +24,7 @@ type Entry struct {
 	Fields    []string // names of the fields asked for or written
 	Cleared   []string // names of the fields that a write leaves without a value, whether they had one or not
 	Effect    string   // EffectCreated or EffectNone if a successful write has changed no existing person
+	Fresh     bool     // the cluster has just drawn the ids of these people at random, so no earlier call can name them
 	Form      string
 	Purpose   string
 	Asked     int // ids in the request
@@ -48,6 +49,7 @@ const (
 const (
 	lineStart   = `{"v":2,"time":"`
 	peopleKey   = `,"people":[`
+	freshMember = `,"fresh":true`
 	subjectsKey = `,"subjects":[`
 )
 
@@ -56,7 +58,7 @@ const (
 //	{"v":2,"time":"2026-01-02T03:04:05.000006Z","request":"…",
 //	 "trace":"32 hex digits","principal":"…","action":"…","target":"…","value":"…","key":"…","fields":["…"],
 //	 "cleared":["…"],"form":"…","purpose":"…","asked":2,"found":1,"missing":1,"over_budget":5,"outcome":"…","times":300,
-//	 "since":"2026-01-02T03:03:05Z","address":"…","effect":"…","actor":"see [Actor]",
+//	 "since":"2026-01-02T03:03:05Z","address":"…","effect":"…","fresh":true,"actor":"see [Actor]",
 //	 "people":["22 characters"],"subjects":["22 characters"],
 //	 "seq":7,"hash":"64 hex digits"}
 //
@@ -113,6 +115,9 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 	}
 	b = appendMember(b, `,"address":`, e.Address)
 	b = appendMember(b, `,"effect":`, e.Effect)
+	if e.Fresh {
+		b = append(b, freshMember...)
+	}
 	if e.Actor.text != "" {
 		b = append(append(append(b, `,"actor":"`...), e.Actor.text...), '"')
 	}

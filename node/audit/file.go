@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,6 +24,10 @@ type diskFile struct {
 	checkedAt time.Time    // when Write last checked the path; only the writer uses it
 	size      atomic.Int64 // bytes that count towards the next rotation
 	truncated atomic.Bool  // another process has truncated the file while it was open
+
+	oldest  Anchor                 // see [Log.Start]
+	kept    atomic.Pointer[Anchor] // see [Log.Start]
+	trimmed chan struct{}          // see [Log.Trimmed]
 
 	mu       sync.RWMutex // read-locked by Write and Sync; write-locked to switch files
 	f        *os.File
@@ -43,16 +46,19 @@ func OpenRotating(path string, rotation Rotation) (File, Head, error) {
 	if rotation.Logger == nil {
 		rotation.Logger = slog.New(slog.DiscardHandler)
 	}
-	d := &diskFile{path: path, rotation: rotation}
+	d := &diskFile{path: path, rotation: rotation, trimmed: make(chan struct{}, 1)}
 	if err := d.open(); err != nil {
 		return nil, Head{}, err
 	}
 	head, err := lastHead(d.f)
 	if err == nil && head.Seq == 0 && d.info.Mode().IsRegular() { // nothing was written since a rotation
-		head = FileSet{Dir: filepath.Dir(path), Live: filepath.Base(path)}.lastHead()
+		head = d.files().lastHead()
 	}
 	if err != nil {
 		return nil, Head{}, errors.Join(fmt.Errorf("open audit file: %w", err), d.syncer.close())
+	}
+	if d.info.Mode().IsRegular() {
+		d.oldest = d.files().oldest()
 	}
 	return d, head, nil
 }

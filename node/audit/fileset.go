@@ -58,6 +58,7 @@ type logFile struct {
 	size   int64
 	plain  bool // not compressed
 	blanks int  // empty lines before the first entry; they announce copies of the previous file's last entries
+	loss   Loss // set if the first entry records one
 }
 
 // id identifies the bytes of a file, even after it was renamed.
@@ -132,8 +133,13 @@ func (v *logFile) readFirst(file io.Reader) error {
 	lines := bufio.NewScanner(io.LimitReader(text, maxLine))
 	lines.Buffer(nil, maxLine)
 	for lines.Scan() {
-		if _, head, ok := splitLine(lines.Bytes()); ok {
-			v.first, v.at, v.plain = head, timeOf(lines.Bytes()), plain
+		if covered, head, ok := splitLine(lines.Bytes()); ok {
+			v.first = head
+			v.at = timeOf(covered)
+			v.plain = plain
+			if loss, lost := parseLoss(covered, head); lost {
+				v.loss = loss
+			}
 			return nil
 		}
 		if len(lines.Bytes()) == 0 {
@@ -142,7 +148,10 @@ func (v *logFile) readFirst(file io.Reader) error {
 			err = errors.New("it is not an audit log in plain text, gzip or bzip2")
 		}
 	}
-	return cmp.Or(err, lines.Err())
+	if err != nil {
+		return err
+	}
+	return lines.Err()
 }
 
 // listFiles returns the files that have entries, oldest first, and a fault for each unreadable one.

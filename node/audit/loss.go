@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/json"
 	"fmt"
@@ -62,4 +63,31 @@ func (s FileSet) LossLine(restored time.Time, completeUntil func(Head) time.Time
 	}
 	c := newChain(head)
 	return c.append(nil, new(encoder).line(timeOf(covered), e))
+}
+
+// Last returns the last entry of the files, or the zero value if there is none or it records a loss.
+func (s FileSet) Last() Anchor { return writtenEntry(s.lastLine()) }
+
+// LastIn is [FileSet.Last] for a piece of a file. Of a compressed file, it can read only the first piece.
+func LastIn(piece []byte) (last Anchor) {
+	text, _, err := Decompress(bytes.NewReader(piece))
+	if err != nil {
+		return Anchor{}
+	}
+	lines := bufio.NewScanner(text)
+	lines.Buffer(nil, maxLine)
+	for lines.Scan() { // a piece may end anywhere, so an error only ends the search
+		if covered, head, whole := splitLine(lines.Bytes()); whole {
+			last = writtenEntry(covered, head)
+		}
+	}
+	return last
+}
+
+func writtenEntry(covered []byte, head Head) Anchor {
+	at := timeOf(covered)
+	if at.IsZero() || hasAction(covered, actionLost) {
+		return Anchor{}
+	}
+	return Anchor{Head: head, At: at}
 }

@@ -58,7 +58,11 @@ func (d *diskFile) rotate() error {
 	if err := errors.Join(d.open(), syncDir(filepath.Dir(d.path))); err != nil || d.rotation.Keep <= 0 {
 		return err
 	}
-	old := numbers[:max(0, len(numbers)+1-d.rotation.Keep)]
+	numbers = append(numbers, next)
+	old := numbers[:max(0, len(numbers)-d.rotation.Keep)]
+	if len(old) > 0 {
+		d.noteKept(numbers[len(old)])
+	}
 	err = d.recordRetired(old) // they are deleted even if this fails, because the disk may be full
 	for _, number := range old {
 		if gone := os.Remove(d.rotatedPath(number)); !errors.Is(gone, os.ErrNotExist) {
@@ -93,7 +97,7 @@ func (d *diskFile) recordRetired(numbers []int) error {
 	if len(numbers) == 0 {
 		return nil
 	}
-	s := FileSet{Dir: filepath.Dir(d.path), Live: filepath.Base(d.path)}
+	s := d.files()
 	ids, path := s.Retired(), s.retiredPath()
 	for _, number := range numbers {
 		if id, _, found := strings.Cut(s.Handle(filepath.Base(d.rotatedPath(number))), ":"); found {

@@ -37,6 +37,8 @@ type Anchor struct {
 	Node string
 	Head Head
 	At   time.Time
+	// Required says that the directory knows of no loss of the entry, so no line can excuse its absence.
+	Required bool `json:",omitempty"`
 }
 
 // Query selects the lines that name one of People. Without People, it selects all lines of Principal
@@ -78,6 +80,8 @@ type Search struct {
 	Now          time.Time     // zero: not known
 	Found        func(*Line)
 	FoundRefused func(actor string)
+	// FoundCall, if set, gets the lines of Principal that are no reads, without their people, until it returns false.
+	FoundCall func(*Line) bool
 	// Progress, if set, gets the increases of the bytes that a scan of files has read, and of those that it must read.
 	Progress func(done, total int64)
 	// Yield, if set, runs after each line of a scan.
@@ -89,6 +93,11 @@ type Search struct {
 	Anchors []Anchor
 	// Gaps says in words why lines may be missing from the result.
 	Gaps []string
+	// GapEnds has, for some of Gaps, the time after which they lack nothing.
+	GapEnds map[string]time.Time
+	// FirstCall is the time of the earliest call that names one of People. Fresh has those in a line with [Entry.Fresh].
+	FirstCall time.Time
+	Fresh     []cloakroom.Pseudonym
 	// Lost has the losses that restores have recorded in the log.
 	Lost []Loss
 	// Unnamed is the time of the last change that an older release recorded without naming its people.
@@ -127,7 +136,8 @@ func (s *Search) Files(ctx context.Context, files FileSet) {
 	}
 	// Skip files by time only if their times are plausible. After a wrong clock, a file may hold
 	// entries of any time.
-	dated := slices.IsSortedFunc(list, byTime) && (s.Now.IsZero() || len(list) == 0 || list[len(list)-1].at.Before(s.Now.Add(time.Hour)))
+	inFuture := !s.Now.IsZero() && len(list) > 0 && !list[len(list)-1].at.Before(s.Now.Add(time.Hour))
+	dated := slices.IsSortedFunc(list, byTime) && !inFuture
 	for ; dated && len(list) > 1 && !s.From.IsZero() && list[1].at.Add(time.Hour).Before(s.From); list = list[1:] {
 		s.dropAnchors(func(a Anchor) bool { return a.Head.Seq >= list[0].first.Seq && a.Head.Seq < list[1].first.Seq })
 	}
@@ -146,6 +156,11 @@ func (s *Search) Files(ctx context.Context, files FileSet) {
 		next := &list[end]
 		s.follows(next.first.Seq, next.at)
 		s.dropAnchors(func(a Anchor) bool { return !a.At.Before(next.at.Truncate(time.Second)) })
+		for _, skipped := range list[end:] {
+			if skipped.loss.Seq > 0 { // it shows that a restore has lost nothing earlier
+				s.Lost = append(s.Lost, skipped.loss)
+			}
+		}
 	}
 }
 
@@ -194,7 +209,11 @@ func (s *Search) Memory(ctx context.Context, lines []byte) {
 }
 
 func (s *Search) begin() {
-	s.key.keys, s.actorKey.keys, s.chain, s.buffer = s.Keys, s.ActorKeys, newChain(Head{}), make([]byte, 128<<10)
+	s.key.keys = s.Keys
+	s.actorKey.keys = s.ActorKeys
+	s.chain = newChain(Head{})
+	s.buffer = make([]byte, 128<<10)
+	s.GapEnds = map[string]time.Time{}
 	replaceKeys(&s.key, s.Replaced)
 	replaceActorKeys(&s.actorKey, s.Replaced)
 	s.by = appendMember(nil, `,"principal":`, s.Principal)
@@ -220,6 +239,15 @@ func (s *Search) gap(format string, args ...any) {
 	case len(s.Gaps) == maxFaults:
 		s.Gaps = append(s.Gaps, "the log has more gaps than these")
 	}
+}
+
+// gapBefore records a gap between the previous line and one with that time.
+func (s *Search) gapBefore(at time.Time, text string) {
+	s.gap("%s", text)
+	if at.Before(s.last) || !slices.Contains(s.Gaps, text) {
+		return // the clock went back, or there are too many gaps
+	}
+	s.GapEnds[text] = at
 }
 
 func (s *Search) dropAnchors(which func(Anchor) bool) {
@@ -257,8 +285,9 @@ func (s *Search) line(line []byte) {
 	}
 	s.link(covered, head)
 	if lost {
-		s.Lost, s.anchored = append(s.Lost, loss), true
-		s.dropAnchors(func(a Anchor) bool { return loss.Covers(a.Head.Seq, a.At) })
+		s.Lost = append(s.Lost, loss)
+		s.anchored = true
+		s.dropAnchors(func(a Anchor) bool { return !a.Required && loss.Covers(a.Head.Seq, a.At) })
 	}
 	s.matchEntry(covered, head.Seq)
 }
@@ -300,9 +329,14 @@ func (s *Search) follows(seq uint64, at time.Time) bool {
 		return true
 	case !s.Overlaps(s.last, at), seq == 1 && s.anchored:
 	case seq > next:
-		s.gap("entries %d to %d, before %s, are missing", next, seq-1, formatTime(at))
+		s.gapBefore(at, fmt.Sprintf("entries %d to %d, before %s, are missing", next, seq-1, formatTime(at)))
+		s.dropAnchors(func(a Anchor) bool { // they would repeat this gap
+			inTime := !a.At.Before(s.last) && a.At.Before(at.Add(headDelay))
+			return inTime && next <= a.Head.Seq && a.Head.Seq < seq
+		})
 	default:
-		s.gap("the log starts again with entry %d at %s, so entries after %s may be missing", seq, formatTime(at), formatTime(s.last))
+		s.gapBefore(at, fmt.Sprintf("the log starts again with entry %d at %s, so entries after %s may be missing",
+			seq, formatTime(at), formatTime(s.last)))
 	}
 	s.chain.head = Head{}
 	return seq == 1

@@ -22,6 +22,11 @@ func (s *Search) match(covered []byte) error {
 	if read && s.Changes {
 		return nil
 	}
+	if !read {
+		if err := s.noteCall(covered); err != nil {
+			return err
+		}
+	}
 	names := read
 	if !read && s.History {
 		front, people, names = bytes.Cut(covered, []byte(subjectsKey))
@@ -30,7 +35,8 @@ func (s *Search) match(covered []byte) error {
 		return s.matchUnnamed(covered)
 	}
 	people, _, _ = bytes.Cut(people, []byte("]"))
-	if len(people) == 0 || !s.Overlaps(s.last, s.last) || !s.byCaller(front) || s.Actor != "" && !bytes.Contains(front, []byte(`,"actor":"`)) {
+	lacksActor := s.Actor != "" && !bytes.Contains(front, []byte(`,"actor":"`))
+	if len(people) == 0 || !s.Overlaps(s.last, s.last) || !s.byCaller(front) || lacksActor {
 		return nil
 	}
 	if err := s.switchKey(); err != nil {
@@ -40,7 +46,7 @@ func (s *Search) match(covered []byte) error {
 		return nil
 	}
 	line, err := s.decode(front)
-	if err != nil || s.Actor != "" && line.Actor != s.Actor {
+	if err != nil || (s.Actor != "" && line.Actor != s.Actor) {
 		return err
 	}
 	line.Call = !read
@@ -49,6 +55,30 @@ func (s *Search) match(covered []byte) error {
 	}
 	if err == nil {
 		s.Found(line)
+	}
+	return err
+}
+
+// noteCall handles a line that is no read for s.FirstCall, s.Fresh and s.FoundCall.
+func (s *Search) noteCall(covered []byte) error {
+	front, people, names := bytes.Cut(covered, []byte(subjectsKey))
+	// Without the key, the person's start only stays unknown.
+	if names && len(s.People) > 0 && s.switchKey() == nil && s.namesOne(people) {
+		if s.FirstCall.IsZero() || s.last.Before(s.FirstCall) {
+			s.FirstCall = s.last
+		}
+		for i, token := range s.tokens {
+			if bytes.Contains(front, []byte(freshMember)) && bytes.Contains(people, token) {
+				s.Fresh = appendNew(s.Fresh, s.People[i])
+			}
+		}
+	}
+	if s.FoundCall == nil || !s.Overlaps(s.last, s.last) || !bytes.Contains(front, s.by) {
+		return nil
+	}
+	line, err := decodeLine(front)
+	if err == nil && !s.FoundCall(line) {
+		s.FoundCall = nil
 	}
 	return err
 }

@@ -1,7 +1,6 @@
 package audittrail
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -21,43 +20,66 @@ func backupActions() []string {
 }
 
 // Files lists the files of all logs, with those that nodes keep of removed nodes.
-func (t *Trail) Files(ctx context.Context) (list sysapi.AuditFileList) {
-	list.Node, list.Retired = t.cfg.Node, map[string][]string{}
-	for _, n := range t.cluster.Directory().Nodes {
-		if n.State == directory.Removed || n.LastIncarnation() == "" {
-			continue
+func (t *Trail) Files(ctx context.Context) sysapi.AuditFileList {
+	list := sysapi.AuditFileList{Node: t.cfg.Node, Retired: map[string][]string{}, KeptSince: map[string]time.Time{}}
+	for _, node := range t.Nodes() {
+		own := t.addFiles(ctx, &list, node, request{})
+		if !own.Unused {
+			list.Members = append(list.Members, node)
 		}
-		list.Members = append(list.Members, n.Name)
-		for logs := []string{""}; len(logs) > 0; logs = logs[1:] {
-			a, err := &response{}, errors.New(sysapi.GapDown)
-			if n.Name == t.cfg.Node || t.cluster.Alive(n.Name) {
-				a, err = t.export(ctx, request{Export: &sysapi.AuditExport{Node: n.Name}, Removed: logs[0], Describe: true, Partial: true})
-			}
-			if err == nil && len(a.Piece.Files) > 0 {
-				err = errors.New("it runs an older release, or keeps its log in memory")
-			}
-			if err != nil {
-				list.Gaps = append(list.Gaps, n.Name+": "+err.Error())
-				continue
-			}
-			for _, fault := range a.Faults {
-				list.Gaps, list.Unreadable = append(list.Gaps, n.Name+": "+fault), list.Unreadable+1
-			}
-			if len(a.Retired) > 0 {
-				list.Retired[n.Name] = a.Retired
-			}
-			for _, f := range a.Files {
-				list.Files = append(list.Files, sysapi.AuditFile{Node: n.Name, Removed: logs[0], Handle: f.Handle, First: f.First, Start: f.Start, Size: f.Size, Needed: f.Needed})
-			}
-			if logs[0] == "" && a.Unused {
-				list.Members = list.Members[:len(list.Members)-1]
-			}
-			if logs[0] == "" {
-				logs = append(logs, a.Removed...)
-			}
+		for _, removed := range own.Removed {
+			t.addFiles(ctx, &list, node, request{Removed: removed})
+		}
+		if chain := t.cluster.AuditState().Open(node); chain != nil && chain.Kept.Seq > 0 {
+			list.KeptSince[node] = timeOrZero(chain.Kept.At)
 		}
 	}
 	return list
+}
+
+// addFiles adds a node's own log to a list, or its copy of a removed node's. After a failure, the result is empty.
+func (t *Trail) addFiles(ctx context.Context, list *sysapi.AuditFileList, node string, req request) *response {
+	a, err := t.describe(ctx, node, req)
+	if err != nil {
+		list.Gaps = append(list.Gaps, node+": "+err.Error())
+		return &response{}
+	}
+	for _, fault := range a.Faults {
+		list.Gaps = append(list.Gaps, node+": "+fault)
+		list.Unreadable++
+	}
+	if len(a.Retired) > 0 {
+		list.Retired[node] = a.Retired
+	}
+	for _, f := range a.Files {
+		list.Files = append(list.Files, sysapi.AuditFile{
+			Node:    node,
+			Removed: req.Removed,
+			Handle:  f.Handle,
+			First:   f.First,
+			Start:   f.Start,
+			Size:    f.Size,
+			Needed:  f.Needed,
+		})
+	}
+	return a
+}
+
+var errUndescribed = errors.New("it runs an older release, or keeps its log in memory")
+
+// describe asks a node for the files of one log. With errUndescribed, the response has only their handles.
+func (t *Trail) describe(ctx context.Context, node string, req request) (*response, error) {
+	if node != t.cfg.Node && !t.cluster.Alive(node) {
+		return nil, errors.New(sysapi.GapDown)
+	}
+	req.Export = &sysapi.AuditExport{Node: node}
+	req.Describe = true
+	req.Partial = true
+	a, err := t.export(ctx, req)
+	if err == nil && len(a.Piece.Files) > 0 {
+		return a, errUndescribed
+	}
+	return a, err
 }
 
 // ReadFile returns up to 4 MiB of a file from [Trail.Files]. It does not check permissions.
@@ -73,26 +95,47 @@ func (t *Trail) ReadFile(ctx context.Context, f *sysapi.AuditFile, offset int64)
 }
 
 // EndRestoredLogs records, at the end of the restored log of each former member, which time the backups lack. It can be repeated.
-func (t *Trail) EndRestoredLogs() (err error) {
+func (t *Trail) EndRestoredLogs() error {
 	view := t.cluster.Directory()
+	if view.Restore == nil {
+		return nil
+	}
 	former := slices.DeleteFunc(t.removedLogs(), func(node string) bool {
 		n, _ := view.Node(node)
-		return view.Restore == nil || n.Name != t.cfg.Node && n.Removed != view.Lineage.Epoch
+		return n.Name != t.cfg.Node && n.Removed != view.Lineage.Epoch
 	})
+	restored := time.UnixMilli(view.Restore.At)
+	var failures []error
 	for _, node := range former {
 		files := audit.FileSet{Dir: RemovedDir(t.cfg.File, node)}
-		line := files.LossLine(time.UnixMilli(view.Restore.At), func(last audit.Head) time.Time {
+		end := files.Last()
+		if t.endsBeforeSaved(node, end) {
+			continue
+		}
+		if err := t.noteSaved(t.ctx, node, end); err != nil { // that must not stop the restore of the people
+			t.cfg.Logger.Warn("'audit verify' cannot prove the last entries of a restored log", "error", err)
+		}
+		line := files.LossLine(restored, func(last audit.Head) time.Time {
 			// If the last entry is the last that the node has reported, the node was idle until shortly before the backup.
 			// One of several nodes may instead have died, with entries that it had not reported yet.
-			heads := slices.DeleteFunc(slices.Clone(t.cluster.AuditHeads()), func(h directory.AuditHead) bool { return h.Node != node || h.Incarnation == t.cluster.Incarnation() })
-			if len(former) > 1 || len(heads) == 0 || heads[len(heads)-1].Hash != last.Hash {
+			if len(former) > 1 || t.formerHead(node).Hash != last.Hash {
 				return time.Time{}
 			}
 			return time.UnixMilli(view.Restore.Known).Add(-afterAnchor)
 		})
 		if line != nil {
-			err = cmp.Or(err, disk.Replace(disk.OS(), filepath.Join(files.Dir, audit.LossFile(time.UnixMilli(view.Restore.At))), line))
+			failures = append(failures, disk.Replace(disk.OS(), filepath.Join(files.Dir, audit.LossFile(restored)), line))
 		}
 	}
-	return err
+	return errors.Join(failures...)
+}
+
+// formerHead returns the last head of a name that is not from this process, or the zero value.
+func (t *Trail) formerHead(node string) directory.AuditHead {
+	for _, h := range slices.Backward(t.cluster.AuditHeads()) {
+		if h.Node == node && h.Incarnation != t.cluster.Incarnation() {
+			return h
+		}
+	}
+	return directory.AuditHead{}
 }

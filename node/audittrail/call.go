@@ -23,6 +23,7 @@ type request struct {
 	Removed  string `json:",omitempty"` // export the log that the node keeps of this removed node; since cluster level 2
 	Describe bool   `json:",omitempty"` // list the files with their sizes; 0.6.0 ignores it
 	Partial  bool   `json:",omitempty"` // with Describe: the caller reads response.Faults; 0.7.0 does not
+	Interim  bool   `json:",omitempty"` // with Describe: also list the file interimEnd
 	Collect  string `json:",omitempty"` // the node whose logs are to be copied; an older release refuses this as a malformed search
 
 	Query   audit.Query
@@ -73,6 +74,9 @@ type response struct {
 	Timed     bool `json:",omitempty"` // the same for request.Timed
 	Addresses bool `json:",omitempty"` // the same for request.Addresses and Query.Address
 
+	// Unchanged answers Query.Refused: the principal has changed nobody. Nodes up to 0.8.0 cannot say that.
+	Unchanged bool `json:",omitempty"`
+
 	Unfinished *sysapi.AuditProgress `json:",omitempty"` // the job goes on
 	Scanned    int64                 `json:",omitempty"` // with Unfinished: the bytes that all jobs of the node have read
 }
@@ -85,6 +89,24 @@ type logResult struct {
 
 	Unnamed time.Time    `json:",omitzero"` // see [audit.Search.Unnamed]
 	Lost    []audit.Loss `json:",omitempty"`
+
+	// Nodes up to 0.8.0 leave out these members of [audit.Search].
+	GapEnds   map[string]time.Time  `json:",omitempty"`
+	FirstCall time.Time             `json:",omitzero"`
+	Fresh     []cloakroom.Pseudonym `json:",omitempty"`
+}
+
+func resultOf(node string, s *audit.Search) logResult {
+	return logResult{
+		Node:      node,
+		Gaps:      s.Gaps,
+		Absent:    s.Anchors,
+		Unnamed:   s.Unnamed,
+		Lost:      s.Lost,
+		GapEnds:   s.GapEnds,
+		FirstCall: s.FirstCall,
+		Fresh:     s.Fresh,
+	}
 }
 
 func encode(message any) ([]byte, error) {

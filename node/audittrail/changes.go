@@ -135,3 +135,26 @@ func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
 		f.found.addSeenPerson(s)
 	}
 }
+
+// anyChange finds out whether a [changeFinder] would find a write, without decrypting its people.
+type anyChange struct {
+	found      bool
+	unfinished map[[2]string]bool // keyed by request and action
+}
+
+// addLine reports whether further lines matter.
+func (c *anyChange) addLine(l *audit.Line) bool {
+	key := [2]string{l.Request, l.Action}
+	switch {
+	case !slices.Contains(changeActions, l.Action), l.Outcome == problem.Outcome(cloakroom.ErrOutcomeUnknown):
+	case l.Outcome == "ok" && l.Effect == "", len(c.unfinished) == maxUnfinished:
+		c.found = true
+	case l.Outcome == "intent":
+		c.unfinished[key] = true
+	default:
+		delete(c.unfinished, key)
+	}
+	return !c.found
+}
+
+func (c *anyChange) exists() bool { return c.found || len(c.unfinished) > 0 }

@@ -1,11 +1,11 @@
 package audittrail
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
+	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/audit"
@@ -23,6 +23,12 @@ type coverage struct {
 
 	historyGaps []sysapi.AuditGap // gaps that affect only the history and the actors, not the reads
 	untimed     bool              // a node has ignored request.Timed
+	changed     bool              // not every node has answered response.Unchanged
+
+	ends      map[sysapi.AuditGap]time.Time // after which each gap lacks nothing; zero if that is unknown
+	firstCall time.Time                     // see [audit.Search.FirstCall]
+	createdOn string                        // the node that has served that call
+	fresh     []cloakroom.Pseudonym         // see [audit.Search.Fresh]
 }
 
 type nodeLoss struct {
@@ -36,8 +42,23 @@ func newCoverage(req *request) *coverage {
 }
 
 func (c *coverage) gap(node, format string, args ...any) {
-	if gap := (sysapi.AuditGap{Node: node, Detail: fmt.Sprintf(format, args...)}); !slices.Contains(c.Gaps, gap) {
-		c.Complete, c.Gaps = false, append(c.Gaps, gap)
+	c.gapUntil(time.Time{}, node, fmt.Sprintf(format, args...))
+}
+
+// gapUntil adds a gap that lacks nothing after end. A zero end is unknown.
+func (c *coverage) gapUntil(end time.Time, node, detail string) {
+	gap := sysapi.AuditGap{Node: node, Detail: detail}
+	if c.ends == nil {
+		c.ends = map[sysapi.AuditGap]time.Time{}
+	}
+	switch known := c.ends[gap]; {
+	case !slices.Contains(c.Gaps, gap):
+		c.Complete = false
+		c.Gaps = append(c.Gaps, gap)
+		c.ends[gap] = end
+	case known.IsZero():
+	case end.IsZero() || end.After(known):
+		c.ends[gap] = end
 	}
 }
 
@@ -56,7 +77,12 @@ func (c *coverage) add(logs []logResult) {
 			c.historyGap(log.Node, "an older program recorded changes up to "+log.Unnamed.UTC().Format(time.RFC3339)+", and named nobody")
 		}
 		for _, gap := range log.Gaps {
-			c.gap(log.Node, "%s", gap)
+			c.gapUntil(log.GapEnds[gap], log.Node, gap)
+		}
+		c.fresh = append(c.fresh, log.Fresh...)
+		if c.firstCall.IsZero() || (!log.FirstCall.IsZero() && log.FirstCall.Before(c.firstCall)) {
+			c.firstCall = log.FirstCall
+			c.createdOn = log.Node
 		}
 		c.absent = slices.DeleteFunc(c.absent, func(a audit.Anchor) bool {
 			return a.Node == log.Node && !slices.ContainsFunc(log.Absent, func(b audit.Anchor) bool { return a.Head == b.Head })
@@ -75,46 +101,6 @@ func noAnswer(view *directory.View) string {
 		return "the node did not answer; the cluster is at level 0, so it may run an older program"
 	}
 	return "the node did not answer"
-}
-
-// close adds a gap for each log that no node has read and each reported entry that none has found, and sorts the gaps.
-func (c *coverage) close(view *directory.View) {
-	const removed = "the node was removed, and no node has its log in " + removedDir + "/%s"
-	for _, a := range c.absent {
-		switch {
-		case a.At.Add(afterAnchor).Before(c.From):
-		case slices.Contains(c.Logs, a.Node):
-			c.gap(a.Node, "entry %d, which the node reported at %s, is in no file", a.Head.Seq, a.At.UTC().Format(time.RFC3339))
-		default:
-			c.gap(a.Node, removed, a.Node)
-		}
-	}
-	for _, n := range view.Nodes {
-		anchored := slices.ContainsFunc(c.anchors, func(a audit.Anchor) bool { return a.Node == n.Name && a.At.Add(afterAnchor).Before(c.From) })
-		if n.State == directory.Removed && n.LastIncarnation() != "" && !anchored && !slices.Contains(c.Logs, n.Name) {
-			c.gap(n.Name, removed, n.Name)
-		}
-	}
-	at, explained := time.UnixMilli(view.Lineage.At), false
-	slices.SortFunc(c.lost, func(a, b nodeLoss) int { return cmp.Or(a.To.Compare(b.To), a.From.Compare(b.From)) })
-	for _, loss := range slices.CompactFunc(slices.Clone(c.lost), func(a, b nodeLoss) bool { return a.To.Equal(b.To) }) { // one gap for each restore
-		if ofRestore := loss.To.Sub(at).Abs() < time.Second; c.From.Before(loss.To) && (c.From.Before(at) || !ofRestore) { // To is rounded up
-			if ofRestore || slices.ContainsFunc(c.lost, func(l nodeLoss) bool { return l.To.Equal(loss.To) && l.node != loss.node }) {
-				loss.node = "" // it is not the loss of one machine
-			}
-			c.gap(loss.node, "%s", loss.Loss)
-			explained = explained || ofRestore
-		}
-	}
-	if view.Lineage.Serial > 0 && c.From.Before(at) && !explained {
-		if r := view.Restore; r != nil && r.At == view.Lineage.At {
-			c.gap("", "the cluster was restored from a backup at %s, so the calls between the last backup with audit logs and then may be missing", at.UTC().Format(time.RFC3339))
-		}
-		c.gap("", "the directory was recovered from a copy at %s, so it may not know all earlier nodes and where their logs end", at.UTC().Format(time.RFC3339))
-	}
-	for _, gaps := range [][]sysapi.AuditGap{c.Gaps, c.historyGaps} {
-		slices.SortStableFunc(gaps, func(a, b sysapi.AuditGap) int { return cmp.Compare(a.Node, b.Node) })
-	}
 }
 
 // allowForOlder adds a gap for each part of req that an older node has ignored, and drops the rows of a that are therefore wrong.

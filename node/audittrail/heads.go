@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/audit"
@@ -20,44 +21,65 @@ const (
 	lastCopyTimeout = 10 * time.Second
 )
 
-// ReportHeads periodically reports the head of the audit log to the directory, until ctx ends.
-// It does nothing for a log in memory.
+// ReportHeads reports the head of the audit log to the directory, periodically and after each trim, until ctx ends.
+// It also dates the removals of other nodes. It does nothing for a log in memory.
 func (t *Trail) ReportHeads(ctx context.Context) {
 	if t.cfg.File == "" {
 		return
 	}
-	var kept audit.Head
+	var stored directory.PutAuditHead
 	failed := 0
-	wait.Every(ctx, headInterval, func() {
+	ticker := time.NewTicker(headInterval)
+	defer ticker.Stop()
+	for {
+		changed := t.cluster.ViewChanged()
+		t.noteTime(ctx)
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+			continue
+		case <-ticker.C:
+		case <-t.cfg.Log.Trimmed():
+		}
 		if t.finished.Load() {
-			return // the log was handed over, and that copy would lack any entry reported now
+			continue // the log was handed over, and that copy would lack any entry reported now
 		}
 		var err error
-		kept, err = t.reportHead(ctx, kept)
-		if err == nil {
+		if stored, err = t.reportHead(ctx, stored); err == nil {
 			failed = 0
-		} else if failed++; failed == 2 { // warn once, at the second failure in a row: the first may be a leader change
-			t.cfg.Logger.Warn("cannot report the newest audit entry to the cluster: 'audit verify' cannot prove recent entries yet", "error", err)
+			continue
 		}
-	})
+		failed++
+		if failed == 2 { // warn once, at the second failure in a row: the first may be a leader change
+			t.cfg.Logger.Warn("cannot report the newest audit entry to the cluster: 'audit verify' cannot prove recent entries yet",
+				"error", err)
+		}
+	}
 }
 
-// reportHead reports the head of the audit log unless it equals kept, and returns the head that
-// the directory now has. A failed report is not repeated, because the next head supersedes it.
-func (t *Trail) reportHead(ctx context.Context, kept audit.Head) (audit.Head, error) {
+// reportHead reports the state of the audit log unless it equals stored, and returns the report that
+// the directory now has. A failed report is not repeated, because the next supersedes it.
+func (t *Trail) reportHead(ctx context.Context, stored directory.PutAuditHead) (directory.PutAuditHead, error) {
 	head, _ := t.cfg.Log.Head()
-	if head == kept || head.Seq == 0 {
-		return kept, nil
+	report := directory.PutAuditHead{Head: directory.AuditHead{Seq: head.Seq, Hash: head.Hash}}
+	if t.cluster.Directory().Features().AuditChains() {
+		oldest, kept := t.cfg.Log.Start()
+		report.Oldest = t.entryOf(oldest)
+		report.Kept = t.entryOf(kept)
+	}
+	if report == stored || head.Seq == 0 {
+		return stored, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, headTimeout)
 	defer cancel()
-	if err := t.cluster.KeepAuditHead(ctx, head.Seq, head.Hash); err != nil {
+	if err := t.cluster.ReportAuditLog(ctx, report); err != nil {
 		if ctx.Err() != nil {
 			err = nil // a timeout is not worth a warning
 		}
-		return kept, err
+		return stored, err
 	}
-	return head, nil
+	return report, nil
 }
 
 // Finish ends the log for the cluster. It reports the last head and, if this node is drained, hands the rest
@@ -90,7 +112,7 @@ func (t *Trail) ReportLastHead() {
 	if !wait.Until(ctx, headTimeout, func() bool { _, all := t.cfg.Log.Head(); return all }) {
 		return
 	}
-	if _, err := t.reportHead(ctx, audit.Head{}); err != nil {
+	if _, err := t.reportHead(ctx, directory.PutAuditHead{}); err != nil {
 		t.cfg.Logger.Warn("cannot report the last audit entry to the cluster: 'audit verify' cannot prove recent entries yet", "error", err)
 	}
 }

@@ -41,15 +41,18 @@ func (t *Trail) list(ctx context.Context, q sysapi.SeenQuery, after *cloakroom.P
 	req := &request{After: after, Addresses: true, progress: p,
 		Query: audit.Query{Span: audit.Span{From: q.From, To: q.To}, Principal: q.Principal, Actor: q.Actor, Address: q.Address, Changes: q.Changes}}
 	if q.Actor != "" || q.Changes {
-		req.Query.History, req.Limit = true, t.rows(seenPersonBytes+actionsBytes)
+		req.Query.History = true
+		req.Limit = t.rows(seenPersonBytes + actionsBytes)
 	} else {
-		req.Query.Refused, req.Limit = after == nil, t.rows(seenPersonBytes)
+		req.Query.Refused = after == nil
+		req.Limit = t.rows(seenPersonBytes)
 	}
 	found, c := t.askAll(ctx, req)
 	if name := req.Query.Principal; name != "" && t.cluster.Directory().PrincipalNamed(name) == nil { // not an error: a recovery can lose a principal
 		c.gap("", "the cluster knows no principal of this name")
 	}
 	seen := sysapi.Seen{People: make([]sysapi.SeenPerson, len(found.People)), RefusedActors: found.Refused, AuditCoverage: c.AuditCoverage}
+	seen.ChangesExist = req.Query.Refused && c.changed
 	for i, s := range found.People {
 		seen.People[i] = sysapi.SeenPerson{
 			ID:      s.ID.String(),

@@ -15,6 +15,8 @@ type person struct {
 	known bool                  // stored, or marked as erased
 	first cloakroom.Token       // the subject token of the first pseudonym; zero unless the person is stored
 	gap   string                // why ids may be incomplete; "" if it is complete
+
+	restarted bool // the shard was lost or restored, which can drop links
 }
 
 // personOf collects a person's pseudonyms by following the links between them. From cluster level 1 on,
@@ -23,7 +25,8 @@ func (t *Trail) personOf(ctx context.Context, id cloakroom.Pseudonym) (person, e
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	p := person{ids: []cloakroom.Pseudonym{id}}
-	view, slot := t.cluster.Directory(), t.records.Slot(id)
+	view := t.cluster.Directory()
+	slot := t.records.Slot(id)
 	shard := view.ShardOf(slot)
 	for i := 0; i < len(p.ids); i++ {
 		var records command.Records
@@ -47,7 +50,7 @@ func (t *Trail) personOf(ctx context.Context, id cloakroom.Pseudonym) (person, e
 	case len(view.Domains) == 1:
 		p.gap = ""
 	case view.Shards[shard].Generation > 1:
-		p.gap = "the person's shard was lost or restored, which can drop the links between pseudonyms; reads under other pseudonyms may be missing"
+		p.restarted = true
 	}
 	return p, nil
 }

@@ -43,6 +43,12 @@ func (t *Trail) querySubject(ctx context.Context, id cloakroom.Pseudonym, query 
 	query.People = p.ids
 	q := &request{Query: query, Limit: t.rows(readingBytes)}
 	found, c := t.askAll(ctx, q)
+	if p.restarted {
+		c.addLostLinks(t.cluster.Directory(), t.cluster.AuditState())
+	}
+	if err == nil && p.gap == "" {
+		c.dropGapsBeforePerson(p.ids, t.Nodes())
+	}
 	if err != nil {
 		p.gap = "the person's shard did not answer, so reads under other pseudonyms are missing"
 	} else if p.gap == "" && c.Complete {
@@ -87,14 +93,15 @@ func (t *Trail) askAll(ctx context.Context, req *request) (*response, *coverage)
 		req.Query.Span = req.Query.WholeHours()
 	}
 	req.Within = timeout / 10 * 9 // leaves time to send a partial response
-	for _, h := range t.cluster.AuditHeads() {
-		req.Anchors = append(req.Anchors, audit.Anchor{Node: h.Node, Head: audit.Head{Seq: h.Seq, Hash: h.Hash}, At: time.UnixMilli(h.At)})
-	}
-	view, found, c := t.cluster.Directory(), newMerger(req), newCoverage(req)
+	state := t.cluster.AuditState()
+	req.Anchors = anchorsOf(t.cluster.AuditHeads(), state)
+	view := t.cluster.Directory()
+	found := newMerger(req)
+	c := newCoverage(req)
 	var merging sync.Mutex
 	var asked sync.WaitGroup
 	for _, n := range view.Nodes {
-		if n.State == directory.Removed || n.LastIncarnation() == "" && n.Name != t.cfg.Node {
+		if n.State == directory.Removed || (n.LastIncarnation() == "" && n.Name != t.cfg.Node) {
 			continue
 		}
 		asked.Go(func() { // ends with ctx
@@ -111,6 +118,7 @@ func (t *Trail) askAll(ctx context.Context, req *request) (*response, *coverage)
 			c.allowForOlder(n.Name, req, a)
 			found.addResponse(a)
 			c.add(a.Logs)
+			c.changed = c.changed || !a.Unchanged
 		})
 	}
 	asked.Wait()
@@ -119,6 +127,6 @@ func (t *Trail) askAll(ctx context.Context, req *request) (*response, *coverage)
 			c.gap(gap.Node, "%s", gap.Detail)
 		}
 	}
-	c.close(view)
+	c.close(view, state)
 	return found.response(), c
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,7 +13,6 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/audit"
@@ -24,9 +24,12 @@ const interimEnd = "audit.log.interim-end"
 // StoreReturned adds bytes from the backups to this node's copy of a lost log, and ends the copy with a gap. The caller has checked
 // the signature over node, id, from and data. Only those decide where bytes go, so a replay stores nothing.
 func (t *Trail) StoreReturned(ctx context.Context, node, id string, from int64, data []byte, last bool) error {
-	switch free, err := disk.OS().Free(filepath.Dir(t.cfg.File)); {
-	case !t.hasFile() || t.cluster.DiskFault() != nil || err == nil && free < indexLeavesFree:
-		return cloakroom.Because(cloakroom.ErrState, fmt.Sprintf("%s needs an audit file on a working disk with %d MiB free", t.cfg.Node, indexLeavesFree>>20))
+	free, err := disk.OS().Free(filepath.Dir(t.cfg.File))
+	nearlyFull := err == nil && free < indexLeavesFree
+	switch {
+	case !t.hasFile() || t.cluster.DiskFault() != nil || nearlyFull:
+		return cloakroom.Because(cloakroom.ErrState,
+			fmt.Sprintf("%s needs an audit file on a working disk with %d MiB free", t.cfg.Node, indexLeavesFree>>20))
 	case !t.isLost(ctx, node, id):
 		return cloakroom.Because(cloakroom.ErrState, "the piece may belong to the log that "+node+" still writes")
 	}
@@ -37,28 +40,54 @@ func (t *Trail) StoreReturned(ctx context.Context, node, id string, from int64, 
 		return cloakroom.ErrOverloaded
 	}
 	files := audit.FileSet{Dir: RemovedDir(t.cfg.File, node)}
-	if grown, err := extendCopy(ctx, files, id, from, data); err != nil || !grown {
+	grown, err := extendCopy(ctx, files, id, from, data)
+	if err != nil || !grown {
 		return err
 	}
-	end, finalEnd := filepath.Join(files.Dir, interimEnd), filepath.Join(files.Dir, audit.CopyName(id)+".end")
-	err := cmp.Or(os.RemoveAll(end), os.RemoveAll(finalEnd))
-	if last {
-		end = finalEnd
+	t.noteTime(ctx)
+	if err := t.endCopy(files, node, id, last); err != nil || !last {
+		return err
 	}
-	if line := files.LossLine(t.cfg.Now(), func(audit.Head) time.Time { return time.Time{} }); line != nil {
-		err = cmp.Or(err, disk.Replace(disk.OS(), end, line))
+	return t.noteSaved(ctx, node, audit.LastIn(data)) // not from the files, which no signature covers
+}
+
+// endCopy replaces the line that ends a returned log with a gap. id names the file that has grown.
+func (t *Trail) endCopy(files audit.FileSet, node, id string, final bool) error {
+	path := filepath.Join(files.Dir, interimEnd)
+	finalPath := filepath.Join(files.Dir, audit.CopyName(id)+".end")
+	if err := errors.Join(os.RemoveAll(path), os.RemoveAll(finalPath)); err != nil {
+		return err
 	}
-	return err
+	if final {
+		path = finalPath
+	}
+	until := t.cfg.Now()
+	last := files.Last()
+	if t.endsBeforeSaved(node, last) {
+		return nil
+	}
+	if chain := t.cluster.AuditState().Ended(node, last.At.UnixMilli()); chain != nil && chain.Until > 0 {
+		until = time.UnixMilli(chain.Until)
+	}
+	line := files.LossLine(until, func(audit.Head) time.Time { return time.Time{} })
+	if line == nil {
+		return nil
+	}
+	return disk.Replace(disk.OS(), path, line)
 }
 
 // isLost reports whether a file is surely no part of a member's log. A member may have the name of a lost node.
 func (t *Trail) isLost(ctx context.Context, node, id string) bool {
-	if n, known := t.cluster.Directory().Node(node); !known || n.State == directory.Removed || n.LastIncarnation() == "" {
+	if !slices.Contains(t.Nodes(), node) {
 		return true
 	}
 	a, err := t.export(ctx, request{Export: &sysapi.AuditExport{Node: node}, Describe: true})
-	return err == nil && (a.Unused || len(a.Files) > 0 && a.Files[0].First == 1) &&
-		!slices.ContainsFunc(a.Files, func(f audit.FileInfo) bool { return strings.HasPrefix(f.Handle, strings.TrimSuffix(id, "z")) })
+	if err != nil {
+		return false
+	}
+	untrimmed := a.Unused || (len(a.Files) > 0 && a.Files[0].First == 1)
+	same := func(f audit.FileInfo) bool { return strings.HasPrefix(f.Handle, strings.TrimSuffix(id, "z")) }
+	return untrimmed && !slices.ContainsFunc(a.Files, same)
 }
 
 // extendCopy appends those bytes that the copy of a file lacks. It never changes a byte, and leaves no hole.

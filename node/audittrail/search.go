@@ -25,6 +25,7 @@ func (t *Trail) files() audit.FileSet {
 func (t *Trail) search(ctx context.Context, req *request) *response {
 	found := newMerger(req)
 	changes := newChangeFinder(found)
+	writes := anyChange{unfinished: map[[2]string]bool{}}
 	of := func(node string) *audit.Search {
 		anchors := slices.DeleteFunc(slices.Clone(req.Anchors), func(a audit.Anchor) bool { return a.Node != node })
 		s := &audit.Search{
@@ -50,17 +51,25 @@ func (t *Trail) search(ctx context.Context, req *request) *response {
 		if s.Changes {
 			changes.attach(s)
 		}
+		if s.Refused {
+			s.FoundCall = writes.addLine
+		}
 		return s
 	}
 	logs := []logResult{t.searchOwn(ctx, of(t.cfg.Node))}
 	for _, node := range t.removedLogs() {
 		s := of(node)
 		s.Files(ctx, audit.FileSet{Dir: RemovedDir(t.cfg.File, node)})
-		logs = append(logs, logResult{node, s.Gaps, s.Anchors, s.Unnamed, s.Lost})
+		logs = append(logs, resultOf(node, s))
 	}
 	changes.flush()
 	a := found.response()
-	a.Logs, a.History, a.Changes, a.Timed, a.Addresses = logs, true, req.Query.Changes, req.Timed, req.Addresses
+	a.Logs = logs
+	a.History = true
+	a.Changes = req.Query.Changes
+	a.Timed = req.Timed
+	a.Addresses = req.Addresses
+	a.Unchanged = req.Query.Refused && !writes.exists()
 	return a
 }
 
@@ -75,14 +84,15 @@ func (t *Trail) searchOwn(ctx context.Context, s *audit.Search) logResult {
 	case t.cfg.File == "":
 		gaps = append(gaps, noPath)
 	default:
-		end := audit.Anchor{Head: t.cfg.Log.Written(), At: t.cfg.Now()}
+		end := audit.Anchor{Head: t.cfg.Log.Written(), At: t.cfg.Now(), Required: true}
 		s.Anchors = append(s.Anchors, end)
 		s.Files(ctx, t.files())
 		if end.Head.Seq > 0 && slices.Contains(s.Anchors, end) {
 			gaps = append(gaps, "the newest entries are not in the files")
 		}
 	}
-	return logResult{t.cfg.Node, append(gaps, s.Gaps...), s.Anchors, s.Unnamed, s.Lost}
+	s.Gaps = append(gaps, s.Gaps...)
+	return resultOf(t.cfg.Node, s)
 }
 
 // removedLogs returns the removed nodes whose logs this node keeps.

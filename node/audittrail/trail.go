@@ -41,7 +41,8 @@ type Config struct {
 	Now    func() time.Time
 	Reads  *wait.Reads // indexing and long searches yield to them; may be nil
 
-	Restarted bool // the node has run before, so a log in memory lacks entries
+	RequestTime time.Duration // the deadline of a request
+	Restarted   bool          // the node has run before, so a log in memory lacks entries
 }
 
 // maxSearches bounds the requests that one node handles at the same time. Searches without a time limit count

@@ -65,7 +65,7 @@ func TestTheEarlierLogOfAReusedNameIsAGapUntilItIsKept(t *testing.T) {
 	for n, want := range []string{"removed", "entry 9", "[]"} {
 		c := newCoverage(&request{Anchors: anchors})
 		c.add(logs[:n])
-		if c.close(&directory.View{}); c.Complete != (n == 2) || !strings.Contains(fmt.Sprint(c.Gaps), want) {
+		if c.close(&directory.View{}, directory.AuditState{}); c.Complete != (n == 2) || !strings.Contains(fmt.Sprint(c.Gaps), want) {
 			t.Errorf("%d logs: got %v, want %q", n, c.Gaps, want)
 		}
 	}

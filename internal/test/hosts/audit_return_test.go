@@ -22,6 +22,7 @@ func TestALostLogReturnsBeforeItsKeyRetires(t *testing.T) {
 		t.Fatal(a)
 	}
 	n1.Do("operator", save...)
+	n3.Do("auditor", "audit", "export", "--node", "n3") // no backup has these entries
 	n3.stop()
 	n1.awaitOutput("n3 is removed", "nodes", "remove", "n3", "--dead")
 	n1.Do("operator", "keys", "rotate")
@@ -31,4 +32,12 @@ func TestALostLogReturnsBeforeItsKeyRetires(t *testing.T) {
 	if !strings.Contains(out, "reception") || strings.Count(out, `"detail"`) != 1 || !strings.Contains(out, "restored from a backup") {
 		t.Errorf("want the read and one gap: %s", out)
 	}
+	if out, _, _ := n1.As("auditor", "audit", "export", "--node", "n3"); !strings.Contains(out, "reception") {
+		t.Errorf("the export of the removed node lacks the read: %s", out)
+	}
+	if out, _, _ := n1.As("auditor", "audit", "verify"); !strings.Contains(out, "audit verify --accept-loss n3") {
+		t.Errorf("want the advice to accept the loss: %s", out)
+	}
+	n1.Do("auditor", "audit", "verify", "--accept-loss", "n3")
+	n1.Do("auditor", "audit", "verify")
 }

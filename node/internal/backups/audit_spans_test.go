@@ -7,6 +7,7 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/backup"
+	"cloakroom/node/audittrail"
 )
 
 func TestMissingFilesAndEndsOfSavedLogsAreNamed(t *testing.T) {
@@ -20,9 +21,14 @@ func TestMissingFilesAndEndsOfSavedLogsAreNamed(t *testing.T) {
 		{Node: "n1", Seq: 9, At: 6000}: ";n1 lacks its end, the entries 8 to 9",
 		{Node: "n2", Seq: 2, At: 6000}: ";n2 lacks its end, the entries 1 to 2",
 	} {
-		got := strings.ReplaceAll(strings.Join(all.holes([]directory.AuditHead{head}), ";"), "the saved audit log of ", "")
+		list := audittrail.ListHeads([]directory.AuditHead{head}, directory.AuditState{})
+		got := strings.ReplaceAll(strings.Join(all.holes(list), ";"), "the saved audit log of ", "")
 		if got != "n1 lacks the entries 5 to 6"+want {
 			t.Errorf("got %q, want the hole and %q", got, want)
 		}
+	}
+	trimmed := directory.AuditChain{Node: "n1", Began: 1000, Seen: 6000, Kept: directory.AuditEntry{Seq: 7}}
+	if got := all.holes(audittrail.ListHeads(nil, directory.AuditState{Chains: []directory.AuditChain{trimmed}})); got != nil {
+		t.Errorf("before the first kept entry: got %q", got)
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/state"
 	"cloakroom/internal/backup"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/audittrail"
 	"cloakroom/node/internal/seal"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
@@ -51,15 +53,18 @@ func Verify(memory *securemem.Memory, set *backup.Set, open Opener, shares [][]b
 	}
 	defer v.records.Close()
 	var lineage directory.Lineage
-	var heads []directory.AuditHead
+	var heads sysapi.AuditHeadList
 	for _, a := range set.Directories() {
 		dir := directory.New()
 		if err := v.readPart(a, directory.DirectoryGroup, dir.Restore); err != nil {
 			return nil, err
 		}
 		if view := dir.Load(); a == newest {
-			heads = dir.AuditHeads()
-			lineage, v.fields, v.Erasures, v.Principals = view.Lineage, view.Schema.Fields, dir.ErasureCount(), len(view.Principals)
+			heads = audittrail.ListHeads(dir.AuditHeads(), dir.AuditState())
+			lineage = view.Lineage
+			v.fields = view.Schema.Fields
+			v.Erasures = dir.ErasureCount()
+			v.Principals = len(view.Principals)
 		} else if !lineage.Follows(&view.Lineage) {
 			return nil, fmt.Errorf("%s and %s are of clusters that went on from different recoveries or restores: name the backups of one", newest.Name, a.Name)
 		}
@@ -78,7 +83,8 @@ func Verify(memory *securemem.Memory, set *backup.Set, open Opener, shares [][]b
 		err = fmt.Errorf("the audit logs: the people are whole, but %d pieces cannot be read; delete them, and the next backup saves them again if a node still has the log:\n%s",
 			len(logs.damaged), strings.Join(logs.damaged[:min(len(logs.damaged), 10)], "\n"))
 	}
-	v.AuditBytes, v.Warnings = logs.bytes, append(logs.keyless, logs.spans.holes(heads)...)
+	v.AuditBytes = logs.bytes
+	v.Warnings = append(logs.keyless, logs.spans.holes(heads)...)
 	return &v.Contents, errors.Join(err, logs.markEnds(time.Now()))
 }
 

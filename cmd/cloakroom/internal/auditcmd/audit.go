@@ -5,7 +5,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -47,7 +46,8 @@ func headsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Short: "Show the last audit entry that each node reported",
 		Long: `Heads shows the number and the hash of the last entry that each node reported to
 the cluster, one line for each start of a node. You can store the --json output
-elsewhere and pass it to 'audit verify --heads' later.`,
+elsewhere and pass it to 'audit verify --heads' later. It also says where each log
+begins and how it ends, and lists the accepted losses.`,
 		Args: cobra.NoArgs,
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -56,10 +56,10 @@ elsewhere and pass it to 'audit verify --heads' later.`,
 			return err
 		}
 		if env.JSON {
-			return cli.PrintJSON(env.Out, map[string][]client.AuditHead{"heads": heads})
+			return cli.PrintJSON(env.Out, heads)
 		}
 		rows := [][]string{{"NODE", "ENTRIES", "AT", "HASH"}}
-		for _, h := range heads {
+		for _, h := range heads.Heads {
 			rows = append(rows, []string{h.Node, strconv.FormatUint(h.Seq, 10), h.At.Format(time.RFC3339), h.Hash})
 		}
 		return cli.PrintTable(env.Out, rows)
@@ -67,16 +67,16 @@ elsewhere and pass it to 'audit verify --heads' later.`,
 	return env.JSONFlag(c)
 }
 
-func fetchHeads(ctx context.Context, dialer *connect.Dialer) (heads []client.AuditHead, err error) {
+func fetchHeads(ctx context.Context, dialer *connect.Dialer) (heads client.AuditHeadList, err error) {
 	err = dialer.WithOperator(ctx, func(server *client.Client) error {
-		heads, err = server.AuditHeads(ctx)
+		heads, err = server.AuditHeadList(ctx)
 		return err
 	})
 	return heads, err
 }
 
 func verifyCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	var node, recorded string
+	var node, recorded, lost string
 	c := &cobra.Command{
 		Use:   "verify [--node NAME FILE…]",
 		Short: "Check that the audit logs are complete and unchanged",
@@ -95,14 +95,27 @@ skips exact copies of recent entries after an empty line, which a node may write
 a rotation.
 
 --heads reads the heads from a file that 'audit heads --json' wrote earlier. With files,
-verify then neither contacts nor trusts the cluster.`,
+verify then neither contacts nor trusts the cluster.
+
+--accept-loss records that the entries which one node's logs lack are gone for good. Verify
+then lists them and passes. It needs level 7 and a second person's approval, unless one
+person runs the cluster. It refuses a log that was changed.`,
 		Args: cobra.ArbitraryArgs,
 	}
 	c.Flags().StringVar(&node, "node", "", "`name` of the node whose log it is")
 	c.Flags().StringVar(&recorded, "heads", "", "`file` with the heads, instead of the cluster's")
+	c.Flags().StringVar(&lost, "accept-loss", "", "accept that entries of the node with this `name` are lost")
 	c.RunE = func(c *cobra.Command, files []string) error {
 		if (node == "") != (len(files) == 0) {
 			return cli.Usagef("want --node with the name of the node that wrote the log, and its files; or neither, to check all logs")
+		}
+		if c.Flags().Changed("accept-loss") {
+			if lost == "" || node != "" || recorded != "" {
+				return cli.Usagef("--accept-loss needs the name of a node, and goes with neither --node nor --heads")
+			}
+			return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+				return acceptLoss(c.Context(), env, server, lost)
+			})
 		}
 		heads, err := loadHeads(c.Context(), env, dialer, recorded)
 		if err != nil {
@@ -121,53 +134,28 @@ verify then neither contacts nor trusts the cluster.`,
 }
 
 // loadHeads reads the audit heads from a file, or fetches them from the cluster if path is empty.
-func loadHeads(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path string) ([]client.AuditHead, error) {
+func loadHeads(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path string) (client.AuditHeadList, error) {
 	if path == "" {
 		return fetchHeads(ctx, dialer)
 	}
 	data, err := env.ReadFileUpTo(path, "--heads", 64)
 	if err != nil {
-		return nil, err
+		return client.AuditHeadList{}, err
 	}
-	var list struct{ Heads []client.AuditHead }
+	var list client.AuditHeadList
 	if err := json.Unmarshal(charset.Decode(data), &list); err != nil || list.Heads == nil {
-		return nil, fmt.Errorf("%s is not what 'audit heads --json' writes", path)
+		return list, fmt.Errorf("%s is not what 'audit heads --json' writes", path)
 	}
-	return list.Heads, nil
-}
-
-// anchorsOf returns the heads that the nodes with that name have reported.
-func anchorsOf(node string, heads []client.AuditHead) (recorded []audit.Anchor, _ error) {
-	for _, h := range heads {
-		if h.Node != node {
-			continue
-		}
-		head := audit.Head{Seq: h.Seq}
-		hash, err := hex.DecodeString(h.Hash)
-		if err != nil || len(hash) != len(head.Hash) {
-			return nil, errors.New("a head has no hash of 64 hex digits")
-		}
-		copy(head.Hash[:], hash)
-		recorded = append(recorded, audit.Anchor{Head: head, At: h.At})
-	}
-	return recorded, nil
-}
-
-func newCheck(recorded []audit.Anchor) *audit.Check {
-	heads := make([]audit.Head, len(recorded))
-	for i := range recorded {
-		heads[i] = recorded[i].Head
-	}
-	return audit.NewCheck(heads)
+	return list, nil
 }
 
 // verifyLog checks a node's audit log files against its heads: the sequence numbers and hashes of entries that it has reported.
-func verifyLog(env *cli.Env, files []string, node string, heads []client.AuditHead) (audit.Report, error) {
-	recorded, err := anchorsOf(node, heads)
+func verifyLog(env *cli.Env, files []string, node string, heads client.AuditHeadList) (audit.Report, error) {
+	recorded, err := audit.Expect(node, heads)
 	if err != nil {
 		return audit.Report{}, err
 	}
-	if len(recorded) == 0 {
+	if len(recorded.Anchors) == 0 {
 		return audit.Report{}, fmt.Errorf("no head is known of a node %q: see 'cloakroom audit heads'", node)
 	}
 	sorted := files
@@ -185,14 +173,14 @@ func verifyLog(env *cli.Env, files []string, node string, heads []client.AuditHe
 	return report, err
 }
 
-func checkFiles(env *cli.Env, files []string, recorded []audit.Anchor) (audit.Report, error) {
-	check := newCheck(recorded)
+func checkFiles(env *cli.Env, files []string, recorded audit.Expected) (audit.Report, error) {
+	check := recorded.NewCheck()
 	for _, path := range files {
 		if err := checkFile(env, check, path); err != nil {
 			return audit.Report{}, err
 		}
 	}
-	return check.Judge(recorded), nil
+	return check.Compare(recorded), nil
 }
 
 func checkFile(env *cli.Env, check *audit.Check, path string) error {
@@ -244,7 +232,7 @@ func verdict(r audit.Report) error {
 		return cli.WithHint(errors.New("files are missing: they were left out, deleted or lost with a disk, or are on a node that is down; the hashes of the others show no fault"),
 			"Several nodes may have had this name. The files of a removed one belong in audit-removed/NAME/ beside another node's log.")
 	case len(r.Faults) > 0 || len(r.Absent) > 0:
-		return errors.New("the log has a gap from a lost disk or a removed node, so the entries before the gap are not all proven; their hashes show no fault")
+		return errors.New("the log has a gap from a lost disk or a removed node, so entries that the node has reported are gone or not proven; the hashes of the others show no fault")
 	}
 	return nil
 }
@@ -258,6 +246,9 @@ func printAuditReportText(w io.Writer, r audit.Report) {
 	}
 	for _, loss := range r.Lost {
 		fmt.Fprintf(w, "gap: %s\n", loss)
+	}
+	for _, a := range r.Accepted {
+		fmt.Fprintf(w, "lost: %s; accepted by %s at %s\n", a.Loss, cli.Printable(a.By), a.At.Format(time.RFC3339))
 	}
 	for _, head := range r.Missing {
 		fmt.Fprintf(w, "entry %d, which the cluster remembers, is not there: its file is missing, or ends early\n", head.Seq)
@@ -273,7 +264,7 @@ func printAuditReportText(w io.Writer, r audit.Report) {
 		fmt.Fprintln(w, "unless audit.keep, logrotate or you have removed the earlier entries, somebody has deleted them: look in the backups")
 	}
 	for _, first := range r.Trimmed {
-		fmt.Fprintf(w, "a later log under this name begins with entry %d: its oldest entries are gone\n", first)
+		fmt.Fprintf(w, "a later part begins with entry %d: the entries just before it are gone\n", first)
 	}
 	if r.Torn == 1 {
 		fmt.Fprintln(w, "1 line was cut short by a crash or a full disk; its request got no answer")
@@ -283,6 +274,8 @@ func printAuditReportText(w io.Writer, r audit.Report) {
 	fmt.Fprintf(w, "%d entries, %d of them proven, %d not\n", r.Entries, r.Proven, r.Entries-r.Proven)
 	switch {
 	case len(r.Faults) > 0 || len(r.Absent) > 0:
+	case len(r.Accepted) > 0:
+		fmt.Fprintln(w, "passed, apart from the accepted losses")
 	case r.Proven == 0 && r.First > 1:
 		fmt.Fprintln(w, "passed, but nothing is proven: the node has reported none of the later entries to the cluster")
 	case r.Proven == 0:
@@ -305,6 +298,9 @@ type auditReportJSON struct {
 	Faults  []auditFaultJSON `json:"faults"`
 	Lost    []audit.Loss     `json:"lost,omitempty"`
 	Trimmed []uint64         `json:"trimmed,omitempty"`
+
+	Accepted   []client.AcceptedAuditLoss `json:"accepted,omitempty"`
+	Unaccepted []client.AuditLoss         `json:"unaccepted,omitempty"`
 }
 
 type auditFaultJSON struct {
@@ -313,7 +309,19 @@ type auditFaultJSON struct {
 }
 
 func reportJSON(r audit.Report) auditReportJSON {
-	v := auditReportJSON{Entries: r.Entries, First: r.First, Proven: r.Proven, Begun: r.Begun, Torn: r.Torn, Lost: r.Lost, Trimmed: r.Trimmed, Absent: []uint64{}, Faults: []auditFaultJSON{}}
+	v := auditReportJSON{
+		Entries:    r.Entries,
+		First:      r.First,
+		Proven:     r.Proven,
+		Begun:      r.Begun,
+		Torn:       r.Torn,
+		Lost:       r.Lost,
+		Trimmed:    r.Trimmed,
+		Accepted:   r.Accepted,
+		Unaccepted: r.Unaccepted,
+		Absent:     []uint64{},
+		Faults:     []auditFaultJSON{},
+	}
 	for _, head := range r.Absent {
 		v.Absent = append(v.Absent, head.Seq)
 	}
@@ -329,8 +337,8 @@ func exportCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Use:   "export --node NAME",
 		Short: "Print the audit log of a node",
 		Long: `Export prints all that a node has kept of its audit log, oldest line first. It
-includes rotated and compressed files, and the log that a restore has brought back under
-the same name. You need the action audit, and can ask any node.
+includes rotated and compressed files, and the logs of removed and restored nodes with
+that name. You need the action audit, and can ask any node.
 Run 'audit verify' on the output to learn whether entries are missing.`,
 		Args: cobra.NoArgs,
 	}

@@ -107,8 +107,8 @@ func TestTheLastLineNamesAnEditBeforeUnreadableLogs(t *testing.T) {
 	wrongHash := `{"v":2,"seq":1,"hash":"` + strings.Repeat("0", 64) + `"}`
 	edited := client.AuditLog{Files: []io.Reader{strings.NewReader(wrongHash)}}
 	failed := map[string]error{}
-	_, failed["n1"] = checkLogs("n1", []client.AuditLog{down}, nil)
-	_, failed["n2"] = checkLogs("n2", []client.AuditLog{down, edited}, nil)
+	_, failed["n1"] = checkLogs("n1", []client.AuditLog{down}, client.AuditHeadList{})
+	_, failed["n2"] = checkLogs("n2", []client.AuditLog{down, edited}, client.AuditHeadList{})
 	want := "n2 (the audit log is not as it was written), n1 (the files on n1 could not be read)"
 	if got := listFailures(failed); got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -28,11 +28,15 @@ type history struct {
 	life  int
 	steps []string
 	lossy bool // a head was lost, or all that would prove a log
+
+	confirmed bool // the cluster has level 7
+	accepted  []client.AcceptedAuditLoss
 }
 
 type modelLog struct {
 	folder  string
 	entries []modelEntry
+	row     client.AuditChain
 }
 
 type modelEntry struct {
@@ -79,15 +83,37 @@ func (h *history) serve() {
 func (h *history) report() {
 	head := client.AuditHead{Node: "n1", Life: fmt.Sprint(h.life), Seq: h.last().Seq, Hash: fmt.Sprintf("%x", h.last().Hash), At: h.tick()}
 	h.heads = append(slices.DeleteFunc(h.heads, func(o client.AuditHead) bool { return o.Life == head.Life }), head)
+	if row := &h.own().row; h.confirmed {
+		if row.Node == "" {
+			*row = client.AuditChain{Node: "n1", End: "open", Began: h.own().entries[0].at}
+		}
+		row.Lives = append(row.Lives, head.Life)
+		row.Seen = head.At
+	}
+}
+
+func (h *history) list() client.AuditHeadList {
+	list := client.AuditHeadList{Heads: h.heads, Accepted: h.accepted}
+	for _, log := range h.logs {
+		if log.row.Node != "" {
+			list.Chains = append(list.Chains, log.row)
+		}
+	}
+	return list
 }
 
 func (h *history) isHead(e modelEntry) bool {
 	hash := fmt.Sprintf("%x", e.Hash)
-	return slices.ContainsFunc(h.heads, func(o client.AuditHead) bool { return o.Hash == hash })
+	saved := slices.ContainsFunc(h.list().Chains, func(c client.AuditChain) bool { return c.SavedHash == hash })
+	return saved || slices.ContainsFunc(h.heads, func(o client.AuditHead) bool { return o.Hash == hash })
 }
 
 // replace hands the log to one of two other nodes, and starts a new node.
 func (h *history) replace() {
+	h.own().row.End = "lost"
+	if h.own().row.Copied {
+		h.own().row.End = "drained"
+	}
 	h.own().folder = fmt.Sprint("n", 2+h.IntN(2))
 	h.logs = append(h.logs, &modelLog{})
 	h.life++
@@ -106,7 +132,11 @@ func (h *history) step() {
 	case "trim":
 		keep := h.last().file - h.IntN(2)
 		log.entries = slices.DeleteFunc(log.entries, func(e modelEntry) bool { return e.file < keep })
+		if len(h.steps)%2 == 0 { // otherwise it was logrotate
+			log.row.First = log.entries[0].Seq
+		}
 	case "drain":
+		log.row.Copied = true
 		h.add(h.tick(), false, "audit-end", "")
 		h.report()
 		h.replace()
@@ -119,6 +149,9 @@ func (h *history) step() {
 		} else if h.IntN(2) == 0 {
 			h.serve()
 		}
+		log.row.Saved = h.last().Seq
+		log.row.SavedHash = fmt.Sprintf("%x", h.last().Hash)
+		log.row.Seen = h.now
 		h.add(h.last().at, true, "audit-lost", fmt.Sprintf(`,"since":%q,"value":%q`, h.last().at.Format(time.RFC3339), h.tick().Format(time.RFC3339)))
 		h.replace()
 	}
@@ -186,11 +219,11 @@ func (h *history) verify() map[string]audit.Report {
 		logs = append(logs, log)
 	}
 	h.Shuffle(len(paths), func(i, j int) { paths[i], paths[j] = paths[j], paths[i] })
-	cluster, err := checkLogs("n1", logs, h.heads)
+	cluster, err := checkLogs("n1", logs, h.list())
 	h.must(err)
 	reports := map[string]audit.Report{"cluster": cluster}
 	for form, paths := range map[string][]string{"files": paths, "export": {filepath.Join(h.dir, "export")}} {
-		reports[form], err = verifyLog(new(cli.Env), paths, "n1", h.heads)
+		reports[form], err = verifyLog(new(cli.Env), paths, "n1", h.list())
 		h.must(err)
 	}
 	return reports

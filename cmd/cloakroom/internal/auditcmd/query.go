@@ -226,6 +226,7 @@ const actorNote = "The actor is the word of the service that called. Cloakroom c
 
 func showSeen(ctx context.Context, env *cli.Env, server *client.Client, q client.SeenQuery) error {
 	var gaps []client.AuditGap
+	changed := false
 	for {
 		page, err := awaitPage(ctx, env, server, q)
 		if err == nil {
@@ -241,11 +242,25 @@ func showSeen(ctx context.Context, env *cli.Env, server *client.Client, q client
 				gaps = append(gaps, gap)
 			}
 		}
+		changed = changed || page.ChangesExist
 		q.After = page.Next
 		if q.After == "" {
-			return incomplete(gaps)
+			break
 		}
 	}
+	if changed {
+		warnOfChanges(env, q)
+	}
+	return incomplete(gaps)
+}
+
+// warnOfChanges keeps a notice about a stolen token from going to an address that the thief has stored.
+func warnOfChanges(env *cli.Env, q client.SeenQuery) {
+	span := audit.Span{From: q.From, To: q.To}.WholeHours()
+	fmt.Fprintln(env.Err, "Changes exist: this principal has also changed people in that time, or may have.")
+	fmt.Fprintln(env.Err, "A thief may have stored their own address. Before you notify anybody, run this, which needs its own approval:")
+	fmt.Fprintf(env.Err, "  cloakroom audit query --principal %s --changes --from %s --to %s\n",
+		cli.ShellQuote(q.Principal), span.From.Format(time.RFC3339), span.To.Format(time.RFC3339))
 }
 
 // awaitPage returns one page of a list, and shows the progress of its search on a terminal.

@@ -23,7 +23,7 @@ type nodeReportJSON struct {
 }
 
 // verifyCluster checks the logs of every name that has a log or a head.
-func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, heads []client.AuditHead) error {
+func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, heads client.AuditHeadList) error {
 	logs, err := server.AuditLogs(ctx)
 	if err != nil {
 		return err
@@ -32,8 +32,13 @@ func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, hea
 		return fmt.Errorf("no log was checked: %w", logs[0].Err)
 	}
 	byName := map[string][]client.AuditLog{}
-	for _, h := range heads {
+	for _, h := range heads.Heads {
 		byName[h.Node] = nil
+	}
+	for _, chain := range heads.Chains {
+		if chain.Saved > 0 {
+			byName[chain.Node] = nil
+		}
 	}
 	for _, log := range logs {
 		byName[log.Node] = append(byName[log.Node], log)
@@ -52,12 +57,17 @@ func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, hea
 		}
 		if err == nil {
 			printAuditReportText(&text, r)
-			result.Report, err = new(reportJSON(r)), verdict(r)
+			result.Report = new(reportJSON(r))
+			err = verdict(r)
 		}
 		if err != nil {
 			result.Error = err.Error()
 			failed[node] = err
 			fmt.Fprintf(&text, "failed: %s\n", cli.Printable(result.Error))
+		}
+		if len(r.Unaccepted) > 0 && !r.Edited() {
+			fmt.Fprintf(&text, "if neither a disk nor the next backup brings them back, run `cloakroom audit verify --accept-loss %s`\n",
+				cli.Printable(node))
 		}
 		results = append(results, result)
 	}
@@ -94,22 +104,24 @@ func listFailures(failed map[string]error) string {
 }
 
 // checkLogs checks all logs that nodes with one name have written.
-func checkLogs(node string, logs []client.AuditLog, heads []client.AuditHead) (audit.Report, error) {
-	recorded, err := anchorsOf(node, heads)
+func checkLogs(node string, logs []client.AuditLog, heads client.AuditHeadList) (audit.Report, error) {
+	recorded, err := audit.Expect(node, heads)
 	if err != nil {
 		return audit.Report{}, err
 	}
-	check := newCheck(recorded)
+	check := recorded.NewCheck()
 	var unreadable error
 	for _, log := range logs {
 		if err := checkFolder(check, log); err != nil && unreadable == nil {
 			unreadable = fmt.Errorf("the files on %s could not be read: %w", cmp.Or(log.KeptBy, node), err)
 		}
 	}
+	report := check.Compare(recorded)
 	if unreadable == nil {
-		return check.Judge(recorded), nil
+		return report, nil
 	}
-	if check.Report().Edited() { // the heads are not judged, because they may be in the unread files
+	report.Changed = nil // those heads may be in the unread files
+	if report.Edited() {
 		return audit.Report{}, fmt.Errorf("%w, and %w", errChanged, unreadable)
 	}
 	return audit.Report{}, unreadable

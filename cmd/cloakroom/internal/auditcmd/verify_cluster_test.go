@@ -44,7 +44,7 @@ func TestVerifyPassesIfTheOldestFileIsTrimmedMeanwhile(t *testing.T) {
 	}
 	defer server.Close()
 	var out strings.Builder
-	if err := verifyCluster(t.Context(), &cli.Env{Out: &out}, server, nil); err != nil || len(files) != 1 {
+	if err := verifyCluster(t.Context(), &cli.Env{Out: &out}, server, client.AuditHeadList{}); err != nil || len(files) != 1 {
 		t.Errorf("%v, with the files %v: %s", err, files, &out)
 	}
 }

@@ -60,51 +60,88 @@ func newestVersion(pieces []backup.Piece) (version int) {
 	return version
 }
 
+// missingFile describes a file with entries that only the folder has.
+type missingFile struct {
+	pieces func(backup.Piece) bool // selects those with such entries
+	warn   bool
+	marker string // the name under which its time runs; "" if the pieces stay for good
+}
+
+// judgeMissing returns the zero value if the nodes have all of a saved file, or may have. f is the listed file, if any.
+func (s *AuditLogs) judgeMissing(r *AuditRound, key fileKey, f sysapi.AuditFile, former bool) missingFile {
+	pieces := s.files[key]
+	version := newestVersion(pieces)
+	gone := f.Size == 0
+	missing := func(p backup.Piece) bool {
+		return gone || p.Version < version || s.returning[key] || mayBeLonger(p, &f)
+	}
+	if !slices.ContainsFunc(pieces, missing) {
+		return missingFile{}
+	}
+	ofRunningLog := r.oldestOwn(key.node).First > 0 && (!gone || !former)
+	if !r.reachedAll() {
+		return missingFile{warn: ofRunningLog} // the node that is down may have any other log
+	}
+	if !ofRunningLog || r.isLost(pieces[0], &f) {
+		return missingFile{warn: true}
+	}
+	missingVersions := version // the marker counts them, so each further loss gets the full time
+	if gone {
+		missingVersions++
+	}
+	beforeFirstKept := pieces[0].Start < r.KeptSince[key.node].Unix()
+	return missingFile{
+		pieces: missing,
+		warn:   !beforeFirstKept,
+		marker: fmt.Sprintf("%s.%s.%d", key.node, key.file, missingVersions),
+	}
+}
+
 // keepMissing returns the nodes with entries that only the folder has. It deletes those whose time is over, unless their log is lost.
-func (s *AuditLogs) keepMissing(ctx context.Context, r *AuditRound, files map[fileKey]sysapi.AuditFile) (onlyHere []string, err error) {
-	markers, former := map[string]string{}, s.markFormer(ctx, r, files)
+func (s *AuditLogs) keepMissing(ctx context.Context, r *AuditRound, files map[fileKey]sysapi.AuditFile) ([]string, error) {
+	former := s.markFormer(ctx, r, files)
+	markers := map[string]string{}
 	for _, name := range slices.Sorted(slices.Values(s.others)) {
 		if at := strings.LastIndex(name, missingInfix); at > 0 {
 			markers[name[:at]] = name[at+len(missingInfix):]
 		}
 	}
-	for key, pieces := range s.files {
-		f, version, running := files[key], newestVersion(pieces), r.oldestOwn(key.node).First > 0
-		running = running && (f.Size > 0 || !former[key])
-		missing := func(p backup.Piece) bool {
-			return f.Size == 0 || p.Version < version || s.returning[key] || mayBeLonger(p, &f)
+	var onlyHere []string
+	var firstFailure error
+	for key := range s.files {
+		missing := s.judgeMissing(r, key, files[key], former[key])
+		if missing.warn {
+			onlyHere = append(onlyHere, key.node)
 		}
-		if !slices.ContainsFunc(pieces, missing) || !running && !r.reachedAll() {
+		if missing.marker == "" {
 			continue
 		}
-		onlyHere = append(onlyHere, key.node)
-		if !running || !r.reachedAll() || r.isLost(pieces[0], &f) {
-			continue
-		}
-		if f.Size == 0 {
-			version++ // the marker counts the missing versions, so each further loss gets the full time
-		}
-		file := fmt.Sprintf("%s.%s.%d", key.node, key.file, version)
-		if since, unmarked := time.Parse(nameTime, markers[file]); unmarked != nil {
-			_ = s.write(ctx, file+missingInfix+time.Now().UTC().Format(nameTime), nil) // the next round tries again
+		if since, unmarked := time.Parse(nameTime, markers[missing.marker]); unmarked != nil {
+			_ = s.write(ctx, missing.marker+missingInfix+time.Now().UTC().Format(nameTime), nil) // the next round tries again
 		} else if time.Since(since) > max(keepMissingFor, r.MaxAge) {
-			err = cmp.Or(err, s.removeIf(ctx, key, missing))
+			if err := s.removeIf(ctx, key, missing.pieces); firstFailure == nil {
+				firstFailure = err
+			}
 		}
-		delete(markers, file)
+		delete(markers, missing.marker)
 	}
 	for file, since := range markers { // their files are back, or their pieces are gone
 		if r.reachedAll() {
 			_ = s.store.remove(ctx, file+missingInfix+since) // the next round tries again
 		}
 	}
-	return slices.Compact(slices.Sorted(slices.Values(onlyHere))), err
+	return slices.Compact(slices.Sorted(slices.Values(onlyHere))), firstFailure
 }
 
 // isLost reports whether a piece is of a removed node, or from before the log of a member began. f is its listed file, or the zero value.
 func (r *AuditRound) isLost(p backup.Piece, f *sysapi.AuditFile) bool {
 	own := r.oldestOwn(p.Node)
-	removed := own.First == 0 && !slices.Contains(r.Members, p.Node)
-	return removed || own.First == 1 && p.Start <= own.Start.Unix() && (f.Size == 0 || f.Removed != "")
+	if own.First == 0 && !slices.Contains(r.Members, p.Node) {
+		return true
+	}
+	predatesLog := own.First == 1 && p.Start <= own.Start.Unix()
+	inOwnLog := f.Size > 0 && f.Removed == ""
+	return predatesLog && !inOwnLog
 }
 
 // toReturn returns the pieces that the called node lacks of each lost log, oldest first, if the folder has more of it than any node.

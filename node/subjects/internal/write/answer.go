@@ -60,7 +60,8 @@ func (w *write) answer(ctx context.Context, err error) error {
 func (w *write) auditSuccess() error {
 	written := make([]*draft, 0, len(w.drafts))
 	for i := range w.results {
-		d, result := &w.drafts[i], &w.results[i]
+		d := &w.drafts[i]
+		result := &w.results[i]
 		if result.Created && w.person == nil {
 			d.cleared = policy.Fields{}
 		}
@@ -70,8 +71,10 @@ func (w *write) auditSuccess() error {
 		case d.command.Provisional, result.Created && (p == nil || !p.Known):
 			d.effect = audit.EffectCreated
 		}
+		d.fresh = w.drewID(i)
 		if result.Err == nil {
-			d.callerID, written = result.ID, append(written, d) // a retry may have drawn another id
+			d.callerID = result.ID // a retry may have drawn another id
+			written = append(written, d)
 		}
 	}
 	if p := w.person; p != nil && p.now.Lives && len(w.at) > 0 { // a revert must not take the fields that a login has kept for written
@@ -81,17 +84,33 @@ func (w *write) auditSuccess() error {
 		return cmp.Or(slices.Compare(a.cleared[:], b.cleared[:]), cmp.Compare(a.effect, b.effect))
 	}
 	slices.SortStableFunc(written, compare)
-	w.entry.Subjects, w.entry.Cleared = w.entry.Subjects[:0], nil
+	w.entry.Subjects = w.entry.Subjects[:0]
+	w.entry.Cleared = nil
 	for k, d := range written {
 		if k == 0 || compare(d, written[k-1]) != 0 {
 			if k > 0 && w.Gate.Finish(&w.entry, nil) != nil {
 				return cloakroom.ErrOutcomeUnknown
 			}
-			w.entry.Subjects, w.entry.Cleared, w.entry.Effect = w.entry.Subjects[:0], w.rules.Names(d.cleared), d.effect
+			w.entry.Subjects = w.entry.Subjects[:0]
+			w.entry.Cleared = w.rules.Names(d.cleared)
+			w.entry.Effect = d.effect
+			w.entry.Fresh = true
 		}
+		w.entry.Fresh = w.entry.Fresh && d.fresh
 		w.entry.Subjects = append(w.entry.Subjects, d.callerID)
 	}
 	return w.Gate.Finish(&w.entry, nil)
+}
+
+// drewID reports whether this write has drawn at random the pseudonym that it returns for item i.
+func (w *write) drewID(i int) bool {
+	switch {
+	case w.results[i].ID != w.drafts[i].callerID:
+		return false
+	case w.person != nil:
+		return !w.person.idStored
+	}
+	return w.results[i].Created && !w.key.given && !w.items[i].HasID
 }
 
 // begun reports whether some item was written, or may have been.

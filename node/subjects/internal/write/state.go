@@ -102,6 +102,7 @@ type draft struct {
 
 	changes     bool          // the item counts against a change budget
 	effect      string        // for the audit entry of its success
+	fresh       bool          // the same; see [audit.Entry.Fresh]
 	replacesAll bool          // the command removes the granted fields that it does not write
 	cleared     policy.Fields // the fields that the command removes
 

@@ -1,0 +1,219 @@
+package audit
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"cloakroom/internal/sysapi"
+)
+
+// absence is the reason why the files lack a stored head.
+type absence int
+
+const (
+	headTrimmed absence = iota // it was deleted with the oldest files of its chain
+	headLost                   // the backups did not have it
+	headMissing                // its file is not there
+	headChanged                // the files contradict it
+)
+
+// Compare returns the verdict on the files that were read.
+func (c *Check) Compare(want Expected) Report {
+	read := c.report
+	read.Last = c.chain.head
+	return compare(want, c.logs, read)
+}
+
+// Judge is [Check.Compare] for heads without rows.
+func (c *Check) Judge(heads []Anchor) Report { return c.Compare(Expected{Anchors: heads}) }
+
+// comparison is the state of one call of compare.
+type comparison struct {
+	Expected
+	logs   []extent
+	report Report
+}
+
+// compare decides why entries are absent, and adds that to the report on the lines. It changes no argument.
+func compare(want Expected, logs []extent, read Report) Report {
+	c := comparison{Expected: want, logs: logs, report: read}
+	c.report.Faults = slices.Clone(read.Faults)
+	for _, log := range logs {
+		c.judgeHoles(log)
+		c.judgeEnd(log)
+	}
+	for i := range c.rows {
+		c.judgeSplit(&c.rows[i])
+	}
+	for _, h := range want.Anchors {
+		c.judgeHead(h)
+	}
+	slices.SortStableFunc(c.report.Faults, func(a, b Fault) int { return cmp.Compare(a.Line, b.Line) })
+	return c.report
+}
+
+// rowsOf returns the rows of an extent. It has several if its files have outlived a removal or a restore.
+func (c *comparison) rowsOf(log extent) []*row {
+	var byHead, byTime []*row
+	for i := range c.rows {
+		r := &c.rows[i]
+		if slices.ContainsFunc(log.heads, func(h Head) bool { return slices.Contains(r.heads, h) }) {
+			byHead = append(byHead, r)
+		}
+		if !log.to.Before(r.Began) && !log.from.Truncate(time.Millisecond).After(r.Seen) {
+			byTime = []*row{r}
+		}
+	}
+	if len(byHead) > 0 {
+		return byHead
+	}
+	return byTime
+}
+
+// logsOf returns the extents of a row. The first is the one that goes furthest.
+func (c *comparison) logsOf(r *row) (logs []extent) {
+	for _, log := range c.logs {
+		if slices.Contains(c.rowsOf(log), r) {
+			logs = append(logs, log)
+		}
+	}
+	slices.SortStableFunc(logs, func(a, b extent) int {
+		return cmp.Or(cmp.Compare(b.lastHead, a.lastHead), cmp.Compare(b.last, a.last), cmp.Compare(a.first, b.first))
+	})
+	return logs
+}
+
+// firstKept returns the number below which no entry of an extent's chain must exist.
+func (c *comparison) firstKept(log extent) (first uint64) {
+	for _, r := range c.rowsOf(log) {
+		first = max(first, r.First)
+	}
+	return first
+}
+
+// listLoss adds a loss to the report, and reports whether somebody has accepted it.
+func (c *comparison) listLoss(loss sysapi.AuditLoss) (accepted bool) {
+	for _, a := range c.accepted {
+		if a.Loss == loss {
+			c.report.Accepted = appendNew(c.report.Accepted, a)
+			return true
+		}
+	}
+	c.report.Unaccepted = appendNew(c.report.Unaccepted, loss)
+	return false
+}
+
+func appendNew[T comparable](list []T, item T) []T {
+	if slices.Contains(list, item) {
+		return list
+	}
+	return append(list, item)
+}
+
+func (c *comparison) judgeHoles(log extent) {
+	for _, h := range log.holes {
+		switch {
+		case h.after.Seq <= c.firstKept(log):
+			c.report.Trimmed = append(slices.Clip(c.report.Trimmed), h.after.Seq)
+		case !h.betweenFiles:
+			c.report.addFault(h.line, fmt.Sprint(h.loss(), " are missing before it, or were changed"))
+		case !c.listLoss(h.loss()):
+			c.report.Between++
+			c.report.addFault(h.line, fmt.Sprint(h.loss(), " are missing before it, between two files"))
+		}
+	}
+}
+
+func (c *comparison) judgeEnd(log extent) {
+	if log.lost {
+		c.report.Lost = appendNew(c.report.Lost, log.loss)
+	}
+	if log.unproven.Line > 0 && !c.listLoss(lossAfter(log.written, 0, Head{})) {
+		c.report.Unknown++
+		c.report.addFault(log.unproven.Line, log.unproven.Text)
+	}
+}
+
+// judgeSplit reports a chain whose beginning pretends to be the log of an earlier node.
+func (c *comparison) judgeSplit(r *row) {
+	logs := c.logsOf(r)
+	if len(logs) < 2 {
+		return
+	}
+	rest := logs[0]
+	outlivedRow := !r.IsOpen() && len(c.rowsOf(rest)) > 1
+	if outlivedRow || rest.first <= r.First {
+		return
+	}
+	for _, part := range logs[1:] {
+		provenEnd := part.closed && part.atHead
+		leftByDrain := r.Copied && (part.folder != rest.folder || provenEnd)
+		provenOverlap := part.lastHead >= rest.first
+		if part.first < rest.first && !leftByDrain && !provenOverlap {
+			c.report.addFault(rest.line, "the log was split before this entry: the cluster knows both parts as one log")
+			return
+		}
+	}
+}
+
+func (c *comparison) judgeHead(h Anchor) {
+	found := slices.ContainsFunc(c.logs, func(log extent) bool { return slices.Contains(log.heads, h.Head) })
+	if found || slices.Contains(c.report.Absent, h.Head) {
+		return
+	}
+	why, log := c.explain(h)
+	beforeFirstKept := h.Head.Seq < c.firstKept(log) && !log.has(h.Head.Seq)
+	switch {
+	case why == headTrimmed, beforeFirstKept:
+		return
+	case why == headChanged:
+		c.report.Changed = append(c.report.Changed, h.Head)
+	case c.listLoss(log.lossOf(h.Head)):
+		return
+	case why == headMissing:
+		c.report.Missing = append(c.report.Missing, h.Head)
+	}
+	c.report.Absent = append(c.report.Absent, h.Head)
+}
+
+// explain returns why a head is absent, and the extent that should have it, if there is one.
+func (c *comparison) explain(h Anchor) (absence, extent) {
+	at := slices.IndexFunc(c.rows, func(r row) bool { return slices.Contains(r.heads, h.Head) })
+	if at < 0 {
+		return explainUnconfirmed(c.logs, h)
+	}
+	r := &c.rows[at]
+	if logs := c.logsOf(r); len(logs) > 0 {
+		return r.explain(logs, h.Head.Seq)
+	}
+	wholeCluster := slices.ContainsFunc(c.logs, func(log extent) bool { return log.folder > 0 })
+	if wholeCluster && !r.IsOpen() {
+		return headMissing, extent{}
+	}
+	return explainUnconfirmed(c.logs, h) // all that the row knows was trimmed, or its files were not named
+}
+
+// explain is [comparison.explain] for a row with extents, in the order of logsOf.
+func (r *row) explain(logs []extent, seq uint64) (absence, extent) {
+	for _, log := range logs {
+		if log.has(seq) {
+			return headChanged, log
+		}
+	}
+	log := logs[0]
+	switch {
+	case seq < log.first:
+		return headTrimmed, log
+	case log.inHole(seq):
+		return headMissing, log
+	case r.IsOpen() && !log.copied:
+		return headChanged, log
+	case log.closed && seq <= r.Saved: // its last line denies entries that did come back
+		return headChanged, log
+	case log.lost:
+		return headLost, log
+	}
+	return headMissing, log
+}

@@ -1,0 +1,86 @@
+package audit
+
+import (
+	"testing"
+	"time"
+
+	"cloakroom/internal/sysapi"
+)
+
+func TestCompareTellsTrimsLossesAndEditsApart(t *testing.T) {
+	at := func(seq uint64) time.Time { return time.Unix(int64(seq)*3600, 0) }
+	head := func(seq uint64) Head { return Head{Seq: seq} }
+	run := func(first, last uint64, heads ...Head) extent {
+		log := extent{first: first, last: last, from: at(first), to: at(last), written: head(last), heads: heads}
+		for _, h := range heads {
+			log.lastHead = h.Seq
+		}
+		return log
+	}
+	copied := func(log extent) extent {
+		log.copied = true
+		log.folder = 1
+		return log
+	}
+	lost := func(log extent) extent {
+		log.lost = true
+		log.closed = true
+		return log
+	}
+	holed := func(betweenFiles bool) []extent {
+		log := run(1, 9, head(9))
+		log.holes = []hole{{before: head(2), after: head(5), betweenFiles: betweenFiles}}
+		return []extent{log}
+	}
+	type chain = sysapi.AuditChain
+	for name, test := range map[string]struct {
+		row  chain
+		logs []extent
+		want string
+	}{
+		"whole":                {chain{End: "open"}, []extent{run(1, 9, head(9))}, "pass"},
+		"unconfirmed trim":     {chain{End: "open"}, []extent{run(5, 9, head(9))}, "pass"},
+		"old file put back":    {chain{End: "open", First: 5}, holed(true), "pass"},
+		"kept file deleted":    {chain{End: "open", First: 4}, holed(true), "loss"},
+		"lines removed":        {chain{End: "open"}, holed(false), "edit"},
+		"new hashes":           {chain{End: "drained"}, []extent{copied(run(1, 9))}, "edit"},
+		"forged loss":          {chain{End: "open"}, []extent{lost(run(1, 6))}, "edit"},
+		"start moved away":     {chain{End: "open"}, []extent{copied(run(1, 4)), run(5, 9, head(9))}, "edit"},
+		"cancelled drain":      {chain{End: "open", Copied: true}, []extent{copied(run(1, 3)), run(5, 9, head(9))}, "pass"},
+		"unsaved end":          {chain{End: "lost", Saved: 6}, []extent{lost(run(1, 6, head(6)))}, "loss"},
+		"saved entry removed":  {chain{End: "lost", Saved: 6}, []extent{lost(run(1, 5))}, "edit"},
+		"edited before saving": {chain{End: "lost", Saved: 10}, []extent{lost(run(1, 10, head(10)))}, "edit"},
+		"nothing saved":        {chain{End: "lost"}, nil, "loss"},
+	} {
+		r := row{AuditChain: test.row, heads: []Head{head(9)}}
+		r.Began = at(1)
+		r.Seen = at(10)
+		if r.Saved > 0 {
+			r.heads = append(r.heads, head(r.Saved))
+		}
+		want := Expected{rows: []row{r}}
+		for _, h := range r.heads {
+			want.Anchors = append(want.Anchors, Anchor{Head: h, At: at(h.Seq)})
+		}
+		report := compare(want, test.logs, Report{})
+		if got := kindOf(report); got != test.want {
+			t.Errorf("%s: got %s, want %s", name, got, test.want)
+		}
+		for _, loss := range report.Unaccepted {
+			want.accepted = append(want.accepted, sysapi.AcceptedAuditLoss{Loss: loss})
+		}
+		if got := kindOf(compare(want, test.logs, Report{})); (got == "pass") == (test.want == "edit") {
+			t.Errorf("%s, with its losses accepted: got %s", name, got)
+		}
+	}
+}
+
+func kindOf(r Report) string {
+	switch {
+	case r.Edited():
+		return "edit"
+	case len(r.Faults)+len(r.Absent) > 0:
+		return "loss"
+	}
+	return "pass"
+}
