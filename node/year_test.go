@@ -278,6 +278,7 @@ func (y *year) checkHealth() {
 				for _, name := range c.Unwiped {
 					y.must(y.operator().NoteWiped(ctx, name))
 				}
+				c.Unwiped = nil // each has a finding of its own
 			case f.Code == "no-redundancy" && restoring && round > 0:
 				y.join("n2", y.configure).waitReady() // names that earlier machines had
 				y.join("n4", y.configure).waitReady()
