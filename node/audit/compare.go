@@ -137,6 +137,7 @@ func (c *comparison) judgeEnd(log extent) {
 }
 
 // judgeSplit reports a chain whose beginning pretends to be the log of an earlier node.
+// A beginning in another folder is a copy, whose original has been trimmed since.
 func (c *comparison) judgeSplit(r *row) {
 	logs := c.logsOf(r)
 	if len(logs) < 2 {
@@ -148,10 +149,10 @@ func (c *comparison) judgeSplit(r *row) {
 		return
 	}
 	for _, part := range logs[1:] {
-		provenEnd := part.closed && part.atHead
-		leftByDrain := r.Copied && (part.folder != rest.folder || provenEnd)
+		trueCopy := part.folder != rest.folder && !slices.ContainsFunc(r.heads, part.contradicts)
+		leftByDrain := r.Copied && part.closed && part.atHead
 		provenOverlap := part.lastHead >= rest.first
-		if part.first < rest.first && !leftByDrain && !provenOverlap {
+		if part.first < rest.first && !trueCopy && !leftByDrain && !provenOverlap {
 			c.report.addFault(rest.line, "the log was split before this entry: the cluster knows both parts as one log")
 			return
 		}
@@ -186,13 +187,26 @@ func (c *comparison) explain(h Anchor) (absence, extent) {
 	}
 	r := &c.rows[at]
 	if logs := c.logsOf(r); len(logs) > 0 {
-		return r.explain(logs, h.Head.Seq)
+		return r.explain(c.withRunningLog(r, logs), h.Head.Seq)
 	}
 	wholeCluster := slices.ContainsFunc(c.logs, func(log extent) bool { return log.folder > 0 })
 	if wholeCluster && !r.IsOpen() {
 		return headMissing, extent{}
 	}
 	return explainUnconfirmed(c.logs, h) // all that the row knows was trimmed, or its files were not named
+}
+
+// withRunningLog puts a node's own files before the copies that they follow. After a trim, they may have no head.
+func (c *comparison) withRunningLog(r *row, logs []extent) []extent {
+	if !r.IsOpen() || !logs[0].copied {
+		return logs
+	}
+	for _, own := range c.logs {
+		if !own.copied && own.first > logs[0].last {
+			return append([]extent{own}, logs...)
+		}
+	}
+	return logs
 }
 
 // explain is [comparison.explain] for a row with extents, in the order of logsOf.

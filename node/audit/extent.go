@@ -50,6 +50,11 @@ func (e *extent) has(seq uint64) bool {
 	return e.first <= seq && seq <= e.written.Seq && !skipped
 }
 
+// contradicts reports whether the extent has another entry with the number of a stored head.
+func (e *extent) contradicts(head Head) bool {
+	return e.has(head.Seq) && !slices.Contains(e.heads, head)
+}
+
 // lossOf returns the range of missing entries that includes an absent head.
 func (e *extent) lossOf(head Head) sysapi.AuditLoss {
 	for _, h := range e.holes {

@@ -112,7 +112,10 @@ func TestNoEditOrForgedLinePassesWithRows(t *testing.T) {
 		for form, r := range h.verify() {
 			// Among loose files, a part that was only moved looks like a missing file, which can be accepted.
 			onlyMissing := form == "files" && len(r.Accepted) > 0 && strings.Contains(forgery, "moved")
-			if err := verdict(r); !errors.Is(err, errChanged) && !onlyMissing {
+			// In another folder, it is the same as a copy whose original was trimmed, and must be reported as that.
+			saysTrimmed := slices.Contains(r.Trimmed, h.own().entries[0].Seq)
+			onlyTrimmed := form == "cluster" && saysTrimmed && strings.Contains(forgery, "moved")
+			if err := verdict(r); !errors.Is(err, errChanged) && !onlyMissing && !onlyTrimmed {
 				t.Errorf("seed %d, %s, %q: %s: got %v, want an edit", seed, form, h.steps, forgery, err)
 			}
 		}
