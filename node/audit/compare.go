@@ -164,7 +164,8 @@ func (c *comparison) judgeHead(h Anchor) {
 	if found || slices.Contains(c.report.Absent, h.Head) {
 		return
 	}
-	why, log := c.explain(h)
+	r, logs := c.rowOfHead(h)
+	why, log := r.explain(logs, h.Head.Seq)
 	beforeFirstKept := h.Head.Seq < c.firstKept(log) && !log.has(h.Head.Seq)
 	switch {
 	case why == headTrimmed, beforeFirstKept:
@@ -179,21 +180,21 @@ func (c *comparison) judgeHead(h Anchor) {
 	c.report.Absent = append(c.report.Absent, h.Head)
 }
 
-// explain returns why a head is absent, and the extent that should have it, if there is one.
-func (c *comparison) explain(h Anchor) (absence, extent) {
+// rowOfHead returns the row of a head, and its extents. The first is the one that goes furthest.
+func (c *comparison) rowOfHead(h Anchor) (*row, []extent) {
 	at := slices.IndexFunc(c.rows, func(r row) bool { return slices.Contains(r.heads, h.Head) })
 	if at < 0 {
-		return explainUnconfirmed(c.logs, h)
+		return unconfirmedRow(c.logs, h)
 	}
 	r := &c.rows[at]
 	if logs := c.logsOf(r); len(logs) > 0 {
-		return r.explain(c.withRunningLog(r, logs), h.Head.Seq)
+		return r, c.withRunningLog(r, logs)
 	}
 	wholeCluster := slices.ContainsFunc(c.logs, func(log extent) bool { return log.folder > 0 })
 	if wholeCluster && !r.IsOpen() {
-		return headMissing, extent{}
+		return r, nil
 	}
-	return explainUnconfirmed(c.logs, h) // all that the row knows was trimmed, or its files were not named
+	return unconfirmedRow(c.logs, h) // all that the row knows was trimmed, or its files were not named
 }
 
 // withRunningLog puts a node's own files before the copies that they follow. After a trim, they may have no head.
@@ -209,8 +210,11 @@ func (c *comparison) withRunningLog(r *row, logs []extent) []extent {
 	return logs
 }
 
-// explain is [comparison.explain] for a row with extents, in the order of logsOf.
+// explain returns why a head is absent, and the extent that should have it, if there is one.
 func (r *row) explain(logs []extent, seq uint64) (absence, extent) {
+	if len(logs) == 0 {
+		return headMissing, extent{}
+	}
 	for _, log := range logs {
 		if log.has(seq) {
 			return headChanged, log
@@ -222,7 +226,7 @@ func (r *row) explain(logs []extent, seq uint64) (absence, extent) {
 		return headTrimmed, log
 	case log.inHole(seq):
 		return headMissing, log
-	case r.IsOpen() && !log.copied:
+	case r.IsOpen() && !log.copied, seq <= r.reaches:
 		return headChanged, log
 	case log.closed && seq <= r.Saved: // its last line denies entries that did come back
 		return headChanged, log

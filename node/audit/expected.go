@@ -19,7 +19,8 @@ type Expected struct {
 // row describes one hash chain.
 type row struct {
 	sysapi.AuditChain
-	heads []Head // with the last saved entry
+	heads   []Head // with the last saved entry
+	reaches uint64 // in an unconfirmed row: an entry before which its extent cannot have ended
 }
 
 // Expect selects what a list says about one name.

@@ -48,18 +48,25 @@ func (want Expected) Lacking(files []SavedFile) (holes, end []sysapi.AuditLoss) 
 		log.to = f.Start.Add(time.Second) // Start is rounded down
 		before = f
 	}
+	withoutHeads := Expected{rows: want.rows, accepted: want.accepted}
+	return compare(withoutHeads, logs, Report{}).Unaccepted, want.lackingAfter(before)
+}
+
+// lackingAfter compares the last saved file with the newest head.
+func (want Expected) lackingAfter(f SavedFile) []sysapi.AuditLoss {
 	var newest Anchor
 	for _, a := range want.Anchors {
 		if a.At.After(newest.At) {
 			newest = a
 		}
 	}
-	want.Anchors = nil // a piece can end within a line, so only the numbers of heads can be compared
-	holes = compare(want, logs, Report{}).Unaccepted
-	if before.Open || newest.Head.Seq <= before.Last.Seq || newest.At.Before(before.Start) {
-		return holes, nil
+	if f.Open || newest.At.Before(f.Start) {
+		return nil // the end is unknown, or the file is newer than every head
 	}
-	rest := comparison{Expected: want}
-	rest.listLoss(lossAfter(before.Last, newest.Head.Seq, newest.Head))
-	return holes, rest.report.Unaccepted
+	log := extent{first: f.First.Seq, last: f.Last.Seq, written: f.Last, from: f.Start, to: f.Start, copied: true}
+	if log.has(newest.Head.Seq) { // a piece can end within a line, so only the numbers of heads can be compared
+		log.heads = []Head{newest.Head}
+	}
+	onlyNewest := Expected{Anchors: []Anchor{newest}, accepted: want.accepted}
+	return compare(onlyNewest, []extent{log}, Report{}).Unaccepted
 }

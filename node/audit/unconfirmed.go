@@ -18,16 +18,16 @@ func (e *extent) end() time.Time {
 	return e.to
 }
 
-// explainUnconfirmed explains an absent head without the help of a row. The time of the head tells to which extent
-// it belongs, and the extent's last line how that has ended.
-func explainUnconfirmed(logs []extent, h Anchor) (absence, extent) {
+// unconfirmedRow translates the lines into a row for a head that has none, and returns the extent of that row, if any.
+// The time of the head tells to which extent it belongs, and the extent's last line how that has ended.
+func unconfirmedRow(logs []extent, h Anchor) (*row, []extent) {
 	seq := h.Head.Seq
 	if len(logs) == 1 && seq < logs[0].first {
-		return headTrimmed, logs[0]
+		return &row{}, logs
 	}
 	for _, log := range logs {
 		if log.lost && log.loss.Covers(seq, h.At) {
-			return headLost, log
+			return &row{}, []extent{log}
 		}
 	}
 
@@ -39,18 +39,14 @@ func explainUnconfirmed(logs []extent, h Anchor) (absence, extent) {
 	numberIsTaken := log.first <= seq && seq <= log.last
 	justAfterEnd := h.At.Sub(log.end()) < headDelay
 	switch {
-	case ofThisLog && seq < log.first, ofNextLog && seq < next.first:
-		return headTrimmed, log
-	case log.inHole(seq):
-		return headMissing, log
-	case ofThisLog && !log.copied, h.At.Before(log.end()):
-		return headChanged, log
-	case numberIsTaken && !endIsKnown && justAfterEnd:
-		return headChanged, log
-	case ofThisLog:
-		return headMissing, log
+	case ofNextLog && seq < next.first:
+		return &row{}, []extent{next}
+	case ofThisLog && !log.copied, h.At.Before(log.end()), numberIsTaken && !endIsKnown && justAfterEnd:
+		return &row{reaches: seq}, []extent{log}
+	case log.inHole(seq), ofThisLog && !log.has(seq):
+		return &row{}, []extent{log}
 	}
-	return headMissing, extent{}
+	return &row{}, nil
 }
 
 // around returns the last chain that began by that time, and the next one. Either may be the zero value.
