@@ -63,6 +63,28 @@ func TestTrimsAndRestoresAreGapsOnlyForEarlierPeople(t *testing.T) {
 	})
 }
 
+func TestAKeyThatCreatesItsPersonAgainKeepsTheGap(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous", config: func(cfg *node.Config) {
+			cfg.AuditFile = filepath.Join(t.TempDir(), "audit.log")
+		}})
+		l.deposit(ada)
+		saved := takeBackup(t, l.node, sysapi.BackupOrder{Audit: true})
+		first := l.deposit(ada, "Idempotency-Key", "k")
+		l.callByID("GET", first, "").want(t, 200, "")
+		l = l.restore(saved).accept()
+		<-time.After(2 * time.Minute) // more than clocks may differ
+		_, err := l.node.Operators().AcceptLoss(t.Context(), "operator", nil, true)
+		l.must(err)
+		if again := l.deposit(ada, "Idempotency-Key", "k"); again.ID != first.ID {
+			t.Fatal("the key has given another id")
+		}
+		if l.node.Trail().Readers(t.Context(), idOf(t, first.ID), time.Time{}, time.Time{}).Complete {
+			t.Error("the answer is called complete, but the restore has lost a read")
+		}
+	})
+}
+
 func TestAcceptingLostAuditEntriesNeedsASecondPerson(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous", custodians: true})
