@@ -192,6 +192,12 @@ func (c *comparison) rowOfHead(h Anchor) (*row, []extent) {
 	}
 	wholeCluster := slices.ContainsFunc(c.logs, func(log extent) bool { return log.folder > 0 })
 	if wholeCluster && !r.IsOpen() {
+		for _, log := range c.logs {
+			savedBeforeRow := log.lost && len(c.rowsOf(log)) == 0 && r.Saved == 0
+			if savedBeforeRow && log.loss.Covers(h.Head.Seq, h.At) {
+				return r, []extent{log}
+			}
+		}
 		return r, nil
 	}
 	return unconfirmedRow(c.logs, h) // all that the row knows was trimmed, or its files were not named

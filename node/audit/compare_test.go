@@ -85,3 +85,17 @@ func kindOf(r Report) string {
 	}
 	return "pass"
 }
+
+// A log that was last saved before level 7 has no entry from the time of its row, and counted as lost from entry 1.
+func TestALossBeginsAfterALogThatIsOlderThanItsRow(t *testing.T) {
+	start := time.Unix(3600, 0)
+	unsaved := Anchor{Head: Head{Seq: 950}, At: start.Add(time.Hour)}
+	chain := sysapi.AuditChain{End: "lost", Began: start.Add(time.Minute), Seen: unsaved.At}
+	want := Expected{Anchors: []Anchor{unsaved}, rows: []row{{AuditChain: chain, heads: []Head{unsaved.Head}}}}
+	log := extent{first: 394, last: 901, from: start, to: start, written: Head{Seq: 900}, folder: 1, copied: true,
+		closed: true, lost: true, loss: Loss{Seq: 901, From: start, To: start.Add(2 * time.Hour)}}
+	report := compare(want, []extent{log}, Report{})
+	if kindOf(report) != "loss" || len(report.Unaccepted) != 1 || report.Unaccepted[0].First != 901 {
+		t.Errorf("got %+v, want a loss from entry 901", report.Unaccepted)
+	}
+}
