@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"sync"
 	"time"
-	"unsafe"
+	"unsafe" //nolint:depguard // x/sys has no wrappers for seccomp and its ioctls
 
 	"golang.org/x/sys/unix"
 )
