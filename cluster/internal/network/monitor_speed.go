@@ -25,9 +25,9 @@ const (
 	minStall = 450 * time.Millisecond
 	// minDiskStall is how long an fsync must take to count as a stall.
 	minDiskStall = time.Second
-	// A node keeps stalling if it has had manyStalls within stallWindow ticks.
+	// A node keeps stalling if it has had manyStalls within stallWindow.
 	manyStalls  = 3
-	stallWindow = 90
+	stallWindow = 90 * time.Second
 
 	// steadyTicks is how long a node still counts as slow after the cause has ended.
 	steadyTicks = 30
@@ -50,9 +50,9 @@ type speed struct {
 // speedState is what this node knows about its own speed.
 type speedState struct {
 	mu       sync.Mutex
-	lastTick time.Duration // its uptime
-	stalled  bool          // the last tick has found a stall
-	stalls   []int64       // the ticks at which the stalls within stallWindow began
+	lastTick time.Duration   // its uptime
+	stalled  bool            // the last tick has found a stall
+	stalls   []time.Duration // the uptimes at which the stalls within stallWindow were found
 
 	slowUntil int64        // a tick
 	cause     wire.Warning // why the node is slow until then
@@ -72,10 +72,10 @@ func (mo *Monitor) CountStalls() {
 	s.lastTick = now
 	stalled := tickIsLate || cutOff || diskStalled
 	if tickIsLate || (stalled && !s.stalled) {
-		s.stalls = append(s.stalls, tick)
+		s.stalls = append(s.stalls, now)
 	}
 	s.stalled = stalled
-	s.stalls = slices.DeleteFunc(s.stalls, func(began int64) bool { return tick-began > stallWindow })
+	s.stalls = slices.DeleteFunc(s.stalls, func(found time.Duration) bool { return now-found > stallWindow })
 }
 
 func (mo *Monitor) recentStalls() int {
@@ -184,7 +184,7 @@ func (mo *Monitor) slowDiskWarning(fsync time.Duration) wire.Warning {
 func (mo *Monitor) stallWarning(stalls int) wire.Warning {
 	return wire.Warning{
 		Kind:   WarnStalling,
-		Text:   fmt.Sprintf("%s keeps stalling (%d times in about %d seconds)", mo.local.Name, stalls, stallWindow),
+		Text:   fmt.Sprintf("%s keeps stalling (%d times in %.0f seconds)", mo.local.Name, stalls, stallWindow.Seconds()),
 		Action: "check that machine's load, swap, disk and network, or join a new node and drain this one",
 	}
 }
