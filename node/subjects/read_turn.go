@@ -118,7 +118,7 @@ func (r *read) dropRecords() {
 func (r *read) answerSize() (size api.AnswerSize) {
 	longest := 0
 	for _, b := range [...]*read{r, r.second, r.aliasTargets} {
-		count, total := 0, 0
+		var count, total int
 		for _, span := range b.records.Spans {
 			if span.Len > 0 {
 				count++
