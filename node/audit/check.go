@@ -68,6 +68,10 @@ type Report struct {
 	// Unaccepted has the other losses. An edit is in neither.
 	Accepted   []sysapi.AcceptedAuditLoss
 	Unaccepted []sysapi.AuditLoss
+
+	// For queries: all that the files lack, even if it was trimmed or its loss was accepted.
+	gaps        []gap
+	absentHeads []absentHead
 }
 
 // Edited reports whether the files show a change that no missing file or lost disk explains.

@@ -9,7 +9,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// absence is the reason why the files lack a stored head.
+// absence is the reason why the files lack a stored head, or another entry.
 type absence int
 
 const (
@@ -17,6 +17,7 @@ const (
 	headLost                   // the backups did not have it
 	headMissing                // its file is not there
 	headChanged                // the files contradict it
+	endUnknown                 // it may never have existed: nothing shows where its chain has ended
 )
 
 // Compare returns the verdict on the files that were read.
@@ -40,12 +41,16 @@ type comparison struct {
 func compare(want Expected, logs []extent, read Report) Report {
 	c := comparison{Expected: want, logs: logs, report: read}
 	c.report.Faults = slices.Clone(read.Faults)
+	var before extent
 	for _, log := range logs {
+		c.judgeStart(before, log)
 		c.judgeHoles(log)
 		c.judgeEnd(log)
+		before = log
 	}
 	for i := range c.rows {
 		c.judgeSplit(&c.rows[i])
+		c.judgeUnreported(&c.rows[i])
 	}
 	for _, h := range want.Anchors {
 		c.judgeHead(h)
@@ -112,12 +117,24 @@ func appendNew[T comparable](list []T, item T) []T {
 	return append(list, item)
 }
 
+func (c *comparison) explainHole(log extent, h hole) absence {
+	switch {
+	case h.after.Seq <= c.firstKept(log):
+		return headTrimmed
+	case h.betweenFiles:
+		return headMissing
+	}
+	return headChanged
+}
+
 func (c *comparison) judgeHoles(log extent) {
 	for _, h := range log.holes {
+		why := c.explainHole(log, h)
+		c.addGap(gap{why: why, when: h.when, first: h.before.Seq + 1, last: h.after.Seq - 1})
 		switch {
-		case h.after.Seq <= c.firstKept(log):
+		case why == headTrimmed:
 			c.report.Trimmed = append(slices.Clip(c.report.Trimmed), h.after.Seq)
-		case !h.betweenFiles:
+		case why == headChanged:
 			c.report.addFault(h.line, fmt.Sprint(h.loss(), " are missing before it, or were changed"))
 		case !c.listLoss(h.loss()):
 			c.report.Between++
@@ -129,6 +146,7 @@ func (c *comparison) judgeHoles(log extent) {
 func (c *comparison) judgeEnd(log extent) {
 	if log.lost {
 		c.report.Lost = appendNew(c.report.Lost, log.loss)
+		c.addGap(gap{why: headLost, when: Span{log.loss.From, log.loss.To}, first: log.loss.Seq})
 	}
 	if log.unproven.Line > 0 && !c.listLoss(lossAfter(log.written, 0, Head{})) {
 		c.report.Unknown++
@@ -161,14 +179,17 @@ func (c *comparison) judgeSplit(r *row) {
 
 func (c *comparison) judgeHead(h Anchor) {
 	found := slices.ContainsFunc(c.logs, func(log extent) bool { return slices.Contains(log.heads, h.Head) })
-	if found || slices.Contains(c.report.Absent, h.Head) {
+	if found {
 		return
 	}
 	r, logs := c.rowOfHead(h)
 	why, log := r.explain(logs, h.Head.Seq)
-	beforeFirstKept := h.Head.Seq < c.firstKept(log) && !log.has(h.Head.Seq)
+	if h.Head.Seq < c.firstKept(log) && !log.has(h.Head.Seq) {
+		why = headTrimmed
+	}
+	c.report.absentHeads = append(c.report.absentHeads, absentHead{h, why, c.timeOfAbsence(h)})
 	switch {
-	case why == headTrimmed, beforeFirstKept:
+	case why == headTrimmed, slices.Contains(c.report.Absent, h.Head):
 		return
 	case why == headChanged:
 		c.report.Changed = append(c.report.Changed, h.Head)
@@ -180,13 +201,21 @@ func (c *comparison) judgeHead(h Anchor) {
 	c.report.Absent = append(c.report.Absent, h.Head)
 }
 
+// confirmedRow returns the row that the directory has for a head, or nil.
+func (c *comparison) confirmedRow(head Head) *row {
+	at := slices.IndexFunc(c.rows, func(r row) bool { return slices.Contains(r.heads, head) })
+	if at < 0 {
+		return nil
+	}
+	return &c.rows[at]
+}
+
 // rowOfHead returns the row of a head, and its extents. The first is the one that goes furthest.
 func (c *comparison) rowOfHead(h Anchor) (*row, []extent) {
-	at := slices.IndexFunc(c.rows, func(r row) bool { return slices.Contains(r.heads, h.Head) })
-	if at < 0 {
+	r := c.confirmedRow(h.Head)
+	if r == nil {
 		return unconfirmedRow(c.logs, h)
 	}
-	r := &c.rows[at]
 	if logs := c.logsOf(r); len(logs) > 0 {
 		return r, c.withRunningLog(r, logs)
 	}

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -67,11 +68,81 @@ func TestCompareTellsTrimsLossesAndEditsApart(t *testing.T) {
 		if got := kindOf(report); got != test.want {
 			t.Errorf("%s: got %s, want %s", name, got, test.want)
 		}
+		if lacks := len(report.gaps)+len(report.absentHeads) > 0; lacks == (name == "whole") {
+			t.Errorf("%s: a query gets the gaps %v and the absent heads %v", name, report.gaps, report.absentHeads)
+		}
 		for _, loss := range report.Unaccepted {
 			want.accepted = append(want.accepted, sysapi.AcceptedAuditLoss{Loss: loss})
 		}
 		if got := kindOf(compare(want, test.logs, Report{})); (got == "pass") == (test.want == "edit") {
 			t.Errorf("%s, with its losses accepted: got %s", name, got)
+		}
+		accepted := compare(want, test.logs, Report{})
+		if !slices.Equal(accepted.gaps, report.gaps) || !slices.Equal(accepted.absentHeads, report.absentHeads) {
+			t.Errorf("%s: accepting its losses changes the gaps of a query", name)
+		}
+	}
+}
+
+func TestCompareGivesEachGapAReasonAndATime(t *testing.T) {
+	at := func(hour int64) time.Time { return time.Unix(hour*3600, 0) }
+	run := func(first, last uint64, from, to int64) extent {
+		return extent{first: first, last: last, from: at(from), to: at(to), written: Head{Seq: last}, copied: true}
+	}
+	head := func(seq uint64, hour int64) []Anchor { return []Anchor{{Head: Head{Seq: seq}, At: at(hour)}} }
+	required := head(7, 7)
+	required[0].Required = true
+
+	proven := run(1, 4, 1, 4)
+	proven.atHead = true
+	holed := run(1, 9, 1, 9)
+	holed.holes = []hole{{before: Head{Seq: 2}, after: Head{Seq: 5}, when: Span{at(2), at(5)}, betweenFiles: true}}
+	restored := run(1, 4, 1, 4)
+	restored.last = 5
+	restored.closed = true
+	restored.lost = true
+	restored.loss = Loss{Seq: 5, From: at(4), To: at(8)}
+	next := run(1, 2, 9, 10)
+
+	trim := []gap{{why: headTrimmed, first: 1, last: 4, when: Span{To: at(5)}}}
+	missing := []gap{{why: headMissing, first: 3, last: 4, when: Span{at(2), at(5)}}}
+	loss := []gap{{why: headLost, first: 5, when: Span{at(4), at(8)}}}
+	restart := []gap{{why: endUnknown, first: 5, next: 1, when: Span{at(4), at(9)}}}
+	for name, test := range map[string]struct {
+		logs    []extent
+		heads   []Anchor
+		want    []gap
+		outside int // absent heads that are in no gap
+	}{
+		"trimmed head":             {[]extent{run(5, 9, 5, 9)}, head(3, 3), trim, 0},
+		"head of a later chain":    {[]extent{run(5, 9, 5, 9)}, head(3, 12), trim, 1},
+		"head in a missing file":   {[]extent{holed}, head(3, 3), missing, 0},
+		"head of an earlier chain": {[]extent{holed}, head(3, 0), missing, 1},
+		"end removed":              {[]extent{proven}, head(7, 7), nil, 1},
+		"lost head":                {[]extent{restored}, head(7, 7), loss, 0},
+		"head after the loss":      {[]extent{restored}, head(7, 9), loss, 1},
+		"forged loss":              {[]extent{restored}, required, loss, 1},
+		"new chain after a loss":   {[]extent{restored, next}, nil, loss, 0},
+		"new chain after a head":   {[]extent{proven, next}, nil, nil, 0},
+		"new chain after no head":  {[]extent{run(1, 4, 1, 4), next}, head(7, 7), restart, 1},
+	} {
+		report := compare(Expected{Anchors: test.heads}, test.logs, Report{})
+		outside := report.absentHeads
+		for _, g := range report.gaps {
+			outside = slices.DeleteFunc(outside, g.includes)
+		}
+		if !slices.Equal(report.gaps, test.want) || len(outside) != test.outside {
+			t.Errorf("%s: got %v and %d other heads, want %v and %d",
+				name, report.gaps, len(outside), test.want, test.outside)
+		}
+	}
+}
+
+func TestAChainWithoutHeadsOrFilesIsAGapUntilItsEnd(t *testing.T) {
+	for _, until := range []time.Time{{}, time.Unix(3600, 0)} {
+		got := EndedChain{Until: until}.Unread()
+		if !slices.Equal(got, []Span{{To: until}}) {
+			t.Errorf("got %v, want one gap until %v", got, until)
 		}
 	}
 }

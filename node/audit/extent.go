@@ -9,7 +9,8 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// extent describes a run of entries that a [Check] has read. Each node that has had a name has its own hash chain.
+// extent describes a run of entries that a [Check] or a [Search] has read.
+// Each node that has had a name has its own hash chain.
 type extent struct {
 	first, last uint64
 	from, to    time.Time // the times of those two entries
@@ -33,6 +34,7 @@ type hole struct {
 	before, after Head
 	line          uint64
 	betweenFiles  bool
+	when          Span // the times of before and after; only a search sets it
 }
 
 func (h hole) has(seq uint64) bool { return h.before.Seq < seq && seq < h.after.Seq }

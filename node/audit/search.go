@@ -88,8 +88,8 @@ type Search struct {
 	Yield func()
 	// Index, if set, speeds up a query for People. Found then gets the newest parts of the log first, and may get a line twice.
 	Index *Index
-	// Anchors holds the reported entries to look for. The search removes those that it finds, and those that lie
-	// in files outside the span.
+	// Anchors holds the reported entries to look for. The search removes those that it finds, those that lie
+	// in files outside the span, and those that are part of Gaps or Lost.
 	Anchors []Anchor
 	// Gaps says in words why lines may be missing from the result.
 	Gaps []string
@@ -103,12 +103,16 @@ type Search struct {
 	// Unnamed is the time of the last change that an older release recorded without naming its people.
 	Unnamed time.Time
 
+	list   []logFile // all files, with those that the search skips
+	copied bool      // no node writes these files
+	logs   []extent  // what the search has seen
+	breaks int       // counts the extents and their holes
+
 	key       monthKey[Cipher]
 	actorKey  monthKey[AEAD]
 	chain     chain
 	repeats   repeats
 	last      time.Time // time of the previous line
-	anchored  bool      // the previous line's number and hash matched one of Anchors
 	by        []byte    // the "principal" member, encoded as in a line
 	address   []byte    // the same for "address"
 	tokens    [][]byte  // the quoted audit tokens of People for the current month
@@ -128,6 +132,8 @@ func (s *Search) Files(ctx context.Context, files FileSet) {
 		files = s.Index.cached(files)
 	}
 	list, faults := files.listFiles(ctx)
+	s.list = list
+	s.copied = files.Live == ""
 	for _, fault := range faults {
 		s.gap("%s", fault)
 	}
@@ -154,7 +160,7 @@ func (s *Search) Files(ctx context.Context, files FileSet) {
 		s.Anchors = nil
 	} else if end < len(list) {
 		next := &list[end]
-		s.follows(next.first.Seq, next.at)
+		s.recordEntry(next.first, next.at)
 		s.dropAnchors(func(a Anchor) bool { return !a.At.Before(next.at.Truncate(time.Second)) })
 		for _, skipped := range list[end:] {
 			if skipped.loss.Seq > 0 { // it shows that a restore has lost nothing earlier
@@ -226,6 +232,7 @@ func (s *Search) begin() {
 func (s *Search) end() {
 	s.key.close()
 	s.actorKey.close()
+	s.reportGaps()
 	if s.unnamed > 0 {
 		s.gap("%d reads up to %s were recorded by an older program, which names nobody", s.unnamed, formatTime(s.older))
 	}
@@ -237,17 +244,8 @@ func (s *Search) gap(format string, args ...any) {
 	case len(s.Gaps) < maxFaults:
 		s.Gaps = append(s.Gaps, text)
 	case len(s.Gaps) == maxFaults:
-		s.Gaps = append(s.Gaps, "the log has more gaps than these")
+		s.Gaps = append(s.Gaps, moreGaps)
 	}
-}
-
-// gapBefore records a gap between the previous line and one with that time.
-func (s *Search) gapBefore(at time.Time, text string) {
-	s.gap("%s", text)
-	if at.Before(s.last) || !slices.Contains(s.Gaps, text) {
-		return // the clock went back, or there are too many gaps
-	}
-	s.GapEnds[text] = at
 }
 
 func (s *Search) dropAnchors(which func(Anchor) bool) {
@@ -285,9 +283,7 @@ func (s *Search) line(line []byte) {
 	}
 	s.link(covered, head)
 	if lost {
-		s.Lost = append(s.Lost, loss)
-		s.anchored = true
-		s.dropAnchors(func(a Anchor) bool { return !a.Required && loss.Covers(a.Head.Seq, a.At) })
+		s.recordLoss(loss)
 	}
 	s.matchEntry(covered, head.Seq)
 }
@@ -310,36 +306,16 @@ func (s *Search) isAnchor(head Head) bool {
 
 // link verifies a line's hash against the previous line, and makes it the head of the hash chain.
 func (s *Search) link(covered []byte, head Head) {
-	at := timeOf(covered)
-	if s.follows(head.Seq, at) && s.chain.next(covered) != head {
+	if head.Seq == 1 {
+		s.chain.head = Head{}
+	}
+	if head.Seq == s.chain.head.Seq+1 && s.chain.next(covered) != head {
 		s.gap("entry %d, or the one before it, was changed", head.Seq)
 	}
-	s.chain.head, s.last, s.anchored = head, at, s.isAnchor(head)
-	if s.anchored {
-		s.dropAnchors(func(a Anchor) bool { return a.Head == head })
+	s.recordEntry(head, timeOf(covered))
+	if s.log().atHead {
+		s.recordHead(head)
 	}
-}
-
-// follows reports whether entry seq continues or restarts the chain, so that its hash can be verified.
-// It records a gap if entries within the span may be missing before it.
-func (s *Search) follows(seq uint64, at time.Time) bool {
-	next := s.chain.head.Seq + 1
-	switch {
-	case seq == next:
-		return true
-	case !s.Overlaps(s.last, at), seq == 1 && s.anchored:
-	case seq > next:
-		s.gapBefore(at, fmt.Sprintf("entries %d to %d, before %s, are missing", next, seq-1, formatTime(at)))
-		s.dropAnchors(func(a Anchor) bool { // they would repeat this gap
-			inTime := !a.At.Before(s.last) && a.At.Before(at.Add(headDelay))
-			return inTime && next <= a.Head.Seq && a.Head.Seq < seq
-		})
-	default:
-		s.gapBefore(at, fmt.Sprintf("the log starts again with entry %d at %s, so entries after %s may be missing",
-			seq, formatTime(at), formatTime(s.last)))
-	}
-	s.chain.head = Head{}
-	return seq == 1
 }
 
 // timeOf returns the time of a line, or the zero time.

@@ -173,10 +173,12 @@ func (s *personSearch) linkAll(ctx context.Context, parts []searchedPart) {
 		case whole:
 			s.link(covered, first)
 			if p.Last != first {
-				s.chain.head, s.last, s.anchored = p.Last, p.LastTime, s.isAnchor(p.Last)
+				s.extendTo(p.Last, p.LastTime)
 			}
 			s.repeats.hashes = nil
-			s.dropAnchors(func(a Anchor) bool { return slices.Contains(p.anchors, a.Head) })
+			for _, head := range p.anchors {
+				s.recordHead(head)
+			}
 		}
 	}
 }

@@ -27,6 +27,9 @@ func unconfirmedRow(logs []extent, h Anchor) (*row, []extent) {
 	}
 	for _, log := range logs {
 		if log.lost && log.loss.Covers(seq, h.At) {
+			if h.Required {
+				return &row{reaches: seq}, []extent{log}
+			}
 			return &row{}, []extent{log}
 		}
 	}

@@ -121,7 +121,7 @@ func (t *Trail) EndRestoredLogs() error {
 			if len(former) > 1 || t.formerHead(node).Hash != last.Hash {
 				return time.Time{}
 			}
-			return time.UnixMilli(view.Restore.Known).Add(-afterAnchor)
+			return time.UnixMilli(view.Restore.Known).Add(-audit.AfterAnchor)
 		})
 		if line != nil {
 			failures = append(failures, disk.Replace(disk.OS(), filepath.Join(files.Dir, audit.LossFile(restored)), line))

@@ -11,9 +11,6 @@ import (
 	"cloakroom/node/audit"
 )
 
-// afterAnchor is how long a node may have gone on serving after it last reported its newest audit entry to the directory.
-const afterAnchor = time.Minute
-
 // coverage collects the gaps of a query: the reasons why its result may be incomplete.
 type coverage struct {
 	sysapi.AuditCoverage

@@ -45,23 +45,14 @@ func (c *coverage) gapIn(when audit.Span, node, detail string) {
 // addAbsent adds a gap for each reported entry that no node has found.
 func (c *coverage) addAbsent(state directory.AuditState) {
 	for _, a := range c.absent {
-		when := audit.Span{To: a.At.Add(afterAnchor)}
-		if when.To.Before(c.From) {
-			continue
-		}
-		if chain := state.Ended(a.Node, a.At.UnixMilli()); chain != nil {
-			if chain.FromStart {
-				when.From = timeOrZero(chain.Began)
-			}
-			if chain.Seen == a.At.UnixMilli() { // the node may have served after its last report
-				when.To = timeOrZero(chain.Until)
-			}
-		}
 		detail := removedGap + a.Node
 		if slices.Contains(c.Logs, a.Node) {
 			detail = fmt.Sprintf("entry %d, which the node reported at %s, is in no file", a.Head.Seq, formatTime(a.At))
 		}
-		c.gapIn(when, a.Node, detail)
+		chain := endedChain(state.Ended(a.Node, a.At.UnixMilli()))
+		for _, when := range chain.Unread(a) {
+			c.gapIn(when, a.Node, detail)
+		}
 	}
 }
 
@@ -72,13 +63,28 @@ func (c *coverage) addUnreported(view *directory.View, state directory.AuditStat
 		if n.State != directory.Removed || n.LastIncarnation() == "" || reported || slices.Contains(c.Logs, n.Name) {
 			continue
 		}
-		var when audit.Span
+		var newest audit.EndedChain
 		for _, chain := range state.Chains {
 			if chain.Node == n.Name {
-				when.To = timeOrZero(chain.Until)
+				newest = endedChain(&chain)
 			}
 		}
-		c.gapIn(when, n.Name, removedGap+n.Name)
+		for _, when := range newest.Unread() {
+			c.gapIn(when, n.Name, removedGap+n.Name)
+		}
+	}
+}
+
+// endedChain converts a row, which may be nil.
+func endedChain(chain *directory.AuditChain) audit.EndedChain {
+	if chain == nil {
+		return audit.EndedChain{}
+	}
+	return audit.EndedChain{
+		Began:     timeOrZero(chain.Began),
+		Seen:      timeOrZero(chain.Seen),
+		Until:     timeOrZero(chain.Until),
+		FromStart: chain.FromStart,
 	}
 }
 
