@@ -120,7 +120,7 @@ func (c *Client) auditFiles(ctx context.Context, log sysapi.AuditExport, names [
 type AuditLog struct {
 	Node   string      // the node that wrote it
 	KeptBy string      // the node that has the copy; "" for a node's own log
-	Files  []io.Reader // as from [Client.AuditFiles]
+	Files  []io.Reader // as from [Client.AuditFiles]; like an [os.File], each has a method Name
 	Err    error       // why the files could not be listed
 }
 
@@ -150,6 +150,12 @@ type auditFile struct {
 	next  sysapi.AuditExport
 	rest  []byte
 	ended bool
+}
+
+// Name returns the name that the file had when it was listed, or "" for a log in memory.
+func (f *auditFile) Name() string {
+	_, name, _ := strings.Cut(f.next.File, ":")
+	return name
 }
 
 func (f *auditFile) Read(p []byte) (int, error) {

@@ -490,7 +490,7 @@ paths:
                   members: { type: array, items: { type: string }, description: "The nodes that may have begun a log." }
                   lowest: { type: integer, description: "The oldest epoch that is not retired." }
                   retired: { type: object, additionalProperties: { type: array, items: { type: string } }, description: "By node, the ids of the last files that `audit.keep` has deleted." }
-                  kept_since: { type: object, additionalProperties: { type: string, format: date-time }, description: "By node, the time of the first entry that `audit.keep` has left." }
+                  chains: { type: array, items: { $ref: "#/components/schemas/AuditChain" }, description: "The hash chains that members write. It needs level 7." }
         default: { $ref: "#/components/responses/Problem" }
     put:
       operationId: returnAuditBackup
@@ -2044,6 +2044,8 @@ components:
         copied: { type: boolean, description: "A drain has begun, so other nodes may have a part." }
         end: { type: string, enum: [open, drained, lost] }
         until: { type: string, format: date-time, description: "The node served nothing later." }
+        from_start: { type: boolean, description: "It has no entry from before `began`." }
+        kept_since: { type: string, format: date-time, description: "The time of the entry `first`, once `audit.keep` has deleted a file." }
     AuditHeads:
       type: object
       additionalProperties: false

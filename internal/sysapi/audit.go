@@ -195,6 +195,9 @@ type AuditChain struct {
 	Copied    bool      `json:"copied,omitempty"` // a drain has begun, so other nodes may have a part
 	End       string    `json:"end"`              // "open", "drained" or "lost"
 	Until     time.Time `json:"until,omitzero"`   // the node served nothing later
+
+	FromStart bool      `json:"from_start,omitempty"` // the chain has no entry from before Began
+	KeptSince time.Time `json:"kept_since,omitzero"`  // the time of First, once audit.keep has deleted a file
 }
 
 // IsOpen reports whether a node still writes the chain.

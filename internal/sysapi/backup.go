@@ -42,8 +42,8 @@ type AuditFileList struct {
 	Unreadable int                 `json:"unreadable,omitempty"` // how many of Gaps are only about one file
 	Retired    map[string][]string `json:"retired,omitempty"`    // by node: the ids of the last files that audit.keep has deleted
 
-	// KeptSince has, by node, the time of the first entry that audit.keep has left. It needs level 7.
-	KeptSince map[string]time.Time `json:"kept_since,omitempty"`
+	// Chains has the row of each log that a member writes. It needs level 7.
+	Chains []AuditChain `json:"chains,omitempty"`
 }
 
 // GapDown is the reason in [AuditFileList.Gaps] for a node that is down.

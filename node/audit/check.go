@@ -72,6 +72,24 @@ type Report struct {
 	// For queries: all that the files lack, even if it was trimmed or its loss was accepted.
 	gaps        []gap
 	absentHeads []absentHead
+
+	files []namedFile
+}
+
+// namedFile says which of all lines are those of one file.
+type namedFile struct {
+	name        string
+	first, last uint64
+}
+
+// Locate returns the file of a fault, and its line in that file. Both are zero if the file has no name.
+func (r Report) Locate(f Fault) (file string, line uint64) {
+	for _, named := range r.files {
+		if named.first <= f.Line && f.Line <= named.last {
+			return named.name, f.Line - named.first + 1
+		}
+	}
+	return "", 0
 }
 
 // Edited reports whether the files show a change that no missing file or lost disk explains.
@@ -121,6 +139,16 @@ func (c *Check) Read(r io.Reader) error {
 		return fmt.Errorf("check audit log: %w", err)
 	}
 	return nil
+}
+
+// ReadNamed is like [Check.Read], and remembers the file's name for [Report.Locate], unless it is empty.
+func (c *Check) ReadNamed(name string, r io.Reader) error {
+	first := c.lines + 1
+	err := c.Read(r)
+	if name != "" {
+		c.report.files = append(c.report.files, namedFile{name: name, first: first, last: c.lines})
+	}
+	return err
 }
 
 func (c *Check) line(number uint64, line []byte) {

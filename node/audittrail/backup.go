@@ -21,20 +21,33 @@ func backupActions() []string {
 
 // Files lists the files of all logs, with those that nodes keep of removed nodes.
 func (t *Trail) Files(ctx context.Context) sysapi.AuditFileList {
-	list := sysapi.AuditFileList{Node: t.cfg.Node, Retired: map[string][]string{}, KeptSince: map[string]time.Time{}}
+	list := t.newFileList()
 	for _, node := range t.Nodes() {
-		own := t.addFiles(ctx, &list, node, request{})
-		if !own.Unused {
-			list.Members = append(list.Members, node)
-		}
-		for _, removed := range own.Removed {
+		for _, removed := range t.addMember(ctx, &list, node) {
 			t.addFiles(ctx, &list, node, request{Removed: removed})
-		}
-		if chain := t.cluster.AuditState().Open(node); chain != nil && chain.Kept.Seq > 0 {
-			list.KeptSince[node] = timeOrZero(chain.Kept.At)
 		}
 	}
 	return list
+}
+
+// newFileList returns a list that has the open rows, and no files yet.
+func (t *Trail) newFileList() sysapi.AuditFileList {
+	list := sysapi.AuditFileList{Node: t.cfg.Node, Retired: map[string][]string{}}
+	for _, chain := range t.Heads().Chains {
+		if chain.IsOpen() {
+			list.Chains = append(list.Chains, chain)
+		}
+	}
+	return list
+}
+
+// addMember adds a member and its own log to a list, and returns the removed nodes whose logs it keeps.
+func (t *Trail) addMember(ctx context.Context, list *sysapi.AuditFileList, node string) (removed []string) {
+	own := t.addFiles(ctx, list, node, request{})
+	if !own.Unused {
+		list.Members = append(list.Members, node)
+	}
+	return own.Removed
 }
 
 // addFiles adds a node's own log to a list, or its copy of a removed node's. After a failure, the result is empty.

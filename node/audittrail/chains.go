@@ -40,6 +40,9 @@ func ListHeads(heads []directory.AuditHead, state directory.AuditState) sysapi.A
 			Copied: c.Copied,
 			End:    c.End,
 			Until:  timeOrZero(c.Until),
+
+			FromStart: c.FromStart,
+			KeptSince: timeOrZero(c.Kept.At),
 		}
 		if c.Saved.Seq > 0 {
 			chain.SavedHash = hex.EncodeToString(c.Saved.Hash[:])

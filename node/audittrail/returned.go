@@ -30,7 +30,7 @@ func (t *Trail) StoreReturned(ctx context.Context, node, id string, from int64, 
 	case !t.hasFile() || t.cluster.DiskFault() != nil || nearlyFull:
 		return cloakroom.Because(cloakroom.ErrState,
 			fmt.Sprintf("%s needs an audit file on a working disk with %d MiB free", t.cfg.Node, indexLeavesFree>>20))
-	case !t.isLost(ctx, node, id):
+	case t.originOf(ctx, node, id) != audit.OriginLost:
 		return cloakroom.Because(cloakroom.ErrState, "the piece may belong to the log that "+node+" still writes")
 	}
 	select {
@@ -76,18 +76,18 @@ func (t *Trail) endCopy(files audit.FileSet, node, id string, final bool) error 
 	return disk.Replace(disk.OS(), path, line)
 }
 
-// isLost reports whether a file is surely no part of a member's log. A member may have the name of a lost node.
-func (t *Trail) isLost(ctx context.Context, node, id string) bool {
-	if !slices.Contains(t.Nodes(), node) {
-		return true
+// originOf asks the member with a name, if there is one, for its files, and compares a returned file with them.
+// It leaves out the file's time, which no signature covers.
+func (t *Trail) originOf(ctx context.Context, node, id string) audit.Origin {
+	list := t.newFileList()
+	if slices.Contains(t.Nodes(), node) {
+		t.addMember(ctx, &list, node)
 	}
-	a, err := t.export(ctx, request{Export: &sysapi.AuditExport{Node: node}, Describe: true})
-	if err != nil {
-		return false
+	if len(list.Gaps) > 0 {
+		return audit.OriginUnknown
 	}
-	untrimmed := a.Unused || (len(a.Files) > 0 && a.Files[0].First == 1)
-	same := func(f audit.FileInfo) bool { return strings.HasPrefix(f.Handle, strings.TrimSuffix(id, "z")) }
-	return untrimmed && !slices.ContainsFunc(a.Files, same)
+	same := func(f sysapi.AuditFile) bool { return strings.HasPrefix(f.Handle, strings.TrimSuffix(id, "z")) }
+	return audit.OriginOf(audit.BackupFile{Node: node, Own: slices.ContainsFunc(list.Files, same)}, &list)
 }
 
 // extendCopy appends those bytes that the copy of a file lacks. It never changes a byte, and leaves no hole.

@@ -184,8 +184,10 @@ func checkFiles(env *cli.Env, files []string, recorded audit.Expected) (audit.Re
 }
 
 func checkFile(env *cli.Env, check *audit.Check, path string) error {
+	name := path
 	open := env.OpenFile
 	if path == "-" {
+		name = "standard input"
 		open = func(string) (io.ReadCloser, error) { return env.Open(path, "audit log") }
 	}
 	f, err := open(path)
@@ -197,7 +199,7 @@ func checkFile(env *cli.Env, check *audit.Check, path string) error {
 	if err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
-	return check.Read(charset.NewReader(unpacked, nil))
+	return check.ReadNamed(name, charset.NewReader(unpacked, nil))
 }
 
 // printAuditReport prints r, and returns an error if the log cannot be trusted.
@@ -240,6 +242,9 @@ func verdict(r audit.Report) error {
 func printAuditReportText(w io.Writer, r audit.Report) {
 	for _, f := range r.Faults {
 		fmt.Fprintf(w, "line %d: %s\n", f.Line, f.Text)
+		if file, line := r.Locate(f); file != "" {
+			fmt.Fprintf(w, "  that is line %d of %s\n", line, cli.Printable(file))
+		}
 	}
 	if r.More > 0 {
 		fmt.Fprintf(w, "and %d more\n", r.More)
@@ -304,8 +309,10 @@ type auditReportJSON struct {
 }
 
 type auditFaultJSON struct {
-	Line uint64 `json:"line"`
-	Text string `json:"text"`
+	Line     uint64 `json:"line"`
+	Text     string `json:"text"`
+	File     string `json:"file,omitempty"`
+	FileLine uint64 `json:"file_line,omitempty"`
 }
 
 func reportJSON(r audit.Report) auditReportJSON {
@@ -326,7 +333,8 @@ func reportJSON(r audit.Report) auditReportJSON {
 		v.Absent = append(v.Absent, head.Seq)
 	}
 	for _, f := range r.Faults {
-		v.Faults = append(v.Faults, auditFaultJSON(f))
+		file, line := r.Locate(f)
+		v.Faults = append(v.Faults, auditFaultJSON{Line: f.Line, Text: f.Text, File: file, FileLine: line})
 	}
 	return v
 }

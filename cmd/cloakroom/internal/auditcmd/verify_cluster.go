@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -138,9 +139,21 @@ func checkFolder(check *audit.Check, log client.AuditLog) error {
 		if err != nil {
 			return err
 		}
-		if err := check.Read(text); err != nil {
+		if err := check.ReadNamed(placeOf(log, file), text); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// placeOf says where an operator finds a file of a log. It returns "" for a file without a name.
+func placeOf(log client.AuditLog, file io.Reader) string {
+	named, ok := file.(interface{ Name() string })
+	switch {
+	case !ok || named.Name() == "":
+		return ""
+	case log.KeptBy == "":
+		return named.Name() + " on " + log.Node
+	}
+	return "audit-removed/" + log.Node + "/" + named.Name() + " on " + log.KeptBy
 }

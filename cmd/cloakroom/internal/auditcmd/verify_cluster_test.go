@@ -1,6 +1,7 @@
 package auditcmd
 
 import (
+	"bytes"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -46,5 +47,35 @@ func TestVerifyPassesIfTheOldestFileIsTrimmedMeanwhile(t *testing.T) {
 	var out strings.Builder
 	if err := verifyCluster(t.Context(), &cli.Env{Out: &out}, server, client.AuditHeadList{}); err != nil || len(files) != 1 {
 		t.Errorf("%v, with the files %v: %s", err, files, &out)
+	}
+}
+
+func TestAFaultNamesItsFileAndTheNodeThatHasIt(t *testing.T) {
+	log, err := audit.New(audit.Config{RingBytes: 1 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	log.Note(&audit.Entry{Action: "read", Outcome: "ok"})
+	log.Close()
+	edited := bytes.Replace(log.Recent(nil), []byte(`"ok"`), []byte(`"no"`), 1)
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			io.WriteString(w, `{"nodes":["n1"]}`)
+			return
+		}
+		json.NewEncoder(w).Encode(sysapi.AuditPiece{Files: []string{"5e:audit.log.1"}, Kept: []string{"n2"}, Data: edited})
+	}))
+	defer node.Close()
+	server, err := client.New(client.Config{Addr: node.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	var out strings.Builder
+	err = verifyCluster(t.Context(), &cli.Env{Out: &out}, server, client.AuditHeadList{})
+	for _, want := range []string{"line 1 of audit.log.1 on n1", "line 1 of audit-removed/n2/audit.log.1 on n1"} {
+		if err == nil || !strings.Contains(out.String(), want) {
+			t.Errorf("got %v and %q, want %q", err, &out, want)
+		}
 	}
 }

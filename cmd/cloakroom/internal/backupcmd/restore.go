@@ -19,7 +19,8 @@ import (
 )
 
 // OldDisksUsage is the help of --old-disks-wiped.
-const OldDisksUsage = "confirm that the disks of the old nodes are wiped or destroyed, as 'nodes wiped' does"
+const OldDisksUsage = "confirm that the disks of the old nodes are wiped or destroyed; " +
+	"a node that was removed before the backup needs 'nodes wiped'"
 
 func restoreCommand(env *cli.Env) *cobra.Command {
 	var config, before string

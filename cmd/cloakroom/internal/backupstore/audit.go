@@ -180,8 +180,11 @@ func (s *AuditLogs) Save(ctx context.Context, r AuditRound) (onlyHere []string, 
 		}
 		err = cmp.Or(err, failure)
 	}
-	onlyHere, failure := s.keepMissing(ctx, &r, files)
-	return onlyHere, cmp.Or(err, failure)
+	plan := s.planMissing(&r, time.Now())
+	if failure := s.applyMissing(ctx, &r, plan); err == nil {
+		err = failure
+	}
+	return plan.onlyHere, err
 }
 
 // checkSome reads pieces at random, until it has read eight or 1 MiB. So in time it finds the damage that their sizes do not show.

@@ -13,6 +13,7 @@ import (
 	"cloakroom"
 	"cloakroom/internal/backup"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/audit"
 )
 
 // keepMissingFor is the least time for which pieces stay after their file has left a running node's log for no known reason.
@@ -24,33 +25,145 @@ const missingInfix = ".missing-"
 // formerSuffix follows a file in the name of an empty marker, if an earlier machine with a member's name has written the file.
 const formerSuffix = ".former"
 
-// markFormer updates those markers, and returns their files. Once the member has trimmed its log, and the node with the copy
-// is lost, nothing else tells such a file from one that was deleted on the member.
-func (s *AuditLogs) markFormer(ctx context.Context, r *AuditRound, files map[fileKey]sysapi.AuditFile) map[fileKey]bool {
+// missingPlan says what a round does about the entries that only the folder has.
+type missingPlan struct {
+	onlyHere []string                   // the nodes to warn of
+	expired  map[fileKey][]backup.Piece // the pieces to delete
+
+	newFormer  []string // the markers with formerSuffix to write
+	newMissing []string // the markers with missingInfix to write
+	obsolete   []string // the markers to delete
+}
+
+// planMissing decides about the entries that only the folder has. It does no I/O, and changes neither s nor r.
+// A piece expires only if its log is running, every node has answered, and its marker is old enough.
+func (s *AuditLogs) planMissing(r *AuditRound, now time.Time) missingPlan {
+	plan := missingPlan{expired: map[fileKey][]backup.Piece{}}
+	files := listed(r.Files)
+	former := s.planFormer(r, files, &plan)
+	markers := s.missingMarkers()
+	for key, pieces := range s.files {
+		missing := s.missingPieces(key, files[key])
+		if len(missing) == 0 {
+			continue
+		}
+		origin := r.originOf(pieces[0], files[key], former[key])
+		ofRunningLog := origin == audit.OriginRunning || origin == audit.OriginTrimmed
+		mayBeOnDownNode := !ofRunningLog && !r.reachedAll()
+		if origin != audit.OriginTrimmed && !mayBeOnDownNode {
+			plan.onlyHere = append(plan.onlyHere, key.node)
+		}
+		if !ofRunningLog || !r.reachedAll() {
+			continue
+		}
+
+		marker := s.markerOf(key, files[key])
+		since, err := time.Parse(nameTime, markers[marker])
+		if err != nil {
+			plan.newMissing = append(plan.newMissing, marker+missingInfix+now.UTC().Format(nameTime))
+		} else if now.Sub(since) > max(keepMissingFor, r.MaxAge) {
+			plan.expired[key] = missing
+		}
+		delete(markers, marker)
+	}
+	if r.reachedAll() {
+		for marker, since := range markers { // their files are back, or their pieces are gone or stay for good
+			plan.obsolete = append(plan.obsolete, marker+missingInfix+since)
+		}
+	}
+	slices.Sort(plan.onlyHere)
+	plan.onlyHere = slices.Compact(plan.onlyHere)
+	return plan
+}
+
+// planFormer adds the markers with formerSuffix to a plan, and returns the files that have or get one. Once a member
+// without a row has trimmed its log, and the node with the copy is lost, nothing else tells such a file from one that
+// was deleted on the member.
+func (s *AuditLogs) planFormer(r *AuditRound, files map[fileKey]sysapi.AuditFile, plan *missingPlan) map[fileKey]bool {
 	own := listed(slices.DeleteFunc(slices.Clone(r.Files), func(f sysapi.AuditFile) bool { return f.Removed != "" }))
-	former, unused := map[fileKey]bool{}, map[string]bool{}
+	unused := map[string]bool{}
 	for _, name := range s.others {
 		if strings.HasSuffix(name, formerSuffix) {
 			unused[name] = true
 		}
 	}
+	former := map[fileKey]bool{}
 	for key, pieces := range s.files {
-		switch f, name := files[key], key.node+"."+key.file+formerSuffix; {
-		case len(pieces) == 0 || own[key].Size > 0:
+		if len(pieces) == 0 || own[key].Size > 0 {
+			continue
+		}
+		name := key.node + "." + key.file + formerSuffix
+		copied := files[key].Removed != ""
+		lost := r.originOf(pieces[0], files[key], false) == audit.OriginLost
+		switch {
 		case unused[name]:
 			former[key] = true
 			delete(unused, name)
-		case r.oldestOwn(key.node).First > 0 && (f.Removed != "" || r.isLost(pieces[0], &f)):
+		case r.oldestOwn(key.node).First > 0 && (copied || lost):
 			former[key] = true
-			if !r.isOver() {
-				_ = s.write(ctx, name, nil) // the next round tries again
-			}
+			plan.newFormer = append(plan.newFormer, name)
 		}
 	}
 	for name := range unused {
-		_ = s.store.remove(ctx, name) // the next round tries again
+		plan.obsolete = append(plan.obsolete, name)
 	}
 	return former
+}
+
+// applyMissing carries out a plan, and returns the first failure to delete a piece.
+// If a marker cannot be written or deleted, the next round tries again.
+func (s *AuditLogs) applyMissing(ctx context.Context, r *AuditRound, plan missingPlan) error {
+	for _, name := range plan.newFormer {
+		if !r.isOver() {
+			_ = s.write(ctx, name, nil)
+		}
+	}
+	for _, name := range plan.newMissing {
+		_ = s.write(ctx, name, nil)
+	}
+	for _, name := range plan.obsolete {
+		_ = s.store.remove(ctx, name)
+	}
+	var firstFailure error
+	for key, pieces := range plan.expired {
+		err := s.removeIf(ctx, key, func(p backup.Piece) bool { return slices.Contains(pieces, p) })
+		if firstFailure == nil {
+			firstFailure = err
+		}
+	}
+	return firstFailure
+}
+
+// missingPieces returns those pieces of a file whose entries the nodes may lack. f is the listed file, if any.
+func (s *AuditLogs) missingPieces(key fileKey, f sysapi.AuditFile) (missing []backup.Piece) {
+	version := newestVersion(s.files[key])
+	for _, p := range s.files[key] {
+		if f.Size == 0 || p.Version < version || s.returning[key] || mayBeLonger(p, &f) {
+			missing = append(missing, p)
+		}
+	}
+	return missing
+}
+
+// missingMarkers maps the part before missingInfix in each marker's name to the latest time after it.
+func (s *AuditLogs) missingMarkers() map[string]string {
+	markers := map[string]string{}
+	for _, name := range slices.Sorted(slices.Values(s.others)) {
+		if at := strings.LastIndex(name, missingInfix); at > 0 {
+			markers[name[:at]] = name[at+len(missingInfix):]
+		}
+	}
+	return markers
+}
+
+// markerOf returns the part before missingInfix for a file. That counts the missing versions, so that each further loss
+// gets the full time.
+func (s *AuditLogs) markerOf(key fileKey, f sysapi.AuditFile) string {
+	missingVersions := newestVersion(s.files[key])
+	if f.Size == 0 {
+		missingVersions++
+	}
+	return fmt.Sprintf("%s.%s.%d", key.node, key.file, missingVersions)
 }
 
 func newestVersion(pieces []backup.Piece) (version int) {
@@ -60,88 +173,16 @@ func newestVersion(pieces []backup.Piece) (version int) {
 	return version
 }
 
-// missingFile describes a file with entries that only the folder has.
-type missingFile struct {
-	pieces func(backup.Piece) bool // selects those with such entries
-	warn   bool
-	marker string // the name under which its time runs; "" if the pieces stay for good
-}
-
-// judgeMissing returns the zero value if the nodes have all of a saved file, or may have. f is the listed file, if any.
-func (s *AuditLogs) judgeMissing(r *AuditRound, key fileKey, f sysapi.AuditFile, former bool) missingFile {
-	pieces := s.files[key]
-	version := newestVersion(pieces)
-	gone := f.Size == 0
-	missing := func(p backup.Piece) bool {
-		return gone || p.Version < version || s.returning[key] || mayBeLonger(p, &f)
+// originOf returns to which log a piece belongs. f is its listed file, if any.
+func (r *AuditRound) originOf(p backup.Piece, f sysapi.AuditFile, marked bool) audit.Origin {
+	saved := audit.BackupFile{
+		Node:   p.Node,
+		Start:  time.Unix(p.Start, 0),
+		Own:    f.Size > 0 && f.Removed == "",
+		Copied: f.Removed != "",
+		Marked: marked,
 	}
-	if !slices.ContainsFunc(pieces, missing) {
-		return missingFile{}
-	}
-	ofRunningLog := r.oldestOwn(key.node).First > 0 && (!gone || !former)
-	if !r.reachedAll() {
-		return missingFile{warn: ofRunningLog} // the node that is down may have any other log
-	}
-	if !ofRunningLog || r.isLost(pieces[0], &f) {
-		return missingFile{warn: true}
-	}
-	missingVersions := version // the marker counts them, so each further loss gets the full time
-	if gone {
-		missingVersions++
-	}
-	beforeFirstKept := pieces[0].Start < r.KeptSince[key.node].Unix()
-	return missingFile{
-		pieces: missing,
-		warn:   !beforeFirstKept,
-		marker: fmt.Sprintf("%s.%s.%d", key.node, key.file, missingVersions),
-	}
-}
-
-// keepMissing returns the nodes with entries that only the folder has. It deletes those whose time is over, unless their log is lost.
-func (s *AuditLogs) keepMissing(ctx context.Context, r *AuditRound, files map[fileKey]sysapi.AuditFile) ([]string, error) {
-	former := s.markFormer(ctx, r, files)
-	markers := map[string]string{}
-	for _, name := range slices.Sorted(slices.Values(s.others)) {
-		if at := strings.LastIndex(name, missingInfix); at > 0 {
-			markers[name[:at]] = name[at+len(missingInfix):]
-		}
-	}
-	var onlyHere []string
-	var firstFailure error
-	for key := range s.files {
-		missing := s.judgeMissing(r, key, files[key], former[key])
-		if missing.warn {
-			onlyHere = append(onlyHere, key.node)
-		}
-		if missing.marker == "" {
-			continue
-		}
-		if since, unmarked := time.Parse(nameTime, markers[missing.marker]); unmarked != nil {
-			_ = s.write(ctx, missing.marker+missingInfix+time.Now().UTC().Format(nameTime), nil) // the next round tries again
-		} else if time.Since(since) > max(keepMissingFor, r.MaxAge) {
-			if err := s.removeIf(ctx, key, missing.pieces); firstFailure == nil {
-				firstFailure = err
-			}
-		}
-		delete(markers, missing.marker)
-	}
-	for file, since := range markers { // their files are back, or their pieces are gone
-		if r.reachedAll() {
-			_ = s.store.remove(ctx, file+missingInfix+since) // the next round tries again
-		}
-	}
-	return slices.Compact(slices.Sorted(slices.Values(onlyHere))), firstFailure
-}
-
-// isLost reports whether a piece is of a removed node, or from before the log of a member began. f is its listed file, or the zero value.
-func (r *AuditRound) isLost(p backup.Piece, f *sysapi.AuditFile) bool {
-	own := r.oldestOwn(p.Node)
-	if own.First == 0 && !slices.Contains(r.Members, p.Node) {
-		return true
-	}
-	predatesLog := own.First == 1 && p.Start <= own.Start.Unix()
-	inOwnLog := f.Size > 0 && f.Removed == ""
-	return predatesLog && !inOwnLog
+	return audit.OriginOf(saved, &r.AuditFileList)
 }
 
 // toReturn returns the pieces that the called node lacks of each lost log, oldest first, if the folder has more of it than any node.
@@ -151,7 +192,8 @@ func (s *AuditLogs) toReturn(r *AuditRound) (list []backup.Piece) {
 	there := listed(slices.DeleteFunc(slices.Clone(r.Files), func(f sysapi.AuditFile) bool { return f.Node != r.Node }))
 	for key, pieces := range s.files {
 		f, version, end := files[key], newestVersion(pieces), there[key].Size
-		if len(pieces) == 0 || !r.isLost(pieces[0], &f) || slices.Contains(r.Retired[key.node], key.file) {
+		lost := len(pieces) > 0 && r.originOf(pieces[0], f, false) == audit.OriginLost
+		if !lost || slices.Contains(r.Retired[key.node], key.file) {
 			continue
 		}
 		id := f.ID()

@@ -398,7 +398,7 @@ func TestAFileFromBeforeTheFirstKeptEntryStaysWithoutAWarning(t *testing.T) {
 	l.rotate("n1", 2)
 	l.save()
 	l.Files = l.Files[1:]
-	l.KeptSince = map[string]time.Time{"n1": l.Files[0].Start}
+	l.Chains = []sysapi.AuditChain{{Node: "n1", End: "open", KeptSince: l.Files[0].Start}}
 	if only := l.save(); len(only) > 0 || len(l.open().Pieces(t.Context())) != 2 {
 		t.Errorf("only the folder has %q, and its pieces are %v", only, l.open().files)
 	}

@@ -1,0 +1,78 @@
+package audit
+
+import (
+	"slices"
+	"time"
+
+	"cloakroom/internal/sysapi"
+)
+
+// Origin says to which of the logs with one name a saved file belongs.
+type Origin int
+
+const (
+	// OriginUnknown says that the member with that name has listed no file.
+	OriginUnknown Origin = iota
+	// OriginLost is a log that no member writes. Only such a file may be returned to a node.
+	OriginLost
+	// OriginFormer is like OriginLost, but only a time or a marker says so. That is enough to keep a file, but not to
+	// return it, because neither is signed.
+	OriginFormer
+	// OriginRunning is the log that a member writes.
+	OriginRunning
+	// OriginTrimmed is the part of that log before its first kept entry, which need not exist.
+	OriginTrimmed
+)
+
+// BackupFile describes a file of which the backups have pieces.
+type BackupFile struct {
+	Node   string
+	Start  time.Time // of its first entry, rounded down to a second; the zero time is before every log
+	Own    bool      // the member with that name has it in its own log
+	Copied bool      // a node has it in the copy of a log
+	Marked bool      // the backups have a marker that an earlier node with that name wrote it
+}
+
+// OriginOf compares a saved file with the rows and the files that the nodes have listed. It changes no argument.
+// A row or a marker never assigns a file to the running log, because the pieces of that log can expire.
+func OriginOf(f BackupFile, list *sysapi.AuditFileList) Origin {
+	unconfirmed, listed := rowFromFiles(f.Node, list.Files)
+	confirmed := openRow(f.Node, list.Chains)
+	member := listed || f.Own || slices.Contains(list.Members, f.Node)
+	onNoNode := !f.Own && !f.Copied
+
+	// The member still has its first file, so another file of the same second counts as older.
+	beforeFirstFile := unconfirmed.FromStart && !f.Own && f.Start.Unix() <= unconfirmed.Began.Unix()
+	beforeRow := confirmed.FromStart && f.Start.Unix() < confirmed.Began.Unix()
+	switch {
+	case !member, beforeFirstFile:
+		return OriginLost
+	case !listed:
+		return OriginUnknown
+	case onNoNode && (beforeRow || f.Marked):
+		return OriginFormer
+	case f.Start.Unix() < confirmed.KeptSince.Unix():
+		return OriginTrimmed
+	}
+	return OriginRunning
+}
+
+// openRow returns the row of the chain that a member writes. Below level 7, that is the zero value.
+func openRow(node string, chains []sysapi.AuditChain) sysapi.AuditChain {
+	for _, chain := range chains {
+		if chain.Node == node && chain.IsOpen() {
+			return chain
+		}
+	}
+	return sysapi.AuditChain{}
+}
+
+// rowFromFiles translates the oldest file of a member's own log into an unconfirmed row.
+func rowFromFiles(node string, files []sysapi.AuditFile) (_ sysapi.AuditChain, found bool) {
+	for _, f := range files {
+		if f.Node == node && f.Removed == "" {
+			return sysapi.AuditChain{Began: f.Start, FromStart: f.First == 1}, f.First > 0
+		}
+	}
+	return sysapi.AuditChain{}, false
+}
