@@ -247,6 +247,7 @@ func (y *year) restoreAll() {
 // checkHealth follows the advice for each finding that the test has caused, and fails for any other.
 func (y *year) checkHealth() {
 	ctx, restoring := y.t.Context(), y.wall.now().Sub(y.restored) < time.Hour
+	var claimedAfter time.Time // the count of sign-ups whose advice was followed
 	for round := 0; ; round++ {
 		c := y.clusterHealth()
 		c.List = must[[]client.Node](y.t)(y.operator().Nodes(ctx))
@@ -267,6 +268,8 @@ func (y *year) checkHealth() {
 				takeBackup(y.t, y.node, sysapi.BackupOrder{})
 			case f.Code == "unclaimed" && y.claimsStopped > 0:
 				y.claimAgain()
+				claimedAfter = c.Expiring.Counted
+			case f.Code == "unclaimed" && c.Expiring.Counted.Equal(claimedAfter): // the node pauses between two counts
 			case f.Code == "rotation-stuck": // it takes some seconds, which are days here
 				y.awaitEpoch(1 + y.rotations)
 			case f.Code == "audit-limit":

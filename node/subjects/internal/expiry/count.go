@@ -17,6 +17,7 @@ const (
 	notice     = 30 * 24 * 3600 // how far a count looks ahead, in seconds
 	countEvery = 6 * time.Hour  // time between counts if nobody asks for one
 	// After a count, the counter pauses countPause times as long as the count took, and at most an hour.
+	// The time for which it has yielded to reads does not count, or a busy node's warnings would last longer.
 	countPause = 500
 )
 
@@ -55,10 +56,12 @@ func (c *Counter) Run(ctx context.Context) {
 		case <-c.asked:
 		case <-time.After(countEvery):
 		}
-		began, pause := c.Uptime(), time.Minute
+		began := c.Uptime()
+		pause := time.Minute
 		if result, err := c.count(ctx); err == nil { // an error means that a shard does not answer, which the status shows
 			c.last.Store(result)
-			pause = min(countPause*(c.Uptime()-began), time.Hour)
+			worked := c.Uptime() - began - c.pacer.Paused()
+			pause = min(countPause*worked, time.Hour)
 		}
 		_ = wait.For(ctx, pause) // the loop checks ctx
 	}
