@@ -67,7 +67,7 @@ func (c *comparison) timeOfAbsence(h Anchor) Span {
 	if r == nil || r.IsOpen() {
 		return when
 	}
-	if r.fromStart {
+	if r.FromStart {
 		when.From = r.Began
 	}
 	if r.Seen.Equal(h.At) { // the node may have served after its last report
@@ -76,16 +76,11 @@ func (c *comparison) timeOfAbsence(h Anchor) Span {
 	return when
 }
 
-// EndedChain has the times from the row of a chain that has ended. The zero value stands for a chain without a row.
-type EndedChain struct {
-	Began, Seen, Until time.Time // see [sysapi.AuditChain]
-	FromStart          bool      // the chain has no entry from before Began
-}
-
-// Unread returns the times for which entries may be absent if no node has found these heads of the chain.
+// Unread returns the times for which entries may be absent if no node has found these heads of an ended chain.
 // Without heads, it does so for a chain that has reported none, and whose log no node has.
-func (e EndedChain) Unread(heads ...Anchor) (times []Span) {
-	r := row{AuditChain: sysapi.AuditChain{Began: e.Began, Seen: e.Seen, Until: e.Until}, fromStart: e.FromStart}
+// The zero chain stands for one without a row.
+func Unread(chain sysapi.AuditChain, heads ...Anchor) (times []Span) {
+	r := row{AuditChain: chain}
 	for _, h := range heads {
 		r.heads = append(r.heads, h.Head)
 	}

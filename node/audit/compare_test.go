@@ -140,7 +140,7 @@ func TestCompareGivesEachGapAReasonAndATime(t *testing.T) {
 
 func TestAChainWithoutHeadsOrFilesIsAGapUntilItsEnd(t *testing.T) {
 	for _, until := range []time.Time{{}, time.Unix(3600, 0)} {
-		got := EndedChain{Until: until}.Unread()
+		got := Unread(sysapi.AuditChain{Until: until})
 		if !slices.Equal(got, []Span{{To: until}}) {
 			t.Errorf("got %v, want one gap until %v", got, until)
 		}

@@ -21,8 +21,6 @@ type row struct {
 	sysapi.AuditChain
 	heads   []Head // with the last saved entry
 	reaches uint64 // in an unconfirmed row: an entry before which its extent cannot have ended
-
-	fromStart bool // see [EndedChain]
 }
 
 // Expect selects what a list says about one name.

@@ -50,7 +50,7 @@ func (c *coverage) addAbsent(state directory.AuditState) {
 			detail = fmt.Sprintf("entry %d, which the node reported at %s, is in no file", a.Head.Seq, formatTime(a.At))
 		}
 		chain := endedChain(state.Ended(a.Node, a.At.UnixMilli()))
-		for _, when := range chain.Unread(a) {
+		for _, when := range audit.Unread(chain, a) {
 			c.gapIn(when, a.Node, detail)
 		}
 	}
@@ -63,24 +63,24 @@ func (c *coverage) addUnreported(view *directory.View, state directory.AuditStat
 		if n.State != directory.Removed || n.LastIncarnation() == "" || reported || slices.Contains(c.Logs, n.Name) {
 			continue
 		}
-		var newest audit.EndedChain
+		var newest sysapi.AuditChain
 		for _, chain := range state.Chains {
 			if chain.Node == n.Name {
 				newest = endedChain(&chain)
 			}
 		}
-		for _, when := range newest.Unread() {
+		for _, when := range audit.Unread(newest) {
 			c.gapIn(when, n.Name, removedGap+n.Name)
 		}
 	}
 }
 
-// endedChain converts a row, which may be nil.
-func endedChain(chain *directory.AuditChain) audit.EndedChain {
+// endedChain converts the times of a row, which may be nil.
+func endedChain(chain *directory.AuditChain) sysapi.AuditChain {
 	if chain == nil {
-		return audit.EndedChain{}
+		return sysapi.AuditChain{}
 	}
-	return audit.EndedChain{
+	return sysapi.AuditChain{
 		Began:     timeOrZero(chain.Began),
 		Seen:      timeOrZero(chain.Seen),
 		Until:     timeOrZero(chain.Until),
