@@ -41,7 +41,7 @@ func lossesOf(node string, all []client.AuditLog, heads client.AuditHeadList) ([
 	var logs []client.AuditLog
 	for _, log := range all {
 		if log.Err != nil {
-			return nil, fmt.Errorf("the entries may be on %s: %w", cmp.Or(log.KeptBy, log.Node), log.Err)
+			return nil, fmt.Errorf("read the logs on %s, which may have the entries: %w", cmp.Or(log.KeptBy, log.Node), log.Err)
 		}
 		if log.Node == node {
 			logs = append(logs, log)

@@ -268,8 +268,8 @@ func printAuditReportText(w io.Writer, r audit.Report) {
 		fmt.Fprintf(w, "it begins with entry %d, which is not proven without the earlier file\n", r.First)
 		fmt.Fprintln(w, "unless audit.keep, logrotate or you have removed the earlier entries, somebody has deleted them: look in the backups")
 	}
-	for _, first := range r.Trimmed {
-		fmt.Fprintf(w, "a later part begins with entry %d: the entries just before it are gone\n", first)
+	for _, first := range slices.Compact(slices.Sorted(slices.Values(r.Trimmed))) {
+		fmt.Fprintf(w, "a later part begins with entry %d, which is not proven: the entries just before it are gone\n", first)
 	}
 	if r.Torn == 1 {
 		fmt.Fprintln(w, "1 line was cut short by a crash or a full disk; its request got no answer")
