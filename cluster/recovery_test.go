@@ -65,6 +65,30 @@ func TestAShardGoesOnFromItsLastCopy(t *testing.T) {
 	})
 }
 
+func TestRecoveryWaitsUntilTheLastReplicaMissesItsLeader(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newRecoveryCluster(t, directory.Continuous)
+		w.start("n4")
+		w.start("n5")
+		w.awaitDirectoryVoters(5)
+		survivor := w.node("n4").Status().Directory.Leader
+		var gone []string
+		for _, r := range w.node("n4").Directory().Shards[0].Replicas {
+			if r.Node != survivor && len(gone) < 2 {
+				gone = append(gone, r.Node)
+			}
+		}
+		w.lose(gone...)
+		for _, name := range gone {
+			w.order(survivor, &directory.Command{RemoveNode: &directory.RemoveNode{Name: name, Dead: true}})
+		}
+		plan, err := w.node(survivor).PlanRecovery(t.Context(), without())
+		if err != nil || plan.Alone || len(plan.Shards) != 1 {
+			t.Fatalf("got %+v and %v, want a plan for the shard", plan, err)
+		}
+	})
+}
+
 // The only voter has promoted a second one, and is lost before the directory learns that.
 func TestRecoveryCountsAVoterThatTheDirectoryDoesNotKnow(t *testing.T) {
 	inEachMode(t, func(t *testing.T, w *recoveryCluster) {

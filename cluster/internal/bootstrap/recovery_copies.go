@@ -49,7 +49,10 @@ func ReadCopies(ctx context.Context, cfg local.Config, order Order) (*Copies, er
 	p.view = p.dirState.Load()
 	p.Schema = p.view.Schema.Epoch
 	for i := range p.view.Shards {
-		if err := cmp.Or(ctx.Err(), rc.planShard(ctx, p, &p.view.Shards[i])); err != nil {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		if err := rc.planShard(ctx, p, &p.view.Shards[i]); err != nil {
 			return nil, err
 		}
 		if f := &p.Shards[i]; f.Copy.Replica == "" {

@@ -101,10 +101,14 @@ func (rc *Recoverer) planShard(ctx context.Context, p *Plan, s *directory.ShardI
 		nodes = []string{rc.local.Name}
 	}
 	f, err := rc.survey(ctx, s.ID, nodes, p.dirState)
-	voters, _ := votesOf(p.view, s)
+	voters, living := votesOf(p.view, s)
+	living = slices.DeleteFunc(living, func(r directory.ReplicaInfo) bool { return !slices.Contains(nodes, r.Node) })
 	unsure := func() bool {
 		if p.Alone {
 			return f.led && voters > 1 // the replica may name a leader that is gone
+		}
+		if f.led {
+			return len(living) <= voters/2 // the replica may not have noticed yet that the others are gone
 		}
 		return f.lacksMajority(p.view) && f.votes > voters/2 // it can elect one if its preparing replicas have no votes
 	}
