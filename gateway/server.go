@@ -116,7 +116,7 @@ func (s *Server) Handler() http.Handler {
 		"POST /token":         s.token,
 		"GET POST /userinfo":  s.userinfo,
 
-		"GET /cloakroom.js":        script(elements.GatewayScript),
+		"GET /cloakroom.js":        script(elements.GatewayScript()),
 		"POST OPTIONS /v1/resolve": fromPage(s, s.resolve),
 		"POST OPTIONS /v1/search":  fromPage(s, s.search),
 		"GET POST /sign-out":       s.signOut,

@@ -27,7 +27,7 @@ func (n *Node) ServeBrowsers(listener net.Listener, b Browser) error {
 		Pool:     n.memory.Pool(),
 		Listener: listener,
 		TLS:      b.TLS,
-		Browser:  &api.Browser{Script: elements.Script, Demo: b.Demo},
+		Browser:  &api.Browser{Script: elements.Script(), Demo: b.Demo},
 		Limits:   n.cfg.Limits,
 		Files:    n.filesForListener,
 		Logger:   n.cfg.Logger,

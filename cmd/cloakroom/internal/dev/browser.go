@@ -109,7 +109,7 @@ func (b *browserPorts) fallbackHandler() http.Handler {
 		mux.Handle("/demo/", b.demo)
 		mux.HandleFunc("GET /cloakroom.js", func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "text/javascript; charset=utf-8")
-			_, _ = w.Write([]byte(elements.Script)) // the browser may be gone
+			_, _ = w.Write([]byte(elements.Script())) // the browser may be gone
 		})
 	}
 	return mux
