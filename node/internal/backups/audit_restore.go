@@ -36,7 +36,10 @@ func (o *Order) copyPieces(s *Set, dir string) error {
 			s.Warnings = append(s.Warnings, "the audit logs will lack a piece: "+err.Error())
 			continue
 		}
-		if err := cmp.Or(err, disk.Replace(o.FS, filepath.Join(dir, p.Name()), data)); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := disk.Replace(o.FS, filepath.Join(dir, p.Name()), data); err != nil {
 			return err
 		}
 		h, _ := snapshot.ReadHeader(bytes.NewReader(data)) // the node reports a damaged piece
