@@ -2,7 +2,6 @@ package backups
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,13 +21,17 @@ import (
 	"cloakroom/snapshot"
 )
 
-// copyPieces copies the newest pieces that fit into dir. The restore needs room for them twice, and the people come first.
+// copyPieces copies the newest pieces of the audit logs that fit into dir. The restore needs room for each piece twice,
+// and the room for the people's backup is reserved first.
 func (o *Order) copyPieces(s *Set, dir string) error {
-	free, unknown := o.FS.Free(dir)
+	free, err := o.FS.Free(dir)
+	roomKnown := err == nil
 	room := (int64(free) - 3*s.People.Size) / 3
 	for p := range backup.ReadPieces(o.Pieces) {
-		if room -= p.To - p.From; room < 0 && unknown == nil {
-			s.Warnings = append(s.Warnings, "this disk has room for only a part of the audit logs; `cloakroom backup verify --audit-out` writes all of them elsewhere")
+		room -= p.To - p.From
+		if roomKnown && room < 0 {
+			s.Warnings = append(s.Warnings, "this disk has room for only a part of the audit logs; "+
+				"`cloakroom backup verify --audit-out` writes all of them elsewhere")
 			break
 		}
 		data, err := p.Read()
@@ -49,12 +52,15 @@ func (o *Order) copyPieces(s *Set, dir string) error {
 }
 
 // RestoreAudit writes the audit logs beside the node's own, as the logs of removed nodes. It can be repeated.
-func (s *Set) RestoreAudit(ctx context.Context, fsys disk.FS, auditFile string, ring *keyring.Keyring, log *slog.Logger) error {
+func (s *Set) RestoreAudit(
+	ctx context.Context, fsys disk.FS, auditFile string, ring *keyring.Keyring, log *slog.Logger,
+) error {
 	if auditFile == "" {
 		return nil
 	}
 	w := &logWriter{dir: audittrail.RemovedDir(auditFile, "")}
-	w.own, _ = audit.FileSet{Dir: filepath.Dir(auditFile), Live: filepath.Base(auditFile)}.Files(ctx) // the log may go to a pipe
+	ownLog := audit.FileSet{Dir: filepath.Dir(auditFile), Live: filepath.Base(auditFile)}
+	w.own, _ = ownLog.Files(ctx) // the log may go to a pipe
 	err := w.writeAll(ctx, s.Set, ring, func(a *backup.Archive) (io.ReadCloser, error) { return fsys.Open(a.Name) })
 	s.HasLogs = len(w.written) > 0
 	for _, fault := range slices.Concat(w.damaged, w.keyless) {
@@ -74,6 +80,7 @@ type logWriter struct {
 	spans            spans // nil: not wanted
 }
 
+// writeAll writes the logs that are inside a backup, and then those that were saved as separate pieces.
 func (w *logWriter) writeAll(ctx context.Context, set *backup.Set, ring *keyring.Keyring, open Opener) error {
 	w.written = map[string]bool{}
 	if a := set.Audit(); a != nil {
@@ -102,9 +109,10 @@ func (w *logWriter) writeAll(ctx context.Context, set *backup.Set, ring *keyring
 	return w.finish(ctx)
 }
 
-// writePieces leaves out the pieces that it cannot open, because a gap in the log must not stop the restore of the people.
+// writePieces appends each saved piece to its file. It leaves out the pieces that it cannot open, because a gap in the
+// log must not stop the restore of the people.
 func (w *logWriter) writePieces(ctx context.Context, set *backup.Set, ring *keyring.Keyring) error {
-	ends := map[[2]string]int64{}
+	ends := map[[2]string]int64{} // by node and file name: where the last written piece ends
 	for p := range backup.ReadPieces(set.Pieces) {
 		name := audit.CopyName(p.File)
 		if p.Version > 0 {
@@ -115,7 +123,9 @@ func (w *logWriter) writePieces(ctx context.Context, set *backup.Set, ring *keyr
 			continue
 		}
 		if _, err := ring.SnapshotIdentity(p.Epoch); err != nil {
-			if text := fmt.Sprintf("a part of the audit log of %s needs key epoch %d, which these backups lack", p.Node, p.Epoch); !slices.Contains(w.keyless, text) {
+			text := fmt.Sprintf("a part of the audit log of %s needs key epoch %d, which these backups lack",
+				p.Node, p.Epoch)
+			if !slices.Contains(w.keyless, text) {
 				w.keyless = append(w.keyless, text)
 			}
 			continue
@@ -146,14 +156,17 @@ func (w *logWriter) writePieces(ctx context.Context, set *backup.Set, ring *keyr
 	return nil
 }
 
+// append adds data to a file of a node's log. The first call for a file drops what an earlier attempt has left in it.
 func (w *logWriter) append(node, name string, data []byte) error {
 	w.bytes += int64(len(data))
 	if w.dir == "" {
 		return nil
 	}
-	path, flags := filepath.Join(w.dir, node, name), os.O_WRONLY|os.O_CREATE|os.O_APPEND
+	path := filepath.Join(w.dir, node, name)
+	flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
 	if !w.written[path] {
-		w.written[path], flags = true, flags|os.O_TRUNC
+		w.written[path] = true
+		flags |= os.O_TRUNC
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
@@ -167,41 +180,67 @@ func (w *logWriter) append(node, name string, data []byte) error {
 }
 
 // finish syncs the files. A file may have come from both a backup and the pieces, so it keeps only the longer copy.
-func (w *logWriter) finish(ctx context.Context) (err error) {
-	listed := map[string][]string{}
+// It goes on after a failure, and returns the first.
+func (w *logWriter) finish(ctx context.Context) error {
+	var failures []error
+	listed := map[string][]string{} // the handles in each folder
 	for path := range w.written {
 		dir, name := filepath.Split(path)
 		if _, known := listed[dir]; !known {
 			listed[dir], _ = audit.FileSet{Dir: dir}.Files(ctx) // after an error, all files stay
 		}
 		handle := audit.FileSet{Dir: dir}.Handle(name)
-		same := func(other string) bool { return audit.CopyName(other) == audit.CopyName(handle) }
-		longer := func(other string) bool {
-			return same(other) && other != handle && strings.Contains(other+handle, ":restored.")
-		}
-		if slices.ContainsFunc(w.own, same) || slices.ContainsFunc(listed[dir], longer) {
+		if isRedundant(handle, w.own, listed[dir]) {
 			delete(w.written, path)
-			err = cmp.Or(err, os.Remove(path))
+			failures = append(failures, os.Remove(path))
 			_ = os.Remove(dir) // only if it is empty now
-		} else {
-			err = cmp.Or(err, syncFile(path), disk.OS().SyncDir(dir), disk.OS().SyncDir(w.dir))
+			continue
 		}
+		failures = append(failures, syncFile(path))
+		failures = append(failures, disk.OS().SyncDir(dir))
+		failures = append(failures, disk.OS().SyncDir(w.dir))
 	}
-	return err
+	return firstError(failures)
 }
 
-// markEnds records in each written log that later entries may be missing. Otherwise a query would take a lost node's log for complete.
-func (w *logWriter) markEnds(now time.Time) (err error) {
+// isRedundant reports whether a restored file can be deleted, because another file has its entries. own has the handles
+// of the node's own log, and longest has the handle of the longest copy of each restored file.
+func isRedundant(handle string, own, longest []string) bool {
+	sameFile := func(other string) bool { return audit.CopyName(other) == audit.CopyName(handle) }
+	if slices.ContainsFunc(own, sameFile) {
+		return true
+	}
+	return slices.ContainsFunc(longest, func(other string) bool {
+		oneIsFromArchive := strings.Contains(other, ":restored.") || strings.Contains(handle, ":restored.")
+		return other != handle && sameFile(other) && oneIsFromArchive
+	})
+}
+
+// firstError returns the first error that is not nil, if there is one.
+func firstError(errs []error) error {
+	for _, err := range errs {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// markEnds records in each written log that later entries may be missing. Otherwise a query would take a lost node's
+// log for complete.
+func (w *logWriter) markEnds(now time.Time) error {
 	dirs := map[string]bool{}
 	for path := range w.written {
 		dirs[filepath.Dir(path)] = true
 	}
+	var failures []error
 	for dir := range dirs {
-		if line := (audit.FileSet{Dir: dir}).LossLine(now, func(audit.Head) time.Time { return time.Time{} }); line != nil {
-			err = cmp.Or(err, disk.Replace(disk.OS(), filepath.Join(dir, audit.LossFile(now)), line))
+		line := audit.FileSet{Dir: dir}.LossLine(now, func(audit.Head) time.Time { return time.Time{} })
+		if line != nil {
+			failures = append(failures, disk.Replace(disk.OS(), filepath.Join(dir, audit.LossFile(now)), line))
 		}
 	}
-	return err
+	return firstError(failures)
 }
 
 func syncFile(path string) error {

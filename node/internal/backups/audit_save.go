@@ -12,7 +12,8 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// tagBytes is how many bytes before the end of a piece its tag covers. They include the chain hash of a line that ends there.
+// tagBytes is how many bytes before the end of a piece its tag covers. They include the chain hash of a line that ends
+// there.
 const tagBytes = 128
 
 // ListAudit lists the files of the audit logs.
@@ -24,10 +25,13 @@ func (s *Saver) ListAudit(ctx context.Context) (list sysapi.AuditFileList) {
 }
 
 // TakeAudit encrypts and signs a piece of an audit log.
-func (s *Saver) TakeAudit(ctx context.Context, order sysapi.AuditPieceOrder) (piece sysapi.EncryptedAuditPiece, _ error) {
-	f, ring := &order.File, s.Keys.Keyring()
+func (s *Saver) TakeAudit(ctx context.Context, order sysapi.AuditPieceOrder) (sysapi.EncryptedAuditPiece, error) {
+	var piece sysapi.EncryptedAuditPiece
+	f := &order.File
+	ring := s.Keys.Keyring()
 	if order.From < 0 || order.Saved < order.From || order.Saved-order.From > 1<<20 || f.Size <= order.Saved {
-		return piece, cloakroom.Because(cloakroom.ErrMalformed, "saved must be below the file's size, and at most 1 MiB after from")
+		return piece, cloakroom.Because(cloakroom.ErrMalformed,
+			"saved must be below the file's size, and at most 1 MiB after from")
 	}
 	offset := max(order.From-tagBytes, 0)
 	data, err := s.Trail.ReadFile(ctx, f, offset)
@@ -36,13 +40,15 @@ func (s *Saver) TakeAudit(ctx context.Context, order sysapi.AuditPieceOrder) (pi
 	}
 	tag := func(end int64) string { // keyed, because the caller could otherwise guess the log byte by byte
 		var sum [32]byte
-		ring.RequestMAC(&sum, "backup/audit", fmt.Append(nil, f.ID(), end), data[max(end-tagBytes-offset, 0):end-offset])
+		covered := data[max(end-tagBytes-offset, 0) : end-offset]
+		ring.RequestMAC(&sum, "backup/audit", fmt.Append(nil, f.ID(), end), covered)
 		return hex.EncodeToString(sum[:8])
 	}
 	piece.To = min(offset+int64(len(data)), f.Size)
 	if piece.To <= order.Saved {
 		return piece, cloakroom.Because(cloakroom.ErrConflict, "the audit file was cut short meanwhile")
-	} else if order.Saved > 0 && tag(order.Saved) != order.Tag {
+	}
+	if order.Saved > 0 && tag(order.Saved) != order.Tag {
 		return sysapi.EncryptedAuditPiece{Differs: true}, nil
 	}
 	piece.Tag = tag(piece.To)
@@ -60,9 +66,11 @@ func (s *Saver) ReturnAudit(ctx context.Context, p backup.Piece, body io.Reader,
 	if err != nil {
 		return err
 	}
-	data, err := backup.StoredPiece{Piece: p, Read: func() ([]byte, error) { return stored, nil }}.Decrypt(s.Node.ClusterID, s.Keys.Keyring())
+	piece := backup.StoredPiece{Piece: p, Read: func() ([]byte, error) { return stored, nil }}
+	data, err := piece.Decrypt(s.Node.ClusterID, s.Keys.Keyring())
 	if err != nil {
-		return cloakroom.Because(cloakroom.ErrMalformed, "the piece is damaged, renamed, of another cluster, or under a retired key")
+		return cloakroom.Because(cloakroom.ErrMalformed,
+			"the piece is damaged, renamed, of another cluster, or under a retired key")
 	}
 	return s.Trail.StoreReturned(ctx, p.Node, p.File, p.From, data, last)
 }

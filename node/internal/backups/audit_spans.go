@@ -13,7 +13,8 @@ import (
 	"cloakroom/node/audit"
 )
 
-// spans finds the missing files and ends of logs, which the names of pieces do not show. Its key is the node and the file.
+// spans finds the missing files and ends of logs, which the names of pieces do not show.
+// Its key is the node and the file.
 type spans map[[2]string]audit.SavedFile
 
 func (all spans) add(p backup.Piece, data []byte) {

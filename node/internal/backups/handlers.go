@@ -11,39 +11,50 @@ import (
 	"cloakroom/node/operator"
 )
 
-// Register adds the operator's calls about backups. They need a bearer token, so they call saver only on an unsealed node.
+// Register adds the operator's calls about backups. They need a bearer token, so they call saver only on an unsealed
+// node.
 func Register(mux *operator.Mux, saver func() *Saver) {
-	operator.Handle(mux, sysapi.BackupsTake, func(_ context.Context, _ *operator.Call, order sysapi.BackupOrder) (sysapi.Archive, error) {
-		return func(ctx context.Context, w io.Writer) error { return saver().WriteBackup(ctx, w, order) }, saver().CheckBackup()
-	})
-	operator.Handle(mux, sysapi.BackupsNote, func(ctx context.Context, _ *operator.Call, req sysapi.SavedBackup) (sysapi.None, error) {
-		return sysapi.None{}, saver().NoteBackup(ctx, req)
-	})
-	operator.Handle(mux, sysapi.BackupsCompare, func(_ context.Context, _ *operator.Call, req sysapi.SavedBackup) (sysapi.BackupComparison, error) {
-		return saver().Compare(req)
-	})
-	operator.Handle(mux, sysapi.BackupsReport, func(ctx context.Context, call *operator.Call, req sysapi.BackupStore) (sysapi.None, error) {
-		req.By = cmp.Or(req.By, call.Caller)
-		return sysapi.None{}, saver().ReportStore(ctx, req)
-	})
-	operator.Handle(mux, sysapi.BackupsListAudit, func(ctx context.Context, _ *operator.Call, _ sysapi.None) (sysapi.AuditFileList, error) {
-		return saver().ListAudit(ctx), nil
-	})
-	operator.Handle(mux, sysapi.BackupsTakeAudit, func(ctx context.Context, _ *operator.Call, order sysapi.AuditPieceOrder) (sysapi.EncryptedAuditPiece, error) {
-		return saver().TakeAudit(ctx, order)
-	})
-	operator.Handle(mux, sysapi.BackupsReturnAudit, func(ctx context.Context, call *operator.Call, body sysapi.Upload) (sysapi.None, error) {
-		query, err := call.Query("piece", "last")
-		p, valid := backup.ParsePiece(query.Get("piece"))
-		if err != nil || !valid {
-			return sysapi.None{}, cloakroom.Because(cloakroom.ErrMalformed, "the query takes only piece, with the name of a piece, and last")
-		}
-		if err = saver().ReturnAudit(ctx, p, body, query.Get("last") == "true"); err == nil {
-			call.Target = p.Node
-		}
-		return sysapi.None{}, err
-	})
-	operator.Handle(mux, sysapi.BackupsStores, func(context.Context, *operator.Call, sysapi.None) (sysapi.BackupStores, error) {
-		return saver().Stores(), nil
-	})
+	operator.Handle(mux, sysapi.BackupsTake,
+		func(_ context.Context, _ *operator.Call, order sysapi.BackupOrder) (sysapi.Archive, error) {
+			write := func(ctx context.Context, w io.Writer) error { return saver().WriteBackup(ctx, w, order) }
+			return write, saver().CheckBackup()
+		})
+	operator.Handle(mux, sysapi.BackupsNote,
+		func(ctx context.Context, _ *operator.Call, req sysapi.SavedBackup) (sysapi.None, error) {
+			return sysapi.None{}, saver().NoteBackup(ctx, req)
+		})
+	operator.Handle(mux, sysapi.BackupsCompare,
+		func(_ context.Context, _ *operator.Call, req sysapi.SavedBackup) (sysapi.BackupComparison, error) {
+			return saver().Compare(req)
+		})
+	operator.Handle(mux, sysapi.BackupsReport,
+		func(ctx context.Context, call *operator.Call, req sysapi.BackupStore) (sysapi.None, error) {
+			req.By = cmp.Or(req.By, call.Caller)
+			return sysapi.None{}, saver().ReportStore(ctx, req)
+		})
+	operator.Handle(mux, sysapi.BackupsListAudit,
+		func(ctx context.Context, _ *operator.Call, _ sysapi.None) (sysapi.AuditFileList, error) {
+			return saver().ListAudit(ctx), nil
+		})
+	operator.Handle(mux, sysapi.BackupsTakeAudit,
+		func(ctx context.Context, _ *operator.Call, order sysapi.AuditPieceOrder) (sysapi.EncryptedAuditPiece, error) {
+			return saver().TakeAudit(ctx, order)
+		})
+	operator.Handle(mux, sysapi.BackupsReturnAudit,
+		func(ctx context.Context, call *operator.Call, body sysapi.Upload) (sysapi.None, error) {
+			query, err := call.Query("piece", "last")
+			p, valid := backup.ParsePiece(query.Get("piece"))
+			if err != nil || !valid {
+				return sysapi.None{}, cloakroom.Because(cloakroom.ErrMalformed,
+					"the query takes only piece, with the name of a piece, and last")
+			}
+			if err = saver().ReturnAudit(ctx, p, body, query.Get("last") == "true"); err == nil {
+				call.Target = p.Node
+			}
+			return sysapi.None{}, err
+		})
+	operator.Handle(mux, sysapi.BackupsStores,
+		func(context.Context, *operator.Call, sysapi.None) (sysapi.BackupStores, error) {
+			return saver().Stores(), nil
+		})
 }

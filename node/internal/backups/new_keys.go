@@ -15,9 +15,11 @@ import (
 	"cloakroom/snapshot"
 )
 
-// WriteCopies writes copies into dir as a backup that [Load] can read, and reads it back. The keys of manager encrypt and sign
-// the backup, so the cluster directory in copies must already record that keyring.
-func WriteCopies(ctx context.Context, fsys disk.FS, dir string, copies *cluster.Copies, manager *keys.Manager) (*backup.Archive, error) {
+// WriteCopies writes copies into dir as a backup that [Load] can read, and reads it back. The keys of manager encrypt
+// and sign the backup, so the cluster directory in copies must already record that keyring.
+func WriteCopies(
+	ctx context.Context, fsys disk.FS, dir string, copies *cluster.Copies, manager *keys.Manager,
+) (*backup.Archive, error) {
 	path := filepath.Join(dir, "0.tar")
 	err := disk.ReplaceBy(fsys, path, func(dst io.Writer) error { return writeCopies(ctx, dst, copies, manager) })
 	if err := errors.Join(err, disk.Replace(fsys, filepath.Join(dir, tokensFile), []byte("null"))); err != nil {
@@ -27,7 +29,9 @@ func WriteCopies(ctx context.Context, fsys disk.FS, dir string, copies *cluster.
 }
 
 func writeCopies(ctx context.Context, dst io.Writer, copies *cluster.Copies, manager *keys.Manager) error {
-	view, ring, cipher := copies.Directory().Load(), manager.Keyring(), keys.NewStorageCipher(manager, nil)
+	view := copies.Directory().Load()
+	ring := manager.Keyring()
+	cipher := keys.NewStorageCipher(manager, nil)
 	w, err := backup.NewWriter(dst, backup.NewHeader(view, max(copies.Newest.UnixMilli(), 1)), ring)
 	if err != nil {
 		return err

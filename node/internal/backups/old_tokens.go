@@ -17,7 +17,8 @@ func RestoredName(view *directory.View, role string) string {
 	return role + "-restored-" + strconv.Itoa(int(view.Lineage.Serial))
 }
 
-// OfRole returns the principals of a role that are not revoked: those that restores have added, the newest first, and then the first.
+// OfRole returns the principals of a role that are not revoked: those that restores have added, the newest first, and
+// then the original one.
 func OfRole(view *directory.View, role string) (list []*directory.Principal) {
 	serial := func(p *directory.Principal) int {
 		n, _ := strconv.Atoi(strings.TrimPrefix(p.Name, role+"-restored-"))
@@ -34,10 +35,12 @@ func OfRole(view *directory.View, role string) (list []*directory.Principal) {
 
 var saverName = regexp.MustCompile(`^backup-[a-z2-7]{6}$`)
 
-// Savers returns the principals that `cloakroom up` may have created for its backups. A person may have chosen such a name too.
+// Savers returns the principals that `cloakroom up` may have created for its backups. A person may have chosen such a
+// name too.
 func Savers(view *directory.View) []*directory.Principal {
 	return slices.DeleteFunc(slices.Clone(view.Principals), func(p *directory.Principal) bool {
-		return p.Revoked || !saverName.MatchString(p.Name) || !slices.Equal(p.Grant.Actions, []directory.Action{actions.Backup})
+		onlyBacksUp := slices.Equal(p.Grant.Actions, []directory.Action{actions.Backup})
+		return p.Revoked || !saverName.MatchString(p.Name) || !onlyBacksUp
 	})
 }
 

@@ -1,7 +1,6 @@
 package backups
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -77,28 +76,44 @@ func Prepare(o Order) (f *folder.Folder, set *Set, err error) {
 				return folder.Node{}, fmt.Errorf("%s: %w", source.Name, err)
 			}
 		}
-		if set, err = newSet(files, o.TokenHashes, o.Before); err == nil && o.Check != nil {
-			err = o.Check(set)
-		}
-		if err == nil {
-			err = o.copyPieces(set, dir)
-		}
-		if err == nil && !o.Before.IsZero() {
-			err = disk.Replace(o.FS, filepath.Join(dir, beforeFile), []byte(o.Before.Format(time.RFC3339Nano)))
-		}
+		set, err = newSet(files, o.TokenHashes, o.Before)
 		if err != nil {
 			return folder.Node{}, err
 		}
-		tokens, _ := json.Marshal(o.TokenHashes) // these types cannot fail
-		choices, _ := json.Marshal(o.Choices)
-		err = errors.Join(disk.Replace(o.FS, filepath.Join(dir, tokensFile), tokens), disk.Replace(o.FS, filepath.Join(dir, choicesFile), choices))
-		return folder.Node{Name: o.Name, Cluster: folder.Cluster(set.People.Cluster)}, err
+		if o.Check != nil {
+			if err := o.Check(set); err != nil {
+				return folder.Node{}, err
+			}
+		}
+		if err := o.copyPieces(set, dir); err != nil {
+			return folder.Node{}, err
+		}
+		if err := o.writeOptions(dir); err != nil {
+			return folder.Node{}, err
+		}
+		return folder.Node{Name: o.Name, Cluster: folder.Cluster(set.People.Cluster)}, nil
 	})
 	return f, set, err
 }
 
-// copyName returns the name of a backup in the folder of a node that restores it. The directory has that path for each shard
-// that is not loaded yet, so every node can tell this backup from another.
+// writeOptions stores o.Before, o.TokenHashes and o.Choices in dir, for [Load].
+func (o *Order) writeOptions(dir string) error {
+	if !o.Before.IsZero() {
+		before := []byte(o.Before.Format(time.RFC3339Nano))
+		if err := disk.Replace(o.FS, filepath.Join(dir, beforeFile), before); err != nil {
+			return err
+		}
+	}
+	tokens, _ := json.Marshal(o.TokenHashes) // these types cannot fail
+	choices, _ := json.Marshal(o.Choices)
+	return errors.Join(
+		disk.Replace(o.FS, filepath.Join(dir, tokensFile), tokens),
+		disk.Replace(o.FS, filepath.Join(dir, choicesFile), choices),
+	)
+}
+
+// copyName returns the name of a backup in the folder of a node that restores it. The directory has that path for each
+// shard that is not loaded yet, so every node can tell this backup from another.
 func copyName(a *backup.Archive) string { return fmt.Sprintf("%x.tar", a.Hash[:]) }
 
 var copyNames = regexp.MustCompile(`/[0-9a-f]{64}\.tar$`)
@@ -108,6 +123,7 @@ func IsCopyOfAnother(path string, a *backup.Archive) bool {
 	return copyNames.MatchString(path) && filepath.Base(path) != copyName(a)
 }
 
+// copy copies a backup into dir, and checks it in the same pass.
 func (o *Order) copy(source Source, dir string) (a *backup.Archive, err error) {
 	path := filepath.Join(dir, "copy")
 	in, err := source.Open()
@@ -128,11 +144,17 @@ func (o *Order) copy(source Source, dir string) (a *backup.Archive, err error) {
 		checking.Wait()
 		return unusable
 	})
+	if unusable != nil {
+		return nil, unusable
+	}
 	if err != nil {
-		return nil, cmp.Or(unusable, err)
+		return nil, err
 	}
 	a.Name = source.Name
-	return a, cmp.Or(a.CheckCluster(o.Fingerprint), o.FS.Rename(path, filepath.Join(dir, copyName(a))))
+	if err := a.CheckCluster(o.Fingerprint); err != nil {
+		return nil, err
+	}
+	return a, o.FS.Rename(path, filepath.Join(dir, copyName(a)))
 }
 
 func newSet(files []*backup.Archive, tokens map[string]directory.Digest, before time.Time) (*Set, error) {
@@ -150,8 +172,8 @@ func newSet(files []*backup.Archive, tokens map[string]directory.Digest, before 
 }
 
 // Load checks the backups in the folder of a node that has not finished its restore, and makes the newest
-// one's keyring file the node's. If this process has just checked them in [Prepare], Load reads only their manifests and headers.
-// In both cases, each part is checked against its own signature when it is loaded.
+// one's keyring file the node's. If this process has just checked them in [Prepare], Load reads only their manifests
+// and headers. In both cases, each part is checked against its own signature when it is loaded.
 func Load(f *folder.Folder, justChecked bool) (*Set, error) {
 	entries, err := f.FS().ReadDir(f.RestoreDir())
 	if err != nil {
@@ -167,7 +189,8 @@ func Load(f *folder.Folder, justChecked bool) (*Set, error) {
 			}
 			files = append(files, a)
 		} else if p, ok := backup.ParsePiece(entry.Name()); ok {
-			pieces = append(pieces, backup.StoredPiece{Piece: p, Read: func() ([]byte, error) { return f.FS().ReadFile(path) }})
+			read := func() ([]byte, error) { return f.FS().ReadFile(path) }
+			pieces = append(pieces, backup.StoredPiece{Piece: p, Read: read})
 		}
 	}
 	var tokens map[string]directory.Digest
@@ -229,8 +252,17 @@ func (s *Set) Check(ring *keyring.Keyring) error {
 }
 
 // Restore describes the set to package cluster.
-func (s *Set) Restore(commands func(*directory.View) []directory.Command, amend func(*directory.Machine)) *cluster.Restore {
-	r := &cluster.Restore{Shards: s.People.Name, Known: s.Known(), Memory: s.People.Memory(), Nodes: s.Nodes, Commands: commands, Amend: amend}
+func (s *Set) Restore(
+	commands func(*directory.View) []directory.Command, amend func(*directory.Machine),
+) *cluster.Restore {
+	r := &cluster.Restore{
+		Shards:   s.People.Name,
+		Known:    s.Known(),
+		Memory:   s.People.Memory(),
+		Nodes:    s.Nodes,
+		Commands: commands,
+		Amend:    amend,
+	}
 	for _, f := range s.Directories() {
 		r.Files = append(r.Files, f.Name)
 	}
@@ -241,7 +273,9 @@ func (s *Set) Restore(commands func(*directory.View) []directory.Command, amend 
 func seekable(file disk.File) io.ReadSeeker { return io.NewSectionReader(file, 0, math.MaxInt64) }
 
 // OpenPart opens the snapshot of a group in a backup file. It implements cluster.Config.OpenBackup.
-func OpenPart(fsys disk.FS, path string, id directory.ID, g directory.GroupID, ring *keyring.Keyring) (*cluster.BackupPart, error) {
+func OpenPart(
+	fsys disk.FS, path string, id directory.ID, g directory.GroupID, ring *keyring.Keyring,
+) (*cluster.BackupPart, error) {
 	file, err := fsys.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("%v", err) // not wrapped: fs.ErrNotExist means that the backup lacks the group
@@ -255,5 +289,12 @@ func OpenPart(fsys disk.FS, path string, id directory.ID, g directory.GroupID, r
 		return nil, errors.Join(err, file.Close())
 	}
 	h := r.Header()
-	return &cluster.BackupPart{Reader: r, Closer: file, Generation: h.Generation, Index: h.Index, Term: h.Term, Subjects: int(h.Living)}, nil
+	return &cluster.BackupPart{
+		Reader:     r,
+		Closer:     file,
+		Generation: h.Generation,
+		Index:      h.Index,
+		Term:       h.Term,
+		Subjects:   int(h.Living),
+	}, nil
 }

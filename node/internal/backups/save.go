@@ -42,36 +42,38 @@ func (s *Saver) CheckBackup() error {
 	case view.Recovery == nil:
 		return cloakroom.Because(cloakroom.ErrState, "this cluster has no shares, so nothing could open a backup")
 	case !view.Features().Backups():
-		return cloakroom.Because(cloakroom.ErrState, "a backup needs cluster level 2: upgrade every node, then run 'cloakroom settings set level 2'. Until then, copy the folder of a stopped node")
+		return cloakroom.Because(cloakroom.ErrState, "a backup needs cluster level 2: upgrade every node, "+
+			"then run 'cloakroom settings set level 2'. Until then, copy the folder of a stopped node")
 	}
 	return s.Node.Stage.Get().Err()
 }
 
-var errChanged = cloakroom.Because(cloakroom.ErrUnavailable, "the keys or the shares changed meanwhile, or a shard was recovered")
+var errChanged = cloakroom.Because(cloakroom.ErrUnavailable,
+	"the keys or the shares changed meanwhile, or a shard was recovered")
 
-// WriteBackup streams a backup to dst. It takes the directory after the shards, so that its ledger of erasures and its schema are
-// at least as new as the shards. A person lives in one shard, so the shards need not be saved at the same moment.
+// WriteBackup streams a backup to dst. It takes the directory after the shards, so that its ledger of erasures and its
+// schema are at least as new as the shards. A person lives in one shard, so the shards need not be saved at the same
+// moment.
 func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.BackupOrder) error {
-	c, ring := s.Node.Cluster, s.Keys.Keyring()
+	c := s.Node.Cluster
+	ring := s.Keys.Keyring()
 	view := c.Directory()
 	h := backup.NewHeader(view, c.Now().UnixMilli())
 	h.Audit = order.Audit
 	if order.DirectoryOnly {
 		h.Shards = 0
 	}
-	m := backup.Manifest{KeyringVersion: view.KeyringVersion, Incarnation: c.Incarnation(), Starts: view.Starts, RestoredFrom: view.RestoredFrom(), Setup: s.Setup}
-	for _, a := range c.Activity() { // read before the snapshots, so that the snapshots reach these indexes
-		m.Indexes, m.Overwrites = append(m.Indexes, a.Applied), m.Overwrites+a.Overwrites
-	}
-	for _, p := range view.Principals {
-		m.Budgets = append(m.Budgets, s.Reached(p)...)
-	}
-	m.Budgets = m.Budgets[:min(len(m.Budgets), 256)] // the size of a manifest is limited
+	m := s.newManifest(view) // before the snapshots, so that the snapshots reach the manifest's indexes
 	w, err := backup.NewWriter(s.Node.Reads.Writer(dst), h, ring)
-	for i := 1; err == nil && i <= h.Shards+1; i++ {
-		err = s.addGroup(ctx, w, directory.GroupID(i%(h.Shards+1)))
-	}
 	if err != nil {
+		return err
+	}
+	for shard := range h.Shards {
+		if err := s.addGroup(ctx, w, directory.ShardGroup(cloakroom.ShardID(shard))); err != nil {
+			return err
+		}
+	}
+	if err := s.addGroup(ctx, w, directory.DirectoryGroup); err != nil {
 		return err
 	}
 	if order.Audit { // after the directory, so that the logs contain every entry that was reported to it
@@ -85,30 +87,62 @@ func (s *Saver) WriteBackup(ctx context.Context, dst io.Writer, order sysapi.Bac
 	if err != nil {
 		return err
 	}
-	if changed(view, c.Directory()) || version < view.KeyringVersion || version != ring.Version() || s.Keys.Check(view) != nil {
+	if changed(view, c.Directory()) {
+		return errChanged
+	}
+	keyringFits := version >= view.KeyringVersion && version == ring.Version() && s.Keys.Check(view) == nil
+	if !keyringFits {
 		return errChanged
 	}
 	return w.Finish(file, m)
 }
 
+// newManifest describes the state of the cluster at the start of a backup.
+func (s *Saver) newManifest(view *directory.View) backup.Manifest {
+	m := backup.Manifest{
+		KeyringVersion: view.KeyringVersion,
+		Incarnation:    s.Node.Cluster.Incarnation(),
+		Starts:         view.Starts,
+		RestoredFrom:   view.RestoredFrom(),
+		Setup:          s.Setup,
+	}
+	for _, a := range s.Node.Cluster.Activity() {
+		m.Indexes = append(m.Indexes, a.Applied)
+		m.Overwrites += a.Overwrites
+	}
+	for _, p := range view.Principals {
+		m.Budgets = append(m.Budgets, s.Reached(p)...)
+	}
+	m.Budgets = m.Budgets[:min(len(m.Budgets), 256)] // the size of a manifest is limited
+	return m
+}
+
+// addGroup gets a snapshot from the leader of a group, and adds it to the backup.
 func (s *Saver) addGroup(ctx context.Context, w *backup.Writer, g directory.GroupID) error {
 	snapshot, err := s.Node.Cluster.OpenSnapshot(ctx, g)
 	if _, explained := errors.AsType[*cloakroom.Refusal](err); explained && s.Node.Cluster.DiskFault() != nil {
 		return err
-	} else if err != nil {
-		return errors.Join(cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("no leader of %s gives a snapshot: 'cloakroom health' says why", g)), err)
+	}
+	if err != nil {
+		reason := fmt.Sprintf("no leader of %s gives a snapshot: 'cloakroom health' says why", g)
+		return errors.Join(cloakroom.Because(cloakroom.ErrUnavailable, reason), err)
 	}
 	defer snapshot.Close()
 	if err := w.AddSnapshot(g, snapshot.Size, snapshot); err != nil {
-		return errors.Join(cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("the snapshot of %s broke off", g)), err)
+		reason := fmt.Sprintf("the snapshot of %s broke off", g)
+		return errors.Join(cloakroom.Because(cloakroom.ErrUnavailable, reason), err)
 	}
 	return nil
 }
 
-// changed reports whether the cluster has changed between two views so that the snapshots taken in between may not fit together.
+// changed reports whether the cluster has changed between two views so that the snapshots taken in between may not fit
+// together.
 func changed(before, after *directory.View) bool {
-	return before.KeyringHash != after.KeyringHash || before.Recovery.Recipient != after.Recovery.Recipient || before.Lineage.ID != after.Lineage.ID ||
-		!slices.EqualFunc(before.Shards, after.Shards, func(a, b directory.ShardInfo) bool { return a.Generation == b.Generation })
+	sameGeneration := func(a, b directory.ShardInfo) bool { return a.Generation == b.Generation }
+	return before.KeyringHash != after.KeyringHash ||
+		before.Recovery.Recipient != after.Recovery.Recipient ||
+		before.Lineage.ID != after.Lineage.ID ||
+		!slices.EqualFunc(before.Shards, after.Shards, sameGeneration)
 }
 
 // NoteBackup records a backup in the directory. The signed manifest in saved proves that the caller received all of it.
@@ -120,8 +154,19 @@ func (s *Saver) NoteBackup(ctx context.Context, saved sysapi.SavedBackup) error 
 	if !s.Node.Cluster.Directory().Features().BackupReports() {
 		m.Indexes = nil
 	}
-	return s.Node.Cluster.Order(ctx, &directory.Command{NoteBackup: &directory.NoteBackup{DirectoryOnly: m.Shards == 0, Lineage: m.Lineage,
-		Backup: directory.Backup{At: m.Created, Began: m.Began, Hash: sha256.Sum256(saved.Manifest), KeyringVersion: m.KeyringVersion, Epoch: m.Highest, Indexes: m.Indexes}}}) // not secret: a manifest
+	note := &directory.NoteBackup{
+		DirectoryOnly: m.Shards == 0,
+		Lineage:       m.Lineage,
+		Backup: directory.Backup{
+			At:             m.Created,
+			Began:          m.Began,
+			Hash:           sha256.Sum256(saved.Manifest), // not secret: a manifest
+			KeyringVersion: m.KeyringVersion,
+			Epoch:          m.Highest,
+			Indexes:        m.Indexes,
+		},
+	}
+	return s.Node.Cluster.Order(ctx, &directory.Command{NoteBackup: note})
 }
 
 func (s *Saver) openManifest(saved sysapi.SavedBackup) (*backup.Manifest, error) {
@@ -140,5 +185,9 @@ func (s *Saver) Compare(saved sysapi.SavedBackup) (sysapi.BackupComparison, erro
 		return sysapi.BackupComparison{Changed: true}, err
 	}
 	changed := m.Lineage != c.Directory().Lineage.ID || c.ChangedSince(m.Indexes)
-	return sysapi.BackupComparison{Changed: changed, Undone: changed && c.UndoneSince(m.Indexes), UrgentIndex: c.UrgentIndex()}, nil
+	return sysapi.BackupComparison{
+		Changed:     changed,
+		Undone:      changed && c.UndoneSince(m.Indexes),
+		UrgentIndex: c.UrgentIndex(),
+	}, nil
 }

@@ -21,18 +21,33 @@ func (s *Saver) ReportStore(ctx context.Context, report sysapi.BackupStore) erro
 	}
 	switch {
 	case !view.Features().BackupReports():
-		return cloakroom.Because(cloakroom.ErrState, "a report on a folder of backups needs level 4: update every node, then run 'cloakroom settings set level 4'")
+		return cloakroom.Because(cloakroom.ErrState,
+			"a report on a folder of backups needs level 4: update every node, "+
+				"then run 'cloakroom settings set level 4'")
 	case report.ID == "" && !slices.Contains(names, report.Name):
-		return cloakroom.Because(cloakroom.ErrState, fmt.Sprintf("the cluster knows only these folders of backups: %q", names))
+		return cloakroom.Because(cloakroom.ErrState,
+			fmt.Sprintf("the cluster knows only these folders of backups: %q", names))
 	}
-	report.Failure = strings.ToValidUTF8(report.Failure[:min(len(report.Failure), directory.MaxFailureBytes)], "")
-	report.Stuck, report.OnlyLogs = strings.ToValidUTF8(report.Stuck[:min(len(report.Stuck), directory.MaxFailureBytes)], ""),
-		slices.DeleteFunc(report.OnlyLogs[:min(len(report.OnlyLogs), 8)], func(name string) bool { return !cloakroom.ValidName(name) })
-	report.AuditGap = strings.ToValidUTF8(report.AuditGap[:min(len(report.AuditGap), directory.MaxFailureBytes)], "")
-	store := directory.BackupStore{ID: report.ID, Name: report.Name, MaxAgeSec: report.MaxAgeSec, EverySec: report.EverySec, Oldest: report.Oldest, Unbounded: report.Unbounded}
+	report.Failure = truncate(report.Failure)
+	report.Stuck = truncate(report.Stuck)
+	report.AuditGap = truncate(report.AuditGap)
+	report.OnlyLogs = report.OnlyLogs[:min(len(report.OnlyLogs), 8)]
+	report.OnlyLogs = slices.DeleteFunc(report.OnlyLogs, func(name string) bool { return !cloakroom.ValidName(name) })
+	store := directory.BackupStore{
+		ID:        report.ID,
+		Name:      report.Name,
+		MaxAgeSec: report.MaxAgeSec,
+		EverySec:  report.EverySec,
+		Oldest:    report.Oldest,
+		Unbounded: report.Unbounded,
+	}
 	if view.Features().BackupWarnings() {
-		store.Saved, store.By, store.Failure = max(report.Saved.UnixMilli(), 0), report.By, report.Failure
-		store.Earlier, store.Diverged, store.Predecessor = report.Earlier, report.Diverged, report.Predecessor
+		store.Saved = max(report.Saved.UnixMilli(), 0)
+		store.By = report.By
+		store.Failure = report.Failure
+		store.Earlier = report.Earlier
+		store.Diverged = report.Diverged
+		store.Predecessor = report.Predecessor
 	}
 	err := s.Node.Cluster.Order(ctx, &directory.Command{PutBackupStore: &store})
 	if err == nil {
@@ -41,7 +56,13 @@ func (s *Saver) ReportStore(ctx context.Context, report sysapi.BackupStore) erro
 	return err
 }
 
-// Stores returns the reports in the directory. It adds what only this node remembers, unless another has got a newer report since.
+// truncate cuts a text of a report to the length that the directory allows, and drops invalid UTF-8.
+func truncate(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), directory.MaxFailureBytes)], "")
+}
+
+// Stores returns the reports in the directory. It adds what only this node remembers, unless another node has received
+// a newer report since.
 func (s *Saver) Stores() sysapi.BackupStores {
 	view := s.Node.Cluster.Directory()
 	list := sysapi.BackupStores{Level: view.Settings.Level}
@@ -51,12 +72,24 @@ func (s *Saver) Stores() sysapi.BackupStores {
 		if !slices.Equal(r.Oldest, store.Oldest) {
 			r = sysapi.BackupStore{}
 		}
-		r.ID, r.Name, r.MaxAgeSec, r.EverySec, r.Oldest, r.Unbounded = store.ID, store.Name, store.MaxAgeSec, store.EverySec, store.Oldest, store.Unbounded
+		r.ID = store.ID
+		r.Name = store.Name
+		r.MaxAgeSec = store.MaxAgeSec
+		r.EverySec = store.EverySec
+		r.Oldest = store.Oldest
+		r.Unbounded = store.Unbounded
 		if view.Features().BackupWarnings() {
-			r.By, r.Failure, r.Earlier, r.Diverged, r.Predecessor = store.By, store.Failure, store.Earlier, store.Diverged, store.Predecessor
+			r.By = store.By
+			r.Failure = store.Failure
+			r.Earlier = store.Earlier
+			r.Diverged = store.Diverged
+			r.Predecessor = store.Predecessor
 		}
 		if store.Saved > max(r.Saved.UnixMilli(), 0) {
-			r.Stuck, r.OnlyLogs, r.AuditGap, r.AuditNearlyFull = "", nil, "", false
+			r.Stuck = ""
+			r.OnlyLogs = nil
+			r.AuditGap = ""
+			r.AuditNearlyFull = false
 		}
 		if store.Saved > 0 {
 			r.Saved = time.UnixMilli(store.Saved).UTC()

@@ -40,7 +40,10 @@ type Opener func(*backup.Archive) (io.ReadCloser, error)
 // Verify decrypts every record that a restore of the set would read, with the keys that it would have. It needs no
 // node, and keeps no shard in memory. Each value is in guarded memory for a moment. progress gets the number of
 // finished shards. Unless auditOut is "", Verify writes the audit logs into that folder.
-func Verify(memory *securemem.Memory, set *backup.Set, open Opener, shares [][]byte, auditOut string, progress func(done, of int)) (*Contents, error) {
+func Verify(
+	memory *securemem.Memory, set *backup.Set, open Opener, shares [][]byte, auditOut string,
+	progress func(done, of int),
+) (*Contents, error) {
 	newest := set.Files[0]
 	ring, err := openKeyring(memory, set, shares)
 	if err != nil {
@@ -66,12 +69,14 @@ func Verify(memory *securemem.Memory, set *backup.Set, open Opener, shares [][]b
 			v.Erasures = dir.ErasureCount()
 			v.Principals = len(view.Principals)
 		} else if !lineage.Follows(&view.Lineage) {
-			return nil, fmt.Errorf("%s and %s are of clusters that went on from different recoveries or restores: name the backups of one", newest.Name, a.Name)
+			return nil, fmt.Errorf("%s and %s are of clusters that went on from different recoveries or restores: "+
+				"name the backups of one", newest.Name, a.Name)
 		}
 	}
 	for shard := 0; set.People != nil && shard < set.People.Shards; shard++ {
 		progress(shard, set.People.Shards)
-		if err := v.readPart(set.People, directory.ShardGroup(cloakroom.ShardID(shard)), func(r io.Reader) error { return state.Scan(r, v.open) }); err != nil {
+		openRecords := func(r io.Reader) error { return state.Scan(r, v.open) }
+		if err := v.readPart(set.People, directory.ShardGroup(cloakroom.ShardID(shard)), openRecords); err != nil {
 			return nil, err
 		}
 	}
@@ -80,7 +85,8 @@ func Verify(memory *securemem.Memory, set *backup.Set, open Opener, shares [][]b
 		logs.spans = spans{}
 	}
 	if err = logs.writeAll(context.Background(), set, ring, open); err == nil && len(logs.damaged) > 0 {
-		err = fmt.Errorf("the audit logs: the people are whole, but %d pieces cannot be read; delete them, and the next backup saves them again if a node still has the log:\n%s",
+		err = fmt.Errorf("the audit logs: the people are whole, but %d pieces cannot be read; "+
+			"delete them, and the next backup saves them again if a node still has the log:\n%s",
 			len(logs.damaged), strings.Join(logs.damaged[:min(len(logs.damaged), 10)], "\n"))
 	}
 	v.AuditBytes = logs.bytes
@@ -100,13 +106,19 @@ func openKeyring(memory *securemem.Memory, set *backup.Set, shares [][]byte) (*k
 	for i, share := range shares {
 		_, seed, err := collector.Offer(share)
 		if err != nil {
-			return nil, fmt.Errorf("share file %d: %w (the backup opens with the shares %s, which the cluster had when it was taken)", i+1, err, public.Fingerprint())
+			return nil, fmt.Errorf(
+				"share file %d: %w (the backup opens with the shares %s, which the cluster had when it was taken)",
+				i+1, err, public.Fingerprint())
 		}
 		if seed == nil {
 			continue
 		}
 		defer seed.Destroy()
-		cfg := keyring.Config{Memory: memory, Cluster: a.Cluster, NextSealingNumber: func() (cloakroom.SealingNumber, error) { return 0, errors.ErrUnsupported }}
+		cfg := keyring.Config{
+			Memory:            memory,
+			Cluster:           a.Cluster,
+			NextSealingNumber: func() (cloakroom.SealingNumber, error) { return 0, errors.ErrUnsupported },
+		}
 		ring, _, err := keyring.OpenFile(cfg, a.Keyring, hybrid.NewIdentity(seed))
 		if err != nil {
 			return nil, err
@@ -120,7 +132,8 @@ func openKeyring(memory *securemem.Memory, set *backup.Set, shares [][]byte) (*k
 		}
 		return ring, nil
 	}
-	return nil, fmt.Errorf("too few shares: the backup needs %d, and has %d: give each with --share-file", public.Threshold, len(shares))
+	return nil, fmt.Errorf("too few shares: the backup needs %d, and has %d: give each with --share-file",
+		public.Threshold, len(shares))
 }
 
 var errForged = errors.New("the keys in the backup have not signed it: somebody has changed it, so use another backup")
@@ -181,8 +194,8 @@ func (v *verifier) open(token cloakroom.Token, stored []byte, isSubject bool) er
 	return err
 }
 
-// openValue finds the field of a value by trying each field's key on the record token. Under a wrong key, only one token in 64
-// decrypts to something that has the form of a pseudonym.
+// openValue finds the field of a value by trying each field's key on the record token. Under a wrong key, only one
+// token in 64 decrypts to something that has the form of a pseudonym.
 func (v *verifier) openValue(token cloakroom.Token, encrypted []byte) error {
 	failure := record.ErrRecord
 	for i := range v.fields {
@@ -190,7 +203,8 @@ func (v *verifier) openValue(token cloakroom.Token, encrypted []byte) error {
 		if err != nil {
 			return err
 		}
-		if id[6]>>4 != 4 || id[8]>>6 != 2 {
+		isUUIDv4 := id[6]>>4 == 4 && id[8]>>6 == 2
+		if !isUUIDv4 {
 			continue
 		}
 		if _, failure = v.records.ValueLen(token, v.fields[i].Number, encrypted); failure == nil {
