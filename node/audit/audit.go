@@ -67,7 +67,8 @@ type Config struct {
 	RingBytes int  // size of the memory used if File is nil, default 1 MiB
 	Sync      SyncMode
 	OnFailure OnFailure
-	// CountRepeats makes [Reads] count a read instead of writing a line, if the log already names all its people for that hour.
+	// CountRepeats makes [Reads] count a read instead of writing a line, if the log already names all its people for
+	// that hour.
 	CountRepeats bool
 	// Copy, if set, also gets the lines that were written to File. No request waits for it.
 	Copy io.Writer
@@ -191,14 +192,16 @@ func New(cfg Config) (*Log, error) {
 		stopped: make(chan struct{}),
 		chain:   newChain(cfg.After),
 	}
-	l.state.head, l.state.durable = cfg.After, cfg.After
+	l.state.head = cfg.After
+	l.state.durable = cfg.After
 	if cfg.File == nil {
 		l.ring.bytes = make([]byte, cfg.RingBytes)
 		close(l.stopped)
 		return l, nil
 	}
 	if cfg.Copy != nil {
-		l.copier.queue, l.copier.done = make(chan []byte, maxCopyWrites), make(chan struct{})
+		l.copier.queue = make(chan []byte, maxCopyWrites)
+		l.copier.done = make(chan struct{})
 		go l.copier.run(cfg.Copy) // writeLoop stops it, and waits for it
 	}
 	synced := make(chan struct{})
@@ -330,7 +333,8 @@ func (l *Log) Stats() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.stats
-	s.SyncFailures, s.NotCopied = l.syncFailures.Load(), l.copier.dropped.Load()
+	s.SyncFailures = l.syncFailures.Load()
+	s.NotCopied = l.copier.dropped.Load()
 	if !l.state.dirtySince.IsZero() {
 		s.Unsynced = max(0, now.Sub(l.state.dirtySince))
 	}

@@ -112,7 +112,8 @@ func NewCheck(kept []Head) *Check {
 	return c
 }
 
-// Folder says that the next files do not continue those before. copied is false for the files that a node is still writing.
+// Folder says that the next files do not continue those before. copied is false for the files that a node is still
+// writing.
 func (c *Check) Folder(copied bool) {
 	c.folders++
 	c.apart = true
@@ -151,6 +152,7 @@ func (c *Check) ReadNamed(name string, r io.Reader) error {
 	return err
 }
 
+// line checks the next line, and adds its entry to the current extent. A stored head proves the entries before it.
 func (c *Check) line(number uint64, line []byte) {
 	covered, stated, ok := splitLine(line)
 	if !ok {
@@ -200,6 +202,7 @@ func (c *Check) link(number uint64, covered []byte, stated Head) {
 	case len(c.logs) == 0, c.apart:
 		c.beginLog(number, covered, stated)
 	case stated == expected:
+		return
 	case stated.Seq == 1, c.mayBeginTrimmedLog(stated, timeOf(covered)):
 		c.beginLog(number, covered, stated)
 	case stated.Seq > expected.Seq && len(c.log().holes) < maxHoles:
@@ -257,20 +260,22 @@ func (c *Check) beginLog(number uint64, covered []byte, first Head) {
 // endLog judges a chain that another follows. The hashes use no key, so anybody could have written it,
 // unless a stored head was found in it.
 func (c *Check) endLog(number, next uint64) {
-	switch log := c.log(); {
+	log := c.log()
+	provenByHead := c.known && (next == 1 || log.atHead)
+	endExplained := log.lost || c.apart || provenByHead
+	switch {
 	case log.lost && !c.known:
 		log.unproven = Fault{number,
 			"the entries before this one come from a backup, and the heads that would prove them were lost"}
-	case log.lost, c.apart, c.known && (next == 1 || log.atHead):
-	case log.closed:
+	case !endExplained && log.closed:
 		log.unproven = Fault{number, "the log of a drained node ends before this entry, and no head proves its end"}
-	default:
+	case !endExplained:
 		c.fault(number, "the log begins here, and the cluster remembers nothing of what stands before it")
 	}
 	if next > 1 {
 		c.report.Trimmed = append(c.report.Trimmed, next)
 	}
-	if !c.apart || c.log().lost { // two folders may have the same log
+	if !c.apart || log.lost { // two folders may have the same log
 		c.report.Begun++
 	}
 }

@@ -127,6 +127,7 @@ func (c *comparison) explainHole(log extent, h hole) absence {
 	return headChanged
 }
 
+// judgeHoles reports each hole of an extent as a gap, and as a fault unless it is a trim or an accepted loss.
 func (c *comparison) judgeHoles(log extent) {
 	for _, h := range log.holes {
 		why := c.explainHole(log, h)
@@ -143,6 +144,7 @@ func (c *comparison) judgeHoles(log extent) {
 	}
 }
 
+// judgeEnd reports the loss with which an extent ends, and an end that is neither proven nor accepted.
 func (c *comparison) judgeEnd(log extent) {
 	if log.lost {
 		c.report.Lost = appendNew(c.report.Lost, log.loss)
@@ -177,6 +179,7 @@ func (c *comparison) judgeSplit(r *row) {
 	}
 }
 
+// judgeHead adds a stored head that the files lack to the report, with the reason for its absence.
 func (c *comparison) judgeHead(h Anchor) {
 	found := slices.ContainsFunc(c.logs, func(log extent) bool { return slices.Contains(log.heads, h.Head) })
 	if found {

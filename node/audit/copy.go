@@ -23,14 +23,16 @@ type copier struct {
 
 // add queues whole lines. Only the log's writer calls it.
 func (c *copier) add(lines []byte) {
-	switch {
-	case c.queue == nil:
-	case len(c.queue) == cap(c.queue) || c.waiting.Load() >= maxCopyBytes:
-		c.dropped.Add(uint64(bytes.Count(lines, []byte{'\n'})))
-	default:
-		c.waiting.Add(int64(len(lines)))
-		c.queue <- bytes.Clone(lines)
+	if c.queue == nil {
+		return
 	}
+	full := len(c.queue) == cap(c.queue) || c.waiting.Load() >= maxCopyBytes
+	if full {
+		c.dropped.Add(uint64(bytes.Count(lines, []byte{'\n'})))
+		return
+	}
+	c.waiting.Add(int64(len(lines)))
+	c.queue <- bytes.Clone(lines)
 }
 
 // run writes each line by itself, because a pipe keeps only short writes apart from those of the ordinary log.

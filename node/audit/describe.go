@@ -36,11 +36,13 @@ func (s FileSet) List(ctx context.Context, routine []string) (files []FileInfo, 
 		return nil, nil, err
 	}
 	defer f.Close()
-	_ = f.Sync() // otherwise a power cut could take back bytes that a backup has; a failing disk must still give its log
+	// Without the sync, a power cut could drop bytes that a backup has. A failing disk must still give its log.
+	_ = f.Sync()
 	n := min(last.size, 64<<10)
 	end, err := io.ReadAll(io.NewSectionReader(f, last.size-n, n))
 	for _, line := range slices.Backward(slices.Collect(bytes.Lines(end))) {
-		if !slices.ContainsFunc(routine, func(action string) bool { return bytes.Contains(line, []byte(`,"action":"`+action+`"`)) }) {
+		inLine := func(action string) bool { return bytes.Contains(line, []byte(`,"action":"`+action+`"`)) }
+		if !slices.ContainsFunc(routine, inLine) {
 			break
 		}
 		files[len(files)-1].Needed -= int64(len(line))

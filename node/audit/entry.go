@@ -78,7 +78,9 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 	b = c.appendTime(b, now)
 	b = append(b, `","request":`...)
 	if e.RequestID != [16]byte{} {
-		b = append(hex.AppendEncode(append(b, '"'), e.RequestID[:]), '"')
+		b = append(b, '"')
+		b = hex.AppendEncode(b, e.RequestID[:])
+		b = append(b, '"')
 	} else {
 		b = appendQuoted(b, e.Request)
 	}
@@ -119,12 +121,17 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 		b = append(b, freshMember...)
 	}
 	if e.Actor.text != "" {
-		b = append(append(append(b, `,"actor":"`...), e.Actor.text...), '"')
+		b = append(b, `,"actor":"`...)
+		b = append(b, e.Actor.text...)
+		b = append(b, '"')
 	}
-	c.buf = appendTokens(appendTokens(b, peopleKey, e.people), subjectsKey, e.subjects)
-	return c.buf
+	b = appendTokens(b, peopleKey, e.people)
+	b = appendTokens(b, subjectsKey, e.subjects)
+	c.buf = b
+	return b
 }
 
+// appendTokens appends a JSON member that lists the audit tokens in people, unless people is nil.
 func appendTokens(b []byte, key string, people []byte) []byte {
 	if people == nil {
 		return b
@@ -135,10 +142,12 @@ func appendTokens(b []byte, key string, people []byte) []byte {
 	}
 	at := len(b)
 	b = slices.Grow(b, len(people)/len(Token{})*(quotedToken+1))
-	for ; len(people) > 0; people, at = people[len(Token{}):], at+quotedToken+1 {
+	for len(people) > 0 {
 		b = b[:at+quotedToken+1]
 		(*Token)(people).quote((*[quotedToken]byte)(b[at:]))
 		b[at+quotedToken] = ','
+		people = people[len(Token{}):]
+		at += quotedToken + 1
 	}
 	b[at-1] = ']'
 	return b
@@ -152,8 +161,10 @@ func (c *encoder) appendTime(b []byte, now time.Time) []byte {
 		c.prefix = now.UTC().AppendFormat(c.prefix[:0], "2006-01-02T15:04:05.")
 	}
 	b = append(append(b, c.prefix...), "000000Z"...)
-	for at, micros := len(b)-2, now.Nanosecond()/1000; micros > 0; at, micros = at-1, micros/10 {
+	micros := now.Nanosecond() / 1000
+	for at := len(b) - 2; micros > 0; at-- {
 		b[at] = byte('0' + micros%10)
+		micros /= 10
 	}
 	return b
 }

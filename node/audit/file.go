@@ -122,8 +122,8 @@ func endLine(f *os.File) error {
 }
 
 const (
-	// checkInterval is how long Write assumes that the path still names the open file. After a rename, logrotate takes longer
-	// than that to start compressing the old file. Lines appended to the old file after that start could be lost.
+	// checkInterval is how long Write assumes that the path still names the open file. After a rename, logrotate takes
+	// longer than that to start compressing the old file. Lines appended to it after that start could be lost.
 	checkInterval = time.Millisecond
 	// createWait is how long to wait for logrotate to create a missing file.
 	createWait = 20 * time.Millisecond
@@ -179,7 +179,9 @@ func (d *diskFile) reopenIfMoved() error {
 	if err == nil && !replaced && there.Mode().IsRegular() && there.Size() < written {
 		d.size.CompareAndSwap(written, there.Size())
 		if !d.truncated.Swap(true) {
-			d.rotation.Logger.Error("audit file was truncated: take copytruncate out of logrotate's rule, because it loses entries", "file", d.path)
+			d.rotation.Logger.Error(
+				"audit file was truncated: take copytruncate out of logrotate's rule, because it loses entries",
+				"file", d.path)
 		}
 	}
 	d.mu.RUnlock()
@@ -192,7 +194,10 @@ func (d *diskFile) reopenIfMoved() error {
 	defer d.mu.Unlock()
 	if err = d.open(); errors.Is(err, fs.ErrPermission) && time.Since(d.refused) > time.Minute {
 		// logrotate creates the file as root, and changes its owner a moment later.
-		wait.Until(context.Background(), ownerWait, func() bool { err = d.open(); return err == nil })
+		wait.Until(context.Background(), ownerWait, func() bool {
+			err = d.open()
+			return err == nil
+		})
 		if err != nil {
 			d.refused = time.Now()
 		}
@@ -215,7 +220,9 @@ func (d *diskFile) open() error {
 			d.unsynced.Store(&err)
 		}
 	}
-	d.f, d.info, d.syncer = next, info, newSyncer(next, info)
+	d.f = next
+	d.info = info
+	d.syncer = newSyncer(next, info)
 	d.size.Store(info.Size())
 	return nil
 }

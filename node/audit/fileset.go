@@ -3,7 +3,6 @@ package audit
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"compress/bzip2"
 	"compress/gzip"
 	"context"
@@ -34,6 +33,11 @@ type compressedFile struct {
 	info os.FileInfo
 }
 
+// describes reports whether info is of the remembered file, and that file has not changed.
+func (c compressedFile) describes(info os.FileInfo) bool {
+	return os.SameFile(c.info, info) && c.size == info.Size() && c.info.ModTime().Equal(info.ModTime())
+}
+
 // NoEntries names an empty file in the copy of a log. It shows that the log had no entries, and is not missing.
 const NoEntries = "no-entries"
 
@@ -43,8 +47,8 @@ const IndexFolder = "audit-index"
 // ErrNotRegular says that a log goes to a pipe or a device.
 var ErrNotRegular = errors.New("it is not a regular file")
 
-// CopyName returns the name for a copy of a file, given its handle from [FileSet.Files]. The name stays the same when the file is
-// rotated. The name of a compressed file is that of the plain one with a "z" at its end.
+// CopyName returns the name for a copy of a file, given its handle from [FileSet.Files]. The name stays the same when
+// the file is rotated. The name of a compressed file is that of the plain one with a "z" at its end.
 func CopyName(handle string) string {
 	id, _, _ := strings.Cut(handle, ":")
 	return "audit.log." + filepath.Base(id)
@@ -90,14 +94,21 @@ func Decompress(file io.Reader) (text io.Reader, plain bool, err error) {
 
 // holds reports whether a file of that name belongs to the log.
 func (s FileSet) holds(name string) bool {
-	rest, ours := strings.CutPrefix(name, s.Live)
+	if name != filepath.Base(name) {
+		return false
+	}
+	if s.Live == "" {
+		return name != IndexFolder
+	}
+	rest, hasPrefix := strings.CutPrefix(name, s.Live)
 	rotated := len(rest) > 1 && (rest[0] == '.' || rest[0] == '-') && rest[1] >= '0' && rest[1] <= '9'
-	return ours && name == filepath.Base(name) && (s.Live == "" && name != IndexFolder || rest == "" || rotated)
+	return hasPrefix && (rest == "" || rotated)
 }
 
 // open opens a file and reads its first entry. An empty file has the zero Head.
 func (s FileSet) open(name string) (*os.File, logFile, error) {
-	path, v := filepath.Join(s.Dir, name), logFile{name: name}
+	path := filepath.Join(s.Dir, name)
+	v := logFile{name: name}
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, v, ErrNotRegular // reading a pipe would take lines out of it
 	}
@@ -112,7 +123,7 @@ func (s FileSet) open(name string) (*os.File, logFile, error) {
 	v.size = info.Size()
 	if s.compressed != nil {
 		known, _ := s.compressed.Load(path)
-		if c, ok := known.(compressedFile); ok && os.SameFile(c.info, info) && c.size == v.size && c.info.ModTime().Equal(info.ModTime()) {
+		if c, ok := known.(compressedFile); ok && c.describes(info) {
 			return f, c.logFile, nil
 		}
 	}
@@ -176,11 +187,15 @@ func (s FileSet) listFiles(ctx context.Context) (list []logFile, faults []string
 			add(name)
 		}
 	}
-	if err = cmp.Or(err, ctx.Err()); err != nil {
+	if err == nil {
+		err = ctx.Err()
+	}
+	if err != nil {
 		faults = append(faults, fmt.Sprintf("the files cannot be listed: %v", err))
 	}
 	s.sortFiles(list)
-	return slices.CompactFunc(list, func(a, b logFile) bool { return a.first == b.first && a.blanks == b.blanks }), faults
+	sameFile := func(a, b logFile) bool { return a.first == b.first && a.blanks == b.blanks }
+	return slices.CompactFunc(list, sameFile), faults
 }
 
 // reopen opens a file that was listed, and may have another name by now.

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -97,13 +98,16 @@ func (x *Index) Update(ctx context.Context, logs []FileSet) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	err := u.prune(slices.Concat(lists...))
+	firstErr := u.prune(slices.Concat(lists...))
 	for i, list := range lists {
 		for _, v := range slices.Backward(list) {
-			err = cmp.Or(err, u.file(ctx, x.cached(logs[i]), &v))
+			err := u.file(ctx, x.cached(logs[i]), &v) // a failure does not stop the other files
+			if firstErr == nil {
+				firstErr = err
+			}
 		}
 	}
-	return err
+	return firstErr
 }
 
 func (x *Index) cached(files FileSet) FileSet {
@@ -121,7 +125,7 @@ type indexUpdate struct {
 }
 
 // prune deletes the index of files that are gone, and more while room is lacking: a full disk would stop the log.
-func (u *indexUpdate) prune(files []logFile) (err error) {
+func (u *indexUpdate) prune(files []logFile) (firstErr error) {
 	ids := map[string]bool{}
 	for _, v := range files {
 		ids[v.id()] = true
@@ -129,9 +133,13 @@ func (u *indexUpdate) prune(files []logFile) (err error) {
 	full := true
 	for name, ours := range u.stored {
 		full = full && u.cfg.Room() < 0
-		if ours && (full || !ids[name[:len(name)-len(filepath.Ext(name))]]) {
+		logExists := ids[strings.TrimSuffix(name, filepath.Ext(name))]
+		if ours && (full || !logExists) {
 			delete(u.stored, name)
-			err = cmp.Or(err, os.RemoveAll(filepath.Join(u.cfg.Dir, name)))
+			err := os.RemoveAll(filepath.Join(u.cfg.Dir, name))
+			if firstErr == nil {
+				firstErr = err
+			}
 		}
 	}
 	for name := range u.built {
@@ -144,7 +152,7 @@ func (u *indexUpdate) prune(files []logFile) (err error) {
 			u.compressed.Delete(path)
 		}
 	}
-	return err
+	return firstErr
 }
 
 // file indexes what is missing of one file.
@@ -187,8 +195,12 @@ func (u *indexUpdate) open(ctx context.Context, files FileSet, v *logFile) (*os.
 // has reports whether a part has its index. It checks each index once after the node's start.
 func (u *indexUpdate) has(ctx context.Context, files FileSet, v *logFile, number int) bool {
 	name := partName(v, number)
-	if b, known := u.built[name]; known || !u.stored[name] || ctx.Err() != nil {
-		return known && (!b.source.AtEOF || b.source.End >= v.size)
+	if b, known := u.built[name]; known {
+		hasGrown := b.source.AtEOF && b.source.End < v.size
+		return !hasGrown
+	}
+	if !u.stored[name] || ctx.Err() != nil {
+		return false
 	}
 	f, err := u.open(ctx, files, v)
 	if err != nil {
@@ -238,11 +250,18 @@ func (u *indexUpdate) build(ctx context.Context, files FileSet, v *logFile, numb
 	return err
 }
 
+// mayWrite returns the reason why no further part can be indexed. If there is none, it creates the index's folder.
 func (u *indexUpdate) mayWrite(ctx context.Context) error {
 	if u.cfg.Room() < 4*u.cfg.PartBytes { // well above the point at which prune deletes
 		return ErrNoRoom
 	}
-	return cmp.Or(u.failed, ctx.Err(), os.MkdirAll(u.cfg.Dir, 0o700))
+	if u.failed != nil {
+		return u.failed
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return os.MkdirAll(u.cfg.Dir, 0o700)
 }
 
 // write stores the index of a part. The sync keeps its pages from piling up in front of the log's own syncs.

@@ -19,12 +19,13 @@ import (
 //	20     a random salt
 //	4      the length of the summary
 //	…      the summary: the JSON of [indexSummary]
-//	…      blocks of entries: the first 16 bytes of 64 hashes, then the texts of those entries under DEFLATE, one on each line
+//	…      blocks of entries: the first 16 bytes of 64 hashes, then the texts of those entries under DEFLATE,
+//	       one on each line
 //	…      buckets: for each audit token, its first 7 bytes, and the position of its entry within the part in 3 bytes
 //
-// The summary and each block are under XChaCha20-Poly1305. The nonce is the salt and the block's number, which is -1 for the
-// summary. The additional data is the file's name. The text of an entry ends where its list of people begins, and is empty if it names
-// nobody. An entry that every search must see is whole, and listed under the zero token.
+// The summary and each block are under XChaCha20-Poly1305. The nonce is the salt and the block's number, which is -1
+// for the summary. The additional data is the file's name. The text of an entry ends where its list of people begins,
+// and is empty if it names nobody. An entry that every search must see is whole, and listed under the zero token.
 const (
 	indexFormat   = 1
 	saltBytes     = 20
@@ -53,7 +54,8 @@ type indexSummary struct {
 	Ends     []byte      // where each block ends, in 4 bytes, counted from the end of the summary
 }
 
-// source ties an index to the bytes of its file, so that it is not used after the file was cut short, replaced or completed.
+// source ties an index to the bytes of its file, so that it is not used after the file was cut short, replaced or
+// completed.
 type source struct {
 	End   int64
 	AtEOF bool

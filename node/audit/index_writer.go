@@ -15,10 +15,10 @@ import (
 
 const chunkBytes = 1 << 10
 
-// chunks holds the bytes of a block in pieces of at most chunkBytes. Unlike one slice, it grows without leaving garbage.
+// chunks holds the bytes of a block in pieces of at most chunkBytes. Unlike one slice, it grows without garbage.
 type chunks [][]byte
 
-// indexWriter collects the index of one part at a time. It holds that index once, and reuses the memory for the next part.
+// indexWriter collects the index of one part at a time. It holds that index once, and reuses the memory for the next.
 type indexWriter struct {
 	key      monthKey[Cipher] // only tells which entries share a key
 	keyTimes map[keyID]time.Time
@@ -82,6 +82,7 @@ func (w *indexWriter) emptyChunk() []byte {
 	return chunk[:0]
 }
 
+// add indexes the next entry: its audit tokens, its text without them, and the start of its hash.
 func (w *indexWriter) add(covered []byte, head Head, at time.Time) {
 	_, list, read := bytes.Cut(covered, []byte(peopleKey))
 	if !read {
@@ -108,12 +109,14 @@ func (w *indexWriter) add(covered []byte, head Head, at time.Time) {
 	}
 }
 
-// concernsEverybody reports whether a line without the people of a read can make the answer about any person incomplete.
+// concernsEverybody reports whether a line without the people of a read can make the answer about any person
+// incomplete.
 func concernsEverybody(covered []byte, at time.Time, hasSubjects bool) bool {
 	s := Search{Query: Query{History: !hasSubjects}, last: at}
 	return s.matchUnnamed(covered) != nil || s.unnamed > 0 || !s.Unnamed.IsZero() || len(s.Gaps) > 0
 }
 
+// post records in the token's bucket that the current entry has the token.
 func (w *indexWriter) post(t *Token) {
 	posting := [postingBytes]byte{tokenPrefix: byte(w.entries >> 16), byte(w.entries >> 8), byte(w.entries)}
 	copy(posting[:], t[:tokenPrefix])

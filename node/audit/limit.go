@@ -10,7 +10,7 @@ const (
 	// limitWindow. Further entries are counted, and one line reports their number.
 	maxLinesPerWindow = 10
 	limitWindow       = 5 * time.Minute
-	// maxLimitKeys bounds the limitKeys that are tracked. Beyond it, new callers share the limits of unauthenticated ones.
+	// maxLimitKeys bounds the tracked limitKeys. Beyond it, new callers share the limits of unauthenticated ones.
 	maxLimitKeys = 1024
 )
 

@@ -29,7 +29,8 @@ type Loss struct {
 }
 
 func (l Loss) String() string {
-	return fmt.Sprintf("any entries between %s and %s are missing, because the log was restored from a backup", formatTime(l.From), formatTime(l.To))
+	return fmt.Sprintf("any entries between %s and %s are missing, because the log was restored from a backup",
+		formatTime(l.From), formatTime(l.To))
 }
 
 // Covers reports whether the loss explains the absence of an entry that the node reported at that time.
@@ -50,8 +51,8 @@ func parseLoss(covered []byte, head Head) (_ Loss, found bool) {
 // LossFile returns the name of the file for a [FileSet.LossLine].
 func LossFile(restored time.Time) string { return fmt.Sprint("audit.log.end-", restored.UnixMilli()) }
 
-// LossLine returns the line that ends a restored log, or nil if the log is empty or has ended. completeUntil returns a time
-// before which the node wrote no entry after the given one, or the zero time.
+// LossLine returns the line that ends a restored log, or nil if the log is empty or has ended. completeUntil returns a
+// time before which the node wrote no entry after the given one, or the zero time.
 func (s FileSet) LossLine(restored time.Time, completeUntil func(Head) time.Time) []byte {
 	covered, head := s.lastLine()
 	if _, ended := parseLoss(covered, head); ended || head.Seq == 0 || hasAction(covered, ActionEnd) {

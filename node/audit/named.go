@@ -6,19 +6,20 @@ import (
 	"cloakroom/internal/hashmap"
 )
 
-// period is the time in which the log names a person only once for each kind of read: one hour of the clock. A failed fsync also
-// ends it, because the kernel may have dropped the lines that named them.
+// period is the time in which the log names a person only once for each kind of read: one hour of the clock. A failed
+// fsync also ends it, because the kernel may have dropped the lines that named them.
 type period struct {
 	hour         int64
 	syncFailures uint64
 }
 
-// maxKinds bounds the kinds of reads that are packed eight to a map entry in one period. Further kinds get their own entries.
+// maxKinds bounds the kinds of reads that are packed eight to a map entry in one period. Further kinds get their own
+// entries.
 const maxKinds = 4096
 
-// namedSet remembers whom the log has named in a period. It maps a mark, which is a hash of the pseudonym, to a byte with one bit
-// for each of eight kinds of reads, so that ten services that read the same people do not take ten times the memory. If a mark is
-// evicted, the person is named again.
+// namedSet remembers whom the log has named in a period. It maps a mark, which is a hash of the pseudonym, to a byte
+// with one bit for each of eight kinds of reads, so that ten services that read the same people do not take ten times
+// the memory. If a mark is evicted, the person is named again.
 type namedSet struct {
 	period    period
 	positions sync.Map // kind → markPosition
@@ -34,6 +35,7 @@ type markPosition struct {
 	bit   byte
 }
 
+// positionOf returns the position of a kind of read, and assigns the next free one to a new kind.
 func (n *namedSet) positionOf(kind uint64) markPosition {
 	if p, known := n.positions.Load(kind); known {
 		return p.(markPosition)

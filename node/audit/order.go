@@ -11,10 +11,7 @@ import (
 // sortFiles sorts files in the order in which they were written. A clock can be wrong, so it sorts
 // by the number of the first entry. If the chain has restarted, numbers repeat, and it sorts by time.
 func (s FileSet) sortFiles(list []logFile) {
-	byNumber := func(a, b logFile) int {
-		return cmp.Or(cmp.Compare(a.first.Seq, b.first.Seq), cmp.Compare(a.blanks, b.blanks))
-	}
-	// While a file is being compressed, it exists twice. The complete original has the shorter name, and so sorts first.
+	// While a file is being compressed, it exists twice. The complete original has the shorter name, so it sorts first.
 	slices.SortFunc(list, func(a, b logFile) int {
 		longer := 0 // of two copies of a file, the longer sorts first, because listFiles keeps only the first
 		if a.plain && b.plain {
@@ -22,12 +19,28 @@ func (s FileSet) sortFiles(list []logFile) {
 		}
 		return cmp.Or(byTime(a, b), byNumber(a, b), longer, cmp.Compare(len(a.name), len(b.name)))
 	})
+	if !s.chainRestarts(list) {
+		slices.SortStableFunc(list, byNumber)
+	}
+}
+
+// chainRestarts reports whether files that are sorted by time hold more than one hash chain.
+func (s FileSet) chainRestarts(list []logFile) bool {
+	isCopy := s.Live == ""
 	for i := 1; i < len(list); i++ {
-		if v := list[i]; v.first.Seq == 1 && v.first != list[0].first || s.Live == "" && byNumber(list[i-1], v) > 0 && s.endsLog(list[i-1].name) {
-			return
+		if first := list[i].first; first.Seq == 1 && first != list[0].first {
+			return true
+		}
+		numbersGoBack := byNumber(list[i-1], list[i]) > 0
+		if isCopy && numbersGoBack && s.endsLog(list[i-1].name) {
+			return true
 		}
 	}
-	slices.SortStableFunc(list, byNumber)
+	return false
+}
+
+func byNumber(a, b logFile) int {
+	return cmp.Or(cmp.Compare(a.first.Seq, b.first.Seq), cmp.Compare(a.blanks, b.blanks))
 }
 
 // endsLog reports whether a file ends with a loss or an [ActionEnd].
@@ -84,7 +97,8 @@ func (s FileSet) lastLine() (covered []byte, head Head) {
 	}
 	covered, head = s.lastLineOf(list[len(list)-1].name)
 	if len(list) > 1 && hasAction(covered, actionLost) && head == list[len(list)-1].first {
-		if line, before := s.lastLineOf(list[len(list)-2].name); before.Seq >= head.Seq { // somebody has put the lost entries back
+		line, before := s.lastLineOf(list[len(list)-2].name)
+		if before.Seq >= head.Seq { // somebody has put the lost entries back
 			return line, before
 		}
 	}
@@ -104,9 +118,11 @@ func (s FileSet) lastLineOf(name string) (covered []byte, head Head) {
 		}
 	}
 	lines := bufio.NewScanner(text)
-	for lines.Buffer(nil, 5*maxLine); lines.Scan(); {
+	lines.Buffer(nil, 5*maxLine)
+	for lines.Scan() {
 		if line, stated, whole := splitLine(lines.Bytes()); whole {
-			covered, head = append(covered[:0], line...), stated
+			covered = append(covered[:0], line...)
+			head = stated
 		}
 	}
 	if lines.Err() != nil {

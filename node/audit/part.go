@@ -3,7 +3,6 @@ package audit
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"io"
 	"math"
@@ -11,8 +10,8 @@ import (
 	"time"
 )
 
-// part summarizes the lines that start within one stretch of a file's text. Part n begins at n × [IndexConfig.PartBytes],
-// so the parts of a plain file can be read in any order.
+// part summarizes the lines that start within one stretch of a file's text. Part n begins at
+// n × [IndexConfig.PartBytes], so the parts of a plain file can be read in any order.
 type part struct {
 	First    []byte // the first entry; nil if there is none
 	Last     Head
@@ -63,7 +62,10 @@ func (r *partReader) eachLine(ctx context.Context, visit func(line []byte)) (fin
 	r.number++
 	for r.offset < int64(r.number)*r.partBytes {
 		if ctx.Err() != nil || r.lines.Err() != nil || !r.lines.Scan() {
-			return true, cmp.Or(ctx.Err(), r.lines.Err())
+			if err := ctx.Err(); err != nil {
+				return true, err
+			}
+			return true, r.lines.Err()
 		}
 		visit(r.lines.Bytes())
 	}
@@ -79,15 +81,21 @@ func (r *partReader) summarize(ctx context.Context, visit func(covered []byte, h
 			p.Repeats = p.Repeats || len(line) == 0
 			return
 		}
-		if _, lost := parseLoss(covered, head); lost || p.First != nil && c.next(covered) != head {
+		_, lost := parseLoss(covered, head)
+		breaksChain := p.First != nil && c.next(covered) != head
+		if lost || breaksChain {
 			p.Irregular = true
 		}
 		if p.First == nil {
 			p.First = bytes.Clone(line)
 		}
-		c.head, p.LastTime = head, timeOf(covered)
+		c.head = head
+		p.LastTime = timeOf(covered)
 		visit(covered, head, p.LastTime)
 	})
-	p.Last, p.Final, p.End, p.Irregular = c.head, final, r.offset, p.Irregular || p.Repeats || err != nil
+	p.Last = c.head
+	p.Final = final
+	p.End = r.offset
+	p.Irregular = p.Irregular || p.Repeats || err != nil
 	return p
 }

@@ -60,7 +60,8 @@ func NewReads(log *Log, keys Keys, replaced ...Replacement) (*Reads, error) {
 func (r *Reads) Record(e *Entry, people []cloakroom.Pseudonym) error {
 	f := r.scratch.Get().(*newPeople)
 	defer r.scratch.Put(f)
-	named, kind := r.currentSet(f), r.kindOf(e)
+	named := r.currentSet(f)
+	kind := r.kindOf(e)
 	place := named.positionOf(kind)
 	r.findNew(f, named, place, people)
 	if len(f.marks) > 0 {
@@ -86,7 +87,8 @@ func (r *Reads) Record(e *Entry, people []cloakroom.Pseudonym) error {
 func (r *Reads) Write(ctx context.Context, e *Entry, people []cloakroom.Pseudonym) error {
 	f := r.scratch.Get().(*newPeople)
 	defer r.scratch.Put(f)
-	f.at, f.tokens = r.log.cfg.Now(), slices.Grow(f.tokens[:0], len(people)*len(Token{}))
+	f.at = r.log.cfg.Now()
+	f.tokens = slices.Grow(f.tokens[:0], len(people)*len(Token{}))
 	for i := range people {
 		f.tokens = append(f.tokens, people[i][:]...)
 	}
@@ -128,7 +130,8 @@ func (r *Reads) currentSet(f *newPeople) *namedSet {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// Read the clock again, or a delayed read would bring back the previous hour.
-	if n, now := r.named.Load(), look(); n == nil || n.period != now {
+	now := look()
+	if n := r.named.Load(); n == nil || n.period != now {
 		r.named.Store(&namedSet{period: now, marks: hashmap.Map{MaxBytes: r.log.cfg.MaxNamedBytes}})
 	}
 	return r.named.Load()
@@ -142,10 +145,12 @@ func (r *Reads) findNew(f *newPeople, n *namedSet, at markPosition, people []clo
 	}
 	n.marks.Prefetch(marks)
 	// Reserve the space now. If append had to move f.tokens, plain pseudonyms would stay behind in the old array.
-	f.marks, f.tokens = marks[:0], slices.Grow(f.tokens[:0], len(people)*len(Token{}))
+	f.tokens = slices.Grow(f.tokens[:0], len(people)*len(Token{}))
+	f.marks = marks[:0]
 	for i, mark := range marks {
 		if kinds, _ := n.marks.Get(mark); kinds&at.bit == 0 {
-			f.marks, f.tokens = append(f.marks, mark), append(f.tokens, people[i][:]...)
+			f.marks = append(f.marks, mark)
+			f.tokens = append(f.tokens, people[i][:]...)
 		}
 	}
 }
@@ -203,7 +208,10 @@ func (r *Reads) count(kind uint64, e *Entry, since time.Time, times int) bool {
 	if since.Before(sum.since) {
 		sum.since = since
 	}
-	sum.Asked, sum.Found, sum.Missing, sum.Times = sum.Asked+e.Asked, sum.Found+e.Found, sum.Missing+e.Missing, sum.Times+times
+	sum.Times += times
+	sum.Asked += e.Asked
+	sum.Found += e.Found
+	sum.Missing += e.Missing
 	sum.Withheld += e.Withheld
 	return true
 }
@@ -212,7 +220,8 @@ func (r *Reads) count(kind uint64, e *Entry, since time.Time, times int) bool {
 // the next call. One goroutine calls it, once a minute.
 func (r *Reads) Flush() {
 	r.mu.Lock()
-	repeats, lost := r.repeats, r.lost
+	lost := r.lost
+	repeats := r.repeats
 	r.repeats = map[uint64]*Entry{}
 	r.mu.Unlock()
 	if lost.Times > 0 && r.log.Note(&lost) {
@@ -237,13 +246,15 @@ func (r *Reads) Gaps(in Span) (gaps []string) {
 		gaps = append(gaps, unrecorded(r.lost.Times, r.lost.since, now))
 	}
 	if cfg := &r.log.cfg; cfg.OnFailure == Count && cfg.After.Seq > 0 && in.Overlaps(time.Time{}, r.started) {
-		gaps = append(gaps, "audit.on_failure is count, so the node cannot tell whether it recorded all reads before its start at "+formatTime(r.started))
+		gaps = append(gaps, "audit.on_failure is count, "+
+			"so the node cannot tell whether it recorded all reads before its start at "+formatTime(r.started))
 	}
 	return gaps
 }
 
 func unrecorded(reads int, from, to time.Time) string {
-	return fmt.Sprintf("%d reads between %s and %s were answered without a record", reads, formatTime(from), formatTime(to))
+	return fmt.Sprintf("%d reads between %s and %s were answered without a record",
+		reads, formatTime(from), formatTime(to))
 }
 
 // Close flushes the counts and destroys the key.

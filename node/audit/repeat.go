@@ -24,20 +24,23 @@ func (d *diskFile) missed() bool {
 		return false
 	}
 	there, err := os.Stat(d.path)
-	if err == nil && os.SameFile(there, d.info) || err != nil && !errors.Is(err, fs.ErrNotExist) {
+	replaced := err == nil && !os.SameFile(there, d.info)
+	gone := errors.Is(err, fs.ErrNotExist)
+	if !replaced && !gone {
 		d.checkedAt = now
 		return false
 	}
 	return !untouched(filepath.Dir(d.path), d.info)
 }
 
-// untouched reports whether a file is in dir, with no compressed copy such as NAME.gz beside it. A compressor creates that copy
-// before it reads, so without one it cannot have begun to read the file.
+// untouched reports whether a file is in dir, with no compressed copy such as NAME.gz beside it. A compressor creates
+// that copy before it reads, so without one it cannot have begun to read the file.
 func untouched(dir string, file fs.FileInfo) bool {
 	entries, _ := os.ReadDir(dir) // on an error the result is false, which is the safe answer
 	for _, entry := range entries {
 		if info, err := entry.Info(); err == nil && os.SameFile(info, file) {
-			return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), entry.Name()+".") })
+			isCopy := func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), entry.Name()+".") }
+			return !slices.ContainsFunc(entries, isCopy)
 		}
 	}
 	return false
@@ -83,13 +86,15 @@ func (r *repeats) skip(c *chain, line []byte) bool {
 		r.hashes = append(r.hashes, c.head.Hash)
 	}
 	if len(line) == 0 {
-		r.expected, r.last = true, 0
+		r.expected = true
+		r.last = 0
 	} else if r.expected {
 		r.expected = r.known(c, line)
 	}
 	return r.expected
 }
 
+// known reports whether a line is an exact copy of a recent entry, and directly follows the previous copy, if any.
 func (r *repeats) known(c *chain, line []byte) bool {
 	covered, stated, whole := splitLine(line)
 	if !whole || stated.Seq > c.head.Seq || c.head.Seq-stated.Seq >= uint64(len(r.hashes)-1) {

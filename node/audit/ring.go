@@ -26,7 +26,8 @@ func (r *ring) appendTo(dst []byte) []byte {
 		return append(dst, r.bytes[:r.total]...)
 	}
 	at := r.total % len(r.bytes)
-	older, newer := r.bytes[at:], r.bytes[:at]
+	older := r.bytes[at:]
+	newer := r.bytes[:at]
 	if end := bytes.IndexByte(older, '\n'); end >= 0 {
 		return append(append(dst, older[end+1:]...), newer...)
 	}

@@ -38,6 +38,7 @@ func (d *diskFile) rotateIfFull(n int) {
 	}
 }
 
+// rotate gives the file the next number, begins a new file, and deletes the rotated files beyond [Rotation.Keep].
 func (d *diskFile) rotate() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -55,15 +56,21 @@ func (d *diskFile) rotate() error {
 	if err := os.Rename(d.path, d.rotatedPath(next)); err != nil {
 		return err
 	}
-	if err := errors.Join(d.open(), syncDir(filepath.Dir(d.path))); err != nil || d.rotation.Keep <= 0 {
+	if err := errors.Join(d.open(), syncDir(filepath.Dir(d.path))); err != nil {
 		return err
 	}
 	numbers = append(numbers, next)
-	old := numbers[:max(0, len(numbers)-d.rotation.Keep)]
-	if len(old) > 0 {
-		d.noteKept(numbers[len(old)])
+	excess := len(numbers) - d.rotation.Keep
+	if d.rotation.Keep <= 0 || excess <= 0 {
+		return nil
 	}
-	err = d.recordRetired(old) // they are deleted even if this fails, because the disk may be full
+	d.noteKept(numbers[excess])
+	return d.deleteRotated(numbers[:excess])
+}
+
+// deleteRotated records the rotated files with those numbers as retired, and deletes them.
+func (d *diskFile) deleteRotated(old []int) error {
+	err := d.recordRetired(old) // they are deleted even if this fails, because the disk may be full
 	for _, number := range old {
 		if gone := os.Remove(d.rotatedPath(number)); !errors.Is(gone, os.ErrNotExist) {
 			err = errors.Join(err, gone)
@@ -75,7 +82,8 @@ func (d *diskFile) rotate() error {
 // maxRetired bounds the list of the files that [Rotation.Keep] has deleted.
 const maxRetired = 4096
 
-// retiredList is that list on disk. It is one line of JSON, so in a copy of the log's folder it counts as a file without entries.
+// retiredList is that list on disk. It is one line of JSON, so in a copy of the log's folder it counts as a file
+// without entries.
 type retiredList struct {
 	Format int      `json:"format"`
 	Files  []string `json:"files"`
@@ -92,13 +100,15 @@ func (s FileSet) Retired() []string {
 	return list.Files
 }
 
-// recordRetired adds files to the list. It does not sync, because requests wait, and without the list backups only keep them longer.
+// recordRetired adds files to the retiredList. It does not sync, because requests wait, and without the list backups
+// only keep the files longer.
 func (d *diskFile) recordRetired(numbers []int) error {
 	if len(numbers) == 0 {
 		return nil
 	}
 	s := d.files()
-	ids, path := s.Retired(), s.retiredPath()
+	ids := s.Retired()
+	path := s.retiredPath()
 	for _, number := range numbers {
 		if id, _, found := strings.Cut(s.Handle(filepath.Base(d.rotatedPath(number))), ":"); found {
 			ids = append(ids, id)

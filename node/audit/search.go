@@ -86,7 +86,8 @@ type Search struct {
 	Progress func(done, total int64)
 	// Yield, if set, runs after each line of a scan.
 	Yield func()
-	// Index, if set, speeds up a query for People. Found then gets the newest parts of the log first, and may get a line twice.
+	// Index, if set, speeds up a query for People. Found then gets the newest parts of the log first, and may get a
+	// line twice.
 	Index *Index
 	// Anchors holds the reported entries to look for. The search removes those that it finds, those that lie
 	// in files outside the span, and those that are part of Gaps or Lost.
@@ -95,7 +96,8 @@ type Search struct {
 	Gaps []string
 	// GapEnds has, for some of Gaps, the time after which they lack nothing.
 	GapEnds map[string]time.Time
-	// FirstCall is the time of the earliest call that names one of People. Fresh has those in a line with [Entry.Fresh].
+	// FirstCall is the time of the earliest call that names one of People. Fresh has those of People who are in a line
+	// with [Entry.Fresh].
 	FirstCall time.Time
 	Fresh     []cloakroom.Pseudonym
 	// Lost has the losses that restores have recorded in the log.
@@ -144,10 +146,12 @@ func (s *Search) Files(ctx context.Context, files FileSet) {
 	// entries of any time.
 	inFuture := !s.Now.IsZero() && len(list) > 0 && !list[len(list)-1].at.Before(s.Now.Add(time.Hour))
 	dated := slices.IsSortedFunc(list, byTime) && !inFuture
-	for ; dated && len(list) > 1 && !s.From.IsZero() && list[1].at.Add(time.Hour).Before(s.From); list = list[1:] {
+	for dated && len(list) > 1 && !s.From.IsZero() && list[1].at.Add(time.Hour).Before(s.From) {
 		s.dropAnchors(func(a Anchor) bool { return a.Head.Seq >= list[0].first.Seq && a.Head.Seq < list[1].first.Seq })
+		list = list[1:]
 	}
-	end := slices.IndexFunc(list, func(v logFile) bool { return dated && !s.To.IsZero() && v.at.After(s.To.Add(time.Hour)) })
+	afterSpan := func(v logFile) bool { return dated && !s.To.IsZero() && v.at.After(s.To.Add(time.Hour)) }
+	end := slices.IndexFunc(list, afterSpan)
 	if end < 0 {
 		end = len(list)
 	}
@@ -238,9 +242,13 @@ func (s *Search) end() {
 	}
 }
 
+// gap adds a text to s.Gaps, once. After maxFaults texts, it only notes that there are more.
 func (s *Search) gap(format string, args ...any) {
-	switch text := fmt.Sprintf(format, args...); {
-	case slices.Contains(s.Gaps, text):
+	text := fmt.Sprintf(format, args...)
+	if slices.Contains(s.Gaps, text) {
+		return
+	}
+	switch {
 	case len(s.Gaps) < maxFaults:
 		s.Gaps = append(s.Gaps, text)
 	case len(s.Gaps) == maxFaults:

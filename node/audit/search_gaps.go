@@ -13,8 +13,11 @@ func (s *Search) log() *extent { return &s.logs[len(s.logs)-1] }
 // recordEntry adds the next entry to the extents.
 func (s *Search) recordEntry(head Head, at time.Time) {
 	open := len(s.logs) > 0 && !s.log().lost
+	if open && head.Seq == s.log().last+1 {
+		s.extendTo(head, at)
+		return
+	}
 	switch {
-	case open && head.Seq == s.log().last+1:
 	case s.breaks == maxHoles:
 		s.gap(moreGaps)
 	case open && head.Seq > s.log().last:
@@ -66,12 +69,11 @@ func (s *Search) reportGaps() {
 	s.Lost = slices.Concat(report.Lost, s.Lost)
 	absent := report.absentHeads
 	for _, g := range report.gaps {
-		switch {
-		case g.why == headLost: // the caller gets every loss, to join those of all logs
-		case s.Overlaps(g.when.From, g.when.To):
+		if g.why != headLost { // the caller gets every loss in s.Lost, to join those of all logs
+			if !s.Overlaps(g.when.From, g.when.To) {
+				continue
+			}
 			s.describeGap(g)
-		default:
-			continue
 		}
 		absent = slices.DeleteFunc(absent, g.includes) // they would repeat this gap
 	}

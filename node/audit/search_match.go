@@ -94,8 +94,11 @@ func (s *Search) matchRefused(front []byte) error {
 		return nil
 	}
 	_, actor, has := bytes.Cut(front, []byte(`,"actor":"`))
-	if !has || !s.Overlaps(s.last, s.last) || !s.byCaller(front) ||
-		!bytes.Contains(front, []byte(`,"outcome":"budget"`)) && !bytes.Contains(front, []byte(`,"over_budget":`)) {
+	if !has || !s.Overlaps(s.last, s.last) || !s.byCaller(front) {
+		return nil
+	}
+	refused := bytes.Contains(front, []byte(`,"outcome":"budget"`)) || bytes.Contains(front, []byte(`,"over_budget":`))
+	if !refused {
 		return nil
 	}
 	actor, _, _ = bytes.Cut(actor, []byte(`"`))
@@ -124,10 +127,21 @@ func (s *Search) decode(front []byte) (line *Line, err error) {
 	return line, err
 }
 
-// namedCalls lists the actions whose people older releases did not record. Each maps to an outcome whose line now always names
-// the people, so such a line without people comes from an older release.
-var namedCalls = map[string]string{"deposit": "intent", "update": "intent", "erase": "intent", "tie": "intent", "lookup": "ok",
-	"hold": "intent", "lift-hold": "intent", "restrict": "intent", "lift-restriction": "intent", "object": "intent", "lift-objection": "intent"}
+// namedCalls lists the actions whose people older releases did not record. Each maps to an outcome whose line now
+// always names the people, so such a line without people comes from an older release.
+var namedCalls = map[string]string{
+	"deposit":          "intent",
+	"update":           "intent",
+	"erase":            "intent",
+	"tie":              "intent",
+	"lookup":           "ok",
+	"hold":             "intent",
+	"lift-hold":        "intent",
+	"restrict":         "intent",
+	"lift-restriction": "intent",
+	"object":           "intent",
+	"lift-objection":   "intent",
+}
 
 // matchUnnamed handles a line without audit tokens. It notes reads and changes that an older release
 // recorded, and actionGap lines.
@@ -136,8 +150,13 @@ func (s *Search) matchUnnamed(covered []byte) error {
 	action, rest, _ := bytes.Cut(action, []byte(`"`))
 	switch {
 	case actions.Has(actions.Action(action), actions.ReadsValues):
-		if s.Overlaps(s.last, s.last) && bytes.Contains(covered, s.by) && bytes.Contains(rest, []byte(`"outcome":"ok"`)) && !bytes.Contains(rest, []byte(`"found":0,`)) {
-			s.unnamed, s.older = s.unnamed+1, later(s.older, s.last)
+		if !s.Overlaps(s.last, s.last) || !bytes.Contains(covered, s.by) {
+			return nil
+		}
+		returnedValues := bytes.Contains(rest, []byte(`"outcome":"ok"`)) && !bytes.Contains(rest, []byte(`"found":0,`))
+		if returnedValues {
+			s.unnamed++
+			s.older = later(s.older, s.last)
 		}
 	case s.History && namedCalls[string(action)] != "":
 		if s.Overlaps(s.last, s.last) && bytes.Contains(rest, []byte(`"outcome":"`+namedCalls[string(action)]+`"`)) {
@@ -157,13 +176,15 @@ func (s *Search) matchUnnamed(covered []byte) error {
 func (s *Search) switchKey() error {
 	changed, err := s.key.switchTo(s.last)
 	if changed {
-		s.tokens, s.rawTokens = s.tokens[:0], s.rawTokens[:0]
+		s.tokens = s.tokens[:0]
+		s.rawTokens = s.rawTokens[:0]
 		for i := range s.People {
 			var token Token
 			s.key.cipher.Encrypt(token[:], s.People[i][:])
 			var quoted [quotedToken]byte
 			token.quote(&quoted)
-			s.tokens, s.rawTokens = append(s.tokens, quoted[:]), append(s.rawTokens, token)
+			s.tokens = append(s.tokens, quoted[:])
+			s.rawTokens = append(s.rawTokens, token)
 		}
 	}
 	return err

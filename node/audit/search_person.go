@@ -36,7 +36,8 @@ func (s *Search) searchPerson(ctx context.Context, files FileSet, list []logFile
 	if end == len(list) || slices.ContainsFunc(list[:end], func(v logFile) bool { return p.stored(&v, 0) }) {
 		if aead, err := s.Index.cfg.Key(); err == nil {
 			defer aead.Destroy()
-			p.aead, end = aead, len(list)
+			p.aead = aead
+			end = len(list)
 		}
 	}
 	var parts []searchedPart
@@ -50,7 +51,8 @@ func (s *Search) searchPerson(ctx context.Context, files FileSet, list []logFile
 	slices.Reverse(parts)
 	p.linkAll(ctx, parts)
 	if ctx.Err() != nil {
-		s.gap("the search ran out of time, so older entries may be missing: try again when the node has indexed its log")
+		s.gap("the search ran out of time, so older entries may be missing: " +
+			"try again when the node has indexed its log")
 		s.timedOut = true
 	}
 	return end
@@ -77,14 +79,16 @@ func (s *personSearch) find(ctx context.Context, v *logFile) (parts []searchedPa
 	}
 	for n := last; n >= 0 && ctx.Err() == nil; n-- {
 		p, ok := s.fromIndex(f, v, n)
-		if !ok || !v.plain && p.Final != (n == last) {
+		endsElsewhere := !v.plain && p.Final != (n == last) // the index and the file disagree on the last part
+		if !ok || endsElsewhere {
 			r, err := readParts(f, v.plain, n, s.Index.cfg.PartBytes)
 			if err != nil {
 				return nil, err
 			}
 			p = s.fromLog(ctx, r, v)
 			if !v.plain { // it can only be read from its start
-				s.next, parts = p.First, []searchedPart{p}
+				s.next = p.First
+				parts = []searchedPart{p}
 				for !parts[0].Final {
 					parts = slices.Insert(parts, 0, s.fromLog(ctx, r, v))
 				}
@@ -106,6 +110,7 @@ func continues(before Head, line []byte) bool {
 	return whole && c.next(covered) == head
 }
 
+// fromLog searches the next part of r line by line.
 func (s *personSearch) fromLog(ctx context.Context, r *partReader, v *logFile) searchedPart {
 	p := searchedPart{file: v, number: r.number}
 	p.part = r.summarize(ctx, func(covered []byte, head Head, at time.Time) {
@@ -118,36 +123,55 @@ func (s *personSearch) fromLog(ctx context.Context, r *partReader, v *logFile) s
 	return p
 }
 
-// fromIndex reports false if the part has no sound index, or is irregular. The log may have been edited while it was indexed,
-// so the part must also end at an anchor, or lead to the entry after it.
+// fromIndex searches a part in its index. It reports false if the part has no sound index, or is irregular.
 func (s *personSearch) fromIndex(f *os.File, v *logFile, number int) (p searchedPart, ok bool) {
-	ok = s.aead != nil && s.Index.use(s.aead, f, v, number, func(r *indexReader) (err error) {
+	if s.aead == nil {
+		return p, false
+	}
+	sound := s.Index.use(s.aead, f, v, number, func(r *indexReader) error {
 		p = searchedPart{part: r.part, file: v, number: number}
-		p.Irregular = p.Irregular || p.First != nil && !s.isAnchor(p.Last) && !continues(p.Last, s.next)
-		tokens := []Token{{}}
-		for _, s.last = range r.KeyTimes {
-			p.Irregular = p.Irregular || s.switchKey() != nil // reading the log reports that
-			tokens = append(tokens, s.rawTokens...)
+		return s.readIndex(r, &p)
+	})
+	return p, sound && !p.Irregular
+}
+
+// readIndex finds the anchors and the person's lines in the index of p, or else marks p as irregular. The log may have
+// been edited while it was indexed, so the part must end at an anchor, or lead to the entry after it.
+func (s *personSearch) readIndex(r *indexReader, p *searchedPart) error {
+	linked := p.First == nil || s.isAnchor(p.Last) || continues(p.Last, s.next)
+	if !linked {
+		p.Irregular = true
+	}
+	tokens := []Token{{}} // the zero token lists the entries that every search must see
+	for _, at := range r.KeyTimes {
+		s.last = at
+		if !p.Irregular && s.switchKey() != nil {
+			p.Irregular = true // reading the log reports the error
 		}
-		if p.Irregular {
-			return nil
+		tokens = append(tokens, s.rawTokens...)
+	}
+	if p.Irregular {
+		return nil
+	}
+	for _, a := range s.Anchors {
+		has, err := r.has(a.Head)
+		if err != nil {
+			return err
 		}
-		for _, a := range s.Anchors {
-			has, failure := r.has(a.Head)
-			if has {
-				p.anchors = append(p.anchors, a.Head)
-			}
-			err = cmp.Or(err, failure)
+		if has {
+			p.anchors = append(p.anchors, a.Head)
 		}
-		for i := 0; i < len(tokens) && err == nil; i++ {
-			err = r.lookup(&tokens[i], s.inflate, func(covered []byte, seq uint64) {
-				s.last = timeOf(covered)
-				s.matchEntry(covered, seq)
-			})
+	}
+	for i := range tokens {
+		err := r.lookup(&tokens[i], s.inflate, func(covered []byte, seq uint64) {
+			s.last = timeOf(covered)
+			s.matchEntry(covered, seq)
+		})
+		if err != nil {
+			return err
 		}
-		return err
-	}) && !p.Irregular
-	return p, ok
+	}
+	return nil
 }
 
 // linkAll is the second pass. It reads a part from the log unless the part is regular and follows the one before it.
@@ -162,9 +186,10 @@ func (s *personSearch) linkAll(ctx context.Context, parts []searchedPart) {
 	for i := 0; i < len(parts) && ctx.Err() == nil; i++ {
 		p := &parts[i]
 		covered, first, whole := splitLine(p.First)
-		oldest := i == 0 && first.Seq > 1 && first == p.file.first && timeOf(covered).Equal(p.file.at) // of a trimmed log
+		beginsTrimmedLog := i == 0 && first.Seq > 1 && first == p.file.first && timeOf(covered).Equal(p.file.at)
+		breaksChain := whole && !beginsTrimmedLog && !continues(s.chain.head, p.First)
 		switch {
-		case p.Irregular, s.repeats.expected, whole && !oldest && !continues(s.chain.head, p.First):
+		case p.Irregular || s.repeats.expected || breaksChain:
 			counted := s.unnamed // by the first pass
 			if err := s.rescan(ctx, p); err != nil && ctx.Err() == nil {
 				s.unreadable(p.file, err)

@@ -21,14 +21,18 @@ const quotedToken = 24
 // takes 20 ns where encoding/base64 takes 33 (BenchmarkQuote).
 func (t *Token) quote(dst *[quotedToken]byte) {
 	eight := func(x uint64) uint64 { // characters of the top 48 bits
-		return uint64(pairs[x>>52]) | uint64(pairs[x>>40&0xfff])<<16 | uint64(pairs[x>>28&0xfff])<<32 | uint64(pairs[x>>16&0xfff])<<48
+		return uint64(pairs[x>>52]) |
+			uint64(pairs[x>>40&0xfff])<<16 |
+			uint64(pairs[x>>28&0xfff])<<32 |
+			uint64(pairs[x>>16&0xfff])<<48
 	}
 	binary.LittleEndian.PutUint64(dst[1:], eight(binary.BigEndian.Uint64(t[:])))
 	binary.LittleEndian.PutUint64(dst[9:], eight(binary.BigEndian.Uint64(t[6:])))
 	last := eight(binary.BigEndian.Uint64(t[8:]) << 32)
 	binary.LittleEndian.PutUint32(dst[17:], uint32(last))
 	binary.LittleEndian.PutUint16(dst[21:], uint16(last>>32))
-	dst[0], dst[quotedToken-1] = '"', '"'
+	dst[0] = '"'
+	dst[quotedToken-1] = '"'
 }
 
 // pairs has the two characters of base64url for each 12 bits. It never changes.
@@ -62,14 +66,16 @@ type Replacement struct {
 // replaceKeys makes k follow a list of replacements, oldest first.
 func replaceKeys(k *monthKey[Cipher], list []Replacement) {
 	for _, r := range list {
-		k.replaced, k.later = append(k.replaced, r.At), append(k.later, r.Keys)
+		k.replaced = append(k.replaced, r.At)
+		k.later = append(k.later, r.Keys)
 	}
 }
 
 // replaceActorKeys is replaceKeys for the keys of actors.
 func replaceActorKeys(k *monthKey[AEAD], list []Replacement) {
 	for _, r := range list {
-		k.replaced, k.later = append(k.replaced, r.At), append(k.later, r.ActorKeys)
+		k.replaced = append(k.replaced, r.At)
+		k.later = append(k.later, r.ActorKeys)
 	}
 }
 
@@ -79,7 +85,7 @@ type monthKey[C interface {
 	Destroy()
 }] struct {
 	keys     func(year int, month time.Month) (C, error)
-	later    []func(year int, month time.Month) (C, error) // later[i] replaces keys for the lines written from replaced[i] on
+	later    []func(year int, month time.Month) (C, error) // later[i] replaces keys for the lines from replaced[i] on
 	replaced []time.Time                                   // when each replacement took effect
 	cipher   C
 	id       keyID
@@ -122,7 +128,8 @@ func (k *monthKey[C]) load(id keyID) (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	k.cipher, k.id = cipher, id
+	k.cipher = cipher
+	k.id = id
 	return true, nil
 }
 

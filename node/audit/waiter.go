@@ -27,7 +27,8 @@ func (l *Log) waiterFor(now time.Time, e *Entry) *waiter {
 	if w == nil {
 		w = &waiter{result: make(chan error, 1)}
 	}
-	w.line, w.since = w.encoder.line(now, e), time.Since(l.started)
+	w.line = w.encoder.line(now, e)
+	w.since = time.Since(l.started)
 	return w
 }
 
@@ -86,7 +87,8 @@ func (l *Log) endOverdue() {
 				return
 			}
 			if !w.overdue {
-				w.overdue, l.state.stalled = true, true
+				w.overdue = true
+				l.state.stalled = true
 				l.stats.Stalls++
 				l.logFailing("audit file hangs", nil)
 				w.notify(errHangs)

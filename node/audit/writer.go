@@ -25,7 +25,8 @@ type batch []*waiter
 func (b batch) link(dst []byte, c *chain) []byte {
 	for _, w := range b {
 		dst = c.append(dst, w.line)
-		w.end, w.head = len(dst), c.head
+		w.end = len(dst)
+		w.head = c.head
 	}
 	return dst
 }
@@ -39,7 +40,8 @@ func (l *Log) writeLoop(synced <-chan struct{}) {
 	defer l.copier.close()
 	var current batch
 	out := output{chain: l.chain}
-	for open, round := true, 0; open; round++ {
+	open := true
+	for round := 0; open; round++ {
 		select {
 		case <-l.wake:
 			// Go runs a goroutine that was just woken before all others, so nearly every line
@@ -54,7 +56,8 @@ func (l *Log) writeLoop(synced <-chan struct{}) {
 		}
 		l.mu.Lock()
 		current, l.pending = l.pending, current[:0]
-		l.writing, l.stats.PendingBytes = current, 0
+		l.writing = current
+		l.stats.PendingBytes = 0
 		l.mu.Unlock()
 		if len(current) > 0 {
 			l.writeBatch(current, &out)
@@ -83,7 +86,8 @@ type output struct {
 func (l *Log) writeBatch(b batch, out *output) {
 	before := out.chain.head
 	out.lines = b.link(out.lines[:0], &out.chain)
-	written, err := 0, error(nil)
+	var written int
+	var err error
 	if out.torn {
 		var n int
 		n, err = l.cfg.File.Write([]byte{'\n'})
@@ -95,7 +99,7 @@ func (l *Log) writeBatch(b batch, out *output) {
 			out.torn = out.lines[written-1] != '\n'
 		}
 	}
-	syncErr := error(nil)
+	var syncErr error
 	if l.cfg.Sync == SyncEach && written > 0 {
 		syncErr = l.cfg.File.Sync()
 	}
@@ -129,7 +133,8 @@ func (l *Log) noteWrite(b batch, written int, head Head, err, syncErr error) {
 	now := l.cfg.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.writing, l.state.stalled = nil, false
+	l.writing = nil
+	l.state.stalled = false
 	l.state.written += uint64(written)
 	l.state.head = head
 	if l.cfg.Sync == SyncEach && written > 0 {
@@ -198,7 +203,10 @@ const retryAfter = 2 * time.Second
 // retry writes an entry to find out whether a failed file works again. The log cannot rely on a
 // request to do that, because load balancers avoid a node that is not ready. l.mu is held.
 func (l *Log) retry(now time.Time) {
-	if failed := l.state.writeFailedAt; !failed.IsZero() && now.Sub(failed).Abs() >= retryAfter && len(l.pending) == 0 && len(l.writing) == 0 && l.ready(now) {
+	failedAt := l.state.writeFailedAt
+	due := !failedAt.IsZero() && now.Sub(failedAt).Abs() >= retryAfter
+	idle := len(l.pending) == 0 && len(l.writing) == 0
+	if due && idle && l.ready(now) {
 		l.enqueue(l.waiterFor(now, &Entry{Action: "audit-resumed", Outcome: "ok"})) // no request waits for the result
 		l.wakeWriter()
 	}
@@ -209,7 +217,8 @@ func (l *Log) retry(now time.Time) {
 func (l *Log) sync() {
 	start := l.cfg.Now()
 	l.mu.Lock()
-	before, head := l.state.written, l.state.head
+	before := l.state.written
+	head := l.state.head
 	l.mu.Unlock()
 
 	err := l.cfg.File.Sync()
