@@ -105,7 +105,10 @@ func extendCopy(ctx context.Context, files audit.FileSet, id string, from int64,
 	if from > size {
 		return false, cloakroom.Because(cloakroom.ErrConflict, "the node lacks the bytes before this piece")
 	}
-	if err := cmp.Or(err, os.MkdirAll(files.Dir, 0o700)); err != nil {
+	if err != nil {
+		return false, err
+	}
+	if err := os.MkdirAll(files.Dir, 0o700); err != nil {
 		return false, err
 	}
 	out, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
