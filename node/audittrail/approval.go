@@ -23,7 +23,8 @@ func (t *Trail) MaySee(ctx context.Context, caller, principal string, from, to t
 
 // MaySeeByActor is [Trail.MaySee] for [Trail.SeenByActor].
 func (t *Trail) MaySeeByActor(ctx context.Context, caller string, q sysapi.SeenQuery) error {
-	return t.mayList(ctx, caller, fmt.Sprintf("the actor %q has read or changed through %s", q.Actor, cmp.Or(q.Principal, "any principal")), q.From, q.To)
+	whom := fmt.Sprintf("the actor %q has read or changed through %s", q.Actor, cmp.Or(q.Principal, "any principal"))
+	return t.mayList(ctx, caller, whom, q.From, q.To)
 }
 
 // MayListChanged is [Trail.MaySee] for [Trail.Changed].
@@ -39,8 +40,12 @@ func (t *Trail) mayList(ctx context.Context, caller, whom string, from, to time.
 	span := audit.Span{From: from, To: to}.WholeHours()
 	what := fmt.Sprintf("List the pseudonyms of everybody whom %s from %s to %s.",
 		whom, span.From.Format(time.RFC3339), span.To.Format(time.RFC3339))
-	return approval.Require(ctx, t.cluster, t.cluster.LatestNow(),
-		approval.Action{Kind: "audit-query", By: caller, Content: sha256.Sum256([]byte(what)), Description: what}) // not secret: the approver reads it
+	return approval.Require(ctx, t.cluster, t.cluster.LatestNow(), approval.Action{
+		Kind:        "audit-query",
+		By:          caller,
+		Content:     sha256.Sum256([]byte(what)), // not secret: the approver reads it
+		Description: what,
+	})
 }
 
 // MayAddCanary returns nil if the caller may run [Trail.AddCanary] with these arguments.
@@ -58,8 +63,12 @@ func (t *Trail) MayAddCanary(ctx context.Context, caller string, id cloakroom.Ps
 	if len(c.Spare) > 0 {
 		what += ", except " + strings.Join(c.Spare, ", ")
 	}
-	return approval.Require(ctx, t.cluster, t.cluster.LatestNow(), approval.Action{Kind: directory.KindCanary, By: caller,
-		Content: canary.Content(), Description: what + ".\nThe person must be invented. " + t.describeReaders(ctx, id)})
+	return approval.Require(ctx, t.cluster, t.cluster.LatestNow(), approval.Action{
+		Kind:        directory.KindCanary,
+		By:          caller,
+		Content:     canary.Content(),
+		Description: what + ".\nThe person must be invented. " + t.describeReaders(ctx, id),
+	})
 }
 
 // describeReaders tells an approver which principals have read a person. Any reader suggests that the

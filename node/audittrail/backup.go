@@ -16,7 +16,13 @@ import (
 
 // backupActions returns the actions that saving a backup writes to the log.
 func backupActions() []string {
-	return []string{sysapi.BackupsTake.Name, sysapi.BackupsNote.Name, sysapi.BackupsReport.Name, sysapi.BackupsTakeAudit.Name, sysapi.BackupsReturnAudit.Name}
+	return []string{
+		sysapi.BackupsTake.Name,
+		sysapi.BackupsNote.Name,
+		sysapi.BackupsReport.Name,
+		sysapi.BackupsTakeAudit.Name,
+		sysapi.BackupsReturnAudit.Name,
+	}
 }
 
 // Files lists the files of all logs, with those that nodes keep of removed nodes.
@@ -97,17 +103,20 @@ func (t *Trail) describe(ctx context.Context, node string, req request) (*respon
 
 // ReadFile returns up to 4 MiB of a file from [Trail.Files]. It does not check permissions.
 func (t *Trail) ReadFile(ctx context.Context, f *sysapi.AuditFile, offset int64) ([]byte, error) {
-	if f.Handle == "" || f.Removed != "" && !cloakroom.ValidName(f.Removed) {
+	validLog := f.Removed == "" || cloakroom.ValidName(f.Removed)
+	if f.Handle == "" || !validLog {
 		return nil, cloakroom.ErrMalformed
 	}
-	a, err := t.export(ctx, request{Export: &sysapi.AuditExport{Node: f.Node, File: f.Handle, Offset: offset}, Removed: f.Removed})
+	want := &sysapi.AuditExport{Node: f.Node, File: f.Handle, Offset: offset}
+	a, err := t.export(ctx, request{Export: want, Removed: f.Removed})
 	if err != nil {
 		return nil, err
 	}
 	return a.Piece.Data, nil
 }
 
-// EndRestoredLogs records, at the end of the restored log of each former member, which time the backups lack. It can be repeated.
+// EndRestoredLogs records, at the end of the restored log of each former member, which time the backups lack.
+// It can be repeated.
 func (t *Trail) EndRestoredLogs() error {
 	view := t.cluster.Directory()
 	if view.Restore == nil {
@@ -129,15 +138,16 @@ func (t *Trail) EndRestoredLogs() error {
 			t.cfg.Logger.Warn("'audit verify' cannot prove the last entries of a restored log", "error", err)
 		}
 		line := files.LossLine(restored, func(last audit.Head) time.Time {
-			// If the last entry is the last that the node has reported, the node was idle until shortly before the backup.
-			// One of several nodes may instead have died, with entries that it had not reported yet.
+			// If the last entry is the last that the node has reported, the node was idle until shortly before the
+			// backup. One of several nodes may instead have died, with entries that it had not reported yet.
 			if len(former) > 1 || t.formerHead(node).Hash != last.Hash {
 				return time.Time{}
 			}
 			return time.UnixMilli(view.Restore.Known).Add(-audit.AfterAnchor)
 		})
 		if line != nil {
-			failures = append(failures, disk.Replace(disk.OS(), filepath.Join(files.Dir, audit.LossFile(restored)), line))
+			path := filepath.Join(files.Dir, audit.LossFile(restored))
+			failures = append(failures, disk.Replace(disk.OS(), path, line))
 		}
 	}
 	return errors.Join(failures...)

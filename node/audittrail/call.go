@@ -20,11 +20,11 @@ const callFormat = 1
 // of a log if Collect is, and otherwise for a search.
 type request struct {
 	Export   *sysapi.AuditExport
-	Removed  string `json:",omitempty"` // export the log that the node keeps of this removed node; since cluster level 2
+	Removed  string `json:",omitempty"` // export the kept log of this removed node; since cluster level 2
 	Describe bool   `json:",omitempty"` // list the files with their sizes; 0.6.0 ignores it
 	Partial  bool   `json:",omitempty"` // with Describe: the caller reads response.Faults; 0.7.0 does not
 	Interim  bool   `json:",omitempty"` // with Describe: also list the file interimEnd
-	Collect  string `json:",omitempty"` // the node whose logs are to be copied; an older release refuses this as a malformed search
+	Collect  string `json:",omitempty"` // the node whose logs to copy; to an older release this is a malformed search
 
 	Query   audit.Query
 	Anchors []audit.Anchor
@@ -36,12 +36,26 @@ type request struct {
 
 	Addresses bool `json:",omitempty"` // list the addresses for each person
 
-	// Job names a search that goes on while the request is repeated. JobWithin then replaces Within, and 0 means no limit.
-	// Up to 0.7.0, a node ignores both.
+	// Job names a search that goes on while the request is repeated. JobWithin then replaces Within, and 0 means no
+	// limit. Up to 0.7.0, a node ignores both.
 	Job       string        `json:",omitempty"`
 	JobWithin time.Duration `json:",omitempty"`
 
 	progress *progress // of the job on this node; nil without a job
+}
+
+// valid reports whether a request from another node is a well-formed export, copy or search.
+func (r *request) valid() bool {
+	if r.Removed != "" && !cloakroom.ValidName(r.Removed) {
+		return false
+	}
+	switch {
+	case r.Export != nil:
+		return true
+	case r.Collect != "":
+		return cloakroom.ValidName(r.Collect)
+	}
+	return r.Limit >= 1 && r.Limit <= maxRows
 }
 
 // unlimited reports whether the request is a search without a time limit.
@@ -78,7 +92,7 @@ type response struct {
 	Unchanged bool `json:",omitempty"`
 
 	Unfinished *sysapi.AuditProgress `json:",omitempty"` // the job goes on
-	Scanned    int64                 `json:",omitempty"` // with Unfinished: the bytes that all jobs of the node have read
+	Scanned    int64                 `json:",omitempty"` // with Unfinished: the bytes read by all jobs of the node
 }
 
 // logResult describes the gaps of one log that a node has searched.
@@ -141,7 +155,9 @@ func (t *Trail) ask(ctx context.Context, node string, req *request) (*response, 
 // that reads nothing for searchTimeout, neither for this job nor for those that it waits for.
 func (t *Trail) await(ctx context.Context, node string, req *request, timeout time.Duration) (*response, error) {
 	var before sysapi.AuditProgress
-	for scanned, moved := int64(0), time.Now(); time.Since(moved) < searchTimeout; {
+	var scanned int64
+	lastProgress := time.Now()
+	for time.Since(lastProgress) < searchTimeout {
 		call, cancel := context.WithTimeout(ctx, timeout)
 		a, err := t.ask(call, node, req)
 		cancel()
@@ -155,7 +171,8 @@ func (t *Trail) await(ctx context.Context, node string, req *request, timeout ti
 		req.progress.add(a.Unfinished.Done-before.Done, a.Unfinished.Total-before.Total)
 		before = *a.Unfinished
 		if a.Scanned != scanned {
-			scanned, moved = a.Scanned, time.Now()
+			scanned = a.Scanned
+			lastProgress = time.Now()
 		}
 	}
 	return nil, cloakroom.ErrAuditUnavailable
@@ -164,7 +181,7 @@ func (t *Trail) await(ctx context.Context, node string, req *request, timeout ti
 // Serve answers the call of another node.
 func (t *Trail) Serve(ctx context.Context, body []byte) ([]byte, error) {
 	var q request
-	if decode(body, &q) != nil || q.Removed != "" && !cloakroom.ValidName(q.Removed) || q.Export == nil && !cloakroom.ValidName(q.Collect) && (q.Collect != "" || q.Limit < 1 || q.Limit > maxRows) {
+	if decode(body, &q) != nil || !q.valid() {
 		return nil, cloakroom.ErrMalformed
 	}
 	a, err := t.handle(ctx, &q)
@@ -184,7 +201,8 @@ func (t *Trail) handle(ctx context.Context, req *request) (*response, error) {
 	}
 	a, unfinished, err := t.searchJobs.poll(ctx, req.Job, func(ctx context.Context, p *progress) (*response, error) {
 		own := *req
-		own.Within, own.progress = cmp.Or(req.JobWithin, math.MaxInt64), p
+		own.Within = cmp.Or(req.JobWithin, math.MaxInt64)
+		own.progress = p
 		return t.run(ctx, &own)
 	})
 	if unfinished != nil {

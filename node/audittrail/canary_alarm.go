@@ -41,18 +41,24 @@ func (t *Trail) RaiseAlarms(ctx context.Context) {
 // Alarms counts the alarms that this node has raised.
 func (t *Trail) Alarms() uint64 { return t.alarms.Load() }
 
+// round raises an alarm for each new read of a canary, suspends the readers, and writes the audit entries.
 func (a *alarms) round() {
 	t := a.trail
 	raised, suspend := t.watch.drain()
-	maps.DeleteFunc(a.recorded, func(_ alarm, at time.Time) bool { return !at.IsZero() && t.cfg.Now().Sub(at).Abs() >= alarmRepeat })
+	maps.DeleteFunc(a.recorded, func(_ alarm, at time.Time) bool {
+		return !at.IsZero() && t.cfg.Now().Sub(at).Abs() >= alarmRepeat
+	})
 	for _, one := range raised {
-		if at, recent := a.recorded[one]; recent && (at.IsZero() || !one.suspends) { // every suspension gets its own entry
+		at, recent := a.recorded[one]
+		suspendsAgain := one.suspends && !at.IsZero() // every suspension gets its own entry
+		if recent && !suspendsAgain {
 			continue
 		}
 		t.alarms.Add(1)
 		if len(a.recorded) < maxAlarms {
 			a.recorded[one] = time.Time{}
-			t.cfg.Logger.Error("a canary was read or found", "canary", one.canary, "principal", one.principal, "suspends", one.suspends, "by_value", one.found)
+			t.cfg.Logger.Error("a canary was read or found",
+				"canary", one.canary, "principal", one.principal, "suspends", one.suspends, "by_value", one.found)
 		}
 	}
 	if len(suspend) > 0 {
@@ -67,7 +73,8 @@ func (a *alarms) suspend(principals []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), suspendTimeout)
 	defer cancel()
 	for _, name := range principals {
-		result, err := a.trail.cluster.ProposeDirectory(ctx, &directory.Command{SuspendPrincipal: &directory.SuspendPrincipal{Name: name, Suspended: true}})
+		cmd := &directory.Command{SuspendPrincipal: &directory.SuspendPrincipal{Name: name, Suspended: true}}
+		result, err := a.trail.cluster.ProposeDirectory(ctx, cmd)
 		if err != nil {
 			return
 		}
@@ -85,7 +92,13 @@ func (a *alarms) record() {
 		if !at.IsZero() {
 			continue
 		}
-		e := &audit.Entry{Principal: one.principal, Address: one.address, Action: "canary", Target: one.canary, Outcome: "report"}
+		e := &audit.Entry{
+			Principal: one.principal,
+			Address:   one.address,
+			Action:    "canary",
+			Target:    one.canary,
+			Outcome:   "report",
+		}
 		if one.suspends {
 			e.Outcome = "suspend"
 		} else if one.found {

@@ -27,15 +27,18 @@ type canaryTable struct {
 	suspends map[string]canarySet          // caches the results of suspending, by principal
 }
 
+// newTable tries random seeds until each canary has its own slot. ids has the pseudonym of each canary.
 func newTable(canaries []*directory.Canary, ids []cloakroom.Pseudonym) *canaryTable {
 	t := &canaryTable{canaries: canaries, suspends: map[string]canarySet{}}
 	for collides := true; collides; {
-		t.seed, t.slots = maphash.MakeSeed(), [tableSlots]uint8{}
+		t.seed = maphash.MakeSeed()
+		clear(t.slots[:])
 		for i := range ids {
 			t.hashes[i] = maphash.Bytes(t.seed, ids[i][:])
 			t.slots[t.hashes[i]%tableSlots] = uint8(i)
 		}
-		collides = slices.ContainsFunc(t.hashes[:len(ids)], func(h uint64) bool { return t.hashes[t.slots[h%tableSlots]] != h })
+		overwritten := func(h uint64) bool { return t.hashes[t.slots[h%tableSlots]] != h }
+		collides = slices.ContainsFunc(t.hashes[:len(ids)], overwritten)
 	}
 	return t
 }
@@ -46,7 +49,8 @@ func (t *canaryTable) match(found *canarySet, ids []cloakroom.Pseudonym) {
 		h := maphash.Bytes(t.seed, ids[i][:])
 		at := t.slots[h%tableSlots]
 		differs := t.hashes[at] ^ h
-		found[at/64] |= ((differs|-differs)>>63 ^ 1) << (at % 64)
+		equal := (differs|-differs)>>63 ^ 1 // 1 if differs is 0, and otherwise 0
+		found[at/64] |= equal << (at % 64)
 	}
 }
 
@@ -82,7 +86,9 @@ type watch struct {
 }
 
 // note matches one read against the canaries of a view. See [Trail.Record] for shown and primaries.
-func (w *watch) note(view *directory.View, records *record.Codec, e *audit.Entry, shown, primaries []cloakroom.Pseudonym) error {
+func (w *watch) note(
+	view *directory.View, records *record.Codec, e *audit.Entry, shown, primaries []cloakroom.Pseudonym,
+) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if view.Epoch > w.epoch {
@@ -154,7 +160,12 @@ func (w *watch) drain() (raised []alarm, suspend []string) {
 	for who, found := range w.matches {
 		for i, c := range who.table.canaries {
 			if found[i/64]>>(i%64)&1 != 0 {
-				raised = append(raised, alarm{canary: c.Name, principal: who.principal, address: who.address, suspends: c.Suspends(who.principal)})
+				raised = append(raised, alarm{
+					canary:    c.Name,
+					principal: who.principal,
+					address:   who.address,
+					suspends:  c.Suspends(who.principal),
+				})
 			}
 		}
 	}

@@ -118,7 +118,8 @@ func (t *Trail) noteTime(ctx context.Context) {
 	note := &directory.NoteAuditTime{Epoch: view.Epoch, At: now.UnixMilli(), Until: until.UnixMilli()}
 	ctx, cancel := context.WithTimeout(ctx, headTimeout)
 	defer cancel()
-	_ = t.cluster.Order(ctx, &directory.Command{NoteAuditTime: note}) // every node tries again, and a later time is safe
+	// After a failure, every node tries again, and a later time is safe.
+	_ = t.cluster.Order(ctx, &directory.Command{NoteAuditTime: note})
 }
 
 // noteSaved tells the directory the last entry of a log that came from signed backups.

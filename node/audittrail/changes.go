@@ -21,9 +21,18 @@ const (
 	maxUnfinished = 4096        // writes whose outcome a search still looks for
 )
 
-var changeActions = []string{"deposit", "update", "erase", "schedule-erase", "cancel-erase", "tie", "replace-source", "unique-takeover", "source-takeover", ActionRevert, ActionTakeBack}
+var changeActions = []string{
+	"deposit", "update", "erase", "schedule-erase", "cancel-erase", "tie",
+	"replace-source", "unique-takeover", "source-takeover", ActionRevert, ActionTakeBack,
+}
 
-// Changed is like [Trail.Seen] for the people whom a principal or an actor has changed. It does not round to whole hours.
+// isChangeLine reports whether a line has the intent of a write, or its known outcome.
+func isChangeLine(l *audit.Line) bool {
+	return slices.Contains(changeActions, l.Action) && l.Outcome != problem.Outcome(cloakroom.ErrOutcomeUnknown)
+}
+
+// Changed is like [Trail.Seen] for the people whom a principal or an actor has changed. It does not round to whole
+// hours.
 func (t *Trail) Changed(ctx context.Context, q sysapi.SeenQuery, after *cloakroom.Pseudonym) sysapi.Seen {
 	q.Changes = true
 	return t.list(ctx, q, after, nil)
@@ -49,18 +58,23 @@ func newChangeFinder(found *merger) *changeFinder {
 	return f
 }
 
-// attach sends the lines of s to f, and widens the span of s so that it has both the intent and the outcome of each write.
+// attach sends the lines of s to f, and widens the span of s so that it has both the intent and the outcome of each
+// write.
 func (f *changeFinder) attach(s *audit.Search) {
-	s.Found, s.From = f.addLine, s.From.Add(-maxWriteTime)
+	s.Found = f.addLine
+	s.From = s.From.Add(-maxWriteTime)
 	if !s.To.IsZero() {
 		s.To = s.To.Add(maxWriteTime)
 	}
 }
 
+// addLine remembers an intent until its outcome comes. It then adds a successful write, and forgets a refused one.
 func (f *changeFinder) addLine(l *audit.Line) {
+	if !isChangeLine(l) {
+		return
+	}
 	key := [2]string{l.Request, l.Action}
 	switch begun := f.unfinished[key]; {
-	case !slices.Contains(changeActions, l.Action), l.Outcome == problem.Outcome(cloakroom.ErrOutcomeUnknown):
 	case l.Outcome == "intent":
 		f.flushOne(key)
 		if len(f.unfinished) == maxUnfinished {
@@ -103,37 +117,59 @@ func (f *changeFinder) flushOne(key [2]string) {
 // add adds a write to f.found. It is dated by its intent line, because no backup from before that time can contain it.
 func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
 	// A request for erasure counts also in the widened span, because the erasure's own time has only seconds.
-	if !f.found.q.Query.Overlaps(began, l.Time) && (!f.found.q.Timed || erasureKey(action) == "") {
+	timedErasure := f.found.q.Timed && erasureKey(action) != ""
+	if !f.found.q.Query.Overlaps(began, l.Time) && !timedErasure {
 		return
 	}
-	if l.Effect == audit.EffectNone || l.Effect == audit.EffectCreated && len(f.damage) == 0 { // a creation is no change
+	onlyDamaged := len(f.damage) > 0
+	if l.Effect == audit.EffectNone {
 		return
 	}
-	at, fields, actions := began.UnixMicro(), union(union([]string{}, l.Fields), l.Cleared), []string{action}
+	if l.Effect == audit.EffectCreated && !onlyDamaged { // a creation is no change
+		return
+	}
+	at := began.UnixMicro()
+	fields := union(union([]string{}, l.Fields), l.Cleared)
+	actions := []string{action}
 	addresses := f.found.addressOf(l)
-	covers := func(d Damage) bool {
-		return d.First <= at && at <= d.Last && (d.Principal == "" || d.Principal == l.Principal)
-	}
 	for _, id := range l.People {
-		s, times := seenPerson{ID: id, First: at, Last: at, Fields: fields, Actions: actions, Addresses: addresses}, Writes{Began: at, Ended: l.Time.UnixMicro()}
-		switch damage := f.damage[id]; {
-		case len(f.damage) == 0:
-		case damage == nil:
-			continue
-		case slices.ContainsFunc(damage, covers):
-			s.Fields, s.Actions, times = nil, nil, Writes{Damage: []int64{at}}
-		case !slices.ContainsFunc(damage, func(d Damage) bool { return d.First <= at }):
-			s.Earlier, s.Fields = fields, nil
-		case l.Action == "unique-takeover": // this write was possible only because of the damage
-			continue
-		case l.Action == ActionRevert: // an interrupted revert must not keep the next one from finishing
-			continue
+		s := seenPerson{ID: id, First: at, Last: at, Fields: fields, Actions: actions, Addresses: addresses}
+		times := Writes{Began: at, Ended: l.Time.UnixMicro()}
+		if onlyDamaged {
+			switch damage := f.damage[id]; {
+			case damage == nil:
+				continue
+			case isDamage(damage, l.Principal, at):
+				s.Fields = nil
+				s.Actions = nil
+				times = Writes{Damage: []int64{at}}
+			case precedesDamage(damage, at):
+				s.Earlier = fields
+				s.Fields = nil
+			case l.Action == "unique-takeover": // this write was possible only because of the damage
+				continue
+			case l.Action == ActionRevert: // an interrupted revert must not keep the next one from finishing
+				continue
+			}
 		}
 		if f.found.q.Timed {
 			s.Writes = writesOf(fields, action, times)
 		}
 		f.found.addSeenPerson(s)
 	}
+}
+
+// isDamage reports whether a write that a principal began at that time is one of those to revert.
+func isDamage(damage []Damage, principal string, at int64) bool {
+	return slices.ContainsFunc(damage, func(d Damage) bool {
+		byPrincipal := d.Principal == "" || d.Principal == principal
+		return byPrincipal && d.First <= at && at <= d.Last
+	})
+}
+
+// precedesDamage reports whether none of the damage had begun at that time.
+func precedesDamage(damage []Damage, at int64) bool {
+	return !slices.ContainsFunc(damage, func(d Damage) bool { return d.First <= at })
 }
 
 // anyChange finds out whether a [changeFinder] would find a write, without decrypting its people.
@@ -144,9 +180,11 @@ type anyChange struct {
 
 // addLine reports whether further lines matter.
 func (c *anyChange) addLine(l *audit.Line) bool {
+	if !isChangeLine(l) {
+		return !c.found
+	}
 	key := [2]string{l.Request, l.Action}
 	switch {
-	case !slices.Contains(changeActions, l.Action), l.Outcome == problem.Outcome(cloakroom.ErrOutcomeUnknown):
 	case l.Outcome == "ok" && l.Effect == "", len(c.unfinished) == maxUnfinished:
 		c.found = true
 	case l.Outcome == "intent":

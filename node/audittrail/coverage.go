@@ -34,8 +34,17 @@ type nodeLoss struct {
 }
 
 func newCoverage(req *request) *coverage {
-	return &coverage{anchors: req.Anchors, absent: slices.Clone(req.Anchors),
-		AuditCoverage: sysapi.AuditCoverage{From: req.Query.From, To: req.Query.To, Complete: true, Logs: []string{}, Gaps: []sysapi.AuditGap{}}}
+	return &coverage{
+		anchors: req.Anchors,
+		absent:  slices.Clone(req.Anchors),
+		AuditCoverage: sysapi.AuditCoverage{
+			From:     req.Query.From,
+			To:       req.Query.To,
+			Complete: true,
+			Logs:     []string{},
+			Gaps:     []sysapi.AuditGap{},
+		},
+	}
 }
 
 func (c *coverage) gap(node, format string, args ...any) {
@@ -48,13 +57,17 @@ func (c *coverage) gapUntil(end time.Time, node, detail string) {
 	if c.ends == nil {
 		c.ends = map[sysapi.AuditGap]time.Time{}
 	}
-	switch known := c.ends[gap]; {
-	case !slices.Contains(c.Gaps, gap):
+	if !slices.Contains(c.Gaps, gap) {
 		c.Complete = false
 		c.Gaps = append(c.Gaps, gap)
 		c.ends[gap] = end
-	case known.IsZero():
-	case end.IsZero() || end.After(known):
+		return
+	}
+	known := c.ends[gap]
+	if known.IsZero() { // an unknown end stays unknown
+		return
+	}
+	if end.IsZero() || end.After(known) {
 		c.ends[gap] = end
 	}
 }
@@ -71,7 +84,8 @@ func (c *coverage) add(logs []logResult) {
 			c.lost = append(c.lost, nodeLoss{loss, log.Node})
 		}
 		if !log.Unnamed.IsZero() {
-			c.historyGap(log.Node, "an older program recorded changes up to "+log.Unnamed.UTC().Format(time.RFC3339)+", and named nobody")
+			until := log.Unnamed.UTC().Format(time.RFC3339)
+			c.historyGap(log.Node, "an older program recorded changes up to "+until+", and named nobody")
 		}
 		for _, gap := range log.Gaps {
 			c.gapUntil(log.GapEnds[gap], log.Node, gap)
@@ -82,7 +96,8 @@ func (c *coverage) add(logs []logResult) {
 			c.createdOn = log.Node
 		}
 		c.absent = slices.DeleteFunc(c.absent, func(a audit.Anchor) bool {
-			return a.Node == log.Node && !slices.ContainsFunc(log.Absent, func(b audit.Anchor) bool { return a.Head == b.Head })
+			sameHead := func(b audit.Anchor) bool { return a.Head == b.Head }
+			return a.Node == log.Node && !slices.ContainsFunc(log.Absent, sameHead)
 		})
 	}
 }
@@ -100,19 +115,23 @@ func noAnswer(view *directory.View) string {
 	return "the node did not answer"
 }
 
-// allowForOlder adds a gap for each part of req that an older node has ignored, and drops the rows of a that are therefore wrong.
+// allowForOlder adds a gap for each part of req that an older node has ignored, and drops the rows of the response
+// that are therefore wrong.
 func (c *coverage) allowForOlder(node string, req *request, a *response) {
 	if req.Query.History && !a.History {
 		const older = "the node runs an older program, which records no actors and names nobody in changes"
 		c.historyGap(node, older)
 		if req.Query.Actor != "" {
 			c.gap(node, older)
-			a.Reads, a.People, a.More = nil, nil, false // the node has ignored the actor filter
+			a.Reads = nil // the node has ignored the actor filter
+			a.People = nil
+			a.More = false
 		}
 	}
 	if req.Query.Changes && !a.Changes {
 		c.gap(node, "the node runs an older program, which cannot list changes")
-		a.People, a.More = nil, false
+		a.People = nil
+		a.More = false
 	}
 	if req.Timed && !a.Timed {
 		c.untimed = true
@@ -123,7 +142,9 @@ func (c *coverage) allowForOlder(node string, req *request, a *response) {
 	if req.Addresses && !a.Addresses {
 		if req.Query.Address != "" {
 			c.gap(node, "the node runs an older program, which cannot select an address")
-			a.People, a.Refused, a.More = nil, nil, false
+			a.People = nil
+			a.Refused = nil
+			a.More = false
 		}
 		for i := range a.People {
 			a.People[i].MoreAddresses = true

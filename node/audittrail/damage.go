@@ -13,7 +13,8 @@ import (
 	"cloakroom/node/audit"
 )
 
-// Damage selects the writes to revert: those to ID that Principal began from First to Last. An empty Principal matches any.
+// Damage selects the writes to revert: those to ID that Principal began from First to Last.
+// An empty Principal matches any.
 type Damage struct {
 	ID          cloakroom.Pseudonym
 	Principal   string
@@ -22,8 +23,9 @@ type Damage struct {
 
 // Writes says when a field was written, in unix microseconds.
 type Writes struct {
-	Began, Ended int64   `json:",omitempty"` // of the last write that is no damage; 0 if there is none
-	Damage       []int64 `json:",omitempty"` // when damage began, in order: the first time, and the latest up to maxDamageTimes
+	Began, Ended int64 `json:",omitempty"` // of the last write that is no damage; 0 if there is none
+	// Damage says when damage began, in order: the first time, and the latest up to maxDamageTimes.
+	Damage []int64 `json:",omitempty"`
 }
 
 const (
@@ -35,7 +37,8 @@ const (
 // that time may be among those that were dropped.
 func (w Writes) DamageAfter() int64 {
 	i, _ := slices.BinarySearch(w.Damage, w.Began)
-	if i == len(w.Damage) || i == 1 && len(w.Damage) == maxDamageTimes {
+	maybeDropped := i == 1 && len(w.Damage) == maxDamageTimes
+	if i == len(w.Damage) || maybeDropped {
 		return 0
 	}
 	return w.Damage[i]
@@ -49,7 +52,10 @@ type History struct {
 }
 
 // The keys in History.Writes for calls about a scheduled erasure. No field can have these names.
-const keyScheduled, keyCancelled = "+", "-"
+const (
+	keyScheduled = "+"
+	keyCancelled = "-"
+)
 
 // Field returns the writes of a field. It ignores the number that a retired field's name may have gained since.
 func (h History) Field(name string) Writes { return h.Writes[fieldKey(name)] }
@@ -91,7 +97,7 @@ func writesOf(fields []string, action string, times Writes) map[string]Writes {
 	return writes
 }
 
-// mergeWrites changes neither map.
+// mergeWrites returns, for each key, the later write and the times of damage from both maps. It changes neither map.
 func mergeWrites(a, b map[string]Writes) map[string]Writes {
 	if len(a) == 0 {
 		return b
@@ -107,10 +113,12 @@ func mergeWrites(a, b map[string]Writes) map[string]Writes {
 	return all
 }
 
-// guessWrites fills in the times that a node of 0.5.0 does not report, so that every write counts as missing from each backup.
+// guessWrites fills in the times that a node of 0.5.0 does not report, so that every write counts as missing from each
+// backup.
 func (s *seenPerson) guessWrites() {
 	latest := Writes{Began: math.MaxInt64, Ended: math.MaxInt64}
-	s.Writes = mergeWrites(writesOf(s.Earlier, "", Writes{Began: 1, Ended: math.MaxInt64}), writesOf(s.Fields, "", latest))
+	earlier := Writes{Began: 1, Ended: math.MaxInt64}
+	s.Writes = mergeWrites(writesOf(s.Earlier, "", earlier), writesOf(s.Fields, "", latest))
 	for _, action := range s.Actions {
 		if erasureKey(action) == keyScheduled {
 			s.Writes[keyScheduled] = latest
@@ -120,23 +128,30 @@ func (s *seenPerson) guessWrites() {
 
 // Histories returns what has happened to the damaged pseudonyms since a time. It includes every write that a shard had
 // applied before the call, unless there are gaps. It does not check permissions.
-func (t *Trail) Histories(ctx context.Context, since time.Time, damage []Damage) (map[cloakroom.Pseudonym]History, []sysapi.AuditGap) {
-	histories, all := map[cloakroom.Pseudonym]History{}, new(coverage)
+func (t *Trail) Histories(
+	ctx context.Context, since time.Time, damage []Damage,
+) (map[cloakroom.Pseudonym]History, []sysapi.AuditGap) {
+	histories := map[cloakroom.Pseudonym]History{}
+	all := new(coverage)
 	query := audit.Query{Span: audit.Span{From: since}, History: true, Changes: true}
-	rows := t.rows(seenPersonBytes+actionsBytes+(2+len(t.cluster.Directory().Schema.Fields))*writesBytes) * 2 / 3 // a row has each name up to three times
-	for after := (*cloakroom.Pseudonym)(nil); ; {
-		found, c := t.askAll(ctx, &request{Query: query, Besides: damage, Timed: true, After: after, Limit: rows, progress: new(progress)})
+	keys := len(t.cluster.Directory().Schema.Fields) + 2                  // with keyScheduled and keyCancelled
+	rows := t.rows(seenPersonBytes+actionsBytes+keys*writesBytes) * 2 / 3 // a row has each name up to three times
+	var after *cloakroom.Pseudonym
+	for {
+		req := &request{Query: query, Besides: damage, Timed: true, After: after, Limit: rows, progress: new(progress)}
+		found, c := t.askAll(ctx, req)
 		for _, gap := range c.Gaps {
 			all.gap(gap.Node, "%s", gap.Detail)
 		}
 		for _, p := range found.People {
-			h := History{p.Writes, p.Actions, len(c.Gaps) > 0 || c.untimed}
-			for key, w := range h.Writes {
-				if h.Untimed {
+			h := History{Writes: p.Writes, Actions: p.Actions, Untimed: len(c.Gaps) > 0 || c.untimed}
+			if h.Untimed {
+				for key, w := range h.Writes {
 					h.Writes[key] = Writes{Began: w.Began, Ended: w.Ended}
 				}
 			}
-			histories[p.ID], after = h, &p.ID
+			histories[p.ID] = h
+			after = &p.ID
 		}
 		if !found.More {
 			return histories, all.Gaps

@@ -31,7 +31,8 @@ func (t *Trail) RecordExpiry(tokens []cloakroom.Token) error {
 	}
 	slices.SortFunc(ids, compareIDs) // the order would show which belong together
 	for some := range slices.Chunk(ids, cloakroom.MaxResolveIDs) {
-		if err := t.reads.Record(&audit.Entry{Action: actionExpiry, Asked: len(some), Found: len(some), Outcome: "ok"}, some); err != nil {
+		e := &audit.Entry{Action: actionExpiry, Asked: len(some), Found: len(some), Outcome: "ok"}
+		if err := t.reads.Record(e, some); err != nil {
 			return err
 		}
 	}
@@ -40,18 +41,24 @@ func (t *Trail) RecordExpiry(tokens []cloakroom.Token) error {
 
 func isExpiry(r sysapi.Reading) bool { return r.Action == actionExpiry }
 
-// expiryGap returns a warning if the person has expired and been stored again, because reads under their earlier pseudonyms are
-// then missing. Otherwise it returns "". found holds the person's lines before to; expiryGap searches the rest.
+// expiryGap returns a warning if the person has expired and been stored again, because reads under their earlier
+// pseudonyms are then missing. Otherwise it returns "". found holds the person's lines before to; expiryGap searches
+// the rest.
 func (t *Trail) expiryGap(ctx context.Context, p *person, found []sysapi.Reading, to time.Time) string {
 	expired := slices.ContainsFunc(found, isExpiry)
 	if !expired && !to.IsZero() && to.Before(t.cfg.Now()) && len(t.cluster.Directory().Domains) > 1 {
-		later, c := t.askAll(ctx, &request{Query: audit.Query{Span: audit.Span{From: to}, People: p.ids}, Limit: t.rows(readingBytes)})
-		if expired = slices.ContainsFunc(later.Reads, isExpiry); !expired && (!c.Complete || later.More) {
-			return "the logs after this time could not all be searched for an expiry of the person; reads under earlier pseudonyms may be missing"
+		query := audit.Query{Span: audit.Span{From: to}, People: p.ids}
+		later, c := t.askAll(ctx, &request{Query: query, Limit: t.rows(readingBytes)})
+		expired = slices.ContainsFunc(later.Reads, isExpiry)
+		searchedAll := c.Complete && !later.More
+		if !expired && !searchedAll {
+			return "the logs after this time could not all be searched for an expiry of the person; " +
+				"reads under earlier pseudonyms may be missing"
 		}
 	}
 	if expired {
-		return "the person expired and was stored again; reads under their earlier pseudonyms in other domains are missing"
+		return "the person expired and was stored again; " +
+			"reads under their earlier pseudonyms in other domains are missing"
 	}
 	return ""
 }

@@ -92,7 +92,8 @@ func (t *Trail) listRemoved(ctx context.Context, node string) (sysapi.AuditPiece
 	_, known := t.cluster.Directory().Node(node)
 	switch {
 	case len(copies.Gaps) > 0 && (known || len(copies.Files) > 0):
-		return sysapi.AuditPiece{}, cloakroom.Because(cloakroom.ErrUnavailable, "a part of the log may be on "+copies.Gaps[0])
+		return sysapi.AuditPiece{}, cloakroom.Because(cloakroom.ErrUnavailable,
+			"a part of the log may be on "+copies.Gaps[0])
 	case len(copies.Files) == 0:
 		return sysapi.AuditPiece{}, cloakroom.ErrNoNode
 	}
@@ -126,6 +127,7 @@ func (t *Trail) beganAt(ctx context.Context, node string) time.Time {
 	own, err := t.describe(ctx, node, request{})
 	switch {
 	case err != nil:
+		return time.Time{}
 	case own.Unused:
 		return t.cfg.Now()
 	case len(own.Files) > 0 && own.Files[0].First == 1:

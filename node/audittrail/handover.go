@@ -22,12 +22,17 @@ import (
 // HandOver makes a remaining node copy the audit log of a leaving node, and the logs of removed nodes that
 // the leaving node keeps. It copies for about the given time, and the next call continues.
 func (t *Trail) HandOver(ctx context.Context, leaving string, within time.Duration) sysapi.AuditHandOver {
-	result := sysapi.AuditHandOver{State: sysapi.HandOverSkipped, Reason: "no other node has both an audit file and a program that can take it"}
+	result := sysapi.AuditHandOver{
+		State:  sysapi.HandOverSkipped,
+		Reason: "no other node has both an audit file and a program that can take it",
+	}
 	down := !t.cluster.Alive(leaving)
 	if down {
-		result.Reason, within = leaving+" does not answer", within/10 // an older node would spend that time calling it
+		result.Reason = leaving + " does not answer"
+		within /= 10 // an older node would spend that time calling it
 	}
-	// The order is fixed, so that all calls pick the same node, and reversed because the last name is usually the newest machine.
+	// The order is fixed, so that all calls pick the same node, and reversed because the last name is usually the
+	// newest machine.
 	for _, n := range slices.Backward(t.cluster.Directory().Nodes) {
 		if n.Name == leaving || n.Emptying() || !t.cluster.Alive(n.Name) {
 			continue
@@ -35,9 +40,15 @@ func (t *Trail) HandOver(ctx context.Context, leaving string, within time.Durati
 		soon, cancel := context.WithTimeout(ctx, within+time.Second)
 		a, err := t.ask(soon, n.Name, &request{Collect: leaving, Within: within})
 		cancel()
+		hasWholeLog := err == nil && a.HandOver.State == sysapi.HandOverDone
+		if down && !hasWholeLog {
+			continue
+		}
+		refuses := err == nil && a.Refusal != ""
+		if refuses || isUnknownCall(err) { // the node cannot store a copy
+			continue
+		}
 		switch {
-		case down && (err != nil || a.HandOver.State != sysapi.HandOverDone):
-		case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrDenied), err == nil && a.Refusal != "": // it cannot store a copy
 		case err != nil:
 			result = sysapi.AuditHandOver{State: sysapi.HandOverCopying, To: n.Name}
 		case a.HandOver.State == sysapi.HandOverFailed:
@@ -49,14 +60,21 @@ func (t *Trail) HandOver(ctx context.Context, leaving string, within time.Durati
 	return result
 }
 
+// isUnknownCall reports whether err is how a node of an older release answers a call that it does not know.
+func isUnknownCall(err error) bool {
+	return errors.Is(err, cloakroom.ErrMalformed) || errors.Is(err, cloakroom.ErrDenied)
+}
+
 // collect is the receiving side of [Trail.HandOver].
 func (t *Trail) collect(ctx context.Context, from string) *response {
 	if !t.hasFile() {
 		return &response{Refusal: noPath}
 	}
 	a := &response{HandOver: sysapi.AuditHandOver{State: sysapi.HandOverCopying, To: t.cfg.Node}}
-	if t.cluster.DiskFault() != nil { // a copy would create a deleted folder again, on a node that is about to be replaced
-		a.HandOver.State, a.HandOver.Reason = sysapi.HandOverFailed, "the disk of "+t.cfg.Node+" has failed"
+	if t.cluster.DiskFault() != nil {
+		// A copy would create a deleted folder again, on a node that is about to be replaced.
+		a.HandOver.State = sysapi.HandOverFailed
+		a.HandOver.Reason = "the disk of " + t.cfg.Node + " has failed"
 		return a
 	}
 	select {
@@ -69,13 +87,15 @@ func (t *Trail) collect(ctx context.Context, from string) *response {
 	for i := 0; err == nil && i < len(kept); i++ {
 		_, err = logCopy{t, from, kept[i]}.run(ctx)
 	}
+	copiedEarlier := errors.Is(err, errInterrupted) && len(kept) == 0 && t.hasEnd(from)
 	switch {
-	case err == nil, errors.Is(err, errInterrupted) && len(kept) == 0 && t.hasEnd(from):
+	case err == nil || copiedEarlier:
 		a.HandOver.State = sysapi.HandOverDone
 	case errors.Is(err, errNoFiles):
 		a.HandOver = sysapi.AuditHandOver{State: sysapi.HandOverSkipped, Reason: from + " " + errNoFiles.Error()}
 	case !errors.Is(err, errInterrupted):
-		a.HandOver.State, a.HandOver.Reason = sysapi.HandOverFailed, err.Error()
+		a.HandOver.State = sysapi.HandOverFailed
+		a.HandOver.Reason = err.Error()
 	}
 	return a
 }
@@ -84,13 +104,18 @@ func (t *Trail) collect(ctx context.Context, from string) *response {
 func (t *Trail) hasEnd(node string) bool {
 	n, _ := t.cluster.Directory().Node(node)
 	end := audit.FileSet{Dir: RemovedDir(t.cfg.File, node)}.End()
-	return slices.ContainsFunc(t.cluster.AuditHeads(), func(h directory.AuditHead) bool { return h.Incarnation == n.LastIncarnation() && h.Hash == end.Hash })
+	return slices.ContainsFunc(t.cluster.AuditHeads(), func(h directory.AuditHead) bool {
+		return h.Incarnation == n.LastIncarnation() && h.Hash == end.Hash
+	})
 }
 
 // hasFile reports whether the log goes to a regular file, and not to memory or a link such as /dev/stdout.
 func (t *Trail) hasFile() bool {
+	if t.cfg.File == "" || strings.HasPrefix(t.cfg.File, "/dev/std") {
+		return false
+	}
 	info, err := os.Stat(t.cfg.File)
-	return t.cfg.File != "" && !strings.HasPrefix(t.cfg.File, "/dev/std") && (err != nil || info.Mode().IsRegular())
+	return err != nil || info.Mode().IsRegular()
 }
 
 var (
@@ -98,7 +123,8 @@ var (
 	errInterrupted = errors.New("the copy was interrupted")
 )
 
-// logCopy copies one log from the node from: that node's own or, if removed is set, the log that it keeps of that removed node.
+// logCopy copies one log from the node from: that node's own or, if removed is set, the log that it keeps of that
+// removed node.
 type logCopy struct {
 	*Trail
 	from, removed string
@@ -107,11 +133,13 @@ type logCopy struct {
 func (c logCopy) export(ctx context.Context, want sysapi.AuditExport) (*response, error) {
 	a, err := c.ask(ctx, c.from, &request{Export: &want, Removed: c.removed, Within: searchTimeout})
 	switch {
-	case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrDenied): // the other node runs the first release
+	case isUnknownCall(err): // the other node runs the first release
 		return nil, errNoFiles
 	case err != nil:
 		return nil, errInterrupted
-	case a.Refusal == noPath, slices.Contains(a.Piece.Files, memoryFile), strings.HasSuffix(a.Refusal, audit.ErrNotRegular.Error()):
+	case a.Refusal == noPath,
+		slices.Contains(a.Piece.Files, memoryFile),
+		strings.HasSuffix(a.Refusal, audit.ErrNotRegular.Error()):
 		return nil, errNoFiles
 	case a.Refusal != "":
 		return nil, fmt.Errorf("on %s, %s", c.from, a.Refusal)
@@ -125,21 +153,38 @@ func (c logCopy) run(ctx context.Context) (kept []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, files := RemovedDir(c.cfg.File, cmp.Or(c.removed, c.from)), list.Piece.Files
+	dir := RemovedDir(c.cfg.File, cmp.Or(c.removed, c.from))
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	if len(files) == 0 {
-		err = os.WriteFile(filepath.Join(dir, audit.NoEntries), nil, 0o600)
-	}
-	path := func(i int) string { return filepath.Join(dir, audit.CopyName(files[i])) }
-	for i := 0; err == nil && i < len(files); i++ {
-		if i+1 == len(files) || !exists(path(i)) || !exists(path(i+1)) { // a file is complete once the copy of the next one exists
-			err = c.copyFile(ctx, files[i], path(i))
+	err = c.copyFiles(ctx, list.Piece.Files, dir)
+	// The folders are synced after a failure too, because some files may be complete.
+	for _, folder := range []string{dir, filepath.Dir(dir), filepath.Dir(c.cfg.File)} {
+		syncErr := disk.OS().SyncDir(folder)
+		if err == nil {
+			err = syncErr
 		}
 	}
-	fsys := disk.OS()
-	return list.Removed, cmp.Or(err, fsys.SyncDir(dir), fsys.SyncDir(filepath.Dir(dir)), fsys.SyncDir(filepath.Dir(c.cfg.File)))
+	return list.Removed, err
+}
+
+// copyFiles copies the files with those handles into dir, oldest first, and skips those whose copy is complete.
+func (c logCopy) copyFiles(ctx context.Context, handles []string, dir string) error {
+	if len(handles) == 0 {
+		return os.WriteFile(filepath.Join(dir, audit.NoEntries), nil, 0o600)
+	}
+	path := func(i int) string { return filepath.Join(dir, audit.CopyName(handles[i])) }
+	for i, handle := range handles {
+		// A file is complete once the copy of the next one exists.
+		complete := i+1 < len(handles) && exists(path(i)) && exists(path(i+1))
+		if complete {
+			continue
+		}
+		if err := c.copyFile(ctx, handle, path(i)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func exists(path string) bool {
@@ -147,7 +192,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// copyFile appends the rest of a file to its copy. A new copy gets a temporary name until it is complete, so no query reads it.
+// copyFile appends the rest of a file to its copy. A new copy gets a temporary name until it is complete, so no query
+// reads it.
 func (c logCopy) copyFile(ctx context.Context, handle, path string) error {
 	if exists(path) {
 		return c.appendRest(ctx, handle, path)
@@ -168,12 +214,18 @@ func (c logCopy) copyFile(ctx context.Context, handle, path string) error {
 // leastFree is the free disk space below which copying stops. A node with less than 256 MiB stops leading.
 const leastFree = 300 << 20
 
+// appendRest fetches the bytes that the copy at path lacks, and appends them piece by piece.
 func (c logCopy) appendRest(ctx context.Context, handle, path string) (err error) {
 	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
-	defer func() { err = cmp.Or(err, out.Close()) }()
+	defer func() {
+		closeErr := out.Close()
+		if err == nil {
+			err = closeErr
+		}
+	}()
 	for more := true; more; {
 		offset, err := out.Seek(0, io.SeekEnd)
 		if err != nil {
@@ -186,11 +238,21 @@ func (c logCopy) appendRest(ctx context.Context, handle, path string) (err error
 		if free, err := disk.OS().Free(path); err == nil && free < leastFree && len(a.Piece.Data) > 0 {
 			return fmt.Errorf("%s has less than %d MiB of free disk space", c.cfg.Node, leastFree>>20)
 		}
-		_, err = out.Write(a.Piece.Data)
-		if err = cmp.Or(err, out.Sync()); err != nil { // one large fsync at the end would stall the node's own log
+		// Each piece is synced, because one large fsync at the end would stall the node's own log.
+		if _, err := writeAndSync(out, a.Piece.Data); err != nil {
 			return err
 		}
 		more = a.Piece.More
 	}
 	return nil
+}
+
+// writeAndSync syncs after a failed write too, because the next attempt continues after the bytes that were written.
+func writeAndSync(out *os.File, data []byte) (int, error) {
+	n, writeErr := out.Write(data)
+	syncErr := out.Sync()
+	if writeErr != nil {
+		return n, writeErr
+	}
+	return n, syncErr
 }

@@ -52,7 +52,8 @@ func (t *Trail) ReportHeads(ctx context.Context) {
 		}
 		failed++
 		if failed == 2 { // warn once, at the second failure in a row: the first may be a leader change
-			t.cfg.Logger.Warn("cannot report the newest audit entry to the cluster: 'audit verify' cannot prove recent entries yet",
+			t.cfg.Logger.Warn(
+				"cannot report the newest audit entry to the cluster: 'audit verify' cannot prove recent entries yet",
 				"error", err)
 		}
 	}
@@ -96,8 +97,11 @@ func (t *Trail) Finish() {
 		t.cfg.Log.Note(&audit.Entry{Action: audit.ActionEnd, Outcome: "ok"})
 	}
 	t.ReportLastHead()
-	if got := t.HandOver(t.ctx, t.cfg.Node, lastCopyTimeout); got.State == sysapi.HandOverCopying || got.State == sysapi.HandOverFailed {
-		t.cfg.Logger.Error("the end of this node's audit log was not handed over: save the log before you wipe the disk", "reason", cmp.Or(got.Reason, "timeout"))
+	got := t.HandOver(t.ctx, t.cfg.Node, lastCopyTimeout)
+	if got.State == sysapi.HandOverCopying || got.State == sysapi.HandOverFailed {
+		t.cfg.Logger.Error(
+			"the end of this node's audit log was not handed over: save the log before you wipe the disk",
+			"reason", cmp.Or(got.Reason, "timeout"))
 	}
 }
 
@@ -109,10 +113,16 @@ func (t *Trail) ReportLastHead() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), headTimeout)
 	defer cancel()
-	if !wait.Until(ctx, headTimeout, func() bool { _, all := t.cfg.Log.Head(); return all }) {
+	allOnDisk := func() bool {
+		_, all := t.cfg.Log.Head()
+		return all
+	}
+	if !wait.Until(ctx, headTimeout, allOnDisk) {
 		return
 	}
 	if _, err := t.reportHead(ctx, directory.PutAuditHead{}); err != nil {
-		t.cfg.Logger.Warn("cannot report the last audit entry to the cluster: 'audit verify' cannot prove recent entries yet", "error", err)
+		t.cfg.Logger.Warn(
+			"cannot report the last audit entry to the cluster: 'audit verify' cannot prove recent entries yet",
+			"error", err)
 	}
 }

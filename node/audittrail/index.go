@@ -17,13 +17,15 @@ const (
 	// indexLeavesFree is the disk space that the index gives up. A node calls its disk nearly full at 256 MiB.
 	indexLeavesFree = 512 << 20
 	// While reads arrive, indexing pauses that many times as long as it has run, but at most for maxIndexPause.
-	indexPauseFactor, maxIndexPause = 20, 40 * time.Millisecond
+	indexPauseFactor = 20
+	maxIndexPause    = 40 * time.Millisecond
 )
 
 // newIndex returns the index of this node's log and of the logs that it keeps. It has a subfolder named after the log,
 // since several nodes may write their logs into one folder.
 func (t *Trail) newIndex() *audit.Index {
-	files, resumed := t.files(), time.Now()
+	files := t.files()
+	resumed := time.Now()
 	return audit.NewIndex(audit.IndexConfig{
 		Dir:      filepath.Join(files.Dir, audit.IndexFolder, files.Live+".d"),
 		Key:      func() (audit.AEAD, error) { return t.cfg.Keys.AuditIndexCipher() },
@@ -36,7 +38,8 @@ func (t *Trail) newIndex() *audit.Index {
 		},
 		Yield: func() {
 			if t.cfg.Reads.Active() {
-				_ = wait.For(t.ctx, min(indexPauseFactor*time.Since(resumed), maxIndexPause)) // the caller checks its context
+				pause := min(indexPauseFactor*time.Since(resumed), maxIndexPause)
+				_ = wait.For(t.ctx, pause) // the caller checks its context
 			}
 			resumed = time.Now()
 		},
@@ -53,7 +56,11 @@ func (t *Trail) StartIndexing() {
 }
 
 func (t *Trail) updateIndex(ctx context.Context) {
-	for failed := 0; t.cfg.File != ""; {
+	if t.cfg.File == "" {
+		return
+	}
+	failed := 0 // updates in a row
+	for {
 		logs := []audit.FileSet{t.files()}
 		for _, node := range t.removedLogs() {
 			logs = append(logs, audit.FileSet{Dir: RemovedDir(t.cfg.File, node)})
@@ -62,7 +69,8 @@ func (t *Trail) updateIndex(ctx context.Context) {
 		if err := t.index.Update(ctx, logs); err == nil || ctx.Err() != nil {
 			failed = 0
 		} else if failed == 2 { // warn once, and not of a file that was just being compressed
-			t.cfg.Logger.Warn("cannot index the audit log, so a person's report may be slow or incomplete", "error", err)
+			t.cfg.Logger.Warn("cannot index the audit log, so a person's report may be slow or incomplete",
+				"error", err)
 		}
 		if wait.For(ctx, indexEvery) != nil {
 			return

@@ -49,7 +49,9 @@ func newJobs[T any](ctx context.Context, limit int) *jobs[T] {
 
 // poll starts work unless a job has that key. It returns the job's result, or its progress after pollWait.
 // If ctx ends meanwhile, so does the job.
-func (js *jobs[T]) poll(ctx context.Context, key string, work func(context.Context, *progress) (T, error)) (result T, unfinished *sysapi.AuditProgress, err error) {
+func (js *jobs[T]) poll(
+	ctx context.Context, key string, work func(context.Context, *progress) (T, error),
+) (result T, unfinished *sysapi.AuditProgress, err error) {
 	j, err := js.start(key, work)
 	if err != nil {
 		return result, nil, err
@@ -58,7 +60,8 @@ func (js *jobs[T]) poll(ctx context.Context, key string, work func(context.Conte
 	case <-time.After(pollWait):
 		return result, &sysapi.AuditProgress{Done: j.done.Load(), Total: j.total.Load()}, nil
 	case <-j.ended:
-		result, err = j.result, j.err
+		result = j.result
+		err = j.err
 	case <-ctx.Done():
 		err = cloakroom.ErrUnavailable
 	}
@@ -78,7 +81,8 @@ func (js *jobs[T]) start(key string, work func(context.Context, *progress) (T, e
 		j.lease.Reset(jobLease)
 		return j, nil
 	case len(js.byKey) == js.limit:
-		return nil, cloakroom.Because(cloakroom.ErrOverloaded, "too many queries are searching the audit logs: try again when one has ended")
+		return nil, cloakroom.Because(cloakroom.ErrOverloaded,
+			"too many queries are searching the audit logs: try again when one has ended")
 	}
 	ctx, cancel := context.WithCancel(js.ctx)
 	j := &job[T]{ended: make(chan struct{}), drop: sync.OnceFunc(func() {
@@ -87,14 +91,17 @@ func (js *jobs[T]) start(key string, work func(context.Context, *progress) (T, e
 		cancel()
 		delete(js.byKey, key)
 	})}
-	j.lease, js.byKey[key] = time.AfterFunc(jobLease, j.drop), j
+	j.lease = time.AfterFunc(jobLease, j.drop)
+	js.byKey[key] = j
 	js.running.Go(func() { // ends with ctx
 		defer close(j.ended)
-		if result, err := work(ctx, &j.progress); ctx.Err() == nil {
-			j.result, j.err = result, err
-		} else {
+		result, err := work(ctx, &j.progress)
+		if ctx.Err() != nil {
 			j.err = cloakroom.ErrUnavailable
+			return
 		}
+		j.result = result
+		j.err = err
 	})
 	return j, nil
 }

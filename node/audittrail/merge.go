@@ -41,7 +41,7 @@ type seenPerson struct {
 	First, Last int64 // unix microseconds
 	Fields      []string
 	Actions     []string `json:",omitempty"` // set only in a search by actor or for changes
-	Earlier     []string `json:",omitempty"` // the fields that others wrote before the damage began; only 0.5.0 reads this
+	Earlier     []string `json:",omitempty"` // the fields that others wrote before the damage; only 0.5.0 reads this
 
 	Addresses     []string `json:",omitempty"`
 	MoreAddresses bool     `json:",omitempty"`
@@ -50,18 +50,25 @@ type seenPerson struct {
 }
 
 func newMerger(req *request) *merger {
-	return &merger{q: req, reads: map[string]sysapi.Reading{}, calls: map[[3]string]sysapi.HistoryEntry{}, people: map[cloakroom.Pseudonym]seenPerson{}}
+	return &merger{
+		q:      req,
+		reads:  map[string]sysapi.Reading{},
+		calls:  map[[3]string]sysapi.HistoryEntry{},
+		people: map[cloakroom.Pseudonym]seenPerson{},
+	}
 }
 
 func (t *merger) addLine(l *audit.Line) {
 	fields := union([]string{}, l.Fields)
 	switch {
 	case t.q.Query.Lists():
-		s := seenPerson{First: l.Time.UnixMicro(), Last: l.Time.UnixMicro(), Fields: union(fields, l.Cleared), Addresses: t.addressOf(l)}
+		at := l.Time.UnixMicro()
+		s := seenPerson{First: at, Last: at, Fields: union(fields, l.Cleared), Addresses: t.addressOf(l)}
 		if t.q.Query.Actor != "" {
 			s.Actions = []string{l.Action}
 		}
-		for _, s.ID = range l.People {
+		for _, id := range l.People {
+			s.ID = id
 			t.addSeenPerson(s)
 		}
 	case !l.Call:
@@ -104,7 +111,8 @@ func (t *merger) addResponse(a *response) {
 	if n := len(a.People); a.More && n > 0 { // the node's page may be shorter than the limit
 		t.endAt(a.People[n-1].ID)
 	}
-	t.more, t.moreCalls = t.more || a.More, t.moreCalls || a.MoreCalls
+	t.more = t.more || a.More
+	t.moreCalls = t.moreCalls || a.MoreCalls
 	for _, r := range a.Reads {
 		t.addReading(r)
 	}
@@ -128,44 +136,65 @@ func (t *merger) addRefused(actor string) {
 	}
 }
 
-// addCall adds a line about a call. The first line of its outcome replaces that of its intent, in whatever order they come.
+// addCall adds a line about a call. The first line of its outcome replaces that of its intent, in whatever order they
+// come.
 func (t *merger) addCall(c sysapi.HistoryEntry) {
 	key := [3]string{c.Request, c.Action, c.Purpose}
-	if old, there := t.calls[key]; there && old.Outcome != "intent" && (c.Outcome == "intent" || !c.Time.Before(old.Time)) {
-		return
-	} else if !there {
-		t.callBytes += readingBytes + 6*len(c.Actor) + len(strings.Join(slices.Concat(c.Fields, c.Cleared), `","`))
-		if t.callBytes > extraBytes {
-			t.moreCalls = true
-			return
+	if old, there := t.calls[key]; there {
+		earlierOutcome := c.Outcome != "intent" && c.Time.Before(old.Time)
+		if old.Outcome == "intent" || earlierOutcome {
+			t.calls[key] = c
 		}
+		return
+	}
+	t.callBytes += readingBytes + 6*len(c.Actor) + len(strings.Join(slices.Concat(c.Fields, c.Cleared), `","`))
+	if t.callBytes > extraBytes {
+		t.moreCalls = true
+		return
 	}
 	t.calls[key] = c
 }
 
+// addReading merges a read into the row for its day and kind. If a new row does not fit, it only sets t.more.
 func (t *merger) addReading(r sysapi.Reading) {
-	key := strings.Join(append([]string{r.First.Format(time.DateOnly), r.Principal, r.Address, r.Action, r.Form, r.Purpose}, r.Fields...), " ") + "\n" + r.Actor
+	dayAndKind := []string{r.First.Format(time.DateOnly), r.Principal, r.Address, r.Action, r.Form, r.Purpose}
+	key := strings.Join(append(dayAndKind, r.Fields...), " ") + "\n" + r.Actor
 	if old, there := t.reads[key]; there {
 		r.Hours = union(old.Hours, r.Hours)
 		if old.First.Before(r.First) {
 			r.First = old.First
 		}
-	} else if t.actorBytes += 6 * len(r.Actor); len(t.reads) == t.q.Limit || t.actorBytes > extraBytes {
+		t.reads[key] = r
+		return
+	}
+	t.actorBytes += 6 * len(r.Actor)
+	if len(t.reads) == t.q.Limit || t.actorBytes > extraBytes {
 		t.more = true
 		return
 	}
 	t.reads[key] = r
 }
 
+// addSeenPerson merges s into the row of its pseudonym, unless that belongs to another page.
 func (t *merger) addSeenPerson(s seenPerson) {
-	if t.q.After != nil && compareIDs(s.ID, *t.q.After) <= 0 || t.last != nil && compareIDs(s.ID, *t.last) > 0 {
+	onEarlierPage := t.q.After != nil && compareIDs(s.ID, *t.q.After) <= 0
+	if onEarlierPage {
+		return
+	}
+	onLaterPage := t.last != nil && compareIDs(s.ID, *t.last) > 0
+	if onLaterPage {
 		return
 	}
 	if old, there := t.people[s.ID]; there {
-		s.First, s.Last, s.Fields = min(old.First, s.First), max(old.Last, s.Last), union(old.Fields, s.Fields)
-		s.Actions, s.Earlier, s.Writes = union(old.Actions, s.Actions), union(old.Earlier, s.Earlier), mergeWrites(old.Writes, s.Writes)
+		s.First = min(old.First, s.First)
+		s.Last = max(old.Last, s.Last)
+		s.Fields = union(old.Fields, s.Fields)
+		s.Actions = union(old.Actions, s.Actions)
+		s.Earlier = union(old.Earlier, s.Earlier)
+		s.Writes = mergeWrites(old.Writes, s.Writes)
 		all := union(old.Addresses, s.Addresses)
-		s.Addresses, s.MoreAddresses = all[:min(len(all), maxAddresses)], old.MoreAddresses || s.MoreAddresses || len(all) > maxAddresses
+		s.Addresses = all[:min(len(all), maxAddresses)]
+		s.MoreAddresses = old.MoreAddresses || s.MoreAddresses || len(all) > maxAddresses
 	}
 	t.people[s.ID] = s
 	if len(t.people) > t.q.Limit+t.q.Limit/2 {
@@ -192,7 +221,8 @@ func (t *merger) page() []cloakroom.Pseudonym {
 // endAt leaves the people after last to a later page.
 func (t *merger) endAt(last cloakroom.Pseudonym) {
 	if t.last == nil || compareIDs(last, *t.last) < 0 {
-		t.last, t.more = &last, true
+		t.last = &last
+		t.more = true
 		maps.DeleteFunc(t.people, func(id cloakroom.Pseudonym, _ seenPerson) bool { return compareIDs(id, last) > 0 })
 	}
 }
@@ -210,7 +240,9 @@ func (t *merger) response() *response {
 	slices.SortFunc(a.Calls, func(x, y sysapi.HistoryEntry) int {
 		return cmp.Or(x.Time.Compare(y.Time), cmp.Compare(x.Action, y.Action))
 	})
-	a.More, a.MoreCalls, a.Refused = t.more, t.moreCalls, t.refused
+	a.More = t.more
+	a.MoreCalls = t.moreCalls
+	a.Refused = t.refused
 	return a
 }
 

@@ -32,7 +32,8 @@ func (t *Trail) personOf(ctx context.Context, id cloakroom.Pseudonym) (person, e
 		var records command.Records
 		token, err := t.records.Token(cloakroom.SubjectField, p.ids[i])
 		if err == nil {
-			err = t.cluster.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.Token{token}, &records)
+			tokens := []cloakroom.Token{token}
+			err = t.cluster.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, tokens, &records)
 		}
 		if err == nil && records.At(0) != nil {
 			err = t.follow(&p, shard, token, records.At(0))
@@ -46,7 +47,8 @@ func (t *Trail) personOf(ctx context.Context, id cloakroom.Pseudonym) (person, e
 	}
 	switch view = t.cluster.Directory(); {
 	case !p.known:
-		p.gap = "nobody has this id: it is wrong, or the person has expired or was lost; reads under other pseudonyms are missing"
+		p.gap = "nobody has this id: it is wrong, or the person has expired or was lost; " +
+			"reads under other pseudonyms are missing"
 	case len(view.Domains) == 1:
 		p.gap = ""
 	case view.Shards[shard].Generation > 1:
@@ -73,7 +75,8 @@ func (t *Trail) follow(p *person, shard cloakroom.ShardID, token cloakroom.Token
 	case !subject.Erased && p.first == cloakroom.Token{}:
 		p.first = token
 	case subject.Erased && subject.Links.Len() == 0 && !t.cluster.ErasedWithLinks(shard, token):
-		p.gap = "the erasure of this person did not keep the links between pseudonyms; reads under other pseudonyms may be missing"
+		p.gap = "the erasure of this person did not keep the links between pseudonyms; " +
+			"reads under other pseudonyms may be missing"
 	}
 	return t.add(p, subject.Links.Aliases())
 }

@@ -62,13 +62,18 @@ func (t *Trail) querySubject(ctx context.Context, id cloakroom.Pseudonym, query 
 		c.gap("", "%s", p.gap)
 	}
 	if found.More {
-		c.gap("", "there are more than %d rows, or too many with an actor: use `audit query` with a shorter time", q.Limit)
+		c.gap("", "there are more than %d rows, or too many with an actor: use `audit query` with a shorter time",
+			q.Limit)
 	}
 	if found.MoreCalls {
 		c.gap("", "the history is too long: ask for a shorter time")
 	}
-	return sysapi.Readers{Reads: slices.DeleteFunc(found.Reads, isExpiry), History: found.Calls,
-		HistoryGaps: append([]sysapi.AuditGap{}, c.historyGaps...), AuditCoverage: c.AuditCoverage}
+	return sysapi.Readers{
+		Reads:         slices.DeleteFunc(found.Reads, isExpiry),
+		History:       found.Calls,
+		HistoryGaps:   append([]sysapi.AuditGap{}, c.historyGaps...),
+		AuditCoverage: c.AuditCoverage,
+	}
 }
 
 // rows returns how many rows fit into a response, even if each names all fields.
@@ -79,7 +84,8 @@ func (t *Trail) rows(rowBytes int) int {
 	return min(maxRows, maxResponseBytes/rowBytes)
 }
 
-// askAll sends a request to all nodes concurrently, and merges the responses. With req.progress, only ctx limits its time.
+// askAll sends a request to all nodes concurrently, and merges the responses. With req.progress, only ctx limits its
+// time.
 func (t *Trail) askAll(ctx context.Context, req *request) (*response, *coverage) {
 	timeout := searchTimeout
 	if end, limited := ctx.Deadline(); limited {
@@ -101,7 +107,8 @@ func (t *Trail) askAll(ctx context.Context, req *request) (*response, *coverage)
 	var merging sync.Mutex
 	var asked sync.WaitGroup
 	for _, n := range view.Nodes {
-		if n.State == directory.Removed || (n.LastIncarnation() == "" && n.Name != t.cfg.Node) {
+		neverStarted := n.LastIncarnation() == "" && n.Name != t.cfg.Node
+		if n.State == directory.Removed || neverStarted {
 			continue
 		}
 		asked.Go(func() { // ends with ctx

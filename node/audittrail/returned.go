@@ -2,7 +2,6 @@ package audittrail
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,11 +17,12 @@ import (
 	"cloakroom/node/audit"
 )
 
-// interimEnd names the file with the gap at the end of a log that is still being returned. Each piece replaces it, so it is not saved.
+// interimEnd names the file with the gap at the end of a log that is still being returned. Each piece replaces it, so
+// it is not saved.
 const interimEnd = "audit.log.interim-end"
 
-// StoreReturned adds bytes from the backups to this node's copy of a lost log, and ends the copy with a gap. The caller has checked
-// the signature over node, id, from and data. Only those decide where bytes go, so a replay stores nothing.
+// StoreReturned adds bytes from the backups to this node's copy of a lost log, and ends the copy with a gap. The caller
+// has checked the signature over node, id, from and data. Only those decide where bytes go, so a replay stores nothing.
 func (t *Trail) StoreReturned(ctx context.Context, node, id string, from int64, data []byte, last bool) error {
 	free, err := disk.OS().Free(filepath.Dir(t.cfg.File))
 	nearlyFull := err == nil && free < indexLeavesFree
@@ -92,21 +92,22 @@ func (t *Trail) originOf(ctx context.Context, node, id string) audit.Origin {
 
 // extendCopy appends those bytes that the copy of a file lacks. It never changes a byte, and leaves no hole.
 func extendCopy(ctx context.Context, files audit.FileSet, id string, from int64, data []byte) (grown bool, _ error) {
-	path, size := filepath.Join(files.Dir, audit.CopyName(id)), int64(0)
-	list, _, err := files.List(ctx, nil)
+	path := filepath.Join(files.Dir, audit.CopyName(id))
+	list, _, listErr := files.List(ctx, nil)
 	for _, f := range list {
 		if name, same := strings.CutPrefix(f.Handle, id+":"); same {
 			path = filepath.Join(files.Dir, name)
 		}
 	}
+	var size int64
 	if info, err := os.Stat(path); err == nil {
 		size = info.Size()
 	}
 	if from > size {
 		return false, cloakroom.Because(cloakroom.ErrConflict, "the node lacks the bytes before this piece")
 	}
-	if err != nil {
-		return false, err
+	if listErr != nil {
+		return false, listErr
 	}
 	if err := os.MkdirAll(files.Dir, 0o700); err != nil {
 		return false, err
@@ -117,9 +118,12 @@ func extendCopy(ctx context.Context, files audit.FileSet, id string, from int64,
 	}
 	defer out.Close()
 	had := make([]byte, min(size-from, int64(len(data))))
-	if _, err := out.ReadAt(had, from); err != nil || !bytes.HasPrefix(data, had) {
-		return false, cmp.Or[error](err, cloakroom.Because(cloakroom.ErrMalformed, "the node's copy has other bytes than this piece"))
+	if _, err := out.ReadAt(had, from); err != nil {
+		return false, err
 	}
-	n, err := out.Write(data[len(had):])
-	return n > 0, cmp.Or(err, out.Sync())
+	if !bytes.HasPrefix(data, had) {
+		return false, cloakroom.Because(cloakroom.ErrMalformed, "the node's copy has other bytes than this piece")
+	}
+	n, err := writeAndSync(out, data[len(had):])
+	return n > 0, err
 }

@@ -100,7 +100,8 @@ func (t *Trail) removedLogs() (nodes []string) {
 	if t.cfg.File == "" {
 		return nil
 	}
-	folders, _ := os.ReadDir(RemovedDir(t.cfg.File, "")) // on an error, the requesting node reports the unread logs as gaps
+	// On an error, the requesting node reports the unread logs as gaps.
+	folders, _ := os.ReadDir(RemovedDir(t.cfg.File, ""))
 	for _, folder := range folders {
 		if cloakroom.ValidName(folder.Name()) {
 			nodes = append(nodes, folder.Name())

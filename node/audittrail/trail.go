@@ -11,7 +11,6 @@
 package audittrail
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -45,12 +44,16 @@ type Config struct {
 	Restarted   bool          // the node has run before, so a log in memory lacks entries
 }
 
-// maxSearches bounds the requests that one node handles at the same time. Searches without a time limit count
-// against maxLongSearches instead, so that nothing else waits for them. Two of those would leave reads neither of two cores.
-const maxSearches, maxLongSearches = 2, 1
+const (
+	// maxSearches bounds the requests that one node handles at the same time.
+	maxSearches = 2
+	// maxLongSearches bounds the searches without a time limit. They are counted apart, so that nothing else waits for
+	// them. On a machine with two cores, two of them would leave no core for reads.
+	maxLongSearches = 1
 
-// A node merges at most maxListJobs lists for its callers, and keeps at most maxSearchJobs searches for all nodes.
-const maxListJobs, maxSearchJobs = 4, 64
+	maxListJobs   = 4  // lists that a node merges for its callers
+	maxSearchJobs = 64 // searches that a node keeps for all nodes
+)
 
 // maxSubjects bounds the people in one line, which then has 500 kB. Every batch deposit fits.
 const maxSubjects = 20_000
@@ -111,7 +114,8 @@ func New(ctx context.Context, cfg Config) (*Trail, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.reads, t.actors = reads, audit.NewActors(t.actorKeys, t.replaced...)
+	t.reads = reads
+	t.actors = audit.NewActors(t.actorKeys, t.replaced...)
 	t.index = t.newIndex()
 	return t, nil
 }
@@ -126,9 +130,13 @@ func (t *Trail) Record(e *audit.Entry, shown, primaries []cloakroom.Pseudonym) e
 	}
 	// The order matters: the watch unblocks a principal only after the view shows its suspension.
 	if t.watch.isBlocked(e.Principal) || t.suspended(e.Principal) {
-		e.Found, e.Missing, e.Outcome = 0, 0, problem.Outcome(cloakroom.ErrUnauthenticated)
-		_, err := t.cfg.Log.WriteBounded(context.Background(), e.Principal, e)
-		return cmp.Or(err, cloakroom.ErrUnauthenticated)
+		e.Found = 0
+		e.Missing = 0
+		e.Outcome = problem.Outcome(cloakroom.ErrUnauthenticated)
+		if _, err := t.cfg.Log.WriteBounded(context.Background(), e.Principal, e); err != nil {
+			return err
+		}
+		return cloakroom.ErrUnauthenticated
 	}
 	if err := t.reads.Record(e, shown); err != nil {
 		return err

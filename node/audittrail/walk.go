@@ -16,7 +16,9 @@ func RemovedDir(auditFile, node string) string {
 // Walk passes the audit logs of all nodes to visit, piece by piece, and also the logs of removed nodes that
 // they keep. Each node's files are numbered from 0. gaps names the nodes that did not give all their files.
 // The error is visit's. Walk needs cluster level 2, and does not check permissions.
-func (t *Trail) Walk(ctx context.Context, visit func(node string, file, piece int, data []byte) error) (gaps []string, err error) {
+func (t *Trail) Walk(
+	ctx context.Context, visit func(node string, file, piece int, data []byte) error,
+) (gaps []string, err error) {
 	w := &walk{trail: t, visit: visit, files: map[string]int{}}
 	for _, n := range t.cluster.Directory().Nodes {
 		if n.State == directory.Removed || n.LastIncarnation() == "" {
@@ -45,7 +47,8 @@ type walk struct {
 	err   error          // from visit
 }
 
-// log visits a node's own log, or the log that it keeps of a removed node. kept names the removed nodes whose logs it keeps.
+// log visits a node's own log, or the log that it keeps of a removed node. kept names the removed nodes whose logs it
+// keeps.
 func (w *walk) log(ctx context.Context, node, removed string) (kept []string, whole bool) {
 	ask := func(want sysapi.AuditExport) (*response, bool) {
 		want.Node = node
@@ -63,19 +66,24 @@ func (w *walk) log(ctx context.Context, node, removed string) (kept []string, wh
 	if removed != "" {
 		writer = removed
 	}
-	if len(list.Piece.Files) == 0 && w.files[writer] == 0 { // visit an empty file, so that the log does not seem to be missing
+	if len(list.Piece.Files) == 0 && w.files[writer] == 0 {
+		// Visit an empty file, so that the log does not seem to be missing.
 		w.files[writer]++
 		w.err = w.visit(writer, 0, 0, nil)
 	}
 	for _, handle := range list.Piece.Files {
-		want, file := sysapi.AuditExport{File: handle}, w.files[writer]
+		want := sysapi.AuditExport{File: handle}
+		file := w.files[writer]
 		w.files[writer]++
-		for piece, more := 0, true; more && w.err == nil; piece++ {
+		for piece := 0; w.err == nil; piece++ {
 			a, ok := ask(want)
 			if !ok {
 				return list.Removed, false
 			}
-			w.err, more = w.visit(writer, file, piece, a.Piece.Data), a.Piece.More
+			w.err = w.visit(writer, file, piece, a.Piece.Data)
+			if !a.Piece.More {
+				break
+			}
 			want.Offset += int64(len(a.Piece.Data))
 		}
 	}
