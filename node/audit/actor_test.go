@@ -34,7 +34,7 @@ const goldenActor = "AV8DAYnOGDWI3_jTvPoCVCsPh_1b8gNWee5XKl62rqZYkfn9Y2q4aPj5kE2
 // GoldenActor is for the tests outside the package.
 var GoldenActor = Actor{text: goldenActor}
 
-func TestTheFormatOfAnActorStays(t *testing.T) {
+func TestAnActorOfFormat1CanStillBeDecrypted(t *testing.T) {
 	if got, err := decryptActor(&monthKey[AEAD]{keys: actorKeys(t)}, time.Time{}, goldenActor); got != "staff-4711" {
 		t.Errorf("got %q, %v", got, err)
 	}

@@ -95,7 +95,7 @@ func TestTamperingIsDetected(t *testing.T) {
 	}
 }
 
-func TestALogGoesOnAfterARestart(t *testing.T) {
+func TestTheHashChainContinuesAfterARestart(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	var kept []audit.Head
 	for life := range 3 {
@@ -188,7 +188,7 @@ func appendTo(path, text string) error {
 
 // An entry becomes the head only after it is synced. Otherwise a crash could lose it, and it would be
 // reported missing for ever.
-func TestAHeadWaitsForTheDisk(t *testing.T) {
+func TestALineBecomesTheHeadOnlyAfterItsSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &faultyFile{free: -1}
 		log := open(t, f, audit.Config{})

@@ -338,7 +338,7 @@ func TestAnIndexOfAForgedFileIsNotBelieved(t *testing.T) {
 }
 
 // The log in testdata was edited after it was indexed, so only its index knows the principal "web".
-func TestIndexFormat1(t *testing.T) {
+func TestAnIndexOfFormat1CanStillBeSearched(t *testing.T) {
 	l := newIndexedLog(t, smallPart)
 	l.must(os.CopyFS(l.files.Dir, os.DirFS("testdata/index-1")))
 	got := l.ask(l.index, audit.Query{People: ids(0)})
@@ -368,7 +368,7 @@ func TestAnIndexedLogKeepsTheLossOfARestore(t *testing.T) {
 	}
 }
 
-func TestTheIndexFollowsItsFilesAndGivesUpRoom(t *testing.T) {
+func TestTheIndexSurvivesARenameAndIsDeletedWithItsFileOrOnAFullDisk(t *testing.T) {
 	l := newIndexedLog(t, smallPart)
 	lines := twoMonths(t, rand.New(rand.NewPCG(1, 0)))
 	older, newer := strings.Join(lines[:80], ""), strings.Join(lines[80:], "")

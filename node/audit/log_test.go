@@ -402,7 +402,7 @@ func TestConfigNamesEveryFault(t *testing.T) {
 	}
 }
 
-func TestOnFailureNames(t *testing.T) {
+func TestParseOnFailureAcceptsOnlyDenyAndCount(t *testing.T) {
 	for _, mode := range []audit.OnFailure{audit.Deny, audit.Count} {
 		if got, err := audit.ParseOnFailure(mode.String()); got != mode || err != nil {
 			t.Errorf("ParseOnFailure(%q) = %v, %v", mode, got, err)

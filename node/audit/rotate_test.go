@@ -68,7 +68,7 @@ func TestRotationKeepsTheChainAndTheNewestFiles(t *testing.T) {
 }
 
 // Release 0.8.0 wrote the golden file.
-func TestRetiredListFormat1(t *testing.T) {
+func TestAListOfRetiredFilesInFormat1CanStillBeRead(t *testing.T) {
 	set := audit.FileSet{Dir: t.TempDir(), Live: "audit.log"}
 	list := golden.Read(t, "testdata/retired-1.golden")
 	if err := os.WriteFile(set.Dir+"/.audit.log.retired", list, 0o600); err != nil {
