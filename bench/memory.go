@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"cmp"
 	"context"
 
 	"cloakroom/bench/load"
@@ -79,12 +78,21 @@ func (r *run) erasures(ctx context.Context) error {
 		}},
 		{"after a restart", func() error { n.server.Kill(); return n.start(ctx, "", "--share-file", c.path("init/share-1")) }},
 	} {
-		if err := cmp.Or(step.do(), wait.For(ctx, r.Observe), r.awaitIdle(ctx)); err != nil {
+		if err := step.do(); err != nil {
 			return err
 		}
-		s, statusErr := n.status(ctx)
+		if err := wait.For(ctx, r.Observe); err != nil {
+			return err
+		}
+		if err := r.awaitIdle(ctx); err != nil {
+			return err
+		}
+		s, err := n.status(ctx)
+		if err != nil {
+			return err
+		}
 		resident, err := n.server.RSS()
-		if err := cmp.Or(statusErr, err); err != nil {
+		if err != nil {
 			return err
 		}
 		r.addFigure("MiB of records "+step.name, mib(s.Arena.Used))

@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -53,7 +52,10 @@ func (c *cluster) peakDiskUse(done <-chan error) (peak int64, faults error) {
 	for {
 		for _, n := range c.nodes {
 			used, err := server.DiskUse(n.folder(), "audit.log")
-			peak, faults = max(peak, used), cmp.Or(faults, err)
+			peak = max(peak, used)
+			if faults == nil {
+				faults = err
+			}
 		}
 		select {
 		case err := <-done:

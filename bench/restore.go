@@ -36,12 +36,19 @@ func (r *run) restore(ctx context.Context) error {
 	for round := range r.Repeats {
 		both := make([][]operation, 2)
 		var err error
-		if _, both[0], err = r.nodeOperations(ctx, r.Cloakroom); err == nil && r.Against != "" {
+		_, both[0], err = r.nodeOperations(ctx, r.Cloakroom)
+		if err != nil {
+			return err
+		}
+		if r.Against != "" {
 			_, both[1], err = r.nodeOperations(ctx, r.Against)
-		} else if err == nil && r.Peer != "" {
+		} else if r.Peer != "" {
 			both[1], err = r.peerOperations(ctx)
 		}
-		if err := cmp.Or(err, wait.For(ctx, 2*r.Round)); err != nil { // until a node has noticed that the writes are over
+		if err != nil {
+			return err
+		}
+		if err := wait.For(ctx, 2*r.Round); err != nil { // until a node has noticed that the writes are over
 			return err
 		}
 		for step, name := range operations {
@@ -105,8 +112,11 @@ func (r *run) awaitIdle(ctx context.Context) error {
 // nodeOperations fills a node, and returns it with its operations.
 func (r *run) nodeOperations(ctx context.Context, program string) (*node, []operation, error) {
 	t, err := r.startFilled(ctx, ours, options{program: program}, r.People)
-	addrs, portErr := ports.Free(3)
-	if err := cmp.Or(err, portErr); err != nil {
+	if err != nil {
+		return nil, nil, err
+	}
+	addrs, err := ports.Free(3)
+	if err != nil {
 		return nil, nil, err
 	}
 	n, c := t.node, t.node.cluster
@@ -132,7 +142,10 @@ func (r *run) nodeOperations(ctx context.Context, program string) (*node, []oper
 		{nil, func() error { return restored.restore(ctx, file) }, func() (float64, error) {
 			defer restored.server.Kill()
 			hashed, err := hashedBytes(ctx, restored)
-			return hashed / float64(file.Bytes), cmp.Or(err, r.readEverybody(ctx, restored))
+			if err != nil {
+				return 0, err
+			}
+			return hashed / float64(file.Bytes), r.readEverybody(ctx, restored)
 		}},
 		{count, func() error { return c.joinAndCopy(ctx) }, passes},
 	}, nil
@@ -173,18 +186,31 @@ func (n *node) restore(ctx context.Context, file backupFile) (err error) {
 // joinAndCopy joins a node, and waits until it has a complete replica of every shard.
 func (c *cluster) joinAndCopy(ctx context.Context) error {
 	n, err := c.join(ctx)
-	copied := func(s sysapi.ShardStatus) bool {
-		return slices.ContainsFunc(s.Members, func(m sysapi.MemberStatus) bool { return m.Node == n.name && (m.Complete || m.State == "voter") })
+	if err != nil {
+		return err
 	}
-	for err == nil {
-		var s status
-		text, failure := c.nodes[0].get(ctx, sysapi.StatusShow.Path)
-		if err := cmp.Or(failure, json.Unmarshal(text, &s)); err != nil || countShards(s, copied) == len(s.Shards) {
+	copied := func(s sysapi.ShardStatus) bool {
+		return slices.ContainsFunc(s.Members, func(m sysapi.MemberStatus) bool {
+			complete := m.Complete || m.State == "voter"
+			return m.Node == n.name && complete
+		})
+	}
+	for {
+		text, err := c.nodes[0].get(ctx, sysapi.StatusShow.Path)
+		if err != nil {
 			return err
 		}
-		err = wait.For(ctx, 100*time.Millisecond)
+		var s status
+		if err := json.Unmarshal(text, &s); err != nil {
+			return err
+		}
+		if countShards(s, copied) == len(s.Shards) {
+			return nil
+		}
+		if err := wait.For(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
 	}
-	return err
 }
 
 var hashedMetric = regexp.MustCompile(`\ncloakroom_hashed_bytes_total (\S+)`)

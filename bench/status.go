@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -40,9 +39,12 @@ func (n *node) get(ctx context.Context, path string) ([]byte, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", strings.TrimPrefix(n.operator(), "unix:"))
 		}
 	}
-	token, tokenErr := os.ReadFile(n.cluster.path("init/operator.token"))
+	token, err := os.ReadFile(n.cluster.path("init/operator.token"))
+	if err != nil {
+		return nil, err
+	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url+path, nil)
-	if err := cmp.Or(tokenErr, err); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))

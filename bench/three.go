@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,7 +20,10 @@ func (r *run) three(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(wait.For(ctx, 2*r.Round), r.awaitIdle(ctx)); err != nil { // the nodes write snapshots
+	if err := wait.For(ctx, 2*r.Round); err != nil { // the nodes write snapshots
+		return err
+	}
+	if err := r.awaitIdle(ctx); err != nil {
 		return err
 	}
 	var sizes, seconds []float64
@@ -34,7 +36,8 @@ func (r *run) three(ctx context.Context) error {
 		if file.Subjects != r.People {
 			return fmt.Errorf("the backup has %d of %d people", file.Subjects, r.People)
 		}
-		sizes, seconds = append(sizes, mib(file.Bytes)), append(seconds, time.Since(began).Seconds()*1024/mib(file.Bytes))
+		sizes = append(sizes, mib(file.Bytes))
+		seconds = append(seconds, time.Since(began).Seconds()*1024/mib(file.Bytes))
 	}
 	r.addFigure("MiB in a backup of "+thousands(r.People)+" names", sizes[0])
 	r.addFigure("seconds of `backup save` for each GiB", seconds...)
@@ -43,7 +46,10 @@ func (r *run) three(ctx context.Context) error {
 		return err
 	}
 	rate, err := callRate(1, r.Round, func() error { return r.writeNext(w) })
-	if err := cmp.Or(err, w.checkWrites()); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := w.checkWrites(); err != nil {
 		return err
 	}
 	r.addFigure("mean ms for one caller's deposit", 1e3/rate)

@@ -2,7 +2,6 @@ package bench
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -32,9 +31,12 @@ type transitItem struct {
 // vaultColumn starts Vault with an audit file, and returns a column that its transit engine encrypts.
 // The development mode keeps the key in memory, where a production server caches it too.
 func (r *run) vaultColumn(ctx context.Context) (column, error) {
-	addrs, portErr := ports.Free(2) // it takes the next port for its cluster
+	addrs, err := ports.Free(2) // it takes the next port for its cluster
+	if err != nil {
+		return column{}, err
+	}
 	dir, err := r.tempDir()
-	if err := cmp.Or(portErr, err); err != nil {
+	if err != nil {
 		return column{}, err
 	}
 	v := &vault{http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: r.Connections, DisableCompression: true}}, addrs[0], rand.Text()}
@@ -45,15 +47,30 @@ func (r *run) vaultColumn(ctx context.Context) (column, error) {
 	if err != nil {
 		return column{}, err
 	}
-	type object = map[string]any
 	var health struct{ Version string }
-	err = cmp.Or(v.call(ctx, http.MethodGet, "sys/health", nil, &health),
-		v.call(ctx, http.MethodPost, "sys/audit/file", object{"type": "file", "options": object{"file_path": filepath.Join(dir, "audit.log")}}, nil),
-		v.call(ctx, http.MethodPost, "sys/mounts/transit", object{"type": "transit"}, nil),
-		v.call(ctx, http.MethodPost, "transit/keys/names", object{}, nil))
+	if err := v.call(ctx, http.MethodGet, "sys/health", nil, &health); err != nil {
+		return column{}, err
+	}
+	if err := v.setUp(ctx, filepath.Join(dir, "audit.log")); err != nil {
+		return column{}, err
+	}
 	return column{name: "a column under the transit engine of Vault " + health.Version, table: "transit", kind: "text", store: "$2", load: "name",
 		encrypt: v.transit(ctx, "encrypt", func(b []byte) transitItem { return transitItem{Plaintext: b} }),
-		decrypt: v.transit(ctx, "decrypt", func(b []byte) transitItem { return transitItem{Ciphertext: string(b)} })}, err
+		decrypt: v.transit(ctx, "decrypt", func(b []byte) transitItem { return transitItem{Ciphertext: string(b)} }),
+	}, nil
+}
+
+// setUp enables the audit file and the transit engine, and creates the key.
+func (v *vault) setUp(ctx context.Context, auditFile string) error {
+	type object = map[string]any
+	audit := object{"type": "file", "options": object{"file_path": auditFile}}
+	if err := v.call(ctx, http.MethodPost, "sys/audit/file", audit, nil); err != nil {
+		return err
+	}
+	if err := v.call(ctx, http.MethodPost, "sys/mounts/transit", object{"type": "transit"}, nil); err != nil {
+		return err
+	}
+	return v.call(ctx, http.MethodPost, "transit/keys/names", object{}, nil)
 }
 
 // transit sends all values in one batch.
@@ -69,8 +86,11 @@ func (v *vault) transit(ctx context.Context, operation string, item func([]byte)
 			}
 		}
 		err := v.call(ctx, http.MethodPost, "transit/"+operation+"/names", map[string]any{"batch_input": batch}, &answer)
-		if err != nil || len(answer.Data.Results) != len(values) {
-			return cmp.Or(err, errWrongName)
+		if err != nil {
+			return err
+		}
+		if len(answer.Data.Results) != len(values) {
+			return errWrongName
 		}
 		for i, result := range answer.Data.Results {
 			values[i] = result.Plaintext
@@ -83,9 +103,12 @@ func (v *vault) transit(ctx context.Context, operation string, item func([]byte)
 }
 
 func (v *vault) call(ctx context.Context, method, path string, body, answer any) error {
-	text, bodyErr := json.Marshal(body)
+	text, err := json.Marshal(body)
+	if err != nil {
+		return err
+	}
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+v.addr+"/v1/"+path, bytes.NewReader(text))
-	if err := cmp.Or(bodyErr, err); err != nil {
+	if err != nil {
 		return err
 	}
 	request.Header.Set("X-Vault-Token", v.token)

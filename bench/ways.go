@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -226,5 +225,10 @@ func together(callers int, do func(caller int) error) error {
 		running.Go(func() { faults[i] = do(i) }) // ends before together returns
 	}
 	running.Wait()
-	return cmp.Or(faults...)
+	for _, err := range faults {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
