@@ -121,7 +121,8 @@ func compress(data []byte) []byte {
 	w, err := gzip.NewWriterLevel(&out, level)
 	inMemory(err)
 	_, err = w.Write(data)
-	inMemory(cmp.Or(err, w.Close()))
+	inMemory(err)
+	inMemory(w.Close())
 	return out.Bytes()
 }
 

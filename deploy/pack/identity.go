@@ -30,9 +30,12 @@ const versionFile = "node/VERSION"
 // uses versionFile and a constant date, because the clock would make two builds differ.
 func identify(tree string, getenv func(string) string) (identity, error) {
 	text, err := os.ReadFile(filepath.Join(tree, versionFile))
+	if err != nil {
+		return identity{}, err
+	}
 	id := identity{version: strings.TrimSpace(string(text)), date: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)}
 	if !isVersion("v" + id.version) {
-		return id, cmp.Or(err, fmt.Errorf("%s holds %q: want a version like 1.2.3 or 1.2.3-dev", versionFile, id.version))
+		return id, fmt.Errorf("%s holds %q: want a version like 1.2.3 or 1.2.3-dev", versionFile, id.version)
 	}
 	// Without this check git would describe any repository that the tree lies in.
 	if _, err := os.Stat(filepath.Join(tree, ".git")); err == nil {
@@ -65,10 +68,13 @@ func isVersion(tag string) bool {
 // describe names a commit by its tag, or by the release that it wrote into versionFile. Any other
 // build gets a development version after all of those, with the commit's time and hash.
 func describe(tree, stated string) (identity, error) {
-	var failed error
+	var gitErr error // the first failure, after which git is not run again
 	git := func(args ...string) string {
+		if gitErr != nil {
+			return ""
+		}
 		out, err := output(tree, os.Environ(), "git", args...)
-		failed = cmp.Or(failed, err)
+		gitErr = err
 		return strings.TrimSpace(string(out))
 	}
 	commit, epoch, _ := strings.Cut(git("log", "-1", "--no-show-signature", "--format=%H %ct"), " ")
@@ -81,8 +87,11 @@ func describe(tree, stated string) (identity, error) {
 	}
 	latest := highest(stated + " " + git("tag", "--merged", "HEAD"))
 	dirty := git("status", "--porcelain") != ""
+	if gitErr != nil {
+		return identity{}, gitErr
+	}
 	seconds, err := strconv.ParseInt(epoch, 10, 64)
-	if err := cmp.Or(failed, err); err != nil {
+	if err != nil {
 		return identity{}, err
 	}
 	date := time.Unix(seconds, 0).UTC()
