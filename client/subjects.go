@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -165,7 +164,10 @@ func encode(v any) ([]byte, error) {
 func encodeWith(fields Fields, v any) ([]byte, error) {
 	body, err := encode(v)
 	if err != nil {
-		return nil, cmp.Or(fields.explain(), err)
+		if fieldErr := fields.explain(); fieldErr != nil {
+			return nil, fieldErr
+		}
+		return nil, err
 	}
 	return body, nil
 }

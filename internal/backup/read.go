@@ -97,15 +97,22 @@ func Read(r io.Reader, progress func(done, of int)) (*Archive, error) {
 // error of those steps. The snapshots' own signatures are not checked, so trust what visit got only if both errors are nil
 // and [Manifest.SignedBy] holds: the manifest has the hash of every byte.
 func ReadShards(r io.Reader, cluster directory.ID, ring *keyring.Keyring, visit func(state io.Reader) error) (a *Archive, unopened, err error) {
-	chunks, buffered := bufio.NewWriterSize(nil, 1<<20), bufio.NewReaderSize(nil, 1<<20) // smaller chunks took a sixth longer
+	const chunkBytes = 1 << 20 // smaller chunks took a sixth longer
+	chunks := bufio.NewWriterSize(nil, chunkBytes)
+	buffered := bufio.NewReaderSize(nil, chunkBytes)
 	a, err = (&Archive{visit: func(g directory.GroupID, part io.Reader) {
 		from, to := io.Pipe()
 		chunks.Reset(to)
 		buffered.Reset(from)
 		var hashing sync.WaitGroup
-		hashing.Go(func() { // reading hashes the file, which takes as long as the rest; it ends with the part, or when from is closed
+		// Reading hashes the file, which takes as long as the rest.
+		hashing.Go(func() { // ends with the part, or when from is closed
 			_, err := chunks.ReadFrom(part)
-			to.CloseWithError(cmp.Or(err, chunks.Flush()))
+			flushErr := chunks.Flush() // the bytes before a read error are passed on too
+			if err == nil {
+				err = flushErr
+			}
+			to.CloseWithError(err)
 		})
 		plain, err := openPart(buffered, cluster, g, ring, true)
 		if err == nil {
@@ -113,7 +120,9 @@ func ReadShards(r io.Reader, cluster directory.ID, ring *keyring.Keyring, visit 
 		}
 		from.Close()
 		hashing.Wait()
-		unopened = cmp.Or(unopened, err)
+		if unopened == nil {
+			unopened = err
+		}
 	}}).read(r, nil)
 	return a, unopened, err
 }
