@@ -3,7 +3,6 @@ package directory
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -115,7 +114,10 @@ func (m *Machine) Restore(r io.Reader) error {
 		return fmt.Errorf("restore directory: %w", err)
 	}
 	if image.format >= snapshotHashes {
-		if err := cmp.Or(image.Spending.readHashes(in), image.Spending.readPacked(in)); err != nil {
+		if err := image.Spending.readHashes(in); err != nil {
+			return fmt.Errorf("restore directory: people of budgets: %w", err)
+		}
+		if err := image.Spending.readPacked(in); err != nil {
 			return fmt.Errorf("restore directory: people of budgets: %w", err)
 		}
 	}

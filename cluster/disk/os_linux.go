@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"cmp"
 	"errors"
 	"io"
 	"os"
@@ -28,9 +27,14 @@ func (f osFile) SyncData() error {
 	if err != nil {
 		return err
 	}
-	var failed error
-	err = raw.Control(func(fd uintptr) { failed = retry(func() error { return unix.Fdatasync(int(fd)) }) })
-	if err = cmp.Or(err, failed); err != nil {
+	var syncErr error
+	err = raw.Control(func(fd uintptr) {
+		syncErr = retry(func() error { return unix.Fdatasync(int(fd)) })
+	})
+	if err == nil {
+		err = syncErr
+	}
+	if err != nil {
 		return &os.PathError{Op: "sync", Path: f.Name(), Err: err}
 	}
 	return nil

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"bufio"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -168,7 +167,10 @@ func (s *snapshots) openLive(meta *raft.SnapshotMeta, ahead int64) (io.ReadClose
 		if err := encrypted.writeTo(exact); err != nil {
 			return err
 		}
-		return cmp.Or(exact.done(), buffered.Flush())
+		if err := exact.done(); err != nil {
+			return err
+		}
+		return buffered.Flush()
 	}), nil
 }
 

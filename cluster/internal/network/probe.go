@@ -1,7 +1,6 @@
 package network
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,9 +64,12 @@ func (n *Network) pingOnce(ctx context.Context, info *directory.NodeInfo) (alive
 	ctx, cancel := context.WithTimeout(ctx, local.PingTimeout)
 	defer cancel()
 	body, _, err := n.CallNew(ctx, info.Address, uint8(wire.Ping), (&wire.PingRequest{}).Append(nil))
+	if err != nil {
+		return false, err
+	}
 	var reply wire.PingReply
-	if err != nil || reply.Decode(body) != nil || reply.Node != info.Name {
-		return false, cmp.Or(err, cloakroom.ErrMalformed)
+	if reply.Decode(body) != nil || reply.Node != info.Name {
+		return false, cloakroom.ErrMalformed
 	}
 	return reply.Incarnation == info.Incarnation, nil
 }
