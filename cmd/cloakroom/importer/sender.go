@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -155,7 +154,8 @@ func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, it
 			}
 		})
 		if b.slow > 0 && errors.Is(err, cloakroom.ErrOverloaded) { // other callers fill the node's queue
-			later, err = err, nil
+			later = err
+			err = nil
 		}
 		s.imp.deposited.Add(int64(done))
 		s.imp.inFlight.Add(-int64(done))
@@ -166,7 +166,10 @@ func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, it
 			return fmt.Errorf("deposit batch: %w", later)
 		}
 		if err := s.imp.cfg.Sleep(ctx, 100*time.Millisecond<<attempt); err != nil {
-			return cmp.Or(context.Cause(ctx), err)
+			if cause := context.Cause(ctx); cause != nil {
+				return cause
+			}
+			return err
 		}
 	}
 }

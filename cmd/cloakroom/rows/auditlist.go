@@ -38,7 +38,10 @@ type auditTable struct {
 
 func (t *auditTable) Record() (cells [][]byte, line, cell int, err error) {
 	if !t.lines.Scan() {
-		return nil, t.line, 0, cmp.Or(t.lines.Err(), io.EOF)
+		if err := t.lines.Err(); err != nil {
+			return nil, t.line, 0, err
+		}
+		return nil, t.line, 0, io.EOF
 	}
 	t.line++
 	cells = bytes.Fields(t.lines.Bytes())

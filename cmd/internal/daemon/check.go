@@ -27,13 +27,7 @@ func checkFilesAndFolders(f *nodefile.File) (faults []nodefile.Fault) {
 			faults = append(faults, nodefile.Fault{Line: line, Key: key, Text: err.Error()})
 		}
 	}
-	_, foreign := node.CheckFolder(f.Node.Data, f.Node.Name)
-	var denied error // reported first, because its text names the remedy
-	if errors.Is(foreign, fs.ErrPermission) {
-		denied = foreign
-	}
-	check("node.data", cmp.Or(denied, checkWritableFolder(f.Node.Data),
-		checkOpenable(filepath.Join(f.Node.Data, "node.json"), os.O_RDONLY), checkOpenable(filepath.Join(f.Node.Data, "node.key"), os.O_RDONLY), foreign))
+	check("node.data", checkDataFolder(f.Node.Data, f.Node.Name))
 	if f.TLSFiles() {
 		check("api.tls", (&certReloader{cert: f.API.Cert, key: f.API.Key}).loadAndCheck())
 	}
@@ -44,9 +38,34 @@ func checkFilesAndFolders(f *nodefile.File) (faults []nodefile.Fault) {
 		check("operator.listen", checkSocketPath(socket))
 	}
 	if _, given := f.Given("audit.file"); given {
-		check("audit.file", cmp.Or(checkWritableFolder(filepath.Dir(f.Audit.File)), checkOpenable(f.Audit.File, os.O_RDWR)))
+		check("audit.file", checkAuditFile(f.Audit.File))
 	}
 	return faults
+}
+
+// checkDataFolder returns the first reason why the named node could not use dir.
+func checkDataFolder(dir, nodeName string) error {
+	_, folderErr := node.CheckFolder(dir, nodeName)
+	if errors.Is(folderErr, fs.ErrPermission) {
+		return folderErr // reported first, because its text names the remedy
+	}
+	if err := checkWritableFolder(dir); err != nil {
+		return err
+	}
+	for _, name := range []string{"node.json", "node.key"} {
+		if err := checkOpenable(filepath.Join(dir, name), os.O_RDONLY); err != nil {
+			return err
+		}
+	}
+	return folderErr
+}
+
+// checkAuditFile returns the first reason why a node could not write its audit log at path.
+func checkAuditFile(path string) error {
+	if err := checkWritableFolder(filepath.Dir(path)); err != nil {
+		return err
+	}
+	return checkOpenable(path, os.O_RDWR)
 }
 
 // checkShareCommands runs the share commands, and returns those that give no valid share.

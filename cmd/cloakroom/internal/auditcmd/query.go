@@ -105,8 +105,10 @@ func queryCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 			return cli.Usagef("--address does not go with --subject, which shows the address of each call")
 		case c.Flags().Changed("address") && badAddress != nil:
 			return cli.Usagef("--address: want one IP address, such as 203.0.113.7")
-		case badFrom != nil || badTo != nil:
-			return cmp.Or(badFrom, badTo)
+		case badFrom != nil:
+			return badFrom
+		case badTo != nil:
+			return badTo
 		case subject == "" && (from.IsZero() || to.IsZero()):
 			return missingTime(c, from)
 		case !to.IsZero() && !from.Before(to):

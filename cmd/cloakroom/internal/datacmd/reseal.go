@@ -105,7 +105,10 @@ func (r *resealer) run(ctx context.Context, env *cli.Env, dialer *connect.Dialer
 	}
 	defer r.server.Close()
 	schema, err := readableSchema(ctx, r.server)
-	if err := cmp.Or(err, r.keys.checkNames(schema)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := r.keys.checkNames(schema); err != nil {
 		return err
 	}
 	if err := r.checkGrant(ctx, people); err != nil {

@@ -2,7 +2,6 @@ package dev
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -124,12 +123,23 @@ func depositBatch(ctx context.Context, server *client.Client, batch [][]byte) er
 	for until := time.Now().Add(peopleBatchTimeout); len(batch) > 0; {
 		var refused error
 		body := fmt.Appendf(nil, `{"subjects":[%s]}`, bytes.Join(batch, []byte(",")))
-		err := server.DepositBatchJSON(ctx, rand.Text(), body, len(batch), func(_ int, d client.Deposited) { refused = cmp.Or(refused, d.Err) })
-		if half := len(batch) / 2; (errors.Is(err, cloakroom.ErrTooLarge) || errors.Is(err, client.ErrTooManySlow)) && half > 0 { // small buffers, or slow fields
+		err := server.DepositBatchJSON(ctx, rand.Text(), body, len(batch), func(_ int, d client.Deposited) {
+			if refused == nil {
+				refused = d.Err
+			}
+		})
+		// The node's buffers may be small, or the schema may have slow fields.
+		tooLarge := errors.Is(err, cloakroom.ErrTooLarge) || errors.Is(err, client.ErrTooManySlow)
+		if half := len(batch) / 2; tooLarge && half > 0 {
 			return errors.Join(depositBatch(ctx, server, batch[:half]), depositBatch(ctx, server, batch[half:]))
 		}
-		err = cmp.Or(err, refused)
-		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) && !errors.Is(err, cloakroom.ErrUnavailable) && !errors.Is(err, cloakroom.ErrOverloaded) || time.Now().After(until) {
+		if err == nil {
+			err = refused
+		}
+		temporary := errors.Is(err, cloakroom.ErrOutcomeUnknown) ||
+			errors.Is(err, cloakroom.ErrUnavailable) ||
+			errors.Is(err, cloakroom.ErrOverloaded)
+		if !temporary || time.Now().After(until) {
 			return err
 		}
 		if err := wait.For(ctx, 100*time.Millisecond); err != nil {

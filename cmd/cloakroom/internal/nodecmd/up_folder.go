@@ -1,7 +1,6 @@
 package nodecmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -133,8 +132,12 @@ func (f *upFolder) Restore(config []byte, cfg node.RestoreConfig) (*node.Prepare
 			return nil, err
 		}
 	}
-	if founded, err := f.Founded(); founded || err != nil {
-		return nil, cmp.Or(err, fmt.Errorf("%s: %w", f.dir, node.ErrNotEmpty))
+	founded, err := f.Founded()
+	if err != nil {
+		return nil, err
+	}
+	if founded {
+		return nil, fmt.Errorf("%s: %w", f.dir, node.ErrNotEmpty)
 	}
 	cfg.Folder = f.path(foundingDir)
 	var tokens []string

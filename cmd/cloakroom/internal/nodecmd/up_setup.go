@@ -98,8 +98,14 @@ func (s *safety) settleFolders(ctx context.Context, c *client.Client) error {
 			maxAge = max(maxAge, time.Duration(store.MaxAgeSec)*time.Second)
 		}
 		if slices.Contains(s.Left, store.Name) && store.Name != s.BackupTo {
-			store.EverySec, store.Unbounded, store.Failure = 0, true, sysapi.FailureAbandoned+": `cloakroom up` no longer saves there"
-			err = cmp.Or(err, c.ReportBackupStore(ctx, store))
+			store.EverySec = 0
+			store.Unbounded = true
+			store.Failure = sysapi.FailureAbandoned + ": `cloakroom up` no longer saves there"
+			// Go on after a failure: the other folders still need their reports, and count for maxAge.
+			reportErr := c.ReportBackupStore(ctx, store)
+			if err == nil {
+				err = reportErr
+			}
 		}
 	}
 	if s.MaxAge == "" && maxAge > 0 {

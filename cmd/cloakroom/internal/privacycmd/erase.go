@@ -2,7 +2,6 @@ package privacycmd
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -162,31 +161,46 @@ func forEachID(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym, don
 	var first, stop error
 	var succeeded, failed, unknown, untried int
 	for i, id := range ids {
-		if stop = cmp.Or(stop, ctx.Err()); stop != nil {
-			first, untried = cmp.Or(first, stop), untried+1
+		if stop == nil {
+			stop = ctx.Err()
+		}
+		if stop != nil {
+			if first == nil {
+				first = stop
+			}
+			untried++
 			fmt.Fprintf(env.Err, "not tried: %s\n", id)
 			continue
 		}
-		err, state := call(id), done
+		err := call(id)
+		state := done
 		switch {
 		case err == nil:
 			succeeded++
 			continue
 		case errors.As(err, new(outputError)):
-			stop, succeeded = err, succeeded+1
+			stop = err
+			succeeded++
 		case connect.MayBeDone(err):
-			state, unknown = "outcome unknown", unknown+1
+			state = "outcome unknown"
+			unknown++
 		default:
-			state, failed = "not "+done, failed+1
+			state = "not " + done
+			failed++
 		}
-		if first = cmp.Or(first, fmt.Errorf("id number %d: %w", i+1, err)); len(ids) > 1 {
+		if first == nil {
+			first = fmt.Errorf("id number %d: %w", i+1, err)
+		}
+		if len(ids) > 1 {
 			fmt.Fprintf(env.Err, "%s: %s (%s)\n", state, id, cli.Printable(cli.ErrorText(err)))
 		}
 	}
 	if len(ids) > 1 {
-		fmt.Fprintf(env.Err, "%d %s, %d failed%s%s.\n", succeeded, done, failed, ifAny(unknown, "with an unknown outcome"), ifAny(untried, "not tried"))
+		fmt.Fprintf(env.Err, "%d %s, %d failed%s%s.\n",
+			succeeded, done, failed, ifAny(unknown, "with an unknown outcome"), ifAny(untried, "not tried"))
 	}
-	if first != nil && (succeeded > 0 || unknown > 0) && len(ids) > 1 {
+	partlyDone := succeeded > 0 || unknown > 0
+	if first != nil && partlyDone && len(ids) > 1 {
 		return &cli.PartialError{Err: first}
 	}
 	return first

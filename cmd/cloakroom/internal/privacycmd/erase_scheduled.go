@@ -1,7 +1,6 @@
 package privacycmd
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -120,7 +119,10 @@ func takeBack(ctx context.Context, env *cli.Env, server *client.Client, ids []cl
 		return !errors.Is(err, cloakroom.ErrErased) // an erased person has no login to get back
 	})
 	if first < 0 {
-		return cmp.Or(nothingLost, err)
+		if nothingLost != nil {
+			return nothingLost
+		}
+		return err // everybody is erased
 	}
 	return printErasures(ctx, env, ids, "kept", func(ctx context.Context, id cloakroom.Pseudonym) (client.ErasureStatus, error) {
 		if id == ids[first] {

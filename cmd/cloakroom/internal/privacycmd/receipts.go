@@ -81,7 +81,10 @@ func verifyReceiptFile(env *cli.Env, path, keysPath string) error {
 	}
 	receipts, unreadable := savedDocuments(text)
 	if len(receipts) == 0 {
-		return cmp.Or(unreadable, errors.New("there is no receipt"))
+		if unreadable != nil {
+			return unreadable
+		}
+		return errors.New("there is no receipt")
 	}
 	return errors.Join(verifyEach(env, keys, unwrapReceipts(receipts)), unreadable)
 }

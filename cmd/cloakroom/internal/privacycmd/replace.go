@@ -1,7 +1,6 @@
 package privacycmd
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -37,8 +36,11 @@ except in a single-person cluster. Repeating it is safe.`,
 				return cli.Usagef("--take-from: %w", err)
 			}
 			source, err := datacmd.ReadSource(env, &from, false)
+			if err != nil {
+				return err
+			}
 			if source == nil {
-				return cmp.Or(err, cli.Usagef("name the new source with --issuer and --subject-file"))
+				return cli.Usagef("name the new source with --issuer and --subject-file")
 			}
 			return dialer.WithAPI(func(server *client.Client) error {
 				if _, err := server.ReplaceSource(c.Context(), id, second, *source, purpose); err != nil {

@@ -3,7 +3,6 @@
 package privacycmd
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -103,21 +102,30 @@ func printFlags(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 		return err
 	}
 	return dialer.WithAPI(func(server *client.Client) error {
-		byID, rows := map[string]client.Flags{}, [][]string{{"id", "flag", "purpose", "since"}}
+		byID := map[string]client.Flags{}
+		rows := [][]string{{"id", "flag", "purpose", "since"}}
 		failed := forEachID(ctx, env, ids, "done", func(id cloakroom.Pseudonym) error {
 			flags, err := ask(server, ctx, id)
-			if err == nil {
-				byID[id.String()], rows = flags, append(rows, flagRows(id.String(), flags)...)
+			if err != nil {
+				return err
 			}
-			return err
+			byID[id.String()] = flags
+			rows = append(rows, flagRows(id.String(), flags)...)
+			return nil
 		})
-		switch {
-		case len(byID) == 0:
+		if len(byID) == 0 {
 			return failed
-		case env.JSON:
-			return cmp.Or(failed, cli.PrintJSON(env.Out, byID))
 		}
-		return cmp.Or(failed, cli.PrintTable(env.Out, rows))
+		var printErr error
+		if env.JSON {
+			printErr = cli.PrintJSON(env.Out, byID)
+		} else {
+			printErr = cli.PrintTable(env.Out, rows)
+		}
+		if failed != nil {
+			return failed
+		}
+		return printErr
 	})
 }
 
@@ -157,8 +165,11 @@ func blockCommand(env *cli.Env, dialer *connect.Dialer, name, short string, set 
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			source, err := datacmd.ReadSource(env, &from, false)
+			if err != nil {
+				return err
+			}
 			if source == nil {
-				return cmp.Or(err, cli.Usagef("name the source with --issuer and --subject-file"))
+				return cli.Usagef("name the source with --issuer and --subject-file")
 			}
 			if err := dialer.WithAPI(func(server *client.Client) error { return set(server, c.Context(), *source, purpose) }); err != nil {
 				return err
