@@ -77,7 +77,10 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request) {
 	a := &attempt{App: app.ID, RedirectURI: q.Get("redirect_uri"), State: q.Get("state"), Nonce: q.Get("nonce"), Challenge: q.Get("code_challenge"),
 		Subject: hint.Subject, Prompt: q.Get("prompt"), MaxAge: q.Get("max_age"), Locales: q.Get("ui_locales"), Display: q.Get("display"),
 		ACRValues: q.Get("acr_values"), FormPost: q.Get("response_mode") == "form_post"}
-	refusal := cmp.Or(checkAuthorization(q), a.readClaimsParameter(q.Get("claims")))
+	refusal := checkAuthorization(q)
+	if refusal == nil {
+		refusal = a.readClaimsParameter(q.Get("claims"))
+	}
 	a.readLoginHint(q.Get("login_hint"))
 	if session := s.readSession(r, app); session != nil && a.prompts("none") {
 		a.Subject = cmp.Or(a.Subject, session.Person.String())

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -95,7 +94,11 @@ func idSet(ids []cloakroom.Pseudonym) map[cloakroom.Pseudonym]bool {
 
 // MarshalJSONTo writes the values of the people who were found. Encoding nested maps would take a quarter of the gateway's time.
 func (p *readings) MarshalJSONTo(e *jsontext.Encoder) (err error) {
-	write := func(token jsontext.Token) { err = cmp.Or(err, e.WriteToken(token)) }
+	write := func(token jsontext.Token) { // does nothing after a failure
+		if err == nil {
+			err = e.WriteToken(token)
+		}
+	}
 	write(jsontext.BeginObject)
 	for _, r := range p.list {
 		if r.values == nil {
@@ -111,8 +114,8 @@ func (p *readings) MarshalJSONTo(e *jsontext.Encoder) (err error) {
 			write(jsontext.String(field))
 			if value.IsText() {
 				write(jsontext.String(value.Text()))
-			} else {
-				err = cmp.Or(err, e.WriteValue(jsontext.Value(value.Text())))
+			} else if err == nil {
+				err = e.WriteValue(jsontext.Value(value.Text()))
 			}
 		}
 		write(jsontext.EndObject)

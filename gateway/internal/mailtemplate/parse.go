@@ -74,7 +74,10 @@ func Parse(r io.Reader) (*Template, error) {
 	if err == nil {
 		_, _ = io.Copy(io.Discard, &p.in) // the epilogue; in.err has any error
 	}
-	if err = cmp.Or(p.in.err, err); err != nil {
+	if p.in.err != nil {
+		return nil, p.in.err // the cause of whatever the parser has reported
+	}
+	if err != nil {
 		return nil, err
 	}
 	return &p.Template, nil

@@ -110,5 +110,8 @@ func (p *part) writeText(w io.Writer, c Copy) error {
 		escape = html.EscapeString
 	}
 	encoder := quotedprintable.NewWriter(w)
-	return cmp.Or(p.text.write(encoder, c, escape), encoder.Close())
+	if err := p.text.write(encoder, c, escape); err != nil {
+		return err
+	}
+	return encoder.Close()
 }
