@@ -1,7 +1,6 @@
 package subjects
 
 import (
-	"cmp"
 	"context"
 
 	"cloakroom"
@@ -31,7 +30,11 @@ func (s *Service) LookUp(ctx context.Context, req *api.Request, source *api.Sour
 		if err != nil {
 			match = nil
 		}
-		err = cmp.Or(s.gate.ChargeMatch(ctx, &entry, cloakroom.Pseudonym(s.store.HandleOf(source)), match...), err)
+		// A miss is charged too. The budget's refusal comes first, so that it hides whether the person exists.
+		query := cloakroom.Pseudonym(s.store.HandleOf(source))
+		if chargeErr := s.gate.ChargeMatch(ctx, &entry, query, match...); chargeErr != nil {
+			err = chargeErr
+		}
 	}
 	if err != nil {
 		return api.Deposited{}, s.access.Refuse(entry, err)

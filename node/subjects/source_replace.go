@@ -1,7 +1,6 @@
 package subjects
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -44,9 +43,16 @@ func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 	case person.Record.IsProvisional():
 		return errUnclaimed
 	}
-	other, otherErr := s.holderOf(ctx, t, &now)
+	other, holderErr := s.holderOf(ctx, t, &now)
 	kept, hasOld, err := s.otherSources(ctx, t, &person)
-	if err := cmp.Or(s.flags.CheckNotBlocked(&now), otherErr, err); err != nil {
+	// A block is checked after these reads, and is reported before their errors.
+	if err := s.flags.CheckNotBlocked(&now); err != nil {
+		return err
+	}
+	if holderErr != nil {
+		return holderErr
+	}
+	if err != nil {
 		return err
 	}
 	// The handle is a keyed hash, so the digest lets nobody test guesses at the source.
@@ -74,7 +80,8 @@ func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 	if err := s.store.ReleaseNow(ctx, person.ID, person.Record.Version, nil); err != nil {
 		return err
 	}
-	t.bound, t.kept = true, append(t.kept, kept...)
+	t.bound = true
+	t.kept = append(t.kept, kept...)
 	return nil
 }
 
@@ -92,11 +99,18 @@ func (s *Service) holderOf(ctx context.Context, t *tie, now *store.SourcePath) (
 		return other, err
 	}
 	person, err := s.store.Find(ctx, c.Rules, nil, now.ID)
-	if err != nil || !person.VisibleTo(c) {
-		return nil, cmp.Or(err, errSourceTaken)
+	if err != nil {
+		return nil, err
 	}
-	if named, err := s.store.Find(ctx, c.Rules, nil, t.req.TakeFrom); err != nil || !named.VisibleTo(c) || named.ID != person.ID {
-		return nil, cmp.Or(err, errNotNamed)
+	if !person.VisibleTo(c) {
+		return nil, errSourceTaken
+	}
+	named, err := s.store.Find(ctx, c.Rules, nil, t.req.TakeFrom)
+	if err != nil {
+		return nil, err
+	}
+	if !named.VisibleTo(c) || named.ID != person.ID {
+		return nil, errNotNamed
 	}
 	refs, err := s.store.ReferencesOf(ctx, &person)
 	if len(refs) > 1 {

@@ -1,7 +1,6 @@
 package subjects
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -110,7 +109,10 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 		return err
 	}
 	if now.AwaitsErasure {
-		return cmp.Or(s.writer.FreeSource(ctx, *t.entry, &now), store.ErrChanged)
+		if err := s.writer.FreeSource(ctx, *t.entry, &now); err != nil {
+			return err
+		}
+		return store.ErrChanged // the source is free now, so the tie is retried
 	}
 	if now.DeadEnd() {
 		if err := s.store.Unforward(ctx, &now); err != nil {
@@ -241,8 +243,11 @@ func (s *Service) aliasHandles(ctx context.Context, person *store.Subject, root 
 			return nil, err
 		}
 		alias, err := s.store.Find(ctx, s.access.Rules(), nil, id)
-		if err != nil || alias.ID != person.ID {
-			return nil, cmp.Or(err, store.ErrChanged)
+		if err != nil {
+			return nil, err
+		}
+		if alias.ID != person.ID {
+			return nil, store.ErrChanged
 		}
 		link := command.Link{Kind: command.Handle, Token: s.records.DomainHandle(root, alias.Domain)}
 		memory := make([]byte, 0, command.MaxLinkRecordBytes)

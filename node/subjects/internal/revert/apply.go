@@ -1,7 +1,6 @@
 package revert
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"slices"
@@ -103,8 +102,11 @@ func (a *applier) writeValues(ctx context.Context) error {
 		if err := a.audit(audittrail.ActionRevert, "ok", slices.DeleteFunc(people, func(p *person) bool { return !p.changes() })); err != nil {
 			return err
 		}
-		if err := cmp.Or(errs...); err != nil {
-			a.Logger.Warn("a revert could not write some people", "error", err)
+		for _, err := range errs {
+			if err != nil {
+				a.Logger.Warn("a revert could not write some people", "error", err)
+				break // one warning for each batch
+			}
 		}
 	}
 	return nil

@@ -1,7 +1,6 @@
 package revert
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -25,13 +24,16 @@ func (a *applier) cancelErasures(ctx context.Context) error {
 	if err := a.audit(cancelErase, "intent", people); err != nil {
 		return err
 	}
-	done, err := a.Cancel(ctx, listedIDs(people))
+	done, cancelErr := a.Cancel(ctx, listedIDs(people))
 	if done == nil {
-		return err
+		return cancelErr
 	}
 	// The flags may be gone even if the cancellation has failed, or the caller has left.
-	if err = cmp.Or(a.keepLateRequests(context.WithoutCancel(ctx), people, done), err); err != nil {
+	if err := a.keepLateRequests(context.WithoutCancel(ctx), people, done); err != nil {
 		return err
+	}
+	if cancelErr != nil {
+		return cancelErr
 	}
 	for i, p := range people {
 		if errors.Is(done[i].Err, cloakroom.ErrErased) {
@@ -56,10 +58,17 @@ func (a *applier) keepLateRequests(ctx context.Context, people []*person, done [
 	unknown := runSteps(ctx, func(ctx context.Context) (err error) {
 		var gaps []sysapi.AuditGap
 		late, gaps, err = a.search(ctx, people, a.searched)
-		return cmp.Or(err, a.acceptGaps(gaps, "cancel an erasure that was requested while it ran. The values are reverted, and the erasures stay scheduled"))
+		if err != nil {
+			return err
+		}
+		return a.acceptGaps(gaps, "cancel an erasure that was requested while it ran. "+
+			"The values are reverted, and the erasures stay scheduled")
 	})
 	for i, p := range people {
-		if _, wanted := late[p].erasure(); len(done[i].Lifted) == 0 || errors.Is(done[i].Err, cloakroom.ErrErased) || !wanted && unknown == nil {
+		cancelled := len(done[i].Lifted) > 0 && !errors.Is(done[i].Err, cloakroom.ErrErased)
+		_, wanted := late[p].erasure()
+		mayBeWanted := wanted || unknown != nil
+		if !cancelled || !mayBeWanted {
 			continue
 		}
 		if err := a.placeAgain(ctx, p, done[i].Lifted); err != nil {

@@ -148,10 +148,13 @@ func (g *gatherer) readHistory(ctx context.Context) error {
 		}
 	}
 	histories, gaps, err := g.search(ctx, g.people, since)
+	if err != nil {
+		return err
+	}
 	for p, h := range histories {
 		p.history = h
 	}
-	return cmp.Or(err, g.acceptGaps(gaps, "overwrite what others have written since the backup"))
+	return g.acceptGaps(gaps, "overwrite what others have written since the backup")
 }
 
 func (g *gatherer) readLedger(ctx context.Context) error {

@@ -1,9 +1,7 @@
 package revert
 
 import (
-	"cmp"
 	"context"
-	"slices"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
@@ -69,16 +67,22 @@ func (a *applier) free(h write.Holder, listed *person, replaced bool) bool {
 	return true
 }
 
-func (a *applier) excludeTakenLinks(ctx context.Context, p *person) (err error) {
-	p.links = slices.DeleteFunc(p.links, func(link command.Link) bool {
-		records, failed := a.Store.ReadSlot(ctx, store.Linearizable, a.Records.Slot(p.id), link.Token)
-		err = cmp.Or(err, failed)
-		return failed != nil || records.At(0) != nil
-	})
+func (a *applier) excludeTakenLinks(ctx context.Context, p *person) error {
+	var free []command.Link
+	for _, link := range p.links {
+		records, err := a.Store.ReadSlot(ctx, store.Linearizable, a.Records.Slot(p.id), link.Token)
+		if err != nil {
+			return err
+		}
+		if records.At(0) == nil {
+			free = append(free, link)
+		}
+	}
+	p.links = free
 	if p.head.IsZero() && p.changes() && len(p.links) < p.old.Links.Len() {
 		p.note(sysapi.SkipLinksLost)
 	}
-	return err
+	return nil
 }
 
 func (p *person) restored() *write.Restored {

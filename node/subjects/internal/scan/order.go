@@ -1,7 +1,6 @@
 package scan
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"runtime"
@@ -36,7 +35,9 @@ type Order struct {
 
 // First returns the first limit hits of all shards in a sort order, and ends the scan. It skips the shards that fail.
 func (c *Scan) First(ctx context.Context, order *Order, limit int) ([]Row, error) {
-	c.At.Shard, c.At.Token, c.request.Order = 0, cloakroom.Token{}, order
+	c.At.Shard = 0
+	c.At.Token = cloakroom.Token{}
+	c.request.Order = order
 	ctx, cancel := context.WithTimeout(ctx, sortTimeout)
 	defer cancel()
 	parts := c.round(ctx, limit)
@@ -55,9 +56,11 @@ func (c *Scan) First(ctx context.Context, order *Order, limit int) ([]Row, error
 		if p.Failed {
 			c.Skip(p.Shard)
 		}
-		err = cmp.Or(err, best.merge(p.Rows))
+		if err := best.merge(p.Rows); err != nil {
+			return nil, err
+		}
 	}
-	return best.rows, err
+	return best.rows, nil
 }
 
 // sortLocal answers a sorted search for shards on this node. Only one such search runs at a time, so that reads are not starved.
@@ -99,7 +102,12 @@ func (s *Searcher) sortLocal(ctx context.Context, request *searchRequest, query 
 	if len(open) == 0 { // the others have done the work of a sorter that got no memory
 		errs = slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, errNoSorter) })
 	}
-	return cmp.Or(errs...)
+	for _, err := range errs {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 var errNoSorter = cloakroom.Because(cloakroom.ErrOverloaded, "the node has no free request buffer for sorting")

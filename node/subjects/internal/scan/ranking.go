@@ -2,7 +2,6 @@ package scan
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -131,10 +130,14 @@ func (r *ranking) close() {
 // open decrypts a row.
 func (r *ranking) open(dst *plainRow, row Row) error {
 	plain, err := r.opener.Value(dst.memory[:0], &row.Token, row.Encrypted)
-	if err != nil || len(plain) != len(r.order.By)*cellBytes {
-		return cmp.Or(err, record.ErrRecord)
+	if err != nil {
+		return err
 	}
-	dst.token, dst.set = row.Token, true
+	if len(plain) != len(r.order.By)*cellBytes {
+		return record.ErrRecord
+	}
+	dst.token = row.Token
+	dst.set = true
 	for k := range r.order.By {
 		cell := plain[k*cellBytes:]
 		dst.values[k] = cell[2:][:min(binary.BigEndian.Uint16(cell), search.SortedBytes)]
@@ -161,7 +164,12 @@ func (r *ranking) early() bool {
 // [securemem.Do].
 func (r *ranking) insert(row Row) (err error) {
 	at, there := slices.BinarySearchFunc(r.rows, &r.a, func(other Row, a *plainRow) int {
-		err = cmp.Or(err, r.open(&r.b, other))
+		if err == nil {
+			err = r.open(&r.b, other)
+		}
+		if err != nil {
+			return 0 // the search cannot be stopped, and its result is not used
+		}
 		return r.compare(&r.b, a)
 	})
 	if err != nil || there {

@@ -1,7 +1,6 @@
 package takeback
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/subtle"
@@ -102,8 +101,11 @@ func (m *move) moveValue(ctx context.Context, s *flags.Person, f *access.Field) 
 		return err
 	}
 	to, own, err := m.ReadValue(ctx, &m.plan.Person, f)
-	if err != nil || !to.Lives {
-		return cmp.Or(err, store.ErrChanged)
+	if err != nil {
+		return err
+	}
+	if !to.Lives {
+		return store.ErrChanged
 	}
 	lacks := own.Encrypted == nil
 	if same, err := m.copyValue(ctx, &own, &theirs); err != nil || !same {
@@ -118,7 +120,10 @@ func (m *move) moveValue(ctx context.Context, s *flags.Person, f *access.Field) 
 		moved := write.Restored{Position: store.Position{Shard: rules.View.ShardOf(m.plan.Slot), Token: m.plan.Token}, Values: []store.Value{own}, Command: c, From: s.Token}
 		err = m.audited(audittrail.ActionTakeBack, m.plan.ID, f, func() error {
 			errs, err := m.Restore(ctx, rules, []*write.Restored{&moved})
-			return cmp.Or(err, errs[0])
+			if err != nil {
+				return err
+			}
+			return errs[0]
 		})
 	}
 	if err != nil {
@@ -197,7 +202,9 @@ func (m *move) release(ctx context.Context, s *flags.Person, f *access.Field, to
 // audited records the intent of a change, makes it, and records its outcome. f may be nil.
 func (m *move) audited(action string, id cloakroom.Pseudonym, f *access.Field, change func() error) error {
 	e := m.entry
-	e.Action, e.Outcome, e.Asked = action, "intent", 1
+	e.Action = action
+	e.Outcome = "intent"
+	e.Asked = 1
 	if f != nil {
 		e.Fields = []string{f.Name}
 	}
@@ -206,5 +213,9 @@ func (m *move) audited(action string, id cloakroom.Pseudonym, f *access.Field, c
 	}
 	err := change()
 	e.Outcome = problem.Outcome(err)
-	return cmp.Or(err, m.Gate.Trail.Write(context.Background(), &e, []cloakroom.Pseudonym{id}))
+	auditErr := m.Gate.Trail.Write(context.Background(), &e, []cloakroom.Pseudonym{id}) // a failure is recorded too
+	if err != nil {
+		return err
+	}
+	return auditErr
 }

@@ -1,7 +1,6 @@
 package write
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -72,13 +71,18 @@ func (wr *Writer) Restore(ctx context.Context, rules *access.Rules, people []*Re
 	var at []int
 	for i := range errs {
 		if errors.Is(errs[i], unique.ErrContended) {
-			again, at = append(again, people[i]), append(at, i)
+			again = append(again, people[i])
+			at = append(at, i)
 		}
 	}
 	if len(again) > 0 {
-		second, err := wr.restoreOnce(ctx, rules, again)
+		second, retryErr := wr.restoreOnce(ctx, rules, again)
 		for k, i := range at {
-			errs[i] = cmp.Or(err, second[k])
+			if retryErr != nil {
+				errs[i] = retryErr // the results of the other people still hold
+			} else {
+				errs[i] = second[k]
+			}
 		}
 	}
 	return errs, err
@@ -96,7 +100,14 @@ func (wr *Writer) restoreOnce(ctx context.Context, rules *access.Rules, people [
 		wr.Store.ProposeToShards(ctx, len(people),
 			func(i int) (cloakroom.ShardID, command.Command) { return drafts[i].shard, drafts[i].command },
 			func(i int, r command.Result, err error) {
-				errs[i] = cmp.Or(err, drafts[i].refusal, r.Err(command.Put))
+				switch {
+				case err != nil:
+					errs[i] = err
+				case drafts[i].refusal != nil:
+					errs[i] = drafts[i].refusal
+				default:
+					errs[i] = r.Err(command.Put)
+				}
 				x.w.results[i].Err = errs[i]
 			})
 		return nil
