@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 	"time"
@@ -76,7 +75,8 @@ func handleAudit(mux *operator.Mux, service func() *Service) {
 
 // seen checks a query and a second person's approval of it, and runs it.
 func (s *Service) seen(ctx context.Context, call *operator.Call, q sysapi.SeenQuery) (seen sysapi.Seen, err error) {
-	if !cloakroom.ValidName(q.Principal) && q.Actor == "" || q.From.IsZero() || q.To.IsZero() {
+	namesSomebody := cloakroom.ValidName(q.Principal) || q.Actor != ""
+	if !namesSomebody || q.From.IsZero() || q.To.IsZero() {
 		return seen, problem.Malformed("this call needs from, to, and the name of a principal or an actor")
 	}
 	if q.Address != "" {
@@ -86,17 +86,24 @@ func (s *Service) seen(ctx context.Context, call *operator.Call, q sysapi.SeenQu
 		}
 		q.Address = address.Unmap().String() // as the log spells it
 	}
-	err = cmp.Or(checkSpan(q.From, q.To), checkActor(q.Actor))
-	var after *cloakroom.Pseudonym
-	if err == nil && q.After != "" {
-		after = new(cloakroom.Pseudonym)
-		*after, err = pseudonymIn("after", q.After)
-	}
-	if err == nil && q.Principal != "" {
-		err = setTarget(call, q.Principal)
-	}
-	if err != nil {
+	if err := checkSpan(q.From, q.To); err != nil {
 		return seen, err
+	}
+	if err := checkActor(q.Actor); err != nil {
+		return seen, err
+	}
+	var after *cloakroom.Pseudonym
+	if q.After != "" {
+		id, err := pseudonymIn("after", q.After)
+		if err != nil {
+			return seen, err
+		}
+		after = &id
+	}
+	if q.Principal != "" {
+		if err := setTarget(call, q.Principal); err != nil {
+			return seen, err
+		}
 	}
 	switch {
 	case q.Changes:
@@ -106,9 +113,10 @@ func (s *Service) seen(ctx context.Context, call *operator.Call, q sysapi.SeenQu
 	default:
 		err = s.trail.MaySee(ctx, call.Caller, q.Principal, q.From, q.To)
 	}
-	if err == nil {
-		seen, err = s.trail.List(ctx, call.Caller, q, after)
+	if err != nil {
+		return seen, err
 	}
+	seen, err = s.trail.List(ctx, call.Caller, q, after)
 	for _, person := range seen.People {
 		if id, err := pseudonymIn("id", person.ID); err == nil {
 			call.Subjects = append(call.Subjects, id)

@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"cmp"
 	"io"
 	"net/http"
 	"time"
@@ -16,9 +15,13 @@ func (u upload) Read(p []byte) (int, error) {
 	_ = http.NewResponseController(u.x.w).SetReadDeadline(time.Now().Add(stallTimeout)) // if this fails, so does the read
 	n, err := u.x.r.Body.Read(p)
 	if err == io.EOF {
-		err = cmp.Or(u.x.authorize(u.x.route), err)
-	} else if err != nil {
-		err = problem.Malformed("the body is incomplete")
+		if err := u.x.authorize(u.x.route); err != nil {
+			return n, err
+		}
+		return n, io.EOF
 	}
-	return n, err
+	if err != nil {
+		return n, problem.Malformed("the body is incomplete")
+	}
+	return n, nil
 }

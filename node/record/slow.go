@@ -1,7 +1,6 @@
 package record
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -63,9 +62,12 @@ func (r *Codec) NewSlowHeader(cost kdf.Cost) (SlowHeader, error) {
 
 // SlowHeaderOf returns the header of the slow value in a record.
 func (r *Codec) SlowHeaderOf(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte) (h SlowHeader, err error) {
-	var fault error
-	err = r.inspect(tok, f, rec, func(envelope []byte) { h, fault = parseEnvelope(envelope) })
-	return h, cmp.Or(err, fault)
+	var parseErr error
+	err = r.inspect(tok, f, rec, func(envelope []byte) { h, parseErr = parseEnvelope(envelope) })
+	if err != nil {
+		return h, err
+	}
+	return h, parseErr
 }
 
 // parseEnvelope checks the length and the cost of an envelope, and returns its header.

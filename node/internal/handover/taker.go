@@ -1,7 +1,6 @@
 package handover
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -110,8 +109,12 @@ func (t *Taker) Advice() string {
 	if advice := t.book.Advice(); advice != "" {
 		return "addresses have changed: " + advice
 	}
-	if r := cmp.Or(t.joiner.Refusal(), t.refusal.Load()); r != nil && !t.keys.Present() {
-		return r.Error()
+	refusal := t.joiner.Refusal()
+	if refusal == nil {
+		refusal = t.refusal.Load()
+	}
+	if refusal != nil && !t.keys.Present() {
+		return refusal.Error()
 	}
 	if at := t.node.Stage.Get(); at == stage.Sealed || at == stage.Pending {
 		if old := t.node.Cluster.OldFolders(); old != nil {
@@ -139,8 +142,10 @@ func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 		}
 		t.node.Logger.Debug("no keys yet", "at", addr, "error", err)
 		var refusal *membership.Refusal
+		if !errors.As(err, &refusal) {
+			continue
+		}
 		switch {
-		case !errors.As(err, &refusal):
 		case refusal.Verdict == wire.Unadmitted:
 			pending = refusal
 		case refusal.Verdict.Final() && refusal.Verdict != wire.Differs && slices.Contains(others, addr):
@@ -148,7 +153,10 @@ func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 		case refusal.Text == membership.SealedText:
 			other = refusal
 		default:
-			other, explained = refusal, cmp.Or(explained, refusal)
+			other = refusal
+			if explained == nil {
+				explained = refusal
+			}
 		}
 	}
 	t.refusal.Store(explained)

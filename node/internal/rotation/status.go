@@ -21,7 +21,10 @@ const (
 // Rotate starts a rotation. It returns [cloakroom.ErrState] if one is under way.
 func (r *Rotator) Rotate(ctx context.Context) (sysapi.KeysStatus, error) {
 	view := r.node.Cluster.Directory()
-	if err := cmp.Or(r.node.Stage.Get().Err(), CheckRekeyLevel(view)); err != nil {
+	if err := r.node.Stage.Get().Err(); err != nil {
+		return sysapi.KeysStatus{}, err
+	}
+	if err := CheckRekeyLevel(view); err != nil {
 		return sysapi.KeysStatus{}, err
 	}
 	err := cloakroom.ErrConflict

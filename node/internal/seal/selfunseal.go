@@ -1,7 +1,6 @@
 package seal
 
 import (
-	"cmp"
 	"context"
 	"crypto/subtle"
 	"errors"
@@ -176,10 +175,10 @@ func (u *Unsealer) UnsealWithOwnShares(ctx context.Context) bool {
 	if err == nil {
 		_, seed, err = u.own.addTo(u.collector)
 	}
-	if seed == nil {
-		err = cmp.Or(err, cloakroom.ErrShare)
-	} else {
+	if seed != nil {
 		err = u.openWith(ctx, seed, u.ownSource())
+	} else if err == nil {
+		err = cloakroom.ErrShare
 	}
 	// The audit log reports its own failures, and may recover. The next round tries again.
 	u.own.failed = err != nil && !errors.Is(err, cloakroom.ErrAuditUnavailable)

@@ -117,7 +117,10 @@ func (x *Index) buildField(ctx context.Context, replica Replica, f Field, subjec
 					block.add(from+i-first, fold.Value(w.form[:0], value), x.grams)
 				}
 			})
-			if err := cmp.Or(err, ctx.Err()); err != nil {
+			if err != nil {
+				return err
+			}
+			if err := ctx.Err(); err != nil {
 				return err
 			}
 		}

@@ -23,11 +23,15 @@ func (q *Query) Sort(ctx context.Context, items []int, count int, locale Locale,
 	defer buffer.Release()
 	collator := NewCollator(locale, buffer.Bytes())
 	defer collator.Close()
-	held, pieces := buffer.Bytes()[CollatorBytes:][:SortedBytes], buffer.Bytes()[CollatorBytes+SortedBytes:]
+	held := buffer.Bytes()[CollatorBytes:][:SortedBytes]
+	pieces := buffer.Bytes()[CollatorBytes+SortedBytes:]
 	piece := func(item int) []byte { return pieces[item*pieceBytes:][:pieceBytes] }
+	// A comparison cannot return an error, so err keeps the first one.
 	open := func(item int) []byte {
-		v, failed := value(item)
-		err = cmp.Or(err, failed)
+		v, valueErr := value(item)
+		if err == nil {
+			err = valueErr
+		}
 		return Sortable(v)
 	}
 	securemem.Do(func() {
@@ -44,7 +48,9 @@ func (q *Query) Sort(ctx context.Context, items []int, count int, locale Locale,
 			if order == 0 && err == nil {
 				first := held[:copy(held, open(a))]
 				order = collator.Compare(first, open(b), direction)
-				err = cmp.Or(err, ctx.Err())
+				if err == nil {
+					err = ctx.Err()
+				}
 			}
 			return cmp.Or(order, tie(a, b))
 		})
