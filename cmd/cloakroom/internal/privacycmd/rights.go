@@ -4,6 +4,7 @@ package privacycmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -122,10 +123,7 @@ func printFlags(ctx context.Context, env *cli.Env, dialer *connect.Dialer, args 
 		} else {
 			printErr = cli.PrintTable(env.Out, rows)
 		}
-		if failed != nil {
-			return failed
-		}
-		return printErr
+		return errors.Join(failed, printErr)
 	})
 }
 
