@@ -46,9 +46,11 @@ func (m *Machine) Apply(index uint64, batch []byte, results []command.Result) ([
 		}
 	}
 	m.mu.Lock()
-	m.applied, m.hash = index, hash
+	m.applied = index
+	m.hash = hash
 	if m.wrote {
-		m.changed, m.wrote = index, false
+		m.changed = index
+		m.wrote = false
 	}
 	if m.backedUp == nil || index > m.backedUp() {
 		m.overwrites += m.overwrote
@@ -86,12 +88,14 @@ func (m *Machine) applyChunk(items *command.Batch, results []command.Result) ([]
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for i := range commands {
-		result, err := command.Result{Code: command.Malformed}, error(nil)
+		result := command.Result{Code: command.Malformed}
+		var err error
 		if valid[i] {
 			result, err = m.applyCommand(&commands[i])
 		}
-		if feature.Level(m.level).StopAtUnknown() && (unknown[i] || result.Code == command.Unsupported) {
-			err = ErrUnknownCommand
+		fromNewerProgram := unknown[i] || result.Code == command.Unsupported
+		if fromNewerProgram && feature.Level(m.level).StopAtUnknown() {
+			return results, ErrUnknownCommand
 		}
 		if err != nil {
 			return results, err
@@ -115,7 +119,9 @@ func clearCommands(commands []command.Command) {
 
 // applyCommand applies one command. The caller holds applyMu and mu.
 func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
-	m.wrote = m.wrote || c.Kind != command.Time
+	if c.Kind != command.Time {
+		m.wrote = true
+	}
 	switch c.Kind {
 	case command.Time:
 		m.time = max(m.time, c.Value)
@@ -124,10 +130,12 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 		m.time = min(m.time, c.Value)
 		return command.Result{Code: command.Done}, nil
 	case command.Level:
-		if c.Value != 0 && (c.Value < command.FirstLevel || c.Value > command.LastLevel) {
+		known := c.Value >= command.FirstLevel && c.Value <= command.LastLevel
+		if c.Value != 0 && !known {
 			return command.Result{Code: command.Unsupported}, nil
 		}
-		m.schema, m.level = max(m.schema, c.SchemaEpoch), max(m.level, uint32(c.Value))
+		m.schema = max(m.schema, c.SchemaEpoch)
+		m.level = max(m.level, uint32(c.Value))
 		return command.Result{Code: command.Done}, nil
 	case command.Rewrap:
 		return command.Result{Code: command.Done}, m.rewrap(c)
@@ -135,13 +143,19 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 		return command.Result{Code: m.raiseEpoch(c)}, nil
 	case command.Hold, command.Announce, command.Release:
 		c.SchemaEpoch = m.schema // these commands write no field, so they skip the schema check
+		return m.applyToSubject(c)
 	case command.Forward, command.Unforward:
 		return m.forward(c)
-	case command.Put, command.Merge, command.Erase, command.Expire, command.Bind:
-	case command.Touch, command.Reseal:
+	case command.Put, command.Merge, command.Erase, command.Expire, command.Bind, command.Touch, command.Reseal:
+		return m.applyToSubject(c)
 	default:
 		return command.Result{Code: command.Unsupported}, nil
 	}
+}
+
+// applyToSubject decides a command for one subject, and executes it unless it is refused. The command's
+// reservations are removed in either case.
+func (m *Machine) applyToSubject(c *command.Command) (command.Result, error) {
 	unreserved, err := m.removeReservations(c.Reserved)
 	if err != nil {
 		return command.Result{}, err
@@ -158,7 +172,10 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 		return command.Result{Code: command.Malformed}, nil
 	}
 	b.first, b.repeated = m.superseded.find(&c.Subject, c.KeyTag)
-	d := enforceHold(c, &b, applySignUp(c, &b, decide(c, &b, m.seconds()), m.seconds()))
+	now := m.seconds()
+	d := decide(c, &b, now)
+	d = applySignUp(c, &b, d, now)
+	d = enforceHold(c, &b, d)
 	if unreserved && !d.refused {
 		d = refuse(command.Unreserved)
 	}
@@ -177,7 +194,10 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 	if b.exists {
 		m.overwrote++
 	}
-	if last.tag != (command.KeyTag{}) && d.keepRecord && !d.after.Erased && d.after.KeyTag != last.tag {
+	// Remember the idempotency key of the write that this one supersedes, so that its retry is still recognized.
+	keyReplaced := last.tag != (command.KeyTag{}) && d.after.KeyTag != last.tag
+	subjectRemains := d.keepRecord && !d.after.Erased
+	if keyReplaced && subjectRemains {
 		m.superseded.add(last)
 	}
 	return result(d.code, &d.after), nil

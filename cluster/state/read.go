@@ -49,7 +49,9 @@ func ReadShares(shares []Share, dst *command.Records, limit int) (answered int) 
 		dst.Schema = max(dst.Schema, shares[i].Machine.schema)
 	}
 	r := pipelinePool.Get().(*pipeline)
-	r.limit, r.full, r.answered = limit, false, 0
+	r.limit = limit
+	r.full = false
+	r.answered = 0
 	if limit <= 0 {
 		r.limit = math.MaxInt
 	}
@@ -74,7 +76,8 @@ func ReadShares(shares []Share, dst *command.Records, limit int) (answered int) 
 	return answered
 }
 
-// pipelinePool keeps pipelines (5 kB each) off the stack of each connection, which securemem.Do wipes twice per request.
+// pipelinePool keeps pipelines (5 kB each) off the stack of each connection, which securemem.Do wipes twice per
+// request.
 var pipelinePool = sync.Pool{New: func() any { return new(pipeline) }}
 
 // lookup is the state of one token in a pipeline.
@@ -101,7 +104,10 @@ type pipeline struct {
 func (r *pipeline) begin(m *Machine, token *cloakroom.Token, span *command.Span) {
 	f := &r.lookups[r.n]
 	r.n++
-	f.machine, f.token, f.span, f.ref = m, token, span, 0
+	f.machine = m
+	f.token = token
+	f.span = span
+	f.ref = 0
 	s := f.segment()
 	f.bucket = s.bucket(s.first(hashToken(token)))
 	prefetch.Line(f.bucket)
@@ -115,7 +121,9 @@ func (f *lookup) segment() *segment {
 func (r *pipeline) finish(dst *command.Records) {
 	overflows := make([]uint8, 0, readStage) // the lookups that need their second bucket
 	for i := range r.lookups[:r.n] {
-		if f := &r.lookups[i]; !f.candidate() && f.bucket.overflows() != 0 {
+		f := &r.lookups[i]
+		found := f.candidate()
+		if !found && f.bucket.overflows() != 0 {
 			s := f.segment()
 			f.bucket = s.bucket(s.second(hashToken(f.token)))
 			prefetch.Line(f.bucket)
@@ -126,8 +134,8 @@ func (r *pipeline) finish(dst *command.Records) {
 		r.lookups[i].candidate()
 	}
 	for i := range r.lookups[:r.n] {
-		r.full = r.full || !r.lookups[i].copyRecord(dst, r.limit)
-		if r.full {
+		if r.full || !r.lookups[i].copyRecord(dst, r.limit) {
+			r.full = true
 			break
 		}
 		r.answered++
@@ -138,13 +146,14 @@ func (r *pipeline) finish(dst *command.Records) {
 // slotAhead is how many bytes of a slot are prefetched. The CPU's own prefetcher handles longer copies.
 const slotAhead = 256
 
-// candidate prefetches every slot of the bucket with the token's tag, and reports whether
-// there is one.
+// candidate prefetches every slot of the bucket with the token's tag, and keeps the last one in f.ref.
+// It reports whether there is one.
 func (f *lookup) candidate() bool {
 	for match := f.bucket.match(tag(f.token)); match != 0; match &= match - 1 {
 		i := bits.TrailingZeros32(match)
 		if ref := f.bucket.ref(i); ref != 0 {
-			f.ref, f.flags = ref, f.bucket.flags(i)
+			f.ref = ref
+			f.flags = f.bucket.flags(i)
 			slot := f.machine.slab.Bytes(ref)
 			prefetch.Bytes(slot[:min(len(slot), slotAhead)])
 		}
@@ -160,7 +169,8 @@ func (f *lookup) copyRecord(dst *command.Records, limit int) bool {
 		*f.span = command.Span{}
 		return true
 	}
-	slot, flags := m.slab.Bytes(f.ref), f.flags
+	slot := m.slab.Bytes(f.ref)
+	flags := f.flags
 	if !slotHolds(slot, f.token) {
 		k := newKey(f.token)
 		s, at, ok := m.index.find(&k)
@@ -169,7 +179,8 @@ func (f *lookup) copyRecord(dst *command.Records, limit int) bool {
 			return true
 		}
 		b := s.bucket(at.bucket)
-		slot, flags = m.slab.Bytes(b.ref(at.entry)), b.flags(at.entry)
+		slot = m.slab.Bytes(b.ref(at.entry))
+		flags = b.flags(at.entry)
 	}
 	first, rest := m.heads.record(slot, flags)
 	length := len(first) + len(rest)
