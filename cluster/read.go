@@ -60,11 +60,13 @@ type Part struct {
 
 // Read appends the records of tokens, which all belong to shard, to dst: one span per token, in
 // order. It is [Cluster.ReadParts] for one part. An index of another shard is ignored.
-func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, consistency cloakroom.Level, index cloakroom.Index, tokens []cloakroom.Token, dst *command.Records) error {
+func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, consistency cloakroom.Level,
+	index cloakroom.Index, tokens []cloakroom.Token, dst *command.Records) error {
 	before := len(dst.Spans)
 	parts := [1]Part{{Shard: shard, Tokens: tokens, Spans: dst.Extend(len(tokens))}}
 	if index.Shard == shard {
-		parts[0].Index, parts[0].Generation = index.Index, index.Generation
+		parts[0].Index = index.Index
+		parts[0].Generation = index.Generation
 	}
 	c.ReadParts(ctx, consistency, parts[:], dst)
 	if parts[0].Err != nil {
@@ -87,7 +89,8 @@ func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, consistency
 // ([Cluster.ShardDown]).
 //
 // ReadParts returns its last reading of [Config.Uptime], for [Cluster.Stale], or 0 if it took none.
-func (c *Cluster) ReadParts(ctx context.Context, consistency cloakroom.Level, parts []Part, dst *command.Records) (checkedAt time.Duration) {
+func (c *Cluster) ReadParts(ctx context.Context, consistency cloakroom.Level, parts []Part,
+	dst *command.Records) (checkedAt time.Duration) {
 	r := c.reader.reads.get()
 	r.init(c.reader, c.groups.Ready.Load(), consistency, parts, dst)
 	r.limit = dst.Limit
@@ -163,9 +166,18 @@ func (p *readPool) put(r *readOp) {
 }
 
 // init prepares r for a call. A part with an unknown shard or consistency fails immediately.
-func (r *readOp) init(shared *reader, table *[]*groups.Shard, consistency cloakroom.Level, parts []Part, dst *command.Records) {
-	r.reader, r.consistency, r.parts, r.dst, r.pending, r.redirects, r.limit, r.checkedAt = shared, consistency, parts, dst, 0, 0, 0, 0
-	r.failed, r.waitIfDown = "", false
+func (r *readOp) init(shared *reader, table *[]*groups.Shard, consistency cloakroom.Level,
+	parts []Part, dst *command.Records) {
+	r.reader = shared
+	r.consistency = consistency
+	r.parts = parts
+	r.dst = dst
+	r.pending = 0
+	r.redirects = 0
+	r.limit = 0
+	r.checkedAt = 0
+	r.failed = ""
+	r.waitIfDown = false
 	for i := range parts {
 		p := &parts[i]
 		switch {
@@ -177,7 +189,11 @@ func (r *readOp) init(shared *reader, table *[]*groups.Shard, consistency cloakr
 			p.Err = fmt.Errorf("read shard %d: unknown level: %w", p.Shard, cloakroom.ErrMalformed)
 		default:
 			p.Err = nil
-			r.shards[i], r.done[i], r.votes[i], r.leaseEnds[i], r.probes[i] = (*table)[p.Shard], 0, network.Vote{}, 0, 0
+			r.shards[i] = (*table)[p.Shard]
+			r.done[i] = 0
+			r.votes[i] = network.Vote{}
+			r.leaseEnds[i] = 0
+			r.probes[i] = 0
 			r.pending |= 1 << i
 		}
 	}
@@ -185,11 +201,14 @@ func (r *readOp) init(shared *reader, table *[]*groups.Shard, consistency cloakr
 
 // release drops r's references, so that the pool does not keep their targets alive.
 func (r *readOp) release() {
-	r.reader, r.parts, r.dst = nil, nil, nil
+	r.reader = nil
+	r.parts = nil
+	r.dst = nil
 	clear(r.members[:])
 	clear(r.votes[:])
 	clear(r.shares)
-	r.shares, r.calls = r.shares[:0], r.calls[:0]
+	r.shares = r.shares[:0]
+	r.calls = r.calls[:0]
 }
 
 // readStandalone reads every part on a node without a network. Parts that must wait for their
@@ -224,7 +243,8 @@ func (r *readOp) readLeased(set partSet) {
 			set &^= 1 << i // no lease, a lease that already failed, or the index is not applied yet
 			continue
 		}
-		r.members[i], r.leaseEnds[i] = m, until
+		r.members[i] = m
+		r.leaseEnds[i] = until
 	}
 	if set == 0 {
 		return
@@ -289,7 +309,8 @@ func (r *readOp) ledParts(set partSet) partSet {
 		if m == nil || m.Replica.AppliedIndex() < r.minIndex(i) {
 			continue
 		}
-		r.members[i], r.terms[i] = m, term
+		r.members[i] = m
+		r.terms[i] = term
 		leading |= 1 << i
 	}
 	return leading
@@ -303,9 +324,9 @@ func (r *readOp) minIndex(i int) uint64 {
 	return 0
 }
 
-// confirmLeads returns the parts in set whose shard had no newer leader when the read began. For some parts the term that the
-// requester sent (r.votes) proves that, because its replica and the leader are a majority. For all other parts, one confirm round
-// asks the voters.
+// confirmLeads returns the parts in set whose shard had no newer leader when the read began. For some parts the term
+// that the requester sent (r.votes) proves that, because its replica and the leader are a majority. For all other
+// parts, one confirm round asks the voters.
 func (r *readOp) confirmLeads(ctx context.Context, set partSet) partSet {
 	if r.reader.local.Alone() || set == 0 {
 		return set // a single voter: no other node can have acknowledged a write
@@ -339,8 +360,10 @@ func (r *readOp) confirmLeads(ctx context.Context, set partSet) partSet {
 func (r *readOp) copyOut(set partSet) {
 	r.shares = r.shares[:0]
 	for i := range set.each {
-		p, from := &r.parts[i], r.done[i]
-		tokens, spans := p.Tokens[from:], p.Spans[from:]
+		p := &r.parts[i]
+		from := r.done[i]
+		tokens := p.Tokens[from:]
+		spans := p.Spans[from:]
 		if m, ok := r.members[i].Machine.(stateMachine); ok {
 			r.shares = append(r.shares, state.Share{Machine: m.Machine, Tokens: tokens, Spans: spans})
 		} else {
@@ -349,12 +372,18 @@ func (r *readOp) copyOut(set partSet) {
 	}
 	answered := state.ReadShares(r.shares, r.dst, r.limit)
 	r.dst.Time = max(r.dst.Time, uint64(r.reader.agreedTime()))
-	if r.limit == 0 {
-		return
+	if r.limit != 0 {
+		r.cutSpans(set, answered)
 	}
+}
+
+// cutSpans shortens the Spans of the parts in set to the tokens that [state.ReadShares] has answered. answered
+// counts them over all these parts, in order.
+func (r *readOp) cutSpans(set partSet, answered int) {
 	for i := range set.each {
 		if _, ok := r.members[i].Machine.(stateMachine); ok {
-			p, from := &r.parts[i], r.done[i]
+			p := &r.parts[i]
+			from := r.done[i]
 			n := min(answered, len(p.Tokens)-from)
 			p.Spans = p.Spans[:from+n]
 			answered -= n

@@ -40,7 +40,8 @@ const changesBudget = wire.MaxChanges / 2
 func (c *Cluster) Changes(ctx context.Context, parts []ChangesPart, try int) {
 	if c.local.Alone() {
 		for i := range parts {
-			parts[i].Err = fmt.Errorf("changes of shard %d: nobody to ask: %w", parts[i].Shard, cloakroom.ErrUnavailable)
+			parts[i].Err = fmt.Errorf("changes of shard %d: nobody to ask: %w",
+				parts[i].Shard, cloakroom.ErrUnavailable)
 		}
 		return
 	}
@@ -76,7 +77,8 @@ func (c *Cluster) askChanges(ctx context.Context, node string, asked []*ChangesP
 			p.Err = err
 			return
 		}
-		request.Parts = append(request.Parts, wire.ChangesPart{Group: uint32(s.ID), Generation: s.Generation.Load(), After: p.After})
+		part := wire.ChangesPart{Group: uint32(s.ID), Generation: s.Generation.Load(), After: p.After}
+		request.Parts = append(request.Parts, part)
 	}
 	var reply wire.ChangesReply
 	err := c.net.Invoke(ctx, node, wire.Changes, request.Append(nil), &reply)
@@ -89,7 +91,11 @@ func (c *Cluster) askChanges(ctx context.Context, node string, asked []*ChangesP
 			continue
 		}
 		a := &reply.Parts[i]
-		p.Changes, p.Reach, p.Gap, p.Complete, p.More = a.Changes, a.Reach, a.Gap, a.Complete, a.More
+		p.Changes = a.Changes
+		p.Reach = a.Reach
+		p.Gap = a.Gap
+		p.Complete = a.Complete
+		p.More = a.More
 		p.Err = a.Code.Err()
 		if p.Err != nil {
 			p.Err = fmt.Errorf("changes of shard %d: %w", p.Shard, p.Err)
@@ -104,7 +110,8 @@ func (c *Cluster) serveChanges(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	reply := wire.ChangesReply{Parts: make([]wire.ChangesAnswer, len(request.Parts))}
-	budget, capacity := changesBudget, wire.MaxChanges
+	budget := changesBudget
+	capacity := wire.MaxChanges
 	for i, p := range request.Parts {
 		a := &reply.Parts[i]
 		s, err := c.groups.ShardOf(directory.GroupID(p.Group), p.Generation)
@@ -118,12 +125,14 @@ func (c *Cluster) serveChanges(body []byte) ([]byte, error) {
 		// Fresh is called first, so the changes that are read next are at least that recent.
 		a.Complete = c.Fresh(s.ShardID)
 		if budget <= 0 {
-			a.Reach, a.More = p.After, true
+			a.Reach = p.After
+			a.More = true
 			continue
 		}
 		a.Changes, a.Reach, a.Gap, a.More = c.local.Config.Changes(s.ShardID, p.After, budget)
-		if len(a.Changes) > capacity {
-			a.Changes, a.Gap = nil, true // the entry is too large for a reply
+		if len(a.Changes) > capacity { // the entry is too large for a reply
+			a.Changes = nil
+			a.Gap = true
 		}
 		budget -= len(a.Changes)
 		capacity -= len(a.Changes)

@@ -24,9 +24,10 @@ type readLeases struct {
 	net            *network.Network
 	router         *network.Router
 	quorum         quorum
-	startedLocally func(replica string) bool                                         // reports whether this process has started the replica
-	onGrant        func(m *groups.Member, term uint64, replica, node string) uint64  // recordLease; tests replace it
-	onLease        func(m *groups.Member, index uint64, start, length time.Duration) // acceptLease; tests replace it
+	startedLocally func(replica string) bool // reports whether this process has started the replica
+
+	onGrant func(m *groups.Member, term uint64, replica, node string) uint64  // recordLease; tests replace it
+	onLease func(m *groups.Member, index uint64, start, length time.Duration) // acceptLease; tests replace it
 
 	barrier  barrier
 	renewNow notify.Notifier // notified when a local replica may need a lease immediately
@@ -43,7 +44,8 @@ func newReadLeases(c *Cluster) *readLeases {
 		quorum:         c.net.Monitor,
 		startedLocally: c.replicas.IsUsed,
 	}
-	rl.onGrant, rl.onLease = rl.recordLease, rl.acceptLease
+	rl.onGrant = rl.recordLease
+	rl.onLease = rl.acceptLease
 	rl.barrier = barrier{local: c.local, net: c.net, router: c.net.Router, leases: rl}
 	return rl
 }
@@ -59,14 +61,14 @@ const maxLeaseLag = 1024
 // whose leader has changed asks immediately.
 func (rl *readLeases) renewLeasesLoop() {
 	defer rl.running.Wait()
-	out := make(map[string]*leaseCall)
+	latest := make(map[string]*leaseCall)
 	for {
 		wake := rl.renewNow.Wait()
 		every := max(rl.local.LeaseLength()/renewalsPerLease, time.Millisecond)
-		for node, a := range rl.dueLeaseCalls(out, every) {
+		for node, call := range rl.dueLeaseCalls(latest, every) {
 			rl.running.Go(func() { // ends with its timeout or rl.local.Ctx
-				rl.requestLeases(node, a)
-				a.busy.Store(false)
+				rl.requestLeases(node, call)
+				call.busy.Store(false)
 			})
 		}
 		if rl.local.Sleep(rl.local.Ctx, wake, every) != nil {
@@ -78,19 +80,20 @@ func (rl *readLeases) renewLeasesLoop() {
 // leaseCall is one request for leases to one node, for several local replicas.
 type leaseCall struct {
 	busy atomic.Bool // a request is in flight, so the node gets no second one
-	// start is the uptime from which the leases count. It is taken before the request is sent, so that a lease ends here before
-	// it does at the leader, which counts from the request's arrival. It is also taken before the replicas' terms are read into
-	// the request: a term that was read earlier would not rule out a leader that was elected before start.
+	// start is the uptime from which the leases count. It is taken before the request is sent, so that a lease ends
+	// here before it does at the leader, which counts from the request's arrival. It is also taken before the
+	// replicas' terms are read into the request: a term that was read earlier would not rule out a leader that was
+	// elected before start.
 	start   time.Duration
 	request wire.LeaseRequest
 	members []*groups.Member
 }
 
-// dueLeaseCalls returns the requests to send now, by node, and records them in out. It skips a
+// dueLeaseCalls returns the requests to send now, by node, and records them in latest. It skips a
 // replica that asked the same leader within half a renewal interval, so that a leader change in
 // one group does not renew the leases of all.
-func (rl *readLeases) dueLeaseCalls(out map[string]*leaseCall, every time.Duration) map[string]*leaseCall {
-	asks := make(map[string]*leaseCall)
+func (rl *readLeases) dueLeaseCalls(latest map[string]*leaseCall, every time.Duration) map[string]*leaseCall {
+	due := make(map[string]*leaseCall)
 	now := rl.local.Uptime()
 	for _, s := range *rl.groups.Shards.Load() {
 		m := s.Member()
@@ -101,24 +104,32 @@ func (rl *readLeases) dueLeaseCalls(out map[string]*leaseCall, every time.Durati
 		if !m.Replica.Leads() {
 			node = rl.router.KnownLeader(s.Group)
 		}
-		if node == "" || m.LeaseLeader == node && now-m.LeaseAskedAt < every/2 {
+		askedRecently := m.LeaseLeader == node && now-m.LeaseAskedAt < every/2
+		if node == "" || askedRecently {
 			continue
 		}
-		a := asks[node]
-		if a == nil {
-			if a = out[node]; a != nil && a.busy.Load() {
+		call := due[node]
+		if call == nil {
+			if previous := latest[node]; previous != nil && previous.busy.Load() {
 				continue
 			}
-			a = &leaseCall{start: now}
-			a.busy.Store(true)
-			out[node], asks[node] = a, a
+			call = &leaseCall{start: now}
+			call.busy.Store(true)
+			latest[node] = call
+			due[node] = call
 		}
-		m.LeaseLeader, m.LeaseAskedAt = node, now
-		a.members = append(a.members, m)
-		a.request.Parts = append(a.request.Parts, wire.LeasePart{
-			Group: uint32(s.ID), Generation: s.Generation.Load(), Term: m.Replica.Term(), Applied: m.Replica.AppliedIndex(), Replica: m.WireID})
+		m.LeaseLeader = node
+		m.LeaseAskedAt = now
+		call.members = append(call.members, m)
+		call.request.Parts = append(call.request.Parts, wire.LeasePart{
+			Group:      uint32(s.ID),
+			Generation: s.Generation.Load(),
+			Term:       m.Replica.Term(),
+			Applied:    m.Replica.AppliedIndex(),
+			Replica:    m.WireID,
+		})
 	}
-	return asks
+	return due
 }
 
 // requestLeases sends call's request to one node, which may be this one, and accepts the leases granted.
@@ -128,9 +139,12 @@ func (rl *readLeases) requestLeases(node string, call *leaseCall) {
 	var reply wire.LeaseReply
 	if node == rl.local.Name {
 		rl.grant(ctx, node, &call.request, &reply)
-	} else if err := rl.net.Invoke(ctx, node, wire.Lease, call.request.Append(nil), &reply); err != nil || len(reply.Parts) != len(call.members) {
-		rl.failed.Add(uint64(len(call.members)))
-		return
+	} else {
+		err := rl.net.Invoke(ctx, node, wire.Lease, call.request.Append(nil), &reply)
+		if err != nil || len(reply.Parts) != len(call.members) {
+			rl.failed.Add(uint64(len(call.members)))
+			return
+		}
 	}
 	for i, m := range call.members {
 		if p := &reply.Parts[i]; p.Code == wire.OK {
@@ -141,8 +155,8 @@ func (rl *readLeases) requestLeases(node string, call *leaseCall) {
 	}
 }
 
-// maxPendingLeases limits how many leases of one replica may wait until it has applied their index. More are not needed, because
-// the oldest has expired by then.
+// maxPendingLeases limits how many leases of one replica may wait until it has applied their index. More are not
+// needed, because the oldest has expired by then.
 const maxPendingLeases = renewalsPerLease
 
 // acceptLease lets m answer reads under a lease that it requested at start, once m has applied index.
@@ -184,7 +198,8 @@ func (rl *readLeases) grant(ctx context.Context, node string, request *wire.Leas
 	ctx, cancel := context.WithTimeout(ctx, rl.local.LeaseLength()/renewalsPerLease)
 	defer cancel()
 	g := leaseGrants{leases: rl, node: node}
-	reply.Length, reply.Parts = rl.local.LeaseLength(), make([]wire.LeaseAnswer, len(request.Parts))
+	reply.Length = rl.local.LeaseLength()
+	reply.Parts = make([]wire.LeaseAnswer, len(request.Parts))
 	for i := range request.Parts {
 		g.add(&request.Parts[i], &reply.Parts[i])
 	}
@@ -221,7 +236,8 @@ func (g *leaseGrants) add(p *wire.LeasePart, answer *wire.LeaseAnswer) {
 		return
 	}
 	if index := m.GrantIndex(); index > p.Applied && index-p.Applied > maxLeaseLag {
-		*answer = wire.LeaseAnswer{Code: wire.Unavailable} // the replica could not use the lease, and erasures would wait for it
+		// The replica could not use the lease, and erasures would wait for it.
+		*answer = wire.LeaseAnswer{Code: wire.Unavailable}
 		return
 	}
 	*answer = wire.LeaseAnswer{Code: wire.OK, Index: g.leases.onGrant(m, term, string(p.Replica), g.node)}
@@ -249,21 +265,20 @@ type LeaseStatus struct {
 }
 
 // leaseStatus returns the LeaseStatus of the local replica of s.
-func (rl *readLeases) leaseStatus(s *groups.Shard) (l LeaseStatus) {
+func (rl *readLeases) leaseStatus(s *groups.Shard) LeaseStatus {
 	m := s.Member()
-	switch {
-	case m == nil || !m.Replica.InService():
-	case rl.local.Alone():
-		l.Valid = lease.Usable(rl.local.LeaseLength())
-	default:
-		now := rl.local.Uptime()
-		l.Valid, l.Granted = max(m.Lease.Until()-now, 0), m.Granted.Len(now)
+	if m == nil || !m.Replica.InService() {
+		return LeaseStatus{}
 	}
-	return l
+	if rl.local.Alone() {
+		return LeaseStatus{Valid: lease.Usable(rl.local.LeaseLength())}
+	}
+	now := rl.local.Uptime()
+	return LeaseStatus{Valid: max(m.Lease.Until()-now, 0), Granted: m.Granted.Len(now)}
 }
 
-// quorum proves that no newer leader of a group has been elected: from the term that the requester sent, or else by asking the
-// voters in a confirm round. network.Monitor implements it.
+// quorum proves that no newer leader of a group has been elected: from the term that the requester sent, or else by
+// asking the voters in a confirm round. network.Monitor implements it.
 type quorum interface {
 	HasMajority(m *groups.Member, term uint64, v network.Vote) bool
 	Confirm(ctx context.Context, wants []confirm.Want, confirmed []bool)

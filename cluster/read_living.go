@@ -12,8 +12,10 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// ListLiving returns the next record tokens of a shard's living subjects, from whichever node leads it. It needs cluster level 1.
-func (c *Cluster) ListLiving(ctx context.Context, id cloakroom.ShardID, after cloakroom.Token) ([]cloakroom.Token, error) {
+// ListLiving returns the next record tokens of a shard's living subjects, from whichever node leads it. It needs
+// cluster level 1.
+func (c *Cluster) ListLiving(ctx context.Context, id cloakroom.ShardID,
+	after cloakroom.Token) ([]cloakroom.Token, error) {
 	const pause = 20 * time.Millisecond
 	s, err := c.groups.Shard(id)
 	if err != nil {
@@ -39,6 +41,7 @@ func (c *Cluster) ListLiving(ctx context.Context, id cloakroom.ShardID, after cl
 	}
 }
 
+// serveLiving answers another node's [Cluster.ListLiving].
 func (c *Cluster) serveLiving(body []byte) ([]byte, error) {
 	var request wire.LivingRequest
 	if err := request.Decode(body); err != nil {

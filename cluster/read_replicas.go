@@ -23,7 +23,7 @@ const leaseAttemptTimeout = 400 * time.Millisecond
 // every part is answered or its shard is down, or until ctx ends.
 func (r *readOp) readWithRetries(ctx context.Context) {
 	for try := 0; r.pending != 0; try++ {
-		if r.limit > 0 && (r.dst.Cut || len(r.dst.Buf) > r.limit) {
+		if r.reachedLimit() {
 			r.dst.Cut = true
 			return
 		}
@@ -31,7 +31,8 @@ func (r *readOp) readWithRetries(ctx context.Context) {
 		if try > 0 { // the first attempt nearly always succeeds, and needs no channels
 			memberChanged, leaderChanged = r.watch()
 		}
-		if r.round(ctx, try) || try == 0 || r.pending == 0 {
+		retryNow := r.round(ctx, try)
+		if retryNow || try == 0 || r.pending == 0 {
 			continue
 		}
 		if over := r.reader.local.Backoff(ctx, memberChanged, leaderChanged, try); over != nil {
@@ -41,7 +42,16 @@ func (r *readOp) readWithRetries(ctx context.Context) {
 	}
 }
 
-// watch returns channels that are closed when the local replica or the leader of the first pending part's shard changes.
+// reachedLimit reports whether the read has a limit, and has left out records for it or exceeded it.
+func (r *readOp) reachedLimit() bool {
+	if r.limit <= 0 {
+		return false
+	}
+	return r.dst.Cut || len(r.dst.Buf) > r.limit
+}
+
+// watch returns channels that are closed when the local replica or the leader of the first pending part's shard
+// changes.
 func (r *readOp) watch() (memberChanged, leaderChanged <-chan struct{}) {
 	for i := range r.pending.each {
 		return r.shards[i].Watch()
@@ -59,32 +69,35 @@ func (r *readOp) round(ctx context.Context, try int) bool {
 		}
 	}
 	here, more := r.route(try)
-	calls, cancel := ctx, context.CancelFunc(func() {})
+	callCtx := ctx
+	cancel := func() {}
 	if len(r.calls) > 0 {
 		limit := local.AttemptTimeout
 		if r.consistency == cloakroom.Lease && try == 0 {
 			limit = leaseAttemptTimeout
 		}
-		calls, cancel = context.WithTimeout(ctx, limit)
+		callCtx, cancel = context.WithTimeout(ctx, limit)
 	}
 	defer cancel()
 	var others sync.WaitGroup
-	own := len(r.calls)
-	if here == 0 && own > 0 {
-		own-- // this goroutine makes the last call itself
+	background := len(r.calls) // how many calls get their own goroutine
+	if here == 0 && background > 0 {
+		background-- // this goroutine makes the last call itself
 	}
-	for _, a := range r.calls[:own] {
-		others.Go(func() { a.send(calls, r.reader) }) // ends with calls, at the latest
+	for _, call := range r.calls[:background] {
+		others.Go(func() { call.send(callCtx, r.reader) }) // ends with callCtx, at the latest
 	}
-	for _, a := range r.calls[own:] {
-		a.send(calls, r.reader)
+	for _, call := range r.calls[background:] {
+		call.send(callCtx, r.reader)
 	}
 	if here != 0 {
 		r.readAsLeader(ctx, here)
 	}
 	others.Wait()
-	for _, a := range r.calls {
-		more = r.merge(a) || more
+	for _, call := range r.calls {
+		if r.merge(call) {
+			more = true
+		}
 	}
 	return more
 }
@@ -103,8 +116,11 @@ func (r *readOp) route(try int) (here partSet, probing bool) {
 			r.add(i, r.nodeFor(i, try))
 		} else if node := rt.LiveHolder(s.Group, int(r.probes[i])); node == "" {
 			r.fail(1<<i, errDown)
-		} else if probing = true; r.add(i, node) {
-			r.probes[i]++
+		} else {
+			probing = true
+			if r.add(i, node) {
+				r.probes[i]++
+			}
 		}
 		r.hints[i] = ""
 	}
@@ -113,12 +129,13 @@ func (r *readOp) route(try int) (here partSet, probing bool) {
 
 // nodeFor returns the node to ask for part i, or "".
 func (r *readOp) nodeFor(i, try int) string {
-	rt, s := r.reader.router, r.shards[i]
+	rt := r.reader.router
+	s := r.shards[i]
 	if hint := r.hints[i]; hint != "" && hint != r.reader.local.Name {
 		return hint
 	}
-	// Prefer the node that Router.ChooseSources picked, so that several shards share one call. Skip it if only this part is
-	// pending, or if the part must see a write that only the leader is sure to have applied.
+	// Prefer the node that Router.ChooseSources picked, so that several shards share one call. Skip it if only this
+	// part is pending, or if the part must see a write that only the leader is sure to have applied.
 	if try == 0 && r.consistency == cloakroom.Lease && r.pending != 1<<i && r.minIndex(i) == 0 {
 		if node := rt.Source(s); node != "" {
 			return node
@@ -133,18 +150,21 @@ func (r *readOp) add(i int, node string) bool {
 	if node == "" {
 		return false
 	}
-	s, a, tokens := r.shards[i], r.callFor(node), r.parts[i].Tokens[r.done[i]:]
-	if a.left == 0 && len(tokens) > 0 {
+	s := r.shards[i]
+	call := r.callFor(node)
+	tokens := r.parts[i].Tokens[r.done[i]:]
+	if call.left == 0 && len(tokens) > 0 {
 		return false
 	}
-	tokens = tokens[:min(len(tokens), a.left)]
-	a.left -= len(tokens)
-	a.set |= 1 << i
+	tokens = tokens[:min(len(tokens), call.left)]
+	call.left -= len(tokens)
+	call.set |= 1 << i
 	p := wire.ReadPart{Group: uint32(s.ID), Generation: s.Generation.Load(), Index: r.minIndex(i), Tokens: tokens}
 	if own := s.Member(); own != nil && own.InService() {
-		p.Term, p.Replica = own.Replica.Term(), own.WireID
+		p.Term = own.Replica.Term()
+		p.Replica = own.WireID
 	}
-	a.request.Parts = append(a.request.Parts, p)
+	call.request.Parts = append(call.request.Parts, p)
 	return true
 }
 
@@ -161,20 +181,24 @@ type readCall struct {
 
 // callFor returns this round's call to node, and creates it if necessary.
 func (r *readOp) callFor(node string) *readCall {
-	for _, a := range r.calls {
-		if a.node == node {
-			return a
+	for _, call := range r.calls {
+		if call.node == node {
+			return call
 		}
 	}
 	n := len(r.calls)
 	if n == len(r.spare) {
 		r.spare = append(r.spare, &readCall{})
 	}
-	a := r.spare[n]
-	r.calls = append(r.calls, a)
-	a.node, a.set, a.left, a.err = node, 0, wire.MaxReadTokens, nil
-	a.request.Level, a.request.Parts = r.consistency, a.request.Parts[:0]
-	return a
+	call := r.spare[n]
+	r.calls = append(r.calls, call)
+	call.node = node
+	call.set = 0
+	call.left = wire.MaxReadTokens
+	call.err = nil
+	call.request.Level = r.consistency
+	call.request.Parts = call.request.Parts[:0]
+	return call
 }
 
 // send makes the call, and stores the reply or the error in a.
@@ -184,7 +208,8 @@ func (a *readCall) send(ctx context.Context, shared *reader) {
 	if a.err != nil {
 		a.body = nil // the transport may still be using the buffer
 	} else if len(a.reply.Parts) != len(a.request.Parts) {
-		a.err = fmt.Errorf("%s answered %d parts of %d: %w", a.node, len(a.reply.Parts), len(a.request.Parts), cloakroom.ErrUnavailable)
+		a.err = fmt.Errorf("%s answered %d parts of %d: %w",
+			a.node, len(a.reply.Parts), len(a.request.Parts), cloakroom.ErrUnavailable)
 	}
 }
 
@@ -198,14 +223,18 @@ func (r *readOp) merge(call *readCall) (more bool) {
 	}
 	base := uint32(len(r.dst.Buf))
 	r.dst.Buf = append(r.dst.Buf, call.reply.Buf...)
-	at, answered, tick := 0, 0, r.reader.local.Ticks()
+	at := 0       // position in the reply's parts
+	answered := 0 // number of tokens
+	tick := r.reader.local.Ticks()
 	for i := range call.set.each {
 		answer := &call.reply.Parts[at]
 		at++
 		switch answer.Code {
 		case wire.OK:
 			answered += len(answer.Spans)
-			more = r.fill(i, answer.Spans, base) || more
+			if r.fill(i, answer.Spans, base) {
+				more = true
+			}
 			if r.consistency == cloakroom.Linearizable {
 				r.shards[i].SetLeaderHint(call.node)
 				r.shards[i].SawLeader(tick)
@@ -231,8 +260,11 @@ func (r *readOp) merge(call *readCall) (more bool) {
 	}
 	// If the request or the reply was full, whole parts may have been left out.
 	full := call.left == 0 || len(call.reply.Buf) > wire.MaxReadBytes-command.MaxRecordBytes
-	more = more || answered > 0 && full
-	r.dst.Time, r.dst.Schema = max(r.dst.Time, call.reply.Time, uint64(r.reader.agreedTime())), max(r.dst.Schema, call.reply.Schema)
+	if full && answered > 0 {
+		more = true
+	}
+	r.dst.Time = max(r.dst.Time, call.reply.Time, uint64(r.reader.agreedTime()))
+	r.dst.Schema = max(r.dst.Schema, call.reply.Schema)
 	return more
 }
 
@@ -278,7 +310,8 @@ func (rd *reader) probeShards(ctx context.Context, shards []*groups.Shard) (sile
 	r.readWithRetries(ctx)
 	for i := range parts {
 		if parts[i].Err != nil {
-			silent, err = append(silent, shards[i]), errors.Join(err, parts[i].Err)
+			silent = append(silent, shards[i])
+			err = errors.Join(err, parts[i].Err)
 		}
 	}
 	return silent, err

@@ -53,7 +53,9 @@ func (rd *reader) serveRead(ctx context.Context, body []byte) ([]byte, error) {
 		s.answer(&s.reply.Parts[at], &s.parts[i], r.shards[i])
 	}
 	rd.reads.put(r)
-	s.reply.Time, s.reply.Schema, s.reply.Buf = s.records.Time, s.records.Schema, s.records.Buf
+	s.reply.Time = s.records.Time
+	s.reply.Schema = s.records.Schema
+	s.reply.Buf = s.records.Buf
 	s.reply.Limit()
 	return s.reply.Append(nil), nil
 }
@@ -62,7 +64,8 @@ func (rd *reader) serveRead(ctx context.Context, body []byte) ([]byte, error) {
 // immediately.
 func (s *servedRead) init(shared *reader) {
 	asked := s.request.Parts
-	s.parts, s.asked = s.parts[:0], s.asked[:0]
+	s.parts = s.parts[:0]
+	s.asked = s.asked[:0]
 	s.records.Reset()
 	s.reply.Parts = resize(s.reply.Parts, len(asked))
 	tokens := 0
@@ -79,7 +82,8 @@ func (s *servedRead) init(shared *reader) {
 			s.reply.Parts[i] = wire.ReadAnswer{Code: wire.CodeOf(err)}
 			continue
 		}
-		s.parts = append(s.parts, Part{Shard: shard.ShardID, Index: p.Index, Generation: p.Generation, Tokens: p.Tokens, Spans: own})
+		part := Part{Shard: shard.ShardID, Index: p.Index, Generation: p.Generation, Tokens: p.Tokens, Spans: own}
+		s.parts = append(s.parts, part)
 		s.asked = append(s.asked, i)
 	}
 }

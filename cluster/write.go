@@ -62,7 +62,8 @@ func newWriter(c *Cluster) *writer {
 // means that some or all may have been applied, or may still be. If ctx ends first, the error is
 // ErrUnavailable if there was no leader, ErrOverloaded if the commands were still queued, and
 // ErrOutcomeUnknown if they were in flight.
-func (c *Cluster) Propose(ctx context.Context, shard cloakroom.ShardID, commands []command.Command) ([]command.Result, cloakroom.Index, error) {
+func (c *Cluster) Propose(ctx context.Context, shard cloakroom.ShardID,
+	commands []command.Command) ([]command.Result, cloakroom.Index, error) {
 	s, err := c.groups.Shard(shard)
 	if err != nil {
 		return nil, cloakroom.Index{}, err
@@ -79,14 +80,16 @@ func (c *Cluster) Propose(ctx context.Context, shard cloakroom.ShardID, commands
 		c.net.Tracker.NoteRefusal(err)
 		// All replicas apply the same erasures, so the full node compacts when this one does.
 		if errors.Is(err, cloakroom.ErrMemoryFull) && c.local.Config.Reclaimable() > 0 && !c.net.Tracker.DisksFull(s) {
-			err = cloakroom.Because(err, "compaction is freeing the room of erased values, so try again in a few seconds")
+			err = cloakroom.Because(err,
+				"compaction is freeing the room of erased values, so try again in a few seconds")
 		}
 		return nil, cloakroom.Index{}, fmt.Errorf("propose to shard %d: %w", shard, err)
 	}
 	return p.results, s.Index(p.index), nil
 }
 
-// proposeRequest sends the commands of one Propose to the shard's leader, on this node or another. It is a network.LeaderRequest.
+// proposeRequest sends the commands of one Propose to the shard's leader, on this node or another. It is a
+// network.LeaderRequest.
 type proposeRequest struct {
 	writer *writer
 	s      *groups.Shard
@@ -107,10 +110,12 @@ func (w *writer) proposeLocal(ctx context.Context, s *groups.Shard, p *proposal)
 		return fmt.Errorf("the leader's disk has failed: %w", local.ErrNotLeader)
 	}
 	p.reset()
-	if p.claim, err = w.claim(s, p.growth()); err != nil {
-		if p.claim, err = w.claimWhenFull(s, p, err); err != nil {
-			return err
-		}
+	p.claim, err = w.claim(s, p.growth())
+	if err != nil {
+		p.claim, err = w.claimWhenFull(s, p, err)
+	}
+	if err != nil {
+		return err
 	}
 	b := w.batchers[s.ShardID]
 	if m, _ := s.Lead(); m != nil {
@@ -124,7 +129,8 @@ func (w *writer) proposeLocal(ctx context.Context, s *groups.Shard, p *proposal)
 const maxForward = 2 << 20
 
 // proposeRemote sends p to a node that may lead its shard, in as many RPCs as necessary.
-func (w *writer) proposeRemote(ctx context.Context, node string, s *groups.Shard, p *proposal) (hint string, err error) {
+func (w *writer) proposeRemote(ctx context.Context, node string, s *groups.Shard,
+	p *proposal) (hint string, err error) {
 	p.reset()
 	for from := 0; from < len(p.ends); {
 		to := from + 1
@@ -143,7 +149,8 @@ func (w *writer) proposeRemote(ctx context.Context, node string, s *groups.Shard
 }
 
 // forward sends the items [from, to) of p to node in one RPC.
-func (w *writer) forward(ctx context.Context, node string, s *groups.Shard, p *proposal, from, to int) (hint string, err error) {
+func (w *writer) forward(ctx context.Context, node string, s *groups.Shard, p *proposal,
+	from, to int) (hint string, err error) {
 	req := wire.ProposeRequest{Group: uint32(s.ID), Generation: s.Generation.Load(),
 		Count: to - from, Items: p.items[p.start(from):p.ends[to-1]]}
 	var reply wire.ProposeReply
@@ -157,7 +164,8 @@ func (w *writer) forward(ctx context.Context, node string, s *groups.Shard, p *p
 		return w.router.NodeOf(reply.Hint), local.RedirectIfUnapplied(reply.Code.Err())
 	}
 	if len(reply.Results) != to-from {
-		return "", fmt.Errorf("%s answered %d of %d commands: %w", node, len(reply.Results), to-from, cloakroom.ErrOutcomeUnknown)
+		return "", fmt.Errorf("%s answered %d of %d commands: %w",
+			node, len(reply.Results), to-from, cloakroom.ErrOutcomeUnknown)
 	}
 	p.index = reply.Index
 	if from == 0 {
@@ -183,7 +191,8 @@ func (w *writer) servePropose(ctx context.Context, body []byte) ([]byte, error) 
 		defer w.putProposal(p)
 		p.setItems(req.Items, req.Ends(p.ends))
 		if err = w.proposeLocal(ctx, s, p); err == nil {
-			reply.Index, reply.Results = p.index, p.results
+			reply.Index = p.index
+			reply.Results = p.results
 		} else {
 			w.tracker.NoteRefusal(err)
 			reply.Hint = s.LeaderHint()
@@ -194,7 +203,8 @@ func (w *writer) servePropose(ctx context.Context, body []byte) ([]byte, error) 
 }
 
 // errDisksFull refuses deposits while too many of a shard's disks are nearly full.
-var errDisksFull = fmt.Errorf("the disks of too many nodes that hold the shard are nearly full: %w", cloakroom.ErrMemoryFull)
+var errDisksFull = fmt.Errorf("the disks of too many nodes that hold the shard are nearly full: %w",
+	cloakroom.ErrMemoryFull)
 
 // claim reserves memory for commands that may grow s, which this node leads, by bytes. It returns
 // nil if bytes is 0. It returns [cloakroom.ErrMemoryFull] if the commands would use the memory
@@ -213,8 +223,10 @@ func (w *writer) claim(s *groups.Shard, bytes int64) (*claim, error) {
 // memory limit must stay free.
 func (w *writer) claimMemory(s *groups.Shard, bytes int64, reserve func(limit int64) int64) (*claim, error) {
 	free, limit := w.local.Config.RecordMemory()
-	now := network.Usage{Granted: w.tracker.Granted.Add(bytes), Free: free - w.claimed.Add(bytes)}
-	full := ""
+	granted := w.tracker.Granted.Add(bytes)
+	claimed := w.claimed.Add(bytes)
+	now := network.Usage{Granted: granted, Free: free - claimed}
+	full := "" // the name of a node that lacks the memory
 	if limit > 0 && now.Free < reserve(limit) {
 		full = w.local.Name
 	} else if !w.local.Alone() {
@@ -236,7 +248,10 @@ func (w *writer) getProposal() *proposal {
 	if p == nil {
 		p = &proposal{done: make(chan struct{}, 1)}
 	}
-	p.items, p.ends, p.abandoned, p.onDone = p.items[:0], p.ends[:0], false, nil
+	p.items = p.items[:0]
+	p.ends = p.ends[:0]
+	p.abandoned = false
+	p.onDone = nil
 	p.results = nil
 	p.reset()
 	return p
@@ -263,7 +278,10 @@ func (w *writer) putProposal(p *proposal) {
 	if p.abandoned {
 		return
 	}
-	p.results, p.claim, p.onDone = nil, nil, nil // the pool must not keep these alive
+	// The pool must not keep these alive.
+	p.results = nil
+	p.claim = nil
+	p.onDone = nil
 	if cap(p.items) <= cloakroom.MaxEntryBytes {
 		w.proposals.Put(p)
 	}
@@ -301,7 +319,10 @@ func (w *writer) flush(shards []*groups.Shard) {
 func (w *writer) raiseShardLevel(b *batcher, m *groups.Member) {
 	level := w.local.Directory().Settings.Level
 	machine, has := m.Machine.(interface{ Level() uint32 })
-	if !has || !feature.Level(level).ShardLevels() || machine.Level() >= level || !b.levelPending.CompareAndSwap(false, true) {
+	if !has || !feature.Level(level).ShardLevels() || machine.Level() >= level {
+		return
+	}
+	if !b.levelPending.CompareAndSwap(false, true) {
 		return
 	}
 	p := w.newProposal([]command.Command{{Kind: command.Level, Value: uint64(level)}})

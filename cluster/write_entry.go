@@ -81,18 +81,21 @@ func (b *batcher) run() {
 		awaited := hasWaiter(parts)
 		var err error
 		lost := new(replica.Undecided)
-		if encrypted, err = b.send(m, batch, encrypted, parts); errors.As(err, &lost) {
+		encrypted, err = b.send(m, batch, encrypted, parts)
+		switch {
+		case errors.As(err, &lost):
 			b.resolveUndecided(slices.Clone(parts), lost)
-		} else if err != nil {
+		case err != nil:
 			b.fail(parts, err)
-		} else if awaited {
+		case awaited:
 			b.lastTimeIndex.Store(0) // a time command may have shared the entry
 			if b.queue.staysEmpty(len(parts) > 1) {
 				m.Replica.Announce()
 			}
 		}
 		if cap(batch) > 2*cloakroom.MaxEntryBytes {
-			batch, encrypted = nil, nil
+			batch = nil
+			encrypted = nil
 		}
 		clear(parts)
 	}
@@ -178,7 +181,8 @@ func failParts(parts []entryPart, err error) {
 func (b *batcher) failQueued(err error) {
 	b.queue.mu.Lock()
 	waiting := b.queue.waiting
-	b.queue.waiting, b.queue.bytes = nil, 0
+	b.queue.waiting = nil
+	b.queue.bytes = 0
 	b.queue.mu.Unlock()
 	parts := make([]entryPart, 0, len(waiting))
 	for _, p := range waiting {
@@ -215,10 +219,11 @@ func (b *batcher) drain() {
 	defer b.CancelOutcomes()
 	late, cancel := context.WithTimeout(context.Background(), groups.ShortOutcomeTimeout)
 	defer cancel()
-	defer context.AfterFunc(late, b.CancelOutcomes)()
+	stop := context.AfterFunc(late, b.CancelOutcomes)
+	defer stop()
 	b.running.Wait()
 }
 
-// withoutSentinels returns an error with only the text of err. A sentinel error that err wraps, such as ErrUnavailable, would
-// tell the caller that the request had no effect.
+// withoutSentinels returns an error with only the text of err. A sentinel error that err wraps, such as
+// ErrUnavailable, would tell the caller that the request had no effect.
 func withoutSentinels(err error) error { return fmt.Errorf("%v", err) }

@@ -7,9 +7,9 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// When memory or disk is nearly full, a write that adds data is refused. Two kinds of write are still accepted. A write that
-// stores no value, such as the erasure of a field, always is. A write that replaces values by others that are no larger, as a
-// login does, may use half of the memory and disk space that is otherwise kept free.
+// When memory or disk is nearly full, a write that adds data is refused. Two kinds of write are still accepted. A
+// write that stores no value, such as the erasure of a field, always is. A write that replaces values by others that
+// are no larger, as a login does, may use half of the memory and disk space that is otherwise kept free.
 
 // headerGrowth is how many bytes the dates in a record's header can add when the same value is written again.
 const headerGrowth = 8
@@ -20,10 +20,13 @@ func (w *writer) claimWhenFull(s *groups.Shard, p *proposal, refusal error) (*cl
 	switch {
 	case !stores:
 		return nil, nil
-	case grows, w.tracker.DisksFull(s) && w.local.FreeDisk() < wal.DefaultFloor/2:
+	case grows:
+		return nil, refusal
+	case w.tracker.DisksFull(s) && w.local.FreeDisk() < wal.DefaultFloor/2:
 		return nil, refusal
 	}
-	return w.claimMemory(s, p.growth(), func(limit int64) int64 { return w.tracker.Reserve(limit) / 2 })
+	halfReserve := func(limit int64) int64 { return w.tracker.Reserve(limit) / 2 }
+	return w.claimMemory(s, p.growth(), halfReserve)
 }
 
 // effect reports whether a proposal stores any record, and whether it would make a subject
@@ -36,7 +39,8 @@ func (w *writer) effect(s *groups.Shard, p *proposal) (stores, grows bool) {
 	var tokens []cloakroom.Token
 	var old command.Records
 	for i, end := range p.ends {
-		if m == nil || command.Decode(p.items[p.start(i)+command.ItemOverhead:end], &c) != nil || len(c.Links) > 0 {
+		item := p.items[p.start(i)+command.ItemOverhead : end]
+		if m == nil || command.Decode(item, &c) != nil || len(c.Links) > 0 {
 			return true, true
 		}
 		if c.Kind == command.Rewrap {
@@ -46,8 +50,10 @@ func (w *writer) effect(s *groups.Shard, p *proposal) (stores, grows bool) {
 		size := 0
 		tokens = tokens[:0]
 		for _, f := range c.Fields {
-			if tokens = append(tokens, f.Token); len(f.Record) > 0 {
-				stores, size = true, size+len(f.Record)-headerGrowth
+			tokens = append(tokens, f.Token)
+			if len(f.Record) > 0 {
+				stores = true
+				size += len(f.Record) - headerGrowth
 			}
 		}
 		old.Reset()

@@ -43,13 +43,18 @@ func (p *proposal) finish() {
 
 // reset prepares p for another attempt.
 func (p *proposal) reset() {
-	p.taken, p.index, p.err, p.claim, p.results = 0, 0, nil, nil, p.results[:0]
+	p.taken = 0
+	p.index = 0
+	p.err = nil
+	p.claim = nil
+	p.results = p.results[:0]
 }
 
 // setItems copies the items that another node encoded; ends says where each one ends. The shard's
 // state machine validates their content.
 func (p *proposal) setItems(items []byte, ends []int) {
-	p.items, p.ends = append(p.items, items...), ends
+	p.items = append(p.items, items...)
+	p.ends = ends
 	p.results = make([]command.Result, 0, len(ends))
 }
 
@@ -60,8 +65,8 @@ func (p *proposal) growth() int64 {
 	for i, end := range p.ends {
 		item := p.items[p.start(i)+command.ItemOverhead : end]
 		switch command.KindOf(item) {
-		case command.Put, command.Merge, command.Bind, command.Forward, command.Rewrap: // a snapshot keeps the old records
-			n += len(item)
+		case command.Put, command.Merge, command.Bind, command.Forward, command.Rewrap:
+			n += len(item) // also if it replaces records, because a snapshot keeps the old ones
 		}
 	}
 	return int64(n)
@@ -141,7 +146,8 @@ type entryPart struct {
 func (q *queue) await() bool {
 	for {
 		q.mu.Lock()
-		some, closed := len(q.waiting) > 0, q.closed
+		some := len(q.waiting) > 0
+		closed := q.closed
 		q.mu.Unlock()
 		if some || closed {
 			return some
@@ -159,13 +165,14 @@ func (q *queue) fill(batch []byte, parts []entryPart) ([]byte, []entryPart) {
 	items := 0
 	for len(q.waiting) > 0 {
 		p := q.waiting[0]
-		first, n := p.taken, 0
+		first := p.taken
+		n := 0 // how many items of p fit
 		free := cloakroom.MaxEntryBytes - len(batch)
 		for first+n < len(p.ends) && p.ends[first+n]-p.start(first) <= free {
 			n++
 		}
 		if n == 0 && items == 0 {
-			n = 1
+			n = 1 // an item that is larger than an entry goes alone
 		}
 		if n == 0 {
 			break
@@ -212,7 +219,8 @@ func (q *queue) close() {
 func (q *queue) refuse(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.closed, q.refusal = true, err
+	q.closed = true
+	q.refusal = err
 	q.signal()
 }
 

@@ -31,7 +31,8 @@ func (w *writer) advanceTime(now time.Time) {
 	}
 	var clocks []confirm.Reading
 	if !w.local.Alone() {
-		now, clocks = w.local.Config.Clock.Now(), w.monitor.Clocks()
+		now = w.local.Config.Clock.Now()
+		clocks = w.monitor.Clocks()
 	}
 	skewed := false
 	for _, s := range *shards {
@@ -51,21 +52,31 @@ func (w *writer) advanceTime(now time.Time) {
 		}
 		b := w.batchers[s.ShardID]
 		w.raiseShardLevel(b, m)
-		if !agreed || voters == 1 && !b.pace.allows(at, now) {
-			skewed = skewed || heard > voters/2 // a new leader may not have heard any clock yet
+		onlyClockJumped := agreed && voters == 1 && !b.pace.allows(at, now)
+		if !agreed || onlyClockJumped {
+			if heard > voters/2 { // a new leader may not have heard any clock yet
+				skewed = true
+			}
 			continue
 		}
 		if m.Store != nil {
 			w.storeAgreedTime(at)
-		}
-		if m.Store != nil && m.Replica.Progress().Last == b.lastTimeIndex.Load() && at.UnixMilli()-b.lastTime.Load() < local.IdleTimeInterval.Milliseconds() {
-			continue // nothing was written since the last time command
+			idle := m.Replica.Progress().Last == b.lastTimeIndex.Load() // no write since the last time command
+			if idle && at.UnixMilli()-b.lastTime.Load() < local.IdleTimeInterval.Milliseconds() {
+				continue
+			}
 		}
 		w.proposeTime(b, at, now)
 	}
+	w.setSkewed(skewed)
+}
+
+// setSkewed records whether the clocks disagree, and logs a change.
+func (w *writer) setSkewed(skewed bool) {
 	if w.skewed.Swap(skewed) != skewed {
 		if skewed {
-			w.local.Logger.Error("clocks disagree, or the only one was set: nothing expires until they agree, or it has kept its pace for an hour")
+			w.local.Logger.Error("clocks disagree, or the only one was set: " +
+				"nothing expires until they agree, or it has kept its pace for an hour")
 		} else {
 			w.local.Logger.Info("clocks agree again")
 		}
@@ -75,7 +86,8 @@ func (w *writer) advanceTime(now time.Time) {
 // storeAgreedTime records the time on which the nodes' clocks agree. Reads use it while the time
 // of an idle shard stands still, so that expired values are hidden immediately.
 func (w *writer) storeAgreedTime(target time.Time) {
-	for ms := target.UnixMilli(); ; {
+	ms := target.UnixMilli()
+	for {
 		known := w.agreed.Load()
 		if ms <= known || w.agreed.CompareAndSwap(known, ms) {
 			return
@@ -88,7 +100,8 @@ func (w *writer) storeAgreedTime(target time.Time) {
 func (w *writer) awaitTime(ctx context.Context, shards []*groups.Shard) {
 	const pause = 50 * time.Millisecond
 	for range int(network.MaxClockAge / pause) {
-		now, clocks := w.local.Config.Clock.Now(), w.monitor.Clocks()
+		now := w.local.Config.Clock.Now()
+		clocks := w.monitor.Clocks()
 		for _, s := range shards { // the next tick may be up to a second later
 			if m := s.Member(); m != nil && m.Store != nil {
 				if at, voters, _, agreed := w.shardTime(m, now, clocks); agreed && voters > 1 {
@@ -111,7 +124,8 @@ func (w *writer) refreshIdleTime(b *batcher, m *groups.Member) {
 
 // shardTime returns the median of the clocks of the voters in m's group, the number of voters,
 // the number of clocks heard, and whether a majority agrees.
-func (w *writer) shardTime(m *groups.Member, now time.Time, clocks []confirm.Reading) (at time.Time, voters, heard int, agreed bool) {
+func (w *writer) shardTime(m *groups.Member, now time.Time,
+	clocks []confirm.Reading) (at time.Time, voters, heard int, agreed bool) {
 	if w.local.Alone() {
 		return now, 1, 1, true
 	}
@@ -127,7 +141,8 @@ func (w *writer) shardTime(m *groups.Member, now time.Time, clocks []confirm.Rea
 		voters++
 		node := w.router.NodeOf(members[i].ID)
 		for _, reading := range clocks {
-			if node != w.local.Name && reading.Node == node && reading.Age >= 0 && reading.Age < network.MaxClockAge {
+			recent := reading.Age >= 0 && reading.Age < network.MaxClockAge
+			if node != w.local.Name && reading.Node == node && recent {
 				others = append(others, now.Add(reading.Offset))
 			}
 		}
@@ -159,9 +174,10 @@ func (w *writer) proposeTime(b *batcher, target, moment time.Time) {
 // An operator who set it wrong has that long to correct it.
 const clockStepDelay = time.Hour
 
-// pace keeps shard time from advancing faster than this node's monotonic clock, in a shard with a single voter. There, no other
-// clock can outvote a wall clock that jumps ahead, and setting shard time back takes long. A "moment" is a time from Config.Clock
-// that includes its monotonic reading. Without that reading, wall time is used, and no jump is detected.
+// pace keeps shard time from advancing faster than this node's monotonic clock, in a shard with a single voter.
+// There, no other clock can outvote a wall clock that jumps ahead, and setting shard time back takes long. A
+// "moment" is a time from Config.Clock that includes its monotonic reading. Without that reading, wall time is used,
+// and no jump is detected.
 type pace struct {
 	mu         sync.Mutex
 	lastMoment time.Time // when lastTime was proposed; zero if this process has proposed none
@@ -175,11 +191,14 @@ type pace struct {
 func (p *pace) record(target, moment time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.lastMoment, p.lastTime, p.since = moment, target.Round(0), time.Time{}
+	p.lastMoment = moment
+	p.lastTime = target.Round(0)
+	p.since = time.Time{}
 }
 
-// allows reports whether the shard time target may be proposed. It may if, since the last proposal, it has advanced at most
-// [confirm.Agreement] more than the monotonic clock has. A larger jump is allowed once it has lasted for clockStepDelay.
+// allows reports whether the shard time target may be proposed. It may if, since the last proposal, it has advanced
+// at most [confirm.Agreement] more than the monotonic clock has. A larger jump is allowed once it has lasted for
+// clockStepDelay.
 func (p *pace) allows(target, moment time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -192,7 +211,8 @@ func (p *pace) allows(target, moment time.Time) bool {
 		return true
 	}
 	if p.since.IsZero() || (ahead-p.step).Abs() > confirm.Agreement {
-		p.since, p.step = moment, ahead
+		p.since = moment
+		p.step = ahead
 	}
 	return moment.Sub(p.since) >= clockStepDelay
 }

@@ -30,11 +30,13 @@ type overrun struct {
 	initial time.Time // shard time before this process first advanced it
 }
 
-// rewindDelay returns how long the clocks must stay behind shard time before it is set back to target. With a single voter, the
-// only clock may be wrong now and have been right before, so the delay is as long as for a jump forward. The short delay still
-// applies if the process has not been running for long, and the rewind undoes only time that this process has added.
+// rewindDelay returns how long the clocks must stay behind shard time before it is set back to target. With a single
+// voter, the only clock may be wrong now and have been right before, so the delay is as long as for a jump forward.
+// The short delay still applies if the process has not been running for long, and the rewind undoes only time that
+// this process has added.
 func (o *overrun) rewindDelay(target time.Time, voters int, running time.Duration) time.Duration {
-	if voters > 1 || running < clockStepDelay && !target.Before(o.initial) {
+	undoesOwnJump := running < clockStepDelay && !target.Before(o.initial)
+	if voters > 1 || undoesOwnJump {
 		return rewindAfter
 	}
 	return clockStepDelay
@@ -47,7 +49,8 @@ func (w *writer) rewindTime(s *groups.Shard, m *groups.Member, target, moment ti
 	if !timed {
 		return
 	}
-	b, logged := w.batchers[s.ShardID], int64(machine.Time())
+	b := w.batchers[s.ShardID]
+	logged := int64(machine.Time())
 	o := &b.overrun
 	if b.lastTime.Load() == 0 {
 		o.initial = time.UnixMilli(logged)
@@ -76,9 +79,9 @@ func (w *writer) rewindTime(s *groups.Shard, m *groups.Member, target, moment ti
 	}
 }
 
-// proposeRewind queues a Rewind if every node knows the command. Earlier programs of cluster level 1 would skip it, and then
-// decide writes differently from the other replicas. Those programs also lack the RPC wire.Ready, so proposeRewind calls it on
-// every other active node, and gives up if a call fails.
+// proposeRewind queues a Rewind if every node knows the command. Earlier programs of cluster level 1 would skip it,
+// and then decide writes differently from the other replicas. Those programs also lack the RPC wire.Ready, so
+// proposeRewind calls it on every other active node, and gives up if a call fails.
 func (w *writer) proposeRewind(b *batcher, target time.Time, ahead time.Duration) {
 	for _, n := range w.local.Directory().Nodes {
 		if !n.Active() || n.Name == w.local.Name || w.local.Alone() {
@@ -88,11 +91,13 @@ func (w *writer) proposeRewind(b *batcher, target time.Time, ahead time.Duration
 		err := w.net.Invoke(ctx, n.Name, wire.Ready, new(wire.Empty).Append(nil), new(wire.ReadyReply))
 		cancel()
 		if err != nil {
-			w.local.Logger.Warn("the time of a shard cannot go back while a node is down or runs an older program", "group", b.ID.String(), "node", n.Name)
+			w.local.Logger.Warn("the time of a shard cannot go back while a node is down or runs an older program",
+				"group", b.ID.String(), "node", n.Name)
 			return
 		}
 	}
-	w.local.Logger.Info("the time of a shard is set back to what the clocks show", "group", b.ID.String(), "by", dates.Amount(ahead))
+	w.local.Logger.Info("the time of a shard is set back to what the clocks show",
+		"group", b.ID.String(), "by", dates.Amount(ahead))
 	p := w.newProposal([]command.Command{{Kind: command.Rewind, Value: uint64(target.UnixMilli())}})
 	p.onDone = func() {}
 	if b.queue.push(p) != nil {
