@@ -56,8 +56,11 @@ func (w *write) answer(ctx context.Context, err error) error {
 	return w.auditSuccess()
 }
 
-// auditSuccess audits the people who were written. A batch gets one entry for each effect and set of cleared fields.
-func (w *write) auditSuccess() error {
+// writtenDrafts sets in each draft what the audit log says about it, and returns the drafts that succeeded.
+func (w *write) writtenDrafts() []*draft {
+	p := w.person
+	knownPerson := p != nil && p.Known
+	unchangedLogin := p != nil && p.now.Lives && p.idStored && len(w.at) == 0
 	written := make([]*draft, 0, len(w.drafts))
 	for i := range w.results {
 		d := &w.drafts[i]
@@ -65,10 +68,10 @@ func (w *write) auditSuccess() error {
 		if result.Created && w.person == nil {
 			d.cleared = policy.Fields{}
 		}
-		switch p := w.person; {
-		case p != nil && p.now.Lives && p.idStored && len(w.at) == 0:
+		switch {
+		case unchangedLogin:
 			d.effect = audit.EffectNone
-		case d.command.Provisional, result.Created && (p == nil || !p.Known):
+		case d.command.Provisional, result.Created && !knownPerson:
 			d.effect = audit.EffectCreated
 		}
 		d.fresh = w.drewID(i)
@@ -77,7 +80,14 @@ func (w *write) auditSuccess() error {
 			written = append(written, d)
 		}
 	}
-	if p := w.person; p != nil && p.now.Lives && len(w.at) > 0 { // a revert must not take the fields that a login has kept for written
+	return written
+}
+
+// auditSuccess audits the people who were written. A batch gets one entry for each effect and set of cleared fields.
+func (w *write) auditSuccess() error {
+	written := w.writtenDrafts()
+	if p := w.person; p != nil && p.now.Lives && len(w.at) > 0 {
+		// Leave out the fields that a login has kept, or a revert would treat them as written.
 		w.entry.Fields = w.rules.Names(w.named.Without(p.now.Has))
 	}
 	compare := func(a, b *draft) int {
@@ -87,7 +97,8 @@ func (w *write) auditSuccess() error {
 	w.entry.Subjects = w.entry.Subjects[:0]
 	w.entry.Cleared = nil
 	for k, d := range written {
-		if k == 0 || compare(d, written[k-1]) != 0 {
+		startsEntry := k == 0 || compare(d, written[k-1]) != 0
+		if startsEntry {
 			if k > 0 && w.Gate.Finish(&w.entry, nil) != nil {
 				return cloakroom.ErrOutcomeUnknown
 			}
@@ -138,7 +149,8 @@ func (w *write) confirmRemovals(ctx context.Context) error {
 			removed.Add(w.drafts[0].values[i].field.Number)
 		}
 	}
-	if removed == (policy.Fields{}) || len(w.at) == 0 || w.moved && w.base.IsProvisional() {
+	onlyMoved := w.moved && w.base.IsProvisional()
+	if removed == (policy.Fields{}) || len(w.at) == 0 || onlyMoved {
 		return nil
 	}
 	if w.caller.OnlySchedules() { // no ledger row, so that a backup can still undo this caller's removals
@@ -153,7 +165,8 @@ func (w *write) confirmRemovals(ctx context.Context) error {
 	return w.Store.ConfirmErasure(ctx, w.at[0], w.ledgerEntries(ctx, erasure)...)
 }
 
-// renewHolds copies legal holds from the directory to the shard, for people whom this write may have recreated after a loss.
+// renewHolds copies legal holds from the directory to the shard, for people whom this write may have recreated after
+// a loss.
 func (w *write) renewHolds(ctx context.Context) error {
 	if w.person != nil || w.Cluster.Directory().Flags.Count(directory.LegalHold) == 0 {
 		return nil
@@ -170,15 +183,16 @@ func (w *write) renewHolds(ctx context.Context) error {
 	return nil
 }
 
-// linkNewAlias extends the person's flags in the directory to the alias that a login has just added. The login succeeds even if
-// this fails, and the shard's leader then does it later.
+// linkNewAlias extends the person's flags in the directory to the alias that a login has just added. The login
+// succeeds even if this fails, and the shard's leader then does it later.
 func (w *write) linkNewAlias(ctx context.Context) {
 	if p := w.person; p == nil || !p.Known || p.idStored {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
-	if err := w.Flags.LinkIfFlagged(ctx, &flags.Person{Slot: w.person.Slot, Token: w.drafts[0].command.Subject}); err != nil {
+	p := flags.Person{Slot: w.person.Slot, Token: w.drafts[0].command.Subject}
+	if err := w.Flags.LinkIfFlagged(ctx, &p); err != nil {
 		w.Logger.Warn("cannot link a new pseudonym to its flags", "error", err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 func (w *write) ledgerEntries(ctx context.Context, e directory.Erasure) []directory.Erasure {
 	switch {
 	case w.Receipt: // a field with a receipt gets its own row, which has the exact index of the erasure
+		return []directory.Erasure{e}
 	case w.base.IsProvisional(): // no row needed: in every older copy the person is provisional too, and expires
 		return nil
 	case w.rules.View.Features().SharedLedgerRows():
@@ -32,7 +33,8 @@ func (w *write) emptyFields(ctx context.Context) (empty directory.FieldSet) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)
 	defer cancel()
-	records, err := w.Store.ReadSlot(ctx, store.Consistency{Level: cloakroom.Lease, Waits: w.at}, w.Records.Slot(w.drafts[0].id), tokens...)
+	afterPatch := store.Consistency{Level: cloakroom.Lease, Waits: w.at}
+	records, err := w.Store.ReadSlot(ctx, afterPatch, w.Records.Slot(w.drafts[0].id), tokens...)
 	if err != nil {
 		return 0
 	}

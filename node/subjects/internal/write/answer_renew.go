@@ -35,27 +35,31 @@ func (w *write) renew(ctx context.Context) {
 
 // renewal returns a command that re-encrypts the stored values that are worth renewing, with new dates.
 func (w *write) renewal() (command.Command, error) {
-	d, stored := &w.drafts[0], w.person.now.Records
+	d := &w.drafts[0]
+	stored := w.person.now.Records
 	// Expect the login's version: a login in a new domain has replaced the version that was read.
 	c := command.Command{Kind: command.Reseal, Flags: command.HasExpected, Expected: w.results[0].Version,
 		Subject: d.command.Subject, SchemaEpoch: d.command.SchemaEpoch, Expiry: w.person.now.Expiry}
 	now := w.timeOf(d.shard)
 	for j, v := range d.values {
-		f, encrypted := v.field, stored.At(1+j)
+		f := v.field
+		encrypted := stored.At(1 + j) // the subject record comes first
 		old, lives := f.LiveHeader(encrypted, stored.Time)
 		if !lives || f.RetentionFrom == directory.Collection || !w.person.now.Has.Has(f.Number) {
 			continue
 		}
-		v.header, v.replaces = old, true
+		v.header = old
+		v.replaces = true
 		h := w.headerOf(&w.items[0], &v, now)
 		h.Domain = old.Domain
 		if !worthRenewing(f, &h, &old) {
 			continue
 		}
 		token, err := w.Records.Token(f.Number, d.id)
-		if err == nil {
-			encrypted, err = w.Records.Reseal(token, f.Number, encrypted, h)
+		if err != nil {
+			return c, err
 		}
+		encrypted, err = w.Records.Reseal(token, f.Number, encrypted, h)
 		if err != nil {
 			return c, err
 		}
@@ -67,13 +71,17 @@ func (w *write) renewal() (command.Command, error) {
 	return c, nil
 }
 
-// worthRenewing reports whether the header h should replace old. To keep most logins from writing, a value is renewed at most
-// once a day. If its expiry is in seconds, it is renewed after a tenth of its lifetime if that is sooner. A renewal never
-// shortens the lifetime.
+// worthRenewing reports whether the header h should replace old. To keep most logins from writing, a value is
+// renewed at most once a day. If its expiry is in seconds, it is renewed after a tenth of its lifetime if that is
+// sooner. A renewal never shortens the lifetime.
 func worthRenewing(f *access.Field, h, old *record.Header) bool {
-	end, pause := f.ExpiryOf(old), uint32(0) // a date in days is the end of that day
+	end := f.ExpiryOf(old)
+	if end == 0 || h.Expiry == 0 {
+		return false
+	}
+	var pause uint32 // a date in days needs none, because it is the end of that day
 	if old.Fine {
 		pause = min((h.Expiry-h.Written)/10, uint32(dates.Day/time.Second))
 	}
-	return end != 0 && h.Expiry != 0 && h.Written > old.Written+pause && f.ExpiryOfNew(*h) > end
+	return h.Written > old.Written+pause && f.ExpiryOfNew(*h) > end
 }

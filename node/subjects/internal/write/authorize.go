@@ -10,7 +10,8 @@ import (
 	"cloakroom/securemem"
 )
 
-const addsOnlyText = "one person made this principal, so it can only add new people: two access officers can lift that with 'cloakroom principals confirm'"
+const addsOnlyText = "one person made this principal, so it can only add new people: " +
+	"two access officers can lift that with 'cloakroom principals confirm'"
 
 var (
 	errAddsOnly      = cloakroom.Because(cloakroom.ErrDenied, addsOnlyText)
@@ -33,6 +34,7 @@ func (w *write) authorize() (err error) {
 	return err
 }
 
+// authorizeItems authorizes each item, and sets the domain and the fields of its draft.
 func (w *write) authorizeItems() error {
 	purpose, _ := w.rules.Purpose(w.req.Purpose)
 	now := w.Now().Unix()
@@ -44,17 +46,29 @@ func (w *write) authorizeItems() error {
 		if w.items[i].Provisional != 0 && !w.rules.View.Features().ProvisionalPeople() {
 			return ErrProvisionalLevel
 		}
-		request := policy.Request{Action: w.Action, Fields: w.lookUpFields(i), Domain: domain, Purpose: purpose, Issuer: w.issuer()}
+		request := policy.Request{
+			Action:  w.Action,
+			Fields:  w.lookUpFields(i),
+			Domain:  domain,
+			Purpose: purpose,
+			Issuer:  w.issuer(),
+		}
 		caller := w.caller
-		if w.Action == policy.Update && !slices.ContainsFunc(w.items[i].Fields, func(v api.FieldValue) bool { return v.Kind != api.Null }) {
+		if w.Action == policy.Update && onlyNulls(w.items[i].Fields) {
 			caller = caller.ForRemoval()
 		}
 		if _, err := caller.Authorize(&w.entry, &request, now); err != nil {
 			return err
 		}
-		w.drafts[i].domain, w.drafts[i].command.Domain = domain, domain
+		w.drafts[i].domain = domain
+		w.drafts[i].command.Domain = domain
 	}
 	return nil
+}
+
+// onlyNulls reports whether every value is null.
+func onlyNulls(values []api.FieldValue) bool {
+	return !slices.ContainsFunc(values, func(v api.FieldValue) bool { return v.Kind != api.Null })
 }
 
 // lookUpFields finds the field of each value of item i, and returns them as a set. An unknown name gets no

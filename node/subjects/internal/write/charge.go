@@ -15,7 +15,8 @@ import (
 
 // ChargeErasure counts a person against the erase budgets of c, before c erases them or schedules that. found is the
 // result of looking up id, and c must be allowed to see it. Erased and provisional people are free.
-func (wr *Writer) ChargeErasure(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym, found *store.Subject) error {
+func (wr *Writer) ChargeErasure(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym,
+	found *store.Subject) error {
 	if found.Record.Erased || found.Record.IsProvisional() {
 		return nil
 	}
@@ -48,8 +49,9 @@ func (w *write) charge(ctx context.Context) error {
 	return w.spend(ctx, w.caller, directory.ChangeBudget, ids)
 }
 
-// changes reports whether item i would change the person with this subject record, which was read at the shard time now. It is
-// false for a person whom the caller cannot see or replace, so that the charge does not reveal that they exist.
+// changes reports whether item i would change the person with this subject record, which was read at the shard time
+// now. It is false for a person whom the caller cannot see or replace, so that the charge does not reveal that they
+// exist.
 func (w *write) changes(i int, record []byte, now uint64) bool {
 	d := &w.drafts[i]
 	if w.Action == policy.Update {
@@ -63,10 +65,13 @@ func (w *write) changes(i int, record []byte, now uint64) bool {
 		return false // for an alias, the next attempt reads its target
 	}
 	_, byAlias := w.targets[i]
-	return head.Version != d.command.Version && (head.Domain == d.domain || byAlias || w.person != nil)
+	mayReplace := head.Domain == d.domain || byAlias || w.person != nil
+	return mayReplace && head.Version != d.command.Version
 }
 
-func (wr *Writer) spend(ctx context.Context, c *access.Caller, kind directory.BudgetKind, ids []cloakroom.Pseudonym) error {
+// spend charges ids to the budgets of one kind that c has. A refusal does not tell a browser the principal's name.
+func (wr *Writer) spend(ctx context.Context, c *access.Caller, kind directory.BudgetKind,
+	ids []cloakroom.Pseudonym) error {
 	view := c.Rules.View
 	if view.AwaitsAcceptance() { // the only writes now are the erasures that a restore has lost
 		return nil

@@ -16,7 +16,8 @@ import (
 )
 
 // ErrProvisionalLevel refuses a provisional person below cluster level 3.
-var ErrProvisionalLevel = cloakroom.Because(cloakroom.ErrConflict, "a provisional person needs level 3: an operator runs 'cloakroom settings set level 3'")
+var ErrProvisionalLevel = cloakroom.Because(cloakroom.ErrConflict,
+	"a provisional person needs level 3: an operator runs 'cloakroom settings set level 3'")
 
 // claimant is one person of a claim.
 type claimant struct {
@@ -28,13 +29,16 @@ type claimant struct {
 
 // Claim gives provisional people the retention of the schema, and changes nothing about others. It checks only the
 // caller's domains, and audits nothing.
-func (wr *Writer) Claim(ctx context.Context, c *access.Caller, ids []cloakroom.Pseudonym) (done api.Claimed, err error) {
+func (wr *Writer) Claim(ctx context.Context, c *access.Caller,
+	ids []cloakroom.Pseudonym) (done api.Claimed, err error) {
 	people := make([]claimant, len(ids))
 	defer clear(people)
 	var pending []*claimant
 	for i, id := range ids {
 		p := &people[i]
-		p.id, p.list, p.Shard = id, &done.Unavailable, c.Rules.View.ShardOf(wr.Records.Slot(id))
+		p.id = id
+		p.list = &done.Unavailable
+		p.Shard = c.Rules.View.ShardOf(wr.Records.Slot(id))
 		if p.Token, err = wr.Records.Token(cloakroom.SubjectField, id); err != nil {
 			return done, err
 		}
@@ -42,7 +46,8 @@ func (wr *Writer) Claim(ctx context.Context, c *access.Caller, ids []cloakroom.P
 	}
 	for try := 0; try < store.MaxRetries && len(pending) > 0; try++ {
 		slices.SortFunc(pending, func(a, b *claimant) int { return cmp.Compare(a.Shard, b.Shard) })
-		if pending, err = wr.draftClaims(ctx, wr.findProvisional(ctx, c, pending, &done), &done); err != nil {
+		provisional := wr.findProvisional(ctx, c, pending, &done)
+		if pending, err = wr.draftClaims(ctx, provisional, &done); err != nil {
 			return done, err
 		}
 		wr.Store.ProposeToShards(ctx, len(pending),
@@ -52,7 +57,8 @@ func (wr *Writer) Claim(ctx context.Context, c *access.Caller, ids []cloakroom.P
 					pending[i].list = &done.Unavailable
 				}
 			})
-		pending = slices.DeleteFunc(pending, func(p *claimant) bool { return p.list != &done.Unavailable }) // the next round finds the cause
+		// Keep the people whose command has failed. The next round finds the cause.
+		pending = slices.DeleteFunc(pending, func(p *claimant) bool { return p.list != &done.Unavailable })
 	}
 	for _, p := range people {
 		*p.list = append(*p.list, p.id)
@@ -60,8 +66,10 @@ func (wr *Writer) Claim(ctx context.Context, c *access.Caller, ids []cloakroom.P
 	return done, nil
 }
 
-// findProvisional returns the people who are still provisional. For the others, it sets the list of done that reports them.
-func (wr *Writer) findProvisional(ctx context.Context, c *access.Caller, people []*claimant, done *api.Claimed) (provisional []*claimant) {
+// findProvisional returns the people who are still provisional. For the others, it sets the list of done that
+// reports them.
+func (wr *Writer) findProvisional(ctx context.Context, c *access.Caller, people []*claimant,
+	done *api.Claimed) (provisional []*claimant) {
 	ctx, cancel := context.WithTimeout(ctx, uniqueTimeout) // leaves time for the shards that answer
 	defer cancel()
 	at := make([]store.Position, len(people))
@@ -75,12 +83,16 @@ func (wr *Writer) findProvisional(ctx context.Context, c *access.Caller, people 
 		if head.Alias {
 			f, err = wr.Store.Find(ctx, c.Rules, nil, p.id)
 		}
+		aliasUnread := head.Alias && err != nil
+		if aliasUnread || slices.Contains(failed, p.Shard) {
+			continue // the person stays unavailable
+		}
+		visible := f.VisibleTo(c)
 		switch {
-		case slices.Contains(failed, p.Shard), head.Alias && err != nil:
-		case f.VisibleTo(c) && wr.Store.AwaitsErasure(cmp.Or(f.ID, p.id)):
+		case visible && wr.Store.AwaitsErasure(cmp.Or(f.ID, p.id)), visible && f.Record.Erased:
 			p.list = &done.Missing
-		case !f.VisibleTo(c) || f.Record.Erased || dates.Passed(f.Record.Expiry, f.Time):
-			if f.VisibleTo(c) && f.Record.Erased || errors.Is(wr.Store.NotFoundError(p.id), cloakroom.ErrNotFound) {
+		case !visible || dates.Passed(f.Record.Expiry, f.Time):
+			if errors.Is(wr.Store.NotFoundError(p.id), cloakroom.ErrNotFound) { // otherwise the person may be lost
 				p.list = &done.Missing
 			}
 		case f.Record.IsProvisional():
@@ -92,6 +104,7 @@ func (wr *Writer) findProvisional(ctx context.Context, c *access.Caller, people 
 	return provisional
 }
 
+// claimedList returns the list of done that reports a claimed person with this subject record.
 func claimedList(head *command.SubjectRecord, done *api.Claimed) *[]cloakroom.Pseudonym {
 	if head.SignUp&command.ValueTaken != 0 {
 		return &done.ValueTaken
@@ -99,9 +112,10 @@ func claimedList(head *command.SubjectRecord, done *api.Claimed) *[]cloakroom.Ps
 	return &done.IDs
 }
 
-// draftClaims reads the people's records, and returns those whom it could read. Each has its claim command, and points to the
-// list of done that reports the person if the command succeeds.
-func (wr *Writer) draftClaims(ctx context.Context, people []*claimant, done *api.Claimed) (drafted []*claimant, err error) {
+// draftClaims reads the people's records, and returns those whom it could read. Each has its claim command, and
+// points to the list of done that reports the person if the command succeeds.
+func (wr *Writer) draftClaims(ctx context.Context, people []*claimant,
+	done *api.Claimed) (drafted []*claimant, err error) {
 	for from, to := 0, 0; from < len(people); from = to {
 		var tokens []cloakroom.Token
 		for ; to < len(people) && people[to].Shard == people[from].Shard && len(tokens) < store.BatchSize; to++ {
@@ -116,16 +130,20 @@ func (wr *Writer) draftClaims(ctx context.Context, people []*claimant, done *api
 			if p.command, err = wr.claimCommand(&k, i, &head); err != nil {
 				return nil, err
 			}
-			p.list, drafted = claimedList(&head, done), append(drafted, p)
+			p.list = claimedList(&head, done)
+			drafted = append(drafted, p)
 		}
 	}
 	return drafted, nil
 }
 
-// claimCommand encrypts the values of subject i again, with the expiries that an ordinary deposit would have given them.
+// claimCommand encrypts the values of subject i again, with the expiries that an ordinary deposit would have given
+// them.
 func (wr *Writer) claimCommand(batch *store.Batch, i int, head *command.SubjectRecord) (command.Command, error) {
 	c := batch.Command(command.Reseal, i, head)
-	c.Provisional, c.Expiry = true, head.Expiry
+	c.Provisional = true
+	c.Expiry = head.Expiry
+	// keepFrom returns when the retention of f ends if it counts from start, and extends the subject's expiry to that.
 	keepFrom := func(start uint32, f *access.Field) (end uint32) {
 		if f.MaxRetention > 0 {
 			end = dates.UnixAfter(dates.FromUnix(start), f.MaxRetention)
@@ -136,22 +154,25 @@ func (wr *Writer) claimCommand(batch *store.Batch, i int, head *command.SubjectR
 		return end
 	}
 	for v := range batch.Values(i) {
-		h, start := v.Header, v.Header.Written
+		h := v.Header
+		start := h.Written
 		if !h.Fine || v.EndedBy(batch.Now()) { // an expiry in whole days already comes from the schema
 			continue
 		}
 		if v.Field.RetentionFrom == directory.Collection {
 			start = h.Collected
 		}
-		h.Expiry, h.Fine = keepFrom(start, v.Field), v.Field.MaxRetention < 2*dates.Day
+		h.Expiry = keepFrom(start, v.Field)
+		h.Fine = v.Field.MaxRetention < 2*dates.Day
 		encrypted, err := wr.Records.Reseal(v.Token, v.Field.Number, v.Encrypted, h)
 		if err != nil {
 			return c, err
 		}
 		c.Fields = append(c.Fields, command.Field{Token: v.Token, Record: encrypted})
 	}
-	for _, f := range batch.Rules.Unique {
-		if head.SignUp&command.ValueTaken != 0 { // keep a person who may have no value left, so that they can get a new one
+	if head.SignUp&command.ValueTaken != 0 {
+		// Keep a person who may have no value left, so that they can get a new one.
+		for _, f := range batch.Rules.Unique {
 			keepFrom(batch.Now(), f)
 		}
 	}

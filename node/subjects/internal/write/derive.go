@@ -10,8 +10,9 @@ import (
 	"cloakroom/node/subjects/internal/access"
 )
 
-// errDerived ends an attempt that has derived keys. A revocation, an erasure or a block can take effect during that slow step, so
-// the write starts again and keeps the keys. A caller sees this error only if the schema keeps changing.
+// errDerived ends an attempt that has derived keys. A revocation, an erasure or a block can take effect during that
+// slow step, so the write starts again and keeps the keys. A caller sees this error only if the schema keeps
+// changing.
 var errDerived = cloakroom.Because(cloakroom.ErrUnavailable, "the schema changed during every attempt")
 
 // slowValue names a value of a slow field in a request.
@@ -44,7 +45,8 @@ func (w *write) derive(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			keys, values = append(keys, record.SlowKey{Header: header}), append(values, slowValue{i, v.field.Number})
+			keys = append(keys, record.SlowKey{Header: header})
+			values = append(values, slowValue{i, v.field.Number})
 		}
 	}
 	if len(keys) == 0 {
@@ -54,12 +56,16 @@ func (w *write) derive(ctx context.Context) error {
 	if err := w.Slow.Run(ctx, w.req, len(keys), func(k int) { w.Records.DeriveSlow(&keys[k]) }); err != nil {
 		return err
 	}
-	defer clear(w.slowKeys)
-	w.slowKeys, w.slowValues = slices.Concat(w.slowKeys, keys), append(w.slowValues, values...)
+	defer clear(w.slowKeys) // wipes the old list, which the next line replaces
+	w.slowKeys = slices.Concat(w.slowKeys, keys)
+	w.slowValues = append(w.slowValues, values...)
 	return errDerived
 }
 
 // stores reports whether value j of item i is stored. A null is not, nor a value that a login finds already there.
 func (w *write) stores(i, j int) bool {
-	return w.items[i].Fields[j].Kind != api.Null && (w.person == nil || !w.person.now.Has.Has(w.drafts[i].values[j].field.Number))
+	if w.items[i].Fields[j].Kind == api.Null {
+		return false
+	}
+	return w.person == nil || !w.person.now.Has.Has(w.drafts[i].values[j].field.Number)
 }

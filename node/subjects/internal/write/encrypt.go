@@ -38,7 +38,7 @@ func (w *write) draftItems() (memory []byte) {
 		}
 	}
 	var times [cloakroom.MaxShards]time.Time
-	sealed, listed := 0, 0
+	var totalBytes, totalFields int
 	for i := range w.drafts {
 		d := &w.drafts[i]
 		if times[d.shard].IsZero() {
@@ -52,18 +52,20 @@ func (w *write) draftItems() (memory []byte) {
 		if d.replacesAll && w.caller.OnlySchedules() {
 			d.command.Flags |= command.LaterExpiry // a short ttl must not make the person expire early
 		}
-		sealed, listed = sealed+d.bytes, listed+d.lists(granted)
+		totalBytes += d.bytes
+		totalFields += d.maxFields(granted)
 	}
-	fields := resize(&w.space.fields, listed)
+	fields := resize(&w.space.fields, totalFields)
 	for i := range w.drafts {
-		n := w.drafts[i].lists(granted)
-		w.drafts[i].command.Fields, fields = fields[:0:n], fields[n:]
+		n := w.drafts[i].maxFields(granted)
+		w.drafts[i].command.Fields = fields[:0:n]
+		fields = fields[n:]
 	}
-	return resize(&w.space.encrypted, sealed)[:0:sealed]
+	return resize(&w.space.encrypted, totalBytes)[:0:totalBytes]
 }
 
-// lists returns the most fields that d's command can write or remove. granted is the number of fields in the grant.
-func (d *draft) lists(granted int) int {
+// maxFields returns how many fields d's command can write or remove. granted is the number of fields in the grant.
+func (d *draft) maxFields(granted int) int {
 	if d.replacesAll {
 		return granted
 	}
@@ -86,10 +88,14 @@ func (w *write) timeOf(shard cloakroom.ShardID) time.Time {
 
 // draft fills in the parts of item i's command that need no key. Expiries count from now.
 func (w *write) draft(i int, now time.Time) {
-	item, d := &w.items[i], &w.drafts[i]
+	item := &w.items[i]
+	d := &w.drafts[i]
 	c := &d.command
 	c.SchemaEpoch = w.rules.View.Schema.Epoch
-	c.Kind, c.Flags, c.Value, c.Provisional = command.Put, 0, 0, item.Provisional != 0
+	c.Kind = command.Put
+	c.Flags = 0
+	c.Value = 0
+	c.Provisional = item.Provisional != 0
 	var end uint32 // the subject's expiry; set only for a provisional subject or a patch
 	if c.Provisional {
 		end = dates.UnixAfter(now, item.Provisional)
@@ -108,7 +114,21 @@ func (w *write) draft(i int, now time.Time) {
 		c.Flags |= command.HasExpected
 		c.Expected = w.expected
 	}
-	d.bytes, d.replacesAll = 0, w.Action != policy.Update && c.Flags&command.CreateOnly == 0
+	d.replacesAll = w.Action != policy.Update && c.Flags&command.CreateOnly == 0
+	w.draftValues(item, d, now, end)
+	switch {
+	case len(d.values) == 0 && w.person != nil:
+		c.Expiry = w.person.now.Expiry
+	case w.Action != policy.Update:
+		c.Expiry = d.subjectExpiry()
+	}
+}
+
+// draftValues sets the header of each value that the item stores, and the size of all its encrypted records.
+// No value expires later than end, unless end is 0.
+func (w *write) draftValues(item *api.Deposit, d *draft, now time.Time, end uint32) {
+	c := &d.command
+	d.bytes = 0
 	if c.Kind == command.Bind {
 		d.bytes = linkBytes
 	}
@@ -125,40 +145,44 @@ func (w *write) draft(i int, now time.Time) {
 		kept.header = w.headerOf(item, kept, now)
 		kept.header.Domain = c.Domain
 		if dates.Outlasts(kept.header.Expiry, end) {
-			kept.header.Expiry, kept.header.Fine = end, true
+			kept.header.Expiry = end
+			kept.header.Fine = true
 		}
 		d.bytes += kept.header.SealedSize(kept.field.StoredSize(len(v.Value)))
 		if kept.header.Written != 0 {
 			expiry.NoteDue(c, kept.field.ExpiryOfNew(kept.header), now)
 		}
 	}
-	switch {
-	case len(d.values) == 0 && w.person != nil:
-		c.Expiry = w.person.now.Expiry
-	case w.Action != policy.Update:
-		c.Expiry = d.subjectExpiry()
-	}
 }
 
-// draftPatch sets the kind of a patch's command, and returns the subject's expiry after it. A patch extends the expiry to
-// cover the values that it writes. A correction of a value whose retention counts from collection does not, because that
-// would undo the ttl of the deposit. Only the application's call of Claim extends the expiry of a provisional subject.
+// draftPatch sets the kind of a patch's command, and returns the subject's expiry after it. A patch extends the
+// expiry to cover the values that it writes. A correction of a value whose retention counts from collection does
+// not, because that would undo the ttl of the deposit. Only the application's call of Claim extends the expiry of a
+// provisional subject.
 func (w *write) draftPatch(item *api.Deposit, d *draft, now time.Time) (end uint32) {
-	c, end := &d.command, w.base.Expiry
+	c := &d.command
+	end = w.base.Expiry
 	c.Provisional = w.base.IsProvisional()
 	for j := range d.values {
 		v := &d.values[j]
 		_, asked := item.TTLOf(v.field.Name)
-		if c.Provisional || item.Fields[j].Kind == api.Null || v.replaces && !asked && v.field.RetentionFrom == directory.Collection {
+		keepsExpiry := v.replaces && !asked && v.field.RetentionFrom == directory.Collection
+		if c.Provisional || item.Fields[j].Kind == api.Null || keepsExpiry {
 			continue
 		}
 		if h := w.headerOf(item, v, now); dates.Outlasts(h.Expiry, end) {
 			end = h.Expiry
 		}
 	}
-	c.Kind, c.Flags, c.Expected, c.Expiry, c.Domain = command.Merge, command.HasExpected, w.base.Version, 0, w.base.Domain
+	c.Kind = command.Merge
+	c.Flags = command.HasExpected
+	c.Expected = w.base.Version
+	c.Expiry = 0
+	c.Domain = w.base.Domain
 	if end != w.base.Expiry { // a merge would overwrite the later expiry of a concurrent renewal
-		c.Kind, c.Flags, c.Expiry = command.Put, c.Flags|command.LaterExpiry, end
+		c.Kind = command.Put
+		c.Flags |= command.LaterExpiry
+		c.Expiry = end
 	}
 	return end
 }
@@ -171,7 +195,8 @@ func (w *write) headerOf(item *api.Deposit, v *value, now time.Time) (h record.H
 		keep = v.field.MaxRetention
 	}
 	if keep > 0 {
-		h.Expiry, h.Fine = dates.UnixAfter(now, keep), asked || keep < 2*dates.Day
+		h.Expiry = dates.UnixAfter(now, keep)
+		h.Fine = asked || keep < 2*dates.Day
 	}
 	if w.rules.View.Features().RetentionDates() { // the first release cannot read records with dates
 		h.Written = dates.UnixAfter(now, 0)
@@ -198,16 +223,19 @@ func (d *draft) subjectExpiry() uint32 {
 // encryptItem encrypts the values of item i, appending to memory. It adds the records, and the fields to remove,
 // to the item's command.
 func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
-	item, d := &w.items[i], &w.drafts[i]
+	item := &w.items[i]
+	d := &w.drafts[i]
 	c := &d.command
 	tokenOf := func(f cloakroom.FieldNumber) (cloakroom.Token, error) { return w.space.token(w.Records, f, i) }
 	subject, err := tokenOf(cloakroom.SubjectField)
 	if err != nil {
 		return memory, err
 	}
-	c.Subject, c.Fields, d.cleared = subject, c.Fields[:0], policy.Fields{}
+	c.Subject = subject
+	c.Fields = c.Fields[:0]
+	d.cleared = policy.Fields{}
 	var written policy.Fields
-	adds := w.person != nil && w.person.now.Lives
+	adds := w.person != nil && w.person.now.Lives // a login adds only the fields that the person lacks
 	for j := range item.Fields {
 		v := &item.Fields[j]
 		f := d.values[j].field

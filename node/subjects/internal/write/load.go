@@ -14,8 +14,10 @@ import (
 func (w *write) load(ctx context.Context) (err error) {
 	switch {
 	case w.person != nil:
-		if err = w.findPerson(ctx); err == nil && len(w.items[0].Fields) == 0 && !w.person.now.Lives {
-			err = cloakroom.Faults{{Item: -1, Reason: reasonOnlyNulls}} // only a known person can log in without a value
+		err = w.findPerson(ctx)
+		if err == nil && len(w.items[0].Fields) == 0 && !w.person.now.Lives {
+			// Only a known person can log in without a value.
+			err = cloakroom.Faults{{Item: -1, Reason: reasonOnlyNulls}}
 		}
 	case w.Action == policy.Update:
 		err = w.readBase(ctx)
@@ -47,7 +49,9 @@ func (w *write) readBase(ctx context.Context) error {
 	if base.Record.IsProvisional() && hasTTL(&w.items[0]) {
 		return cloakroom.Faults{{Item: -1, Reason: reasonTTLWaits}}
 	}
-	w.base, w.baseTime, w.drafts[0].domain = base.Record, base.Time, base.Domain
+	w.base = base.Record
+	w.baseTime = base.Time
+	w.drafts[0].domain = base.Domain
 	w.noteTarget(0, base)
 	return w.readFrom(ctx)
 }
@@ -99,7 +103,8 @@ func (w *write) readExpected(ctx context.Context) error {
 	if !w.req.HasIfMatch {
 		return nil
 	}
-	domain, stored := w.drafts[0].domain, w.base.Version
+	domain := w.drafts[0].domain
+	stored := w.base.Version
 	if w.Action != policy.Update && w.Store.HashesVersions(domain) {
 		id := w.items[0].ID
 		if w.person != nil {

@@ -54,7 +54,8 @@ func (w *write) readOldHeaders(ctx context.Context) error {
 	var next [cloakroom.MaxShards]int // position in the records
 	at := 0
 	for _, p := range m.parts {
-		next[p.Shard], at = at, at+len(p.Tokens)
+		next[p.Shard] = at
+		at += len(p.Tokens)
 		if p.Err != nil {
 			w.noteUnread(p.Shard, p.Err)
 		}
@@ -75,7 +76,8 @@ func (w *write) readOldHeaders(ctx context.Context) error {
 
 // ask lays out the record tokens of all subjects and values that may be replaced, shard by shard.
 func (m *headerScratch) ask(w *write) error {
-	shards, total := m.tokens[:len(w.rules.View.Shards)], 0
+	shards := m.tokens[:len(w.rules.View.Shards)]
+	total := 0
 	for shard := range shards {
 		shards[shard] = shards[shard][:0]
 	}
@@ -87,7 +89,8 @@ func (m *headerScratch) ask(w *write) error {
 			if err != nil {
 				return err
 			}
-			shards[d.shard], total = append(shards[d.shard], token), total+1
+			shards[d.shard] = append(shards[d.shard], token)
+			total++
 		}
 		for j := range d.values {
 			d.values[j].replaces = false
@@ -98,7 +101,8 @@ func (m *headerScratch) ask(w *write) error {
 			if err != nil {
 				return err
 			}
-			shards[d.shard], total = append(shards[d.shard], token), total+1
+			shards[d.shard] = append(shards[d.shard], token)
+			total++
 		}
 	}
 	m.records.Reset()

@@ -33,12 +33,14 @@ const (
 )
 
 // idempotency derives the tag and the keys for ids and versions from the request's Idempotency-Key.
-func (wr *Writer) idempotency(req *api.Request, c *access.Caller, action policy.Action, fixed cloakroom.Pseudonym) idempotency {
+func (wr *Writer) idempotency(req *api.Request, c *access.Caller, action policy.Action,
+	fixed cloakroom.Pseudonym) idempotency {
 	if len(req.IdempotencyKey) == 0 {
 		return idempotency{}
 	}
 	k := idempotency{given: true}
-	name, id := []byte(c.Principal), fixed
+	name := []byte(c.Principal)
+	id := fixed
 	defer clear(id[:]) // it is on the heap
 	var tag, body [32]byte
 	wr.Keys.RequestMAC(&tag, contextTag, name, req.IdempotencyKey)
@@ -60,7 +62,7 @@ func (w *write) identify() error {
 		fixed = cloakroom.Pseudonym(w.person.Handle) // the same body for two people must give two versions
 	}
 	w.key = w.idempotency(w.req, w.caller, w.Action, fixed)
-	const perItem = 16 + 8
+	const perItem = 16 + 8 // a pseudonym and a version
 	random := make([]byte, perItem*len(w.items))
 	if _, err := io.ReadFull(w.Random, random); err != nil {
 		return err
@@ -90,7 +92,8 @@ func (w *write) identify() error {
 			d.id = main.ID
 		}
 		if w.person != nil {
-			d.id, d.callerID = w.person.ID, w.person.callerID
+			d.id = w.person.ID
+			d.callerID = w.person.callerID
 		}
 		ids[i] = d.id
 	}
@@ -113,7 +116,11 @@ func (k *idempotency) deriver() deriver {
 	if !k.given {
 		return deriver{}
 	}
-	return deriver{hmac.New(sha256.New, k.ids[:]), hmac.New(sha256.New, k.body[:]), make([]byte, sha256.Size)} // not secret: they give only this request's ids and versions
+	return deriver{
+		ids:      hmac.New(sha256.New, k.ids[:]),  // not secret: it gives only this request's ids
+		versions: hmac.New(sha256.New, k.body[:]), // not secret: it gives only this request's versions
+		buf:      make([]byte, sha256.Size),
+	}
 }
 
 // sum returns the HMAC h of position i. The result is valid until the next call.
@@ -125,7 +132,8 @@ func (v *deriver) sum(h hash.Hash, i int) []byte {
 
 // ErasureVersion returns the new version that the erasure of id carries, and the tag that identifies the request's
 // Idempotency-Key. Both are derived from that key, so a retry gets the same ones. Without a key, the version is random.
-func (wr *Writer) ErasureVersion(req *api.Request, id cloakroom.Pseudonym) (version cloakroom.Version, tag command.KeyTag, err error) {
+func (wr *Writer) ErasureVersion(req *api.Request,
+	id cloakroom.Pseudonym) (version cloakroom.Version, tag command.KeyTag, err error) {
 	key := wr.idempotency(req, req.Caller.(*access.Caller), "", id)
 	if !key.given {
 		_, err = io.ReadFull(wr.Random, version[:])

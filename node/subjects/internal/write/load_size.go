@@ -38,25 +38,39 @@ func (w *write) checkSizes(ctx context.Context) error {
 	return nil
 }
 
+// onlyCreates reports whether the item can create a subject, but never change a stored one.
+func (w *write) onlyCreates(item *api.Deposit) bool {
+	if w.person != nil {
+		return !w.person.Known
+	}
+	return !item.HasID || w.req.IfAbsent || w.caller.AddsOnly
+}
+
 // effect returns the live fields whose stored values item i leaves alone, and the bytes
 // of the values that it writes.
 func (w *write) effect(i int) (kept policy.Fields, added int) {
-	item, p := &w.items[i], w.person
-	if p != nil && !p.Known || p == nil && (!item.HasID || w.req.IfAbsent || w.caller.AddsOnly) {
-		return policy.Fields{}, 0 // it only creates
+	item := &w.items[i]
+	if w.onlyCreates(item) {
+		return policy.Fields{}, 0
 	}
+	p := w.person
 	adds := p != nil && p.now.Lives
 	var named policy.Fields
 	for j := range item.Fields {
-		if number := w.drafts[i].values[j].field.Number; !adds || !p.now.Has.Has(number) {
-			named.Add(number)
-			if item.Fields[j].Kind != api.Null {
-				added += w.drafts[i].values[j].field.StoredSize(len(item.Fields[j].Value))
-			}
+		f := w.drafts[i].values[j].field
+		if adds && p.now.Has.Has(f.Number) {
+			continue
+		}
+		named.Add(f.Number)
+		if item.Fields[j].Kind != api.Null {
+			added += f.StoredSize(len(item.Fields[j].Value))
 		}
 	}
 	for _, number := range w.rules.Live {
-		if !named.Has(number) && (adds || w.Action == policy.Update || !w.caller.Grant.Fields.Has(number)) {
+		if named.Has(number) {
+			continue
+		}
+		if adds || w.Action == policy.Update || !w.caller.Grant.Fields.Has(number) {
 			kept.Add(number)
 		}
 	}
@@ -66,7 +80,8 @@ func (w *write) effect(i int) (kept policy.Fields, added int) {
 // growsTooLarge reports whether item i makes its subject grow beyond the limit. It reads the stored records,
 // and decrypts them for their exact length only near the limit.
 func (w *write) growsTooLarge(ctx context.Context, i int, kept policy.Fields, added int) (bool, error) {
-	live, id := w.rules.Live, w.drafts[i].id
+	live := w.rules.Live
+	id := w.drafts[i].id
 	tokens := make([]cloakroom.Token, len(live))
 	for k, number := range live {
 		var err error
@@ -83,17 +98,22 @@ func (w *write) growsTooLarge(ctx context.Context, i int, kept policy.Fields, ad
 		return false, err
 	}
 	_, alias := w.targets[i]
-	before, after, checked := 0, added, alias || w.person != nil
+	domainChecked := alias || w.person != nil
+	before := 0
+	after := added
 	for k, number := range live {
 		// Skip values that the shard will not let this write change, or the refusal would reveal their size.
-		if h, lives := w.rules.ByNumber[number].LiveHeader(records.At(k), records.Time); !lives || !checked && h.Domain != w.drafts[i].domain {
+		h, lives := w.rules.ByNumber[number].LiveHeader(records.At(k), records.Time)
+		otherDomain := !domainChecked && h.Domain != w.drafts[i].domain
+		if !lives || otherDomain {
 			continue
 		}
 		n, err := w.Records.ValueLen(tokens[k], number, records.At(k))
 		if err != nil {
 			return false, err
 		}
-		if before += n; kept.Has(number) {
+		before += n
+		if kept.Has(number) {
 			after += n
 		}
 	}

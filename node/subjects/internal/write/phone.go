@@ -9,8 +9,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// convertPhones converts phone numbers as people type them to E.164, in the fields that have a region. It leaves the numbers that
-// it cannot convert for [write.validate] to refuse.
+// convertPhones converts phone numbers as people type them to E.164, in the fields that have a region. It leaves the
+// numbers that it cannot convert for [write.validate] to refuse.
 func (w *write) convertPhones(ctx context.Context) error {
 	type typedNumber struct {
 		*api.FieldValue
@@ -34,7 +34,8 @@ func (w *write) convertPhones(ctx context.Context) error {
 	}
 	w.numbers = append(w.numbers, buffer)
 	securemem.Do(func() {
-		space, numbers := buffer.Bytes()[:phone.Space], buffer.Bytes()[phone.Space:]
+		space := buffer.Bytes()[:phone.Space]
+		numbers := buffer.Bytes()[phone.Space:]
 		for k, t := range typed {
 			if record.Check(record.Phone, t.Value, 0) == nil {
 				continue

@@ -1,7 +1,6 @@
 package write
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -43,7 +42,8 @@ func (w *write) proposeAll(ctx context.Context) error {
 	var last chan struct{} // closed when the latest group has its answer
 	var errs [cloakroom.MaxShards]error
 	var ends [cloakroom.MaxShards]cloakroom.Index
-	groups, proposed := 0, 0
+	groups := 0
+	proposed := 0 // items since the last pause
 	for len(order) > 0 {
 		if proposed >= bulkItems {
 			w.stagger(last)
@@ -54,14 +54,20 @@ func (w *write) proposeAll(ctx context.Context) error {
 		if end < 0 {
 			end = len(order)
 		}
-		group, scratch, at, failed := order[:end], commands[:end], &ends[groups], &errs[groups]
+		group := order[:end]
+		scratch := commands[:end]
+		at := &ends[groups]
+		failed := &errs[groups]
 		answered := make(chan struct{})
 		last = answered
 		wait.Go(func() { // ends with the shard's answer or ctx
 			*at, *failed = w.proposeGroup(ctx, group, scratch)
 			close(answered)
 		})
-		order, commands, groups, proposed = order[end:], commands[end:], groups+1, proposed+end
+		order = order[end:]
+		commands = commands[end:]
+		groups++
+		proposed += end
 	}
 	wait.Wait()
 	for _, at := range ends[:groups] {
@@ -146,29 +152,40 @@ func (w *write) proposeGroup(ctx context.Context, group []int, commands []comman
 
 // setResult turns a shard's result into the result of the item at pos.
 func (w *write) setResult(pos int, c *command.Command, result command.Result) {
+	d := &w.drafts[pos]
+	createOnly := c.Flags&command.CreateOnly != 0
+	replayedCreate := createOnly && result.Code == command.Replayed
 	out := api.Deposited{
-		ID:      w.drafts[pos].callerID,
+		ID:      d.callerID,
 		Version: result.Version,
-		Created: result.Code == command.Created || result.Code == command.Replayed && c.Flags&command.CreateOnly != 0,
+		Created: result.Code == command.Created || replayedCreate,
 		Err:     result.Err(c.Kind),
 	}
-	if result.Code == command.Exists && w.key.given && c.Flags&command.CreateOnly != 0 && !w.items[pos].HasID {
+	if result.Code == command.Exists && w.key.given && createOnly && !w.items[pos].HasID {
 		// The id derives from the idempotency key, so this is the caller's own earlier deposit, which has
 		// changed since. Repeat its answer without writing again.
-		out.Version, out.Created, out.Err = c.Version, true, nil
+		out.Version = c.Version
+		out.Created = true
+		out.Err = nil
 	}
+	idTaken := result.Code == command.Exists || result.Code == command.Aliased
 	switch refusal := w.outOfBounds(pos, result); {
 	case refusal != nil:
 		out.Err = refusal
 	case result.Code == command.Unreserved:
-		out.Err, w.drafts[pos].existing = cmp.Or(w.drafts[pos].refusal, unique.ErrContended), result.Version != cloakroom.Version{}
-	case result.Code == command.VersionMismatch && w.drafts[pos].versionPinned:
-		out.Err, w.drafts[pos].raced = unique.ErrContended, true
+		out.Err = d.refusal
+		if out.Err == nil {
+			out.Err = unique.ErrContended
+		}
+		d.existing = result.Version != cloakroom.Version{}
+	case result.Code == command.VersionMismatch && d.versionPinned:
+		out.Err = unique.ErrContended
+		d.raced = true
 	case result.Code == command.Claimed && w.Action == policy.Update:
 		out.Err = store.ErrChanged
 	case w.person != nil:
 		w.person.setResult(c, result, &out)
-	case w.req.IfAbsent && w.items[pos].HasID && (result.Code == command.Exists || result.Code == command.Aliased):
+	case w.req.IfAbsent && w.items[pos].HasID && idTaken:
 		out.Err = cloakroom.ErrVersion
 	case result.Code == command.Aliased, result.Code == command.NotFound && c.Flags&command.ReplaceOnly != 0:
 		out.Err = store.ErrChanged
@@ -184,10 +201,13 @@ func (w *write) outOfBounds(pos int, result command.Result) error {
 	if !met || followed || w.person != nil || !w.items[pos].HasID || w.Action == policy.Update {
 		return nil
 	}
-	switch foreign := !w.caller.Grant.Domains.Has(result.Domain); {
-	case foreign && (w.req.HasIfMatch || w.req.IfAbsent):
+	foreign := !w.caller.Grant.Domains.Has(result.Domain)
+	conditional := w.req.HasIfMatch || w.req.IfAbsent
+	visiblyErased := !foreign && result.Code == command.Erased
+	switch {
+	case foreign && conditional:
 		return cloakroom.ErrVersion
-	case w.caller.AddsOnly && (foreign || result.Code != command.Erased) && !w.req.IfAbsent:
+	case w.caller.AddsOnly && !visiblyErased && !w.req.IfAbsent:
 		return errAddsOnlyTaken
 	case foreign:
 		return cloakroom.ErrConflict

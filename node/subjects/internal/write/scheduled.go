@@ -33,8 +33,11 @@ func (wr *Writer) FreeSource(ctx context.Context, entry gate.Entry, t *store.Sou
 	if flags.RefusesLogin(wr.Flags.Of(&person), entry.Purpose) {
 		return cloakroom.ErrBlocked
 	}
-	entry.Action, entry.Fields, entry.Cleared = "source-takeover", nil, nil
-	entry.Asked, entry.Subjects = 1, []cloakroom.Pseudonym{t.ID}
+	entry.Action = "source-takeover"
+	entry.Fields = nil
+	entry.Cleared = nil
+	entry.Asked = 1
+	entry.Subjects = []cloakroom.Pseudonym{t.ID}
 	defer clear(entry.Subjects)
 	if err := wr.Gate.Intent(ctx, &entry); err != nil {
 		return err
@@ -50,16 +53,20 @@ func (wr *Writer) FreeSource(ctx context.Context, entry gate.Entry, t *store.Sou
 	return nil
 }
 
-// recordSuccessors records who has got the source and the unique values that people awaiting erasure have lost. The write
-// succeeds even if this fails, and the next login tries again.
+// recordSuccessors records who has got the source and the unique values that people awaiting erasure have lost. The
+// write succeeds even if this fails, and the next login tries again.
 func (w *write) recordSuccessors(ctx context.Context) {
 	var err error
-	if p := w.person; p != nil && (p.Forward == nil || !p.Known) { // a source that was tied has not created its person
-		err = w.Flags.RecordSuccessor(ctx, p.Handle, w.drafts[0].command.Subject)
+	if p := w.person; p != nil {
+		tied := p.Known && p.Forward != nil // a source that was tied has not created its person
+		if !tied {
+			err = w.Flags.RecordSuccessor(ctx, p.Handle, w.drafts[0].command.Subject)
+		}
 	}
 	for _, taken := range w.takenValues {
 		if w.results[taken.item].Err == nil {
-			err = errors.Join(err, w.Flags.Record(ctx, taken.from, directory.ValueHolder, w.drafts[taken.item].command.Subject))
+			newHolder := w.drafts[taken.item].command.Subject
+			err = errors.Join(err, w.Flags.Record(ctx, taken.from, directory.ValueHolder, newHolder))
 		}
 	}
 	if err != nil {

@@ -132,7 +132,8 @@ func (w *write) makeDrafts() {
 	values := resize(&w.space.values, total)
 	for i := range w.items {
 		n := len(w.items[i].Fields)
-		w.drafts[i].values, values = values[:n], values[n:]
+		w.drafts[i].values = values[:n]
+		values = values[n:]
 	}
 }
 

@@ -45,7 +45,9 @@ type claim struct {
 func (w *write) withReservations(ctx context.Context, propose func() error) error {
 	for i := range w.drafts {
 		d := &w.drafts[i]
-		d.refusal, d.versionPinned, d.command.Reserved = nil, false, nil
+		d.refusal = nil
+		d.versionPinned = false
+		d.command.Reserved = nil
 		if w.Store.AwaitsErasure(d.id) {
 			d.refuse(cloakroom.ErrErased)
 		}
@@ -66,20 +68,25 @@ func (w *write) withReservations(ctx context.Context, propose func() error) erro
 	if !w.Batch {
 		return w.results[0].Err
 	}
-	if i := slices.IndexFunc(w.results, func(r api.Deposited) bool { return retryable(r.Err) }); i >= 0 && !retryable(err) {
+	if retryable(err) {
+		return err
+	}
+	if i := slices.IndexFunc(w.results, func(r api.Deposited) bool { return retryable(r.Err) }); i >= 0 {
 		return w.results[i].Err
 	}
 	return err
 }
 
-// refuse records why an item's unique values could not be reserved. Its command is still proposed, but without values and with a
-// reservation that does not exist, so the shard refuses it. The shard checks reservations last. So a retry of a successful write
-// gets its original answer, and a write that fails for another reason does not reveal that a value is taken.
+// refuse records why an item's unique values could not be reserved. Its command is still proposed, but without
+// values and with a reservation that does not exist, so the shard refuses it. The shard checks reservations last. So
+// a retry of a successful write gets its original answer, and a write that fails for another reason does not reveal
+// that a value is taken.
 func (d *draft) refuse(err error) {
 	if d.refusal != nil {
 		return
 	}
-	d.refusal, d.command.Reserved = unwritten(err), []command.Reservation{{}}
+	d.refusal = unwritten(err)
+	d.command.Reserved = []command.Reservation{{}}
 	for i := range d.command.Fields {
 		d.command.Fields[i].Record = nil
 	}
@@ -97,9 +104,16 @@ func unwritten(err error) error {
 func (x *reserver) collect(ctx context.Context) error {
 	w := x.w
 	for i := range w.items {
+		if !w.pending(i) || w.drafts[i].refusal != nil {
+			continue
+		}
 		for j, v := range w.drafts[i].values {
 			value := &w.items[i].Fields[j]
-			if !v.field.Unique || !w.pending(i) || w.drafts[i].refusal != nil || value.Kind == api.Null || w.person != nil && w.person.now.Lives && w.person.now.Has.Has(v.field.Number) {
+			if !v.field.Unique || value.Kind == api.Null {
+				continue
+			}
+			keptByLogin := w.person != nil && w.person.now.Lives && w.person.now.Has.Has(v.field.Number)
+			if keptByLogin {
 				continue
 			}
 			x.values = append(x.values, uniqueValue{item: i, field: v.field, value: value.Value})
@@ -147,7 +161,9 @@ func (x *reserver) dropUnchanged(ctx context.Context) (err error) {
 	var at []store.Position
 	for _, k := range asked { // the subject first, so that its version is no newer than the value
 		d := &w.drafts[x.values[k].item]
-		at = append(at, store.Position{Shard: d.shard, Token: d.command.Subject}, store.Position{Shard: d.shard, Token: x.values[k].stored})
+		at = append(at,
+			store.Position{Shard: d.shard, Token: d.command.Subject},
+			store.Position{Shard: d.shard, Token: x.values[k].stored})
 	}
 	records, _ := x.w.Store.ReadPositions(ctx, store.Consistency{Level: w.req.Level, Waits: w.waits}, at)
 	err = x.eachField(ctx, func(f *access.Field, query *search.Query) (err error) {
@@ -171,13 +187,15 @@ func (x *reserver) dropUnchanged(ctx context.Context) (err error) {
 	return err
 }
 
-// keepIfUnchanged sets v.value to nil if the subject already has that value, which then needs no reservation. The command is made
-// to expect the version that was read, in case the value changes meanwhile.
+// keepIfUnchanged sets v.value to nil if the subject already has that value, which then needs no reservation. The
+// command is made to expect the version that was read, in case the value changes meanwhile.
 func (x *reserver) keepIfUnchanged(v *uniqueValue, query *search.Query, head, encrypted []byte, now uint64) error {
 	d := &x.w.drafts[v.item]
 	subject, err := command.DecodeSubject(head)
 	expects := d.command.Flags&command.HasExpected != 0
-	if _, lives := v.field.LiveHeader(encrypted, now); err != nil || !lives || expects && d.command.Expected != subject.Version {
+	expectsOther := expects && d.command.Expected != subject.Version
+	_, lives := v.field.LiveHeader(encrypted, now)
+	if err != nil || !lives || expectsOther {
 		return nil
 	}
 	value, err := query.Open(&v.stored, encrypted)
@@ -186,29 +204,46 @@ func (x *reserver) keepIfUnchanged(v *uniqueValue, query *search.Query, head, en
 	}
 	v.value = nil
 	if !expects {
-		d.command.Flags, d.command.Expected, d.versionPinned = d.command.Flags|command.HasExpected, subject.Version, true
+		d.command.Flags |= command.HasExpected
+		d.command.Expected = subject.Version
+		d.versionPinned = true
 	}
 	return nil
 }
 
-// acquire reserves the unique values, and refuses each item that did not get all of its values.
-func (x *reserver) acquire(ctx context.Context) {
+// makeClaims fills x.claims with a claim for each value, and returns them in the order of the items. An item that
+// repeats a value of an earlier item gets no claims, and waits for the next attempt.
+func (x *reserver) makeClaims() []*unique.Claim {
 	x.claims = map[cloakroom.Token]*claim{}
 	var claims []*unique.Claim
 	for from, to := 0, 0; from < len(x.values); from = to {
-		item, first := x.values[from].item, true
+		item := x.values[from].item
+		repeats := false
 		for ; to < len(x.values) && x.values[to].item == item; to++ {
-			first = first && x.claims[x.values[to].token] == nil
+			if x.claims[x.values[to].token] != nil {
+				repeats = true
+			}
 		}
-		for k := from; k < to && first; k++ { // an item that repeats a value waits for the next attempt
+		if repeats {
+			continue
+		}
+		for k := from; k < to; k++ {
 			c := &claim{value: &x.values[k]}
-			c.Shard, c.Token = x.w.drafts[item].shard, x.values[k].token
+			c.Shard = x.w.drafts[item].shard
+			c.Token = x.values[k].token
 			if _, err := io.ReadFull(x.w.Random, c.ID[:]); err != nil {
 				x.w.drafts[item].refuse(err)
 			}
-			x.claims[c.Token], claims = c, append(claims, &c.Claim)
+			x.claims[c.Token] = c
+			claims = append(claims, &c.Claim)
 		}
 	}
+	return claims
+}
+
+// acquire reserves the unique values, and refuses each item that did not get all of its values.
+func (x *reserver) acquire(ctx context.Context) {
+	claims := x.makeClaims()
 	unique.Acquire(ctx, x, claims)
 	for k := range x.values {
 		if v := &x.values[k]; x.taken(v) {
@@ -217,7 +252,9 @@ func (x *reserver) acquire(ctx context.Context) {
 	}
 	for k := range x.values {
 		v := &x.values[k]
-		switch d, c := &x.w.drafts[v.item], x.claims[v.token]; {
+		d := &x.w.drafts[v.item]
+		c := x.claims[v.token]
+		switch {
 		case c == nil || c.value != v:
 			d.refuse(unique.ErrContended)
 		case c.Err != nil:

@@ -1,7 +1,6 @@
 package write
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"slices"
@@ -21,8 +20,10 @@ import (
 const uniqueTimeout = 3 * time.Second
 
 var (
-	errShardDown = cloakroom.Because(cloakroom.ErrUnavailable, "a new value of a unique field needs every shard, and one does not answer")
-	errMayBeHeld = cloakroom.Because(cloakroom.ErrUnavailable, "a shard has lost subjects, and one of them may have this unique value: an operator has to accept the loss")
+	errShardDown = cloakroom.Because(cloakroom.ErrUnavailable,
+		"a new value of a unique field needs every shard, and one does not answer")
+	errMayBeHeld = cloakroom.Because(cloakroom.ErrUnavailable,
+		"a shard has lost subjects, and one of them may have this unique value: an operator has to accept the loss")
 )
 
 // holder is a person who has a unique value.
@@ -36,7 +37,8 @@ type holder struct {
 
 // proposeEach proposes n commands. done gets each result. It waits beyond uniqueTimeout only while their shards keep
 // their leaders, because the commits are then merely slow.
-func (x *reserver) proposeEach(ctx context.Context, n int, item func(i int) (cloakroom.ShardID, command.Command), done func(i int, r command.Result, err error)) {
+func (x *reserver) proposeEach(ctx context.Context, n int, item func(i int) (cloakroom.ShardID, command.Command),
+	done func(i int, r command.Result, err error)) {
 	shards := make([]cloakroom.ShardID, n)
 	commands := make([]command.Command, n)
 	for i := range n {
@@ -70,7 +72,17 @@ func (x *reserver) Remove(ctx context.Context, list []unique.Reservation) error 
 			return list[i].Shard, list[i].Command(command.Unforward)
 		},
 		func(i int, _ command.Result, err error) { errs[i] = err })
-	return cmp.Or(errs...)
+	return firstError(errs)
+}
+
+// firstError returns the first of errs that is not nil, or nil.
+func firstError(errs []error) error {
+	for _, err := range errs {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // readLinearizable reads positions linearizably. It fails if any shard fails.
@@ -177,7 +189,8 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 				token = x.w.Records.ValueToken(f.Number, query.ExactForm(value))
 			}
 			if _, lives := f.LiveHeader(encrypted, records.Time); lives {
-				x.holders[token], err = append(x.holders[token], h), unreadable
+				x.holders[token] = append(x.holders[token], h)
+				err = unreadable
 			} else if c := x.claims[token]; c == nil || !x.isOwn(c.value, &h) {
 				lapsed = append(lapsed, i)
 			}
@@ -189,10 +202,11 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 	return x.newVersions(ctx, hits, lapsed, &records)
 }
 
-// newVersions gives a new version to people whose value has expired. A concurrent write that saw the value
-// unexpired would otherwise renew it without a reservation. The new version makes that write fail. The person
-// who is to get the value is not among them: a renewal makes no duplicate there, and this write may expect their version.
-func (x *reserver) newVersions(ctx context.Context, hits []store.Position, lapsed []int, records *command.Records) error {
+// newVersions gives a new version to people whose value has expired. A concurrent write that saw the value unexpired
+// would otherwise renew it without a reservation. The new version makes that write fail. The person who is to get
+// the value is not among them: a renewal makes no duplicate there, and this write may expect their version.
+func (x *reserver) newVersions(ctx context.Context, hits []store.Position, lapsed []int,
+	records *command.Records) error {
 	errs := make([]error, len(lapsed))
 	x.proposeEach(ctx, len(lapsed), func(k int) (cloakroom.ShardID, command.Command) {
 		subject, _ := command.DecodeSubject(records.At(2 * lapsed[k]))
@@ -217,20 +231,28 @@ func (x *reserver) newVersions(ctx context.Context, hits []store.Position, lapse
 			errs[k] = unique.ErrContended
 		}
 	})
-	return cmp.Or(errs...)
+	return firstError(errs)
 }
 
 // taken reports whether a person other than the item's has the value.
 func (x *reserver) taken(v *uniqueValue) bool {
-	return slices.ContainsFunc(x.holders[v.token], func(h holder) bool { return !x.isOwn(v, &h) && h.Token != x.w.drafts[v.item].from })
+	return slices.ContainsFunc(x.holders[v.token], func(h holder) bool {
+		return !x.isOwn(v, &h) && h.Token != x.w.drafts[v.item].from
+	})
 }
 
 // isOwn reports whether h is the person of v's item. The item may name the holder by an alias or source that
 // the write has not resolved yet: the shard refuses that write, and it is retried.
 func (x *reserver) isOwn(v *uniqueValue, h *holder) bool {
 	own := x.w.drafts[v.item].command.Subject
-	for i := 0; i < h.record.Links.Len() && !h.awaitsErasure; i++ { // a holder who awaits erasure can lose the source at any time
-		if _, link := h.record.Links.At(i); link == own || x.w.person != nil && !x.w.person.Known && link == x.w.person.Handle {
+	if h.awaitsErasure { // such a holder can lose the source at any time, so the links do not count
+		return h.Token == own
+	}
+	p := x.w.person
+	for i := range h.record.Links.Len() {
+		_, link := h.record.Links.At(i)
+		isOwnSource := p != nil && !p.Known && link == p.Handle
+		if link == own || isOwnSource {
 			return true
 		}
 	}

@@ -14,7 +14,8 @@ import (
 // reportTaken charges and audits the items that were refused only because another person has their value.
 // Such a refusal reveals that somebody other than the item's person has the value.
 func (x *reserver) reportTaken(ctx context.Context) {
-	w, entry := x.w, x.w.entry
+	w := x.w
+	entry := w.entry
 	var items []int
 	var counted []cloakroom.Pseudonym
 	var fields policy.Fields
@@ -28,7 +29,8 @@ func (x *reserver) reportTaken(ctx context.Context) {
 		if d := &w.drafts[v.item]; d.existing {
 			subtle.XORBytes(question[:], question[:], d.command.Subject[:])
 		}
-		items, counted = append(items, v.item), append(counted, cloakroom.Pseudonym(question))
+		items = append(items, v.item)
+		counted = append(counted, cloakroom.Pseudonym(question))
 		fields.Add(v.field.Number)
 		for _, h := range x.holders[v.token] {
 			holders[h.Token] = true
@@ -40,8 +42,12 @@ func (x *reserver) reportTaken(ctx context.Context) {
 	for token := range holders {
 		w.Gate.Trail.ReportCanary(&entry.Entry, token)
 	}
-	entry.Action, entry.Fields, entry.Cleared = "unique-check", w.rules.Names(fields), nil
-	entry.Asked, entry.Found, entry.Subjects = len(items), len(holders), make([]cloakroom.Pseudonym, len(holders))
+	entry.Action = "unique-check"
+	entry.Fields = w.rules.Names(fields)
+	entry.Cleared = nil
+	entry.Asked = len(items)
+	entry.Found = len(holders)
+	entry.Subjects = make([]cloakroom.Pseudonym, len(holders))
 	defer clear(entry.Subjects)
 	err := w.Records.IDsOf(cloakroom.SubjectField, slices.Collect(maps.Keys(holders)), entry.Subjects)
 	if err == nil {
@@ -50,8 +56,10 @@ func (x *reserver) reportTaken(ctx context.Context) {
 	if err == nil {
 		err = w.chargeTaken(ctx, items, counted)
 	}
-	for i := 0; i < len(items) && err != nil; i++ {
-		w.results[items[i]].Err = err
+	if err != nil {
+		for _, item := range items {
+			w.results[item].Err = err
+		}
 	}
 }
 
@@ -65,7 +73,8 @@ func (w *write) chargeTaken(ctx context.Context, items []int, ids []cloakroom.Ps
 	unpaid := map[cloakroom.Pseudonym]bool{}
 	for _, id := range ids {
 		if !unpaid[id] {
-			distinct, unpaid[id] = append(distinct, id), true
+			distinct = append(distinct, id)
+			unpaid[id] = true
 		}
 	}
 	paid, over, err := w.Gate.ChargeSome(ctx, &w.entry, distinct)
@@ -75,9 +84,12 @@ func (w *write) chargeTaken(ctx context.Context, items []int, ids []cloakroom.Ps
 	for _, id := range distinct[:paid] {
 		delete(unpaid, id)
 	}
-	refusal, entry := *over, w.entry
+	refusal := *over
 	refusal.Oversized = false // a smaller batch would not fit either
-	entry.Asked, entry.Subjects, entry.Cleared = 0, nil, nil
+	entry := w.entry
+	entry.Asked = 0
+	entry.Subjects = nil
+	entry.Cleared = nil
 	for i, item := range items {
 		if unpaid[ids[i]] {
 			w.results[item].Err = &refusal

@@ -1,7 +1,6 @@
 package write
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -27,17 +26,29 @@ func (x *reserver) takeOver(ctx context.Context) {
 		}
 		taken := slices.DeleteFunc(slices.Clone(x.values[from:to]), func(v uniqueValue) bool { return !x.taken(&v) })
 		keeps := func(h holder) bool { return x.keepsValue(h, item) }
-		if !slices.ContainsFunc(taken, func(v uniqueValue) bool { return slices.ContainsFunc(x.holders[v.token], keeps) }) {
-			x.w.results[item].Err = cmp.Or(unwritten(x.free(ctx, taken)), unique.ErrContended)
+		isKept := func(v uniqueValue) bool { return slices.ContainsFunc(x.holders[v.token], keeps) }
+		if slices.ContainsFunc(taken, isKept) {
+			continue
+		}
+		if err := x.free(ctx, taken); err != nil {
+			x.w.results[item].Err = unwritten(err)
+		} else {
+			x.w.results[item].Err = unique.ErrContended // makes the item try again
 		}
 	}
 }
 
-// keepsValue reports whether h keeps a unique value that an item wants. Only a person without a legal hold loses it, and only
-// if they await erasure, or are provisional and in one of the caller's domains.
+// keepsValue reports whether h keeps a unique value that an item wants. Only a person without a legal hold loses it,
+// and only if they await erasure, or are provisional and in one of the caller's domains.
 func (x *reserver) keepsValue(h holder, item int) bool {
+	if h.record.Held {
+		return true
+	}
+	if h.awaitsErasure {
+		return false
+	}
 	yields := h.record.IsProvisional() && x.w.caller.Grant.Domains.Has(h.record.Domain) && !x.w.items[item].NoTakeover
-	return h.record.Held || !h.awaitsErasure && !yields
+	return !yields
 }
 
 // free removes values from their holders, unless a holder was claimed or changed meanwhile. The next attempt sees that.
@@ -49,8 +60,11 @@ func (x *reserver) free(ctx context.Context, values []uniqueValue) error {
 			if err != nil {
 				return err
 			}
-			entry.Action, entry.Fields, entry.Cleared = "unique-takeover", []string{v.field.Name}, []string{v.field.Name}
-			entry.Asked, entry.Subjects = 1, []cloakroom.Pseudonym{id}
+			entry.Action = "unique-takeover"
+			entry.Fields = []string{v.field.Name}
+			entry.Cleared = []string{v.field.Name}
+			entry.Asked = 1
+			entry.Subjects = []cloakroom.Pseudonym{id}
 			defer clear(entry.Subjects)
 			if err := x.w.Gate.Intent(ctx, &entry); err != nil {
 				return err
@@ -69,12 +83,21 @@ func (x *reserver) free(ctx context.Context, values []uniqueValue) error {
 	return nil
 }
 
+// removeValue removes a unique value from its holder, unless the holder has changed since it was read.
 func (x *reserver) removeValue(ctx context.Context, id cloakroom.Pseudonym, h *holder) error {
 	if h.awaitsErasure {
 		return x.w.Store.Release(ctx, id, h.record.Version, &h.stored)
 	}
-	c := command.Command{Kind: command.Expire, Provisional: true, Flags: command.HasExpected, Expected: h.record.Version, Value: command.NewVersion,
-		Subject: h.Token, SchemaEpoch: x.w.rules.View.Schema.Epoch, Fields: []command.Field{{Token: h.stored}}}
+	c := command.Command{
+		Kind:        command.Expire,
+		Provisional: true,
+		Flags:       command.HasExpected,
+		Expected:    h.record.Version,
+		Value:       command.NewVersion,
+		Subject:     h.Token,
+		SchemaEpoch: x.w.rules.View.Schema.Epoch,
+		Fields:      []command.Field{{Token: h.stored}},
+	}
 	_, _ = rand.Read(c.Version[:]) // never fails
 	results, _, err := x.w.Cluster.Propose(ctx, h.Shard, []command.Command{c})
 	if err == nil && results[0].Code != command.Done {

@@ -18,11 +18,13 @@ const reasonPseudonyms = "names a person with pseudonyms of too many domains"
 // at the request's consistency. If that read was stale, the shard refuses the write, and the retry reads
 // linearizably.
 func (w *write) findPerson(ctx context.Context) (err error) {
-	p, how := w.person, store.Consistency{Level: w.req.Level, Waits: w.waits}
+	p := w.person
+	how := store.Consistency{Level: w.req.Level, Waits: w.waits}
 	if w.retry {
 		how = store.Linearizable
 	}
-	p.domain, p.now = w.drafts[0].command.Domain, store.PersonState{}
+	p.domain = w.drafts[0].command.Domain
+	p.now = store.PersonState{}
 	if p.SourcePath, err = w.Store.Follow(ctx, how, w.Store.HandleOf(w.Source)); err != nil {
 		return err
 	}
@@ -55,8 +57,10 @@ func (w *write) readPersonState(ctx context.Context, how store.Consistency) (err
 	for _, v := range w.drafts[0].values {
 		fields = append(fields, v.field.Number)
 	}
-	if p.now, err = w.Store.StateOf(ctx, how, &p.SourcePath, fields...); err == nil && !p.now.Lives {
-		p.now, err = w.Store.StateOf(ctx, store.Linearizable, &p.SourcePath, fields...) // confirm it before replacing all fields
+	p.now, err = w.Store.StateOf(ctx, how, &p.SourcePath, fields...)
+	if err == nil && !p.now.Lives {
+		// Confirm it before replacing all fields.
+		p.now, err = w.Store.StateOf(ctx, store.Linearizable, &p.SourcePath, fields...)
 	}
 	return err
 }
@@ -77,7 +81,8 @@ func (w *write) drawPerson(ctx context.Context) (err error) {
 		}
 	}
 	p.ID, err = w.Records.Draw(w.Records.HandleSlot(p.Handle), w.Random)
-	p.Domain, p.callerID = p.domain, p.ID
+	p.Domain = p.domain
+	p.callerID = p.ID
 	if w.rules.View.Features().SourceTies() { // the first release cannot read a reference with an issuer
 		securemem.Do(func() { p.Issuer = w.Records.IssuerTag(p.ID, w.Source.Issuer) })
 	}
@@ -110,14 +115,18 @@ func (p *person) draft(c *command.Command) {
 	c.Domain = p.Domain
 	switch {
 	case !p.Known:
-		c.Kind, c.Flags = command.Bind, command.CreateOnly
+		c.Kind = command.Bind
+		c.Flags = command.CreateOnly
 	case p.idStored:
-		c.Kind, c.Flags = command.Put, command.ReplaceOnly
+		c.Kind = command.Put
+		c.Flags = command.ReplaceOnly
 	default:
-		c.Kind, c.Flags = command.Bind, command.ReplaceOnly
+		c.Kind = command.Bind
+		c.Flags = command.ReplaceOnly
 	}
 	if p.now.Lives { // the bind adds only the fields that the person lacked at that version
-		c.Flags, c.Expected = c.Flags|command.HasExpected|command.LaterExpiry, p.now.Version
+		c.Flags |= command.HasExpected | command.LaterExpiry
+		c.Expected = p.now.Version
 	}
 }
 

@@ -42,13 +42,18 @@ func (w *write) validate() (err error) {
 			faults = w.checkItem(i, faults)
 		}
 	})
-	if faults = w.checkSlowCount(faults); len(faults) > 0 {
+	faults = w.checkSlowCount(faults)
+	if len(faults) > 0 {
 		return slices.Clone(faults) // copy them out of the memory that Do erases
 	}
-	if w.waits, err = (opaque.Codec{Keys: w.Keys}).DecryptIndex(w.waits[:0], w.req.Index); err == nil && !w.audited {
+	w.waits, err = opaque.Codec{Keys: w.Keys}.DecryptIndex(w.waits[:0], w.req.Index)
+	if err != nil {
+		return err
+	}
+	if !w.audited {
 		_, w.entry.Purpose = w.rules.Purpose(w.req.Purpose)
 	}
-	return err
+	return nil
 }
 
 // checkSlowCount appends a fault if the request has too many slow values.
@@ -70,19 +75,23 @@ func (w *write) checkSlowCount(faults cloakroom.Faults) cloakroom.Faults {
 
 // checkItem appends the faults of item i to faults.
 func (w *write) checkItem(i int, faults cloakroom.Faults) cloakroom.Faults {
-	item, at := &w.items[i], w.faultItem(i)
+	item := &w.items[i]
+	at := w.faultItem(i)
 	total := 0
 	for j := range item.Fields {
-		v, f := &item.Fields[j], w.drafts[i].values[j].field
+		v := &item.Fields[j]
+		f := w.drafts[i].values[j].field
 		if f == nil && len(faults) < explainedFaults {
 			faults = append(faults, w.caller.UnknownField(at, v.Name))
 			continue
-		} else if f == nil {
+		}
+		if f == nil {
 			faults = append(faults, cloakroom.Fault{Item: at, Reason: access.ReasonUnknownField})
 			continue
 		}
-		if f.Type == directory.JSON && v.Kind == api.String {
-			v.Kind, v.Value = api.JSON, v.Raw // a JSON string is a JSON value like any other
+		if f.Type == directory.JSON && v.Kind == api.String { // a JSON string is a JSON value like any other
+			v.Kind = api.JSON
+			v.Value = v.Raw
 		}
 		total += f.StoredSize(len(v.Value))
 		if reason := w.checkValue(item, f, v); reason != "" {
@@ -119,12 +128,15 @@ func (w *write) checkValue(item *api.Deposit, f *access.Field, v *api.FieldValue
 	if reason := checkTTL(item, f); reason != "" {
 		return reason
 	}
-	if err := record.Check(f.RecordType, v.Value, f.MaxBytes); err != nil && f.Region != "" && len(v.Value) > 0 {
-		return "is not a valid phone number: want a whole number of " + f.Region + " with its area code, or + and the country code"
-	} else if err != nil {
-		return err.Error()
+	err := record.Check(f.RecordType, v.Value, f.MaxBytes)
+	if err == nil {
+		return ""
 	}
-	return ""
+	if f.Region != "" && len(v.Value) > 0 {
+		return "is not a valid phone number: want a whole number of " + f.Region +
+			" with its area code, or + and the country code"
+	}
+	return err.Error()
 }
 
 // checkTTL returns the reason why a field's ttl is invalid, or "". If the item has one ttl for all fields,

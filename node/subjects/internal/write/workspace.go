@@ -33,8 +33,8 @@ func (m *workspace) takeIDs() {
 	}
 }
 
-// token returns the record token of field f of draft i. The first call for a field computes its tokens for all drafts in one
-// pass, which is faster. One at a time, the tokens of three fields took 0.5 µs a person.
+// token returns the record token of field f of draft i. The first call for a field computes its tokens for all
+// drafts in one pass, which is faster. One at a time, the tokens of three fields took 0.5 µs a person.
 func (m *workspace) token(codec *record.Codec, f cloakroom.FieldNumber, i int) (cloakroom.Token, error) {
 	if column := slices.Index(m.columns, f); column >= 0 {
 		return m.tokens[column*len(m.ids)+i], nil
@@ -47,7 +47,8 @@ func (m *workspace) token(codec *record.Codec, f cloakroom.FieldNumber, i int) (
 	if cap(tokens) > cap(m.tokens) {
 		clear(m.tokens)
 	}
-	m.columns, m.tokens = append(m.columns, f), tokens
+	m.columns = append(m.columns, f)
+	m.tokens = tokens
 	return tokens[made+i], nil
 }
 
@@ -77,7 +78,8 @@ func (p *workspaces) put(m *workspace) {
 	resize(&m.encrypted, 0)
 	resize(&m.commands, 0)
 	m.takeIDs() // wipes the ids and tokens, since no drafts are left
-	if cap(m.values) <= keptFields && cap(m.tokens) <= keptFields && cap(m.fields) <= keptFields && cap(m.encrypted) <= keptEncrypted {
+	longestList := max(cap(m.values), cap(m.tokens), cap(m.fields))
+	if longestList <= keptFields && cap(m.encrypted) <= keptEncrypted {
 		p.idle.Put(m)
 	}
 }

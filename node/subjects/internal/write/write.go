@@ -76,7 +76,8 @@ type Operation struct {
 
 // Write stores the items and fills results, which must have the same length. The items point into the guarded
 // request body. The write does not copy their values.
-func (wr *Writer) Write(ctx context.Context, req *api.Request, op *Operation, items []api.Deposit, results []api.Deposited) error {
+func (wr *Writer) Write(ctx context.Context, req *api.Request, op *Operation, items []api.Deposit,
+	results []api.Deposited) error {
 	w := wr.begin(req, op, items, results)
 	defer w.end()
 	err := w.attempt(ctx)
@@ -131,10 +132,12 @@ func (w *write) audit(ctx context.Context) error {
 	w.entry.Subjects = make([]cloakroom.Pseudonym, len(w.drafts))
 	var cleared policy.Fields
 	for i := range w.drafts {
-		w.entry.Subjects[i], cleared = w.drafts[i].callerID, cleared.Or(w.drafts[i].cleared)
+		w.entry.Subjects[i] = w.drafts[i].callerID
+		cleared = cleared.Or(w.drafts[i].cleared)
 	}
 	w.entry.Cleared = w.rules.Names(cleared)
-	w.audited, w.auditErr = true, w.Gate.Intent(ctx, &w.entry)
+	w.auditErr = w.Gate.Intent(ctx, &w.entry)
+	w.audited = true
 	return w.auditErr
 }
 
@@ -155,14 +158,16 @@ func (w *write) shouldRetry(ctx context.Context, err error, retries int) bool {
 // again too, because the numbers of its purposes and fields depend on the schema.
 func (w *write) refreshRules(ctx context.Context, cause error) error {
 	w.retry = w.audited
-	if errors.Is(cause, cloakroom.ErrStaleSchema) || !w.audited && !errors.Is(cause, errDerived) {
+	needsNewerSchema := !w.audited && !errors.Is(cause, errDerived) // see shouldRetry
+	if needsNewerSchema || errors.Is(cause, cloakroom.ErrStaleSchema) {
 		w.Access.AwaitSchema(ctx, w.rules)
 	}
 	c, known := w.caller.Under(w.Access.Rules())
 	if !known {
 		return cloakroom.ErrDenied // the bearer token was revoked in the meantime
 	}
-	w.caller, w.rules = c, c.Rules
+	w.caller = c
+	w.rules = c.Rules
 	return nil
 }
 
