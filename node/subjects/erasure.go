@@ -33,7 +33,8 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
 	if c.OnlySchedules() {
-		entry.Denial, err = policy.Denial{}, errOnlySchedules
+		entry.Denial = policy.Denial{}
+		err = errOnlySchedules
 	} else if err == nil && c.LacksFields {
 		err = c.LacksFieldsError()
 	}
@@ -53,13 +54,15 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 // erasureReceipt signs the receipt for the tombstone in result.
 func (s *Service) erasureReceipt(id cloakroom.Pseudonym, result command.Result) []byte {
 	body := s.receiptOf(id, result.Expiry, s.store.VersionIn(result.Domain, result.Version))
-	body.BlockedSources, body.Unknown = sourcesBlocked(result.Version), result.Version == unknownVersion
+	body.BlockedSources = sourcesBlocked(result.Version)
+	body.Unknown = result.Version == unknownVersion
 	return s.sign(contextReceipt, body)
 }
 
 // FilesReceipt returns a signed statement that no file of the cluster holds an erased subject any more. If
 // some nodes have not confirmed that yet, it returns their number instead.
-func (s *Service) FilesReceipt(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
+func (s *Service) FilesReceipt(ctx context.Context, req *api.Request,
+	id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
 	c := req.Caller.(*access.Caller)
 	entry, _, err := s.authorizePerson(req, "receipt", c.FirstGranted(policy.Erase, policy.ScheduleErase), nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
@@ -76,14 +79,21 @@ func (s *Service) FilesReceipt(ctx context.Context, req *api.Request, id cloakro
 
 // eraseAndConfirm performs all steps of an erasure. It does so for an already erased subject too, because
 // the earlier call may not have finished.
-func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *access.Caller, id cloakroom.Pseudonym) (command.Result, error) {
+func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *access.Caller,
+	id cloakroom.Pseudonym) (command.Result, error) {
 	e := &erasure{req: req, caller: c, id: id}
 	done, err := s.proposeErase(ctx, e)
-	for try := 1; try < store.MaxRetries && (errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errKeepsChanging)); try++ {
+	for try := 1; try < store.MaxRetries; try++ {
+		retryable := errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errKeepsChanging)
+		if !retryable {
+			break
+		}
 		done, err = s.proposeErase(ctx, e)
 	}
-	if len(e.blocks) > 0 && (errors.Is(err, cloakroom.ErrHeld) || errors.Is(err, cloakroom.ErrVersion)) {
-		_ = s.flags.Commit(ctx, directory.SetFlags{Lift: e.blocks}) // a leftover block has no effect while the person exists
+	refused := errors.Is(err, cloakroom.ErrHeld) || errors.Is(err, cloakroom.ErrVersion)
+	if refused && len(e.blocks) > 0 {
+		// A leftover block has no effect while the person exists.
+		_ = s.flags.Commit(ctx, directory.SetFlags{Lift: e.blocks})
 	}
 	if err != nil {
 		return done.Result, err
@@ -96,7 +106,8 @@ func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *acce
 	s.store.RemoveForwards(ctx, e.references)
 	s.flags.Remove(ctx, &e.person)
 	done.Domain = e.person.Domain // domain of the pseudonym that the caller named
-	if req.BlockSource && (e.blocks == nil || sourcesBlocked(done.Version) == nil) {
+	blockedNow := e.blocks != nil && sourcesBlocked(done.Version) != nil
+	if req.BlockSource && !blockedNow {
 		return done.Result, s.checkStillBlocked(&done, rows)
 	}
 	return done.Result, nil
@@ -140,34 +151,42 @@ func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) 
 	}
 	if !base.VisibleTo(c) {
 		// A subject that may be lost can still be erased, so that no import brings it back.
-		granted := false
-		base.Domain, granted = c.Grant.Domains.First()
-		if err := s.store.NotFoundError(e.id); !errors.Is(err, store.ErrMayBeLost) || !base.Record.IsZero() || !granted || e.req.HasIfMatch {
-			return erased{}, err
+		notFound := s.store.NotFoundError(e.id)
+		mayBeLost := errors.Is(notFound, store.ErrMayBeLost) && base.Record.IsZero()
+		domain, hasDomain := c.Grant.Domains.First()
+		if !mayBeLost || !hasDomain || e.req.HasIfMatch {
+			return erased{}, notFound
 		}
+		base.Domain = domain
 	}
 	if e.person, err = s.flags.Locate(base); err != nil {
 		return erased{}, err
 	}
-	if !base.Record.Erased && s.flags.Held(&e.person) { // check the directory: a shard that lost the person has lost the hold too
+	// Check the directory: a shard that lost the person has lost the hold too.
+	if !base.Record.Erased && s.flags.Held(&e.person) {
 		return erased{}, cloakroom.ErrHeld
 	}
 	if err := s.writer.ChargeErasure(ctx, c, e.id, &base); err != nil {
 		return erased{}, err
 	}
-	e.references, _ = s.store.ReferencesOf(ctx, &base) // only for RemoveForwards, so a failure must not stop the erasure
+	// The references are only for RemoveForwards, so a failure must not stop the erasure.
+	e.references, _ = s.store.ReferencesOf(ctx, &base)
 	if e.req.BlockSource {
 		return s.eraseAndBlock(ctx, e)
 	}
 	return s.eraseOnce(ctx, e)
 }
 
+// eraseOnce builds the erase command for e.person, and proposes it without a retry.
 func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
-	req, base, rules := e.req, e.person.Subject, s.access.Rules()
+	req := e.req
+	base := e.person.Subject
+	rules := s.access.Rules()
 	c, err := s.store.RemoveAll(rules, base.ID, command.Erase)
-	if err == nil {
-		c.Version, c.KeyTag, err = s.writer.ErasureVersion(req, e.id)
+	if err != nil {
+		return erased{}, err
 	}
+	c.Version, c.KeyTag, err = s.writer.ErasureVersion(req, e.id)
 	if err != nil {
 		return erased{}, err
 	}
@@ -177,13 +196,15 @@ func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
 	}
 	if e.blocks != nil {
 		c.Flags |= command.HasExpected
-		c.Expected, c.Version = base.Record.Version, versionBlocking(len(e.blocks))
+		c.Expected = base.Record.Version
+		c.Version = versionBlocking(len(e.blocks))
 	}
 	return s.applyErase(ctx, rules, &e.person, c)
 }
 
 // applyErase proposes the erase command c, which was built under rules.
-func (s *Service) applyErase(ctx context.Context, rules *access.Rules, base *flags.Person, c command.Command) (erased, error) {
+func (s *Service) applyErase(ctx context.Context, rules *access.Rules, base *flags.Person,
+	c command.Command) (erased, error) {
 	if rules.View.Features().LedgerTombstones() {
 		c.Flags |= command.LinkTombstones
 	}
@@ -216,7 +237,8 @@ func eraseUnknown(erase command.Command, domain cloakroom.Domain) []command.Comm
 	made := command.Command{Kind: command.Put, Flags: command.CreateOnly, Domain: domain,
 		SchemaEpoch: erase.SchemaEpoch, Subject: erase.Subject, Version: erase.Version}
 	made.Version[0]++
-	erase.Flags, erase.Expected = erase.Flags|command.HasExpected, made.Version
+	erase.Flags |= command.HasExpected
+	erase.Expected = made.Version
 	return []command.Command{made, erase}
 }
 
@@ -227,28 +249,33 @@ func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Era
 	if !s.cluster.Directory().Features().LedgerTombstones() {
 		return rows, nil
 	}
-	for i := 0; i < len(rows); i++ {
+	for i := 0; i < len(rows); i++ { // rows grows as links are found
 		var records command.Records
-		if err := s.cluster.Read(ctx, done.at.Shard, cloakroom.Lease, done.at, []cloakroom.Token{rows[i].Subject}, &records); err != nil {
+		tokens := []cloakroom.Token{rows[i].Subject}
+		if err := s.cluster.Read(ctx, done.at.Shard, cloakroom.Lease, done.at, tokens, &records); err != nil {
 			return nil, err
 		}
-		mark, err := command.DecodeSubject(records.At(0))
-		if err != nil || !mark.Erased {
+		tombstone, err := command.DecodeSubject(records.At(0))
+		if err != nil || !tombstone.Erased {
 			return nil, errors.New("the shard has lost the mark since")
 		}
-		rows[i].Version, rows[i].Domain = mark.Version, mark.Domain
-		for k := range mark.Links.Len() {
-			if _, kin := mark.Links.At(k); !slices.ContainsFunc(rows, func(e directory.Erasure) bool { return e.Subject == kin }) {
-				rows = append(rows, directory.Erasure{Subject: kin, At: rows[0].At})
+		rows[i].Version = tombstone.Version
+		rows[i].Domain = tombstone.Domain
+		for k := range tombstone.Links.Len() {
+			_, linked := tombstone.Links.At(k)
+			listed := slices.ContainsFunc(rows, func(e directory.Erasure) bool { return e.Subject == linked })
+			if !listed {
+				rows = append(rows, directory.Erasure{Subject: linked, At: rows[0].At})
 			}
 		}
 	}
 	return rows, nil
 }
 
-// EraseFields erases fields as a PATCH with null does, and returns a signed receipt. For each of names, it also erases the
-// retired fields that once had that name.
-func (r Rights) EraseFields(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, names [][]byte) ([]byte, error) {
+// EraseFields erases fields as a PATCH with null does, and returns a signed receipt. For each of names, it also
+// erases the retired fields that once had that name.
+func (r Rights) EraseFields(ctx context.Context, req *api.Request, id cloakroom.Pseudonym,
+	names [][]byte) ([]byte, error) {
 	if req.Caller.(*access.Caller).OnlySchedules() {
 		return nil, r.s.access.Refuse(access.NewEntry(req, string(policy.Update)), errOnlyClears)
 	}
@@ -256,13 +283,15 @@ func (r Rights) EraseFields(ctx context.Context, req *api.Request, id cloakroom.
 	for _, name := range req.Caller.(*access.Caller).WithRetired(names) {
 		item.Fields = append(item.Fields, api.FieldValue{Name: []byte(name), Kind: api.Null})
 	}
-	req.IdempotencyKey = nil // if the shard took this for a retry, it would erase nothing, and the receipt could be false
+	// If the shard took this for a retry, it would erase nothing, and the receipt could be false.
+	req.IdempotencyKey = nil
 	op := write.Operation{Action: policy.Update, Receipt: true}
 	result, err := r.s.writeOne(ctx, req, &op, item)
 	if err != nil {
 		return nil, err
 	}
 	body := r.s.receiptOf(id, uint32(r.s.now().Unix()), result.Version)
-	body.Statement, body.Fields = "fields no longer served", op.FieldNames
+	body.Statement = "fields no longer served"
+	body.Fields = op.FieldNames
 	return r.s.sign(contextFields, body), nil
 }

@@ -81,7 +81,8 @@ func (s *Service) cancelErasures(ctx context.Context, ids []cloakroom.Pseudonym)
 			lift = append(lift, done[i].Lifted...)
 		}
 		for _, token := range p.Tokens() {
-			subjects, owners = append(subjects, store.Position{Shard: view.ShardOf(p.Slot), Token: token}), append(owners, &done[i])
+			subjects = append(subjects, store.Position{Shard: view.ShardOf(p.Slot), Token: token})
+			owners = append(owners, &done[i])
 		}
 	}
 	defer s.cluster.AnnounceUndo(ctx)
@@ -92,6 +93,13 @@ func (s *Service) cancelErasures(ctx context.Context, ids []cloakroom.Pseudonym)
 	if err := s.cluster.SettleView(ctx, epoch); err != nil {
 		return done, flags.Unconfirmed(err)
 	}
+	return done, s.finishCancellations(ctx, subjects, owners)
+}
+
+// finishCancellations gives each subject a new version, which makes an erasure in flight fail. It then reads
+// subjects[k], and notes in owners[k] whether the person was erased after all, or has lost a value or a source.
+func (s *Service) finishCancellations(ctx context.Context, subjects []store.Position,
+	owners []*store.Cancellation) error {
 	s.store.ProposeToShards(ctx, len(subjects),
 		func(k int) (cloakroom.ShardID, command.Command) {
 			return subjects[k].Shard, store.NewRelease(subjects[k].Token)
@@ -99,15 +107,19 @@ func (s *Service) cancelErasures(ctx context.Context, ids []cloakroom.Pseudonym)
 		func(k int, _ command.Result, err error) { owners[k].Err = flags.Unconfirmed(err) })
 	records, err := s.store.ReadScattered(ctx, store.Linearizable, subjects)
 	if err != nil {
-		return done, flags.Unconfirmed(err)
+		return flags.Unconfirmed(err)
 	}
 	for k, owner := range owners {
 		head, _ := command.DecodeSubject(records.At(k)) // a lost person has no record
-		owner.ValueTaken = owner.ValueTaken || head.SignUp&command.ValueTaken != 0
-		owner.SourcesTaken = owner.SourcesTaken || head.SignUp&command.SourcesTaken != 0
+		if head.SignUp&command.ValueTaken != 0 {
+			owner.ValueTaken = true
+		}
+		if head.SignUp&command.SourcesTaken != 0 {
+			owner.SourcesTaken = true
+		}
 		if head.Erased {
 			owner.Err = errTooLate
 		}
 	}
-	return done, nil
+	return nil
 }

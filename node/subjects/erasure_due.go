@@ -16,7 +16,8 @@ import (
 
 // eraseDue carries out the scheduled erasures of a shard that this node leads. A person's flags are lifted last, so the
 // next sweep completes an erasure that has failed halfway.
-func (s *Service) eraseDue(ctx context.Context, shard cloakroom.ShardID, due func(at uint32, delay time.Duration) bool) error {
+func (s *Service) eraseDue(ctx context.Context, shard cloakroom.ShardID,
+	due func(at uint32, delay time.Duration) bool) error {
 	view := s.cluster.Directory()
 	if view.Flags.Count(directory.ScheduledErasure) == 0 {
 		return nil
@@ -26,10 +27,16 @@ func (s *Service) eraseDue(ctx context.Context, shard cloakroom.ShardID, due fun
 			continue
 		}
 		for _, f := range view.Flags.In(slot) {
-			if f.Kind != directory.ScheduledErasure || !due(view.EraseAt(&f), time.Duration(f.Due-f.Since)*time.Second) {
+			if f.Kind != directory.ScheduledErasure {
 				continue
 			}
-			if err := s.eraseFlagged(ctx, f); err != nil && !errors.Is(err, cloakroom.ErrHeld) && !errors.Is(err, cloakroom.ErrVersion) {
+			delay := time.Duration(f.Due-f.Since) * time.Second
+			if !due(view.EraseAt(&f), delay) {
+				continue
+			}
+			err := s.eraseFlagged(ctx, f)
+			heldOrChanged := errors.Is(err, cloakroom.ErrHeld) || errors.Is(err, cloakroom.ErrVersion)
+			if err != nil && !heldOrChanged {
 				return err
 			}
 		}
@@ -43,7 +50,8 @@ func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
 	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 	defer cancel()
 	first := cloakroom.Token(flag.Token)
-	for _, token := range append([]cloakroom.Token{first}, s.cluster.Directory().Flags.Linked(flag.Slot, first)...) {
+	linked := s.cluster.Directory().Flags.Linked(flag.Slot, first)
+	for _, token := range append([]cloakroom.Token{first}, linked...) {
 		id, err := s.records.IDOf(cloakroom.SubjectField, token)
 		if err != nil {
 			return err
@@ -68,8 +76,10 @@ func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
 		}
 		s.store.RemoveForwards(ctx, references)
 		if token == first { // audit entries for the aliases would show which pseudonyms are one person
-			if err := s.gate.Trail.Write(ctx, &audit.Entry{Action: "erase-scheduled", Asked: 1, Found: 1, Outcome: "ok"}, []cloakroom.Pseudonym{id}); err != nil {
-				s.log.Warn("an erasure could not be recorded", "error", err) // a broken audit log must not delay erasures
+			entry := audit.Entry{Action: "erase-scheduled", Asked: 1, Found: 1, Outcome: "ok"}
+			if err := s.gate.Trail.Write(ctx, &entry, []cloakroom.Pseudonym{id}); err != nil {
+				// A broken audit log must not delay erasures.
+				s.log.Warn("an erasure could not be recorded", "error", err)
 			}
 		}
 	}
@@ -84,16 +94,20 @@ func (s *Service) eraseVersion(ctx context.Context, p *flags.Person) error {
 	if err != nil {
 		return err
 	}
-	c.Flags, c.Expected = command.HasExpected, p.Record.Version
+	c.Flags = command.HasExpected
+	c.Expected = p.Record.Version
 	_, _ = rand.Read(c.Version[:]) // never fails
-	if blocks, err := s.flags.BlocksOwned(ctx, p); err != nil {
+	blocks, err := s.flags.BlocksOwned(ctx, p)
+	if err != nil {
 		return err
-	} else if len(blocks) > 0 {
+	}
+	if len(blocks) > 0 {
 		c.Version = versionBlocking(len(blocks))
 	}
 	done, err := s.applyErase(ctx, rules, p, c)
-	if err == nil {
-		_, err = s.confirm(ctx, &done)
+	if err != nil {
+		return err
 	}
+	_, err = s.confirm(ctx, &done)
 	return err
 }

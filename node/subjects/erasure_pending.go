@@ -20,7 +20,8 @@ type pendingList struct {
 	Next     int             `json:"next,omitempty"` // where the next page begins; 0 on the last
 }
 
-// PendingErasures lists the people of the caller's domains who await erasure, from a cursor on. A page ends with a whole group.
+// PendingErasures lists the people of the caller's domains who await erasure, from a cursor on. A page ends with a
+// whole group.
 func (r Rights) PendingErasures(ctx context.Context, req *api.Request, from int) ([]byte, error) {
 	c := req.Caller.(*access.Caller)
 	entry, err := r.s.access.AuthorizeAction(req, c, policy.Rights)
@@ -29,8 +30,10 @@ func (r Rights) PendingErasures(ctx context.Context, req *api.Request, from int)
 	}
 	entry.Action = "pending-erasures"
 	defer func() { clear(entry.Subjects) }()
-	view, list := r.s.cluster.Directory(), pendingList{Erasures: []erasureStatus{}}
-	groups := r.groupErasures(view, c.Grant.Domains, view.Features().HashedErasurePages() || from > cloakroom.Slots)
+	view := r.s.cluster.Directory()
+	list := pendingList{Erasures: []erasureStatus{}}
+	hashed := view.Features().HashedErasurePages() || from > cloakroom.Slots
+	groups := r.groupErasures(view, c.Grant.Domains, hashed)
 	for at := from; at < len(groups); at++ {
 		if len(list.Erasures) >= maxListed { // counting hidden people too would reveal their number
 			list.Next = at
@@ -42,7 +45,8 @@ func (r Rights) PendingErasures(ctx context.Context, req *api.Request, from int)
 				return nil, r.s.access.Refuse(entry, err)
 			}
 			if visible {
-				list.Erasures, entry.Subjects = append(list.Erasures, status), append(entry.Subjects, status.ID)
+				list.Erasures = append(list.Erasures, status)
+				entry.Subjects = append(entry.Subjects, status.ID)
 			}
 		}
 	}
@@ -52,17 +56,21 @@ func (r Rights) PendingErasures(ctx context.Context, req *api.Request, from int)
 	return mustJSON(list), r.s.gate.Record(ctx, &entry, nil, nil)
 }
 
-// groupErasures returns the scheduled erasures by cursor. That is the person's slot, which is the same in all domains, or else a keyed hash
-// of their token and the domains. The hashes are numbered after the slots, so the cursor of a lower level skips nobody.
+// groupErasures returns the scheduled erasures by cursor. That is the person's slot, which is the same in all
+// domains, or else a keyed hash of their token and the domains. The hashes are numbered after the slots, so the
+// cursor of a lower level skips nobody.
 func (r Rights) groupErasures(view *directory.View, domains policy.Domains, hashed bool) [][]*directory.Flag {
-	groups, salt := make([][]*directory.Flag, 2*cloakroom.Slots), domains.Hash()
+	groups := make([][]*directory.Flag, 2*cloakroom.Slots)
+	salt := domains.Hash()
 	for slot := range cloakroom.Slot(cloakroom.Slots) {
 		var inputs []cloakroom.Pseudonym
-		for i, list := 0, view.Flags.In(slot); i < len(list); i++ {
+		list := view.Flags.In(slot)
+		for i := range list {
 			if list[i].Kind == directory.ScheduledErasure {
 				var input cloakroom.Pseudonym
 				subtle.XORBytes(input[:], list[i].Token[:], salt[:])
-				groups[slot], inputs = append(groups[slot], &list[i]), append(inputs, input)
+				groups[slot] = append(groups[slot], &list[i])
+				inputs = append(inputs, input)
 			}
 		}
 		if hashed && len(inputs) > 0 {
@@ -81,19 +89,27 @@ func (r Rights) groupErasures(view *directory.View, domains policy.Domains, hash
 }
 
 // pendingErasure describes a scheduled erasure, under a pseudonym that c may see.
-func (r Rights) pendingErasure(ctx context.Context, c *access.Caller, f *directory.Flag) (status erasureStatus, visible bool, _ error) {
+func (r Rights) pendingErasure(ctx context.Context, c *access.Caller,
+	f *directory.Flag) (status erasureStatus, visible bool, _ error) {
 	p, err := r.s.flags.ByToken(ctx, cloakroom.Token(f.Token))
 	if err != nil {
 		return status, false, err
 	}
-	status = erasureStatus{ID: p.ID, State: "scheduled", ScheduledAt: dates.FromUnix(f.Since), EraseAt: dates.FromUnix(r.s.cluster.Directory().EraseAt(f)), Held: p.Record.Held,
-		Replaced: f.First != directory.ID{}}
+	status = erasureStatus{
+		ID:          p.ID,
+		State:       "scheduled",
+		ScheduledAt: dates.FromUnix(f.Since),
+		EraseAt:     dates.FromUnix(r.s.cluster.Directory().EraseAt(f)),
+		Held:        p.Record.Held,
+		Replaced:    f.First != directory.ID{},
+	}
 	if p.Record.IsZero() { // the domain of a lost person is unknown
 		return status, c.CoversAllDomains(), nil
 	}
 	status.ID, visible, err = r.s.store.PseudonymWhere(ctx, &p.Subject, c.Grant.Domains.Has)
 	if seesOnlyDays(c, &p) || status.ID != p.ID {
-		status.ScheduledAt, status.EraseAt = status.ScheduledAt.Truncate(dates.Day), status.EraseAt.Truncate(dates.Day)
+		status.ScheduledAt = status.ScheduledAt.Truncate(dates.Day)
+		status.EraseAt = status.EraseAt.Truncate(dates.Day)
 	}
 	return status, visible, err
 }

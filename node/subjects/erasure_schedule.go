@@ -18,12 +18,17 @@ import (
 )
 
 var (
-	errScheduleLevel = cloakroom.Because(cloakroom.ErrConflict, "a scheduled erasure needs level 4: an operator runs 'cloakroom settings set level 4'")
-	errBlockLevel    = cloakroom.Because(cloakroom.ErrConflict, "a scheduled erasure that blocks sources needs level 5: an operator runs 'cloakroom settings set level 5'")
+	errScheduleLevel = cloakroom.Because(cloakroom.ErrConflict,
+		"a scheduled erasure needs level 4: an operator runs 'cloakroom settings set level 4'")
+	errBlockLevel = cloakroom.Because(cloakroom.ErrConflict,
+		"a scheduled erasure that blocks sources needs level 5: an operator runs 'cloakroom settings set level 5'")
 	errOnlySchedules = cloakroom.Because(cloakroom.ErrDenied,
-		"this token erases only with a delay: schedule the erasure, with POST /v1/subjects/{id}/erasure or 'cloakroom erase --schedule'")
-	errBlockNeedsErase = cloakroom.Because(cloakroom.ErrDenied, "blocking sources takes a grant with the action erase, and this token erases only with a delay")
-	errOnlyClears      = cloakroom.Because(cloakroom.ErrDenied, "this token erases only with a delay, so it gets no receipt for a field: set the field to null in a PATCH")
+		"this token erases only with a delay: schedule the erasure, "+
+			"with POST /v1/subjects/{id}/erasure or 'cloakroom erase --schedule'")
+	errBlockNeedsErase = cloakroom.Because(cloakroom.ErrDenied,
+		"blocking sources takes a grant with the action erase, and this token erases only with a delay")
+	errOnlyClears = cloakroom.Because(cloakroom.ErrDenied,
+		"this token erases only with a delay, so it gets no receipt for a field: set the field to null in a PATCH")
 )
 
 // erasureStatus is the answer of the calls about a scheduled erasure.
@@ -38,7 +43,7 @@ type erasureStatus struct {
 	SourcesTaken bool `json:"sources_taken,omitempty"`
 
 	ScheduledAt    time.Time             `json:"scheduled_at,omitzero"` // only in the list of pending erasures
-	Replaced       bool                  `json:"replaced,omitempty"`    // taking a source back has scheduled the erasure
+	Replaced       bool                  `json:"replaced,omitempty"`    // scheduled by taking a source back
 	BlockedSources *int                  `json:"blocked_sources,omitempty"`
 	SecondErased   bool                  `json:"second_erased,omitempty"`
 	TakenFrom      []cloakroom.Pseudonym `json:"taken_from,omitempty"`
@@ -49,7 +54,8 @@ type erasureStatus struct {
 // ScheduleErasure hides a person on every node, and has them erased after the delay of the caller's grant. A repeated
 // call keeps the first date.
 func (r Rights) ScheduleErasure(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
-	s, c := r.s, req.Caller.(*access.Caller)
+	s := r.s
+	c := req.Caller.(*access.Caller)
 	action := c.FirstGranted(policy.ScheduleErase, policy.Erase)
 	if req.BlockSource { // as for a block by itself
 		action = policy.Erase
@@ -57,16 +63,11 @@ func (r Rights) ScheduleErasure(ctx context.Context, req *api.Request, id cloakr
 	entry, _, err := s.authorizePerson(req, "schedule-erase", action, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
-	switch {
-	case req.BlockSource && c.OnlySchedules():
-		entry.Denial, err = policy.Denial{}, errBlockNeedsErase
-	case err != nil:
-	case c.LacksFields:
-		err = c.LacksFieldsError()
-	case !c.Rules.View.Features().ScheduledErasure():
-		err = errScheduleLevel
-	case req.BlockSource && !c.Rules.View.Features().ScheduledBlocks():
-		err = errBlockLevel
+	if req.BlockSource && c.OnlySchedules() {
+		entry.Denial = policy.Denial{}
+		err = errBlockNeedsErase
+	} else if err == nil {
+		err = checkCanSchedule(c, req.BlockSource)
 	}
 	if err != nil {
 		return nil, s.access.Refuse(entry, err)
@@ -75,26 +76,44 @@ func (r Rights) ScheduleErasure(ctx context.Context, req *api.Request, id cloakr
 		return nil, err
 	}
 	var status []byte
-	if err = s.schedule(ctx, req, c, id); err == nil || errors.Is(err, cloakroom.ErrErased) {
+	err = s.schedule(ctx, req, c, id)
+	if err == nil || errors.Is(err, cloakroom.ErrErased) {
 		status, err = s.erasureStatus(ctx, c, id, req.BlockSource)
 		err = flags.Unconfirmed(err)
 	}
 	return status, s.gate.Finish(&entry, err)
 }
 
+// checkCanSchedule refuses a scheduled erasure if the grant of c lacks fields, or the cluster level is too low.
+func checkCanSchedule(c *access.Caller, blockSource bool) error {
+	switch {
+	case c.LacksFields:
+		return c.LacksFieldsError()
+	case !c.Rules.View.Features().ScheduledErasure():
+		return errScheduleLevel
+	case blockSource && !c.Rules.View.Features().ScheduledBlocks():
+		return errBlockLevel
+	}
+	return nil
+}
+
+// schedule places the flag of a scheduled erasure, and the blocks that req asks for. If the person already awaits
+// erasure, it places them again without a charge, because the earlier call may not have finished.
 func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Caller, id cloakroom.Pseudonym) error {
 	p, err := s.findVisible(ctx, c, id)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case p.Record.Erased:
+	}
+	if p.Record.Erased {
 		return cloakroom.ErrErased
-	case s.store.AwaitsErasure(p.ID): // the earlier call may not have finished
-	case p.Record.Held, s.flags.Held(&p):
-		return cloakroom.ErrHeld
-	case req.HasIfMatch && req.IfMatch != s.store.VersionIn(p.Domain, p.Record.Version):
-		return cloakroom.ErrVersion
-	default:
+	}
+	if !s.store.AwaitsErasure(p.ID) {
+		if p.Record.Held || s.flags.Held(&p) {
+			return cloakroom.ErrHeld
+		}
+		if req.HasIfMatch && req.IfMatch != s.store.VersionIn(p.Domain, p.Record.Version) {
+			return cloakroom.ErrVersion
+		}
 		if err := s.writer.ChargeErasure(ctx, c, id, &p.Subject); err != nil {
 			return err
 		}
@@ -121,8 +140,10 @@ func (s *Service) findVisible(ctx context.Context, c *access.Caller, id cloakroo
 
 // ErasureStatus says whether a person's erasure is scheduled, or returns its receipt.
 func (r Rights) ErasureStatus(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
-	s, c := r.s, req.Caller.(*access.Caller)
-	entry, _, err := s.authorizePerson(req, "receipt", c.FirstGranted(policy.ScheduleErase, policy.Erase, policy.Rights), nil)
+	s := r.s
+	c := req.Caller.(*access.Caller)
+	action := c.FirstGranted(policy.ScheduleErase, policy.Erase, policy.Rights)
+	entry, _, err := s.authorizePerson(req, "receipt", action, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
 	if err != nil {
@@ -135,22 +156,30 @@ func (r Rights) ErasureStatus(ctx context.Context, req *api.Request, id cloakroo
 	return status, err
 }
 
-// erasureStatus describes a person's erasure. If blocking is set, it says how many sources are blocked even if there are none.
-func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym, blocking bool) ([]byte, error) {
-	view := s.cluster.Directory() // before the read: an erasure lifts its flag last, so we see the flag or the tombstone
+// erasureStatus describes a person's erasure. If blocking is set, it says how many sources are blocked even if there
+// are none.
+func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym,
+	blocking bool) ([]byte, error) {
+	// Take the view before the read: an erasure lifts its flag last, so we see the flag or the tombstone.
+	view := s.cluster.Directory()
 	p, err := s.flags.Find(ctx, c, id)
 	if err != nil {
 		return nil, err
 	}
 	status := erasureStatus{ID: id, State: "none"}
 	if p.Record.Erased {
-		// The erasure may have stopped before it was in the ledger and on all replicas. A receipt needs both, so repeat it.
+		// The erasure may have stopped before it was in the ledger and on all replicas. A receipt needs both, so
+		// repeat it.
 		if err := s.eraseVersion(ctx, &p); err != nil {
 			return nil, err
 		}
-		status.State, status.Receipt = "erased", s.erasureReceipt(id, command.Result{Version: p.Record.Version, Expiry: p.Record.Expiry, Domain: p.Domain})
+		tombstone := command.Result{Version: p.Record.Version, Expiry: p.Record.Expiry, Domain: p.Domain}
+		status.State = "erased"
+		status.Receipt = s.erasureReceipt(id, tombstone)
 	} else if flag := s.store.ScheduledErasure(view, p.ID); flag != nil {
-		status.State, status.EraseAt, status.Held = "scheduled", dates.FromUnix(view.EraseAt(flag)), p.Record.Held
+		status.State = "scheduled"
+		status.EraseAt = dates.FromUnix(view.EraseAt(flag))
+		status.Held = p.Record.Held
 		status.Replaced = flag.First != directory.ID{}
 		if seesOnlyDays(c, &p) {
 			status.EraseAt = status.EraseAt.Truncate(dates.Day)

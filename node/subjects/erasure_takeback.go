@@ -19,16 +19,35 @@ import (
 )
 
 var (
-	errTakeBackLevel = cloakroom.Because(cloakroom.ErrConflict, "--take-back needs level 5: an operator runs 'cloakroom settings set level 5'")
-	errNothingTaken  = cloakroom.Because(cloakroom.ErrNotFound, "the person has lost no login, so there is nothing to take back, and nothing was changed")
-	errNotRecorded   = cloakroom.Because(cloakroom.ErrConflict,
-		"the person's login was taken below level 5, by 'cloakroom sources replace' or by --take-back, so only 'cloakroom sources replace' can give it back")
-	errIssuerNotGranted = cloakroom.Because(cloakroom.ErrDenied, "taking a login back takes a grant for its issuer: 'cloakroom principals update NAME --add --issuer ISSUER' adds one")
+	errTakeBackLevel = cloakroom.Because(cloakroom.ErrConflict,
+		"--take-back needs level 5: an operator runs 'cloakroom settings set level 5'")
+	errNothingTaken = cloakroom.Because(cloakroom.ErrNotFound,
+		"the person has lost no login, so there is nothing to take back, and nothing was changed")
+	errNotRecorded = cloakroom.Because(cloakroom.ErrConflict,
+		"the person's login was taken below level 5, by 'cloakroom sources replace' or by --take-back, "+
+			"so only 'cloakroom sources replace' can give it back")
+	errIssuerNotGranted = cloakroom.Because(cloakroom.ErrDenied,
+		"taking a login back takes a grant for its issuer: "+
+			"'cloakroom principals update NAME --add --issuer ISSUER' adds one")
 )
 
 func (s *Service) mover() takeback.Mover { return takeback.Mover{Writer: s.writer, Tie: s.tieHandle} }
 
-// allowTakeBack checks that c may take the sources of a person back, as for replacing a source. It changes nothing.
+// checkNoSourceTaken decides a call that finds no source to take back. It returns nil only if the call repeats
+// one that has succeeded.
+func (s *Service) checkNoSourceTaken(p *flags.Person) error {
+	if p.Record.SignUp&command.SourcesTaken != 0 {
+		return errNotRecorded
+	}
+	repeated := !s.store.AwaitsErasure(p.ID) && len(s.mover().Replaced()[p.Token]) > 0
+	if !repeated {
+		return errNothingTaken
+	}
+	return nil
+}
+
+// allowTakeBack checks that c may take the sources of a person back, as for replacing a source. It requires an
+// approval and charges the erasure of the successors, but changes no person.
 func (s *Service) allowTakeBack(ctx context.Context, c *access.Caller, p *flags.Person) error {
 	if !s.cluster.Directory().Features().TakeBack() {
 		return errTakeBackLevel
@@ -42,18 +61,14 @@ func (s *Service) allowTakeBack(ctx context.Context, c *access.Caller, p *flags.
 		return err
 	case p.Record.Erased:
 		return errTooLate
-	case len(plan.Sources) > 0:
-	case p.Record.SignUp&command.SourcesTaken != 0:
-		return errNotRecorded
-	case !s.store.AwaitsErasure(p.ID) && len(s.mover().Replaced()[p.Token]) > 0: // the call is repeated
-		return nil
-	default:
-		return errNothingTaken
+	case len(plan.Sources) == 0:
+		return s.checkNoSourceTaken(p)
 	}
 	content := sha256.New() // not secret: pseudonyms and keyed hashes
 	content.Write(p.ID[:])
 	for _, source := range plan.Sources {
-		if !c.CoversIssuer(func(issuer string) bool { return s.records.IssuerTag(p.ID, []byte(issuer)) == source.Issuer }) {
+		isIssuer := func(issuer string) bool { return s.records.IssuerTag(p.ID, []byte(issuer)) == source.Issuer }
+		if !c.CoversIssuer(isIssuer) {
 			return errIssuerNotGranted
 		}
 		content.Write(source.Handle[:])
@@ -65,9 +80,10 @@ func (s *Service) allowTakeBack(ctx context.Context, c *access.Caller, p *flags.
 		return err
 	}
 	sum := [sha256.Size]byte(content.Sum(nil))
-	if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), approval.Action{Kind: "take-back", By: c.Principal, Content: sum,
-		Description: fmt.Sprintf("With --take-back: take one person's login from the person whom it has created since, and schedule the erasure of that person. "+
-			"The fingerprint of person and login is %.8x.", sum)}); err != nil {
+	description := fmt.Sprintf("With --take-back: take one person's login from the person whom it has created since, "+
+		"and schedule the erasure of that person. The fingerprint of person and login is %.8x.", sum)
+	action := approval.Action{Kind: "take-back", By: c.Principal, Content: sum, Description: description}
+	if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
 		return err
 	}
 	for _, other := range plan.Successors {
@@ -79,7 +95,8 @@ func (s *Service) allowTakeBack(ctx context.Context, c *access.Caller, p *flags.
 }
 
 // takeBack takes the sources of a person back after the cancellation, and updates the status.
-func (s *Service) takeBack(ctx context.Context, c *access.Caller, entry audit.Entry, p *flags.Person, status *erasureStatus) error {
+func (s *Service) takeBack(ctx context.Context, c *access.Caller, entry audit.Entry, p *flags.Person,
+	status *erasureStatus) error {
 	if err := s.mover().Run(ctx, entry, p.ID, c.EraseDelay()); err != nil {
 		return err
 	}
@@ -87,40 +104,49 @@ func (s *Service) takeBack(ctx context.Context, c *access.Caller, entry audit.En
 	if err != nil {
 		return err
 	}
-	status.ValueTaken, status.SourcesTaken = now.Record.SignUp&command.ValueTaken != 0, false
+	status.ValueTaken = now.Record.SignUp&command.ValueTaken != 0
+	status.SourcesTaken = false
 	status.TakenFrom, err = s.mover().PseudonymsIn(ctx, p.Domain, s.mover().Replaced()[p.Token])
 	return err
 }
 
-// describeLosses says who has a person's unique values, and whether the customer has left through a second person. It names only
-// pseudonyms of the domain that the caller has asked in. The cancellation is done, so it leaves out what it cannot read.
+// describeLosses says who has a person's unique values, and whether the customer has left through a second person.
+// It names only pseudonyms of the domain that the caller has asked in. The cancellation is done, so it leaves out
+// what it cannot read.
 func (s *Service) describeLosses(ctx context.Context, c *access.Caller, p *flags.Person, status *erasureStatus) {
 	ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)
 	defer cancel()
 	plan, err := s.mover().Plan(ctx, p.ID)
-	status.SecondErased = slices.ContainsFunc(plan.Successors, func(other flags.Person) bool { return other.VisibleTo(c) && s.flags.HasLeft(&other.Subject) })
+	status.SecondErased = slices.ContainsFunc(plan.Successors, func(other flags.Person) bool {
+		return other.VisibleTo(c) && s.flags.HasLeft(&other.Subject)
+	})
 	if err != nil || !status.ValueTaken {
 		return
 	}
 	status.ValueHolders, _ = s.mover().PseudonymsIn(ctx, p.Domain, s.valueHolders(&plan))
 }
 
-// valueHolders returns the record tokens of those who have taken a unique value from the plan's person, and may be named.
+// valueHolders returns the record tokens of those who have taken a unique value from the plan's person, and may be
+// named.
 func (s *Service) valueHolders(plan *takeback.Plan) (holders []cloakroom.Token) {
 	for _, f := range s.flags.OfKind(&plan.Person, directory.ValueHolder) {
 		// Whom a login has created is told only after an approved call has taken that login back.
-		if !slices.ContainsFunc(plan.Successors, func(other flags.Person) bool { return other.Token == cloakroom.Token(f.First) }) {
-			holders = append(holders, cloakroom.Token(f.First))
+		holder := cloakroom.Token(f.First)
+		if !slices.ContainsFunc(plan.Successors, func(other flags.Person) bool { return other.Token == holder }) {
+			holders = append(holders, holder)
 		}
 	}
 	return holders
 }
 
-// formerHolders returns the people whose cancellation would tell c that p holds their unique value. It leaves out whom it cannot
-// read, because an error would give away a pair that c may not see. It goes through all flags.
+// formerHolders returns the people whose cancellation would tell c that p holds their unique value. It leaves out
+// whom it cannot read, because an error would give away a pair that c may not see. It goes through all flags.
 func (s *Service) formerHolders(ctx context.Context, c *access.Caller, p *flags.Person) []cloakroom.Pseudonym {
 	all := &s.cluster.Directory().Flags
-	if all.Count(directory.ValueHolder) == 0 || !c.Grant.Actions.Has(policy.Rights) || !p.VisibleTo(c) || p.Record.Erased {
+	if all.Count(directory.ValueHolder) == 0 {
+		return nil
+	}
+	if !c.Grant.Actions.Has(policy.Rights) || !p.VisibleTo(c) || p.Record.Erased {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)

@@ -36,7 +36,8 @@ func (s *Service) Resolve(ctx context.Context, req *api.Request, q *api.Query, r
 }
 
 // Get writes one subject and its version to reply.
-func (s *Service) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, q *api.Query, reply *api.SubjectReply) error {
+func (s *Service) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, q *api.Query,
+	reply *api.SubjectReply) error {
 	r := s.reads.get()
 	defer s.reads.put(r)
 	r.single[0] = id
@@ -58,11 +59,13 @@ func (s *Service) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 
 // fetchGranted authorizes a read, charges the budget, fetches the encrypted records, and derives the keys of slow
 // values. It audits a refusal.
-func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action, ids []cloakroom.Pseudonym) error {
+func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q *api.Query,
+	action policy.Action, ids []cloakroom.Pseudonym) error {
 	if err := s.authorizeRead(ctx, r, req, q, action); err != nil {
 		return err
 	}
-	fit, err := 0, r.checkFields(len(ids))
+	var fit int // how many of ids the budget allows
+	err := r.checkFields(len(ids))
 	if err == nil {
 		fit, err = s.charge(ctx, r, ids, q.PartialBudget)
 	}
@@ -72,10 +75,10 @@ func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q
 	}
 	authorize := func() error { return s.decideRead(r, req, q, action) }
 	fetch := func() error { return s.fetchCurrent(ctx, r, req, q, action, ids[:fit]) }
-	if err = r.fetchInTurn(req, authorize, fetch); err == nil {
-		err = s.deriveKeys(ctx, r, req, authorize, fetch)
+	if err := r.fetchInTurn(req, authorize, fetch); err != nil {
+		return s.access.Refuse(r.entry, err)
 	}
-	if err != nil {
+	if err := s.deriveKeys(ctx, r, req, authorize, fetch); err != nil {
 		return s.access.Refuse(r.entry, err)
 	}
 	return nil
@@ -106,7 +109,8 @@ func checkSortable(f *access.Field) error {
 
 // fetchCurrent fetches the encrypted records. If the schema changes meanwhile, it authorizes and fetches again.
 // For policy.Read it also fetches the subject record, which has the version.
-func (s *Service) fetchCurrent(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action, ids []cloakroom.Pseudonym) error {
+func (s *Service) fetchCurrent(ctx context.Context, r *read, req *api.Request, q *api.Query,
+	action policy.Action, ids []cloakroom.Pseudonym) error {
 	err := s.fetchRecords(ctx, r, req, ids, action == policy.Read)
 	for try := 0; try < store.MaxRetries && errors.Is(err, cloakroom.ErrStaleSchema); try++ {
 		if err = s.reauthorizeRead(ctx, r, req, q, action); err == nil {
@@ -134,13 +138,13 @@ func (s *Service) charge(ctx context.Context, r *read, ids []cloakroom.Pseudonym
 }
 
 // authorizeRead decides which fields a read may return, without looking at stored data. It audits a refusal.
-func (s *Service) authorizeRead(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action) error {
-	r.caller, r.entry = req.Caller.(*access.Caller), access.NewEntry(req, cmp.Or(r.scope.name, string(action)))
+func (s *Service) authorizeRead(ctx context.Context, r *read, req *api.Request, q *api.Query,
+	action policy.Action) error {
+	r.caller = req.Caller.(*access.Caller)
+	r.entry = access.NewEntry(req, cmp.Or(r.scope.name, string(action)))
 	err := s.decideRead(r, req, q, action)
 	if s.access.SchemaOutdated(ctx, r.caller.Rules, err) {
-		if r.caller, err = s.access.RefreshCaller(ctx, r.caller); err == nil {
-			err = s.decideRead(r, req, q, action)
-		}
+		err = s.reauthorizeRead(ctx, r, req, q, action)
 	}
 	if err != nil {
 		return s.access.Refuse(r.entry, err)
@@ -149,22 +153,26 @@ func (s *Service) authorizeRead(ctx context.Context, r *read, req *api.Request, 
 }
 
 // reauthorizeRead authorizes a read again after it has met a newer schema.
-func (s *Service) reauthorizeRead(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action) (err error) {
-	if r.caller, err = s.access.RefreshCaller(ctx, r.caller); err == nil {
-		err = s.decideRead(r, req, q, action)
+func (s *Service) reauthorizeRead(ctx context.Context, r *read, req *api.Request, q *api.Query,
+	action policy.Action) (err error) {
+	r.caller, err = s.access.RefreshCaller(ctx, r.caller)
+	if err != nil {
+		return err
 	}
-	return err
+	return s.decideRead(r, req, q, action)
 }
 
 // request builds the policy request of a read. It translates names into numbers by the caller's rules.
 func (r *read) request(q *api.Query, action policy.Action) (policy.Request, error) {
-	rules, want := r.caller.Rules, policy.Request{Action: action}
+	rules := r.caller.Rules
+	want := policy.Request{Action: action}
 	if r.scope.field != nil {
 		f := rules.Field(r.scope.field)
 		if f == nil {
 			return want, cloakroom.Faults{r.caller.UnknownField(-1, r.scope.field)}
 		}
-		want.Fields, want.Required = policy.NewFields(f.Number), policy.NewFields(f.Number)
+		want.Fields = policy.NewFields(f.Number)
+		want.Required = policy.NewFields(f.Number)
 	} else if len(q.Fields) == 0 {
 		want.Fields = policy.NewFields(rules.Live...)
 	}
@@ -202,7 +210,10 @@ func (r *read) request(q *api.Query, action policy.Action) (policy.Request, erro
 // decideRead authorizes a read under the rules of its caller.
 func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action policy.Action) error {
 	c := r.caller
-	r.entry.Purpose, r.entry.Fields, r.entry.Form = "", nil, "" // clear an earlier attempt
+	// Clear what an earlier attempt has set.
+	r.entry.Purpose = ""
+	r.entry.Fields = nil
+	r.entry.Form = ""
 	want, err := r.request(q, action)
 	if err != nil {
 		return err
@@ -229,24 +240,34 @@ func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action pol
 			}
 		}
 	}
-	r.fields, r.names = r.fields[:0], r.names[:0]
-	r.closeOpeners()
-	for _, number := range c.Rules.Live {
-		if decision.Fields.Has(number) {
-			r.fields = append(r.fields, c.Rules.ByNumber[number])
-			r.names = append(r.names, c.Rules.ByNumber[number].Name)
-			r.openers = append(r.openers, s.records.Opener(number))
-		}
-	}
-	r.entry.Fields, r.entry.Form = r.names, r.form.String()
+	r.selectFields(s.records, decision.Fields)
+	r.entry.Fields = r.names
+	r.entry.Form = r.form.String()
 	r.waits, err = s.opaque.DecryptIndex(r.waits[:0], req.Index)
 	return err
+}
+
+// selectFields makes r read the live fields among granted, and prepares their decryption.
+func (r *read) selectFields(records *record.Codec, granted policy.Fields) {
+	rules := r.caller.Rules
+	r.fields = r.fields[:0]
+	r.names = r.names[:0]
+	r.closeOpeners()
+	for _, number := range rules.Live {
+		if granted.Has(number) {
+			f := rules.ByNumber[number]
+			r.fields = append(r.fields, f)
+			r.names = append(r.names, f.Name)
+			r.openers = append(r.openers, records.Opener(number))
+		}
+	}
 }
 
 // fetchRecords turns ids into record tokens, sorts them by shard, and copies the encrypted records from each shard.
 // withSubject also fetches the subject records. It returns [cloakroom.ErrStaleSchema] if a shard knows a
 // newer schema than the one that authorized the read.
-func (s *Service) fetchRecords(ctx context.Context, r *read, req *api.Request, ids []cloakroom.Pseudonym, withSubject bool) error {
+func (s *Service) fetchRecords(ctx context.Context, r *read, req *api.Request, ids []cloakroom.Pseudonym,
+	withSubject bool) error {
 	r.ids = ids
 	r.alias.begin()
 	r.columns = len(r.fields)
@@ -274,13 +295,15 @@ func (s *Service) fetchRecords(ctx context.Context, r *read, req *api.Request, i
 func (s *Service) computeTokens(r *read) (err error) {
 	size := len(r.ids)
 	r.slots = grow(r.slots, size)
-	r.order, r.at = grow(r.order, size), grow(r.at, size)
+	r.order = grow(r.order, size)
+	r.at = grow(r.at, size)
 	r.column = grow(r.column, size)
 	r.tokens = grow(r.tokens, size*r.columns)
 	securemem.Do(func() { err = s.fillTokens(r) }) // one Do for all cipher calls is cheaper than one each
 	return err
 }
 
+// fillTokens is the part of computeTokens that uses keys. It runs inside securemem.Do.
 func (s *Service) fillTokens(r *read) error {
 	s.records.Slots(r.ids, r.slots)
 	r.sortByShard(r.caller.Rules)
@@ -309,7 +332,8 @@ func (s *Service) readShards(ctx context.Context, r *read, req *api.Request) err
 	spans := r.records.Extend(len(r.tokens))
 	r.parts = r.parts[:0]
 	for shard := range r.caller.Rules.View.Shards {
-		from, to := int(r.bounds[shard])*r.columns, int(r.bounds[shard+1])*r.columns
+		from := int(r.bounds[shard]) * r.columns
+		to := int(r.bounds[shard+1]) * r.columns
 		if from < to {
 			wait := store.IndexOf(r.waits, cloakroom.ShardID(shard))
 			r.parts = append(r.parts, cluster.Part{Shard: cloakroom.ShardID(shard),
@@ -339,13 +363,18 @@ func (s *Service) readShards(ctx context.Context, r *read, req *api.Request) err
 }
 
 // fetchFurther fetches b, a follow-up read for some ids of r. If that fails, it marks b's ids as unreachable,
-// because restrictions were not applied to their records. It returns the error only if b has all ids of r.
+// because restrictions were not applied to their records. It returns the error instead if b has all ids of r,
+// or has reached the limit of its records.
 func (r *read) fetchFurther(ctx context.Context, s *Service, b *read, req *api.Request) error {
 	b.inheritFrom(r)
 	if err := s.computeTokens(b); err != nil {
 		return err
 	}
-	if err := s.readShards(ctx, b, req); err == nil || b.records.Cut || len(b.ids) == len(r.ids) {
+	err := s.readShards(ctx, b, req)
+	if err == nil {
+		return nil
+	}
+	if b.records.Cut || len(b.ids) == len(r.ids) {
 		return err
 	}
 	for j := range b.states {
@@ -369,8 +398,9 @@ func (r *read) markPresent() {
 	}
 }
 
-// markSubject finishes a read of one subject: it drops the records that the caller may not see, and marks the subject as
-// present if it exists. That depends not on its fields but on its own record, which the read fetches after them.
+// markSubject finishes a read of one subject: it drops the records that the caller may not see, and marks the
+// subject as present if it exists. That depends not on its fields but on its own record, which the read fetches
+// after them.
 func (s *Service) markSubject(ctx context.Context, r *read, req *api.Request) error {
 	r.found = 0
 	if r.states[0] == unreachable {
@@ -385,7 +415,8 @@ func (s *Service) markSubject(ctx context.Context, r *read, req *api.Request) er
 		return s.readAliasTargets(ctx, r, req)
 	}
 	if there {
-		r.states[0], r.found = present, 1
+		r.states[0] = present
+		r.found = 1
 	} else if s.missingState(r, 0) == unreachable {
 		return store.ErrMayBeLost
 	}
@@ -397,10 +428,12 @@ func (s *Service) markSubject(ctx context.Context, r *read, req *api.Request) er
 // a subject created between the two reads would appear as {}, which it never was.
 func (s *Service) fetchWithoutFields(ctx context.Context, r *read, req *api.Request) error {
 	b := r.second
-	b.ids, b.asked = b.ids[:0], b.asked[:0]
+	b.ids = b.ids[:0]
+	b.asked = b.asked[:0]
 	for i, id := range r.ids {
 		if r.states[i] == absent {
-			b.ids, b.asked = append(b.ids, id), append(b.asked, uint16(i))
+			b.ids = append(b.ids, id)
+			b.asked = append(b.asked, uint16(i))
 		}
 	}
 	if len(b.ids) == 0 {
@@ -413,16 +446,20 @@ func (s *Service) fetchWithoutFields(ctx context.Context, r *read, req *api.Requ
 	for j, i := range b.asked {
 		if b.states[j] == unreachable {
 			r.states[i] = unreachable
-		} else if subject, there := b.subject(j, b.columns-1); there && subject.Alias {
+			continue
+		}
+		subject, there := b.subject(j, b.columns-1)
+		switch {
+		case !there:
+			r.states[i] = s.missingState(b, j)
+		case subject.Alias:
 			r.alias.add(int(i), b.token(j, b.columns-1), subject.Sealed)
-		} else if there {
+		default:
 			r.states[i] = late
 			if b.dropHidden(j) == 0 {
 				r.states[i] = bare
 			}
 			r.found++
-		} else {
-			r.states[i] = s.missingState(b, j)
 		}
 	}
 	return s.readAliasTargets(ctx, r, req)
@@ -462,7 +499,9 @@ func (s *Service) readAliasTargets(ctx context.Context, r *read, req *api.Reques
 
 // auditRead audits a read, with the people that its reply will show. Call it before decrypting a value.
 func (s *Service) auditRead(ctx context.Context, r *read, asked int) error {
-	r.entry.Asked, r.entry.Found, r.entry.Missing = asked, r.found, len(r.ids)-r.found
+	r.entry.Asked = asked
+	r.entry.Found = r.found
+	r.entry.Missing = len(r.ids) - r.found
 	var aliasTargets []cloakroom.Pseudonym
 	if len(r.alias.at) > 0 {
 		aliasTargets = r.aliasTargets.ids
@@ -486,7 +525,8 @@ func (s *Service) missingState(r *read, i int) idState {
 	if !s.store.MayHaveLost(r.slots[i]) {
 		return absent
 	}
-	if subject, err := command.DecodeSubject(r.record(i, r.columns-1)); err == nil && subject.Erased && r.covers(subject.Domain) {
+	subject, err := command.DecodeSubject(r.record(i, r.columns-1))
+	if err == nil && subject.Erased && r.covers(subject.Domain) {
 		return absent
 	}
 	return unreachable
@@ -496,7 +536,13 @@ func (s *Service) missingState(r *read, i int) idState {
 // From here on they are treated like people who do not exist. It computes a token only for an id
 // whose slot has flags.
 func (r *read) dropRestricted(list *directory.Flags, records *record.Codec, purpose []byte) error {
-	if r.scope.hidden || list.Count(directory.Restriction) == 0 && list.Count(directory.Objection) == 0 && list.Count(directory.ScheduledErasure) == 0 {
+	if r.scope.hidden {
+		return nil
+	}
+	nobodyRestricted := list.Count(directory.Restriction) == 0 &&
+		list.Count(directory.Objection) == 0 &&
+		list.Count(directory.ScheduledErasure) == 0
+	if nobodyRestricted {
 		return nil
 	}
 	for i, slot := range r.slots {

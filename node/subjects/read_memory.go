@@ -91,10 +91,17 @@ func (p *reads) get() *read {
 	return &read{buffers: &p.buffers, second: &read{}, aliasTargets: &read{alias: aliases{every: true}}}
 }
 
+// put wipes the pseudonyms and keys that r owns, and returns r to the pool.
 func (p *reads) put(r *read) {
-	r.scope, r.caller, r.entry = readScope{}, nil, gate.Entry{}
+	r.scope = readScope{}
+	r.caller = nil
+	r.entry = gate.Entry{}
 	for _, b := range []*read{r.second, r.aliasTargets} {
-		b.caller, b.waits, b.fields, b.openers, b.slowKeys = nil, nil, nil, nil, nil
+		b.caller = nil
+		b.waits = nil
+		b.fields = nil
+		b.openers = nil
+		b.slowKeys = nil
 		clear(b.ids)
 		b.ids = b.ids[:0]
 	}
@@ -128,7 +135,9 @@ func (r *read) sortByShard(rules *access.Rules) {
 	next := r.bounds
 	for i, slot := range r.slots {
 		shard := rules.View.ShardOf(slot)
-		r.order[next[shard]], r.at[i] = uint16(i), next[shard]
+		position := next[shard]
+		r.order[position] = uint16(i)
+		r.at[i] = position
 		next[shard]++
 	}
 }
@@ -138,11 +147,12 @@ func (r *read) dropHidden(i int) (left int) {
 	first := int(r.at[i]) * r.columns
 	for k := first; k < first+len(r.fields); k++ {
 		rec := r.records.At(k)
-		switch {
-		case rec == nil:
-		case r.visible(r.fields[k-first], rec):
+		if rec == nil {
+			continue
+		}
+		if r.visible(r.fields[k-first], rec) {
 			left++
-		default:
+		} else {
 			r.records.Spans[k] = command.Span{}
 		}
 	}
@@ -189,8 +199,14 @@ func (r *read) subject(i, c int) (command.SubjectRecord, bool) {
 
 // inheritFrom makes b a follow-up read of r. It reads the same fields, and the subject records.
 func (b *read) inheritFrom(r *read) {
-	b.caller, b.waits, b.fields, b.openers, b.form = r.caller, r.waits, r.fields, r.openers, r.form
-	b.columns, b.slowKeys, b.scope.hidden = len(b.fields)+1, r.slowKeys, r.scope.hidden
+	b.caller = r.caller
+	b.waits = r.waits
+	b.fields = r.fields
+	b.openers = r.openers
+	b.form = r.form
+	b.columns = len(r.fields) + 1
+	b.slowKeys = r.slowKeys
+	b.scope.hidden = r.scope.hidden
 	b.records.Limit = r.records.Limit
 }
 
@@ -209,11 +225,18 @@ type aliases struct {
 	encrypted [][]byte
 }
 
-func (a *aliases) begin() { a.at, a.tokens, a.encrypted = a.at[:0], a.tokens[:0], a.encrypted[:0] }
+// begin empties the list.
+func (a *aliases) begin() {
+	a.at = a.at[:0]
+	a.tokens = a.tokens[:0]
+	a.encrypted = a.encrypted[:0]
+}
 
 // add notes that the id in position i is an alias.
 func (a *aliases) add(i int, token *cloakroom.Token, encrypted []byte) {
-	a.at, a.tokens, a.encrypted = append(a.at, uint16(i)), append(a.tokens, token), append(a.encrypted, encrypted)
+	a.at = append(a.at, uint16(i))
+	a.tokens = append(a.tokens, token)
+	a.encrypted = append(a.encrypted, encrypted)
 }
 
 // position maps position i of the request to a position among the aliases and their targets.

@@ -16,8 +16,11 @@ import (
 const maxDerivations = 3
 
 var (
-	errSlowChanges = cloakroom.Because(cloakroom.ErrUnavailable, "a slow value was replaced during every attempt to read it")
-	errSlowCost    = cloakroom.Because(cloakroom.ErrUnavailable, "a stored slow value has a cost that this node does not accept: write the value again, or read the other fields")
+	errSlowChanges = cloakroom.Because(cloakroom.ErrUnavailable,
+		"a slow value was replaced during every attempt to read it")
+	errSlowCost = cloakroom.Because(cloakroom.ErrUnavailable,
+		"a stored slow value has a cost that this node does not accept: "+
+			"write the value again, or read the other fields")
 )
 
 // checkSlowCount refuses to read too many slow values. It counts the people who were asked for, so the answer
@@ -28,15 +31,16 @@ func checkSlowCount(fields []*access.Field, people int) error {
 		if !f.Slow {
 			continue
 		}
-		if count += people; count > cloakroom.MaxSlowValues {
+		count += people
+		if count > cloakroom.MaxSlowValues {
 			return cloakroom.Faults{slow.TooMany(f.Name)}
 		}
 	}
 	return nil
 }
 
-// deriveKeys derives the keys of the slow values that r has fetched. An erasure or a revocation can take effect during that slow
-// step. So it then moves the caller to the newest rules, and authorizes and fetches again.
+// deriveKeys derives the keys of the slow values that r has fetched. An erasure or a revocation can take effect
+// during that slow step. So it then moves the caller to the newest rules, and authorizes and fetches again.
 func (s *Service) deriveKeys(ctx context.Context, r *read, req *api.Request, authorize, fetch func() error) error {
 	if !slices.ContainsFunc(r.fields, func(f *access.Field) bool { return f.Slow }) {
 		return nil
@@ -50,7 +54,9 @@ func (s *Service) deriveKeys(ctx context.Context, r *read, req *api.Request, aut
 			return errSlowChanges
 		}
 		err = s.slow.Run(ctx, req, len(keys), func(i int) { s.records.DeriveSlow(&keys[i]) })
-		r.slowKeys = append(slices.Grow(r.slowKeys, maxDerivations*cloakroom.MaxSlowValues-len(r.slowKeys)), keys...) // append must not copy keys
+		// Reserve the space for all rounds. If append had to move the keys, their old copy would not be wiped.
+		r.slowKeys = slices.Grow(r.slowKeys, maxDerivations*cloakroom.MaxSlowValues-len(r.slowKeys))
+		r.slowKeys = append(r.slowKeys, keys...)
 		clear(keys)
 		if err != nil {
 			return err
@@ -77,8 +83,11 @@ func (s *Service) missingKeys(r *read) (keys []record.SlowKey, err error) {
 	}
 	for i := range r.ids {
 		from, at := r.recordsOf(i)
-		for c := 0; from != nil && c < len(r.fields); c++ {
-			f, rec := r.fields[c], from.record(at, c)
+		if from == nil {
+			continue
+		}
+		for c, f := range r.fields {
+			rec := from.record(at, c)
 			if !f.Slow || rec == nil {
 				continue
 			}
@@ -88,9 +97,11 @@ func (s *Service) missingKeys(r *read) (keys []record.SlowKey, err error) {
 				if len(r.ids) == 1 {
 					return nil, errSlowCost
 				}
-				r.states[i], r.found = unreachable, r.found-1
+				r.states[i] = unreachable
+				r.found--
 				break
-			} else if err != nil {
+			}
+			if err != nil {
 				return nil, err
 			}
 			if !slices.ContainsFunc(r.slowKeys, func(key record.SlowKey) bool { return key.Header == header }) {
