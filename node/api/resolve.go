@@ -42,13 +42,18 @@ func handleResolve(x *exchange) error {
 			return err
 		}
 	}
+	x.setResolveRetryAfter(reply)
+	x.setWithheld(x.query.Fields)
+	return x.send(http.StatusOK, typeJSON, reply.buf)
+}
+
+// setResolveRetryAfter says when to ask again for the ids that are unavailable or over the budget, if there are any.
+func (x *exchange) setResolveRetryAfter(reply *ResolveReply) {
 	if len(reply.unavailable) > 0 {
 		x.header()["Retry-After"] = oneSecond
 	} else if reply.budgetWait > 0 {
 		x.header()["Retry-After"] = []string{strconv.Itoa(int(reply.budgetWait.Seconds()))}
 	}
-	x.setWithheld(x.query.Fields)
-	return x.send(http.StatusOK, typeJSON, reply.buf)
 }
 
 // setPurpose takes the purpose of a body, which must agree with the header.

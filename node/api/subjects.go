@@ -52,7 +52,8 @@ func handlePut(x *exchange) error {
 	return x.sendDeposited(status, &done)
 }
 
-var errMergesObjects = cloakroom.Because(cloakroom.ErrMediaType, "a field that is an object is replaced whole, not merged: send all of it, as application/json")
+var errMergesObjects = cloakroom.Because(cloakroom.ErrMediaType,
+	"a field that is an object is replaced whole, not merged: send all of it, as application/json")
 
 // handlePatch serves PATCH /v1/subjects/{id}.
 func handlePatch(x *exchange) error {
@@ -79,7 +80,9 @@ func handleErase(x *exchange) error {
 	if err := x.boolOfQuery("block_source", &x.req.BlockSource); err != nil {
 		return err
 	}
-	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) { return x.server.service.Erase(x.ctx, &x.req, id) })
+	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) {
+		return x.server.service.Erase(x.ctx, &x.req, id)
+	})
 }
 
 // handleReceipt serves GET /v1/subjects/{id}/receipt.
@@ -93,7 +96,8 @@ func handleReceipt(x *exchange) error {
 		return err
 	}
 	if missing > 0 {
-		return x.sendPlain(http.StatusAccepted, typeJSON, append(x.begin(), `{"nodes_missing":`+strconv.Itoa(missing)+`}`...))
+		body := append(x.begin(), `{"nodes_missing":`+strconv.Itoa(missing)+`}`...)
+		return x.sendPlain(http.StatusAccepted, typeJSON, body)
 	}
 	return x.sendJSON(receipt)
 }
@@ -125,7 +129,8 @@ func handleDepositBatch(x *exchange) error {
 	}
 	x.setIndex()
 	// Reserve the space now. If append had to move the buffer, the old copy of the pseudonyms would not be wiped.
-	buf := append(slices.Grow(x.begin(), 96*len(results)), `{"results":[`...)
+	buf := slices.Grow(x.begin(), 96*len(results))
+	buf = append(buf, `{"results":[`...)
 	for i := range results {
 		if i > 0 {
 			buf = append(buf, ',')
@@ -135,6 +140,7 @@ func handleDepositBatch(x *exchange) error {
 	return x.sendPlain(http.StatusOK, typeJSON, append(buf, ']', '}'))
 }
 
+// sendDeposited answers a write of one subject with its id and version, or returns the write's error.
 func (x *exchange) sendDeposited(status int, done *Deposited) error {
 	if done.Err != nil {
 		return done.Err
