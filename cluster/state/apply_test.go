@@ -104,7 +104,7 @@ func TestALateRetryUndoesNothing(t *testing.T) {
 }
 
 // The oldest keys are forgotten first. A key that was used twice is forgotten together with its newest write.
-func TestPassedKeysAreForgottenInOrder(t *testing.T) {
+func TestTheOldestIdempotencyKeysAreForgottenFirst(t *testing.T) {
 	p := superseded{limit: 3}
 	write := func(n byte) supersededWrite {
 		return supersededWrite{supersededKey{ada, command.KeyTag{n}}, cloakroom.Version{n}}
@@ -122,7 +122,7 @@ func TestPassedKeysAreForgottenInOrder(t *testing.T) {
 	}
 }
 
-func TestRetryIsToldFromAnotherBody(t *testing.T) {
+func TestAReusedKeyWithAnotherBodyIsNoRetry(t *testing.T) {
 	f := newFixture(t)
 	p := put(one, field(name, "ada"))
 	p.KeyTag, p.Flags = keyTag, command.CreateOnly
@@ -147,7 +147,7 @@ func TestRetryIsToldFromAnotherBody(t *testing.T) {
 	wantCode(t, f.do(erase), command.TagConflict)
 }
 
-func TestExpectedVersion(t *testing.T) {
+func TestAConditionalPutNeedsTheExpectedVersion(t *testing.T) {
 	f := newFixture(t)
 	p := put(two, field(name, "ada"))
 	p.Flags, p.Expected = command.HasExpected, one
@@ -181,7 +181,7 @@ func TestReplaceOnlyMakesNoSubject(t *testing.T) {
 	wantCode(t, f.do(p), command.Created) // expired but not wiped, so the put revives it
 }
 
-func TestStaleSchemaIsSentBack(t *testing.T) {
+func TestACommandWithAStaleSchemaIsRefused(t *testing.T) {
 	f := newFixture(t)
 	p := put(one, field(name, "ada"))
 	p.SchemaEpoch = 3
@@ -248,7 +248,7 @@ func TestExpireWipesSingleFields(t *testing.T) {
 }
 
 // With LaterExpiry, a put of some fields does not shorten the life of the others.
-func TestAPutThatKeepsTheLaterExpiry(t *testing.T) {
+func TestAPutWithLaterExpiryNeverShortensTheExpiry(t *testing.T) {
 	for _, test := range []struct{ before, put, want uint32 }{
 		{900, 500, 900}, {500, 900, 900}, {0, 500, 0}, {500, 0, 0},
 	} {
@@ -317,7 +317,7 @@ func TestReservedKindsAreUnsupported(t *testing.T) {
 }
 
 // A shard that knows a schema epoch refuses writes of an older one, and reports the epoch to readers.
-func TestAShardIsToldTheSchema(t *testing.T) {
+func TestAShardEnforcesAndReportsItsSchemaEpoch(t *testing.T) {
 	f := newFixture(t)
 	c := put(one)
 	c.SchemaEpoch = 4
@@ -334,7 +334,7 @@ func TestAShardIsToldTheSchema(t *testing.T) {
 }
 
 // A token belongs to a subject or to a field for good. A command that confuses the two changes nothing.
-func TestTokensDoNotChangeSides(t *testing.T) {
+func TestACommandThatConfusesSubjectAndFieldTokensChangesNothing(t *testing.T) {
 	f := newFixture(t)
 	f.do(put(one, field(name, "ada")))
 	c := command.Command{Kind: command.Put, Subject: bob, Version: one, Fields: []command.Field{field(ada, "x")}}
@@ -371,7 +371,7 @@ func TestMalformedItemsDoNotStopTheirBatch(t *testing.T) {
 }
 
 // One entry may hold more commands than are applied without releasing the lock.
-func TestLongBatch(t *testing.T) {
+func TestABatchLongerThanOneChunkIsAppliedWhole(t *testing.T) {
 	f := newFixture(t)
 	r := seeded(t)
 	commands := make([]command.Command, 5*commandsPerLock+3)
@@ -441,7 +441,7 @@ func TestFullMemoryStopsTheMachineBetweenCommands(t *testing.T) {
 	}
 }
 
-func TestNewWantsASlab(t *testing.T) {
+func TestNewFailsWithoutASlab(t *testing.T) {
 	if _, err := New(Config{}); err == nil {
 		t.Error("New without a slab succeeds")
 	}
