@@ -89,7 +89,7 @@ func TestEveryReplicaAnswersUnderItsLease(t *testing.T) {
 
 // A lease does not wait for time commands, which followers learn of late. About two of its three seconds therefore nearly always
 // remain, and reads continue through an election.
-func TestLeasesLastThroughTimes(t *testing.T) {
+func TestALeaseDoesNotWaitForTimeCommands(t *testing.T) {
 	memory := simMemory(t)
 	looks, short := 0, 0
 	look := func(w *simWorld, least time.Duration) (fine bool) {
@@ -127,7 +127,7 @@ func TestLeasesLastThroughTimes(t *testing.T) {
 }
 
 // After the barrier, every replica shows the write immediately.
-func TestSettledIsSeenEverywhere(t *testing.T) {
+func TestEveryReplicaShowsASettledWrite(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
 		h.awaitLeases()
@@ -209,7 +209,7 @@ func TestALeaseIsTakenBeforeTheCopyAndTheTimeAfter(t *testing.T) {
 
 // If the lease expires while a read for another node copies records, the read is repeated on the leader. The repeat covers the tokens
 // that the reply limit had cut off.
-func TestACutOffPartIsWholeAgain(t *testing.T) {
+func TestARepeatedReadCoversTheTokensThatTheLimitCutOff(t *testing.T) {
 	r, now, during := aloneWithLease(t)
 	m := r.groups.Group(1).Member()
 	m.Lease.Extend(5)
@@ -231,7 +231,7 @@ func TestACutOffPartIsWholeAgain(t *testing.T) {
 }
 
 // A part that waits for an index that no replica has does not delay the other parts.
-func TestAPartThatWaitsHoldsUpNobody(t *testing.T) {
+func TestAPartThatAwaitsAnIndexDelaysNoOtherPart(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 2, nil)
 		for shard := range cloakroom.ShardID(2) {
@@ -339,7 +339,7 @@ func TestReadsGoOnWithoutALeader(t *testing.T) {
 }
 
 // A replica that is far behind, as while it receives a snapshot, gets no lease. So no erasure waits for a lease that cannot be used.
-func TestALeaseIsRefusedToWhoIsFarBehind(t *testing.T) {
+func TestAReplicaThatIsFarBehindGetsNoLease(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 2, 1, nil)
 		name, _ := h.leaderOf(0)

@@ -88,7 +88,7 @@ func TestARequestCopiesNoMoreThanItsReply(t *testing.T) {
 }
 
 // A read of several parts that exceeds the limit of one request or one reply is split into several requests.
-func TestALongRemoteRead(t *testing.T) {
+func TestALongRemoteReadIsSplitIntoSeveralRequests(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 2, nil)
 		for shard := range cloakroom.ShardID(2) {

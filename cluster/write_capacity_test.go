@@ -10,7 +10,7 @@ import (
 
 // One node with a nearly full disk blocks no deposits, because other nodes take over its shards. If too many disks are nearly full,
 // the remaining space is kept for erasures.
-func TestDisksThatAreNearlyFull(t *testing.T) {
+func TestDepositsStopOnlyIfTooManyDisksAreNearlyFull(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCrashDisks(t)
 		h := newTestCluster(t, 3, 2, func(name string, cfg *nodeConfig) {

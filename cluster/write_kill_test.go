@@ -14,7 +14,7 @@ import (
 )
 
 // If Kill comes while one of a call's entries is in flight, the call waits for that entry, and does not report "nothing was done".
-func TestKillLeavesAnEntryInFlightToTheWriter(t *testing.T) {
+func TestAWriteWaitsForItsEntryInFlightAfterKill(t *testing.T) {
 	r, machine := gated(t, nil)
 	many := make([]command.Command, 40)
 	for i := range many {
@@ -53,7 +53,7 @@ func TestKillLeavesAnEntryInFlightToTheWriter(t *testing.T) {
 }
 
 // A leader is killed while other nodes send it more than fits into one entry. It shuts down without crashing the process.
-func TestKillOfALeaderUnderImport(t *testing.T) {
+func TestKillingALeaderDuringAnImportDoesNotPanic(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
 		leader, other := "", ""

@@ -10,7 +10,7 @@ import (
 )
 
 // A write that was in flight during a leader change used to end with an unknown outcome, although the next leader had applied it.
-func TestAWriteOutlivesItsLeader(t *testing.T) {
+func TestAWriteLearnsItsOutcomeAfterALeaderChange(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var mu sync.Mutex
 		gates := make(map[string]chan struct{}) // :: node → its log writes block until this is closed

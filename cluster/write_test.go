@@ -101,7 +101,7 @@ func TestWhatArrivesMeanwhileFormsTheNextEntry(t *testing.T) {
 	}
 }
 
-func TestDeadlineTellsProposedFromWaiting(t *testing.T) {
+func TestATimeoutSaysWhetherTheWriteWasProposed(t *testing.T) {
 	r, m := gated(t, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	proposed := r.background(ctx, put(1, 10))
@@ -133,7 +133,7 @@ func TestDeadlineTellsProposedFromWaiting(t *testing.T) {
 }
 
 // Once a part of a proposal is in an entry, it cannot be withdrawn: the rest is proposed too.
-func TestDeadlineBetweenTwoEntries(t *testing.T) {
+func TestAPartlyProposedWriteContinuesAfterItsDeadline(t *testing.T) {
 	r, m := gated(t, nil)
 	cmds := make([]command.Command, 6)
 	for i := range cmds {
@@ -177,7 +177,7 @@ func TestQueueIsBounded(t *testing.T) {
 	}
 }
 
-func TestProposalLargerThanAnEntry(t *testing.T) {
+func TestALargeProposalIsSplitIntoSeveralEntries(t *testing.T) {
 	r := open(t, nil)
 	cmds := make([]command.Command, 40)
 	for i := range cmds {
@@ -222,7 +222,7 @@ func TestFullMemoryRefusesDepositsNeverErasures(t *testing.T) {
 }
 
 // Deposits in flight count against the free memory. Otherwise a full queue could exhaust the memory and stop a shard.
-func TestDepositsOnTheirWayCount(t *testing.T) {
+func TestDepositsInFlightCountAgainstFreeMemory(t *testing.T) {
 	r, m := gated(t, nil)
 	r.free.Store(10<<20 + 100<<10)
 	first := r.background(t.Context(), put(1, 60<<10))
@@ -280,7 +280,7 @@ func TestCloseFinishesWhatIsQueued(t *testing.T) {
 	}
 }
 
-func TestSealingThatFailsDoesNothing(t *testing.T) {
+func TestAnEntryThatCannotBeEncryptedIsNotApplied(t *testing.T) {
 	r := open(t, nil)
 	r.sealFail.Store(true)
 	_, _, err := r.Propose(t.Context(), 0, []command.Command{put(1, 10)})
@@ -299,7 +299,7 @@ func TestSealingThatFailsDoesNothing(t *testing.T) {
 func m0(r *rig) *recorder { return r.machines[0] }
 
 // A proposal that is partly applied and partly refused has an unknown outcome. It is never reported as "nothing was done".
-func TestHalfAppliedIsUnknown(t *testing.T) {
+func TestAPartlyAppliedProposalHasAnUnknownOutcome(t *testing.T) {
 	r, m := gated(t, nil)
 	cmds := make([]command.Command, 10)
 	for i := range cmds {

@@ -86,7 +86,7 @@ func TestShardTimeGoesBackOnlyWhenEveryNodeKnowsHow(t *testing.T) {
 	})
 }
 
-func TestASingleClockQuicklyTakesBackOnlyItsOwnLeap(t *testing.T) {
+func TestASingleVoterQuicklyRewindsOnlyTimeThatItAdded(t *testing.T) {
 	o := overrun{initial: time.Unix(1_800_000_000, 0)}
 	for _, test := range []struct{ after, running, want time.Duration }{
 		{time.Minute, time.Minute, rewindAfter},
