@@ -23,8 +23,8 @@ import (
 	"cloakroom/node"
 )
 
-// smallPiece is the size below which the next piece of a file includes and replaces the last one. Otherwise a quiet node would
-// leave a hundred thousand files a year.
+// smallPiece is the size below which the next piece of a file includes and replaces the last one.
+// Otherwise a quiet node would leave a hundred thousand files a year.
 const smallPiece = 64 << 10
 
 // AuditLogs is the subfolder with the pieces of one cluster's audit logs. The names of its files are all its state.
@@ -51,8 +51,14 @@ func keyOf(node, file string) fileKey { return fileKey{node, strings.TrimSuffix(
 // AuditLogs lists the pieces that lie in the folder of l, for the cluster that took a backup.
 func (l Location) AuditLogs(ctx context.Context, of backup.Header) (*AuditLogs, error) {
 	sub := fmt.Sprintf("audit-%x/", of.Cluster[:4])
-	s := &AuditLogs{Location: Location{store: folder(l.folder + sub), folder: l.folder + sub}, parent: l, of: of, files: map[fileKey][]backup.Piece{}}
-	s.damaged, s.returning = map[backup.Piece]bool{}, map[fileKey]bool{}
+	s := &AuditLogs{
+		Location:  Location{store: folder(l.folder + sub), folder: l.folder + sub},
+		parent:    l,
+		of:        of,
+		files:     map[fileKey][]backup.Piece{},
+		damaged:   map[backup.Piece]bool{},
+		returning: map[fileKey]bool{},
+	}
 	if b, ok := l.store.(*bucket); ok {
 		s.store = &bucket{client: b.client, name: b.name, prefix: b.prefix + sub}
 	}
@@ -95,7 +101,8 @@ func (f *pieceFolder) List() ([]backup.StoredPiece, error) {
 
 func (s *AuditLogs) piecesIn(f *pieceFolder) (list []backup.StoredPiece) {
 	for _, p := range slices.Concat(slices.Collect(maps.Values(s.files))...) {
-		list = append(list, backup.StoredPiece{Piece: p, Folder: f, Read: func() ([]byte, error) { return s.read(f.ctx, p.Name()) }})
+		read := func() ([]byte, error) { return s.read(f.ctx, p.Name()) }
+		list = append(list, backup.StoredPiece{Piece: p, Folder: f, Read: read})
 	}
 	return backup.SortPieces(list)
 }
@@ -130,8 +137,10 @@ func (r *AuditRound) reachedAll() bool { return len(r.Gaps) == r.Unreadable }
 
 // oldestOwn returns the oldest file of the log that a node writes, or the zero value.
 func (r *AuditRound) oldestOwn(node string) sysapi.AuditFile {
-	if at := slices.IndexFunc(r.Files, func(f sysapi.AuditFile) bool { return f.Node == node && f.Removed == "" }); at >= 0 {
-		return r.Files[at]
+	for _, f := range r.Files {
+		if f.Node == node && f.Removed == "" {
+			return f
+		}
 	}
 	return sysapi.AuditFile{}
 }
@@ -139,7 +148,8 @@ func (r *AuditRound) oldestOwn(node string) sysapi.AuditFile {
 // ErrUnfinished says that a round has reached [AuditRound.Until]. The next one continues.
 var ErrUnfinished = errors.New("the audit logs are not completely saved yet")
 
-// listed returns the files by their keys. A node that leaves has given a copy of its log to another, and the longer counts.
+// listed returns the files by their keys.
+// A node that leaves has given a copy of its log to another, and the longer counts.
 func listed(files []sysapi.AuditFile) map[fileKey]sysapi.AuditFile {
 	byKey := map[fileKey]sysapi.AuditFile{}
 	for _, f := range files {
@@ -150,46 +160,71 @@ func listed(files []sysapi.AuditFile) map[fileKey]sysapi.AuditFile {
 	return byKey
 }
 
-// Save stores what the folder lacks of the listed files, the newest first. It returns the nodes with entries that only the folder has.
+// Save stores what the folder lacks of the listed files, the newest first.
+// It returns the nodes with entries that only the folder has.
 func (s *AuditLogs) Save(ctx context.Context, r AuditRound) (onlyHere []string, err error) {
 	if dir, local := s.store.(folder); local {
-		for _, l := range slices.DeleteFunc(dir.leftovers(s.others), func(l leftover) bool { return !l.abandoned }) {
-			_ = l.remove() // it has no people, and the next round tries again
-		}
-	}
-	files := listed(r.Files)
-	for node, ids := range r.Retired {
-		for _, id := range ids {
-			if key := keyOf(node, id); files[key].Size == 0 && len(s.files[key]) > 0 {
-				err = cmp.Or(err, s.removeIf(ctx, key, func(backup.Piece) bool { return true }))
-				delete(s.files, key)
-			} else if files[key].Removed != "" { // a cancelled drain has left a copy, which may lack the end
-				err = cmp.Or(err, s.removeIf(ctx, key, func(p backup.Piece) bool { return p.To > files[key].Size }))
+		for _, l := range dir.leftovers(s.others) {
+			if l.abandoned {
+				_ = l.remove() // it has no people, and the next round tries again
 			}
 		}
 	}
+	files := listed(r.Files)
+	err = s.removeRetired(ctx, r.Retired, files)
 	s.checkSome(ctx, &r)
-	for _, key := range slices.SortedFunc(maps.Keys(files), func(a, b fileKey) int { return files[b].Start.Compare(files[a].Start) }) {
+	newestFirst := func(a, b fileKey) int { return files[b].Start.Compare(files[a].Start) }
+	for _, key := range slices.SortedFunc(maps.Keys(files), newestFirst) {
 		if s.returning[key] {
 			continue
 		}
 		failure := s.saveFile(ctx, &r, key, files[key])
-		if failure != nil && !errors.Is(failure, errUndeleted) && !errors.Is(failure, cloakroom.ErrConflict) { // those concern one file
+		concernsOneFile := errors.Is(failure, errUndeleted) || errors.Is(failure, cloakroom.ErrConflict)
+		if failure != nil && !concernsOneFile {
 			err = failure
 			break
 		}
-		err = cmp.Or(err, failure)
+		if err == nil {
+			err = failure
+		}
 	}
 	plan := s.planMissing(&r, time.Now())
-	if failure := s.applyMissing(ctx, &r, plan); err == nil {
+	failure := s.applyMissing(ctx, &r, plan)
+	if err == nil {
 		err = failure
 	}
 	return plan.onlyHere, err
 }
 
-// checkSome reads pieces at random, until it has read eight or 1 MiB. So in time it finds the damage that their sizes do not show.
+// removeRetired deletes the pieces of the files that audit.keep has deleted on each node.
+// It continues after a failure, and returns the first one.
+func (s *AuditLogs) removeRetired(
+	ctx context.Context, retired map[string][]string, files map[fileKey]sysapi.AuditFile,
+) (firstFailure error) {
+	for node, ids := range retired {
+		for _, id := range ids {
+			key := keyOf(node, id)
+			f := files[key]
+			var err error
+			if f.Size == 0 && len(s.files[key]) > 0 { // no node has the file
+				err = s.removeIf(ctx, key, func(backup.Piece) bool { return true })
+				delete(s.files, key)
+			} else if f.Removed != "" { // a cancelled drain has left a copy, which may lack the end
+				err = s.removeIf(ctx, key, func(p backup.Piece) bool { return p.To > f.Size })
+			}
+			if firstFailure == nil {
+				firstFailure = err
+			}
+		}
+	}
+	return firstFailure
+}
+
+// checkSome reads pieces at random, until it has read eight or 1 MiB.
+// So in time it finds the damage that their sizes do not show.
 func (s *AuditLogs) checkSome(ctx context.Context, r *AuditRound) {
-	pieces, left := s.Pieces(ctx), 1<<20
+	pieces := s.Pieces(ctx)
+	left := 1 << 20
 	for _, i := range rand.Perm(len(pieces)) {
 		if left <= 0 {
 			return
@@ -217,26 +252,17 @@ func (s *AuditLogs) NearlyFull(ctx context.Context, reserve int64) bool {
 // saveFile completes one file under the current key, and then deletes its pieces under older keys.
 func (s *AuditLogs) saveFile(ctx context.Context, r *AuditRound, key fileKey, f sysapi.AuditFile) error {
 	p := backup.Piece{Node: key.node, Start: max(f.Start.Unix(), 0), File: f.ID(), Epoch: r.Epoch}
-	for _, q := range s.files[key] {
-		p.Version = max(p.Version, q.Version)
-	}
-	if slices.ContainsFunc(s.files[key], func(q backup.Piece) bool { return q.File == p.File && q.Version == p.Version && q.To > f.Size }) {
+	p.Version = newestVersion(s.files[key])
+	exceedsFile := func(q backup.Piece) bool { return q.File == p.File && q.Version == p.Version && q.To > f.Size }
+	if slices.ContainsFunc(s.files[key], exceedsFile) {
 		p.Version++ // the node runs on an older copy of its folder, and has lost entries that these pieces have
 	}
-	current := func(q backup.Piece) bool { return q.File == p.File && q.Version == p.Version && q.Epoch == p.Epoch }
 	for {
-		var last backup.Piece
-		used := map[backup.Piece]bool{}
-		for _, q := range s.files[key] {
-			if current(q) && !s.damaged[q] && q.From <= last.To && q.To > last.To {
-				last, used[q] = q, true
-			}
-		}
-		if last.To >= f.Size || last.To >= f.Needed && !r.All {
-			return s.removeIf(ctx, key, func(q backup.Piece) bool {
-				replaced := q.File == p.File && q.To <= last.To || q.File != p.File && !mayBeLonger(q, &f)
-				return replaced && !used[q] && q.Version == p.Version && q.Epoch <= p.Epoch
-			})
+		used, last := s.contiguousPieces(key, p)
+		complete := last.To >= f.Size
+		sufficient := last.To >= f.Needed && !r.All
+		if complete || sufficient {
+			return s.removeIf(ctx, key, func(q backup.Piece) bool { return !used[q] && isReplaced(q, p, last.To, &f) })
 		}
 		if r.isOver() {
 			return ErrUnfinished
@@ -245,33 +271,76 @@ func (s *AuditLogs) saveFile(ctx context.Context, r *AuditRound, key fileKey, f 
 		if last.To-last.From < smallPiece {
 			p.From = last.From
 		}
-		piece, err := r.Take(ctx, sysapi.AuditPieceOrder{File: f, Epoch: p.Epoch, From: p.From, Saved: last.To, Tag: last.Tag})
-		p.To, p.Tag = piece.To, piece.Tag
-		switch _, valid := backup.ParsePiece(p.Name()); {
-		case err != nil:
+		order := sysapi.AuditPieceOrder{File: f, Epoch: p.Epoch, From: p.From, Saved: last.To, Tag: last.Tag}
+		piece, err := r.Take(ctx, order)
+		if err != nil {
 			return err
-		case piece.Differs && last.To > 0:
+		}
+		if piece.Differs && last.To > 0 { // the node's file does not begin with the saved bytes
 			p.Version++
 			continue
-		case !valid || p.To <= last.To:
+		}
+		p.To = piece.To
+		p.Tag = piece.Tag
+		if _, valid := backup.ParsePiece(p.Name()); !valid || p.To <= last.To {
 			return fmt.Errorf("the node's piece of the audit log of %s: %w", p.Node, cloakroom.ErrMalformed)
-		case s.free()-int64(len(piece.Data)) < r.Reserve:
-			s.full = true
-			return fmt.Errorf("the last %d MiB of the disk are reserved for backups of the people: give it more room, or lower audit.keep", r.Reserve>>20)
 		}
-		if s.damaged[p] {
-			_ = s.store.remove(ctx, p.Name()) // if it stays, writing fails or replaces it
-		}
-		if err := s.write(ctx, p.Name(), piece.Data); err != nil {
+		if err := s.addPiece(ctx, key, p, piece.Data, r.Reserve); err != nil {
 			return err
 		}
-		s.damaged[p] = false
-		at, _ := slices.BinarySearchFunc(s.files[key], p, backup.Piece.Compare)
-		s.files[key] = slices.Compact(slices.Insert(s.files[key], at, p))
 	}
 }
 
-// mayBeLonger reports whether p is of a compressed file, and f is only a plain copy, which may be from before the file was complete.
+// contiguousPieces returns the undamaged pieces that cover a file from its start to its first hole, and the last of
+// them. It considers only pieces with the file ID, version and key epoch of current.
+func (s *AuditLogs) contiguousPieces(
+	key fileKey, current backup.Piece,
+) (used map[backup.Piece]bool, last backup.Piece) {
+	used = map[backup.Piece]bool{}
+	for _, p := range s.files[key] {
+		isCurrent := p.File == current.File && p.Version == current.Version && p.Epoch == current.Epoch
+		extends := p.From <= last.To && p.To > last.To
+		if isCurrent && extends && !s.damaged[p] {
+			used[p] = true
+			last = p
+		}
+	}
+	return used, last
+}
+
+// isReplaced reports whether the piece old is no longer needed, once f is saved up to the offset savedTo
+// with the file ID, version and key epoch of current.
+func isReplaced(old, current backup.Piece, savedTo int64, f *sysapi.AuditFile) bool {
+	if old.Version != current.Version || old.Epoch > current.Epoch {
+		return false
+	}
+	if old.File != current.File { // one of the two is compressed, so their offsets cannot be compared
+		return !mayBeLonger(old, f)
+	}
+	return old.To <= savedTo
+}
+
+// addPiece stores a piece and adds it to s.files, unless fewer than reserve bytes would stay free.
+func (s *AuditLogs) addPiece(ctx context.Context, key fileKey, p backup.Piece, data []byte, reserve int64) error {
+	if s.free()-int64(len(data)) < reserve {
+		s.full = true
+		return fmt.Errorf("the last %d MiB of the disk are reserved for backups of the people: "+
+			"give it more room, or lower audit.keep", reserve>>20)
+	}
+	if s.damaged[p] {
+		_ = s.store.remove(ctx, p.Name()) // if it stays, writing fails or replaces it
+	}
+	if err := s.write(ctx, p.Name(), data); err != nil {
+		return err
+	}
+	s.damaged[p] = false
+	at, _ := slices.BinarySearchFunc(s.files[key], p, backup.Piece.Compare)
+	s.files[key] = slices.Compact(slices.Insert(s.files[key], at, p))
+	return nil
+}
+
+// mayBeLonger reports whether p is of a compressed file, and f is only a plain copy,
+// which may be from before the file was complete.
 func mayBeLonger(p backup.Piece, f *sysapi.AuditFile) bool {
 	return f.Removed != "" && p.File == f.ID()+"z"
 }
@@ -308,46 +377,73 @@ func (s *AuditLogs) makeFolder(ctx context.Context) error {
 	if _, err := os.Stat(s.folder); err == nil {
 		return nil
 	}
-	return s.parent.add(ctx, strings.TrimPrefix(s.folder, s.parent.folder), func() error { return os.Mkdir(s.folder, 0o700) })
+	name := strings.TrimPrefix(s.folder, s.parent.folder)
+	return s.parent.add(ctx, name, func() error { return os.Mkdir(s.folder, 0o700) })
 }
 
 var errUndeleted = errors.New("an old piece cannot be deleted")
 
-func (s *AuditLogs) removeIf(ctx context.Context, key fileKey, which func(backup.Piece) bool) error {
-	var p Pruned
+// removeIf deletes the selected pieces of a file, and stops at the first failure.
+// A bucket's refusal is no error, but sets [AuditLogs.Locked].
+func (s *AuditLogs) removeIf(ctx context.Context, key fileKey, selected func(backup.Piece) bool) error {
 	// The oldest go first, because their lock ends first.
-	slices.SortFunc(s.files[key], func(a, b backup.Piece) int { return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.To, b.To)) })
-	s.files[key] = slices.DeleteFunc(s.files[key], func(q backup.Piece) bool {
-		return p.Undeleted == nil && which(q) && p.remove(ctx, Location{store: s.store, name: q.Name()})
+	slices.SortFunc(s.files[key], func(a, b backup.Piece) int {
+		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.To, b.To))
+	})
+	var result Pruned
+	s.files[key] = slices.DeleteFunc(s.files[key], func(p backup.Piece) bool {
+		if result.Undeleted != nil || !selected(p) {
+			return false
+		}
+		return result.remove(ctx, Location{store: s.store, name: p.Name()})
 	})
 	slices.SortFunc(s.files[key], backup.Piece.Compare)
-	if _, inS3 := s.store.(*bucket); inS3 && p.Undeleted != nil && !errors.Is(p.Undeleted, errNoAnswer) {
-		s.Locked = true
-	} else if p.Undeleted != nil {
-		return fmt.Errorf("%w: %w", errUndeleted, p.Undeleted)
+	if result.Undeleted == nil {
+		return nil
 	}
-	return nil
+	if _, inS3 := s.store.(*bucket); inS3 && !errors.Is(result.Undeleted, errNoAnswer) {
+		s.Locked = true
+		return nil
+	}
+	return fmt.Errorf("%w: %w", errUndeleted, result.Undeleted)
 }
 
-// MakeRoom deletes pieces that the nodes can give again, those of the oldest files first, until the disk has about twice the room
-// that a backup has just lacked. It reports whether it has deleted any. It deletes none if the last backup would still not fit.
+// MakeRoom deletes pieces that the nodes can give again, those of the oldest files first, until the disk has about
+// twice the room that a backup has just lacked. It reports whether it has deleted any.
+// It deletes none if the last backup would still not fit.
 func (s *AuditLogs) MakeRoom(ctx context.Context, list sysapi.AuditFileList) (deleted bool) {
-	files, free, needed := listed(list.Files), s.free(), int64(0)
+	free := s.free()
+	var needed int64
 	if backups, _ := s.parent.entries(ctx, false, hasPeople); len(backups) > 0 && backups[0].fault == nil {
 		needed = backups[0].archive.Size
 	}
-	pieces := slices.DeleteFunc(s.Pieces(ctx), func(p backup.StoredPiece) bool {
-		key := keyOf(p.Node, p.File)
-		return p.To > files[key].Size || p.Version != s.files[key][0].Version
-	})
-	possible, goal := free, 2*max(free, needed, 1<<19)
+	pieces := s.replaceablePieces(ctx, listed(list.Files))
+	possible := free
 	for _, p := range pieces {
 		possible += p.To - p.From
 	}
+	if possible < needed {
+		return false
+	}
+	goal := 2 * max(free, needed, 1<<19)
 	for _, p := range slices.Backward(pieces) {
-		if possible >= needed && free < goal && s.store.remove(ctx, p.Name()) == nil {
-			free, deleted = free+p.To-p.From, true
+		if free >= goal {
+			break
+		}
+		if err := s.store.remove(ctx, p.Name()); err == nil {
+			free += p.To - p.From
+			deleted = true
 		}
 	}
 	return deleted
+}
+
+// replaceablePieces returns the pieces that the nodes can give again, those of the newest file first.
+func (s *AuditLogs) replaceablePieces(ctx context.Context, files map[fileKey]sysapi.AuditFile) []backup.StoredPiece {
+	return slices.DeleteFunc(s.Pieces(ctx), func(p backup.StoredPiece) bool {
+		key := keyOf(p.Node, p.File)
+		exceedsFile := p.To > files[key].Size
+		otherVersion := p.Version != s.files[key][0].Version
+		return exceedsFile || otherVersion
+	})
 }

@@ -16,13 +16,15 @@ import (
 	"cloakroom/node/audit"
 )
 
-// keepMissingFor is the least time for which pieces stay after their file has left a running node's log for no known reason.
+// keepMissingFor is the least time for which pieces stay after their file has left a running node's log
+// for no known reason.
 const keepMissingFor = 30 * day
 
 // missingInfix stands between a file and the time when it was first missed, in the name of an empty marker.
 const missingInfix = ".missing-"
 
-// formerSuffix follows a file in the name of an empty marker, if an earlier machine with a member's name has written the file.
+// formerSuffix follows a file in the name of an empty marker,
+// if an earlier machine with a member's name has written the file.
 const formerSuffix = ".former"
 
 // missingPlan says what a round does about the entries that only the folder has.
@@ -185,25 +187,36 @@ func (r *AuditRound) originOf(p backup.Piece, f sysapi.AuditFile, marked bool) a
 	return audit.OriginOf(saved, &r.AuditFileList)
 }
 
-// toReturn returns the pieces that the called node lacks of each lost log, oldest first, if the folder has more of it than any node.
-// One node must have a whole log, because a query follows the hash chain on each node by itself.
+// toReturn returns the pieces that the called node lacks of each lost log, oldest first, if the folder has more of it
+// than any node. One node must have a whole log, because a query follows the hash chain on each node by itself.
+// toReturn adds the files of which the folder has more to s.returning.
 func (s *AuditLogs) toReturn(r *AuditRound) (list []backup.Piece) {
-	files, wanted := listed(r.Files), map[string]bool{}
-	there := listed(slices.DeleteFunc(slices.Clone(r.Files), func(f sysapi.AuditFile) bool { return f.Node != r.Node }))
+	files := listed(r.Files)
+	onOtherNode := func(f sysapi.AuditFile) bool { return f.Node != r.Node }
+	onCalledNode := listed(slices.DeleteFunc(slices.Clone(r.Files), onOtherNode))
+	wanted := map[string]bool{} // the nodes whose logs are returned
 	for key, pieces := range s.files {
-		f, version, end := files[key], newestVersion(pieces), there[key].Size
+		f := files[key]
 		lost := len(pieces) > 0 && r.originOf(pieces[0], f, false) == audit.OriginLost
 		if !lost || slices.Contains(r.Retired[key.node], key.file) {
 			continue
 		}
+		version := newestVersion(pieces)
+		end := onCalledNode[key].Size
 		id := f.ID()
 		for _, p := range pieces {
-			if p.File != cmp.Or(id, p.File) || p.Version < version || p.Epoch < r.Lowest || s.damaged[p] || p.From > end || p.To <= end {
+			sameFile := id == "" || p.File == id // plain and compressed pieces must not be mixed
+			usable := p.Version == version && p.Epoch >= r.Lowest && !s.damaged[p]
+			extends := p.From <= end && p.To > end
+			if !sameFile || !usable || !extends {
 				continue
 			}
-			list, id, end = append(list, p), p.File, p.To
+			list = append(list, p)
+			id = p.File
+			end = p.To
 			if end > f.Size {
-				wanted[key.node], s.returning[key] = true, true
+				wanted[key.node] = true
+				s.returning[key] = true
 			}
 		}
 	}
@@ -213,31 +226,44 @@ func (s *AuditLogs) toReturn(r *AuditRound) (list []backup.Piece) {
 	return slices.DeleteFunc(list, func(p backup.Piece) bool { return !wanted[p.Node] })
 }
 
-// Return gives the called node the logs of lost nodes, each file up to its first hole. If it has sent a piece, the list in r is out of date.
+// Return gives the called node the logs of lost nodes, each file up to its first hole.
+// If it has sent a piece, the list in r is out of date.
 func (s *AuditLogs) Return(ctx context.Context, r AuditRound) (sent bool, err error) {
 	if r.Node == "" {
 		return false, nil // the node runs 0.7.0
 	}
-	list, refused := s.toReturn(&r), map[fileKey]bool{}
+	list := s.toReturn(&r) // before the next check, because Save needs s.returning
 	if !r.reachedAll() {
 		return false, nil // the node that is down may have them
 	}
+	refused := map[fileKey]bool{}
+	var firstFailure error
 	for i, p := range list {
 		key := keyOf(p.Node, p.File)
 		if refused[key] {
 			continue
-		} else if sent && r.isOver() {
+		}
+		if sent && r.isOver() {
 			return sent, ErrUnfinished
 		}
-		data, failure := s.read(ctx, p.Name())
-		if failure == nil {
-			failure = r.Return(ctx, p.Name(), data, i+1 == len(list) || list[i+1].Node != p.Node)
+		data, err := s.read(ctx, p.Name())
+		if err == nil {
+			lastOfLog := i+1 == len(list) || list[i+1].Node != p.Node
+			err = r.Return(ctx, p.Name(), data, lastOfLog)
 		}
-		if failure != nil && !errors.Is(failure, cloakroom.ErrMalformed) && !errors.As(failure, new(*fs.PathError)) { // those concern one file
-			return sent, failure
+		if err == nil {
+			sent = true
+			continue
 		}
-		sent, refused[key], err = sent || failure == nil, failure != nil, cmp.Or(err, failure)
+		concernsOneFile := errors.Is(err, cloakroom.ErrMalformed) || errors.As(err, new(*fs.PathError))
+		if !concernsOneFile {
+			return sent, err
+		}
+		refused[key] = true
+		if firstFailure == nil {
+			firstFailure = err
+		}
 	}
 	clear(s.returning)
-	return sent, err
+	return sent, firstFailure
 }

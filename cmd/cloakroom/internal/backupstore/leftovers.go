@@ -33,17 +33,21 @@ func (s *Series) removeLeftovers(ctx context.Context, all []string, t *Thinned) 
 		list, err = store.leftovers(ctx, all)
 	}
 	if err != nil {
-		t.Spared, t.Oldest, t.Unbounded = append(t.Spared, "incomplete uploads, which receipts must count: "+err.Error()), nil, true
+		t.Spared = append(t.Spared, "incomplete uploads, which receipts must count: "+err.Error())
+		t.markUnknown()
 	}
 	for _, l := range list {
 		if !l.abandoned {
 			t.Oldest = nil
 		} else if err := l.remove(); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			t.Undeleted, t.Oldest, t.Unbounded = err, nil, true
+			t.Undeleted = err
+			t.markUnknown()
 		}
 	}
 	if i := slices.IndexFunc(all, isRepacked); i >= 0 {
-		t.Spared, t.Oldest, t.Unbounded = append(t.Spared, s.folder+all[i]+" and the like: another program has compressed or copied them, and receipts count them"), nil, true
+		const reason = " and the like: another program has compressed or copied them, and receipts count them"
+		t.Spared = append(t.Spared, s.folder+all[i]+reason)
+		t.markUnknown()
 	}
 	for _, name := range all {
 		if of := markedBackup(name); of != "" && !slices.Contains(all, of) {
@@ -57,7 +61,10 @@ var checksumFiles = regexp.MustCompile(`^\.(md5|sha\d*|sig)(sum)?$`)
 // isRepacked reports whether a file has the name of a backup with people, and a further ending such as .gz.
 func isRepacked(name string) bool {
 	stem, ending, _ := strings.Cut(name, ".tar")
-	return ending != "" && names.MatchString(stem+".tar") && hasPeople(stem+".tar") && !isMarker(name) && !checksumFiles.MatchString(ending)
+	if ending == "" || isMarker(name) || checksumFiles.MatchString(ending) {
+		return false
+	}
+	return names.MatchString(stem+".tar") && hasPeople(stem+".tar")
 }
 
 // leftovers finds the files that have a hidden name until they are complete, as on NFS.
@@ -67,7 +74,10 @@ func (f folder) leftovers(all []string) (list []leftover) {
 			continue
 		}
 		info, err := os.Lstat(string(f) + name)
-		list = append(list, leftover{err != nil || time.Since(info.ModTime()) > time.Hour, func() error { return os.Remove(string(f) + name) }})
+		list = append(list, leftover{
+			abandoned: err != nil || time.Since(info.ModTime()) > time.Hour,
+			remove:    func() error { return os.Remove(string(f) + name) },
+		})
 	}
 	return list
 }
@@ -88,12 +98,16 @@ func (b *bucket) leftovers(ctx context.Context, all []string) (list []leftover, 
 		if upload.Initiated.Unix() <= 0 { // SeaweedFS lists no time
 			upload.Initiated, _ = time.Parse(nameTime, strings.Split(upload.Key, "-")[1])
 		}
-		list = append(list, leftover{time.Since(upload.Initiated) > day, func() error { return b.abort(ctx, upload.Key, upload.UploadID) }})
+		list = append(list, leftover{
+			abandoned: time.Since(upload.Initiated) > day,
+			remove:    func() error { return b.abort(ctx, upload.Key, upload.UploadID) },
+		})
 	}
 	return list, err
 }
 
-// uploads lists the incomplete uploads of the backups whose names begin with start. Their keys lack the bucket's prefix.
+// uploads lists the incomplete uploads of the backups whose names begin with start.
+// Their keys lack the bucket's prefix.
 func (b *bucket) uploads(ctx context.Context, start string) (list []minio.ObjectMultipartInfo, _ error) {
 	err := b.do(ctx, "list uploads to", "", func(prefix string) error {
 		list = nil

@@ -22,7 +22,8 @@ const (
 	sharedPrefix = "shared-"
 	// sparedSuffix follows a backup's name in the name of a file that exempts it from thinning.
 	sparedSuffix = ".spared"
-	// expiresSuffix does the same for a file that lets a backup of an earlier or another history be deleted in its turn.
+	// expiresSuffix follows a backup's name in the name of a file that lets it be deleted in its turn,
+	// although it is of an earlier or another history.
 	expiresSuffix = ".expires"
 
 	// NoID stands for the ID of a folder that has no such file. A folder that was reported under it keeps it
@@ -82,7 +83,8 @@ func (l Location) Identify(ctx context.Context, known []string) (Identity, error
 	switch {
 	case l.isEmpty(all):
 		found.Empty = true
-	case len(known) == 1 && !strings.HasPrefix(known[0], bucketIDPrefix): // a rule or a job has deleted the file by its age
+	case len(known) == 1 && !strings.HasPrefix(known[0], bucketIDPrefix):
+		// A rule or a job has deleted the file by its age.
 		found.ID = known[0]
 	case inS3:
 		found.ID = b.id
@@ -111,8 +113,9 @@ func (l Location) Mark(ctx context.Context, found *Identity) error {
 	return l.note(ctx, idPrefix+found.ID, "This file identifies a folder of Cloakroom's backups. Leave it here.")
 }
 
-// ExpireOld marks the backups of the cluster with that fingerprint that do not have the same history as own, or all of them if own is
-// nil. A restore then passes over them, and they are deleted in their turn. It returns how many it has marked.
+// ExpireOld marks the backups of the cluster with that fingerprint that do not have the same history as own, or all of
+// them if own is nil. A restore then passes over them, and they are deleted in their turn.
+// It returns how many it has marked.
 func (l Location) ExpireOld(ctx context.Context, cluster string, own *backup.Archive) (n int, _ error) {
 	list, err := l.all(ctx)
 	if err != nil {
@@ -123,11 +126,18 @@ func (l Location) ExpireOld(ctx context.Context, cluster string, own *backup.Arc
 		inLine = lineOf(own, list)
 	}
 	for _, e := range list {
-		a := e.archive
-		if e.fault != nil || e.expires || inLine[a] && own.SameHistory(a) || a.Fingerprint() != cluster && (own == nil || a.Cluster != own.Cluster) {
+		if e.fault != nil || e.expires {
 			continue
 		}
-		if err := l.note(ctx, e.name+expiresSuffix, "This backup is of an earlier or another history. This file lets it be deleted in its turn."); err != nil {
+		a := e.archive
+		sameHistory := inLine[a] && own.SameHistory(a)
+		hasOwnClusterID := own != nil && a.Cluster == own.Cluster
+		sameCluster := a.Fingerprint() == cluster || hasOwnClusterID
+		if sameHistory || !sameCluster {
+			continue
+		}
+		const text = "This backup is of an earlier or another history. This file lets it be deleted in its turn."
+		if err := l.note(ctx, e.name+expiresSuffix, text); err != nil {
 			return n, err
 		}
 		n++

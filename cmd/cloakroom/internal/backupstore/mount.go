@@ -19,11 +19,13 @@ var ErrNotMounted = errors.New("the folder has lost its files, so its disk may n
 // isEmpty reports whether l is a local folder, and its listing has neither an ID nor a backup.
 func (l Location) isEmpty(listing []string) bool {
 	_, local := l.store.(folder)
-	return local && !slices.ContainsFunc(listing, func(name string) bool { return strings.HasPrefix(name, idPrefix) || names.MatchString(name) })
+	isIDOrBackup := func(name string) bool { return strings.HasPrefix(name, idPrefix) || names.MatchString(name) }
+	return local && !slices.ContainsFunc(listing, isIDOrBackup)
 }
 
-// SubstituteID returns an ID for an empty folder that has taken the place of a known one. Unless it is the top of another
-// disk, it may be a bare mount point, and its ID names this machine. Another machine may have a real folder at the same path.
+// SubstituteID returns an ID for an empty folder that has taken the place of a known one.
+// Unless it is the top of another disk, it may be a bare mount point, and its ID names this machine.
+// Another machine may have a real folder at the same path.
 func (l Location) SubstituteID() string {
 	own, _ := os.Stat(l.folder + ".")
 	parent, _ := os.Stat(l.folder + "..")

@@ -21,36 +21,35 @@ func (l Location) Newest(ctx context.Context, warn func(string)) (found []Locati
 	if slices.ContainsFunc(list, func(e entry) bool { return e.fault == nil && !e.expires && e.archive.Shards > 0 }) {
 		list = slices.DeleteFunc(list, func(e entry) bool { return e.expires })
 	}
-	var whole []*backup.Archive
-	hasPeople := false
-	for _, e := range list {
-		switch {
-		case e.fault == nil:
-			whole, hasPeople = append(whole, e.archive), hasPeople || e.archive.Shards > 0
-		case hasPeople || len(whole) > 0 && names.FindStringSubmatch(e.usual)[1] != "":
-			warn("an older backup cannot be used: " + e.fault.Error())
-		default:
-			return nil, fmt.Errorf("%w; to use older backups of the folder, name them", e.fault)
-		}
+	whole, err := readableArchives(list, warn)
+	if err != nil {
+		return nil, err
 	}
 	if len(whole) == 0 {
-		return nil, fmt.Errorf("%s holds no backup whose name ends in .tar: check the path, or name the file if it has another ending", l)
+		return nil, fmt.Errorf("%s holds no backup whose name ends in .tar: "+
+			"check the path, or name the file if it has another ending", l)
 	}
 	set := backup.Choose(whole)
 	if _, others := backup.Line(set.Files[0], whole); len(others) > 0 {
-		return nil, fmt.Errorf("%s holds backups of several clusters, or of several histories of one, as after a copy of a node, a rehearsal or a recovery: "+
-			"name the files, or give --cluster the fingerprint that you noted. The newest of each are:%s", l, choices(set.Files))
+		return nil, fmt.Errorf("%s holds backups of several clusters, or of several histories of one, "+
+			"as after a copy of a node, a rehearsal or a recovery: "+
+			"name the files, or give --cluster the fingerprint that you noted. "+
+			"The newest of each are:%s", l, choices(set.Files))
 	}
 	if newest := set.Newest; newest != nil { // a restored cluster has the erasures of the backups from before
 		whole = slices.DeleteFunc(whole, func(a *backup.Archive) bool { return a.Recoveries < newest.Recoveries })
-		if i := slices.IndexFunc(set.Files, func(a *backup.Archive) bool { return a.Recoveries < newest.Recoveries && a.Shards > 0 }); i >= 0 {
-			warn(fmt.Sprintf("the newest backup is of a cluster that was restored itself; the last one from before that restore is %s, with %d people", set.Files[i].Name, set.Files[i].Subjects))
+		beforeRestore := func(a *backup.Archive) bool { return a.Recoveries < newest.Recoveries && a.Shards > 0 }
+		if i := slices.IndexFunc(set.Files, beforeRestore); i >= 0 {
+			warn(fmt.Sprintf("the newest backup is of a cluster that was restored itself; "+
+				"the last one from before that restore is %s, with %d people",
+				set.Files[i].Name, set.Files[i].Subjects))
 		}
 		set = backup.Choose(whole)
 	}
 	if set.People != set.Newest {
 		return nil, fmt.Errorf("the newest backup in %s was taken after a loss, and lacks people: name the files. "+
-			"If you name a newer one too, the older gives the people, and the newer adds its erasures:%s", l, choices(set.Files))
+			"If you name a newer one too, the older gives the people, "+
+			"and the newer adds its erasures:%s", l, choices(set.Files))
 	}
 	for _, text := range set.Warnings {
 		warn(text)
@@ -63,10 +62,31 @@ func (l Location) Newest(ctx context.Context, warn func(string)) (found []Locati
 	return found, nil
 }
 
-// choices lists backups for the user to choose from, one on a line. Of those with the same history and kind, it lists the first.
+// readableArchives returns the archives in list, which has the latest first. A backup that cannot be read is an error,
+// unless a newer one replaces it.
+func readableArchives(list []entry, warn func(string)) (whole []*backup.Archive, _ error) {
+	foundPeople := false
+	for _, e := range list {
+		if e.fault == nil {
+			whole = append(whole, e.archive)
+			foundPeople = foundPeople || e.archive.Shards > 0
+			continue
+		}
+		isOlderDirectory := len(whole) > 0 && !hasPeople(e.usual)
+		if !foundPeople && !isOlderDirectory {
+			return nil, fmt.Errorf("%w; to use older backups of the folder, name them", e.fault)
+		}
+		warn("an older backup cannot be used: " + e.fault.Error())
+	}
+	return whole, nil
+}
+
+// choices lists backups for the user to choose from, one on a line.
+// Of those with the same history and kind, it lists the first.
 func choices(files []*backup.Archive) (text string) {
 	for i, a := range files {
-		if slices.ContainsFunc(files[:i], func(b *backup.Archive) bool { return a.SameHistory(b) && !a.Diverged(b) && a.Shards == b.Shards }) {
+		alike := func(b *backup.Archive) bool { return a.SameHistory(b) && !a.Diverged(b) && a.Shards == b.Shards }
+		if slices.ContainsFunc(files[:i], alike) {
 			continue
 		}
 		holds := fmt.Sprintf("people: %d", a.Subjects)
@@ -74,7 +94,8 @@ func choices(files []*backup.Archive) (text string) {
 			holds = "only the directory"
 		}
 		if slices.ContainsFunc(files, func(b *backup.Archive) bool { return a.Fingerprint() != b.Fingerprint() }) {
-			holds += fmt.Sprintf("; signed by %.15s…", a.Fingerprint()) // too short for --cluster, which must not come from the file that it checks
+			// This is too short for --cluster, which must not come from the file that it checks.
+			holds += fmt.Sprintf("; signed by %.15s…", a.Fingerprint())
 		}
 		text += fmt.Sprintf("\n  %s (%s; recoveries and restores before it: %d)", a.Name, holds, a.Recoveries)
 	}

@@ -35,36 +35,53 @@ func (p *Pruned) remove(ctx context.Context, l Location) bool {
 	return true
 }
 
-// Prune deletes the backups that the backup own, stored at l, supersedes, except for the newest keep-1. It neither counts
-// nor deletes a backup that may hold something that own lacks. Concurrent commands therefore never delete the newest backup.
-// maxAge is that of a job which saves to the same folder, or 0. Backups up to that age are left to the job.
+// Prune deletes the backups that the backup own, stored at l, supersedes, except for the newest keep-1. It neither
+// counts nor deletes a backup that may hold something that own lacks. Concurrent commands therefore never delete the
+// newest backup. maxAge is that of a job which saves to the same folder, or 0. Backups up to that age are left to it.
 func (l Location) Prune(ctx context.Context, own *backup.Archive, keep int, maxAge time.Duration) (Pruned, error) {
-	var p Pruned
-	onlyOwn := keep == 1
-	kind := names.FindStringSubmatch(l.name)[1]
-	// Somebody who renames a backup wants to keep it.
-	list, err := l.entries(ctx, false, func(name string) bool { return name != l.name && names.FindStringSubmatch(name)[1] == kind })
+	withPeople := hasPeople(l.name)
+	otherOfSameKind := func(name string) bool { return name != l.name && hasPeople(name) == withPeople }
+	list, err := l.entries(ctx, false, otherOfSameKind) // somebody who renames a backup wants to keep it
+	toDelete, p := l.planPruning(own, list, keep, maxAge)
+	for _, e := range toDelete {
+		p.remove(ctx, e.Location)
+	}
+	b, inS3 := l.store.(*bucket)
+	p.Versioned = inS3 && b.versioned
+	return p, err
+}
+
+// planPruning returns the listed backups that [Location.Prune] deletes, and a report on the others. It does no I/O.
+func (l Location) planPruning(
+	own *backup.Archive, list []entry, keep int, maxAge time.Duration,
+) (toDelete []entry, p Pruned) {
 	inLine := lineOf(own, list)
+	kept := 1 // own
 	var ofCluster, surplus []entry
-	for _, e := range list {
-		if e.fault == nil && e.archive.Cluster == own.Cluster {
+	for _, e := range list { // the latest first
+		if e.fault != nil {
+			p.Spared = append(p.Spared, e.fault.Error())
+			continue
+		}
+		a := e.archive
+		sameCluster := a.Cluster == own.Cluster
+		if sameCluster {
 			ofCluster = append(ofCluster, e)
 		}
-		switch a := e.archive; {
-		case e.fault != nil:
-			p.Spared = append(p.Spared, e.fault.Error())
-		case !inLine[a] || !own.SameHistory(a):
-			if !e.expires || a.Cluster != own.Cluster {
-				p.Foreign++
-			} else if keep == 1 && e.name < l.name {
+		sameHistory := inLine[a] && own.SameHistory(a)
+		switch {
+		case !sameHistory && sameCluster && e.expires: // it is not counted, and stays until enough newer ones exist
+			if kept == keep && e.name < l.name {
 				surplus = append(surplus, e)
 			}
+		case !sameHistory:
+			p.Foreign++
 		case !supersedes(own, a):
 			p.Spared = append(p.Spared, a.Name+": it is newer, by its time or its content")
 		case a.Audit && !own.Audit:
 			p.Spared = append(p.Spared, a.Name+": it has audit logs")
-		case keep > 1:
-			keep--
+		case kept < keep:
+			kept++
 		default:
 			surplus = append(surplus, e)
 		}
@@ -73,16 +90,14 @@ func (l Location) Prune(ctx context.Context, own *backup.Archive, keep int, maxA
 	for _, e := range surplus {
 		young := maxAge > 0 && now.Sub(e.archive.Completed()) <= maxAge
 		// --keep 1 after a change of the shares is how an operator ends the backups that the old shares open.
-		ended := onlyOwn && e.archive.KeyringHeader.Recovery.Fingerprint() != own.KeyringHeader.Recovery.Fingerprint()
+		ended := keep == 1 && e.archive.KeyringHeader.Recovery.Fingerprint() != own.KeyringHeader.Recovery.Fingerprint()
 		if young && !ended {
 			p.Young++
 		} else {
-			p.remove(ctx, e.Location)
+			toDelete = append(toDelete, e)
 		}
 	}
-	b, inS3 := l.store.(*bucket)
-	p.Versioned = inS3 && b.versioned
-	return p, err
+	return toDelete, p
 }
 
 // supersedes reports whether own is newer than a, a backup of the same history, both by its time and by its content.
@@ -104,7 +119,8 @@ func lineOf(own *backup.Archive, list []entry) map[*backup.Archive]bool {
 	return set
 }
 
-// PruneUrgent deletes the backups at [Location.Urgent] that own supersedes, or that have expired. It counts those of another history.
+// PruneUrgent deletes the backups at [Location.Urgent] that own supersedes, or that have expired.
+// It counts those of another history.
 func (s *Series) PruneUrgent(ctx context.Context, own *backup.Archive, t *Thinned) error {
 	all, err := s.store.list(ctx)
 	if err != nil {
@@ -114,9 +130,14 @@ func (s *Series) PruneUrgent(ctx context.Context, own *backup.Archive, t *Thinne
 	list, err := s.entriesOf(ctx, all, nil, true, func(string) bool { return true })
 	inLine := lineOf(own, list)
 	for _, e := range list {
-		switch a := e.archive; {
-		case e.fault != nil || a.Cluster != own.Cluster:
-		case inLine[a] && a.Compare(own) < 0, e.expires && s.MaxAge > 0 && own.Completed().Sub(a.Completed()) > s.MaxAge:
+		a := e.archive
+		if e.fault != nil || a.Cluster != own.Cluster {
+			continue
+		}
+		superseded := inLine[a] && a.Compare(own) < 0
+		expired := e.expires && s.MaxAge > 0 && own.Completed().Sub(a.Completed()) > s.MaxAge
+		switch {
+		case superseded || expired:
 			t.remove(ctx, e.Location)
 		case !inLine[a] && !e.expires:
 			t.Diverged++

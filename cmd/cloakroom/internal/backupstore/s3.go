@@ -71,10 +71,11 @@ func parseS3(text string, dial dialFunc) (Location, error) {
 // no default one, and no metadata service for credentials.
 func newS3Client(dial dialFunc, bucket string) (*minio.Core, error) {
 	endpoint, err := url.Parse(cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")))
-	if err != nil || endpoint.Scheme != "https" && endpoint.Scheme != "http" || endpoint.Host == "" || endpoint.User != nil || strings.Trim(endpoint.Path, "/") != "" {
+	if err != nil || !isPlainEndpoint(endpoint) {
 		return nil, errors.New("set AWS_ENDPOINT_URL to the address of the S3 service, such as https://s3.example.org")
 	}
-	id, secret := os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY")
+	id := os.Getenv("AWS_ACCESS_KEY_ID")
+	secret := os.Getenv("AWS_SECRET_ACCESS_KEY")
 	if id == "" || secret == "" {
 		return nil, errors.New("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: no other credentials are looked for")
 	}
@@ -99,19 +100,32 @@ func newS3Client(dial dialFunc, bucket string) (*minio.Core, error) {
 	}
 	region := cmp.Or(os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*endpoint), "us-east-1")
 	// The library pauses for a second at most between attempts, so bucket.do repeats the requests instead.
-	client, err := minio.NewCore(endpoint.Host, &minio.Options{Secure: secure, Transport: transport, MaxRetries: 1, Region: region,
-		Creds: credentials.NewStaticV4(id, secret, os.Getenv("AWS_SESSION_TOKEN"))})
+	client, err := minio.NewCore(endpoint.Host, &minio.Options{
+		Secure:     secure,
+		Transport:  transport,
+		MaxRetries: 1,
+		Region:     region,
+		Creds:      credentials.NewStaticV4(id, secret, os.Getenv("AWS_SESSION_TOKEN")),
+	})
 	if err != nil || !s3utils.IsAmazonEndpoint(*endpoint) {
 		return client, err
 	}
 	return client, keepEndpoint(client, endpoint, bucket, region)
 }
 
-// keepEndpoint stops the library from replacing an endpoint of AWS by one from its own table, where every region that it lacks
-// is us-east-1. It leaves only an endpoint for acceleration alone, and refuses that for a bucket with a dot in its name.
+// isPlainEndpoint reports whether u is an HTTP or HTTPS address with neither a user nor a path.
+func isPlainEndpoint(u *url.URL) bool {
+	isHTTP := u.Scheme == "https" || u.Scheme == "http"
+	return isHTTP && u.Host != "" && u.User == nil && strings.Trim(u.Path, "/") == ""
+}
+
+// keepEndpoint stops the library from replacing an endpoint of AWS by one from its own table, where every region that
+// it lacks is us-east-1. The library leaves only an endpoint for acceleration alone, and refuses that for a bucket with
+// a dot in its name.
 func keepEndpoint(client *minio.Core, endpoint *url.URL, bucket, region string) error {
 	host := endpoint.Host
-	if s3utils.GetRegionFromURL(*endpoint) == "" && region != "us-east-1" { // the global endpoint does not serve the newer regions
+	if s3utils.GetRegionFromURL(*endpoint) == "" && region != "us-east-1" {
+		// The global endpoint does not serve the newer regions.
 		host = "s3." + region + ".amazonaws.com"
 	}
 	if !strings.Contains(bucket, ".") {
@@ -144,55 +158,70 @@ var errNoAnswer = errors.New("the storage has failed for a minute")
 
 // do repeats a request for an object as long as its error is temporary.
 func (b *bucket) do(ctx context.Context, verb, name string, request func(key string) error) error {
-	for end, pause := time.Now().Add(retryTime), time.Second/4; ; pause = min(2*pause, 8*time.Second) {
+	end := time.Now().Add(retryTime)
+	for pause := time.Second / 4; ; pause = min(2*pause, 8*time.Second) {
 		cause := request(b.prefix + name)
-		err := cause
-		switch {
-		case err == nil:
+		if cause == nil {
 			return nil
+		}
+		code := minio.ToErrorResponse(cause).Code
+		var err error
+		switch {
 		case ctx.Err() != nil:
 			err = ctx.Err()
-		case minio.ToErrorResponse(err).Code == minio.NoSuchKey:
+		case code == minio.NoSuchKey:
 			err = fs.ErrNotExist
-		case !mayPass(err):
+		case !mayPass(cause):
+			err = cause
 		case time.Now().After(end):
-			err = fmt.Errorf("%w: %v", errNoAnswer, err) // not wrapped: the hints for a node that does not answer do not fit
+			// The cause is not wrapped, because the hints for a node that does not answer do not fit.
+			err = fmt.Errorf("%w: %v", errNoAnswer, cause)
 		default:
 			if err = wait.For(ctx, pause); err == nil {
 				continue
 			}
 		}
-		if code := minio.ToErrorResponse(cause).Code; code != "" && code != minio.NoSuchKey && !strings.Contains(err.Error(), code) {
+		if code != "" && code != minio.NoSuchKey && !strings.Contains(err.Error(), code) {
 			err = fmt.Errorf("%w (%s)", err, code) // the library prints only the message
 		}
 		return fmt.Errorf("%s s3://%s/%s%s: %w", verb, b.name, b.prefix, name, err)
 	}
 }
 
-// mayPass reports whether an error is temporary: the server was busy or broken, or the network failed. Wrong settings are not.
+// mayPass reports whether an error is temporary: the server was busy or broken, or the network failed.
+// Wrong settings are not.
 func mayPass(err error) bool {
 	if answer := minio.ToErrorResponse(err); answer.StatusCode != 0 {
-		status := answer.StatusCode // can be 200: S3 may send that status early, and an error in the body later
-		return status == http.StatusOK || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests ||
-			status >= 500 && status != http.StatusNotImplemented || answer.Code == "RequestTimeout"
+		status := answer.StatusCode
+		failedLate := status == http.StatusOK // S3 may send that status early, and an error in the body later
+		timedOut := status == http.StatusRequestTimeout || answer.Code == "RequestTimeout"
+		broken := status >= 500 && status != http.StatusNotImplemented
+		return failedLate || timedOut || broken || status == http.StatusTooManyRequests
 	}
 	lookup, _ := errors.AsType[*net.DNSError](err)
-	wrong := lookup != nil && lookup.IsNotFound || errors.As(err, new(*tls.CertificateVerificationError)) || errors.Is(err, http.ErrSchemeMismatch)
-	return !wrong && (errors.As(err, new(net.Error)) || errors.Is(err, io.ErrUnexpectedEOF))
+	unknownHost := lookup != nil && lookup.IsNotFound
+	badCertificate := errors.As(err, new(*tls.CertificateVerificationError))
+	if unknownHost || badCertificate || errors.Is(err, http.ErrSchemeMismatch) {
+		return false
+	}
+	return errors.As(err, new(net.Error)) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // create sends the parts itself, because the library refuses a stream of unknown size for Google's endpoint.
 func (b *bucket) create(ctx context.Context, name string, write func(io.Writer) error) error {
 	u := &upload{bucket: b, ctx: ctx, name: name, buffer: make([]byte, 0, partBytes)}
 	err := b.do(ctx, "write", name, func(key string) error {
-		body, _, _, err := b.client.GetObject(ctx, b.name, key, minio.GetObjectOptions{}) // the answer to HEAD would lack the error's code
+		// The answer to HEAD would lack the error's code.
+		body, _, _, err := b.client.GetObject(ctx, b.name, key, minio.GetObjectOptions{})
 		if err == nil {
 			body.Close()
+			return fs.ErrExist
 		}
 		if minio.ToErrorResponse(err).StatusCode != http.StatusNotFound {
-			return cmp.Or(err, fs.ErrExist)
+			return err
 		}
-		u.id, err = b.client.NewMultipartUpload(ctx, b.name, key, minio.PutObjectOptions{ContentType: "application/x-tar"})
+		options := minio.PutObjectOptions{ContentType: "application/x-tar"}
+		u.id, err = b.client.NewMultipartUpload(ctx, b.name, key, options)
 		return err
 	})
 	if err != nil {
@@ -207,7 +236,12 @@ func (b *bucket) create(ctx context.Context, name string, write func(io.Writer) 
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 	defer cancel()
-	if ended := err == nil || b.abort(ctx, name, u.id) == nil; ended && marked { // the upload's own error is more useful
+	if err != nil {
+		if abortErr := b.abort(ctx, name, u.id); abortErr != nil {
+			return err // the upload's own error is more useful, and its marker must stay
+		}
+	}
+	if marked {
 		_ = b.remove(ctx, uploadMarker(name)) // otherwise a later command removes it
 	}
 	return err
@@ -215,20 +249,25 @@ func (b *bucket) create(ctx context.Context, name string, write func(io.Writer) 
 
 // put stores a small object with one request, so that no kill leaves an incomplete upload.
 func (b *bucket) put(ctx context.Context, name string, data []byte) error {
-	checksum, signed := md5.Sum(data), sha256.Sum256(data)
+	checksum := md5.Sum(data)
+	signed := sha256.Sum256(data)
 	return b.do(ctx, "write", name, func(key string) error {
 		_, err := b.client.PutObject(ctx, b.name, key, bytes.NewReader(data), int64(len(data)),
-			base64.StdEncoding.EncodeToString(checksum[:]), hex.EncodeToString(signed[:]), minio.PutObjectOptions{DisableContentSha256: true})
+			base64.StdEncoding.EncodeToString(checksum[:]), hex.EncodeToString(signed[:]),
+			minio.PutObjectOptions{DisableContentSha256: true})
 		return err
 	})
 }
 
 func (b *bucket) abort(ctx context.Context, name, upload string) error {
-	return b.do(ctx, "abort", name, func(key string) error { return b.client.AbortMultipartUpload(ctx, b.name, key, upload) })
+	return b.do(ctx, "abort", name, func(key string) error {
+		return b.client.AbortMultipartUpload(ctx, b.name, key, upload)
+	})
 }
 
-// partSize returns the size of the part after so many others. S3 allows 10,000 parts, so the last thousand grow from 128 MiB to
-// 2 GiB, and a backup may have 915 GiB. They grow only so late because a part is kept in memory, and Cloudflare R2 wants equal parts.
+// partSize returns the size of the part after so many others. S3 allows 10,000 parts, so the last thousand grow
+// from 128 MiB to 2 GiB, and a backup may have 915 GiB. They grow only so late because a part is kept in memory,
+// and Cloudflare R2 wants equal parts.
 func partSize(before int) int64 {
 	if before < 9000 {
 		return partBytes
@@ -251,20 +290,29 @@ func (u *upload) Write(p []byte) (n int, err error) {
 			err = u.sendPart()
 		}
 		more := int(min(int64(len(p)-n), partSize(len(u.parts))-int64(len(u.buffer))))
-		u.buffer, n = append(u.buffer, p[n:n+more]...), n+more
+		u.buffer = append(u.buffer, p[n:n+more]...)
+		n += more
 	}
 	return n, err
 }
 
 func (u *upload) sendPart() error {
-	checksum, signed := md5.Sum(u.buffer), sha256.Sum256(u.buffer)
-	options := minio.PutObjectPartOptions{Md5Base64: base64.StdEncoding.EncodeToString(checksum[:]), Sha256Hex: hex.EncodeToString(signed[:]), DisableContentSha256: true}
+	checksum := md5.Sum(u.buffer)
+	signed := sha256.Sum256(u.buffer)
+	options := minio.PutObjectPartOptions{
+		Md5Base64:            base64.StdEncoding.EncodeToString(checksum[:]),
+		Sha256Hex:            hex.EncodeToString(signed[:]),
+		DisableContentSha256: true,
+	}
 	return u.do(u.ctx, "write", u.name, func(key string) error {
-		part, err := u.client.PutObjectPart(u.ctx, u.bucket.name, key, u.id, len(u.parts)+1, bytes.NewReader(u.buffer), int64(len(u.buffer)), options)
-		if err == nil {
-			u.parts, u.buffer = append(u.parts, minio.CompletePart{PartNumber: part.PartNumber, ETag: part.ETag}), u.buffer[:0]
+		body := bytes.NewReader(u.buffer)
+		part, err := u.client.PutObjectPart(u.ctx, u.bucket.name, key, u.id, len(u.parts)+1, body, body.Size(), options)
+		if err != nil {
+			return err
 		}
-		return err
+		u.parts = append(u.parts, minio.CompletePart{PartNumber: part.PartNumber, ETag: part.ETag})
+		u.buffer = u.buffer[:0]
+		return nil
 	})
 }
 
@@ -274,7 +322,8 @@ func (u *upload) complete() error {
 	}
 	return u.do(u.ctx, "write", u.name, func(key string) error {
 		_, err := u.client.CompleteMultipartUpload(u.ctx, u.bucket.name, key, u.id, u.parts, minio.PutObjectOptions{})
-		if minio.ToErrorResponse(err).Code == minio.NoSuchUpload { // an earlier attempt may have succeeded, but lost its answer
+		if minio.ToErrorResponse(err).Code == minio.NoSuchUpload {
+			// An earlier attempt may have succeeded, but lost its answer.
 			_, err = u.client.StatObject(u.ctx, u.bucket.name, key, minio.StatObjectOptions{})
 		}
 		return err
@@ -314,9 +363,12 @@ func (o *object) get(key string) error {
 	}
 	o.body = body
 	if o.at == 0 {
-		o.etag, o.size = info.ETag, info.Size
+		o.etag = info.ETag
+		o.size = info.Size
 	}
-	o.versioned = o.versioned || info.VersionID != "" && info.VersionID != "null"
+	if info.VersionID != "" && info.VersionID != "null" {
+		o.versioned = true
+	}
 	return nil
 }
 
@@ -330,8 +382,10 @@ func (o *object) Read(p []byte) (n int, err error) {
 				return err
 			}
 		}
-		if n, err = o.body.Read(p); err == io.EOF && o.size < 0 {
-			o.size, err = o.at+int64(n), nil
+		n, err = o.body.Read(p)
+		if err == io.EOF && o.size < 0 {
+			o.size = o.at + int64(n)
+			err = nil
 		} else if err != nil {
 			o.Close()
 			err = fmt.Errorf("%w: %v", io.ErrUnexpectedEOF, err)
@@ -392,5 +446,7 @@ func (b *bucket) sizes(ctx context.Context) (sizes map[string]int64, err error) 
 }
 
 func (b *bucket) remove(ctx context.Context, name string) error {
-	return b.do(ctx, "delete", name, func(key string) error { return b.client.RemoveObject(ctx, b.name, key, minio.RemoveObjectOptions{}) })
+	return b.do(ctx, "delete", name, func(key string) error {
+		return b.client.RemoveObject(ctx, b.name, key, minio.RemoveObjectOptions{})
+	})
 }

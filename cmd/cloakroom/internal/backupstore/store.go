@@ -3,7 +3,6 @@
 package backupstore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,9 +36,11 @@ type Location struct {
 	folder string // as it is printed, with its final separator
 	name   string // "" for a folder
 
-	// Cluster, if set, is a fingerprint. If a folder has backups of that cluster, those of others are ignored for a restore.
+	// Cluster, if set, is a fingerprint.
+	// If a folder has backups of that cluster, those of others are ignored for a restore.
 	Cluster string
-	// InUse means that the folder is known to have an ID or a backup. Without them, writing and thinning fail with [ErrNotMounted].
+	// InUse means that the folder is known to have an ID or a backup.
+	// Without them, writing and thinning fail with [ErrNotMounted].
 	InUse bool
 }
 
@@ -55,7 +56,8 @@ func Parse(text string) (Location, error) {
 	case err == nil && info.IsDir() && !os.IsPathSeparator(text[len(text)-1]):
 		text += string(filepath.Separator)
 	case err == nil && !info.IsDir() && !info.Mode().IsRegular():
-		return Location{}, fmt.Errorf("%s is a pipe or a device, and cannot be read twice: name a file or a folder", text)
+		return Location{}, fmt.Errorf("%s is a pipe or a device, and cannot be read twice: "+
+			"name a file or a folder", text)
 	}
 	dir, name := filepath.Split(text)
 	return Location{store: folder(dir), folder: dir, name: name}, nil
@@ -92,7 +94,8 @@ func (l Location) For(h backup.Header) Location {
 		if h.Shards == 0 {
 			kind = ".directory"
 		}
-		l.name = fmt.Sprintf("cloakroom-%s-%x-%x%s.tar", time.UnixMilli(h.Created).UTC().Format(nameTime), h.Cluster[:4], h.Lineage[:4], kind)
+		created := time.UnixMilli(h.Created).UTC().Format(nameTime)
+		l.name = fmt.Sprintf("cloakroom-%s-%x-%x%s.tar", created, h.Cluster[:4], h.Lineage[:4], kind)
 	}
 	return l
 }
@@ -131,25 +134,32 @@ func (l Location) entries(ctx context.Context, renamed bool, wanted func(usual s
 
 // entriesOf is [Location.entries] for a listing of the folder. known has archives that were skimmed before, by name.
 // If it is not nil, a local folder's files count whatever their names end in.
-func (l Location) entriesOf(ctx context.Context, all []string, known map[string]*backup.Archive, renamed bool, wanted func(usual string) bool) (list []entry, err error) {
+func (l Location) entriesOf(
+	ctx context.Context, all []string, known map[string]*backup.Archive, renamed bool, wanted func(usual string) bool,
+) (list []entry, err error) {
 	all = slices.Sorted(slices.Values(all))
 	_, local := l.store.(folder)
 	for _, name := range all {
-		e := entry{Location: Location{store: l.store, folder: l.folder, name: name}, usual: name}
+		e := entry{Location: Location{store: l.store, folder: l.folder, name: name}}
 		_, e.expires = slices.BinarySearch(all, name+expiresSuffix)
-		switch isTar := strings.HasSuffix(name, ".tar"); {
+		switch {
 		case !renamed || names.MatchString(name):
+			e.usual = name
 		case strings.HasSuffix(name, urgentSuffix):
 			e.usual = withoutUrgent(name)
-		case isTar:
-			if e.usual, err = e.usualName(ctx); errors.Is(err, fs.ErrPermission) && known != nil { // it must not stop the thinning
+		case strings.HasSuffix(name, ".tar"):
+			e.usual, err = e.usualName(ctx)
+			if errors.Is(err, fs.ErrPermission) && known != nil { // it must not stop the thinning
 				e.fault = err
 				list = append(list, e)
 			} else if err != nil {
 				return nil, fmt.Errorf("%s: %w", e, err)
 			}
-		case local && known != nil && !isMarker(name) && !wholefile.IsTemporary(name): // `backup save FILE` takes any name
+		case local && known != nil && !isMarker(name) && !wholefile.IsTemporary(name):
+			// `backup save FILE` takes any name.
 			e.usual, _ = e.usualName(ctx) // other programs' files may be unreadable
+		default:
+			continue
 		}
 		if !names.MatchString(e.usual) || !wanted(e.usual) {
 			continue
@@ -158,8 +168,11 @@ func (l Location) entriesOf(ctx context.Context, all []string, known map[string]
 		if e.archive == nil || name != e.usual {
 			e.archive, e.fault = e.skim(ctx)
 		}
-		if errors.Is(e.fault, errNoAnswer) || ctx.Err() != nil {
-			return nil, cmp.Or(ctx.Err(), e.fault)
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		if errors.Is(e.fault, errNoAnswer) {
+			return nil, e.fault
 		}
 		if !errors.Is(e.fault, fs.ErrNotExist) { // otherwise another command has just deleted it
 			list = append(list, e)
@@ -178,7 +191,10 @@ func (l Location) skim(ctx context.Context) (*backup.Archive, error) {
 	return l.readWith(ctx, backup.Skim)
 }
 
-func (l Location) readWith(ctx context.Context, read func(io.ReadSeeker) (*backup.Archive, error)) (*backup.Archive, error) {
+// readWith opens the backup, parses it with read, and names the archive after l.
+func (l Location) readWith(
+	ctx context.Context, read func(io.ReadSeeker) (*backup.Archive, error),
+) (*backup.Archive, error) {
 	file, err := l.Open(ctx)
 	if err != nil {
 		return nil, err
