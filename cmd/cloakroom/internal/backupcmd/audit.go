@@ -27,8 +27,8 @@ type auditState struct {
 	nearlyFull bool
 }
 
-// saveAudit stores the new entries of the audit logs beside the last backup. After a backup, all must be set, because its
-// directory knows the newest entries, and a restore would miss them.
+// saveAudit stores the new entries of the audit logs beside the last backup. After a backup, all must be set,
+// because its directory knows the newest entries, and a restore would miss them.
 func (r *series) saveAudit(ctx context.Context, server *client.Client, all bool) {
 	if !r.incrementalAudit {
 		return
@@ -49,12 +49,20 @@ func (r *series) saveAudit(ctx context.Context, server *client.Client, all bool)
 
 func (r *series) saveAuditOnce(ctx context.Context, server *client.Client, all bool) error {
 	r.audit = auditState{}
-	maxAge := max(r.folder.MaxAge, r.jobMaxAge())
-	round := backupstore.AuditRound{Take: server.BackupAuditPiece, Intact: r.last.Intact, MaxAge: maxAge, All: all,
-		Reserve: 2*r.last.Size + 1<<20, Until: r.sliceEnd(ctx)}
+	round := backupstore.AuditRound{
+		Take:    server.BackupAuditPiece,
+		Intact:  r.last.Intact,
+		MaxAge:  max(r.folder.MaxAge, r.jobMaxAge()),
+		All:     all,
+		Reserve: 2*r.last.Size + 1<<20,
+		Until:   r.sliceEnd(ctx),
+	}
 	logs, err := r.returnAudit(ctx, server, r.last, &round)
-	if err != nil || !r.last.HasKey(round.Epoch) { // a piece has no keyring, so a backup with the new key comes first
+	if err != nil {
 		return err
+	}
+	if !r.last.HasKey(round.Epoch) { // a piece has no keyring, so a backup with the new key comes first
+		return nil
 	}
 	for _, gap := range round.Gaps {
 		r.audit.warnings = append(r.audit.warnings, "the backups lack new audit entries of "+gap)
@@ -66,7 +74,8 @@ func (r *series) saveAuditOnce(ctx context.Context, server *client.Client, all b
 	r.audit.onlyHere, err = logs.Save(ctx, round)
 	r.audit.nearlyFull = logs.NearlyFull(ctx, round.Reserve)
 	if logs.Locked {
-		r.audit.warnings = append(r.audit.warnings, "the bucket refuses to delete old pieces of the audit logs, so later rounds try again")
+		r.audit.warnings = append(r.audit.warnings,
+			"the bucket refuses to delete old pieces of the audit logs, so later rounds try again")
 	}
 	return err
 }
@@ -80,7 +89,9 @@ func (r *series) sliceEnd(ctx context.Context) time.Time {
 }
 
 // returnAudit lists the pieces beside a, gives the node those of lost nodes, and puts the nodes' files into round.
-func (r *series) returnAudit(ctx context.Context, server *client.Client, a *backup.Archive, round *backupstore.AuditRound) (*backupstore.AuditLogs, error) {
+func (r *series) returnAudit(
+	ctx context.Context, server *client.Client, a *backup.Archive, round *backupstore.AuditRound,
+) (*backupstore.AuditLogs, error) {
 	logs, err := r.folder.AuditLogs(ctx, a.Header) // first, so that no other command's piece is newer than the list
 	if err != nil {
 		return nil, err
@@ -93,7 +104,8 @@ func (r *series) returnAudit(ctx context.Context, server *client.Client, a *back
 	if errors.Is(failure, backupstore.ErrUnfinished) {
 		r.audit.unfinished = true
 	} else if failure != nil {
-		r.audit.warnings = append(r.audit.warnings, "only the backups have a part of a lost node's audit log: "+cli.ErrorText(failure))
+		r.audit.warnings = append(r.audit.warnings,
+			"only the backups have a part of a lost node's audit log: "+cli.ErrorText(failure))
 	}
 	if sent {
 		round.AuditFileList, err = server.BackupAuditFiles(ctx)
@@ -101,19 +113,25 @@ func (r *series) returnAudit(ctx context.Context, server *client.Client, a *back
 	return logs, err
 }
 
-// returnDuringRotation returns lost logs without a time limit, because a rotation retires their key once it learns of the backup a.
+// returnDuringRotation returns lost logs without a time limit,
+// because a rotation retires their key once it learns of the backup a.
 func (r *series) returnDuringRotation(ctx context.Context, server *client.Client, a *backup.Archive) {
 	if r.incrementalAudit && a.Shards > 0 && a.Oldest < a.Highest {
 		_, _ = r.returnAudit(ctx, server, a, new(backupstore.AuditRound)) // saveAudit follows, and reports what is left
 	}
 }
 
-// dropAudit deletes pieces of the audit logs to make room for a backup of the people, and reports whether it deleted any.
+// dropAudit deletes pieces of the audit logs to make room for a backup of the people,
+// and reports whether it deleted any.
 func (r *series) dropAudit(ctx context.Context, server *client.Client) bool {
 	logs, err := r.folder.AuditLogs(ctx, r.begun)
-	if node, unknown := r.nodes.status(ctx); err != nil || unknown != nil || node.DiskFailed {
+	node, statusErr := r.nodes.status(ctx)
+	if err != nil || statusErr != nil || node.DiskFailed {
 		return false
 	}
 	list, err := server.BackupAuditFiles(ctx)
-	return err == nil && logs.MakeRoom(ctx, list)
+	if err != nil {
+		return false
+	}
+	return logs.MakeRoom(ctx, list)
 }

@@ -1,7 +1,6 @@
 package backupcmd
 
 import (
-	"cmp"
 	"encoding/hex"
 	"fmt"
 	"time"
@@ -41,28 +40,48 @@ type description struct {
 
 func describe(a *backup.Archive) *description {
 	shares := a.KeyringHeader.Recovery
-	return &description{archive: a, File: a.Name, Bytes: a.Size, Time: time.UnixMilli(a.Created).UTC(), Cluster: a.Fingerprint(), Hash: hex.EncodeToString(a.Hash[:]),
-		DirectoryOnly: a.Shards == 0, Subjects: a.Subjects, Audit: a.Audit, AuditGaps: a.AuditGaps, Shares: shares.Fingerprint(), Threshold: shares.Threshold}
+	return &description{
+		archive:       a,
+		File:          a.Name,
+		Bytes:         a.Size,
+		Time:          time.UnixMilli(a.Created).UTC(),
+		Cluster:       a.Fingerprint(),
+		Hash:          hex.EncodeToString(a.Hash[:]),
+		DirectoryOnly: a.Shards == 0,
+		Subjects:      a.Subjects,
+		Audit:         a.Audit,
+		AuditGaps:     a.AuditGaps,
+		Shares:        shares.Fingerprint(),
+		Threshold:     shares.Threshold,
+	}
 }
 
 // addContents adds what the folder holds beside the backup. thinned says whether it has a maximum age.
 func (d *description) addContents(t *backupstore.Thinned, thinned bool) {
 	if thinned {
-		d.Pruned, d.thinned = t.Pruned, true
+		d.Pruned = t.Pruned
+		d.thinned = true
 	}
-	d.Undeleted = cmp.Or(d.Undeleted, t.Undeleted)
+	if d.Undeleted == nil {
+		d.Undeleted = t.Undeleted
+	}
 	if t.Diverged > 0 {
-		d.Warnings = append(d.Warnings, "the folder has backups of another history of this cluster, from a copy of a node, a rehearsal or before a recovery, so a restore cannot choose: see `cloakroom health`")
+		d.Warnings = append(d.Warnings, "the folder has backups of another history of this cluster, "+
+			"from a copy of a node, a rehearsal or before a recovery, so a restore cannot choose: "+
+			"see `cloakroom health`")
 	}
 	if a := t.Predecessor; a != nil {
-		d.Warnings = append(d.Warnings, fmt.Sprintf("this cluster began empty beside a backup of another cluster with %d people, so its data disk may be lost or not mounted: see `cloakroom health`", a.Subjects))
+		d.Warnings = append(d.Warnings, fmt.Sprintf("this cluster began empty beside a backup of another cluster "+
+			"with %d people, so its data disk may be lost or not mounted: see `cloakroom health`", a.Subjects))
 	}
 }
 
 func (d *description) warn(warn func(string)) {
-	flag, spares := "--keep", " neither counts nor deletes "
+	flag := "--keep"
+	spares := " neither counts nor deletes "
 	if d.thinned {
-		flag, spares = "--max-age", " spares "
+		flag = "--max-age"
+		spares = " spares "
 	}
 	for _, text := range d.Warnings {
 		warn(text)
@@ -71,7 +90,9 @@ func (d *description) warn(warn func(string)) {
 		warn("the backup lacks audit logs of " + node + ", which did not give them")
 	}
 	if d.Foreign > 0 {
-		warn(flag + fmt.Sprintf(" leaves %d backups alone that are of another cluster or history, or from before a loss, a recovery or a restore; they may have the only copy of some people", d.Foreign))
+		warn(flag + fmt.Sprintf(" leaves %d backups alone that are of another cluster or history, "+
+			"or from before a loss, a recovery or a restore; "+
+			"they may have the only copy of some people", d.Foreign))
 	}
 	if d.Undeleted != nil {
 		warn("not every older file could be deleted: " + cli.ErrorText(d.Undeleted))
@@ -80,7 +101,8 @@ func (d *description) warn(warn func(string)) {
 		warn(flag + spares + text)
 	}
 	if d.Versioned {
-		warn("the bucket keeps versions, so " + flag + " only hides a backup, and erased people stay in it until a lifecycle rule deletes old versions (docs/operate/backups.md)")
+		warn("the bucket keeps versions, so " + flag + " only hides a backup, and erased people stay in it " +
+			"until a lifecycle rule deletes old versions (docs/operate/backups.md)")
 	}
 }
 
@@ -96,20 +118,30 @@ func (d *description) print(env *cli.Env, verdict string) error {
 	if d.Audit {
 		holds += "; the audit logs"
 	}
-	rows := [][]string{{"file", d.File}, {"size", cli.FormatBytes(d.Bytes)}, {"time", d.Time.Format(time.RFC3339)}, {"holds", holds},
-		{"cluster", d.Cluster}, {"hash", d.Hash}, {"opens with", fmt.Sprintf("%d of the shares %s", d.Threshold, d.Shares)}}
+	rows := [][]string{
+		{"file", d.File},
+		{"size", cli.FormatBytes(d.Bytes)},
+		{"time", d.Time.Format(time.RFC3339)},
+		{"holds", holds},
+		{"cluster", d.Cluster},
+		{"hash", d.Hash},
+		{"opens with", fmt.Sprintf("%d of the shares %s", d.Threshold, d.Shares)},
+	}
 	if o := d.Opened; o != nil {
-		rows = append(rows, []string{"opened", fmt.Sprintf("%d values, %d links, %d erasures, %d principals, %s of audit logs",
-			o.Values, o.Links, o.Erasures, o.Principals, cli.FormatBytes(o.AuditBytes))})
+		text := fmt.Sprintf("%d values, %d links, %d erasures, %d principals, %s of audit logs",
+			o.Values, o.Links, o.Erasures, o.Principals, cli.FormatBytes(o.AuditBytes))
+		rows = append(rows, []string{"opened", text})
 	}
 	if d.AuditPieceBytes > 0 && d.Opened == nil {
-		rows = append(rows, []string{"audit logs", cli.FormatBytes(d.AuditPieceBytes) + " beside the backups; opening them takes the shares"})
+		text := cli.FormatBytes(d.AuditPieceBytes) + " beside the backups; opening them takes the shares"
+		rows = append(rows, []string{"audit logs", text})
 	}
 	if d.Memory > 0 {
 		rows = append(rows, []string{"a restore needs", memoryText(d.Memory)})
 	}
 	if d.Expiring > 0 {
-		rows = append(rows, []string{"expiring", fmt.Sprintf("%d backups of an earlier or another history; --max-age or --keep deletes them in their turn", d.Expiring)})
+		rows = append(rows, []string{"expiring", fmt.Sprintf("%d backups of an earlier or another history; "+
+			"--max-age or --keep deletes them in their turn", d.Expiring)})
 	}
 	if d.Newer != "" {
 		rows = append(rows, []string{"newer directory", d.Newer + ", also whole"})

@@ -37,7 +37,8 @@ func (s *saver) withNodes(ctx context.Context, dialer connect.Dialer, run func()
 			return err
 		}
 		defer public.Close()
-		n.withToken, n.public = append(n.withToken, server), append(n.public, public)
+		n.withToken = append(n.withToken, server)
+		n.public = append(n.public, public)
 	}
 	return dialer.ExplainNoRoute(ctx, run())
 }
@@ -56,7 +57,7 @@ func (n *nodes) status(ctx context.Context) (client.Public, error) {
 
 // try calls save with each node in turn until it succeeds, beginning with the last node that did.
 // The error of a node that answers says more than that of one that does not.
-func (n *nodes) try(ctx context.Context, save func(context.Context, *client.Client) (*description, error)) (_ *description, failure error) {
+func (n *nodes) try(ctx context.Context, save saveFunc) (_ *description, failure error) {
 	for range n.withToken {
 		d, err := save(ctx, n.server())
 		if err == nil || ctx.Err() != nil || isComplete(err) {

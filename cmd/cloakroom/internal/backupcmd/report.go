@@ -25,7 +25,8 @@ import (
 
 // notMounted is the failure of a folder in whose place a command has found an empty one.
 func notMounted(name string) string {
-	return sysapi.FailureNotMounted + ": the folder has lost its backups, so its disk may not be mounted; if you emptied it on purpose, run `cloakroom backup forget " + cli.ShellQuote(name) + "`"
+	return sysapi.FailureNotMounted + ": the folder has lost its backups, so its disk may not be mounted; " +
+		"if you emptied it on purpose, run `cloakroom backup forget " + cli.ShellQuote(name) + "`"
 }
 
 func isNotMounted(failure string) bool {
@@ -36,7 +37,8 @@ func isHidden(s client.BackupStore) bool {
 	return sysapi.HasFailureCode(s.Failure, sysapi.FailureHidden)
 }
 
-// reports is what the cluster knows of the folders with one name, during one round. Several machines may have that path.
+// reports is what the cluster knows of the folders with one name, during one round.
+// Several machines may have that path.
 type reports struct {
 	server   *client.Client
 	schedule client.BackupStore // the name, and the command's interval and maximum age
@@ -47,6 +49,7 @@ type reports struct {
 	level    feature.Level
 }
 
+// loadReports asks the cluster about the folders with that name. The result is usable even with an error.
 func (r *series) loadReports(ctx context.Context, server *client.Client, name string) (*reports, error) {
 	all, err := server.BackupStores(ctx)
 	jobs := slices.DeleteFunc(slices.Clone(all.Stores), func(s client.BackupStore) bool {
@@ -56,11 +59,20 @@ func (r *series) loadReports(ctx context.Context, server *client.Client, name st
 	if r.folder.MaxAge == 0 && !reported {
 		name = nameUsedByJob(jobs, name)
 	}
-	p := &reports{server: server, jobs: jobs, level: feature.Level(all.Level),
-		schedule: client.BackupStore{Name: name, MaxAgeSec: uint32(r.folder.MaxAge.Seconds()), EverySec: uint32(r.every.Seconds())},
-		known:    slices.DeleteFunc(all.Stores, func(s client.BackupStore) bool { return s.Name != name })}
+	p := &reports{
+		server: server,
+		jobs:   jobs,
+		level:  feature.Level(all.Level),
+		schedule: client.BackupStore{
+			Name:      name,
+			MaxAgeSec: uint32(r.folder.MaxAge.Seconds()),
+			EverySec:  uint32(r.every.Seconds()),
+		},
+		known: slices.DeleteFunc(all.Stores, func(s client.BackupStore) bool { return s.Name != name }),
+	}
 	if isNoRoute(err) {
-		p.old, err = true, nil
+		p.old = true
+		return p, nil
 	}
 	return p, err
 }
@@ -98,24 +110,30 @@ func isNoRoute(err error) bool {
 	return ok && (refusal.Status == 404 || refusal.Status == 405)
 }
 
-// identify finds the folder's ID, and makes the folder known before a backup is written to it. It returns the folder's listing.
+// identify finds the folder's ID, and makes the folder known before a backup is written to it.
+// It returns the folder's listing.
 func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
 	var ids []string
 	for _, s := range p.known {
 		ids = append(ids, s.ID)
 	}
 	found, err := r.folder.Identify(ctx, ids)
-	uncovered := slices.ContainsFunc(p.known, func(s client.BackupStore) bool { return s.ID == found.ID && isHidden(s) })
+	// The folder at hand is known to lie beneath a mount point, so the disk has gone again.
+	uncovered := slices.ContainsFunc(p.known, func(s client.BackupStore) bool {
+		return s.ID == found.ID && isHidden(s)
+	})
+	loopKnowsFolder := r.identified && r.every > 0
 	switch {
 	case err != nil && !r.deletes() && !r.expireOld: // a plain save does not need the right to list
 		p.id = r.folder.UnlistedID(ids)
 		return nil, nil
 	case err != nil:
 		return nil, err
-	case (found.Empty || uncovered) && r.identified && r.every > 0 && len(ids) > 0:
+	case (found.Empty || uncovered) && loopKnowsFolder && len(ids) > 0:
 		return nil, errors.New(notMounted(p.schedule.Name))
-	case found.Empty && r.identified && r.every > 0 && !p.level.BackupReports():
-		return nil, fmt.Errorf("%s has lost its files, so its disk may not be mounted. If the folder is right, save one backup there by hand, with --max-age", r.target)
+	case found.Empty && loopKnowsFolder && !p.level.BackupReports():
+		return nil, fmt.Errorf("%s has lost its files, so its disk may not be mounted. "+
+			"If the folder is right, save one backup there by hand, with --max-age", r.target)
 	}
 	// Without --keep or --max-age, another program may move each backup away.
 	mayBeEmpty := !r.deletes() && slices.ContainsFunc(p.known, func(s client.BackupStore) bool {
@@ -136,20 +154,27 @@ func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
 			return nil, err
 		}
 	}
-	p.id, r.identified = found.ID, true
+	p.id = found.ID
+	r.identified = true
 	if r.folder.MaxAge == 0 {
 		r.job = p.jobOf(found)
 	}
 	r.folder.InUse = r.deletes() && (marked || !found.Empty)
 	r.target.InUse = r.folder.InUse
-	if !p.old && p.own() == nil {
-		store := p.schedule
-		store.ID = p.id
-		if p.put(ctx, store) == nil { // otherwise the report after the backup fails too, and says why
-			p.known = append(p.known, store)
-		}
-	}
+	p.register(ctx)
 	return found.Listing, nil
+}
+
+// register reports the folder at hand, if the cluster does not know it yet.
+func (p *reports) register(ctx context.Context) {
+	if p.old || p.own() != nil {
+		return
+	}
+	store := p.schedule
+	store.ID = p.id
+	if err := p.put(ctx, store); err == nil { // otherwise the report after the backup fails too, and says why
+		p.known = append(p.known, store)
+	}
 }
 
 // reportHidden reports the folders that this machine has used in place of the one with that ID, which is back.
@@ -172,14 +197,20 @@ func (p *reports) own() *client.BackupStore {
 
 // isCurrent reports whether the cluster still has a loop's last report.
 func (p *reports) isCurrent() bool {
+	if p.old || !p.level.BackupReports() {
+		return true // there is no report to compare with
+	}
 	s := p.own()
-	return p.old || !p.level.BackupReports() || s != nil && s.Failure == "" && s.EverySec > 0 && !s.Saved.IsZero()
+	return s != nil && s.Failure == "" && s.EverySec > 0 && !s.Saved.IsZero()
 }
 
 // hasAudit reports whether the node still has that part of a loop's last report.
 func (p *reports) hasAudit(audit *auditState) bool {
 	s := p.own()
-	return s == nil || slices.Equal(s.OnlyLogs, audit.onlyHere) && s.AuditGap == audit.gap && s.AuditNearlyFull == audit.nearlyFull
+	if s == nil {
+		return true
+	}
+	return slices.Equal(s.OnlyLogs, audit.onlyHere) && s.AuditGap == audit.gap && s.AuditNearlyFull == audit.nearlyFull
 }
 
 // stuckFile names a file that the command cannot read, or may not delete.
@@ -192,12 +223,14 @@ func stuckFile(t *backupstore.Thinned) string {
 	return ""
 }
 
-// isGuest reports whether the command has no maximum age, and saves to a folder that has one. It then leaves the schedule alone.
+// isGuest reports whether the command has no maximum age, and saves to a folder that has one.
+// It then leaves the schedule alone.
 func (p *reports) isGuest(s *client.BackupStore) bool {
 	return p.schedule.MaxAgeSec == 0 && s.MaxAgeSec > 0
 }
 
-// fail records why saving has failed: for the folder at hand, or else for the last used one with that name that is not hidden.
+// fail records why saving has failed: for the folder at hand,
+// or else for the last used one with that name that is not hidden.
 func (p *reports) fail(ctx context.Context, why string) {
 	s := p.own()
 	if p.id == "" {
@@ -212,7 +245,8 @@ func (p *reports) fail(ctx context.Context, why string) {
 	}
 }
 
-// refuseFolder returns a usage error about a folder. Nobody reads the output of a timer, so it also tries to tell the cluster.
+// refuseFolder returns a usage error about a folder.
+// Nobody reads the output of a timer, so it also tries to tell the cluster.
 func (r *series) refuseFolder(ctx context.Context, dialer *connect.Dialer, name string, why error) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -225,14 +259,22 @@ func (r *series) refuseFolder(ctx context.Context, dialer *connect.Dialer, name 
 }
 
 // saved reports the folder after a backup. contents is nil if the folder was not read.
-func (p *reports) saved(ctx context.Context, a *backup.Archive, contents *backupstore.Thinned, audit *auditState) error {
+func (p *reports) saved(
+	ctx context.Context, a *backup.Archive, contents *backupstore.Thinned, audit *auditState,
+) error {
 	s := client.BackupStore{ID: p.id, Name: p.schedule.Name}
 	if known := p.own(); known != nil {
 		s = *known
 	}
 	if !p.isGuest(&s) {
-		s.MaxAgeSec, s.EverySec, s.Saved, s.By, s.Failure = p.schedule.MaxAgeSec, p.schedule.EverySec, describe(a).Time, "", ""
-		s.OnlyLogs, s.AuditGap, s.AuditNearlyFull = audit.onlyHere, audit.gap, audit.nearlyFull
+		s.MaxAgeSec = p.schedule.MaxAgeSec
+		s.EverySec = p.schedule.EverySec
+		s.Saved = describe(a).Time
+		s.By = ""
+		s.OnlyLogs = audit.onlyHere
+		s.AuditGap = audit.gap
+		s.AuditNearlyFull = audit.nearlyFull
+		s.Failure = ""
 		if audit.failure != nil {
 			s.Failure = audit.failure.Error()
 		}
@@ -243,10 +285,15 @@ func (p *reports) saved(ctx context.Context, a *backup.Archive, contents *backup
 			rare = s.Unbounded // only the job measures how often it runs
 		}
 		byTimer := s.MaxAgeSec > 0 && s.EverySec == 0
-		s.Oldest, s.Unbounded, s.UsableFrom, s.UsableEpoch = t.Oldest, t.Unbounded, t.Usable.Completed(), int(t.Usable.Lowest)
-		s.Earlier, s.Diverged, s.Predecessor = t.Earlier, t.Diverged, ""
+		deletesLate := byTimer && rare
+		s.Unbounded = t.Unbounded || deletesLate
+		s.Oldest = t.Oldest
+		s.UsableFrom = t.Usable.Completed()
+		s.UsableEpoch = int(t.Usable.Lowest)
+		s.Earlier = t.Earlier
+		s.Diverged = t.Diverged
 		s.Stuck = stuckFile(t)
-		s.Unbounded = s.Unbounded || (byTimer && rare)
+		s.Predecessor = ""
 		if t.Predecessor != nil {
 			s.Predecessor = t.Predecessor.Fingerprint()
 		}
@@ -254,20 +301,31 @@ func (p *reports) saved(ctx context.Context, a *backup.Archive, contents *backup
 	return p.put(ctx, s)
 }
 
+// put sends a report, without the fields that an older node does not know.
 func (p *reports) put(ctx context.Context, s client.BackupStore) error {
 	if s.MaxAgeSec == 0 && !p.level.BackupWarnings() {
 		return nil
 	}
 	if p.old {
-		s = client.BackupStore{ID: s.ID, Name: s.Name, MaxAgeSec: s.MaxAgeSec, EverySec: s.EverySec, Oldest: s.Oldest, Unbounded: s.Unbounded}
+		s = client.BackupStore{
+			ID:        s.ID,
+			Name:      s.Name,
+			MaxAgeSec: s.MaxAgeSec,
+			EverySec:  s.EverySec,
+			Oldest:    s.Oldest,
+			Unbounded: s.Unbounded,
+		}
 	}
 	err := p.server.ReportBackupStore(ctx, s)
-	if errors.Is(err, cloakroom.ErrMalformed) && (s.AuditGap != "" || s.AuditNearlyFull) { // the node runs 0.7.0 or earlier
-		s.AuditGap, s.AuditNearlyFull = "", false
+	hasAuditWarning := s.AuditGap != "" || s.AuditNearlyFull
+	if errors.Is(err, cloakroom.ErrMalformed) && hasAuditWarning { // the node runs 0.7.0 or earlier
+		s.AuditGap = ""
+		s.AuditNearlyFull = false
 		err = p.server.ReportBackupStore(ctx, s)
 	}
 	if errors.Is(err, cloakroom.ErrMalformed) && (s.Stuck != "" || len(s.OnlyLogs) > 0) { // the node runs 0.6.0
-		s.Stuck, s.OnlyLogs = "", nil
+		s.Stuck = ""
+		s.OnlyLogs = nil
 		err = p.server.ReportBackupStore(ctx, s)
 	}
 	return err

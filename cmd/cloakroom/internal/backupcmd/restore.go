@@ -51,8 +51,10 @@ command until the node is ready or waits for others. For one node, see 'cloakroo
 	}
 	c.Flags().StringVar(&config, "config", "", "configuration file of the new node")
 	c.Flags().StringVar(&cfg.Cluster, "cluster", "", "fingerprint of the cluster, as 'status' printed it")
-	c.Flags().StringVar(&before, "before", "", "take the people from the newest backup before this time; later erasures still apply")
-	c.Flags().IntVar(&cfg.Nodes, "nodes", 0, "spread the shards over this many nodes, and refuse if they are too small (default: one, or as many as needed)")
+	c.Flags().StringVar(&before, "before", "",
+		"take the people from the newest backup before this time; later erasures still apply")
+	c.Flags().IntVar(&cfg.Nodes, "nodes", 0,
+		"spread the shards over this many nodes, and refuse if they are too small (default: one, or as many as needed)")
 	c.Flags().BoolVar(&cfg.OldDisksWiped, "old-disks-wiped", false, OldDisksUsage)
 	return env.JSONFlag(c)
 }
@@ -72,7 +74,8 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, cfg node.Resto
 		return cli.Usagef("--nodes: want 1 to 64")
 	case cfg.Cluster == "":
 		return cli.WithHint(cli.Usagef("name the cluster: --cluster FINGERPRINT"),
-			"Anybody can make a file that the shares open, and only the fingerprint tells it from yours. Give the one that you noted from `status` or `backup save` while the cluster ran.")
+			"Anybody can make a file that the shares open, and only the fingerprint tells it from yours. "+
+				"Give the one that you noted from `status` or `backup save` while the cluster ran.")
 	}
 	if err := checkClusterFlag(cfg.Cluster); err != nil {
 		return err
@@ -86,8 +89,11 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, cfg node.Resto
 	for _, warning := range file.Warnings {
 		fmt.Fprintf(env.Err, "warning: %s\n", warning)
 	}
-	cfg.Folder, cfg.Name, cfg.Progress = file.Node.Data, file.Node.Name, progressbar.New(env.Err, "parts copied")
-	cfg.Limit, cfg.Replication = recordLimit(file.Memory.Limit), file.Cluster.Replication
+	cfg.Folder = file.Node.Data
+	cfg.Name = file.Node.Name
+	cfg.Progress = progressbar.New(env.Err, "parts copied")
+	cfg.Limit = recordLimit(file.Memory.Limit)
+	cfg.Replication = file.Cluster.Replication
 	if err := ChooseSources(ctx, env, &cfg, args, before); err != nil {
 		return err
 	}
@@ -100,7 +106,8 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, cfg node.Resto
 	cfg.Progress(0, 0)
 	switch {
 	case errors.Is(err, node.ErrNotEmpty):
-		return cli.WithHint(cli.UsageError(err), "Nothing was changed. Name another folder in node.data, or move this one away.")
+		return cli.WithHint(cli.UsageError(err),
+			"Nothing was changed. Name another folder in node.data, or move this one away.")
 	case err != nil:
 		return err
 	case env.JSON:
@@ -123,10 +130,11 @@ give them to `+"`cloakroom unseal`"+` first. The cluster shows and stores no val
 // ChooseSources gives cfg the backups that the arguments and the flag --before name.
 func ChooseSources(ctx context.Context, env *cli.Env, cfg *node.RestoreConfig, args []string, before string) error {
 	t, err := env.TimeFlag("before", before, -1)
-	if err == nil {
-		cfg.Before = t.Time
-		cfg.Backups, cfg.AuditPieces, err = backupstore.Sources(ctx, args, cfg.Cluster, t.Time, env.Stdin(), Warner(env))
+	if err != nil {
+		return err
 	}
+	cfg.Before = t.Time
+	cfg.Backups, cfg.AuditPieces, err = backupstore.Sources(ctx, args, cfg.Cluster, t.Time, env.Stdin(), Warner(env))
 	return err
 }
 
@@ -147,7 +155,8 @@ func PrintShards(env *cli.Env, sources []node.BackupSource, wanted int) {
 		if h, err := backup.ReadHeader(start); err == nil && h.Shards > 0 { // a backup of the directory has none
 			fmt.Fprintf(env.Err, "The restored cluster keeps the backup's number of shards, which is %d.\n", h.Shards)
 			if wanted != 0 && wanted != h.Shards {
-				Warner(env)(fmt.Sprintf("cluster.shards is %d in the node's file, but a restore cannot change it: take it out of the files of all new nodes", wanted))
+				Warner(env)(fmt.Sprintf("cluster.shards is %d in the node's file, but a restore cannot change it: "+
+					"take it out of the files of all new nodes", wanted))
 			}
 			return
 		}
@@ -156,7 +165,8 @@ func PrintShards(env *cli.Env, sources []node.BackupSource, wanted int) {
 
 // memoryText says how much memory a restore needs. A node gives about a quarter of the machine's memory to its records.
 func memoryText(records int64) string {
-	return fmt.Sprintf("about %s of memory for the records, so %s on the machine", cli.FormatBytes(records), cli.FormatBytes(max(4*records, 512<<20)))
+	return fmt.Sprintf("about %s of memory for the records, so %s on the machine",
+		cli.FormatBytes(records), cli.FormatBytes(max(4*records, 512<<20)))
 }
 
 // recordLimit returns the record memory of a node on this machine with that memory.limit, or 0 if it is not known.
@@ -167,7 +177,8 @@ func recordLimit(limit int64) int64 {
 	return limit
 }
 
-// PrintRestore says what a restore brings back, what it needs, and what it cannot know. limit is the node's memory.limit, or 0.
+// PrintRestore says what a restore brings back, what it needs, and what it cannot know.
+// limit is the node's memory.limit, or 0.
 func PrintRestore(w io.Writer, made *node.PreparedRestore, limit int64) {
 	for _, text := range made.Warnings {
 		fmt.Fprintf(w, "warning: %s\n", cli.Printable(text))
@@ -175,20 +186,27 @@ func PrintRestore(w io.Writer, made *node.PreparedRestore, limit int64) {
 	for _, file := range made.Files {
 		fmt.Fprintf(w, "Copied %s\n", cli.Printable(file))
 	}
-	fmt.Fprintf(w, "The backup of the cluster %s has %d people, as of %s. Later writes are lost.\n", made.Cluster, made.Subjects, made.ShardsTime.Format(time.RFC3339))
+	fmt.Fprintf(w, "The backup of the cluster %s has %d people, as of %s. Later writes are lost.\n",
+		made.Cluster, made.Subjects, made.ShardsTime.Format(time.RFC3339))
 	fmt.Fprintf(w, "The restore needs %s.\n", memoryText(made.Memory))
-	if limit = recordLimit(limit); made.Nodes > 1 {
-		fmt.Fprintf(w, "This node has only %s for records, so the restore takes up to about %d such nodes. Once it has its keys, `cloakroom health` names the exact number.\n", cli.FormatBytes(limit), made.Nodes)
+	limit = recordLimit(limit)
+	if made.Nodes > 1 {
+		fmt.Fprintf(w, "This node has only %s for records, so the restore takes up to about %d such nodes. "+
+			"Once it has its keys, `cloakroom health` names the exact number.\n", cli.FormatBytes(limit), made.Nodes)
 	} else if limit > 0 && limit < made.Memory {
-		fmt.Fprintf(w, "warning: this node has only %s for records, so it may not load every shard: raise memory.limit, or use a machine with more memory\n", cli.FormatBytes(limit))
+		fmt.Fprintf(w, "warning: this node has only %s for records, so it may not load every shard: "+
+			"raise memory.limit, or use a machine with more memory\n", cli.FormatBytes(limit))
 	}
 	if n := made.ErasedLater; n > 0 {
-		fmt.Fprintf(w, "%d pseudonyms were erased after that, which may leave only %d people.\n", n, made.Subjects-min(made.Subjects, n))
+		fmt.Fprintf(w, "%d pseudonyms were erased after that, which may leave only %d people.\n",
+			n, made.Subjects-min(made.Subjects, n))
 	}
 	if len(made.Files) > 1 {
-		fmt.Fprintln(w, "The erasures in all these backups hold. A node that restores them alone logs how many people are left.")
+		fmt.Fprintln(w, "The erasures in all these backups hold. "+
+			"A node that restores them alone logs how many people are left.")
 	}
-	fmt.Fprintf(w, "Erasures, revocations, restrictions, holds and blocks are unknown from %s on.\n", made.UnknownSince.Format(time.RFC3339))
+	fmt.Fprintf(w, "Erasures, revocations, restrictions, holds and blocks are unknown from %s on.\n",
+		made.UnknownSince.Format(time.RFC3339))
 	if made.AuditTime.IsZero() {
 		fmt.Fprintln(w, "No backup has audit logs, so audit queries will report a gap.")
 	} else {

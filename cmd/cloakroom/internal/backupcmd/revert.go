@@ -71,46 +71,64 @@ If the list has only pseudonyms, give the period of the changes to undo with --f
 			if err := r.readList(); err != nil {
 				return err
 			}
-			return dialer.WithOperator(c.Context(), func(server *client.Client) error { return r.run(c.Context(), server, source) })
+			return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+				return r.run(c.Context(), server, source)
+			})
 		},
 	}
 	c.Flags().StringVar(&r.list, "list", "-", "`file` with the people, - for standard input")
 	c.Flags().BoolVar(&r.order.DryRun, "dry-run", false, "say what would happen, and change nothing")
-	c.Flags().BoolVar(&r.order.Overwrite, "overwrite", false, "also revert fields that other writes have changed since the backup")
-	c.Flags().BoolVar(&r.order.TakeBack, "take-back", false, "take logins back from the second people whom they have created")
-	c.Flags().BoolVar(&r.order.AcceptGaps, "accept-gaps", false, "go on although gaps in the audit logs may hide other writes")
+	c.Flags().BoolVar(&r.order.Overwrite, "overwrite", false,
+		"also revert fields that other writes have changed since the backup")
+	c.Flags().BoolVar(&r.order.TakeBack, "take-back", false,
+		"take logins back from the second people whom they have created")
+	c.Flags().BoolVar(&r.order.AcceptGaps, "accept-gaps", false,
+		"go on although gaps in the audit logs may hide other writes")
 	c.Flags().StringVar(&r.from, "from", "", "for plain pseudonyms: `time` at which the damage began")
 	c.Flags().StringVar(&r.to, "to", "", "for plain pseudonyms: `time` at which it ended")
-	c.Flags().StringVar(&r.principal, "principal", "", "for plain pseudonyms: `name` of the principal that did it (default: any)")
+	c.Flags().StringVar(&r.principal, "principal", "",
+		"for plain pseudonyms: `name` of the principal that did it (default: any)")
 	return env.JSONFlag(connect.UseOperatorPort(c))
 }
 
+// readList reads the list into r.people. Plain pseudonyms get their period and principal from the flags.
 func (r *reverter) readList() error {
-	from, badFrom := r.env.TimeFlag("from", r.from, -1)
-	to, badTo := r.env.TimeFlag("to", r.to, -1)
+	from, err := r.env.TimeFlag("from", r.from, -1)
+	if err != nil {
+		return err
+	}
+	to, err := r.env.TimeFlag("to", r.to, -1)
+	if err != nil {
+		return err
+	}
 	if to.Day {
 		to.Time = to.AddDate(0, 0, 1)
-	}
-	if err := cmp.Or(badFrom, badTo); err != nil {
-		return err
 	}
 	text, err := r.env.ReadFileUpTo(r.list, "the list", maxListMiB)
 	if err != nil {
 		return err
 	}
-	if r.people, err = changelist.Parse(text); err != nil || len(r.people) == 0 {
-		return cli.UsageError(cmp.Or(err, errors.New("the list names nobody")))
+	if r.people, err = changelist.Parse(text); err != nil {
+		return cli.UsageError(err)
+	}
+	if len(r.people) == 0 {
+		return cli.UsageError(errors.New("the list names nobody"))
 	}
 	for i := range r.people {
-		switch d := &r.people[i]; {
-		case !d.First.IsZero() && (r.from != "" || r.to != "" || r.principal != ""):
-			return cli.Usagef("the list has its own times: --from, --to and --principal are for plain pseudonyms")
-		case !d.First.IsZero():
-		case from.IsZero() || !from.Before(to.Time):
-			return cli.Usagef("a list of plain pseudonyms needs --from and a later --to: the time of the changes to undo")
-		default:
-			d.Principal, d.First, d.Last = r.principal, from.Time, to.Time
+		d := &r.people[i]
+		if !d.First.IsZero() {
+			if r.from != "" || r.to != "" || r.principal != "" {
+				return cli.Usagef("the list has its own times: --from, --to and --principal are for plain pseudonyms")
+			}
+			continue
 		}
+		if from.IsZero() || !from.Before(to.Time) {
+			return cli.Usagef("a list of plain pseudonyms needs --from and a later --to: " +
+				"the time of the changes to undo")
+		}
+		d.Principal = r.principal
+		d.First = from.Time
+		d.Last = to.Time
 	}
 	return nil
 }
@@ -121,31 +139,42 @@ type part struct {
 	files  []backupstore.File // the oldest first
 }
 
-// split divides the list into parts, and finds the backups that each needs: the last one before each time at which one of
-// its people may have been changed.
+// split divides the list into parts, and finds the backups that each needs: the last one before each time
+// at which one of its people may have been changed.
 func (r *reverter) split(files []backupstore.File) (parts []part) {
 	if len(r.people) > sysapi.MaxReverted {
 		sortByPerson(r.people)
 	}
 	all := make([]client.RevertBackup, len(files))
 	for i, f := range files {
-		all[i] = client.RevertBackup{Hash: hex.EncodeToString(f.Archive.Hash[:]), Size: f.Archive.Size, Completed: f.Archive.Completed()}
+		all[i] = client.RevertBackup{
+			Hash:      hex.EncodeToString(f.Archive.Hash[:]),
+			Size:      f.Archive.Size,
+			Completed: f.Archive.Completed(),
+		}
 	}
-	r.order.Parts, r.order.Backups = nil, nil
+	r.order.Parts = nil
+	r.order.Backups = nil
 	for people := range slices.Chunk(r.people, sysapi.MaxReverted) {
-		needed, p, hash := make([]bool, len(files)), part{people: people}, sysapi.DamageHash(people)
+		p := part{people: people}
+		hash := sysapi.DamageHash(people)
+		needed := make([]bool, len(files))
 		for _, d := range people {
-			for i := max(sysapi.LastBefore(all, d.First), 0); i <= max(sysapi.LastBefore(all, d.Last), 0); i++ {
+			first := max(sysapi.LastBefore(all, d.First), 0)
+			last := max(sysapi.LastBefore(all, d.Last), 0)
+			for i := first; i <= last; i++ {
 				needed[i] = true
 			}
 		}
 		for i, b := range all {
 			b.Part = hash
 			if needed[i] {
-				p.files, r.order.Backups = append(p.files, files[i]), append(r.order.Backups, b)
+				p.files = append(p.files, files[i])
+				r.order.Backups = append(r.order.Backups, b)
 			}
 		}
-		parts, r.order.Parts = append(parts, p), append(r.order.Parts, hash)
+		parts = append(parts, p)
+		r.order.Parts = append(r.order.Parts, hash)
 	}
 	// If one backup serves every row, the order has the form that a node of 0.5.0 knows too.
 	if used := usedFiles(parts); len(used) == 1 && used[0].Archive.Completed().Before(r.firstChange()) {
@@ -154,7 +183,8 @@ func (r *reverter) split(files []backupstore.File) (parts []part) {
 	return parts
 }
 
-// sortByPerson sorts rows by their person's first change, so that a part needs few backups and has all rows of its people.
+// sortByPerson sorts rows by their person's first change,
+// so that a part needs few backups and has all rows of its people.
 func sortByPerson(rows []client.Damage) {
 	first := map[string]time.Time{}
 	for _, d := range rows {
@@ -162,7 +192,9 @@ func sortByPerson(rows []client.Damage) {
 			first[d.ID] = d.First
 		}
 	}
-	slices.SortStableFunc(rows, func(a, b client.Damage) int { return cmp.Or(first[a.ID].Compare(first[b.ID]), cmp.Compare(a.ID, b.ID)) })
+	slices.SortStableFunc(rows, func(a, b client.Damage) int {
+		return cmp.Or(first[a.ID].Compare(first[b.ID]), cmp.Compare(a.ID, b.ID))
+	})
 }
 
 // usedFiles returns the backups of the parts, each once and the oldest first.
@@ -170,7 +202,9 @@ func usedFiles(parts []part) (files []backupstore.File) {
 	for _, p := range parts {
 		files = append(files, p.files...)
 	}
-	slices.SortFunc(files, func(a, b backupstore.File) int { return a.Archive.Completed().Compare(b.Archive.Completed()) })
+	slices.SortFunc(files, func(a, b backupstore.File) int {
+		return a.Archive.Completed().Compare(b.Archive.Completed())
+	})
 	return slices.CompactFunc(files, func(a, b backupstore.File) bool { return a.Archive == b.Archive })
 }
 
@@ -195,9 +229,15 @@ func (r *reverter) run(ctx context.Context, server *client.Client, source backup
 		err = r.sendAll(ctx, server, r.split(usedFiles(parts)[:1]))
 	}
 	if len(r.done.People) > 0 {
-		err = cmp.Or(err, r.print())
+		printErr := r.print() // also after a failure, to show what was done
+		if err == nil {
+			err = printErr
+		}
 	}
-	if p, refused := errors.AsType[*client.Problem](err); err != nil && !r.order.DryRun && (!refused || p.Status >= 500 || len(r.done.People) > 0) {
+	problem, answered := errors.AsType[*client.Problem](err)
+	refused := answered && problem.Status < 500
+	mayHaveWritten := !r.order.DryRun && (!refused || len(r.done.People) > 0)
+	if err != nil && mayHaveWritten {
 		return &cli.PartialError{Err: fmt.Errorf("%w; run the same command again to finish", err)}
 	}
 	return err

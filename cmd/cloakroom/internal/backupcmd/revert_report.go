@@ -16,21 +16,25 @@ import (
 )
 
 var skipReasons = map[string]string{
-	sysapi.SkipCannotUndo:    "a revert does not undo a linked login or a cancelled erasure",
-	sysapi.SkipChangedBefore: "no usable backup has their last write before the damage; --overwrite gives them the older value",
-	sysapi.SkipChangedSince:  "the field was written again after the damage began, and has that value",
-	sysapi.SkipErased:        "what was erased for good never comes back",
-	sysapi.SkipErasureLost:   "they have asked to be erased, and an interrupted call has cancelled that: schedule their erasure again",
+	sysapi.SkipCannotUndo: "a revert does not undo a linked login or a cancelled erasure",
+	sysapi.SkipChangedBefore: "no usable backup has their last write before the damage; " +
+		"--overwrite gives them the older value",
+	sysapi.SkipChangedSince: "the field was written again after the damage began, and has that value",
+	sysapi.SkipErased:       "what was erased for good never comes back",
+	sysapi.SkipErasureLost: "they have asked to be erased, and an interrupted call has cancelled that: " +
+		"schedule their erasure again",
 	sysapi.SkipErasureStands: "their erasure was also requested outside the listed changes",
 	sysapi.SkipExpired:       "the value in the backup has expired since",
 	sysapi.SkipFailed:        "they changed during the revert, or a shard refused the write",
 	sysapi.SkipHeld:          "a legal hold forbids any change",
 	sysapi.SkipLinksLost:     "they are back, but a login or another pseudonym no longer leads to them",
-	sysapi.SkipNotCopied:     "the second person has another value in these fields, which is not copied and will be erased",
-	sysapi.SkipNotInBackup:   "no usable backup from before their first change has them, so they keep their values",
-	sysapi.SkipProvisional:   "they are provisional, or were so in the backup",
-	sysapi.SkipSecondErased:  "their login has created a second person, whose erasure was requested, so theirs stays scheduled",
-	sysapi.SkipValueTaken:    "another person has their unique value, or took it while they awaited erasure",
+	sysapi.SkipNotCopied: "the second person has another value in these fields, " +
+		"which is not copied and will be erased",
+	sysapi.SkipNotInBackup: "no usable backup from before their first change has them, so they keep their values",
+	sysapi.SkipProvisional: "they are provisional, or were so in the backup",
+	sysapi.SkipSecondErased: "their login has created a second person, whose erasure was requested, " +
+		"so theirs stays scheduled",
+	sysapi.SkipValueTaken: "another person has their unique value, or took it while they awaited erasure",
 }
 
 func (r *reverter) printBackups(files []backupstore.File) {
@@ -38,27 +42,31 @@ func (r *reverter) printBackups(files []backupstore.File) {
 	if len(files) == 1 {
 		fmt.Fprintf(r.env.Err, "The backup is %s, of %s.", files[0].Location, completed(0))
 	} else {
-		fmt.Fprintf(r.env.Err, "The values come from %d backups, of %s to %s.", len(files), completed(0), completed(len(files)-1))
+		fmt.Fprintf(r.env.Err, "The values come from %d backups, of %s to %s.",
+			len(files), completed(0), completed(len(files)-1))
 	}
 	fmt.Fprintf(r.env.Err, " The first listed change is of %s.\n", r.firstChange().UTC().Format(time.RFC3339))
 }
 
 // rows returns a row for each reason and each second person, which another revert can read, and counts the reasons.
 func (r *reverter) rows() (rows []byte, skipped map[string]int) {
-	skipped, written := map[string]int{}, map[string]bool{}
+	skipped = map[string]int{}
+	written := map[string]bool{}
 	add := func(d client.Damage, reason, second string) {
 		row := changelist.Format(d) + "," + reason
 		if r.order.TakeBack {
 			row += "," + cli.Printable(second)
 		}
 		if !written[row] { // a list that an earlier run has printed repeats its people
-			rows, written[row] = append(rows, row+"\n"...), true
+			rows = append(rows, row+"\n"...)
+			written[row] = true
 		}
 	}
 	for i, p := range r.done.People {
 		for _, reason := range slices.Sorted(maps.Keys(p.Skipped)) {
 			d := r.people[i]
-			if len(p.Skipped[reason]) > 0 && reason != sysapi.SkipFailed { // otherwise the reason concerns the whole row
+			concernsWholeRow := len(p.Skipped[reason]) == 0 || reason == sysapi.SkipFailed
+			if !concernsWholeRow {
 				d.Fields = p.Skipped[reason]
 			}
 			add(d, reason, "")
@@ -87,7 +95,8 @@ func (r *reverter) print() (err error) {
 		_, err = fmt.Fprintf(r.env.Out, "%s\n%s", header, rows)
 	}
 	for _, gap := range r.done.Gaps {
-		fmt.Fprintf(r.env.Err, "warning: other writes may be unknown: %s: %s\n", cmp.Or(gap.Node, "cluster"), gap.Detail)
+		fmt.Fprintf(r.env.Err, "warning: other writes may be unknown: %s: %s\n",
+			cmp.Or(gap.Node, "cluster"), gap.Detail)
 	}
 	r.printTotals()
 	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
@@ -110,7 +119,9 @@ func (r *reverter) print() (err error) {
 func (r *reverter) printTotals() {
 	var reverted, cancelled, takenBack, unchanged int
 	for _, p := range r.done.People {
-		reverted += min(len(p.Fields), 1)
+		if len(p.Fields) > 0 {
+			reverted++
+		}
 		if p.Cancelled {
 			cancelled++
 		}

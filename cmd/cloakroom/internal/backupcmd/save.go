@@ -27,7 +27,8 @@ import (
 // Command returns the command `backup`.
 func Command(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "backup", Short: "Save, check and restore backups of a running cluster"},
-		saveCommand(env, dialer), forgetCommand(env, dialer), verifyCommand(env), restoreCommand(env), revertCommand(env, dialer))
+		saveCommand(env, dialer), forgetCommand(env, dialer),
+		verifyCommand(env), restoreCommand(env), revertCommand(env, dialer))
 }
 
 func saveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -63,40 +64,70 @@ timer, --wait does that, and --addr may list several nodes, with commas.
 For S3, set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and
 if needed AWS_REGION, AWS_SESSION_TOKEN and AWS_CA_BUNDLE.`,
 	}
-	connect.AddWaitFlag(dialer, c, 1, "want the place for the backup: a new file, a folder, or s3://BUCKET/PREFIX/", func(ctx context.Context, w *connect.WaitFlag, args []string) (err error) {
+	const wantTarget = "want the place for the backup: a new file, a folder, or s3://BUCKET/PREFIX/"
+	connect.AddWaitFlag(dialer, c, 1, wantTarget, func(ctx context.Context, w *connect.WaitFlag, args []string) error {
 		s.retryFor = w.Limit
+		scheduled := every != "" || maxAge != ""
+		repeated := (s.keep > 0 || scheduled) && !s.order.DirectoryOnly
+		var err error
 		s.target, err = backupstore.Parse(args[0])
-		repeated := (s.keep > 0 || every != "" || maxAge != "") && !s.order.DirectoryOnly
 		// runSeries reports a missing folder or a missing variable for S3.
-		switch inFolder := repeated || s.target.IsFolder() && !s.order.DirectoryOnly; {
-		case err != nil && !(repeated && strings.HasPrefix(args[0], "s3://")):
+		reportedLater := repeated && strings.HasPrefix(args[0], "s3://")
+		if err != nil && !reportedLater {
 			return cli.UsageError(err)
-		case c.Flags().Changed("keep") && (s.keep < 1 || !inFolder && !s.target.IsFolder()):
-			return cli.Usagef("--keep: want 1 or more, and a folder that exists or an S3 prefix that ends with /")
-		case (every != "" || maxAge != "") && (s.keep > 0 || !inFolder):
-			return cli.Usagef("--every and --max-age: want a folder that exists or an S3 prefix that ends with /, and neither --keep nor --directory-only")
-		case s.expireOld && (every != "" || !inFolder):
-			return cli.Usagef("--expire-old-backups: want a folder that exists or an S3 prefix that ends with /, and neither --every nor --directory-only")
-		case s.incrementalAudit && (s.order.Audit || !inFolder):
-			return cli.Usagef("--incremental-audit: want a folder that exists or an S3 prefix that ends with /, and neither --audit nor --directory-only")
-		case inFolder:
+		}
+		isSeries := (repeated || s.target.IsFolder()) && !s.order.DirectoryOnly
+		if err := s.checkFolderFlags(c, isSeries, every, maxAge); err != nil {
+			return err
+		}
+		if isSeries {
 			return s.runSeries(ctx, dialer, args[0], every, maxAge)
 		}
 		return s.saveOnce(ctx, dialer, s.run)
 	})
 	c.Flags().Lookup("wait").Usage = "after a failure, try again for up to 5 minutes or the given time, as in --wait=1h"
-	c.Flags().BoolVar(&s.expireOld, "expire-old-backups", false, "let this cluster's backups of an earlier or another history be deleted in their turn, and passed over by a restore")
-	c.Flags().IntVar(&s.keep, "keep", 0, "afterwards, delete all but this many backups of this kind in the folder (default: delete none)")
-	c.Flags().BoolVar(&s.order.DirectoryOnly, "directory-only", false, "save only erasures, holds, principals and the schema, and no people")
+	c.Flags().BoolVar(&s.expireOld, "expire-old-backups", false,
+		"let this cluster's backups of an earlier or another history be deleted in their turn, "+
+			"and passed over by a restore")
+	c.Flags().IntVar(&s.keep, "keep", 0,
+		"afterwards, delete all but this many backups of this kind in the folder (default: delete none)")
+	c.Flags().BoolVar(&s.order.DirectoryOnly, "directory-only", false,
+		"save only erasures, holds, principals and the schema, and no people")
 	c.Flags().BoolVar(&s.order.Audit, "audit", false, "add the audit logs of all nodes")
-	c.Flags().BoolVar(&s.incrementalAudit, "incremental-audit", false, "keep the audit logs of all nodes beside the backups, and store only their new entries each time")
+	c.Flags().BoolVar(&s.incrementalAudit, "incremental-audit", false,
+		"keep the audit logs of all nodes beside the backups, and store only their new entries each time")
 	c.Flags().StringVar(&every, "every", "", "keep running, and look for changes this often, such as 4m")
-	c.Flags().StringVar(&maxAge, "max-age", "", "afterwards, delete backups older than this, and keep fewer of the others as they age (default with --every: "+DefaultMaxAge+")")
-	c.Flags().BoolVar(&s.child, "child", false, "for 'cloakroom up': stop when standard input closes or has a byte, and do not initialise a new backup folder")
+	c.Flags().StringVar(&maxAge, "max-age", "",
+		"afterwards, delete backups older than this, and keep fewer of the others as they age "+
+			"(default with --every: "+DefaultMaxAge+")")
+	c.Flags().BoolVar(&s.child, "child", false,
+		"for 'cloakroom up': stop when standard input closes or has a byte, and do not initialise a new backup folder")
 	c.Flags().Lookup("child").Hidden = true
 	return env.JSONFlag(connect.UseOperatorPort(c))
 }
 
+// checkFolderFlags checks the flags that need a folder. isSeries says that the command saves people to one.
+func (s *saver) checkFolderFlags(c *cobra.Command, isSeries bool, every, maxAge string) error {
+	const aFolder = "a folder that exists or an S3 prefix that ends with /"
+	toFile := !isSeries && !s.target.IsFolder()
+	scheduled := every != "" || maxAge != ""
+	switch {
+	case c.Flags().Changed("keep") && (s.keep < 1 || toFile):
+		return cli.Usagef("--keep: want 1 or more, and %s", aFolder)
+	case scheduled && (s.keep > 0 || !isSeries):
+		return cli.Usagef("--every and --max-age: want %s, and neither --keep nor --directory-only", aFolder)
+	case s.expireOld && (every != "" || !isSeries):
+		return cli.Usagef("--expire-old-backups: want %s, and neither --every nor --directory-only", aFolder)
+	case s.incrementalAudit && (s.order.Audit || !isSeries):
+		return cli.Usagef("--incremental-audit: want %s, and neither --audit nor --directory-only", aFolder)
+	}
+	return nil
+}
+
+// saveFunc saves one backup through one node.
+type saveFunc func(context.Context, *client.Client) (*description, error)
+
+// saver is one run of `backup save`.
 type saver struct {
 	env    *cli.Env
 	target backupstore.Location
@@ -117,27 +148,32 @@ type saver struct {
 func (s *saver) jobMaxAge() time.Duration { return time.Duration(s.job.MaxAgeSec) * time.Second }
 
 // saveOnce calls save until it succeeds or the time of --wait is over, and prints the result.
-func (s *saver) saveOnce(ctx context.Context, dialer *connect.Dialer, save func(context.Context, *client.Client) (*description, error)) error {
+func (s *saver) saveOnce(ctx context.Context, dialer *connect.Dialer, save saveFunc) error {
 	return s.withNodes(ctx, *dialer, func() error {
 		began := time.Now()
 		d, err := s.nodes.try(ctx, save)
-		for pause := time.Second; err != nil && time.Since(began)+pause < s.retryFor && s.mayPass(ctx, err); pause = min(2*pause, time.Minute) {
+		for pause := time.Second; err != nil; pause = min(2*pause, time.Minute) {
+			outOfTime := time.Since(began)+pause >= s.retryFor
+			if outOfTime || !s.mayPass(ctx, err) {
+				return err
+			}
 			Warner(s.env)("the backup has failed, and is tried again: " + cli.ErrorText(err))
 			if wait.For(ctx, pause) == nil {
 				d, err = s.nodes.try(ctx, save)
 			}
 		}
-		if err != nil {
+		if err := d.print(s.env, savedVerdict); err != nil {
 			return err
 		}
-		if err := d.print(s.env, savedVerdict); err != nil || d.Undeleted == nil {
-			return err
+		if d.Undeleted != nil {
+			return cli.WithCode(cli.ExitFailed, cli.ErrReported)
 		}
-		return cli.WithCode(cli.ExitFailed, cli.ErrReported)
+		return nil
 	})
 }
 
-// mayPass reports whether waiting may help. It does not with a wrong fingerprint or token, but a starting node refuses every token.
+// mayPass reports whether waiting may help.
+// It does not with a wrong fingerprint or token, but a starting node refuses every token.
 func (s *saver) mayPass(ctx context.Context, err error) bool {
 	if isComplete(err) {
 		return false
@@ -174,19 +210,7 @@ var errDisplaced = errors.New("another command has replaced or deleted the file"
 
 // run saves, reads back, records and prunes, in that order. So a failure leaves the older backups alone.
 func (s *saver) run(ctx context.Context, server *client.Client) (*description, error) {
-	var at backupstore.Location
-	var a *backup.Archive
-	var err error
-	for try := 1; ; try++ {
-		if at, a, err = s.save(ctx, server); err == nil {
-			err = s.readBack(ctx, at, a)
-		}
-		raced := s.target.IsFolder() && (errors.Is(err, errDisplaced) || errors.Is(err, fs.ErrExist))
-		if try == saveAttempts || !raced && !errors.As(err, new(*cloakroom.Refusal)) {
-			break
-		}
-		fmt.Fprintf(s.env.Err, "Beginning again, because %s\n", cli.Printable(cli.ErrorText(err)))
-	}
+	at, a, err := s.saveVerified(ctx, server)
 	if _, hinted := cli.HintOf(err); errors.Is(err, context.Canceled) && !hinted {
 		return nil, cli.WithHint(err, untouched)
 	} else if err != nil {
@@ -197,17 +221,22 @@ func (s *saver) run(ctx context.Context, server *client.Client) (*description, e
 	if s.beforeNote != nil {
 		s.beforeNote(ctx, server, a)
 	}
+	saved := client.SavedBackup{Manifest: a.ManifestText, Signature: a.Signature}
 	if node, _ := s.nodes.status(ctx); node.DiskFailed { // if this call fails, NoteBackup fails too and reports it
 		d.diskFailed = true
-		d.Warnings = append(d.Warnings, "the disk of "+node.Node+" has failed, so the cluster has no record of this backup, and no older one was deleted")
-	} else if err := server.NoteBackup(ctx, client.SavedBackup{Manifest: a.ManifestText, Signature: a.Signature}); err != nil {
+		d.Warnings = append(d.Warnings, "the disk of "+node.Node+" has failed, "+
+			"so the cluster has no record of this backup, and no older one was deleted")
+	} else if err := server.NoteBackup(ctx, saved); err != nil {
 		return nil, completeBut(a.Name, err)
 	}
 	if a.UnknownSince != 0 {
-		d.Warnings = append(d.Warnings, "the cluster was restored, and custodians have not accepted that erasures from "+time.UnixMilli(a.UnknownSince).UTC().Format(time.RFC3339)+" on are unknown")
+		since := time.UnixMilli(a.UnknownSince).UTC().Format(time.RFC3339)
+		d.Warnings = append(d.Warnings,
+			"the cluster was restored, and custodians have not accepted that erasures from "+since+" on are unknown")
 	}
 	if a.Loss && a.Shards > 0 {
-		d.Warnings = append(d.Warnings, "the cluster has a loss that nobody has accepted, so this backup may lack people: keep the earlier ones, and see `cloakroom health`")
+		d.Warnings = append(d.Warnings, "the cluster has a loss that nobody has accepted, "+
+			"so this backup may lack people: keep the earlier ones, and see `cloakroom health`")
 	}
 	if s.keep > 0 && !d.diskFailed {
 		if d.Pruned, err = at.Prune(ctx, a, s.keep, s.jobMaxAge()); err != nil {
@@ -215,10 +244,29 @@ func (s *saver) run(ctx context.Context, server *client.Client) (*description, e
 		}
 		if d.Young > 0 {
 			d.Warnings = append(d.Warnings, fmt.Sprintf("--keep spares %d backups that a job with --max-age keeps; "+
-				"if that job has ended for good, run `cloakroom backup forget %s`", d.Young, cli.ShellQuote(s.job.Name)))
+				"if that job has ended for good, run `cloakroom backup forget %s`",
+				d.Young, cli.ShellQuote(s.job.Name)))
 		}
 	}
 	return d, nil
+}
+
+// saveVerified saves a backup and reads it back, in up to saveAttempts attempts.
+func (s *saver) saveVerified(
+	ctx context.Context, server *client.Client,
+) (backupstore.Location, *backup.Archive, error) {
+	for attempt := 1; ; attempt++ {
+		at, a, err := s.save(ctx, server)
+		if err == nil {
+			err = s.readBack(ctx, at, a)
+		}
+		raced := s.target.IsFolder() && (errors.Is(err, errDisplaced) || errors.Is(err, fs.ErrExist))
+		retryable := raced || errors.As(err, new(*cloakroom.Refusal))
+		if !retryable || attempt == saveAttempts {
+			return at, a, err
+		}
+		fmt.Fprintf(s.env.Err, "Beginning again, because %s\n", cli.Printable(cli.ErrorText(err)))
+	}
 }
 
 // readBack compares a stored backup with what was written. It deletes the file only if its bytes are wrong.
@@ -232,13 +280,16 @@ func (s *saver) readBack(ctx context.Context, at backupstore.Location, written *
 	case errors.Is(err, backup.ErrDamaged), errors.Is(err, backup.ErrTruncated), errors.Is(err, backup.ErrFormat):
 		err = errors.Join(err, at.Remove(ctx))
 	default:
-		return cli.WithHint(fmt.Errorf("read back: %w", err), "The file stays, and the older ones are untouched. Check it with `cloakroom backup verify "+cli.ShellQuote(at.String())+"`.")
+		return cli.WithHint(fmt.Errorf("read back: %w", err), "The file stays, and the older ones are untouched. "+
+			"Check it with `cloakroom backup verify "+cli.ShellQuote(at.String())+"`.")
 	}
 	return cli.WithHint(fmt.Errorf("read back: %w", err), untouched+" Check the storage.")
 }
 
 // save stores one backup. It verifies the stream while writing, so an incomplete backup is never committed.
-func (s *saver) save(ctx context.Context, server *client.Client) (at backupstore.Location, a *backup.Archive, err error) {
+func (s *saver) save(
+	ctx context.Context, server *client.Client,
+) (at backupstore.Location, a *backup.Archive, err error) {
 	stream, err := server.Backup(ctx, s.order)
 	if err != nil {
 		return at, nil, err
@@ -253,7 +304,8 @@ func (s *saver) save(ctx context.Context, server *client.Client) (at backupstore
 	if err != nil {
 		return at, nil, fmt.Errorf("the answer of the node: %w", err)
 	}
-	at, s.begun = s.target.For(h), h
+	s.begun = h
+	at = s.target.For(h)
 	if s.urgent {
 		at = at.Urgent()
 	}

@@ -23,7 +23,8 @@ import (
 const (
 	// DefaultMaxAge is the maximum age of the backups that a loop saves.
 	DefaultMaxAge = "30d"
-	// idleInterval is how often a loop saves although nothing has changed. Old backups can be deleted only after a new one.
+	// idleInterval is how often a loop saves although nothing has changed.
+	// Old backups can be deleted only after a new one.
 	idleInterval = 12 * time.Hour
 	// retryInterval is how soon a loop tries again after a failure. Later it waits as long as the failures have lasted.
 	retryInterval = 15 * time.Second
@@ -42,13 +43,16 @@ func ParseSchedule(prefix, everyText, ageText string) (every, maxAge time.Durati
 			return 0, 0, cli.Usagef("%severy: want 1s to 12h, such as 4m", prefix)
 		}
 	}
-	if maxAge, err = dates.ParseDuration(cmp.Or(ageText, DefaultMaxAge)); err != nil || maxAge < time.Hour || maxAge > 3660*24*time.Hour {
+	ageText = cmp.Or(ageText, DefaultMaxAge)
+	maxAge, err = dates.ParseDuration(ageText)
+	if err != nil || maxAge < time.Hour || maxAge > 3660*24*time.Hour {
 		return 0, 0, cli.Usagef("%smax-age: want 1h to 10y, such as 30d", prefix)
 	}
 	return every, maxAge, nil
 }
 
-// series saves backups into a folder, deletes those that are superseded or too old, and reports the folder to the cluster.
+// series saves backups into a folder, deletes those that are superseded or too old,
+// and reports the folder to the cluster.
 type series struct {
 	*saver
 	folder backupstore.Series
@@ -86,7 +90,9 @@ func (s *saver) runSeries(ctx context.Context, dialer *connect.Dialer, target, e
 		return r.refuseFolder(ctx, dialer, strings.TrimSuffix(target, "/")+"/", err)
 	}
 	if !s.target.IsFolder() && s.retryFor == 0 {
-		return r.refuseFolder(ctx, dialer, r.folder.String(), fmt.Errorf("%s: want a folder that exists, on a disk that is mounted, or an S3 prefix that ends with /", target))
+		why := fmt.Errorf("%s: want a folder that exists, on a disk that is mounted, "+
+			"or an S3 prefix that ends with /", target)
+		return r.refuseFolder(ctx, dialer, r.folder.String(), why)
 	}
 	if r.folder.MaxAge > 0 || !s.target.IsFolder() {
 		s.target = r.folder.Location
@@ -103,7 +109,8 @@ func (s *saver) runSeries(ctx context.Context, dialer *connect.Dialer, target, e
 		r.folder.QuietBelow = fewPeople
 
 		go func() { // ends with the parent process, which has the other end of the pipe
-			_, err := s.env.In.Read(make([]byte, 1)) // a byte announces an orderly stop, and io.EOF means that the node is gone
+			// A byte announces an orderly stop, and io.EOF means that the node is gone.
+			_, err := s.env.In.Read(make([]byte, 1))
 			cancel(err)
 		}()
 	} else if _, err := r.folder.Identify(ctx, nil); err != nil {
@@ -122,7 +129,9 @@ func (s *saver) runSeries(ctx context.Context, dialer *connect.Dialer, target, e
 func (r *series) loop(ctx context.Context) {
 	var warned []string
 	var due, failingSince time.Time
-	for pause, failed := time.Duration(0), false; r.pause(ctx, r.nodes.server(), pause) == nil; {
+	var pause time.Duration
+	failed := false
+	for r.pause(ctx, r.nodes.server(), pause) == nil {
 		began := time.Now()
 		d, err := r.nodes.try(ctx, r.round)
 		if err == nil || !began.Before(due) { // an early round that fails does not postpone the next one
@@ -161,12 +170,14 @@ func (r *series) print(d *description) {
 	if r.env.JSON {
 		_ = cli.PrintJSON(r.env.Out, d) // backups continue even if nobody reads the output
 	} else {
-		fmt.Fprintf(r.env.Out, "Saved %s with %d people, and deleted %d older backups.\n", d.File, d.Subjects, len(d.Deleted))
+		fmt.Fprintf(r.env.Out, "Saved %s with %d people, and deleted %d older backups.\n",
+			d.File, d.Subjects, len(d.Deleted))
 	}
 }
 
 // pause waits for d, or until the last backup lacks an undo. Each undo in a run waits twice as long as the one before,
-// so that many cancellations make few backups. Meanwhile it saves the directory if that is urgent, and continues with long audit logs.
+// so that many cancellations make few backups. Meanwhile it saves the directory if that is urgent,
+// and continues with long audit logs.
 func (r *series) pause(ctx context.Context, server *client.Client, d time.Duration) error {
 	paused, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
@@ -182,7 +193,8 @@ func (r *series) pause(ctx context.Context, server *client.Client, d time.Durati
 		case err != nil && paused.Err() == nil:
 			server = r.nodes.next()
 		case lacks.Undone && time.Since(began) >= r.undoDelay:
-			r.undoneAt, r.undoDelay = time.Now(), min(2*max(r.undoDelay, undoInterval), maxUndoDelay)
+			r.undoneAt = time.Now()
+			r.undoDelay = min(2*max(r.undoDelay, undoInterval), maxUndoDelay)
 			return ctx.Err()
 		case lacks.UrgentIndex > max(r.last.Index, r.directoryIndex) && !time.Now().Before(r.directoryAt):
 			if !r.saveDirectory(ctx, server) {
@@ -195,13 +207,15 @@ func (r *series) pause(ctx context.Context, server *client.Client, d time.Durati
 	return ctx.Err()
 }
 
-// saveDirectory saves the changes that a restore must not undo. In a run of them, each backup waits twice as long as the one
-// before. A large directory takes at most a fifth of the time.
+// saveDirectory saves the changes that a restore must not undo. In a run of them, each backup waits twice
+// as long as the one before. A large directory takes at most a fifth of the time.
 func (r *series) saveDirectory(ctx context.Context, server *client.Client) (saved bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	began, s := time.Now(), *r.saver
-	s.order, s.urgent = client.BackupOrder{DirectoryOnly: true}, true
+	began := time.Now()
+	s := *r.saver // a copy, so that the loop keeps its own order
+	s.order = client.BackupOrder{DirectoryOnly: true}
+	s.urgent = true
 	d, err := s.run(ctx, server)
 	if err == nil {
 		r.directoryIndex = d.archive.Index
@@ -226,7 +240,8 @@ func (r *series) saveAtStop(ctx context.Context, server *client.Client) {
 	defer cancel()
 	brief, cancel := context.WithTimeout(ctx, StopTimeout/10)
 	defer cancel()
-	changed, err := true, error(nil)
+	changed := true
+	var err error
 	if r.last != nil {
 		changed, err = server.ChangedSinceBackup(brief, r.saved())
 	} else {
@@ -234,7 +249,8 @@ func (r *series) saveAtStop(ctx context.Context, server *client.Client) {
 	}
 	var d *description
 	if changed && err == nil {
-		fmt.Fprintf(r.env.Err, "Saving a last backup to %s, for at most %s. A second signal stops at once.\n", r.target, StopTimeout)
+		fmt.Fprintf(r.env.Err, "Saving a last backup to %s, for at most %s. A second signal stops at once.\n",
+			r.target, StopTimeout)
 		d, err = r.round(ctx, server)
 	} else if err == nil && r.isCurrent(ctx, server) {
 		r.saveAudit(ctx, server, false)
@@ -277,6 +293,7 @@ func (r *series) round(ctx context.Context, server *client.Client) (*description
 // deletes reports whether the command is meant to be repeated on its folder, and to delete older backups there.
 func (r *series) deletes() bool { return r.folder.MaxAge > 0 || r.keep > 0 }
 
+// saveAndThin does the work of [series.round], except for reporting a failure.
 func (r *series) saveAndThin(ctx context.Context, reports *reports) (*description, error) {
 	server := reports.server
 	listing, err := r.identify(ctx, reports)
@@ -285,22 +302,22 @@ func (r *series) saveAndThin(ctx context.Context, reports *reports) (*descriptio
 	}
 	if r.isCurrent(ctx, server) {
 		r.saveAudit(ctx, server, false)
-		if !slices.Equal(listing, r.listing) || !reports.isCurrent() || r.stuck || r.audit.failure != nil || !reports.hasAudit(&r.audit) {
-			r.listing, err = listing, r.thin(ctx, reports, describe(r.last))
+		folderChanged := !slices.Equal(listing, r.listing)
+		reportOutdated := !reports.isCurrent() || !reports.hasAudit(&r.audit)
+		if folderChanged || reportOutdated || r.stuck || r.audit.failure != nil {
+			err = r.thin(ctx, reports, describe(r.last))
+			r.listing = listing
 		}
 		return nil, err
 	}
-	d, err := r.run(ctx, server)
-	if backupstore.IsFull(err) && r.folder.MaxAge > 0 && r.makeRoom(ctx) {
-		d, err = r.run(ctx, server)
-	}
-	for backupstore.IsFull(err) && r.incrementalAudit && r.dropAudit(ctx, server) {
-		d, err = r.run(ctx, server)
-	}
+	d, err := r.saveMakingRoom(ctx, server)
 	if err != nil || d.diskFailed {
 		return d, err
 	}
-	r.last, r.savedAt, r.listing, r.directoryIndex = d.archive, time.Now(), listing, 0
+	r.last = d.archive
+	r.savedAt = time.Now()
+	r.listing = listing
+	r.directoryIndex = 0
 	r.saveAudit(ctx, server, true)
 	d.Warnings = append(d.Warnings, r.audit.warnings...)
 	if r.expireOld {
@@ -315,6 +332,24 @@ func (r *series) saveAndThin(ctx context.Context, reports *reports) (*descriptio
 	return d, nil
 }
 
+// saveMakingRoom saves a backup. If the disk is full, it tries again after deleting superseded backups,
+// and then after deleting pieces of the audit logs.
+func (r *series) saveMakingRoom(ctx context.Context, server *client.Client) (*description, error) {
+	d, err := r.run(ctx, server)
+	if backupstore.IsFull(err) && r.folder.MaxAge > 0 {
+		if deleted := r.makeRoom(ctx); deleted {
+			d, err = r.run(ctx, server)
+		}
+	}
+	for backupstore.IsFull(err) && r.incrementalAudit {
+		if deleted := r.dropAudit(ctx, server); !deleted {
+			break
+		}
+		d, err = r.run(ctx, server)
+	}
+	return d, err
+}
+
 // thin deletes what d supersedes, reports the rest, and adds the results to d.
 func (r *series) thin(ctx context.Context, reports *reports, d *description) error {
 	var contents *backupstore.Thinned
@@ -326,24 +361,29 @@ func (r *series) thin(ctx context.Context, reports *reports, d *description) err
 			d.Warnings = append(d.Warnings, "receipts must assume that the folder has everybody: "+cli.ErrorText(err))
 			t = backupstore.Thinned{Unbounded: true, Usable: d.archive}
 		}
-		contents, r.stuck = &t, stuckFile(&t) != ""
+		contents = &t
+		r.stuck = stuckFile(&t) != ""
 		d.addContents(&t, r.folder.MaxAge > 0)
 	}
 	for _, other := range reports.known {
 		if other.ID != reports.id && isNotMounted(other.Failure) {
-			d.Warnings = append(d.Warnings, "the cluster knows "+other.Name+" with other files, so its disk may not be mounted, and this backup may be on the wrong disk: see `cloakroom health`")
+			d.Warnings = append(d.Warnings, "the cluster knows "+other.Name+" with other files, "+
+				"so its disk may not be mounted, and this backup may be on the wrong disk: see `cloakroom health`")
 			break
 		}
 	}
 	err := reports.saved(ctx, d.archive, contents, &r.audit)
 	if r.folder.MaxAge > 0 && !feature.Level(d.archive.Level).BackupReports() {
-		d.Warnings = append(d.Warnings, "below cluster level 4, receipts and `cloakroom health` know nothing of this folder")
-	} else if err != nil && r.folder.MaxAge == 0 {
-		d.Warnings = append(d.Warnings, "receipts and `cloakroom health` know nothing of this backup's folder: "+cli.ErrorText(err))
-	} else {
-		return err
+		d.Warnings = append(d.Warnings,
+			"below cluster level 4, receipts and `cloakroom health` know nothing of this folder")
+		return nil
 	}
-	return nil
+	if err != nil && r.folder.MaxAge == 0 {
+		d.Warnings = append(d.Warnings,
+			"receipts and `cloakroom health` know nothing of this backup's folder: "+cli.ErrorText(err))
+		return nil
+	}
+	return err
 }
 
 // makeRoom deletes superseded backups from a full folder, and reports whether it deleted any.

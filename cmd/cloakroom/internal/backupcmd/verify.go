@@ -44,9 +44,12 @@ machine that you trust with the keys:
 			return runVerify(c.Context(), env, args, cluster, auditOut, shareFiles)
 		},
 	}
-	c.Flags().StringVar(&cluster, "cluster", "", "fingerprint of the cluster that must have signed the backup, as 'status' printed it")
-	c.Flags().StringArrayVar(&shareFiles, "share-file", nil, "file with a share, - for standard input; once for each share")
-	c.Flags().StringVar(&auditOut, "audit-out", "", "with the shares: write the audit logs into this new `folder`, with a subfolder for each node")
+	c.Flags().StringVar(&cluster, "cluster", "",
+		"fingerprint of the cluster that must have signed the backup, as 'status' printed it")
+	c.Flags().StringArrayVar(&shareFiles, "share-file", nil,
+		"file with a share, - for standard input; once for each share")
+	c.Flags().StringVar(&auditOut, "audit-out", "",
+		"with the shares: write the audit logs into this new `folder`, with a subfolder for each node")
 	return env.JSONFlag(c)
 }
 
@@ -87,13 +90,17 @@ func verifyOnce(ctx context.Context, env *cli.Env, args []string, cluster, audit
 		return err
 	}
 	set, err := backup.NewSet(slices.Collect(maps.Keys(places)))
-	if err != nil && !(errors.Is(err, backup.ErrNoPeople) && len(args) == 1 && set.Files[0].Name == args[0]) { // one file may be checked alone
+	// A backup without people may be checked if it is the only argument.
+	loneDirectory := errors.Is(err, backup.ErrNoPeople) && len(args) == 1 && set.Files[0].Name == args[0]
+	if err != nil && !loneDirectory {
 		return err
 	}
 	newest := set.Files[0]
 	d := describe(cmp.Or(set.People, newest))
-	d.Warnings, d.Shares, d.Threshold = set.Warnings, newest.KeyringHeader.Recovery.Fingerprint(), newest.KeyringHeader.Recovery.Threshold
-	set.Pieces, d.Warnings = pieces, append(d.Warnings, newest.Holes(pieces)...)
+	d.Shares = newest.KeyringHeader.Recovery.Fingerprint()
+	d.Threshold = newest.KeyringHeader.Recovery.Threshold
+	d.Warnings = slices.Concat(set.Warnings, newest.Holes(pieces))
+	set.Pieces = pieces
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -117,7 +124,8 @@ func verifyOnce(ctx context.Context, env *cli.Env, args []string, cluster, audit
 		} else if err != nil {
 			return fmt.Errorf("open %v", err) // not wrapped: the hints for a failed request do not fit
 		}
-		verdict, d.Warnings = "The backup is whole, and the shares open every record.", append(d.Warnings, d.Opened.Warnings...)
+		verdict = "The backup is whole, and the shares open every record."
+		d.Warnings = append(d.Warnings, d.Opened.Warnings...)
 		if auditOut != "" && d.Opened.AuditBytes == 0 {
 			return errors.New("--audit-out: these backups have no audit logs that their keys open")
 		} else if auditOut != "" {
@@ -128,19 +136,25 @@ func verifyOnce(ctx context.Context, env *cli.Env, args []string, cluster, audit
 		verdict += "\nA restore also needs a backup with people."
 	}
 	if cluster == "" {
-		verdict += "\nAnybody can sign a file: compare the cluster's fingerprint with the one that you noted, or give that one with --cluster."
+		verdict += "\nAnybody can sign a file: compare the cluster's fingerprint with the one that you noted, " +
+			"or give that one with --cluster."
 	}
 	return d.print(env, verdict)
 }
 
 // readBackups checks the backups that the arguments name, each by itself.
-func readBackups(ctx context.Context, env *cli.Env, args []string, cluster string) (map[*backup.Archive]node.BackupSource, []backup.StoredPiece, error) {
+func readBackups(
+	ctx context.Context, env *cli.Env, args []string, cluster string,
+) (map[*backup.Archive]node.BackupSource, []backup.StoredPiece, error) {
 	for _, arg := range args {
 		if _, err := backupstore.Parse(arg); err != nil {
 			return nil, nil, cli.UsageError(err)
 		}
 	}
 	sources, pieces, err := backupstore.Sources(ctx, args, cluster, time.Time{}, nil, Warner(env))
+	if err != nil {
+		return nil, nil, err
+	}
 	places := map[*backup.Archive]node.BackupSource{}
 	for _, source := range sources {
 		a, err := readBackup(env, source)
@@ -152,5 +166,5 @@ func readBackups(ctx context.Context, env *cli.Env, args []string, cluster strin
 		}
 		places[a] = source
 	}
-	return places, pieces, err
+	return places, pieces, nil
 }
