@@ -201,7 +201,7 @@ func TestAMissingOrDamagedPieceIsSavedAgain(t *testing.T) {
 	}
 }
 
-func TestADeletedLogStaysInTheFolderForItsTime(t *testing.T) {
+func TestPiecesOfADeletedLogFileStayFor30DaysOrALongerMaximumAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLogs(t)
 		l.rotate("n2", 1)
@@ -268,7 +268,7 @@ func TestALockedBucketFailsNoRound(t *testing.T) {
 	})
 }
 
-func TestWhichPiecesAreReturned(t *testing.T) {
+func TestOnlyPiecesOfLostLogsThatTheNodeLacksAreReturned(t *testing.T) {
 	l := newFakeLogs(t)
 	l.rotate("n3", 1)
 	l.rotate("n3", 2)
@@ -309,7 +309,7 @@ func TestWhichPiecesAreReturned(t *testing.T) {
 }
 
 // SeaweedFS lists uploads without their time, and MinIO only by their exact key.
-func TestUploadsAreFoundAndJudgedOnEveryServer(t *testing.T) {
+func TestIncompleteUploadsAreFoundAndCountAsAbandonedAfterADay(t *testing.T) {
 	for _, exact := range []bool{false, true} {
 		withS3(t, "http://s3.example.org", func(t *testing.T, s *fakeS3, at Location) {
 			s.begun = time.Time{}

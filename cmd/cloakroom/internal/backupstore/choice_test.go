@@ -149,7 +149,7 @@ func inBothStores(t *testing.T, name string, test func(*testing.T, Location)) {
 	})
 }
 
-func TestKeepDeletesOnlyWhatItsFileReplaces(t *testing.T) {
+func TestPruningDeletesOnlyBackupsThatTheNewOneSupersedes(t *testing.T) {
 	for name, test := range map[string]struct {
 		states []state // the command wrote the last one
 		keep   int
@@ -176,7 +176,7 @@ func TestKeepDeletesOnlyWhatItsFileReplaces(t *testing.T) {
 	}
 }
 
-func TestAFolderNeverSilentlyStandsForAWorseBackup(t *testing.T) {
+func TestNewestWarnsOrRefusesIfAnotherBackupMayBeBetterToRestore(t *testing.T) {
 	many, few := [2]uint64{5, 5}, [2]uint64{50, 1}
 	for name, test := range map[string]struct {
 		states []state

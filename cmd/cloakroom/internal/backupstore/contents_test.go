@@ -33,7 +33,7 @@ func (s *backupFolder) wantLeft(want ...int) {
 	}
 }
 
-func TestOtherHistoriesLeaveByAgeOnlyAfterTheOperatorsWord(t *testing.T) {
+func TestBackupsOfOtherHistoriesAreDeletedByAgeOnlyAfterExpireOld(t *testing.T) {
 	restored := func(time int) state { return state{time: time, start: "own", lineage: 1, restoredAt: 3} }
 	inBothStores(t, "they", func(t *testing.T, at Location) {
 		s := newBackupFolder(t, at, []state{{time: 1, other: true}, {time: 2, start: "own"}, {time: dayMs, epoch: 3, start: "own"}, {time: dayMs + 1, epoch: 9, start: "copy"}})
@@ -124,7 +124,7 @@ func TestALockedBackupStopsNeitherTheCountNorOtherDeletions(t *testing.T) {
 	})
 }
 
-func TestEveryFileThatMayHavePeopleCounts(t *testing.T) {
+func TestRenamedUnfinishedAndCompressedBackupsCountAsHoldingPeople(t *testing.T) {
 	dir := t.TempDir() + "/"
 	at, err := Parse(dir)
 	must(t, err)
@@ -147,7 +147,7 @@ func TestEveryFileThatMayHavePeopleCounts(t *testing.T) {
 }
 
 // A killed command sends no further request. The next one must find a good backup, count what is left, and finish the work.
-func TestAKillAtEachRequestOfSavingAndThinning(t *testing.T) {
+func TestAKillAtAnyS3RequestLeavesAGoodBackupAndLaterRunsCleanUp(t *testing.T) {
 	step := 1
 	if testing.Short() {
 		step = 7

@@ -52,7 +52,7 @@ func TestADiskThatGoesDuringARoundLeavesItsMountPointEmpty(t *testing.T) {
 	}
 }
 
-func TestAFolderIsReplacedWhileABackupIsWritten(t *testing.T) {
+func TestUnmountingWhileABackupIsWrittenFailsItAndLeavesNoFile(t *testing.T) {
 	for _, failure := range []error{nil, syscall.EXDEV} { // a lazy unmount gives the latter
 		l := markedFolder(t)
 		err := l.at.For(backup.Header{}).Create(t.Context(), func(io.Writer) error { return errors.Join(l.unmount(), failure) })
@@ -72,7 +72,7 @@ func TestABackupStaysIfTheOtherFilesAreDeletedMeanwhile(t *testing.T) {
 	must(t, err)
 }
 
-func TestOnlyAFolderOfThisMachineThatIsNoDiskCanBeHidden(t *testing.T) {
+func TestASubstituteIDNamesThisMachineUnlessTheFolderIsAMountedDisk(t *testing.T) {
 	plain, mounted := Location{folder: t.TempDir() + "/"}, Location{folder: "/dev/"}
 	for id, want := range map[string]bool{plain.SubstituteID(): true, mounted.SubstituteID(): false, "OTHER-on-0000abcd": false, NoID: false} {
 		if got := IsLocalSubstitute(id); got != want {

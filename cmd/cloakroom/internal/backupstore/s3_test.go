@@ -243,7 +243,7 @@ func TestABrokenUploadIsAbortedAndNeverCompleted(t *testing.T) {
 }
 
 // The library treats these hosts differently.
-func TestTheEndpointsOfAmazonAndGoogle(t *testing.T) {
+func TestRequestsForAmazonAndGoogleKeepTheConfiguredHostAndRegion(t *testing.T) {
 	for host, want := range map[string][2]string{
 		"s3.eu-central-1.amazonaws.com":       {"bucket.s3.eu-central-1.amazonaws.com", "eu-central-1"},
 		"s3.ap-southeast-6.amazonaws.com":     {"bucket.s3.ap-southeast-6.amazonaws.com", "ap-southeast-6"},

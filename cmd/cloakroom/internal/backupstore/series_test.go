@@ -13,7 +13,7 @@ import (
 	"cloakroom/internal/backup"
 )
 
-func TestThinningKeepsWhatAMistakeNeeds(t *testing.T) {
+func TestThinningDeletesByAgeAndSparesBackupsBeforeLargeChanges(t *testing.T) {
 	const m, h, d = 60_000, 3_600_000, 86_400_000
 	at := func(times ...int) (list []state) {
 		for _, ms := range times {
@@ -82,7 +82,7 @@ func TestThinningKeepsWhatAMistakeNeeds(t *testing.T) {
 	}
 }
 
-func TestAFullFolderIsThinnedOnlyBehindAWholeBackup(t *testing.T) {
+func TestAFullFolderIsThinnedOnlyIfItsNewestBackupIsIntact(t *testing.T) {
 	folder, err := ParseFolder(t.TempDir())
 	must(t, err)
 	s, series := newBackupFolder(t, folder, []state{{time: 1}, {time: 2}, {time: 3}}), Series{Location: folder, MaxAge: time.Hour}
