@@ -442,8 +442,9 @@ func (s *AuditLogs) MakeRoom(ctx context.Context, list sysapi.AuditFileList) (de
 func (s *AuditLogs) replaceablePieces(ctx context.Context, files map[fileKey]sysapi.AuditFile) []backup.StoredPiece {
 	return slices.DeleteFunc(s.Pieces(ctx), func(p backup.StoredPiece) bool {
 		key := keyOf(p.Node, p.File)
-		exceedsFile := p.To > files[key].Size
+		f := files[key]
+		mayExceedFile := p.To > f.Size || mayBeLonger(p.Piece, &f)
 		otherVersion := p.Version != s.files[key][0].Version
-		return exceedsFile || otherVersion
+		return mayExceedFile || otherVersion
 	})
 }
