@@ -2,7 +2,6 @@ package admin
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 	"cloakroom/cluster/directory/directorytest"
 	"cloakroom/internal/grants"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/test/golden"
 )
 
 func oneOf[T any](r *rand.Rand, list ...T) T { return list[r.IntN(len(list))] }
@@ -71,29 +71,38 @@ func randomChange(r *rand.Rand) sysapi.GrantChange {
 		ChangeBudgets: list(budgets), EraseDelay: rarely(r, "1h", "7d", "30d", "0s")}
 }
 
-// randomUpdate returns the error of a random update, or what it stores, shows and asks a second person to approve.
-func randomUpdate(seed uint64, views []*directory.View) any {
+// randomUpdate applies a random change to a random grant.
+func randomUpdate(seed uint64, views []*directory.View) golden.Case {
 	r := rand.New(rand.NewPCG(seed, 0))
 	view := *oneOf(r, views...)
 	view.Settings = directory.Settings{Level: oneOf[uint32](r, 2, 4, 6, 6), Strict: oneOf(r, false, true), SinglePerson: rarely(r, true)}
 	p := &directory.Principal{Name: "app", Grant: randomGrant(r), Request: directory.Digest{1}, Seconded: oneOf(r, false, true)}
-	g, err := changedGrant(&view, time.Unix(18e8, 0), p, new(randomChange(r)))
+	change := randomChange(r)
+	grantJSON, _ := json.Marshal(namedGrant(&view, p.Name, &p.Grant))
+	changeJSON, _ := json.Marshal(change)
+	input := fmt.Sprintf("grant: %s\nchange: %s\nseconded: %t\nsettings: %+v\npurposes of the first field: %v",
+		grantJSON, changeJSON, p.Seconded, view.Settings, view.Schema.Fields[0].Purposes)
+	result, _ := json.Marshal(resultOfUpdate(&view, p, &change))
+	return golden.Case{Input: input, Result: string(result)}
+}
+
+// resultOfUpdate returns the error of an update, or what it stores, shows and asks a second person to approve.
+func resultOfUpdate(view *directory.View, p *directory.Principal, change *sysapi.GrantChange) any {
+	g, err := changedGrant(view, time.Unix(18e8, 0), p, change)
 	if err != nil {
 		return strings.ReplaceAll(err.Error(), actionList(), "")
 	}
 	cmd := directory.UpdateGrant{Name: p.Name, Was: p.Grant.Hash(), Grant: g}
-	was, named := namedGrant(&view, p.Name, &p.Grant), namedGrant(&view, p.Name, &g)
+	was := namedGrant(view, p.Name, &p.Grant)
+	named := namedGrant(view, p.Name, &g)
 	return []any{cmd, cmd.Content(p), view.Updated(p, &g), g.Widens(&p.Grant), view.UpdateNeedsSecond(p, &g), named, grants.Changes(was, named)}
 }
 
-// If the digest changes, print the results before and after your change, and compare them.
 func TestRandomUpdatesOfGrantsKeepTheirResults(t *testing.T) {
-	views, sum := []*directory.View{viewWithPurpose(t, "all"), viewWithPurpose(t, "any")}, sha256.New()
+	views := []*directory.View{viewWithPurpose(t, "all"), viewWithPurpose(t, "any")}
+	var cases []golden.Case
 	for seed := range uint64(3000) {
-		result, _ := json.Marshal(randomUpdate(seed, views))
-		fmt.Fprintf(sum, "%s\n", result)
+		cases = append(cases, randomUpdate(seed, views))
 	}
-	if got, want := fmt.Sprintf("%x", sum.Sum(nil)), "c4508eca6e578a4fa2d2e0efc6c146db5196dee9721e4cb280f14c62e72223c4"; got != want {
-		t.Errorf("got the digest %s, want %s", got, want)
-	}
+	golden.CheckCases(t, "testdata/random-updates.sums", cases)
 }

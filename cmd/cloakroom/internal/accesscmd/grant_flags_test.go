@@ -1,7 +1,6 @@
 package accesscmd
 
 import (
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
@@ -13,10 +12,11 @@ import (
 	"cloakroom/client"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/grants"
+	"cloakroom/internal/test/golden"
 )
 
 // randomFlags parses a random command line.
-func randomFlags(t *testing.T, r *rand.Rand, oneIn int) (g *client.Grant, given func(string) bool) {
+func randomFlags(t *testing.T, r *rand.Rand, oneIn int) (g *client.Grant, given func(string) bool, args []string) {
 	c, g := &cobra.Command{}, &client.Grant{Name: "app"}
 	grantFlags(c, g)
 	for flag := range strings.FieldsSeq(`action=read action=schedule-erase field= field=all field=phone(retired) all-fields form= form=masked
@@ -26,34 +26,36 @@ func randomFlags(t *testing.T, r *rand.Rand, oneIn int) (g *client.Grant, given 
 		if r.IntN(oneIn) > 0 {
 			continue
 		}
+		args = append(args, "--"+flag)
 		if err := c.Flags().Parse([]string{"--" + flag}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return g, c.Flags().Changed
+	return g, c.Flags().Changed, args
 }
 
 // randomCommand returns what update and create --like send and print for random flags.
-func randomCommand(t *testing.T, seed uint64) string {
+func randomCommand(t *testing.T, seed uint64) golden.Case {
 	r := rand.New(rand.NewPCG(seed, 0))
-	g, given := randomFlags(t, r, 6)
-	model, _ := randomFlags(t, r, 3)
+	g, given, args := randomFlags(t, r, 6)
+	model, _, _ := randomFlags(t, r, 3)
 	model.AnyPurpose = len(model.Purposes) == 0 && r.IntN(2) == 0
+	modelJSON, _ := json.Marshal(model)
 	change, _ := json.Marshal(grants.ChangeOf(g, given))
 	grants.Inherit(g, *model, given)
 	like, _ := json.Marshal(g)
 	var notes strings.Builder
 	noteChosen(&cli.Env{Err: &notes}, *g, given)
-	return fmt.Sprintf("%s %s %q %q", change, like, grants.Cells(*g), &notes)
+	return golden.Case{
+		Input:  fmt.Sprintf("flags: %s\ngrant of --like: %s", strings.Join(args, " "), modelJSON),
+		Result: fmt.Sprintf("%s %s %q %q", change, like, grants.Cells(*g), &notes),
+	}
 }
 
-// If the digest changes, print the results before and after your change, and compare them.
 func TestRandomFlagsOfGrantsKeepTheirResults(t *testing.T) {
-	sum := sha256.New()
+	var cases []golden.Case
 	for seed := range uint64(1000) {
-		fmt.Fprintln(sum, randomCommand(t, seed))
+		cases = append(cases, randomCommand(t, seed))
 	}
-	if got, want := fmt.Sprintf("%x", sum.Sum(nil)), "34613197ec4c443965aa549af76bc471c0fa1a8118aa18c4418667220fb210d5"; got != want {
-		t.Errorf("got the digest %s, want %s", got, want)
-	}
+	golden.CheckCases(t, "testdata/random-flags.sums", cases)
 }
