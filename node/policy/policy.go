@@ -116,7 +116,7 @@ func decide(g *Grant, r *Request, now int64) (Decision, Reason) {
 		return Decision{}, Expired
 	case !g.Actions.Has(r.Action):
 		return Decision{}, NoAction
-	case g.RequireActor && !r.HasActor && (r.Action == Rights || actions.Has(r.Action, actions.NeedsPurpose)):
+	case g.RequireActor && !r.HasActor && isAboutPeople(r.Action):
 		return Decision{}, NoActor
 	case r.NoFields && !g.coversIssuer(r):
 		return Decision{}, NoIssuer
@@ -134,13 +134,19 @@ func decide(g *Grant, r *Request, now int64) (Decision, Reason) {
 	return Decision{}, Allowed
 }
 
+// isAboutPeople reports whether a grant that requires an actor requires one for this action.
+func isAboutPeople(action Action) bool {
+	return action == Rights || actions.Has(action, actions.NeedsPurpose)
+}
+
+// decideRead narrows a read to the fields that both the grant and the purpose allow.
 func decideRead(g *Grant, r *Request) (Decision, Reason) {
 	form := r.Form
 	if form == Unnamed {
 		form = g.Form
 	}
 	switch {
-	case form == Unnamed || form > g.Form || g.Form != Plain && actions.Has(r.Action, actions.NeedsPlain):
+	case !g.coversForm(form, r.Action):
 		return Decision{}, NoForm
 	case !g.coversDomain(r):
 		return Decision{}, NoDomain
@@ -150,7 +156,8 @@ func decideRead(g *Grant, r *Request) (Decision, Reason) {
 		return Decision{Fields: fields}, NoField
 	}
 	if r.Purpose.Named() {
-		if fields, enough = restrict(fields, r.Purpose.fields, r.Required); !enough {
+		fields, enough = restrict(fields, r.Purpose.fields, r.Required)
+		if !enough {
 			return Decision{Fields: fields}, NotForPurpose
 		}
 	}
@@ -170,8 +177,10 @@ func restrict(asked, allowed, required Fields) (Fields, bool) {
 	return fields, true
 }
 
+// decideWrite allows all of a write or none of it, because a narrowed write would lose data.
 func decideWrite(g *Grant, r *Request) (Decision, Reason) {
-	switch lacking := r.Fields.Without(g.Fields); {
+	lacking := r.Fields.Without(g.Fields)
+	switch {
 	case !lacking.Empty():
 		return Decision{Fields: lacking}, NoField
 	case !g.coversDomain(r):
@@ -180,6 +189,14 @@ func decideWrite(g *Grant, r *Request) (Decision, Reason) {
 		return Decision{}, NoIssuer
 	}
 	return Decision{Fields: r.Fields}, Allowed
+}
+
+// coversForm reports whether the grant allows the action to show values in that form.
+func (g *Grant) coversForm(form Form, action Action) bool {
+	if form == Unnamed || form > g.Form {
+		return false
+	}
+	return g.Form == Plain || !actions.Has(action, actions.NeedsPlain)
 }
 
 func (g *Grant) coversDomain(r *Request) bool {
@@ -191,5 +208,8 @@ func (g *Grant) coversIssuer(r *Request) bool { return r.Issuer == nil || g.Issu
 // coversPurpose reports whether the grant allows r's purpose. A grant with purposes requires one of them. Any
 // other grant allows every purpose of the schema, or none.
 func (g *Grant) coversPurpose(r *Request) bool {
-	return (g.Purposes.Empty() || g.Purposes.Has(r.Purpose.number)) && r.Purpose.number != unknownPurpose
+	if r.Purpose.number == unknownPurpose {
+		return false
+	}
+	return g.Purposes.Empty() || g.Purposes.Has(r.Purpose.number)
 }
