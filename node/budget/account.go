@@ -31,11 +31,13 @@ type account struct {
 	kind      directory.BudgetKind
 	writes    writeWatch
 	refusals  atomic.Uint64
-	refused   [2]atomic.Pointer[Refusal] // the latest refusal of the principal, and the latest of one of its actors
 	names     names
 	actors    actors
 	queue     queue
 	counters  atomic.Pointer[[]*counter] // one for each list of window lengths in use; never nil
+
+	lastRefusal      atomic.Pointer[Refusal] // by a budget of the principal
+	lastActorRefusal atomic.Pointer[Refusal] // by a budget of one of its actors
 
 	// turn is a lock that allows one claim at a time. Only its holder may change counters and the fields below.
 	turn         chan struct{}
@@ -45,8 +47,10 @@ type account struct {
 
 func newAccount(g *Gate, principal string, kind directory.BudgetKind) *account {
 	a := &account{gate: g, principal: principal, kind: kind, turn: make(chan struct{}, 1)}
-	a.names.maxBytes, a.names.refill = g.MaxBytes, a.askForRefill
-	a.actors.turn, a.actors.waiting = make(chan struct{}, 1), make(chan *waitingClaim)
+	a.names.maxBytes = g.MaxBytes
+	a.names.refill = a.askForRefill
+	a.actors.turn = make(chan struct{}, 1)
+	a.actors.waiting = make(chan *waitingClaim)
 	a.counters.Store(new([]*counter))
 	return a
 }
@@ -59,8 +63,8 @@ func (a *account) charge(ctx context.Context, budgets []directory.Budget, people
 	return a.chargeByHash(ctx, budgets, people)
 }
 
-// chargeLarge charges people to large budgets, for which the node tells the directory only how many it has shown. If the
-// directory allows no higher count, chargeLarge falls back to sending the hashes of the new people.
+// chargeLarge charges people to large budgets, for which the node tells the directory only how many it has shown. If
+// the directory allows no higher count, chargeLarge falls back to sending the hashes of the new people.
 func (a *account) chargeLarge(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
 	if a.count(ctx, budgets, people) {
 		return nil
@@ -74,8 +78,11 @@ func (a *account) chargeLarge(ctx context.Context, budgets []directory.Budget, p
 			others = append(others, person)
 		}
 	}
-	if err := a.chargeByHash(ctx, budgets, others); err != nil || len(known) == 0 || a.count(ctx, budgets, known) {
+	if err := a.chargeByHash(ctx, budgets, others); err != nil {
 		return err
+	}
+	if len(known) == 0 || a.count(ctx, budgets, known) {
+		return nil
 	}
 	return a.chargeByHash(ctx, budgets, known)
 }
@@ -127,7 +134,8 @@ func (a *account) claimAndCount(
 	c := a.counterFor(budgets)
 	if c == nil {
 		c = newCounter(budgets, a.gate.MaxBytes, a.askForRefill)
-		a.counters.Store(new(append(slices.Clone(*a.counters.Load()), c)))
+		counters := append(slices.Clone(*a.counters.Load()), c)
+		a.counters.Store(&counters)
 	}
 	for requestErr() == nil {
 		if c.count(budgets, people, uptime) {
@@ -257,6 +265,7 @@ func (a *account) sendCounts(ctx context.Context, c *counter) {
 	}
 }
 
+// sendNames sends a claim that names people by their hashes, and applies the answer. The caller holds the turn.
 func (a *account) sendNames(ctx context.Context, claim *directory.Claim) (directory.Allowance, error) {
 	now := a.gate.uptime()
 	answer, err := a.send(ctx, claim)
@@ -266,8 +275,11 @@ func (a *account) sendNames(ctx context.Context, claim *directory.Claim) (direct
 	return answer, err
 }
 
+// send sends a claim with the account's next sequence number. The caller holds the turn.
 func (a *account) send(ctx context.Context, claim *directory.Claim) (directory.Allowance, error) {
 	a.seq++
-	claim.Principal, claim.Kind, claim.Seq = a.principal, a.kind, a.seq
+	claim.Principal = a.principal
+	claim.Kind = a.kind
+	claim.Seq = a.seq
 	return a.gate.claim(ctx, *claim)
 }

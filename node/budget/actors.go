@@ -32,7 +32,9 @@ type waitingClaim struct {
 }
 
 // ChargeActor is [Gate.Charge] for the budgets of one actor, who is named by a keyed hash.
-func (g *Gate) ChargeActor(ctx context.Context, principal string, actor uint64, budgets []directory.Budget, people directory.Persons) error {
+func (g *Gate) ChargeActor(
+	ctx context.Context, principal string, actor uint64, budgets []directory.Budget, people directory.Persons,
+) error {
 	a := g.accountOf(principal)
 	if a.actors.hasPaid(actor, budgets, people, g.uptime()) {
 		return nil
@@ -45,12 +47,14 @@ func (g *Gate) ChargeActor(ctx context.Context, principal string, actor uint64, 
 func (g *Gate) CheckActor(principal string, actor uint64, budgets []directory.Budget, people directory.Persons) error {
 	people = distinct(people)
 	err := oversized(budgets, people)
-	if answer := g.directory.Spending().PredictActor(principal, actorText(actor), budgets, people); err == nil && answer.Wait > 0 {
+	answer := g.directory.Spending().PredictActor(principal, actorText(actor), budgets, people)
+	if err == nil && answer.Wait > 0 {
 		err = refusal(answer)
 	}
 	return g.accountOf(principal).noteActor(err)
 }
 
+// noteActor is [account.note] for the charge of an actor.
 func (a *account) noteActor(err error) error {
 	if over, refused := err.(*Exceeded); refused {
 		over.Actor = true
@@ -64,16 +68,27 @@ func distinct(people directory.Persons) directory.Persons {
 
 func actorText(actor uint64) string { return strconv.FormatUint(actor, 16) }
 
-func (a *account) chargeActor(ctx context.Context, actor uint64, budgets []directory.Budget, people directory.Persons) error {
+// chargeActor asks the directory until it has granted or refused the people, who must be distinct, or ctx ends.
+func (a *account) chargeActor(
+	ctx context.Context, actor uint64, budgets []directory.Budget, people directory.Persons,
+) error {
 	if err := oversized(budgets, people); err != nil {
 		return err
 	}
-	g, term := a.gate, termOf(budgets)
-	claim := directory.Claim{Principal: a.principal, Actor: actorText(actor), Seq: 1, Want: people, For: term.Milliseconds()}
+	g := a.gate
+	term := termOf(budgets)
+	claim := directory.Claim{
+		Principal: a.principal,
+		Actor:     actorText(actor),
+		Seq:       1,
+		Want:      people,
+		For:       term.Milliseconds(),
+	}
 	for ctx.Err() == nil {
 		sent := g.uptime()
 		if int64(sent) < a.actors.backoffUntil.Load() {
-			if answer := g.directory.Spending().PredictActor(a.principal, claim.Actor, budgets, people); answer.Wait > 0 {
+			answer := g.directory.Spending().PredictActor(a.principal, claim.Actor, budgets, people)
+			if answer.Wait > 0 {
 				return refusal(answer)
 			}
 		}
@@ -85,7 +100,7 @@ func (a *account) chargeActor(ctx context.Context, actor uint64, budgets []direc
 		case answer.Wait > 0:
 			a.actors.backoffUntil.Store(int64(g.uptime() + refusalBackoff))
 			return refusal(answer)
-		case g.uptime() < sent+term:
+		case g.uptime() < sent+term: // a later answer has expired, so the claim is sent again
 			a.actors.pay(actor, budgets, people, sent, g.MaxBytes)
 			return nil
 		}
@@ -93,7 +108,8 @@ func (a *account) chargeActor(ctx context.Context, actor uint64, budgets []direc
 	return cloakroom.ErrBudgetUnavailable
 }
 
-// sendActor sends an actor's claim. From cluster level 3 on, claims that arrive while one is in flight are sent together.
+// sendActor sends an actor's claim. From cluster level 3 on, claims that arrive while one is in flight are sent
+// together.
 func (a *account) sendActor(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
 	if !feature.Level(a.gate.directory.Level()).PackedActors() || len(claim.Want) > cloakroom.MaxResolveIDs {
 		return a.gate.claim(ctx, claim)
@@ -116,20 +132,31 @@ func (a *account) sendActor(ctx context.Context, claim directory.Claim) (directo
 	}
 }
 
-// sendTogether sends one claim for next and for those that wait.
-func (a *account) sendTogether(ctx context.Context, next *waitingClaim) {
-	const maxActors, maxPeople = 64, 8192 // so that the answer fits a result, and the claim a log entry
-	var all []*waitingClaim
-	claim := directory.Claim{Principal: a.principal, Seq: 1}
-	for people := 0; next != nil; {
-		claim.Actors, claim.For = append(claim.Actors, directory.ActorWant{Actor: next.Actor, Want: next.Want}), max(claim.For, next.For)
-		all, people, next = append(all, next), people+len(next.Want), nil
-		if len(all) < maxActors && people < maxPeople {
-			select {
-			case next = <-a.actors.waiting:
-			default:
-			}
+// takeWaiting returns first and the claims that wait now, as many as can be sent together.
+func (a *actors) takeWaiting(first *waitingClaim) []*waitingClaim {
+	const maxActors = 64   // so that the answer fits a result
+	const maxPeople = 8192 // so that the claim fits a log entry
+	all := []*waitingClaim{first}
+	people := len(first.Want)
+	for len(all) < maxActors && people < maxPeople {
+		select {
+		case next := <-a.waiting:
+			all = append(all, next)
+			people += len(next.Want)
+		default:
+			return all
 		}
+	}
+	return all
+}
+
+// sendTogether sends one claim for first and for those that wait, and gives each its answer.
+func (a *account) sendTogether(ctx context.Context, first *waitingClaim) {
+	all := a.actors.takeWaiting(first)
+	claim := directory.Claim{Principal: a.principal, Seq: 1}
+	for _, c := range all {
+		claim.Actors = append(claim.Actors, directory.ActorWant{Actor: c.Actor, Want: c.Want})
+		claim.For = max(claim.For, c.For)
 	}
 	answer, err := a.gate.claim(ctx, claim)
 	for i, c := range all {
@@ -155,15 +182,19 @@ func (a *actors) hasPaid(actor uint64, budgets []directory.Budget, people direct
 }
 
 // pay marks the people of a granted claim as paid for, until one term after the claim was sent.
-func (a *actors) pay(actor uint64, budgets []directory.Budget, people directory.Persons, sent time.Duration, maxBytes int) {
+func (a *actors) pay(
+	actor uint64, budgets []directory.Budget, people directory.Persons, sent time.Duration, maxBytes int,
+) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	p, term := a.paid.Load(), termOf(budgets)
+	p := a.paid.Load()
+	term := termOf(budgets)
 	if p == nil || !slices.Equal(budgets, p.budgets) {
 		p = &paid{budgets, newRecent(term/stepsInTerm, maxBytes)}
 		a.paid.Store(p)
 	}
-	if steps := p.stepAt(sent+term) - p.advance(sent); steps > 0 {
+	step := p.advance(sent)
+	if steps := p.stepAt(sent+term) - step; steps > 0 {
 		for _, person := range people {
 			p.put(person+actor, int(steps))
 		}

@@ -45,7 +45,8 @@ func newCounter(budgets []directory.Budget, maxBytes int, refill func()) *counte
 }
 
 func (c *counter) hasWindowsOf(budgets []directory.Budget) bool {
-	return slices.EqualFunc(c.windows, budgets, func(w *window, b directory.Budget) bool { return w.seconds == b.Seconds })
+	sameLength := func(w *window, b directory.Budget) bool { return w.seconds == b.Seconds }
+	return slices.EqualFunc(c.windows, budgets, sameLength)
 }
 
 // hasCounted reports whether all of the people were already counted in the current time step. It takes no lock.
@@ -53,7 +54,8 @@ func (c *counter) hasCounted(budgets []directory.Budget, people directory.Person
 	for _, w := range c.windows {
 		w.people.Prefetch(people)
 	}
-	l, now := c.lease.Load(), uptime() // read the clock while the prefetch runs
+	l := c.lease.Load()
+	now := uptime() // read the clock while the prefetch runs
 	if l == nil || now >= l.renewAt || !slices.Equal(budgets, l.budgets) {
 		return false
 	}
@@ -75,7 +77,8 @@ func (c *counter) hasCounted(budgets []directory.Budget, people directory.Person
 func (c *counter) count(budgets []directory.Budget, people directory.Persons, uptime clock) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l, now := c.lease.Load(), uptime()
+	l := c.lease.Load()
+	now := uptime()
 	if l == nil || now >= c.ends || !slices.Equal(budgets, l.budgets) {
 		return false
 	}
@@ -88,17 +91,20 @@ func (c *counter) count(budgets []directory.Budget, people directory.Persons, up
 		added = max(added, w.add(people))
 	}
 	c.left = max(c.left-added, 0)
-	if !c.due && (c.left < c.refillAt || now >= c.renewAt) {
+	low := c.left < c.refillAt || now >= c.renewAt
+	if low && !c.due {
 		c.due = true
 		c.refill()
 	}
 	return true
 }
 
+// advance moves all windows to now, and stops counting the people who have expired. c.mu is held.
 func (c *counter) advance(now time.Duration) {
 	for _, w := range c.windows {
 		from := w.step.Load()
-		for step := min(w.advance(now), from+maxSteps); step > from; step-- {
+		to := w.advance(now)
+		for step := min(to, from+maxSteps); step > from; step-- {
 			w.counts[byte(step)] = 0
 		}
 	}
@@ -160,6 +166,8 @@ func (c *counter) next(now time.Duration) (directory.Claim, bool) {
 	return c.claim(now, c.ends-now), true
 }
 
+// claim returns a claim that reports the counts and asks for a lease of that length. A length of 0 releases the lease.
+// c.mu is held.
 func (c *counter) claim(now, length time.Duration) directory.Claim {
 	c.advance(now)
 	c.leased = c.leased || length > 0 // assume that the lease is granted, because the answer may get lost
@@ -168,7 +176,9 @@ func (c *counter) claim(now, length time.Duration) directory.Claim {
 		count := directory.Count{Seconds: w.seconds}
 		for age := range int64(directory.CountSteps) {
 			if people := w.counts[byte(w.step.Load()+directory.CountSteps-age)]; people > 0 {
-				count.ByAge = append(append(count.ByAge, make([]int, int(age)-len(count.ByAge))...), people)
+				emptyAges := int(age) - len(count.ByAge)
+				count.ByAge = append(count.ByAge, make([]int, emptyAges)...)
+				count.ByAge = append(count.ByAge, people)
 			}
 		}
 		claim.Counts = append(claim.Counts, count)
@@ -177,7 +187,9 @@ func (c *counter) claim(now, length time.Duration) directory.Claim {
 }
 
 // receive applies the directory's answer to a claim. sent is the uptime at which the claim was sent.
-func (c *counter) receive(budgets []directory.Budget, claim *directory.Claim, sent time.Duration, answer directory.Allowance) {
+func (c *counter) receive(
+	budgets []directory.Budget, claim *directory.Claim, sent time.Duration, answer directory.Allowance,
+) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.due = false

@@ -32,7 +32,9 @@ func oversized(budgets []directory.Budget, people directory.Persons) error {
 }
 
 func refusal(answer directory.Allowance) *Exceeded {
-	return &Exceeded{Budget: answer.Over, Full: answer.Full, Room: answer.Room, Wait: time.Duration((answer.Wait+999)/1000) * time.Second}
+	seconds := (answer.Wait + 999) / 1000 // from milliseconds, rounded up
+	wait := time.Duration(seconds) * time.Second
+	return &Exceeded{Budget: answer.Over, Full: answer.Full, Room: answer.Room, Wait: wait}
 }
 
 // Error returns the detail.
@@ -55,7 +57,8 @@ func (e *Exceeded) Detail() string {
 	}
 	switch {
 	case e.Full:
-		return fmt.Sprintf("this principal has reached its limit of %d actors who count against a budget (%d below level 3): try again in %v", directory.MaxPackedActors, directory.MaxActors, e.Wait)
+		return fmt.Sprintf("this principal has reached its limit of %d actors who count against a budget "+
+			"(%d below level 3): try again in %v", directory.MaxPackedActors, directory.MaxActors, e.Wait)
 	case e.Oversized:
 		return fmt.Sprintf("the request names more people than the whole budget %s allows: ask for fewer", budget)
 	}
@@ -68,7 +71,9 @@ func (e *Exceeded) writeDetail() string {
 		remedy = "send fewer at once"
 	}
 	if e.Principal != "" {
-		remedy += fmt.Sprintf(", or have it raised with 'cloakroom principals budget %s --%s-budget PEOPLE/WINDOW'", e.Principal, e.Kind)
+		remedy += fmt.Sprintf(", or have it raised with 'cloakroom principals budget %s --%s-budget PEOPLE/WINDOW'",
+			e.Principal, e.Kind)
 	}
-	return fmt.Sprintf("the %s budget %v has no room for these people: if this is no mistake, %s", e.Kind, e.Budget, remedy)
+	return fmt.Sprintf("the %s budget %v has no room for these people: if this is no mistake, %s",
+		e.Kind, e.Budget, remedy)
 }

@@ -69,7 +69,9 @@ func New(d Directory, uptime func() time.Duration) *Gate {
 
 // Charge counts all of the people against a principal's budgets, or none of them. budgets must not be empty. The
 // error is an [*Exceeded] or [cloakroom.ErrBudgetUnavailable].
-func (g *Gate) Charge(ctx context.Context, principal string, budgets []directory.Budget, people directory.Persons) error {
+func (g *Gate) Charge(
+	ctx context.Context, principal string, budgets []directory.Budget, people directory.Persons,
+) error {
 	a := g.accountOf(principal)
 	return a.note(a.charge(ctx, budgets, people))
 }
@@ -79,28 +81,43 @@ func (g *Gate) Charge(ctx context.Context, principal string, budgets []directory
 func (g *Gate) Counted(principal string, actor uint64, over *Exceeded, people directory.Persons) []bool {
 	a := g.accountOf(principal)
 	if over.Actor {
-		counted := g.directory.Spending().Counted(directory.ActorAccount(principal, actorText(actor)), over.Budget, people)
+		name := directory.ActorAccount(principal, actorText(actor))
+		counted := g.directory.Spending().Counted(name, over.Budget, people)
 		p := a.actors.paid.Load() // the replica may not have this node's last claims yet
 		for i, person := range people {
-			counted[i] = counted[i] || p != nil && p.left(person+actor, p.step.Load()) > 0
+			counted[i] = counted[i] || p.has(person+actor)
 		}
 		return counted
 	}
 	counted := g.directory.Spending().Counted(principal, over.Budget, people)
 	for i, person := range people {
-		p := a.names.paid.Load()
-		counted[i] = counted[i] || p != nil && p.left(person, p.step.Load()) > 0 ||
-			slices.ContainsFunc(*a.counters.Load(), func(c *counter) bool { return c.knows(person) })
+		counted[i] = counted[i] || a.knows(person)
 	}
 	return counted
 }
 
+// knows reports whether this node has paid for a person, or has them in one of its counters.
+func (a *account) knows(person uint64) bool {
+	if a.names.paid.Load().has(person) {
+		return true
+	}
+	return slices.ContainsFunc(*a.counters.Load(), func(c *counter) bool { return c.knows(person) })
+}
+
 // HasRoom reports whether the budgets of a principal and of one of its actors have room for a new person, by this
 // node's replica. It charges nobody.
-func (g *Gate) HasRoom(principal string, budgets []directory.Budget, actor uint64, actorBudgets []directory.Budget) bool {
-	spending, somebody := g.directory.Spending(), directory.Persons{0}
-	return spending.Predict(principal, budgets, somebody).Wait == 0 &&
-		(len(actorBudgets) == 0 || spending.PredictActor(principal, actorText(actor), actorBudgets, somebody).Wait == 0)
+func (g *Gate) HasRoom(
+	principal string, budgets []directory.Budget, actor uint64, actorBudgets []directory.Budget,
+) bool {
+	spending := g.directory.Spending()
+	somebody := directory.Persons{0}
+	if spending.Predict(principal, budgets, somebody).Wait != 0 {
+		return false
+	}
+	if len(actorBudgets) == 0 {
+		return true
+	}
+	return spending.PredictActor(principal, actorText(actor), actorBudgets, somebody).Wait == 0
 }
 
 func (g *Gate) accountOf(principal string) *account {
@@ -186,12 +203,15 @@ type Stats struct {
 func (g *Gate) Stats(principals []*directory.Principal) Stats {
 	stats := Stats{Claims: g.claims.Load(), Unavailable: g.unavailable.Load(), Refused: map[string]uint64{}}
 	for _, p := range principals {
-		if !p.Revoked && (p.Grant.ReadsValues() || len(p.Grant.Budgets) > 0 || len(p.Grant.ChangeBudgets) > 0 || len(p.Grant.EraseBudgets) > 0) {
-			stats.Refused[p.Name] = 0
-			for _, kind := range directory.BudgetKinds() {
-				if a, known := g.accounts.Load(kind.Account(p.Name)); known {
-					stats.Refused[p.Name] += a.(*account).refusals.Load()
-				}
+		hasBudgets := len(p.Grant.Budgets) > 0 || len(p.Grant.ChangeBudgets) > 0 || len(p.Grant.EraseBudgets) > 0
+		listed := hasBudgets || p.Grant.ReadsValues()
+		if p.Revoked || !listed {
+			continue
+		}
+		stats.Refused[p.Name] = 0
+		for _, kind := range directory.BudgetKinds() {
+			if a, known := g.accounts.Load(kind.Account(p.Name)); known {
+				stats.Refused[p.Name] += a.(*account).refusals.Load()
 			}
 		}
 	}

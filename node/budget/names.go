@@ -29,13 +29,14 @@ type slice struct {
 	renewAt  time.Duration // a use after this uptime triggers a refill
 }
 
-// receive updates the slice after a claim, for which the directory has granted people places. sent is the uptime at which the
-// claim was sent. Those places include claim.Keep, of which requests may have spent some since then.
+// receive updates the slice after a claim, for which the directory has granted people places. sent is the uptime at
+// which the claim was sent. Those places include claim.Keep, of which requests may have spent some since then.
 func (s *slice) receive(claim *directory.Claim, sent time.Duration, people int) {
 	s.left = max(s.left+people-claim.Keep, 0)
 	s.refillAt = people / 2
 	length := time.Duration(claim.For) * time.Millisecond
-	s.ends, s.renewAt = max(s.ends, sent+length), max(s.renewAt, sent+length/2)
+	s.ends = max(s.ends, sent+length)
+	s.renewAt = max(s.renewAt, sent+length/2)
 }
 
 // low reports whether the slice should be refilled, because few places or little time are left.
@@ -64,6 +65,11 @@ type paid struct {
 	*recent
 }
 
+// has reports whether a person is paid for in the set's latest step. p may be nil.
+func (p *paid) has(person uint64) bool {
+	return p != nil && p.left(person, p.step.Load()) > 0
+}
+
 // hasPaid reports whether all of the people are paid for already. It takes no lock.
 func (n *names) hasPaid(budgets []directory.Budget, people directory.Persons, uptime clock) bool {
 	p := n.paid.Load()
@@ -87,25 +93,30 @@ func (n *names) hasPaid(budgets []directory.Budget, people directory.Persons, up
 func (n *names) pay(budgets []directory.Budget, people directory.Persons, uptime clock) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	p, now := n.paid.Load(), uptime()
+	p := n.paid.Load()
+	now := uptime()
 	if p == nil || !slices.Equal(budgets, p.budgets) {
 		return len(people) == 0
 	}
-	step, before := p.advance(now), len(n.spent)
+	step := p.advance(now)
+	before := len(n.spent)
 	for _, person := range people {
 		if p.left(person, step) == 0 {
 			n.spent = append(n.spent, person)
 		}
 	}
 	unpaid := n.spent[before:]
-	if len(unpaid) > 0 && (len(unpaid) > n.left || now >= n.ends) {
+	covered := len(unpaid) <= n.left && now < n.ends
+	if len(unpaid) > 0 && !covered {
 		n.spent = n.spent[:before]
 		return false
 	}
-	// People who are paid together should not expire together, so each expires up to half a term early, depending on their hash.
+	// People who are paid together should not expire together, so each expires up to half a term early, depending on
+	// their hash.
 	steps := int(p.stepAt(n.ends) - step)
 	for _, person := range unpaid {
-		p.put(person, steps-steps*int(person>>8&0xff)/512)
+		early := steps * int(person>>8&0xff) / 512
+		p.put(person, steps-early)
 	}
 	n.left -= len(unpaid)
 	if len(people) > 0 && n.low(now) { // hasPaid fails once in each step, so requests for paid people get here too
@@ -144,9 +155,15 @@ func (n *names) refillClaim(now time.Duration) (directory.Claim, bool) {
 	return n.wanting(directory.Persons{n.latest}), true
 }
 
+// wanting returns a claim that asks for places for the people and for a new slice. n.mu is held.
 func (n *names) wanting(people directory.Persons) directory.Claim {
 	n.reserved = directory.MaxSlice // assume the largest slice, because the answer may get lost
-	return directory.Claim{Spent: slices.Clone(n.spent), Keep: n.left, Want: people, For: termOf(n.paid.Load().budgets).Milliseconds()}
+	return directory.Claim{
+		Spent: slices.Clone(n.spent),
+		Keep:  n.left,
+		Want:  people,
+		For:   termOf(n.paid.Load().budgets).Milliseconds(),
+	}
 }
 
 // report returns a claim that only reports spending, and whether it must be sent.
@@ -157,7 +174,8 @@ func (n *names) report(now time.Duration) (directory.Claim, bool) {
 		n.slice = slice{}
 		n.paid.Store(nil)
 	}
-	return directory.Claim{Spent: slices.Clone(n.spent), Keep: n.left}, n.reserved > n.left && now >= n.reportAt
+	due := n.reserved > n.left && now >= n.reportAt
+	return directory.Claim{Spent: slices.Clone(n.spent), Keep: n.left}, due
 }
 
 // receive applies the directory's answer to a claim. sent is the uptime at which the claim was sent,
@@ -171,7 +189,8 @@ func (n *names) receive(claim *directory.Claim, sent, took time.Duration, answer
 	case len(claim.Want) == 0:
 		n.spent = append(directory.Persons(nil), n.spent...) // an idle principal keeps no buffer
 	case answer.Wait > 0:
-		n.left, n.refillAt = 0, 0
+		n.left = 0
+		n.refillAt = 0
 	default:
 		n.slice.receive(claim, sent, answer.Slice)
 		if took > slowClaim {
@@ -179,7 +198,8 @@ func (n *names) receive(claim *directory.Claim, sent, took time.Duration, answer
 			n.reportAt = min(sent+directory.ReportEvery, n.ends)
 		}
 		p := n.paid.Load()
-		if steps := p.stepAt(n.ends) - p.advance(sent); steps > 0 {
+		step := p.advance(sent)
+		if steps := p.stepAt(n.ends) - step; steps > 0 {
 			for _, person := range claim.Want {
 				p.put(person, int(steps))
 			}

@@ -51,11 +51,12 @@ func (r *recent) put(person uint64, steps int) {
 	r.people.Swap(person, byte(r.step.Load()+int64(steps)))
 }
 
-// advance moves the set to now, and returns its step. Each step deletes the expired people from a few of the map's tables. So
-// each is gone before the stored byte of their expiry step wraps around and looks like a future step.
+// advance moves the set to now, and returns its step. Each step deletes the expired people from a few of the map's
+// tables. So each is gone before the stored byte of their expiry step wraps around and looks like a future step.
 func (r *recent) advance(now time.Duration) int64 {
 	const tablesPerStep = hashmap.Tables / maxSteps
-	from, to := r.step.Load(), r.stepAt(now)
+	from := r.step.Load()
+	to := r.stepAt(now)
 	switch {
 	case to <= from:
 		return from

@@ -31,12 +31,15 @@ func (a *account) note(err error) error {
 	if over.Oversized {
 		return err // the request alone was too large, which does not mean that the budget is used up
 	}
-	latest, message := &a.refused[0], "a principal is at its budget"
+	latest := &a.lastRefusal
+	message := "a principal is at its budget"
 	if over.Actor {
-		latest, message = &a.refused[1], "an actor is at their budget"
+		latest = &a.lastActorRefusal
+		message = "an actor is at their budget"
 	}
-	now, old := a.gate.uptime(), latest.Load()
-	next := &Refusal{*over, now, now}
+	now := a.gate.uptime()
+	old := latest.Load()
+	next := &Refusal{Exceeded: *over, at: now, logged: now}
 	quiet := old != nil && old.Budget == over.Budget && now-old.logged < logEvery
 	if quiet {
 		next.logged = old.logged
@@ -54,16 +57,21 @@ func (g *Gate) Refusals(p *directory.Principal) (list []*Refusal) {
 	if !known {
 		return nil
 	}
-	for i, budgets := range [][]directory.Budget{p.Grant.Budgets, p.Grant.ActorBudgets} {
-		if r := a.(*account).refused[i].Load(); r != nil && g.uptime()-r.at < refusalMaxAge && slices.Contains(budgets, r.Budget) {
-			list = append(list, r)
-		}
+	if r := a.(*account).lastRefusal.Load(); g.stillApplies(r, p.Grant.Budgets, refusalMaxAge) {
+		list = append(list, r)
+	}
+	if r := a.(*account).lastActorRefusal.Load(); g.stillApplies(r, p.Grant.ActorBudgets, refusalMaxAge) {
+		list = append(list, r)
 	}
 	return list
 }
 
 // UsedUp reports whether one of the budgets has refused the principal in the last minute.
 func (g *Gate) UsedUp(principal string, budgets []directory.Budget) bool {
-	r := g.accountOf(principal).refused[0].Load()
-	return r != nil && g.uptime()-r.at < time.Minute && slices.Contains(budgets, r.Budget)
+	return g.stillApplies(g.accountOf(principal).lastRefusal.Load(), budgets, time.Minute)
+}
+
+// stillApplies reports whether r, which may be nil, is younger than maxAge and came from one of the budgets.
+func (g *Gate) stillApplies(r *Refusal, budgets []directory.Budget, maxAge time.Duration) bool {
+	return r != nil && g.uptime()-r.at < maxAge && slices.Contains(budgets, r.Budget)
 }

@@ -30,43 +30,68 @@ type Alarm struct {
 
 // ChargeWrite is [Gate.Charge] for people who are about to be changed or erased. Without budgets it refuses nothing,
 // and only watches for an unusual number.
-func (g *Gate) ChargeWrite(ctx context.Context, principal string, kind directory.BudgetKind, budgets []directory.Budget, people directory.Persons) error {
+func (g *Gate) ChargeWrite(
+	ctx context.Context, principal string, kind directory.BudgetKind, budgets []directory.Budget,
+	people directory.Persons,
+) error {
 	a := g.account(principal, kind)
 	if len(budgets) == 0 {
-		now, limit := g.uptime(), usual(kind)
-		if began, over := a.writes.add(people, limit, now); over && a.writes.raise(Alarm{kind, limit, false, began}, now) {
-			g.Logger.Warn("a principal changes or erases unusually many people", "principal", principal, "kind", string(kind))
-		}
+		a.watchWrites(people)
 		return nil
 	}
 	err := a.charge(ctx, budgets, people)
 	if over, refused := err.(*Exceeded); refused {
-		over.Kind, over.Principal = kind, principal
-		a.writes.raise(g.spent(kind, over.Budget), g.uptime())
+		over.Kind = kind
+		over.Principal = principal
+		a.writes.raise(g.spentAlarm(kind, over.Budget), g.uptime())
 	}
 	return a.note(err)
 }
 
-// spent returns the alarm about a budget that is used up now. People count for up to 5 % longer than its window.
-func (g *Gate) spent(kind directory.BudgetKind, b directory.Budget) Alarm {
-	return Alarm{kind, b, true, g.uptime() - b.Window() - b.Window()/20}
+// watchWrites counts the writes of a principal without a budget, and raises an alarm if they are unusually many.
+func (a *account) watchWrites(people directory.Persons) {
+	now := a.gate.uptime()
+	limit := usual(a.kind)
+	began, over := a.writes.add(people, limit, now)
+	if !over {
+		return
+	}
+	isNew := a.writes.raise(Alarm{Kind: a.kind, Limit: limit, Began: began}, now)
+	if isNew {
+		a.gate.Logger.Warn("a principal changes or erases unusually many people",
+			"principal", a.principal, "kind", string(a.kind))
+	}
+}
+
+// spentAlarm returns the alarm about a budget that is used up now. People count for up to 5 % longer than its window.
+func (g *Gate) spentAlarm(kind directory.BudgetKind, b directory.Budget) Alarm {
+	return Alarm{Kind: kind, Limit: b, Spent: true, Began: g.uptime() - b.Window() - b.Window()/20}
+}
+
+// appliesTo reports whether the alarm still holds for a principal that now has these budgets.
+func (a Alarm) appliesTo(budgets []directory.Budget) bool {
+	if a.Spent {
+		return slices.Contains(budgets, a.Limit)
+	}
+	return len(budgets) == 0
 }
 
 // Alarms returns this node's alarms about a principal, at most one for each kind. Setting another budget ends an alarm.
 // The directory's leader also reports a budget that is used up and has refused nothing yet.
 func (g *Gate) Alarms(p *directory.Principal) (list []Alarm) {
 	for _, kind := range []directory.BudgetKind{directory.EraseBudget, directory.ChangeBudget} {
-		name, budgets := kind.Account(p.Name), p.Grant.BudgetsOf(kind)
+		name := kind.Account(p.Name)
+		budgets := p.Grant.BudgetsOf(kind)
 		if a, known := g.accounts.Load(name); known {
 			alarm, raised := a.(*account).writes.current(g.uptime())
-			if raised && (alarm.Spent && slices.Contains(budgets, alarm.Limit) || !alarm.Spent && len(budgets) == 0) {
+			if raised && alarm.appliesTo(budgets) {
 				list = append(list, alarm)
 				continue
 			}
 		}
 		for _, b := range budgets {
 			if people, _ := g.directory.Spending().Used(name, b); people >= b.People && g.directory.Leads() {
-				list = append(list, g.spent(kind, b))
+				list = append(list, g.spentAlarm(kind, b))
 				break
 			}
 		}
@@ -74,14 +99,16 @@ func (g *Gate) Alarms(p *directory.Principal) (list []Alarm) {
 	return list
 }
 
-// Reached returns the windows, in seconds, of those budgets for erasures and changes that a principal has used up, or at which
-// this node has refused it within the window.
+// Reached returns the windows, in seconds, of those budgets for erasures and changes that a principal has used up, or
+// at which this node has refused it within the window.
 func (g *Gate) Reached(p *directory.Principal) (windows []uint32) {
 	for _, kind := range []directory.BudgetKind{directory.EraseBudget, directory.ChangeBudget} {
 		name := kind.Account(p.Name)
 		a, known := g.accounts.Load(name)
 		for _, b := range p.Grant.BudgetsOf(kind) {
-			if people, _ := g.directory.Spending().Used(name, b); people >= b.People || known && a.(*account).writes.refusedAt(b, g.uptime()) {
+			people, _ := g.directory.Spending().Used(name, b)
+			refused := known && a.(*account).writes.refusedAt(b, g.uptime())
+			if people >= b.People || refused {
 				windows = append(windows, uint32(b.Window().Seconds()))
 			}
 		}
@@ -99,7 +126,9 @@ type writeWatch struct {
 }
 
 // add counts people. If they exceed the limit, it also returns when the first person in its window was written.
-func (w *writeWatch) add(people directory.Persons, limit directory.Budget, now time.Duration) (began time.Duration, over bool) {
+func (w *writeWatch) add(
+	people directory.Persons, limit directory.Budget, now time.Duration,
+) (began time.Duration, over bool) {
 	w.dropExpired(now)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -108,7 +137,8 @@ func (w *writeWatch) add(people directory.Persons, limit directory.Budget, now t
 	}
 	for _, person := range people {
 		if _, known := w.ends[person]; !known {
-			w.order, w.ends[person] = append(w.order, person), now+limit.Window()
+			w.order = append(w.order, person)
+			w.ends[person] = now + limit.Window()
 		}
 	}
 	if len(w.order) <= limit.People {
