@@ -1,7 +1,6 @@
 package gate
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"slices"
@@ -30,8 +29,12 @@ func (g *Gate) ChargeSome(ctx context.Context, e *Entry, ids []cloakroom.Pseudon
 	return g.charge(ctx, e, ids, true)
 }
 
-func (g *Gate) charge(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, some bool) (n int, over *budget.Exceeded, err error) {
-	if n = len(ids); len(e.budgets) > 0 || len(e.ActorBudgets) > 0 {
+// charge is [Gate.ChargeSome] if partial is set, and otherwise [Gate.Charge].
+func (g *Gate) charge(
+	ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, partial bool,
+) (n int, over *budget.Exceeded, err error) {
+	n = len(ids)
+	if e.hasBudgets() {
 		h, _ := g.scratch.Get().(*chargeScratch)
 		if h == nil {
 			h = new(chargeScratch)
@@ -40,16 +43,21 @@ func (g *Gate) charge(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, 
 		if err := g.hash(h, ids); err != nil {
 			return 0, nil, err
 		}
-		if n, over, err = g.spend(ctx, e, ids, h.people, some); err != nil {
+		n, over, err = g.spend(ctx, e, ids, h.people, partial)
+		if err != nil {
 			return 0, nil, err
 		}
 	}
-	e.charged, e.people = true, n
+	e.charged = true
+	e.people = n
 	return n, over, nil
 }
 
 // ChargeWrite counts all of the ids or none as changed or erased by a principal. It does not audit a refusal.
-func (g *Gate) ChargeWrite(ctx context.Context, principal string, kind directory.BudgetKind, budgets []directory.Budget, ids []cloakroom.Pseudonym) error {
+func (g *Gate) ChargeWrite(
+	ctx context.Context, principal string, kind directory.BudgetKind, budgets []directory.Budget,
+	ids []cloakroom.Pseudonym,
+) error {
 	var h chargeScratch
 	if err := g.hash(&h, ids); err != nil {
 		return err
@@ -66,50 +74,70 @@ const (
 	chargePrincipal
 )
 
-// spend charges the actor and the principal.
-func (g *Gate) spend(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, people directory.Persons, some bool) (n int, over *budget.Exceeded, err error) {
+// spend charges the actor and the principal, and returns the number of people charged. people are the hashes of ids.
+// If partial is set and a budget refuses, spend goes on with the people who fit, and over is the first refusal.
+func (g *Gate) spend(
+	ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, people directory.Persons, partial bool,
+) (n int, over *budget.Exceeded, err error) {
 	// Charge the actor first, so that one actor's refused requests cannot use up the principal's budget. While
 	// the principal's budget is used up, only check the actor first, so that actors do not pay for its refusals.
-	actor, steps := uint64(0), []step{chargePrincipal}
+	var actor uint64
+	steps := []step{chargePrincipal}
 	if len(e.ActorBudgets) > 0 {
-		if actor, steps = g.Records.ActorHash(e.ActorText), []step{chargeActor, chargePrincipal}; g.Budgets.UsedUp(e.Principal, e.budgets) {
+		actor = g.Records.ActorHash(e.ActorText)
+		steps = []step{chargeActor, chargePrincipal}
+		if g.Budgets.UsedUp(e.Principal, e.budgets) {
 			steps = []step{checkActor, chargePrincipal, chargeActor}
 		}
 	}
 	for _, step := range steps {
 		for len(people) > 0 {
-			switch {
-			case step == checkActor:
+			var err error
+			switch step {
+			case checkActor:
 				err = g.Budgets.CheckActor(e.Principal, actor, e.ActorBudgets, people)
-			case step == chargeActor:
+			case chargeActor:
 				err = g.Budgets.ChargeActor(ctx, e.Principal, actor, e.ActorBudgets, people)
-			case len(e.budgets) > 0:
-				err = g.Budgets.Charge(ctx, e.Principal, e.budgets, people)
+			case chargePrincipal:
+				if len(e.budgets) > 0 {
+					err = g.Budgets.Charge(ctx, e.Principal, e.budgets, people)
+				}
 			}
 			if err == nil {
 				break
 			}
 			refusal, refused := err.(*budget.Exceeded)
-			if !refused || !some {
+			if !refused || !partial {
 				return 0, nil, err
 			}
-			kept := moveToFront(ids, people, fitting(g.Budgets.Counted(e.Principal, actor, refusal, people), refusal))
+			if over == nil {
+				over = refusal
+			}
+			counted := g.Budgets.Counted(e.Principal, actor, refusal, people)
+			kept := moveToFront(ids, people, fitting(counted, refusal))
 			if kept == len(people) { // dropping nobody would loop forever: the budget was tightened or blocked
 				kept = 0
 			}
-			people, over, err = people[:kept], cmp.Or(over, refusal), nil
+			people = people[:kept]
 		}
 	}
 	return len(people), over, nil
 }
 
 // fitting marks, in addition to the people who already count against a budget, the first new people that fit it.
+// It changes counted and returns it.
 func fitting(counted []bool, refusal *budget.Exceeded) []bool {
-	uncounted := len(slices.DeleteFunc(slices.Clone(counted), func(counts bool) bool { return counts }))
-	room := min(refusal.Room, refusal.Budget.People-len(counted)+uncounted)
+	alreadyCounted := 0
+	for _, counts := range counted {
+		if counts {
+			alreadyCounted++
+		}
+	}
+	room := min(refusal.Room, refusal.Budget.People-alreadyCounted)
 	for i := range counted {
 		if !counted[i] && room > 0 {
-			counted[i], room = true, room-1
+			counted[i] = true
+			room--
 		}
 	}
 	return counted
@@ -119,13 +147,15 @@ func fitting(counted []bool, refusal *budget.Exceeded) []bool {
 func moveToFront(ids []cloakroom.Pseudonym, people directory.Persons, marked []bool) (n int) {
 	for i := range people {
 		if marked[i] {
-			ids[n], ids[i], people[n], people[i] = ids[i], ids[n], people[i], people[n]
+			ids[n], ids[i] = ids[i], ids[n]
+			people[n], people[i] = people[i], people[n]
 			n++
 		}
 	}
 	return n
 }
 
+// hash sets h.people to the keyed hashes by which budgets know the ids.
 func (g *Gate) hash(h *chargeScratch, ids []cloakroom.Pseudonym) error {
 	h.tokens = slices.Grow(h.tokens[:0], len(ids))[:len(ids)]
 	h.people = slices.Grow(h.people[:0], len(ids))[:len(ids)]

@@ -44,13 +44,13 @@ type Entry struct {
 	// Denial says why Authorize has refused the call.
 	Denial policy.Denial
 
-	action     actions.Action
-	budgets    []directory.Budget
-	authorized bool
-	fields     bool // the call may show fields, so the entry names its people
-	charged    bool
-	people     int  // number of people charged to the budget
-	begun      bool // the call's intent is in the log
+	action      actions.Action
+	budgets     []directory.Budget
+	authorized  bool
+	showsFields bool // the call may show fields, so the entry names its people
+	charged     bool
+	people      int  // number of people charged to the budget
+	begun       bool // the call's intent is in the log
 }
 
 const (
@@ -60,17 +60,24 @@ const (
 
 // Authorize decides whether a grant covers r at the time now, in Unix seconds. It may be called again, for
 // example under a newer schema. The last decision counts.
-func (e *Entry) Authorize(grant *policy.Grant, budgets []directory.Budget, r *policy.Request, now int64) (policy.Decision, error) {
+func (e *Entry) Authorize(
+	grant *policy.Grant, budgets []directory.Budget, r *policy.Request, now int64,
+) (policy.Decision, error) {
 	r.HasActor = len(e.ActorText) > 0
 	decision, err := policy.Decide(grant, r, now)
-	e.Denial = (policy.Denial{})
+	e.Denial = policy.Denial{}
 	if err != nil {
 		e.Denial = policy.Explain(grant, r, now)
 	}
-	e.action, e.budgets = r.Action, budgets
-	e.authorized, e.fields = err == nil, decision.Form != policy.Unnamed
+	e.action = r.Action
+	e.budgets = budgets
+	e.authorized = err == nil
+	e.showsFields = decision.Form != policy.Unnamed
 	return decision, err
 }
+
+// hasBudgets reports whether the call counts against a budget of its principal or of its actor.
+func (e *Entry) hasBudgets() bool { return len(e.budgets) > 0 || len(e.ActorBudgets) > 0 }
 
 // Needs returns the action of the last call of Authorize, or else the action in the audit entry.
 func (e *Entry) Needs() actions.Action { return cmp.Or(e.action, actions.Action(e.Action)) }
@@ -85,7 +92,7 @@ func (g *Gate) Record(ctx context.Context, e *Entry, shown, targets []cloakroom.
 		return err
 	}
 	e.Outcome = outcomeOK
-	if !e.fields {
+	if !e.showsFields {
 		return g.write(context.Background(), e)
 	}
 	if err := g.encryptActor(e); err != nil {
@@ -106,6 +113,7 @@ func (g *Gate) encryptActor(e *Entry) (err error) {
 	return err
 }
 
+// write appends the entry to the audit log, with its actor and its subjects. It checks and charges nothing.
 func (g *Gate) write(ctx context.Context, e *Entry) error {
 	if err := g.encryptActor(e); err != nil {
 		return err
@@ -119,22 +127,34 @@ func (g *Gate) write(ctx context.Context, e *Entry) error {
 // admit checks that a call was authorized, and charges it if it reads values and has not paid for shown yet. It
 // audits a refusal.
 func (g *Gate) admit(ctx context.Context, e *Entry, shown []cloakroom.Pseudonym) error {
+	if !e.authorized {
+		return g.refuse(e, cloakroom.ErrDenied)
+	}
+	paid := e.charged && len(shown) <= e.people
+	if paid || !actions.Has(e.action, actions.ReadsValues) {
+		return nil
+	}
 	var err error
-	switch {
-	case !e.authorized:
-		err = cloakroom.ErrDenied
-	case !actions.Has(e.action, actions.ReadsValues), e.charged && len(shown) <= e.people:
-	case len(shown) == 0:
+	if len(shown) == 0 {
 		// An empty result is charged as one new person, or a caller over its budget could still learn who exists.
 		err = g.Charge(ctx, e, cloakroom.Pseudonym(e.RequestID))
-	default:
+	} else {
 		err = g.Charge(ctx, e, shown...)
 	}
 	if err != nil {
-		e.Found, e.Missing = 0, 0
-		return cmp.Or(g.Write(context.Background(), e, problem.Outcome(err)), err)
+		return g.refuse(e, err)
 	}
 	return nil
+}
+
+// refuse audits a refusal and returns it. If the entry cannot be written, it returns that error instead.
+func (g *Gate) refuse(e *Entry, refusal error) error {
+	e.Found = 0
+	e.Missing = 0
+	if err := g.Write(context.Background(), e, problem.Outcome(refusal)); err != nil {
+		return err
+	}
+	return refusal
 }
 
 // Intent audits a change before it is made. The call may make it only if Intent returns nil.
@@ -146,7 +166,8 @@ func (g *Gate) Finish(e *Entry, err error) error {
 	if err == nil && e.Missing == 0 {
 		e.Found = e.Asked
 	}
-	if failed := g.Write(context.Background(), e, problem.Outcome(err)); failed != nil && err == nil {
+	auditErr := g.Write(context.Background(), e, problem.Outcome(err))
+	if err == nil && auditErr != nil {
 		return cloakroom.ErrOutcomeUnknown
 	}
 	return err
@@ -160,7 +181,8 @@ func (g *Gate) Write(ctx context.Context, e *Entry, outcome string) error {
 		_, err := g.Log.WriteBounded(ctx, "", &e.Entry)
 		return err
 	}
-	if !e.begun && (outcome == outcomeIntent || outcome == outcomeOK) {
+	proceeds := outcome == outcomeIntent || outcome == outcomeOK
+	if proceeds && !e.begun {
 		if err := g.admit(ctx, e, nil); err != nil {
 			return err
 		}

@@ -12,8 +12,11 @@ import (
 // A query finds people by a value or a source. If only its hits were charged, a refusal would tell the caller
 // at no cost that somebody matches. So every query needs budget for one new person, whatever it finds.
 
-// ChargeMatch charges a query that at most one person can match. query is a keyed hash of it, which is charged on a miss.
-func (g *Gate) ChargeMatch(ctx context.Context, e *Entry, query cloakroom.Pseudonym, match ...cloakroom.Pseudonym) error {
+// ChargeMatch charges a query that at most one person can match. query is a keyed hash of it, which is charged on a
+// miss.
+func (g *Gate) ChargeMatch(
+	ctx context.Context, e *Entry, query cloakroom.Pseudonym, match ...cloakroom.Pseudonym,
+) error {
 	if len(match) > 0 {
 		return g.Charge(ctx, e, match...)
 	}
@@ -23,11 +26,15 @@ func (g *Gate) ChargeMatch(ctx context.Context, e *Entry, query cloakroom.Pseudo
 
 // ChargeHits charges a query and as many of its hits as fit, and returns how many the answer may show. cut means that
 // the answer must end there as if more hits followed.
-func (g *Gate) ChargeHits(ctx context.Context, e *Entry, query cloakroom.Pseudonym, hits []cloakroom.Pseudonym) (n int, cut bool, err error) {
-	if len(e.budgets) == 0 && len(e.ActorBudgets) == 0 {
+func (g *Gate) ChargeHits(
+	ctx context.Context, e *Entry, query cloakroom.Pseudonym, hits []cloakroom.Pseudonym,
+) (n int, cut bool, err error) {
+	if !e.hasBudgets() {
 		return len(hits), false, g.Charge(ctx, e, hits...)
 	}
-	ids := append(append(make([]cloakroom.Pseudonym, 0, len(hits)+1), hits...), query)
+	ids := make([]cloakroom.Pseudonym, 0, len(hits)+1)
+	ids = append(ids, hits...)
+	ids = append(ids, query)
 	defer clear(ids)
 	fresh, err := g.uncounted(e, ids)
 	if err != nil {
@@ -42,13 +49,19 @@ func (g *Gate) ChargeHits(ctx context.Context, e *Entry, query cloakroom.Pseudon
 	default:
 		err = g.Charge(ctx, e, e.RequestID)
 	}
-	if err == nil {
-		n, err = g.chargePrefix(ctx, e, hits)
+	if err != nil {
+		return 0, len(hits) > 0, err
 	}
-	if err != nil || !slices.Contains(fresh[:n], true) || g.hasRoom(e) {
-		return n, n < len(hits), err
+	n, err = g.chargePrefix(ctx, e, hits)
+	if err != nil {
+		return 0, len(hits) > 0, err
 	}
-	// The budget is spent. End at the last new hit, because the hits after it would reveal whether another new person matches.
+	showsNewPerson := slices.Contains(fresh[:n], true)
+	if !showsNewPerson || g.hasRoom(e) {
+		return n, n < len(hits), nil
+	}
+	// The budget is spent. End at the last new hit, because the hits after it would reveal whether another new person
+	// matches.
 	for !fresh[n-1] {
 		n--
 	}
@@ -58,7 +71,8 @@ func (g *Gate) ChargeHits(ctx context.Context, e *Entry, query cloakroom.Pseudon
 // chargePrefix charges the longest prefix of ids that fits, and returns its length. It fails if none fits.
 func (g *Gate) chargePrefix(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym) (n int, err error) {
 	for step := len(ids); step > 0; step = min(step, len(ids)-n) {
-		switch err = g.Charge(ctx, e, ids[:n+step]...); {
+		err = g.Charge(ctx, e, ids[:n+step]...)
+		switch {
 		case err == nil:
 			n += step
 		case errors.Is(err, cloakroom.ErrBudgetExceeded):
@@ -79,9 +93,11 @@ func (g *Gate) uncounted(e *Entry, ids []cloakroom.Pseudonym) ([]bool, error) {
 	if err := g.hash(&h, ids); err != nil {
 		return nil, err
 	}
-	fresh, actor := slices.Repeat([]bool{true}, len(ids)), g.Records.ActorHash(e.ActorText)
+	fresh := slices.Repeat([]bool{true}, len(ids))
+	actor := g.Records.ActorHash(e.ActorText)
 	for i, b := range slices.Concat(e.budgets, e.ActorBudgets) {
-		for k, counted := range g.Budgets.Counted(e.Principal, actor, &budget.Exceeded{Budget: b, Actor: i >= len(e.budgets)}, h.people) {
+		which := &budget.Exceeded{Budget: b, Actor: i >= len(e.budgets)} // only names the budget for Counted
+		for k, counted := range g.Budgets.Counted(e.Principal, actor, which, h.people) {
 			fresh[k] = fresh[k] && !counted
 		}
 	}
