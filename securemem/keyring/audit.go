@@ -70,7 +70,9 @@ func (r Replacement) ActorCipher(year int, month time.Month) (aead *securemem.AE
 	return aead, err
 }
 
-func (k *Keyring) deriveAudit(parent *entry, purpose string, year int, month time.Month, use func(key []byte) error) error {
+func (k *Keyring) deriveAudit(
+	parent *entry, purpose string, year int, month time.Month, use func(key []byte) error,
+) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.closed {

@@ -136,27 +136,38 @@ func decodeRing(cfg Config, blob []byte) (*ring, error) {
 // checkBlob checks the form of a whole blob before any key is taken from it,
 // and returns the number of keys.
 func checkBlob(cfg Config, blob []byte) (count int, err error) {
-	if len(blob) < blobHeaderBytes || string(blob[:4]) != blobMagic || blob[4] != blobFormat && blob[4] != blobReplaced ||
-		[16]byte(blob[45:61]) != cfg.Cluster {
+	if len(blob) < blobHeaderBytes || string(blob[:4]) != blobMagic {
+		return 0, ErrBlob
+	}
+	format := blob[4]
+	if format != blobFormat && format != blobReplaced {
+		return 0, ErrBlob
+	}
+	if [16]byte(blob[45:61]) != cfg.Cluster {
 		return 0, ErrBlob
 	}
 	version := binary.BigEndian.Uint64(blob[5:])
-	if version == 0 || (version == 1) != ([32]byte(blob[13:45]) == [32]byte{}) {
+	hasPreviousHash := [32]byte(blob[13:45]) != [32]byte{}
+	needsPreviousHash := version > 1
+	if version == 0 || hasPreviousHash != needsPreviousHash {
 		return 0, ErrBlob
 	}
 	count = int(binary.BigEndian.Uint16(blob[61:]))
 	if count > maxBlobEntries || len(blob) != blobHeaderBytes+count*blobEntryBytes {
 		return 0, ErrBlob
 	}
-	have, known := make(map[purpose]int), purposesOf(blob[4])
+	have := make(map[purpose]int)
+	known := purposesOf(format)
 	before := int64(-1)
 	for rest := blob[blobHeaderBytes:]; len(rest) > 0; rest = rest[blobEntryBytes:] {
-		p, number := purpose(rest[0]), binary.BigEndian.Uint32(rest[1:])
+		p := purpose(rest[0])
+		number := binary.BigEndian.Uint32(rest[1:])
 		order := int64(p)<<32 | int64(number)
 		if !slices.Contains(known, p) || order <= before || !validNumber(p, number) {
 			return 0, ErrBlob
 		}
-		have[p], before = have[p]+1, order
+		have[p]++
+		before = order
 	}
 	for _, p := range known {
 		if have[p] == 0 {

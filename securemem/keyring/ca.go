@@ -35,7 +35,9 @@ func (s *caSigner) Public() crypto.PublicKey {
 // Sign implements crypto.Signer. It needs no randomness (RFC 8032) and takes about
 // 60 µs. After Close it returns [ErrClosed].
 func (s *caSigner) Sign(_ io.Reader, message []byte, opts crypto.SignerOpts) ([]byte, error) {
-	if o, is := opts.(*ed25519.Options); opts == nil || opts.HashFunc() != 0 || is && o.Context != "" {
+	options, isEd25519 := opts.(*ed25519.Options)
+	hasContext := isEd25519 && options.Context != ""
+	if opts == nil || opts.HashFunc() != 0 || hasContext {
 		return nil, fmt.Errorf("sign with the cluster CA: %w", errCAOptions)
 	}
 	s.keyring.mu.Lock() // keeps Close from wiping the key

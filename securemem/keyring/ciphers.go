@@ -144,7 +144,8 @@ func (k *Keyring) buildSubkey(e cloakroom.Epoch, n cloakroom.SealingNumber) (aea
 		k.evict(next)
 		defer collector.Run() // frees the evicted cipher's key memory for the next derivation
 	}
-	err = k.derive(parent.secret, "sealing", binary.BigEndian.AppendUint32(nil, uint32(n)), func(key []byte) (err error) {
+	number := binary.BigEndian.AppendUint32(nil, uint32(n))
+	err = k.derive(parent.secret, "sealing", number, func(key []byte) (err error) {
 		aead, err = k.cfg.Memory.NewAEAD(key)
 		return err
 	})

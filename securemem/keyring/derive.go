@@ -35,7 +35,9 @@ func (k *Keyring) derive(parent *securemem.Secret, purpose string, context []byt
 
 // deriveCipher derives the key for a purpose without context, and returns the cipher or MAC that build
 // makes from it. The key is wiped afterwards, so build must copy it into guarded memory.
-func deriveCipher[C any](k *Keyring, parent *securemem.Secret, purpose string, build func(key []byte) (C, error)) (c C, err error) {
+func deriveCipher[C any](
+	k *Keyring, parent *securemem.Secret, purpose string, build func(key []byte) (C, error),
+) (c C, err error) {
 	err = k.derive(parent, purpose, nil, func(key []byte) (err error) {
 		c, err = build(key)
 		return err

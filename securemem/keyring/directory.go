@@ -38,8 +38,10 @@ const (
 	entryPadding      = 256
 	entryPurpose      = "directory-log"
 
+	// maxPaddedEntry bounds an entry with its length and its padding.
+	maxPaddedEntry = (entryLengthBytes + cloakroom.MaxEntryBytes + entryPadding - 1) / entryPadding * entryPadding
 	// maxEncryptedEntry bounds an encrypted entry.
-	maxEncryptedEntry = entryCiphertextAt + (entryLengthBytes+cloakroom.MaxEntryBytes+entryPadding-1)/entryPadding*entryPadding + securemem.TagBytes
+	maxEncryptedEntry = entryCiphertextAt + maxPaddedEntry + securemem.TagBytes
 )
 
 // ErrDirectoryEntry is the error for any entry of the directory's log that is damaged or belongs
@@ -62,7 +64,7 @@ func (k *Keyring) SealDirectory(dst []byte, group, generation uint32, entry []by
 	}
 	defer runtime.KeepAlive(aead) // see evictEpoch
 	start := len(dst)
-	padded := (entryLengthBytes + len(entry) + entryPadding - 1) / entryPadding * entryPadding
+	padded := paddedLength(len(entry))
 	dst = slices.Grow(dst, entryCiphertextAt+padded+securemem.TagBytes)
 	dst = append(dst, entryFormat)
 	dst = binary.BigEndian.AppendUint16(dst, uint16(epoch))
@@ -83,7 +85,8 @@ func (k *Keyring) SealDirectory(dst []byte, group, generation uint32, entry []by
 // [ErrUnknownKey] if the keyring lacks the entry's epoch, and [ErrDirectoryEntry] for a bad entry.
 func (k *Keyring) OpenDirectory(dst []byte, group, generation uint32, encrypted []byte) ([]byte, error) {
 	padded := len(encrypted) - entryCiphertextAt - securemem.TagBytes
-	if padded < entryPadding || padded%entryPadding != 0 || len(encrypted) > maxEncryptedEntry || encrypted[0] != entryFormat {
+	validLength := padded >= entryPadding && padded%entryPadding == 0 && len(encrypted) <= maxEncryptedEntry
+	if !validLength || encrypted[0] != entryFormat {
 		return dst, ErrDirectoryEntry
 	}
 	aead, err := k.directoryCipher(cloakroom.Epoch(binary.BigEndian.Uint16(encrypted[1:])))
@@ -92,23 +95,32 @@ func (k *Keyring) OpenDirectory(dst []byte, group, generation uint32, encrypted 
 	}
 	defer runtime.KeepAlive(aead) // see evictEpoch
 	start := len(dst)
-	nonce, ad := encrypted[entryHeaderBytes:entryCiphertextAt], k.entryAD(encrypted[:entryHeaderBytes], group, generation)
+	nonce := encrypted[entryHeaderBytes:entryCiphertextAt]
+	ad := k.entryAD(encrypted[:entryHeaderBytes], group, generation)
 	plain, err := aead.Open(slices.Grow(dst, padded), nonce, encrypted[entryCiphertextAt:], ad)
 	if err != nil {
 		return dst, ErrDirectoryEntry
 	}
 	n := int(binary.BigEndian.Uint32(plain[start:]))
-	if n > cloakroom.MaxEntryBytes || (entryLengthBytes+n+entryPadding-1)/entryPadding*entryPadding != padded {
+	if n > cloakroom.MaxEntryBytes || paddedLength(n) != padded {
 		return dst, ErrDirectoryEntry
 	}
 	copy(plain[start:], plain[start+entryLengthBytes:start+entryLengthBytes+n])
 	return plain[:start+n], nil
 }
 
+// paddedLength returns the length of the plaintext that holds an entry of n bytes.
+func paddedLength(n int) int {
+	return (entryLengthBytes + n + entryPadding - 1) / entryPadding * entryPadding
+}
+
+// entryAD returns the additional data that binds an entry to its header, cluster, group and generation.
 func (k *Keyring) entryAD(header []byte, group, generation uint32) []byte {
 	const label = infoPrefix + entryPurpose + "\x00"
 	ad := make([]byte, 0, len(label)+len(header)+len(k.cfg.Cluster)+4+4)
-	ad = append(append(append(ad, label...), header...), k.cfg.Cluster[:]...)
+	ad = append(ad, label...)
+	ad = append(ad, header...)
+	ad = append(ad, k.cfg.Cluster[:]...)
 	ad = binary.BigEndian.AppendUint32(ad, group)
 	return binary.BigEndian.AppendUint32(ad, generation)
 }

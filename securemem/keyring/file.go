@@ -47,7 +47,10 @@ func (id clusterID) MarshalText() ([]byte, error) { return hex.AppendEncode(nil,
 
 // UnmarshalText parses 32 hex digits.
 func (id *clusterID) UnmarshalText(text []byte) error {
-	if n, err := hex.Decode(id[:], text[:min(len(text), 2*len(id))]); err != nil || n != len(id) || len(text) != 2*n {
+	if len(text) != 2*len(id) {
+		return errors.New("want 32 hex digits")
+	}
+	if _, err := hex.Decode(id[:], text); err != nil {
 		return errors.New("want 32 hex digits")
 	}
 	return nil
@@ -84,7 +87,8 @@ func (k *Keyring) SealFile(public recovery.Public) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encrypt keyring file: %w", err)
 	}
-	sum, out := securemem.SHA256(file), bytes.NewBuffer(file)
+	sum := securemem.SHA256(file)
+	out := bytes.NewBuffer(file)
 	out.Grow(MaxFileBytes) // so that the buffer does not grow inside securemem.Do
 	blob.Use(func(blob []byte) { err = encryptAge(out, recipient, sum[:], blob) })
 	if err != nil {

@@ -39,7 +39,8 @@ func moveHMAC(mem, key []byte) (hash.Hash, error) {
 		return nil, err
 	}
 	from := (*hmacFields)(reflect.ValueOf(original).UnsafePointer())
-	outerPad, innerPad := from.opad, from.ipad
+	outerPad := from.opad
+	innerPad := from.ipad
 	original.Reset() // replaces both pads by saved states
 	clear(outerPad)
 	clear(innerPad)
@@ -52,8 +53,10 @@ func moveHMAC(mem, key []byte) (hash.Hash, error) {
 
 	buf := arena(mem)
 	at := buf.alloc(int(typ.Size()))
-	outer, inner := buf.copyObject(from.outer), buf.copyObject(from.inner)
-	opad, ipad := buf.copyBytes(from.opad), buf.copyBytes(from.ipad)
+	outer := buf.copyObject(from.outer)
+	inner := buf.copyObject(from.inner)
+	opad := buf.copyBytes(from.opad)
+	ipad := buf.copyBytes(from.ipad)
 	if at == nil || outer == nil || inner == nil || opad == nil || ipad == nil {
 		return nil, errHMACShape
 	}
@@ -85,7 +88,8 @@ func checkHMAC(h hash.Hash) (reflect.Type, error) {
 	if v.Kind() != reflect.Pointer || v.Elem().Kind() != reflect.Struct {
 		return nil, fmt.Errorf("%w: %s", errHMACShape, v.Type())
 	}
-	typ, want := v.Type().Elem(), reflect.TypeFor[hmacFields]()
+	typ := v.Type().Elem()
+	want := reflect.TypeFor[hmacFields]()
 	for i := range typ.NumField() {
 		field := typ.Field(i)
 		if i >= want.NumField() {

@@ -155,19 +155,23 @@ func (k *Keyring) build(r *ring) (err error) {
 		return err
 	}
 	r.computePublicKeys()
-	index, request := r.newest(indexKey).secret, r.newest(requestKey).secret
+	index := r.newest(indexKey).secret
+	request := r.newest(requestKey).secret
 	if k.slot, err = deriveCipher(k, index, "slot", k.cfg.Memory.NewBlock); err != nil {
 		return err
 	}
 	makeMAC := func(key []byte) (*mac, error) { return buildMAC(k.cfg.Memory, key) }
-	for purpose, m := range map[string]**mac{"source": &k.source, "member": &k.member, "log": &k.logs, "pepper": &k.pepper} {
-		parent := index
-		if m == &k.member || m == &k.logs {
-			parent = r.parent().secret
-		}
-		if *m, err = deriveCipher(k, parent, purpose, makeMAC); err != nil {
-			return err
-		}
+	if k.source, err = deriveCipher(k, index, "source", makeMAC); err != nil {
+		return err
+	}
+	if k.pepper, err = deriveCipher(k, index, "pepper", makeMAC); err != nil {
+		return err
+	}
+	if k.member, err = deriveCipher(k, r.parent().secret, "member", makeMAC); err != nil {
+		return err
+	}
+	if k.logs, err = deriveCipher(k, r.parent().secret, "log", makeMAC); err != nil {
+		return err
 	}
 	if k.grants, err = deriveCipher(k, request, "browser-grant", k.cfg.Memory.NewXAEAD); err != nil {
 		return err

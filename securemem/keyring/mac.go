@@ -58,8 +58,8 @@ func (k *Keyring) PepperMAC(dst *[32]byte, context string, message []byte) {
 	k.pepper.sum(dst, context, [][]byte{message})
 }
 
-// mac computes HMAC-SHA-256 under one key; see moveHMAC. It has several HMAC states (lanes), so that callers can work in
-// parallel. Each lane serves one caller at a time.
+// mac computes HMAC-SHA-256 under one key; see moveHMAC. It has several HMAC states (lanes), so that callers can work
+// in parallel. Each lane serves one caller at a time.
 type mac struct {
 	next  atomic.Uint32
 	lanes [4]macLane

@@ -71,8 +71,10 @@ func (k *Keyring) RawKeysForTest() []RawKey {
 		derived(fmt.Sprintf("key of the directory's log in epoch %d", e), r.find(dataKey, uint32(e)), entryPurpose)
 	}
 	for id := range *k.openings.Load() {
-		epoch, n := uint32(id>>32), uint32(id)
-		derived(fmt.Sprintf("subkey %d of epoch %d", n, epoch), cmp.Or(r.find(dataKey, epoch), k.retired.find(dataKey, epoch)), "sealing",
+		epoch := uint32(id >> 32)
+		n := uint32(id)
+		parent := cmp.Or(r.find(dataKey, epoch), k.retired.find(dataKey, epoch))
+		derived(fmt.Sprintf("subkey %d of epoch %d", n, epoch), parent, "sealing",
 			byte(n>>24), byte(n>>16), byte(n>>8), byte(n))
 	}
 	collector.Run()

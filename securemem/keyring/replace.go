@@ -31,7 +31,8 @@ func (k *Keyring) Replace() (*Keyring, error) {
 	return newKeyring(k.cfg, r)
 }
 
-// replaceKeys changes a ring that shares no entry with another.
+// replaceKeys adds an epoch and a cluster key, and replaces the credential, request, signing and CA keys. It keeps the
+// public half of each old signing key as a compromised key. r must share no entry with another ring.
 func (r *ring) replaceKeys(cfg Config) error {
 	epoch := r.newest(dataKey).number + 1
 	if epoch > lastEpoch {

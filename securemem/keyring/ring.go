@@ -150,7 +150,7 @@ func (r *ring) finish(cfg Config) error {
 func (r *ring) computePublicKeys() {
 	for _, e := range r.entries {
 		switch {
-		case (e.purpose == signingKey || e.purpose == caKey) && e.public.Key == nil:
+		case e.isEd25519() && e.public.Key == nil:
 			e.public = publicKey(e)
 		case e.purpose == snapshotKey && e.recipient == nil:
 			e.recipient = hybrid.NewRecipient(e.secret)
@@ -176,7 +176,8 @@ func (r *ring) destroyExcept(other *ring) {
 // active returns the data key or snapshot identity of the epoch that encrypts.
 func (r *ring) active(p purpose) *entry {
 	newest := r.newest(p)
-	if before := r.entries[slices.Index(r.entries, newest)-1]; r.staged && before.purpose == p && before.number >= r.parent().number {
+	before := r.entries[slices.Index(r.entries, newest)-1]
+	if r.staged && before.purpose == p && before.number >= r.parent().number {
 		return before
 	}
 	return newest
@@ -184,11 +185,15 @@ func (r *ring) active(p purpose) *entry {
 
 // missing returns the error for an epoch that r lacks.
 func (r *ring) missing(epoch cloakroom.Epoch) error {
-	if epoch > 0 && uint32(epoch) < r.entries[slices.IndexFunc(r.entries, (*entry).ofEpoch)].number {
+	oldest := r.entries[slices.IndexFunc(r.entries, (*entry).ofEpoch)]
+	if epoch > 0 && uint32(epoch) < oldest.number {
 		return ErrRetiredKey
 	}
 	return ErrUnknownKey
 }
+
+// isEd25519 reports whether e is the seed of an Ed25519 key.
+func (e *entry) isEd25519() bool { return e.purpose == signingKey || e.purpose == caKey }
 
 // ofEpoch reports whether e is one of the two keys of an epoch.
 func (e *entry) ofEpoch() bool { return e.purpose == dataKey || e.purpose == snapshotKey }

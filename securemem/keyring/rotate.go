@@ -41,8 +41,8 @@ func (k *Keyring) Switch() { k.SwitchVersion(k.Hash()) }
 // changes something.
 func (k *Keyring) SwitchVersion(hash [32]byte) { k.setStaged(hash, false) }
 
-// Unswitch makes the keyring encrypt under the epoch before its newest, if it has one. It is for a decoded keyring whose cluster
-// may not have switched to the newest epoch yet. The blob does not record that.
+// Unswitch makes the keyring encrypt under the epoch before its newest, if it has one. It is for a decoded keyring
+// whose cluster may not have switched to the newest epoch yet. The blob does not record that.
 func (k *Keyring) Unswitch() { k.setStaged(k.Hash(), true) }
 
 func (k *Keyring) setStaged(hash [32]byte, staged bool) {
@@ -84,7 +84,8 @@ func (k *Keyring) RetiredHash() ([32]byte, error) {
 }
 
 func (k *Keyring) withoutOldEpochs(old *ring) (*ring, error) {
-	r, newest := old.next(), old.newest(dataKey).number
+	r := old.next()
+	newest := old.newest(dataKey).number
 	r.entries = slices.DeleteFunc(r.entries, func(e *entry) bool { return e.ofEpoch() && e.number < newest })
 	return r, r.finish(k.cfg)
 }
@@ -98,7 +99,8 @@ func (k *Keyring) Adopt(blob []byte) error {
 			return nil, err
 		}
 		r.staged = old.staged || r.newest(dataKey) != old.newest(dataKey)
-		if err = r.finish(k.cfg); err == nil && r.version < old.version {
+		err = r.finish(k.cfg)
+		if err == nil && r.version < old.version {
 			err = fmt.Errorf("version %d is older than %d", r.version, old.version)
 		}
 		if err != nil {
@@ -195,7 +197,8 @@ func (k *Keyring) change(what string, next func(old *ring) (*ring, error)) error
 
 // evictEpoch removes the ciphers of an epoch from the caches. As in evict, a finalizer destroys them. k.mu is held.
 func (k *Keyring) evictEpoch(epoch cloakroom.Epoch) {
-	openings, entries := maps.Clone(*k.openings.Load()), maps.Clone(*k.entries.Load())
+	openings := maps.Clone(*k.openings.Load())
+	entries := maps.Clone(*k.entries.Load())
 	for id, o := range openings {
 		if id>>32 == uint64(epoch) {
 			runtime.SetFinalizer(o.aead, k.destroyEvicted)

@@ -93,8 +93,10 @@ func Verify(key []byte, context string, message, sig []byte) bool {
 
 func signedBytes(context string, message []byte) []byte {
 	b := make([]byte, 0, len(infoPrefix)+len(context)+1+len(message))
-	b = append(append(b, infoPrefix...), context...)
-	return append(append(b, 0), message...)
+	b = append(b, infoPrefix...)
+	b = append(b, context...)
+	b = append(b, 0)
+	return append(b, message...)
 }
 
 // publicKey computes the public half of a signing key.
@@ -109,7 +111,12 @@ func publicKey(e *entry) PublicKey {
 
 func describeKey(key []byte, created int64) PublicKey {
 	id := KeyID(key)
-	return PublicKey{ID: hex.EncodeToString(id[:]), Algorithm: "Ed25519", Key: key, NotBefore: time.Unix(created, 0).UTC()}
+	return PublicKey{
+		ID:        hex.EncodeToString(id[:]),
+		Algorithm: "Ed25519",
+		Key:       key,
+		NotBefore: time.Unix(created, 0).UTC(),
+	}
 }
 
 // expandSeed returns the scalar and the prefix of RFC 8032, section 5.1.5.
