@@ -43,7 +43,12 @@ func CheckShare(memory *securemem.Memory, public *Public, text []byte) (number i
 	defer buf.Destroy()
 	buf.Use(func(buf []byte) {
 		s, hash, fault := readShare(buf, text)
-		if number, err = int(s.index), fault; err == nil && public != nil {
+		if fault != nil {
+			err = fault
+			return
+		}
+		number = int(s.index)
+		if public != nil {
 			err = public.checkIssued(&s, hash)
 		}
 	})
@@ -62,11 +67,12 @@ func (p *Public) checkIssued(s *share, hash Hash) error {
 		return fmt.Errorf("%w: its fingerprint is %x, wanted is %s", ErrOtherSet, s.fingerprint, p.Fingerprint())
 	}
 	if s.fingerprint != p.fingerprint() {
-		return fmt.Errorf("it is of another cluster, or of shares from before or after a rekey: its fingerprint is %x, wanted is %s",
-			s.fingerprint, p.Fingerprint())
+		return fmt.Errorf("it is of another cluster, or of shares from before or after a rekey: "+
+			"its fingerprint is %x, wanted is %s", s.fingerprint, p.Fingerprint())
 	}
 	at := int(s.index) - 1
-	if at < 0 || at >= len(p.Shares) || p.Shares[at] != hash || int(s.threshold) != p.Threshold {
+	listed := at >= 0 && at < len(p.Shares) && p.Shares[at] == hash
+	if !listed || int(s.threshold) != p.Threshold {
 		return fmt.Errorf("share %d is not the one that was given out", s.index)
 	}
 	return nil

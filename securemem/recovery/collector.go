@@ -171,7 +171,10 @@ func (g *Collector) reset() {
 	if g.values != nil {
 		g.values.Destroy()
 	}
-	g.values, g.indexes, g.until, g.timer = nil, nil, time.Time{}, nil
+	g.values = nil
+	g.indexes = nil
+	g.until = time.Time{}
+	g.timer = nil
 	g.attempt++
 }
 

@@ -24,13 +24,15 @@ func ParseHolder(text string) (Holder, error) {
 	var err error
 	switch {
 	case strings.HasPrefix(text, "AGE-SECRET-KEY-"):
-		return Holder{}, errors.New("it is an age identity, which is secret: give its public half, age1…, and make a new identity")
+		return Holder{}, errors.New("it is an age identity, which is secret: " +
+			"give its public half, age1…, and make a new identity")
 	case strings.HasPrefix(text, "age1pq1"):
 		to, err = age.ParseHybridRecipient(text)
 	case strings.HasPrefix(text, "age1tag1") || strings.HasPrefix(text, "age1tagpq1"):
 		to, err = tag.ParseRecipient(text)
 	case strings.HasPrefix(text, "age1") && strings.Count(text, "1") > 1 && len(text) != x25519Letters:
-		return Holder{}, errors.New("it is a recipient of an age plugin, which this version can't encrypt to: give an ordinary age1… recipient, or the age1tag1… recipient of the hardware key")
+		return Holder{}, errors.New("it is a recipient of an age plugin, which this version can't encrypt to: " +
+			"give an ordinary age1… recipient, or the age1tag1… recipient of the hardware key")
 	default:
 		to, err = age.ParseX25519Recipient(text)
 	}
@@ -50,7 +52,8 @@ func Deliver(h Holder, secret *securemem.Secret) ([]byte, error) {
 	var err error
 	secret.Use(func(b []byte) {
 		w, fault := age.Encrypt(&out, h.to)
-		if err = fault; err != nil {
+		if fault != nil {
+			err = fault
 			return
 		}
 		if _, err = w.Write(b); err == nil {

@@ -185,7 +185,8 @@ func derive(seed *securemem.Secret, cluster [16]byte, secret group.Scalar) error
 		return err
 	}
 	defer clear(b)
-	key, err := hkdf.Key(sha256.New, b, cluster[:], "cloakroom/v1/recovery\x00", hybrid.SeedBytes) // wiped: by the next garbage collection
+	const info = "cloakroom/v1/recovery\x00"
+	key, err := hkdf.Key(sha256.New, b, cluster[:], info, hybrid.SeedBytes) // wiped: by the next garbage collection
 	if err != nil {
 		return err
 	}

@@ -32,14 +32,16 @@ type share struct {
 	value            []byte
 }
 
-var errShareForm = errors.New("it is not a share as it was given out: copy all of it, from cloakroom-share-1 to the end of the line")
+var errShareForm = errors.New("it is not a share as it was given out: " +
+	"copy all of it, from cloakroom-share-1 to the end of the line")
 
 // write encodes s as text into to, which has TextBytes bytes, and returns the share's hash.
 // It is called inside securemem.Do.
 func (s *share) write(to []byte) Hash {
 	var b [shareBytes]byte
 	copy(b[:], s.fingerprint[:])
-	b[8], b[9] = s.threshold, s.index
+	b[8] = s.threshold
+	b[9] = s.index
 	copy(b[valueAt:], s.value)
 	sum := securemem.SHA256(b[:checksumAt])
 	copy(b[checksumAt:], sum[:checksumSize])
