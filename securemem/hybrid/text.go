@@ -13,9 +13,11 @@ const (
 // encodeText writes a public key as text.
 func encodeText(public []byte) string {
 	groups := make([]byte, 0, len(public)*8/5+1+textCheck)
-	acc, bits := uint32(0), 0
+	var acc uint32
+	bits := 0 // how many low bits of acc are not in groups yet
 	for _, b := range public {
-		acc, bits = acc<<8|uint32(b), bits+8
+		acc = acc<<8 | uint32(b)
+		bits += 8
 		for bits >= 5 {
 			bits -= 5
 			groups = append(groups, byte(acc>>bits)&31)
