@@ -79,7 +79,8 @@ func (a *Arena) mapRegion() (*arenaRegion, error) {
 	reg, err := a.memory.mapRegion(purposeArena, size, groupBytes, a.prot)
 	if err != nil && a.prot.locked() && a.fallBack {
 		a.prot = hugePages
-		a.memory.logger.Warn("record arena cannot be locked further: using plain memory for encrypted records", "err", err)
+		a.memory.logger.Warn("record arena cannot be locked further: using plain memory for encrypted records",
+			"err", err)
 		reg, err = a.memory.mapRegion(purposeArena, size, groupBytes, a.prot)
 	}
 	if err != nil {
@@ -114,7 +115,8 @@ func (a *Arena) alloc() (unsafe.Pointer, error) {
 func (a *Arena) pickRegion() (*arenaRegion, error) {
 	var best *arenaRegion
 	for _, r := range a.regions {
-		if r.numFree > 0 && (best == nil || r.numFree < best.numFree) {
+		fuller := best == nil || r.numFree < best.numFree
+		if r.numFree > 0 && fuller {
 			best = r
 		}
 	}
@@ -148,7 +150,8 @@ func (r *arenaRegion) allocIn(group int) unsafe.Pointer {
 
 // pick returns a random group for which fits returns true, or -1.
 func (r *arenaRegion) pick(fits func(taken uint16) bool) int {
-	found, chosen := 0, -1
+	found := 0
+	chosen := -1
 	for i := range r.groups {
 		if fits(r.taken[i]) {
 			found++
@@ -170,7 +173,8 @@ func (a *Arena) free(chunk unsafe.Pointer) {
 		}
 		a.allocated -= chunkBytes
 		a.freed = true
-		a.discardIfEmpty(r, r.free(chunk))
+		group := r.free(chunk)
+		a.discardIfEmpty(r, group)
 		if a.canUnmap(r) {
 			a.regions = slices.Delete(a.regions, i, i+1)
 			_ = a.memory.unmapRegion(r.region)
@@ -197,7 +201,8 @@ func (a *Arena) canUnmap(r *arenaRegion) bool {
 // free marks a chunk as free, and returns its group.
 func (r *arenaRegion) free(chunk unsafe.Pointer) int {
 	at := int((uintptr(chunk) - r.mem.addr()) / chunkBytes)
-	group, bit := at/groupChunks, uint16(1)<<(at%groupChunks)
+	group := at / groupChunks
+	bit := uint16(1) << (at % groupChunks)
 	if r.taken[group]&bit == 0 {
 		panic("securemem: chunk given back twice")
 	}
@@ -206,14 +211,16 @@ func (r *arenaRegion) free(chunk unsafe.Pointer) int {
 	return group
 }
 
-// discardIfEmpty returns the pages of an empty group to the kernel, unless it is the only empty group that still has pages.
+// discardIfEmpty returns the pages of an empty group to the kernel, unless it is the only empty group that still has
+// pages.
 func (a *Arena) discardIfEmpty(r *arenaRegion, group int) {
 	if r.taken[group] != 0 || r.prot == secretPages {
 		return // secretmem pages can only be returned as a whole region
 	}
 	for _, other := range a.regions {
 		for i := range other.groups {
-			if (other != r || i != group) && other.touched[i] && other.taken[i] == 0 {
+			sameGroup := other == r && i == group
+			if !sameGroup && other.touched[i] && other.taken[i] == 0 {
 				discard(r.mem.bytes()[group*groupBytes:(group+1)*groupBytes], r.prot)
 				r.touched[group] = false
 				return
@@ -235,7 +242,8 @@ func (a *Arena) close() {
 			}
 		}
 	}
-	a.limit, a.regions = 0, nil
+	a.limit = 0
+	a.regions = nil
 }
 
 // locked reports whether all present and future regions are locked.

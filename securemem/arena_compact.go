@@ -25,7 +25,8 @@ func (p *groupPlan) drains(chunk unsafe.Pointer) bool {
 	return p != nil && p.draining[uintptr(chunk)&^(groupBytes-1)]
 }
 
-// Reclaimable estimates the bytes that compaction is about to add to [Arena.Free]. It is 0 if no slab is worth compacting.
+// Reclaimable estimates the bytes that compaction is about to add to [Arena.Free]. It is 0 if no slab is worth
+// compacting.
 func (a *Arena) Reclaimable() (bytes int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

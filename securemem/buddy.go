@@ -93,17 +93,22 @@ func (b *buddy) used() iter.Seq[int] {
 	}
 }
 
+// push puts a block at the front of the free list of its order.
 func (b *buddy) push(leaf int32, order int) {
 	first := b.heads[order]
-	b.next[leaf], b.prev[leaf], b.state[leaf] = first, none, int8(order)
+	b.next[leaf] = first
+	b.prev[leaf] = none
+	b.state[leaf] = int8(order)
 	if first != none {
 		b.prev[first] = leaf
 	}
 	b.heads[order] = leaf
 }
 
+// remove takes a block off the free list of its order.
 func (b *buddy) remove(leaf int32, order int) {
-	next, prev := b.next[leaf], b.prev[leaf]
+	next := b.next[leaf]
+	prev := b.prev[leaf]
 	if prev == none {
 		b.heads[order] = next
 	} else {

@@ -103,7 +103,8 @@ func (a *AEAD) Destroy() {
 	if a.open == nil {
 		return
 	}
-	a.seal, a.open = nil, nil // a wiped state would go on encrypting, under a key of zeros
+	a.seal = nil // a wiped state would go on encrypting, under a key of zeros
+	a.open = nil
 	a.free()
 }
 
@@ -139,7 +140,11 @@ func (m *Memory) newBlock(key []byte) (*Block, error) {
 		return nil, err
 	}
 	state := moved.(cipher.Block)
-	return &Block{encrypt: oneByOne(state.Encrypt), decrypt: oneByOne(state.Decrypt), free: func() { m.keys.free(mem) }}, nil
+	return &Block{
+		encrypt: oneByOne(state.Encrypt),
+		decrypt: oneByOne(state.Decrypt),
+		free:    func() { m.keys.free(mem) },
+	}, nil
 }
 
 func oneByOne(crypt func(dst, src []byte)) func(dst, src []byte) {
@@ -184,6 +189,7 @@ func (b *Block) Destroy() {
 	if b.encrypt == nil {
 		return
 	}
-	b.encrypt, b.decrypt = nil, nil
+	b.encrypt = nil
+	b.decrypt = nil
 	b.free()
 }

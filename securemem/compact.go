@@ -7,18 +7,22 @@ import (
 )
 
 const (
-	// Compaction starts when the gaps are 1/gapDivisor of the memory, so that its cost stays in proportion to what was freed.
+	// Compaction starts when the gaps are 1/gapDivisor of the memory, so that its cost stays in proportion to what was
+	// freed.
 	gapDivisor = 128
 	// maxPasses ends a compaction in which writes keep making new gaps.
 	maxPasses = 8
-	// stepBytes is how much one step copies, in about 100 µs. A move counts as at least minMoveBytes, for its cache misses.
-	stepBytes, minMoveBytes = 128 << 10, 512
+	// stepBytes is how much one step copies, in about 100 µs.
+	stepBytes = 128 << 10
+	// minMoveBytes is the least that a move counts as, because of its cache misses.
+	minMoveBytes = 512
 )
 
-// noteGaps adds bytes, which may be negative, to the gaps of a size class or of a chunk of pages. Gaps are memory that was
-// freed and has been neither used again nor returned. The unused end of a new chunk is no gap.
+// noteGaps adds bytes, which may be negative, to the gaps of a size class or of a chunk of pages. Gaps are memory that
+// was freed and has been neither used again nor returned. The unused end of a new chunk is no gap.
 func (s *Slab) noteGaps(gaps *int, bytes int) {
-	if bytes = max(bytes, -*gaps); bytes != 0 {
+	bytes = max(bytes, -*gaps)
+	if bytes != 0 {
 		*gaps += bytes
 		s.gaps.Add(int64(bytes))
 	}
@@ -26,7 +30,8 @@ func (s *Slab) noteGaps(gaps *int, bytes int) {
 
 // reclaimable estimates the bytes that Compact would return to the arena. It is 0 if they are not worth the work.
 func (s *Slab) reclaimable() int64 {
-	stats, gaps := s.Stats(), s.gaps.Load()+s.compacting.Load()
+	stats := s.Stats()
+	gaps := s.gaps.Load() + s.compacting.Load()
 	if gaps < max(chunkBytes, stats.Mapped/gapDivisor) {
 		return 0
 	}
@@ -103,13 +108,16 @@ func (c *Compaction) plan() {
 	}
 }
 
-// planClass marks the emptiest rows of a class whose slots fit into its other rows, and one whose rest fits into a smaller row.
+// planClass marks as draining the emptiest rows of a class whose slots fit into its other rows, and one more row whose
+// remaining slots fit into a smaller row.
 func (s *Slab) planClass(c *sizeClass) {
 	rows := slices.Concat(c.open[:]...)
 	if c.filling != 0 {
 		rows = append(rows, c.filling)
 	}
-	c.filling, c.gaps, c.smaller = 0, 0, 0
+	c.filling = 0
+	c.gaps = 0
+	c.smaller = 0
 	spare := 0
 	for _, r := range rows {
 		spare += int(s.slots[r].numFree)
@@ -117,12 +125,16 @@ func (s *Slab) planClass(c *sizeClass) {
 	live := func(r uint32) uint32 { return s.table[r].slots - s.slots[r].numFree }
 	slices.SortFunc(rows, func(a, b uint32) int { return cmp.Compare(live(a), live(b)) })
 	for _, r := range rows {
-		meta, rest := &s.slots[r], int(s.table[r].slots)-spare
+		meta := &s.slots[r]
+		rest := int(s.table[r].slots) - spare // live slots of this row for which the other rows have no room
 		switch {
 		case rest <= 0:
-			meta.draining, spare = true, -rest
+			meta.draining = true
+			spare = -rest
 		case c.smaller == 0 && c.bytesFor(rest) < int(meta.pages)*pageBytes:
-			meta.draining, spare, c.smaller = true, 0, c.bytesFor(rest)
+			meta.draining = true
+			spare = 0
+			c.smaller = c.bytesFor(rest)
 		default:
 			meta.draining = false
 		}
@@ -133,7 +145,8 @@ func (s *Slab) planClass(c *sizeClass) {
 // Move returns the reference that replaces ref. If it differs, the content now lies in a random free slot of
 // another chunk, and the old slot is wiped.
 func (c *Compaction) Move(ref Ref) Ref {
-	s, r := c.slab, ref>>slotBits
+	s := c.slab
+	r := ref >> slotBits
 	if !s.slots[r].draining {
 		return ref
 	}
@@ -153,7 +166,8 @@ func (c *Compaction) Move(ref Ref) Ref {
 		return ref
 	}
 	to := s.allocSlot(class)
-	c.moved += max(copy(s.Bytes(to), s.Bytes(ref)), minMoveBytes)
+	copied := copy(s.Bytes(to), s.Bytes(ref))
+	c.moved += max(copied, minMoveBytes)
 	s.Free(ref)
 	return to
 }
@@ -168,8 +182,12 @@ func (c *Compaction) moveRows(from int) int {
 		if r == from+rowsPerStep || c.StepDone() {
 			return r
 		}
-		switch row, bytes := &s.table[r], int(s.slots[r].pages)*pageBytes; {
-		case row.base == nil:
+		row := &s.table[r]
+		if row.base == nil {
+			continue
+		}
+		bytes := int(s.slots[r].pages) * pageBytes
+		switch {
 		case bytes < chunkBytes:
 			row.base = c.moveRun(row.base, bytes)
 		case c.groups.drains(row.base):
@@ -185,13 +203,15 @@ func (c *Compaction) moveRows(from int) int {
 
 // MovePages returns the slice that replaces one from [Slab.AllocPages]. If it has moved, the old pages are wiped.
 func (c *Compaction) MovePages(b []byte) []byte {
-	return unsafe.Slice((*byte)(c.moveRun(unsafe.Pointer(unsafe.SliceData(b)), len(b))), len(b))
+	to := c.moveRun(unsafe.Pointer(unsafe.SliceData(b)), len(b))
+	return unsafe.Slice((*byte)(to), len(b))
 }
 
 // moveRun moves a run of pages out of a group that is being emptied, or into a fuller chunk. Otherwise it moves the
 // run towards the start of its own chunk, which joins the free pages there.
 func (c *Compaction) moveRun(from unsafe.Pointer, bytes int) unsafe.Pointer {
-	p, pages := &c.slab.pages, bytes/pageBytes
+	p := &c.slab.pages
+	pages := bytes / pageBytes
 	own, mask := p.locate(from, bytes)
 	other := p.fullerThan(own, pages)
 	if other == nil && own.draining {

@@ -96,10 +96,10 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Share < 1 || cfg.Share > maxShare {
 		faults = append(faults, fmt.Errorf("share is %d: want 1 to %d", cfg.Share, maxShare))
 	}
-	switch cfg.Backend {
-	case "", BackendSecretmem, BackendMemguard:
-	default:
-		faults = append(faults, fmt.Errorf("backend is %q: want %s or %s", cfg.Backend, BackendSecretmem, BackendMemguard))
+	knownBackend := cfg.Backend == BackendSecretmem || cfg.Backend == BackendMemguard
+	if cfg.Backend != "" && !knownBackend {
+		faults = append(faults,
+			fmt.Errorf("backend is %q: want %s or %s", cfg.Backend, BackendSecretmem, BackendMemguard))
 	}
 	if cfg.Lock == LockOff && cfg.Backend != "" {
 		faults = append(faults, fmt.Errorf("backend %q cannot be had with memory.lock off", cfg.Backend))

@@ -26,7 +26,8 @@ func (m *Memory) harden() []Check {
 func checkCoreLimit() Check {
 	c := Check{Name: "core_limit", OK: true, Detail: "RLIMIT_CORE is 0"}
 	if err := unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{}); err != nil {
-		c.OK, c.Detail = false, fmt.Sprintf("set RLIMIT_CORE: %v", err)
+		c.OK = false
+		c.Detail = fmt.Sprintf("set RLIMIT_CORE: %v", err)
 	}
 	return c
 }
@@ -49,7 +50,8 @@ func (m *Memory) checkRegions() Check {
 			return c
 		}
 	}
-	c.OK, c.Detail = true, fmt.Sprintf("%d regions out of core dumps and of children", len(m.regions))
+	c.OK = true
+	c.Detail = fmt.Sprintf("%d regions out of core dumps and of children", len(m.regions))
 	return c
 }
 
@@ -85,7 +87,8 @@ func readMappings() (mappings, error) {
 
 // missing returns "" if mappings with all wanted flags cover the region. Otherwise it describes the fault.
 func (all mappings) missing(reg *region, want []string) string {
-	at, end := reg.mem.addr(), reg.mem.addr()+uintptr(reg.mem.n)
+	at := reg.mem.addr()
+	end := at + uintptr(reg.mem.n)
 	for _, m := range all { // in order of address
 		if m.to <= at || m.from >= end {
 			continue
@@ -98,7 +101,8 @@ func (all mappings) missing(reg *region, want []string) string {
 				return fmt.Sprintf("flag %q is missing", flag)
 			}
 		}
-		if at = m.to; at >= end {
+		at = m.to
+		if at >= end {
 			return ""
 		}
 	}
@@ -117,15 +121,17 @@ func (m *Memory) checkSelfRead() Check {
 		}
 		switch n, err := readThroughKernel(reg); {
 		case n > 0:
-			return Check{Name: c.Name, Detail: fmt.Sprintf("backend %s: root can read %s through /proc/PID/mem", m.backend, reg.purpose)}
+			detail := fmt.Sprintf("backend %s: root can read %s through /proc/PID/mem", m.backend, reg.purpose)
+			return Check{Name: c.Name, Detail: detail}
 		case reg.prot != secretPages:
-			return Check{Name: c.Name, Detail: fmt.Sprintf("backend %s: reading %s could not be tested: %v", m.backend, reg.purpose, err)}
+			detail := fmt.Sprintf("backend %s: reading %s could not be tested: %v", m.backend, reg.purpose, err)
+			return Check{Name: c.Name, Detail: detail}
 		}
 	}
 	return c
 }
 
-// readThroughKernel reads the first page of a region through /proc/self/mem
+// readThroughKernel reads the first bytes of a region through /proc/self/mem
 // and returns how many bytes came back.
 func readThroughKernel(reg *region) (int, error) {
 	file, err := os.Open("/proc/self/mem")
@@ -141,7 +147,8 @@ func readThroughKernel(reg *region) (int, error) {
 func checkDumpable() Check {
 	c := Check{Name: "dumpable", OK: true, Detail: "PR_SET_DUMPABLE is 0"}
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
-		c.OK, c.Detail = false, fmt.Sprintf("set PR_SET_DUMPABLE: %v", err)
+		c.OK = false
+		c.Detail = fmt.Sprintf("set PR_SET_DUMPABLE: %v", err)
 	}
 	return c
 }
@@ -156,7 +163,8 @@ func checkPtraceScope() Check {
 	case err != nil:
 		c.Detail = "root can attach: the kernel has no kernel.yama.ptrace_scope"
 	case strings.TrimSpace(string(text)) == "3":
-		c.OK, c.Detail = true, "nobody can attach: kernel.yama.ptrace_scope is 3"
+		c.OK = true
+		c.Detail = "nobody can attach: kernel.yama.ptrace_scope is 3"
 	}
 	return c
 }
@@ -171,7 +179,8 @@ func (m *Memory) checkSwap() Check {
 	case err != nil:
 		c.Detail = fmt.Sprintf("sysinfo: %v", err)
 	case machine.Totalswap == 0:
-		c.OK, c.Detail = true, "no swap"
+		c.OK = true
+		c.Detail = "no swap"
 	case m.mode == LockOff:
 		c.Detail = "swap is on and memory is not locked"
 	default:

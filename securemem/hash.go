@@ -41,7 +41,8 @@ func hashInto(sum []byte, states *sync.Pool, parts [][]byte) {
 		for _, part := range parts {
 			for len(part) > 0 {
 				n := copy(h.buf[filled:], part)
-				part, filled = part[n:], (filled+n)%len(h.buf)
+				part = part[n:]
+				filled = (filled + n) % len(h.buf)
 				if filled == 0 {
 					h.Write(h.buf[:])
 				}

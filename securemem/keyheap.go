@@ -42,7 +42,8 @@ func (h *keyHeap) alloc(n int) ([]byte, error) {
 		at, ok = h.findRun(0, min(all, start+want), want)
 	}
 	if !ok {
-		return nil, fmt.Errorf("key memory of %d bytes has no room for %d more: %w", h.mem.n, n, cloakroom.ErrMemoryFull)
+		return nil, fmt.Errorf("key memory of %d bytes has no room for %d more: %w",
+			h.mem.n, n, cloakroom.ErrMemoryFull)
 	}
 	h.mark(at, want, true)
 	return h.mem.bytes()[at*granule : at*granule+n : at*granule+n], nil

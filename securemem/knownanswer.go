@@ -58,7 +58,8 @@ func (m *Memory) testCiphers() error {
 
 // testXCipher checks XChaCha20-Poly1305 against the example in draft-irtf-cfrg-xchacha-03, appendix A.3.1.
 func (m *Memory) testXCipher() error {
-	key, nonce := make([]byte, KeyBytes), make([]byte, NonceXBytes)
+	key := make([]byte, KeyBytes)
+	nonce := make([]byte, NonceXBytes)
 	for i := range key {
 		key[i] = 0x80 + byte(i)
 	}
@@ -84,7 +85,8 @@ func (m *Memory) testXCipher() error {
 	return nil
 }
 
-const xText = "Ladies and Gentlemen of the class of '99: If I could offer you only one tip for the future, sunscreen would be it."
+const xText = "Ladies and Gentlemen of the class of '99: " +
+	"If I could offer you only one tip for the future, sunscreen would be it."
 
 var (
 	xAdditional = [12]byte{0x50, 0x51, 0x52, 0x53, 0xc0, 0xc1, 0xc2, 0xc3, 0xc4, 0xc5, 0xc6, 0xc7}

@@ -53,7 +53,9 @@ func Open(cfg Config) (*Memory, error) {
 	}
 	m, err := openPlanned(cfg, p)
 	if errors.Is(err, errSecretTaken) && cfg.Backend == "" && cfg.Lock == LockAuto {
-		p.backend, p.small, p.fallback = BackendMemguard, memguardPages, errSecretTaken
+		p.backend = BackendMemguard
+		p.small = memguardPages
+		p.fallback = errSecretTaken
 		return openPlanned(cfg, p)
 	}
 	if errors.Is(err, errSecretTaken) && cfg.Lock == LockRequired {
@@ -101,7 +103,8 @@ func (m *Memory) logLimitations(p plan) {
 		m.logger.Warn(w.Text, "action", w.Action)
 	}
 	if _, pool := keyAndPoolSizes(p.lockable); p.poolBytes < pool && m.mode != LockOff {
-		m.logger.Info("request buffers are small: this kernel holds memfd_secret to RLIMIT_MEMLOCK, with CAP_IPC_LOCK too; raise it for larger batches", "bytes", p.poolBytes)
+		m.logger.Info("request buffers are small: this kernel holds memfd_secret to RLIMIT_MEMLOCK, "+
+			"with CAP_IPC_LOCK too; raise it for larger batches", "bytes", p.poolBytes)
 	}
 	switch {
 	case m.mode == LockOff:
@@ -180,7 +183,9 @@ var errClosed = errors.New("guarded memory is closed")
 func (m *Memory) Close() error {
 	m.mu.Lock()
 	regions := m.regions
-	m.regions, m.plain, m.closed = map[*region]struct{}{}, map[unsafe.Pointer]*region{}, true
+	m.regions = map[*region]struct{}{}
+	m.plain = map[unsafe.Pointer]*region{}
+	m.closed = true
 	m.mu.Unlock()
 	if m.keys != nil {
 		m.keys.close()

@@ -66,11 +66,13 @@ func (p *pageRuns) alloc(s *Slab, n int) (unsafe.Pointer, error) {
 	return p.take(s, p.add(base), pages), nil
 }
 
-// fullerThan returns another chunk that has room for a run and is at least as full as c, or nil. A draining chunk counts as empty.
+// fullerThan returns another chunk that has room for a run and is at least as full as c, or nil. A draining chunk
+// counts as empty.
 func (p *pageRuns) fullerThan(c *pageChunk, pages int) *pageChunk {
 	for _, list := range p.staying[pages:] {
 		for _, other := range list[:min(len(list), 2)] { // one of the two is not c
-			if other != c && (c.draining || bits.OnesCount32(other.used) >= bits.OnesCount32(c.used)) {
+			fullEnough := c.draining || bits.OnesCount32(other.used) >= bits.OnesCount32(c.used)
+			if other != c && fullEnough {
 				return other
 			}
 		}
@@ -123,10 +125,12 @@ func (p *pageRuns) free(s *Slab, start unsafe.Pointer, n int) {
 // update changes a chunk, and moves it to the list where it now belongs.
 func (p *pageRuns) update(c *pageChunk, used uint32, draining bool) {
 	p.unlist(c)
-	c.used, c.draining = used, draining
+	c.used = used
+	c.draining = draining
 	p.enlist(c)
 }
 
+// listOf returns the list in which a chunk belongs, by the length of its longest run of free pages.
 func (p *pageRuns) listOf(c *pageChunk) *[]*pageChunk {
 	longest := 0
 	for free := ^c.used; free != 0; free &= free >> 1 {
@@ -140,13 +144,15 @@ func (p *pageRuns) listOf(c *pageChunk) *[]*pageChunk {
 
 func (p *pageRuns) enlist(c *pageChunk) {
 	list := p.listOf(c)
-	c.at, *list = len(*list), append(*list, c)
+	c.at = len(*list)
+	*list = append(*list, c)
 }
 
 func (p *pageRuns) unlist(c *pageChunk) {
 	list := p.listOf(c)
 	last := (*list)[len(*list)-1]
-	(*list)[c.at], last.at = last, c.at
+	(*list)[c.at] = last
+	last.at = c.at
 	*list = (*list)[:len(*list)-1]
 }
 
@@ -167,6 +173,7 @@ func findRun(used uint32, pages int) (first int) {
 	return first
 }
 
+// runMask returns the bits of a run of pages in [pageChunk.used].
 func runMask(first, pages int) uint32 {
 	return uint32((uint64(1)<<pages - 1) << first)
 }

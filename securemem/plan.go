@@ -61,8 +61,9 @@ func makePlan(cfg Config) (plan, error) {
 }
 
 // errSecretTaken says that the kernel refused a page of memfd_secret.
-var errSecretTaken = errors.New("this kernel counts the memfd_secret pages of all processes of a user against RLIMIT_MEMLOCK, with CAP_IPC_LOCK too, " +
-	"and too few are left: raise it (systemd: LimitMEMLOCK=infinity; container: --ulimit memlock=-1), or give each node a user of its own")
+var errSecretTaken = errors.New("this kernel counts the memfd_secret pages of all processes of a user " +
+	"against RLIMIT_MEMLOCK, with CAP_IPC_LOCK too, and too few are left: " +
+	"raise it (systemd: LimitMEMLOCK=infinity; container: --ulimit memlock=-1), or give each node a user of its own")
 
 // planWith returns the plan for cfg if lockable bytes can be locked.
 func planWith(cfg Config, lockable int64) (plan, error) {
@@ -81,9 +82,11 @@ func planWith(cfg Config, lockable int64) (plan, error) {
 	}
 	switch {
 	case have:
-		p.backend, p.small = BackendSecretmem, secretPages
+		p.backend = BackendSecretmem
+		p.small = secretPages
 	case cfg.Backend != BackendSecretmem:
-		p.backend, p.small = BackendMemguard, memguardPages
+		p.backend = BackendMemguard
+		p.small = memguardPages
 	default:
 		return plan{}, p.fallback
 	}
@@ -185,7 +188,10 @@ func newLimitError(have, need int64, share int, what, alternative string) error 
 		haveText += fmt.Sprintf(" for each of %d nodes", share)
 		what += " of one of them"
 	}
-	raised := max(usualLimit, need*int64(share)+1023) >> 10
-	return &limitError{enough: raised, alternative: alternative, text: fmt.Sprintf("RLIMIT_MEMLOCK leaves %s to lock, %s need %d KiB: raise it (as root: ulimit -l %d; systemd: LimitMEMLOCK=%dK; container: --ulimit memlock=%d) "+
-		"or give the process CAP_IPC_LOCK", haveText, what, (need+1023)>>10, raised, raised, raised<<10)}
+	needKiB := (need + 1023) >> 10
+	raisedKiB := max(usualLimit, need*int64(share)+1023) >> 10
+	text := fmt.Sprintf("RLIMIT_MEMLOCK leaves %s to lock, %s need %d KiB: "+
+		"raise it (as root: ulimit -l %d; systemd: LimitMEMLOCK=%dK; container: --ulimit memlock=%d) "+
+		"or give the process CAP_IPC_LOCK", haveText, what, needKiB, raisedKiB, raisedKiB, raisedKiB<<10)
+	return &limitError{enough: raisedKiB, alternative: alternative, text: text}
 }

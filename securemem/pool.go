@@ -69,7 +69,7 @@ type zone struct {
 type demand struct {
 	account *Account // may be nil
 	order   int
-	first   bool
+	first   bool // the caller holds no buffer yet
 }
 
 // PoolStats are counters of a [Pool].
@@ -144,7 +144,11 @@ func (p *Pool) alloc(ctx context.Context, d demand) (int32, error) {
 	if d.account != nil && d.account.Held() > 0 {
 		d.first = false
 	}
-	next := len(p.waitingMore) == 0 && (!d.first || len(p.waiting) == 0)
+	waitersAhead := len(p.waitingMore)
+	if d.first {
+		waitersAhead += len(p.waiting)
+	}
+	next := waitersAhead == 0
 	if leaf, ok := p.tryAlloc(d, next); ok {
 		p.mu.Unlock()
 		return leaf, nil

@@ -12,7 +12,8 @@ import (
 func mapMemguard(purpose string, n int) (reg *region, err error) {
 	defer func() {
 		if recover() != nil { // the panic is dropped: it holds an address and an errno as text, and nothing secret
-			reg, err = nil, fmt.Errorf("map %d bytes for %s: memguard could not lock them", n, purpose)
+			reg = nil
+			err = fmt.Errorf("map %d bytes for %s: memguard could not lock them", n, purpose)
 		}
 	}()
 	buf := memguard.NewBuffer(n)

@@ -36,11 +36,12 @@ func mapRegion(purpose string, n, align int, prot protection) (*region, error) {
 // kernel about them.
 func fillRegion(p unsafe.Pointer, n int, prot protection) error {
 	const rw = unix.PROT_READ | unix.PROT_WRITE
+	const flags = unix.MAP_FIXED | unix.MAP_PRIVATE | unix.MAP_ANON
 	if prot == secretPages {
 		if err := mapSecret(p, n); err != nil {
 			return err
 		}
-	} else if _, err := unix.MmapPtr(-1, 0, p, uintptr(n), rw, unix.MAP_FIXED|unix.MAP_PRIVATE|unix.MAP_ANON); err != nil {
+	} else if _, err := unix.MmapPtr(-1, 0, p, uintptr(n), rw, flags); err != nil {
 		return err
 	}
 	mem := unsafe.Slice((*byte)(p), n)

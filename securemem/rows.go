@@ -62,12 +62,14 @@ func (s *Slab) newRow() (uint32, error) {
 	if len(s.table) == maxRows {
 		return 0, fmt.Errorf("slab has %d chunks: %w", maxRows, cloakroom.ErrMemoryFull)
 	}
-	s.table, s.slots = append(s.table, row{}), append(s.slots, slots{at: -1})
+	s.table = append(s.table, row{})
+	s.slots = append(s.slots, slots{at: -1})
 	return uint32(len(s.table) - 1), nil
 }
 
 func (s *Slab) vacate(r uint32) {
-	s.table[r], s.slots[r] = row{}, slots{at: -1}
+	s.table[r] = row{}
+	s.slots[r] = slots{at: -1}
 	s.vacant = append(s.vacant, r)
 }
 

@@ -10,12 +10,16 @@ import (
 )
 
 // allowSecretmem says how to let memfd_secret through a filter.
-const allowSecretmem = "add SystemCallFilter=memfd_secret to the systemd unit, or memfd_secret to the container's seccomp profile"
+const allowSecretmem = "add SystemCallFilter=memfd_secret to the systemd unit, " +
+	"or memfd_secret to the container's seccomp profile"
 
-// probeSecretmem reports whether this process can use memfd_secret(2). seccompErr says why not, if a seccomp filter may be the
-// reason.
+// probeSecretmem reports whether this process can use memfd_secret(2). seccompErr says why not, if a seccomp filter
+// may be the reason.
 func probeSecretmem() (have bool, seccompErr error) {
-	if mode, err := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0); err == nil && mode == 0 || err == unix.EINVAL {
+	mode, err := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0)
+	unfiltered := err == nil && mode == 0
+	kernelLacksSeccomp := err == unix.EINVAL
+	if unfiltered || kernelLacksSeccomp {
 		return trySecretmem() == nil, nil
 	}
 	survived, err := childSurvivesSecretmem()

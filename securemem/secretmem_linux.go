@@ -59,8 +59,8 @@ func touch(mem []byte) (err error) {
 	return nil
 }
 
-// secretLimit returns RLIMIT_MEMLOCK if this kernel applies it to memfd_secret pages even for a process with CAP_IPC_LOCK, and
-// MaxInt64 otherwise.
+// secretLimit returns RLIMIT_MEMLOCK if this kernel applies it to memfd_secret pages even for a process with
+// CAP_IPC_LOCK, and MaxInt64 otherwise.
 func secretLimit() int64 {
 	page, err := mapSecretFile(nil, os.Getpagesize(), 0)
 	if err != nil {

@@ -67,7 +67,8 @@ func (s *Slab) relist(c *sizeClass, r uint32) {
 		}
 		s.unlist(c, r)
 	}
-	meta.list, meta.at = want, int32(len(c.open[want]))
+	meta.list = want
+	meta.at = int32(len(c.open[want]))
 	c.open[want] = append(c.open[want], r)
 }
 

@@ -135,7 +135,8 @@ func (s *Slab) Bytes(ref Ref) []byte {
 // Free wipes a slot and takes it back; a chunk that is empty then goes back to the
 // arena. Freeing a slot twice panics.
 func (s *Slab) Free(ref Ref) {
-	r, slot := uint32(ref)>>slotBits, uint32(ref)&slotMask
+	r := uint32(ref) >> slotBits
+	slot := uint32(ref) & slotMask
 	if int(r) >= len(s.table) || s.table[r].base == nil || !s.slots[r].taken(slot) {
 		panic("securemem: slot freed twice, or never allocated")
 	}
@@ -183,7 +184,10 @@ func (s *Slab) Close() {
 		}
 	}
 	s.pages.close(s)
-	s.table, s.slots, s.vacant, s.classes = nil, nil, nil, [classes]*sizeClass{}
+	s.table = nil
+	s.slots = nil
+	s.vacant = nil
+	s.classes = [classes]*sizeClass{}
 	s.used.Store(0)
 	s.count.Store(0)
 	s.arena.mu.Lock()
