@@ -153,8 +153,10 @@ func (h *Header) validate() error {
 	fault(h.Generation == 0, "generation 0")
 	fault(h.Created < 0, "created before 1970")
 	fault(h.Epoch == 0, "epoch 0")
-	fault(h.Lowest > h.Highest || (h.Lowest == 0) != (h.Highest == 0), "no range of epochs")
-	fault(h.Living > h.Records || h.Erased > h.Records-min(h.Living, h.Records), "counts that contradict each other")
+	onlyOneBound := (h.Lowest == 0) != (h.Highest == 0)
+	fault(h.Lowest > h.Highest || onlyOneBound, "no range of epochs")
+	countsFit := h.Living <= h.Records && h.Erased <= h.Records-h.Living // their sum could overflow
+	fault(!countsFit, "counts that contradict each other")
 	fault(h.Payload < 0 || h.Payload > maxPayload, "a payload of no length")
 	return errors.Join(all...)
 }

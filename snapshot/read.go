@@ -24,7 +24,8 @@ type Open struct {
 	// Verify reports whether key is the id of one of this cluster's signing keys, and sig is that key's
 	// signature of message in context.
 	Verify func(key [keyIDBytes]byte, context string, message, sig []byte) bool
-	// SkipSignature saves a pass of SHA-256. The caller must then check another signature of the cluster over the same bytes.
+	// SkipSignature saves a pass of SHA-256. The caller must then check another signature of the cluster over the same
+	// bytes.
 	SkipSignature bool
 }
 
@@ -67,6 +68,7 @@ func NewReader(r io.Reader, cfg Open) (*Reader, error) {
 // Header returns the header. Trust it only once Read has returned [io.EOF].
 func (s *Reader) Header() Header { return s.header }
 
+// begin reads both headers, the snapshot's and age's. It checks the origin before it asks for a key.
 func (s *Reader) begin(cfg Open) (err error) {
 	if s.header, err = ReadHeader(s.src); err != nil {
 		return err
@@ -186,7 +188,8 @@ func (b *readAhead) fill() error {
 	}
 	b.next = b.buf[:have+n]
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		b.ended, err = true, nil
+		b.ended = true
+		return nil
 	}
 	return err
 }
@@ -234,12 +237,15 @@ func (k *recordingIdentity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 	return key, err
 }
 
-// Signed reports whether verify, which is like [Open.Verify], accepts the signature of a whole snapshot. It decrypts nothing.
+// Signed reports whether verify, which is like [Open.Verify], accepts the signature of a whole snapshot. It decrypts
+// nothing.
 func Signed(stored []byte, verify func(key [keyIDBytes]byte, context string, message, sig []byte) bool) bool {
 	end := len(stored) - trailerBytes
 	if end < headerBytes {
 		return false
 	}
-	sum := sha256.Sum256(stored[headerBytes:end]) // not secret: ciphertext
-	return verify([keyIDBytes]byte(stored[end:]), Context, append(stored[:headerBytes:headerBytes], sum[:]...), stored[end+keyIDBytes:])
+	sum := sha256.Sum256(stored[headerBytes:end])                  // not secret: ciphertext
+	message := append(stored[:headerBytes:headerBytes], sum[:]...) // the capacity makes append copy the header
+	trailer := stored[end:]
+	return verify([keyIDBytes]byte(trailer), Context, message, trailer[keyIDBytes:])
 }
