@@ -43,7 +43,7 @@ func TestCiphersWorkOnOtherProcessors(t *testing.T) {
 	}
 }
 
-func TestPublishedVectors(t *testing.T) {
+func TestCiphersMatchPublishedVectors(t *testing.T) {
 	// From NIST's gcmEncryptExtIV256.rsp.
 	for i, v := range []struct{ key, nonce, text, ad, encrypted string }{
 		{"92e11dcdaa866f5ce790fd24501f92509aacf4cb8b1339d50c9c1240935dd08b", "ac93a1a6145299bde902f21a",

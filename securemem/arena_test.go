@@ -10,7 +10,7 @@ import (
 	"cloakroom"
 )
 
-func TestArenaLimit(t *testing.T) {
+func TestArenaRefusesAllocationsOverItsLimit(t *testing.T) {
 	s, arena := testSlab(t, 1<<20)
 	var all [][]byte
 	for range 8 {

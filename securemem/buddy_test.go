@@ -72,7 +72,7 @@ func hasRoom(owner []bool, order int) bool {
 	return false
 }
 
-func TestOrderFor(t *testing.T) {
+func TestOrderForPicksTheSmallestBlockThatFits(t *testing.T) {
 	for n, want := range map[int]int{0: 0, 1: 0, 4096: 0, 4097: 1, 8192: 1, 8193: 2, 16 << 20: 12} {
 		if got := orderFor(n); got != want || leafBytes<<got < n {
 			t.Errorf("order for %d bytes is %d, want %d", n, got, want)

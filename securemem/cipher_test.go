@@ -84,7 +84,7 @@ func random(n int) []byte {
 	return b
 }
 
-func TestOpenRefuses(t *testing.T) {
+func TestOpenRefusesChangedOrTruncatedCiphertext(t *testing.T) {
 	m := openTest(t, Config{Lock: LockOff, Limit: 1 << 20})
 	a, err := m.NewAEAD(random(KeyBytes))
 	if err != nil {
@@ -116,7 +116,7 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-func TestKeyLengths(t *testing.T) {
+func TestCiphersRefuseKeysOfWrongLength(t *testing.T) {
 	m := openTest(t, Config{Lock: LockOff, Limit: 1 << 20})
 	for _, n := range []int{0, 16, 24, 31, 33} {
 		if _, err := m.NewAEAD(make([]byte, n)); err == nil {
@@ -190,8 +190,8 @@ func TestCiphersDoNotAllocate(t *testing.T) {
 	}
 }
 
-// TestRelocate moves a struct that the test defines, instead of a real cipher state.
-func TestRelocate(t *testing.T) {
+// TestRelocateMovesAStateAndWipesTheOriginal moves a struct that the test defines, instead of a real cipher state.
+func TestRelocateMovesAStateAndWipesTheOriginal(t *testing.T) {
 	type state struct {
 		rounds int
 		keys   [8]uint32
@@ -238,7 +238,7 @@ func TestPointersAreFound(t *testing.T) {
 	}
 }
 
-func TestSecret(t *testing.T) {
+func TestSecretKeepsItsBytesUntilDestroyWipesThem(t *testing.T) {
 	backends(t, func(t *testing.T, m *Memory) {
 		s, err := m.NewSecret(100)
 		if err != nil {
@@ -265,7 +265,7 @@ func TestSecret(t *testing.T) {
 	})
 }
 
-func TestKeyMemoryFull(t *testing.T) {
+func TestSecretsFillKeyMemoryWithoutOverlapping(t *testing.T) {
 	m := openTest(t, Config{Lock: LockOff, Limit: 1 << 20})
 	var all []*Secret
 	for {

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestHarden(t *testing.T) {
+func TestHardenProtectsTheProcessAndReportsEachStep(t *testing.T) {
 	if !haveSecretmem() {
 		t.Skip("the kernel has no memfd_secret")
 	}
@@ -127,8 +127,8 @@ func TestMissingFlagIsFound(t *testing.T) {
 	}
 }
 
-// TestGuardPages writes just beyond both ends of each kind of region, which must fault.
-func TestGuardPages(t *testing.T) {
+// TestWritesBeyondARegionFault writes just beyond both ends of each kind of region, which must fault.
+func TestWritesBeyondARegionFault(t *testing.T) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	for _, prot := range []protection{plainPages, hugePages, lockedPages, secretPages, memguardPages} {
 		if prot == secretPages && !haveSecretmem() {

@@ -7,7 +7,7 @@ import (
 )
 
 // Each of several nodes may lock only its share. The error must not call that share the limit.
-func TestAShareIsNotTheLimit(t *testing.T) {
+func TestLockLimitErrorTellsANodesShareFromTheLimit(t *testing.T) {
 	alone, one := newLimitError(1<<20, 2<<20, 1, "keys", "").Error(), newLimitError(1<<20, 2<<20, 3, "keys", "").Error()
 	if strings.Contains(alone, "node") {
 		t.Error(alone)

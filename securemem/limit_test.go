@@ -23,9 +23,9 @@ func withLimit(n uint64) error {
 	return syscall.Setrlimit(rlimitMemlock, &syscall.Rlimit{Cur: n, Max: n})
 }
 
-// TestEightMiB is the case of a process without privileges on a system with
+// This is the case of a process without privileges on a system with
 // the usual limit.
-func TestEightMiB(t *testing.T) {
+func TestMemoryOpensUnderALockLimitOf8MiB(t *testing.T) {
 	t.Run("secretmem", func(t *testing.T) {
 		if !haveSecretmem() {
 			t.Skip("the kernel has no memfd_secret")
@@ -210,7 +210,7 @@ func childExhaustedLimit() error {
 	return m.Close()
 }
 
-func TestPoolSize(t *testing.T) {
+func TestPoolSizeFollowsLockableMemory(t *testing.T) {
 	for _, c := range []struct{ lockable, pool, buffer int64 }{
 		{8 << 20, 2 << 20, 512 << 10},
 		{8<<20 - 64<<10, 1792 << 10, 256 << 10},

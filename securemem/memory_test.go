@@ -9,7 +9,7 @@ import (
 	"cloakroom"
 )
 
-func TestParseLockMode(t *testing.T) {
+func TestParseLockModeAcceptsOnlyKnownNames(t *testing.T) {
 	for text, want := range map[string]LockMode{"": LockAuto, "auto": LockAuto, "required": LockRequired, "off": LockOff} {
 		got, err := ParseLockMode(text)
 		if err != nil || got != want {
@@ -66,7 +66,7 @@ func TestStatusCountsByPurpose(t *testing.T) {
 	})
 }
 
-func TestMapPlain(t *testing.T) {
+func TestPlainMemoryIsZeroedAndCanBeUnmapped(t *testing.T) {
 	m := openTest(t, Config{Lock: LockOff, Limit: 1 << 20})
 	b, err := m.MapPlain("log", 100_000)
 	if err != nil {
@@ -89,7 +89,7 @@ func TestMapPlain(t *testing.T) {
 	}
 }
 
-func TestCloseTwiceAndAfter(t *testing.T) {
+func TestClosedMemoryRefusesUseAndClosesAgain(t *testing.T) {
 	backends(t, func(t *testing.T, m *Memory) {
 		s := m.Arena().NewSlab("test")
 		plain, err := m.MapPlain("log", 4096)

@@ -85,8 +85,8 @@ func TestGrowMovesAndWipes(t *testing.T) {
 	}
 }
 
-// TestDeadlineIsOverloaded checks that a request waits for a buffer until its deadline.
-func TestDeadlineIsOverloaded(t *testing.T) {
+// TestWaitingPastTheDeadlineReturnsErrOverloaded checks that a request waits for a buffer until its deadline.
+func TestWaitingPastTheDeadlineReturnsErrOverloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testPool()
 		var held []*Buffer
@@ -200,8 +200,8 @@ func TestCloseFailsWaiters(t *testing.T) {
 	})
 }
 
-// TestPoolUnderLoad runs more requests than fit into the pool. Each fills its buffers, and checks them for traces of other requests.
-func TestPoolUnderLoad(t *testing.T) {
+// More requests run than fit into the pool. Each fills its buffers, and checks them for traces of other requests.
+func TestBusyPoolGivesEachRequestItsOwnZeroedBuffer(t *testing.T) {
 	p := testPool()
 	var wait sync.WaitGroup
 	for worker := range 16 {

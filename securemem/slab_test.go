@@ -152,7 +152,7 @@ func TestAllocRefusesSizes(t *testing.T) {
 	}
 }
 
-func TestAllocPages(t *testing.T) {
+func TestAllocatedPagesAreZeroedAlignedAndDisjoint(t *testing.T) {
 	s, arena := testSlab(t, 16<<20)
 	var all [][]byte
 	for round := range 3 {

@@ -36,7 +36,7 @@ func TestGoldenSnapshot(t *testing.T) {
 }
 
 // The header as the table in docs/reference/storage-format.md draws it.
-func TestHeaderBytes(t *testing.T) {
+func TestHeaderIsEncodedAsDocumented(t *testing.T) {
 	h := headerFor(goldenState)
 	want := "434c4b534e415053" + "0001" + "c1010203000000000000000000000000" + "00000004" + "00000002" +
 		"000000000000004d" + "0000000000000005" + "000001a3185c507b" + "0003" + "0001" + "0004" +
@@ -46,7 +46,7 @@ func TestHeaderBytes(t *testing.T) {
 	}
 }
 
-func TestSize(t *testing.T) {
+func TestSizeGivesTheLengthOfASnapshot(t *testing.T) {
 	for payload, want := range map[int64]int64{
 		0:              96 + 1643 + 16 + 72,
 		1:              96 + 1643 + 16 + 72 + 1,

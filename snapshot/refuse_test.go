@@ -206,7 +206,7 @@ func resigned(t testing.TB, header, stream []byte) []byte {
 	return append(append(file, key[:]...), sig...)
 }
 
-func TestInvalidHeaders(t *testing.T) {
+func TestInvalidHeadersAreRefused(t *testing.T) {
 	for name, change := range map[string]func(*Header){
 		"no cluster":           func(h *Header) { h.Cluster = [16]byte{} },
 		"generation 0":         func(h *Header) { h.Generation = 0 },

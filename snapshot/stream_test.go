@@ -65,7 +65,7 @@ func TestBothDirectionsStream(t *testing.T) {
 }
 
 // The state is the same, however the input is split into reads.
-func TestPiecesDoNotMatter(t *testing.T) {
+func TestStateIsTheSameHoweverReadsAreSplit(t *testing.T) {
 	state := noise(t, chunkBytes+100)
 	file := written(t, headerFor(state), state)
 	for name, from := range map[string]io.Reader{

@@ -31,7 +31,7 @@ func (w *testCluster) wantUsed(people, reserved int) {
 	}
 }
 
-func TestALargeBudgetCostsTheDirectoryANumber(t *testing.T) {
+func TestDirectoryKeepsOnlyCountsForALargeBudget(t *testing.T) {
 	withCluster(t, "1000000000/1h", func(t *testing.T, w *testCluster) {
 		const people = 600_000 // more than a level-1 node or directory remembers
 		for range 3 {

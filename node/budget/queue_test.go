@@ -41,7 +41,7 @@ func (w *testCluster) connect(d Directory) *Gate {
 	return gate
 }
 
-func TestRandomPagesOnSlowDisks(t *testing.T) {
+func TestRandomPagesDoNotWaitLongForSlowCommits(t *testing.T) {
 	for _, c := range []struct{ commit, longest time.Duration }{
 		{commit: 200 * time.Millisecond, longest: 0},
 		{commit: 1500 * time.Millisecond, longest: 3 * time.Second},

@@ -35,7 +35,7 @@ func renderer() policy.Grant {
 	}
 }
 
-func TestDecide(t *testing.T) {
+func TestDecideAllowsOnlyWhatTheGrantCovers(t *testing.T) {
 	display := policy.NewPurpose(1, policy.NewFields(name, email))
 	billing := policy.NewPurpose(2, policy.NewFields(email))
 	withPurpose := func(g *policy.Grant) { g.Purposes = purposes(t, 1, 2) }

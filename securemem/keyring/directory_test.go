@@ -74,7 +74,7 @@ func TestDirectoryEntryIsXChaCha20Poly1305(t *testing.T) {
 
 func allZero(b []byte) bool { return len(bytes.Trim(b, "\x00")) == 0 }
 
-func TestDirectoryEntryRefuses(t *testing.T) {
+func TestDamagedForeignOrOversizedDirectoryEntriesAreRefused(t *testing.T) {
 	k, encrypted := sealGolden(t)
 	for i := range encrypted {
 		bad := bytes.Clone(encrypted)
@@ -109,7 +109,7 @@ func TestDirectoryEntryRefuses(t *testing.T) {
 
 // Entries of all lengths around the padding boundaries round-trip. Entries of one size class have the
 // same sealed length.
-func TestDirectoryEntryPadding(t *testing.T) {
+func TestDirectoryEntriesArePaddedToSizeClasses(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	for n, want := range map[int]int{0: 256, 1: 256, 252: 256, 253: 512, 508: 512, 509: 768, cloakroom.MaxEntryBytes: cloakroom.MaxEntryBytes + 256} {
 		entry := bytes.Repeat([]byte{7}, n)

@@ -64,7 +64,7 @@ func TestKeyringFileFormat1(t *testing.T) {
 	}
 }
 
-func TestKeyringFileOfALaterVersion(t *testing.T) {
+func TestFileOfARotatedKeyringOpens(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	for range 30 {
 		if err := k.Rotate(); err != nil {
@@ -168,7 +168,7 @@ func TestOpenFileChecksTheBlobAgainstTheHeader(t *testing.T) {
 	}
 }
 
-func TestSealFileRefuses(t *testing.T) {
+func TestSealFileRefusesInvalidRecoveryDataOrAClosedKeyring(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	public, _ := goldenRecovery(t)
 	bad := public

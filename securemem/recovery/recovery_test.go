@@ -216,7 +216,7 @@ func TestSharesExpire(t *testing.T) {
 	})
 }
 
-func TestGatheringCloses(t *testing.T) {
+func TestClosedCollectorDropsAndRefusesShares(t *testing.T) {
 	mem := securememtest.Open(t)
 	public, shares := texts(t, mem, 2, 2)
 	g := newCollector(t, mem, public)
@@ -232,7 +232,7 @@ func TestGatheringCloses(t *testing.T) {
 	}
 }
 
-func TestFaults(t *testing.T) {
+func TestInvalidThresholdsAndConfigsAreRefused(t *testing.T) {
 	mem := securememtest.Open(t)
 	for _, c := range [][2]int{{0, 1}, {2, 1}, {1, 0}, {1, 33}} {
 		if _, _, err := Make(mem, testCluster, c[0], c[1]); err == nil {
