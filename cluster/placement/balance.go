@@ -10,17 +10,28 @@ import (
 func (p *planner) balance() (Step, bool) {
 	moves := 0
 	for _, g := range p.groups {
-		if g.id != directory.DirectoryGroup && len(g.staying) > p.wanted && !slices.Contains(p.waiting, g) {
+		hasSurplus := g.id != directory.DirectoryGroup && len(g.staying) > p.wanted
+		if hasSurplus && !slices.Contains(p.waiting, g) {
 			moves++
 			old := p.mostExpendable(g, g.staying)
 			p.assumeLeaving(g, old, 1)
 			defer p.assumeLeaving(g, old, -1)
 		}
 	}
-	freeing := !p.stopped && slices.ContainsFunc(p.order, func(n *nodeState) bool { return n.leaving > 0 }) // a stopped group drops no replica
-	if moves >= maxMoves || len(p.waiting) > 0 && (moves > 0 || freeing) {                                  // a waiting group may be about to get its room
+	if moves >= maxMoves {
 		return Step{}, false
 	}
+	hasLeaving := func(n *nodeState) bool { return n.leaving > 0 }
+	freeing := !p.stopped && slices.ContainsFunc(p.order, hasLeaving) // a stopped group drops no replica
+	roomExpected := moves > 0 || freeing
+	if len(p.waiting) > 0 && roomExpected {
+		return Step{}, false // a waiting group may be about to get its room
+	}
+	return p.bestMove()
+}
+
+// bestMove returns the first step of the move with the highest score, or false if no move is useful.
+func (p *planner) bestMove() (Step, bool) {
 	var best Step
 	var bestScore moveScore
 	quiet := p.quiet()
@@ -32,7 +43,8 @@ func (p *planner) balance() (Step, bool) {
 			if !n.accepting || p.atInstallLimit(g, n) || g.isOn(n) || !p.fits(g, n, 0) {
 				continue
 			}
-			if why, score := p.rateMove(g, n, quiet); slices.Compare(score[:], bestScore[:]) > 0 {
+			why, score := p.rateMove(g, n, quiet)
+			if slices.Compare(score[:], bestScore[:]) > 0 {
 				best, _ = p.add(g, n, why)
 				bestScore = score
 			}
@@ -47,7 +59,8 @@ func (p *planner) assumeLeaving(g *group, r *directory.ReplicaInfo, sign int) {
 	p.nodeOf(r).leaving += int64(sign) * p.sizeOf(g, r)
 }
 
-// moveScore orders moves: by their reason, the pressure on both nodes, and the difference of the loads. It is zero for a useless move.
+// moveScore orders moves: by their reason, the pressure on both nodes, and the difference of the loads. It is zero
+// for a useless move.
 type moveScore [4]int
 
 // rateMove rates the move that begins with a new replica of g on the node to. Only a move for memory is worth making
@@ -62,30 +75,45 @@ func (p *planner) rateMove(g *group, to *nodeState, quiet bool) (Reason, moveSco
 	score := func(rank int) moveScore {
 		return moveScore{rank, from.pressure(0), -to.pressure(0), from.load - to.load}
 	}
-	relieves := !from.byCount && to.fill(0) <= from.fill(0)-minRelief
-	switch {
-	case from == to || from.Emptying(): // drain moves the latter
-	case p.unblocks(g, old) > 0:
+	if from == to {
+		return "", moveScore{} // the new replica would be the one to leave
+	}
+	if from.Emptying() {
+		return "", moveScore{} // drain moves that replica
+	}
+	if p.unblocks(g, old) > 0 {
 		return Memory, score(4)
-	case quiet && p.zonesOf(more, old) > p.zonesOf(g.staying, nil) && to.fill(0) <= max(highWatermark, p.highestFill(g)+equallyFull):
+	}
+	gainsZone := quiet && p.zonesOf(more, old) > p.zonesOf(g.staying, nil)
+	if gainsZone && to.fill(0) <= max(highWatermark, p.highestFill(g)+equallyFull) {
 		return Zones, score(3)
-	case relieves && from.fill(0) > highWatermark:
+	}
+	relieves := !from.byCount && to.fill(0) <= from.fill(0)-minRelief
+	if relieves && from.fill(0) > highWatermark {
 		return Memory, score(2)
-	case quiet && from.load > to.load && (relieves || to.pressure(0) == 0):
+	}
+	memoryAllows := relieves || to.pressure(0) == 0
+	if quiet && from.load > to.load && memoryAllows {
 		return Unbalanced, score(1)
 	}
 	return "", moveScore{}
 }
 
-// quiet reports whether moves are the only changes in progress, every group can elect a leader, and no node is silent. The replicas
-// of a silent node may have to be replaced.
+// quiet reports whether moves are the only changes in progress, every group can elect a leader, and no node is
+// silent. The replicas of a silent node may have to be replaced.
 func (p *planner) quiet() bool {
-	silent := func(n *nodeState) bool { return !n.alive && !(n.dead && n.replaced) }
+	silent := func(n *nodeState) bool {
+		gone := n.dead && n.replaced
+		return !n.alive && !gone
+	}
 	changing := func(g *group) bool {
 		if g.id == directory.DirectoryGroup {
 			return g.leaving
 		}
-		return len(g.staying) <= p.wanted && (g.leaving || slices.ContainsFunc(g.staying, p.installing))
+		if len(g.staying) > p.wanted {
+			return false // the change is a move
+		}
+		return g.leaving || slices.ContainsFunc(g.staying, p.installing)
 	}
 	return !p.stopped && !slices.ContainsFunc(p.order, silent) && !slices.ContainsFunc(p.groups, changing)
 }

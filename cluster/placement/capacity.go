@@ -19,12 +19,14 @@ const leastLeft = 1 << 20
 
 // Usage is a node's report on its record memory, in bytes. It travels between nodes as JSON under these field names.
 type Usage struct {
-	Used, Limit int64                   // a Limit of 0 means that there is none
-	Disk        int64                   // what can be written before the disk is nearly full; negative if it already is
-	Replicas    map[string]ReplicaUsage // the replicas of shards, by ID
-	Estimated   bool                    // the node's release reports only Used and Limit
-	Compacting  bool                    `json:",omitzero"`  // Used and the sizes of the replicas are about to fall
-	Silent      map[string]int64        `json:",omitempty"` // the last Limit that it has heard from each node that is silent now
+	Used, Limit int64 // a Limit of 0 means that there is none
+	// Disk is what can be written before the disk is nearly full. It is negative if the disk already is.
+	Disk       int64
+	Replicas   map[string]ReplicaUsage // the replicas of shards, by ID
+	Estimated  bool                    // the node's release reports only Used and Limit
+	Compacting bool                    `json:",omitzero"` // Used and the sizes of the replicas are about to fall
+	// Silent has the last Limit that the node has heard from each node that is silent now.
+	Silent map[string]int64 `json:",omitempty"`
 }
 
 // ReplicaUsage is the part of a [Usage] about one replica.
@@ -55,6 +57,12 @@ func (c *capacity) fill(more int64) float64 {
 	return float64(c.held+more) / float64(c.usable)
 }
 
+// overfull reports whether the staying replicas take more than the usable memory.
+func (c *capacity) overfull() bool { return c.fill(0) > 1 }
+
+// diskFits reports whether the disk has room for size bytes, besides the replicas on their way.
+func (c *capacity) diskFits(size int64) bool { return c.disk-c.incoming >= size }
+
 // pressure returns by how many thousandths the fill is above the low watermark, or 0.
 func (c *capacity) pressure(more int64) int {
 	if c.byCount {
@@ -69,15 +77,18 @@ func (c *capacity) free() int64 { return c.usable - c.held - c.leaving - c.other
 // readUsage sets the capacity of n. All its replicas count as leaving until [planner.measure] has seen them.
 func (p *planner) readUsage(n *nodeState) {
 	u, reported := p.s.Usage[n.Name]
-	n.reported, n.disk = reported || p.s.Usage == nil, math.MaxInt64
+	n.reported = reported || p.s.Usage == nil
 	p.setLimit(n, u.Limit)
 	for id, r := range u.Replicas {
 		p.failed[id] = r.Failed
 		n.leaving += r.Bytes
 	}
 	n.other = max(u.Used-n.leaving, 0)
+	n.disk = math.MaxInt64
+	if !p.v.StoresOnDisk(directory.ShardGroup(0)) {
+		return
+	}
 	switch {
-	case !p.v.StoresOnDisk(directory.ShardGroup(0)):
 	case p.s.DiskFull[n.Name]:
 		n.disk = -1
 	case reported && !u.Estimated:
@@ -85,11 +96,15 @@ func (p *planner) readUsage(n *nodeState) {
 	}
 }
 
+// setLimit sets the record memory of n, and the part of it that replicas may use.
 func (p *planner) setLimit(n *nodeState, limit int64) {
-	n.limit, n.usable = limit, Room(limit, len(p.v.Shards))
+	n.limit = limit
+	n.usable = Room(limit, len(p.v.Shards))
 	if p.restoring {
-		n.byCount = true            // the shards in the backup have no size yet, and only their count makes room for them
-		n.usable += Headroom(limit) // a restore plans with its smallest shard, and must not wait for ever because others are larger
+		// The shards in the backup have no size yet, and only their count makes room for them.
+		n.byCount = true
+		// A restore plans with its smallest shard, and must not wait for ever because others are larger.
+		n.usable += Headroom(limit)
 	}
 }
 
@@ -103,10 +118,14 @@ func (p *planner) measure(g *group) {
 		node := p.s.Usage[r.Node]
 		u := node.Replicas[r.ID]
 		if u.Leads {
-			g.size, g.sized = u.Bytes, true
+			g.size = u.Bytes
+			g.sized = true
 			break
 		}
-		g.size, g.sized = max(g.size, u.Bytes), g.sized || node.Estimated && r.State == directory.Voter
+		g.size = max(g.size, u.Bytes)
+		if node.Estimated && r.State == directory.Voter {
+			g.sized = true
+		}
 	}
 	for _, r := range g.staying {
 		if n := p.nodeOf(r); n != nil {
@@ -132,15 +151,15 @@ func (p *planner) charge(g *group, r *directory.ReplicaInfo, sign int) {
 	n.held += int64(sign) * p.sizeOf(g, r)
 }
 
-// fits reports whether n has room for a replica of g, once it has freed so many bytes. The replica must leave the reserve and the
-// [Headroom]. It may take most of the headroom if the shard is already on a node that is as full, so that an equal machine can
-// replace a nearly full one.
+// fits reports whether n has room for a replica of g, once it has freed so many bytes. The replica must leave the
+// reserve and the [Headroom]. It may take most of the headroom if the shard is already on a node that is as full, so
+// that an equal machine can replace a nearly full one.
 func (p *planner) fits(g *group, n *nodeState, freed int64) bool {
 	left := n.free() + freed - g.size
 	switch {
 	case g.id == directory.DirectoryGroup:
 		return true
-	case !n.reported || n.disk-n.incoming < g.size || p.s.Avoid[Target{g.id, n.Incarnation}]:
+	case !n.reported || !n.diskFits(g.size) || p.s.Avoid[Target{g.id, n.Incarnation}]:
 		return false
 	case n.limit == 0:
 		return true
@@ -149,8 +168,13 @@ func (p *planner) fits(g *group, n *nodeState, freed int64) bool {
 	case left >= Headroom(n.limit) || p.restoring:
 		return true
 	}
-	onlyCopy := p.wanted > 1 && p.v.Voters(g.id) == 1 // as at the end of a restore, which may be planned without any headroom
-	return (onlyCopy || left >= max(Headroom(n.limit)/5, leastLeft)) && n.fill(g.size-freed) <= p.highestFill(g)+equallyFull
+	// A shard has only one copy at the end of a restore, which may be planned without any headroom.
+	onlyCopy := p.wanted > 1 && p.v.Voters(g.id) == 1
+	leavesSomeHeadroom := left >= max(Headroom(n.limit)/5, leastLeft)
+	if !onlyCopy && !leavesSomeHeadroom {
+		return false
+	}
+	return n.fill(g.size-freed) <= p.highestFill(g)+equallyFull
 }
 
 // highestFill returns the fill of the fullest node on which g works.

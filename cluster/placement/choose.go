@@ -9,7 +9,8 @@ import (
 // mostExpendable returns the best replica to remove. If any is on a draining node, it chooses among
 // those; otherwise their new successors would be removed and rebuilt forever. It prefers, in order: the
 // replica whose removal leaves the most zones, the one in the zone with the most replicas, one whose
-// removal makes room for a waiting group, the one on the node with the highest pressure, then load, and the last in the list.
+// removal makes room for a waiting group, the one on the node with the highest pressure, then load, and
+// the last in the list.
 func (p *planner) mostExpendable(g *group, replicas []*directory.ReplicaInfo) *directory.ReplicaInfo {
 	var best *directory.ReplicaInfo
 	var bestScore [5]int
@@ -21,7 +22,8 @@ func (p *planner) mostExpendable(g *group, replicas []*directory.ReplicaInfo) *d
 		n := p.nodeOf(r)
 		score := [5]int{p.zonesOf(replicas, r), p.inZone(replicas, n.Zone), p.unblocks(g, r), n.pressure(0), n.load}
 		if best == nil || slices.Compare(score[:], bestScore[:]) >= 0 {
-			best, bestScore = r, score
+			best = r
+			bestScore = score
 		}
 	}
 	return best
@@ -57,27 +59,36 @@ func (p *planner) bestTarget(g *group) *nodeState {
 	return p.pick(g, func(n *nodeState) bool { return n.accepting })
 }
 
-// target returns the node that takes the next replica of g now, or nil. While the best node is at its limit of installs,
-// another takes the replica only if it is in an equally good zone and has plenty of room.
+// target returns the node that takes the next replica of g now, or nil. While the best node is at its limit of
+// installs, another takes the replica only if it is in an equally good zone and has plenty of room.
 func (p *planner) target(g *group) *nodeState {
 	best := p.bestTarget(g)
 	if best == nil || !p.atInstallLimit(g, best) {
 		return best
 	}
 	return p.pick(g, func(n *nodeState) bool {
-		return n.accepting && !p.atInstallLimit(g, n) && n.pressure(g.size) == 0 && p.sharesZone(g, n) == p.sharesZone(g, best)
+		if !n.accepting || p.atInstallLimit(g, n) {
+			return false
+		}
+		plentyOfRoom := n.pressure(g.size) == 0
+		return plentyOfRoom && p.sharesZone(g, n) == p.sharesZone(g, best)
 	})
 }
 
-// atInstallLimit reports whether as many replicas on n are receiving their state as may do so at once. The limit does not apply
-// to the directory.
+// atInstallLimit reports whether as many replicas on n are receiving their state as may do so at once. The limit
+// does not apply to the directory.
 func (p *planner) atInstallLimit(g *group, n *nodeState) bool {
 	return g.id != directory.DirectoryGroup && n.installing >= p.installs
 }
 
 // sharesZone counts the replicas of g that will stay in the zone of n; 0 if zones don't count.
 func (p *planner) sharesZone(g *group, n *nodeState) int {
-	return count(g.staying, func(r *directory.ReplicaInfo) bool { return p.zoned && p.nodeOf(r).Zone == n.Zone && !p.departs(r) })
+	if !p.zoned {
+		return 0
+	}
+	return count(g.staying, func(r *directory.ReplicaInfo) bool {
+		return p.nodeOf(r).Zone == n.Zone && !p.departs(r)
+	})
 }
 
 // pick returns the best node for a new replica of g, or nil. It considers the eligible nodes that have no replica
@@ -89,8 +100,10 @@ func (p *planner) pick(g *group, eligible func(*nodeState) bool) (best *nodeStat
 		if g.isOn(n) || !eligible(n) || !p.fits(g, n, 0) {
 			continue
 		}
-		if score := [3]int{p.sharesZone(g, n), n.pressure(g.size), n.load}; best == nil || slices.Compare(score[:], bestScore[:]) < 0 {
-			best, bestScore = n, score
+		score := [3]int{p.sharesZone(g, n), n.pressure(g.size), n.load}
+		if best == nil || slices.Compare(score[:], bestScore[:]) < 0 {
+			best = n
+			bestScore = score
 		}
 	}
 	return best

@@ -18,11 +18,13 @@ type Shortage struct {
 	Down      []string                       // silent nodes that hold one of those shards
 	Disks     []string                       // nodes whose disks are too full for one of those shards
 	Full      []string                       // nodes that are nearly full
-	// Without, if set, means that the cluster lacks nothing now. The other fields then describe it after the loss of this node.
+	// Without, if set, means that the cluster lacks nothing now. The other fields then describe it after the loss of
+	// this node.
 	Without string
 	// Compacting lists the nodes on which compaction is freeing memory, so that the shortage may end by itself.
 	Compacting []string
-	// Outgrown has the silent nodes that would be full on their return, with the limit that each needs. They do not count in Bytes.
+	// Outgrown has the silent nodes that would be full on their return, with the limit that each needs. They do not
+	// count in Bytes.
 	Outgrown map[string]int64
 }
 
@@ -55,14 +57,20 @@ func FindShortage(v *directory.View, health Health) Shortage {
 
 // outgrown returns [Shortage.Outgrown]. It leaves out a node whose limit no running node has heard.
 func (p *planner) outgrown() map[string]int64 {
-	needs, shards := map[string]int64{}, len(p.v.Shards)
+	needs := map[string]int64{}
+	shards := len(p.v.Shards)
 	for _, n := range p.order {
 		var limit int64
 		for _, u := range p.s.Usage {
 			limit = max(limit, u.Silent[n.Name])
 		}
-		if !n.alive && limit > 0 && Room(limit, shards)-n.held < min(Headroom(limit), leastLeft) {
-			needs[n.Name] = LimitFor(shards, 1, 1, int64(float64(n.held)/highWatermark)/int64(shards))
+		if n.alive || limit == 0 {
+			continue
+		}
+		left := Room(limit, shards) - n.held
+		if left < min(Headroom(limit), leastLeft) {
+			neededRoom := int64(float64(n.held) / highWatermark)
+			needs[n.Name] = LimitFor(shards, 1, 1, neededRoom/int64(shards))
 		}
 	}
 	return needs
@@ -78,18 +86,22 @@ func FindRemedy(v *directory.View, health Health, s *Shortage) (r Remedy) {
 	return r
 }
 
-// newForecast returns a planner for the shards alone, in which all changes in progress have ended. It returns nil if it cannot predict.
+// newForecast returns a planner for the shards alone, in which all changes in progress have ended. It returns nil if
+// it cannot predict.
 func newForecast(v *directory.View, health Health) *planner {
 	p := newPlanner(v, health, math.MaxInt)
 	if p.restoring || slices.ContainsFunc(p.order, func(n *nodeState) bool { return n.alive && !n.reported }) {
 		return nil
 	}
 	for _, n := range p.order {
-		n.dead, n.leaving = !n.alive, 0
+		n.dead = !n.alive
+		n.leaving = 0
 	}
 	p.groups = slices.DeleteFunc(p.groups, func(g *group) bool { return g.id == directory.DirectoryGroup })
 	for _, g := range p.groups {
-		g.leaving, g.total, g.sized = false, len(g.staying), true
+		g.leaving = false
+		g.total = len(g.staying)
+		g.sized = true
 		if step, found := p.giveUp(g); found {
 			p.apply(step)
 		}
@@ -122,7 +134,8 @@ func (p *planner) settle(fully bool) {
 	const maxStepsPerShard = 64 // the steps end long before that
 	for range maxStepsPerShard * len(p.groups) {
 		step, found := p.required()
-		if !found && (fully || len(p.waiting) > 0) {
+		mayBalance := fully || len(p.waiting) > 0
+		if !found && mayBalance {
 			step, found = p.balance()
 		}
 		if !found {
@@ -132,9 +145,13 @@ func (p *planner) settle(fully bool) {
 	}
 }
 
+// clone returns a copy of p to which steps can be applied without changing p.
 func (p *planner) clone() *planner {
 	c := *p
-	c.nodes, c.order, c.groups, c.waiting = make(map[string]*nodeState), nil, nil, nil
+	c.nodes = make(map[string]*nodeState)
+	c.order = nil
+	c.groups = nil
+	c.waiting = nil
 	for _, n := range p.order {
 		c.addNode(new(*n))
 	}
@@ -146,13 +163,17 @@ func (p *planner) clone() *planner {
 	return &c
 }
 
-// shortage settles p and returns what it lacks. If that is nothing and withLoss is set, it returns the most that p would lack without one node.
+// shortage settles p and returns what it lacks. If that is nothing and withLoss is set, it returns the most that p
+// would lack without one node.
 func (p *planner) shortage(withLoss bool) Shortage {
 	p.settle(true)
-	s, excess := p.waitingShortage(), int64(0)
+	s := p.waitingShortage()
+	var excess int64
 	for _, n := range p.order {
-		if lacks := Headroom(n.limit) - n.free(); n.limit > 0 && n.load > 0 && lacks > 0 {
-			s.Full, excess = append(s.Full, n.Name), excess+lacks
+		lacks := Headroom(n.limit) - n.free()
+		if n.limit > 0 && n.load > 0 && lacks > 0 {
+			s.Full = append(s.Full, n.Name)
+			excess += lacks
 		}
 	}
 	s.Bytes = cmp.Or(s.Bytes, excess)
@@ -171,23 +192,33 @@ func (p *planner) shortage(withLoss bool) Shortage {
 func (p *planner) shortageWithout(i int) Shortage {
 	c := p.clone()
 	n := c.order[i]
-	n.alive, n.dead, n.accepting = false, true, false
+	n.alive = false
+	n.dead = true
+	n.accepting = false
 	c.settle(false)
 	s := c.waitingShortage()
 	s.Without = n.Name
 	return s
 }
 
-// suffices reports whether [planner.shortage] would find nothing. It stops at the first loss that leaves too little room.
+// suffices reports whether [planner.shortage] would find nothing. It stops at the first loss that leaves too little
+// room.
 func (p *planner) suffices(withLoss bool) bool {
-	enough := p.shortage(false).Bytes == 0
-	for i := 0; enough && withLoss && i < len(p.order); i++ {
-		enough = p.shortageWithout(i).Bytes == 0
+	if p.shortage(false).Bytes != 0 {
+		return false
 	}
-	return enough
+	if !withLoss {
+		return true
+	}
+	for i := range p.order {
+		if p.shortageWithout(i).Bytes != 0 {
+			return false
+		}
+	}
+	return true
 }
 
-// waitingShortage describes p.waiting.
+// waitingShortage returns the shortage of the groups that need a replica for which no node has room.
 func (p *planner) waitingShortage() Shortage {
 	s := Shortage{Undrained: map[string][]directory.GroupID{}}
 	for _, g := range p.waiting {
@@ -201,7 +232,9 @@ func (p *planner) waitingShortage() Shortage {
 			}
 			if n.Emptying() && g.isOn(n) {
 				s.Undrained[n.Name] = append(s.Undrained[n.Name], g.id)
-			} else if n.accepting && !g.isOn(n) && n.disk-n.incoming < g.size && !slices.Contains(s.Disks, n.Name) {
+			}
+			lacksDisk := n.accepting && !g.isOn(n) && !n.diskFits(g.size)
+			if lacksDisk && !slices.Contains(s.Disks, n.Name) {
 				s.Disks = append(s.Disks, n.Name)
 			}
 		}
@@ -218,10 +251,16 @@ func (p *planner) nodesFor(s *Shortage) (zones []string, like string) {
 	}
 	for len(p.order) < directory.MaxNodes {
 		info := &directory.NodeInfo{Name: fmt.Sprint("new node ", len(zones)), Zone: p.smallestZone()}
-		n := &nodeState{NodeInfo: info, alive: true, accepting: true, capacity: capacity{reported: true, disk: math.MaxInt64}}
+		n := &nodeState{
+			NodeInfo:  info,
+			alive:     true,
+			accepting: true,
+			capacity:  capacity{reported: true, disk: math.MaxInt64},
+		}
 		p.setLimit(n, largest.limit)
 		p.addNode(n)
-		p.wanted, zones = min(p.v.Settings.Replication, len(p.order)), append(zones, n.Zone)
+		p.wanted = min(p.v.Settings.Replication, len(p.order))
+		zones = append(zones, n.Zone)
 		if p.suffices(s.Without != "") {
 			return zones, largest.Name
 		}
@@ -240,47 +279,72 @@ func (p *planner) smallestZone() string {
 			memory[n.Zone] += n.usable
 		}
 	}
-	return slices.MinFunc(p.order, func(a, b *nodeState) int { return cmp.Compare(memory[a.Zone], memory[b.Zone]) }).Zone
+	byZoneMemory := func(a, b *nodeState) int { return cmp.Compare(memory[a.Zone], memory[b.Zone]) }
+	return slices.MinFunc(p.order, byZoneMemory).Zone
 }
 
-// limitFor returns the lowest limit that ends s, and the nodes that need it. A higher limit takes a restart, so it leaves out the
-// nodes without which a shard with too few copies would stop.
+// limitFor returns the lowest limit that ends s, and the nodes that need it.
 func (p *planner) limitFor(s *Shortage) (nodes []string, limit int64) {
-	var spared []string
-	ends := func(limit int64) bool {
-		c := p.clone()
-		nodes = nil
-		for _, n := range c.order {
-			needed := slices.ContainsFunc(p.waiting, func(g *group) bool { return g.isOn(n) && p.copies(g) < p.wanted })
-			if n.accepting && n.limit < limit && !needed && !slices.Contains(spared, n.Name) {
-				c.setLimit(n, limit)
-				nodes = append(nodes, n.Name)
-			}
-		}
-		return len(nodes) > 0 && c.suffices(s.Without != "")
-	}
-	const mib, plenty = 1 << 20, 1 << 42
-	if !ends(plenty) {
+	const (
+		mib    = 1 << 20
+		plenty = 1 << 42
+	)
+	if !p.limitEnds(s, plenty, nil) {
 		return nil, 0
 	}
 	for least := int64(mib); least < plenty; least += least / 25 {
-		limit = (least + least/25 + mib - 1) / mib * mib // one step more, because sizes differ a little after a restart
-		if !ends(least) || !ends(limit) {
-			continue
+		withMargin := least + least/25 // one step more, because sizes differ a little after a restart
+		limit = (withMargin + mib - 1) / mib * mib
+		ends := func(spared []string) bool {
+			return p.limitEnds(s, least, spared) && p.limitEnds(s, limit, spared)
 		}
-		largestFirst := func(a, b string) int { return cmp.Compare(p.nodes[b].limit, p.nodes[a].limit) }
-		raised := nodes
-		// A forecast that succeeds is slow in a large cluster, so try to spare many nodes at once.
-		for size := (len(raised) + 1) / 2; size > 0; size /= 2 {
-			for some := range slices.Chunk(slices.SortedStableFunc(slices.Values(raised), largestFirst), size) {
-				spared = append(spared, some...)
-				if !ends(least) || !ends(limit) {
-					spared = spared[:len(spared)-len(some)]
-				}
-			}
-			raised = slices.DeleteFunc(raised, func(name string) bool { return slices.Contains(spared, name) })
+		if ends(nil) {
+			return p.dropUnneeded(p.nodesToRaise(limit, nil), ends), limit
 		}
-		return raised, limit
 	}
 	return nil, 0
+}
+
+// nodesToRaise returns the nodes, except the spared ones, whose memory can be raised to limit. That takes a restart,
+// so it leaves out the nodes without which a shard with too few copies would stop.
+func (p *planner) nodesToRaise(limit int64, spared []string) (names []string) {
+	for _, n := range p.order {
+		mustRun := slices.ContainsFunc(p.waiting, func(g *group) bool { return g.isOn(n) && p.copies(g) < p.wanted })
+		if n.accepting && n.limit < limit && !mustRun && !slices.Contains(spared, n.Name) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// limitEnds reports whether s would end if the nodes, except the spared ones, had their memory raised to limit.
+func (p *planner) limitEnds(s *Shortage, limit int64, spared []string) bool {
+	names := p.nodesToRaise(limit, spared)
+	if len(names) == 0 {
+		return false
+	}
+	c := p.clone()
+	for _, name := range names {
+		c.setLimit(c.nodes[name], limit)
+	}
+	return c.suffices(s.Without != "")
+}
+
+// dropUnneeded returns raised without the nodes that need no more memory. ends reports whether the shortage ends
+// although the spared nodes keep their limits. The largest nodes are spared first.
+func (p *planner) dropUnneeded(raised []string, ends func(spared []string) bool) []string {
+	largestFirst := func(a, b string) int { return cmp.Compare(p.nodes[b].limit, p.nodes[a].limit) }
+	var spared []string
+	// A forecast that succeeds is slow in a large cluster, so try to spare many nodes at once.
+	for size := (len(raised) + 1) / 2; size > 0; size /= 2 {
+		candidates := slices.SortedStableFunc(slices.Values(raised), largestFirst)
+		for some := range slices.Chunk(candidates, size) {
+			more := slices.Concat(spared, some)
+			if ends(more) {
+				spared = more
+			}
+		}
+		raised = slices.DeleteFunc(raised, func(name string) bool { return slices.Contains(spared, name) })
+	}
+	return raised
 }

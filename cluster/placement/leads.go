@@ -24,8 +24,16 @@ type Transfer struct {
 //
 // Leaders are balanced only while no replica is being added or removed, because after each change of
 // leader an erasure waits for one lease length.
-func NextLead(v *directory.View, health Health, leads map[directory.GroupID]string, skip map[directory.GroupID]bool) (Transfer, bool) {
-	p := leadPlanner{v: v, s: health, leads: leads, count: make(map[string]int), voters: make(map[directory.GroupID][]*directory.ReplicaInfo)}
+func NextLead(
+	v *directory.View, health Health, leads map[directory.GroupID]string, skip map[directory.GroupID]bool,
+) (Transfer, bool) {
+	p := leadPlanner{
+		v:      v,
+		s:      health,
+		leads:  leads,
+		count:  make(map[string]int),
+		voters: make(map[directory.GroupID][]*directory.ReplicaInfo),
+	}
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.Active() && n.State == directory.Member && health.alive(n.Name) {
 			p.count[n.Name] = 0
@@ -56,7 +64,9 @@ func replicasMoving(v *directory.View) bool {
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
 		for i := range group.Replicas {
-			if state := group.Replicas[i].State; state == directory.Leaving || state == directory.Preparing && g != directory.DirectoryGroup {
+			state := group.Replicas[i].State
+			beingAdded := state == directory.Preparing && g != directory.DirectoryGroup
+			if beingAdded || state == directory.Leaving {
 				return true
 			}
 		}
@@ -82,15 +92,22 @@ func (p *leadPlanner) eligible(g directory.GroupID, leader string) []*directory.
 	group, _ := p.v.Group(g)
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
-		if _, counts := p.count[r.Node]; counts && r.Node != leader && r.State == directory.Voter && p.v.LogSurvives(r) {
-			if p.diskFull(g, r.Node) {
-				nearlyFull = append(nearlyFull, r)
-			} else {
-				withSpace = append(withSpace, r)
-			}
+		_, mayLead := p.count[r.Node]
+		if !mayLead || r.Node == leader {
+			continue
+		}
+		if r.State != directory.Voter || !p.v.LogSurvives(r) {
+			continue
+		}
+		if p.diskFull(g, r.Node) {
+			nearlyFull = append(nearlyFull, r)
+		} else {
+			withSpace = append(withSpace, r)
 		}
 	}
-	if n, _ := p.v.Node(leader); len(withSpace) == 0 && (p.diskFull(g, leader) || n.State == directory.Draining) {
+	n, _ := p.v.Node(leader)
+	leaderUnfit := p.diskFull(g, leader) || n.State == directory.Draining
+	if len(withSpace) == 0 && leaderUnfit {
 		return nearlyFull
 	}
 	return withSpace
@@ -107,7 +124,11 @@ func (p *leadPlanner) mustMove(g directory.GroupID) bool {
 		return false
 	}
 	n, _ := p.v.Node(p.leads[g])
-	return n.State == directory.Draining || p.diskFull(g, n.Name) && !p.diskFull(g, p.voters[g][0].Node)
+	if n.State == directory.Draining {
+		return true
+	}
+	successorHasSpace := !p.diskFull(g, p.voters[g][0].Node) // either all eligible voters have space, or none
+	return p.diskFull(g, n.Name) && successorHasSpace
 }
 
 // evacuate moves a leadership away from a node that is draining or has a nearly full disk, to the

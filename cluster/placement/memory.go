@@ -8,8 +8,8 @@ const (
 	shardSlack    = 2 << 20 // spare bytes per shard: one block for each size of record
 )
 
-// Reserve returns how much record memory deposits must leave free in a cluster with so many shards. If limit is too small for the
-// slack of all shards, the reserve is half of it.
+// Reserve returns how much record memory deposits must leave free in a cluster with so many shards. If limit is too
+// small for the slack of all shards, the reserve is half of it.
 func Reserve(limit int64, shards int) int64 {
 	return max(limit/memoryReserve, min(limit/2, int64(shards)*shardSlack))
 }
@@ -21,7 +21,8 @@ func Room(limit int64, shards int) int64 { return limit - Reserve(limit, shards)
 // A node with less than that is nearly full.
 func Headroom(limit int64) int64 { return limit / 20 }
 
-// NodesFor returns how many nodes hold all replicas of the shards in balance, if each has room for perNode. It returns 0 if no number does.
+// NodesFor returns how many nodes hold all replicas of the shards in balance, if each has room for perNode. It
+// returns 0 if no number does.
 func NodesFor(shards, replication, perNode int) int {
 	switch {
 	case perNode <= 0:
@@ -32,8 +33,13 @@ func NodesFor(shards, replication, perNode int) int {
 	return (shards*replication + perNode - 1) / perNode
 }
 
-// LimitFor returns the record memory that each of so many nodes needs for its replicas and its reserve, if a shard takes shardBytes.
+// LimitFor returns the record memory that each of so many nodes needs for its replicas and its reserve, if a shard
+// takes shardBytes.
 func LimitFor(shards, replication, nodes int, shardBytes int64) int64 {
-	bytes := int64((shards*min(replication, nodes)+nodes-1)/nodes) * shardBytes
-	return bytes + max(bytes/(memoryReserve-1), min(bytes, int64(shards)*shardSlack))
+	replicas := shards * min(replication, nodes)
+	perNode := (replicas + nodes - 1) / nodes
+	bytes := int64(perNode) * shardBytes
+	slack := min(bytes, int64(shards)*shardSlack)
+	reserve := max(bytes/(memoryReserve-1), slack)
+	return bytes + reserve
 }

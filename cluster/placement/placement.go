@@ -1,16 +1,15 @@
 // Package placement decides where replicas should be ([Next]), which of them may vote ([Votes]) and
 // which should lead ([NextLead]). [FindShortage] predicts which replicas will find no room.
 //
-// The directory's leader calls these functions with its view and the nodes' [Health]. It carries out the step that it gets and
-// calls again, until there is none. The functions use no clock, no randomness and no state, and are safe for concurrent use.
+// The directory's leader calls these functions with its view and the nodes' [Health]. It carries out the step that
+// it gets and calls again, until there is none. The functions use no clock, no randomness and no state, and are safe
+// for concurrent use.
 //
-// Where these comments speak of moving replicas, a draining node is one for which [directory.NodeInfo.Emptying] is true. A drain
-// that concerns only leaderships moves no replica.
+// Where these comments speak of moving replicas, a draining node is one for which [directory.NodeInfo.Emptying] is
+// true. A drain that concerns only leaderships moves no replica.
 package placement
 
 import (
-	"slices"
-
 	"cloakroom/cluster/directory"
 )
 
@@ -20,8 +19,8 @@ type Health struct {
 	Alive map[string]bool // nodes that answered recently
 	// Dead holds the nodes that have been silent for so long that their replicas are replaced.
 	Dead map[string]bool
-	// DiskFull holds the nodes whose disks are nearly full. They get no replica of a shard that is kept on disk, and lead
-	// such a group only if no other node can.
+	// DiskFull holds the nodes whose disks are nearly full. They get no replica of a shard that is kept on disk,
+	// and lead such a group only if no other node can.
 	DiskFull map[string]bool
 	// Built holds the IDs of replicas that have their state, and only wait for a vote; see [DefersSecondVote].
 	Built map[string]bool
@@ -106,7 +105,12 @@ func Next(v *directory.View, health Health, installs int) (Step, bool) {
 // required returns the next step that is not for balance. It updates p.waiting.
 func (p *planner) required() (Step, bool) {
 	p.sortGroups()
-	p.waiting = slices.DeleteFunc(slices.Clone(p.groups), func(g *group) bool { return p.unplaced(g) == 0 || p.bestTarget(g) != nil })
+	p.waiting = nil
+	for _, g := range p.groups {
+		if p.unplaced(g) > 0 && p.bestTarget(g) == nil {
+			p.waiting = append(p.waiting, g)
+		}
+	}
 	for _, find := range []func(*group) (Step, bool){p.giveUp, p.repair, p.drain, p.removeSurplus} {
 		for _, g := range p.groups {
 			if step, found := find(g); found {
@@ -129,27 +133,39 @@ func (p *planner) leave(g *group, r *directory.ReplicaInfo, why Reason) (Step, b
 	return Step{Kind: Leave, Group: g.id, Why: why, Seen: p.v.Epoch, Replica: r.ID}, true
 }
 
-// giveUp removes a new replica of a shard that has failed or no longer fits, and a failed voter that the shard can do without.
+// giveUp removes a new replica of a shard that has failed or no longer fits, and a failed voter that the shard can
+// do without.
 func (p *planner) giveUp(g *group) (Step, bool) {
 	if g.id == directory.DirectoryGroup {
 		return Step{}, false
 	}
 	for _, r := range g.staying {
-		n, failed, useless := p.nodeOf(r), p.failed[r.ID], false
-		switch {
-		case r.State == directory.Voter:
-			useless = failed && p.liveVoters(g) >= p.wanted
-		case AwaitsThirdNode(p.v, g.id): // it is the only other copy, and stops no deposit while it has no vote
-		case n.fill(0) > 1:
-			useless = true
-		case failed || n.disk < 0 && !p.s.Built[r.ID]:
-			useless = len(g.staying) > p.wanted || p.bestTarget(g) != nil
-		}
-		if useless {
+		if p.shouldGiveUp(g, r) {
 			return p.leave(g, r, Failed)
 		}
 	}
 	return Step{}, false
+}
+
+// shouldGiveUp reports whether r, a replica of the shard g, does not work and can be spared.
+func (p *planner) shouldGiveUp(g *group, r *directory.ReplicaInfo) bool {
+	failed := p.failed[r.ID]
+	if r.State == directory.Voter {
+		return failed && p.liveVoters(g) >= p.wanted
+	}
+	if AwaitsThirdNode(p.v, g.id) {
+		return false // r is the only other copy, and stops no deposit while it has no vote
+	}
+	n := p.nodeOf(r)
+	if n.overfull() {
+		return true
+	}
+	lacksDisk := n.disk < 0 && !p.s.Built[r.ID]
+	if !failed && !lacksDisk {
+		return false
+	}
+	surplus := len(g.staying) > p.wanted
+	return surplus || p.bestTarget(g) != nil
 }
 
 // repair returns a step for a group that has lost a replica, or never had enough.
@@ -160,21 +176,32 @@ func (p *planner) repair(g *group) (Step, bool) {
 	return p.addMissing(g)
 }
 
-// replaceLost adds a successor for a replica that is [planner.lost], and removes a dead replica once the group has enough voters
-// without it. Until then the dead replica stays: its node may return, and a group that had begun to remove the replica could not
-// use it to recover. It also stays if no node can take a successor. A dead non-voter of the directory is removed only if the
-// group has over half of directory.MaxReplicas, to keep room for new nodes.
-func (p *planner) replaceLost(g *group) (Step, bool) {
-	var gone *directory.ReplicaInfo
+// firstLost returns the first replica of g that is [planner.lost], or nil. A non-voter of the directory counts only
+// if the group has over half of directory.MaxReplicas, to keep room for new nodes.
+func (p *planner) firstLost(g *group) *directory.ReplicaInfo {
+	needsRoom := g.total > directory.MaxReplicas/2
 	for _, r := range g.staying {
-		if gone == nil && p.lost(r) && (g.id != directory.DirectoryGroup || r.State == directory.Voter || g.total > directory.MaxReplicas/2) {
-			gone = r
+		if g.isDirectoryNonVoter(r) && !needsRoom {
+			continue
+		}
+		if p.lost(r) {
+			return r
 		}
 	}
+	return nil
+}
+
+// replaceLost adds a successor for a replica that is [planner.lost], and removes a dead replica once the group has
+// enough voters without it. Until then the dead replica stays: its node may return, and a group that had begun to
+// remove the replica could not use it to recover. It also stays if no node can take a successor.
+func (p *planner) replaceLost(g *group) (Step, bool) {
+	gone := p.firstLost(g)
 	switch {
 	case gone == nil:
 		return Step{}, false
-	case p.liveVoters(g) >= p.wanted, gone.State == directory.Preparing && p.bestTarget(g) != nil:
+	case p.liveVoters(g) >= p.wanted:
+		return p.leave(g, gone, Dead)
+	case gone.State == directory.Preparing && p.bestTarget(g) != nil:
 		return p.leave(g, gone, Dead)
 	case g.id == directory.DirectoryGroup: // every node already has a replica; see Votes
 		return Step{}, false
@@ -194,33 +221,37 @@ func (p *planner) addMissing(g *group) (Step, bool) {
 	if p.bestTarget(g) != nil {
 		return p.add(g, p.target(g), Missing)
 	}
-	return p.add(g, p.pick(g, func(n *nodeState) bool { return n.alive && !p.atInstallLimit(g, n) }), Missing)
+	available := func(n *nodeState) bool { return n.alive && !p.atInstallLimit(g, n) }
+	return p.add(g, p.pick(g, available), Missing)
 }
 
-// drain removes a replica from a draining node once the group has enough voters elsewhere, and adds replicas elsewhere until
-// then. A non-voting replica of the directory stays, because the node gets its view from it.
+// drain removes a replica from a draining node once the group has enough voters elsewhere, and adds replicas
+// elsewhere until then. A non-voting replica of the directory stays, because the node gets its view from it.
 func (p *planner) drain(g *group) (Step, bool) {
-	var here *directory.ReplicaInfo
-	elsewhere, votes := 0, 0
+	var toMove *directory.ReplicaInfo
+	var replicasElsewhere, votersElsewhere int
 	for _, r := range g.staying {
-		switch n := p.nodeOf(r); {
-		case n.Emptying():
-			if g.id != directory.DirectoryGroup || r.State == directory.Voter {
-				here = r
+		if p.nodeOf(r).Emptying() {
+			if !g.isDirectoryNonVoter(r) {
+				toMove = r
 			}
-		case p.serves(r):
-			elsewhere++
-			votes++
-		default:
-			elsewhere++ // the replica will either get ready or be replaced
+			continue
+		}
+		replicasElsewhere++ // a replica that does not serve will either get ready or be replaced
+		if p.serves(r) {
+			votersElsewhere++
 		}
 	}
 	switch {
-	case here == nil:
+	case toMove == nil:
 		return Step{}, false
-	case votes >= p.wanted, here.State == directory.Preparing && elsewhere >= p.wanted:
-		return p.leave(g, here, Draining)
-	case g.id == directory.DirectoryGroup || elsewhere >= p.wanted || g.total >= directory.MaxReplicas:
+	case votersElsewhere >= p.wanted:
+		return p.leave(g, toMove, Draining)
+	case toMove.State == directory.Preparing && replicasElsewhere >= p.wanted:
+		return p.leave(g, toMove, Draining)
+	case g.id == directory.DirectoryGroup: // every node already has a replica; see Votes
+		return Step{}, false
+	case replicasElsewhere >= p.wanted || g.total >= directory.MaxReplicas:
 		return Step{}, false
 	}
 	return p.add(g, p.target(g), Draining)
@@ -231,7 +262,7 @@ func (p *planner) drain(g *group) (Step, bool) {
 func (p *planner) removeSurplus(g *group) (Step, bool) {
 	var voters []*directory.ReplicaInfo
 	for _, r := range g.staying {
-		if g.id == directory.DirectoryGroup && r.State != directory.Voter {
+		if g.isDirectoryNonVoter(r) {
 			continue
 		}
 		if !p.serves(r) {
@@ -239,7 +270,10 @@ func (p *planner) removeSurplus(g *group) (Step, bool) {
 		}
 		voters = append(voters, r)
 	}
-	if len(voters) <= p.wanted || g.id == directory.DirectoryGroup && len(voters) <= Voters(p.v, g.id) {
+	if len(voters) <= p.wanted {
+		return Step{}, false
+	}
+	if g.id == directory.DirectoryGroup && len(voters) <= Voters(p.v, g.id) {
 		return Step{}, false
 	}
 	if g.id == directory.DirectoryGroup && g.leaving {

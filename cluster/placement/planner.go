@@ -51,6 +51,28 @@ func (g *group) isOn(n *nodeState) bool {
 	return slices.ContainsFunc(g.staying, func(r *directory.ReplicaInfo) bool { return r.Node == n.Name })
 }
 
+// isDirectoryNonVoter reports whether g is the directory and its replica r has no vote. Every node has a replica of
+// the directory, from which it gets its view.
+func (g *group) isDirectoryNonVoter(r *directory.ReplicaInfo) bool {
+	return g.id == directory.DirectoryGroup && r.State != directory.Voter
+}
+
+// newGroup returns the group of the view with that id, without its size.
+func newGroup(v *directory.View, id directory.GroupID) *group {
+	info, _ := v.Group(id)
+	g := &group{id: id, total: len(info.Replicas)}
+	for i := range info.Replicas {
+		r := &info.Replicas[i]
+		if r.State == directory.Leaving {
+			g.leaving = true
+		} else {
+			g.staying = append(g.staying, r)
+		}
+	}
+	return g
+}
+
+// newPlanner indexes the active nodes of the view, and the groups that can change.
 func newPlanner(v *directory.View, health Health, installs int) *planner {
 	p := &planner{
 		v:         v,
@@ -68,34 +90,37 @@ func newPlanner(v *directory.View, health Health, installs int) *planner {
 			continue
 		}
 		alive := health.alive(n.Name)
-		dead := !alive && health.Dead[n.Name]
-		p.addNode(&nodeState{NodeInfo: n, alive: alive, dead: dead, replaced: !alive && v.Holds(n.Name) == 0, accepting: alive && !n.Emptying()})
-		p.readUsage(p.nodes[n.Name])
+		state := &nodeState{
+			NodeInfo:  n,
+			alive:     alive,
+			dead:      !alive && health.Dead[n.Name],
+			replaced:  !alive && v.Holds(n.Name) == 0,
+			accepting: alive && !n.Emptying(),
+		}
+		p.addNode(state)
+		p.readUsage(state)
 	}
-	for g := range v.Groups() {
-		info, _ := v.Group(g)
-		group := &group{id: g, total: len(info.Replicas)}
-		for i := range info.Replicas {
-			if r := &info.Replicas[i]; r.State == directory.Leaving {
-				group.leaving = true
-			} else {
-				group.staying = append(group.staying, r)
-			}
+	for id := range v.Groups() {
+		g := newGroup(v, id)
+		p.measure(g)
+		shard, isShard := id.Shard()
+		if isShard && p.restoring && v.Shards[shard].InBackup() {
+			continue // the shard cannot change until it is loaded
 		}
-		p.measure(group)
-		switch shard, ok := g.Shard(); {
-		case ok && p.restoring && v.Shards[shard].InBackup(): // it cannot change until it is loaded
-		case p.canElect(group):
-			p.groups = append(p.groups, group)
-			p.countInstalls(group)
-		default:
+		if !p.canElect(g) {
 			p.stopped = true
+			continue
 		}
+		p.groups = append(p.groups, g)
+		p.countInstalls(g)
 	}
 	return p
 }
 
-func (p *planner) addNode(n *nodeState) { p.order, p.nodes[n.Name] = append(p.order, n), n }
+func (p *planner) addNode(n *nodeState) {
+	p.order = append(p.order, n)
+	p.nodes[n.Name] = n
+}
 
 // sortGroups puts the directory first, and then the shards with the fewest copies.
 func (p *planner) sortGroups() {
@@ -105,13 +130,19 @@ func (p *planner) sortGroups() {
 			copies[g.id] = min(p.copies(g), p.wanted)
 		}
 	}
-	slices.SortFunc(p.groups, func(a, b *group) int { return cmp.Or(copies[a.id]-copies[b.id], cmp.Compare(a.id, b.id)) })
+	slices.SortFunc(p.groups, func(a, b *group) int {
+		return cmp.Or(copies[a.id]-copies[b.id], cmp.Compare(a.id, b.id))
+	})
 }
 
-// lost reports whether a replica needs a successor: its node is dead, or it has failed on a node that is too small for its replicas.
+// lost reports whether a replica needs a successor: its node is dead, or it has failed on a node that is too small
+// for its replicas.
 func (p *planner) lost(r *directory.ReplicaInfo) bool {
 	n := p.nodeOf(r)
-	return n.dead || p.failed[r.ID] && n.fill(0) > 1
+	if n.dead {
+		return true
+	}
+	return p.failed[r.ID] && n.overfull()
 }
 
 // serves reports whether a replica votes, and is known to work.
@@ -140,7 +171,8 @@ func (p *planner) unplaced(g *group) int {
 	if needed <= 0 {
 		return 0
 	}
-	return min(needed, count(p.order, func(n *nodeState) bool { return n.accepting && !g.isOn(n) }))
+	candidates := count(p.order, func(n *nodeState) bool { return n.accepting && !g.isOn(n) })
+	return min(needed, candidates)
 }
 
 func count[T any](list []T, matches func(T) bool) (n int) {
@@ -161,10 +193,10 @@ func (p *planner) countInstalls(g *group) {
 	}
 }
 
-// quorate reports whether more than half of the nodes are alive. Nodes that are already dead or replaced do not count: they stay
-// members until somebody removes them, and could outnumber the others.
+// quorate reports whether more than half of the nodes are alive. Nodes that are already dead or replaced do not
+// count: they stay members until somebody removes them, and could outnumber the others.
 func (p *planner) quorate() bool {
-	alive, silent := 0, 0
+	var alive, silent int
 	for _, n := range p.order {
 		if n.alive {
 			alive++
@@ -177,7 +209,7 @@ func (p *planner) quorate() bool {
 
 // canElect reports whether a majority of the voters of g works, so that it can have a leader.
 func (p *planner) canElect(g *group) bool {
-	voters, alive := 0, 0
+	var voters, alive int
 	for _, r := range g.staying {
 		if r.State != directory.Voter {
 			continue

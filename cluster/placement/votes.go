@@ -18,9 +18,13 @@ func Voters(v *directory.View, g directory.GroupID) int {
 	if g != directory.DirectoryGroup || !v.Features().FiveVoters() || v.Settings.Replication == 1 {
 		return v.Wanted()
 	}
-	zoned, zones, candidates := countZones(v) >= zonesNeeded, make(map[string]int), 0
+	zoned := countZones(v) >= zonesNeeded
+	zones := make(map[string]int)
+	candidates := 0
 	for i := range v.Nodes {
-		if n := &v.Nodes[i]; n.Active() && !n.Emptying() && (!zoned || zones[n.Zone] < votersPerZone) {
+		n := &v.Nodes[i]
+		zoneFull := zoned && zones[n.Zone] >= votersPerZone
+		if n.Active() && !n.Emptying() && !zoneFull {
 			zones[n.Zone]++
 			candidates++
 		}
@@ -31,11 +35,12 @@ func Voters(v *directory.View, g directory.GroupID) int {
 	return fiveVoters
 }
 
-// DefersSecondVote reports whether a group with one voter gets a second only together with a third. Two voters need each other,
-// so the second alone would add a node whose death stops the group. With logs in memory the second replica votes at once, because
-// otherwise the shard would lose its data when its only voter stops.
+// DefersSecondVote reports whether a group with one voter gets a second only together with a third. Two voters need
+// each other, so the second alone would add a node whose death stops the group. With logs in memory the second
+// replica votes at once, because otherwise the shard would lose its data when its only voter stops.
 func DefersSecondVote(v *directory.View) bool {
-	return v.Features().DeferredSecondVote() && v.Settings.Replication > 1 && v.Settings.RecoveryMode == directory.Continuous
+	logsOnDisk := v.Settings.RecoveryMode == directory.Continuous
+	return v.Features().DeferredSecondVote() && v.Settings.Replication > 1 && logsOnDisk
 }
 
 // AwaitsThirdNode reports whether g keeps its single voter until a third node joins.
@@ -51,36 +56,46 @@ func AwaitsThirdNode(v *directory.View, g directory.GroupID) bool {
 // there are too few others, and are spread over the zones if there are three. A voter that must be
 // replaced, because its node is dead or draining or it is the third of five in one zone, raises the
 // limit by one for its successor.
-func Votes(v *directory.View, health Health, g directory.GroupID) (limit int, fits func(*directory.ReplicaInfo) (rank int, ok bool)) {
-	group, _ := v.Group(g)
-	limit = Voters(v, g)
-	if g != directory.DirectoryGroup {
-		staying := 0
-		for i := range group.Replicas {
-			if group.Replicas[i].State != directory.Leaving {
-				staying++
-			}
-		}
-		return max(limit, staying), func(*directory.ReplicaInfo) (int, bool) { return 0, true }
+func Votes(
+	v *directory.View, health Health, g directory.GroupID,
+) (limit int, fits func(*directory.ReplicaInfo) (rank int, ok bool)) {
+	if g == directory.DirectoryGroup {
+		return directoryVotes(v, health)
 	}
+	group, _ := v.Group(g)
+	staying := count(group.Replicas, func(r directory.ReplicaInfo) bool { return r.State != directory.Leaving })
+	rankEqually := func(*directory.ReplicaInfo) (int, bool) { return 0, true }
+	return max(Voters(v, g), staying), rankEqually
+}
+
+// directoryVotes is [Votes] for the directory.
+func directoryVotes(v *directory.View, health Health) (limit int, fits func(*directory.ReplicaInfo) (int, bool)) {
+	group, _ := v.Group(directory.DirectoryGroup)
+	wanted := Voters(v, directory.DirectoryGroup)
 	candidates := 0
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.Active() && !n.Emptying() {
 			candidates++
 		}
 	}
-	enough, five := candidates >= limit, limit == fiveVoters
-	mustReplace := func(n *directory.NodeInfo) bool { return health.Dead[n.Name] || enough && n.Emptying() }
-	zoned, zones := countZones(v) >= zonesNeeded, make(map[string]int)
-	zoneFull := func(zone string) bool { return five && zoned && zones[zone] >= votersPerZone }
+	mustReplace := func(n *directory.NodeInfo) bool {
+		canDrain := n.Emptying() && candidates >= wanted
+		return health.Dead[n.Name] || canDrain
+	}
+	zoned := countZones(v) >= zonesNeeded
+	zones := make(map[string]int) // number of voters that stay, by zone
+	zoneFull := func(zone string) bool { return wanted == fiveVoters && zoned && zones[zone] >= votersPerZone }
+	limit = wanted
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
-		if n, _ := v.Node(r.Node); r.State == directory.Voter {
-			if mustReplace(&n) || zoneFull(n.Zone) {
-				limit++
-			} else {
-				zones[n.Zone]++
-			}
+		if r.State != directory.Voter {
+			continue
+		}
+		n, _ := v.Node(r.Node)
+		if mustReplace(&n) || zoneFull(n.Zone) {
+			limit++
+		} else {
+			zones[n.Zone]++
 		}
 	}
 	return limit, func(r *directory.ReplicaInfo) (int, bool) {
