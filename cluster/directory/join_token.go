@@ -64,14 +64,17 @@ func putJoinToken(next *View, cmd *PutJoinToken) Result {
 		}
 		return conflict("the join token is there already")
 	}
-	tokens := slices.DeleteFunc(slices.Clone(next.JoinTokens), func(t JoinToken) bool { return t.Expires < cmd.At-joinTokenRetention })
+	pastRetention := func(t JoinToken) bool { return t.Expires < cmd.At-joinTokenRetention }
+	tokens := slices.DeleteFunc(slices.Clone(next.JoinTokens), pastRetention)
 	if len(tokens) >= MaxJoinTokens {
-		return Result{Code: Exhausted, Detail: "more than " + strconv.Itoa(MaxJoinTokens) + " join tokens that are valid or ended lately"}
+		detail := "more than " + strconv.Itoa(MaxJoinTokens) + " join tokens that are valid or ended lately"
+		return Result{Code: Exhausted, Detail: detail}
 	}
 	next.JoinTokens = append(tokens, token)
 	return Result{}
 }
 
+// useJoinToken applies a [UseJoinToken] to next.
 func useJoinToken(next *View, cmd *UseJoinToken) Result {
 	n := cmd.Node
 	if fault := n.joinFault(); fault != "" {
@@ -81,29 +84,31 @@ func useJoinToken(next *View, cmd *UseJoinToken) Result {
 	if at < 0 || cmd.At <= 0 {
 		return notFound("no such join token: it is of another cluster, or ended long ago")
 	}
-	token, old := next.JoinTokens[at], NodeInfo{}
-	if known, there := next.Node(n.Name); there {
-		old = known
-	}
-	switch holder, taken := next.NodeWithKey(n.Key); {
+	token := next.JoinTokens[at]
+	old, nameKnown := next.Node(n.Name)
+	holder, keyKnown := next.NodeWithKey(n.Key)
+	addsNode := !nameKnown || old.State == Removed
+	switch {
 	case token.UsedBy == n.Name && old.Key == n.Key && old.State != Removed:
 		return already() // a retry after a lost reply
 	case token.UsedBy != "":
 		return Result{Code: Used, Detail: "the join token was used for " + token.UsedBy + " before"}
 	case token.Expires <= cmd.At:
 		return Result{Code: Expired, Detail: "the join token has expired"}
-	case old.Name != "" && old.Joined():
+	case nameKnown && old.Joined():
 		return conflict("the name is taken: choose another, or remove the node that has it")
-	case taken && holder.Name != n.Name && holder.State != Removed:
+	case keyKnown && holder.Name != n.Name && holder.State != Removed:
 		return conflict("the key is registered for " + holder.Name)
-	case (old.Name == "" || old.State == Removed) && next.countNotRemoved() >= MaxNodes:
+	case addsNode && next.countNotRemoved() >= MaxNodes:
 		return Result{Code: Exhausted, Detail: "more than " + strconv.Itoa(MaxNodes) + " nodes"}
 	case next.Nodes[0].Address == "":
 		return conflict("the first node has no address, so nobody can join it")
 	}
-	n.State, n.Last = Pending, old.LastIncarnation()
+	n.State = Pending
+	n.Last = old.LastIncarnation()
 	if next.Settings.SinglePerson {
-		n.State, n.Admitted = Member, cmd.At
+		n.State = Member
+		n.Admitted = cmd.At
 	}
 	next.setNode(n)
 	next.JoinTokens = slices.Clone(next.JoinTokens)
@@ -113,7 +118,7 @@ func useJoinToken(next *View, cmd *UseJoinToken) Result {
 
 // joinFault returns what is wrong with n as the argument of a [UseJoinToken], or "".
 func (n *NodeInfo) joinFault() string {
-	if n.State != Member || n.LeadersOnly || n.Admitted != 0 || n.Last != "" || n.Removed != 0 || n.Incarnation != "" || n.Boot != 0 {
+	if n.hasMembershipState() || n.Incarnation != "" || n.Boot != 0 {
 		return "node: its state is not for it to say"
 	}
 	if n.Address == "" || n.Key == (Digest{}) {
@@ -124,7 +129,8 @@ func (n *NodeInfo) joinFault() string {
 
 // fault returns what is wrong with t by itself, or "".
 func (t *JoinToken) fault() string {
-	if t.Hash == (Digest{}) || t.Expires <= 0 || !cloakroom.ValidName(t.By) || t.UsedBy != "" && !cloakroom.ValidName(t.UsedBy) {
+	badUsedBy := t.UsedBy != "" && !cloakroom.ValidName(t.UsedBy)
+	if t.Hash == (Digest{}) || t.Expires <= 0 || !cloakroom.ValidName(t.By) || badUsedBy {
 		return "malformed join token"
 	}
 	return ""

@@ -99,8 +99,13 @@ func (v *View) NodeWithKey(key Digest) (found NodeInfo, there bool) {
 		return NodeInfo{}, false
 	}
 	for i := range v.Nodes {
-		if n := &v.Nodes[i]; n.Key == key && (!there || found.State == Removed) {
-			found, there = *n, true
+		n := &v.Nodes[i]
+		if n.Key != key {
+			continue
+		}
+		if !there || found.State == Removed {
+			found = *n
+			there = true
 		}
 	}
 	return found, there
@@ -115,7 +120,12 @@ func (v *View) Holds(node string) int {
 		group, _ := v.Group(g)
 		for i := range group.Replicas {
 			r := &group.Replicas[i]
-			if r.Node == node && (r.Durable || v.LogSurvives(r)) && (g != DirectoryGroup || r.State != Preparing) {
+			if r.Node != node {
+				continue
+			}
+			hasLog := r.Durable || v.LogSurvives(r)
+			directoryNonVoter := g == DirectoryGroup && r.State == Preparing
+			if hasLog && !directoryNonVoter {
 				count++
 			}
 		}
@@ -133,7 +143,8 @@ func admitNode(next *View, cmd *AdmitNode) Result {
 	case n.State == Removed:
 		return conflict("the node was removed from the cluster: it needs a new join token")
 	case n.Key != cmd.Key:
-		return conflict("the node registered another key than the one to admit: compare the fingerprint on the node itself")
+		return conflict("the node registered another key than the one to admit: " +
+			"compare the fingerprint on the node itself")
 	case n.Admitted == cmd.At:
 		return already()
 	}
@@ -158,9 +169,11 @@ func drainNode(next *View, cmd *DrainNode) Result {
 	case n.State == Pending:
 		return conflict("the node is pending and holds nothing: admit or remove it")
 	case cmd.Cancel:
-		n.State, n.LeadersOnly = Member, false
+		n.State = Member
+		n.LeadersOnly = false
 	default:
-		n.State, n.LeadersOnly = Draining, cmd.LeadersOnly
+		n.State = Draining
+		n.LeadersOnly = cmd.LeadersOnly
 	}
 	if n == was {
 		return already()
@@ -179,7 +192,9 @@ func removeNode(next *View, cmd *RemoveNode) Result {
 	case n.Joined() && !next.hasOtherJoined(n.Name):
 		return conflict("it is the last node of the cluster")
 	case !cmd.Dead && next.Holds(n.Name) > 0:
-		return conflict(fmt.Sprintf("the node holds %d replicas: drain it first; if it is gone for good, remove it as dead", next.Holds(n.Name)))
+		return conflict(fmt.Sprintf(
+			"the node holds %d replicas: drain it first; if it is gone for good, remove it as dead",
+			next.Holds(n.Name)))
 	}
 	next.setNode(n.tombstone(next.Epoch))
 	next.retireAll()
@@ -214,19 +229,24 @@ func (v *View) hasOtherJoined(name string) bool {
 // forgetRemoved drops one tombstone if there are more than MaxRemoved: the oldest that no replica
 // refers to.
 func (v *View) forgetRemoved() {
-	count, first := 0, -1
+	count := 0
+	oldest := -1
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
 		if n.State != Removed {
 			continue
 		}
 		count++
-		if !v.hasReplicaOn(n.Name) && (first < 0 || n.Removed < v.Nodes[first].Removed) {
-			first = i
+		if v.hasReplicaOn(n.Name) {
+			continue
+		}
+		if oldest < 0 || n.Removed < v.Nodes[oldest].Removed {
+			oldest = i
 		}
 	}
-	if count > MaxRemoved && first >= 0 {
-		v.Nodes = append(v.Nodes[:first:first], v.Nodes[first+1:]...)
+	if count > MaxRemoved && oldest >= 0 {
+		// The limited capacity makes append copy the list, which earlier views may share.
+		v.Nodes = append(v.Nodes[:oldest:oldest], v.Nodes[oldest+1:]...)
 	}
 }
 
@@ -245,6 +265,7 @@ func (v *View) hasReplicaOn(node string) bool {
 
 // stateFault returns what is wrong with the state of n, or "".
 func (n *NodeInfo) stateFault() string {
+	admittedWithoutKey := n.Admitted > 0 && n.Key == Digest{}
 	switch {
 	case n.State != Member && n.State != Pending && n.State != Draining && n.State != Removed:
 		return "node: unknown state " + strconv.Quote(string(n.State))
@@ -254,7 +275,7 @@ func (n *NodeInfo) stateFault() string {
 		return "node: one that takes no part has no life"
 	case n.Incarnation == "" && n.Joined() && n.Key == Digest{}:
 		return "node: the life must be 32 lower-case hex digits"
-	case n.Admitted < 0 || n.Admitted > 0 && n.Key == Digest{}:
+	case n.Admitted < 0 || admittedWithoutKey:
 		return "node: malformed admission"
 	case (n.State == Removed) != (n.Removed > 0):
 		return "node: removed, or not"

@@ -72,7 +72,12 @@ func (v *View) nodeAt(name string) (int, bool) {
 // belongs to the node's current incarnation.
 func (v *View) LogSurvives(r *ReplicaInfo) bool {
 	at, there := v.nodeAt(r.Node)
-	return there && (r.Durable || v.Nodes[at].Incarnation == r.Incarnation) && v.Nodes[at].Joined()
+	if !there {
+		return false
+	}
+	n := &v.Nodes[at]
+	hasLog := r.Durable || n.Incarnation == r.Incarnation
+	return hasLog && n.Joined()
 }
 
 func putNode(next *View, cmd *PutNode) Result {
@@ -96,7 +101,8 @@ func putNode(next *View, cmd *PutNode) Result {
 	case n.Key != old.Key && old.Key != Digest{}:
 		return conflict("another key is registered for the node")
 	case cmd.Level < next.Settings.Level:
-		return conflict(fmt.Sprintf("the cluster is at level %d, and the node was not asked whether it knows it", next.Settings.Level))
+		return conflict(fmt.Sprintf("the cluster is at level %d, and the node was not asked whether it knows it",
+			next.Settings.Level))
 	case cmd.Replaces != old.LastIncarnation():
 		return conflict("another life of the node is registered than the one to replace")
 	case next.knowsIncarnation(n.Incarnation):
@@ -116,7 +122,8 @@ func putNode(next *View, cmd *PutNode) Result {
 
 // mergeRegistration returns the new registration n, completed with the fields that carry over from old.
 func (old *NodeInfo) mergeRegistration(n NodeInfo) NodeInfo {
-	n.State, n.LeadersOnly = old.State, old.LeadersOnly
+	n.State = old.State
+	n.LeadersOnly = old.LeadersOnly
 	if n.Key == (Digest{}) {
 		n.Key = old.Key
 	}
@@ -147,6 +154,7 @@ type RaiseBoot struct {
 	Boot        uint64 `json:"boot"`
 }
 
+// countOn applies a [RaiseBoot] to next.
 func countOn(next *View, cmd *RaiseBoot) Result {
 	n, there := next.Node(cmd.Node)
 	switch {
@@ -161,7 +169,8 @@ func countOn(next *View, cmd *RaiseBoot) Result {
 	case n.Boot > cmd.Boot:
 		return conflict("the boot number never goes back")
 	}
-	n.Starts, n.Boot = n.Started(), cmd.Boot
+	n.Starts = n.Started() // before Boot changes, because Started may return it
+	n.Boot = cmd.Boot
 	next.setNode(n)
 	return Result{}
 }
@@ -179,7 +188,8 @@ func (v *View) setNode(n NodeInfo) {
 
 // knowsIncarnation reports whether any node or replica refers to the incarnation.
 func (v *View) knowsIncarnation(incarnation string) bool {
-	if slices.ContainsFunc(v.Nodes, func(n NodeInfo) bool { return n.Incarnation == incarnation || n.Last == incarnation }) {
+	refersToIt := func(n NodeInfo) bool { return n.Incarnation == incarnation || n.Last == incarnation }
+	if slices.ContainsFunc(v.Nodes, refersToIt) {
 		return true
 	}
 	for g := range v.Groups() {
@@ -218,10 +228,16 @@ func (n *NodeInfo) registrationFault() string {
 		return "node: the life must be 32 lower-case hex digits"
 	case n.Address == "":
 		return "node: the address is missing"
-	case n.State != Member || n.LeadersOnly || n.Admitted != 0 || n.Last != "" || n.Removed != 0 || n.Starts != 0:
+	case n.hasMembershipState() || n.Starts != 0:
 		return "node: its state is not for it to say"
 	}
 	return ""
+}
+
+// hasMembershipState reports whether n sets a field about its admission, drain or removal. Only the cluster decides
+// those fields.
+func (n *NodeInfo) hasMembershipState() bool {
+	return n.State != Member || n.LeadersOnly || n.Admitted != 0 || n.Last != "" || n.Removed != 0
 }
 
 // nodesFault returns what is wrong with a list of nodes, or "".
@@ -229,7 +245,8 @@ func nodesFault(nodes []NodeInfo) string {
 	if len(nodes) == 0 || len(nodes) > MaxNodes+MaxRemoved {
 		return "nodes: want 1 to " + strconv.Itoa(MaxNodes)
 	}
-	incarnations, joined := make(map[string]bool, len(nodes)), 0
+	incarnations := make(map[string]bool, len(nodes))
+	notRemoved := 0
 	for i := range nodes {
 		n := &nodes[i]
 		if fault := n.fault(); fault != "" {
@@ -243,12 +260,13 @@ func nodesFault(nodes []NodeInfo) string {
 		case n.Address == "" && len(nodes) > 1:
 			return "nodes: only a node that is alone may have no address"
 		}
-		incarnations[n.Incarnation], incarnations[n.Last] = true, true
+		incarnations[n.Incarnation] = true
+		incarnations[n.Last] = true
 		if n.State != Removed {
-			joined++
+			notRemoved++
 		}
 	}
-	if joined == 0 || joined > MaxNodes {
+	if notRemoved == 0 || notRemoved > MaxNodes {
 		return "nodes: want 1 to " + strconv.Itoa(MaxNodes)
 	}
 	return ""
@@ -267,7 +285,8 @@ func ValidAddress(address string) bool {
 	if at <= 0 || len(address) > maxAddressBytes {
 		return false
 	}
-	host, port := address[:at], address[at+1:]
+	host := address[:at]
+	port := address[at+1:]
 	if inner, bracketed := strings.CutPrefix(host, "["); bracketed {
 		inner, closed := strings.CutSuffix(inner, "]")
 		if !closed || !strings.Contains(inner, ":") {
@@ -282,8 +301,11 @@ func ValidAddress(address string) bool {
 // validHost reports whether host is made of letters, digits, '.', '-' and '_'.
 func validHost(host string) bool {
 	for _, c := range []byte(host) {
-		letter := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
-		if !letter && c != '.' && c != '-' && c != '_' {
+		lower := 'a' <= c && c <= 'z'
+		upper := 'A' <= c && c <= 'Z'
+		digit := '0' <= c && c <= '9'
+		punctuation := c == '.' || c == '-' || c == '_'
+		if !lower && !upper && !digit && !punctuation {
 			return false
 		}
 	}

@@ -60,14 +60,16 @@ func addReplica(next *View, cmd *AddReplica) Result {
 	if !there {
 		return notFound("no such node")
 	}
+	staysOnNode := func(other ReplicaInfo) bool { return other.Node == r.Node && other.State != Leaving }
 	switch {
 	case n.Incarnation != r.Incarnation || !next.LogSurvives(&r):
 		return conflict("another life of the node is registered")
 	case cmd.Seen < group.Changed:
 		return conflict(fmt.Sprintf("%s changed at epoch %d", cmd.Group, group.Changed))
 	case len(group.Replicas) >= MaxReplicas:
-		return Result{Code: Exhausted, Detail: fmt.Sprintf("%s has %d replicas, leaving ones included", cmd.Group, MaxReplicas)}
-	case slices.ContainsFunc(group.Replicas, func(o ReplicaInfo) bool { return o.Node == r.Node && o.State != Leaving }):
+		detail := fmt.Sprintf("%s has %d replicas, leaving ones included", cmd.Group, MaxReplicas)
+		return Result{Code: Exhausted, Detail: detail}
+	case slices.ContainsFunc(group.Replicas, staysOnNode):
 		return conflict("the node has a replica of " + cmd.Group.String())
 	}
 	next.setReplicas(cmd.Group, append(slices.Clone(group.Replicas), r))
@@ -193,19 +195,21 @@ func (v *View) retireAll() {
 // retire marks each replica whose log is gone as leaving, except the last voter. It modifies replicas
 // in place, and reports whether it changed any.
 func (v *View) retire(replicas []ReplicaInfo) bool {
-	changed, left := false, voters(replicas)
+	changed := false
+	votersLeft := voters(replicas)
 	for i := range replicas {
 		r := &replicas[i]
 		if r.State == Leaving || v.LogSurvives(r) {
 			continue
 		}
 		if r.State == Voter {
-			if left == 1 {
+			if votersLeft == 1 {
 				continue
 			}
-			left--
+			votersLeft--
 		}
-		r.State, changed = Leaving, true
+		r.State = Leaving
+		changed = true
 	}
 	return changed
 }
