@@ -30,11 +30,13 @@ type Joiner struct {
 	replicas  *replicas.Manager
 	admitter  *Admitter
 
-	listedID       atomic.Pointer[string] // ID of this node's directory replica, once the directory has named it as a member
-	diskReplicaID  string                 // ID of the directory replica found on disk; set before the first join request
-	noDirectoryLog atomic.Bool            // this start found no usable log of the directory, or discarded it
-	registeredBoot atomic.Uint64          // boot number that the cluster has for this node; the next one must exceed it
-	removed        atomic.Bool            // another node said that this one was removed
+	// listedID is the ID of this node's directory replica, once the directory has named it as a member.
+	listedID      atomic.Pointer[string]
+	diskReplicaID string // ID of the directory replica found on disk; set before the first join request
+
+	noDirectoryLog atomic.Bool   // this start found no usable log of the directory, or discarded it
+	registeredBoot atomic.Uint64 // boot number that the cluster has for this node; the next one must exceed it
+	removed        atomic.Bool   // another node said that this one was removed
 }
 
 // join asks the other nodes to register this one, and returns when its own view lists it.
@@ -140,7 +142,8 @@ func (j *Joiner) RequestJoinAt(ctx context.Context, addr string, self replica.Id
 		return fmt.Errorf("join at %s: %w: %s", who.Node, err, reply.Text)
 	}
 	if reply.Generation != j.groups.Dir.Generation.Load() {
-		return fmt.Errorf("join at %s: %w: the directory is of generation %d", who.Node, cloakroom.ErrConflict, reply.Generation)
+		return fmt.Errorf("join at %s: %w: the directory is of generation %d",
+			who.Node, cloakroom.ErrConflict, reply.Generation)
 	}
 	j.net.SetVoters(reply.Epoch, reply.Members)
 	return nil
@@ -166,8 +169,11 @@ func (j *Joiner) MarkListed(id string) { j.listedID.Store(&id) }
 // wasListed reports whether the directory has ever listed the local directory replica id.
 // A replica that was listed and then dropped must not be listed again.
 func (j *Joiner) wasListed(id string) bool {
+	if id == j.diskReplicaID {
+		return true
+	}
 	listed := j.listedID.Load()
-	return id == j.diskReplicaID || listed != nil && id == *listed
+	return listed != nil && id == *listed
 }
 
 // LacksDirectory reports whether this node still has no log of the directory.
@@ -177,8 +183,12 @@ func (j *Joiner) LacksDirectory() bool {
 
 // Removed reports whether this node knows that it was removed.
 func (j *Joiner) Removed() bool {
+	if j.local.Alone() {
+		return false
+	}
 	info, ok := j.local.Directory().Node(j.local.Name)
-	return !j.local.Alone() && (j.removed.Load() || j.local.Superseded() || ok && info.State == directory.Removed)
+	listedAsRemoved := ok && info.State == directory.Removed
+	return j.removed.Load() || j.local.Superseded() || listedAsRemoved
 }
 
 const (

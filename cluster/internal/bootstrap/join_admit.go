@@ -44,7 +44,9 @@ func (ad *Admitter) ServeJoin(ctx context.Context, from peer.Peer, body []byte) 
 	}
 	if err != nil {
 		info, _ := ad.local.Directory().Node(req.Node)
-		reply.Text, reply.Reason, reply.Boot = err.Error(), reasonOf(err), info.Boot
+		reply.Text = err.Error()
+		reply.Reason = reasonOf(err)
+		reply.Boot = info.Boot
 	} else {
 		reply.Epoch, reply.Members = directoryVoters(ad.local.Directory())
 	}
@@ -66,8 +68,10 @@ func (ad *Admitter) admitNode(ctx context.Context, from peer.Peer, req *wire.Joi
 	if err := ad.comparer.CheckJoiner(from, req.Kept); err != nil {
 		return err
 	}
-	if m, _ := ad.groups.Dir.Lead(); m == nil && !ad.local.IsRegisteredIn(ad.local.Directory()) {
-		return cloakroom.ErrStarting // the other nodes do not accept this incarnation yet, so the joiner must ask one of them
+	leading, _ := ad.groups.Dir.Lead()
+	if leading == nil && !ad.local.IsRegisteredIn(ad.local.Directory()) {
+		// The other nodes do not accept this incarnation yet, so the joiner must ask one of them.
+		return cloakroom.ErrStarting
 	}
 	return ad.register(ctx, req, directory.Digest(from.Key))
 }
@@ -77,29 +81,34 @@ func (ad *Admitter) register(ctx context.Context, req *wire.JoinRequest, key dir
 	if req.Boot == 0 {
 		key = directory.Digest{} // a node without a folder has a new key in each incarnation
 	}
-	if err := ad.dirClient.RetryOnConflict(ctx, func() (*directory.Command, error) { return ad.nextNodeCommand(ctx, req, key) }); err != nil {
+	nodeCommand := func() (*directory.Command, error) { return ad.nextNodeCommand(ctx, req, key) }
+	if err := ad.dirClient.RetryOnConflict(ctx, nodeCommand); err != nil {
 		return fmt.Errorf("register node: %w", err)
 	}
 	ad.net.Tracker.RecordJoin(req.Node, req.Incarnation)
 	if err := ad.checkReplicaNotDropped(ctx, req); err != nil {
 		return fmt.Errorf("register directory replica: %w", err)
 	}
-	if err := ad.dirClient.RetryOnConflict(ctx, func() (*directory.Command, error) { return ad.nextReplicaCommand(req) }); err != nil {
+	replicaCommand := func() (*directory.Command, error) { return ad.nextReplicaCommand(req) }
+	if err := ad.dirClient.RetryOnConflict(ctx, replicaCommand); err != nil {
 		return fmt.Errorf("register directory replica: %w", err)
 	}
 	return nil
 }
 
-// nextNodeCommand returns the command that registers the node, or nil if it is registered. It refuses a new incarnation while the
-// registered one still answers pings.
-func (ad *Admitter) nextNodeCommand(ctx context.Context, req *wire.JoinRequest, key directory.Digest) (*directory.Command, error) {
+// nextNodeCommand returns the command that registers the node, or nil if it is registered. It refuses a new
+// incarnation while the registered one still answers pings.
+func (ad *Admitter) nextNodeCommand(
+	ctx context.Context, req *wire.JoinRequest, key directory.Digest,
+) (*directory.Command, error) {
 	info, ok := ad.local.Directory().Node(req.Node)
 	if ok && info.Incarnation == req.Incarnation {
 		return nil, nil
 	}
 	switch {
 	case !ok && !ad.local.Config.Network.Gate.Unregistered:
-		return nil, fmt.Errorf("no node called %s is registered, it needs a join token: %w", req.Node, cloakroom.ErrConflict)
+		return nil, fmt.Errorf("no node called %s is registered, it needs a join token: %w",
+			req.Node, cloakroom.ErrConflict)
 	case info.State == directory.Removed:
 		return nil, fmt.Errorf("%s needs a new join token: %w", req.Node, ErrRemoved)
 	case info.Boot > 0 && req.Boot <= info.Boot:
@@ -113,20 +122,29 @@ func (ad *Admitter) nextNodeCommand(ctx context.Context, req *wire.JoinRequest, 
 	if err := ad.dirClient.CheckJoinerLevel(ctx, req.Node, req.Address, level); err != nil {
 		return nil, err
 	}
-	return &directory.Command{PutNode: &directory.PutNode{Replaces: info.LastIncarnation(), Level: level,
-		Node: directory.NodeInfo{Name: req.Node, Incarnation: req.Incarnation, Address: req.Address, Zone: req.Zone,
-			API: req.API, Key: key, Boot: req.Boot}}}, nil
+	node := directory.NodeInfo{
+		Name:        req.Node,
+		Incarnation: req.Incarnation,
+		Address:     req.Address,
+		Zone:        req.Zone,
+		API:         req.API,
+		Key:         key,
+		Boot:        req.Boot,
+	}
+	put := &directory.PutNode{Node: node, Replaces: info.LastIncarnation(), Level: level}
+	return &directory.Command{PutNode: put}, nil
 }
 
-// checkReplicaNotDropped returns replicas.ErrReplicaLeft if the directory once listed req's replica and has dropped it. This
-// node's view may be too old to tell, so it sends the leader a SetReplica command only to see whether the result is NotFound.
-// That command changes nothing: it is conditional on epoch 1 (Seen), and the group has changed since.
+// checkReplicaNotDropped returns replicas.ErrReplicaLeft if the directory once listed req's replica and has dropped
+// it. This node's view may be too old to tell, so it sends the leader a SetReplica command only to see whether the
+// result is NotFound. That command changes nothing: it is conditional on epoch 1 (Seen), and the group has changed
+// since.
 func (ad *Admitter) checkReplicaNotDropped(ctx context.Context, req *wire.JoinRequest) error {
 	if _, _, ok := ad.local.Directory().Replica(req.Replica.ID); ok || !req.Kept {
 		return nil
 	}
-	result, err := ad.dirClient.ProposeDirectory(ctx, &directory.Command{SetReplica: &directory.SetReplica{
-		Group: directory.DirectoryGroup, ID: req.Replica.ID, State: directory.Voter, Seen: 1}})
+	probe := &directory.SetReplica{Group: directory.DirectoryGroup, ID: req.Replica.ID, State: directory.Voter, Seen: 1}
+	result, err := ad.dirClient.ProposeDirectory(ctx, &directory.Command{SetReplica: probe})
 	if err == nil && result.Code == directory.NotFound {
 		return replicas.ErrReplicaLeft
 	}
@@ -141,26 +159,41 @@ func (ad *Admitter) nextReplicaCommand(req *wire.JoinRequest) (*directory.Comman
 		return nil, nil // the replica votes until it is removed, since the removal may need its vote
 	}
 	for _, r := range view.Directory.Replicas {
-		switch {
-		case r.Node != req.Node || r.State == directory.Leaving:
-		case r.ID == req.Replica.ID:
-			return nil, nil
-		default: // an earlier replica of that node
-			return &directory.Command{SetReplica: &directory.SetReplica{
-				Group: directory.DirectoryGroup, ID: r.ID, State: directory.Leaving}}, nil
+		if r.Node != req.Node || r.State == directory.Leaving {
+			continue
 		}
+		if r.ID == req.Replica.ID {
+			return nil, nil
+		}
+		// r is an earlier replica of that node.
+		leave := &directory.SetReplica{Group: directory.DirectoryGroup, ID: r.ID, State: directory.Leaving}
+		return &directory.Command{SetReplica: leave}, nil
 	}
-	return &directory.Command{AddReplica: &directory.AddReplica{Group: directory.DirectoryGroup, Seen: view.Epoch,
-		Replica: directory.ReplicaInfo{ID: req.Replica.ID, Address: req.Replica.Address,
-			Node: req.Node, Incarnation: req.Incarnation, State: directory.Preparing}}}, nil
+	replica := directory.ReplicaInfo{
+		ID:          req.Replica.ID,
+		Address:     req.Replica.Address,
+		Node:        req.Node,
+		Incarnation: req.Incarnation,
+		State:       directory.Preparing,
+	}
+	add := &directory.AddReplica{Group: directory.DirectoryGroup, Seen: view.Epoch, Replica: replica}
+	return &directory.Command{AddReplica: add}, nil
 }
 
 // directoryVoters returns the view's epoch and the directory's live voters, for a voterList.
 func directoryVoters(view *directory.View) (epoch uint64, members []wire.Member) {
 	for i := range view.Directory.Replicas {
 		r := &view.Directory.Replicas[i]
-		if n, ok := view.Node(r.Node); ok && view.LogSurvives(r) && n.Active() && r.State == directory.Voter && len(members) < wire.MaxMembers {
-			members = append(members, wire.Member{ID: r.ID, Address: r.Address, Node: n.Name, Incarnation: n.Incarnation, NodeAddress: n.Address})
+		n, ok := view.Node(r.Node)
+		live := ok && view.LogSurvives(r) && n.Active()
+		if live && r.State == directory.Voter && len(members) < wire.MaxMembers {
+			members = append(members, wire.Member{
+				ID:          r.ID,
+				Address:     r.Address,
+				Node:        n.Name,
+				Incarnation: n.Incarnation,
+				NodeAddress: n.Address,
+			})
 		}
 	}
 	return view.Epoch, members
@@ -168,8 +201,9 @@ func directoryVoters(view *directory.View) (epoch uint64, members []wire.Member)
 
 // errMajorityLost means that too many of the directory's logs are lost. Only an operator may
 // restart it from the remaining ones, because it could forget revocations and erasures.
-var errMajorityLost = fmt.Errorf("a majority of the directory's voters came back without their logs, and it can't go on without them: "+
-	"put the folder of one of these nodes back as it was when the node stopped, or stop them and go on with 'cloakroom recover': %w", cloakroom.ErrUnavailable)
+var errMajorityLost = fmt.Errorf("a majority of the directory's voters came back without their logs, "+
+	"and it can't go on without them: put the folder of one of these nodes back as it was when the node stopped, "+
+	"or stop them and go on with 'cloakroom recover': %w", cloakroom.ErrUnavailable)
 
 // lostVoters records the directory's voters that are lost because their nodes came back with a different replica.
 type lostVoters struct {
@@ -182,37 +216,39 @@ type lostVoters struct {
 // errMajorityLost, and logs it once, if the directory has no leader and so many nodes have
 // returned with a new replica that the remaining voters are no majority.
 func (ad *Admitter) checkMajorityLost(node, replica string) error {
-	g := &ad.lostVoters
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if _, led := ad.groups.Dir.Leader(); led {
-		g.ids, g.logged = nil, false
+	lost := &ad.lostVoters
+	lost.mu.Lock()
+	defer lost.mu.Unlock()
+	if _, hasLeader := ad.groups.Dir.Leader(); hasLeader {
+		lost.ids = nil
+		lost.logged = false
 		return nil
 	}
-	if g.ids == nil {
-		g.ids = make(map[string]bool)
+	if lost.ids == nil {
+		lost.ids = make(map[string]bool)
 	}
 	info, _ := ad.local.LatestView().Group(directory.DirectoryGroup)
-	voters, left := 0, 0
+	var voters, left int
 	for i := range info.Replicas {
 		r := &info.Replicas[i]
 		if r.State != directory.Voter {
 			continue
 		}
 		if r.Node == node {
-			g.ids[r.ID] = r.ID != replica
+			lost.ids[r.ID] = r.ID != replica
 		}
 		voters++
-		if !g.ids[r.ID] {
+		if !lost.ids[r.ID] {
 			left++
 		}
 	}
 	if voters == 0 || left > voters/2 {
 		return nil
 	}
-	if !g.logged {
-		g.logged = true
-		ad.local.Logger.Error("the cluster's metadata (the directory) has lost its majority", "error", errMajorityLost, "voters", voters, "left", left)
+	if !lost.logged {
+		lost.logged = true
+		ad.local.Logger.Error("the cluster's metadata (the directory) has lost its majority",
+			"error", errMajorityLost, "voters", voters, "left", left)
 	}
 	return errMajorityLost
 }
