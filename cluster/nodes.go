@@ -96,7 +96,9 @@ func (c *Cluster) Addr() string {
 
 // AskKeyHolder calls the node at an address. Both nodes prove that they have the keys, and
 // neither incarnation needs to be registered.
-func (c *Cluster) AskKeyHolder(ctx context.Context, addr string, method wire.Method, request []byte) ([]byte, Peer, error) {
+func (c *Cluster) AskKeyHolder(
+	ctx context.Context, addr string, method wire.Method, request []byte,
+) ([]byte, Peer, error) {
 	return c.net.AskKeyHolder(ctx, addr, method, request)
 }
 
@@ -118,8 +120,8 @@ func (c *Cluster) OwnState() State {
 // Leaders returns the node that leads each group, as far as this node knows.
 func (c *Cluster) Leaders() map[directory.GroupID]string { return c.net.Monitor.Leaders(c.Directory()) }
 
-// LatestNow is like Now, but if no majority of the clocks agrees, it returns the time of the clock that is furthest ahead. An
-// approval's expiry is checked against it, because two nodes cannot tell whose clock is wrong.
+// LatestNow is like Now, but if no majority of the clocks agrees, it returns the time of the clock that is furthest
+// ahead. An approval's expiry is checked against it, because two nodes cannot tell whose clock is wrong.
 func (c *Cluster) LatestNow() time.Time {
 	_, latest := c.net.Monitor.MajorityTime()
 	return latest
