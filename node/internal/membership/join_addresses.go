@@ -22,8 +22,11 @@ func (c *JoinClient) addresses(ctx context.Context, token *JoinToken) iter.Seq2[
 		}
 		for _, name := range c.names {
 			addrs, err := lookUp(ctx, name)
+			if err != nil && !yield(name, err) {
+				return
+			}
 			addrs = slices.DeleteFunc(addrs, func(addr string) bool { return slices.Contains(token.Addresses, addr) })
-			if err != nil && !yield(name, err) || !c.probe(ctx, token.Pin, addrs, yield) {
+			if !c.probe(ctx, token.Pin, addrs, yield) {
 				return
 			}
 		}
@@ -62,7 +65,9 @@ func (c *JoinClient) probe(ctx context.Context, pin [32]byte, addrs []string, yi
 		results[i] = make(chan error, 1)
 		probes.Go(func() { // ends with ctx
 			defer close(results[i])
-			if _, err := ask(ctx, c.node, addr, pin); err != nil && !time.Now().Before(deadline) {
+			_, err := ask(ctx, c.node, addr, pin)
+			timedOut := err != nil && !time.Now().Before(deadline)
+			if timedOut {
 				results[i] <- fmt.Errorf("no answer within %v: %w", clockTimeout, err)
 			}
 		})

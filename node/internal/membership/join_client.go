@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -27,7 +26,8 @@ import (
 // cluster, and this start has no join token.
 var ErrNotJoined = errors.New("the node in this folder has not joined a cluster yet, and has no join token")
 
-// JoinClient joins this node to a cluster. Only [JoinClient.Refusal] and [JoinClient.Faults] may be called concurrently.
+// JoinClient joins this node to a cluster. Only [JoinClient.Refusal] and [JoinClient.Faults] may be called
+// concurrently.
 type JoinClient struct {
 	node     *self.Node
 	members  *List
@@ -46,7 +46,12 @@ type Fault struct {
 }
 
 // Faults returns the errors of the last round of requests to join.
-func (c *JoinClient) Faults() []Fault { return *cmp.Or(c.faults.Load(), new([]Fault)) }
+func (c *JoinClient) Faults() []Fault {
+	if faults := c.faults.Load(); faults != nil {
+		return *faults
+	}
+	return nil
+}
 
 // HasToken reports whether the node was given a join token.
 func (c *JoinClient) HasToken() bool { return len(c.token) > 0 }
@@ -61,11 +66,12 @@ func (c *JoinClient) Join(ctx context.Context) error {
 		if err := c.members.Load(); err != nil {
 			return err
 		}
-		if c.HasToken() {
-			c.node.Logger.Info("this node has joined a cluster before: the join token is not used, but for its addresses", "cluster", directory.ID(node.Cluster).String())
-			return c.learnAddresses()
+		if !c.HasToken() {
+			return nil
 		}
-		return nil
+		c.node.Logger.Info("this node has joined a cluster before: the join token is not used, but for its addresses",
+			"cluster", directory.ID(node.Cluster).String())
+		return c.learnAddresses()
 	}
 	c.node.Stage.Set(stage.Joining)
 	if !c.HasToken() {
@@ -145,38 +151,71 @@ func (c *JoinClient) PresentToken(ctx context.Context) error {
 
 // joinRound sends the join request to each address once. done reports whether the result is final.
 func (c *JoinClient) joinRound(ctx context.Context, token *JoinToken, request []byte) (done bool, _ error) {
-	var faults []error
-	var byAddress []Fault
-	var refusal, unknown *Refusal
+	var faults []Fault
 	for addr, err := range c.addresses(ctx, token) {
 		final := false
 		if err == nil {
 			final, err = c.joinAt(ctx, token, addr, request)
 		}
-		switch r, refused := errors.AsType[*Refusal](err); {
-		case refused && r.Verdict == wire.BadToken: // that node may be cut off from those that know the token
-			unknown = r
-		case final:
+		// A node that does not know the token may be cut off from those that do, so ask the others too.
+		refusal, refused := errors.AsType[*Refusal](err)
+		tokenUnknown := refused && refusal.Verdict == wire.BadToken
+		if final && !tokenUnknown {
 			return true, err
-		case refused && (refusal == nil || refusal.Text == SealedText):
-			refusal = r
 		}
-		faults, byAddress = append(faults, err), append(byAddress, Fault{addr, err})
+		faults = append(faults, Fault{Addr: addr, Err: err})
 	}
-	c.faults.Store(&byAddress)
-	switch {
-	case unknown != nil && (refusal == nil || refusal.Text == SealedText):
-		return true, unknown
-	case !slices.ContainsFunc(faults, func(err error) bool { return !errors.Is(err, cluster.ErrPin) }):
-		return true, faults[0] // every address belongs to another cluster
-	case refusal == nil && ctx.Err() != nil:
-		refusal = c.refusal.Load() // this round was cut short
+	c.faults.Store(&faults)
+
+	temporary, unknownToken := chooseRefusals(faults)
+	if unknownToken != nil && !fromUnsealedNode(temporary) {
+		return true, unknownToken
 	}
-	c.refusal.Store(refusal)
-	if refusal != nil {
-		return false, refusal // a refusal says more than the failed dials
+	if allOfAnotherCluster(faults) {
+		return true, faults[0].Err
 	}
-	return false, errors.Join(faults...)
+	if temporary == nil && ctx.Err() != nil {
+		temporary = c.refusal.Load() // this round was cut short
+	}
+	c.refusal.Store(temporary)
+	if temporary != nil {
+		return false, temporary // a refusal says more than the failed dials
+	}
+	var errs []error
+	for _, fault := range faults {
+		errs = append(errs, fault.Err)
+	}
+	return false, errors.Join(errs...)
+}
+
+// chooseRefusals returns two of the refusals among faults, each of which may be nil. unknownToken is the last from a
+// node that does not know the join token. temporary is one of the others: the first from an unsealed node, if any.
+func chooseRefusals(faults []Fault) (temporary, unknownToken *Refusal) {
+	for _, fault := range faults {
+		refusal, refused := errors.AsType[*Refusal](fault.Err)
+		if !refused {
+			continue
+		}
+		if refusal.Verdict == wire.BadToken {
+			unknownToken = refusal
+		} else if !fromUnsealedNode(temporary) {
+			temporary = refusal
+		}
+	}
+	return temporary, unknownToken
+}
+
+// fromUnsealedNode reports whether r, which may be nil, comes from a node that was able to check the join token.
+func fromUnsealedNode(r *Refusal) bool { return r != nil && r.Text != SealedText }
+
+// allOfAnotherCluster reports whether every address showed another CA than the one that the join token pins.
+func allOfAnotherCluster(faults []Fault) bool {
+	for _, fault := range faults {
+		if !errors.Is(fault.Err, cluster.ErrPin) {
+			return false
+		}
+	}
+	return true
 }
 
 // withoutDigits returns the text of err without digits, because times and ports differ at every try.
@@ -212,7 +251,14 @@ func (c *JoinClient) joinRequest(token *JoinToken) ([]byte, error) {
 
 // joinAt sends the join request to one node. done reports whether the answer is final.
 func (c *JoinClient) joinAt(ctx context.Context, token *JoinToken, addr string, request []byte) (done bool, err error) {
-	body, root, err := cluster.AnonymousClient{Addr: addr, Pin: token.Pin, Carrier: c.node.Carrier, Now: c.node.Now, Sign: token.Sign}.Ask(ctx, request)
+	client := cluster.AnonymousClient{
+		Addr:    addr,
+		Pin:     token.Pin,
+		Carrier: c.node.Carrier,
+		Now:     c.node.Now,
+		Sign:    token.Sign,
+	}
+	body, root, err := client.Ask(ctx, request)
 	if err != nil {
 		if errors.Is(err, cluster.ErrPin) { // not final, because an old address may belong to another cluster by now
 			return false, fmt.Errorf("the join token is of another cluster, or somebody is in between: %w", err)
@@ -247,11 +293,13 @@ func (c *JoinClient) saveJoin(reply *wire.EnterReply, addr string, shown *x509.C
 		return fmt.Errorf("join at %s: %w", addr, err)
 	}
 	err = c.node.Folder.Update(func(node *folder.Node) {
-		node.Cluster, node.Peers = folder.Cluster(reply.Cluster), c.peers([]string{addr}, reply.Peers)
+		node.Cluster = folder.Cluster(reply.Cluster)
+		node.Peers = c.peers([]string{addr}, reply.Peers)
 	})
 	if err != nil {
 		return err
 	}
-	c.node.Logger.Info("joined the cluster", "cluster", c.node.ClusterID.String(), "by", addr, "fingerprint", c.certs.Fingerprint(), "pending", reply.Pending)
+	c.node.Logger.Info("joined the cluster", "cluster", c.node.ClusterID.String(), "by", addr,
+		"fingerprint", c.certs.Fingerprint(), "pending", reply.Pending)
 	return nil
 }

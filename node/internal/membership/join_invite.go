@@ -16,7 +16,9 @@ import (
 
 // CreateJoinTokens creates count join tokens on behalf of the principal caller. Each lets one node join,
 // once, within ttl. The directory stores only a hash of each token's secret.
-func (s *JoinServer) CreateJoinTokens(ctx context.Context, caller string, ttl time.Duration, count int) ([]string, error) {
+func (s *JoinServer) CreateJoinTokens(
+	ctx context.Context, caller string, ttl time.Duration, count int,
+) ([]string, error) {
 	if err := s.checkReady(); err != nil {
 		return nil, err
 	}
@@ -38,12 +40,16 @@ func (s *JoinServer) CreateJoinTokens(ctx context.Context, caller string, ttl ti
 	return texts, nil
 }
 
-func (s *JoinServer) createJoinToken(ctx context.Context, token *JoinToken, caller string, now time.Time) (string, error) {
+// createJoinToken gives token a new ticket and secret, registers it in the directory, and returns its text.
+func (s *JoinServer) createJoinToken(
+	ctx context.Context, token *JoinToken, caller string, now time.Time,
+) (string, error) {
 	if _, err := io.ReadFull(rand.Reader, token.Ticket[:]); err != nil {
 		return "", fmt.Errorf("draw ticket: %w", err)
 	}
 	var ok bool
-	if token.Secret, ok = s.joinSecret(&token.Ticket); !ok {
+	token.Secret, ok = s.joinSecret(&token.Ticket)
+	if !ok {
 		return "", cloakroom.ErrSealed
 	}
 	text, err := token.Append(nil)
@@ -51,22 +57,26 @@ func (s *JoinServer) createJoinToken(ctx context.Context, token *JoinToken, call
 		return "", err
 	}
 	defer clear(text)
-	return string(text), s.node.Cluster.Order(ctx, &directory.Command{PutJoinToken: &directory.PutJoinToken{
-		Token: directory.JoinToken{Hash: securemem.SHA256(token.Secret[:]), Expires: token.Expires.UnixMilli(), By: caller}, At: now.UnixMilli()}})
+	record := directory.JoinToken{
+		Hash:    securemem.SHA256(token.Secret[:]),
+		Expires: token.Expires.UnixMilli(),
+		By:      caller,
+	}
+	put := &directory.PutJoinToken{Token: record, At: now.UnixMilli()}
+	if err := s.node.Cluster.Order(ctx, &directory.Command{PutJoinToken: put}); err != nil {
+		return "", err
+	}
+	return string(text), nil
 }
 
 // joinAddresses returns the cluster addresses to put into a join token: this node's, then other nodes'.
 func (s *JoinServer) joinAddresses() []string {
-	var points []string
-	if addr := s.node.Cluster.Addr(); addr != "" {
-		points = append(points, addr)
+	var addrs []string
+	if own := s.node.Cluster.Addr(); own != "" {
+		addrs = append(addrs, own)
 	}
-	for _, addr := range s.members.Addresses(s.node.Cluster.Directory().Nodes) {
-		if len(points) < MaxAddresses {
-			points = append(points, addr)
-		}
-	}
-	return points
+	addrs = append(addrs, s.members.Addresses(s.node.Cluster.Directory().Nodes)...)
+	return addrs[:min(len(addrs), MaxAddresses)]
 }
 
 // joinSecret derives the secret of the join token with that ticket. The directory knows the token by
@@ -91,11 +101,13 @@ func (s *JoinServer) Admit(ctx context.Context, caller, name, fingerprint string
 	if err != nil {
 		return cloakroom.Because(cloakroom.ErrMalformed, err.Error())
 	}
-	if info, there := s.node.Cluster.Directory().Node(name); there && info.Key == directory.Digest(key) && info.Active() && s.members.PingAddress(ctx, &info) {
+	info, there := s.node.Cluster.Directory().Node(name)
+	registered := there && info.Key == directory.Digest(key) && info.Active()
+	if registered && s.members.PingAddress(ctx, &info) {
 		return nil
 	}
-	err = s.node.Cluster.Order(ctx, &directory.Command{AdmitNode: &directory.AdmitNode{Name: name, Key: key, At: s.node.Cluster.Now().UnixMilli()}})
-	if err != nil {
+	admit := &directory.AdmitNode{Name: name, Key: key, At: s.node.Cluster.Now().UnixMilli()}
+	if err := s.node.Cluster.Order(ctx, &directory.Command{AdmitNode: admit}); err != nil {
 		return fmt.Errorf("admit node: %w", err)
 	}
 	s.node.Logger.Info("a node was admitted and may have the keys", "node", name, "by", caller)

@@ -34,21 +34,24 @@ func (s *JoinServer) Serve(ctx context.Context, from cluster.AnonymousCaller, re
 	}
 	var req wire.EnterRequest
 	defer func() { clear(req.Ticket[:]) }()
-	reply := wire.EnterReply{Verdict: wire.Unreadable, Text: "this version cannot read the request: are both of one release?"}
+	reply := refuseJoin(wire.Unreadable, "this version cannot read the request: are both of one release?")
 	if err := req.Decode(request); err == nil {
-		reply = s.decideJoin(ctx, &req, func(secret *[JoinSecretBytes]byte) bool { return JoinSigned(secret, from.Bound, request) })
+		signed := func(secret *[JoinSecretBytes]byte) bool { return JoinSigned(secret, from.Bound, request) }
+		reply = s.decideJoin(ctx, &req, signed)
 	}
 	s.Verdicts.Add(reply.Verdict)
 	if reply.Verdict == wire.NotNow {
 		return reply.Append(nil)
 	}
-	by, key := "", "" // the caller's name and key are untrusted unless the join was granted
-	if csr, err := readCSR(req.Certificate); reply.Verdict == wire.Granted && err == nil {
-		by, key = req.Node, cert.Fingerprint(cert.KeyDigest(csr))
+	var by, key string // the caller's name and key are untrusted unless the join was granted
+	csr, err := readCSR(req.Certificate)
+	if err == nil && reply.Verdict == wire.Granted {
+		by = req.Node
+		key = cert.Fingerprint(cert.KeyDigest(csr))
 	}
 	logged, err := AuditVerdict(ctx, s.node, by, "node-enter", key, reply.Verdict)
 	if err != nil {
-		reply = wire.EnterReply{Verdict: wire.NotNow, Text: "the audit log cannot be written"}
+		reply = refuseJoin(wire.NotNow, "the audit log cannot be written")
 	}
 	if logged {
 		s.logJoin(&req, &reply, from.Addr)
@@ -56,14 +59,21 @@ func (s *JoinServer) Serve(ctx context.Context, from cluster.AnonymousCaller, re
 	return reply.Append(nil)
 }
 
-// logJoin logs the answer to a request to join.
+// refuseJoin returns a reply that refuses a request to join.
+func refuseJoin(verdict wire.Verdict, text string) wire.EnterReply {
+	return wire.EnterReply{Verdict: verdict, Text: text}
+}
+
+// logJoin logs the answer to a request to join, unless it only asks the caller to try again.
 func (s *JoinServer) logJoin(req *wire.EnterRequest, reply *wire.EnterReply, from string) {
+	if reply.Verdict == wire.NotNow {
+		return
+	}
 	switch reply.Verdict {
 	case wire.Granted:
 		s.node.Logger.Info("a node has joined", "node", req.Node, "from", from, "pending", reply.Pending)
 	case wire.UsedToken:
 		s.node.Logger.Warn("a join token was used a second time: it may have been stolen", "from", from)
-	case wire.NotNow:
 	default:
 		s.node.Logger.Warn("a node was not let in", "from", from, "verdict", reply.Verdict.String())
 	}
@@ -71,25 +81,37 @@ func (s *JoinServer) logJoin(req *wire.EnterRequest, reply *wire.EnterReply, fro
 
 // decideJoin decides a request to join. signed reports whether the request was signed with a given secret.
 // Only the holder of a join token's secret learns the token's state.
-func (s *JoinServer) decideJoin(ctx context.Context, req *wire.EnterRequest, signed func(secret *[JoinSecretBytes]byte) bool) (reply wire.EnterReply) {
-	refuse := func(v wire.Verdict, text string) wire.EnterReply { return wire.EnterReply{Verdict: v, Text: text} }
+func (s *JoinServer) decideJoin(
+	ctx context.Context, req *wire.EnterRequest, signed func(secret *[JoinSecretBytes]byte) bool,
+) wire.EnterReply {
 	secret, ok := s.joinSecret(&req.Ticket)
 	defer clear(secret[:])
 	if !ok || s.node.Cluster.Directory().Epoch == 0 {
-		return refuse(wire.NotNow, SealedText)
+		return refuseJoin(wire.NotNow, SealedText)
 	}
 	hash := directory.Digest(securemem.SHA256(secret[:]))
 	if !signed(&secret) || !s.knowsToken(ctx, hash) {
-		return refuse(wire.BadToken, "the join token is not known: it is of another cluster, or ended long ago. Make a new one with 'cloakroom join-token create'")
+		return refuseJoin(wire.BadToken, "the join token is not known: it is of another cluster, or ended long ago. "+
+			"Make a new one with 'cloakroom join-token create'")
 	}
-	verdict, text, info := s.register(ctx, hash, req)
-	if verdict == wire.Granted {
-		reply, verdict, text = s.certifyNew(info, req)
+	if err := s.checkSettings(req); err != nil {
+		return refuseJoin(wire.Differs, err.Error())
 	}
-	if verdict != wire.Granted {
-		return refuse(verdict, text)
+	csr, err := readCSR(req.Certificate)
+	if err != nil || cert.CheckNode(req.Node) != nil {
+		return refuseJoin(wire.Unreadable, "the request for a certificate is malformed, or its signature is wrong")
 	}
-	return reply
+	newcomer := directory.NodeInfo{
+		Name:    req.Node,
+		Address: req.Address,
+		Zone:    req.Zone,
+		API:     req.API,
+		Key:     directory.Digest(cert.KeyDigest(csr)),
+	}
+	if verdict, text := s.register(ctx, hash, &newcomer); verdict != wire.Granted {
+		return refuseJoin(verdict, text)
+	}
+	return s.certifyNew(s.asRegistered(newcomer), csr)
 }
 
 // tokenWait is how long an unknown join token may take to reach this node's view of the directory.
@@ -110,70 +132,80 @@ func (s *JoinServer) knowsToken(ctx context.Context, hash directory.Digest) bool
 }
 
 // register consumes the join token and registers the node, atomically.
-func (s *JoinServer) register(ctx context.Context, hash directory.Digest, req *wire.EnterRequest) (wire.Verdict, string, directory.NodeInfo) {
-	var none directory.NodeInfo
-	if text := s.disagrees(req); text != "" {
-		return wire.Differs, text, none
-	}
-	csr, err := readCSR(req.Certificate)
-	if err != nil || cert.CheckNode(req.Node) != nil {
-		return wire.Unreadable, "the request for a certificate is malformed, or its signature is wrong", none
-	}
-	info := directory.NodeInfo{Name: req.Node, Address: req.Address, Zone: req.Zone, API: req.API, Key: directory.Digest(cert.KeyDigest(csr))}
+func (s *JoinServer) register(
+	ctx context.Context, hash directory.Digest, newcomer *directory.NodeInfo,
+) (wire.Verdict, string) {
 	view := s.node.Cluster.Directory()
-	if was, known := view.NodeWithKey(info.Key); known && was.State == directory.Removed && LeftOut(view, &was) {
-		return wire.Taken, LeftOutText, none // an earlier release would use up the join token, and then exit
+	was, known := view.NodeWithKey(newcomer.Key)
+	if known && was.State == directory.Removed && LeftOut(view, &was) {
+		return wire.Taken, LeftOutText // an earlier release would use up the join token, and then exit
 	}
-	holder, taken := s.holderOf(hash, &info)
+	holder, taken := s.holderOf(hash, newcomer)
 	if taken {
-		if verdict, text := s.mayReplace(ctx, &holder, &info); verdict != wire.Granted {
-			return verdict, text, none
+		if verdict, text := s.mayReplace(ctx, &holder, newcomer); verdict != wire.Granted {
+			return verdict, text
 		}
 	}
-	use := &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: hash, At: s.node.Cluster.Now().UnixMilli(), Node: info}}
+	const unavailable = "the directory cannot be changed now"
+	now := s.node.Cluster.Now().UnixMilli()
+	use := &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: hash, At: now, Node: *newcomer}}
 	result, err := s.node.Cluster.ProposeDirectory(ctx, use)
-	if err == nil && taken && result.Code == directory.Conflict { // the conflict shows that the leader has accepted the join token
-		if err = s.replace(ctx, &holder, &info); err == nil {
-			result, err = s.node.Cluster.ProposeDirectory(ctx, use)
+	if err != nil {
+		return wire.NotNow, unavailable
+	}
+	if taken && result.Code == directory.Conflict { // the conflict shows that the leader has accepted the join token
+		if err := s.replace(ctx, &holder, newcomer); err != nil {
+			return wire.NotNow, unavailable
+		}
+		result, err = s.node.Cluster.ProposeDirectory(ctx, use)
+		if err != nil {
+			return wire.NotNow, unavailable
 		}
 	}
-	if err != nil {
-		return wire.NotNow, "the directory cannot be changed now", none
-	}
+	return s.verdictOf(result, newcomer)
+}
+
+// verdictOf translates the result of a [directory.UseJoinToken] to the verdict and text for the newcomer.
+func (s *JoinServer) verdictOf(result directory.Result, newcomer *directory.NodeInfo) (wire.Verdict, string) {
 	switch result.Code {
 	case directory.Done, directory.Already:
-		view = s.node.Cluster.Directory()
-		if registered, there := view.Node(req.Node); there && registered.Key == info.Key && registered.State != directory.Removed {
-			return wire.Granted, "", registered
-		}
-		if !view.Settings.SinglePerson { // this node's view does not have the new node yet
-			info.State = directory.Pending
-		}
-		return wire.Granted, "", info
+		return wire.Granted, ""
 	case directory.Used:
-		return wire.UsedToken, result.Detail + ", and each lets in one node", none
+		return wire.UsedToken, result.Detail + ", and each lets in one node"
 	case directory.Expired:
-		return wire.OldToken, result.Detail + ". Make a new one with 'cloakroom join-token create'", none
+		return wire.OldToken, result.Detail + ". Make a new one with 'cloakroom join-token create'"
 	case directory.Conflict, directory.Exhausted:
-		if there, known := s.node.Cluster.Directory().Node(req.Node); known && there.Joined() && there.Key != info.Key {
-			return wire.NotNow, "another node has just taken the name", none
+		holder, known := s.node.Cluster.Directory().Node(newcomer.Name)
+		if known && holder.Joined() && holder.Key != newcomer.Key {
+			return wire.NotNow, "another node has just taken the name"
 		}
-		return wire.Taken, result.Detail, none
+		return wire.Taken, result.Detail
 	case directory.NotFound:
-		return wire.BadToken, result.Detail, none
+		return wire.BadToken, result.Detail
 	default:
-		return wire.Unreadable, result.Detail, none
+		return wire.Unreadable, result.Detail
 	}
 }
 
-// disagrees describes how the settings in a join request differ from the cluster's, or returns "".
-func (s *JoinServer) disagrees(req *wire.EnterRequest) string {
+// asRegistered returns the directory's record of a node that was just registered. If this node's view does not have
+// the record yet, it returns newcomer in the state that the directory gives a new node.
+func (s *JoinServer) asRegistered(newcomer directory.NodeInfo) directory.NodeInfo {
 	view := s.node.Cluster.Directory()
-	here := JoinSettings{Shards: int(req.Shards), Replication: int(req.Replication), RecoveryMode: req.RecoveryMode}
-	if err := here.Against(len(view.Shards), &view.Settings); err != nil {
-		return err.Error()
+	registered, there := view.Node(newcomer.Name)
+	if there && registered.Key == newcomer.Key && registered.State != directory.Removed {
+		return registered
 	}
-	return ""
+	if !view.Settings.SinglePerson {
+		newcomer.State = directory.Pending
+	}
+	return newcomer
+}
+
+// checkSettings returns an error if the settings in a join request differ from the cluster's.
+func (s *JoinServer) checkSettings(req *wire.EnterRequest) error {
+	view := s.node.Cluster.Directory()
+	asked := JoinSettings{Shards: int(req.Shards), Replication: int(req.Replication), RecoveryMode: req.RecoveryMode}
+	return asked.Against(len(view.Shards), &view.Settings)
 }
 
 // readCSR parses a certificate request and verifies that its sender has the private key. It returns
@@ -190,17 +222,18 @@ func readCSR(der []byte) (*x509.Certificate, error) {
 }
 
 // certifyNew signs a certificate for a newly registered node, and returns the reply to its join request.
-func (s *JoinServer) certifyNew(info directory.NodeInfo, req *wire.EnterRequest) (wire.EnterReply, wire.Verdict, string) {
-	csr, err := readCSR(req.Certificate)
-	if err != nil {
-		return wire.EnterReply{}, wire.Unreadable, "the request for a certificate is malformed"
-	}
+func (s *JoinServer) certifyNew(info directory.NodeInfo, csr *x509.Certificate) wire.EnterReply {
 	leaf, root, err := s.certs.Issue(&info, csr.RawSubjectPublicKeyInfo)
 	if err != nil {
 		s.node.Logger.Error("cannot sign a certificate", "node", info.Name, "error", err)
-		return wire.EnterReply{}, wire.NotNow, "the certificate could not be signed"
+		return refuseJoin(wire.NotNow, "the certificate could not be signed")
 	}
-	peers := s.joinAddresses()
-	return wire.EnterReply{Verdict: wire.Granted, Cluster: s.node.ClusterID, Pending: info.State == directory.Pending,
-		Certificate: leaf, Root: root, Peers: peers}, wire.Granted, ""
+	return wire.EnterReply{
+		Verdict:     wire.Granted,
+		Cluster:     s.node.ClusterID,
+		Pending:     info.State == directory.Pending,
+		Certificate: leaf,
+		Root:        root,
+		Peers:       s.joinAddresses(),
+	}
 }

@@ -18,16 +18,17 @@ type JoinSettings struct {
 // Against returns an error that lists each specified setting that differs from the cluster's.
 func (s JoinSettings) Against(shards int, all *directory.Settings) error {
 	var faults []error
-	hold := func(name string, here, there any, given bool) {
-		if given && here != there {
-			faults = append(faults, fmt.Errorf("%s is %v in the node's file and %v in the cluster: take it out of the file, or say %v",
-				name, here, there, there))
+	compare := func(name string, inFile, inCluster any, given bool) {
+		if given && inFile != inCluster {
+			faults = append(faults, fmt.Errorf(
+				"%s is %v in the node's file and %v in the cluster: take it out of the file, or say %v",
+				name, inFile, inCluster, inCluster))
 		}
 	}
-	hold("cluster.shards", s.Shards, shards, s.Shards != 0)
-	hold("cluster.replication", s.Replication, all.Replication, s.Replication != 0)
-	hold("recovery.mode", s.RecoveryMode, all.RecoveryMode, s.RecoveryMode != "")
-	hold("cluster.dead_after", s.DeadAfter, all.DeadAfter(), s.DeadAfter != 0)
-	hold("cluster.handover_window", s.Handover, all.Handover(), s.Handover != 0)
+	compare("cluster.shards", s.Shards, shards, s.Shards != 0)
+	compare("cluster.replication", s.Replication, all.Replication, s.Replication != 0)
+	compare("recovery.mode", s.RecoveryMode, all.RecoveryMode, s.RecoveryMode != "")
+	compare("cluster.dead_after", s.DeadAfter, all.DeadAfter(), s.DeadAfter != 0)
+	compare("cluster.handover_window", s.Handover, all.Handover(), s.Handover != 0)
 	return errors.Join(faults...)
 }

@@ -59,7 +59,8 @@ type JoinToken struct {
 
 var (
 	// ErrToken is returned by [ParseJoinToken] for a text that is not a join token.
-	ErrToken = errors.New("not a join token, or a damaged one: give the whole line that 'cloakroom join-token create' printed")
+	ErrToken = errors.New(
+		"not a join token, or a damaged one: give the whole line that 'cloakroom join-token create' printed")
 
 	encoding = base64.RawURLEncoding.Strict()
 )
@@ -71,14 +72,18 @@ func (t *JoinToken) Append(dst []byte) ([]byte, error) {
 	}
 	raw := make([]byte, 0, MaxTokenText)
 	defer func() { clear(raw[:cap(raw)]) }()
-	raw = append(append(raw, t.Cluster[:]...), t.Pin[:]...)
+	raw = append(raw, t.Cluster[:]...)
+	raw = append(raw, t.Pin[:]...)
 	raw = binary.BigEndian.AppendUint64(raw, uint64(t.Expires.Unix()))
-	raw = append(append(append(raw, t.Ticket[:]...), t.Secret[:]...), byte(len(t.Addresses)))
+	raw = append(raw, t.Ticket[:]...)
+	raw = append(raw, t.Secret[:]...)
+	raw = append(raw, byte(len(t.Addresses)))
 	for _, addr := range t.Addresses {
 		if addr == "" || len(addr) > maxAddress {
 			return dst, fmt.Errorf("encode join token: an address of %d bytes", len(addr))
 		}
-		raw = append(binary.BigEndian.AppendUint16(raw, uint16(len(addr))), addr...)
+		raw = binary.BigEndian.AppendUint16(raw, uint16(len(addr)))
+		raw = append(raw, addr...)
 	}
 	sum := securemem.SHA256(raw)
 	raw = append(raw, sum[:tokenCheck]...)
@@ -99,11 +104,17 @@ func ParseJoinToken(text []byte) (*JoinToken, error) {
 	if err != nil || n < tokenHead+tokenCheck || encoding.EncodedLen(n) != len(coded) { // Decode skips line breaks
 		return nil, ErrToken
 	}
-	body, check := raw[:n-tokenCheck], raw[n-tokenCheck:n]
+	body := raw[:n-tokenCheck]
+	check := raw[n-tokenCheck : n]
 	if sum := securemem.SHA256(body); !bytes.Equal(sum[:tokenCheck], check) {
 		return nil, ErrToken
 	}
-	t := &JoinToken{Cluster: [16]byte(body), Pin: [32]byte(body[16:]), Ticket: [JoinSecretBytes]byte(body[56:]), Secret: [JoinSecretBytes]byte(body[88:])}
+	t := &JoinToken{
+		Cluster: [16]byte(body),
+		Pin:     [32]byte(body[16:]),
+		Ticket:  [JoinSecretBytes]byte(body[56:]),
+		Secret:  [JoinSecretBytes]byte(body[88:]),
+	}
 	expires := int64(binary.BigEndian.Uint64(body[48:]))
 	t.Expires = time.Unix(expires, 0)
 	if expires < 0 {
@@ -115,6 +126,7 @@ func ParseJoinToken(text []byte) (*JoinToken, error) {
 	return t, nil
 }
 
+// parseAddresses reads count addresses, each after its length. They must fill rest exactly.
 func parseAddresses(count int, rest []byte) ([]string, error) {
 	if count < 1 || count > MaxAddresses {
 		return nil, ErrToken
@@ -125,10 +137,12 @@ func parseAddresses(count int, rest []byte) ([]string, error) {
 			return nil, ErrToken
 		}
 		n := int(binary.BigEndian.Uint16(rest))
-		if rest = rest[2:]; n == 0 || n > maxAddress || n > len(rest) {
+		rest = rest[2:]
+		if n == 0 || n > maxAddress || n > len(rest) {
 			return nil, ErrToken
 		}
-		addresses[i], rest = string(rest[:n]), rest[n:]
+		addresses[i] = string(rest[:n])
+		rest = rest[n:]
 	}
 	if len(rest) > 0 {
 		return nil, ErrToken
@@ -165,6 +179,7 @@ func JoinSigned(secret *[JoinSecretBytes]byte, bound [32]byte, request []byte) b
 	return subtle.ConstantTimeCompare(proof[:], request[len(request)-len(proof):]) == 1
 }
 
+// requestProof returns the proof that [JoinToken.Sign] describes.
 func requestProof(secret *[JoinSecretBytes]byte, bound [32]byte, request []byte) (proof [JoinSecretBytes]byte) {
 	securemem.Do(func() {
 		mac := hmac.New(sha256.New, secret[:]) // wiped: by the next garbage collection
