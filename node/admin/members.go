@@ -49,25 +49,41 @@ func (s *Service) Nodes(ctx context.Context) ([]sysapi.Node, error) {
 			MemoryFree:  c.MemoryFree,
 			MemoryLow:   c.MemoryLow,
 			Machine:     (*sysapi.Machine)(states[info.Name].Machine),
+
+			MemoryRoom:        c.MemoryRoom,
+			MemoryReclaimable: c.MemoryReclaimable,
+			AsksFrom:          s.cfg.Book.AsksFrom(info),
+			MoveNeeds:         s.cfg.Book.MoveNeeds(info),
 		}
-		node.MemoryRoom, node.MemoryReclaimable = c.MemoryRoom, c.MemoryReclaimable
-		node.AsksFrom, node.MoveNeeds = s.cfg.Book.AsksFrom(info), s.cfg.Book.MoveNeeds(info)
 		if info.State == directory.Draining {
-			status, err := s.cluster.DrainStatus(info.Name)
+			drain, err := s.continueDrain(ctx, info)
 			if err != nil {
 				return nil, err
 			}
-			node.Drain = drainOf(&status)
-			if status.Done && info.Emptying() && status.Replicas == 0 {
-				node.Drain.Audit = s.trail.HandOver(ctx, info.Name, auditCopyTime)
-			}
-			if node.Drain.Audit.State == sysapi.HandOverCopying {
-				node.Drain.Done, node.Drain.Detail = false, "its audit log is being copied to "+node.Drain.Audit.To
-			}
+			node.Drain = drain
 		}
 		list = append(list, node)
 	}
 	return list, nil
+}
+
+// continueDrain returns the progress of a draining node. Once the node holds no replicas, each call copies a part of
+// its audit log to another node, and the drain is not done while that copying goes on.
+func (s *Service) continueDrain(ctx context.Context, info *directory.NodeInfo) (*sysapi.Drain, error) {
+	status, err := s.cluster.DrainStatus(info.Name)
+	if err != nil {
+		return nil, err
+	}
+	drain := drainOf(&status)
+	emptied := status.Done && info.Emptying() && status.Replicas == 0
+	if emptied {
+		drain.Audit = s.trail.HandOver(ctx, info.Name, auditCopyTime)
+	}
+	if drain.Audit.State == sysapi.HandOverCopying {
+		drain.Done = false
+		drain.Detail = "its audit log is being copied to " + drain.Audit.To
+	}
+	return drain, nil
 }
 
 // keyFingerprint formats the digest of a node's TLS key as a fingerprint. It returns "" for a zero digest.
@@ -80,7 +96,13 @@ func keyFingerprint(key directory.Digest) string {
 
 // drainOf converts the progress of a drain to the document for operators.
 func drainOf(s *cluster.DrainStatus) *sysapi.Drain {
-	d := &sysapi.Drain{LeadersOnly: s.LeadersOnly, Done: s.Done, Left: s.Replicas, Nowhere: len(s.Stuck) > 0, Shortage: shortageOf(&s.Shortage, s.Remedy)}
+	d := &sysapi.Drain{
+		LeadersOnly: s.LeadersOnly,
+		Done:        s.Done,
+		Left:        s.Replicas,
+		Nowhere:     len(s.Stuck) > 0,
+		Shortage:    shortageOf(&s.Shortage, s.Remedy),
+	}
 	switch {
 	case s.LeadersOnly:
 		d.Left = s.Leads
@@ -104,14 +126,18 @@ func (s *Service) Drain(ctx context.Context, caller, name string, leadersOnly, c
 
 // Remove removes a drained node from the cluster, or with dead a node that will not come back.
 func (s *Service) Remove(ctx context.Context, caller, name string, dead bool) error {
-	if !dead && s.cluster.Directory().Holds(name) == 0 {
-		if s.trail.HandOver(ctx, name, auditCopyTime).State == sysapi.HandOverCopying {
-			return cloakroom.Because(cloakroom.ErrUnavailable, "its audit log is still being copied: 'cloakroom nodes drain "+name+"' waits for that")
+	drained := !dead && s.cluster.Directory().Holds(name) == 0
+	if drained {
+		handOver := s.trail.HandOver(ctx, name, auditCopyTime)
+		if handOver.State == sysapi.HandOverCopying {
+			return cloakroom.Because(cloakroom.ErrUnavailable,
+				"its audit log is still being copied: 'cloakroom nodes drain "+name+"' waits for that")
 		}
 		if err := s.cluster.Retire(ctx, name); err != nil {
 			return fmt.Errorf("remove %s: %w", name, err)
 		}
-		s.trail.HandOver(ctx, name, auditCopyTime) // a node of an earlier release does not send its last entries by itself
+		// Copy once more, because a node of an earlier release does not send its last entries by itself.
+		s.trail.HandOver(ctx, name, auditCopyTime)
 	}
 	return s.cluster.Remove(ctx, name, dead)
 }

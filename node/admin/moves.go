@@ -12,8 +12,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// Moves accepts new addresses for nodes. It has its own checks of callers, because nodes whose addresses have changed cannot
-// reach each other, so there may be no majority to confirm the callers' rights.
+// Moves accepts new addresses for nodes. It has its own checks of callers, because nodes whose addresses have changed
+// cannot reach each other, so there may be no majority to confirm the callers' rights.
 type Moves struct{ *Gate }
 
 // stranded reports whether this node was unsealed and has not found its cluster since. It then knows the
@@ -36,7 +36,8 @@ func (m Moves) Authenticate(token []byte) (string, error) {
 func (g *Gate) authenticateFromDisk(token []byte) (string, error) {
 	view := g.cfg.Cluster.Known()
 	if view.Epoch == 0 {
-		return "", cloakroom.Because(cloakroom.ErrStarting, "this node has not read the directory from its disk: try again, or unseal another node")
+		return "", cloakroom.Because(cloakroom.ErrStarting,
+			"this node has not read the directory from its disk: try again, or unseal another node")
 	}
 	sum := securemem.SHA256(token)
 	credential := g.cfg.Service().subjects.CredentialOf(sum)
@@ -58,19 +59,26 @@ func (m Moves) Allow(call *operator.Call) error {
 
 // SetAddresses records the caller's consent to new addresses. One caller counts as both operator and
 // custodian only in a single-person cluster.
-func (m Moves) SetAddresses(ctx context.Context, call operator.Call, addresses map[string]string) ([]sysapi.Move, error) {
-	view, caller := m.cfg.Cluster.Known(), call.Caller
-	var by membership.Consent
-	switch {
-	case view.Settings.SinglePerson:
-		by.Operator, by.Custodian = caller, caller
-	case m.granted(&operator.Call{Caller: caller, Any: []operator.Action{operator.Custody}}, view) == nil:
-		by.Custodian = caller
-	default:
-		by.Operator = caller
-	}
-	return m.cfg.Book.SetAddresses(by, addresses, func(name string) error {
+func (m Moves) SetAddresses(
+	ctx context.Context, call operator.Call, addresses map[string]string,
+) ([]sysapi.Move, error) {
+	audit := func(name string) error {
 		call.Target = name + "=" + addresses[name]
 		return m.Record(ctx, &call, "intent")
-	})
+	}
+	return m.cfg.Book.SetAddresses(m.consentOf(call.Caller), addresses, audit)
+}
+
+// consentOf returns the roles in which the caller consents: as operator, as custodian, or both.
+func (m Moves) consentOf(caller string) membership.Consent {
+	view := m.cfg.Cluster.Known()
+	if view.Settings.SinglePerson {
+		return membership.Consent{Operator: caller, Custodian: caller}
+	}
+	custody := &operator.Call{Caller: caller, Any: []operator.Action{operator.Custody}}
+	isCustodian := m.granted(custody, view) == nil
+	if isCustodian {
+		return membership.Consent{Custodian: caller}
+	}
+	return membership.Consent{Operator: caller}
 }

@@ -16,15 +16,17 @@ import (
 // SafeToStop reports whether the cluster can go on without a node, and if not, why. Another node counts
 // only if it serves requests and can write.
 func (s *Service) SafeToStop(ctx context.Context, name string) (safe bool, reasons []string, err error) {
-	if safe, reasons, err = s.keepsMajorities(ctx, name); !safe {
+	safe, reasons, err = s.keepsMajorities(ctx, name)
+	if !safe {
 		return false, reasons, err
 	}
 	own := faultOf(s.cluster.Readiness(ctx, name))
 	for _, other := range coVoters(s.cluster.Directory(), name) {
 		fault := faultOf(s.cluster.Readiness(ctx, other.Name))
-		// Disks of equal size fill up at the same time, and a repair may need a stop. So a node with the same disk fault as this
-		// one does not block the stop. Otherwise neither could ever be repaired.
-		if fault.none() || fault == own && fault.onDisk() {
+		// Disks of equal size fill up at the same time, and a repair may need a stop. So a node with the same disk
+		// fault as this one does not block the stop. Otherwise neither could ever be repaired.
+		sameDiskFault := fault == own && fault.onDisk()
+		if fault.none() || sameDiskFault {
 			continue
 		}
 		reasons = append(reasons, other.Name+" "+fault.String())
@@ -90,14 +92,18 @@ func (s *Service) keepsMajorities(ctx context.Context, name string) (safe bool, 
 // coVoters returns the other nodes that vote in a group in which the named node votes.
 func coVoters(view *directory.View, name string) (nodes []directory.NodeInfo) {
 	found := make(map[string]bool)
+	votes := func(r directory.ReplicaInfo) bool { return r.State == directory.Voter && view.LogSurvives(&r) }
+	isOwnVoter := func(r directory.ReplicaInfo) bool { return r.Node == name && votes(r) }
 	for g := range view.Groups() {
 		group, _ := view.Group(g)
-		votes := func(r directory.ReplicaInfo) bool { return r.State == directory.Voter && view.LogSurvives(&r) }
-		if !slices.ContainsFunc(group.Replicas, func(r directory.ReplicaInfo) bool { return r.Node == name && votes(r) }) {
+		if !slices.ContainsFunc(group.Replicas, isOwnVoter) {
 			continue
 		}
 		for _, r := range group.Replicas {
-			if info, there := view.Node(r.Node); there && r.Node != name && votes(r) && !found[r.Node] {
+			if r.Node == name || !votes(r) || found[r.Node] {
+				continue
+			}
+			if info, there := view.Node(r.Node); there {
 				found[r.Node] = true
 				nodes = append(nodes, info)
 			}
@@ -145,23 +151,34 @@ func (s *Service) AwaitOthers(ctx context.Context) (reasons []string) {
 		if safe || err != nil {
 			return nil
 		}
-		timeout := time.Duration(0)
-		if s.cluster.Repairing() {
-			timeout = repairTimeout
-		} else if len(s.monitor.unreachable()) > 0 || len(s.monitor.vanished(ctx)) > 0 {
-			timeout = unreachableTimeout // a node heard a moment ago may be restarting
-		} else if s.othersOnlyNeedToCatchUp() {
-			timeout = unreachableTimeout
+		timeout := s.stopTimeout(ctx)
+		if s.cfg.Uptime()-begun >= timeout {
+			return reasons
 		}
-		if s.cfg.Uptime()-begun >= timeout || wait.For(ctx, 20*time.Millisecond) != nil {
+		if err := wait.For(ctx, 20*time.Millisecond); err != nil {
 			return reasons
 		}
 	}
+}
+
+// stopTimeout returns how long this node, which is still needed, should wait in all before it stops. It returns 0 if
+// waiting cannot help.
+func (s *Service) stopTimeout(ctx context.Context) time.Duration {
+	switch {
+	case s.cluster.Repairing():
+		return repairTimeout
+	case len(s.monitor.unreachable()) > 0 || len(s.monitor.vanished(ctx)) > 0:
+		return unreachableTimeout // a node heard a moment ago may be restarting
+	case s.othersOnlyNeedToCatchUp():
+		return unreachableTimeout
+	}
+	return 0
 }
 
 // othersOnlyNeedToCatchUp reports whether enough other voters are up and none is restarting.
 // If this node is still needed then, the only cause is that their logs lag.
 func (s *Service) othersOnlyNeedToCatchUp() bool {
 	enough, _ := s.cluster.CanStop(s.cfg.Name)
-	return enough && !slices.ContainsFunc(s.cluster.Directory().Nodes, func(n directory.NodeInfo) bool { return s.cluster.ExpectedBack(n.Name) })
+	restarting := func(n directory.NodeInfo) bool { return s.cluster.ExpectedBack(n.Name) }
+	return enough && !slices.ContainsFunc(s.cluster.Directory().Nodes, restarting)
 }
