@@ -17,11 +17,30 @@ import (
 	"cloakroom/node"
 )
 
+// joinTokenOptions holds the flags of `join-token create`.
+type joinTokenOptions struct {
+	ttl         time.Duration
+	count       int
+	out         string
+	ifNotExists bool
+}
+
+func (o *joinTokenOptions) toStdout() bool { return o.out == "" || o.out == "-" }
+
+// fileNames returns the name of the file for each token.
+func (o *joinTokenOptions) fileNames() (names []string) {
+	if o.count == 1 {
+		return []string{o.out}
+	}
+	const tooMany = 100 // enough files: the server refuses to create this many tokens or more
+	for i := range min(o.count, tooMany) {
+		names = append(names, fmt.Sprintf("%s.%d", o.out, i+1))
+	}
+	return names
+}
+
 func joinTokenCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	var ttl time.Duration
-	var count int
-	var out string
-	var ifNotExists bool
+	var opts joinTokenOptions
 	create := &cobra.Command{
 		Use:   "create",
 		Short: "Make tokens with which nodes join the cluster",
@@ -38,30 +57,40 @@ With --if-not-exists, a file stays as it is if its token is unused and has at le
 half of --ttl left. Any other token of this cluster is replaced by a new one.`,
 		Args: cobra.NoArgs,
 		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client, _ []string) error {
-			if ifNotExists && (out == "" || cli.IsPipe(out)) {
-				return cli.Usagef("--if-not-exists needs --out FILE")
-			}
-			if out == "" || out == "-" {
-				tokens, err := server.CreateJoinTokens(ctx, ttl, count)
-				if err != nil {
-					return err
-				}
-				return printTokens(env, tokens)
-			}
-			return writeJoinTokens(ctx, env, server, ttl, count, out, ifNotExists)
+			return createJoinTokens(ctx, env, server, opts)
 		}),
 	}
 	flags := create.Flags()
 	create.PostRun = func(*cobra.Command, []string) {
-		if !flags.Changed("ttl") && (env.JSON || out == "" || out == "-") { // otherwise the output says it
-			fmt.Fprintf(env.Err, "Note: a new join token expires after %v. --ttl sets another time.\n", ttl)
+		outputShowsTTL := !env.JSON && !opts.toStdout()
+		if !flags.Changed("ttl") && !outputShowsTTL {
+			fmt.Fprintf(env.Err, "Note: a new join token expires after %v. --ttl sets another time.\n", opts.ttl)
 		}
 	}
-	flags.DurationVar(&ttl, "ttl", time.Hour, "how long a token is valid, from 1m to 168h")
-	flags.IntVar(&count, "count", 1, "number of tokens, one for each node")
-	flags.StringVar(&out, "out", "", "file to write the token to; it must not exist yet")
-	flags.BoolVar(&ifNotExists, "if-not-exists", false, "keep the files of --out whose tokens are still usable, and write the others")
-	return connect.UseOperatorPort(cli.Group(&cobra.Command{Use: "join-token", Short: "Make tokens with which nodes join a cluster"}, env.JSONFlag(create)))
+	flags.DurationVar(&opts.ttl, "ttl", time.Hour, "how long a token is valid, from 1m to 168h")
+	flags.IntVar(&opts.count, "count", 1, "number of tokens, one for each node")
+	flags.StringVar(&opts.out, "out", "", "file to write the token to; it must not exist yet")
+	flags.BoolVar(&opts.ifNotExists, "if-not-exists", false,
+		"keep the files of --out whose tokens are still usable, and write the others")
+	parent := &cobra.Command{Use: "join-token", Short: "Make tokens with which nodes join a cluster"}
+	return connect.UseOperatorPort(cli.Group(parent, env.JSONFlag(create)))
+}
+
+// createJoinTokens creates join tokens, and prints them or writes them to files.
+func createJoinTokens(ctx context.Context, env *cli.Env, server *client.Client, opts joinTokenOptions) error {
+	if opts.ifNotExists {
+		if opts.out == "" || cli.IsPipe(opts.out) {
+			return cli.Usagef("--if-not-exists needs --out FILE")
+		}
+	}
+	if !opts.toStdout() {
+		return writeJoinTokens(ctx, env, server, opts)
+	}
+	tokens, err := server.CreateJoinTokens(ctx, opts.ttl, opts.count)
+	if err != nil {
+		return err
+	}
+	return printTokens(env, tokens)
 }
 
 func printTokens(env *cli.Env, tokens [][]byte) error {
@@ -74,23 +103,18 @@ func printTokens(env *cli.Env, tokens [][]byte) error {
 
 // writeJoinTokens creates join tokens and writes each to a file. It opens the files first, so that
 // a wrong path wastes no token.
-func writeJoinTokens(ctx context.Context, env *cli.Env, server *client.Client, ttl time.Duration, count int, out string, ifNotExists bool) error {
-	const tooMany = 100 // enough files: the server refuses to create this many tokens or more
-	var names, kept, written []string
+func writeJoinTokens(ctx context.Context, env *cli.Env, server *client.Client, opts joinTokenOptions) error {
+	names := opts.fileNames()
+	var kept, written []string
 	var files []*wholefile.File
-	for i := range min(count, tooMany) {
-		name := out
-		if count > 1 {
-			name = fmt.Sprintf("%s.%d", out, i+1)
-		}
-		names = append(names, name)
+	for _, name := range names {
 		create := env.CreateOut
-		if _, err := os.Stat(name); err == nil && ifNotExists {
+		if _, err := os.Stat(name); err == nil && opts.ifNotExists {
 			left, err := joinTokenTimeLeft(ctx, env, server, name)
 			if err != nil {
 				return fmt.Errorf("check %s: %w", name, err)
 			}
-			if left > 0 && left >= ttl/2 {
+			if left > 0 && left >= opts.ttl/2 {
 				kept = append(kept, fmt.Sprintf("%s: kept, still good for %s\n", name, left))
 				continue
 			}
@@ -101,20 +125,22 @@ func writeJoinTokens(ctx context.Context, env *cli.Env, server *client.Client, t
 			return fmt.Errorf("%w (no token was made: name another file)", err)
 		}
 		defer file.Discard()
-		written, files = append(written, name), append(files, file)
+		written = append(written, name)
+		files = append(files, file)
 	}
 	report := strings.Join(kept, "")
 	if len(files) > 0 || len(kept) == 0 { // call the server even for a count of 0, so that it refuses that count
-		tokens, err := server.CreateJoinTokens(ctx, ttl, len(files))
+		tokens, err := server.CreateJoinTokens(ctx, opts.ttl, len(files))
 		if err != nil {
 			return err
 		}
 		for i, token := range tokens[:min(len(tokens), len(files))] {
 			if err := files[i].CommitWith(token, []byte("\n")); err != nil {
-				return fmt.Errorf("only the first %d of %d join tokens are written, and the others expire unused: %w", i, len(files), err)
+				return fmt.Errorf("only the first %d of %d join tokens are written, and the others expire unused: %w",
+					i, len(files), err)
 			}
 		}
-		report += fmt.Sprintf("%s: good for one node each, for %s\n", strings.Join(written, ", "), ttl)
+		report += fmt.Sprintf("%s: good for one node each, for %s\n", strings.Join(written, ", "), opts.ttl)
 	}
 	if env.JSON {
 		return cli.PrintJSON(env.Out, map[string][]string{"files": names})

@@ -30,7 +30,8 @@ func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
 
 // nodesCommand returns the commands that manage the nodes of a cluster.
 func nodesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	return connect.UseOperatorPort(cli.Group(&cobra.Command{Use: "nodes", Short: "List, admit, drain and remove the nodes of a cluster"},
+	parent := &cobra.Command{Use: "nodes", Short: "List, admit, drain and remove the nodes of a cluster"}
+	return connect.UseOperatorPort(cli.Group(parent,
 		nodesListCommand(env, dialer),
 		nodesAdmitCommand(env, dialer),
 		nodesSetAddressCommand(env, dialer),
@@ -64,15 +65,21 @@ func printNodeList(env *cli.Env, list []client.Node) error {
 		}
 		return cli.PrintJSON(env.Out, map[string][]client.Node{"nodes": list})
 	}
-	rows := [][]string{{"node", "state", "heard", "zone", "cluster port", "api", "replicas", "leads", "fingerprint", "version", "level", "memory"}}
+	rows := [][]string{{
+		"node", "state", "heard", "zone", "cluster port", "api",
+		"replicas", "leads", "fingerprint", "version", "level", "memory",
+	}}
 	var waiting []client.Node
 	for _, n := range list {
 		name := n.Name
 		if n.Here {
 			name += " *"
 		}
-		rows = append(rows, []string{name, nodeState(&n), yesNo(n.Alive), n.Zone, n.Address, n.API,
-			fmt.Sprint(n.Replicas), fmt.Sprint(n.Leads), n.Fingerprint, n.Version, levelOf(&n), fillText(n.MemoryFree, n.MemoryRoom, n.MemoryReclaimable)})
+		memory := fillText(n.MemoryFree, n.MemoryRoom, n.MemoryReclaimable)
+		rows = append(rows, []string{
+			name, nodeState(&n), yesNo(n.Alive), n.Zone, n.Address, n.API,
+			fmt.Sprint(n.Replicas), fmt.Sprint(n.Leads), n.Fingerprint, n.Version, levelOf(&n), memory,
+		})
 		if n.Waits {
 			waiting = append(waiting, n)
 		}
@@ -84,7 +91,8 @@ func printNodeList(env *cli.Env, list []client.Node) error {
 	if len(waiting) == 0 {
 		return nil
 	}
-	fmt.Fprint(env.Out, "\nWaiting for a custodian, who compares the fingerprint with the one that the node itself logs:\n\n")
+	fmt.Fprint(env.Out,
+		"\nWaiting for a custodian, who compares the fingerprint with the one that the node itself logs:\n\n")
 	for _, n := range waiting {
 		fmt.Fprintf(env.Out, "  cloakroom nodes admit %s %s\n", cli.Printable(n.Name), cli.Printable(n.Fingerprint))
 	}
@@ -138,21 +146,31 @@ again, it learns that it was removed and needs a new token to join.`,
 			return err
 		}
 		fmt.Fprintf(env.Out, "%s is removed\n", name)
-		switch {
-		case *dead:
-			fmt.Fprintf(env.Err, "Its disk may still hold encrypted files. Keep it until `cloakroom health` says to wipe it, then run `cloakroom nodes wiped %s`.\n%s\n", name, saveAuditLog(name))
-		case before.Drain == nil:
-		case before.Drain.Audit.State == sysapi.HandOverDone:
-			fmt.Fprintf(env.Err, "%s has its audit log.\n", cli.Printable(before.Drain.Audit.To))
-		case !before.Alive:
-			fmt.Fprintf(env.Err, "It was down. Unless it had stopped in order, the audit lacks the requests since its drain. %s\n", saveAuditLog(name))
-		default:
-			fmt.Fprintf(env.Err, "No node is known to have its audit log up to the last entry, so check that `cloakroom audit query` reports no gap. %s\n", saveAuditLog(name))
+		if *dead {
+			fmt.Fprintf(env.Err, "Its disk may still hold encrypted files. "+
+				"Keep it until `cloakroom health` says to wipe it, then run `cloakroom nodes wiped %s`.\n%s\n",
+				name, saveAuditLog(name))
+		} else if before.Drain != nil {
+			printAuditHandOver(env, before)
 		}
 		printLeavingAdvice(env, name, advice)
 		return nil
 	})
 	return c
+}
+
+// printAuditHandOver says whether another node has the audit log of n, a drained node as it was before its removal.
+func printAuditHandOver(env *cli.Env, n client.Node) {
+	switch {
+	case n.Drain.Audit.State == sysapi.HandOverDone:
+		fmt.Fprintf(env.Err, "%s has its audit log.\n", cli.Printable(n.Drain.Audit.To))
+	case !n.Alive:
+		fmt.Fprintf(env.Err, "It was down. Unless it had stopped in order, "+
+			"the audit lacks the requests since its drain. %s\n", saveAuditLog(n.Name))
+	default:
+		fmt.Fprintf(env.Err, "No node is known to have its audit log up to the last entry, "+
+			"so check that `cloakroom audit query` reports no gap. %s\n", saveAuditLog(n.Name))
+	}
 }
 
 func nodesWipedCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
@@ -166,7 +184,8 @@ is gone from the nodes' files. The audit log records your confirmation.
 After a recovery or a replacement, a running node may have the same name. The command
 then refers to the disk of the earlier node. Do not wipe the disk of the running node.`,
 		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 || slices.ContainsFunc(args, func(name string) bool { return !cloakroom.ValidName(name) }) {
+			invalid := func(name string) bool { return !cloakroom.ValidName(name) }
+			if len(args) == 0 || slices.ContainsFunc(args, invalid) {
 				return cli.Usagef(cli.WantNodeName)
 			}
 			return nil

@@ -21,11 +21,20 @@ import (
 )
 
 // errNoDrainTarget means that a drain has moved the leaders, but no node can take the replicas.
-var errNoDrainTarget = cli.WithHint(cli.WithCode(cli.ExitNotNow, errors.New("there is no other node for the replicas: only its leaders were moved")),
+var errNoDrainTarget = cli.WithHint(
+	cli.WithCode(cli.ExitNotNow, errors.New("there is no other node for the replicas: only its leaders were moved")),
 	"Add a node and drain again, or move only the leaders with --leaders-only; `nodes drain NAME --cancel` ends it.")
 
+// drainOptions holds the flags of `nodes drain`.
+type drainOptions struct {
+	leadersOnly  bool
+	cancel       bool
+	noWait       bool
+	ifNotRemoved bool
+}
+
 func nodesDrainCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	var leadersOnly, cancel, noWait, unlessRemoved bool
+	var opts drainOptions
 	c := &cobra.Command{
 		Use:   "drain NAME",
 		Short: "Move all leaders and replicas off a node",
@@ -43,48 +52,54 @@ this command; --cancel ends it.`,
 		Args: cli.WantArgs(1, cli.WantNodeName),
 	}
 	flags := c.Flags()
-	flags.BoolVar(&leadersOnly, "leaders-only", false, "move leaders only")
-	flags.BoolVar(&cancel, "cancel", false, "end a drain: the node may hold replicas again")
-	flags.BoolVar(&noWait, "no-wait", false, "do not wait until it is done")
-	flags.BoolVar(&unlessRemoved, "if-not-removed", false, "succeed if the node was removed already, so that a script can run twice")
+	flags.BoolVar(&opts.leadersOnly, "leaders-only", false, "move leaders only")
+	flags.BoolVar(&opts.cancel, "cancel", false, "end a drain: the node may hold replicas again")
+	flags.BoolVar(&opts.noWait, "no-wait", false, "do not wait until it is done")
+	flags.BoolVar(&opts.ifNotRemoved, "if-not-removed", false,
+		"succeed if the node was removed already, so that a script can run twice")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if leadersOnly && cancel {
+		if opts.leadersOnly && opts.cancel {
 			return cli.Usagef("give --leaders-only or --cancel, not both")
 		}
-		ctx, name := c.Context(), args[0]
+		name := args[0]
 		if !cloakroom.ValidName(name) {
 			return cli.Usagef(cli.WantNodeName)
 		}
+		ctx := c.Context()
 		return dialer.WithOperator(ctx, func(server *client.Client) error {
-			if err := server.DrainNode(ctx, name, leadersOnly, cancel); err != nil {
-				if unlessRemoved && isRemoved(ctx, server, name) {
-					fmt.Fprintf(env.Out, "%s was removed already\n", name)
-					return nil
-				}
-				return err
-			}
-			if !cancel {
-				if cluster, err := probe.ReadCluster(ctx, server); err == nil {
-					warnOfSlowNodes(env, cluster.SlowWithout(name))
-				}
-			}
-			if !cancel && !leadersOnly {
-				n, advice := inspectLeaving(ctx, server, name)
-				warnOfShortage(env, n)
-				printLeavingAdvice(env, name, advice)
-			}
-			switch {
-			case cancel:
-				fmt.Fprintf(env.Out, "%s is a member like the others again\n", name)
-				return nil
-			case noWait:
-				fmt.Fprintf(env.Out, "%s is draining\n", name)
-				return nil
-			}
-			return waitForDrain(ctx, env, server, name, leadersOnly)
+			return runDrain(ctx, env, server, name, opts)
 		})
 	}
 	return c
+}
+
+// runDrain starts or cancels the drain of a node. After a start it prints warnings and advice, and waits for the end
+// of the drain unless opts.noWait is set.
+func runDrain(ctx context.Context, env *cli.Env, server *client.Client, name string, opts drainOptions) error {
+	if err := server.DrainNode(ctx, name, opts.leadersOnly, opts.cancel); err != nil {
+		if opts.ifNotRemoved && isRemoved(ctx, server, name) {
+			fmt.Fprintf(env.Out, "%s was removed already\n", name)
+			return nil
+		}
+		return err
+	}
+	if opts.cancel {
+		fmt.Fprintf(env.Out, "%s is a member like the others again\n", name)
+		return nil
+	}
+	if cluster, err := probe.ReadCluster(ctx, server); err == nil {
+		warnOfSlowNodes(env, cluster.SlowWithout(name))
+	}
+	if !opts.leadersOnly {
+		n, advice := inspectLeaving(ctx, server, name)
+		warnOfShortage(env, n)
+		printLeavingAdvice(env, name, advice)
+	}
+	if opts.noWait {
+		fmt.Fprintf(env.Out, "%s is draining\n", name)
+		return nil
+	}
+	return waitForDrain(ctx, env, server, name, opts.leadersOnly)
 }
 
 // warnOfShortage says at the start of a drain whether the other nodes lack room.
@@ -116,15 +131,22 @@ func waitForDrain(ctx context.Context, env *cli.Env, server *client.Client, name
 	}
 	show := progressbar.New(env.Err, what+" moved")
 	defer show(0, 0)
-	most, answered, checked := 0, time.Now(), time.Now()
+	interrupted := func(cause error) error {
+		return fmt.Errorf("%w: the drain of %s goes on; `nodes drain %s --cancel` ends it", cause, name, name)
+	}
+	most := 0 // the most that was ever left to move
+	answered := time.Now()
+	checked := time.Now()
 	for {
 		n, err := server.Node(ctx, name)
 		switch {
 		case ctx.Err() != nil:
-			return fmt.Errorf("%w: the drain of %s goes on; `nodes drain %s --cancel` ends it", context.Canceled, name, name)
-		case err != nil && (failure.ExitCode(err) != cli.ExitNotNow || time.Since(answered) > drainTimeout):
-			return err
-		case err != nil: // temporary, perhaps an election
+			return interrupted(context.Canceled)
+		case err != nil:
+			temporary := failure.ExitCode(err) == cli.ExitNotNow // perhaps an election
+			if !temporary || time.Since(answered) > drainTimeout {
+				return err
+			}
 		case n.Drain == nil:
 			return fmt.Errorf("%s is not draining any more: somebody ended it", name)
 		case n.Drain.Done:
@@ -142,26 +164,30 @@ func waitForDrain(ctx context.Context, env *cli.Env, server *client.Client, name
 			checked = time.Now()
 		}
 		if err := wait.For(ctx, drainPoll); err != nil {
-			return fmt.Errorf("%w: the drain of %s goes on; `nodes drain %s --cancel` ends it", err, name, name)
+			return interrupted(err)
 		}
 	}
 }
 
 // errDrainStuck means that a drain cannot finish until an operator acts.
 var errDrainStuck = cli.WithHint(cli.WithCode(cli.ExitNotNow, errors.New("the drain cannot finish")),
-	"A shard without a majority cannot move: `cloakroom health` says what to do. The drain then continues by itself, unless you run `nodes drain NAME --cancel`.")
+	"A shard without a majority cannot move: `cloakroom health` says what to do. "+
+		"The drain then continues by itself, unless you run `nodes drain NAME --cancel`.")
 
 // errDrainDisk means that the node can neither delete its files nor hand its audit log over.
-var errDrainDisk = cli.WithHint(cli.WithCode(cli.ExitNotNow, errors.New("the drain cannot finish, because the node's disk has failed")),
+var errDrainDisk = cli.WithHint(
+	cli.WithCode(cli.ExitNotNow, errors.New("the drain cannot finish, because the node's disk has failed")),
 	"`cloakroom health` says what to do. Other nodes take over its replicas meanwhile, if they can.")
 
 // checkDrainStuck returns an error if waiting for the drain cannot help.
 func checkDrainStuck(ctx context.Context, server *client.Client, name string) error {
 	cluster, err := probe.ReadCluster(ctx, server)
 	switch {
-	case err == nil && cluster.DiskFailed(name):
+	case err != nil:
+		return nil // without the cluster's status, keep waiting
+	case cluster.DiskFailed(name):
 		return errDrainDisk
-	case err == nil && cluster.Stuck(name):
+	case cluster.Stuck(name):
 		return errDrainStuck
 	}
 	return nil
@@ -175,27 +201,35 @@ func printDrained(env *cli.Env, n client.Node, leadersOnly bool) error {
 	}
 	switch audit := n.Drain.Audit; {
 	case n.Drain.Shortage != nil:
-		return cli.WithHint(cli.WithCode(cli.ExitNotNow, fmt.Errorf("%s still holds %d of its replicas, because the other nodes have no room", n.Name, n.Drain.Left)),
-			"Keep it running. The drain continues by itself when there is room, and `cloakroom health` says how much is needed. `cloakroom nodes drain "+n.Name+" --cancel` ends it.")
+		err := fmt.Errorf("%s still holds %d of its replicas, because the other nodes have no room",
+			n.Name, n.Drain.Left)
+		return cli.WithHint(cli.WithCode(cli.ExitNotNow, err),
+			"Keep it running. The drain continues by itself when there is room, "+
+				"and `cloakroom health` says how much is needed. `cloakroom nodes drain "+n.Name+" --cancel` ends it.")
 	case n.Drain.Nowhere && !leadersOnly:
 		return fmt.Errorf("%s: %w", n.Name, errNoDrainTarget)
 	case leadersOnly:
 		fmt.Fprintf(env.Out, "%s leads nothing any more, until `nodes drain %s --cancel`\n", n.Name, n.Name)
 	case audit.State == sysapi.HandOverFailed:
-		return cli.WithHint(cli.WithCode(cli.ExitNotNow, fmt.Errorf("%s has no replicas left, but its audit log was not copied: %s", n.Name, audit.Reason)),
-			"Fix that and drain again. "+saveAuditLog(n.Name))
+		err := fmt.Errorf("%s has no replicas left, but its audit log was not copied: %s", n.Name, audit.Reason)
+		return cli.WithHint(cli.WithCode(cli.ExitNotNow, err), "Fix that and drain again. "+saveAuditLog(n.Name))
 	case audit.State == sysapi.HandOverDone:
 		fmt.Fprintf(env.Out, "%s is drained: it holds %s and can be stopped, then removed; %s has its audit log\n",
 			n.Name, holds, cli.Printable(audit.To))
 	default:
 		fmt.Fprintf(env.Out, "%s is drained: it holds %s but its audit log, and can be stopped, then removed\n",
 			n.Name, holds)
-		fmt.Fprintf(env.Err, "Its audit log was not copied now, because %s. %s\n", cli.Printable(cmp.Or(audit.Reason, "the node that was asked runs an older program: drain and remove it at an upgraded node, with --addr")), saveAuditLog(n.Name))
+		reason := cmp.Or(audit.Reason,
+			"the node that was asked runs an older program: drain and remove it at an upgraded node, with --addr")
+		fmt.Fprintf(env.Err, "Its audit log was not copied now, because %s. %s\n",
+			cli.Printable(reason), saveAuditLog(n.Name))
 	}
 	return nil
 }
 
+// saveAuditLog returns the advice on how to keep the audit log of a node that has not handed it over.
 func saveAuditLog(node string) string {
-	return "To keep its audit log by hand, copy the files into audit-removed/" + node + "/ beside another node's log, and its own audit-removed too. " +
+	return "To keep its audit log by hand, copy the files into audit-removed/" + node +
+		"/ beside another node's log, and its own audit-removed too. " +
 		"If its disk is lost, a backup job with --incremental-audit returns the saved log after the removal."
 }

@@ -20,7 +20,8 @@ import (
 // an operator acts.
 var (
 	errNotSafe = cli.WithHint(cli.WithCode(cli.ExitNotNow, errors.New("not safe to stop now")),
-		"`cloakroom health` says what is missing. If a node is restarting or replicas are catching up, --wait waits for that.")
+		"`cloakroom health` says what is missing. "+
+			"If a node is restarting or replicas are catching up, --wait waits for that.")
 	errNeeded = cli.WithHint(fmt.Errorf("%w, and waiting will not change that", errNotSafe), "")
 )
 
@@ -52,7 +53,7 @@ healthy, use "cloakroom health". In a rolling restart, run for each node:
 If waiting cannot help, as in a cluster of two nodes, --wait ends immediately and says
 what you must do.`,
 	}
-	return env.JSONFlag(connect.AddWaitFlag(dialer, c, 1, cli.WantNodeName, func(ctx context.Context, w *connect.WaitFlag, args []string) error {
+	run := func(ctx context.Context, w *connect.WaitFlag, args []string) error {
 		if !cloakroom.ValidName(args[0]) {
 			return cli.Usagef(cli.WantNodeName)
 		}
@@ -66,10 +67,12 @@ what you must do.`,
 			}
 			return printSafe(env, answer)
 		})
-	}))
+	}
+	return env.JSONFlag(connect.AddWaitFlag(dialer, c, 1, cli.WantNodeName, run))
 }
 
-// askSafe asks the server whether a node is safe to stop. It also reads the cluster's status, but only to explain the answer.
+// askSafe asks the server whether a node is safe to stop. It also reads the cluster's status, but only to explain
+// the answer.
 func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswer, error) {
 	safe, reasons, err := server.SafeToStop(ctx, name)
 	if err != nil {
@@ -92,6 +95,7 @@ func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswe
 	return answer, ctx.Err()
 }
 
+// awaitSafe asks until the node is safe to stop, waiting cannot help, or the time is up. It prints the last answer.
 func awaitSafe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *connect.WaitFlag, name string) error {
 	p, err := newProbe(ctx, env, dialer, true)
 	if err != nil {
@@ -104,7 +108,9 @@ func awaitSafe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *con
 		if err != nil {
 			return nil, err
 		}
-		if answer = now; answer.Safe || answer.Action != "" {
+		answer = now
+		needsOperator := answer.Action != ""
+		if answer.Safe || needsOperator {
 			return nil, nil
 		}
 		return answer.Reasons, nil
@@ -115,7 +121,8 @@ func awaitSafe(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *con
 	return printSafe(env, answer)
 }
 
-// probeSafe is like askSafe, but the node that it asks may be down or starting. The answer is then "not safe", with the reason.
+// probeSafe is like askSafe, but the node that it asks may be down or starting. The answer is then "not safe", with
+// the reason.
 func probeSafe(ctx context.Context, p *probe.Probe, name string) (answer stopAnswer, err error) {
 	public, err := p.Public.PublicStatus(ctx)
 	if err == nil && public.Stage == "ready" {
@@ -130,6 +137,7 @@ func probeSafe(ctx context.Context, p *probe.Probe, name string) (answer stopAns
 	return stopAnswer{Node: name, Reasons: findingLines(report.Problems)}, err
 }
 
+// printSafe prints the answer with its warnings and reasons. It returns an error unless the node is safe to stop.
 func printSafe(env *cli.Env, answer stopAnswer) error {
 	if env.JSON {
 		if err := cli.PrintJSON(env.Out, answer); err != nil {
@@ -154,7 +162,8 @@ func printSafe(env *cli.Env, answer stopAnswer) error {
 	case !answer.Safe:
 		return fmt.Errorf("%s: %w", answer.Node, errNotSafe)
 	case len(answer.problems) > 0:
-		fmt.Fprintf(env.Err, "The cluster is not well: %s. `cloakroom health` says more.\n", cli.Printable(answer.problems[0].Text))
+		fmt.Fprintf(env.Err, "The cluster is not well: %s. `cloakroom health` says more.\n",
+			cli.Printable(answer.problems[0].Text))
 	}
 	return nil
 }
