@@ -44,7 +44,7 @@ func TestShardsWithTheFewestCopiesGetRoomFirst(t *testing.T) {
 	}
 }
 
-func TestWhatANewNodeGets(t *testing.T) {
+func TestANewNodeGetsOnlyTheReplicasThatFitItsMemoryAndDisk(t *testing.T) {
 	for name, test := range map[string]struct{ size, limit, disk, want int64 }{
 		"an equal node":            {100, 1000, 1000, 3},
 		"a small node":             {100, 300, 1000, 1},

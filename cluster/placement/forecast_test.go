@@ -7,7 +7,7 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-func TestHowManyNodesCureAFullCluster(t *testing.T) {
+func TestTheRemedyForAFullClusterSaysHowManyNodesMustJoin(t *testing.T) {
 	for _, test := range []struct{ shards, zones, nodes, want int }{
 		{4, 1, 1, 3}, {4, 1, 3, 1}, {4, 1, 4, 2}, {4, 1, 6, 6}, {4, 1, 12, 0}, {16, 1, 4, 1}, {16, 3, 3, 3}, {1, 1, 3, 0},
 	} {
@@ -61,7 +61,7 @@ func TestFourEqualNodesTakeOverWhatJustFits(t *testing.T) {
 }
 
 // The forecast takes its steps one by one, and a cluster takes several at once. So they may differ where replicas only just fit.
-func TestRemediesHelp(t *testing.T) {
+func TestRemediesNearlyAlwaysEndTheShortage(t *testing.T) {
 	seeds, tried, missed := uint64(1000), 0, 0
 	if testing.Short() {
 		seeds = 50

@@ -247,7 +247,7 @@ func drive(w *directorytest.Walk, v *directory.View) {
 
 // Several leaders act on outdated views, nodes restart, and commands arrive late or twice. Once that stops, every group regains its
 // voters, and no leaving replica remains.
-func TestDriversWithOldViewsGetTheClusterWhole(t *testing.T) {
+func TestGroupsRegainTheirVotersAfterLeadersActOnOldViews(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)
 		known := []*directory.View{w.View(), w.View(), w.View()} // one per driver
@@ -401,7 +401,7 @@ func TestTheLeastLoadedNodeIsPassedOverIfItHoldsOne(t *testing.T) {
 }
 
 // A group without a leader cannot remove the replicas that a repeatedly restarting node leaves behind.
-func TestAFullGroupIsLeftAlone(t *testing.T) {
+func TestAGroupAtItsReplicaLimitGetsNoFurtherReplica(t *testing.T) {
 	w := zonedCluster(t, 1, "n3")
 	for range directory.MaxReplicas - 1 {
 		step, more := next(w.View())

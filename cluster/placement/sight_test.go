@@ -58,7 +58,7 @@ func TestOnlyTheDeadAreReplaced(t *testing.T) {
 }
 
 // A long-silent voter may return, and its group may need it. It is marked as leaving only once its replacement votes.
-func TestTheDeadVoteUntilAnotherDoes(t *testing.T) {
+func TestADeadVoterLeavesOnlyOnceItsReplacementVotes(t *testing.T) {
 	w := fourth(t)
 	dead := seen(w.View(), nil, []string{"n2"})
 	g := directory.GroupID(1)
@@ -115,7 +115,7 @@ func TestADeadFourthVoterLeaves(t *testing.T) {
 	}
 }
 
-func TestTheDeadStayWhereNobodyCanTakeTheirPlace(t *testing.T) {
+func TestADeadReplicaStaysIfNoNodeCanTakeItsReplacement(t *testing.T) {
 	w := zonedCluster(t, 2, "n2", "n3")
 	settle(t, w)
 	if got := settleAs(t, w, seen(w.View(), nil, []string{"n3"})); got != nil {
@@ -290,7 +290,7 @@ func fair(t *rapid.T, v *directory.View, s *placement.Health, leads map[director
 
 // n1 leads three groups, n2 two and n3 one, and n3 could lead only what n2
 // leads: two transfers make it even.
-func TestLeadsMoveAlongAPath(t *testing.T) {
+func TestLeadersAreBalancedThroughAnIntermediateNode(t *testing.T) {
 	w := directorytest.New(6, 1, func(int) int { return 0 })
 	for _, name := range []string{"n2", "n3"} {
 		w.Apply(w.Join(w.View(), name))
@@ -331,7 +331,7 @@ func TestLeadsMoveAlongAPath(t *testing.T) {
 }
 
 // A node with a full disk hands over its leaderships once, and receives none. If all disks are full, nothing moves.
-func TestLeadsLeaveANodeWithoutRoom(t *testing.T) {
+func TestLeadersLeaveANodeWithAFullDisk(t *testing.T) {
 	w := zonedCluster(t, 4, "n2", "n3")
 	settle(t, w)
 	even := map[directory.GroupID]string{0: "n1", 1: "n1", 2: "n2", 3: "n2", 4: "n3"}
