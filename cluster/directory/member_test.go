@@ -57,7 +57,7 @@ func TestAJoinTokenRegistersOneNodeOnce(t *testing.T) {
 	}
 }
 
-func TestJoinTokensAreRefused(t *testing.T) {
+func TestAJoinWithABadTokenOrBadNodeDetailsIsRefused(t *testing.T) {
 	tests := map[string]struct {
 		want   Code
 		change func(*UseJoinToken)
@@ -104,7 +104,7 @@ func TestJoinTokensAreRefused(t *testing.T) {
 	}
 }
 
-func TestASinglePersonAdmitsByTheToken(t *testing.T) {
+func TestInASinglePersonClusterAJoinTokenAlsoAdmitsTheNode(t *testing.T) {
 	l := &feeder{Machine: New(), t: t}
 	cmd := initCommand(1)
 	cmd.Init.Settings.SinglePerson = true
@@ -137,7 +137,7 @@ func TestJoinTokensAreForgottenLongAfterTheirEnd(t *testing.T) {
 	}
 }
 
-func TestAdmissionsAreRefused(t *testing.T) {
+func TestAnAdmissionNeedsTheRegisteredKeyAndLastsOneIncarnation(t *testing.T) {
 	l := newFeeder(t)
 	l.want(NotFound, admit("n2", 7000))
 	l.want(Done, token(1))
@@ -244,7 +244,7 @@ func TestARemovedNodeComesBackByANewToken(t *testing.T) {
 	}
 }
 
-func TestKeysAndBootNumbersOfANodeHold(t *testing.T) {
+func TestARestartedNodeNeedsItsRegisteredKeyAndAHigherBootNumber(t *testing.T) {
 	l := newFeeder(t)
 	first := join("n2", 1)
 	first.PutNode.Node.Boot, first.PutNode.Node.Key = 4, Digest{'2'}

@@ -85,7 +85,7 @@ func TestTheLastVoterStays(t *testing.T) {
 
 // When a node restarts without its memory, its old replicas are marked as leaving. A group whose only voter it was keeps that entry,
 // so the group shows as lost, not as empty.
-func TestNewLifeMakesOldReplicasLeave(t *testing.T) {
+func TestANewIncarnationMarksItsOldReplicasAsLeaving(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, join("n2", 1))
 	l.want(Done, join("n3", 1))
@@ -118,7 +118,7 @@ func (r ReplicaInfo) as(suffix string) ReplicaInfo {
 }
 
 // A delayed command that adds a replica may arrive after the replica was removed. It must not give that identity to an empty log.
-func TestAnIdentityThatWentDoesNotComeAgain(t *testing.T) {
+func TestADelayedCommandDoesNotAddADroppedReplicaAgain(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, join("n2", 1))
 	late := l.add(1, preparing("x", "n2", 1))
@@ -131,7 +131,7 @@ func TestAnIdentityThatWentDoesNotComeAgain(t *testing.T) {
 }
 
 // Of two processes that start under one name, one is refused.
-func TestTwoNodesWithOneName(t *testing.T) {
+func TestOnlyOneOfTwoNodesWithTheSameNameIsRegistered(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, join("n2", 1))
 	first, second := join("n2", 2), join("n2", 2)
@@ -151,7 +151,7 @@ func TestTwoNodesWithOneName(t *testing.T) {
 	}
 }
 
-func TestNodesAreRefused(t *testing.T) {
+func TestMalformedOrConflictingNodeRegistrationsAreRefused(t *testing.T) {
 	tests := map[string]struct {
 		want   Code
 		change func(*PutNode)
@@ -200,7 +200,7 @@ func TestANodeWithoutAddressStaysAlone(t *testing.T) {
 	l.want(Done, join("n2", 1))
 }
 
-func TestReplicasAreRefused(t *testing.T) {
+func TestMalformedOrConflictingReplicasAreNotAdded(t *testing.T) {
 	tests := map[string]struct {
 		want   Code
 		change func(*AddReplica)
@@ -245,7 +245,7 @@ func TestReplicasAreRefused(t *testing.T) {
 }
 
 // A node that keeps dying while a group has no leader leaves replicas behind. Their number is limited, as is the number of nodes.
-func TestPlacesRunOut(t *testing.T) {
+func TestTheNumbersOfReplicasAndNodesAreLimited(t *testing.T) {
 	l := newFeeder(t)
 	for i := 1; i < MaxReplicas; i++ {
 		l.want(Done, join("n2", i))
@@ -262,7 +262,7 @@ func TestPlacesRunOut(t *testing.T) {
 	l.want(Done, join("n64", 2))
 }
 
-func TestCommandsShareWhatTheyDoNotTouch(t *testing.T) {
+func TestACommandReusesTheIndexesThatItDoesNotChange(t *testing.T) {
 	l := newFeeder(t)
 	history(l)
 	before := l.Load()
