@@ -30,13 +30,13 @@ func encoded(t testing.TB, token *JoinToken) []byte {
 	return text
 }
 
-func TestGoldenToken(t *testing.T) {
+func TestAJoinTokenMatchesItsGoldenFile(t *testing.T) {
 	const path = "testdata/token-1.golden"
 	got := append(encoded(t, sampleToken()), '\n')
 	golden.Check(t, path, got)
 }
 
-func TestTokensComeBack(t *testing.T) {
+func TestAJoinTokenSurvivesEncodingAndParsing(t *testing.T) {
 	for _, addresses := range [][]string{{"a:1"}, {"n1.example.org:8202", "[fd00::1]:8202"}, strings.Fields(strings.Repeat(strings.Repeat("h", maxAddress)+" ", MaxAddresses))} {
 		want := sampleToken()
 		want.Addresses = addresses
@@ -103,7 +103,7 @@ func TestATokenIsNotPrinted(t *testing.T) {
 	}
 }
 
-func TestDigestsKeepSecretsApart(t *testing.T) {
+func TestDifferentTicketsHaveDifferentDigests(t *testing.T) {
 	a, b := [JoinSecretBytes]byte{1}, [JoinSecretBytes]byte{2}
 	if JoinDigest(&a) == JoinDigest(&b) {
 		t.Error("not a digest")
