@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -37,6 +36,7 @@ func (y *year) checkMonth() {
 	y.checkReceipts()
 	await(y.t, "no file is trimmed during the check", y.checkAuditLogs)
 	for _, h := range y.list() {
+		y.checkAuditIndex(h)
 		y.same("only the newest key is left", hasOnlyEpoch(h.node, 1+y.rotations), true)
 		y.same("the certificate is valid for a month", leaf(y.t, h.node).NotAfter.Sub(y.wall.now()) > 29*dates.Day, true)
 		if gaps := h.node.Arena().Reclaimable(); gaps > 0 {
@@ -117,32 +117,129 @@ func (y *year) checkReports() {
 	}
 }
 
-// checkReceipts checks the erasures of any age.
-func (y *year) checkReceipts() {
-	const longest = 9 // days of delay: an erasure waits for two sweeps, and for two more after a restart
-	ctx := y.t.Context()
-	keys := must[client.ReceiptKeys](y.t)(client.ParseReceiptKeys(must[json.RawMessage](y.t)(y.as(allToken).Keys(ctx))))
-	for _, s := range must[[]client.ErasureStatus](y.t)(y.as(allToken).PendingErasures(ctx)) {
-		y.same("an erasure is overdue", y.wall.now().Sub(s.EraseAt) > longest*dates.Day, false)
+// dayOf returns the number of the day on which the wall clock showed that time.
+func dayOf(at time.Time) int { return int(at.Sub(bubbleStart) / dates.Day) }
+
+// erasureDeadline returns the last day for an erasure that is due on the given day.
+//
+// One sweep sees that the erasure is due, and the next one erases. A node that starts meanwhile may become the
+// leader, and needs two sweeps of its own. One more is lost if the leadership moves between two nodes' sweeps.
+func (y *year) erasureDeadline(due int) int {
+	const sweepDays = 2 // ten seconds of Go's timers
+	const lagDays = 1   // a sweep may come before the shard's time has followed the night's jump
+	deadline := due + lagDays + 2*sweepDays
+	for _, start := range y.starts {
+		if start <= deadline {
+			deadline = max(deadline, start+3*sweepDays)
+		}
 	}
-	erased := y.those(func(c *customer) bool { return c.eraseAt != 0 && c.eraseAt+longest < y.day })
+	return deadline
+}
+
+// checkReceipts checks the pending erasures, and some completed ones of any age.
+func (y *year) checkReceipts() {
+	ctx := y.t.Context()
+	published := must[json.RawMessage](y.t)(y.as(allToken).Keys(ctx))
+	keys := must[client.ReceiptKeys](y.t)(client.ParseReceiptKeys(published))
+	for _, s := range must[[]client.ErasureStatus](y.t)(y.as(allToken).PendingErasures(ctx)) {
+		if due := dayOf(s.EraseAt); y.erasureDeadline(due) < y.day {
+			y.t.Errorf("an erasure that was due on day %d is still pending", due)
+		}
+	}
+	erased := y.those(func(c *customer) bool { return c.eraseAt != 0 && y.erasureDeadline(c.eraseAt) < y.day })
 	for range min(len(erased), 12) {
 		c := erased[y.random.IntN(len(erased))]
 		status := must[client.ErasureStatus](y.t)(y.as(allToken).ErasureStatus(ctx, c.id, ""))
 		receipt := must[client.Receipt](y.t)(keys.Verify(status.Receipt))
-		late := int(receipt.Erased.Sub(bubbleStart)/dates.Day) - c.eraseAt
-		y.same(fmt.Sprint("the receipt, ", late, " days late"), receipt.ID == c.id.String() && late >= 0 && late <= longest, true)
+		y.same("the receipt", receipt.ID, c.id)
+		deadline := y.erasureDeadline(c.eraseAt)
+		if day := dayOf(receipt.Erased); day < c.eraseAt || day > deadline {
+			y.t.Errorf("somebody was erased on day %d, want day %d to %d", day, c.eraseAt, deadline)
+		}
 		if y.off != "" || c.eraseAt+25 > y.day {
 			continue
 		}
-		var files json.RawMessage
-		for try := 0; try < 36 && files == nil; try++ { // a new node counts until it has first rewritten its files
-			<-time.After(time.Duration(min(try, 1)) * 5 * time.Second)
-			files, _, _ = y.as(allToken).FilesReceipt(ctx, c.id)
-		}
-		y.same("the receipt about files", must[client.Receipt](y.t)(keys.Verify(files)).ID, c.id)
+		files := must[client.Receipt](y.t)(keys.Verify(y.awaitFilesReceipt(c.id)))
+		y.same("the receipt about files", files.ID, c.id)
 	}
 }
+
+// awaitFilesReceipt waits for the receipt, because a new node counts as missing until it has first rewritten its files.
+func (y *year) awaitFilesReceipt(id cloakroom.Pseudonym) json.RawMessage {
+	deadline := time.Now().Add(3 * time.Minute)
+	for {
+		receipt, missing, err := y.as(allToken).FilesReceipt(y.t.Context(), id)
+		y.must(err)
+		if receipt != nil {
+			return receipt
+		}
+		if time.Now().After(deadline) {
+			y.t.Fatalf("the receipt about files still waits for %d nodes", missing)
+		}
+		<-time.After(5 * time.Second)
+	}
+}
+
+// checkAuditIndex checks what docs/govern/audit.md states: the index of a file goes with that file, and takes at most
+// half its size.
+func (y *year) checkAuditIndex(h *testNode) {
+	const indexEvery = 30 * time.Second // as in package audittrail
+	deadline := time.Now().Add(2 * indexEvery)
+	for {
+		index, logs := y.measureAuditIndex(h)
+		if index.files > 0 {
+			y.indexed = true
+		}
+		if index.files <= logs.files && index.bytes <= logs.bytes/2 {
+			return
+		}
+		if time.Now().After(deadline) {
+			y.t.Fatalf("%s has an audit index of %+v for logs of %+v", h.cfg.Name, index, logs)
+		}
+		<-time.After(time.Second)
+	}
+}
+
+type diskUsage struct{ files, bytes int64 }
+
+// measureAuditIndex returns the size of a node's audit index, and that of the log files that are large enough for one.
+func (y *year) measureAuditIndex(h *testNode) (index, logs diskUsage) {
+	const smallestIndexed = 256 << 10 // as in package audit
+	for path, size := range y.fileSizes(h) {
+		kind := fileKind(path)
+		if kind == audit.IndexFolder {
+			index.files++
+			index.bytes += size
+		} else if kind != "other" && size >= smallestIndexed {
+			logs.files++
+			logs.bytes += size
+		}
+	}
+	return index, logs
+}
+
+// fileSizes returns the size of each file of a node, by its path.
+func (y *year) fileSizes(h *testNode) map[string]int64 {
+	sizes := map[string]int64{}
+	y.must(filepath.WalkDir(h.cfg.Folder, func(path string, entry fs.DirEntry, err error) error {
+		var info fs.FileInfo
+		if err == nil {
+			info, err = entry.Info()
+		}
+		if errors.Is(err, fs.ErrNotExist) { // the node has just deleted it
+			return nil
+		}
+		if err == nil && !info.IsDir() {
+			sizes[path] = info.Size()
+		}
+		return err
+	}))
+	return sizes
+}
+
+var auditFileKinds = regexp.MustCompile(`audit(-index|-removed|\.log)`)
+
+func fileKind(path string) string { return cmp.Or(auditFileKinds.FindString(path), "other") }
 
 // checkAuditLogs takes the steps of `cloakroom audit verify`.
 func (y *year) checkAuditLogs() bool {
@@ -189,14 +286,11 @@ func (y *year) measure() yearSizes {
 		s["ledger"], s["people"] = c.Ledger, c.Subjects
 		s["records"] += h.node.Records()
 		s["record memory"] += int(c.Arena.Mapped)
-		y.must(filepath.WalkDir(h.cfg.Folder, func(path string, _ fs.DirEntry, err error) error {
-			if info, gone := os.Stat(path); gone == nil && !info.IsDir() {
-				kind := cmp.Or(regexp.MustCompile(`audit(-index|-removed|\.log)`).FindString(path), "other")
-				s[kind+" files"]++
-				s[kind+" bytes"] += int(info.Size())
-			}
-			return err
-		}))
+		for path, size := range y.fileSizes(h) {
+			kind := fileKind(path)
+			s[kind+" files"]++
+			s[kind+" bytes"] += int(size)
+		}
 	}
 	for _, c := range y.those(y.visible) {
 		s["values"] += len(c.values["note"]) + len(c.values["city"])

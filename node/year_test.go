@@ -51,6 +51,7 @@ func TestAYearOfAShop(t *testing.T) {
 		}
 		if !t.Failed() {
 			y.checkGrowth(sizes[6], sizes[12])
+			y.same("some month had an audit index to check", y.indexed, true)
 		}
 	})
 }
@@ -71,6 +72,8 @@ type year struct {
 	staff     string    // the name and the token of the employees' principal
 	off       string    // the node that is switched off
 	restored  time.Time // of the last restore
+	starts    []int     // the days on which nodes have started, in order
+	indexed   bool      // a monthly check has found an audit index
 }
 
 type yearCaller struct {
@@ -107,7 +110,7 @@ func (y *year) calendar() map[int]func() {
 		near(5):   func() { y.replace("n2", "n4") },
 		near(10):  y.holdPrizeDraw,
 		near(15):  func() { y.off = "n3"; y.kill("n3"); <-time.After(10 * time.Second) },
-		near(111): func() { y.off = ""; y.start("n3").waitStage(node.Pending); <-time.After(20 * time.Second) }, // after more than the 90 days of its certificate
+		near(111): y.switchOn, // after more than the 90 days of its certificate
 		near(116): func() { y.replace("n3", "n5") },
 		near(122): func() { y.replace("n1", "n2") },
 		near(128): y.rotateKey,
@@ -118,8 +121,22 @@ func (y *year) calendar() map[int]func() {
 		near(215): func() { y.setFields("display_name", "email", "phone", "note", "city") },
 		near(245): y.forgetClaims,
 		near(275): y.rotateKey,
-		near(370): func() { y.powerCut(y.first); y.waitSettled() }, // after the twelfth month, whose heap must be old
+		near(370): y.cutPower, // after the twelfth month, whose heap must be old
 	}
+}
+
+// switchOn starts the node that is switched off.
+func (y *year) switchOn() {
+	y.start(y.off).waitStage(node.Pending)
+	y.off = ""
+	y.starts = append(y.starts, y.day)
+	<-time.After(20 * time.Second)
+}
+
+func (y *year) cutPower() {
+	y.powerCut(y.first)
+	y.starts = append(y.starts, y.day)
+	y.waitSettled()
 }
 
 // night lets a day pass.
@@ -206,6 +223,7 @@ func (y *year) setFields(names ...string) {
 func (y *year) replace(old, name string) {
 	ctx := y.t.Context()
 	y.join(name, y.configure).waitReady()
+	y.starts = append(y.starts, y.day)
 	y.first, y.testNode = name, y.nodes[name]
 	y.must(y.operator().DrainNode(ctx, old, false, false))
 	awaitSlowly(y.t, old+" is drained", func() bool {
