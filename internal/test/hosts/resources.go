@@ -5,7 +5,6 @@ package hosts
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"strings"
 	"time"
@@ -14,7 +13,7 @@ import (
 // Resources are the system resources that a node's process holds.
 type Resources struct {
 	Threads     int
-	Descriptors int   // 0 if only root may count them
+	Descriptors int
 	Locked      int64 // bytes
 	Goroutines  int
 	Resident    int64         // bytes
@@ -31,11 +30,6 @@ func (r Resources) Within(before Resources) bool {
 // Resources reads the node's resources from the kernel and from its metrics.
 func (n *Node) Resources() (r Resources, err error) {
 	folder := fmt.Sprintf("/proc/%d/", n.Process().PID())
-	open, err := os.ReadDir(folder + "fd")
-	if err != nil && !errors.Is(err, fs.ErrPermission) { // only root can list the descriptors of a process that is not dumpable
-		return r, err
-	}
-	r.Descriptors = len(open)
 	status, err := os.ReadFile(folder + "status")
 	for line := range strings.Lines(string(status)) {
 		fmt.Sscanf(line, "Threads: %d", &r.Threads) // other lines do not match, and change nothing
@@ -61,6 +55,10 @@ func (n *Node) Resources() (r Resources, err error) {
 	page, err := n.page("/metrics")
 	for line := range strings.Lines(string(page)) {
 		fmt.Sscanf(line, "cloakroom_goroutines %d", &r.Goroutines) // other lines do not match, and change nothing
+		fmt.Sscanf(line, "process_open_fds %d", &r.Descriptors)    // besides the node, only root may list them
+	}
+	if err == nil && (r.Goroutines == 0 || r.Descriptors == 0) {
+		return r, errors.New("the metrics lack the number of goroutines or of open files")
 	}
 	return r, err
 }

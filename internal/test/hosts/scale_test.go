@@ -50,9 +50,7 @@ func joinsAndLeaves(t *testing.T, f *Fleet, n1 *Node) {
 	begun, joins := time.Now(), rounds("JOINS", 2)
 	for i := range warm + joins {
 		if i == warm {
-			if before = n1.resources(t); before.Descriptors == 0 {
-				t.Log("descriptors are not counted: only root may")
-			}
+			before = n1.resources(t)
 		}
 		name := fmt.Sprintf("guest%d", i)
 		f.Join(n1, name)

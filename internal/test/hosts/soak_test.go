@@ -18,7 +18,7 @@ import (
 )
 
 // TestSoak keeps three nodes busy for SOAK seconds, and checks that their memory and open files stay level.
-// An hour replaces a fifth of 50,000 people. A shorter run has fewer people.
+// An hour replaces a fifth of 50,000 people. A shorter run has fewer people, and skips the check of memory.
 func TestSoak(t *testing.T) {
 	t.Parallel()
 	seconds := rounds("SOAK", 3)
@@ -39,13 +39,13 @@ func TestSoak(t *testing.T) {
 	}
 	early, late := soakMean(samples[count/6:count/3]), soakMean(samples[count-count/6:])
 	t.Logf("\nsecond sixth: %v\nlast sixth:   %v", early, late)
-	for i, n := range s.Serving() {
-		mean, end := late.mib[i]/early.mib[i], samples[count-1].mib[i]/samples[count/3-1].mib[i]
-		t.Logf("%s: memory grew by %.2f between those sixths, and by %.2f from a third to the end", n.Name, mean, end)
-		if late.files[i] > early.files[i]+12 || seconds >= 3600 && mean > 1.1 { // a shorter run still fills its buffers, and one sample can be a quarter off
-			t.Errorf("the memory or the open files of %s grow", n.Name)
+	t.Run("memory", func(t *testing.T) {
+		if seconds < 3600 {
+			t.Skip("it needs SOAK=3600: in a shorter run, the nodes still fill their buffers")
 		}
-	}
+		s.checkMemory(t, early, late)
+	})
+	t.Run("files", func(t *testing.T) { s.checkOpenFiles(t, early) })
 	for people := range slices.Chunk(s.people, 100) {
 		s.page(s.clients[0], people, cloakroom.Linearizable)
 	}
@@ -60,6 +60,39 @@ func TestSoak(t *testing.T) {
 	}
 	health, _, _ := n1.As("operator", "health")
 	t.Log("\n", health, n1.Do("auditor", "audit", "verify"), s.Do("backup", "verify", folder))
+}
+
+// checkMemory compares two means, because one sample can be a quarter off.
+func (s *soak) checkMemory(t *testing.T, early, late soakSample) {
+	for i, n := range s.Serving() {
+		if late.mib[i] > 1.1*early.mib[i] {
+			t.Errorf("the memory of %s has grown from %.1f to %.1f MiB", n.Name, early.mib[i], late.mib[i])
+		}
+	}
+}
+
+// checkOpenFiles waits until each node has about as many open files as early in the run. A backup or a report may
+// hold some more for a moment.
+func (s *soak) checkOpenFiles(t *testing.T, early soakSample) {
+	// A node may have become the leader of every Raft group, and keep two connections to each follower. Package
+	// replica closes unused connections after ten seconds.
+	const followers, pooled = 2, 2
+	groups := s.Shards + 1
+	slack := groups * followers * pooled
+	for i, n := range s.Serving() {
+		for range 2 * slack { // so that even a short run shows a leak of one file for each connection
+			c := s.connect(n)
+			_, err := c.Schema(t.Context())
+			c.Close()
+			must(t, err)
+		}
+		Await(t, defaultTimeout, func() error {
+			if open := n.resources(t).Descriptors; open > int(early.files[i])+slack {
+				return fmt.Errorf("the open files of %s have grown from %.0f to %d", n.Name, early.files[i], open)
+			}
+			return nil
+		})
+	}
 }
 
 type soak struct {
