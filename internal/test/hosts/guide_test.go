@@ -18,7 +18,7 @@ func (l *Load) checkFailures(t *testing.T, during string, before LoadStats) Load
 	now := l.Stats()
 	t.Logf("%s: %d requests, %d failed", during, now.Requests-before.Requests, len(now.Failed)-len(before.Failed))
 	failed := now.Failed[len(before.Failed):]
-	if os.Getenv("STRICT") != "" || len(failed) > max(4, (now.Requests-before.Requests)/50) {
+	if os.Getenv("STRICT") != "" || len(failed) > failureLimit(now.Requests-before.Requests) {
 		report(t, "failed: "+during, failed)
 	}
 	for _, f := range failed {
@@ -26,6 +26,9 @@ func (l *Load) checkFailures(t *testing.T, during string, before LoadStats) Load
 	}
 	return now
 }
+
+// failureLimit returns how many of that many requests may fail in a stall that the test has not seen.
+func failureLimit(requests int) int { return max(4, requests/50) }
 
 // awaitRequests waits until the clients have made n requests.
 func (l *Load) awaitRequests(t *testing.T, n int) {

@@ -334,7 +334,8 @@ func (l *Load) note(list *[]string, a response, what string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(*list) < 1000 {
-		*list = append(*list, strings.TrimSpace(time.Now().Format("15:04:05.000 ")+what+" "+a.String()))
+		now := time.Now().Format("2006-01-02T15:04:05.000Z07:00") // as in a node's log
+		*list = append(*list, strings.TrimSpace(fmt.Sprintf("time=%s %s %v", now, what, a)))
 	}
 }
 

@@ -6,10 +6,7 @@ import (
 	"bufio"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -17,31 +14,36 @@ import (
 // The loop in docs/operate/routine.md restarts all nodes under load, with another build. No
 // request fails, no node warns, and nothing is lost.
 //
-// A stall of the machine rightly causes failures and warnings. So a round counts only if the
-// test saw none, and it takes three bad rounds to fail, because the test cannot see every stall.
-// STRICT=1 excuses nothing.
+// A stall of the machine rightly causes failures and warnings, so it excuses those of that moment. A round with any
+// other is repeated, because the test cannot see every stall. The third such round fails. STRICT=1 excuses nothing.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	next := program(t, "v0.0.0-next")
+	stalls := watchStalls(t)
 	f, n1 := startThreeNodes(t, nil)
 	load := f.StartLoad(f.Principal(n1, "worker", workerGrant...), 4, 40*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 30)
-	at := load.checkFailures(t, "at rest", LoadStats{})
 	f.Program = next
-	stalled, read := watchStalls(t), map[*Process]int{}
+	read := map[*Process]int{}
+	var before LoadStats
 	for round := 1; ; round++ {
-		before := len(at.Failed)
-		processes := f.rollingRestart(t, n1, func(name string) { at = load.checkFailures(t, name+" is restarted", at) })
-		faults := append(newWarnings(processes, read), at.Failed[before:]...)
+		var faults []string
+		processes := f.rollingRestart(t, n1, func(name string) {
+			now := load.Stats()
+			failed := stalls.unexcused(t, now.Failed[len(before.Failed):])
+			if len(failed) > failureLimit(now.Requests-before.Requests) { // too many for another round
+				report(t, "failed in the restart of "+name, failed)
+			}
+			faults = append(faults, failed...)
+			before = now
+		})
+		faults = append(faults, stalls.unexcused(t, newWarnings(processes, read))...)
 		if len(faults) == 0 {
 			break
 		}
-		t.Logf("round %d, stalled %v:\n%s", round, stalled.Load(), strings.Join(faults, "\n"))
-		if os.Getenv("STRICT") != "" || round == 3 && !stalled.Load() {
-			t.Fatalf("%d warnings and failed requests, want none", len(faults))
-		}
-		if stalled.Load() {
-			break
+		t.Logf("round %d:\n%s", round, strings.Join(faults, "\n"))
+		if os.Getenv("STRICT") != "" || round == 3 {
+			t.Fatalf("%d warnings and failed requests that no stall explains, want none", len(faults))
 		}
 	}
 	if out := n1.Do("operator", "status"); !strings.Contains(out, "v0.0.0-next") {
@@ -121,25 +123,4 @@ func newWarnings(processes []*Process, read map[*Process]int) (lines []string) {
 		read[p] = len(log)
 	}
 	return lines
-}
-
-// watchStalls records whether the CPU or the disk stalls the test for half an election timeout.
-func watchStalls(t *testing.T) *atomic.Bool {
-	t.Helper()
-	file, err := os.OpenFile(filepath.Join(t.TempDir(), "pulse"), os.O_CREATE|os.O_WRONLY|os.O_SYNC, 0o600)
-	must(t, err)
-	const step = 50 * time.Millisecond
-	var stalled atomic.Bool
-	var watching sync.WaitGroup
-	watching.Go(func() { // ends with the test
-		defer file.Close()
-		for tick, last := time.Tick(step), time.Now(); t.Context().Err() == nil; last = time.Now() {
-			<-tick
-			if _, err := file.Write([]byte{0}); err != nil || time.Since(last) > step+250*time.Millisecond {
-				stalled.Store(true)
-			}
-		}
-	})
-	t.Cleanup(watching.Wait)
-	return &stalled
 }
