@@ -46,7 +46,7 @@ func (p *Part) write(b *bytes.Buffer) {
 	p.costTable(b)
 	p.searchTable(b)
 	p.figureTable(b)
-	p.waysTable(b, Spread.String)
+	p.waysTable(b)
 	p.writersTable(b)
 	p.rowTable(b)
 	p.latencyTable(b)
@@ -68,16 +68,26 @@ func (p *Part) figureTable(b *bytes.Buffer) {
 	}
 }
 
+// headlineTable writes the medians of waysTable, without ranges and ratios.
+func (p *Part) headlineTable(b *bytes.Buffer) {
+	rate := fmt.Sprintf("pages a second for %d callers", p.Setting.Connections)
+	head(b, "where the names are", "ms for a page of 100", rate, "ms for a durable write")
+	for _, w := range p.Ways {
+		line(b, w.Name, figure(w.Page.Median), figure(w.Rate.Median), figure(w.Write.Median))
+	}
+	fmt.Fprintf(b, "\nMeasured on %d cores of %s.\n", p.Setting.Cores, p.Setting.CPU)
+}
+
 // waysTable writes each figure, and for the other ways Cloakroom's ratio to it.
-func (p *Part) waysTable(b *bytes.Buffer, text func(Spread) string) {
+func (p *Part) waysTable(b *bytes.Buffer) {
 	if len(p.Ways) > 0 {
 		head(b, "where the names are", "ms for a page of 100; lower is better", "ratio",
 			fmt.Sprintf("pages a second for %d callers; higher is better", p.Setting.Connections), "ratio", "ms for a durable write; lower is better", "ratio")
 	}
 	for _, w := range p.Ways {
 		our := p.Ways[0]
-		line(b, w.Name, text(w.Page), ratio(our.Page.Median, w.Page.Median), text(w.Rate), ratio(our.Rate.Median, w.Rate.Median),
-			text(w.Write), ratio(our.Write.Median, w.Write.Median))
+		line(b, w.Name, w.Page.String(), ratio(our.Page.Median, w.Page.Median), w.Rate.String(), ratio(our.Rate.Median, w.Rate.Median),
+			w.Write.String(), ratio(our.Write.Median, w.Write.Median))
 	}
 }
 
@@ -98,7 +108,12 @@ func (p *Part) clientsTable(b *bytes.Buffer) {
 		head(b, "µs for a page of 100 names, one call after the other; lower is better", ours, "from the client's cache", p.Setting.Peer, "ratio", "ratio, cached")
 	}
 	for _, c := range p.Clients {
-		line(b, c.Language, c.Node.String(), c.Cache.String(), c.Peer.String(), ratio(c.Node.Median, c.Peer.Median), ratio(c.Cache.Median, c.Peer.Median))
+		cached := ratio(c.Cache.Median, c.Peer.Median)
+		if strings.HasPrefix(c.Language, "Go,") { // waysTable has its page beside the peer's
+			line(b, c.Language, "–", c.Cache.String(), "–", "–", cached)
+			continue
+		}
+		line(b, c.Language, c.Node.String(), c.Cache.String(), c.Peer.String(), ratio(c.Node.Median, c.Peer.Median), cached)
 	}
 }
 

@@ -72,10 +72,7 @@ func Publish(dir string, files ...string) error {
 func (r Report) section(name string) (*Part, func(*Part, *bytes.Buffer)) {
 	switch name {
 	case "headline":
-		return r.part("columns"), func(p *Part, b *bytes.Buffer) {
-			p.waysTable(b, func(s Spread) string { return figure(s.Median) })
-			fmt.Fprintf(b, "\nMeasured on %d cores of %s.\n", p.Setting.Cores, p.Setting.CPU)
-		}
+		return r.part("columns"), (*Part).headlineTable
 	case "protections":
 		return r.part("reads"), func(p *Part, b *bytes.Buffer) { Report{*p}.protections(b) }
 	}
