@@ -14,7 +14,7 @@ finish() {
   echo 'Stopping the nodes…'
   disown -a # or the shell reports each killed node
   local pids=()
-  for i in 3 2 1; do
+  for i in 4 3 2 1; do
     if [[ -f $dir/n$i.pid ]]; then pids+=("$(<"$dir/n$i.pid")"); fi
   done
   # A graceful stop would wait for the other nodes, and keep writing to the folder that is removed below.
@@ -31,7 +31,7 @@ trap 'exit 0' INT TERM
 cd "$dir"
 mkdir bin
 ln -s "$program" bin/cloakroom
-for i in 1 2 3; do
+for i in 1 2 3 4; do # the README lets n4 join
   port=$((first + 10 * (i - 1)))
   cat > n$i.yaml <<END
 node:     { name: n$i, data: n$i }

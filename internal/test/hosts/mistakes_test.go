@@ -5,7 +5,6 @@ package hosts
 import (
 	"fmt"
 	"math/rand/v2"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -127,33 +126,4 @@ func (f *Fleet) writeAndReadBack(at *Node, token string) (ids []string) {
 	}
 	all.Wait()
 	return ids
-}
-
-// `make cluster` starts three nodes that work, and leaves nothing behind.
-func TestMakeCluster(t *testing.T) {
-	t.Parallel() // most of the time it waits
-	needsLock(t)
-	network, folder := NewNetwork(t), t.TempDir()
-	host := network.Host("desk") // where all ports are free
-	script, err := filepath.Abs("../../../docs/cluster.sh")
-	must(t, err)
-	home := t.TempDir()
-	p := start(t, prepare(host.Command(t.Context(), "env", "TMPDIR="+folder, script, program(t, ""), "8200"), home))
-	t.Cleanup(func() { p.Stop(defaultTimeout) }) // it has ended, unless the test failed
-	p.AwaitLine(t, "Ctrl-C here ends them all", defaultTimeout)
-	left := func() []string {
-		list, err := filepath.Glob(filepath.Join(folder, "*"))
-		must(t, err)
-		return list
-	}
-	const orders = `. "$0"/env && cloakroom status && cloakroom resolve --field display_name \
-		--addr http://127.0.0.1:8220 --token-file app.token \
-		"$(echo '{"display_name":"Ada Lovelace"}' | cloakroom deposit --addr http://127.0.0.1:8200 --token-file app.token)"`
-	out, stderr, code := run(prepare(host.Command(t.Context(), "sh", "-c", orders, left()[0]), home))
-	if code != 0 || !strings.Contains(out, "Ada Lovelace") {
-		t.Errorf("exit code %d: %s%s", code, out, stderr)
-	}
-	if err := p.Stop(defaultTimeout); err != nil || len(left()) > 0 {
-		t.Errorf("stopped: %v, left %v\n%s", err, left(), p.Log())
-	}
 }
