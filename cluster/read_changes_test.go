@@ -8,7 +8,7 @@ import (
 )
 
 // An entry that is too large for an answer is immediately reported as a gap. Otherwise the caller would request it for ever.
-func TestAnEntryTooLargeForAnAnswerIsAGap(t *testing.T) {
+func TestChangesThatDoNotFitInAReplyAreReportedAsAGap(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 1, 2, func(_ string, cfg *nodeConfig) {
 			cfg.Changes = func(shard cloakroom.ShardID, after uint64, limit int) ([]LoggedChange, uint64, bool, bool) {

@@ -89,7 +89,7 @@ func TestEveryReplicaAnswersUnderItsLease(t *testing.T) {
 
 // A lease does not wait for time commands, which followers learn of late. About two of its three seconds therefore nearly always
 // remain, and reads continue through an election.
-func TestALeaseDoesNotWaitForTimeCommands(t *testing.T) {
+func TestReadLeasesOfIdleShardsAreRenewedWellBeforeTheyExpire(t *testing.T) {
 	memory := simMemory(t)
 	looks, short := 0, 0
 	look := func(w *simWorld, least time.Duration) (fine bool) {
@@ -127,7 +127,7 @@ func TestALeaseDoesNotWaitForTimeCommands(t *testing.T) {
 }
 
 // After the barrier, every replica shows the write immediately.
-func TestEveryReplicaShowsASettledWrite(t *testing.T) {
+func TestNoReplicaReturnsAValueAfterItsErasureIsSettled(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
 		h.awaitLeases()
@@ -173,7 +173,7 @@ func aloneWithLease(t *testing.T) (r *rig, now *time.Duration, during *func()) {
 }
 
 // A read takes the lease's end before it copies the records, and checks the clock after the copy.
-func TestALeaseIsTakenBeforeTheCopyAndTheTimeAfter(t *testing.T) {
+func TestALocalReadNeedsALeaseThatIsValidFromItsStartToItsEnd(t *testing.T) {
 	r, now, during := aloneWithLease(t)
 	m := r.groups.Group(1).Member()
 	*now = 10
@@ -265,7 +265,7 @@ func TestAPartThatAwaitsAnIndexDelaysNoOtherPart(t *testing.T) {
 }
 
 // A node without a replica of a shard reads from the leader. If the leader dies, it reads from any replica with a lease.
-func TestANodeWithoutAReplicaReads(t *testing.T) {
+func TestANodeWithoutAReplicaReadsFromOthersEvenIfTheLeaderDies(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 4, 3, nil)
 		h.await("replicas stay where they are", func() (bool, string) { return h.placed(h.names()) })
@@ -309,7 +309,7 @@ func TestANodeWithoutAReplicaReads(t *testing.T) {
 }
 
 // While no leader is there the replicas that are left go on answering.
-func TestReadsGoOnWithoutALeader(t *testing.T) {
+func TestFollowersAnswerLeasedReadsRightAfterTheLeaderDies(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
 		if err := h.node("n1").depositWithRetry(t.Context(), 0, 1, "value"); err != nil {

@@ -27,7 +27,7 @@ func (m hookedMachine) Read(tokens []cloakroom.Token, spans []command.Span, dst 
 
 // Another node answered the first token of a part. This node reads the rest, and loses the leadership during the copy. Only the rest
 // is requested again, so only the rest may be discarded. The answered record used to be lost.
-func TestALostLeadKeepsWhatAnotherNodeAnswered(t *testing.T) {
+func TestLosingLeadershipInAReadKeepsTheRecordsAlreadyFetched(t *testing.T) {
 	var during func()
 	c := open(t, func(cfg *Config, _ *rig) {
 		inner := cfg.Machine
@@ -54,7 +54,7 @@ func TestALostLeadKeepsWhatAnotherNodeAnswered(t *testing.T) {
 }
 
 // A request that names one long record many times copies no more than the reply carries. A 78 KiB request used to copy 782 MiB.
-func TestARequestCopiesNoMoreThanItsReply(t *testing.T) {
+func TestServingAHugeReadStopsAllocatingAtTheReplySizeLimit(t *testing.T) {
 	r, _ := openReal(t, 64<<20)
 	if _, _, err := r.Propose(t.Context(), 0, []command.Command{subject(1, strings.Repeat("x", 30_000))}); err != nil {
 		t.Fatal(err)

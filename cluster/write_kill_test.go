@@ -14,7 +14,7 @@ import (
 )
 
 // If Kill comes while one of a call's entries is in flight, the call waits for that entry, and does not report "nothing was done".
-func TestAWriteWaitsForItsEntryInFlightAfterKill(t *testing.T) {
+func TestAKilledNodeAnswersAWriteOnlyAfterItsEntryInFlightEnds(t *testing.T) {
 	r, machine := gated(t, nil)
 	many := make([]command.Command, 40)
 	for i := range many {

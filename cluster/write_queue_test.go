@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestOnlyABusyShardWaitsBeforeItAnnounces(t *testing.T) {
+func TestOnlyTheQueueOfABusyShardWaitsBrieflyForAnotherWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQueue(1 << 20)
 		check := func(name string, busy, want bool, wait time.Duration) {

@@ -63,7 +63,7 @@ func TestEachCommandGetsItsOwnResult(t *testing.T) {
 
 // Only one entry is in flight. Commands that arrive meanwhile form the next one, up to the size limit. A command above the limit gets
 // an entry of its own.
-func TestWhatArrivesMeanwhileFormsTheNextEntry(t *testing.T) {
+func TestWritesQueuedDuringACommitAreBatchedIntoTheNextEntry(t *testing.T) {
 	r, m := gated(t, nil)
 	var done []chan error
 	add := func(cmd command.Command) { done = append(done, r.background(t.Context(), cmd)) }
@@ -158,7 +158,7 @@ func TestAPartlyProposedWriteContinuesAfterItsDeadline(t *testing.T) {
 	}
 }
 
-func TestQueueIsBounded(t *testing.T) {
+func TestAFullWriteQueueRefusesProposalsAsOverloaded(t *testing.T) {
 	r, m := gated(t, func(c *Config) { c.QueueBytes = 256 << 10 })
 	first := r.background(t.Context(), put(1, 10))
 	<-m.enter
@@ -321,7 +321,7 @@ func TestAPartlyAppliedProposalHasAnUnknownOutcome(t *testing.T) {
 	}
 }
 
-func TestParkedShardLeavesTheOthersAlone(t *testing.T) {
+func TestAFailedShardIsUnavailableButOtherShardsAcceptWrites(t *testing.T) {
 	r := open(t, nil)
 	m0(r).fail.Store(true)
 	if _, _, err := r.Propose(t.Context(), 0, []command.Command{put(1, 10)}); !errors.Is(err, cloakroom.ErrOutcomeUnknown) {

@@ -25,7 +25,7 @@ func (c *monotonicClock) Now() time.Time                       { return c.start 
 func (c *monotonicClock) After(time.Duration) <-chan time.Time { return c.ticks }
 
 // Setting a shard's only clock a year ahead used to advance shard time by a year within a second, for good.
-func TestAStepOfTheOnlyClockMovesNoShardTime(t *testing.T) {
+func TestALargeJumpOfTheOnlyClockMovesShardTimeOnlyAfterAnHour(t *testing.T) {
 	clock := &monotonicClock{start: time.Now(), ticks: make(chan time.Time)}
 	r := open(t, func(cfg *Config, _ *rig) { cfg.Clock = clock })
 	m := r.machines[0]

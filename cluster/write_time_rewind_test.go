@@ -58,7 +58,7 @@ func TestShardTimeComesBackFromAFoundingInTheFuture(t *testing.T) {
 }
 
 // Earlier programs of level 1 skip a Rewind, and then decide writes by another time.
-func TestShardTimeGoesBackOnlyWhenEveryNodeKnowsHow(t *testing.T) {
+func TestShardTimeIsRewoundOnlyOnceEveryNodeIsKnownToSupportIt(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: a further case of TestShardTimeComesBackFromAFoundingInTheFuture")
 	}

@@ -10,7 +10,7 @@ import (
 
 // An idle shard on disk does not fsync every second. Its expired values are still hidden, and a write is applied with the current
 // time.
-func TestAnIdleShardDoesNotSyncEverySecond(t *testing.T) {
+func TestAnIdleShardKeepsItsTimeCurrentWithOneLogEntryAMinute(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCrashDisks(t)
 		h := newTestCluster(t, 3, 1, c.change)

@@ -87,8 +87,8 @@ func checkRegions(t *testing.T, prot protection) {
 	}
 }
 
-// TestEmptyGroupsGoBackToTheKernel checks that a store releases its RAM after everything is erased.
-func TestEmptyGroupsGoBackToTheKernel(t *testing.T) {
+// TestAllEmptyChunkGroupsButOneAreReturnedToTheKernel checks that a store releases its RAM after everything is erased.
+func TestAllEmptyChunkGroupsButOneAreReturnedToTheKernel(t *testing.T) {
 	s, arena := testSlab(t, regionBytes)
 	var all [][]byte
 	for range regionBytes / chunkBytes {
@@ -172,9 +172,9 @@ func TestChurnKeepsFragmentationBounded(t *testing.T) {
 	}
 }
 
-// TestSlabsShareAnArena runs slabs of several shards at the same time; with the
+// TestSlabsUsedInParallelDoNotOverlapInTheirArena runs slabs of several shards at the same time; with the
 // race detector it checks the arena's locking.
-func TestSlabsShareAnArena(t *testing.T) {
+func TestSlabsUsedInParallelDoNotOverlapInTheirArena(t *testing.T) {
 	m := openTest(t, Config{Lock: LockOff, Limit: 128 << 20})
 	var wait sync.WaitGroup
 	for shard := range 8 {

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// TestBuddyAgainstModel allocates and frees blocks at random. They must not overlap, must be aligned, and must all merge in the end.
-func TestBuddyAgainstModel(t *testing.T) {
+// TestTheBuddyAllocatorGivesDisjointBlocksAndMergesFreedOnes allocates and frees blocks at random. They must not
+// overlap, must be aligned, and must all merge in the end.
+func TestTheBuddyAllocatorGivesDisjointBlocksAndMergesFreedOnes(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))

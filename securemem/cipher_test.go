@@ -128,8 +128,9 @@ func TestCiphersRefuseKeysOfWrongLength(t *testing.T) {
 	}
 }
 
-// TestDestroyedCipherIsUseless matters because a wiped state that still worked would encrypt under a key of zeros.
-func TestDestroyedCipherIsUseless(t *testing.T) {
+// TestADestroyedCipherIsWipedAndPanicsOnUse matters because a wiped state that still worked would encrypt under a key
+// of zeros.
+func TestADestroyedCipherIsWipedAndPanicsOnUse(t *testing.T) {
 	m := openTest(t, Config{Lock: LockOff, Limit: 1 << 20})
 	a, err := m.NewAEAD(random(KeyBytes))
 	if err != nil {
@@ -217,8 +218,8 @@ func TestRelocateMovesAStateAndWipesTheOriginal(t *testing.T) {
 	}
 }
 
-// TestPointersAreFound covers what a Go release could add to a cipher state.
-func TestPointersAreFound(t *testing.T) {
+// TestRelocateRefusesTypesThatContainPointers covers what a Go release could add to a cipher state.
+func TestRelocateRefusesTypesThatContainPointers(t *testing.T) {
 	for _, v := range []any{
 		struct{ p *int }{}, struct{ s []byte }{}, struct{ s string }{}, struct{ m map[int]int }{},
 		struct{ c chan int }{}, struct{ f func() }{}, struct{ i any }{}, struct{ a [2]struct{ p *int } }{},

@@ -2,8 +2,8 @@ package securemem
 
 import "testing"
 
-// TestClassesWasteLittle walks every size there is.
-func TestClassesWasteLittle(t *testing.T) {
+// TestSizeClassesWasteAtMostAnEighthOfASlot walks every size there is.
+func TestSizeClassesWasteAtMostAnEighthOfASlot(t *testing.T) {
 	sizes := map[int]int{} // :: class → slot size
 	for n := 1; n <= sharedSlots; n++ {
 		class, size := classOf(n)

@@ -104,7 +104,7 @@ func checkContent(t *testing.T, a *Arena, owners ...*slabOwner) (resident int64)
 	return resident
 }
 
-func TestCompactionEmptiesAFullArena(t *testing.T) {
+func TestCompactionShrinksAFragmentedArenaToNearlyItsLiveSize(t *testing.T) {
 	for name, size := range map[string]func(*rand.Rand) int{
 		"one size":     func(*rand.Rand) int { return 400 },
 		"many sizes":   func(r *rand.Rand) int { return 400 + r.IntN(30) },
@@ -166,7 +166,7 @@ func freshSize(t *testing.T, owners []*slabOwner) int64 {
 }
 
 // A replica stops if a command finds no memory, so the chunks that are being emptied must stay usable.
-func TestAPausedCompactionTakesNoRoom(t *testing.T) {
+func TestAPausedCompactionLeavesAllFreeSlotsAllocatable(t *testing.T) {
 	slab, a := testSlab(t, 4<<20)
 	o := &slabOwner{Slab: slab}
 	for o.add(500) {
@@ -185,7 +185,7 @@ func TestAPausedCompactionTakesNoRoom(t *testing.T) {
 	checkContent(t, a, o)
 }
 
-func TestMovedSlotsLieAtRandom(t *testing.T) {
+func TestMovedSlotsGetRandomPositions(t *testing.T) {
 	slab, _ := testSlab(t, 4<<20)
 	o := &slabOwner{Slab: slab}
 	for o.add(200) {

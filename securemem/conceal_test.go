@@ -100,8 +100,8 @@ func leaks(text string) bool {
 		strings.Contains(strings.ReplaceAll(strings.ReplaceAll(lower, "0x", ""), ", ", ""), hex.EncodeToString(needle))
 }
 
-// TestLeaksFindsLeaks shows that the test above can fail.
-func TestLeaksFindsLeaks(t *testing.T) {
+// TestTheLeakDetectorFindsUnprotectedBytesInEveryPrintFormat shows that the test above can fail.
+func TestTheLeakDetectorFindsUnprotectedBytesInEveryPrintFormat(t *testing.T) {
 	open := struct{ b []byte }{[]byte(marker)}
 	for _, form := range []string{"%v", "%+v", "%#v", "%s", "%x", "% X", "%q"} {
 		if text := fmt.Sprintf(form, open); !leaks(text) {

@@ -99,8 +99,8 @@ func TestKernelCannotReadSecretmem(t *testing.T) {
 	}
 }
 
-// TestMissingFlagIsFound makes the check of regions fail.
-func TestMissingFlagIsFound(t *testing.T) {
+// TestTheMappingCheckDetectsUnlockedOrDumpablePages makes the check of regions fail.
+func TestTheMappingCheckDetectsUnlockedOrDumpablePages(t *testing.T) {
 	reg, err := mapRegion("test", 1<<16, 1<<12, plainPages)
 	if err != nil {
 		t.Fatal(err)

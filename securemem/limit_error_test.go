@@ -7,7 +7,7 @@ import (
 )
 
 // Each of several nodes may lock only its share. The error must not call that share the limit.
-func TestLockLimitErrorTellsANodesShareFromTheLimit(t *testing.T) {
+func TestTheLockLimitErrorNamesEachNodesShareIfThereAreSeveral(t *testing.T) {
 	alone, one := newLimitError(1<<20, 2<<20, 1, "keys", "").Error(), newLimitError(1<<20, 2<<20, 3, "keys", "").Error()
 	if strings.Contains(alone, "node") {
 		t.Error(alone)
@@ -18,7 +18,7 @@ func TestLockLimitErrorTellsANodesShareFromTheLimit(t *testing.T) {
 }
 
 // The limit that an error names is enough.
-func TestTheNamedLimitIsEnough(t *testing.T) {
+func TestTheLockLimitThatTheErrorRecommendsIsEnough(t *testing.T) {
 	for _, share := range []int{1, 3, 5, maxShare} {
 		for _, limit := range []int64{1 << 20, 64 << 20, defaultLimit} {
 			for _, lock := range []LockMode{LockAuto, LockRequired} {

@@ -42,7 +42,7 @@ func TestConfigReportsEveryFault(t *testing.T) {
 	}
 }
 
-func TestStatusCountsByPurpose(t *testing.T) {
+func TestStatusReportsMappedAndLockedBytesByPurpose(t *testing.T) {
 	backends(t, func(t *testing.T, m *Memory) {
 		if _, err := m.MapPlain("raft log", 3<<20); err != nil {
 			t.Fatal(err)

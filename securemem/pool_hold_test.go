@@ -14,7 +14,7 @@ import (
 
 // Requests take all the large first buffers, and then each wants a second one. Without a reserve for
 // second buffers, they would deadlock.
-func TestRequestsDoNotWaitForEachOthersFirstBuffer(t *testing.T) {
+func TestFirstBuffersTakeOnlyHalfThePoolSoThatSecondOnesFit(t *testing.T) {
 	p := newPool(make([]byte, 2<<20))
 	now, cancel := context.WithCancel(t.Context())
 	cancel() // so that nobody waits
@@ -105,7 +105,7 @@ func TestALoneRequestGetsTheWholePool(t *testing.T) {
 }
 
 // Such a batch has escapes, phone numbers and a long unique field.
-func TestASmallBufferDoesNotCostALoneRequestItsThirdLargestOne(t *testing.T) {
+func TestALoneRequestGetsThreeMaximumSizeBuffersBesideSmallOnes(t *testing.T) {
 	p := testPool()
 	mustGet(t, p, 1) // a node keeps one buffer for good
 	ctx := WithAccount(t.Context())

@@ -52,14 +52,14 @@ func TestBufferIsZeroedAndSized(t *testing.T) {
 	})
 }
 
-func TestReleasedBufferIsGone(t *testing.T) {
+func TestUsingAReleasedBufferPanics(t *testing.T) {
 	b := mustGet(t, testPool(), 10)
 	b.Release()
 	wantPanic(t, "Bytes after Release", func() { b.Bytes() })
 	wantPanic(t, "second Release", b.Release)
 }
 
-func TestGrowMovesAndWipes(t *testing.T) {
+func TestGrowingABufferKeepsItsContentAndWipesTheOldMemory(t *testing.T) {
 	p := testPool()
 	b := mustGet(t, p, 40)
 	copy(b.Bytes(), marker)
@@ -111,9 +111,9 @@ func TestWaitingPastTheDeadlineReturnsErrOverloaded(t *testing.T) {
 	})
 }
 
-// TestFirstComeFirstServed checks that a waiting large request is not overtaken, and that the next one proceeds as soon as it gives
-// up.
-func TestFirstComeFirstServed(t *testing.T) {
+// TestWaitersForFurtherBuffersAreServedInOrderOfArrival checks that a waiting large request is not overtaken, and that
+// the next one proceeds as soon as it gives up.
+func TestWaitersForFurtherBuffersAreServedInOrderOfArrival(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testPool()
 		var held []*Buffer

@@ -20,9 +20,9 @@ import (
 	"cloakroom/internal/test/dumptest"
 )
 
-// TestNoKeyOnTheHeap loads keys and then looks for them and their schedules
+// TestCiphersLeaveNoKeyOnTheHeap loads keys and then looks for them and their schedules
 // in all of the process's own readable memory.
-func TestNoKeyOnTheHeap(t *testing.T) {
+func TestCiphersLeaveNoKeyOnTheHeap(t *testing.T) {
 	if !haveSecretmem() {
 		t.Skip("the kernel has no memfd_secret")
 	}

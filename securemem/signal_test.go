@@ -35,7 +35,7 @@ var cipherCalls = map[string]func(c testCiphers, b []byte){
 
 // The kernel saves a thread's registers on its signal stack, which is ordinary memory. So a
 // cipher must leave no key in them, or on the goroutine's stack.
-func TestASignalAfterACipherCallSavesNoKey(t *testing.T) {
+func TestASignalAfterACipherCallCopiesNoKeyToOrdinaryMemory(t *testing.T) {
 	if !haveSecretmem() || !ErasureOn() {
 		t.Skip("needs memfd_secret and GOEXPERIMENT=runtimesecret")
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestSlabAgainstModel runs random operations against a map.
-func TestSlabAgainstModel(t *testing.T) {
+// TestSlotsKeepTheirBytesThroughRandomAllocationsAndFrees runs random operations against a map.
+func TestSlotsKeepTheirBytesThroughRandomAllocationsAndFrees(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
@@ -138,7 +138,7 @@ func TestWrongFreesPanic(t *testing.T) {
 	wantPanic(t, "FreePages of half-freed pages", func() { s.FreePages(pages) })
 }
 
-func TestAllocRefusesSizes(t *testing.T) {
+func TestAllocRefusesInvalidSizes(t *testing.T) {
 	s, _ := testSlab(t, 4<<20)
 	for _, n := range []int{-1, 0, MaxSlot + 1} {
 		if _, _, err := s.Alloc(n); err == nil {
@@ -186,8 +186,9 @@ func TestAllocatedPagesAreZeroedAlignedAndDisjoint(t *testing.T) {
 	}
 }
 
-// TestBytesIsInlined asks the compiler whether Bytes is inlined, because a call would cost more than its body.
-func TestBytesIsInlined(t *testing.T) {
+// TestTheCompilerCanInlineBytesOpenAndEncrypt asks the compiler whether Bytes is inlined, because a call would cost
+// more than its body.
+func TestTheCompilerCanInlineBytesOpenAndEncrypt(t *testing.T) {
 	goTool, err := exec.LookPath("go")
 	if err != nil {
 		t.Skip("the go tool is not in the path")

@@ -11,7 +11,7 @@ import (
 
 // Computing a slot's address must not read its chunk, or a look-up would stall before it can prefetch. Here a read would fault. A
 // build for the race detector keeps that read.
-func TestBytesDoesNotTouchTheChunk(t *testing.T) {
+func TestSlabBytesReturnsASlotWithoutReadingItsMemory(t *testing.T) {
 	if testing.CoverMode() != "" {
 		t.Skip("with coverage, the compiler adds a nil check that reads the chunk")
 	}

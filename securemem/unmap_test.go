@@ -11,7 +11,7 @@ import (
 
 // Releasing memory must not touch it first. Wiping 64 MiB of untouched pages used to block all other
 // goroutines for up to a second.
-func TestUnmapTouchesNoMemory(t *testing.T) {
+func TestUnmappingRegionsDoesNotGrowTheProcess(t *testing.T) {
 	m := openTest(t, Config{Lock: LockOff, Limit: 4 * regionBytes, Share: maxShare})
 	s := m.Arena().NewSlab("test")
 	var refs []Ref

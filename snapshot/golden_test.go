@@ -16,7 +16,7 @@ const goldenFile = "testdata/snapshot-1.hex"
 var goldenState = []byte("the state of a replica, in the form of its own")
 
 // Format 1 must stay readable. All fields have different values, so that a swap is noticed.
-func TestGoldenSnapshot(t *testing.T) {
+func TestTheGoldenSnapshotIsReadAndRewrittenWithTheSameHeader(t *testing.T) {
 	golden.Write(t, goldenFile, golden.Hex(written(t, headerFor(goldenState), goldenState)))
 	file := golden.ReadHex(t, goldenFile)
 	state, err := readAll(file, open(t))

@@ -26,7 +26,7 @@ func newKeyring(t testing.TB, cluster [16]byte) *keyring.Keyring {
 }
 
 // This test uses a real keyring, through a rotation and against another cluster's keys.
-func TestSealedByAKeyring(t *testing.T) {
+func TestOnlyItsOwnKeyringOpensASnapshotEvenAfterARotation(t *testing.T) {
 	keys, other := newKeyring(t, testHeader.Cluster), newKeyring(t, testHeader.Cluster)
 	state := noise(t, 100_000)
 	h := headerFor(state)

@@ -82,7 +82,7 @@ func TestMissingAndSwappedChunksAreRefused(t *testing.T) {
 	}
 }
 
-func TestAnotherOriginIsRefused(t *testing.T) {
+func TestASnapshotOfAnotherClusterGroupOrLogPositionIsRefused(t *testing.T) {
 	state := noise(t, 50)
 	file := written(t, headerFor(state), state)
 	for name, change := range map[string]func(*Origin){
@@ -103,7 +103,7 @@ func TestAnotherOriginIsRefused(t *testing.T) {
 }
 
 // The cases are one snapshot's header on another's state, and a state that an attacker encrypted to the public recipient.
-func TestOnlyTheClusterCanSealASnapshot(t *testing.T) {
+func TestASnapshotWithAForgedOrMismatchedSignatureIsRefused(t *testing.T) {
 	state := noise(t, 50)
 	file := written(t, headerFor(state), state)
 	later := headerFor(state)
@@ -134,7 +134,7 @@ func TestOnlyTheClusterCanSealASnapshot(t *testing.T) {
 	wantRefused(t, "a forger's", forged.Bytes(), open(t), ErrSignature)
 }
 
-func TestSealedToAnotherIdentityIsRefused(t *testing.T) {
+func TestASnapshotEncryptedForAnotherKeyIsRefused(t *testing.T) {
 	state := noise(t, 50)
 	h := headerFor(state)
 	h.Epoch++
@@ -150,7 +150,7 @@ func TestSealedToAnotherIdentityIsRefused(t *testing.T) {
 }
 
 // Only the length in the header is wrong. Such a file needs the signing key.
-func TestAnotherLengthIsRefused(t *testing.T) {
+func TestASnapshotWhoseHeaderStatesAWrongLengthIsRefused(t *testing.T) {
 	state := noise(t, 50)
 	for name, payload := range map[string]int64{"shorter": 49, "longer": 51, "much longer": maxPayload} {
 		file := written(t, headerFor(state), state)
@@ -163,7 +163,7 @@ func TestAnotherLengthIsRefused(t *testing.T) {
 
 // age accepts headers with many stanzas and of up to 2 MiB. Format 1 allows only one form, and the
 // reader refuses all others.
-func TestAnotherAgeHeaderIsRefused(t *testing.T) {
+func TestASnapshotEncryptedForSeveralRecipientsIsRefused(t *testing.T) {
 	state := noise(t, 50)
 	h := headerFor(state)
 	resealed := func(recipients ...age.Recipient) []byte {

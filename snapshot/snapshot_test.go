@@ -96,7 +96,7 @@ func noise(t testing.TB, n int) []byte {
 
 // A snapshot round-trips, has the predicted size, and has a header that can be read alone. The test
 // covers every length at a chunk boundary.
-func TestRoundTrip(t *testing.T) {
+func TestASnapshotOfAnySizeReadsBackAsItWasWritten(t *testing.T) {
 	state := noise(t, 3*chunkBytes+1)
 	for _, n := range []int{0, 1, 100, chunkBytes - 1, chunkBytes, chunkBytes + 1, 2 * chunkBytes, len(state)} {
 		file := written(t, headerFor(state[:n]), state[:n])

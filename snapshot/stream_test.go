@@ -23,7 +23,7 @@ func (c *countingReader) Read(p []byte) (int, error) {
 }
 
 // Neither direction buffers the whole state: input comes out a few chunks later.
-func TestBothDirectionsStream(t *testing.T) {
+func TestWriterAndReaderBufferAtMostThreeChunks(t *testing.T) {
 	const total, slack = 32 * chunkBytes, 3 * chunkBytes
 	h := headerFor(make([]byte, total))
 	var out bytes.Buffer
@@ -120,7 +120,7 @@ func TestWriterEnforcesTheDeclaredLength(t *testing.T) {
 	}
 }
 
-func TestClosedWriterRefuses(t *testing.T) {
+func TestAClosedWriterRefusesWriteAndClose(t *testing.T) {
 	var out bytes.Buffer
 	w, err := NewWriter(&out, headerFor(nil), seal(t))
 	if err != nil {
@@ -184,7 +184,7 @@ func TestWriterErrorIsSticky(t *testing.T) {
 
 // Size is right for only one kind of recipient and one signature length. The writer refuses others,
 // because the size is announced before the first byte.
-func TestWriterRefusesWhatWouldHaveAnotherSize(t *testing.T) {
+func TestWriterRefusesANonHybridRecipientOrAShortSignature(t *testing.T) {
 	classic, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

@@ -62,7 +62,7 @@ func TestANewNodeGetsOnlyTheReplicasThatFitItsMemoryAndDisk(t *testing.T) {
 	}
 }
 
-func TestNothingIsPlacedWithoutReports(t *testing.T) {
+func TestNoReplicaIsPlacedWithoutUsageReports(t *testing.T) {
 	m := newModel(t, 1, 4, 1, 1000, 1000, 1000)
 	m.join(1000*mib, "")
 	for _, silent := range [][]string{{"n4"}, {"n1", "n2", "n3"}} {
@@ -101,7 +101,7 @@ func TestFailedMovesBlockNoOthers(t *testing.T) {
 }
 
 // Earlier releases built successors that did not fit. Any replica of such a node could then be the one to fail.
-func TestAnOverfilledClusterHeals(t *testing.T) {
+func TestAnOverfilledClusterRegainsItsReplicasAfterANodeJoins(t *testing.T) {
 	for seed := range uint64(100) {
 		m := newModel(t, seed, 4, 1, 1000, 1000, 1000)
 		m.resize(260 * mib)
@@ -124,7 +124,7 @@ func TestAnOverfilledClusterHeals(t *testing.T) {
 }
 
 // The best placement of 48 replicas puts 7 on each small node.
-func TestUnequalNodesHoldNearlyAllThatFits(t *testing.T) {
+func TestUnequalNodesHoldAtLeast90PercentOfTheBestPlacement(t *testing.T) {
 	worst := 2.0
 	for seed := range uint64(10) {
 		m, total := newModel(t, seed, 16, 1, 1000, 1000, 1000, 2000, 2000), int64(0)
@@ -215,7 +215,7 @@ func TestAVoterLeavesOnlyIfTheOthersHaveReported(t *testing.T) {
 	}
 }
 
-func TestTheSecondNodeKeepsItsCopy(t *testing.T) {
+func TestTheSecondNodeKeepsItsReplicaEvenIfShortOfMemoryOrDisk(t *testing.T) {
 	for name, fault := range map[string]func(m *model, id string){
 		"with too little memory": func(m *model, id string) { m.limits["n2"], m.failed[id] = 50*mib, true },
 		"with a nearly full disk, when a third joins": func(m *model, _ string) {

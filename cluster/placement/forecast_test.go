@@ -20,7 +20,7 @@ func TestTheRemedyForAFullClusterSaysHowManyNodesMustJoin(t *testing.T) {
 	}
 }
 
-func TestAShortageIsKnownBeforeALossOrADrain(t *testing.T) {
+func TestTheForecastReportsAShortageBeforeAndAfterANodeIsLost(t *testing.T) {
 	m := fourAt78(t, 4)
 	if s, r := m.forecast(); s.Without == "" || s.Bytes != 780*mib || len(r.Join) != 1 || len(r.Raise) != 4 {
 		t.Errorf("got %+v, %+v", s, r)
@@ -41,7 +41,7 @@ func TestAShortageIsKnownBeforeALossOrADrain(t *testing.T) {
 }
 
 // The only node with room may already hold the shard that needs a place. Another replica must then move first.
-func TestFourEqualNodesTakeOverWhatJustFits(t *testing.T) {
+func TestFourNodesTakeOverTheReplicasOfADeadFifthIfTheyJustFit(t *testing.T) {
 	for seed := range uint64(100) {
 		m := newModel(t, seed, 4, 1, 1000, 1000, 1000, 1000, 1000)
 		for i := range m.v.Shards {

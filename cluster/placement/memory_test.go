@@ -2,7 +2,7 @@ package placement
 
 import "testing"
 
-func TestTheLimitForSomeNodesLetsThemHoldAllShards(t *testing.T) {
+func TestTheComputedMemoryLimitIsTheLowestThatFitsAllShards(t *testing.T) {
 	for _, shards := range []int{1, 8, 64} {
 		for _, shardBytes := range []int64{1 << 20, 6 << 20, 5 << 30} {
 			for nodes := 1; nodes <= 12; nodes++ {

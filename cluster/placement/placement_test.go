@@ -362,7 +362,7 @@ func elect(w *directorytest.Walk, s placement.Health) {
 	}
 }
 
-func TestThreeNodesHoldEveryGroup(t *testing.T) {
+func TestEveryGroupGetsThreeReplicasAsNodesJoinAndRestart(t *testing.T) {
 	w := zonedCluster(t, 2)
 	if got := settle(t, w); got != nil {
 		t.Fatalf("one node: got %v", got)
@@ -386,7 +386,7 @@ func TestThreeNodesHoldEveryGroup(t *testing.T) {
 }
 
 // n4 has the fewest replicas, but it already holds one of the group that lacks a replica.
-func TestTheLeastLoadedNodeIsPassedOverIfItHoldsOne(t *testing.T) {
+func TestTheLeastLoadedNodeGetsNoSecondReplicaOfAShard(t *testing.T) {
 	w := zonedCluster(t, 3, "n2", "n3")
 	settle(t, w)
 	w.Apply(w.Join(w.View(), "n4"))
@@ -424,7 +424,7 @@ func TestOneReplicaIsEnoughIfTheSettingsSaySo(t *testing.T) {
 	}
 }
 
-func TestZonesCountWhenThereAreThree(t *testing.T) {
+func TestReplicasSpreadOverZonesOnlyIfThereAreThreeZones(t *testing.T) {
 	for name, tt := range map[string]struct {
 		nodes []string
 		want  []string // nodes besides n1 that hold the directory
@@ -455,7 +455,7 @@ func loads(v *directory.View) map[string]int {
 	return load
 }
 
-func TestLoadIsSpread(t *testing.T) {
+func TestReplicasAreSpreadEvenlyOverTheNodes(t *testing.T) {
 	w := zonedCluster(t, 16, "n2", "n3", "n4", "n5")
 	settle(t, w)
 	for name, n := range loads(w.View()) { // 16 shards × 3
@@ -468,7 +468,7 @@ func TestLoadIsSpread(t *testing.T) {
 	}
 }
 
-func TestALostGroupIsLeftAlone(t *testing.T) {
+func TestALostShardGetsNoNewReplica(t *testing.T) {
 	w := zonedCluster(t, 2, "n2", "n3")
 	v := w.View()
 	for _, name := range []string{"n2", "n3"} { // all but shard 1
@@ -491,7 +491,7 @@ func TestALostGroupIsLeftAlone(t *testing.T) {
 }
 
 // Dead members without a vote used to fill the directory's list of replicas, so that no node could join.
-func TestDeadMembersLeaveRoomInTheDirectory(t *testing.T) {
+func TestADirectoryAtItsReplicaLimitDropsADeadReplica(t *testing.T) {
 	v := &directory.View{Epoch: 1, Settings: directory.Settings{Replication: 3}}
 	health := placement.Health{Alive: map[string]bool{}, Dead: map[string]bool{}}
 	for i := range directory.MaxReplicas {

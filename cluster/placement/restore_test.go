@@ -10,7 +10,7 @@ import (
 
 // Shards that are still in the backup take no memory. So the watermarks used to leave the node with the backup as full as
 // the others, and without room for the next shard.
-func TestARestoreEndsOnAsManyNodesAsItAsksFor(t *testing.T) {
+func TestARestoreFitsOnTheComputedNumberOfNodes(t *testing.T) {
 	for seed := range uint64(60) {
 		shards, perNode := []int{4, 6, 16}[seed%3], 2+int(seed/3%2)
 		m := newModel(seeded{t, seed}, seed, shards, 1, slices.Repeat([]int64{1000}, placement.NodesFor(shards, 3, perNode))...)

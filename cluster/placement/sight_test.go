@@ -36,7 +36,7 @@ func fourth(t *testing.T) *directorytest.Walk {
 	return w
 }
 
-func TestOnlyTheDeadAreReplaced(t *testing.T) {
+func TestReplicasMoveOffADeadNodeButNotOffASilentOne(t *testing.T) {
 	w := fourth(t)
 	on := loads(w.View())
 	if got := settleAs(t, w, seen(w.View(), []string{"n2"}, nil)); got != nil {
@@ -124,7 +124,7 @@ func TestADeadReplicaStaysIfNoNodeCanTakeItsReplacement(t *testing.T) {
 }
 
 // A node that hears no majority of the nodes may be the one that is cut off.
-func TestNothingIsDoneWithoutAMajorityOfNodes(t *testing.T) {
+func TestNoReplicaMovesUnlessAMajorityOfNodesIsAlive(t *testing.T) {
 	w := fourth(t)
 	w.Apply(&directory.Command{DrainNode: &directory.DrainNode{Name: "n1"}})
 	if _, more := next(w.View()); !more {
@@ -208,7 +208,7 @@ func TestGroupsSpreadOverZonesThatComeLater(t *testing.T) {
 
 // From any distribution of leaders, the transfers come to an end. Then no draining node leads a group that another could lead, and no
 // node leads two groups more than a node that could take one over.
-func TestLeadsComeIntoBalance(t *testing.T) {
+func TestLeadershipTransfersEndWithLeadersSpreadEvenly(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)
 		for range rapid.IntRange(0, 40).Draw(t, "commands") {
@@ -331,7 +331,7 @@ func TestLeadersAreBalancedThroughAnIntermediateNode(t *testing.T) {
 }
 
 // A node with a full disk hands over its leaderships once, and receives none. If all disks are full, nothing moves.
-func TestLeadersLeaveANodeWithAFullDisk(t *testing.T) {
+func TestANodeWithAFullDiskLeadsFewerGroupsIfOthersCanTakeThem(t *testing.T) {
 	w := zonedCluster(t, 4, "n2", "n3")
 	settle(t, w)
 	even := map[directory.GroupID]string{0: "n1", 1: "n1", 2: "n2", 3: "n2", 4: "n3"}

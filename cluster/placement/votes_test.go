@@ -128,7 +128,7 @@ func TestNoZoneHasThreeOfFiveVoters(t *testing.T) {
 	}
 }
 
-func TestFiveVotersNeedZonesThatCanHoldThem(t *testing.T) {
+func TestTheDirectoryKeepsThreeVotersIfAZoneWouldHoldThreeOfFive(t *testing.T) {
 	w := zonedCluster(t, 1, "a1", "b1", "c1", "a2", "a3")
 	raise(t, w)
 	directoryVoters(t, w)

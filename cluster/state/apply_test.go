@@ -47,7 +47,7 @@ func TestPutThatListsAllFieldsLeavesNoOldOne(t *testing.T) {
 	}
 }
 
-func TestErasedStaysErased(t *testing.T) {
+func TestAnErasedSubjectRefusesWritesAndKeepsItsFirstErasureTime(t *testing.T) {
 	f := newFixture(t)
 	f.do(command.Command{Kind: command.Time, Value: 5_000_999})
 	p := put(one, field(name, "ada"))
@@ -78,7 +78,7 @@ func TestErasedStaysErased(t *testing.T) {
 
 // A retry that arrives after other writes undoes none of them, and restores nothing that was erased meanwhile. It returns the version
 // of the first attempt, so a write that is conditional on that version is refused.
-func TestALateRetryUndoesNothing(t *testing.T) {
+func TestALateRetryDoesNotBringBackADeletedField(t *testing.T) {
 	f := newFixture(t)
 	f.do(put(one, field(name, "ada")))
 	first := command.Command{Kind: command.Merge, Subject: ada, Version: two, KeyTag: keyTag, Fields: []command.Field{field(mail, "ada@")}}
@@ -122,7 +122,7 @@ func TestTheOldestIdempotencyKeysAreForgottenFirst(t *testing.T) {
 	}
 }
 
-func TestAReusedKeyWithAnotherBodyIsNoRetry(t *testing.T) {
+func TestAnIdempotencyKeyReusedForAnotherWriteIsAConflict(t *testing.T) {
 	f := newFixture(t)
 	p := put(one, field(name, "ada"))
 	p.KeyTag, p.Flags = keyTag, command.CreateOnly
@@ -162,7 +162,7 @@ func TestAConditionalPutNeedsTheExpectedVersion(t *testing.T) {
 
 // A caller that knows a subject by a link must not create it again without that
 // link.
-func TestReplaceOnlyMakesNoSubject(t *testing.T) {
+func TestAReplaceOnlyPutRefusesAnUnknownSubject(t *testing.T) {
 	f := newFixture(t)
 	p := put(one, field(name, "ada"))
 	p.Flags = command.ReplaceOnly
@@ -192,7 +192,7 @@ func TestACommandWithAStaleSchemaIsRefused(t *testing.T) {
 	wantCode(t, f.do(command.Command{Kind: command.Time, Value: 1}), command.Done)
 }
 
-func TestTimeNeverGoesBack(t *testing.T) {
+func TestATimeCommandWithAnEarlierTimeLeavesShardTimeUnchanged(t *testing.T) {
 	f := newFixture(t)
 	for _, step := range []struct{ value, want uint64 }{{1000, 1000}, {500, 1000}, {1001, 1001}, {0, 1001}} {
 		wantCode(t, f.do(command.Command{Kind: command.Time, Value: step.value}), command.Done)
@@ -387,7 +387,7 @@ func TestABatchLongerThanOneChunkIsAppliedWhole(t *testing.T) {
 	}
 }
 
-func TestLogThatGoesBackStopsTheMachine(t *testing.T) {
+func TestApplyingALogIndexTwiceStopsTheStateMachine(t *testing.T) {
 	f := newFixture(t)
 	f.all()
 	if _, err := f.Apply(1, commandtest.AppendBatch(nil, nil), nil); err == nil {
@@ -447,7 +447,7 @@ func TestNewFailsWithoutASlab(t *testing.T) {
 	}
 }
 
-func TestSkipHashLeavesTheHashAlone(t *testing.T) {
+func TestTheStateHashStaysZeroWithSkipHash(t *testing.T) {
 	m, err := New(Config{Slab: newSlab(t, 64<<20), SkipHash: true})
 	if err != nil {
 		t.Fatal(err)

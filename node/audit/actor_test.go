@@ -15,7 +15,7 @@ func actorKeys(t testing.TB) ActorKeys {
 	}
 }
 
-func TestActorsOpenUnderTheKeyOfTheirMonth(t *testing.T) {
+func TestEncryptedActorsHideRepeatsAndDecryptWithTheirMonthsKey(t *testing.T) {
 	actors, key, texts := NewActors(actorKeys(t)), &monthKey[AEAD]{keys: actorKeys(t)}, map[string]bool{}
 	for i, actor := range []string{"a", "a", "Müller", strings.Repeat("x", 32), strings.Repeat("x", 256)} {
 		sealed, err := actors.Encrypt([]byte(actor), time.Date(2026, 12, 31, 23, 59, 58+i, 0, time.UTC))
@@ -49,7 +49,7 @@ func FuzzActor(f *testing.F) {
 	})
 }
 
-func TestAHistoryNotesTheCallsThatAnOlderProgramDidNotName(t *testing.T) {
+func TestAHistorySearchFlagsOldEntriesThatDoNotNameTheirSubjects(t *testing.T) {
 	for action, outcome := range map[string]string{"hold": "intent", "lookup": "ok", "erase": "intent", "status": "ok"} {
 		log, err := New(Config{})
 		if err != nil {

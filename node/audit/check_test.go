@@ -140,7 +140,7 @@ func TestTheHashChainContinuesAfterARestart(t *testing.T) {
 
 // The hashes use no key, so anybody can put a forged log in front of the real one, or change the first
 // entry of a later file. Both used to count as proven by the heads that follow.
-func TestWhatNoHeadCoversIsNotProven(t *testing.T) {
+func TestOnlyEntriesThatChainToAKnownHeadCountAsProven(t *testing.T) {
 	lines, heads := record(t, 9)
 	log := slices.Concat(lines...)
 	forged, _ := record(t, 4)
@@ -159,7 +159,7 @@ func TestWhatNoHeadCoversIsNotProven(t *testing.T) {
 
 // If the disk had no room for just the last byte of a line, the entry's number was used again, which
 // looked like a forgery.
-func TestADiskThatIsFullByOneByteLeavesTheLogWhole(t *testing.T) {
+func TestTheLogStillVerifiesAfterAFullDiskCutsOffANewline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &faultyFile{free: -1}
 		log := open(t, f, audit.Config{})
@@ -204,7 +204,7 @@ func TestALineBecomesTheHeadOnlyAfterItsSync(t *testing.T) {
 	})
 }
 
-func TestNonLogInputIsRefused(t *testing.T) {
+func TestCheckRefusesALineOf2MiB(t *testing.T) {
 	c := audit.NewCheck(nil)
 	if err := c.Read(strings.NewReader(strings.Repeat("x", 2<<20))); err == nil {
 		t.Error("a line of 2 MiB was taken for an entry")

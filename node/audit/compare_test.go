@@ -158,7 +158,7 @@ func kindOf(r Report) string {
 }
 
 // A log that was last saved before level 7 has no entry from the time of its row, and counted as lost from entry 1.
-func TestALossBeginsAfterALogThatIsOlderThanItsRow(t *testing.T) {
+func TestALossExcludesSavedEntriesFromBeforeTheChainsRecordedStart(t *testing.T) {
 	start := time.Unix(3600, 0)
 	unsaved := Anchor{Head: Head{Seq: 950}, At: start.Add(time.Hour)}
 	chain := sysapi.AuditChain{End: "lost", Began: start.Add(time.Minute), Seen: unsaved.At}

@@ -56,7 +56,7 @@ func TestFileIsPrivateAndAppendedTo(t *testing.T) {
 	}
 }
 
-func TestFileThatEndsInHalfALineStartsANewOne(t *testing.T) {
+func TestWritingToAFileThatEndsInHalfALineStartsANewLine(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	if err := os.WriteFile(path, []byte("whole\nhal"), 0o600); err != nil {
 		t.Fatal(err)

@@ -288,7 +288,7 @@ func TestAnIndexedSearchEqualsAScan(t *testing.T) {
 	}
 }
 
-func TestTheIndexAnswersInPlaceOfTheLog(t *testing.T) {
+func TestAnIndexedSearchReadsTheEncryptedIndexInsteadOfTheLog(t *testing.T) {
 	l, q := newIndexedLog(t, smallPart), audit.Query{People: ids(1), History: true}
 	lines := twoMonths(t, rand.New(rand.NewPCG(1, 0)))
 	f := files{"log.2.gz": strings.Join(lines[10:60], ""), "log.1": strings.Join(lines[60:100], ""), "log": strings.Join(lines[100:], "")}
@@ -347,7 +347,7 @@ func TestAnIndexOfFormat1CanStillBeSearched(t *testing.T) {
 	}
 }
 
-func TestAnIndexedLogKeepsTheLossOfARestore(t *testing.T) {
+func TestAnIndexedSearchReportsTheEntriesLostInARestore(t *testing.T) {
 	l, q := newIndexedLog(t, smallPart), audit.Query{People: ids(1)}
 	lines := twoMonths(t, rand.New(rand.NewPCG(1, 0)))
 	l.files.Live = ""
@@ -411,7 +411,7 @@ func TestASearchForAPersonFindsTheNewestEntriesFirst(t *testing.T) {
 }
 
 // A file whose first line had over 64 KiB could not be listed.
-func TestAFileMayBeginWithALongLine(t *testing.T) {
+func TestASearchReadsAFileThatBeginsWithAVeryLongLine(t *testing.T) {
 	l, s := newIndexedLog(t, smallPart), newShop(t, rand.New(rand.NewPCG(1, 0)), nil)
 	l.must(s.reads.Write(t.Context(), &audit.Entry{Action: "deposit"}, ids(make([]int, 5000)...)))
 	l.store(files{"log": s.lines()[0]})

@@ -10,7 +10,7 @@ import (
 )
 
 // A thousand refusals of one caller produce eleven lines, which account for all of them.
-func TestRefusalsDoNotFillTheLog(t *testing.T) {
+func TestRepeatedRefusalsGetTenLinesAndAreThenOnlyCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := &faultyFile{free: -1}
 		log, err := audit.New(audit.Config{File: file})

@@ -277,7 +277,7 @@ func TestFailedSyncDeniesUntilOneSucceeds(t *testing.T) {
 	})
 }
 
-func TestHangingWriteHoldsNoRequestForEver(t *testing.T) {
+func TestAHangingWriteDeniesRequestsByTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		f := &faultyFile{free: -1, hang: release}
@@ -322,7 +322,7 @@ func TestCanceledRequestStopsWaiting(t *testing.T) {
 	})
 }
 
-func TestHangingSyncIsNoticed(t *testing.T) {
+func TestAHangingSyncDeniesNewRequestsWithoutWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		f := &faultyFile{free: -1}
@@ -343,7 +343,7 @@ func TestHangingSyncIsNoticed(t *testing.T) {
 	})
 }
 
-func TestCloseLeavesAHangingFileBehind(t *testing.T) {
+func TestCloseReturnsAnErrorInsteadOfWaitingForAHangingFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		log := open(t, &faultyFile{free: -1, hang: release}, audit.Config{})

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestALossExplainsOnlyTheEntriesAfterIt(t *testing.T) {
+func TestALossLineExcusesOnlyEntriesMissingAfterTheRestoredOnes(t *testing.T) {
 	start, c := time.Date(2026, 3, 1, 9, 0, 0, 0, time.UTC), newChain(Head{})
 	var lines [][]byte
 	for i := range 5 {
@@ -53,7 +53,7 @@ func TestALossExplainsOnlyTheEntriesAfterIt(t *testing.T) {
 }
 
 // A restore reported a gap from the drain of a node until the restore, however long ago the drain was.
-func TestTheLogOfADrainedNodeLosesNothing(t *testing.T) {
+func TestTheClosedLogOfADrainedNodeGetsNoLossLine(t *testing.T) {
 	files, c := FileSet{Dir: t.TempDir()}, newChain(Head{})
 	if err := os.WriteFile(filepath.Join(files.Dir, "log"), c.append(nil, new(encoder).line(time.Now(), &Entry{Action: ActionEnd})), 0o600); err != nil {
 		t.Fatal(err)

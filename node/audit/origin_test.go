@@ -7,7 +7,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-func TestASavedFileIsAssignedToItsLog(t *testing.T) {
+func TestOriginOfTellsWhetherASavedFileIsOfARunningOrALostLog(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
 	began := at(100).Add(time.Millisecond)
 	whole := []sysapi.AuditFile{{Node: "n1", First: 1, Start: began}}

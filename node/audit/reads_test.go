@@ -136,7 +136,7 @@ func pages(t *testing.T, reads *audit.Reads, f *faultyFile, addresses, people in
 	return named
 }
 
-func TestManyCallersShareTheMemoryOfNamedPeople(t *testing.T) {
+func TestEachPersonIsLoggedOncePerCallerEvenWithManyCallers(t *testing.T) {
 	for _, test := range []struct{ addresses, people, bytes int }{{16, 5000, 256 << 10}, {5000, 2, 0}} {
 		f := &faultyFile{free: -1}
 		reads, _ := newReads(t, audit.Config{File: f, Deadline: time.Hour, MaxNamedBytes: test.bytes, Now: func() time.Time { return time.Unix(1_800_000_000, 0) }})
@@ -148,7 +148,7 @@ func TestManyCallersShareTheMemoryOfNamedPeople(t *testing.T) {
 	}
 }
 
-func TestAFullMemoryMissesNoPerson(t *testing.T) {
+func TestEveryPersonReadIsLoggedEvenIfTheSetOfNamedPeopleIsFull(t *testing.T) {
 	f := &faultyFile{free: -1}
 	reads, _ := newReads(t, audit.Config{File: f, Deadline: time.Hour, MaxNamedBytes: 1})
 	if got := pages(t, reads, f, 3, 10_000); got != 30_000 {
@@ -156,7 +156,7 @@ func TestAFullMemoryMissesNoPerson(t *testing.T) {
 	}
 }
 
-func TestAFullDiskLosesNoPerson(t *testing.T) {
+func TestAReadDeniedByAFullDiskIsLoggedWithItsPeopleOnRetry(t *testing.T) {
 	f := &faultyFile{free: -1}
 	reads, _ := newReads(t, audit.Config{File: f, CountRepeats: true, Deadline: time.Hour, Now: func() time.Time { return time.Unix(1_800_000_000, 0) }})
 	read(t, reads, nil, 1)
@@ -175,7 +175,7 @@ func TestAFullDiskLosesNoPerson(t *testing.T) {
 	}
 }
 
-func TestNoReadReliesOnALineThatASlowDiskStillHolds(t *testing.T) {
+func TestARepeatedReadIsDeniedIfASlowDiskHasNotLoggedTheFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &faultyFile{free: -1, hang: make(chan struct{})}
 		reads, _ := newReads(t, audit.Config{File: f, CountRepeats: true})
@@ -203,7 +203,7 @@ func TestPeopleAreNamedAgainAfterAFailedSync(t *testing.T) {
 	})
 }
 
-func TestReadsWithoutARecordAreAGap(t *testing.T) {
+func TestReadsThatCouldNotBeLoggedAreReportedAsAGap(t *testing.T) {
 	f := &faultyFile{}
 	reads, log := newReads(t, audit.Config{File: f, OnFailure: audit.Count, CountRepeats: true, Deadline: time.Hour})
 	read(t, reads, nil, 1)

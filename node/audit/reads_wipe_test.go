@@ -10,7 +10,7 @@ import (
 )
 
 // Only the list's final array is encrypted. The smaller arrays that it outgrew used to keep their pseudonyms.
-func TestALargerReadLeavesNoPseudonymInTheOldList(t *testing.T) {
+func TestAnOutgrownBufferOfAReadKeepsNoPseudonym(t *testing.T) {
 	id := cloakroom.Pseudonym([]byte("0123456789abcdef"))
 	old := make([]byte, 2*len(id))
 	r := &Reads{seed: maphash.MakeSeed()}

@@ -40,7 +40,7 @@ func TestAWriteThatStallsDuringARotationIsNotLost(t *testing.T) {
 	}
 }
 
-func TestCopytruncateIsNamedOnce(t *testing.T) {
+func TestTruncatingTheLogCausesOneWarningAboutCopytruncate(t *testing.T) {
 	var logged strings.Builder
 	path := filepath.Join(t.TempDir(), "audit.log")
 	f, _, err := OpenRotating(path, Rotation{Logger: slog.New(slog.NewTextHandler(&logged, nil))})

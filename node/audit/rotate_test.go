@@ -80,7 +80,7 @@ func TestAListOfRetiredFilesInFormat1CanStillBeRead(t *testing.T) {
 	}
 }
 
-func TestOnlyWhatKeepDeletesCountsAsRetired(t *testing.T) {
+func TestOnlyFilesDeletedByRotationAreListedAsRetired(t *testing.T) {
 	set := audit.FileSet{Dir: t.TempDir(), Live: "audit.log"}
 	path := filepath.Join(set.Dir, set.Live)
 	writeRotating(t, path, 0)
@@ -139,7 +139,7 @@ func TestAStartAfterLogrotateContinuesTheChain(t *testing.T) {
 	}
 }
 
-func TestOnlyAnExactRepeatIsSkipped(t *testing.T) {
+func TestCheckSkipsRepeatedLinesOnlyIfExactAndAfterAnEmptyLine(t *testing.T) {
 	l := fiveDays(t)
 	for repeat, sound := range map[string]bool{
 		"\n" + l[0] + l[1]: true, "\n": true, l[1]: false, "\n" + strings.Replace(l[1], "web", "bob", 1): false,
@@ -211,7 +211,7 @@ func TestLogrotateUnderLoadLosesNoEntry(t *testing.T) {
 	}
 }
 
-func TestALogWarnsBeforeItsLimit(t *testing.T) {
+func TestALogWarnsBeforeItFillsItsDiskOrDeletesOldFiles(t *testing.T) {
 	for _, c := range []struct {
 		first, files, keep int
 		free               uint64

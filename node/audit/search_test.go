@@ -99,7 +99,7 @@ func TestASearchThatRunsOutOfTimeSaysSo(t *testing.T) {
 	wantGap(t, s.Gaps, "ran out of time")
 }
 
-func TestReadsOfTheFirstReleaseAreAGap(t *testing.T) {
+func TestASearchReportsAGapForOldReadEntriesThatNameNoPeople(t *testing.T) {
 	old, err := os.ReadFile("testdata/lines-v2.ndjson")
 	if err != nil {
 		t.Fatal(err)
@@ -107,7 +107,7 @@ func TestReadsOfTheFirstReleaseAreAGap(t *testing.T) {
 	wantNamed(t, old, 1, 0, "older program")
 }
 
-func TestAnExportFollowsARotationAndStaysInTheLog(t *testing.T) {
+func TestAnExportFindsARotatedFileAndRefusesNonLogFiles(t *testing.T) {
 	l := fiveDays(t)
 	shelf := files{"log": l[0], "node.key": "secret", "log.1.json": `{"no":"entry"}`}.fileSet(t)
 	handles, err := shelf.Files(t.Context())

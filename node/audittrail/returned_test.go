@@ -11,7 +11,7 @@ import (
 )
 
 // A query would report an empty folder as a gap.
-func TestACanceledReturnLeavesNoEmptyFolder(t *testing.T) {
+func TestACanceledCopyOfASavedLogLeavesNoEmptyFolder(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	files := audit.FileSet{Dir: filepath.Join(t.TempDir(), "n1")}

@@ -59,7 +59,7 @@ func TestReadsAreMergedByDayUpToALimit(t *testing.T) {
 	}
 }
 
-func TestTheEarlierLogOfAReusedNameIsAGapUntilItIsKept(t *testing.T) {
+func TestASearchHasAGapUnlessItReadsBothLogsOfAReusedNodeName(t *testing.T) {
 	anchors := []audit.Anchor{{Node: "n1", Head: audit.Head{Seq: 9}}, {Node: "n1", Head: audit.Head{Seq: 2}}}
 	logs := []logResult{{Node: "n1", Absent: anchors[:1]}, {Node: "n1", Absent: anchors[1:]}}
 	for n, want := range []string{"removed", "entry 9", "[]"} {
@@ -85,7 +85,7 @@ func TestAFullTableFindsEachCanaryAndNobodyElse(t *testing.T) {
 	}
 }
 
-func TestAPageThatAddressesShortenLosesNoRead(t *testing.T) {
+func TestPagingListsEverybodyEvenIfLongAddressesShortenThePages(t *testing.T) {
 	ids, long := someIDs(50), strings.Repeat("x", extraBytes/maxAddresses/10)
 	q := &request{Query: audit.Query{Principal: "web"}, Limit: 30, Addresses: true}
 	listed := 0
@@ -112,7 +112,7 @@ func TestAPageThatAddressesShortenLosesNoRead(t *testing.T) {
 	}
 }
 
-func TestAnOlderNodeIsAGapOnlyInAListForOneAddress(t *testing.T) {
+func TestANodeOfAnOlderReleaseIsAGapOnlyWhenFilteringByAddress(t *testing.T) {
 	for address, people := range map[string]int{"": 1, "192.0.2.1": 0} {
 		q, a := &request{Query: audit.Query{Address: address}, Addresses: true}, &response{People: make([]seenPerson, 1)}
 		c := newCoverage(q)

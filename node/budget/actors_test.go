@@ -24,7 +24,7 @@ func (laggingDirectory) Claim(context.Context, directory.Claim) (directory.Allow
 
 func (laggingDirectory) Spending() *directory.Spending { return new(directory.Spending) }
 
-func TestAnActorsPeopleCountBeforeTheReplicaKnowsThem(t *testing.T) {
+func TestPeopleChargedToAnActorCountEvenIfTheLocalDirectoryLags(t *testing.T) {
 	budgets, err := directory.ParseBudgets([]string{"1/1h"})
 	g := New(laggingDirectory{}, func() time.Duration { return time.Hour })
 	if err := errors.Join(err, g.ChargeActor(t.Context(), "desk", 100, budgets, directory.Persons{1})); err != nil {
@@ -104,7 +104,7 @@ func TestNoPeriodShowsAnActorMorePeopleThanTheirBudget(t *testing.T) {
 	}
 }
 
-func TestActorsShareClaimsFromLevel3On(t *testing.T) {
+func TestClaimsOfSeveralActorsAreBatchedFromLevel3On(t *testing.T) {
 	for level, most := range map[uint32]uint64{2: 200, 3: 12} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newActorsCluster(t, 1, level, "1000/1h")

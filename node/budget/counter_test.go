@@ -68,7 +68,7 @@ func TestABusyCallerNeverWaitsForTheDirectory(t *testing.T) {
 }
 
 // Each node counts a person separately, so the last part of the budget is tracked per person.
-func TestFewPeopleFitALargeBudgetAtAllNodes(t *testing.T) {
+func TestReadingTheSamePeopleAtEveryNodeDoesNotExhaustALargeBudget(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: counts about a million people")
 	}
@@ -91,7 +91,7 @@ func TestFewPeopleFitALargeBudgetAtAllNodes(t *testing.T) {
 	})
 }
 
-func TestTheCountOfADeadNodeStays(t *testing.T) {
+func TestADeadNodesCountAndReservationStayChargedForTheWindow(t *testing.T) {
 	withCluster(t, "1000000000/1h", func(t *testing.T, w *testCluster) {
 		w.want(nil, 0, 0, 100)
 		w.advance(6 * time.Second)
@@ -154,7 +154,7 @@ func TestChangesOfALargeBudgetKeepWhatWasUsed(t *testing.T) {
 	})
 }
 
-func TestAFullNodeCountsPeopleAgain(t *testing.T) {
+func TestANodeWithoutMemoryToRememberPeopleChargesThemAgain(t *testing.T) {
 	withCluster(t, "1000000000/1h", func(t *testing.T, w *testCluster) {
 		w.nodes[0].gate.MaxBytes = 64 << 10
 		w.readAll(0, 0, 20_000)

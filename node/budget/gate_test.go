@@ -111,7 +111,7 @@ func TestACallerBehindALoadBalancerGetsItsBudget(t *testing.T) {
 	}
 }
 
-func TestTheSamePeopleFitForEver(t *testing.T) {
+func TestRereadingTheSamePeopleNeverExceedsTheBudget(t *testing.T) {
 	withCluster(t, "100/1m", func(t *testing.T, w *testCluster) {
 		for i := range 300 {
 			w.want(nil, i, 0, 100)
@@ -138,7 +138,7 @@ func TestACallerThatObeysRetryAfterKeepsNearItsRate(t *testing.T) {
 	})
 }
 
-func TestIdleNodesReturnTheirSlicesAndAllIsForgotten(t *testing.T) {
+func TestIdleNodesReturnTheirSlicesAndForgetPeopleAfterTheWindow(t *testing.T) {
 	withCluster(t, "1000/1h", func(t *testing.T, w *testCluster) {
 		for node := range 3 {
 			w.want(nil, node, 0, 1)
@@ -155,7 +155,7 @@ func TestIdleNodesReturnTheirSlicesAndAllIsForgotten(t *testing.T) {
 	})
 }
 
-func TestWithoutAQuorumANodeSpendsWhatItHolds(t *testing.T) {
+func TestWithoutAQuorumANodeSpendsOnlyItsSliceUntilThatExpires(t *testing.T) {
 	withCluster(t, "3300/1h", func(t *testing.T, w *testCluster) {
 		w.want(nil, 0, 0, 100) // and a slice of 3200 / 32
 		w.locked(func() { w.noQuorum = true })
@@ -187,7 +187,7 @@ func TestTheSliceOfADeadNodeStaysSpent(t *testing.T) {
 	})
 }
 
-func TestRefusalsCostNothingAndRarelyWrite(t *testing.T) {
+func TestRefusedReadsUseNoBudgetAndRarelyReachTheDirectory(t *testing.T) {
 	withCluster(t, "100/1m", func(t *testing.T, w *testCluster) {
 		if !w.want(cloakroom.ErrBudgetExceeded, 0, 0, 101).Oversized {
 			t.Error("a request that can never fit is not told so")
@@ -253,7 +253,7 @@ func TestRefillsShowNoMorePeopleThanTheBudget(t *testing.T) {
 	})
 }
 
-func TestPeopleWhoCameTogetherDoNotExpireTogether(t *testing.T) {
+func TestPeopleChargedTogetherExpireFromTheNodeAtDifferentTimes(t *testing.T) {
 	withCluster(t, "500000/1h", func(t *testing.T, w *testCluster) {
 		const people = 20_000
 		names, most := &w.nodes[0].gate.accountOf("desk").names, 0

@@ -74,7 +74,7 @@ func TestRandomPagesDoNotWaitLongForSlowCommits(t *testing.T) {
 	}
 }
 
-func TestARepeatedPageDoesNotWaitWhenItsTermEnds(t *testing.T) {
+func TestRereadingTheSamePeopleNeverWaitsForARenewedClaim(t *testing.T) {
 	withCluster(t, "20000/1h", func(t *testing.T, w *testCluster) {
 		w.connect(slowDirectory{w.nodes[0], time.Second})
 		w.want(nil, 0, 0, 50)
@@ -89,7 +89,7 @@ func TestARepeatedPageDoesNotWaitWhenItsTermEnds(t *testing.T) {
 	})
 }
 
-func TestAClaimOutlivesItsRequest(t *testing.T) {
+func TestASlowClaimOutlivesItsRequestAndServesTheNextOne(t *testing.T) {
 	for _, budget := range []string{"20000/1h", "5000000/1h"} {
 		withCluster(t, budget, func(t *testing.T, w *testCluster) {
 			w.connect(slowDirectory{w.nodes[0], 7 * time.Second})
@@ -99,7 +99,7 @@ func TestAClaimOutlivesItsRequest(t *testing.T) {
 	}
 }
 
-func TestRequestsThatShareAClaimAreRefusedOneByOne(t *testing.T) {
+func TestOfRequestsThatShareAClaimOnlyThoseOverBudgetAreRefused(t *testing.T) {
 	withCluster(t, "100/1h", func(t *testing.T, w *testCluster) {
 		w.connect(slowDirectory{w.nodes[0], 100 * time.Millisecond})
 		var pages sync.WaitGroup

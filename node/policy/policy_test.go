@@ -145,7 +145,7 @@ func TestZeroGrantCoversNothing(t *testing.T) {
 	}
 }
 
-func TestNamesRoundTrip(t *testing.T) {
+func TestParseFormAcceptsExactlyTheNamesThatFormsPrint(t *testing.T) {
 	for f := policy.Unnamed; f <= policy.Plain; f++ {
 		if got, ok := policy.ParseForm([]byte(f.String())); !ok || got != f {
 			t.Errorf("ParseForm(%q) = %v, %v", f, got, ok)
@@ -156,7 +156,7 @@ func TestNamesRoundTrip(t *testing.T) {
 	}
 }
 
-func TestSetsRefuseWhatTheyCannotHold(t *testing.T) {
+func TestFieldAndPurposeSetsRefuseNumbersOutOfRange(t *testing.T) {
 	var fields policy.Fields
 	if fields.Add(policy.MaxField + 1); !fields.Empty() {
 		t.Error("Fields took a number over MaxField")

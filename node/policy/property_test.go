@@ -181,7 +181,7 @@ func TestDecideAgreesWithTheModel(t *testing.T) {
 }
 
 // A smaller grant never allows more.
-func TestNarrowingAGrantOnlyTakesAway(t *testing.T) {
+func TestANarrowerGrantNeverAllowsMore(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := drawModel(t)
 		a, now := drawAsk(t, m), rapid.Int64Range(0, 5).Draw(t, "now")

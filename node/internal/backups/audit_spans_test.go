@@ -10,7 +10,7 @@ import (
 	"cloakroom/node/audittrail"
 )
 
-func TestMissingFilesAndEndsOfSavedLogsAreNamed(t *testing.T) {
+func TestEntriesMissingFromTheMiddleOrEndOfASavedLogAreReported(t *testing.T) {
 	all := spans{}
 	for _, seq := range []int{3, 4, 7} {
 		all.add(backup.Piece{Node: "n1", Start: 5, File: fmt.Sprint(seq)}, fmt.Appendf(nil, `{"v":2,"seq":%d,"hash":"%064x"}`, seq, seq))

@@ -111,7 +111,7 @@ func TestDifferentTicketsHaveDifferentDigests(t *testing.T) {
 }
 
 // A signature is valid for one request on one connection, and only under the token's secret.
-func TestASignedRequestIsGoodForOneConnection(t *testing.T) {
+func TestAJoinSignatureIsValidOnlyForItsRequestAndConnection(t *testing.T) {
 	token, here := sampleToken(), [32]byte{1}
 	request := append([]byte("request"), make([]byte, JoinSecretBytes)...)
 	token.Sign(here, request)

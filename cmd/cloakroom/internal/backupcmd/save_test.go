@@ -14,7 +14,7 @@ import (
 	"cloakroom/internal/cli"
 )
 
-func TestTheReadBackDeletesOnlyAFileWithWrongBytes(t *testing.T) {
+func TestANewBackupIsDeletedIfItIsDamagedButNotIfItIsUnreadable(t *testing.T) {
 	golden, err := os.ReadFile("../../../../internal/backup/testdata/backup-1.golden")
 	if err != nil {
 		t.Fatal(err)

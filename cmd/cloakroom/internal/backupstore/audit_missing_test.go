@@ -31,7 +31,7 @@ func describePlan(plan missingPlan) string {
 }
 
 // The folder has the versions 0 and 1 of the file f.
-func TestOnlyPiecesThatARunningLogHasLongLackedExpire(t *testing.T) {
+func TestSavedAuditFilesExpireOnlyIfALiveLogHasLackedThemFor30Days(t *testing.T) {
 	now := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	marker := func(versions int, age time.Duration) string {
 		return fmt.Sprint("n1.f.", versions, missingInfix, now.Add(-age).Format(nameTime))

@@ -159,7 +159,7 @@ func TestInterruptedRoundsLoseNoAuditEntry(t *testing.T) {
 	}
 }
 
-func TestPiecesOfLostLogsStay(t *testing.T) {
+func TestSavedAuditLogsOfLostOrRolledBackNodesAreKept(t *testing.T) {
 	l := newFakeLogs(t)
 	l.rotate("n2", 1)
 	l.rotate("n1", 1)
@@ -236,7 +236,7 @@ func TestPiecesOfADeletedLogFileStayFor30DaysOrALongerMaximumAge(t *testing.T) {
 	})
 }
 
-func TestAnUnreadableFileStopsNoOther(t *testing.T) {
+func TestOtherAuditFilesAreSavedIfOneIsUnreadable(t *testing.T) {
 	l := newFakeLogs(t)
 	l.rotate("n1", 1)
 	l.rotate("n1", 2)
@@ -246,7 +246,7 @@ func TestAnUnreadableFileStopsNoOther(t *testing.T) {
 	}
 }
 
-func TestALockedBucketFailsNoRound(t *testing.T) {
+func TestSavingAuditLogsSucceedsIfTheBucketRefusesDeletions(t *testing.T) {
 	withS3(t, "http://s3.example.org", func(t *testing.T, s *fakeS3, at Location) {
 		l, end := newFakeLogs(t), time.Now().Add(time.Hour)
 		s.intercept = func(w http.ResponseWriter, r *http.Request) http.ResponseWriter {
@@ -378,7 +378,7 @@ func TestALostLogStaysAfterItsSuccessorIsTrimmed(t *testing.T) {
 }
 
 // A cancelled drain leaves a copy of the start of a file. When audit.keep deleted the file, its end counted as lost.
-func TestTrimmingAfterACancelledDrainIsNoLoss(t *testing.T) {
+func TestAnAuditFileTrimmedAfterACancelledDrainIsNotReportedLost(t *testing.T) {
 	l := newFakeLogs(t)
 	l.rotate("n2", 1)
 	copied := l.Files[0]

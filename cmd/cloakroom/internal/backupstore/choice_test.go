@@ -219,7 +219,7 @@ func TestNewestWarnsOrRefusesIfAnotherBackupMayBeBetterToRestore(t *testing.T) {
 	}
 }
 
-func TestNamedBackupsFromAroundARecoveryGiveThePeopleFromBeforeIt(t *testing.T) {
+func TestARestoreTakesPeopleFromBeforeALossAndTheDirectoryFromAfter(t *testing.T) {
 	dir, err := Parse(t.TempDir())
 	must(t, err)
 	s := newBackupFolder(t, dir, []state{{time: 1, people: [2]uint64{5, 5}}, {time: 2, people: [2]uint64{5, 3}, restarts: 1, lineage: 1, loss: true}})

@@ -67,7 +67,7 @@ func TestBackupsOfOtherHistoriesAreDeletedByAgeOnlyAfterExpireOld(t *testing.T) 
 	})
 }
 
-func TestARevertDoesNotChooseBetweenACopyAndTheOriginal(t *testing.T) {
+func TestARevertRefusesAFolderWithBackupsOfBothACopyAndTheOriginal(t *testing.T) {
 	at, err := Parse(t.TempDir())
 	must(t, err)
 	s := newBackupFolder(t, at, []state{{time: 2, epoch: 9, start: "copy"}, {time: 3, start: "own"}})
@@ -97,7 +97,7 @@ func TestOnlyAClusterThatHasStoppedSavingIsAPredecessor(t *testing.T) {
 	}
 }
 
-func TestALockedBackupStopsNeitherTheCountNorOtherDeletions(t *testing.T) {
+func TestAnUndeletableBackupIsReportedAndOthersAreStillDeleted(t *testing.T) {
 	withS3(t, "http://s3.example.org", func(t *testing.T, bucket *fakeS3, at Location) {
 		s, deletes := newBackupFolder(t, at, []state{{time: 1}, {time: 2}, {time: 3}, {time: 2*dayMs + 4}}), 0
 		bucket.refuse("ObjectLocked", func(r *http.Request) bool {
@@ -179,7 +179,7 @@ func TestAKillAtAnyS3RequestLeavesAGoodBackupAndLaterRunsCleanUp(t *testing.T) {
 	}
 }
 
-func TestAFolderKeepsItsIDWhenTheFileHasExpired(t *testing.T) {
+func TestABackupFolderKeepsItsIDAfterItsIDFileIsDeleted(t *testing.T) {
 	inBothStores(t, "it", func(t *testing.T, at Location) {
 		_, inS3 := at.store.(*bucket)
 		first, err := at.Identify(t.Context(), nil)

@@ -25,7 +25,7 @@ func (l *fakeLogs) unmount() error {
 	return errors.Join(os.Rename(path, path+".disk"), os.Mkdir(path, 0o700))
 }
 
-func TestADiskThatGoesDuringARoundLeavesItsMountPointEmpty(t *testing.T) {
+func TestSavingToAnUnmountedDiskFailsAndLeavesTheMountPointEmpty(t *testing.T) {
 	for name, step := range map[string]func(*fakeLogs) error{
 		"audit log": func(l *fakeLogs) error {
 			l.rotate("n1", 1)

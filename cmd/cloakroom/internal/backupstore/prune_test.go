@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestKeepLeavesBackupsUpToTheMaximumAge(t *testing.T) {
+func TestPruningByCountSparesBackupsYoungerThanTheMaximumAge(t *testing.T) {
 	for name, test := range map[string]struct {
 		last        state
 		keep, young int

@@ -2,7 +2,7 @@ package backupstore
 
 import "testing"
 
-func TestTheLastPartsGrowWithinTheLimitsOfS3(t *testing.T) {
+func TestUploadPartsGrowSoThat915GiBFitWithinTheLimitsOfS3(t *testing.T) {
 	var total int64
 	for before := range 10_000 {
 		size := partSize(before)

@@ -210,7 +210,7 @@ func TestAnUploadSurvivesTheLossOfItsLastAnswer(t *testing.T) {
 	})
 }
 
-func TestS3IsNotAskedForEver(t *testing.T) {
+func TestAHangingOrForbiddenS3RequestFailsInBoundedTime(t *testing.T) {
 	for limit, refuse := range map[time.Duration]func(http.ResponseWriter, *http.Request){
 		2 * time.Minute: func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
 		time.Second:     func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) },
@@ -263,7 +263,7 @@ func TestRequestsForAmazonAndGoogleKeepTheConfiguredHostAndRegion(t *testing.T) 
 	}
 }
 
-func TestKeepTellsOfAVersionedBucket(t *testing.T) {
+func TestPruningReportsThatABucketIsVersioned(t *testing.T) {
 	withS3(t, "http://s3.example.org", func(t *testing.T, s *fakeS3, at Location) {
 		s.versioned = true
 		if p := newBackupFolder(t, at, []state{{time: 1}, {time: 2}}).prune(1, 1); !p.Versioned || len(p.Deleted) != 1 {
@@ -272,7 +272,7 @@ func TestKeepTellsOfAVersionedBucket(t *testing.T) {
 	})
 }
 
-func TestABucketWithADotIsNotSentToAnotherRegion(t *testing.T) {
+func TestABucketNameWithADotIsRefusedInAnUnknownAmazonRegion(t *testing.T) {
 	for region, works := range map[string]bool{"eu-central-1": true, "xx-new-1": false} {
 		withS3(t, "https://s3."+region+".amazonaws.com", func(t *testing.T, _ *fakeS3, _ Location) {
 			if _, err := parseS3("my.bucket/", nil); works != (err == nil) {

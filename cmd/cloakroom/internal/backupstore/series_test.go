@@ -129,7 +129,7 @@ func TestBeforeFindsTheLastWholeBackupWithPeople(t *testing.T) {
 }
 
 // A receipt says that a backup is gone one day after its maximum age. That holds only for a daily timer.
-func TestOnlyADailyTimerDeletesInTime(t *testing.T) {
+func TestThinningReportsWhetherBackupsAreTakenDaily(t *testing.T) {
 	for days, left := range map[int]int{1: 6, 7: 5} {
 		folder, err := ParseFolder(t.TempDir())
 		must(t, err)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestSlowDamageKeepsItsLastGoodBackup(t *testing.T) {
+func TestThinningSparesTheLastBackupBeforeGradualMassOverwrites(t *testing.T) {
 	type phase struct {
 		backups, minutes int
 		changes          uint64 // between two backups

@@ -11,7 +11,7 @@ import (
 	"cloakroom/node/subjects/internal/store"
 )
 
-func TestAWorkspaceKeepsNothingOfAWrite(t *testing.T) {
+func TestAWorkspaceIsWipedWhenItReturnsToThePool(t *testing.T) {
 	var pool workspaces
 	m := pool.get()
 	outgrown := resize(&m.encrypted, 4)
@@ -56,7 +56,7 @@ func TestPendingByShardIsAStableSort(t *testing.T) {
 }
 
 // If one shard fails, the write still returns the indexes of the other shards.
-func TestAFailedShardLeavesTheOthersIndexes(t *testing.T) {
+func TestAWriteKeepsTheLogIndexesOfOtherShardsIfOneShardFails(t *testing.T) {
 	var w write
 	first := cloakroom.Index{Shard: 0, Generation: 1, Index: 7}
 	for _, at := range []cloakroom.Index{first, {Shard: 2, Generation: 1, Index: 3}, {}} {
