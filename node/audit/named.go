@@ -36,6 +36,9 @@ type markPosition struct {
 }
 
 // positionOf returns the position of a kind of read, and assigns the next free one to a new kind.
+// Eight kinds share a group, with one bit each. The multiplier is 2^64 divided by the golden ratio, and spreads the
+// groups over all 64 bits; the product is meant to overflow. After maxKinds kinds, a new kind is not stored, and its
+// own hash serves as its group.
 func (n *namedSet) positionOf(kind uint64) markPosition {
 	if p, known := n.positions.Load(kind); known {
 		return p.(markPosition)

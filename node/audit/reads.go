@@ -57,6 +57,8 @@ func NewReads(log *Log, keys Keys, replaced ...Replacement) (*Reads, error) {
 }
 
 // Record is [Log.Write] for a read that is about to return the values of these people.
+// It names each person once per hour and kind of read, so the line leaves out those already named.
+// With [Config.CountRepeats], a read that names nobody new is normally counted and gets no line of its own.
 func (r *Reads) Record(e *Entry, people []cloakroom.Pseudonym) error {
 	f := r.scratch.Get().(*newPeople)
 	defer r.scratch.Put(f)

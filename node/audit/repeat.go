@@ -78,6 +78,9 @@ type repeats struct {
 
 // skip reports whether a line is empty, or is an exact copy of a recent entry that follows an empty
 // line. Copies must come in order. The caller passes every line to skip before it advances c.
+//
+// Lines repeat because logrotate may compress a file during a write to it. The writer cannot tell
+// whether the compressed file has those lines, so it writes them again to the new file.
 func (r *repeats) skip(c *chain, line []byte) bool {
 	if len(r.hashes) == 2*maxRepeated {
 		r.hashes = append(r.hashes[:0], r.hashes[maxRepeated:]...)

@@ -57,7 +57,8 @@ func (t *Trail) personOf(ctx context.Context, id cloakroom.Pseudonym) (person, e
 	return p, nil
 }
 
-// follow adds the pseudonyms that one subject record leads to.
+// follow adds to p.ids the pseudonyms that one subject record leads to, and sets p.known. The first record that is
+// neither an alias nor erased sets p.first. An erased record whose links were not kept sets p.gap.
 func (t *Trail) follow(p *person, shard cloakroom.ShardID, token cloakroom.Token, stored []byte) error {
 	subject, err := command.DecodeSubject(stored)
 	if err != nil {

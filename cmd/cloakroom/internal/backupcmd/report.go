@@ -331,6 +331,8 @@ func (p *reports) put(ctx context.Context, s client.BackupStore) error {
 	return err
 }
 
+// forgetCommand returns 'backup forget'. It sends a report that is empty except for the folder's name. A report
+// without an ID makes the cluster forget all reports with that name.
 func forgetCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	return connect.UseOperatorPort(&cobra.Command{
 		Use:   "forget FOLDER",

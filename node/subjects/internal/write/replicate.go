@@ -151,6 +151,7 @@ func (w *write) proposeGroup(ctx context.Context, group []int, commands []comman
 }
 
 // setResult turns a shard's result into the result of the item at pos.
+// It sets [store.ErrChanged] if the subject is not as the command assumed, which makes the caller retry the item.
 func (w *write) setResult(pos int, c *command.Command, result command.Result) {
 	d := &w.drafts[pos]
 	createOnly := c.Flags&command.CreateOnly != 0

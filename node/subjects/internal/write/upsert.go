@@ -161,6 +161,7 @@ func (w *write) encryptLinks(p *person, c *command.Command, memory []byte) ([]by
 }
 
 // setResult adjusts out for the shard's result of an upsert.
+// It sets [store.ErrChanged] if the source or its person has changed since the look-up, which makes the caller retry.
 func (p *person) setResult(c *command.Command, result command.Result, out *api.Deposited) {
 	out.Created = !p.idStored
 	switch result.Code {
