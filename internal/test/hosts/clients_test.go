@@ -43,7 +43,7 @@ var clientLanguages = []clientLanguage{{
 
 var clientGrant = []string{"--action", "deposit,update,read,resolve,erase,events", "--all-fields", "--all-issuers"}
 
-// Each language runs its tests and the examples of its second page against three nodes of its own.
+// Each language runs its tests and the examples of its page against three nodes of its own.
 func TestClients(t *testing.T) {
 	needsClients(t)
 	var old []string
@@ -59,7 +59,7 @@ func TestClients(t *testing.T) {
 			t.Parallel()
 			app := newClientApp(t)
 			app.env = append(app.env, old...)
-			examples := language.examples(t, "../../../docs/use/"+language.name+"-more.md", "testdata/"+language.name+"_examples.md")
+			examples := language.examples(t, "../../../docs/use/"+language.name+".md", "testdata/"+language.name+"_examples.md")
 			const dies, down = "A node that dies", "Nothing reachable"
 			for heading, code := range examples {
 				if heading != dies && heading != down {
@@ -177,17 +177,16 @@ func (a *clientApp) command(args []string) *exec.Cmd {
 	return cmd
 }
 
-// examples returns the language's code in the files by heading. Each begins with the first block of all.
+// examples returns the language's runnable code in the files by heading. Each begins with the first block of all.
 func (l clientLanguage) examples(t *testing.T, files ...string) map[string]string {
-	var page []byte
+	var page strings.Builder
 	for _, file := range files {
-		text, err := os.ReadFile(file)
-		must(t, err)
-		page = append(page, text...)
+		_, runnable := splitGuide(readText(t, file))
+		page.WriteString(runnable)
 	}
 	blocks := regexp.MustCompile("(?s)```" + l.fence + "\n(.*?)```")
 	examples, setup := map[string]string{}, ""
-	for section := range strings.SplitSeq(string(page), "\n## ") {
+	for section := range strings.SplitSeq(page.String(), "\n## ") {
 		heading, _, _ := strings.Cut(section, "\n")
 		for _, block := range blocks.FindAllStringSubmatch(section, -1) {
 			if setup == "" {

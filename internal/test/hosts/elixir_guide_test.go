@@ -23,14 +23,15 @@ func TestIntegrationElixirGuide(t *testing.T) {
 	addrs, err := ports.Free(4)
 	must(t, err)
 	r, blocks := pageInAFolder(t, "use/elixir.md", strings.NewReplacer())
-	if len(blocks) != 3 || len(blocks["sh"]) != 1 {
+	if len(blocks) != 3 || len(blocks["sh"]) != 1 || len(blocks["elixir"]) != 2 {
 		t.Fatal("the page has a block that nothing runs")
 	}
 	for _, block := range append(blocks["elixir"], blocks["yaml"]...) {
-		name := strings.TrimSuffix(strings.Fields(block)[1], ",")
+		name := strings.Fields(block)[1]
 		must(t, os.MkdirAll(filepath.Join(r.folder, filepath.Dir(name)), 0o700))
 		r.save(t, name, block)
 	}
+	r.save(t, "cloakroom.ex", checkoutFile(t, "examples/elixir/cloakroom.ex"))
 	plain := startLine(t, r, blocks["sh"][0], "--listen "+addrs[0])
 	plain.AwaitLine(t, "In the same folder", defaultTimeout)
 	shop := addCustomers(t, r.folder, addrs[0], addrs[1])

@@ -23,7 +23,7 @@ func TestTheGuidesForGoAndSearch(t *testing.T) {
 	}
 	t.Parallel()
 	for page, tools := range map[string][]string{
-		"use/go-more.md": {"bash"}, "use/search.md": {"bash", "curl", "jq"},
+		"use/go.md": {"bash"}, "use/search.md": {"bash", "curl", "jq"},
 	} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			for _, tool := range tools {
@@ -47,7 +47,7 @@ func TestPackagedGoClientFollowsItsGuide(t *testing.T) {
 	t.Parallel()
 	checkout := t.TempDir()
 	must(t, os.Symlink(os.Getenv("DIST"), filepath.Join(checkout, "dist")))
-	newGuideReader(t, checkout).follow(t, "use/go-more.md", strings.NewReplacer())
+	newGuideReader(t, checkout).follow(t, "use/go.md", strings.NewReplacer())
 }
 
 // follow saves the files of a page, and enters its commands with the given changes.
@@ -106,9 +106,9 @@ func (r *guideReader) save(t *testing.T, name, text string) {
 	must(t, os.WriteFile(filepath.Join(r.folder, name), []byte(text), 0o600))
 }
 
-// blocks returns the code blocks of a page, joined by language.
+// blocks returns the runnable code blocks of a page, joined by language.
 func (r *guideReader) blocks(t *testing.T, page string, runElsewhere ...string) map[string]string {
-	text := readText(t, "../../../docs/"+page)
+	_, text := splitGuide(readText(t, "../../../docs/"+page))
 	blocks := map[string]string{}
 	for _, block := range fenced.FindAllStringSubmatch(r.local.Replace(text), -1) {
 		if !slices.Contains(append(runElsewhere, "go", "console", "nginx", "csv"), block[1]) {
