@@ -29,7 +29,8 @@ func TestClientsShowANameOnOneMachine(t *testing.T) {
 	r := &guideReader{
 		folder: filepath.Join(os.Getenv("CLIENTS"), "test/running-hello"),
 		env:    []string{"PATH=" + filepath.Dir(program(t, "")) + ":" + os.Getenv("PATH"), "SHOP_ADDR=" + server},
-		local:  strings.NewReplacer("up hello-data", "up hello-data --listen "+api, "127.0.0.1:8200", api, "127.0.0.1:8443", listener, "127.0.0.1:3000", server),
+		local: strings.NewReplacer("up ../hello-data", "up hello-data --listen "+api, "../hello-", "hello-",
+			"127.0.0.1:8200", api, "127.0.0.1:8443", listener, "127.0.0.1:3000", server),
 	}
 	t.Cleanup(func() { os.RemoveAll(r.folder) })
 	must(t, os.CopyFS(r.folder, os.DirFS("../../../client/js/test/shop")))
