@@ -43,7 +43,7 @@ func ReadGuide(t testing.TB, setupPath, dailyPath string) *Guide {
 	setup := readText(t, setupPath)
 	daily := readText(t, dailyPath)
 	g := &Guide{daily: daily}
-	steps, _, _ := strings.Cut(setup, "\n## Grow to three nodes\n") // the rest is about `up`, and has its own test
+	_, steps, _ := strings.Cut(setup, "\n## Configure the nodes\n") // what comes before is about `up`, and has its own test
 	for _, block := range fenced.FindAllStringSubmatch(steps, -1) {
 		if block[1] == "yaml" {
 			g.config = block[2]
