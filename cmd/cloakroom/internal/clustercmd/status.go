@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -68,7 +70,19 @@ func showStatus(ctx context.Context, env *cli.Env, dialer *connect.Dialer, asJSO
 	if err != nil {
 		return errors.New("read status: not valid JSON")
 	}
-	return cli.PrintTable(env.Out, lines)
+	return printRows(env.Out, lines)
+}
+
+var onlyPadding = regexp.MustCompile(`(?m)^ +$`)
+
+// printRows prints one table, in which a row of empty cells becomes an empty line.
+func printRows(out io.Writer, rows [][]string) error {
+	var table strings.Builder
+	if err := cli.PrintTable(&table, rows); err != nil {
+		return err
+	}
+	_, err := io.WriteString(out, onlyPadding.ReplaceAllString(table.String(), ""))
+	return err
 }
 
 func shardsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -29,7 +29,8 @@ type nodeStatus sysapi.Status[struct {
 	}
 }]
 
-// overview returns the most important parts of a status document as table rows.
+// overview returns the most important parts of a status document as table rows. They come in groups, the most
+// urgent first, with a blank row between two groups.
 func overview(document []byte) ([][]string, error) {
 	var s nodeStatus
 	var public client.Public
@@ -43,67 +44,133 @@ func overview(document []byte) ([][]string, error) {
 		}
 		return append(rows, healthRow), nil
 	}
-	rows := [][]string{
-		{"ready", yesNo(s.Ready)},
-		{"version", s.Version},
-		{"cluster", s.Cluster},
-		{"recovery", s.Recovery},
-		{"subjects", s.subjects()},
-		{"schema epoch", fmt.Sprint(s.Schema)},
-		{"nodes", s.nodes()},
-		{"directory", fmt.Sprintf("led by %s, %s", cmp.Or(s.Directory.Leader, "nobody"), tolerance(&s.Directory))},
-		{"shards", s.shards()},
-		{"keys and buffers", fmt.Sprintf("%s, lock %s, %s locked", s.Memory.Backend, s.Memory.Lock, cli.FormatBytes(s.Memory.Locked["keys"]+s.Memory.Locked["pool"]))},
-		{"record memory", s.recordMemory() + ", locked: " + yesNo(s.Memory.ArenaLocked)},
-		{"request buffers", fmt.Sprintf("%s of %s in use, %d requests refused", cli.FormatBytes(int64(s.Pool.InUse)), cli.FormatBytes(int64(s.Pool.Total)), s.Pool.Refused)},
-		{"register erasure", s.Memory.Erasure},
+	groups := [][][]string{
+		s.stateGroup(&public),
+		s.replicaGroup(),
+		s.dataGroup(),
+		s.capacityGroup(),
+		s.accessGroup(&public),
+		s.protectionGroup(),
+		s.identityGroup(&public),
 	}
-	if public.ClusterFingerprint != "" {
-		rows = slices.Insert(rows, 3, fingerprintRow(&public))
+	var rows [][]string
+	for _, group := range groups {
+		if len(rows) > 0 && len(group) > 0 {
+			rows = append(rows, []string{"", ""})
+		}
+		rows = append(rows, group...)
 	}
+	return rows, nil
+}
+
+// stateGroup says whether the node serves, and what needs attention.
+func (s *nodeStatus) stateGroup(public *client.Public) (rows [][]string) {
 	if r := s.Restore; r != nil && !r.Accepted {
-		rows = slices.Insert(rows, 0, restoredRow(r.UnknownSince))
+		rows = append(rows, restoredRow(r.UnknownSince))
 	}
-	rows = append(rows, adviceRows(&public)...)
+	rows = append(rows, []string{"ready", yesNo(s.Ready)})
+	rows = append(rows, adviceRows(public)...)
+	rows = append(rows, s.waitRows()...)
+	if s.Unloaded() == 0 { // the loss can be accepted only after a restore
+		rows = append(rows, s.lossRows()...)
+	}
+	rows = append(rows, s.nearlyFull()...)
+	if s.ClockSkew {
+		rows = append(rows, []string{"clocks", "no majority agrees: nothing expires"})
+	}
+	if s.Level < s.NewestLevel {
+		const format = "%d, which lacks security fixes: upgrade every node, then run `cloakroom settings set level %d`"
+		rows = append(rows, []string{"level", fmt.Sprintf(format, s.Level, s.NewestLevel)})
+	}
+	for _, n := range s.Nodes {
+		for _, w := range n.Warnings {
+			rows = append(rows, []string{cli.Printable(w.Kind), cli.Printable(w.Text + ": " + w.Action)})
+		}
+	}
+	return append(rows, healthRow)
+}
+
+// waitRows says what the nodes that refuse requests wait for.
+func (s *nodeStatus) waitRows() (rows [][]string) {
 	var reasons []string // during a restore all nodes give the same one
 	for _, n := range cmp.Or(s.Checkup, &sysapi.Checkup{}).Nodes {
-		if w := n.WaitsFor; w != nil && n.Refusal != "" && (s.Unloaded() == 0 || !slices.Contains(reasons, w.Text)) {
+		w := n.WaitsFor
+		if w == nil || n.Refusal == "" {
+			continue
+		}
+		repeated := s.Unloaded() > 0 && slices.Contains(reasons, w.Text)
+		if !repeated {
 			reasons = append(reasons, w.Text)
 			rows = append(rows, []string{cli.Printable(n.Name + " waits"), cli.Printable(w.Text + ": " + w.Action)})
 		}
 	}
-	rows = append(rows, backupRows(&s.BackupStatus)...)
-	if k := s.Keys; k != nil && k.Phase != sysapi.PhaseIdle {
-		rows = append(rows, []string{"key rotation", cli.Printable("in the phase " + k.Phase + ": see `cloakroom keys show`")})
+	return rows
+}
+
+// replicaGroup describes the nodes, and the replicas and backups with which the cluster survives their loss.
+func (s *nodeStatus) replicaGroup() [][]string {
+	rows := [][]string{
+		{"nodes", s.nodes()},
+		{"directory", fmt.Sprintf("led by %s, %s", cmp.Or(s.Directory.Leader, "nobody"), tolerance(&s.Directory))},
+		{"shards", s.shards()},
+		{"recovery", s.Recovery},
 	}
-	if s.Unloaded() == 0 { // the loss can be accepted only after a restore
-		rows = append(rows, s.lossRows()...)
+	return append(rows, backupRows(&s.BackupStatus)...)
+}
+
+// dataGroup describes what is stored.
+func (s *nodeStatus) dataGroup() [][]string {
+	rows := [][]string{
+		{"subjects", s.subjects()},
+		{"schema epoch", fmt.Sprint(s.Schema)},
 	}
 	for _, d := range s.Duplicates {
 		rows = append(rows, []string{"unique", cli.Printable(health.DuplicatesText(d))})
 	}
 	rows = append(rows, expiringRows(s.Expiring)...)
 	if s.Unclaimed.People > 0 && s.Expiring != nil {
-		rows = append(rows, []string{"unclaimed", health.UnclaimedText(s.Unclaimed) + " (counted at " + s.Expiring.Counted.Format(time.RFC3339) + ")"})
+		counted := " (counted at " + s.Expiring.Counted.Format(time.RFC3339) + ")"
+		rows = append(rows, []string{"unclaimed", health.UnclaimedText(s.Unclaimed) + counted})
 	}
-	rows = append(rows, s.nearlyFull()...)
-	rows = append(rows, searchRows(&s.SearchStatus)...)
-	rows = append(rows, s.budgetRows()...)
+	return append(rows, searchRows(&s.SearchStatus)...)
+}
+
+// capacityGroup says how much memory and disk space this node has left.
+func (s *nodeStatus) capacityGroup() [][]string {
+	inUse := cli.FormatBytes(int64(s.Pool.InUse))
+	total := cli.FormatBytes(int64(s.Pool.Total))
+	rows := [][]string{
+		{"record memory", s.recordMemory() + ", locked: " + yesNo(s.Memory.ArenaLocked)},
+		{"request buffers", fmt.Sprintf("%s of %s in use, %d requests refused", inUse, total, s.Pool.Refused)},
+	}
+	for _, n := range s.Nodes {
+		if n.Name == s.Node && n.DiskFree > 0 {
+			rows = append(rows, []string{"disk", cli.FormatBytes(n.DiskFree) + " free in the folder of this node"})
+		}
+	}
+	return rows
+}
+
+// accessGroup says who may read and change the data.
+func (s *nodeStatus) accessGroup(public *client.Public) [][]string {
+	rows := accessRows(s.Access)
 	if public.SinglePerson {
 		rows = append(rows, singlePerson)
 	}
-	if s.Level < s.NewestLevel {
-		rows = append(rows, []string{"level", fmt.Sprintf("%d, which lacks security fixes: upgrade every node, then run `cloakroom settings set level %d`", s.Level, s.NewestLevel)})
+	return append(rows, s.budgetRows()...)
+}
+
+// protectionGroup says how this node guards its keys and its memory.
+func (s *nodeStatus) protectionGroup() [][]string {
+	locked := cli.FormatBytes(s.Memory.Locked["keys"] + s.Memory.Locked["pool"])
+	rows := [][]string{
+		{"keys and buffers", fmt.Sprintf("%s, lock %s, %s locked", s.Memory.Backend, s.Memory.Lock, locked)},
 	}
-	rows = append(rows, accessRows(s.Access)...)
-	for _, n := range s.Nodes {
-		for _, w := range n.Warnings {
-			rows = append(rows, []string{cli.Printable(w.Kind), cli.Printable(w.Text + ": " + w.Action)})
-		}
+	if k := s.Keys; k != nil && k.Phase != sysapi.PhaseIdle {
+		text := "in the phase " + k.Phase + ": see `cloakroom keys show`"
+		rows = append(rows, []string{"key rotation", cli.Printable(text)})
 	}
-	if s.ClockSkew {
-		rows = append(rows, []string{"clocks", "no majority agrees: nothing expires"})
-	}
+	rows = append(rows, []string{"register erasure", s.Memory.Erasure})
 	for _, check := range s.Memory.Hardening {
 		state := "holds"
 		if !check.OK {
@@ -111,7 +178,19 @@ func overview(document []byte) ([][]string, error) {
 		}
 		rows = append(rows, []string{"hardening: " + check.Name, state + ": " + check.Detail})
 	}
-	return append(rows, healthRow), nil
+	return rows
+}
+
+// identityGroup names the release and the cluster.
+func (s *nodeStatus) identityGroup(public *client.Public) [][]string {
+	rows := [][]string{
+		{"version", s.Version},
+		{"cluster", s.Cluster},
+	}
+	if public.ClusterFingerprint != "" {
+		rows = append(rows, fingerprintRow(public))
+	}
+	return rows
 }
 
 func backupRows(s *sysapi.BackupStatus) (rows [][]string) {
@@ -235,13 +314,8 @@ func (s *nodeStatus) nodes() string {
 	return strings.Join(names, ", ")
 }
 
-// nearlyFull returns rows for this node's free disk space, and for each nearly full disk or memory.
+// nearlyFull returns a row for each nearly full disk or memory.
 func (s *nodeStatus) nearlyFull() (rows [][]string) {
-	for _, n := range s.Nodes {
-		if n.Name == s.Node && n.DiskFree > 0 {
-			rows = append(rows, []string{"disk", cli.FormatBytes(n.DiskFree) + " free in the folder of this node"})
-		}
-	}
 	for _, n := range s.Nodes {
 		if n.DiskLow {
 			rows = append(rows, []string{"nearly full", fmt.Sprintf("the disk of %s, %s free: make room there; with less than %s the cluster may refuse changes",

@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -66,5 +67,37 @@ func TestStatusSaysOnlyWhatTheNodeKnows(t *testing.T) {
 	silent := &client.Public{Seal: &client.Seal{Nodes: []client.SealedNode{{Name: "n2", Reason: client.NotReached}}}}
 	if text := fmt.Sprint(publicRows(silent)); !strings.Contains(text, "not known to be sealed n2") {
 		t.Errorf("a node that does not answer: %s", text)
+	}
+}
+
+func TestStatusGroupsItsRowsWithTheMostUrgentFirst(t *testing.T) {
+	rows, err := overview([]byte(`{"node":"n1","clock_skew":true,"directory":{"majority":true},"shards":[],
+		"nodes":[{"name":"n1","disk_free":1,"disk_low":true}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	if err := printRows(&out, rows); err != nil {
+		t.Fatal(err)
+	}
+	var got [][]string
+	for group := range strings.SplitSeq(out.String(), "\n\n") {
+		var labels []string
+		for line := range strings.Lines(group) {
+			label, _, _ := strings.Cut(line, "  ")
+			labels = append(labels, label)
+		}
+		got = append(got, labels)
+	}
+	want := [][]string{
+		{"ready", "nearly full", "clocks", "health"},
+		{"nodes", "directory", "shards", "recovery"},
+		{"subjects", "schema epoch"},
+		{"record memory", "request buffers", "disk"},
+		{"keys and buffers", "register erasure"},
+		{"version", "cluster"},
+	}
+	if !slices.EqualFunc(got, want, slices.Equal) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
