@@ -75,7 +75,7 @@ func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *con
 		if err == nil {
 			report = now
 		}
-		return findingLines(now.Problems), err
+		return findingLines(mergeFindings(now.Problems)), err
 	})
 	subject := cmp.Or(report.Node, "the node")
 	switch {
@@ -104,11 +104,11 @@ func printHealth(env *cli.Env, subject string, r health.Report) error {
 	} else if r.Has("unreachable") {
 		text = "cannot tell whether " + subject + " is well\n"
 	}
-	for _, f := range r.Problems {
+	for _, f := range mergeFindings(r.Problems) {
 		text += "problem: " + f.String() + "\n"
 	}
 	notes := ""
-	for _, f := range r.Warnings {
+	for _, f := range mergeFindings(r.Warnings) {
 		if f.Note {
 			notes += "note: " + f.String() + "\n"
 		} else {
