@@ -93,6 +93,19 @@ func TestUpPrintsCommandsThatWork(t *testing.T) {
 	}
 }
 
+func TestStatusAndHealthNameTheOperatorTokenInTheShellOfUp(t *testing.T) {
+	t.Parallel()
+	u := newUpUser(t).withTwoShards()
+	u.Up()
+	flag := "--token-file '" + filepath.Join(u.Dir, "operator.token") + "'"
+	for _, command := range []string{"cloakroom status ", "cloakroom health --wait "} {
+		u.wantOutput(command+"2>&1 || echo exit $?", "\nUse the operator's token: "+flag+"\nexit 1")
+		u.Shell(command + flag)
+	}
+	must(t, os.Remove(filepath.Join(u.Dir, "operator.token")))
+	u.wantOutput("cloakroom status 2>&1 || true", "principals create")
+}
+
 func TestUpPrintsTheAddressForBrowsers(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t).withTwoShards()

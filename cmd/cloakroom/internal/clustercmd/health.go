@@ -80,7 +80,7 @@ func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *con
 	subject := cmp.Or(report.Node, "the node")
 	switch {
 	case err != nil:
-		return err
+		return suggestOperatorToken(err, dialer.TokenFile)
 	case lacksToken && report.Well:
 		return fmt.Errorf("%s serves requests, but %w", subject, errHealthToken)
 	case !alone:

@@ -58,7 +58,7 @@ func showStatus(ctx context.Context, env *cli.Env, dialer *connect.Dialer, asJSO
 	defer server.Close()
 	document, err := server.Status(ctx)
 	if err != nil {
-		return err
+		return suggestOperatorToken(err, dialer.TokenFile)
 	}
 	if env.JSON {
 		return asJSON(env.Out, document)

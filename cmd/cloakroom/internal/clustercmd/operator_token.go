@@ -1,0 +1,25 @@
+package clustercmd
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+
+	"cloakroom"
+	"cloakroom/internal/cli"
+)
+
+// suggestOperatorToken adds a hint to a denial if operator.token is in the folder of the denied token, as it is
+// after `up`. It returns any other error unchanged, and never reads that file.
+func suggestOperatorToken(err error, tokenFile string) error {
+	const name = "operator.token"
+	gaveOtherFile := tokenFile != "-" && filepath.Base(tokenFile) != name
+	if !errors.Is(err, cloakroom.ErrDenied) || !gaveOtherFile {
+		return err
+	}
+	path := filepath.Join(filepath.Dir(tokenFile), name)
+	if _, statErr := os.Stat(path); statErr != nil {
+		return err
+	}
+	return cli.WithHint(err, "Use the operator's token: --token-file "+cli.ShellQuote(path))
+}
