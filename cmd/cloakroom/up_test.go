@@ -106,6 +106,15 @@ func TestStatusAndHealthNameTheOperatorTokenInTheShellOfUp(t *testing.T) {
 	u.wantOutput("cloakroom status 2>&1 || true", "principals create")
 }
 
+func TestUpExplainsTheShareBeforeItUsesTheWord(t *testing.T) {
+	t.Parallel()
+	banner := newUpUser(t).Up().Out.String()
+	before, after, _ := strings.Cut(banner, "The share is the secret that unlocks the data.")
+	if strings.Contains(before, " share") || !strings.Contains(after, "your copy of the share") {
+		t.Errorf("want the explanation first:\n%s", banner)
+	}
+}
+
 func TestUpPrintsTheAddressForBrowsers(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t).withTwoShards()

@@ -52,10 +52,10 @@ func upCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 it again with its data. It stays in the foreground, as 'node run' does.
 
   app.token       does all that an application needs, within the budget ` + AppBudget + `
-  operator.token  for health, nodes and join-token
+  operator.token  for status, health, nodes and join-token
   access.token    for principals
   auditor.token   for audit and for changes to the schema; it can erase anybody
-  share           unlocks the data at each start
+  share           the secret that unlocks the data at each start
   node.yaml       the configuration; data/ is the node's own folder
 
 Anybody who can read the folder can read all data, until you move the share out of it.

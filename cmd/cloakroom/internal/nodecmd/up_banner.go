@@ -59,7 +59,6 @@ func (b *banner) Text() string {
 	say("ready %s\n%s\n%s", b.API, b.appToken(), b.tokenWarnings())
 	if b.Example != nil {
 		say("The token does all that an application needs. Its budget of people to read is %s.\n", AppBudget)
-		say("The cluster's fingerprint is %s\nKeep it with your copy of the share, so that a restore can refuse a forged backup.\n", b.Fingerprint)
 	}
 	if s := b.Safety; s.saving {
 		say("Changes are backed up every %s to %s, and kept for %s. The audit log is saved there too. Only backups on another disk survive the loss of this one.\n", s.Every, s.BackupTo, s.MaxAge)
@@ -68,7 +67,8 @@ func (b *banner) Text() string {
 		say("Browsers send their grants to %s\n", b.Browser)
 	}
 	if b.HasShare {
-		say("The file %s unlocks the data, so anybody who can read this folder or a copy of it can read everybody.", b.Folder.Share())
+		say("The share is the secret that unlocks the data. It is in the file %s,", b.Folder.Share())
+		say("so anybody who can read this folder or a copy of it can read everybody.")
 		switch {
 		case b.HasShareCommand:
 			say("Later starts ask --share-command instead. Store the share where that finds it, and then delete the file: see docs/operate/keys.md.")
@@ -78,6 +78,10 @@ func (b *banner) Text() string {
 			say("To prevent that, move the file to another disk and name it with --share-file, or give it to `cloakroom unseal` at each start.")
 		}
 		say("A backup opens only with that file, so keep a copy of it on another machine.\n")
+	}
+	if b.Example != nil {
+		say("The cluster's fingerprint is %s", b.Fingerprint)
+		say("Keep it with your copy of the share, so that a restore can refuse a forged backup.\n")
 	}
 	if !b.UnknownSince.IsZero() {
 		say("This node was restored, and shows no value yet. Repeat the erasures, revocations, restrictions, holds and blocks")
