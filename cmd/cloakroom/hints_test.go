@@ -66,3 +66,26 @@ func TestAMissingRouteNamesAnOlderNode(t *testing.T) {
 		t.Errorf("%d %s", code, stderr)
 	}
 }
+
+func TestGuessedNodeCommandsPointToTheRightOnes(t *testing.T) {
+	for _, tt := range []struct {
+		args string
+		code int
+		want string
+	}{
+		{"nodes --help", 0, "cloakroom join-token create --out join.token"},
+		{"nodes add n2", 2, "`cloakroom join-token create`"},
+		{"nodes join --config n2.yaml", 2, "`cloakroom node join`"},
+		{"node remove n2", 2, "`cloakroom nodes remove NAME`"},
+		{"node list", 2, "`cloakroom nodes list`"},
+		{"node list --json", 2, "`cloakroom nodes list`"},
+		{"node list --help", 0, "cloakroom nodes --help"},
+		{"nodes lsit", 2, "did you mean list?"},
+		{"nodes remove add --dead=maybe", 2, "want no value, or true or false"},
+	} {
+		code, stdout, stderr := runInProcess("", strings.Fields(tt.args)...)
+		if code != tt.code || !strings.Contains(stdout+stderr, tt.want) {
+			t.Errorf("%s: got %d %s%s, want %d %s", tt.args, code, stdout, stderr, tt.code, tt.want)
+		}
+	}
+}

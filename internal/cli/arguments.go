@@ -137,6 +137,28 @@ func Group(c *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	return c
 }
 
+// HintUnknown gives advice for subcommands that people expect of a [Group], but that it lacks. hints has the advice
+// by their names. They remain unknown commands.
+func HintUnknown(group *cobra.Command, hints map[string]string) *cobra.Command {
+	refuse := group.Args
+	hasHint := func(args []string) bool { return len(args) > 0 && hints[args[0]] != "" }
+	group.Args = func(c *cobra.Command, args []string) error {
+		if hasHint(args) {
+			return WithHint(refuse(c, args), hints[args[0]])
+		}
+		return refuse(c, args)
+	}
+	// Cobra parses the flags first, and would blame --json in `node list --json`.
+	group.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		args := c.Flags().Args()
+		if c == group && hasHint(args) {
+			return group.Args(c, args)
+		}
+		return ExplainFlagError(c, err)
+	})
+	return group
+}
+
 // JSONFlag adds --json to c.
 func (env *Env) JSONFlag(c *cobra.Command) *cobra.Command {
 	c.Flags().BoolVar(&env.JSON, "json", false, "print JSON")

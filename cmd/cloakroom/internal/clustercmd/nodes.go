@@ -30,8 +30,28 @@ func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
 
 // nodesCommand returns the commands that manage the nodes of a cluster.
 func nodesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	parent := &cobra.Command{Use: "nodes", Short: "List, admit, drain and remove the nodes of a cluster"}
-	return connect.UseOperatorPort(cli.Group(parent,
+	parent := &cobra.Command{
+		Use:   "nodes",
+		Short: "List, admit, drain and remove the nodes of a cluster",
+		Long: `List, admit, drain and remove the nodes of a cluster.
+
+To add a node, make a join token, and copy it to the new machine:
+
+  cloakroom join-token create --out join.token
+
+Start the node there with one of these commands:
+
+  cloakroom up cloakroom-data --advertise n2.example.org --join-token-file join.token
+  cloakroom node run --config n2.yaml --join-token-file join.token
+
+If 'cloakroom nodes list' shows that it waits for a custodian, admit it with the
+fingerprint from its own log:
+
+  cloakroom nodes admit n2 FINGERPRINT
+
+Other machines reach a node that 'up' created only if it was given --advertise too.`,
+	}
+	group := cli.Group(parent,
 		nodesListCommand(env, dialer),
 		nodesAdmitCommand(env, dialer),
 		nodesSetAddressCommand(env, dialer),
@@ -40,7 +60,12 @@ func nodesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		nodesWipedCommand(env, dialer),
 		nodesSafeToStopCommand(env, dialer),
 		nodesCACommand(env, dialer),
-	))
+	)
+	const steps = "`cloakroom nodes --help` shows the steps."
+	return connect.UseOperatorPort(cli.HintUnknown(group, map[string]string{
+		"add":  "To add a node, start it with a token from `cloakroom join-token create`. " + steps,
+		"join": "Run `cloakroom node join` on the new machine, or start the node there with a join token. " + steps,
+	}))
 }
 
 func nodesListCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -17,5 +17,21 @@ func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
 
 // nodeCommand returns the commands that set up and run a node on this machine.
 func nodeCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	return cli.Group(&cobra.Command{Use: "node", Short: "Make and run a node on this machine"}, initCommand(env), daemon.JoinCommand(env, dialer), daemon.RunCommand(env, dialer), daemon.CheckConfigCommand(env))
+	parent := &cobra.Command{
+		Use:   "node",
+		Short: "Make and run a node on this machine",
+		Long: `Make and run a node on this machine.
+
+To list, add or remove the nodes of a cluster, see 'cloakroom nodes --help'.`,
+	}
+	group := cli.Group(parent,
+		initCommand(env),
+		daemon.JoinCommand(env, dialer),
+		daemon.RunCommand(env, dialer),
+		daemon.CheckConfigCommand(env),
+	)
+	return cli.HintUnknown(group, map[string]string{
+		"list":   "To list the nodes of the cluster, run `cloakroom nodes list`.",
+		"remove": "To remove a node, run `cloakroom nodes drain NAME`, and then `cloakroom nodes remove NAME`.",
+	})
 }
