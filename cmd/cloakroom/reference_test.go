@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
@@ -52,11 +53,34 @@ func writeRows(page, help *strings.Builder, c *cobra.Command) {
 	if c.Annotations["group"] == "" {
 		usage := strings.TrimPrefix(c.Parent().CommandPath()+" "+c.Use, "cloakroom ")
 		fmt.Fprintf(page, "| `%s` | %s |\n", strings.ReplaceAll(usage, "|", `\|`), c.Short)
-		text := c.UseLine() + "\n\n" + cmp.Or(c.Long, c.Short) + "\n\n" + c.LocalFlags().FlagUsagesWrapped(100)
+		flags := commandFlags(c) // before UseLine, which sees inherited flags only once cobra has merged them
+		text := c.UseLine() + "\n\n" + cmp.Or(c.Long, c.Short) + "\n\n" + flags.FlagUsagesWrapped(100)
 		fmt.Fprintf(help, "\n### %s\n\n```text\n%s\n```\n", strings.TrimPrefix(c.CommandPath(), "cloakroom "), strings.TrimSpace(text))
 	}
 	for _, sub := range c.Commands() {
 		writeRows(page, help, sub)
+	}
+}
+
+// commandFlags returns the flags of c and those that it inherits, except the flags that all commands take.
+func commandFlags(c *cobra.Command) *pflag.FlagSet {
+	flags := pflag.NewFlagSet(c.Name(), pflag.ContinueOnError)
+	flags.AddFlagSet(c.LocalFlags())
+	c.InheritedFlags().VisitAll(func(f *pflag.Flag) {
+		fromRoot := c.Root().PersistentFlags().Lookup(f.Name) == f
+		if !fromRoot {
+			flags.AddFlag(f)
+		}
+	})
+	return flags
+}
+
+func TestReferenceListsInheritedFlags(t *testing.T) {
+	page := reference(t, newRoot(new(cli.Env), new(connect.Dialer)))
+	_, rest, _ := strings.Cut(page, "### gateway run\n")
+	section, _, _ := strings.Cut(rest, "\n#")
+	if !strings.Contains(section, "--config string") || strings.Contains(section, "--cacert") {
+		t.Errorf("want --config, and no flag that all commands take:\n%s", section)
 	}
 }
 
