@@ -31,6 +31,9 @@ var notFollowed = map[string]string{
 	"guard the gateway's folder as you would guard app.token":   "it is a note, which stays",
 	"guard that machine as you would guard the shares":          "it is a note, which stays",
 	"check the clocks; if they are right, …":                    "it takes up to an hour; package cluster tests the rewind with a fake clock",
+
+	"build the program with `make install`, for Linux on amd64 or arm64": "TestIntegrationOtherBuildWithoutWiping " +
+		"compares the two builds",
 }
 
 // adviceIsFollowed requires that a test quotes each piece of advice in `health` and in a node's exit
