@@ -129,7 +129,7 @@ var Catalogue = []Topic{
 		{"search-index", asWarning, "A node has too little record memory to build or update its search index, so searches may be incomplete.",
 			"Raise its `memory.limit` and restart it, or turn `search` off for a field. `schema preview` estimates the memory of a new index."},
 		{"unclaimed", asWarning, "[Claims seem to have stopped](../govern/retention.md#people-who-wait-for-a-claim), so new customers will expire.",
-			"[Claim the people of your recent rows](../use/integrate.md#sign-ups-and-transactions), and correct the sign-up. If they have no rows, such as bots, let them expire."},
+			"[Claim the people of your recent rows](../use/integrate.md#claim-recent-rows-again), and correct the sign-up. If they have no rows, such as bots, let them expire."},
 		{"node-too-small", asWarning, "The shards of a stopped node no longer fit into the memory that it had. On its return it would be full, and deposits to those shards would be refused.",
 			"Raise its `memory.limit` as the finding says, and then start it."},
 		{"capacity", asWarning, "If a node were lost, the others would have no room for its replicas.",
