@@ -12,6 +12,7 @@ import (
 	"cloakroom/internal/cli"
 	"cloakroom/internal/test/ports"
 	"cloakroom/internal/wait"
+	"cloakroom/securemem"
 )
 
 var timedBackups = []string{"--safe", "--backup-to", "backups", "--backup-every", "1s"}
@@ -32,6 +33,14 @@ func (u *upUser) poll(what string, ask func() bool) {
 	}
 }
 
+// withoutBuildWarning removes the warning that a node rightly gives under a plain `go test`, without GOEXPERIMENT.
+func withoutBuildWarning(report string) string {
+	if securemem.ErasureOn() {
+		return report
+	}
+	return regexp.MustCompile(`warning: on \S+, this build does not wipe .*\n`).ReplaceAllString(report, "")
+}
+
 // awaitHealth waits until the output of `health --backups`, followed by its exit code, is as wanted.
 func (u *upUser) awaitHealth(what string, wanted func(string) bool) (report string) {
 	u.Helper()
@@ -42,6 +51,7 @@ func (u *upUser) awaitHealth(what string, wanted func(string) bool) (report stri
 	}()
 	u.poll(what, func() bool {
 		report = u.Shell("cloakroom health --backups" + asOperator + " && echo exit 0 || echo exit $?")
+		report = withoutBuildWarning(report)
 		return wanted(report)
 	})
 	return report

@@ -385,7 +385,8 @@ func TestUpKilledWhileItFounds(t *testing.T) {
 			p.End(syscall.SIGKILL)
 			u.Up()
 			u.resolves(u.deposit(), "")
-			if got := u.Shell("cloakroom health --token-file 'my shop/operator.token'"); strings.Contains(got, "warning:") || strings.Count(got, "note:") != 2 {
+			got := withoutBuildWarning(u.Shell("cloakroom health --token-file 'my shop/operator.token'"))
+			if strings.Contains(got, "warning:") || strings.Count(got, "note:") != 2 {
 				t.Errorf("want only the notes of one node and its share:\n%s", got)
 			}
 		})

@@ -201,7 +201,7 @@ func TestAMissingOrDamagedPieceIsSavedAgain(t *testing.T) {
 	}
 }
 
-func TestPiecesOfADeletedLogFileStayFor30DaysOrALongerMaximumAge(t *testing.T) {
+func TestPiecesOfATrimmedFileGoButThoseOfAMissingFileStayAtLeast30Days(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLogs(t)
 		l.rotate("n2", 1)

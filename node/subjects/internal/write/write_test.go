@@ -56,7 +56,7 @@ func TestPendingByShardIsAStableSort(t *testing.T) {
 }
 
 // If one shard fails, the write still returns the indexes of the other shards.
-func TestAWriteKeepsTheLogIndexesOfOtherShardsIfOneShardFails(t *testing.T) {
+func TestAWriteKeepsEachShardsLatestIndexAndIgnoresAnEmptyOne(t *testing.T) {
 	var w write
 	first := cloakroom.Index{Shard: 0, Generation: 1, Index: 7}
 	for _, at := range []cloakroom.Index{first, {Shard: 2, Generation: 1, Index: 3}, {}} {
