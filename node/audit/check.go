@@ -152,7 +152,8 @@ func (c *Check) ReadNamed(name string, r io.Reader) error {
 	return err
 }
 
-// line checks the next line, and adds its entry to the current extent. A stored head proves the entries before it.
+// line checks the next line, and adds its entry to the current [extent]. If the entry is a stored [Head], the unbroken
+// run of entries up to it counts as proven.
 func (c *Check) line(number uint64, line []byte) {
 	covered, stated, ok := splitLine(line)
 	if !ok {
@@ -257,8 +258,8 @@ func (c *Check) beginLog(number uint64, covered []byte, first Head) {
 	}
 }
 
-// endLog judges a chain that another follows. The hashes use no key, so anybody could have written it,
-// unless a stored head was found in it.
+// endLog judges the current hash chain when another begins, at the line number and with the entry next. The hashes use
+// no key, so anybody could have written the current chain, unless a stored [Head] was found in it.
 func (c *Check) endLog(number, next uint64) {
 	log := c.log()
 	provenByHead := c.known && (next == 1 || log.atHead)

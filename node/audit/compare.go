@@ -27,7 +27,7 @@ func (c *Check) Compare(want Expected) Report {
 	return compare(want, c.logs, read)
 }
 
-// Judge is [Check.Compare] for heads without rows.
+// Judge is [Check.Compare] for a caller that has only the stored heads, and no [row] for their hash chains.
 func (c *Check) Judge(heads []Anchor) Report { return c.Compare(Expected{Anchors: heads}) }
 
 // comparison is the state of one call of compare.
@@ -37,7 +37,8 @@ type comparison struct {
 	report Report
 }
 
-// compare decides why entries are absent, and adds that to the report on the lines. It changes no argument.
+// compare holds what the files have (logs) against what the directory expects (want), and decides why entries are
+// absent. It returns read, the report on the single lines, with those findings added. It changes no argument.
 func compare(want Expected, logs []extent, read Report) Report {
 	c := comparison{Expected: want, logs: logs, report: read}
 	c.report.Faults = slices.Clone(read.Faults)
@@ -59,7 +60,8 @@ func compare(want Expected, logs []extent, read Report) Report {
 	return c.report
 }
 
-// rowsOf returns the rows of an extent. It has several if its files have outlived a removal or a restore.
+// rowsOf returns each [row] of which an [extent] has a stored head. There are several if the files have outlived a
+// removal or a restore. An extent without such a head, as after a trim, gets the last row whose time it overlaps.
 func (c *comparison) rowsOf(log extent) []*row {
 	var byHead, byTime []*row
 	for i := range c.rows {
@@ -77,7 +79,8 @@ func (c *comparison) rowsOf(log extent) []*row {
 	return byTime
 }
 
-// logsOf returns the extents of a row. The first is the one that goes furthest.
+// logsOf returns each [extent] that belongs to a [row], such as the original log and its copies. The one with the
+// highest stored head comes first, and among equals the one with the highest entry.
 func (c *comparison) logsOf(r *row) (logs []extent) {
 	for _, log := range c.logs {
 		if slices.Contains(c.rowsOf(log), r) {
@@ -90,7 +93,8 @@ func (c *comparison) logsOf(r *row) (logs []extent) {
 	return logs
 }
 
-// firstKept returns the number below which no entry of an extent's chain must exist.
+// firstKept returns the number of the oldest entry that the chain of an [extent] must still have, or 0 without a [row].
+// Earlier entries may have been trimmed.
 func (c *comparison) firstKept(log extent) (first uint64) {
 	for _, r := range c.rowsOf(log) {
 		first = max(first, r.First)
@@ -117,6 +121,8 @@ func appendNew[T comparable](list []T, item T) []T {
 	return append(list, item)
 }
 
+// explainHole returns why an [extent] skips entries. Unless they were trimmed, a hole between two files means a missing
+// file, and a hole within a file means an edit.
 func (c *comparison) explainHole(log extent, h hole) absence {
 	switch {
 	case h.after.Seq <= c.firstKept(log):
@@ -127,7 +133,8 @@ func (c *comparison) explainHole(log extent, h hole) absence {
 	return headChanged
 }
 
-// judgeHoles reports each hole of an extent as a gap, and as a fault unless it is a trim or an accepted loss.
+// judgeHoles reports each [hole] of an [extent] as a [gap], for queries. Unless the entries were trimmed or their loss
+// was accepted, it also reports a fault.
 func (c *comparison) judgeHoles(log extent) {
 	for _, h := range log.holes {
 		why := c.explainHole(log, h)
@@ -144,7 +151,8 @@ func (c *comparison) judgeHoles(log extent) {
 	}
 }
 
-// judgeEnd reports the loss with which an extent ends, and an end that is neither proven nor accepted.
+// judgeEnd reports the [Loss] that the last line of an [extent] records, if any. It adds a fault if another extent
+// follows and no stored head proves this one's end, unless somebody has accepted that.
 func (c *comparison) judgeEnd(log extent) {
 	if log.lost {
 		c.report.Lost = appendNew(c.report.Lost, log.loss)
@@ -156,8 +164,9 @@ func (c *comparison) judgeEnd(log extent) {
 	}
 }
 
-// judgeSplit reports a chain whose beginning pretends to be the log of an earlier node.
-// A beginning in another folder is a copy, whose original has been trimmed since.
+// judgeSplit adds a fault if the single hash chain of a [row] appears in the files as two logs. Somebody could hide
+// removed entries that way, by passing off those before them as the log of an earlier node. A beginning in another
+// folder passes unless it contradicts a stored head: it is a copy from before the original was trimmed.
 func (c *comparison) judgeSplit(r *row) {
 	logs := c.logsOf(r)
 	if len(logs) < 2 {
@@ -179,7 +188,8 @@ func (c *comparison) judgeSplit(r *row) {
 	}
 }
 
-// judgeHead adds a stored head that the files lack to the report, with the reason for its absence.
+// judgeHead checks that the files have the entry that a node has reported as its [Head]. If not, it records why.
+// Queries learn of every such head, but [Report.Absent] leaves out trimmed ones and accepted losses.
 func (c *comparison) judgeHead(h Anchor) {
 	found := slices.ContainsFunc(c.logs, func(log extent) bool { return slices.Contains(log.heads, h.Head) })
 	if found {
@@ -204,7 +214,7 @@ func (c *comparison) judgeHead(h Anchor) {
 	c.report.Absent = append(c.report.Absent, h.Head)
 }
 
-// confirmedRow returns the row that the directory has for a head, or nil.
+// confirmedRow returns the directory's record of the hash chain to which a [Head] belongs, or nil.
 func (c *comparison) confirmedRow(head Head) *row {
 	at := slices.IndexFunc(c.rows, func(r row) bool { return slices.Contains(r.heads, head) })
 	if at < 0 {
@@ -213,7 +223,12 @@ func (c *comparison) confirmedRow(head Head) *row {
 	return &c.rows[at]
 }
 
-// rowOfHead returns the row of a head, and its extents. The first is the one that goes furthest.
+// rowOfHead finds where a stored [Head] that the files lack should have been, for [row.explain]. It returns the record
+// of the head's hash chain, and the runs of entries that were read of that chain, the furthest first.
+//
+// If the directory has no such record, or nothing that was read matches it, [unconfirmedRow] goes by the head's time.
+// The exception is an ended chain in a check of whole folders, where no match means that its log is missing. Only a
+// restored log from before the record began can then stand in, if its [Loss] covers the head.
 func (c *comparison) rowOfHead(h Anchor) (*row, []extent) {
 	r := c.confirmedRow(h.Head)
 	if r == nil {
@@ -235,7 +250,8 @@ func (c *comparison) rowOfHead(h Anchor) (*row, []extent) {
 	return unconfirmedRow(c.logs, h) // all that the row knows was trimmed, or its files were not named
 }
 
-// withRunningLog puts a node's own files before the copies that they follow. After a trim, they may have no head.
+// withRunningLog prepends the node's own files to logs, if the [row] is still open, logs begins with a copy, and the
+// own files begin after that copy. After a trim they may have no stored head, so [comparison.logsOf] can miss them.
 func (c *comparison) withRunningLog(r *row, logs []extent) []extent {
 	if !r.IsOpen() || !logs[0].copied {
 		return logs
@@ -248,7 +264,8 @@ func (c *comparison) withRunningLog(r *row, logs []extent) []extent {
 	return logs
 }
 
-// explain returns why a head is absent, and the extent that should have it, if there is one.
+// explain returns why the stored [Head] with the number seq is absent, and the [extent] that should have it, if any.
+// logs has the extents of r, the furthest first. A copy may end early, but a running log that does has been edited.
 func (r *row) explain(logs []extent, seq uint64) (absence, extent) {
 	if len(logs) == 0 {
 		return headMissing, extent{}

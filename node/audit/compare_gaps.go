@@ -36,7 +36,8 @@ func (g gap) includes(h absentHead) bool {
 
 func (c *comparison) addGap(g gap) { c.report.gaps = append(c.report.gaps, g) }
 
-// judgeStart adds the gap between an extent and the one before it, which is the zero value for the first.
+// judgeStart adds a [gap] if entries may be absent between an [extent] and the one before it. For the first extent,
+// before is the zero value.
 func (c *comparison) judgeStart(before, log extent) {
 	g := gap{first: before.last + 1, when: Span{before.to, log.from}}
 	endIsKnown := before.atHead || before.lost
@@ -53,14 +54,16 @@ func (c *comparison) judgeStart(before, log extent) {
 	c.addGap(g)
 }
 
-// judgeUnreported adds the gap of an ended chain that has left neither a head nor an entry.
+// judgeUnreported adds a [gap] for an ended hash chain of which the directory has no [Head] and the files no entry. Its
+// node may have served requests all the same.
 func (c *comparison) judgeUnreported(r *row) {
 	if !r.IsOpen() && len(r.heads) == 0 && len(c.logsOf(r)) == 0 {
 		c.addGap(gap{why: headMissing, first: 1, when: Span{To: r.Until}})
 	}
 }
 
-// timeOfAbsence returns the time in which entries may be absent if a head is.
+// timeOfAbsence returns the time for which entries may be missing, given that the files lack the reported entry h. The
+// span has no start unless the chain has ended and its [row] knows when it began.
 func (c *comparison) timeOfAbsence(h Anchor) Span {
 	when := Span{To: h.At.Add(AfterAnchor)}
 	r := c.confirmedRow(h.Head)
@@ -76,9 +79,9 @@ func (c *comparison) timeOfAbsence(h Anchor) Span {
 	return when
 }
 
-// Unread returns the times for which entries may be absent if no node has found these heads of an ended chain.
-// Without heads, it does so for a chain that has reported none, and whose log no node has.
-// The zero chain stands for one without a row.
+// Unread returns the times for which entries of an ended hash chain may be absent, given the reported heads that no
+// node has found. Pass no heads for a chain that has reported none and whose log no node has. Pass the zero chain if
+// the directory has no record of it.
 func Unread(chain sysapi.AuditChain, heads ...Anchor) (times []Span) {
 	r := row{AuditChain: chain}
 	for _, h := range heads {

@@ -16,14 +16,15 @@ type Expected struct {
 	accepted []sysapi.AcceptedAuditLoss
 }
 
-// row describes one hash chain.
+// row is the directory's record of one hash chain: when it began, how it ended, and which entries must exist. For a
+// head without such a record, [unconfirmedRow] infers one from the log.
 type row struct {
 	sysapi.AuditChain
 	heads   []Head // with the last saved entry
 	reaches uint64 // in an unconfirmed row: an entry before which its extent cannot have ended
 }
 
-// Expect selects what a list says about one name.
+// Expect selects from the directory's list what concerns the nodes that have had one name.
 func Expect(node string, list sysapi.AuditHeadList) (Expected, error) {
 	var want Expected
 	byLife := map[string]Head{}

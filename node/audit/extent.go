@@ -9,8 +9,8 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// extent describes a run of entries that a [Check] or a [Search] has read.
-// Each node that has had a name has its own hash chain.
+// extent describes a run of entries of one hash chain that a [Check] or a [Search] has read. It may have holes. The
+// files under one name can hold several chains, because a node that reuses a name begins its own.
 type extent struct {
 	first, last uint64
 	from, to    time.Time // the times of those two entries

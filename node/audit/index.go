@@ -79,7 +79,8 @@ func (x *Index) use(aead AEAD, f *os.File, v *logFile, number int, read func(*in
 	return true
 }
 
-// Update indexes the closed parts of the logs, newest first, and deletes the index of the files that are gone.
+// Update indexes each [part] of the logs that is no longer written to, newest first. It also deletes the index of the
+// files that are gone.
 func (x *Index) Update(ctx context.Context, logs []FileSet) error {
 	u := &indexUpdate{Index: x, stored: map[string]bool{}}
 	defer func() {
@@ -155,7 +156,8 @@ func (u *indexUpdate) prune(files []logFile) (firstErr error) {
 	return firstErr
 }
 
-// file indexes what is missing of one file.
+// file indexes each [part] of a file that has no index yet. It skips the last part of a plain file if that is still
+// growing, or is tiny.
 func (u *indexUpdate) file(ctx context.Context, files FileSet, v *logFile) error {
 	const smallest = 64 // a smaller fraction of a part is not worth an index
 	if !v.plain {

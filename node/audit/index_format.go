@@ -62,7 +62,7 @@ type source struct {
 	Tail  [80]byte // the bytes before End: the hash of a line, or the checksum of a compressed file
 }
 
-// sourceOf describes a file up to the end of a part, or all of a compressed one.
+// sourceOf returns the [source] of a plain file up to the end of p, or that of a whole compressed file.
 func sourceOf(f *os.File, v *logFile, p *part) (s source) {
 	s.End = v.size
 	if v.plain {
@@ -124,7 +124,8 @@ func (r *indexReader) block(number int) ([]byte, error) {
 	return r.decrypt(number, from, r.start+int64(binary.BigEndian.Uint32(r.Ends[4*number:])))
 }
 
-// has reports whether a regular part has that entry.
+// has reports whether the indexed [part] has the entry with that number and hash. It finds the entry by its position,
+// so the part must not be [part.Irregular].
 func (r *indexReader) has(head Head) (bool, error) {
 	if r.First == nil || head.Seq < r.first || head.Seq > r.Last.Seq {
 		return false, nil
@@ -134,7 +135,12 @@ func (r *indexReader) has(head Head) (bool, error) {
 	return err == nil && bytes.HasPrefix(block[at%blockEntries*shortHash:], head.Hash[:shortHash]), err
 }
 
-// lookup passes each entry of a regular part that has a token to visit, as a line that names nobody else.
+// lookup calls visit for each entry of the indexed [part] that names the person with the audit token t. The index
+// stores a line only up to its list of people, so visit gets that text with t appended. The zero token instead selects
+// the entries that every search must see, which are stored whole.
+//
+// An entry's number follows from its position, so the part must not be [part.Irregular]. inflate comes from
+// [flate.NewReader], and is reused for each block.
 func (r *indexReader) lookup(t *Token, inflate io.Reader, visit func(covered []byte, seq uint64)) error {
 	bucket, err := r.block(len(r.Ends)/4 - r.Buckets + bucketOf(t, r.Buckets))
 	var quoted [quotedToken]byte

@@ -85,6 +85,8 @@ func LastIn(piece []byte) (last Anchor) {
 	return last
 }
 
+// writtenEntry returns the number, hash and time of a line. It returns the zero value if the line has no time, or
+// records a [Loss] and so was not written by the log's own node.
 func writtenEntry(covered []byte, head Head) Anchor {
 	at := timeOf(covered)
 	if at.IsZero() || hasAction(covered, actionLost) {

@@ -57,7 +57,8 @@ func OriginOf(f BackupFile, list *sysapi.AuditFileList) Origin {
 	return OriginRunning
 }
 
-// openRow returns the row of the chain that a member writes. Below level 7, that is the zero value.
+// openRow returns the directory's record of the hash chain that a member is writing, or the zero value. Below cluster
+// level 7, there are no such records.
 func openRow(node string, chains []sysapi.AuditChain) sysapi.AuditChain {
 	for _, chain := range chains {
 		if chain.Node == node && chain.IsOpen() {
@@ -67,7 +68,8 @@ func openRow(node string, chains []sysapi.AuditChain) sysapi.AuditChain {
 	return sysapi.AuditChain{}
 }
 
-// rowFromFiles translates the oldest file of a member's own log into an unconfirmed row.
+// rowFromFiles infers when a member's hash chain began from the oldest file of its own log, without the directory.
+// files has each log's oldest file first.
 func rowFromFiles(node string, files []sysapi.AuditFile) (_ sysapi.AuditChain, found bool) {
 	for _, f := range files {
 		if f.Node == node && f.Removed == "" {

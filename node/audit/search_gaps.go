@@ -10,7 +10,8 @@ const moreGaps = "the log has more gaps than these"
 
 func (s *Search) log() *extent { return &s.logs[len(s.logs)-1] }
 
-// recordEntry adds the next entry to the extents.
+// recordEntry adds the next entry to the current [extent]. A skipped number makes a [hole]. A number that goes back, or
+// any entry after a recorded [Loss], begins a new extent.
 func (s *Search) recordEntry(head Head, at time.Time) {
 	open := len(s.logs) > 0 && !s.log().lost
 	if open && head.Seq == s.log().last+1 {

@@ -123,7 +123,8 @@ func (s *personSearch) fromLog(ctx context.Context, r *partReader, v *logFile) s
 	return p
 }
 
-// fromIndex searches a part in its index. It reports false if the part has no sound index, or is irregular.
+// fromIndex searches a [part] in its index. It reports false if the caller must read the log instead, because the index
+// is missing or damaged, or the part is [part.Irregular].
 func (s *personSearch) fromIndex(f *os.File, v *logFile, number int) (p searchedPart, ok bool) {
 	if s.aead == nil {
 		return p, false
@@ -174,8 +175,8 @@ func (s *personSearch) readIndex(r *indexReader, p *searchedPart) error {
 	return nil
 }
 
-// linkAll is the second pass. It reads a part from the log unless the part is regular and follows the one before it.
-// So the gaps are those that a scan would report.
+// linkAll is the second pass: it checks the hash chain across the parts, oldest first. It reads a [part] from the log
+// again if that is [part.Irregular] or does not continue the one before it. So the gaps are those of a full scan.
 func (s *personSearch) linkAll(ctx context.Context, parts []searchedPart) {
 	for i := range parts {
 		for before := max(i-2, 0); parts[i].Repeats && before < i; before++ {

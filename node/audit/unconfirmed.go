@@ -9,8 +9,9 @@ import (
 // headDelay bounds the time between an entry and its report as a head.
 const headDelay = time.Minute
 
-// end returns when the chain ended. After a loss, that includes the time in which the last entry may have been
-// reported. It is not the end of the loss, because a dead node's log may return long after the next node has started.
+// end returns the time of the last entry. If that entry records a [Loss], end adds up to headDelay, in which the node
+// may still have reported a head. It does not add the whole loss: a dead node's log may return from the backups so late
+// that the loss overlaps the log of the next node with that name.
 func (e *extent) end() time.Time {
 	if e.lost {
 		return e.to.Add(min(e.loss.To.Sub(e.to), headDelay))
@@ -18,11 +19,14 @@ func (e *extent) end() time.Time {
 	return e.to
 }
 
-// unconfirmedRow translates the lines into a row for a head that has none, and returns the extent of that row, if any.
-// The time of the head tells to which extent it belongs, and the extent's last line how that has ended.
+// unconfirmedRow infers which [extent] should have an absent [Head], when no [row] of the directory says so. It goes by
+// the time of the head's report, and by how each extent ends. It returns a stand-in row and at most one extent, for
+// [row.explain]. The row has reaches set if the extent cannot have ended before the head, so that an earlier end counts
+// as an edit. No extent means that the head's whole log is missing.
 func unconfirmedRow(logs []extent, h Anchor) (*row, []extent) {
 	seq := h.Head.Seq
 	if len(logs) == 1 && seq < logs[0].first {
+		// The head was trimmed from the only log.
 		return &row{}, logs
 	}
 	for _, log := range logs {
@@ -43,16 +47,19 @@ func unconfirmedRow(logs []extent, h Anchor) (*row, []extent) {
 	justAfterEnd := h.At.Sub(log.end()) < headDelay
 	switch {
 	case ofNextLog && seq < next.first:
+		// The head was trimmed from the start of the next log.
 		return &row{}, []extent{next}
 	case ofThisLog && !log.copied, h.At.Before(log.end()), numberIsTaken && !endIsKnown && justAfterEnd:
+		// The log is no copy, or went on after the report, or has another entry with that number.
 		return &row{reaches: seq}, []extent{log}
 	case log.inHole(seq), ofThisLog && !log.has(seq):
+		// The head is in a missing file, or outside what was copied.
 		return &row{}, []extent{log}
 	}
 	return &row{}, nil
 }
 
-// around returns the last chain that began by that time, and the next one. Either may be the zero value.
+// around returns the last [extent] that began by that time, and the next one. Either may be the zero value.
 func around(logs []extent, at time.Time) (log, next extent) {
 	byStart := func(a, b extent) int { return cmp.Or(a.from.Compare(b.from), cmp.Compare(a.last, b.last)) }
 	for _, e := range slices.SortedFunc(slices.Values(logs), byStart) {
