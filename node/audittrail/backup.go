@@ -36,7 +36,7 @@ func (t *Trail) Files(ctx context.Context) sysapi.AuditFileList {
 	return list
 }
 
-// newFileList returns a list that has the open rows, and no files yet.
+// newFileList returns a list without files. It has the directory's records of the hash chains that are still written.
 func (t *Trail) newFileList() sysapi.AuditFileList {
 	list := sysapi.AuditFileList{Node: t.cfg.Node, Retired: map[string][]string{}}
 	for _, chain := range t.Heads().Chains {
@@ -153,7 +153,8 @@ func (t *Trail) EndRestoredLogs() error {
 	return errors.Join(failures...)
 }
 
-// formerHead returns the last head of a name that is not from this process, or the zero value.
+// formerHead returns the last [audit.Head] that another process than this one has reported under a node's name, or the
+// zero value.
 func (t *Trail) formerHead(node string) directory.AuditHead {
 	for _, h := range slices.Backward(t.cluster.AuditHeads()) {
 		if h.Node == node && h.Incarnation != t.cluster.Incarnation() {

@@ -74,7 +74,8 @@ func timeOrZero(unixMilli int64) time.Time {
 	return time.UnixMilli(unixMilli).UTC()
 }
 
-// entryOf limits the entry's time, which comes from a file, so that a wrong one cannot make the directory refuse heads.
+// entryOf converts an entry for the directory. Its time comes from a file, so entryOf keeps it above zero and out of
+// the future. Otherwise a wrong time could make the directory refuse the node's reports.
 func (t *Trail) entryOf(a audit.Anchor) directory.AuditEntry {
 	if a.Head.Seq == 0 {
 		return directory.AuditEntry{}
@@ -137,8 +138,8 @@ func (t *Trail) noteSaved(ctx context.Context, node string, last audit.Anchor) e
 	return nil
 }
 
-// endsBeforeSaved reports whether more of a log has come back before. The row then shows the gap, and a line
-// audit-lost would contradict it.
+// endsBeforeSaved reports whether a copy of a log, which ends with last, is shorter than one that came from the backups
+// earlier. The directory's record of that longer end then shows the gap, and a line audit-lost would contradict it.
 func (t *Trail) endsBeforeSaved(node string, last audit.Anchor) bool {
 	chain := t.cluster.AuditState().Ended(node, last.At.UnixMilli())
 	return chain != nil && last.Head.Seq < chain.Saved.Seq

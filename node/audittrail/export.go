@@ -87,6 +87,8 @@ func (t *Trail) listForExport(ctx context.Context, node string) (sysapi.AuditPie
 	return sysapi.AuditPiece{Files: append(earlierHandles(elsewhere), handles...), Kept: own.Removed}, nil
 }
 
+// listRemoved lists the copies that members keep of a removed node's log. It fails if a member that may have some
+// cannot list them, so that an export is never silently incomplete.
 func (t *Trail) listRemoved(ctx context.Context, node string) (sysapi.AuditPiece, error) {
 	copies := t.copiesOf(ctx, node)
 	_, known := t.cluster.Directory().Node(node)

@@ -75,7 +75,7 @@ func (c *coverage) addUnreported(view *directory.View, state directory.AuditStat
 	}
 }
 
-// endedChain converts the times of a row, which may be nil.
+// endedChain converts the times in the directory's record of a hash chain, for [audit.Unread]. chain may be nil.
 func endedChain(chain *directory.AuditChain) sysapi.AuditChain {
 	if chain == nil {
 		return sysapi.AuditChain{}
@@ -112,7 +112,8 @@ func (c *coverage) addLosses(view *directory.View) {
 		", so it may not know all earlier nodes and where their logs end")
 }
 
-// mergeLosses joins the losses that overlap by more than the rounding of their times. One of several nodes has no name.
+// mergeLosses joins the losses that overlap by more than a second, to which their times are rounded. If it joins losses
+// of different nodes, the result names no node.
 func mergeLosses(losses []nodeLoss) (merged []nodeLoss) {
 	byStart := func(a, b nodeLoss) int { return cmp.Or(a.From.Compare(b.From), a.To.Compare(b.To)) }
 	for _, loss := range slices.SortedFunc(slices.Values(losses), byStart) {
@@ -135,7 +136,8 @@ func mergeLosses(losses []nodeLoss) (merged []nodeLoss) {
 	return merged
 }
 
-// addLostLinks adds the gap of a person whose shard has restarted. A pseudonym that it lost was not read afterwards.
+// addLostLinks adds a gap for a person whose shard was lost or restored, and may have forgotten some of their
+// pseudonyms. The gap ends at the last such restart, if its time is known, because nobody can read a lost pseudonym.
 func (c *coverage) addLostLinks(view *directory.View, state directory.AuditState) {
 	var when audit.Span
 	if state.Restarts == view.Restarts() {

@@ -51,7 +51,8 @@ func (t *Trail) StoreReturned(ctx context.Context, node, id string, from int64, 
 	return t.noteSaved(ctx, node, audit.LastIn(data)) // not from the files, which no signature covers
 }
 
-// endCopy replaces the line that ends a returned log with a gap. id names the file that has grown.
+// endCopy rewrites the last line of a log that is coming back from the backups. That line says that later entries may
+// be missing. id names the file that has grown, and final says that no more will come.
 func (t *Trail) endCopy(files audit.FileSet, node, id string, final bool) error {
 	path := filepath.Join(files.Dir, interimEnd)
 	finalPath := filepath.Join(files.Dir, audit.CopyName(id)+".end")

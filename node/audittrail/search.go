@@ -73,6 +73,8 @@ func (t *Trail) search(ctx context.Context, req *request) *response {
 	return a
 }
 
+// searchOwn runs s on this node's own log. It also looks for the last entry that the node has written, to notice files
+// that were cut short since the last report to the directory.
 func (t *Trail) searchOwn(ctx context.Context, s *audit.Search) logResult {
 	gaps := t.reads.Gaps(s.Span)
 	switch {
