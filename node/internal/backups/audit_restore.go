@@ -21,8 +21,9 @@ import (
 	"cloakroom/snapshot"
 )
 
-// copyPieces copies the newest pieces of the audit logs that fit into dir. The restore needs room for each piece twice,
-// and the room for the people's backup is reserved first.
+// copyPieces copies the saved audit logs into dir, one [backup.Piece] at a time and the newest first, as far as they
+// fit. It first reserves room for the people's backup. The pieces get a third of the rest, because the restore stores
+// each of them again, decrypted.
 func (o *Order) copyPieces(s *Set, dir string) error {
 	free, err := o.FS.Free(dir)
 	roomKnown := err == nil

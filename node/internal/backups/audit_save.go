@@ -24,7 +24,8 @@ func (s *Saver) ListAudit(ctx context.Context) (list sysapi.AuditFileList) {
 	return list
 }
 
-// TakeAudit encrypts and signs a piece of an audit log.
+// TakeAudit encrypts and signs the next range of bytes of an audit file, as a [backup.Piece]. If order.Tag shows that
+// the caller's saved bytes end differently from those in the file, the result has only Differs set.
 func (s *Saver) TakeAudit(ctx context.Context, order sysapi.AuditPieceOrder) (sysapi.EncryptedAuditPiece, error) {
 	var piece sysapi.EncryptedAuditPiece
 	f := &order.File
@@ -60,7 +61,8 @@ func (s *Saver) TakeAudit(ctx context.Context, order sysapi.AuditPieceOrder) (sy
 	return piece, err
 }
 
-// ReturnAudit checks the signature of a saved piece of a lost log, and stores its entries.
+// ReturnAudit checks the signature of a [backup.Piece] of a lost node's log, and adds its entries to this node's copy
+// of that log. last says that no further piece of the log follows.
 func (s *Saver) ReturnAudit(ctx context.Context, p backup.Piece, body io.Reader, last bool) error {
 	stored, err := io.ReadAll(io.LimitReader(body, backup.MaxPieceBytes))
 	if err != nil {

@@ -112,8 +112,8 @@ func (o *Order) writeOptions(dir string) error {
 	)
 }
 
-// copyName returns the name of a backup in the folder of a node that restores it. The directory has that path for each
-// shard that is not loaded yet, so every node can tell this backup from another.
+// copyName returns the name of a backup in the folder of a node that restores it. The name is the backup's hash. The
+// cluster's directory records the path for each shard that is not loaded yet, so every node can tell backups apart.
 func copyName(a *backup.Archive) string { return fmt.Sprintf("%x.tar", a.Hash[:]) }
 
 var copyNames = regexp.MustCompile(`/[0-9a-f]{64}\.tar$`)
