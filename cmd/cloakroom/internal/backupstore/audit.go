@@ -148,8 +148,7 @@ func (r *AuditRound) oldestOwn(node string) sysapi.AuditFile {
 // ErrUnfinished says that a round has reached [AuditRound.Until]. The next one continues.
 var ErrUnfinished = errors.New("the audit logs are not completely saved yet")
 
-// listed returns the files by their keys.
-// A node that leaves has given a copy of its log to another, and the longer counts.
+// listed returns the nodes' files by their keys. Of two copies of a file, as after a drain, it takes the longer.
 func listed(files []sysapi.AuditFile) map[fileKey]sysapi.AuditFile {
 	byKey := map[fileKey]sysapi.AuditFile{}
 	for _, f := range files {
@@ -249,7 +248,8 @@ func (s *AuditLogs) NearlyFull(ctx context.Context, reserve int64) bool {
 	return s.full || s.free()-reserve < used/4
 }
 
-// saveFile completes one file under the current key, and then deletes its pieces under older keys.
+// saveFile stores the bytes of f that the folder lacks under the current key epoch, one [backup.Piece] at a time. It
+// then deletes the pieces that those replace. If f contradicts the saved bytes, it keeps them and saves a new version.
 func (s *AuditLogs) saveFile(ctx context.Context, r *AuditRound, key fileKey, f sysapi.AuditFile) error {
 	p := backup.Piece{Node: key.node, Start: max(f.Start.Unix(), 0), File: f.ID(), Epoch: r.Epoch}
 	p.Version = newestVersion(s.files[key])
@@ -345,7 +345,8 @@ func mayBeLonger(p backup.Piece, f *sysapi.AuditFile) bool {
 	return f.Removed != "" && p.File == f.ID()+"z"
 }
 
-// free returns the free bytes of the folder's disk. A bucket does not tell them.
+// free returns the free bytes of the folder's disk. If they are unknown, as for a bucket, it returns a huge number that
+// callers can still double without an overflow.
 func (s *AuditLogs) free() int64 {
 	if dir, local := s.parent.store.(folder); local {
 		if free, err := node.FreeSpace(string(dir) + "."); err == nil {

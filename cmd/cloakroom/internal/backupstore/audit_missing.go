@@ -78,9 +78,9 @@ func (s *AuditLogs) planMissing(r *AuditRound, now time.Time) missingPlan {
 	return plan
 }
 
-// planFormer adds the markers with formerSuffix to a plan, and returns the files that have or get one. Once a member
-// without a row has trimmed its log, and the node with the copy is lost, nothing else tells such a file from one that
-// was deleted on the member.
+// planFormer returns the saved files that an earlier node with a member's name has written, and plans a marker with
+// [formerSuffix] for each, so that they never expire. Without it, such a file could later pass for one that was deleted
+// on the member: if the directory has no record of the member's log, that log is trimmed, and no node has a copy.
 func (s *AuditLogs) planFormer(r *AuditRound, files map[fileKey]sysapi.AuditFile, plan *missingPlan) map[fileKey]bool {
 	own := listed(slices.DeleteFunc(slices.Clone(r.Files), func(f sysapi.AuditFile) bool { return f.Removed != "" }))
 	unused := map[string]bool{}
@@ -158,8 +158,8 @@ func (s *AuditLogs) missingMarkers() map[string]string {
 	return markers
 }
 
-// markerOf returns the part before missingInfix for a file. That counts the missing versions, so that each further loss
-// gets the full time.
+// markerOf returns the name of a missing file's marker, up to [missingInfix]. The name includes the number of missing
+// versions, so that each further loss gets a new marker, and its pieces stay for the full time.
 func (s *AuditLogs) markerOf(key fileKey, f sysapi.AuditFile) string {
 	missingVersions := newestVersion(s.files[key])
 	if f.Size == 0 {

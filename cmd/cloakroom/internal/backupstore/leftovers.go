@@ -130,7 +130,8 @@ const uploadPrefix = "uploading-"
 
 func uploadMarker(name string) string { return uploadPrefix + strings.TrimSuffix(name, ".tar") }
 
-// markIfUnlisted writes that marker if the server does not list the upload of a backup that has just begun.
+// markIfUnlisted writes a marker with [uploadPrefix] if the server does not list an upload that has just begun. With
+// it, a later command can find and abort the upload if this one is killed.
 func (b *bucket) markIfUnlisted(ctx context.Context, name string) (marked bool, _ error) {
 	if !names.MatchString(withoutUrgent(name)) {
 		return false, nil

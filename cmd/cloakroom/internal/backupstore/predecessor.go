@@ -27,9 +27,9 @@ func (l Location) Predecessor(ctx context.Context) (*backup.Archive, error) {
 	return nil, nil
 }
 
-// ofEarlierClusters returns the backups of the clusters that stopped saving before that of own began to.
-// It writes a marker for each other cluster, because thinning deletes the backups that show it.
-// all is the folder's listing.
+// ofEarlierClusters returns the backups of the clusters that stopped saving here before the cluster of own began. A
+// cluster that has saved here since then only shares the folder. It gets a marker with [sharedPrefix], because thinning
+// may delete the backups that show the overlap. all is the folder's listing.
 func (l Location) ofEarlierClusters(
 	ctx context.Context, own *backup.Archive, list []entry, all []string,
 ) (rest []entry) {
@@ -54,7 +54,8 @@ func (l Location) ofEarlierClusters(
 	return rest
 }
 
-// predecessor returns the newest backup of the largest of the listed clusters. A restored cluster has none.
+// predecessor returns the newest backup of the listed cluster with the most people. It returns nil if own is of a
+// recovered or restored cluster, because that did not begin empty.
 func predecessor(own *backup.Archive, list []entry) (found *backup.Archive) {
 	if own.Recoveries != 0 {
 		return nil

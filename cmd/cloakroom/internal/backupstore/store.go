@@ -107,7 +107,8 @@ func withoutUrgent(name string) string {
 	return strings.Replace(name, urgentSuffix, ".directory.tar", 1)
 }
 
-// Urgent returns the location of such a backup, given the result of [Location.For].
+// Urgent adds [urgentSuffix] to a result of [Location.For]. That marks a backup of the directory as one that `backup
+// save --every` has saved by itself, and so may delete.
 func (l Location) Urgent() Location {
 	l.name = strings.TrimSuffix(l.name, ".directory.tar") + urgentSuffix
 	return l
