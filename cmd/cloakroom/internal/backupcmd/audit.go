@@ -80,7 +80,8 @@ func (r *series) saveAuditOnce(ctx context.Context, server *client.Client, all b
 	return err
 }
 
-// sliceEnd returns the value for [backupstore.AuditRound.Until].
+// sliceEnd returns when a loop must interrupt its work on the audit logs, to look for more urgent work. It returns the
+// zero time, for no limit, if no round follows: in a single run, or at a loop's stop, when ctx has a deadline.
 func (r *series) sliceEnd(ctx context.Context) time.Time {
 	if _, stopping := ctx.Deadline(); r.every == 0 || stopping {
 		return time.Time{}
@@ -88,7 +89,8 @@ func (r *series) sliceEnd(ctx context.Context) time.Time {
 	return time.Now().Add(auditSlice)
 }
 
-// returnAudit lists the pieces beside a, gives the node those of lost nodes, and puts the nodes' files into round.
+// returnAudit lists the saved audit logs beside the backup a, and sends the node what only the backups have of lost
+// nodes' logs. It then leaves the current list of the nodes' files in round. A failure to send is only a warning.
 func (r *series) returnAudit(
 	ctx context.Context, server *client.Client, a *backup.Archive, round *backupstore.AuditRound,
 ) (*backupstore.AuditLogs, error) {

@@ -91,7 +91,8 @@ func nameUsedByJob(jobs []client.BackupStore, name string) string {
 	return name
 }
 
-// jobOf returns the report with the longest maximum age on the folder that was found, or zero.
+// jobOf returns the report of the job that saves to the found folder with --max-age, or the zero value. Of several
+// jobs, it takes the one with the longest maximum age.
 func (p *reports) jobOf(found backupstore.Identity) (longest client.BackupStore) {
 	// A container or another machine may have a local folder at another path. The file with the ID is the same.
 	anyPath := !found.Unmarked && filepath.IsAbs(p.schedule.Name)
@@ -204,7 +205,8 @@ func (p *reports) isCurrent() bool {
 	return s != nil && s.Failure == "" && s.EverySec > 0 && !s.Saved.IsZero()
 }
 
-// hasAudit reports whether the node still has that part of a loop's last report.
+// hasAudit reports whether the node's report on the folder, if there is one, has the current warnings about the audit
+// logs. A node keeps them only in memory, so they must be sent again after its restart.
 func (p *reports) hasAudit(audit *auditState) bool {
 	s := p.own()
 	if s == nil {
@@ -223,14 +225,15 @@ func stuckFile(t *backupstore.Thinned) string {
 	return ""
 }
 
-// isGuest reports whether the command has no maximum age, and saves to a folder that has one.
-// It then leaves the schedule alone.
+// isGuest reports whether this command has no maximum age, but saves to a folder that a job with --max-age maintains,
+// as a manual backup does. s is the report on that folder. A guest must not overwrite the job's schedule or status.
 func (p *reports) isGuest(s *client.BackupStore) bool {
 	return p.schedule.MaxAgeSec == 0 && s.MaxAgeSec > 0
 }
 
-// fail records why saving has failed: for the folder at hand,
-// or else for the last used one with that name that is not hidden.
+// fail tells the cluster why saving to the folder has failed. If the folder is not identified yet, fail takes the last
+// used one with that name that is not hidden beneath a mount point. A command that saves into another job's folder (see
+// [reports.isGuest]) reports only a disk that is not mounted.
 func (p *reports) fail(ctx context.Context, why string) {
 	s := p.own()
 	if p.id == "" {
@@ -258,7 +261,9 @@ func (r *series) refuseFolder(ctx context.Context, dialer *connect.Dialer, name 
 	return cli.UsageError(why)
 }
 
-// saved reports the folder after a backup. contents is nil if the folder was not read.
+// saved sends the cluster the report on the folder after the backup a, for health and for receipts of erasures.
+// contents describes the backups that are left, and is nil if the folder was not read. A command that saves into
+// another job's folder (see [reports.isGuest]) updates only the contents, so that it cannot hide that the job fails.
 func (p *reports) saved(
 	ctx context.Context, a *backup.Archive, contents *backupstore.Thinned, audit *auditState,
 ) error {

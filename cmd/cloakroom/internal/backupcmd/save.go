@@ -191,6 +191,7 @@ type afterSaveError struct{ error }
 
 func (e afterSaveError) Unwrap() error { return e.error }
 
+// isComplete reports whether the backup was stored in spite of err.
 func isComplete(err error) bool { return errors.As(err, new(afterSaveError)) }
 
 // completeBut returns an error that came after the backup at path was stored.

@@ -175,9 +175,9 @@ func (r *series) print(d *description) {
 	}
 }
 
-// pause waits for d, or until the last backup lacks an undo. Each undo in a run waits twice as long as the one before,
-// so that many cancellations make few backups. Meanwhile it saves the directory if that is urgent,
-// and continues with long audit logs.
+// pause waits for d, or until there is an undo (a revert or a cancelled erasure) that the last backup lacks. Each undo
+// in a run waits twice as long as the one before, so that many cancellations make few backups. Meanwhile pause saves
+// the directory if that is urgent, and goes on saving unfinished audit logs.
 func (r *series) pause(ctx context.Context, server *client.Client, d time.Duration) error {
 	paused, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
