@@ -298,9 +298,9 @@ func (r *readOp) readAsLeader(ctx context.Context, set partSet) {
 	r.pending &^= set
 }
 
-// ledParts returns the parts in set whose shard this node leads and whose index it has applied.
-// It does not wait for an index: a leader has applied every acknowledged write, so either this
-// node was deposed or the index is invalid.
+// ledParts returns the parts in set whose shard this node leads and whose index it has applied. It does not wait for an
+// index: a leader has applied every acknowledged write, so either this node was deposed or the index is invalid. It
+// notes each replica and its term in r, for the checks that it still leads.
 func (r *readOp) ledParts(set partSet) partSet {
 	var leading partSet
 	for i := range set.each {
@@ -316,7 +316,8 @@ func (r *readOp) ledParts(set partSet) partSet {
 	return leading
 }
 
-// minIndex returns the index that the read of part i must see, or 0.
+// minIndex returns the index that the read of part i must see, or 0. An index of another generation is ignored: the
+// shard has started over, with a different log.
 func (r *readOp) minIndex(i int) uint64 {
 	if p := &r.parts[i]; p.Generation == r.shards[i].Generation.Load() {
 		return p.Index

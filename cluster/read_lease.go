@@ -222,8 +222,8 @@ type leaseGrants struct {
 	unconfirmed []*wire.LeaseAnswer
 }
 
-// add records one lease and fills in answer. If the requester's vote makes no majority, it also
-// adds the group to the confirm round.
+// add records one lease and fills in answer. The lease is safe only if no newer leader exists. Unless the term in the
+// request proves that ([network.Vote]), add lists the group for [readLeases.grant], which asks its voters.
 func (g *leaseGrants) add(p *wire.LeasePart, answer *wire.LeaseAnswer) {
 	s, err := g.leases.groups.ShardOf(directory.GroupID(p.Group), p.Generation)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// ListLiving returns the next record tokens of a shard's living subjects, from whichever node leads it. It needs
-// cluster level 1.
+// ListLiving returns the next record tokens of a shard's living subjects. It asks the shard's leader, on this node or
+// another, and retries until ctx ends. It needs cluster level 1.
 func (c *Cluster) ListLiving(ctx context.Context, id cloakroom.ShardID,
 	after cloakroom.Token) ([]cloakroom.Token, error) {
 	const pause = 20 * time.Millisecond

@@ -144,8 +144,10 @@ func (r *readOp) nodeFor(i, try int) string {
 	return rt.ReadNode(s.Group, try, r.failed)
 }
 
-// add adds part i to the call to node. It returns false if node is "" or the call is full.
-// The part then waits for the next round.
+// add adds part i to the call to node. It returns false if node is "" or the call is full. The part then waits for the
+// next round. The request also carries the ID and Raft term of this node's own replica. If that replica and the leader
+// are a majority, they show that no newer leader exists, which saves the leader a round of asking the voters
+// ([network.Vote]).
 func (r *readOp) add(i int, node string) bool {
 	if node == "" {
 		return false
@@ -268,8 +270,8 @@ func (r *readOp) merge(call *readCall) (more bool) {
 	return more
 }
 
-// fill stores the spans of the next tokens of part i. It returns true if it made progress and
-// tokens remain.
+// fill stores the spans of the next tokens of part i. base is where the reply's records begin in r.dst.Buf. It returns
+// true if it made progress and tokens remain. It ignores a reply with more spans than tokens.
 func (r *readOp) fill(i int, spans []command.Span, base uint32) (more bool) {
 	p := &r.parts[i]
 	to := p.Spans[r.done[i]:]

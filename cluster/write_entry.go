@@ -165,7 +165,8 @@ func (b *batcher) fail(parts []entryPart, err error) {
 	failParts(parts, err)
 }
 
-// failParts is fail for proposals that are no longer queued.
+// failParts is [batcher.fail] for proposals that are no longer queued. One that also had commands in an earlier entry
+// was applied in part, so its outcome is unknown.
 func failParts(parts []entryPart, err error) {
 	for _, part := range parts {
 		part.p.err = err
@@ -213,7 +214,8 @@ func (b *batcher) resolveUndecided(parts []entryPart, lost *replica.Undecided) {
 	})
 }
 
-// drain refuses new proposals and waits for the queued ones.
+// drain refuses new proposals and waits for the queued ones. After [groups.ShortOutcomeTimeout], it stops waiting to
+// learn whether the entries of a deposed leader were committed.
 func (b *batcher) drain() {
 	b.queue.close()
 	defer b.CancelOutcomes()

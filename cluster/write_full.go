@@ -14,7 +14,9 @@ import (
 // headerGrowth is how many bytes the dates in a record's header can add when the same value is written again.
 const headerGrowth = 8
 
-// claimWhenFull applies the two exceptions above to a proposal that [writer.claim] has refused with the error refusal.
+// claimWhenFull reconsiders a proposal that [writer.claim] has refused for lack of memory or disk, with the error
+// refusal. A proposal that stores no record needs no reservation. One that makes no subject larger, such as a login,
+// may use half of the space that is otherwise kept free.
 func (w *writer) claimWhenFull(s *groups.Shard, p *proposal, refusal error) (*claim, error) {
 	stores, grows := w.effect(s, p)
 	switch {

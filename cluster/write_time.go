@@ -115,7 +115,8 @@ func (w *writer) awaitTime(ctx context.Context, shards []*groups.Shard) {
 	}
 }
 
-// refreshIdleTime advances the time of an idle shard before a write, whose result depends on it.
+// refreshIdleTime brings a shard's time up to date before a write, whose result depends on what has expired.
+// [writer.advanceTime] lets the time of an idle shard lag if its log is on disk (m.Store).
 func (w *writer) refreshIdleTime(b *batcher, m *groups.Member) {
 	if at := w.agreed.Load(); m.Store != nil && at-b.lastTime.Load() > 2*local.TickInterval.Milliseconds() {
 		w.proposeTime(b, time.UnixMilli(at), w.local.Config.Clock.Now())
