@@ -6,7 +6,8 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// balance starts the most useful move. It adds a replica, and removeSurplus later removes another.
+// balance starts the most useful move. It adds a replica, and [planner.removeSurplus] later removes another. The
+// replicas that the moves in progress will remove already count as leaving, so that no imbalance is corrected twice.
 func (p *planner) balance() (Step, bool) {
 	moves := 0
 	for _, g := range p.groups {
@@ -63,8 +64,9 @@ func (p *planner) assumeLeaving(g *group, r *directory.ReplicaInfo, sign int) {
 // for a useless move.
 type moveScore [4]int
 
-// rateMove rates the move that begins with a new replica of g on the node to. Only a move for memory is worth making
-// while the cluster is not quiet.
+// rateMove rates the move that begins with a new replica of g on the node to. From the highest rank down, a move makes
+// room for a group that waits for it, gives g another zone, relieves a node above the high watermark, or evens out the
+// numbers of replicas. Moves for zones and numbers need a [planner.quiet] cluster.
 func (p *planner) rateMove(g *group, to *nodeState, quiet bool) (Reason, moveScore) {
 	added := &directory.ReplicaInfo{Node: to.Name}
 	more := append(slices.Clip(g.staying), added)

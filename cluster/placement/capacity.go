@@ -63,7 +63,8 @@ func (c *capacity) overfull() bool { return c.fill(0) > 1 }
 // diskFits reports whether the disk has room for size bytes, besides the replicas on their way.
 func (c *capacity) diskFits(size int64) bool { return c.disk-c.incoming >= size }
 
-// pressure returns by how many thousandths the fill is above the low watermark, or 0.
+// pressure returns by how many thousandths [capacity.fill] is above the low watermark, or 0. During a restore
+// (c.byCount) it is always 0, so that the numbers of replicas decide.
 func (c *capacity) pressure(more int64) int {
 	if c.byCount {
 		return 0
@@ -177,7 +178,7 @@ func (p *planner) fits(g *group, n *nodeState, freed int64) bool {
 	return n.fill(g.size-freed) <= p.highestFill(g)+equallyFull
 }
 
-// highestFill returns the fill of the fullest node on which g works.
+// highestFill returns the highest [capacity.fill] among the nodes that have a working voter of g.
 func (p *planner) highestFill(g *group) (fill float64) {
 	for _, r := range g.staying {
 		if p.serves(r) {
@@ -187,7 +188,8 @@ func (p *planner) highestFill(g *group) (fill float64) {
 	return fill
 }
 
-// unblocks returns 1 if a waiting group would fit on the node of r without r, and otherwise 0.
+// unblocks returns 1 if removing r, a replica of g, would make room on its node for a group that now finds room nowhere
+// (p.waiting), and otherwise 0. It is a number because [planner.mostExpendable] uses it in a score.
 func (p *planner) unblocks(g *group, r *directory.ReplicaInfo) int {
 	n := p.nodeOf(r)
 	for _, w := range p.waiting {

@@ -29,7 +29,7 @@ func (p *planner) mostExpendable(g *group, replicas []*directory.ReplicaInfo) *d
 	return best
 }
 
-// inZone counts the replicas in a zone; 0 if zones don't count.
+// inZone counts the replicas in a zone. It returns 0 if the cluster has fewer than [zonesNeeded] zones.
 func (p *planner) inZone(replicas []*directory.ReplicaInfo, zone string) (n int) {
 	for _, r := range replicas {
 		if p.zoned && p.nodeOf(r).Zone == zone {
@@ -39,7 +39,8 @@ func (p *planner) inZone(replicas []*directory.ReplicaInfo, zone string) (n int)
 	return n
 }
 
-// zonesOf counts the zones of replicas, leaving out the replica but. It returns 0 if zones don't count.
+// zonesOf counts the zones of replicas, leaving out the replica but. It returns 0 if the cluster has fewer than
+// [zonesNeeded] zones.
 func (p *planner) zonesOf(replicas []*directory.ReplicaInfo, but *directory.ReplicaInfo) int {
 	if !p.zoned {
 		return 0
@@ -53,8 +54,8 @@ func (p *planner) zonesOf(replicas []*directory.ReplicaInfo, but *directory.Repl
 	return len(zones)
 }
 
-// bestTarget returns the node that should take the next replica of g, or nil. It ignores the limit
-// on installs.
+// bestTarget returns the node that should take the next replica of g, or nil. That node may be too busy to start now
+// ([planner.atInstallLimit]).
 func (p *planner) bestTarget(g *group) *nodeState {
 	return p.pick(g, func(n *nodeState) bool { return n.accepting })
 }
@@ -81,7 +82,8 @@ func (p *planner) atInstallLimit(g *group, n *nodeState) bool {
 	return g.id != directory.DirectoryGroup && n.installing >= p.installs
 }
 
-// sharesZone counts the replicas of g that will stay in the zone of n; 0 if zones don't count.
+// sharesZone counts the replicas of g that will stay in the zone of n. It returns 0 if the cluster has fewer than
+// [zonesNeeded] zones.
 func (p *planner) sharesZone(g *group, n *nodeState) int {
 	if !p.zoned {
 		return 0

@@ -243,7 +243,8 @@ func (p *planner) waitingShortage() Shortage {
 	return s
 }
 
-// nodesFor adds nodes like the largest one to p until s has ended, each in the zone with the least memory.
+// nodesFor adds nodes like the largest one to p until s has ended, each in the zone with the least memory. It returns
+// their zones and the name of the largest node, or nothing if such nodes cannot help.
 func (p *planner) nodesFor(s *Shortage) (zones []string, like string) {
 	largest := slices.MaxFunc(p.order, func(a, b *nodeState) int { return cmp.Compare(a.limit, b.limit) })
 	if slices.ContainsFunc(p.groups, func(g *group) bool { return g.size > largest.usable-Headroom(largest.limit) }) {
@@ -283,7 +284,8 @@ func (p *planner) smallestZone() string {
 	return slices.MinFunc(p.order, byZoneMemory).Zone
 }
 
-// limitFor returns the lowest limit that ends s, and the nodes that need it.
+// limitFor returns the lowest limit of record memory that ends the shortage s, and the nodes that need it. It searches
+// in steps of 4 %, and returns nothing if not even 4 TiB would help.
 func (p *planner) limitFor(s *Shortage) (nodes []string, limit int64) {
 	const (
 		mib    = 1 << 20

@@ -59,7 +59,8 @@ func NextLead(
 	return p.balance()
 }
 
-// replicasMoving reports whether any replica is being added or removed.
+// replicasMoving reports whether any replica is being added or removed. The directory's non-voters do not count: they
+// stay in the state Preparing, to give their nodes a view.
 func replicasMoving(v *directory.View) bool {
 	for g := range v.Groups() {
 		group, _ := v.Group(g)

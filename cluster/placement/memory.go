@@ -14,7 +14,7 @@ func Reserve(limit int64, shards int) int64 {
 	return max(limit/memoryReserve, min(limit/2, int64(shards)*shardSlack))
 }
 
-// Room returns the record memory that deposits may fill. A node's fill is the part of it that cannot be allocated now.
+// Room returns the record memory that deposits may fill: limit without the [Reserve].
 func Room(limit int64, shards int) int64 { return limit - Reserve(limit, shards) }
 
 // Headroom returns how much record memory a new replica must leave for deposits, besides the [Reserve].

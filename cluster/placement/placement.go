@@ -102,7 +102,8 @@ func Next(v *directory.View, health Health, installs int) (Step, bool) {
 	return p.balance()
 }
 
-// required returns the next step that is not for balance. It updates p.waiting.
+// required returns the next step that is not for balance. It sets p.waiting to the groups that need a replica for which
+// no node has room.
 func (p *planner) required() (Step, bool) {
 	p.sortGroups()
 	p.waiting = nil
