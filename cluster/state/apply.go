@@ -153,8 +153,9 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 	}
 }
 
-// applyToSubject decides a command for one subject, and executes it unless it is refused. The command's
-// reservations are removed in either case.
+// applyToSubject decides a command for one subject, and executes it unless it is refused. In either case it removes
+// c.Reserved, the reservations of the unique values that the command writes. If one is gone, another write may have the
+// value by now, so the command is refused.
 func (m *Machine) applyToSubject(c *command.Command) (command.Result, error) {
 	unreserved, err := m.removeReservations(c.Reserved)
 	if err != nil {
