@@ -87,6 +87,7 @@ func (a *account) chargeLarge(ctx context.Context, budgets []directory.Budget, p
 	return a.chargeByHash(ctx, budgets, known)
 }
 
+// counterFor returns the counter whose windows have the lengths of these budgets, or nil.
 func (a *account) counterFor(budgets []directory.Budget) *counter {
 	for _, c := range *a.counters.Load() {
 		if c.hasWindowsOf(budgets) {
@@ -96,8 +97,9 @@ func (a *account) counterFor(budgets []directory.Budget) *counter {
 	return nil
 }
 
-// count charges the people to this node's counter, and reports whether that succeeded. It claims more places
-// from the directory if necessary.
+// count charges the people to this node's [counter], and reports whether that succeeded. If the node's allowance is too
+// small, it asks the directory for more. That claim outlives ctx, or callers with short deadlines would never get an
+// allowance.
 func (a *account) count(ctx context.Context, budgets []directory.Budget, people directory.Persons) bool {
 	uptime := a.gate.uptime
 	if c := a.counterFor(budgets); c != nil {
@@ -191,6 +193,8 @@ func (a *account) takeTurn(ctx context.Context, budgets []directory.Budget) bool
 	return true
 }
 
+// releaseOtherLeases gives back each [lease] that is for another list of budgets, because its unused allowance would
+// count against the next claim. The caller holds a.turn.
 func (a *account) releaseOtherLeases(ctx context.Context, budgets []directory.Budget) {
 	for _, c := range *a.counters.Load() {
 		if l := c.lease.Load(); l != nil && !slices.Equal(l.budgets, budgets) {
@@ -202,7 +206,7 @@ func (a *account) releaseOtherLeases(ctx context.Context, budgets []directory.Bu
 
 func (a *account) endTurn() { <-a.turn }
 
-// release stops using the slice and the leases, and tells the directory.
+// release gives the node's unused allowance ([slice]) and each [lease] back to the directory.
 func (a *account) release(ctx context.Context) {
 	if !a.takeTurn(ctx, nil) { // this also releases all leases
 		return

@@ -167,6 +167,8 @@ func (a *account) sendTogether(ctx context.Context, first *waitingClaim) {
 	}
 }
 
+// hasPaid reports whether the directory has granted all of the people to this actor so recently that they need no new
+// claim. All actors share one set, keyed by the sum of the person's and the actor's hash.
 func (a *actors) hasPaid(actor uint64, budgets []directory.Budget, people directory.Persons, now time.Duration) bool {
 	p := a.paid.Load()
 	if p == nil || !slices.Equal(budgets, p.budgets) {
@@ -181,7 +183,8 @@ func (a *actors) hasPaid(actor uint64, budgets []directory.Budget, people direct
 	return !slices.ContainsFunc(people, func(person uint64) bool { return p.left(person+actor, step) == 0 })
 }
 
-// pay marks the people of a granted claim as paid for, until one term after the claim was sent.
+// pay notes that the directory has granted the people to the actor, so that they need no new claim while this one is
+// valid ([termOf]). sent is the uptime at which it was sent.
 func (a *actors) pay(
 	actor uint64, budgets []directory.Budget, people directory.Persons, sent time.Duration, maxBytes int,
 ) {

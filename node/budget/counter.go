@@ -36,6 +36,7 @@ type window struct {
 	counts [256]int // number of people who expire in each time step, indexed by the step's low byte
 }
 
+// newCounter returns an empty counter. It measures time in steps of a sixtieth of each budget's window.
 func newCounter(budgets []directory.Budget, maxBytes int, refill func()) *counter {
 	c := &counter{refill: refill}
 	for _, b := range budgets {
@@ -110,7 +111,8 @@ func (c *counter) advance(now time.Duration) {
 	}
 }
 
-// add counts a read of the people in the current step, and returns how many of them are new.
+// add counts a read of the people in the current time step, and returns how many of them are new. Each then expires a
+// whole window ([directory.CountSteps]) from now, so a known person leaves the count of their old expiry.
 func (w *window) add(people directory.Persons) (added int) {
 	step := w.step.Load()
 	for _, person := range people {
@@ -142,7 +144,7 @@ func (c *counter) unknown(people directory.Persons) (n int) {
 	return n
 }
 
-// claimFor returns the claim for a request that the slice does not cover.
+// claimFor returns what to ask of the directory when the node's allowance ([slice]) does not cover a request.
 func (c *counter) claimFor(budgets []directory.Budget, people directory.Persons, now time.Duration) directory.Claim {
 	c.mu.Lock()
 	defer c.mu.Unlock()

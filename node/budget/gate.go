@@ -120,6 +120,7 @@ func (g *Gate) HasRoom(
 	return spending.PredictActor(principal, actorText(actor), actorBudgets, somebody).Wait == 0
 }
 
+// accountOf returns the account of a principal's reads.
 func (g *Gate) accountOf(principal string) *account {
 	return g.account(principal, directory.ReadBudget)
 }
@@ -169,6 +170,8 @@ func (g *Gate) Run(ctx context.Context) {
 	}
 }
 
+// report is one round of [Gate.Run]. The directory's clock for budgets advances only with claims, so its leader sends
+// an empty one. Otherwise people would go on counting while no request arrives.
 func (g *Gate) report(ctx context.Context) {
 	if g.directory.Leads() && !g.directory.Spending().Idle() {
 		ctx, cancel := context.WithTimeout(ctx, claimTimeout)

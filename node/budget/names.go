@@ -16,7 +16,8 @@ const (
 	slowClaim = 50 * time.Millisecond
 )
 
-// termOf returns how long a claim is valid. A person counts for up to one term longer than the window.
+// termOf returns the term, which is how long a claim is valid. A person counts for up to one term longer than the
+// window, so the term is only a thirtieth of the shortest window, within limits.
 func termOf(budgets []directory.Budget) time.Duration {
 	return min(max(budgets[0].Window()/30, time.Second), directory.MaxTerm)
 }
@@ -70,7 +71,8 @@ func (p *paid) has(person uint64) bool {
 	return p != nil && p.left(person, p.step.Load()) > 0
 }
 
-// hasPaid reports whether all of the people are paid for already. It takes no lock.
+// hasPaid reports whether all of the people may be shown without a further charge ([paid]). It takes no lock, so it
+// also returns false if the set must first be advanced to the current time.
 func (n *names) hasPaid(budgets []directory.Budget, people directory.Persons, uptime clock) bool {
 	p := n.paid.Load()
 	if p == nil {
@@ -89,7 +91,8 @@ func (n *names) hasPaid(budgets []directory.Budget, people directory.Persons, up
 	return true
 }
 
-// pay pays for the unpaid people from the slice if it covers them all, and reports whether it does.
+// pay takes the people who are not [paid] for yet out of the node's allowance ([slice]), without asking the directory.
+// If the allowance does not cover them all, it takes none and returns false.
 func (n *names) pay(budgets []directory.Budget, people directory.Persons, uptime clock) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

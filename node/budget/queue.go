@@ -30,7 +30,7 @@ type request struct {
 	done    chan error        // capacity 1
 }
 
-// await hands a charge to the sender, which keeps people, and waits for the result.
+// await queues a charge for [account.runSender], and waits for the result. The caller must not reuse people.
 func (a *account) await(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
 	r := &request{budgets: budgets, people: people, err: ctx.Err, done: make(chan error, 1)}
 	a.queue.mu.Lock()
@@ -45,6 +45,7 @@ func (a *account) await(ctx context.Context, budgets []directory.Budget, people 
 	}
 }
 
+// askForRefill has [account.runSender] renew the node's allowance in the background.
 func (a *account) askForRefill() {
 	a.queue.mu.Lock()
 	defer a.queue.mu.Unlock()
@@ -95,6 +96,7 @@ func (a *account) runSender(ctx context.Context) {
 }
 
 // serve answers the requests that need no claim, and sends one claim for the others. It returns those that still wait.
+// If the directory refuses a shared claim, each request then asks alone, because some may still fit.
 func (a *account) serve(ctx context.Context, waiting []*request) []*request {
 	waiting = slices.DeleteFunc(waiting, a.answerLocally)
 	if len(waiting) == 0 {
@@ -126,7 +128,9 @@ func (a *account) serve(ctx context.Context, waiting []*request) []*request {
 	return waiting
 }
 
-// answerLocally answers r if that needs no claim, and reports whether r is finished.
+// answerLocally answers r if that needs no claim, and reports whether r is finished. Shortly after a refusal it trusts
+// this node's replica of the directory to refuse, so that a caller over its budget cannot cause a write with every
+// request.
 func (a *account) answerLocally(r *request) bool {
 	if r.err() != nil {
 		return true

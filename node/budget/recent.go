@@ -31,6 +31,8 @@ func (r *recent) current(now time.Duration) (step int64, ok bool) {
 	return step, r.stepAt(now) <= step
 }
 
+// stepsLeft returns how many time steps lie between step and an expiry, of which only the low byte is stored. The
+// difference wraps around, so one above maxSteps means that the expiry has passed.
 func stepsLeft(expires byte, step int64) int {
 	if left := expires - byte(step); left <= maxSteps {
 		return int(left)

@@ -183,6 +183,7 @@ func (w *writeWatch) current(now time.Duration) (Alarm, bool) {
 	return w.alarm, w.alarm != Alarm{} && now-w.raised < alarmMaxAge
 }
 
+// refusedAt reports whether the budget b has refused a write at this node within b's window.
 func (w *writeWatch) refusedAt(b directory.Budget, now time.Duration) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
