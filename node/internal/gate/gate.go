@@ -101,7 +101,8 @@ func (g *Gate) Record(ctx context.Context, e *Entry, shown, targets []cloakroom.
 	return g.Trail.Record(&e.Entry, shown, targets)
 }
 
-// encryptActor moves the actor into the audit entry, once.
+// encryptActor puts e.ActorText, which says on whose behalf the call is made, into the audit entry in encrypted form,
+// unless it is there already.
 func (g *Gate) encryptActor(e *Entry) (err error) {
 	if len(e.ActorText) == 0 || e.Actor != (audit.Actor{}) {
 		return nil

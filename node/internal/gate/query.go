@@ -25,7 +25,9 @@ func (g *Gate) ChargeMatch(
 }
 
 // ChargeHits charges a query and as many of its hits as fit, and returns how many the answer may show. cut means that
-// the answer must end there as if more hits followed.
+// the answer must end there as if more hits followed. query is a keyed hash of the query. Every query needs budget for
+// one new person, or a refusal would reveal that somebody matches. If the query and its hits all count already and the
+// budget is full, the request's id stands in for that person.
 func (g *Gate) ChargeHits(
 	ctx context.Context, e *Entry, query cloakroom.Pseudonym, hits []cloakroom.Pseudonym,
 ) (n int, cut bool, err error) {
