@@ -79,8 +79,8 @@ func (s *JoinServer) joinAddresses() []string {
 	return addrs[:min(len(addrs), MaxAddresses)]
 }
 
-// joinSecret derives the secret of the join token with that ticket. The directory knows the token by
-// the secret's hash. ok is false if this node has no keys.
+// joinSecret derives the secret of a [JoinToken] from its ticket, the random part that a joining node sends. The
+// directory knows the token by the secret's hash. ok is false if this node has no keys.
 func (s *JoinServer) joinSecret(ticket *[JoinSecretBytes]byte) (secret [JoinSecretBytes]byte, ok bool) {
 	err := s.keys.Use(func(ring *keyring.Keyring) error {
 		digest := JoinDigest(ticket)
@@ -114,7 +114,8 @@ func (s *JoinServer) Admit(ctx context.Context, caller, name, fingerprint string
 	return nil
 }
 
-// checkReady returns an error unless this node is ready, or waits for the further nodes of a restore.
+// checkReady returns nil if this node is ready. It also does so if the node is unsealed and a restore is under way,
+// because the restore may need further nodes to join.
 func (s *JoinServer) checkReady() error {
 	if s.node.Stage.Unsealed() == nil && s.node.Cluster.Directory().Restoring() {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// holderOf returns the member that has the newcomer's name. taken reports whether that member has
-// another TLS key, and the join token with that hash is still valid.
+// holderOf returns the member that has the newcomer's name. taken is true only if that member has another TLS key and
+// the join token with that hash is still valid, so that a used or expired token cannot replace a member.
 func (s *JoinServer) holderOf(
 	hash directory.Digest, newcomer *directory.NodeInfo,
 ) (holder directory.NodeInfo, taken bool) {

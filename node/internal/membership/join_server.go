@@ -131,7 +131,8 @@ func (s *JoinServer) knowsToken(ctx context.Context, hash directory.Digest) bool
 	return known()
 }
 
-// register consumes the join token and registers the node, atomically.
+// register consumes the join token and registers the node, atomically. If a member has the newcomer's name, it is
+// removed first, provided that [JoinServer.mayReplace] allows it.
 func (s *JoinServer) register(
 	ctx context.Context, hash directory.Digest, newcomer *directory.NodeInfo,
 ) (wire.Verdict, string) {
