@@ -191,7 +191,8 @@ func decideWrite(g *Grant, r *Request) (Decision, Reason) {
 	return Decision{Fields: r.Fields}, Allowed
 }
 
-// coversForm reports whether the grant allows the action to show values in that form.
+// coversForm reports whether the grant allows the action to show values in that form. A search needs a grant for plain
+// values, because repeated queries would spell out a masked one.
 func (g *Grant) coversForm(form Form, action Action) bool {
 	if form == Unnamed || form > g.Form {
 		return false
@@ -199,6 +200,8 @@ func (g *Grant) coversForm(form Form, action Action) bool {
 	return g.Form == Plain || !actions.Has(action, actions.NeedsPlain)
 }
 
+// coversDomain reports whether the grant allows r's domain. An action that names no domain passes: the caller of
+// [Decide] checks each subject's domain after the look-up.
 func (g *Grant) coversDomain(r *Request) bool {
 	return !actions.Has(r.Action, actions.NamesDomain) || g.Domains.Has(r.Domain)
 }
