@@ -113,7 +113,8 @@ func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *acce
 	return done.Result, nil
 }
 
-// confirm enters an erasure in the ledger and waits for the replicas. It returns the rows of the ledger.
+// confirm enters an erasure in the directory's ledger, so that no restore brings the person back, and waits until no
+// replica serves them. It returns the ledger's entries for the person.
 func (s *Service) confirm(ctx context.Context, done *erased) ([]directory.Erasure, error) {
 	rows, err := s.ledgerRows(ctx, done)
 	if err != nil {
@@ -177,7 +178,8 @@ func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) 
 	return s.eraseOnce(ctx, e)
 }
 
-// eraseOnce builds the erase command for e.person, and proposes it without a retry.
+// eraseOnce builds the erase command for e.person, and proposes it without a retry. If the call blocks sources, the
+// tombstone's version records their number for the receipt ([versionBlocking]).
 func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
 	req := e.req
 	base := e.person.Subject
@@ -242,8 +244,9 @@ func eraseUnknown(erase command.Command, domain cloakroom.Domain) []command.Comm
 	return []command.Command{made, erase}
 }
 
-// ledgerRows returns a ledger row for each pseudonym of an erased subject. From cluster level 1 on, the
-// tombstones of these pseudonyms link to each other.
+// ledgerRows returns the entries for the directory's ledger of erasures, one for each pseudonym of an erased subject.
+// It finds them through the links between their tombstones. Below cluster level 1 there are no such links, so it
+// returns only one.
 func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Erasure, error) {
 	rows := []directory.Erasure{{Subject: done.subject, At: int64(done.Expiry) * 1000}}
 	if !s.cluster.Directory().Features().LedgerTombstones() {

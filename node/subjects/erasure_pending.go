@@ -20,8 +20,8 @@ type pendingList struct {
 	Next     int             `json:"next,omitempty"` // where the next page begins; 0 on the last
 }
 
-// PendingErasures lists the people of the caller's domains who await erasure, from a cursor on. A page ends with a
-// whole group.
+// PendingErasures lists the people of the caller's domains who await erasure, from a cursor on. A cursor is the number
+// of a group of [Rights.groupErasures], so a page never ends inside a group.
 func (r Rights) PendingErasures(ctx context.Context, req *api.Request, from int) ([]byte, error) {
 	c := req.Caller.(*access.Caller)
 	entry, err := r.s.access.AuthorizeAction(req, c, policy.Rights)
@@ -56,9 +56,10 @@ func (r Rights) PendingErasures(ctx context.Context, req *api.Request, from int)
 	return mustJSON(list), r.s.gate.Record(ctx, &entry, nil, nil)
 }
 
-// groupErasures returns the scheduled erasures by cursor. That is the person's slot, which is the same in all
-// domains, or else a keyed hash of their token and the domains. The hashes are numbered after the slots, so the
-// cursor of a lower level skips nobody.
+// groupErasures sorts the scheduled erasures into groups, whose numbers are the cursors of the list. Without hashed,
+// the number is the person's slot, which is the same in all domains. With it, the number is a keyed hash of their token
+// and the domains, so that two domains cannot match their pages. The hashes are numbered after the slots, so a cursor
+// from a lower cluster level skips nobody.
 func (r Rights) groupErasures(view *directory.View, domains policy.Domains, hashed bool) [][]*directory.Flag {
 	groups := make([][]*directory.Flag, 2*cloakroom.Slots)
 	salt := domains.Hash()

@@ -94,7 +94,8 @@ func (s *Service) allowTakeBack(ctx context.Context, c *access.Caller, p *flags.
 	return nil
 }
 
-// takeBack takes the sources of a person back after the cancellation, and updates the status.
+// takeBack gives p, whose erasure was just cancelled, the sources (logins) that other people have got meanwhile, and
+// updates the status.
 func (s *Service) takeBack(ctx context.Context, c *access.Caller, entry audit.Entry, p *flags.Person,
 	status *erasureStatus) error {
 	if err := s.mover().Run(ctx, entry, p.ID, c.EraseDelay()); err != nil {
@@ -110,9 +111,10 @@ func (s *Service) takeBack(ctx context.Context, c *access.Caller, entry audit.En
 	return err
 }
 
-// describeLosses says who has a person's unique values, and whether the customer has left through a second person.
-// It names only pseudonyms of the domain that the caller has asked in. The cancellation is done, so it leaves out
-// what it cannot read.
+// describeLosses adds to status who has taken p's unique values, and whether a successor has left too
+// ([flags.Manager.HasLeft]). A successor is a person whom p's login created while p awaited erasure. It names only
+// pseudonyms of the domain that the caller has asked in. The cancellation is done, so it leaves out what it cannot
+// read.
 func (s *Service) describeLosses(ctx context.Context, c *access.Caller, p *flags.Person, status *erasureStatus) {
 	ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)
 	defer cancel()
@@ -139,8 +141,9 @@ func (s *Service) valueHolders(plan *takeback.Plan) (holders []cloakroom.Token) 
 	return holders
 }
 
-// formerHolders returns the people whose cancellation would tell c that p holds their unique value. It leaves out
-// whom it cannot read, because an error would give away a pair that c may not see. It goes through all flags.
+// formerHolders returns the people from whom p has taken a unique value while they awaited erasure, as far as c could
+// also learn that by cancelling their erasures. It leaves out whom it cannot read, because an error would give away a
+// pair that c may not see. It goes through all flags.
 func (s *Service) formerHolders(ctx context.Context, c *access.Caller, p *flags.Person) []cloakroom.Pseudonym {
 	all := &s.cluster.Directory().Flags
 	if all.Count(directory.ValueHolder) == 0 {

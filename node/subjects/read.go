@@ -519,8 +519,9 @@ func (s *Service) auditRead(ctx context.Context, r *read, asked int) error {
 	return s.gate.Record(ctx, &r.entry, r.shown, aliasTargets)
 }
 
-// missingState returns the state of id i, for which r found nothing visible: absent, or unreachable if the
-// subject may be lost. The last column of r must hold the subject records.
+// missingState returns the state of id i, for which r found nothing visible: absent, or unreachable if its shard may
+// have lost it. A tombstone that the caller may see rules out a loss. The last record that r has fetched for each id
+// must be its subject record.
 func (s *Service) missingState(r *read, i int) idState {
 	if !s.store.MayHaveLost(r.slots[i]) {
 		return absent

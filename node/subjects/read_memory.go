@@ -183,8 +183,8 @@ func (r *read) visible(f *access.Field, rec []byte) bool {
 	return r.covers(header.Domain)
 }
 
-// subject returns the subject or alias record of id i in column c. It returns false if the record is missing,
-// erased, expired or outside the caller's domains.
+// subject returns the subject or alias record of id i, which is number c among the records fetched for that id. It
+// returns false if the record is missing, erased, expired or outside the caller's domains.
 func (r *read) subject(i, c int) (command.SubjectRecord, bool) {
 	rec := r.record(i, c)
 	if rec == nil {

@@ -85,7 +85,8 @@ func (r *read) fetchInTurn(req *api.Request, authorize, fetch func() error) erro
 	}
 }
 
-// awaitTurn waits without the records and without the body of the request.
+// awaitTurn waits until the node admits an answer of that size. It frees the fetched records first. The request's body
+// is released during the wait, so it copies the names that point into it.
 func (r *read) awaitTurn(req *api.Request, size api.AnswerSize) error {
 	r.dropRecords()
 	for _, b := range [...]*read{r, r.second, r.aliasTargets} {
@@ -114,7 +115,8 @@ func (r *read) dropRecords() {
 	r.alias = aliases{}
 }
 
-// answerSize sizes the answer by the records that the caller may see. After a cut it extrapolates.
+// answerSize estimates the memory that the answer needs, from the records that the caller may see. If a fetch has
+// stopped at its limit of bytes, it extrapolates from the records so far.
 func (r *read) answerSize() (size api.AnswerSize) {
 	longest := 0
 	for _, b := range [...]*read{r, r.second, r.aliasTargets} {
