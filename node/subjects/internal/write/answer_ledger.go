@@ -8,7 +8,8 @@ import (
 	"cloakroom/node/subjects/internal/store"
 )
 
-// ledgerEntries returns what the ledger must record for a patch that has removed the fields of e.
+// ledgerEntries returns what the directory's ledger of erasures must record for a patch that has removed the fields of
+// e, so that no restore brings them back. A row is one entry of that ledger.
 func (w *write) ledgerEntries(ctx context.Context, e directory.Erasure) []directory.Erasure {
 	switch {
 	case w.Receipt: // a field with a receipt gets its own row, which has the exact index of the erasure
@@ -21,8 +22,8 @@ func (w *write) ledgerEntries(ctx context.Context, e directory.Erasure) []direct
 	return []directory.Erasure{e}
 }
 
-// emptyFields returns the fields that have no record after the patch. If it cannot tell, it returns none, which only
-// costs rows of the ledger.
+// emptyFields returns the fields that have no record after the patch, which lets the ledger of erasures merge a
+// person's entries. If it cannot tell, it returns none, which only makes the ledger longer.
 func (w *write) emptyFields(ctx context.Context) (empty directory.FieldSet) {
 	tokens := make([]cloakroom.Token, len(w.rules.Declared))
 	for i, number := range w.rules.Declared {

@@ -78,7 +78,7 @@ func (w *write) followAliases(ctx context.Context) error {
 	return nil
 }
 
-// noteTarget records f as the target of item i if the item's id is an alias.
+// noteTarget records f, the result of looking up item i, in w.targets if the item's id is an alias that points to f.
 func (w *write) noteTarget(i int, f store.Subject) {
 	if f.ID == w.items[i].ID {
 		delete(w.targets, i)
@@ -98,7 +98,8 @@ func (w *write) noteUnread(shard cloakroom.ShardID, err error) {
 	w.unread[shard] = err
 }
 
-// readExpected sets the version that a write with If-Match expects.
+// readExpected sets the version that a write with If-Match expects. In a domain that sees only hashes of versions, it
+// must read the stored version to compare it with the caller's.
 func (w *write) readExpected(ctx context.Context) error {
 	if !w.req.HasIfMatch {
 		return nil

@@ -32,7 +32,9 @@ const (
 	contextVersions = "idempotency/versions"
 )
 
-// idempotency derives the tag and the keys for ids and versions from the request's Idempotency-Key.
+// idempotency derives the tag and the keys for ids and versions from the request's Idempotency-Key. fixed identifies
+// the subject that the request names outside its body, if any, so that one body gives different versions for different
+// subjects.
 func (wr *Writer) idempotency(req *api.Request, c *access.Caller, action policy.Action,
 	fixed cloakroom.Pseudonym) idempotency {
 	if len(req.IdempotencyKey) == 0 {

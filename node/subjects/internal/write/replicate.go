@@ -15,7 +15,9 @@ import (
 	"cloakroom/node/subjects/internal/store"
 )
 
-// replicate proposes the pending items to their shards, and fills in their results.
+// replicate proposes the pending items to their shards, and fills in their results. [write.withReservations] is needed
+// not only for unique fields: it also refuses people who await erasure, and resets what an earlier attempt has
+// reserved.
 func (w *write) replicate(ctx context.Context) error {
 	if w.answerKnown() {
 		return w.results[0].Err

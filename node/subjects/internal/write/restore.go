@@ -88,6 +88,7 @@ func (wr *Writer) Restore(ctx context.Context, rules *access.Rules, people []*Re
 	return errs, err
 }
 
+// restoreOnce is one attempt of [Writer.Restore].
 func (wr *Writer) restoreOnce(ctx context.Context, rules *access.Rules, people []*Restored) ([]error, error) {
 	errs := make([]error, len(people))
 	ctx = securemem.WithAccount(ctx)

@@ -92,7 +92,8 @@ func (d *draft) refuse(err error) {
 	}
 }
 
-// unwritten returns err for a step that changes no person, and whose outcome therefore does not matter.
+// unwritten turns an unknown outcome into [cloakroom.ErrUnavailable]. It is for a step that cannot have stored the
+// caller's values, so the caller may be told that the write did not happen.
 func unwritten(err error) error {
 	if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 		return cloakroom.ErrUnavailable

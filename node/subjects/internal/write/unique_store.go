@@ -234,7 +234,8 @@ func (x *reserver) newVersions(ctx context.Context, hits []store.Position, lapse
 	return firstError(errs)
 }
 
-// taken reports whether a person other than the item's has the value.
+// taken reports whether a person other than the item's has the value. The person from whom the item moves the value
+// does not count.
 func (x *reserver) taken(v *uniqueValue) bool {
 	return slices.ContainsFunc(x.holders[v.token], func(h holder) bool {
 		return !x.isOwn(v, &h) && h.Token != x.w.drafts[v.item].from

@@ -11,8 +11,9 @@ import (
 	"cloakroom/node/policy"
 )
 
-// reportTaken charges and audits the items that were refused only because another person has their value.
-// Such a refusal reveals that somebody other than the item's person has the value.
+// reportTaken charges and audits the items that were refused only because another person has their value. Such a
+// refusal reveals that somebody other than the item's person has the value. So each distinct question, a value together
+// with the existing person who wants it, counts as one person against the read budget.
 func (x *reserver) reportTaken(ctx context.Context) {
 	w := x.w
 	entry := w.entry

@@ -65,7 +65,8 @@ func (w *write) readPersonState(ctx context.Context, how store.Consistency) (err
 	return err
 }
 
-// drawPerson picks a random pseudonym for a new person, one that has the same slot as the source's handle.
+// drawPerson picks a random pseudonym for a new person, one that has the same slot as the source's handle. That puts
+// both into one shard, where a single command creates them.
 func (w *write) drawPerson(ctx context.Context) (err error) {
 	p := w.person
 	// Only a retry takes the source, so that a request which this node refuses takes nothing from the old person.
@@ -89,7 +90,8 @@ func (w *write) drawPerson(ctx context.Context) (err error) {
 	return err
 }
 
-// answerKnown sets the result of an upsert that has nothing to change, and reports whether it did.
+// answerKnown reports whether the write is an upsert that has nothing to change, and then sets its result. A retry that
+// finds its own version stored reports the person as created again.
 func (w *write) answerKnown() bool {
 	p := w.person
 	if p == nil || !p.now.Lives || !p.idStored {
