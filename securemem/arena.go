@@ -211,8 +211,8 @@ func (r *arenaRegion) free(chunk unsafe.Pointer) int {
 	return group
 }
 
-// discardIfEmpty returns the pages of an empty group to the kernel, unless it is the only empty group that still has
-// pages.
+// discardIfEmpty returns the pages of a group (2 MiB of chunks) to the kernel if it is empty. The arena keeps the pages
+// of one empty group as a spare.
 func (a *Arena) discardIfEmpty(r *arenaRegion, group int) {
 	if r.taken[group] != 0 || r.prot == secretPages {
 		return // secretmem pages can only be returned as a whole region

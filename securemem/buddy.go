@@ -43,7 +43,7 @@ func newBuddy(leaves, top int) *buddy {
 	return b
 }
 
-// orderFor is the order of the smallest block that holds n bytes.
+// orderFor returns the lowest order whose blocks hold n bytes. A block has leafBytes << order bytes.
 func orderFor(n int) int {
 	return bits.Len(uint(max(n, 1)-1) / leafBytes)
 }

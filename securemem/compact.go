@@ -108,8 +108,9 @@ func (c *Compaction) plan() {
 	}
 }
 
-// planClass marks as draining the emptiest rows of a class whose slots fit into its other rows, and one more row whose
-// remaining slots fit into a smaller row.
+// planClass chooses the chunks of a size class that compaction will empty, and marks them as draining: the emptiest
+// ones whose slots fit into the other chunks, and one more whose remaining slots fit into a smaller chunk. Each chunk
+// is named by the number of its [row] in s.table.
 func (s *Slab) planClass(c *sizeClass) {
 	rows := slices.Concat(c.open[:]...)
 	if c.filling != 0 {
@@ -172,9 +173,11 @@ func (c *Compaction) Move(ref Ref) Ref {
 	return to
 }
 
+// mayGrow reports whether the slab is below the limit of chunks that [Compaction.plan] has set.
 func (c *Compaction) mayGrow() bool { return c.slab.chunks.Load() < c.maxChunks }
 
-// moveRows moves the memory of some rows, which changes no reference. It returns the next row, or 0 after the last.
+// moveRows moves whole chunks of slots for one step, beginning with s.table[from]. No [Ref] changes, because it names a
+// chunk by its [row] in that table. It returns the row at which to go on, or 0 after the last.
 func (c *Compaction) moveRows(from int) int {
 	const rowsPerStep = 512
 	s := c.slab
@@ -234,7 +237,8 @@ func (c *Compaction) moveRun(from unsafe.Pointer, bytes int) unsafe.Pointer {
 	return to
 }
 
-// allocChunk returns a chunk in a group that stays, or nil.
+// allocChunk returns a new chunk in one of the arena's 2 MiB groups that are not being emptied ([groupPlan]). It
+// returns nil if they are full, or the pass has used its share of the free memory.
 func (c *Compaction) allocChunk() unsafe.Pointer {
 	if !c.mayGrow() {
 		return nil

@@ -33,6 +33,7 @@ var (
 	sha512States = sync.Pool{New: func() any { return &hashState{Hash: sha512.New()} }} // wiped: by hashInto
 )
 
+// hashInto writes the hash of the concatenated parts to sum, and leaves nothing of them in the pooled [hashState].
 func hashInto(sum []byte, states *sync.Pool, parts [][]byte) {
 	h := states.Get().(*hashState)
 	defer states.Put(h)

@@ -66,8 +66,8 @@ func (p *pageRuns) alloc(s *Slab, n int) (unsafe.Pointer, error) {
 	return p.take(s, p.add(base), pages), nil
 }
 
-// fullerThan returns another chunk that has room for a run and is at least as full as c, or nil. A draining chunk
-// counts as empty.
+// fullerThan returns another chunk that has so many adjacent free pages and is at least as full as c, or nil. If
+// compaction is emptying c, a less full chunk will do too. It tries only two chunks of each list, so it may miss one.
 func (p *pageRuns) fullerThan(c *pageChunk, pages int) *pageChunk {
 	for _, list := range p.staying[pages:] {
 		for _, other := range list[:min(len(list), 2)] { // one of the two is not c

@@ -187,7 +187,8 @@ func (p *Pool) tryAlloc(d demand, next bool) (int32, bool) {
 	return leaf, ok
 }
 
-// allocIn allocates a block in one zone. p.mu is held.
+// allocIn allocates a block in one zone, and returns its offset in the pool in units of leafBytes. Unless the zone is
+// empty, a request's first buffer must leave a third of it free, so that running requests can finish. p.mu is held.
 func (p *Pool) allocIn(zone int, d demand) (int32, bool) {
 	z := &p.zones[zone]
 	size := leafBytes << d.order

@@ -33,7 +33,8 @@ func (p *Pool) enqueue(d demand) *waiter {
 	return w
 }
 
-// countWait changes the number of an account's queued calls, and keeps p.stalled up to date. p.mu is held.
+// countWait changes the number of an account's queued calls. It also updates p.stalled, the bytes of the common zone
+// that waiting requests hold, by which [Pool.serve] detects a deadlock. p.mu is held.
 func (p *Pool) countWait(a *Account, change int) {
 	if a == nil {
 		return

@@ -26,7 +26,7 @@ func (s *Slab) allocLarge(n int) (Ref, []byte, error) {
 	return Ref(r << slotBits), s.Bytes(Ref(r << slotBits)), nil
 }
 
-// addChunk allocates a chunk for a size class and returns its row.
+// addChunk allocates a chunk for a size class, and returns the number of its [row] in s.table.
 func (s *Slab) addChunk(class int, c *sizeClass, bytes int) (uint32, error) {
 	r, err := s.newRow()
 	if err != nil {
@@ -44,7 +44,7 @@ func (s *Slab) addChunk(class int, c *sizeClass, bytes int) (uint32, error) {
 	return r, nil
 }
 
-// freeRow frees a row and its chunk, which is already wiped.
+// freeRow frees the chunk s.table[r], which is already wiped, and its entry in the table.
 func (s *Slab) freeRow(c *sizeClass, r uint32) {
 	c.chunks--
 	s.noteGaps(&c.gaps, -int(s.table[r].slots)*c.size)
@@ -52,7 +52,7 @@ func (s *Slab) freeRow(c *sizeClass, r uint32) {
 	s.vacate(r)
 }
 
-// newRow returns a vacant row of the table.
+// newRow returns the index of an unused entry in s.table, the table of chunks. A [Ref] can name only maxRows of them.
 func (s *Slab) newRow() (uint32, error) {
 	if last := len(s.vacant) - 1; last >= 0 {
 		r := s.vacant[last]
@@ -67,6 +67,7 @@ func (s *Slab) newRow() (uint32, error) {
 	return uint32(len(s.table) - 1), nil
 }
 
+// vacate clears entry r of the table of chunks, for [Slab.newRow] to use again.
 func (s *Slab) vacate(r uint32) {
 	s.table[r] = row{}
 	s.slots[r] = slots{at: -1}

@@ -39,8 +39,9 @@ func (c *sizeClass) bytesFor(slots int) int {
 	return n
 }
 
-// choose removes a random row from the list of the fullest chunks and returns it, or returns 0 if all
-// lists from lowest on are empty. Preferring full chunks lets the others become empty and return to the arena.
+// choose picks the next chunk to fill: it takes a random one off the list of the fullest chunks, and returns the number
+// of its [row]. It returns 0 if all lists from lowest on are empty. Preferring full chunks lets the others become empty
+// and return to the arena.
 func (s *Slab) choose(c *sizeClass, lowest int) uint32 {
 	for i := fullnessLists; i >= lowest; i-- {
 		if open := c.open[i]; len(open) > 0 {
@@ -53,7 +54,8 @@ func (s *Slab) choose(c *sizeClass, lowest int) uint32 {
 	return 0
 }
 
-// relist puts a row that has free slots on the list it belongs to.
+// relist puts the chunk s.table[r], which has free slots, on the list of c.open for its fullness, or on drainingList if
+// compaction is emptying it.
 func (s *Slab) relist(c *sizeClass, r uint32) {
 	meta := &s.slots[r]
 	all := s.table[r].slots
@@ -72,7 +74,7 @@ func (s *Slab) relist(c *sizeClass, r uint32) {
 	c.open[want] = append(c.open[want], r)
 }
 
-// unlist takes a row off its list.
+// unlist takes the chunk s.table[r] off its list in c.open. The list's last chunk takes its place.
 func (s *Slab) unlist(c *sizeClass, r uint32) {
 	meta := &s.slots[r]
 	open := c.open[meta.list]
