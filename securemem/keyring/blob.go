@@ -85,8 +85,8 @@ func Decode(cfg Config, blob []byte) (*Keyring, error) {
 	return newKeyring(cfg, r)
 }
 
-// decodeSibling decodes a blob that may differ from old only in its epochs. The result shares the equal
-// entries with old, and is not finished.
+// decodeSibling decodes a blob that may differ from old only in its epochs. The result shares the equal entries with
+// old, and has no hash until [ring.finish].
 func (k *Keyring) decodeSibling(old *ring, blob []byte) (r *ring, err error) {
 	securemem.Do(func() { r, err = decodeRing(k.cfg, blob) })
 	if err != nil {
@@ -106,6 +106,8 @@ func (k *Keyring) decodeSibling(old *ring, blob []byte) (r *ring, err error) {
 	return r, nil
 }
 
+// decodeRing checks a blob and copies its keys into guarded memory. The offsets follow the order in which [ring.encode]
+// writes.
 func decodeRing(cfg Config, blob []byte) (*ring, error) {
 	count, err := checkBlob(cfg, blob)
 	if err != nil {

@@ -110,6 +110,8 @@ func (m *mac) destroy() {
 	}
 }
 
+// sum writes to dst the HMAC of context and parts. Each is prefixed with its length, so that different lists never form
+// the same message.
 func (m *mac) sum(dst *[32]byte, context string, parts [][]byte) {
 	lane := &m.lanes[m.next.Add(1)%uint32(len(m.lanes))]
 	lane.mu.Lock()

@@ -173,7 +173,8 @@ func (r *ring) destroyExcept(other *ring) {
 	}
 }
 
-// active returns the data key or snapshot identity of the epoch that encrypts.
+// active returns the data key or snapshot identity of the epoch that encrypts. That is the newest, or the one before it
+// until [Keyring.Switch]. It is never an epoch from before [Keyring.Replace], whose keys were stolen.
 func (r *ring) active(p purpose) *entry {
 	newest := r.newest(p)
 	before := r.entries[slices.Index(r.entries, newest)-1]

@@ -45,6 +45,8 @@ func (k *Keyring) SwitchVersion(hash [32]byte) { k.setStaged(hash, false) }
 // whose cluster may not have switched to the newest epoch yet. The blob does not record that.
 func (k *Keyring) Unswitch() { k.setStaged(k.Hash(), true) }
 
+// setStaged sets whether the newest epoch only decrypts (staged) or also encrypts, if the current version has that
+// hash.
 func (k *Keyring) setStaged(hash [32]byte, staged bool) {
 	if k.ring.Load().staged == staged {
 		return
