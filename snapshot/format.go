@@ -76,7 +76,7 @@ func Size(payload int64) int64 {
 	return headerBytes + streamBytes(payload) + trailerBytes
 }
 
-// streamBytes is the length of the age stream.
+// streamBytes returns the length of the age file that encrypts payload bytes. Even an empty payload takes one chunk.
 func streamBytes(payload int64) int64 {
 	chunks := max(1, (payload+chunkBytes-1)/chunkBytes)
 	return int64(ageHeaderBytes) + ageNonceBytes + payload + chunks*chunkTagBytes
@@ -118,6 +118,7 @@ func (h *Header) append(dst []byte) []byte {
 	return dst
 }
 
+// decodeHeader parses and validates a header. The offsets follow the order in which [Header.append] writes.
 func decodeHeader(b *[headerBytes]byte) (Header, error) {
 	be := binary.BigEndian
 	if string(b[:8]) != magic || be.Uint16(b[8:]) != format {

@@ -131,6 +131,7 @@ func (s *Writer) Close() error {
 	return nil
 }
 
+// end finishes the age stream, and writes the key id and the signature over the header and the stream's hash.
 func (s *Writer) end() error {
 	if s.left != 0 {
 		return errPayload
