@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cloakroom/node"
+	"cloakroom/securemem"
 )
 
 const hundredDays = 100 * 24 * time.Hour
@@ -89,7 +90,10 @@ func TestClockSkewWarningLastsUntilCorrected(t *testing.T) {
 			return c.node.Operators().Sample().ClockOffset > 7100 && math.Abs(first.node.Operators().Sample().ClockOffset) < 100
 		})
 		follow(t, first.node, "check its time synchronization", func() { wall.set(0) })
-		first.waitWarning(false, `"warnings"`)
+		first.waitWarning(false, "the clock of")
+		if securemem.ErasureOn() { // any other build always warns
+			first.waitWarning(false, `"warnings"`)
+		}
 	})
 }
 
@@ -135,9 +139,10 @@ func TestNothingIsWipedOnceAFastClockIsCorrected(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := startRetentionNode(t)
 		a.deposit(`{"fields":{"display_name":"Ada Lovelace"}}`)
+		before := len(a.node.Operators().OwnWarnings()) // a build that does not wipe has one
 		a.advance(100)
 		a.wall.advance(-100 * time.Hour)
-		await(t, "the node notices", func() bool { return len(a.node.Operators().OwnWarnings()) > 0 })
+		await(t, "the node notices", func() bool { return len(a.node.Operators().OwnWarnings()) > before })
 		a.wipe()
 		if a.node.Subjects() != 1 {
 			t.Error("the subject was wiped")

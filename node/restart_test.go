@@ -152,7 +152,9 @@ func TestRestartCausesNoWarning(t *testing.T) {
 		s.waitSettled()
 		for name, i := range s.nodes {
 			for line := range strings.Lines(i.logs.String()) {
-				if (strings.Contains(line, "level=WARN") || strings.Contains(line, "level=ERROR")) && !strings.Contains(line, "memory.lock is off") {
+				warns := strings.Contains(line, "level=WARN") || strings.Contains(line, "level=ERROR")
+				ofSetUp := strings.Contains(line, "memory.lock is off") || strings.Contains(line, "build does not wipe")
+				if warns && !ofSetUp {
 					t.Errorf("%s: %s", name, line)
 				}
 			}
