@@ -138,7 +138,7 @@ func TestTheDirectoryKeepsThreeVotersIfAZoneWouldHoldThreeOfFive(t *testing.T) {
 	}
 }
 
-func TestReplicationOneKeepsOneVoter(t *testing.T) {
+func TestWithReplicationOneTheDirectoryKeepsOneVoter(t *testing.T) {
 	w := directorytest.New(1, 1, func(int) int { return 0 })
 	raise(t, w)
 	for _, name := range []string{"n2", "n3", "n4", "n5"} {

@@ -14,7 +14,7 @@ type SavedFile struct {
 	Open        bool // later entries may be absent: the file records a loss, or not all of it could be read
 }
 
-// Add reads the next piece.
+// Add extends First and Last by the next piece, and sets Open if entries after that piece may be absent.
 func (f *SavedFile) Add(piece []byte) {
 	check := NewCheck(nil)
 	text, _, err := Decompress(bytes.NewReader(piece))

@@ -74,7 +74,7 @@ func (s *Search) reportGaps() {
 			if !s.Overlaps(g.when.From, g.when.To) {
 				continue
 			}
-			s.describeGap(g)
+			s.recordGap(g)
 		}
 		absent = slices.DeleteFunc(absent, g.includes) // they would repeat this gap
 	}
@@ -84,7 +84,7 @@ func (s *Search) reportGaps() {
 	}
 }
 
-func (s *Search) describeGap(g gap) {
+func (s *Search) recordGap(g gap) {
 	text := fmt.Sprintf("entries %d to %d, before %s, are missing", g.first, g.last, formatTime(g.when.To))
 	if g.why == endUnknown {
 		text = fmt.Sprintf("the log starts again with entry %d at %s, so entries after %s may be missing",

@@ -96,7 +96,7 @@ func runRacingCallers(t *testing.T, w *testCluster) {
 	}
 }
 
-func TestACallerBehindALoadBalancerGetsItsBudget(t *testing.T) {
+func TestPeopleReadOnEveryNodeCountOnceAgainstTheBudget(t *testing.T) {
 	for _, budget := range []string{"100/1m", "2000/24h", "20000/1h"} {
 		withCluster(t, budget, func(t *testing.T, w *testCluster) {
 			all, got := w.budgets[0].People, 0

@@ -71,7 +71,7 @@ func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
 			return cloakroom.ErrHeld
 		}
 		references, _ := s.store.ReferencesOf(ctx, &p.Subject) // if this fails, the sweeper removes the forwards later
-		if err := s.eraseVersion(ctx, &p); err != nil {
+		if err := s.eraseIfUnchanged(ctx, &p); err != nil {
 			return err
 		}
 		s.store.RemoveForwards(ctx, references)
@@ -87,8 +87,9 @@ func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
 	return err
 }
 
-// eraseVersion erases a person unless they have changed since they were read, and confirms the erasure.
-func (s *Service) eraseVersion(ctx context.Context, p *flags.Person) error {
+// eraseIfUnchanged erases a person unless they have changed since they were read, and confirms the erasure.
+// For a person who is already erased, it completes the ledger entry and the wait for the replicas.
+func (s *Service) eraseIfUnchanged(ctx context.Context, p *flags.Person) error {
 	rules := s.access.Rules()
 	c, err := s.store.RemoveAll(rules, p.ID, command.Erase)
 	if err != nil {

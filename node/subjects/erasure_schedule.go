@@ -170,7 +170,7 @@ func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakr
 	if p.Record.Erased {
 		// The erasure may have stopped before it was in the ledger and on all replicas. A receipt needs both, so
 		// repeat it.
-		if err := s.eraseVersion(ctx, &p); err != nil {
+		if err := s.eraseIfUnchanged(ctx, &p); err != nil {
 			return nil, err
 		}
 		tombstone := command.Result{Version: p.Record.Version, Expiry: p.Record.Expiry, Domain: p.Domain}

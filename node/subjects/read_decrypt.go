@@ -81,6 +81,7 @@ func (r *read) subjectFound() (from *read, version cloakroom.Version, err error)
 }
 
 // decryptSubject decrypts the fields of a single read into reply.
+// It sets reply.Lapsed if a value has expired since that version.
 func (r *read) decryptSubject(id cloakroom.Pseudonym, version cloakroom.Version, reply *api.SubjectReply) error {
 	reply.Begin(id, version)
 	reply.Lapsed = r.lapsed

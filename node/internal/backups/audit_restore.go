@@ -180,8 +180,8 @@ func (w *logWriter) append(node, name string, data []byte) error {
 	return errors.Join(err, out.Close())
 }
 
-// finish syncs the files. A file may have come from both a backup and the pieces, so it keeps only the longer copy.
-// It goes on after a failure, and returns the first.
+// finish deletes each restored file that the node's own log has too, and syncs the rest. If a file has come from both
+// a backup and the pieces, it keeps only the longer copy. It goes on after a failure, and returns the first.
 func (w *logWriter) finish(ctx context.Context) error {
 	var failures []error
 	listed := map[string][]string{} // the handles in each folder
