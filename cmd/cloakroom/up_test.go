@@ -93,12 +93,13 @@ func TestUpPrintsCommandsThatWork(t *testing.T) {
 	}
 }
 
-func TestStatusAndHealthNameTheOperatorTokenInTheShellOfUp(t *testing.T) {
+func TestOperatorsCommandsNameTheOperatorTokenInTheShellOfUp(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t).withTwoShards()
 	u.Up()
 	flag := "--token-file '" + filepath.Join(u.Dir, "operator.token") + "'"
-	for _, command := range []string{"cloakroom status ", "cloakroom health --wait "} {
+	for _, args := range []string{"status", "health --wait", "nodes list", "join-token create --out join.token"} {
+		command := "cloakroom " + args + " "
 		u.wantOutput(command+"2>&1 || echo exit $?", "\nUse the operator's token: "+flag+"\nexit 1")
 		u.Shell(command + flag)
 	}

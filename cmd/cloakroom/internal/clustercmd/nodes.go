@@ -23,7 +23,7 @@ func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
 		statusCommand(env, dialer),
 		nodesCommand(env, dialer),
 		shardsCommand(env, dialer),
-		joinTokenCommand(env, dialer),
+		forOperators(dialer, joinTokenCommand(env, dialer)),
 		settingsCommand(env, dialer),
 	}
 }
@@ -44,6 +44,8 @@ Start the node there with one of these commands:
   cloakroom up cloakroom-data --advertise n2.example.org --join-token-file join.token
   cloakroom node run --config n2.yaml --join-token-file join.token
 
+The second needs a file as in docs/operate/three-machines.md.
+
 If 'cloakroom nodes list' shows that it waits for a custodian, admit it with the
 fingerprint from its own log:
 
@@ -52,13 +54,13 @@ fingerprint from its own log:
 Other machines reach a node that 'up' created only if it was given --advertise too.`,
 	}
 	group := cli.Group(parent,
-		nodesListCommand(env, dialer),
+		forOperators(dialer, nodesListCommand(env, dialer)),
 		nodesAdmitCommand(env, dialer),
 		nodesSetAddressCommand(env, dialer),
-		nodesDrainCommand(env, dialer),
-		nodesRemoveCommand(env, dialer),
+		forOperators(dialer, nodesDrainCommand(env, dialer)),
+		forOperators(dialer, nodesRemoveCommand(env, dialer)),
 		nodesWipedCommand(env, dialer),
-		nodesSafeToStopCommand(env, dialer),
+		forOperators(dialer, nodesSafeToStopCommand(env, dialer)),
 		nodesCACommand(env, dialer),
 	)
 	const steps = "`cloakroom nodes --help` shows the steps."

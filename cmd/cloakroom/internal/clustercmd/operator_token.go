@@ -5,8 +5,11 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/spf13/cobra"
+
 	"cloakroom"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 )
 
 // suggestOperatorToken adds a hint to a denial if operator.token is in the folder of the denied token, as it is
@@ -22,4 +25,18 @@ func suggestOperatorToken(err error, tokenFile string) error {
 		return err
 	}
 	return cli.WithHint(err, "Use the operator's token: --token-file "+cli.ShellQuote(path))
+}
+
+// forOperators makes a command and its subcommands pass their errors through suggestOperatorToken.
+func forOperators(dialer *connect.Dialer, c *cobra.Command) *cobra.Command {
+	for _, sub := range c.Commands() {
+		forOperators(dialer, sub)
+	}
+	if run := c.RunE; run != nil {
+		c.RunE = func(c *cobra.Command, args []string) error {
+			err := run(c, args)
+			return suggestOperatorToken(err, dialer.TokenFile)
+		}
+	}
+	return c
 }
