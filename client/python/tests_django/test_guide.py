@@ -12,7 +12,7 @@ PEOPLE = int(os.environ.get("PEOPLE", "6001"))
 SIGN_UPS = int(os.environ.get("SIGN_UPS", "100"))
 ADDRESS = os.environ["CLOAKROOM_ADDR"]
 HOST, PORT = ADDRESS.split(":")
-ACCESS = f"--addr {HOST}:{int(PORT) + 1} --token-file cloakroom-data/access.token"
+ACCESS = f"--addr {HOST}:{int(PORT) + 1} --token-file ../cloakroom-data/access.token"
 PAGE = Path(os.environ["REPOSITORY"], "docs/start/django.md").read_text().replace("127.0.0.1:8200", ADDRESS)
 PAGE = PAGE.replace("db.example.org/shop", os.environ["DATABASE"])
 BLOCKS = re.findall(r"^```(\w+)\n(.*?)^```$", PAGE, re.M | re.S)
@@ -20,7 +20,8 @@ BLOCKS = re.findall(r"^```(\w+)\n(.*?)^```$", PAGE, re.M | re.S)
 
 class Guide(unittest.TestCase):
     def setUp(self):
-        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        outside = self.enterContext(tempfile.TemporaryDirectory())  # the node's folders are beside the project
+        self.folder = Path(outside, "project")
         (self.folder / "shop/migrations").mkdir(parents=True)
         for package in "shop", "shop/migrations":
             (self.folder / package / "__init__.py").touch()
@@ -76,7 +77,7 @@ class Guide(unittest.TestCase):
         before = self.shell("rows()")
         self.check_deleted_rows_come_back()
         self.enter("python manage.py migrate shop 0001")
-        search = "--token-file cloakroom-data/app.token --purpose shop search email --contains shop.example"
+        search = "--token-file ../cloakroom-data/app.token --purpose shop search email --contains shop.example"
         self.assertRegex(self.enter("python manage.py migrate", 1), "--erase-moved first")
         self.assertRegex(self.enter(f"cloakroom {search}"), "[0-9a-f]{8}-")
         self.write_files(without="+")

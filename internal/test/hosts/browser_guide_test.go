@@ -56,7 +56,7 @@ func TestClientsKeepNamesFromAShopsServer(t *testing.T) {
 		"PATH="+filepath.Dir(f.Program)+":"+os.Getenv("PATH"), "CLOAKROOM_ADDR="+api, "SHOP_ADDR="+shop, "PROXY_ADDR="+proxy, "npm_config_offline=true")}
 	t.Cleanup(func() { os.RemoveAll(r.folder) })
 	must(t, os.CopyFS(r.folder, os.DirFS("../../../client/js/test/shop")))
-	r.local = strings.NewReplacer("127.0.0.1:8200", api, "cloakroom-data/", f.Dir+"/", "listen 443", "listen "+proxy,
+	r.local = strings.NewReplacer("127.0.0.1:8200", api, "../cloakroom-data/", f.Dir+"/", "listen 443", "listen "+proxy,
 		"n1.example.org:8443", listeners[0], "n2.example.org:8443", listeners[1], "n3.example.org:8443", listeners[2],
 		"/etc/ssl/names", r.folder, "/etc/ssl/certs/ca-certificates.crt", r.folder+"/fullchain.pem")
 	_, move := r.saveFiles(t, "start/move-in.md")

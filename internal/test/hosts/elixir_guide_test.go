@@ -26,6 +26,8 @@ func TestIntegrationElixirGuide(t *testing.T) {
 	if len(blocks) != 3 || len(blocks["sh"]) != 1 || len(blocks["elixir"]) != 2 {
 		t.Fatal("the page has a block that nothing runs")
 	}
+	outside := r.folder
+	r.folder = filepath.Join(outside, "shop")
 	for _, block := range append(blocks["elixir"], blocks["yaml"]...) {
 		name := strings.Fields(block)[1]
 		must(t, os.MkdirAll(filepath.Join(r.folder, filepath.Dir(name)), 0o700))
@@ -34,7 +36,7 @@ func TestIntegrationElixirGuide(t *testing.T) {
 	r.save(t, "cloakroom.ex", checkoutFile(t, "examples/elixir/cloakroom.ex"))
 	plain := startLine(t, r, blocks["sh"][0], "--listen "+addrs[0])
 	plain.AwaitLine(t, "In the same folder", defaultTimeout)
-	shop := addCustomers(t, r.folder, addrs[0], addrs[1])
+	shop := addCustomers(t, outside, addrs[0], addrs[1])
 	must(t, plain.Stop(defaultTimeout))
 	startLine(t, r, blocks["sh"][0], "--listen "+addrs[0]+" --advertise 127.0.0.1").AwaitLine(t, "ready https", defaultTimeout)
 	shop.URL = "https://" + addrs[0]

@@ -91,11 +91,12 @@ func TestClientsMoveAShop(t *testing.T) {
 	must(t, err)
 	gateway, relay, upstream, mailbox := addrs[4], addrs[5], addrs[6], addrs[7]
 	cloakroom := program(t, "")
-	r := &guideReader{folder: filepath.Join(os.Getenv("CLIENTS"), "../shop"), env: append(startPostgres(t, addrs[3]),
+	outside := filepath.Join(os.Getenv("CLIENTS"), "../move-in") // the node's folders are beside the shop
+	r := &guideReader{folder: filepath.Join(outside, "shop"), env: append(startPostgres(t, addrs[3]),
 		"PATH="+filepath.Dir(cloakroom)+":"+os.Getenv("PATH"), "CLOAKROOM_ADDR="+addrs[0], "CLOAKROOM_OPERATOR_ADDR="+addrs[1], "npm_config_offline=true",
 		"MAILPIT=http://"+mailbox)}
-	must(t, os.Mkdir(r.folder, 0o700))
-	t.Cleanup(func() { os.RemoveAll(r.folder) })
+	must(t, os.MkdirAll(r.folder, 0o700))
+	t.Cleanup(func() { os.RemoveAll(outside) })
 	_, relayPort, _ := net.SplitHostPort(relay)
 	r.local = strings.NewReplacer("127.0.0.1:8200", addrs[0], "127.0.0.1:8300", gateway, "2525", relayPort, "smtp.example.org:587", upstream+", tls: off")
 	mailpit := start(t, r.command("mailpit", "--smtp", upstream, "--listen", mailbox, "--database", "mailpit.db", "--disable-version-check",
@@ -126,8 +127,8 @@ func TestClientsMoveAShop(t *testing.T) {
 	zoe := mustRun(t, r.command("node", "use.js"))
 	must(t, mailpit.Stop(defaultTimeout))
 	r.enter(t, newsletterAgain+"\n19")
-	r.enter(t, "cloakroom audit query --token-file cloakroom-data/auditor.token --actor staff-7 --subject "+strings.TrimSpace(zoe)+" | grep -c staff-7\n3")
-	r.enter(t, `psql -qc CHECKPOINT && ! grep -rl shop.example $(psql -Atc "SELECT current_setting('data_directory') || '/' || pg_relation_filepath('users')") cloakroom-data`)
+	r.enter(t, "cloakroom audit query --token-file ../cloakroom-data/auditor.token --actor staff-7 --subject "+strings.TrimSpace(zoe)+" | grep -c staff-7\n3")
+	r.enter(t, `psql -qc CHECKPOINT && ! grep -rl shop.example $(psql -Atc "SELECT current_setting('data_directory') || '/' || pg_relation_filepath('users')") ../cloakroom-data`)
 	r.enter(t, "! pg_dump | grep -i -e shop.example -e llerbach")
 }
 

@@ -32,7 +32,7 @@ const [prerendered, ...customers] = (await cluster.call("POST", "subjects/batch"
   (r) => r.id,
 );
 const { files } = readGuide("start/nextjs.md", { "http://127.0.0.1:8200": api.origin });
-Object.assign(files, { "cloakroom-data/app.token": cluster.token, "customers.txt": customers.join(" ") });
+Object.assign(files, { "../cloakroom-data/app.token": cluster.token, "customers.txt": customers.join(" ") });
 for (const [name, text] of Object.entries(files)) {
   mkdirSync(dirname(join(cwd, name)), { recursive: true });
   writeFileSync(join(cwd, name), text, { mode: 0o600 });
