@@ -141,10 +141,11 @@ test-all: ## run the long tests too, and some tests once more in a build that er
 race-compile:
 	CGO_ENABLED=1 $(GO) list -race -export -test -deps ./securemem $(RACED) >/dev/null
 
-# For CI: the part of test-all that `make test` has left.
+# For CI: the part of test-all that `make test` has left. With ALL=1 and an empty cache, the tests of hosts compile
+# the program ten times: each release, and two other builds. On two slow cores, that alone takes over 25 minutes.
 test-long:
 	$(TEST) ./securemem
-	.ci/long $(TEST) -timeout 25m ./internal/test/hosts ./cmd/cloakroom ./node ./cluster
+	.ci/long $(TEST) -timeout 50m ./internal/test/hosts ./cmd/cloakroom ./node ./cluster
 	cd bench && $(TEST) ./...
 	$(TEST) -tags noerasure $(ERASING)
 
