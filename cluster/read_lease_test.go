@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -159,15 +160,16 @@ func TestNoReplicaReturnsAValueAfterItsErasureIsSettled(t *testing.T) {
 }
 
 // aloneWithLease returns a node with one shard, whose lease uses a manual clock. A hook runs while a read copies records.
-func aloneWithLease(t *testing.T) (r *rig, now *time.Duration, during *func()) {
-	now, during = new(time.Duration), new(func())
+// The clock is atomic, because the goroutine that commits changes of the directory reads it too.
+func aloneWithLease(t *testing.T) (r *rig, now *atomic.Int64, during *func()) {
+	now, during = new(atomic.Int64), new(func())
 	r = open(t, func(cfg *Config, _ *rig) {
 		inner := cfg.Machine
 		cfg.Machine = func(id cloakroom.ShardID) (Machine, error) {
 			m, err := inner(id)
 			return hookedMachine{m, during}, err
 		}
-		cfg.Uptime = func() time.Duration { return *now }
+		cfg.Uptime = func() time.Duration { return time.Duration(now.Load()) }
 	})
 	return r, now, during
 }
@@ -176,7 +178,6 @@ func aloneWithLease(t *testing.T) (r *rig, now *time.Duration, during *func()) {
 func TestALocalReadNeedsALeaseThatIsValidFromItsStartToItsEnd(t *testing.T) {
 	r, now, during := aloneWithLease(t)
 	m := r.groups.Group(1).Member()
-	*now = 10
 	for name, c := range map[string]struct {
 		until time.Duration
 		then  func()
@@ -186,12 +187,13 @@ func TestALocalReadNeedsALeaseThatIsValidFromItsStartToItsEnd(t *testing.T) {
 		"fine":                           {until: 11, want: true},
 		"over":                           {until: 10},
 		"none":                           {},
-		"over during the copy":           {until: 11, then: func() { *now = 11 }},
+		"over during the copy":           {until: 11, then: func() { now.Store(11) }},
 		"granted anew during the copy":   {until: 10, then: func() { m.Lease.Extend(100) }},
 		"an index that is not applied":   {until: 11, index: 1 << 40},
 		"an index that has been applied": {until: 11, index: 1, want: true},
 	} {
-		*now, m.Lease = 10, *new(lease.Holder)
+		now.Store(10)
+		m.Lease = lease.Holder{}
 		m.Lease.Extend(c.until)
 		*during = c.then
 		var dst command.Records
@@ -213,7 +215,7 @@ func TestARepeatedReadCoversTheTokensThatTheLimitCutOff(t *testing.T) {
 	r, now, during := aloneWithLease(t)
 	m := r.groups.Group(1).Member()
 	m.Lease.Extend(5)
-	*during = func() { *now = 5 }
+	*during = func() { now.Store(5) }
 	var dst command.Records
 	parts := []Part{{Tokens: make([]cloakroom.Token, 3), Spans: dst.Extend(3)}}
 	reading := r.reader.reads.get()
