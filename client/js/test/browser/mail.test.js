@@ -35,6 +35,8 @@ const mails = mailbox(ports[8025]);
 
 await enter({ command: "django-admin startproject shop ." });
 for (const [name, text] of Object.entries(files)) appendFileSync(place.path(name), text);
+// One generated secret in 64 begins with a hyphen, and the page's commands must not take it for an option.
+place.write("shop.secret", `-${"s".repeat(42)}\n`);
 const started = [];
 for (const entry of entries) started.push(await enter(entry));
 const processOf = (words) => started[entries.findIndex(({ command }) => command.includes(words))];
