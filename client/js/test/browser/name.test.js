@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { test } from "node:test";
 import { inflateSync } from "node:zlib";
 import { openPage, serve, shown, startBrowser, startCluster, until } from "./rig.js";
-import { accessibilityTree, fakeNode, name, startShop, strictPolicy, under } from "./shop.js";
+import { accessibilityTree, fakeNode, installClock, name, startShop, strictPolicy, under } from "./shop.js";
 
 const { cluster, browser, node, script, add, erase, visit } = await startShop({ nodes: 3 });
 const ada = await add("Ada", { email: "ada@example.org" });
@@ -338,6 +338,20 @@ test("each mistake of a developer gives one warning without a name or a grant", 
     assert.equal(detail?.code, code);
     assert.doesNotMatch(JSON.stringify([page.logged, detail]), /Ada|ckg1/);
   }
+});
+
+test("the clock of these tests waits for a browser that is slow to report a permission", async (t) => {
+  const { app, mint } = await visit();
+  const page = await openPage(t, browser);
+  await page.addInitScript(() => {
+    const { setTimeout } = globalThis;
+    Permissions.prototype.query = () => new Promise((answer) => setTimeout(answer, 100, { state: "prompt" }));
+  });
+  await page.addInitScript(installClock);
+  app.routes["/"] = script + under(await mint([ada], { origin: "https://shop.example" }), name(ada));
+  await page.goto(app.origin);
+  await page.evaluate("clock.pass(0)");
+  assert.match(page.logged.join("\n"), /Cloakroom: no node answers/);
 });
 
 test("a late answer is not shown for the next person", async (t) => {

@@ -73,15 +73,21 @@ export function installClock() {
     globalThis.setTimeout(() => controller.abort(), delay);
     return controller.signal;
   };
-  globalThis.fetch = async (...args) => {
+  /** Keeps `clock.pass` waiting until the promise has settled. */
+  function track(promise) {
     pending++;
-    try {
-      const response = await fetch(...args);
-      const body = await response.clone().text();
-      return Object.assign(response, { json: async () => JSON.parse(body) });
-    } finally {
-      pending--;
-    }
+    return promise.finally(() => pending--);
+  }
+  async function fetchWithBody(...args) {
+    const response = await fetch(...args);
+    const body = await response.clone().text();
+    return Object.assign(response, { json: async () => JSON.parse(body) });
+  }
+  globalThis.fetch = (...args) => track(fetchWithBody(...args));
+  // After a failed request, the elements ask for permissions before they report it. Another process answers that.
+  const { query } = Permissions.prototype;
+  Permissions.prototype.query = function (descriptor) {
+    return track(query.call(this, descriptor));
   };
   async function idle() {
     for (let quiet = 0; quiet < 2; quiet = pending ? 0 : quiet + 1) await new Promise((next) => setTimeout(next));
