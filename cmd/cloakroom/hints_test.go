@@ -74,6 +74,7 @@ func TestGuessedNodeCommandsPointToTheRightOnes(t *testing.T) {
 		want string
 	}{
 		{"nodes --help", 0, "cloakroom join-token create --out join.token"},
+		{"nodes --help", 0, "cloakroom nodes drain n2\n  cloakroom nodes remove n2\n"},
 		{"nodes add n2", 2, "`cloakroom join-token create`"},
 		{"nodes join --config n2.yaml", 2, "`cloakroom node join`"},
 		{"node remove n2", 2, "`cloakroom nodes remove NAME`"},

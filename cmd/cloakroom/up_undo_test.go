@@ -195,7 +195,7 @@ func TestARotationSaysThatItEndsTheUndo(t *testing.T) {
 		must(t, json.Unmarshal([]byte(u.Shell("cloakroom health --json"+asOperator)), &r))
 		return r.Undo.From
 	}
-	u.wantOutput("cloakroom health"+asOperator, "undo: possible only for changes after the next backup")
+	u.wantOutput("cloakroom health"+asOperator, "undo: possible only for changes after the next backup; `cloakroom backup revert`")
 	u.Shell(timerSaves)
 	first := undoFrom()
 	u.Shell(timerSaves)

@@ -117,7 +117,7 @@ func printHealth(env *cli.Env, subject string, r health.Report) error {
 	}
 	text += notes
 	if r.Undo != nil {
-		text += "undo: " + r.Undo.Text + "\n"
+		text += "undo: " + r.Undo.Text + "; `cloakroom backup revert` undoes wrong writes\n"
 	}
 	_, err := fmt.Fprint(env.Out, cli.Printable(text))
 	return err

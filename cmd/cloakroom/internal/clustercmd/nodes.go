@@ -51,7 +51,16 @@ fingerprint from its own log:
 
   cloakroom nodes admit n2 FINGERPRINT
 
-Other machines reach a node that 'up' created only if it was given --advertise too.`,
+Other machines reach a node that 'up' created only if it was given --advertise too.
+
+To remove a node, keep it running until the others have taken over its replicas:
+
+  cloakroom nodes drain n2
+  cloakroom nodes remove n2
+
+A drain needs three other nodes. If the node is down and will not come back, run:
+
+  cloakroom nodes remove n2 --dead`,
 	}
 	group := cli.Group(parent,
 		forOperators(dialer, nodesListCommand(env, dialer)),

@@ -69,6 +69,9 @@ func (s *nodeStatus) stateGroup(public *client.Public) (rows [][]string) {
 		rows = append(rows, restoredRow(r.UnknownSince))
 	}
 	rows = append(rows, []string{"ready", yesNo(s.Ready)})
+	if names := s.silentNodes(); len(names) > 0 {
+		rows = append(rows, []string{"not heard of", strings.Join(names, ", ")})
+	}
 	rows = append(rows, adviceRows(public)...)
 	rows = append(rows, s.waitRows()...)
 	if s.Unloaded() == 0 { // the loss can be accepted only after a restore
@@ -88,6 +91,16 @@ func (s *nodeStatus) stateGroup(public *client.Public) (rows [][]string) {
 		}
 	}
 	return append(rows, healthRow)
+}
+
+// silentNodes returns the names of the other nodes that this node does not hear from.
+func (s *nodeStatus) silentNodes() (names []string) {
+	for _, n := range s.Nodes {
+		if n.Name != s.Node && !n.Alive {
+			names = append(names, n.Name)
+		}
+	}
+	return names
 }
 
 // waitRows says what the nodes that refuse requests wait for.

@@ -20,7 +20,7 @@ func TestOverviewShowsFailures(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := fmt.Sprint(rows)
-	for _, want := range []string{"ready yes", "subjects 3", "4, 1 led here, tolerated losses not known during an election",
+	for _, want := range []string{"ready yes", "[not heard of n2]", "subjects 3", "4, 1 led here, tolerated losses not known during an election",
 		"shard 1 stopped here: disk; shard 2 has no leader; shard 3 is catching up here, 7 entries behind", "nodes n1 (this one), n2 (not heard of)", "of 5.0 MiB used",
 		"disk 5.0 GiB free in the folder of this node", "nearly full the disk of n3, 100.0 MiB free", "nearly full the record memory of n3",
 		"directory led by n2, tolerates the loss of one node", "clocks no majority", "1.0 MiB locked", "swap does not hold"} {
@@ -72,7 +72,7 @@ func TestStatusSaysOnlyWhatTheNodeKnows(t *testing.T) {
 
 func TestStatusGroupsItsRowsWithTheMostUrgentFirst(t *testing.T) {
 	rows, err := overview([]byte(`{"node":"n1","clock_skew":true,"directory":{"majority":true},"shards":[],
-		"nodes":[{"name":"n1","disk_free":1,"disk_low":true}]}`))
+		"nodes":[{"name":"n1","disk_free":1,"disk_low":true},{"name":"n2"},{"name":"n3","alive":true}]}`))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +90,7 @@ func TestStatusGroupsItsRowsWithTheMostUrgentFirst(t *testing.T) {
 		got = append(got, labels)
 	}
 	want := [][]string{
-		{"ready", "nearly full", "clocks", "health"},
+		{"ready", "not heard of", "nearly full", "clocks", "health"},
 		{"nodes", "directory", "shards", "recovery"},
 		{"subjects", "schema epoch"},
 		{"record memory", "request buffers", "disk"},
