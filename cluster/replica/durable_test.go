@@ -231,6 +231,7 @@ func TestASlowLeaderStaysWhereNobodyElseCouldLead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDurable(t, nil, "a", "b", "c")
 		d.kill("c")
+		synctest.Wait() // if c's last response arrived during the first write, c would count as running
 		d.disks["a"].Before(func(op disktest.Op) error {
 			if op.Kind == disktest.Sync {
 				<-time.After(2 * diskTimeout)
