@@ -23,6 +23,7 @@ func TestHistoriesOfReleases(t *testing.T) {
 	t.Run("f42c6efb", func(t *testing.T) { replay(t, "history-4.golden.gz") })
 	t.Run("b2196e02", func(t *testing.T) { replay(t, "history-5.golden.gz") })
 	t.Run("d6e24556", func(t *testing.T) { replay(t, "history-6.golden.gz") })
+	t.Run("96e21171", func(t *testing.T) { replay(t, "history-7.golden.gz") })
 }
 
 func replay(t *testing.T, name string) {
