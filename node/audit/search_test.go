@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/internal/test/golden"
 	"cloakroom/node/audit"
 )
 
@@ -140,5 +141,22 @@ func TestAFileThatBeginsUnderAWrongClockIsSearched(t *testing.T) {
 		if s.Files(t.Context(), f.fileSet(t)); found != 3 || len(s.Gaps) > 0 {
 			t.Errorf("found %d of 3 reads, gaps %q", found, s.Gaps)
 		}
+	}
+}
+
+// Release 0.9.0 wrote the golden file.
+func TestAFreshLineKeepsItsFormat(t *testing.T) {
+	const path = "testdata/fresh-1.golden"
+	reads, log := newReads(t, audit.Config{Now: func() time.Time { return day(0) }})
+	deposit := &audit.Entry{Principal: "web", Action: "deposit", Effect: audit.EffectCreated, Fresh: true, Outcome: "ok"}
+	if err := reads.Write(t.Context(), deposit, ids(1)); err != nil {
+		t.Fatal(err)
+	}
+	golden.Check(t, path, log.Recent(nil))
+
+	s := audit.Search{Query: audit.Query{People: ids(1, 2)}, Keys: monthly, Found: func(*audit.Line) {}}
+	s.Files(t.Context(), files{"log": string(golden.Read(t, path))}.fileSet(t))
+	if !slices.Equal(s.Fresh, ids(1)) || len(s.Gaps) > 0 {
+		t.Errorf("got the fresh people %v and the gaps %v, want %v and none", s.Fresh, s.Gaps, ids(1))
 	}
 }

@@ -16,6 +16,7 @@ func TestGolden(t *testing.T) {
 	compareGolden(t, 5, "node-5.golden")
 	compareGolden(t, 6, "node-6.golden")
 	compareGolden(t, 7, "node-7.golden")
+	compareGolden(t, 8, "node-8.golden")
 }
 
 func compareGolden(t *testing.T, format int, name string) {

@@ -1,10 +1,12 @@
 package auditcmd
 
 import (
+	"bytes"
 	"path/filepath"
 	"testing"
 
 	"cloakroom/internal/cli"
+	"cloakroom/internal/test/golden"
 	"cloakroom/node/audit"
 )
 
@@ -31,6 +33,34 @@ func TestTheRemovedLogsOfRelease080Pass(t *testing.T) {
 		}
 		if got := (audit.FileSet{Dir: dir}).End().Seq; got != want.end {
 			t.Errorf("%s: audit-end is entry %d, want %d", node, got, want.end)
+		}
+	}
+}
+
+// A cluster of release 0.9.0 wrote these files. audit.keep has deleted the start of n1's log, and n4 was drained.
+// Its node n3 died, the backup job returned three of five entries, and the auditor accepted the loss of the others.
+func TestTheRemovedLogsOfRelease090Pass(t *testing.T) {
+	const path = "testdata/0.9.0/heads.json"
+	env := new(cli.Env)
+	heads, err := loadHeads(t.Context(), env, nil, path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var printed bytes.Buffer
+	if err := cli.PrintJSON(&printed, heads); err != nil || !bytes.Equal(printed.Bytes(), golden.Read(t, path)) {
+		t.Errorf("%s is printed as %s, %v", path, &printed, err)
+	}
+	for node, want := range map[string]struct {
+		proven   uint64
+		accepted int
+	}{
+		"n3": {proven: 3, accepted: 1},
+		"n4": {proven: 4},
+	} {
+		files, _ := filepath.Glob("testdata/0.9.0/audit-removed/" + node + "/*")
+		report, err := verifyLog(env, files, node, heads)
+		if err != nil || verdict(report) != nil || report.Proven != want.proven || len(report.Accepted) != want.accepted {
+			t.Errorf("%s: got %+v, %v, want %+v", node, report, err, want)
 		}
 	}
 }
