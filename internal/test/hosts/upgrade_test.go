@@ -76,6 +76,12 @@ func TestIntegrationUpgradeFromTheEighthRelease(t *testing.T) {
 	upgrade(t, buildRelease(t, eighthRelease), 6)
 }
 
+func TestIntegrationUpgradeFromTheNinthRelease(t *testing.T) {
+	integration(t)
+	t.Parallel()
+	upgrade(t, buildRelease(t, ninthRelease), 7)
+}
+
 // upgrade begins with the program old, whose highest level is from.
 func upgrade(t *testing.T, old string, from int) {
 	today, level := program(t, ""), fmt.Sprint(directory.Level)
