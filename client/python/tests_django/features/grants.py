@@ -1,6 +1,7 @@
 """A real node with a whole grant and several narrow ones."""
 
 import os
+import re
 import subprocess
 import tempfile
 from contextlib import contextmanager
@@ -18,6 +19,7 @@ GRANTS = {
     "whole": "--all-fields",
     "narrow": "--field username,first_name,email,phone,birth_date,address",
     "support": "--all-fields",  # its purpose does not cover email
+    "billing": "--all-fields",  # its purpose does not cover last_name
     "names": "--field display_name",
     "masked": "--all-fields --form masked",
 }
@@ -27,7 +29,7 @@ LONG_NAMES = [f"a_field_with_a_long_name_{n}" for n in range(12)]
 class Grants:
     """Runs each test under the whole grant, with the superuser Ada Voss."""
 
-    raise_on_withheld = False
+    raise_on_withheld: object = False
     databases = frozenset(["default", "archive"])
 
     @classmethod
@@ -35,8 +37,9 @@ class Grants:
         super().setUpClass()
         cls.folder = folder = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         schema = Path("schema.yaml").read_text().replace("last_name,", "last_name, retention_from: last_write,")
-        schema = schema.replace("[shop]", "[shop, support]")
-        schema = schema.replace("email, purposes: [shop, support]", "email, purposes: [shop]")
+        schema = schema.replace("[shop]", "[shop, support, billing]")
+        schema = schema.replace("email, purposes: [shop, support,", "email, purposes: [shop,")
+        schema = re.sub("(last_name,.*), billing]", r"\1]", schema)
         for name in "display_name", *LONG_NAMES:
             schema += f"  - {{ name: {name}, type: text, purposes: [shop, support], max_retention: 1y }}\n"
         (folder / "schema.yaml").write_text(schema.replace("unique: true,", ""))
@@ -48,15 +51,15 @@ class Grants:
         cls.address, token, operator = (node.stdout.readline().split()[1] for _ in range(3))
         for name, flags in GRANTS.items():
             create = f"cloakroom principals create {name} {flags} --out {name} --addr {operator} --token-file -"
-            create += " --purpose shop,support --action deposit,update,read,resolve,search,erase,schema-read"
+            create += " --purpose shop,support,billing --action deposit,update,read,resolve,search,erase,schema-read"
             subprocess.run(create.split(), cwd=folder, input=token.encode(), check=True, capture_output=True)
 
     @contextmanager
     def grant(self, name):
-        purpose = "support" if name == "support" else "shop"
+        purpose = name if name in ("support", "billing") else "shop"
         options = {"addresses": self.address, "token_file": self.folder / name, "purpose": purpose}
         if self.raise_on_withheld:
-            options["raise_on_withheld"] = True
+            options["raise_on_withheld"] = self.raise_on_withheld
         with override_settings(CLOAKROOM=options), mock.patch.dict(_refused):
             yield
 

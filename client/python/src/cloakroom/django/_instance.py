@@ -57,7 +57,9 @@ class Person(models.Model):
     _snapshot: Snapshot | None = None
     _stored: Fields = MappingProxyType({})  # what was read or saved last, by attribute
     _unknown: frozenset[str] = frozenset()  # the attributes that are empty because the person could not be read
-    _read_as_empty: frozenset[str] = frozenset()  # the attributes that were loaded as empty because they are withheld
+    # The attributes that were loaded as empty because they are withheld. Refreshes and pickles keep them, because the
+    # application may still act on the empty value. An attribute leaves when its real value is read, or one is saved.
+    _read_as_empty: frozenset[str] = frozenset()
     _saves_all = False  # any update_fields come from only() or defer(), and lack the personal fields
     _saving = False
     _origin: UUID | None = None  # the person of the row that this instance was read from or saved to
@@ -120,7 +122,7 @@ class Person(models.Model):
             text = f"The pickle of a {self._meta.label} has the unsaved values of {sorted(unsaved)}. Save it first."
             warnings.warn(text, RuntimeWarning, stacklevel=3)
         left_out = {field.name for field in personal_fields(self)} - unsaved
-        left_out |= {"_batch", "_snapshot", "_stored", "_read_as_empty"}
+        left_out |= {"_batch", "_snapshot", "_stored"}
         return {name: value for name, value in super().__getstate__().items() if name not in left_out}
 
     def __copy__(self) -> Any:
@@ -219,14 +221,19 @@ class Person(models.Model):
 
     def _detach_copy(self, db: str, owner: UUID | None) -> None:
         """If the instance is about to become another row, load its values and drop its person."""
-        copied = self._origin != owner and (self.pk is None or self._state.adding)
-        if self._origin and copied and self._person() in (None, self._origin):
+        if self._origin and self._is_copy(owner):
             self.pseudonym = self._origin
             self._load_all()
             if self._unknown:
                 raise BadInputError("not-found", "the person is erased, expired or restricted, and cannot be copied")
             if owner or not _pending.cancel_erasure(db, self._origin):  # a copy is a new person
                 self.pseudonym = self._origin = None
+
+    def _is_copy(self, owner: UUID | None) -> bool:
+        """Report whether the instance was read from a row, and is about to become another one."""
+        has_other_origin = self._origin not in (None, owner)
+        is_new_row = self.pk is None or self._state.adding
+        return has_other_origin and is_new_row and self._person() in (None, self._origin)
 
     def _lock(self, db: str) -> list[UUID | None]:
         """Lock the instance's row as an UPDATE would, and return its pseudonym in a list, if it exists."""
@@ -250,6 +257,8 @@ class Person(models.Model):
             )
         fields = [f for f in personal_fields(self) if names is None or f.name in names]
         saved = self._values_to_save(db, fields, insert, raw)
+        filled_in = self._filled_in(saved)
+        _withheld.check_may_replace(type(self), filled_in)
         values = {field.cloakroom_field: saved[field.name] for field in fields if field.name in saved}
         changed = {f.cloakroom_field for f in fields if f.name in saved and self._differs(f.name, saved[f.name])}
         if person != owner:  # after a rollback, a deletion or a browser's sign-up
@@ -261,6 +270,8 @@ class Person(models.Model):
         renews = person == owner and not raw and self._renews
         if (values or moves) and not _save.update(db, model, person, values, changed, renews) and (changed or moves):
             raise BadInputError("not-found", "the person is erased, expired or restricted, and takes no values")
+        for name in filled_in:
+            _withheld.warn_of_replacement(type(self), name, person)
         if renews:
             _save.renew(db, person, {field.cloakroom_field for field in fields} - changed)
         return self._note_saved(saved)
@@ -339,7 +350,9 @@ class Person(models.Model):
         values = self._read()
         if self._origin and self._snapshot and self._snapshot.deleted:
             raise self.DoesNotExist(f"The row was deleted before {field} was read.")
-        if self._is_withheld(field) and not _withheld.raises():
+        if not self._is_withheld(field):
+            self._read_as_empty -= {field.name}
+        if self._is_withheld(field) and not _withheld.refuses_reads():
             _withheld.warn(field.cloakroom_field)
             self._read_as_empty |= {field.name}
             values = {}
@@ -359,8 +372,19 @@ class Person(models.Model):
     @hides_variables
     def _still_withheld(self) -> set[str]:
         """Return the withheld attributes that were loaded as empty, and have got no other value since."""
-        loaded = [f for f in personal_fields(self) if f.name in self._read_as_empty]
+        loaded = [f for f in personal_fields(self) if f.name in self._read_as_empty and f.name in vars(self)]
         return {f.name for f in loaded if not self._differs(f.name, to_cloakroom(f, getattr(self, f.name)))}
+
+    def _filled_in(self, changes: Fields) -> list[str]:
+        """Return the withheld attributes that were loaded as empty, and have a value in `changes`."""
+        return sorted(name for name in self._read_as_empty if changes.get(name) is not None)
+
+    @hides_variables
+    def _check_may_replace(self) -> None:
+        """Raise the error that `_store` would raise for a withheld attribute. Write nothing."""
+        if self._read_as_empty and self.pseudonym and not self._is_copy(None):
+            changes = {field.name: value for field, value in self._changes().items()}
+            _withheld.check_may_replace(type(self), self._filled_in(changes))
 
     def _load_all(self) -> None:
         for field in personal_fields(self):
@@ -379,7 +403,6 @@ class Person(models.Model):
         self._batch = None
         self._snapshot = None
         self._unknown -= names
-        self._read_as_empty -= names
 
 
 del Person.Meta  # so that a model without a Meta still inherits that of its other bases

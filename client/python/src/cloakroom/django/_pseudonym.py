@@ -81,6 +81,8 @@ def _insert(db: str, rows: Sequence[Person]) -> None:
         raise transaction.TransactionManagementError("bulk_create() of people needs transaction.atomic().")
     nullable = [field.cloakroom_field for field in personal_fields(rows[0]) if field.null]
     for row in rows:
+        row._check_may_replace()  # before an earlier row stores anything
+    for row in rows:
         row._detach_copy(db, None)
         if row.pseudonym:
             row._store(db, None, insert=True)

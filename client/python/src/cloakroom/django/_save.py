@@ -102,7 +102,7 @@ def _check_needless(model: Any, person: UUID, values: Fields) -> None:
 
     A mask is an error. An empty value only warns, because a client of an API sends back what it has read.
     """
-    if _withheld.raises():
+    if _withheld.refuses_reads():
         read([person], values.keys())
         return
     try:

@@ -10,6 +10,7 @@ from django.conf import settings
 from django.core import checks
 from django.db import DEFAULT_DB_ALIAS, connections
 
+from . import _withheld
 from ._connection import database_names, real_databases
 from ._pending import tables
 from .fields import personal_fields
@@ -25,7 +26,16 @@ def check_project(**_: Any) -> list[checks.CheckMessage]:
     if "addresses" in getattr(settings, "CLOAKROOM", {}) and not real_databases():
         hint = f'If this is the real database, add "database": "{database_names(DEFAULT_DB_ALIAS)[0]}" to CLOAKROOM.'
         found.append(checks.Warning("A copy of the database could change the real people.", hint, id="cloakroom.W001"))
-    return [*found, *_check_untested()]
+    return [*found, *_check_raise_on_withheld(), *_check_untested()]
+
+
+def _check_raise_on_withheld() -> Iterator[checks.CheckMessage]:
+    """Every true value but "write" counts as True, so a typo only warns."""
+    value = _withheld.setting()
+    spells_true = str(value).lower() in ("true", "1", "yes", "on")
+    if _withheld.refuses_reads() and not spells_true:
+        text = f'CLOAKROOM["raise_on_withheld"] is {value!r}, which counts as True.'
+        yield checks.Warning(text, 'Set it to "write", True or False.', id="cloakroom.W011")
 
 
 def _check_untested() -> Iterator[checks.CheckMessage]:
