@@ -15,6 +15,12 @@ const diskTimeout = 1500 * time.Millisecond
 // syncsPerWrite bounds the fsyncs that one write of the log waits for, as when it begins a file after a compaction.
 const syncsPerWrite = 8
 
+// MaxSyncTime is the longest fsync that any wait allows for.
+const MaxSyncTime = 2 * time.Second
+
+// syncTime returns how long an fsync now takes on the node of a replica, up to MaxSyncTime.
+func (r *Replica) syncTime(id string) time.Duration { return min(r.cfg.SyncTime(id), MaxSyncTime) }
+
 // errDiskStalled makes raft step down. Otherwise heartbeats would continue while the main loop waits
 // for the disk, and no follower would start an election. It does not park the replica.
 var errDiskStalled = errors.New("the disk stands still, and others can lead")
@@ -78,7 +84,7 @@ func (r *Replica) othersCanElect(waited time.Duration) bool {
 			continue
 		}
 		voters++
-		if responded[raft.ServerID(m.ID)] && syncsPerWrite*r.cfg.SyncTime(m.ID) < waited {
+		if responded[raft.ServerID(m.ID)] && syncsPerWrite*r.syncTime(m.ID) < waited {
 			reachable++
 		}
 	}

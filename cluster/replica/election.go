@@ -17,7 +17,7 @@ func (r *Replica) setElectionTimeout(leads bool) {
 	}
 	r.reload(func(c *raft.ReloadableConfig) {
 		c.ElectionTimeout = timeout
-		c.HeartbeatTimeout = electionTimeout // see allowForDisks
+		c.HeartbeatTimeout = electionTimeout // see restartElectionTimer
 	})
 }
 
@@ -29,30 +29,61 @@ func (r *Replica) extendElectionTimeout() {
 	}
 }
 
-// resetElectionTimeout takes back the longer timeout of a candidate that now follows another replica.
-func (r *Replica) resetElectionTimeout() {
-	_, hasLeader := r.Leader()
-	follows := hasLeader && r.raft.State() == raft.Follower
-	if follows && r.raft.ReloadableConfig().ElectionTimeout != electionTimeout {
-		r.setElectionTimeout(false)
-	}
-}
-
 // allowForDisks is called before a round of an election in which voter takes part. If the disks of the two replicas
-// are slow, it gives that round the time that they need. The next round would need as long again.
+// are slow, it gives that round the time that they need.
 func (r *Replica) allowForDisks(voter raft.ServerID) {
 	node := r.gaps.raft.Load()
 	if r.cfg.Store == nil || node == nil {
 		return
 	}
-	needed := syncsPerVote * (r.cfg.SyncTime(r.cfg.Identity.ID) + r.cfg.SyncTime(string(voter)))
+	needed := r.voteTime(string(voter))
 	if needed < electionTimeout/2 || node.State() == raft.Leader {
 		return
 	}
-	// A candidate reads its election timeout again only when the heartbeat timeout shrinks (api.go, v1.8.0).
-	r.reload(func(c *raft.ReloadableConfig) {
-		c.ElectionTimeout = max(c.ElectionTimeout, electionTimeout+needed)
-		c.HeartbeatTimeout = electionTimeout + time.Nanosecond
-	})
+	r.reload(func(c *raft.ReloadableConfig) { c.ElectionTimeout = max(c.ElectionTimeout, electionTimeout+needed) })
+	r.restartElectionTimer()
+}
+
+// shortenElectionTimeout is called once a second, and takes back a longer timeout as far as it is no longer needed. That is all of it
+// once the replica follows a leader. Until then, the timeout follows the disks down, even in the middle of a round.
+func (r *Replica) shortenElectionTimeout() {
+	current := r.raft.ReloadableConfig().ElectionTimeout
+	if current == electionTimeout || r.raft.State() == raft.Leader {
+		return
+	}
+	if _, hasLeader := r.Leader(); hasLeader {
+		r.setElectionTimeout(false)
+		return
+	}
+	if current <= diskElectionTimeout {
+		return
+	}
+	needed := max(diskElectionTimeout, electionTimeout+r.longestVoteTime())
+	if needed < current {
+		r.reload(func(c *raft.ReloadableConfig) { c.ElectionTimeout = min(c.ElectionTimeout, needed) })
+		r.restartElectionTimer()
+	}
+}
+
+// restartElectionTimer makes a candidate begin its wait anew, if its election timeout has changed. raft looks at that timeout again
+// only when the heartbeat timeout shrinks (api.go, v1.8.0).
+func (r *Replica) restartElectionTimer() {
+	r.reload(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = electionTimeout + time.Nanosecond })
 	r.reload(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = electionTimeout })
+}
+
+// voteTime returns how long the disks now need until this replica has the vote of another.
+func (r *Replica) voteTime(voter string) time.Duration {
+	return syncsPerVote * (r.syncTime(r.cfg.Identity.ID) + r.syncTime(voter))
+}
+
+// longestVoteTime returns the voteTime of the slowest other voter.
+func (r *Replica) longestVoteTime() (longest time.Duration) {
+	_, members := r.members.latest()
+	for _, m := range members {
+		if m.Voter && m.ID != r.cfg.Identity.ID {
+			longest = max(longest, r.voteTime(m.ID))
+		}
+	}
+	return longest
 }

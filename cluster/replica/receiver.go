@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"errors"
+	"io"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -13,6 +15,9 @@ const (
 	hungAfter = 5 * time.Second
 )
 
+// errNotTaken answers a request that has waited for raft's main loop for as long as its sender does.
+var errNotTaken = errors.New("the replica has not taken the request in time")
+
 // receiveLoop passes all requests but heartbeats on to raft's main loop, until the replica is disconnected.
 func (r *Replica) receiveLoop() {
 	for {
@@ -21,10 +26,8 @@ func (r *Replica) receiveLoop() {
 			if transfer, ok := rpc.Command.(*raft.TimeoutNowRequest); ok {
 				r.allowForDisks(raft.ServerID(transfer.ID))
 			}
-			select {
-			case r.trans.requests <- rpc:
-			case <-r.streams.ended:
-				return
+			if !r.passOn(rpc) {
+				r.running.Go(func() { r.awaitMainLoop(rpc) }) // ends after rpcTimeout, or with the streams
 			}
 		case <-r.streams.ended:
 			return
@@ -32,21 +35,50 @@ func (r *Replica) receiveLoop() {
 	}
 }
 
-// receiveHeartbeat passes a heartbeat on to raft's main loop, or answers it while that loop waits for the disk.
-func (r *Replica) receiveHeartbeat(rpc raft.RPC) {
+// passOn gives a request to raft's main loop if that is idle, and reports whether it did.
+func (r *Replica) passOn(rpc raft.RPC) bool {
 	select {
 	case r.trans.requests <- rpc:
-		return
+		return true
 	default:
+		return false
+	}
+}
+
+// awaitMainLoop gives a request to raft's main loop, or refuses it after rpcTimeout. By then its sender has repeated it on another
+// connection. Otherwise a disk that hangs would collect a connection and its buffers for each attempt.
+func (r *Replica) awaitMainLoop(rpc raft.RPC) {
+	timeout := time.NewTimer(rpcTimeout)
+	defer timeout.Stop()
+	select {
+	case r.trans.requests <- rpc:
+	case <-timeout.C:
+		if rpc.Reader != nil {
+			io.Copy(io.Discard, rpc.Reader) // raft would take the rest of a snapshot for the next request
+		}
+		rpc.Respond(nil, errNotTaken)
+	case <-r.streams.ended:
+	}
+}
+
+// receiveHeartbeat is like awaitMainLoop, but answers the heartbeat itself while the main loop waits for the disk.
+func (r *Replica) receiveHeartbeat(rpc raft.RPC) {
+	if r.passOn(rpc) {
+		return
 	}
 	req := rpc.Command.(*raft.AppendEntriesRequest)
 	recheck := time.NewTicker(heartbeatRecheck)
 	defer recheck.Stop()
+	timeout := time.NewTimer(rpcTimeout)
+	defer timeout.Stop()
 	for !r.mayAnswerEarly(req) {
 		select {
 		case r.trans.requests <- rpc:
 			return
 		case <-recheck.C:
+		case <-timeout.C:
+			rpc.Respond(nil, errNotTaken)
+			return
 		case <-r.streams.ended:
 			return
 		}
@@ -63,7 +95,7 @@ func (r *Replica) mayAnswerEarly(req *raft.AppendEntriesRequest) bool {
 		return false
 	}
 	began := log.storingSince.Load()
-	if began == nil || r.cfg.Uptime()-*began > hungAfter+syncsPerWrite*r.cfg.SyncTime(r.cfg.Identity.ID) {
+	if began == nil || r.cfg.Uptime()-*began > hungAfter+syncsPerWrite*r.syncTime(r.cfg.Identity.ID) {
 		return false
 	}
 	_, leader := node.LeaderWithID()

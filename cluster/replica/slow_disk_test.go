@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"bytes"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,7 +28,7 @@ func (d *durable) delaySyncs(delay time.Duration, names ...string) {
 }
 
 func TestEquallySlowDisksKeepTheirLeaderAndElectANewOne(t *testing.T) {
-	for _, delay := range []time.Duration{500 * time.Millisecond, 2 * time.Second} {
+	for _, delay := range []time.Duration{500 * time.Millisecond, 1200 * time.Millisecond, 2 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newDurable(t, func(c *Config) { c.SyncTime = func(string) time.Duration { return delay } }, "a", "b", "c")
 			d.delaySyncs(delay, "a", "b", "c")
@@ -79,6 +81,72 @@ func TestEarlyAnswersCountForNothingAndEndWhenADiskHangs(t *testing.T) {
 		<-time.After(hungAfter / 2)
 		if a.Leads() {
 			t.Error("the leader has not noticed that both disks hang")
+		}
+	})
+}
+
+// A pause of the disks looks like a very slow fsync, and the first round of the election fails.
+func TestALongElectionTimeoutHasACapAndEndsWithItsCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var fsync atomic.Int64
+		d := newDurable(t, func(c *Config) {
+			c.SyncTime = func(string) time.Duration { return time.Duration(fsync.Load()) }
+		}, "a", "b", "c")
+		d.write(d.peers["a"], 50)
+		d.same("a", "b", "c")
+		d.net.cut("at-b", "at-c")
+		d.kill("a")
+		delete(d.peers, "a")
+		<-time.After(2 * time.Second)
+
+		fsync.Store(int64(time.Minute))
+		d.peers["b"].allowForDisks("r-c")
+		d.peers["c"].allowForDisks("r-b")
+		<-time.After(2 * time.Second)
+		if got, want := d.peers["b"].raft.ReloadableConfig().ElectionTimeout, 20450*time.Millisecond; got != want {
+			t.Errorf("election timeout: got %v, want %v", got, want)
+		}
+
+		fsync.Store(0)
+		d.net.heal("at-b", "at-c")
+		if d.leaderWithin(watchEvery+4*diskElectionTimeout) == nil {
+			t.Error("nobody leads, although the disks are quick again")
+		}
+	})
+}
+
+func TestAHungDiskCollectsNoConnections(t *testing.T) {
+	for name, hung := range map[string][]string{"a follower": {"c"}, "both followers": {"b", "c"}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d := newDurable(t, nil, "a", "b", "c")
+				d.write(d.peers["a"], 50)
+				d.same("a", "b", "c")
+				d.delaySyncs(time.Hour, hung...)
+				d.peers["a"].ProposeNoop()
+				<-time.After(time.Minute)
+				streams := d.peers["c"].streams
+				streams.mu.Lock()
+				defer streams.mu.Unlock()
+				if got, most := len(streams.conns), 2*(pooled+maxPreVotes); got > most {
+					t.Errorf("got %d connections, want at most %d", got, most)
+				}
+			})
+		})
+	}
+}
+
+func TestARefusedSnapshotIsReadToItsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDurable(t, nil, "a", "b", "c")
+		d.delaySyncs(time.Hour, "c")
+		d.write(d.peers["a"], 50)
+		<-time.After(time.Second)
+		state := bytes.NewReader(make([]byte, 1000))
+		responses := make(chan raft.RPCResponse, 1)
+		d.peers["c"].awaitMainLoop(raft.RPC{Command: new(raft.InstallSnapshotRequest), Reader: state, RespChan: responses})
+		if got := (<-responses).Error; got != errNotTaken || state.Len() > 0 {
+			t.Errorf("got %v with %d bytes unread, want a refusal and none", got, state.Len())
 		}
 	})
 }

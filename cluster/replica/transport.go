@@ -26,7 +26,12 @@ const (
 	// snapshotPause is the minimum time between two snapshots sent to one peer. Otherwise a peer that
 	// rejects all entries after a snapshot would be sent the whole state in a tight loop.
 	snapshotPause = 50 * time.Millisecond
+	// maxPreVotes is how many pre-votes may wait for one peer. A candidate asks twice a second, and each request needs a connection
+	// of its own if the peer's disk hangs. The pooled connections may be dead, so one more must get through.
+	maxPreVotes = pooled + 1
 )
+
+var errPreVotesPending = errors.New("the peer has not answered the earlier pre-votes")
 
 // transport wraps raft's NetworkTransport, which runs over streams.
 type transport struct {
@@ -43,6 +48,7 @@ type transport struct {
 	snapshotTimers  map[raft.ServerAddress]*time.Timer   // each fires when the peer may be sent its next snapshot
 	heartbeatTimers map[raft.ServerAddress]*time.Timer   // each fires when the peer may be sent its next heartbeat
 	responded       map[raft.ServerID]bool               // peers that responded; see answered
+	preVotes        map[raft.ServerID]int                // how many wait for each peer
 
 	failing sync.Map // holds the raft.ServerID of each peer whose last AppendEntries failed, not counting heartbeats
 }
@@ -55,6 +61,7 @@ func newTransport(streams *streams, logger hclog.Logger) *transport {
 		snapshotTimers:  make(map[raft.ServerAddress]*time.Timer),
 		heartbeatTimers: make(map[raft.ServerAddress]*time.Timer),
 		responded:       make(map[raft.ServerID]bool),
+		preVotes:        make(map[raft.ServerID]int),
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: streams, MaxPool: pooled, Timeout: rpcTimeout, Logger: logger,
 			// No pipelining: with one entry in flight there is nothing to overlap, and a pipeline costs
@@ -170,6 +177,11 @@ func (t *transport) RequestVote(id raft.ServerID, addr raft.ServerAddress,
 // So after a refusal, it asks again with the voter's own ID, which is in the voter's configuration.
 func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress,
 	req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	pending := t.countPreVotes(id, +1)
+	defer t.countPreVotes(id, -1)
+	if pending > maxPreVotes {
+		return errPreVotesPending
+	}
 	err := t.withRetry(addr, func() error { return t.NetworkTransport.RequestPreVote(id, addr, req, resp) })
 	if err == nil && !resp.Granted && resp.Term <= req.Term {
 		renamed := *req
@@ -181,6 +193,14 @@ func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress,
 		t.afterPreVote(id)
 	}
 	return err
+}
+
+// countPreVotes adds to the number of pre-votes that wait for a peer, and returns the new number.
+func (t *transport) countPreVotes(id raft.ServerID, add int) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.preVotes[id] += add
+	return t.preVotes[id]
 }
 
 // TimeoutNow retries like AppendEntries.

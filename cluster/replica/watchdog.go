@@ -43,7 +43,7 @@ func (r *Replica) watchdog() {
 		r.watchDisk()
 		r.log.tick()
 		r.watchTransfer()
-		r.resetElectionTimeout()
+		r.shortenElectionTimeout()
 		if r.forgetting.Load() && len(r.forgetTick) == 0 {
 			r.forgetTick <- struct{}{} // cannot block, since this is the only sender
 		}

@@ -29,7 +29,8 @@ func (rec *Reconciler) TransferAllLeads(shards []*groups.Shard) {
 
 // transferLeads is TransferAllLeads, but only to the nodes for which fits returns true.
 func (rec *Reconciler) transferLeads(shards []*groups.Shard, fits func(node string) bool) {
-	timeout := transferAllTimeout + syncsBeforeTransfer*rec.groups.SyncTimes().Shortest()
+	fsync := min(rec.groups.SyncTimes().Shortest(), replica.MaxSyncTime)
+	timeout := transferAllTimeout + syncsBeforeTransfer*fsync
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	groups := []*groups.Group{rec.groups.Dir}
