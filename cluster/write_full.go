@@ -24,7 +24,7 @@ func (w *writer) claimWhenFull(s *groups.Shard, p *proposal, refusal error) (*cl
 		return nil, nil
 	case grows:
 		return nil, refusal
-	case w.tracker.DisksFull(s) && w.local.FreeDisk() < wal.DefaultFloor/2:
+	case w.tracker.DisksFull(s) && w.groups.FreeDisk() < wal.DefaultFloor/2:
 		return nil, refusal
 	}
 	halfReserve := func(limit int64) int64 { return w.tracker.Reserve(limit) / 2 }

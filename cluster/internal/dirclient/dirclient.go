@@ -97,7 +97,7 @@ type changeRequest struct {
 func (e *changeRequest) RunLocal(ctx context.Context) (err error) {
 	e.result, err = e.dirClient.proposer.propose(ctx, e.data)
 	if errors.Is(err, errDiskFull) {
-		return diskFullError(e.dirClient.local.Name, e.dirClient.local.FreeDisk())
+		return diskFullError(e.dirClient.local.Name, e.dirClient.groups.FreeDisk())
 	}
 	return err
 }

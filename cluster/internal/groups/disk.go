@@ -2,9 +2,12 @@ package groups
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"time"
+
+	"cloakroom/cluster/internal/local"
 )
 
 // frozenTicks is how long a check of the disk may take before the disk counts as frozen.
@@ -34,8 +37,16 @@ const recentSyncs = 3
 // Shortest returns the least of the recent times.
 func (s SyncTimes) Shortest() time.Duration { return slices.Min(s[:recentSyncs]) }
 
-// Longest returns the greatest of the recent times.
-func (s SyncTimes) Longest() time.Duration { return slices.Max(s[:recentSyncs]) }
+// Longest returns the greatest of the recent times. It leaves out those in which the disk was frozen: that fault is over, and says
+// nothing about the next fsync.
+func (s SyncTimes) Longest() (longest time.Duration) {
+	for _, took := range s[:recentSyncs] {
+		if took < frozenTicks*local.TickInterval {
+			longest = max(longest, took)
+		}
+	}
+	return longest
+}
 
 // Usual returns the time that eight of the ten fsyncs have reached.
 func (s SyncTimes) Usual() time.Duration {
@@ -68,6 +79,20 @@ func (gs *Table) DiskFault() error {
 		return ErrDiskFrozen
 	}
 	return d.fault
+}
+
+// FreeDisk returns the free bytes in this node's folder, or math.MaxUint64 if that is unknown. It does not ask a frozen disk,
+// because each caller would wait for as long as that hangs.
+func (gs *Table) FreeDisk() uint64 {
+	disk := gs.local.Config.Disk
+	if disk == nil || errors.Is(gs.DiskFault(), ErrDiskFrozen) {
+		return math.MaxUint64
+	}
+	free, err := disk.FS.Free(disk.Dir)
+	if err != nil {
+		return math.MaxUint64
+	}
+	return free
 }
 
 // TimeSync calls fsync, and records how long it takes. Only one goroutine may call it at a time.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
 	"sync/atomic"
 	"time"
 
@@ -87,18 +86,6 @@ func (lo *Node) SetBoot(boot uint64) { lo.bootNumber.Store(boot) }
 
 // Superseded reports whether this node has met a node from a newer recovery.
 func (lo *Node) Superseded() bool { return lo.SupersededCtx.Err() != nil }
-
-// FreeDisk returns the free bytes in this node's folder, or math.MaxUint64 if that is unknown.
-func (lo *Node) FreeDisk() uint64 {
-	if lo.Config.Disk == nil {
-		return math.MaxUint64
-	}
-	free, err := lo.Config.Disk.FS.Free(lo.Config.Disk.Dir)
-	if err != nil {
-		return math.MaxUint64
-	}
-	return free
-}
 
 // Directory returns the newest view of the directory. It is immutable.
 func (lo *Node) Directory() *directory.View { return lo.Views.Current().View }

@@ -37,7 +37,7 @@ func (mo *Monitor) ownUsage(context.Context, struct{}) (placement.Usage, error) 
 		}
 	}
 	if mo.groups.DiskFault() == nil {
-		u.Disk = int64(min(mo.local.FreeDisk(), math.MaxInt64)) - wal.DefaultFloor
+		u.Disk = int64(min(mo.groups.FreeDisk(), math.MaxInt64)) - wal.DefaultFloor
 	}
 	subjects, total := map[string]int64{}, int64(0)
 	for _, s := range mo.groups.AllShards() {

@@ -91,7 +91,7 @@ func (mo *Monitor) State(ctx context.Context, node string) (s State, ok bool) {
 		return State{
 			Version:     mo.local.Config.Version,
 			Level:       directory.Level,
-			FreeDisk:    mo.local.FreeDisk(),
+			FreeDisk:    mo.groups.FreeDisk(),
 			Memory:      max(free-mo.tracker.Reserve(limit), 0),
 			Limit:       limit,
 			Reclaimable: reclaimable,
@@ -121,7 +121,7 @@ func (mo *Monitor) ServeState(body []byte) ([]byte, error) {
 	if err := req.Decode(body); err != nil {
 		return nil, err
 	}
-	return (&wire.StateReply{Level: directory.Level, FreeDisk: mo.local.FreeDisk(), Version: mo.local.Config.Version, Warnings: mo.warnings()}).Append(nil), nil
+	return (&wire.StateReply{Level: directory.Level, FreeDisk: mo.groups.FreeDisk(), Version: mo.local.Config.Version, Warnings: mo.warnings()}).Append(nil), nil
 }
 
 // DecodeLevelReply decodes the result of a wire.Level call. The first release refuses that call,
