@@ -13,6 +13,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk/disktest"
 	"cloakroom/internal/test/simnet"
+	"cloakroom/securemem"
 )
 
 const simDiskSeeds = 40
@@ -47,6 +48,20 @@ func TestSimulationWithDisks(t *testing.T) {
 					seed, strings.Join(broken, "\n"), w.log, seed)
 			}
 		})
+	}
+}
+
+// playOnDisks runs one scene on three idle nodes with disks, and reports what went wrong.
+func playOnDisks(t *testing.T, seed, shards int, memory *securemem.Memory, scene func(w *simWorld) (end func())) {
+	t.Helper()
+	w, broken := simBubble(t, uint64(seed), func(t *testing.T) *simWorld {
+		w := newSimWorld(t, uint64(seed), 3, shards, memory)
+		w.addDisks()
+		w.alone(func(*rand.Rand, int) simFault { return simFault{what: t.Name(), begin: scene} })
+		return w
+	})
+	if len(broken) > 0 {
+		t.Errorf("seed %d: %s\nthe last log lines:\n%s", seed, strings.Join(broken, "\n"), w.log)
 	}
 }
 
@@ -121,7 +136,7 @@ func simDiskFaultKinds() []simFaultKind {
 	return []simFaultKind{
 		{3, drawOneWay}, {3, drawIsolation}, {2, drawSlow}, {2, drawBreak}, {4, drawFaultAtAck}, {6, drawCrash}, {2, drawPause},
 		{2, drawFailure}, {2, drawSlowApply}, {4, drawBlackout}, {3, drawFullDisk},
-		{3, drawSlowDisk}, {3, drawSlowDisks}, {2, drawStutter},
+		{3, drawSlowDisk}, {3, drawSlowDisks}, {2, drawStutter}, {2, drawDiskPause}, {3, drawStoragePause},
 	}
 }
 

@@ -452,6 +452,9 @@ func (w *simWorld) injectFaults(faults []simFault) {
 			w.suffered.Add(1)
 			w.tell("%s, for %v", f.what, f.lasts)
 			<-time.After(f.lasts)
+			if f.lasts > longFault {
+				w.checkResources()
+			}
 			end()
 			w.tell("over: %s", f.what)
 		})

@@ -13,6 +13,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk/disktest"
+	"cloakroom/internal/test/simnet"
 )
 
 // slowDisks delays each fsync of the nodes, until end is called or the node crashes.
@@ -110,6 +111,37 @@ func TestSimulationOfSlowness(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSimulationOfAnElectionOnSlowDisks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: the elections take half a simulated minute")
+	}
+	from := simNumber(t, "SIM_FROM", 1)
+	memory := simMemory(t)
+	for seed := from; seed < from+simNumber(t, "SIM_SEEDS", 2); seed++ {
+		playOnDisks(t, seed, 2, memory, playSlowElection)
+	}
+}
+
+// playSlowElection crashes the directory's leader while every fsync takes 1.2 s, and requires new leaders.
+func playSlowElection(w *simWorld) (end func()) {
+	end = slowDisks(1200*time.Millisecond, w.nodes...)
+	<-time.After(5 * time.Second)
+	w.directoryLeader().crash(simnet.Reset)
+	began := time.Now()
+	allLed := func() bool {
+		led := 0
+		for _, l := range w.incarnations() {
+			led += len(l.serving.Load().groups.LedGroupIDs())
+		}
+		return led == w.shards+1
+	}
+	if !w.until(2*time.Minute, allLed) {
+		w.truth.violated("disks of 1.2 s elect no leader: %s", w.standing())
+	}
+	w.t.Logf("every group has a leader after %v", time.Since(began))
+	return end
 }
 
 func playOneSlowDisk(w *simWorld, d *rand.Rand) {

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,9 +16,7 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/test/simnet"
 	"cloakroom/securemem"
 )
 
@@ -133,7 +130,7 @@ func simRun(t *testing.T, seed uint64, memory *securemem.Memory, change func(w *
 	})
 }
 
-// shrink shrinks a world so that more seeds can run: one shard, fewer clients, denser faults, and an end right after the faults.
+// shrink shrinks a world so that more seeds can run: one shard, fewer clients, denser faults, and an end as soon as it serves again.
 func (w *simWorld) shrink() {
 	w.sketched, w.shards, w.clients, w.within = true, 1, simClients/3, simFaultTime/2
 }
@@ -180,8 +177,6 @@ func simWatch(seed uint64) (stop func() bool) {
 const (
 	simFaultTime = 12 * time.Second // faults begin within this time
 	simClients   = 12
-	writableTime = 20 * time.Second  // after a majority is healed
-	replicaTime  = 120 * time.Second // after everything is healed
 )
 
 // simOrdinary is the ordinary run: start, faults under load, heal a majority,
@@ -214,66 +209,14 @@ func simOrdinary(w *simWorld) {
 		working.Go(func() { w.reader(n).run(stop) }) // stopped by stop
 	}
 	w.injectFaults(drawFaults(d, w.kinds, len(w.nodes), 1+d.IntN(2+d.IntN(9)), w.within))
+	w.net.Heal()
+	w.tell("healed")
 	if w.sketched {
-		w.net.Heal()
+		w.wantService(nobody)
 		return
 	}
 	w.recover(d)
 	w.readAll()
-}
-
-// recover heals a majority, checks that it serves, and heals the rest.
-func (w *simWorld) recover(d *rand.Rand) {
-	w.net.Heal()
-	w.tell("healed")
-	// A long-silent node is replaced as dead until it is heard again. Leaving out another node in that time would cost the majority.
-	w.until(10*time.Second, w.heard)
-	left := -1
-	if d.IntN(2) == 0 {
-		left = d.IntN(len(w.nodes))
-		switch l := w.nodes[left].alive(); {
-		case d.IntN(2) == 0 && l != nil && w.canLose(l, nil):
-			w.nodes[left].crash(simnet.End(d.IntN(2)))
-		case w.healthyWithout(left):
-			w.isolate(left, simnet.Hold)
-		default:
-			left = -1
-		}
-		w.tell("n%d is left out", left+1)
-	}
-	if !w.until(writableTime, func() bool { return w.writable(left) }) {
-		w.truth.violated("not writable %v after a majority was healed: %s", writableTime, w.standing())
-	}
-	w.net.Heal()
-	for _, n := range w.nodes {
-		if n.alive() == nil {
-			n.start(false)
-		}
-	}
-	w.tell("all healed")
-	if !w.until(replicaTime, w.replicated) {
-		w.truth.violated("not replicated %v after everything was healed: %s", replicaTime, w.standing())
-	}
-}
-
-// heard reports whether whoever leads the directory hears every node that is up.
-func (w *simWorld) heard() bool {
-	for _, n := range w.nodes {
-		c := n.serves()
-		if c == nil {
-			continue
-		}
-		if m, _ := c.groups.Dir.Lead(); m != nil {
-			return !slices.ContainsFunc(w.nodes, func(n *simNode) bool { return n.serves() != nil && !c.Alive(n.name) })
-		}
-	}
-	return false
-}
-
-// healthyWithout reports whether every group keeps a majority without a node.
-func (w *simWorld) healthyWithout(node int) bool {
-	l := w.nodes[node].alive()
-	return l == nil || w.canLose(l, nil)
 }
 
 // until waits for a condition, at most d.
@@ -355,44 +298,6 @@ func (w *simWorld) standing() string {
 		}
 	}
 	return text.String()
-}
-
-// writable reports whether every shard accepts a write at all running nodes but one, and at two at least: the majority of a group.
-func (w *simWorld) writable(without int) bool {
-	ok := make(chan bool)
-	asked, up := 0, 0
-	for i, n := range w.nodes {
-		l := n.alive()
-		if i == without || l == nil || l.serving.Load() == nil {
-			continue
-		}
-		up++
-		for shard := range w.shards {
-			asked++
-			go func() { ok <- w.probe(l.serving.Load(), cloakroom.ShardID(shard)) }() // ends with its deadline
-		}
-	}
-	fine := up >= 2
-	for range asked {
-		fine = <-ok && fine
-	}
-	return fine
-}
-
-// probe writes a subject that no client reads, and runs a barrier as for an erasure. That waits for the leases of unresponsive
-// replicas and of earlier leaders to expire.
-func (w *simWorld) probe(c *Cluster, shard cloakroom.ShardID) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-	defer cancel()
-	version := simState(w.versions.Add(1))
-	_, at, err := c.Propose(ctx, shard, []command.Command{{Kind: command.Put, SchemaEpoch: 1,
-		Subject: cloakroom.Token{0: 0xff, 1: byte(shard)}, Version: simVersionOf(version)}})
-	if err != nil {
-		return false
-	}
-	ctx, cancel = context.WithTimeout(context.Background(), 2*simLease)
-	defer cancel()
-	return c.Settle(ctx, at) == nil
 }
 
 // readAll reads every subject at every node.

@@ -164,6 +164,7 @@ func (n *simNode) start(found bool) {
 	n.incarnation = l
 	n.mu.Unlock()
 	w.ending.Go(func() { // ends with the incarnation
+		l.labelGoroutines()
 		err := l.run(ctx, found)
 		close(l.done)
 		if err != nil && !l.dead.Load() {

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"cloakroom/cluster/disk"
 )
@@ -49,6 +50,8 @@ type Op struct {
 
 // FS is the file system. It implements [disk.FS] and is safe for concurrent use.
 type FS struct {
+	handles atomic.Int64 // open files
+
 	mu     sync.Mutex
 	before func(Op) error
 	free   uint64
@@ -104,6 +107,9 @@ func (f *FS) Ops() []Op {
 	defer f.mu.Unlock()
 	return slices.Clone(f.ops)
 }
+
+// OpenFiles returns the number of files that are open.
+func (f *FS) OpenFiles() int { return int(f.handles.Load()) }
 
 // Files returns the names of all files, sorted.
 func (f *FS) Files() []string {
@@ -185,6 +191,7 @@ func (f *FS) Create(name string) (disk.File, error) {
 	if err != nil {
 		return nil, err
 	}
+	f.handles.Add(1)
 	return &file{fs: f, node: node, name: name, writable: true}, nil
 }
 
@@ -202,6 +209,7 @@ func (f *FS) open(name string, writable bool) (disk.File, error) {
 	if node == nil {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
 	}
+	f.handles.Add(1)
 	return &file{fs: f, node: node, name: name, writable: writable}, nil
 }
 
@@ -211,6 +219,7 @@ func (f *FS) ReadFile(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer from.Close()
 	return io.ReadAll(from)
 }
 

@@ -110,6 +110,7 @@ func (f *file) Close() error {
 		return &fs.PathError{Op: "close", Path: f.name, Err: fs.ErrClosed}
 	}
 	f.closed = true
+	f.fs.handles.Add(-1)
 	return nil
 }
 

@@ -49,6 +49,13 @@ func (n *Net) Start(name string) (*Host, error) {
 // Name returns the host's name, the first half of its addresses.
 func (h *Host) Name() string { return h.machine.name }
 
+// Conns returns the number of this incarnation's open connections.
+func (h *Host) Conns() int {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	return len(h.conns)
+}
+
 // Crash ends this incarnation. Its connections and listeners close, and all its later calls fail.
 func (h *Host) Crash(end End) {
 	n := h.net
