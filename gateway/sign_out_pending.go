@@ -12,7 +12,10 @@ import (
 	"cloakroom/client"
 )
 
-const maxPendingSignOuts = 10_000
+const (
+	maxPendingSignOuts = 10_000
+	maxSignOutPause    = 5 * time.Minute // between two attempts to store a refused sign-out
+)
 
 // sessionKey identifies a session in all of its cookies and tokens.
 type sessionKey struct {
@@ -61,7 +64,7 @@ func (p *pendingSignOuts) retry(now time.Time, ttl time.Duration, store func(ses
 			delete(p.list, key)
 			p.mu.Unlock()
 		} else if refusal, ok := errors.AsType[*client.Problem](err); ok && refusal.Status < http.StatusInternalServerError {
-			entry.due = now.Add(now.Sub(entry.since)) // each refusal is audited, so the pauses double
+			entry.due = now.Add(min(now.Sub(entry.since), maxSignOutPause)) // each refusal is audited, so the pauses double
 		} else {
 			return
 		}

@@ -36,7 +36,18 @@ func TestARefusedSignOutIsRetriedEverMoreRarelyUntilItExpires(t *testing.T) {
 			t.Fatalf("after %v: got %v, want %v", age, got, want)
 		}
 	}
-	if calls != 12 {
-		t.Errorf("got %d calls, want 12", calls)
+	if calls != 20 {
+		t.Errorf("got %d calls, want 20", calls)
+	}
+}
+
+func TestASignOutIsStoredSoonAfterALongRefusal(t *testing.T) {
+	p, now := pendingSignOuts{list: map[sessionKey]*pendingSignOut{}}, time.Now()
+	p.add(sessionKey{}, now)
+	refused := now.Add(24 * time.Hour)
+	p.retry(refused, 720*time.Hour, func(sessionKey) error { return &client.Problem{Status: 409} })
+	p.retry(refused.Add(maxSignOutPause), 720*time.Hour, func(sessionKey) error { return nil })
+	if p.has(sessionKey{}) {
+		t.Error("the sign-out still waits")
 	}
 }
