@@ -132,7 +132,7 @@ class Reader {
         error.message += `; prefill needs a plain grant; the page must have exactly the grant's ids, and only its fields; it has the fields ${fields}`;
     } else {
       this.due = now() + backoff;
-      this.#notBefore = now() + (retryAfter || 0);
+      this.#notBefore = now() + Math.min(retryAfter || 0, MAX_BACKOFF);
     }
     report(scope, error);
   }

@@ -103,6 +103,7 @@ class Reader {
     if (this.#left.path !== location.pathname) {
       this.#left = { path: location.pathname, people: MAX_PEOPLE, unknown: MAX_UNKNOWN, room: MAX_UNKNOWN };
     }
+    if (now() >= this.due) this.#left.room ||= 1; // the budget may have room again
     const ids = new Set(this.#choose());
     if (now() >= this.due) {
       // Unknown people count against the budget already, and come back if their erasure is cancelled.
@@ -194,7 +195,7 @@ class Reader {
   #fail({ type, title, detail }, retryAfter) {
     const code = type?.split("/").pop() ?? "unreachable";
     this.due = 0;
-    this.notBefore = now() + Math.max(Math.min(TICK * 2 ** this.#failures++, MAX_BACKOFF), retryAfter || 0);
+    this.notBefore = now() + Math.min(Math.max(TICK * 2 ** this.#failures++, retryAfter || 0), MAX_BACKOFF);
     if (code === "denied") this.expire(Infinity);
     if (code === "unauthenticated") {
       generation++;

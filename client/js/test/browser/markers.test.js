@@ -325,6 +325,28 @@ for (const program in launches) {
       await signInAnew();
     });
 
+    for (const [refusal, seconds, answer] of [
+      ["the budget had no room", 16, "{ subjects: {}, over_budget: JSON.parse(init.body).ids }"],
+      ["a Retry-After of an hour", 32, '{}, { status: 503, headers: { "Retry-After": "3600" } }'],
+    ]) {
+      test(`a name comes ${seconds} seconds after ${refusal}`, async () => {
+        const refuseOnce = `<script>
+          const real = fetch;
+          fetch = async (_, init) => {
+            fetch = real;
+            globalThis.refused = true;
+            return Response.json(${answer});
+          };
+        </script>`;
+        await open(`${ada}`, refuseOnce + tag());
+        await gives("globalThis.refused", true);
+        await pass(5);
+        await shows(ada.label);
+        await pass(seconds - 5);
+        await shows("Ada");
+      });
+    }
+
     test("an erased name is gone within 30 seconds, and the others never flicker", async () => {
       const eve = await add("Eve");
       await open(`<p>${ada}</p><p>${eve}</p>`, `<title>${eve}</title>${tag()}`);

@@ -264,6 +264,22 @@ test("Retry-After is obeyed, and an unavailable person keeps the name only for a
   assert.deepEqual(await shown(page), ["?"]);
 });
 
+test("a Retry-After of an hour keeps the names away for only 30 seconds", async (t) => {
+  const { open, mint, shows, pass, sent } = await visit();
+  let refused = false;
+  const { origin } = await fakeNode(t, (_, response) => {
+    if (refused) return { subjects: { [ada]: { display_name: "Ada" } } };
+    refused = true;
+    response.writeHead(503, { "Retry-After": "3600" });
+    return { type: "/problems/unavailable", title: "the shard cannot answer" };
+  });
+  await open(under(await mint([ada]), name(ada), `cloak-nodes="${origin}"`));
+  await pass(28);
+  assert.equal(sent.length, 1);
+  await pass(5);
+  await shows("Ada");
+});
+
 test("people over the budget keep their fallback, and the console says so", async (t) => {
   const { app, open, shows, warnings } = await visit();
   const small = await startCluster(t, { args: ["--budget=1/1h"] });
