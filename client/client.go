@@ -38,8 +38,8 @@ type Client struct {
 	cache      *cache                   // nil: none
 	token      *tokenSource
 	writes     ownWrites
-	hang       hang
-	history    history
+	breaker    breaker
+	latency    latency
 
 	refreshed              atomic.Pointer[time.Time] // when route last began a refresh; nil before the first call
 	lookingUp, rebalancing task
@@ -86,8 +86,6 @@ func (c *Client) Close() {
 	if c.cache != nil {
 		c.cache.close()
 	}
-	c.hang.closed.Store(true)
-	c.hang.probing.stop()
 	c.rebalancing.stop()
 	c.lookingUp.stop()
 	for _, e := range *c.known.Load() {
@@ -116,8 +114,10 @@ type call struct {
 	begun time.Time // set by do
 	actor string    // set by do
 
-	minShare time.Duration // set by watchRead: the least time to wait for a node before asking another
-	oneRound bool          // set by watchRead: no node is asked twice
+	slowWait time.Duration   // set by sendRead: how long to wait for a slow node before asking another
+	oneRound bool            // set by sendRead: no node is asked twice
+	brief    bool            // set by sendRead: a partial refusal is final
+	failed   *failedAttempts // set by sendRead, unless the read tells the breaker nothing
 }
 
 func (c *call) isRead() bool { return c.page || len(c.about) > 0 || c.aboutAll }
@@ -144,11 +144,18 @@ func (c *Client) newKey() (string, error) {
 }
 
 // send makes one attempt at one node.
-func (c *Client) send(ctx context.Context, to *endpoint, call *call) (*reply, error) {
+func (c *Client) send(ctx context.Context, to *endpoint, call *call) (answer *reply, err error) {
+	begun := time.Now()
+	limit := c.timeLeft(ctx, call)
 	if call.resolve != nil {
-		return c.sendResolve(ctx, to, call)
+		answer, err = c.sendResolve(ctx, to, call)
+	} else {
+		answer, err = c.exchange(ctx, to, call)
 	}
-	return c.exchange(ctx, to, call)
+	if err != nil && call.failed != nil {
+		call.failed.add(err, time.Since(begun), limit)
+	}
+	return answer, err
 }
 
 // exchange sends one request and reads its answer. It uses the transport directly, because
@@ -182,12 +189,7 @@ func (c *Client) open(ctx context.Context, to *endpoint, call *call, inUse *sync
 		if err != nil {
 			return nil, err
 		}
-		sent := time.Now()
-		resp, err := to.roundTrip(req)
-		if err == nil {
-			c.hang.noteAnswer(call, resp.StatusCode, time.Since(sent))
-		}
-		return resp, err
+		return to.roundTrip(req)
 	}
 	token, err := c.token.get(ctx, false)
 	if err != nil {

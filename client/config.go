@@ -69,8 +69,8 @@ type Config struct {
 	// With several addresses, the time left of the context and of Total is divided among the
 	// nodes. If a node has not answered in its part of that time, a call that is safe to repeat
 	// asks the next node too. If Timeout is zero, the default of 30 s is divided in the same way,
-	// and a resolve of up to 200 ids asks the next node after 300 ms, or later if such resolves have
-	// recently been slow.
+	// and a resolve of up to 200 ids asks the next node after 300 ms, or later if the last such resolve
+	// was slow.
 	Timeout time.Duration
 	// Total bounds one call with all its attempts. Zero sets no such bound. The client starts no
 	// retry that Total would probably cut off, because its outcome would be unknown.

@@ -61,7 +61,8 @@ func isSlowQueueFull(err error) bool {
 
 // share returns how long the call waits for one node before it also asks the next. It divides
 // the remaining time among the nodes that are not yet working on the call. busy is the number of
-// nodes that are. A read waits longer if the recent reads were slow, because asking more nodes adds to their load.
+// nodes that are. A read waits longer if the last one was slow, because asking more nodes adds to their load.
+// It always leaves a fifth of its time for the next node.
 func (c *Client) share(ctx context.Context, call *call, all, busy int) time.Duration {
 	share, nodes := c.cfg.Timeout, time.Duration(all-busy)
 	if !c.ownTimeout {
@@ -79,5 +80,5 @@ func (c *Client) share(ctx context.Context, call *call, all, busy int) time.Dura
 	if c.ownTimeout {
 		return share
 	}
-	return max(share, call.minShare)
+	return max(share, min(call.slowWait, c.timeLeft(ctx, call)/5*4))
 }

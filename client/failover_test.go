@@ -25,8 +25,6 @@ type fakeNode struct {
 	delay  time.Duration
 	status int
 	old    bool // it does not know "partial"
-	ready  bool // it answers /readyz without the delay
-	cutOff bool // it refuses /readyz without the delay
 }
 
 var vanished = fakeNode{delay: time.Hour}
@@ -35,7 +33,7 @@ var vanished = fakeNode{delay: time.Hour}
 type fakeCluster struct {
 	nodes [3]fakeNode
 	mu    sync.Mutex
-	asked string // one letter for each request but the probes
+	asked string // one letter for each request
 }
 
 func (f *fakeCluster) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -49,16 +47,8 @@ func (f *fakeCluster) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	f.mu.Lock()
 	n := f.nodes[req.URL.Host[0]-'a']
+	f.asked += req.URL.Host
 	f.mu.Unlock()
-	if req.URL.Path != "/readyz" {
-		f.mu.Lock()
-		f.asked += req.URL.Host
-		f.mu.Unlock()
-	} else if n.ready {
-		n = fakeNode{}
-	} else if n.cutOff {
-		n = fakeNode{status: 503}
-	}
 	select {
 	case <-time.After(n.delay):
 	case <-req.Context().Done():

@@ -48,7 +48,8 @@ func (c *Client) hedge(ctx context.Context, call call, nodes ring, first *endpoi
 	for len(h.busy) > 0 {
 		select {
 		case <-h.overdue.C:
-			if h.attempts <= c.retries(len(h.nodes)) && ctx.Err() == nil && c.hasTime(&h.call, 1) {
+			roundIsOver := call.oneRound && h.attempts >= len(h.nodes)
+			if !roundIsOver && h.attempts <= c.retries(len(h.nodes)) && ctx.Err() == nil && c.hasTime(&h.call, 1) {
 				c.moveOn(h.latest)
 				h.nodes = c.reroute(ctx, h.nodes, h.latest, h.attempts)
 				h.start(ctx, h.nodes.after(h.latest), 0)
@@ -111,8 +112,12 @@ func (h *hedged) settle(ctx context.Context, o outcome) (done bool) {
 			c.current.Store(o.from)
 		}
 		if h.call.isSmall() {
-			c.history.measure(o.took)
+			c.latency.measure(o.took)
 		}
+		return true
+	}
+	if h.call.brief && isPartialRefusal(o.err) {
+		c.current.Store(o.from) // the other nodes may hang
 		return true
 	}
 	h.stay = h.stay || isSlowQueueFull(o.err)

@@ -68,8 +68,8 @@ func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page,
 // Names returns what [Page.Name] would give for each id, in the order of ids. It reads only field, whatever q.Fields
 // says. It is faster than [Client.ResolveText], because it builds no map for each person.
 //
-// Even with an error, the list has a name or a [Label] for every id. While all nodes hang, only the first call waits
-// for them, and later ones return labels and an [UnreachableError] at once.
+// Even with an error, the list has a name or a [Label] for every id. Once all nodes are known to hang, one call in five
+// seconds waits for them, and the others return labels and an [UnreachableError] at once.
 func (c *Client) Names(ctx context.Context, ids []string, field, noun string, q Query) ([]string, error) {
 	q.Fields = []string{field}
 	parsed, names := parseIDs(ids), make([]string, len(ids))

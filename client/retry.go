@@ -25,9 +25,12 @@ func (c *Client) do(ctx context.Context, call *call) (answer *reply, err error) 
 	call.begun = time.Now()
 	call.actor, err = c.actor(ctx)
 	if err == nil && call.isRead() {
-		answer, err = c.watchRead(ctx, call)
+		answer, err = c.sendRead(ctx, call)
 	} else if err == nil {
 		answer, err = c.seeOwnWrites(ctx, call)
+	}
+	if isAnswer(err) {
+		c.breaker.answered()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", call.verb, err)
@@ -133,6 +136,14 @@ func (c *Client) limit(call *call) time.Duration {
 		return c.cfg.Timeout
 	}
 	return max(min(c.cfg.Timeout, c.cfg.Total-time.Since(call.begun)), 1)
+}
+
+// timeLeft is limit, or the time until the deadline of ctx if that is less.
+func (c *Client) timeLeft(ctx context.Context, call *call) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(c.limit(call), time.Until(deadline))
+	}
+	return c.limit(call)
 }
 
 // hasTime reports whether at least d of [Config.Total] is left for the call.

@@ -241,8 +241,6 @@ class Cloakroom {
     const { fields = ["display_name"], form, partialBudget = this.#shared.defaults.partialBudget } = options;
     const members = { ids: pseudonyms(list(asked)), fields: list(fields), form, partial_budget: partialBudget };
     try {
-      const hang = members.ids.length && this.#shared.hang.error();
-      if (hang) throw hang;
       if (members.ids.length) return await mint(this.#send, members, this.#withPurpose(options));
     } catch (error) {
       if (!(error instanceof CloakroomError)) throw error;

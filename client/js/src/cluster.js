@@ -1,16 +1,22 @@
 /** @import { Answer, Call } from "./node.js" */
 const { Addresses } = require("./addresses.js");
 const { Attempts } = require("./attempts.js");
+const { Breaker } = require("./breaker.js");
 const { CloakroomError, isOutage } = require("./errors.js");
-const { Hang } = require("./hang.js");
-const { History } = require("./history.js");
+const { Latency } = require("./latency.js");
 const { checkAtLeast, parseAddresses } = require("./options.js");
 const { Token } = require("./token.js");
 
 /** At an address of a name while others are untried. TCP resends after 1 s. */
 const CONNECT_TIMEOUT = 1500;
-/** A node that refuses a read in less time does not hang. */
-const QUICK_REFUSAL = 1000;
+/** For the pages between two trials. */
+const BRIEF_TIME = 1000;
+/** A process that notices a deadline so late was not running. */
+const FROZEN_AFTER = 1000;
+/** An attempt that fails in less time has not made its caller wait. */
+const SLOW_ATTEMPT = 1000;
+/** These may concern only one shard, budget or actor. */
+const PARTIAL_REFUSALS = ["unavailable", "budget-unavailable", "overloaded"];
 const PAGE_IDS = 200;
 
 const closed = () => new CloakroomError("closed", "the client is closed");
@@ -18,7 +24,8 @@ const closed = () => new CloakroomError("closed", "the client is closed");
 /** Chooses the nodes for a call, and retries it. */
 class Cluster {
   #closed = false;
-  #history = new History();
+  #latency = new Latency();
+  breaker = new Breaker();
 
   /** @param {import("../index.js").Options} options */
   constructor(options) {
@@ -31,7 +38,6 @@ class Cluster {
     const urls = parseAddresses(addresses);
     this.token = new Token(options);
     this.addresses = new Addresses(urls, this.token, options);
-    this.hang = new Hang(this.addresses);
   }
 
   /**
@@ -41,12 +47,16 @@ class Cluster {
    */
   async send(call) {
     const { addresses } = this;
-    const timeout = call.reads ? this.limits.readTimeout : this.limits.writeTimeout;
-    const deadline = performance.now() + timeout;
+    const admitted = this.breaker.admit(call.hasLabels);
+    const brief = admitted === "brief";
+    const wholeTime = call.reads ? this.limits.readTimeout : this.limits.writeTimeout;
+    const timeout = brief ? Math.min(wholeTime, BRIEF_TIME) : wholeTime;
+    const begun = performance.now();
+    const deadline = begun + timeout;
     const lookup = addresses.refresh(timeout);
     if (lookup) await lookup;
-    const patience = this.#patience(call, timeout);
-    const maxRetries = call.hasLabels && this.#history.inOutage() ? 0 : this.limits.retries;
+    const slowWait = call.reads && admitted === "usual" ? this.#latency.wait() : 0;
+    const maxRetries = admitted === "usual" ? this.limits.retries : 0;
     const nodes = addresses.inOrder;
     const queue = nodes.map((node) => ({ node, due: 0 }));
     const attempts = new Attempts();
@@ -54,8 +64,9 @@ class Cluster {
     let nextStart = 0;
     let retries = 0;
     let lookUpNext = false; // when the latest attempt fails or is silent
-    let suspectAt = call.reads ? deadline - timeout / 2 : Infinity;
     let failure;
+    let waited = false;
+    let refusedInPart = false;
     try {
       while ((queue.length || attempts.running.size || lookUpNext) && performance.now() < deadline) {
         if (this.#closed) throw closed();
@@ -72,6 +83,7 @@ class Cluster {
         const next = wait <= 0 && performance.now() < deadline && queue.shift();
         if (next) {
           addresses.avoid(attempts.running.keys());
+          const patience = this.#patience(call, timeout, slowWait, deadline - performance.now());
           const hurry = next.node.ip && attempts.count + 1 < nodes.length && patience > CONNECT_TIMEOUT;
           if (hurry) hurried.add(next.node);
           attempts.start(next.node, call, hurry ? CONNECT_TIMEOUT : call.once ? patience : 0);
@@ -79,22 +91,25 @@ class Cluster {
           lookUpNext = addresses.hasNames;
           continue;
         }
-        if (performance.now() >= suspectAt) {
-          suspectAt = Infinity;
-          this.hang.suspect(false);
-        }
-        const outcome = await attempts.next(Math.min(wait, suspectAt - performance.now()));
+        const outcome = await attempts.next(wait);
         if (!outcome) continue;
         if ("answer" in outcome) {
           if (attempts.count > 1) addresses.preferred = outcome.node;
-          this.hang.clear();
-          this.#note(call, outcome.begun, true);
+          if (call.reads && call.reads <= PAGE_IDS) this.#latency.measure(performance.now() - outcome.begun);
+          this.breaker.answered();
           return outcome.answer;
         }
         failure = this.#closed ? closed() : outcome.error;
-        if (!anotherNodeMayHelp(failure)) throw failure;
-        const refusedAtOnce = failure.status === 503 && performance.now() - outcome.begun < QUICK_REFUSAL;
-        if (call.reads && refusedAtOnce) this.hang.clear();
+        if (!anotherNodeMayHelp(failure)) {
+          if (failure.status) this.breaker.answered();
+          throw failure;
+        }
+        waited ||= performance.now() - outcome.begun >= SLOW_ATTEMPT;
+        refusedInPart ||= PARTIAL_REFUSALS.includes(failure.code);
+        if (brief && refusedInPart) {
+          addresses.preferred = outcome.node; // the others may hang
+          throw failure;
+        }
         addresses.avoid([outcome.node]);
         if (call.once && failure.outcomeUnknown) throw failure;
         nextStart = 0;
@@ -103,8 +118,9 @@ class Cluster {
         if (due < deadline && retries++ < maxRetries) queue.push({ node: outcome.node, due });
       }
       addresses.avoid(attempts.running.keys());
-      this.#note(call, deadline - timeout, false);
-      if (call.reads && (attempts.running.size || this.hang.suspected)) this.hang.suspect(true);
+      waited ||= attempts.running.size > 0;
+      const wasFrozen = performance.now() - deadline > FROZEN_AFTER;
+      if (call.reads && !brief && !wasFrozen) this.breaker.failed(begun, waited && !refusedInPart);
       throw failure ?? new CloakroomError("unreachable", `no answer within ${timeout} ms`);
     } catch (error) {
       if (error instanceof CloakroomError) error.outcomeUnknown = !call.reads && attempts.mayHaveArrived;
@@ -115,32 +131,21 @@ class Cluster {
   }
 
   /**
-   * Adds a read to the history.
-   * @param {Call} call
-   * @param {number} begun
-   * @param {boolean} served
-   */
-  #note({ reads }, begun, served) {
-    if (!reads) return;
-    this.#history.end(begun, served);
-    if (reads <= PAGE_IDS && !this.hang.suspected) this.#history.measure(performance.now() - begun);
-  }
-
-  /**
-   * Returns how long one node may be silent.
+   * Returns how long one node may be silent. A slow node gets longer, but a fifth of the time stays for the next.
    * @param {Call} call
    * @param {number} timeout
+   * @param {number} slowWait
+   * @param {number} timeLeft
    */
-  #patience({ reads }, timeout) {
+  #patience({ reads }, timeout, slowWait, timeLeft) {
     const usual = reads ? 300 * Math.ceil(reads / PAGE_IDS) : timeout;
     const share = Math.min(usual, timeout / this.addresses.nodes.length);
-    const least = reads ? this.#history.begin() : 0;
-    return this.limits.attemptTimeout ?? Math.max(share, least);
+    return this.limits.attemptTimeout ?? Math.max(share, Math.min(slowWait, 0.8 * timeLeft));
   }
 
   close() {
     this.#closed = true;
-    this.hang.clear();
+    this.breaker.answered(); // so that pages report that the client is closed
     this.addresses.close();
   }
 }

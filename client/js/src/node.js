@@ -17,9 +17,8 @@ const { UndiciPool } = require("./undici.js");
  * @property {string} [expect] A member that every good answer has.
  * @property {number} [reads] How many people it reads. A write has none.
  * @property {boolean} [once] It is not safe to repeat.
- * @property {boolean} [hasLabels] Its caller can show labels, so in an outage it asks no node twice.
+ * @property {boolean} [hasLabels] Its caller can show labels, so the breaker may cut it short.
  * @property {number} [silence] It is a background stream, which ends after so long without data.
- * @property {number} [dialTimeout] Limits its wait for TCP's handshake, during which the process cannot exit.
  *
  * @typedef {Pick<IncomingMessage, "statusCode" | "headers"> & { chunks: Buffer[], resume?: never }} Whole
  * A response that has been read.
@@ -120,7 +119,7 @@ class Node {
    * @returns {Promise<IncomingMessage | Whole>}
    */
   async #request(call, token, abort, connectTimeout) {
-    const { method, path, headers = {}, body, actor, once, silence, dialTimeout } = call;
+    const { method, path, headers = {}, body, actor, once, silence } = call;
     const id = crypto.randomUUID();
     /** @type {Record<string, string>} */
     const all = { [REQUEST_ID]: id };
@@ -162,7 +161,6 @@ class Node {
       };
       request.on("socket", (socket) => {
         if (silence) socket.unref().on("timeout", drop);
-        if (dialTimeout) setTimeout(() => socket.connecting && drop(), dialTimeout).unref();
         if (request.reusedSocket) connected();
         else socket.once(this.#http === https ? "secureConnect" : "connect", connected);
       });

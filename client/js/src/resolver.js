@@ -45,7 +45,7 @@ class Resolver {
   #batches = new Map();
 
   /**
-   * @param {Pick<import("./cluster.js").Cluster, "send" | "token" | "limits" | "hang">} cluster
+   * @param {Pick<import("./cluster.js").Cluster, "send" | "token" | "limits" | "breaker">} cluster
    * @param {import("./cache.js").Cache} [cache]
    */
   constructor(cluster, cache) {
@@ -61,7 +61,7 @@ class Resolver {
    * @returns {Promise<Known<Id>>}
    */
   async read(given, query, hasLabels) {
-    const { token, limits, hang } = this.#cluster;
+    const { token, limits, breaker } = this.#cluster;
     let error;
     try {
       if (token.varies) query = { ...query, token: token.recent ?? (await token.within(limits.readTimeout)) };
@@ -72,7 +72,7 @@ class Resolver {
     const ids = given.map(canonical);
     const cached = this.#cacheFor(query, query.token)?.get(ids, key, query.withheld) ?? [];
     const wanted = /** @type {string[]} */ (ids.filter((id, i) => id && !cached[i]));
-    if (wanted.length && hasLabels) error ??= hang.error();
+    if (wanted.length && hasLabels) error ??= breaker.refusal(); // here, or it might join a resolve that waits
     const unshared = !this.#cache && ids.every((id, i) => !id || id === given[i]); // no person has two spellings
     /** @type {Fetched | undefined} */
     let fetched = error && { people: new Map(), overBudget: new Map(), error };

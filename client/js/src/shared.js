@@ -21,7 +21,7 @@ class Shared {
     this.#cluster = new Cluster(options);
     this.token = this.#cluster.token;
     this.limits = this.#cluster.limits;
-    this.hang = this.#cluster.hang;
+    this.breaker = this.#cluster.breaker;
     this.#onError = onError;
     this.sealer = /** @type {import("./sealed.js").Sealer | undefined} */ (options.sealed);
     if (this.sealer && !this.sealer.sealFields) throw new TypeError("sealed must be a Sealer");

@@ -4,10 +4,7 @@ import { once } from "node:events";
 import { describe, test } from "node:test";
 import { promisify } from "node:util";
 import { label } from "cloakroom-client";
-import { connect, everyoneIsAda, fake, ID, json, silent, stored, transport, until } from "./fakes.js";
-
-const isProbe = (response) => response.req.url === "/readyz";
-const probes = (node) => node.requests.filter(({ url }) => url === "/readyz");
+import { connect, everyoneIsAda, fake, ID, silent, stored, transport, until } from "./fakes.js";
 
 /** Returns a client, and a function that reads a name and reports whether that sent nothing. */
 function impatient(t, nodes) {
@@ -28,20 +25,19 @@ describe("nodes that hang", { concurrency: true }, () => {
     await refused;
   });
 
-  test("only calls with labels give up, and a probe's answer ends that", async (t) => {
+  test("only calls with labels give up, and a page finds the node that is back", async (t) => {
     let answer = silent;
     const nodes = [await fake(t, silent), await fake(t, (...request) => answer(...request))];
     const [client, givesUp] = impatient(t, nodes);
     assert.equal(await givesUp(), false);
     await until(givesUp);
     assert.equal((await client.mintRead([ID], { origin: "https://shop.example" })).grant, "");
-    await assert.rejects(client.resolve([ID], ["display_name"]), { message: /within 200 ms/ });
-    assert.ok(nodes.every((node) => node.requests.every(({ url }) => url !== "/v1/browser-grants")));
-    await until(() => nodes.every((node) => probes(node).length > 1));
-    assert.ok(await givesUp());
-    assert.equal(probes(nodes[0])[0].headers.authorization, undefined);
-    answer = (response, body) => (isProbe(response) ? json(200, {}) : everyoneIsAda)(response, body);
+    const resolved = assert.rejects(client.resolve([ID], ["display_name"]), { message: /within 200 ms/ });
+    assert.ok(await givesUp(), "a page must not join the resolve of its tick");
+    await resolved;
+    answer = everyoneIsAda;
     await until(async () => (await client.name(ID)) === "Ada");
+    assert.ok(nodes.every((node) => node.requests.every(({ url }) => url === "/v1/resolve")));
   });
 
   test("a write is sent, and its answer ends it too", async (t) => {
@@ -52,22 +48,7 @@ describe("nodes that hang", { concurrency: true }, () => {
     assert.equal(await givesUp(), false);
   });
 
-  test("one page is slow", async (t) => {
-    const messages = [];
-    const onError = ({ message }) => messages.push(message);
-    const client = connect(t, [await fake(t, silent)], { readTimeout: 3000, onError });
-    await client.name(ID);
-    await client.name(ID);
-    assert.match(messages.join(), /within 3000 ms,no node has answered/);
-  });
-
-  test("a slow node that answers its probes is always asked", async (t) => {
-    const node = await fake(t, (response) => isProbe(response) && response.end());
-    const [, givesUp] = impatient(t, [await fake(t, silent), node]);
-    for (const end = performance.now() + 1500; performance.now() < end; ) assert.equal(await givesUp(), false);
-  });
-
-  test("the process exits, although its probes get no connection", async (t) => {
+  test("the process exits, although its reads get no connection", async (t) => {
     const listen = `require("node:net").createServer().listen({ host: "127.0.0.1", backlog: 1, port: 0 }, function () {
       require("node:fs").writeSync(1, String(this.address().port)); Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60000); })`;
     const stopped = spawn(process.execPath, ["--eval", listen]);

@@ -1,9 +1,9 @@
 """Nodes that accept requests and never answer."""
 
 import asyncio
-import time
+from concurrent.futures import ThreadPoolExecutor
 
-from fakes import ID, answer, everyone_is_ada, silent, stored, until
+from fakes import ID, everyone_is_ada, silent, stored, until
 from test_forks import MAKE, Program
 
 from cloakroom import AsyncCloakroom, label
@@ -17,18 +17,25 @@ class Hang(Program):
     def gives_up(self, client):
         return client.name(ID) == label(ID) and "since a read timed out" in self.errors[-1].message
 
-    def test_one_page_is_slow_and_only_calls_with_labels_give_up_until_a_node_answers(self):
-        answers = [silent]
-        nodes = self.fake(silent), self.fake(lambda handler: answers[0](handler))
-        client = self.impatient(*nodes, read_timeout=2.6)
-        self.assertEqual([self.gives_up(client), self.gives_up(client)], [False, True])
+    def test_only_calls_with_labels_give_up_and_a_page_finds_the_node_that_is_back(self):
+        nodes = self.fake(silent), self.fake(silent)
+        client = self.impatient(*nodes)
+        self.assertFalse(self.gives_up(client))
+        until(lambda: self.gives_up(client))
         self.assertEqual(asyncio.run(AsyncCloakroom(client).name(ID)), label(ID))
         self.assertFalse(client.mint_read([ID], origin="https://shop.example").grant)
-        for node in nodes:
-            self.assertEqual([one.method for one in node.requests].count("POST"), 1)
-            self.assertIsNone(node.requests[-1].headers["Authorization"])
-        answers[0] = lambda handler: (answer(200, {}) if handler.command == "GET" else everyone_is_ada)(handler)
-        until(lambda: client.name(ID) == "Ada")
+        for error in self.errors[-2:]:
+            self.assertIn("since a read timed out", error.message)
+        nodes[1].answers = [everyone_is_ada]
+        until(lambda: asyncio.run(AsyncCloakroom(client).name(ID)) == "Ada")
+        self.assertEqual({request.path for node in nodes for request in node.requests}, {"/v1/resolve"})
+
+    def test_only_one_of_many_threads_makes_the_trial(self):
+        client = self.impatient(self.fake(silent), read_timeout=3.1)
+        client.name(ID)
+        with ThreadPoolExecutor(20) as pool:
+            list(pool.map(client.name, [ID] * 20))
+        self.assertEqual(sum("since a read timed out" in error.message for error in self.errors), 19)
 
     def test_other_calls_are_sent_and_their_answer_ends_it(self):
         client = self.impatient(self.fake(lambda handler: handler.path == "/v1/subjects" and stored(handler)))
@@ -36,12 +43,6 @@ class Hang(Program):
         self.assertRegex(self.failure(client.resolve, [ID], ["display_name"]).message, "^no answer ")
         client.deposit({})
         self.assertFalse(self.gives_up(client))
-
-    def test_a_slow_node_that_answers_its_probes_is_always_asked(self):
-        slow = self.fake(lambda handler: handler.command == "GET" and answer(200, {})(handler))
-        client, end = self.impatient(self.fake(silent), slow), time.monotonic() + 1.4
-        while time.monotonic() < end:
-            self.assertFalse(self.gives_up(client))
 
     def test_a_child_finds_out_for_itself_and_both_exit(self):
         program = """

@@ -553,7 +553,6 @@ class Cloakroom:
             headers = read_headers(purpose or self._purpose, after, linearizable)
             partial = self._partial_budget if partial_budget is None else partial_budget
             try:
-                self._session.raise_if_hung()
                 with with_fallback():
                     return mint(
                         self._send,

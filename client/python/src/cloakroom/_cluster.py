@@ -5,19 +5,23 @@ import random
 import time
 from collections import deque
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from ._addresses import Addresses
 from ._attempts import Attempts
+from ._breaker import Breaker, not_sent
 from ._call import Answer, Call
 from ._errors import CloakroomError, is_outage
 from ._exchange import Exchange
 from ._fallback import has_fallback
-from ._hang import Hang
-from ._history import History
+from ._latency import Latency
 from ._node import Node
 
 _CONNECT_TIMEOUT = 1.5  # at an address of a name while others are untried; TCP resends after 1 s
-_QUICK_REFUSAL = 1  # a node that refuses a read in less time does not hang
+_BRIEF_TIME = 1  # for the pages between two trials
+_SLOW_ATTEMPT = 1  # an attempt that fails in less time has not made its caller wait
+_FROZEN_AFTER = 1  # a process that notices a deadline so late was not running
+_PARTIAL_REFUSALS = "unavailable", "budget-unavailable", "overloaded"  # may concern only one shard, budget or actor
 _PAGE_IDS = 200
 
 
@@ -29,32 +33,41 @@ class Limits:
     retries: int
 
 
+class _Plan(NamedTuple):
+    """How one call is sent."""
+
+    started: float
+    timeout: float
+    retries: int
+    slow_wait: float = 0
+    brief: bool = False
+    """It is a page between two trials."""
+
+
 class Cluster:
     def __init__(self, addresses: Addresses, limits: Limits) -> None:
         self._addresses = addresses
         self._limits = limits
         self._closed = False
-        self.hang = Hang(addresses)
-        self.history = History()
+        self._latency = Latency()
+        self.breaker = Breaker()
 
     @property
     def _nodes(self) -> list[Node]:
         return self._addresses.in_order()
 
     def send(self, call: Call) -> Answer:
-        started = time.monotonic()
-        timeout = self._timeout(call)
-        self._addresses.refresh(started, timeout)
+        plan = self._plan(call)
+        self._addresses.refresh(plan.started, plan.timeout)
         nodes = self._nodes
-        patience = self._patience(call, timeout)
-        begun = nodes[0].begin(call, min(timeout / 2, patience)) if call.reads and not self._closed else None
+        patience = self._patience(call, plan, plan.started)
+        begun = nodes[0].begin(call, min(plan.timeout / 2, patience)) if call.reads and not self._closed else None
         if isinstance(begun, Answer):
-            self.hang.suspected = None
-            self._note(call, started, served=True)
+            self._note_answer(call, plan.started)
             return begun
         attempts = Attempts()
         try:
-            return self._send(call, attempts, started, patience, nodes, begun)
+            return self._send(call, attempts, plan, nodes, begun)
         except CloakroomError as error:
             error.outcome_unknown = not call.reads and attempts.may_have_arrived
             raise
@@ -63,32 +76,28 @@ class Cluster:
 
     def close(self) -> None:
         self._closed = True
-        self.hang.suspected = None
+        self.breaker.answered()  # so that pages report that the client is closed
         self._addresses.close()
 
-    def _send(
-        self, call: Call, attempts: Attempts, started: float, patience: float, nodes: list[Node], begun: Exchange | None
-    ) -> Answer:
+    def _send(self, call: Call, attempts: Attempts, plan: _Plan, nodes: list[Node], begun: Exchange | None) -> Answer:
         """Ask the next node when one fails or is silent. The silent one may only be slow, so its answer counts."""
-        timeout = self._timeout(call)
-        max_retries = 0 if has_fallback.get() and self.history.in_outage() else self._limits.retries
+        started = plan.started
+        timeout = plan.timeout
         asked_at = {nodes[0]: started}
         next_start, deadline = started, started + timeout
         queue = deque((next_start, node) for node in nodes)  # with the earliest time to ask each
         if begun:
             attempts.start(queue.popleft()[1], call, timeout, timeout, timeout / len(nodes), begun)
-            next_start = started + patience
+            next_start = started + self._patience(call, plan, started)
         retries = 0
         hurried: set[Node] = set()  # they may only be slow to connect, so they get another turn
         failure = None
-        suspect_at = started + timeout / 2 if call.reads else math.inf
+        waited = False
+        refused_in_part = False
         look_up_next = bool(begun) and self._addresses.has_names  # when the latest attempt fails or is silent
         while (queue or attempts.running or look_up_next) and (now := time.monotonic()) < deadline:
             if self._closed:
                 raise CloakroomError("closed", "the client is closed")
-            if now >= suspect_at:
-                suspect_at = math.inf
-                self.hang.suspect(timed_out=False)
             start = next_start if look_up_next else max(next_start, queue[0][0] if queue else deadline)
             is_due = start <= now and not attempts.has_outcome
             if is_due and look_up_next:
@@ -100,6 +109,7 @@ class Cluster:
             elif is_due:
                 look_up_next = self._addresses.has_names
                 self._addresses.avoid(*attempts.running)
+                patience = self._patience(call, plan, now)
                 share = (deadline - now) / (1 if call.once else len(queue))
                 node, connect_timeout = queue.popleft()[1], patience if call.once else timeout
                 if node.ip and attempts.count + 1 < len(nodes) and patience > _CONNECT_TIMEOUT:
@@ -108,53 +118,65 @@ class Cluster:
                 asked_at[node] = now
                 attempts.start(node, call, connect_timeout, timeout, share, None)
                 next_start = deadline if call.once else now + patience
-            elif ended := attempts.next(max(min(start, deadline, suspect_at) - now, 0)):
+            elif ended := attempts.next(max(min(start, deadline) - now, 0)):
                 node, outcome = ended
                 if isinstance(outcome, Answer):
                     if attempts.count > 1:
                         self._addresses.preferred = node
-                    self.hang.suspected = None
-                    self._note(call, asked_at[node], served=True)
+                    self._note_answer(call, asked_at[node])
                     return outcome
                 failure = outcome
                 if not _another_node_may_help(failure):
+                    if failure.status:
+                        self.breaker.answered()
+                    raise failure
+                refused_in_part |= failure.code in _PARTIAL_REFUSALS
+                if plan.brief and refused_in_part:
+                    self._addresses.preferred = node  # the others may hang
                     raise failure
                 self._addresses.avoid(node)
                 if call.once and failure.outcome_unknown:
                     raise failure
                 next_start = time.monotonic()
-                if call.reads and failure.status == 503 and next_start - asked_at[node] < _QUICK_REFUSAL:
-                    self.hang.suspected = None
+                waited |= next_start - asked_at[node] >= _SLOW_ATTEMPT
                 again = node in hurried and failure.code == "unreachable"
                 hurried.discard(node)
                 due = next_start + (0 if again else _pause(failure, retries))
-                if due < deadline and retries < max_retries:
+                if due < deadline and retries < plan.retries:
                     retries += 1
                     queue.append((due, node))
         self._addresses.avoid(*attempts.running)
-        self._note(call, started, served=False)
-        timed_out = time.monotonic() >= deadline  # the socket's own timeout may have ended the attempt first
-        if call.reads and (timed_out or self.hang.suspected is not None):
-            self.hang.suspect(timed_out=True)
+        overdue = time.monotonic() - deadline
+        waited |= overdue >= 0  # the socket's own timeout may have ended the attempt first
+        if call.reads and not plan.brief and overdue <= _FROZEN_AFTER:
+            self.breaker.failed(started, hang=waited and not refused_in_part)
         raise failure or CloakroomError("unreachable", f"no answer within {timeout} s")
 
-    def _note(self, call: Call, begun: float, served: bool) -> None:
-        """Add a read to the history."""
+    def _note_answer(self, call: Call, asked_at: float) -> None:
+        self.breaker.answered()
+        if 0 < call.reads <= _PAGE_IDS:
+            self._latency.measure(time.monotonic() - asked_at)
+
+    def _plan(self, call: Call) -> _Plan:
+        """Ask the breaker, and raise an error if the call is not sent."""
+        limits = self._limits
         if not call.reads:
-            return
-        self.history.end(begun, served)
-        if call.reads <= _PAGE_IDS and self.hang.suspected is None:
-            self.history.measure(time.monotonic() - begun)
+            return _Plan(time.monotonic(), limits.write_timeout, limits.retries)
+        admitted = self.breaker.admit(has_fallback.get())
+        if admitted == "nothing":
+            raise not_sent()
+        if admitted == "brief":
+            return _Plan(time.monotonic(), min(limits.read_timeout, _BRIEF_TIME), retries=0, brief=True)
+        if admitted == "trial":
+            return _Plan(time.monotonic(), limits.read_timeout, retries=0)
+        return _Plan(time.monotonic(), limits.read_timeout, limits.retries, self._latency.wait())
 
-    def _timeout(self, call: Call) -> float:
-        return self._limits.read_timeout if call.reads else self._limits.write_timeout
-
-    def _patience(self, call: Call, timeout: float) -> float:
-        """Return how long one node may be silent."""
-        usual = 0.3 * math.ceil(call.reads / _PAGE_IDS) if call.reads else timeout
-        share = min(usual, timeout / len(self._addresses.nodes))
-        least = self.history.begin() if call.reads else 0
-        return self._limits.attempt_timeout or max(share, least)
+    def _patience(self, call: Call, plan: _Plan, now: float) -> float:
+        """Return how long one node may be silent. A slow one gets longer, but a fifth of the time stays for others."""
+        usual = 0.3 * math.ceil(call.reads / _PAGE_IDS) if call.reads else plan.timeout
+        share = min(usual, plan.timeout / len(self._addresses.nodes))
+        time_left = plan.started + plan.timeout - now
+        return self._limits.attempt_timeout or max(share, min(plan.slow_wait, 0.8 * time_left))
 
 
 def _another_node_may_help(error: CloakroomError) -> bool:

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 
 from ._addresses import Addresses
+from ._breaker import not_sent
 from ._cache import Cache, CacheOptions
 from ._call import Answer, Call
 from ._cluster import Cluster, Limits
@@ -63,18 +64,18 @@ class Session:
 
     def for_labels(self, query: Query) -> Query:
         """Return the query of a caller that can show labels."""
-        return query._replace(has_fallback=True) if self._cluster.history.in_outage() else query
+        return query if self._cluster.breaker.peek() == "usual" else query._replace(has_fallback=True)
 
     def fetch_if_hung(self, ids: Iterable[str | None], query: Query) -> Fetched | None:
         """If all nodes hang, return what the cache has. This never blocks."""
-        if not self._cluster.hang.confirmed():
+        if self._cluster.breaker.peek() != "nothing":
             return None
         token = None if self.token.is_fixed else self.token.at_hand()
         return fetch(_give_up, self.cache if self.follows(token) else None, ids, query._replace(token=token))
 
     def raise_if_hung(self) -> None:
         """For a caller that shows labels, which is better than to wait."""
-        if self._cluster.hang.confirmed():
+        if self._cluster.breaker.peek() == "nothing":
             _give_up()
 
     def follows(self, token: str | None) -> bool:
@@ -88,4 +89,4 @@ class Session:
 
 
 def _give_up(*_: Call) -> Answer:
-    raise CloakroomError("unreachable", "no node has answered since a read timed out")
+    raise not_sent()

@@ -1,0 +1,121 @@
+package client
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	openAfter         = 3 * time.Second // longer than an election
+	trialEvery        = 5 * time.Second
+	forgetHangAfter   = 10 * time.Second
+	forgetOutageAfter = 30 * time.Second
+)
+
+// admission is the breaker's decision about a read.
+type admission int
+
+const (
+	sendAsUsual admission = iota
+	sendAsTrial           // ask each node once
+	sendBriefly           // the same, within briefTime, and stop at a partial refusal
+	sendNothing
+)
+
+// breaker is the circuit breaker that keeps pages from waiting in an outage. DESIGN.md has its rules, which
+// breaker.js and _breaker.py follow too.
+type breaker struct {
+	mu         sync.Mutex
+	lastAnswer time.Time
+	failures   failures
+}
+
+// failures describes the reads that have failed since the last answer. The zero value means that none has.
+type failures struct {
+	since      time.Time
+	updated    time.Time // by the last failure or trial
+	open       bool
+	hang       bool          // the last read waited in vain
+	limit      time.Duration // the most time that one of the reads had
+	trial      time.Time     // the next trial is due trialEvery after this
+	trialLimit time.Duration // the time that the last trial had
+}
+
+// admit decides about a read that begins now and may take limit.
+func (b *breaker) admit(now time.Time, limit time.Duration, hasFallback bool) admission {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	f := &b.failures
+	f.forget(now)
+	switch {
+	case !f.open, !hasFallback, exceeds(limit, f.limit):
+		return sendAsUsual
+	case now.Sub(f.trial) >= trialEvery, exceeds(limit, f.trialLimit):
+		f.trial = now
+		f.trialLimit = limit
+		f.updated = now
+		return sendAsTrial
+	case f.hang:
+		return sendNothing
+	}
+	return sendBriefly
+}
+
+// exceeds reports whether limit is clearly more than other. Callers with the same timeout differ a little.
+func exceeds(limit, other time.Duration) bool { return limit-limit/11 > other }
+
+func (f *failures) forget(now time.Time) {
+	if f.updated.IsZero() {
+		return
+	}
+	wallAge := now.Round(0).Sub(f.updated) // the monotonic clock stops while a machine is suspended
+	age := max(now.Sub(f.updated), wallAge)
+	if age > forgetHangAfter {
+		f.hang = false
+	}
+	if age > forgetOutageAfter {
+		*f = failures{}
+	}
+}
+
+// answered closes the breaker.
+func (b *breaker) answered() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.lastAnswer = time.Now()
+	b.failures = failures{}
+}
+
+// failed notes a read that no node has served within limit. hang says that it waited in vain.
+func (b *breaker) failed(begun time.Time, limit time.Duration, hang bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := time.Now()
+	f := &b.failures
+	if f.since.IsZero() {
+		f.since = begun
+	}
+	if f.since.Before(b.lastAnswer) {
+		f.since = b.lastAnswer
+	}
+	if hang != f.hang {
+		f.limit = 0 // a patient caller's quick failure does not show that it would wait in vain
+	}
+	f.limit = max(f.limit, limit)
+	f.hang = hang
+	f.open = now.Sub(f.since) >= openAfter
+	f.updated = now
+	isLatestTrial := !f.trial.IsZero() && !begun.Before(f.trial)
+	if isLatestTrial && now.Sub(f.trial) >= trialEvery {
+		f.trial = now
+	}
+}
+
+// cancelled notes that the caller of a trial has left. The trial then stands only for the time that it ran.
+func (b *breaker) cancelled(begun time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.failures.trial.Equal(begun) {
+		b.failures.trialLimit = time.Since(begun)
+	}
+}

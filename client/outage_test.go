@@ -1,0 +1,178 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"cloakroom"
+)
+
+// scenario is one of testdata/outages.txt, which explains the lines. It is also the transport to its nodes.
+type scenario struct {
+	timeout     time.Duration
+	phases      []phase
+	frozenFrom  time.Duration
+	frozenUntil time.Duration
+	calls       [][]string
+	start       time.Time
+}
+
+type phase struct {
+	from  time.Duration
+	nodes []string
+}
+
+// requestsKey is the context key of the counter of a call's requests.
+type requestsKey struct{}
+
+func TestOutageScenarios(t *testing.T) {
+	text, err := os.ReadFile("testdata/outages.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, block := range strings.Split(string(text), "\nscenario ")[1:] {
+		name, lines, _ := strings.Cut(block, "\n")
+		t.Run(name, func(t *testing.T) { synctest.Test(t, parseScenario(lines).run) })
+	}
+}
+
+func parseScenario(text string) *scenario {
+	s := &scenario{timeout: 6 * time.Second}
+	for line := range strings.Lines(strings.TrimSpace(text)) {
+		switch words := strings.Fields(line); words[0] {
+		case "timeout":
+			s.timeout = millis(words[1])
+		case "nodes":
+			s.phases = append(s.phases, phase{millis(words[1]), words[2:]})
+		case "frozen":
+			s.frozenFrom = millis(words[1])
+			s.frozenUntil = millis(words[2])
+		default:
+			s.calls = append(s.calls, words)
+		}
+	}
+	return s
+}
+
+func millis(text string) time.Duration {
+	n, err := strconv.Atoi(text)
+	if err != nil {
+		panic(err)
+	}
+	return time.Duration(n) * ms
+}
+
+// parseRange reads "1" or "1..2".
+func parseRange(text string) (least, most time.Duration) {
+	first, last, _ := strings.Cut(text, "..")
+	return millis(first), millis(cmp.Or(last, first))
+}
+
+func inRange(n time.Duration, text string) bool {
+	least, most := parseRange(text)
+	return least <= n && n <= most
+}
+
+func (s *scenario) run(t *testing.T) {
+	addresses := []string{"a", "b", "c"}[:len(s.phases[0].nodes)]
+	c, err := New(Config{Addr: strings.Join(addresses, ","), Transport: s})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	s.start = time.Now()
+	var calls sync.WaitGroup
+	for _, words := range s.calls {
+		times, step, _ := strings.Cut(words[1], "/")
+		first, last := parseRange(times)
+		for at := first; at <= last; at += millis(cmp.Or(step, "1")) {
+			calls.Go(func() { s.check(t, c, at, words) })
+		}
+	}
+	calls.Wait()
+}
+
+// check makes the call of a line at its time.
+func (s *scenario) check(t *testing.T, c *Client, at time.Duration, words []string) {
+	<-time.After(at)
+	var requests atomic.Int64
+	ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), requestsKey{}, &requests), s.timeout)
+	defer cancel()
+	var err error
+	if words[0] == "page" {
+		_, err = c.Names(ctx, []string{adaID}, "name", "Customer", Query{})
+	} else {
+		_, err = c.Resolve(ctx, []cloakroom.Pseudonym{parse(t, adaID)}, nameQuery)
+	}
+	result := "names"
+	if err != nil {
+		result = "none"
+	}
+	took := time.Since(s.start) - at
+	if result != words[2] || !inRange(took, words[3]) || !inRange(time.Duration(requests.Load())*ms, words[4]) {
+		t.Errorf("%s at %v: got %s after %v and %d requests, %v", words, at, result, took, requests.Load(), err)
+	}
+}
+
+// behaviour returns what a node does with a request that begins at now, and when.
+func (s *scenario) behaviour(node int, now time.Duration) (kind string, at time.Duration) {
+	for _, p := range s.phases {
+		if p.from <= now || kind == "hangs" {
+			var delay string
+			kind, delay, _ = strings.Cut(p.nodes[node], ":")
+			at = max(now, p.from) + millis(cmp.Or(delay, "0"))
+		}
+	}
+	if kind == "hangs" || kind == "loses" {
+		at += time.Hour
+	}
+	return kind, at
+}
+
+func (s *scenario) RoundTrip(req *http.Request) (*http.Response, error) {
+	req.Body.Close()
+	req.Context().Value(requestsKey{}).(*atomic.Int64).Add(1)
+	kind, at := s.behaviour(int(req.URL.Host[0]-'a'), time.Since(s.start))
+	select {
+	case <-time.After(at - time.Since(s.start)):
+	case <-req.Context().Done():
+	}
+	if now := time.Since(s.start); s.frozenFrom < now && now < s.frozenUntil {
+		<-time.After(s.frozenUntil - now)
+	}
+	if err := req.Context().Err(); err != nil {
+		return nil, err
+	}
+	resp := &http.Response{Header: http.Header{}, ContentLength: -1}
+	var body []byte
+	switch kind {
+	case "down":
+		return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+	case "ok":
+		resp.StatusCode = http.StatusOK
+		body = fmt.Appendf(nil, `{"subjects":{%q:{"name":"Ada"}}}`, adaID)
+	case "proxy":
+		resp.StatusCode = http.StatusBadGateway
+	default:
+		resp.StatusCode = http.StatusServiceUnavailable
+		resp.Header.Set("Content-Type", "application/problem+json")
+		resp.Header.Set("Retry-After", "1")
+		body, _ = json.Marshal(Problem{Type: "/problems/" + kind})
+	}
+	resp.Body = io.NopCloser(strings.NewReader(string(body)))
+	return resp, nil
+}
