@@ -14,8 +14,13 @@ import (
 	"cloakroom/securemem"
 )
 
-// maxBatchTime is how long a batch counts as using a core. A stalled upload must not block other batches.
-const maxBatchTime = time.Second
+const (
+	// maxBatchTime is how long a batch counts as using a core. A stalled upload must not block other batches.
+	maxBatchTime = time.Second
+	// requestsPerPlace is how many large requests a principal may have for each free place of Limits.Requests.
+	// So a lone job gets seven eighths of the limit.
+	requestsPerPlace = 7
+)
 
 var (
 	errOverShare = cloakroom.Because(cloakroom.ErrOverloaded,
@@ -111,8 +116,10 @@ func (q *Turns) principal(name string) *principal {
 	return all[name]
 }
 
-// await waits until t runs, but not beyond end. places is what the server has left of Limits.Requests. A principal
-// that already has more large requests than that is refused: one gets half of the limit, and two a third each.
+// overShare reports whether p must leave the free places of Limits.Requests to others. Turns.mu is held.
+func (p *principal) overShare(places int) bool { return p.requests > requestsPerPlace*places }
+
+// await waits until t runs, but not beyond end. places is what the server has left of Limits.Requests.
 func (q *Turns) await(ctx context.Context, t *turn, places int, end time.Time) error {
 	others, err := q.enqueue(t, places)
 	if err != nil {
@@ -151,7 +158,7 @@ func (q *Turns) enqueue(t *turn, places int) (others int, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	others = t.owner.requests
-	if others > places {
+	if t.owner.overShare(places) {
 		t.owner.delays.at(q.now()).Refused++
 		return others, errOverShare
 	}
@@ -167,7 +174,7 @@ func (q *Turns) enqueue(t *turn, places int) (others int, err error) {
 func (q *Turns) tryClaim(t *turn, n, places int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !t.running && t.owner.requests > places {
+	if !t.running && t.owner.overShare(places) {
 		return false
 	}
 	if more := min(n, q.share) - t.bytes; more > 0 {

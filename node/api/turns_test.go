@@ -93,14 +93,27 @@ func TestBatchesLeaveCoresToReadsUnlessTheyStall(t *testing.T) {
 	})
 }
 
-func TestAPrincipalCannotFillTheRequestLimit(t *testing.T) {
+func TestAJobGetsAllOfTheRequestLimitButAReserve(t *testing.T) {
 	withTurns(t, func(t *testing.T, q *turnTest) {
-		for range 3 {
-			q.request("job", &turn{bytes: q.capacity}, time.Second)
+		const limit = 1024
+		inFlight := 0
+		// fill starts requests until one is refused, and returns their number.
+		fill := func(name string) int {
+			for started := range limit {
+				own := &turn{owner: q.principal(name)}
+				err := q.await(t.Context(), own, limit-inFlight-1, time.Now().Add(time.Hour))
+				if errors.Is(err, cloakroom.ErrOverloaded) {
+					return started
+				}
+				inFlight++
+			}
+			return limit
 		}
-		err := q.await(t.Context(), &turn{owner: q.principal("job")}, 2, time.Now().Add(time.Hour))
-		if !errors.Is(err, cloakroom.ErrOverloaded) {
-			t.Errorf("got %v", err)
+		if got := fill("job"); got != 896 {
+			t.Errorf("a lone job has %d requests, want 896", got)
+		}
+		if got := fill("export"); got != 112 {
+			t.Errorf("a second job has %d requests, want 112", got)
 		}
 	})
 }
