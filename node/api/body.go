@@ -30,6 +30,7 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 		if err := x.admitBody(limit); err != nil {
 			return nil, err
 		}
+		x.takeCore(int(length))
 		if x.turn == nil && !x.arrived {
 			uploading := &x.principal().uploading
 			held := int64(securemem.BufferSize(size))

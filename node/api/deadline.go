@@ -14,6 +14,7 @@ type deadline struct {
 	parent  context.Context
 	at      time.Time
 	account *securemem.Account
+	core    *coreTurn // may be nil
 
 	mu     sync.Mutex
 	timed  context.Context // nil until Done is called
@@ -38,7 +39,9 @@ func (d *deadline) waitedFor() bool {
 	return d.timed != nil
 }
 
+// Done also ends the turn for a core, because every wait for memory or for another node calls it.
 func (d *deadline) Done() <-chan struct{} {
+	d.core.leave()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.timed == nil {

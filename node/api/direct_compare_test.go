@@ -85,6 +85,7 @@ func (s *scriptedServer) exchange(pieces ...string) string {
 	<-c.closed
 	service.req.ID, service.req.Client = RequestID{}, nil
 	service.req.Admission = nil
+	service.req.Core = nil
 	return fmt.Sprintln(varying.ReplaceAllString(c.output.String(), "*"), s.observed, service.calls, service.refused, service.req, service.query)
 }
 

@@ -40,6 +40,7 @@ type exchange struct {
 
 	account securemem.Account // of all its guarded buffers
 	turn    *turn             // nil: the request is small
+	core    coreTurn
 
 	holder   Holder // the holder of the grant; set only at the browser listener
 	reserved int64  // bytes reserved from the guarded memory that browsers share
@@ -76,6 +77,7 @@ type exchange struct {
 func newExchange(s *Server) *exchange {
 	x := &exchange{server: s, directHeader: make(http.Header)}
 	x.decoder.Spare = x.getSpare
+	x.core.cores = s.turns.cores
 	return x
 }
 
@@ -106,7 +108,10 @@ func (x *exchange) run(c *conn, r *http.Request, ctx *deadline) {
 	}
 	ctx.at = x.start.Add(s.limits.Request)
 	ctx.account = &x.account
+	ctx.core = &x.core
+	c.socket.readAhead.core = &x.core
 	x.req.Admission = x
+	x.req.Core = &x.core
 	defer x.end()
 	if s.inFlight.Add(1) > s.maxRequests.Load() {
 		x.overLimit()
@@ -149,7 +154,8 @@ func (x *exchange) serve() error {
 	// Authenticate again if reading the body may have waited, for the client, a turn or guarded memory. The
 	// bearer token may have been revoked meanwhile.
 	ready := x.start
-	if x.r.ContentLength != 0 && (!x.arrived || x.ctx.waitedFor()) {
+	mayHaveWaited := !x.arrived || x.core.waited > 0 || x.ctx.waitedFor()
+	if x.r.ContentLength != 0 && mayHaveWaited {
 		if err := x.authenticate(); err != nil {
 			return err
 		}
@@ -204,6 +210,9 @@ func (x *exchange) prepare(call *call) error {
 	if err := x.authenticate(); err != nil {
 		return err
 	}
+	if call.people == reads || call.people == writes {
+		x.core.begin(x.principal(), x.start)
+	}
 	if x.r.URL.RawQuery != "" && !call.query {
 		return problem.Malformed("this resource takes no query string")
 	}
@@ -236,6 +245,7 @@ func (x *exchange) prepare(call *call) error {
 		read = x.readBrowserBody
 	}
 	body, err := read(call.body)
+	x.takeCore(len(body)) // if its length was unknown, or the request has waited for its client
 	x.req.Body = httpspec.TrimBOM(body)
 	return err
 }
@@ -252,6 +262,8 @@ func (x *exchange) end() {
 	}
 	c, s := x.conn, x.server
 	x.ctx.end()
+	x.core.end()
+	c.socket.readAhead.core = nil
 	bearer.Wipe(x.r.Header)
 	x.wipePseudonyms()
 	x.releaseBody()

@@ -67,6 +67,7 @@ func (x *exchange) Await(size AnswerSize) error {
 	if err := x.awaitTurn(claim, false); err != nil {
 		return err
 	}
+	x.core.take(true)
 	if single {
 		if err := x.subjectReply.begin(x.ctx, x.server.pool, 0, true); err != nil {
 			return err
@@ -102,7 +103,7 @@ func (x *exchange) admitBody(limit int) error {
 	claim := bodyClaim(length)
 	if x.call.people == reads && length > smallBytes {
 		// The size of the answer is still unknown. If all such reads began at once, they would wait with their ids.
-		claim = max(claim, x.server.turns.share/(unsizedReads*x.server.turns.cores))
+		claim = max(claim, x.server.turns.share/(unsizedReads*x.server.turns.batches))
 	}
 	return x.awaitTurn(claim, batch && length > largeBatchBytes)
 }
@@ -126,6 +127,13 @@ func (x *exchange) awaitTurn(claim int, batch bool) error {
 	}
 	x.setTurn(t)
 	return nil
+}
+
+// takeCore waits for a core, if the request is a read that needs one. length is that of its body.
+func (x *exchange) takeCore(length int) {
+	if x.call.people == reads {
+		x.core.takeFor(length)
+	}
 }
 
 // shrinkTurn gives back what the request has claimed beyond its buffers and that many more bytes.

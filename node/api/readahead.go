@@ -26,7 +26,8 @@ type readAhead struct {
 	from    int
 	to      int
 
-	streak int // requests that [direct.serve] has answered since a read last found the socket empty
+	streak int       // requests that [direct.serve] has answered since a read last found the socket empty
+	core   *coreTurn // of the current request, or nil; it ends when a read must wait
 
 	into []byte // the destination of the current read
 	n    int
@@ -51,6 +52,7 @@ func (a *readAhead) read(c net.Conn, p []byte) (int, error) {
 		return a.take(p), nil
 	}
 	if a.raw == nil || len(p) == 0 {
+		a.core.leave() // the read may wait
 		return c.Read(p)
 	}
 	a.into, a.n, a.err = p, 0, nil
@@ -79,6 +81,7 @@ func (a *readAhead) once(fd uintptr) bool {
 	}
 	if again {
 		a.streak = 0
+		a.core.leave()
 	}
 	return !again
 }

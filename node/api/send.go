@@ -26,6 +26,7 @@ var (
 // send writes header and content with one write, straight from buf, which has headroom in front. Set any other
 // headers first. contentType is nil for a reply without content.
 func (x *exchange) send(status int, contentType []string, buf []byte) error {
+	x.core.leave() // the client may read slowly
 	x.discardBody()
 	x.sent, x.answer = true, status
 	if x.r.Close || x.server.leaving.Load() {

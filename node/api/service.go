@@ -149,6 +149,8 @@ type Request struct {
 	Client Client
 	// Admission is for reads whose answers can be large. It may be nil.
 	Admission Admission
+	// Core may be nil.
+	Core Core
 	// Recorded is set by the service if it audits the request itself. Refused is then not called.
 	Recorded bool
 	// ReplyIndex is the Cloakroom-Index header of the reply. The service appends visible ASCII to

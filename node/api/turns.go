@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// maxBatchTime is how long a batch counts as using a core. A stalled upload must not block other batches.
+	// maxBatchTime is how long a batch counts as running. A stalled upload must not block other batches.
 	maxBatchTime = time.Second
 	// requestsPerPlace is how many large requests a principal may have for each free place of Limits.Requests.
 	// So a lone job gets seven eighths of the limit.
@@ -34,7 +34,8 @@ var (
 type Turns struct {
 	capacity int // bytes for all claims: the pool without its reserve
 	share    int // bytes for the claims of one principal; the rest lets another begin at once
-	cores    int // batches of one principal that may run beside reads
+	batches  int // batches of one principal that may run beside reads
+	cores    *cores
 	reads    *wait.Reads
 	now      func() time.Time
 
@@ -52,10 +53,13 @@ type principal struct {
 	// Bytes of guarded memory with which requests without a turn wait for their clients.
 	uploading, sending atomic.Int64
 
+	inFlight atomic.Int64 // requests that read or write people
+	lastCore uint64       // cores.clock at its last turn for a core; guarded by cores.mu
+
 	// Guarded by Turns.mu.
 	requests int // large requests, running or waiting
 	claimed  int
-	batches  int    // running turns that count as using a core
+	batches  int    // running batches, each for at most maxBatchTime
 	served   uint64 // the clock at its last turn
 	delays   delays
 }
@@ -68,7 +72,7 @@ type turn struct {
 	bytes   int
 	running bool
 	ready   chan struct{} // closed when it begins to run
-	core    *time.Timer   // set while it counts in owner.batches
+	counted *time.Timer   // set while it counts in owner.batches
 }
 
 // TurnStats are the counters of [Turns].
@@ -84,7 +88,8 @@ func NewTurns(pool *securemem.Pool, reads *wait.Reads, now func() time.Time) *Tu
 	q := &Turns{
 		capacity: capacity,
 		share:    capacity - capacity/8,
-		cores:    max(1, runtime.GOMAXPROCS(0)/2),
+		batches:  max(1, runtime.GOMAXPROCS(0)/2),
+		cores:    newCores(runtime.GOMAXPROCS(0)),
 		reads:    reads,
 		now:      now,
 	}
@@ -211,7 +216,7 @@ func (q *Turns) finish(t *turn) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.count(t.owner, -t.bytes)
-	t.leaveCore()
+	t.uncountBatch()
 	q.remove(t)
 }
 
@@ -249,8 +254,8 @@ func (q *Turns) dispatch() {
 func (q *Turns) next() (first *turn) {
 	reading := q.reads.Active()
 	for _, t := range q.waiting {
-		lacksCore := t.batch && reading && t.owner.batches >= q.cores
-		if !lacksCore && (first == nil || t.before(first)) {
+		tooManyBatches := t.batch && reading && t.owner.batches >= q.batches
+		if !tooManyBatches && (first == nil || t.before(first)) {
 			first = t
 		}
 	}
@@ -276,18 +281,18 @@ func (q *Turns) start(t *turn) {
 		return
 	}
 	t.owner.batches++
-	t.core = time.AfterFunc(maxBatchTime, func() { // finish stops the timer
+	t.counted = time.AfterFunc(maxBatchTime, func() { // finish stops the timer
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		t.leaveCore()
+		t.uncountBatch()
 		q.dispatch()
 	})
 }
 
-func (t *turn) leaveCore() {
-	if t.core != nil {
-		t.core.Stop()
-		t.core = nil
+func (t *turn) uncountBatch() {
+	if t.counted != nil {
+		t.counted.Stop()
+		t.counted = nil
 		t.owner.batches--
 	}
 }

@@ -80,7 +80,7 @@ func TestAStalledJobLeavesRoomForTheSearchOfAnother(t *testing.T) {
 func TestBatchesLeaveCoresToReadsUnlessTheyStall(t *testing.T) {
 	withTurns(t, func(t *testing.T, q *turnTest) {
 		q.reads.Note(time.Now())
-		for range q.cores + 1 {
+		for range q.batches + 1 {
 			q.request("job", &turn{bytes: 1, batch: true}, time.Hour)
 		}
 		if got := q.Stats().Waiting; got != 1 {

@@ -43,6 +43,8 @@ type Entry struct {
 	Subjects []cloakroom.Pseudonym
 	// Denial says why Authorize has refused the call.
 	Denial policy.Denial
+	// Core learns when the call waits for the audit log. It may be nil.
+	Core Core
 
 	action      actions.Action
 	budgets     []directory.Budget
@@ -51,6 +53,12 @@ type Entry struct {
 	charged     bool
 	people      int  // number of people charged to the budget
 	begun       bool // the call's intent is in the log
+}
+
+// Core is a call's turn for the processor.
+type Core interface {
+	BeginAudit()
+	EndAudit()
 }
 
 const (
@@ -98,6 +106,10 @@ func (g *Gate) Record(ctx context.Context, e *Entry, shown, targets []cloakroom.
 	if err := g.encryptActor(e); err != nil {
 		return err
 	}
+	if e.Core != nil {
+		e.Core.BeginAudit()
+		defer e.Core.EndAudit()
+	}
 	return g.Trail.Record(&e.Entry, shown, targets)
 }
 
@@ -118,6 +130,10 @@ func (g *Gate) encryptActor(e *Entry) (err error) {
 func (g *Gate) write(ctx context.Context, e *Entry) error {
 	if err := g.encryptActor(e); err != nil {
 		return err
+	}
+	if e.Core != nil {
+		e.Core.BeginAudit()
+		defer e.Core.EndAudit()
 	}
 	if e.Subjects != nil {
 		return g.Trail.Write(ctx, &e.Entry, e.Subjects)

@@ -20,6 +20,7 @@ const targetBrowser = "browser"
 func NewEntry(req *api.Request, name string) gate.Entry {
 	req.Recorded = true // the caller of NewEntry writes the entry before it answers
 	entry := gate.Entry{Entry: audit.Entry{RequestID: req.ID, Trace: req.Trace, Action: name}, ActorText: req.Actor}
+	entry.Core = req.Core
 	if c, known := req.Caller.(*Caller); known {
 		entry.Principal = c.Principal
 		if c.Browser != nil {
