@@ -22,6 +22,13 @@ type Claimed struct {
 	Unavailable []cloakroom.Pseudonym
 }
 
+func (c *Claimed) wipe() {
+	clear(c.IDs)
+	clear(c.ValueTaken)
+	clear(c.Missing)
+	clear(c.Unavailable)
+}
+
 var claimResource = resource{post: &call{name: "claim", people: writes, serve: handleClaim, body: MaxResolveBytes}}
 
 // handleClaim serves POST /v1/subjects/claim.
@@ -31,6 +38,7 @@ func handleClaim(x *exchange) error {
 		return err
 	}
 	done, err := x.server.service.Claim(x.ctx, &x.req, ids)
+	defer done.wipe()
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ func (t *Trail) RecordExpiry(tokens []cloakroom.Token) error {
 		return nil
 	}
 	ids := make([]cloakroom.Pseudonym, len(tokens))
+	defer clear(ids)
 	for i, token := range tokens {
 		var err error
 		if ids[i], err = t.records.IDOf(cloakroom.SubjectField, token); err != nil {

@@ -56,10 +56,15 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 			func(i int) ([]byte, error) { return r.value(i, query) },
 			func(i, j int) int { return bytes.Compare(a.IDs[i][:], a.IDs[j][:]) })
 	}
+	if err != nil {
+		return api.Arranged{}, err
+	}
 	done.IDs = make([]cloakroom.Pseudonym, len(kept))
 	for k, i := range kept {
 		done.IDs[k] = a.IDs[i]
 	}
+	done.Missing = emptyIDs(nil, len(a.IDs)-r.found)
+	done.Unavailable = emptyIDs(nil, len(a.IDs)-r.found)
 	for i, id := range a.IDs {
 		switch r.states[i] {
 		case absent:
@@ -68,7 +73,7 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 			done.Unavailable = append(done.Unavailable, id)
 		}
 	}
-	return done, err
+	return done, nil
 }
 
 // setEncryptedWords decrypts the words of an arrange into its query. It runs inside securemem.Do.

@@ -428,7 +428,7 @@ func (s *Service) markSubject(ctx context.Context, r *read, req *api.Request) er
 // a subject created between the two reads would appear as {}, which it never was.
 func (s *Service) fetchWithoutFields(ctx context.Context, r *read, req *api.Request) error {
 	b := r.second
-	b.ids = b.ids[:0]
+	b.ids = emptyIDs(b.ids, len(r.ids)-r.found)
 	b.asked = b.asked[:0]
 	for i, id := range r.ids {
 		if r.states[i] == absent {
@@ -471,7 +471,7 @@ func (s *Service) readAliasTargets(ctx context.Context, r *read, req *api.Reques
 		return nil
 	}
 	b := r.aliasTargets
-	b.ids = grow(b.ids, len(r.alias.at))
+	b.ids = emptyIDs(b.ids, len(r.alias.at))[:len(r.alias.at)]
 	var err error
 	securemem.Do(func() {
 		for j := range b.ids {
@@ -509,13 +509,12 @@ func (s *Service) auditRead(ctx context.Context, r *read, asked int) error {
 	if r.found == len(r.ids) {
 		return s.gate.Record(ctx, &r.entry, r.ids, aliasTargets)
 	}
-	r.shown = r.shown[:0]
+	r.shown = emptyIDs(r.shown, len(r.ids))
 	for i, id := range r.ids {
 		if r.states[i] != absent && r.states[i] != unreachable {
 			r.shown = append(r.shown, id)
 		}
 	}
-	defer clear(r.shown)
 	return s.gate.Record(ctx, &r.entry, r.shown, aliasTargets)
 }
 

@@ -46,6 +46,7 @@ type read struct {
 	single   [1]cloakroom.Pseudonym
 	domain   cloakroom.Domain      // domain of the id of a single read, or of the scope
 	shown    []cloakroom.Pseudonym // the people in the reply, for the audit entry
+	hits     []cloakroom.Pseudonym // the memory for the page of a search
 
 	lapsed bool // a value that was fetched has expired
 
@@ -102,9 +103,10 @@ func (p *reads) put(r *read) {
 		b.fields = nil
 		b.openers = nil
 		b.slowKeys = nil
-		clear(b.ids)
-		b.ids = b.ids[:0]
+		b.ids = emptyIDs(b.ids, 0)
 	}
+	r.shown = emptyIDs(r.shown, 0)
+	r.hits = emptyIDs(r.hits, 0)
 	clear(r.single[:])
 	clear(r.slowKeys)
 	r.slowKeys = r.slowKeys[:0]
@@ -271,4 +273,11 @@ func grow[T any](s []T, n int) []T {
 		return make([]T, n)
 	}
 	return s[:n]
+}
+
+// emptyIDs wipes a list of pseudonyms, and returns it empty, with room for n. If append had to move a list, its old
+// copy would not be wiped.
+func emptyIDs(list []cloakroom.Pseudonym, n int) []cloakroom.Pseudonym {
+	clear(list)
+	return slices.Grow(list[:0], n)
 }

@@ -25,7 +25,6 @@ const pageTimeout = 2500 * time.Millisecond
 func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, subjects *api.ResolveReply) (api.Found, error) {
 	r := s.reads.get()
 	defer s.reads.put(r)
-	defer func() { clear(r.shown) }()
 	r.scope = readScope{field: q.Field, also: slices.Concat(q.Also, q.OrderBy), domain: q.Domain}
 	if q.Hidden {
 		r.scope.name, r.scope.hidden = "search-hidden", true
@@ -53,6 +52,7 @@ func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, s
 	if len(q.Fields) > 0 && len(found.IDs) > 0 {
 		securemem.Do(func() { err = r.decryptPage(r.ids, subjects) })
 	}
+	found.IDs = slices.Clone(found.IDs) // r.hits is wiped when the search returns
 	return found, err
 }
 
@@ -91,6 +91,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	if err := checkSlowCount(r.fields, q.Limit); err != nil {
 		return api.Found{}, err
 	}
+	r.hits = emptyIDs(r.hits, q.Limit)[:q.Limit]
 	x := pageSearch{
 		Scan:    s.searcher.NewScan(query, f.SearchField(q.Contains), [][]byte{text}, store.Consistency{Level: req.Level, Waits: r.waits}),
 		s:       s,
@@ -99,7 +100,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 		read:    s.reads.get(),
 		domains: r.searchedDomains(),
 		entry:   &r.entry,
-		ids:     make([]cloakroom.Pseudonym, 0, q.Limit),
+		ids:     r.hits[:0],
 		at:      make([]store.Position, 0, q.Limit),
 	}
 	defer s.reads.put(x.read)
@@ -262,7 +263,7 @@ func (x *pageSearch) inDomain(ctx context.Context, names []store.Position) {
 // readValues fetches the requested fields into r, and removes from found the people who have gone since they
 // were verified. It reports whether a shard failed.
 func (s *Service) readValues(ctx context.Context, r *read, req *api.Request, q *api.Search, found *api.Found) (failed bool, err error) {
-	r.shown = append(r.shown[:0], found.IDs...)
+	r.shown = append(emptyIDs(r.shown, len(found.IDs)), found.IDs...)
 	fetch := func() error {
 		for at := len(r.fields) - 1; at >= 0; at-- { // leave out the fields that were only searched or sorted by
 			if !slices.ContainsFunc(q.Fields, func(name []byte) bool { return string(name) == r.fields[at].Name }) {

@@ -34,6 +34,7 @@ type Batch struct {
 // command that expects its version is refused if a field has changed since.
 func (k *Batch) Read(ctx context.Context, s *Store, shard cloakroom.ShardID, consistency cloakroom.Level, subjects []cloakroom.Token) (err error) {
 	ids, column := make([]cloakroom.Pseudonym, len(subjects)), make([]cloakroom.Token, len(subjects))
+	defer clear(ids)
 	k.Tokens = slices.Grow(k.Tokens[:0], k.Row(len(subjects)))[:k.Row(len(subjects))]
 	for i, token := range subjects {
 		k.Tokens[k.Row(i)] = token

@@ -61,6 +61,9 @@ func (wr *Writer) Claim(ctx context.Context, c *access.Caller,
 		pending = slices.DeleteFunc(pending, func(p *claimant) bool { return p.list != &done.Unavailable })
 	}
 	for _, p := range people {
+		if *p.list == nil {
+			*p.list = make([]cloakroom.Pseudonym, 0, len(ids)) // growing would leave copies that nothing wipes
+		}
 		*p.list = append(*p.list, p.id)
 	}
 	return done, nil
