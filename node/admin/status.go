@@ -14,6 +14,8 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/wait"
+	"cloakroom/node/folder"
 	"cloakroom/node/stage"
 )
 
@@ -24,6 +26,10 @@ type Monitor struct {
 	catchUp catchUp
 	history history
 	start   startWatch
+
+	// What a status reads from a disk, which may hang.
+	exposed   wait.Latest[[]folder.Exposure]
+	auditFrom wait.Latest[time.Time]
 }
 
 // NewMonitor returns a Monitor.
@@ -193,7 +199,8 @@ func (m *Monitor) status() status {
 		BackupStatus: backupStatus(view),
 		SearchStatus: m.cfg.Service().subjects.SearchStatus(),
 	}
-	s.OldestBackup, s.AuditFrom = m.cfg.Backups().OldestUsable(), m.cfg.Audit.CompleteFrom()
+	s.OldestBackup = m.cfg.Backups().OldestUsable()
+	s.AuditFrom = m.auditFrom.Get(m.cfg.Audit.CompleteFrom)
 	if at := time.UnixMilli(view.Lineage.At).UTC(); view.Lineage.Serial > 0 && at.After(s.AuditFrom) {
 		s.AuditFrom = at
 	}

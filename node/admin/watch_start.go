@@ -74,7 +74,7 @@ func (m *Monitor) WatchStart(ctx context.Context) {
 		if !frozen.Stop() {
 			return
 		}
-		seen.peers = m.contacts(ctx) // after the disk, because it may wait for a write of node.json
+		seen.peers = m.contacts(ctx)
 		if ctx.Err() == nil {
 			m.noteStall(seen, begun)
 		}

@@ -177,7 +177,7 @@ func (m *Monitor) fileWarnings() (list []cluster.Warning) {
 		list = append(list, cluster.Warning{Kind: sysapi.WarnShareFiles, Text: m.cfg.Name + " was started with share files or commands of other shares than the current ones",
 			Action: "give it the current shares, and restart it"})
 	}
-	for _, e := range m.cfg.Exposed() {
+	for _, e := range m.exposed.Get(m.cfg.Exposed) {
 		list = append(list, cluster.Warning{Kind: sysapi.WarnPermissions, Text: "on " + m.cfg.Name + ", " + e.Text, Action: e.Action})
 	}
 	return list
