@@ -16,6 +16,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"cloakroom/cluster/disk"
 )
@@ -64,8 +65,8 @@ type Folder struct {
 	seen   sync.Map    // the names of the files that Check has found
 
 	mu     sync.Mutex // held while node.json is replaced
-	node   Node
 	closed bool
+	node   atomic.Pointer[Node] // stored under mu, so that readers do not wait for the disk
 }
 
 // Create creates dir if necessary, locks it and writes node.json. It returns [ErrExists] if the folder
@@ -104,10 +105,12 @@ func Open(fsys disk.FS, dir string) (*Folder, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open folder %s: %w", dir, err)
 	}
+	node := new(Node)
 	data, err := f.read(nodeFile)
 	if err == nil {
-		err = f.node.decode(data)
+		err = node.decode(data)
 	}
+	f.node.Store(node)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open folder %s: %s: %w", dir, nodeFile, err), f.Close())
 	}
@@ -144,20 +147,16 @@ func (f *Folder) Close() error {
 func (f *Folder) Dir() string { return f.dir }
 
 // Node returns the content of node.json. The caller must not modify its slices.
-func (f *Folder) Node() Node {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.node
-}
+func (f *Folder) Node() Node { return *f.node.Load() }
 
 // Update changes node.json and returns once the change is on disk. After an error [Folder.Node] returns the
 // old content, although the new one may appear after a crash.
 func (f *Folder) Update(change func(*Node)) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	next := f.node
+	next := f.Node()
 	change(&next)
-	next.Format = f.node.Format
+	next.Format = f.Node().Format
 	if err := next.check(); err != nil {
 		return fmt.Errorf("change %s: %w", nodeFile, err)
 	}
@@ -169,9 +168,9 @@ func (f *Folder) Update(change func(*Node)) error {
 func (f *Folder) RaiseLevel(level uint32) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	next := f.node
+	next := f.Node()
 	next.Format = Format + int(level)
-	if next.Format <= f.node.Format {
+	if next.Format <= f.Node().Format {
 		return nil
 	}
 	if err := next.check(); err != nil {
@@ -189,7 +188,7 @@ func (f *Folder) save(node Node) error {
 	if err := f.write(nodeFile, data); err != nil {
 		return err
 	}
-	f.node = node
+	f.node.Store(&node)
 	return nil
 }
 
