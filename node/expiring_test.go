@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/cluster/disk"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node"
 )
 
 func TestEveryNodeCountsTheValuesThatExpireSoon(t *testing.T) {
@@ -29,5 +31,27 @@ func TestEveryNodeCountsTheValuesThatExpireSoon(t *testing.T) {
 				t.Errorf("%s: the metrics lack the count", name)
 			}
 		}
+	})
+}
+
+// A count that had waited for another node used to keep the next one back 500 times as long.
+func TestACountThatWaitedDoesNotDelayTheNext(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		machine := &slowMachine{FS: disk.OS()}
+		s := newCluster(t, options{nodes: 3, config: func(cfg *node.Config) { cfg.FS = machine }})
+		count := func() (values int) {
+			for _, f := range s.node.Operators().Monitor.Sample().Expiring {
+				values += f
+			}
+			return values
+		}
+		<-time.After(time.Until(time.Now().Truncate(5 * time.Second).Add(6800 * time.Millisecond)))
+		machine.stutters.Store(true) // for the 400 ms that remain of a stutter
+		count()
+		<-time.After(time.Second)
+		machine.stutters.Store(false)
+
+		s.deposit(`{"ttl":"48h",` + withName("Ada")[1:])
+		await(t, "the new value is counted", func() bool { return count() == 1 })
 	})
 }

@@ -46,11 +46,7 @@ type Pacer struct {
 
 	resumed time.Time     // when the work began, or last had the chance to pause
 	late    time.Duration // by how much the last pause was too long
-	paused  time.Duration // the sum of all pauses
 }
-
-// Paused returns for how long the work has paused so far.
-func (p *Pacer) Paused() time.Duration { return p.paused }
 
 // Yield pauses if reads are active and the work has run long enough. Call it every 100 to 500 µs, without holding a
 // lock that a read needs.
@@ -66,7 +62,6 @@ func (p *Pacer) Yield() {
 	if pause := min(2*ran, maxPause); !first && p.Reads.Active() {
 		time.Sleep(pause)
 		p.resumed = time.Now()
-		p.paused += p.resumed.Sub(now)
 		p.late = min(p.resumed.Sub(now)-pause, time.Millisecond) // an idle runtime sleeps in whole milliseconds
 	}
 }

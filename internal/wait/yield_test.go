@@ -43,19 +43,3 @@ func TestWorkPausesOnlyWhileReadsAreActive(t *testing.T) {
 		})
 	}
 }
-
-func TestPausedIsTheTimeInWhichNoWorkWasDone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		pacer := wait.Pacer{Reads: new(wait.Reads)}
-		began := time.Now()
-		for range 3 {
-			<-time.After(time.Second)
-			pacer.Reads.Note(time.Now())
-			pacer.Yield()
-		}
-		want := time.Since(began) - 3*time.Second
-		if got := pacer.Paused(); got != want || got == 0 {
-			t.Errorf("got %v, want %v and more than 0", got, want)
-		}
-	})
-}

@@ -16,17 +16,20 @@ import (
 const (
 	notice     = 30 * 24 * 3600 // how far a count looks ahead, in seconds
 	countEvery = 6 * time.Hour  // time between counts if nobody asks for one
-	// After a count, the counter pauses countPause times as long as the count took, and at most an hour.
-	// The time for which it has yielded to reads does not count, or a busy node's warnings would last longer.
-	countPause = 500
+	// After a count, the counter pauses that long for each subject, and at most an hour. The duration of the count
+	// would be a bad measure, because it may have waited for a shard.
+	pausePerSubject = time.Millisecond
 )
 
 // Counter counts the values that expire soon and the people who wait for a claim, in all shards. It reads only the headers of records.
 type Counter struct {
 	Config
 	asked chan struct{}
-	pacer wait.Pacer // only Run uses it
 	last  atomic.Pointer[sysapi.Expiring]
+
+	// Only Run uses these.
+	pacer    wait.Pacer
+	subjects int // in the latest count
 }
 
 // NewCounter returns a Counter. It counts only while [Counter.Run] is running.
@@ -56,12 +59,10 @@ func (c *Counter) Run(ctx context.Context) {
 		case <-c.asked:
 		case <-time.After(countEvery):
 		}
-		began := c.Uptime()
 		pause := time.Minute
 		if result, err := c.count(ctx); err == nil { // an error means that a shard does not answer, which the status shows
 			c.last.Store(result)
-			worked := c.Uptime() - began - c.pacer.Paused()
-			pause = min(countPause*worked, time.Hour)
+			pause = min(time.Duration(c.subjects)*pausePerSubject, time.Hour)
 		}
 		_ = wait.For(ctx, pause) // the loop checks ctx
 	}
@@ -70,6 +71,7 @@ func (c *Counter) Run(ctx context.Context) {
 func (c *Counter) count(ctx context.Context) (*sysapi.Expiring, error) {
 	k, counted := store.Batch{Rules: c.Access.Rules()}, c.Cluster.Now().UTC().Truncate(time.Second)
 	c.pacer = wait.Pacer{Reads: c.Reads}
+	c.subjects = 0
 	fields := make([]sysapi.ExpiringField, len(k.Rules.ByNumber))
 	people := &signUps{days: map[cloakroom.Domain]*[signUpDays]signUpDay{}}
 	for _, shard := range k.Rules.View.Shards {
@@ -94,6 +96,7 @@ func (c *Counter) countSome(ctx context.Context, k *store.Batch, shard cloakroom
 	if err != nil || len(tokens) == 0 {
 		return last, err
 	}
+	c.subjects += len(tokens)
 	for some := range slices.Chunk(tokens, store.BatchSize) {
 		c.pacer.Yield()
 		if err := k.Read(ctx, c.Store, shard, cloakroom.Lease, some); err != nil {

@@ -139,10 +139,16 @@ func (d *DuplicateCounter) count(ctx context.Context, rules *access.Rules) {
 			result.fields = append(result.fields, sysapi.Duplicates{Field: f.Name, Counted: true, Values: len(sharers), People: countPeople(sharers)})
 		}
 	}
-	// The console asks every second, so pause after a slow count: counting takes at most a tenth of the time.
 	now := d.manager.Uptime()
-	if took := now - began; took > countWait/2 {
-		result.ends = now + 9*took
-	}
+	result.ends = now + pauseAfterCount(now-began)
 	d.last.Store(result)
+}
+
+// pauseAfterCount returns the time until the next count, because the console asks every second. It has a cap, because
+// a count may have been slow only for a fault.
+func pauseAfterCount(took time.Duration) time.Duration {
+	if took <= countWait/2 {
+		return 0
+	}
+	return min(9*took, time.Minute)
 }
