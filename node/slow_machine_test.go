@@ -15,6 +15,7 @@ type slowMachine struct {
 	disk.FS
 	fsync    atomic.Int64 // a time.Duration
 	stutters atomic.Bool
+	deaf     atomic.Bool // what arrives is discarded
 }
 
 type slowMachineFile struct {
@@ -74,6 +75,9 @@ func (l stutteringListener) Accept() (net.Conn, error) {
 // Read holds back what arrives in the first 2.2 s of every 5 s, while the machine stutters.
 func (c stutteringConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	for err == nil && c.machine.deaf.Load() {
+		n, err = c.Conn.Read(p)
+	}
 	if err == nil && c.machine.stutters.Load() {
 		<-time.After(time.Until(time.Now().Truncate(5 * time.Second).Add(2200 * time.Millisecond)))
 	}
