@@ -9,7 +9,6 @@ import (
 	"os"
 	"time"
 
-	"cloakroom"
 	"cloakroom/bench/load"
 	"cloakroom/client"
 	"cloakroom/internal/sysapi"
@@ -20,15 +19,17 @@ import (
 type Busy struct {
 	Work     string  `json:"work"`
 	PageRate float64 `json:"pages_per_second"`
-	Seconds  Spread  `json:"seconds"` // for doing the work once
+	Seconds  Spread  `json:"seconds"`                 // for doing the work once
+	Alone    *Spread `json:"seconds_alone,omitempty"` // the same without pages
 	P99      Spread  `json:"p99_ms"`
 	QuietP99 Spread  `json:"quiet_p99_ms"`
 }
 
 // work is something that a node does beside its reads.
 type work struct {
-	name string
-	do   func() error
+	name      string
+	do        func() error
+	timeAlone bool // also measure how long it takes without pages
 }
 
 // busy sends pages at a quarter of the rate that a node can take, in turns with and without other work.
@@ -63,34 +64,25 @@ func (r *run) busy(ctx context.Context) error {
 func (r *run) prepareWork(ctx context.Context, n *node) ([]work, error) {
 	admin, adminErr := n.client(ctx, "admin", "--action", "schema-read,schema-write")
 	searcher, searcherErr := n.client(ctx, "searcher", "--action", "search", "--purpose", "display", "--field", "display_name", "--budget", maxBudget)
-	nightly, nightlyErr := n.client(ctx, "nightly", "--action", "resolve", "--purpose", "display", "--all-fields", "--budget", maxBudget)
-	callers := 6 * r.Connections
-	var ids []cloakroom.Pseudonym
-	for i := range min(1000, budgetPeople(r.People)) {
-		ids = append(ids, r.population.ID(uint64(i)))
-	}
+	nightly, nightlyErr := n.cluster.createReader(ctx, "nightly", "--budget", maxBudget)
 	file, rows := n.cluster.path("people.csv"), r.FewerPeople/5
 	if err := errors.Join(adminErr, searcherErr, nightlyErr, writeCSV(file, r.population, "key", importKey, importColumns, rows)); err != nil {
 		return nil, err
 	}
 	_, err := r.buildIndex(ctx, n, admin, "display_name", func(f *client.SchemaField) { f.Search = "partial" })
 	return []work{
-		{"`keys rotate`", func() error { return r.rotate(ctx, n) }},
-		{"`backup save`", func() error {
+		{name: "`keys rotate`", do: func() error { return r.rotate(ctx, n) }},
+		{name: "`backup save`", do: func() error {
 			_, err := n.saveBackup(ctx)
 			return err
 		}},
-		{"the first 100 of everybody by name", func() error {
+		{name: "the first 100 of everybody by name", do: func() error {
 			_, err := searcher.Search(ctx, client.Search{Field: "display_name", Order: client.Ascending, Limit: sortedHits})
 			return err
 		}},
-		{fmt.Sprintf("%d resolves of %s ids at once, by another principal", callers, thousands(len(ids))), func() error {
-			return together(callers, func(int) error {
-				_, err := nightly.Resolve(ctx, ids, client.Query{Fields: []string{"display_name"}})
-				return err
-			})
-		}},
-		{"`import` of " + thousands(rows) + " people", func() error {
+		r.bulkResolves(ctx, n, nightly, 1000),
+		r.bulkResolves(ctx, n, nightly, 400),
+		{name: "`import` of " + thousands(rows) + " people", do: func() error {
 			dir, err := os.MkdirTemp(n.cluster.dir, "") // the same map would continue the last import
 			if err == nil {
 				_, err = n.importFile(ctx, file, rows, "--key", "key", "--out", dir+"/map.csv")
@@ -132,16 +124,31 @@ func (r *run) compareBusy(ctx context.Context, t *target, plan *load.Plan, rate 
 		p99[i] = append(p99[i], l.P99)
 		r.logf("%s at %.0f/s: p50 %.2f ms, p99 %.2f ms, max %.2f ms", []string{"quiet", w.name}[i], rate, l.P50, l.P99, l.Max)
 	}
-	r.part.Busy = append(r.part.Busy, Busy{w.name, rate, *spreadOf(seconds), *spreadOf(p99[1]), *spreadOf(p99[0])})
+	row := Busy{Work: w.name, PageRate: rate, Seconds: *spreadOf(seconds), P99: *spreadOf(p99[1]), QuietP99: *spreadOf(p99[0])}
+	if w.timeAlone {
+		seconds = nil
+		for range r.Repeats {
+			if err := repeat(); err != nil {
+				return err
+			}
+		}
+		row.Alone = spreadOf(seconds)
+	}
+	r.part.Busy = append(r.part.Busy, row)
 	return nil
 }
 
 func (p *Part) busyTable(b *bytes.Buffer) {
 	if len(p.Busy) > 0 {
-		head(b, "p99 of a page in ms; lower is better", "pages/s", "during the work", "quiet", "ratio", "seconds for the work")
+		head(b, "p99 of a page in ms; lower is better", "pages/s", "during the work", "quiet", "ratio", "seconds for the work", "without pages")
 	}
 	for _, v := range p.Busy {
-		line(b, v.Work, thousands(v.PageRate), v.P99.String(), v.QuietP99.String(), ratio(v.P99.Median, v.QuietP99.Median), figure(v.Seconds.Median))
+		alone := "–"
+		if v.Alone != nil {
+			alone = figure(v.Alone.Median)
+		}
+		line(b, v.Work, thousands(v.PageRate), v.P99.String(), v.QuietP99.String(), ratio(v.P99.Median, v.QuietP99.Median),
+			figure(v.Seconds.Median), alone)
 	}
 }
 

@@ -65,8 +65,8 @@ func (r *run) erasures(ctx context.Context) error {
 		return err
 	}
 	for _, step := range []work{
-		{"with " + thousands(3*left.size) + " people", func() error { return n.importPeople(ctx, importColumns, 3*left.size) }},
-		{"after erasing two thirds of them", func() error {
+		{name: "with " + thousands(3*left.size) + " people", do: func() error { return n.importPeople(ctx, importColumns, 3*left.size) }},
+		{name: "after erasing two thirds of them", do: func() error {
 			return together(erasers, func(caller int) (err error) {
 				for i := caller; i < 3*left.size && err == nil; i += erasers {
 					if i%3 != 0 {
@@ -76,7 +76,7 @@ func (r *run) erasures(ctx context.Context) error {
 				return err
 			})
 		}},
-		{"after a restart", func() error { n.server.Kill(); return n.start(ctx, "", "--share-file", c.path("init/share-1")) }},
+		{name: "after a restart", do: func() error { n.server.Kill(); return n.start(ctx, "", "--share-file", c.path("init/share-1")) }},
 	} {
 		if err := step.do(); err != nil {
 			return err

@@ -20,6 +20,11 @@ import (
 // slowScenarios are tested by `make integration`.
 var slowScenarios = []string{"busy", "three", "log"}
 
+func TestMain(m *testing.M) {
+	ServeAsChild()
+	m.Run()
+}
+
 // smallConfig returns a configuration small enough for a test.
 func smallConfig(t *testing.T) Config {
 	program, err := server.BuildProgram(t.TempDir(), "")
@@ -81,7 +86,7 @@ func TestIntegrationBackupsAndKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if v := report.part("busy").Busy; len(v) != 5 || slices.ContainsFunc(v, func(b Busy) bool { return b.P99.Min <= 0 || b.QuietP99.Min <= 0 || b.Seconds.Min <= 0 }) {
+	if v := report.part("busy").Busy; len(v) != 6 || slices.ContainsFunc(v, func(b Busy) bool { return b.P99.Min <= 0 || b.QuietP99.Min <= 0 || b.Seconds.Min <= 0 }) {
 		t.Errorf("busy %+v", v)
 	}
 	checkFigures(t, *report.part("three"))

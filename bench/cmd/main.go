@@ -20,6 +20,7 @@ import (
 )
 
 func main() {
+	bench.ServeAsChild()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, os.Args[1:]); err != nil {
