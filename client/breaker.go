@@ -18,7 +18,7 @@ type admission int
 const (
 	sendAsUsual admission = iota
 	sendAsTrial           // ask each node once
-	sendBriefly           // the same, within briefTime, and stop at a partial refusal
+	sendBriefly           // the same, within briefTime, and stop at a 503
 	sendNothing
 )
 

@@ -64,6 +64,12 @@ func isAnswer(err error) bool {
 	return err == nil
 }
 
+// isRefusal reports whether err is a 503.
+func isRefusal(err error) bool {
+	p, ok := errors.AsType[*Problem](err)
+	return ok && p.Status == http.StatusServiceUnavailable
+}
+
 // isPartialRefusal reports whether a node has sent a 503 that may concern only one shard, budget or actor.
 func isPartialRefusal(err error) bool {
 	p, ok := errors.AsType[*Problem](err)

@@ -106,7 +106,7 @@ class Cluster {
         }
         waited ||= performance.now() - outcome.begun >= SLOW_ATTEMPT;
         refusedInPart ||= PARTIAL_REFUSALS.includes(failure.code);
-        if (brief && refusedInPart) {
+        if (brief && failure.status === 503) {
           addresses.preferred = outcome.node; // the others may hang
           throw failure;
         }

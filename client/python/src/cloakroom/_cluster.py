@@ -131,7 +131,7 @@ class Cluster:
                         self.breaker.answered()
                     raise failure
                 refused_in_part |= failure.code in _PARTIAL_REFUSALS
-                if plan.brief and refused_in_part:
+                if plan.brief and failure.status == 503:
                     self._addresses.preferred = node  # the others may hang
                     raise failure
                 self._addresses.avoid(node)
