@@ -37,13 +37,18 @@ type coreWaiter struct {
 // newCores returns the turns for a processor with that many cores.
 func newCores(count int) *cores { return &cores{count: count, base: time.Now()} }
 
-// note records a request of p. It writes nothing while p is the only caller.
-func (c *cores) note(p *principal) {
+// note records that a request of p has arrived. While p is the only caller, it writes at most once a millisecond,
+// because each store takes the cache line away from the other cores.
+func (c *cores) note(p *principal, arrived time.Time) {
+	until := int64(arrived.Sub(c.base) + presenceTime)
+	if until-p.presentUntil.Load() > int64(time.Millisecond) {
+		p.presentUntil.Store(until)
+	}
 	if c.latest.Load() == p {
 		return
 	}
-	if c.latest.Swap(p) != nil {
-		c.sharedUntil.Store(int64(time.Since(c.base) + presenceTime))
+	if other := c.latest.Swap(p); other != nil {
+		c.sharedUntil.Store(other.presentUntil.Load())
 	}
 }
 

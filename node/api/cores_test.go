@@ -46,10 +46,7 @@ func (c *coreTest) read(name string, length int, work func(*coreTurn)) {
 }
 
 // visit lets another principal read one page.
-func (c *coreTest) visit() {
-	c.note(new(principal))
-	c.note(new(principal))
-}
+func (c *coreTest) visit() { c.note(new(principal), time.Now()) }
 
 func workFor(d time.Duration) func(*coreTurn) { return func(*coreTurn) { <-time.After(d) } }
 
@@ -68,10 +65,7 @@ func TestWhichReadsWaitForACore(t *testing.T) {
 		"a flood beside a site": {pageBodyBytes, 90, 0, 32 + 4},
 	} {
 		withCores(t, func(t *testing.T, q *coreTest) {
-			q.read("job", 1, workFor(0))
-			<-q.started
-			q.note(new(principal))
-			q.note(q.principals["job"])
+			q.visit()
 			<-time.After(c.visitAgo)
 			for range c.reads {
 				q.read("job", c.length, workFor(time.Millisecond))

@@ -41,7 +41,7 @@ func (t *coreTurn) begin(owner *principal, arrived time.Time) {
 	t.owner = owner
 	t.arrived = arrived
 	owner.inFlight.Add(1)
-	t.cores.note(owner)
+	t.cores.note(owner, arrived)
 }
 
 // takeFor waits for a turn, if a read with a body of that length needs one.

@@ -53,8 +53,9 @@ type principal struct {
 	// Bytes of guarded memory with which requests without a turn wait for their clients.
 	uploading, sending atomic.Int64
 
-	inFlight atomic.Int64 // requests that read or write people
-	lastCore uint64       // cores.clock at its last turn for a core; guarded by cores.mu
+	inFlight     atomic.Int64 // requests that read or write people
+	presentUntil atomic.Int64 // nanoseconds since cores.base
+	lastCore     uint64       // cores.clock at its last turn for a core; guarded by cores.mu
 
 	// Guarded by Turns.mu.
 	requests int // large requests, running or waiting
