@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -99,13 +98,16 @@ func TestANodeWithAFrozenDiskDoesNotAskItForItsFreeSpace(t *testing.T) {
 			state, _ := n.serves().net.Monitor.State(context.Background(), n.name)
 			return state.FreeDisk
 		}
+		before := freeDisk()
 		resume := w.pauseDisks(0, n)
-		if !w.until(10*time.Second, func() bool { return freeDisk() == math.MaxUint64 }) {
-			w.truth.violated("the node has asked its frozen disk")
+		<-time.After(7 * time.Second)
+		n.disk.fs.SetFree(before / 2)
+		if got := freeDisk(); got != before {
+			w.truth.violated("got %d free bytes, want the %d from before the pause", got, before)
 		}
 		resume()
-		if !w.until(2*time.Second, func() bool { return freeDisk() != math.MaxUint64 }) {
-			w.truth.violated("the free space is still unknown")
+		if !w.until(2*time.Second, func() bool { return freeDisk() == before/2 }) {
+			w.truth.violated("the free space is out of date after the pause")
 		}
 		return func() {}
 	}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cloakroom/cluster/internal/local"
@@ -18,6 +19,8 @@ var ErrDiskFrozen = errors.New("it has finished no write for five seconds")
 
 // diskState is the result of the checks of this node's disk.
 type diskState struct {
+	free atomic.Uint64 // bytes at the last check
+
 	mu       sync.Mutex
 	fault    error // of the last check that has ended
 	checking bool
@@ -62,6 +65,7 @@ func (gs *Table) CheckDisk(check func() error) {
 	d.begun = gs.local.Ticks()
 	d.mu.Unlock()
 
+	d.free.Store(gs.measureFreeDisk())
 	err := check()
 
 	d.mu.Lock()
@@ -81,11 +85,18 @@ func (gs *Table) DiskFault() error {
 	return d.fault
 }
 
-// FreeDisk returns the free bytes in this node's folder, or math.MaxUint64 if that is unknown. It does not ask a frozen disk,
-// because each caller would wait for as long as that hangs.
+// FreeDisk returns the free bytes in this node's folder, or math.MaxUint64 if that is unknown. For a frozen disk it returns
+// the figure of the last check, because each caller would wait for as long as the disk hangs.
 func (gs *Table) FreeDisk() uint64 {
+	if errors.Is(gs.DiskFault(), ErrDiskFrozen) {
+		return gs.disk.free.Load()
+	}
+	return gs.measureFreeDisk()
+}
+
+func (gs *Table) measureFreeDisk() uint64 {
 	disk := gs.local.Config.Disk
-	if disk == nil || errors.Is(gs.DiskFault(), ErrDiskFrozen) {
+	if disk == nil {
 		return math.MaxUint64
 	}
 	free, err := disk.FS.Free(disk.Dir)
