@@ -8,7 +8,6 @@ import (
 const (
 	openAfter         = 3 * time.Second // longer than an election
 	trialEvery        = 5 * time.Second
-	forgetHangAfter   = 10 * time.Second
 	forgetOutageAfter = 30 * time.Second
 )
 
@@ -18,7 +17,7 @@ type admission int
 const (
 	sendAsUsual admission = iota
 	sendAsTrial           // ask each node once
-	sendBriefly           // the same, within briefTime, and stop at a 503
+	sendBriefly           // the same, within briefTime, and stop at a partial refusal
 	sendNothing
 )
 
@@ -33,7 +32,7 @@ type breaker struct {
 // failures describes the reads that have failed since the last answer. The zero value means that none has.
 type failures struct {
 	since      time.Time
-	updated    time.Time // by the last failure or trial
+	updated    time.Time // when a read last began or failed
 	open       bool
 	hang       bool          // the last read waited in vain
 	limit      time.Duration // the most time that one of the reads had
@@ -53,7 +52,6 @@ func (b *breaker) admit(now time.Time, limit time.Duration, hasFallback bool) ad
 	case now.Sub(f.trial) >= trialEvery, exceeds(limit, f.trialLimit):
 		f.trial = now
 		f.trialLimit = limit
-		f.updated = now
 		return sendAsTrial
 	case f.hang:
 		return sendNothing
@@ -64,13 +62,15 @@ func (b *breaker) admit(now time.Time, limit time.Duration, hasFallback bool) ad
 // exceeds reports whether limit is clearly more than other. Callers with the same timeout differ a little.
 func exceeds(limit, other time.Duration) bool { return limit-limit/11 > other }
 
+// forget drops what is too old for a read that begins now.
 func (f *failures) forget(now time.Time) {
 	if f.updated.IsZero() {
 		return
 	}
 	wallAge := now.Round(0).Sub(f.updated) // the monotonic clock stops while a machine is suspended
 	age := max(now.Sub(f.updated), wallAge)
-	if age > forgetHangAfter {
+	f.updated = now
+	if age > trialEvery {
 		f.hang = false
 	}
 	if age > forgetOutageAfter {

@@ -116,7 +116,7 @@ type call struct {
 
 	slowWait time.Duration   // set by sendRead: how long to wait for a slow node before asking another
 	oneRound bool            // set by sendRead: no node is asked twice
-	brief    bool            // set by sendRead: a 503 is final
+	brief    bool            // set by sendRead: a partial refusal is final
 	failed   *failedAttempts // set by sendRead, unless the read tells the breaker nothing
 }
 

@@ -116,7 +116,7 @@ func (h *hedged) settle(ctx context.Context, o outcome) (done bool) {
 		}
 		return true
 	}
-	if h.call.brief && isRefusal(o.err) {
+	if h.call.brief && isPartialRefusal(o.err) {
 		c.current.Store(o.from) // the other nodes may hang
 		return true
 	}

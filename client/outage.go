@@ -64,16 +64,11 @@ func isAnswer(err error) bool {
 	return err == nil
 }
 
-// isRefusal reports whether err is a 503.
-func isRefusal(err error) bool {
-	p, ok := errors.AsType[*Problem](err)
-	return ok && p.Status == http.StatusServiceUnavailable
-}
-
-// isPartialRefusal reports whether a node has sent a 503 that may concern only one shard, budget or actor.
+// isPartialRefusal reports whether a node has sent a 503 that may concern only one shard, budget or actor, or
+// the one to which a node without a majority changes later.
 func isPartialRefusal(err error) bool {
 	p, ok := errors.AsType[*Problem](err)
-	return ok && slices.Contains([]string{"unavailable", "budget-unavailable", "overloaded"}, p.Name())
+	return ok && slices.Contains([]string{"unavailable", "budget-unavailable", "overloaded", "directory-stale"}, p.Name())
 }
 
 // failedAttempts collects how the attempts of one read have failed. They may run at the same time.

@@ -4,7 +4,6 @@ const { CloakroomError } = require("./errors.js");
 /** Longer than an election. */
 const OPEN_AFTER = 3000;
 const TRIAL_EVERY = 5000;
-const FORGET_HANG_AFTER = 10_000;
 const FORGET_OUTAGE_AFTER = 30_000;
 
 const notSent = () => new CloakroomError("unreachable", "no node has answered since a read timed out");
@@ -19,7 +18,7 @@ class Breaker {
   #hang = false;
   /** @type {number | undefined} The next trial is due TRIAL_EVERY after this. */
   #trial;
-  /** The last failure or trial. */
+  /** When a read last began or failed. */
   #updated = 0;
   /** The same by the wall clock, because the monotonic one stops while a machine is suspended. */
   #updatedWall = 0;
@@ -37,10 +36,7 @@ class Breaker {
     const decision = this.#decide();
     if (!hasLabels) return "usual";
     if (decision === "nothing") throw notSent();
-    if (decision === "trial") {
-      this.#trial = performance.now();
-      this.#update();
-    }
+    if (decision === "trial") this.#trial = performance.now();
     return decision;
   }
 
@@ -70,7 +66,8 @@ class Breaker {
   #decide() {
     const now = performance.now();
     const age = Math.max(now - this.#updated, Date.now() - this.#updatedWall);
-    if (age > FORGET_HANG_AFTER) this.#hang = false;
+    this.#update();
+    if (age > TRIAL_EVERY) this.#hang = false;
     if (age > FORGET_OUTAGE_AFTER) this.#forget();
     if (!this.#open) return "usual";
     if (now - (this.#trial ?? -Infinity) >= TRIAL_EVERY) return "trial";

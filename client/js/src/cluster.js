@@ -16,7 +16,7 @@ const FROZEN_AFTER = 1000;
 /** An attempt that fails in less time has not made its caller wait. */
 const SLOW_ATTEMPT = 1000;
 /** These may concern only one shard, budget or actor. */
-const PARTIAL_REFUSALS = ["unavailable", "budget-unavailable", "overloaded"];
+const PARTIAL_REFUSALS = ["unavailable", "budget-unavailable", "overloaded", "directory-stale"];
 const PAGE_IDS = 200;
 
 const closed = () => new CloakroomError("closed", "the client is closed");
@@ -106,7 +106,7 @@ class Cluster {
         }
         waited ||= performance.now() - outcome.begun >= SLOW_ATTEMPT;
         refusedInPart ||= PARTIAL_REFUSALS.includes(failure.code);
-        if (brief && failure.status === 503) {
+        if (brief && refusedInPart) {
           addresses.preferred = outcome.node; // the others may hang
           throw failure;
         }

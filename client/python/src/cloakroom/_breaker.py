@@ -10,7 +10,6 @@ from ._errors import CloakroomError
 
 _OPEN_AFTER = 3  # longer than an election
 _TRIAL_EVERY = 5
-_FORGET_HANG_AFTER = 10
 _FORGET_OUTAGE_AFTER = 30
 
 Admission = Literal["usual", "trial", "brief", "nothing"]
@@ -33,7 +32,7 @@ class Breaker:
         self._lock = threading.Lock()
         self._last_answer = -math.inf
         self._failures: _Failures | None = None
-        self._updated = 0.0  # by the last failure or trial
+        self._updated = 0.0  # when a read last began or failed
         self._updated_wall = 0.0  # the monotonic clock stops while a machine is suspended
 
     def peek(self) -> Admission:
@@ -49,7 +48,6 @@ class Breaker:
                 return "usual"
             if self._failures and decision == "trial":
                 self._failures.trial = time.monotonic()
-                self._update()
             return decision
 
     def answered(self) -> None:
@@ -78,7 +76,8 @@ class Breaker:
             return "usual"
         now = time.monotonic()
         age = max(now - self._updated, time.time() - self._updated_wall)
-        if age > _FORGET_HANG_AFTER:
+        self._update()
+        if age > _TRIAL_EVERY:
             failures.hang = False
         if age > _FORGET_OUTAGE_AFTER:
             self._failures = None

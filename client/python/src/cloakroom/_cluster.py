@@ -21,7 +21,8 @@ _CONNECT_TIMEOUT = 1.5  # at an address of a name while others are untried; TCP 
 _BRIEF_TIME = 1  # for the pages between two trials
 _SLOW_ATTEMPT = 1  # an attempt that fails in less time has not made its caller wait
 _FROZEN_AFTER = 1  # a process that notices a deadline so late was not running
-_PARTIAL_REFUSALS = "unavailable", "budget-unavailable", "overloaded"  # may concern only one shard, budget or actor
+# They may concern only one shard, budget or actor. A node without a majority later changes to the last.
+_PARTIAL_REFUSALS = "unavailable", "budget-unavailable", "overloaded", "directory-stale"
 _PAGE_IDS = 200
 
 
@@ -131,7 +132,7 @@ class Cluster:
                         self.breaker.answered()
                     raise failure
                 refused_in_part |= failure.code in _PARTIAL_REFUSALS
-                if plan.brief and failure.status == 503:
+                if plan.brief and refused_in_part:
                     self._addresses.preferred = node  # the others may hang
                     raise failure
                 self._addresses.avoid(node)
