@@ -4,7 +4,7 @@ package feature
 
 // The levels that code needs as numbers.
 const (
-	Newest        = 7 // the newest that this program supports; to open the next level, add one
+	Newest        = 8 // the newest that this program supports; to open the next level, add one
 	Recovered     = 1 // the lowest of a cluster after a recovery
 	FirstOfShards = 2 // the lowest that a shard stores
 )
@@ -78,3 +78,5 @@ func (l Level) TakeBack() bool        { return l >= 5 } // a takeover of a sourc
 func (l Level) HashedErasurePages() bool { return l >= 6 } // the pages of the list of scheduled erasures differ from domain to domain
 
 func (l Level) AuditChains() bool { return l >= 7 } // the directory says which audit entries must exist
+
+func (l Level) JoinLevels() bool { return l >= 8 } // a request to join must state the program's level
