@@ -14,9 +14,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/cmd/cloakroom/systemd"
-	"cloakroom/cmd/internal/failure"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/nodeexit"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
@@ -191,7 +191,7 @@ func (s *server) serve(ctx context.Context, hangup <-chan os.Signal, fingerprint
 		if s.node.Stage() == node.Removed {
 			err = errors.Join(err, s.noToken)
 		}
-		return &failure.StartError{Err: err, Removed: s.node.Stage() == node.Removed, Joining: s.node.Stage() == node.Joining}
+		return &nodeexit.Error{Err: err, Removed: s.node.Stage() == node.Removed, Joining: s.node.Stage() == node.Joining}
 	}
 	fingerprints.update()
 	s.log.Info("node ready", "node", s.file.Node.Name, "cluster_fingerprint", s.node.ClusterFingerprint())
@@ -207,7 +207,7 @@ func (s *server) serve(ctx context.Context, hangup <-chan os.Signal, fingerprint
 		return nil
 	case <-s.node.Gone():
 		why := s.node.WhyGone() // ErrConflict means that the removal was refused
-		return &failure.StartError{Err: why, Removed: !errors.Is(why, cloakroom.ErrConflict)}
+		return &nodeexit.Error{Err: why, Removed: !errors.Is(why, cloakroom.ErrConflict)}
 	}
 }
 

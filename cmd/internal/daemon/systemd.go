@@ -18,6 +18,7 @@ import (
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
 	"cloakroom/internal/wait"
+	"cloakroom/internal/nodeexit"
 	"cloakroom/node"
 )
 
@@ -129,7 +130,7 @@ func (s *server) notify(assignments ...string) {
 
 // isPermanent reports whether another start would fail in the same way.
 func isPermanent(err error) bool {
-	var start *failure.StartError
+	var start *nodeexit.Error
 	if errors.As(err, &start) {
 		return start.Removed || isPermanent(start.Err)
 	}

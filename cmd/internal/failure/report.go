@@ -18,10 +18,14 @@ import (
 	"cloakroom/cmd/cloakroom/importer"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/nodeexit"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/problem"
 	"cloakroom/node"
 )
+
+// NoNodeYet is the advice for a node that waits on an empty folder.
+const NoNodeYet = "this node's folder is in no cluster: run `cloakroom node join` here, or `cloakroom node init` for the first node of a new cluster"
 
 // Report prints an error and what to do about it, and returns the exit code.
 func Report(env *cli.Env, dialer *connect.Dialer, err error) int {
@@ -120,8 +124,8 @@ var hints = []struct {
 	{cloakroom.ErrValueTaken, "Nothing was stored. `cloakroom schema show` lists the unique fields, and `cloakroom search FIELD --equals -` finds who has a value."},
 	{cloakroom.ErrVersion, "Somebody changed the subject meanwhile: read it again."},
 	{node.ErrTaken, "If the other process is stopping, wait until it has exited. It first hands its shards to other leaders, which takes a few seconds."},
-	{node.ErrDamagedFile, damagedFileHint},
-	{node.ErrNone, "A node that ran here before has its folder elsewhere: see that its disk is mounted, and start it again. Only a node that is new begins without a folder: it joins a cluster with --join-token-file, or founds one with `cloakroom node init`."},
+	{node.ErrDamagedFile, nodeexit.DamagedFileHint},
+	{node.ErrNone, nodeexit.NoFolderHint},
 	{cloakroom.ErrNoNode, "`cloakroom nodes list` shows all nodes."},
 	{cloakroom.ErrNoPrincipal, "`cloakroom principals list` shows all principals, and `cloakroom principals requests` those that wait for approval."},
 	{cloakroom.ErrFingerprint, "Compare the fingerprint with the one in that node's own log. If they differ, somebody else may have used the join token: remove the node and make a new token."},
@@ -145,10 +149,10 @@ func Hint(dialer *connect.Dialer, err error, code int) string {
 	if errors.As(err, &file) {
 		return cmp.Or(file.Hint, "docs/reference/configuration.md describes every key; `cloakroom node check-config` checks a file and changes nothing.")
 	}
-	var start *StartError
+	var start *nodeexit.Error
 	if errors.As(err, &start) {
 		given, _ := cli.HintOf(err)
-		return cmp.Or(given, start.hint())
+		return cmp.Or(given, start.Hint())
 	}
 	if hint := dialer.Hint(err, code); hint != "" {
 		return hint

@@ -15,6 +15,7 @@ import (
 	"cloakroom/cmd/cloakroom/importer"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/nodeexit"
 	"cloakroom/node"
 )
 
@@ -68,7 +69,7 @@ func TestNoEscapesReachTheTerminal(t *testing.T) {
 // suggests a new token.
 func TestAUsedJoinTokenNamesTheDisk(t *testing.T) {
 	for _, why := range []error{cloakroom.ErrJoinToken, node.ErrNotJoined} {
-		hint := (&StartError{Err: fmt.Errorf("start node: %w", why), Joining: true}).hint()
+		hint := (&nodeexit.Error{Err: fmt.Errorf("start node: %w", why), Joining: true}).Hint()
 		disk, token := strings.Index(hint, "see that its disk is mounted"), strings.Index(hint, "join-token create")
 		if disk < 0 || token < disk {
 			t.Errorf("%v: %s", why, hint)

@@ -93,7 +93,7 @@ func (t *Tree) adviceIn(f *File) (found []advice) {
 			}
 		case *ast.FuncDecl:
 			name := n.Name.Name
-			if health && (name == "Obstacle" || strings.HasSuffix(name, "Advice")) || f.Path == "cmd/internal/failure/start.go" && name == "hint" {
+			if health && (name == "Obstacle" || strings.HasSuffix(name, "Advice")) || f.Package == "internal/nodeexit" && name == "Hint" {
 				for inner := range ast.Preorder(n) {
 					if ret, is := inner.(*ast.ReturnStmt); is && len(ret.Results) == 1 {
 						add(ret.Results[0])
