@@ -17,8 +17,8 @@ import (
 	"cloakroom/cmd/internal/failure"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
-	"cloakroom/internal/wait"
 	"cloakroom/internal/nodeexit"
+	"cloakroom/internal/wait"
 	"cloakroom/node"
 )
 
