@@ -30,7 +30,8 @@ type FS interface {
 	// Edit opens an existing file for reading and writing.
 	Edit(name string) (File, error)
 	ReadFile(name string) ([]byte, error)
-	// Rename renames from, and replaces to if that exists. Both must be in the same folder.
+	// Rename renames from, and replaces to if that exists. Both must be on the same file system.
+	// A rename between two folders is durable once both are synced.
 	Rename(from, to string) error
 	Remove(name string) error
 	// RemoveAll removes a folder and its contents. It is not an error if name does not exist.

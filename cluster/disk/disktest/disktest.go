@@ -227,8 +227,8 @@ func (f *FS) ReadFile(name string) ([]byte, error) {
 func (f *FS) Rename(from, to string) error {
 	from, to = path.Clean(from), path.Clean(to)
 	return f.do(Op{Kind: Rename, Path: from, To: to}, func(*Op) error {
-		if path.Dir(from) != path.Dir(to) {
-			return fs.ErrInvalid
+		if !f.dirs[path.Dir(to)] {
+			return fs.ErrNotExist
 		}
 		if f.dirs[from] {
 			return f.renameDir(from, to)
