@@ -153,15 +153,11 @@ func (rc *Recoverer) recoverStuckRemovals(ctx context.Context, view *directory.V
 		if dead := all - len(living); dead == 0 || len(living) != all/2+1 || staying > dead {
 			continue
 		}
-		var nodes []string
-		for _, r := range s.Replicas {
-			if view.LogSurvives(&r) && !slices.Contains(nodes, r.Node) {
-				nodes = append(nodes, r.Node)
-			}
+		f, found := rc.newestOfMajority(ctx, view, s, living)
+		if staying == 0 && f.led {
+			f, found = rc.leadersLog(view, s, living)
 		}
-		f, err := rc.survey(ctx, s.ID, nodes, rc.groups.DirState())
-		unread := slices.ContainsFunc(living, func(r directory.ReplicaInfo) bool { return !slices.Contains(f.read, r.ID) })
-		if err != nil || f.led || unread || len(f.Faults) > 0 || f.Copy.Generation != s.Generation {
+		if !found {
 			continue
 		}
 		rc.stuckAt[i] = s.Changed
@@ -173,4 +169,32 @@ func (rc *Recoverer) recoverStuckRemovals(ctx context.Context, view *directory.V
 			rc.groups.LogFailure(rc.groups.Dir, "cannot restart a shard that is stuck removing a replica", err)
 		}
 	}
+}
+
+// newestOfMajority finds the newest log among living, a bare majority of a shard. It finds none if the shard has a leader, or if
+// one of the logs is missing, damaged or an old copy.
+func (rc *Recoverer) newestOfMajority(ctx context.Context, view *directory.View, s *directory.ShardInfo, living []directory.ReplicaInfo) (f Finding, found bool) {
+	var nodes []string
+	for _, r := range s.Replicas {
+		if view.LogSurvives(&r) && !slices.Contains(nodes, r.Node) {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	f, err := rc.survey(ctx, s.ID, nodes, rc.groups.DirState())
+	unread := slices.ContainsFunc(living, func(r directory.ReplicaInfo) bool { return !slices.Contains(f.read, r.ID) })
+	sound := err == nil && !unread && len(f.Faults) == 0
+	return f, sound && !f.led && f.Copy.Generation == s.Generation
+}
+
+// leadersLog finds the log of a shard's leader among living, a bare majority in which every replica is leaving. That happens when
+// removed nodes join again without the one that had the last voter. The shard serves, but none of them can ever leave, and no new
+// replica gets a vote. Every commit needs the leader's log, so that has all writes when the new generation stops it.
+func (rc *Recoverer) leadersLog(view *directory.View, s *directory.ShardInfo, living []directory.ReplicaInfo) (f Finding, found bool) {
+	leader := rc.net.Monitor.Leaders(view)[directory.ShardGroup(s.ID)]
+	for _, r := range living {
+		if r.Node == leader && r.Durable {
+			return Finding{Shard: s.ID, Node: leader, Copy: wire.CopyReply{Replica: r.ID, Generation: s.Generation}}, true
+		}
+	}
+	return f, false
 }

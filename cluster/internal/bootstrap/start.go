@@ -198,6 +198,7 @@ func (j *Joiner) joinWithNewReplica(ctx context.Context, reason error) error {
 	}
 	j.replicas.DestroyMember(j.groups.Dir, reason)
 	j.local.DiskView.Store(nil)
+	j.local.NoteInHistory(func(h *local.History) { h.Since = local.NotJoined })
 	if errors.Is(reason, errRolledBack) {
 		j.local.Views.Reset()
 		j.comparer.ResetRejoin()
