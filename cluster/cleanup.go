@@ -66,5 +66,8 @@ func (c *Cluster) Wiped(ctx context.Context, node string) error {
 	if _, ok := c.Directory().Node(node); !ok && !slices.Contains(c.Unwiped(), node) {
 		return cloakroom.ErrNoNode
 	}
+	if err := c.checkOldLogsGone(ctx, node); err != nil {
+		return err
+	}
 	return c.orderIfMajority(ctx, "note that "+node+" is wiped", &directory.Command{NoteWiped: &directory.NoteWiped{Node: node}})
 }

@@ -1592,6 +1592,7 @@ components:
                 text: { type: string }
                 action: { type: string, description: "How many nodes, or how much memory, would end it." }
             detail: { type: string, description: "What the drain is waiting for." }
+            set_aside: { type: string, description: "The folder in which the node keeps old logs until no shard is stopped or has a loss. The drain is not done until then." }
             audit:
               type: object
               description: "The copy of the node's audit log to another node, once no replica is left. Each request for this node's details continues the copying."

@@ -324,6 +324,8 @@ func (p *initPlan) dryRun() error {
 func checkVacant(fsys disk.FS, dir string) error {
 	f, err := folder.Open(fsys, dir)
 	switch {
+	case errors.Is(err, folder.ErrNone) && folder.HasLogs(fsys, dir):
+		return fmt.Errorf("%s: %w: it has logs, which a new cluster would delete: move the folder away, or name another", dir, folder.ErrExists)
 	case errors.Is(err, folder.ErrNone):
 		return nil
 	case err == nil:

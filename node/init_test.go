@@ -152,6 +152,20 @@ func TestInitRefusesAFolderInUse(t *testing.T) {
 	}
 }
 
+// The first start of a new cluster deletes every log that it finds.
+func TestInitRefusesAFolderWithOnlyLogs(t *testing.T) {
+	t.Parallel()
+	for _, parent := range []string{"directory", "shards", "shards/aside"} {
+		cfg := initConfig(t)
+		if err := os.MkdirAll(filepath.Join(cfg.Folder, parent, "r-"+strings.Repeat("0", 32)), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := node.Init(cfg); !errors.Is(err, folder.ErrExists) {
+			t.Errorf("with a log in %s: %v", parent, err)
+		}
+	}
+}
+
 func TestInitReportsEveryFault(t *testing.T) {
 	_, err := node.Init(node.InitConfig{
 		Name: "N 1", Shares: 5, Threshold: 1, Custodians: []string{"age1xyz", "AGE-SECRET-KEY-1QQQ", "age1xyz"},

@@ -240,6 +240,26 @@ func TestNewKeysSayWhatTheyLack(t *testing.T) {
 	}
 }
 
+func TestNewKeysDeleteNoLogThatWasSetAside(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		identity, err := age.GenerateX25519Identity()
+		l.must(err)
+		to := &sysapi.Recipients{Custodians: []string{identity.Recipient().String()}}
+		l.kill("n1")
+		aside := filepath.Join(l.cfg.Folder, "shards", "aside")
+		l.must(os.MkdirAll(filepath.Join(aside, "r-"+strings.Repeat("0", 32)), 0o700))
+		l.startSealed()
+		if _, p := l.planNewKeys(to); !strings.Contains(p.Error, aside) {
+			t.Errorf("got %+v, want a refusal that names the logs", p)
+		}
+		l.must(os.Rename(aside, filepath.Join(t.TempDir(), "aside")))
+		if _, p := l.planNewKeys(to); p.State != operator.Planned {
+			t.Errorf("after the move: %+v", p)
+		}
+	})
+}
+
 func TestNewKeysKeepTheRolesApartUnderDualControl(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous", custodians: true, init: func(cfg *node.InitConfig) { cfg.Settings.DualControl = true }})

@@ -31,7 +31,7 @@ type ReviveGroup struct {
 	Loss       *Loss       `json:"loss,omitempty"` // nil: an earlier loss stays recorded
 }
 
-// Seeded records that the voter of a new generation has built its state. Older copies may be deleted.
+// Seeded records that the voter of a new generation has built its state. The seed may be deleted.
 type Seeded struct {
 	Group       GroupID `json:"group"`
 	ID          string  `json:"id"`

@@ -14,6 +14,9 @@ import (
 // People and tools leave other files among the logs, such as .keep or lost+found. The patterns below
 // match the names that this package uses. A file with any other name is never opened, changed or removed.
 
+// AsideFolder is the folder, among the logs of shards, that holds those which no replica uses and a recovery may need.
+const AsideFolder = "aside"
+
 const asidePattern = `\.aside-(\d{20}|new)`
 
 var (

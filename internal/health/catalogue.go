@@ -90,6 +90,8 @@ var Catalogue = []Topic{
 			"Check that disk. The cluster replaces the replica by itself if the shard has a majority. Otherwise [run `recover`](../operate/recovery.md#a-shard-has-stopped)."},
 		{"loss", asProblem, "A shard serves again after a recovery or a restore, but may lack people.",
 			"Import the missing people if you can, and then [accept the loss](../operate/recovery.md#accept-a-loss)."},
+		{"set-aside", asWarning, "A node keeps logs that no replica uses, because their shard is stopped or has a loss. They may hold the missing people, and erasures do not reach them.",
+			"Keep that disk. `recover` uses them for a stopped shard. After a loss, [get the people back](../operate/recovery.md#get-people-back-from-old-logs) before you accept it. The node then deletes the logs."},
 		{"directory-lost", asProblem, "The node cannot start, because it has no usable copy of the directory.",
 			"Keep its folder, and [recover from a backup](../operate/recovery.md#the-only-node-has-a-damaged-log)."},
 		{"old-folders", asProblem, "Nodes were started from old copies of their folders, while another node has newer data. They do not serve, because they could show erased people.",

@@ -127,6 +127,8 @@ type Drain struct {
 	Nowhere     bool      `json:"nowhere,omitempty"`  // no other node can take them
 	Shortage    *Shortage `json:"shortage,omitempty"` // set if the reason for Nowhere is a lack of room
 	Detail      string    `json:"detail,omitempty"`   // what the drain waits for, in words
+	// SetAside is the folder in which the node keeps old logs until no shard is stopped or has a loss. Done is false until then.
+	SetAside string `json:"set_aside,omitempty"`
 	// Audit is set once the node has no replicas left. Done is false while its log is being copied.
 	Audit AuditHandOver `json:"audit,omitzero"`
 }

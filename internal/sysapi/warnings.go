@@ -45,6 +45,8 @@ const (
 	WarnDiskFailed = "disk-failed"
 	// WarnFileDamaged names the damaged file of a replica that has not been replaced yet.
 	WarnFileDamaged = "file-damaged"
+	// WarnSetAside names the folder in which a node keeps logs that may hold writes which a shard lacks.
+	WarnSetAside = "set-aside"
 	// WarnDiskSlow and WarnStalling name a node that runs, and delays every commit that needs its vote.
 	WarnDiskSlow = "disk-slow"
 	WarnStalling = "node-stalling"

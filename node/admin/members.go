@@ -75,7 +75,8 @@ func (s *Service) continueDrain(ctx context.Context, info *directory.NodeInfo) (
 		return nil, err
 	}
 	drain := drainOf(&status)
-	emptied := status.Done && info.Emptying() && status.Replicas == 0
+	s.noteKeptLogs(ctx, info, drain)
+	emptied := drain.Done && info.Emptying() && status.Replicas == 0
 	if emptied {
 		drain.Audit = s.trail.HandOver(ctx, info.Name, auditCopyTime)
 	}
@@ -128,6 +129,9 @@ func (s *Service) Drain(ctx context.Context, caller, name string, leadersOnly, c
 func (s *Service) Remove(ctx context.Context, caller, name string, dead bool) error {
 	drained := !dead && s.cluster.Directory().Holds(name) == 0
 	if drained {
+		if err := s.cluster.CheckNoKeptLogs(ctx, name); err != nil {
+			return fmt.Errorf("remove %s: %w", name, err)
+		}
 		handOver := s.trail.HandOver(ctx, name, auditCopyTime)
 		if handOver.State == sysapi.HandOverCopying {
 			return cloakroom.Because(cloakroom.ErrUnavailable,

@@ -11,6 +11,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/wal"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
@@ -147,9 +148,13 @@ func (r *Recoverer) sourceOf(order sysapi.RecoveryOrder, ring *keyring.Keyring) 
 			from.File = order.From
 			return from, r.checkFile(order, ring)
 		}
+		if logs, _ := wal.Folders(r.cfg.Folder.FS(), order.From); len(logs) > 0 {
+			from.Shards = order.From // logs that a node has set aside; those of another cluster fail their signatures
+			return from, nil
+		}
 		whose, err := folder.Inspect(r.cfg.Folder.FS(), order.From)
 		if err != nil {
-			return from, fmt.Errorf("want a backup file or the copied folder of a node, on the machine of %s: %w", r.cfg.Name, err)
+			return from, fmt.Errorf("want a backup file, the copied folder of a node, or logs that a node has set aside, on the machine of %s: %w", r.cfg.Name, err)
 		}
 		if id := directory.ID(whose.Cluster); id != r.cfg.ClusterID {
 			return from, fmt.Errorf("%s is of the cluster %s, and this is %s", order.From, id, r.cfg.ClusterID)

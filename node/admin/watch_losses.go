@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"cloakroom/cluster"
+	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
+	"cloakroom/node/stage"
 )
 
 // lossInterval is the time between two checks for shards that have lost data. A loss is logged only if two checks in a row see
@@ -33,4 +35,21 @@ func (m *Monitor) WatchLosses(ctx context.Context) {
 		}
 		before, told = now, lasting
 	})
+}
+
+// setAsideLogs names the folder in which this node has set logs of shards aside.
+func (m *Monitor) setAsideLogs() []cluster.Warning {
+	if m.cfg.Stage.Get() != stage.Ready {
+		return nil
+	}
+	dir := m.cfg.Cluster.SetAsideDir()
+	if dir == "" {
+		return nil
+	}
+	return []cluster.Warning{{
+		Kind: sysapi.WarnSetAside,
+		Text: m.cfg.Name + " keeps old logs in " + dir + ", which may hold writes that a shard lacks",
+		Action: "before you accept a loss, which deletes them, get the missing people back: restore a new backup as a second cluster, " +
+			"run `cloakroom recover --from` there with a copy of that folder, and export them (docs/operate/recovery.md has the steps)",
+	}}
 }

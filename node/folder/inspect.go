@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"cloakroom/cluster/disk"
+	"cloakroom/cluster/wal"
 )
 
 // Inspect returns the content of node.json in dir. It takes no lock, so the node may be running.
@@ -58,4 +59,15 @@ func (e *noneError) Unwrap() error { return e.kind }
 // Logs returns the paths of the directory's logs and the shards' logs in dir, a node's folder or a copy of one.
 func Logs(dir string) (directory, shards string) {
 	return filepath.Join(dir, directoryDir), filepath.Join(dir, shardsDir)
+}
+
+// HasLogs reports whether dir holds the log of a replica, with or without the other files of a node.
+func HasLogs(fsys disk.FS, dir string) bool {
+	directory, shards := Logs(dir)
+	for _, parent := range []string{directory, shards, filepath.Join(shards, wal.AsideFolder)} {
+		if logs, _ := wal.Folders(fsys, parent); len(logs) > 0 {
+			return true
+		}
+	}
+	return false
 }

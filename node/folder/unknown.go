@@ -13,10 +13,13 @@ import (
 // ownPath reports whether a node writes a file or folder at that path within its folder.
 func ownPath(name string) bool {
 	parts := strings.Split(name, "/")
+	if len(parts) > 1 && parts[0] == shardsDir && parts[1] == wal.AsideFolder {
+		parts = slices.Delete(parts, 1, 2) // it is laid out like its parent
+	}
 	switch len(parts) {
 	case 1:
 		own := []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, removedFile, sealFile, countFile, historyFile, formerFile, lockFile, directoryDir, shardsDir, restoreDir, newKeysDir}
-		return slices.Contains(own, strings.TrimSuffix(name, disk.TempSuffix))
+		return slices.Contains(own, strings.TrimSuffix(parts[0], disk.TempSuffix))
 	case 2:
 		return parts[0] == restoreDir || strings.HasPrefix(parts[0], newKeysDir) || wal.IsFolderName(parts[1])
 	}

@@ -1,11 +1,9 @@
 package bootstrap
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
-	"path/filepath"
 	"strings"
 
 	"cloakroom"
@@ -20,11 +18,11 @@ import (
 type Copies struct {
 	*Plan
 	replicas *replicas.Manager
-	shards   string // the folder of this node's own shards
 }
 
 // ReadCopies finds a copy of every group in the folders or backups of cfg.Disk and of the recovery order. It calls no other node,
-// and changes no file. It uses only the fields of cfg that are needed to read and decrypt.
+// and changes no file. It uses only the fields of cfg that are needed to read and decrypt. The copies are to replace all logs
+// of the node, so it fails if some were set aside.
 func ReadCopies(ctx context.Context, cfg local.Config, order Order) (*Copies, error) {
 	lo, err := local.New(cfg)
 	if err != nil {
@@ -33,6 +31,9 @@ func ReadCopies(ctx context.Context, cfg local.Config, order Order) (*Copies, er
 	defer lo.Cancel()
 	rc := &Recoverer{local: lo, groups: groups.New(lo)}
 	rc.replicas = replicas.New(replicas.Config{Local: lo, Groups: rc.groups})
+	if err := rc.replicas.CheckNoneSetAside(); err != nil {
+		return nil, stateError("%v", err)
+	}
 	p, restore := &Plan{order: order}, cfg.Disk.Restore
 	if restore != nil {
 		p.order = Order{File: restore.Files[0]}
@@ -60,7 +61,7 @@ func ReadCopies(ctx context.Context, cfg local.Config, order Order) (*Copies, er
 				strings.Join(append([]string{"this machine has no copy of " + directory.ShardGroup(f.Shard).String()}, f.Faults...), "; "))
 		}
 	}
-	return &Copies{p, rc.replicas, cfg.Disk.Shards}, nil
+	return &Copies{p, rc.replicas}, nil
 }
 
 // Directory returns the private copy of the directory, which the caller may change before [Copies.Walk].
@@ -100,5 +101,6 @@ func (c *Copies) read(g directory.GroupID, f *Finding) (*replicas.Copy, error) {
 	if f.Copy.Replica == replicas.BackupFile {
 		return c.replicas.ReadBackup(g, f.Backup)
 	}
-	return c.replicas.ReadCopy(g, filepath.Join(cmp.Or(f.Backup, c.shards), f.Copy.Replica))
+	folder, _ := c.replicas.FindLog(f.Backup, f.Copy.Replica)
+	return c.replicas.ReadCopy(g, folder)
 }

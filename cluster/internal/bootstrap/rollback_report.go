@@ -3,7 +3,6 @@ package bootstrap
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"time"
 
 	"cloakroom/cluster/directory"
@@ -97,7 +96,7 @@ func (r *DiskReporter) removedReplicas(dirState *directory.Machine) (ids []strin
 		if _, _, listed := dirState.Load().Replica(id); listed || h.Node != r.local.Name || h.Orphan {
 			continue
 		}
-		if _, err := r.local.Config.Disk.FS.Stat(r.replicas.FolderOf(directory.ShardGroup(h.Shard), id)); errors.Is(err, fs.ErrNotExist) {
+		if _, found := r.replicas.FindLog("", id); !found {
 			ids = append(ids, id)
 		}
 	}

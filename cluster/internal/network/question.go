@@ -60,6 +60,15 @@ func (q *Question[Req, Resp]) Ask(ctx context.Context, node string, req Req) (re
 	return resp, nil
 }
 
+// AskIfKnown is [Question.Ask], but takes the zero answer from a member whose release lacks the question.
+func (q *Question[Req, Resp]) AskIfKnown(ctx context.Context, node string, req Req) (Resp, error) {
+	resp, err := q.Ask(ctx, node, req)
+	if unknownCall(err) {
+		return resp, nil
+	}
+	return resp, err
+}
+
 // ServeQuestion answers another node's [Question].
 func (n *Network) ServeQuestion(ctx context.Context, body []byte) ([]byte, error) {
 	var question questionRequest[json.RawMessage]

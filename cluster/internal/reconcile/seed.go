@@ -1,10 +1,8 @@
 package reconcile
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"cloakroom"
@@ -113,7 +111,8 @@ func (gr *groupReconciler) prepareSeed(view *directory.View) (index uint64, err 
 	case seed.Copy == replicas.BackupFile:
 		gr.seeding.copy, err = gr.replicas.ReadBackup(gr.g.ID, seed.Backup)
 	default:
-		gr.seeding.copy, err = gr.replicas.ReadCopy(gr.g.ID, filepath.Join(cmp.Or(seed.Backup, gr.local.Config.Disk.Shards), seed.Copy))
+		folder, _ := gr.replicas.FindLog(seed.Backup, seed.Copy)
+		gr.seeding.copy, err = gr.replicas.ReadCopy(gr.g.ID, folder)
 	}
 	if err != nil {
 		return 0, err

@@ -3,15 +3,12 @@ package replicas
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
-	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/wal"
@@ -48,7 +45,7 @@ func (rs *Manager) RunCleanup() {
 			last, cleanedEpoch, err = now, 0, rs.rewriteFiles(*shards)
 		}
 		if cleanedEpoch != view.Epoch {
-			done, failed := rs.removeUnlistedLogs()
+			done, failed := rs.cleanUnlistedLogs()
 			if err = errors.Join(err, failed); done {
 				cleanedEpoch = view.Epoch
 			}
@@ -83,21 +80,21 @@ func (rs *Manager) proposeNoops(shards []*groups.Shard, reached []uint64) {
 }
 
 // rewriteFiles asks each shard replica to take a snapshot and drop its log. It also removes the
-// directory logs that were set aside, unless the directory has no leader: a recovery may need them.
+// directory logs that were set aside.
 func (rs *Manager) rewriteFiles(shards []*groups.Shard) error {
 	for _, s := range shards {
 		if m := s.Member(); m != nil && m.Store != nil {
 			m.Replica.Forget()
 		}
 	}
-	if _, led := rs.groups.Dir.Leader(); !led {
-		return nil
-	}
-	return removeSetAside(rs.local.Config.Disk)
+	return removeOldDirectoryLogs(rs.local.Config.Disk, rs.groups)
 }
 
-// removeSetAside removes the directory logs that were set aside.
-func removeSetAside(d *local.Disk) error {
+// removeOldDirectoryLogs removes the directory logs that were set aside, unless the directory has no leader: a recovery may need them.
+func removeOldDirectoryLogs(d *local.Disk, table *groups.Table) error {
+	if _, led := table.Dir.Leader(); !led {
+		return nil
+	}
 	entries, err := wal.Folders(d.FS, d.Dir)
 	for _, entry := range entries {
 		if strings.Contains(entry.Name(), wal.AsideMark) {
@@ -105,42 +102,4 @@ func removeSetAside(d *local.Disk) error {
 		}
 	}
 	return err
-}
-
-// removeUnlistedLogs removes the logs of replicas that the directory no longer lists, and reports
-// whether none is left. That is safe because a replica is registered before its folder is created.
-// The logs of a shard without a state or a majority stay, since they may be its last copy.
-func (rs *Manager) removeUnlistedLogs() (done bool, err error) {
-	d := rs.local.Config.Disk
-	names, err := rs.ShardLogs()
-	if err != nil {
-		return false, err
-	}
-	view := rs.local.Directory() // read after the names, so it lists every new folder among them
-	done = true
-	for _, name := range names {
-		if _, r, ok := view.Replica(name); ok && r.Node == rs.local.Name {
-			continue
-		}
-		dir := filepath.Join(d.Shards, name)
-		id, unknown := wal.ReadIdentity(d.FS, dir)
-		if slices.ContainsFunc(view.Shards, func(s directory.ShardInfo) bool {
-			return (unknown != nil || id.Group == directory.ShardGroup(s.ID).String()) && rs.needsCopy(&s, name)
-		}) {
-			done = false
-			continue
-		}
-		if err := wal.Remove(d.FS, dir); err != nil {
-			return false, fmt.Errorf("log of a replica that is gone: %w", err)
-		}
-	}
-	return done, nil
-}
-
-// needsCopy reports whether the folder of an unlisted replica must be kept for now.
-func (rs *Manager) needsCopy(s *directory.ShardInfo, replica string) bool {
-	g := rs.groups.Group(directory.ShardGroup(s.ID))
-	m := g.Member()
-	status, _ := rs.net.Monitor.GroupStatus(g, nil)
-	return s.Seed != nil || !status.Majority || m != nil && m.Self.ID == replica
 }

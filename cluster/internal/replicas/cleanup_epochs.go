@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -83,7 +84,25 @@ func (e *Epochs) Forget(ctx context.Context, view *directory.View, epoch cloakro
 	if pending > 0 {
 		return fmt.Errorf("%d of its replicas have yet to replace their logs", pending)
 	}
+	if err := e.checkRemovedNodes(view); err != nil {
+		return err
+	}
 	return e.checkFolders(running)
+}
+
+// checkRemovedNodes returns an error while the disk of a removed node may have writes that a shard has lost. If that node joins
+// again, it gets the present keys in place of its own, so these must still open its logs. A node from before a recovery of the
+// directory cannot join with its folder.
+func (e *Epochs) checkRemovedNodes(view *directory.View) error {
+	for _, h := range e.Groups.DirState().Holdings() {
+		s := &view.Shards[h.Shard]
+		n, _ := view.Node(h.Node)
+		mayRejoin := !n.Active() && (n.State != directory.Removed || n.Removed > view.Lineage.Epoch)
+		if h.OnDisk && s.Loss != nil && h.Generation != s.Generation && n.Name != "" && mayRejoin {
+			return fmt.Errorf("the disk of %s may hold writes that shard %d has lost, until that loss is accepted", h.Node, h.Shard)
+		}
+	}
+	return nil
 }
 
 // forget reports whether m has replaced its log, and otherwise takes a step towards that.
@@ -125,17 +144,17 @@ func (e *Epochs) proposeNoop(ctx context.Context, shard cloakroom.ShardID, isSha
 	_ = e.Order(ctx, &directory.Command{NotePositions: &directory.NotePositions{Node: e.Local.Name, Incarnation: e.Local.Incarnation}})
 }
 
-// checkFolders removes the logs that were set aside, and returns an error if the disk has any other
+// checkFolders removes the directory logs that were set aside, and returns an error if the disk has any other
 // log than those of the running replicas. [Manager.RunCleanup] removes the logs of replicas that have left.
 func (e *Epochs) checkFolders(running []string) error {
 	d := e.Local.Config.Disk
 	if d == nil {
 		return nil
 	}
-	if err := removeSetAside(d); err != nil {
+	if err := removeOldDirectoryLogs(d, e.Groups); err != nil {
 		return err
 	}
-	for _, dir := range []string{d.Dir, d.Shards} {
+	for _, dir := range []string{d.Dir, d.Shards, filepath.Join(d.Shards, wal.AsideFolder)} {
 		entries, err := wal.Folders(d.FS, dir)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -134,21 +134,38 @@ func (rs *Manager) checkEpochs(p *Copy) error {
 	return nil
 }
 
-// NewestCopyIn returns the newest copy of g among the folders in dir, without the folder named
+// foldersIn returns the folders in dir, which holds logs of shards, and those that were set aside there.
+func (rs *Manager) foldersIn(dir string) (folders []string, err error) {
+	for _, parent := range logParents(dir) {
+		entries, err := rs.local.Config.Disk.FS.ReadDir(parent)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		for _, entry := range entries {
+			if entry.IsDir() {
+				folders = append(folders, filepath.Join(parent, entry.Name()))
+			}
+		}
+	}
+	return folders, nil
+}
+
+// NewestCopyIn returns the newest copy of g among the folders in dir, also those that were set aside, without the folder named
 // except. An error means that a copy may exist but cannot be read now.
 func (rs *Manager) NewestCopyIn(dir string, g directory.GroupID, except string, dirState *directory.Machine) (best wire.CopyReply, err error) {
-	entries, err := rs.local.Config.Disk.FS.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	folders, err := rs.foldersIn(dir)
+	if err != nil {
 		return best, err
 	}
 	var reasons []string
-	for _, entry := range entries {
-		folder := filepath.Join(dir, entry.Name())
+	for _, folder := range folders {
+		name := filepath.Base(folder)
 		id, err := wal.ReadIdentity(rs.local.Config.Disk.FS, folder)
-		if !entry.IsDir() || entry.Name() == except || errors.Is(err, wal.ErrNone) || err == nil && id.Group != g.String() {
+		ofAnotherShard := err == nil && id.Group != g.String()
+		if name == except || errors.Is(err, wal.ErrNone) || ofAnotherShard {
 			continue
 		}
-		if err != nil && !wal.IsFolderName(entry.Name()) {
+		if err != nil && !wal.IsFolderName(name) {
 			continue // such as lost+found
 		}
 		p, err := rs.ReadCopy(g, folder)
@@ -183,7 +200,20 @@ func (rs *Manager) LocalCopy(id directory.GroupID, dirState *directory.Machine) 
 		best = running
 	}
 	best.Votes = running.Votes
+	if best.Fault == "" && rs.isOldCopy(&best, dirState) {
+		best.Fault = fmt.Sprintf("its log of %s is an old copy, and may lack writes that the node has acknowledged", id)
+	}
 	return best, err
+}
+
+// isOldCopy reports whether a log of this node was retired, or ends before the position that the node has reported.
+func (rs *Manager) isOldCopy(c *wire.CopyReply, dirState *directory.Machine) bool {
+	dir, found := rs.FindLog("", c.Replica)
+	if c.Replica == "" || !found {
+		return false
+	}
+	_, _, err := wal.Inspect(rs.local.Config.Disk.FS, dir)
+	return errors.Is(err, wal.ErrDamaged) || c.Index < dirState.Holdings()[c.Replica].Index
 }
 
 // runningCopy reports whether the running replica of a shard votes and knows a leader. For a replica

@@ -67,6 +67,9 @@ func (rs *Manager) WriteSeed(g *groups.Group, self replica.Identity, p *Copy, in
 		conf.Store, conf.Seed = store, index
 		return replica.WriteSeed(conf)
 	})
+	if err == nil {
+		rs.noteSeed(p.replica, g.Generation.Load())
+	}
 	return err
 }
 
@@ -152,13 +155,18 @@ func (rs *Manager) DestroyMember(g *groups.Group, reason error) {
 }
 
 // discard gets rid of the folder of a replica that has ended. A directory log is set aside for
-// diagnosis. A shard log is deleted, because it may hold values that were erased since.
+// diagnosis. A shard log is deleted, because it may hold values that were erased since. If it may
+// still be needed, it is left to [Manager.RunCleanup].
 func (rs *Manager) discard(g *groups.Group, id string, reason error) error {
 	if g.ID == directory.DirectoryGroup {
 		return rs.SetAside(id, reason)
 	}
+	dir := rs.FolderOf(g.ID, id)
+	if rs.actionFor(rs.local.Directory(), dir) != removeLog {
+		return nil
+	}
 	rs.local.Logger.Log(rs.local.Ctx, LogLevelFor(slog.LevelWarn, reason), "log of a shard's replica removed", "group", g.ID.String(), "replica", id, "reason", reason)
-	return wal.Remove(rs.local.Config.Disk.FS, rs.FolderOf(g.ID, id))
+	return rs.removeShardLog(dir)
 }
 
 // LogLevelFor returns the log level for discarding a replica: level, or Info if the cluster has

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cloakroom"
@@ -31,9 +32,13 @@ type Manager struct {
 	snapshotSlot chan struct{} // lets one shard at a time write its snapshot to disk
 	replaceSlot  chan struct{} // lets one shard at a time hold two states; see restore
 
+	kept       *network.Question[struct{}, string] // see KeptLogs
+	asideCount atomic.Int32                        // logs of shards that are set aside
+
 	mu       sync.Mutex
-	used     map[string]bool // IDs of the replicas that this process has started
-	migrated map[string]bool // replicas in used whose logs this process has moved to disk
+	used     map[string]bool   // IDs of the replicas that this process has started
+	migrated map[string]bool   // replicas in used whose logs this process has moved to disk
+	seeds    map[string]uint32 // the generations that this process has begun, by the replica whose log was the seed
 }
 
 // Config configures a [Manager]. One that only reads copies needs only Local and Groups.
@@ -48,15 +53,18 @@ type Config struct {
 // New returns a manager that has started no replica. The caller must close its Transfers.
 func New(cfg Config) *Manager {
 	transfers := &Transfers{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, waiting: map[uint64]*transfer{}}
-	if cfg.Net != nil { // a manager that only reads folders has none
-		transfers.memory = network.NewQuestion(cfg.Net, "memory", transfers.serveMemory)
-	}
-	return &Manager{
+	rs := &Manager{
 		Transfers: transfers,
 		Epochs:    &Epochs{Local: cfg.Local, Groups: cfg.Groups, Propose: cfg.Propose, Order: cfg.Order},
 		local:     cfg.Local, groups: cfg.Groups, net: cfg.Net, propose: cfg.Propose, NewReplica: replica.New,
 		snapshotSlot: make(chan struct{}, 1), replaceSlot: make(chan struct{}, 1), used: make(map[string]bool), migrated: make(map[string]bool),
+		seeds: make(map[string]uint32),
 	}
+	if cfg.Net != nil { // a manager that only reads folders has none
+		transfers.memory = network.NewQuestion(cfg.Net, "memory", transfers.serveMemory)
+		rs.kept = network.NewQuestion(cfg.Net, "kept-logs", rs.serveKeptLogs)
+	}
+	return rs
 }
 
 // StartMember starts a replica. If found is set, the replica bootstraps its group; otherwise it

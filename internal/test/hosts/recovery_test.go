@@ -33,15 +33,20 @@ func withoutRunbookBlocks(page string) string {
 // follow enters the commands under a heading, and returns what they printed.
 func (p *recoveryPage) follow(heading string) (printed string) {
 	p.t.Helper()
-	before, section, _ := strings.Cut(p.text, "\n## "+heading+"\n")
-	section, after, _ := strings.Cut(section, "\n## ")
-	p.text = before + "\n## " + after
-	for _, block := range fenced.FindAllStringSubmatch(section, -1) {
+	for _, block := range fenced.FindAllStringSubmatch(p.takeSection(heading), -1) {
 		for line := range strings.Lines(block[2]) {
 			printed += p.enter(line)
 		}
 	}
 	return printed
+}
+
+// takeSection returns the text under a heading, and removes it from the page.
+func (p *recoveryPage) takeSection(heading string) string {
+	before, section, _ := strings.Cut(p.text, "\n## "+heading+"\n")
+	section, after, _ := strings.Cut(section, "\n## ")
+	p.text = before + "\n## " + after
+	return section
 }
 
 func (p *recoveryPage) enter(line string) (printed string) {
@@ -157,6 +162,7 @@ func TestThePageOnRecovery(t *testing.T) {
 	must(t, os.Rename(n1.Data(), n1.Data()+".gone"))
 	n1.awaitOutput("were deleted or moved", "health")
 	says(p.follow("A disk has failed"), "the shares open every record")
+	p.takeSection(oldLogsHeading) // TestAdviceOnLogsThatWereSetAside enters it
 	if strings.Contains(p.text, "```") {
 		t.Error("the page has commands that were not entered")
 	}

@@ -149,6 +149,8 @@ func waitForDrain(ctx context.Context, env *cli.Env, server *client.Client, name
 			}
 		case n.Drain == nil:
 			return fmt.Errorf("%s is not draining any more: somebody ended it", name)
+		case n.Drain.SetAside != "" && !leadersOnly:
+			return setAsideError(n)
 		case n.Drain.Done:
 			show(0, 0)
 			return printDrained(env, n, leadersOnly)

@@ -55,6 +55,7 @@ func runAcceptLoss(ctx context.Context, env *cli.Env, server *client.Client, sha
 		return err
 	}
 	warnOfLastCopies(ctx, env, server, losses)
+	warnOfLogsSetAside(ctx, env, server)
 	if !yes && !(env.Interactive() && env.Confirm("Give them up for good?")) {
 		return errors.New("nothing was accepted: confirm with --yes")
 	}

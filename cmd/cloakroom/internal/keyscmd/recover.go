@@ -41,9 +41,10 @@ It needs no token. Instead, as many custodians as are needed to unseal must each
 with their share, and with the same --gone and --from. With the last share it shows what
 would be kept and lost, and changes nothing. --confirm carries that plan out.
 
---from names a file of 'backup save' or the copied folder of a stopped node, on the
-machine of the node that you call. Subjects that were erased after that copy stay
-erased, if the newest copy of the directory lists their erasure.
+--from names a file of 'backup save', the copied folder of a stopped node, or a copy of
+a node's shards/aside, on the machine of the node that you call. Subjects that were
+erased after that copy stay erased, if the newest copy of the directory lists their
+erasure.
 
 After 'backup restore', custodians give their shares with --accept-unknown-erasures
 alone. That unseals the node if necessary, and lets the cluster show values again.
