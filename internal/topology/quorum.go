@@ -1,0 +1,45 @@
+package topology
+
+import "cloakroom/cluster/directory"
+
+// Quorum counts the votes of one group.
+type Quorum struct {
+	Voters  int // replicas that have a vote, including leaving ones, which Raft may still count
+	Working int // those of them on which the group can rely
+}
+
+// Add counts one replica. A leaving replica never counts as working, because it may lose its vote at any moment.
+func (q *Quorum) Add(state directory.ReplicaState, works bool) {
+	if state != directory.Preparing {
+		q.Voters++
+	}
+	if state == directory.Voter && works {
+		q.Working++
+	}
+}
+
+// Needed returns the size of a majority.
+func (q Quorum) Needed() int { return q.Voters/2 + 1 }
+
+// Majority reports whether the working voters are a majority.
+func (q Quorum) Majority() bool { return q.Working >= q.Needed() }
+
+// Tolerates returns how many more voters may fail before the group stops.
+func (q Quorum) Tolerates() int { return max(q.Working-q.Needed(), 0) }
+
+// quorum counts the votes of g, as they would be without the nodes for which gone returns true.
+func (g *Group) quorum(gone func(*Node) bool) (q Quorum) {
+	for _, r := range g.Replicas {
+		q.Add(r.State, r.Works() && !gone(r.Node))
+	}
+	return q
+}
+
+// Quorum counts the votes of g.
+func (g *Group) Quorum() Quorum { return g.quorum(func(*Node) bool { return false }) }
+
+// couldElect reports whether g would have a majority if all nodes ran for which runs returns true.
+func (g *Group) couldElect(runs func(*Node) bool) bool {
+	votes := count(g.Replicas, func(r Replica) bool { return r.mayVote() && runs(r.Node) })
+	return votes >= g.Quorum().Needed()
+}
