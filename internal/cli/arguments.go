@@ -126,15 +126,19 @@ func Group(c *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 		if len(args) == 0 {
 			return nil
 		}
-		text := fmt.Sprintf("unknown command %q for %q", args[0], c.CommandPath())
+		err := unknownCommand(c, args[0])
 		if near := c.SuggestionsFor(args[0]); len(near) > 0 {
-			text += ": did you mean " + strings.Join(near, " or ") + "?"
+			return fmt.Errorf("%w: did you mean %s?", err, strings.Join(near, " or "))
 		}
-		return errors.New(text)
+		return err
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
 	c.AddCommand(commands...)
 	return c
+}
+
+func unknownCommand(c *cobra.Command, name string) error {
+	return fmt.Errorf("unknown command %q for %q", name, c.CommandPath())
 }
 
 // HintUnknown gives advice for subcommands that people expect of a [Group], but that it lacks. hints has the advice
@@ -144,7 +148,7 @@ func HintUnknown(group *cobra.Command, hints map[string]string) *cobra.Command {
 	hasHint := func(args []string) bool { return len(args) > 0 && hints[args[0]] != "" }
 	group.Args = func(c *cobra.Command, args []string) error {
 		if hasHint(args) {
-			return WithHint(refuse(c, args), hints[args[0]])
+			return WithHint(unknownCommand(c, args[0]), hints[args[0]]) // without a similar name, which would mislead
 		}
 		return refuse(c, args)
 	}

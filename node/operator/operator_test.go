@@ -319,7 +319,7 @@ func TestAnUnknownOutcomeIsNeverNothingDone(t *testing.T) {
 	call := startServer(t, f, nil)
 	for _, why := range []error{cloakroom.ErrUnavailable, cloakroom.ErrStarting, cloakroom.ErrConflict, context.DeadlineExceeded} {
 		f.fail = fmt.Errorf("change directory: %w: %w", cloakroom.ErrOutcomeUnknown, why)
-		if status, body := call("operate", "POST", "/v1/sys/nodes/n2/drain", `{}`); status != 504 || !strings.Contains(body, "outcome-unknown") {
+		if status, body := call("operate", "POST", "/v1/sys/nodes/n2/drain", `{}`); status != 504 || !strings.Contains(body, "outcome-unknown") || strings.Contains(body, "idempotency") {
 			t.Errorf("unknown because of %q: %d %s", why, status, body)
 		}
 	}

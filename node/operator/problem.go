@@ -26,6 +26,9 @@ type failure struct {
 func failureOf(err error, id [16]byte) failure {
 	kind := problem.Operator.Of(err)
 	p := failure{Type: problem.TypePrefix + kind.Name, Title: kind.Err.Error(), Status: kind.Status, Request: hex.EncodeToString(id[:])}
+	if errors.Is(kind.Err, cloakroom.ErrOutcomeUnknown) {
+		p.Title = "outcome unknown: the change may have been made" // no call of this port takes an idempotency key
+	}
 	p.Detail, p.Instance = kind.Detail(err), problem.InstancePrefix+p.Request
 	return p
 }
