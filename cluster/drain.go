@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/placement"
 	"cloakroom/cluster/wire"
+	"cloakroom/internal/topology"
 )
 
 // DrainStatus is the progress of a node's drain, as this node sees it.
@@ -53,7 +52,7 @@ func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 	case !ok:
 		return fmt.Errorf("remove %s: no such node: %w", node, cloakroom.ErrNotFound)
 	case dead && info.Active() && (node == c.local.Name || c.net.PingAddress(ctx, &info)):
-		advice := "stop it first, or drain it and remove it without dead"
+		advice := "stop it first, or drain it and remove it without --dead"
 		if safe, _ := c.CanStop(node); !safe || len(c.Lagging(ctx, node)) > 0 {
 			advice = "the cluster cannot go on without it, so keep it running; `cloakroom nodes safe-to-stop " + node + "` says what is missing"
 		}
@@ -70,11 +69,31 @@ func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 	} else if err = c.removeSelf(ctx, cmd); err != nil {
 		err = fmt.Errorf("remove %s: %w", node, err)
 	}
-	if left := c.Directory().Holds(node); errors.Is(err, cloakroom.ErrConflict) && left > 0 && info.Emptying() && c.Alive(node) {
-		return fmt.Errorf("remove %s: %w", node, cloakroom.Because(cloakroom.ErrConflict, fmt.Sprintf(
-			"the node holds %d replicas, because its drain has not finished: `cloakroom nodes drain %s` waits for that, or says what is missing", left, node)))
+	if errors.Is(err, cloakroom.ErrConflict) && !dead && c.Directory().Holds(node) > 0 {
+		return fmt.Errorf("remove %s: %w", node, cloakroom.Because(cloakroom.ErrConflict, c.whyNotEmpty(ctx, node)))
 	}
 	return err
+}
+
+// whyNotEmpty says what to do about a node that cannot be removed, because it holds replicas.
+func (c *Cluster) whyNotEmpty(ctx context.Context, name string) string {
+	cluster := c.Topology()
+	node := cluster.Node(name)
+	node.Down = name != c.local.Name && !c.Ping(ctx, name)
+	holds := fmt.Sprintf("the node holds %d replicas", c.Directory().Holds(name))
+	switch needed := slices.Contains(topology.Assess(cluster, name).Start, name); {
+	case cluster.Members() == 1:
+		return "it is the last node of the cluster"
+	case needed:
+		return holds + ", and does not answer. Shards have no majority without it: start it. " +
+			"`cloakroom health` says what to do if it is gone for good; do that before you remove it with --dead"
+	case node.Down:
+		return holds + ", and does not answer: start it, and drain it first; " +
+			"if it is gone for good, run `cloakroom nodes remove " + name + " --dead`"
+	case node.Drain == topology.DrainAll:
+		return holds + ", because its drain has not finished: `cloakroom nodes drain " + name + "` waits for that, or says what is missing"
+	}
+	return holds + ": drain it first, with `cloakroom nodes drain " + name + "`"
 }
 
 // removeSelf applies cmd, which removes this node. It does not wait for the local view, because the
@@ -129,231 +148,26 @@ func (c *Cluster) DrainStatus(node string) (DrainStatus, error) {
 		return DrainStatus{}, fmt.Errorf("status of %s: no such node: %w", node, cloakroom.ErrNotFound)
 	}
 	s := DrainStatus{Draining: info.State == directory.Draining, LeadersOnly: info.LeadersOnly, Replicas: view.Holds(node)}
-	relievable := 0
-	for g, leader := range c.net.Monitor.Leaders(view) {
-		if leader == node {
-			s.Leads++
-			if c.canMoveLead(view, g, node) {
-				relievable++
-			}
-		}
-	}
+	cluster := c.net.Monitor.Topology(view)
 	if info.Emptying() {
 		if shortage, remedy := c.shortageIn(c.local.Ctx, view); shortage.Without == "" && len(shortage.Undrained[node]) > 0 {
 			s.Shortage, s.Remedy = shortage, remedy()
 		}
-		noRoom := s.Shortage.Undrained[node]
-		if len(s.Shortage.Compacting) > 0 {
-			noRoom = nil // they may fit in a moment
+		for _, g := range s.Shortage.Undrained[node] {
+			cluster.Groups[g].NoRoom = len(s.Shortage.Compacting) == 0 // otherwise it may fit in a moment
 		}
-		s.Stuck = c.stuckGroups(view, node, noRoom)
 	}
-	s.Done = s.Draining && relievable == 0 && (s.LeadersOnly || s.Replicas == len(s.Stuck) && !c.cleanupPending(node))
+	a := topology.Assess(cluster, node)
+	s.Leads = len(a.Leads)
+	if info.Emptying() {
+		for _, g := range a.Unplaced {
+			s.Stuck = append(s.Stuck, g.String())
+		}
+	}
+	replicasDone := s.LeadersOnly || s.Replicas == len(s.Stuck) && !c.cleanupPending(node)
+	s.Done = s.Draining && len(a.MovableLeads) == 0 && replicasDone
 	return s, nil
 }
 
-// canMoveLead reports whether a node other than node could lead g.
-func (c *Cluster) canMoveLead(view *directory.View, g directory.GroupID, node string) bool {
-	group, _ := view.Group(g)
-	for i := range group.Replicas {
-		r := &group.Replicas[i]
-		if n, ok := view.Node(r.Node); ok && r.Node != node && r.State == directory.Voter && view.LogSurvives(r) &&
-			n.State == directory.Member && c.net.Tracker.IsAlive(&n) {
-			return true
-		}
-	}
-	return false
-}
-
-// stuckGroups lists the groups whose replica on node has nowhere to go, because every other
-// node already has one, is being drained, or is silent. It includes the groups in noRoom.
-func (c *Cluster) stuckGroups(view *directory.View, node string, noRoom []directory.GroupID) (groups []string) {
-	for g := range view.Groups() {
-		group, _ := view.Group(g)
-		keeps, elsewhere, candidates := false, 0, 0
-		held := make(map[string]bool)
-		for i := range group.Replicas {
-			r := &group.Replicas[i]
-			n, _ := view.Node(r.Node)
-			switch {
-			case r.State == directory.Leaving:
-			case r.Node == node:
-				keeps = g != directory.DirectoryGroup || r.State == directory.Voter
-			case !n.Emptying():
-				elsewhere++
-			}
-			held[r.Node] = held[r.Node] || r.State != directory.Leaving
-		}
-		for i := range view.Nodes {
-			if n := &view.Nodes[i]; n.Active() && !n.Emptying() && !held[n.Name] && c.net.Tracker.IsAlive(n) {
-				candidates++
-			}
-		}
-		if keeps && (elsewhere+candidates < view.Wanted() || slices.Contains(noRoom, g)) {
-			groups = append(groups, g.String())
-		}
-	}
-	return groups
-}
-
-// Blocker is one reason why a node cannot stop now.
-type Blocker struct {
-	Group  string // name of the group that needs the node; "" if the reason concerns the whole cluster
-	Reason string // what to wait for or to do
-}
-
-func (b Blocker) String() string {
-	if b.Group == "" {
-		return b.Reason
-	}
-	return b.Group + ": " + b.Reason
-}
-
-// CanStop reports whether every group with a voter on node has a majority of other voters
-// that this node heard recently, and if not, why. The answer holds for this moment only:
-// stopping two nodes together can still stop groups.
-func (c *Cluster) CanStop(node string) (safe bool, blockers []Blocker) {
-	view := c.Directory()
-	info, ok := view.Node(node)
-	if !ok || !info.Active() {
-		return ok, nil // the node runs no replicas
-	}
-	if c.local.Alone() {
-		return false, []Blocker{{Reason: "it is the only node: stopping it stops the service"}}
-	}
-	for g := range view.Groups() {
-		if reason := c.stopBlocker(view, g, node); reason != "" {
-			blockers = append(blockers, Blocker{g.String(), reason})
-		}
-	}
-	return len(blockers) == 0, blockers
-}
-
-// Lagging returns a blocker for each group that would stall without node although enough voters
-// answer, because some of them lag, for example on a full disk.
-func (c *Cluster) Lagging(ctx context.Context, node string) (blockers []Blocker) {
-	view := c.Directory()
-	if c.local.Alone() || c.groups.Shards.Load() == nil {
-		return nil // alone, or not started
-	}
-	found := make([]string, 1+len(view.Shards))
-	var asking sync.WaitGroup
-	places := make(chan struct{}, 16)
-	for g := range view.Groups() {
-		places <- struct{}{}
-		asking.Go(func() { // ends when its RPCs time out
-			found[g] = c.behindReason(ctx, view, g, node)
-			<-places
-		})
-	}
-	asking.Wait()
-	for g, reason := range found {
-		if reason != "" {
-			blockers = append(blockers, Blocker{directory.GroupID(g).String(), reason})
-		}
-	}
-	return blockers
-}
-
-func (c *Cluster) behindReason(ctx context.Context, view *directory.View, g directory.GroupID, node string) string {
-	group, _ := view.Group(g)
-	known, voters, here := uint64(0), 0, false
-	for i := range group.Replicas {
-		r := &group.Replicas[i]
-		if r.State == directory.Preparing {
-			continue
-		}
-		voters++
-		here = here || r.Node == node && view.LogSurvives(r)
-		if p, err := c.net.Router.ProgressOf(ctx, g, r); err == nil {
-			known = max(known, p.Commit)
-		}
-	}
-	if !here {
-		return ""
-	}
-	ready, late := 0, ""
-	for i := range group.Replicas {
-		r := &group.Replicas[i]
-		if r.State == directory.Preparing || r.Node == node {
-			continue
-		}
-		switch p, err := c.net.Router.ProgressOf(ctx, g, r); { // asked after known was read, so a healthy log has that index
-		case err == nil && p.Last+network.MaxLag >= known:
-			ready++
-		default: // includes a replica that is still loading its log, or whose node is stopping
-			late = r.Node
-		}
-	}
-	if late == "" || ready > voters/2 {
-		return ""
-	}
-	return "the replica on " + late + " has not kept up or is out of service: if that lasts, `cloakroom health` says what to do"
-}
-
-// Repairing reports whether a group is being repaired: it has too few live voters, and an
-// available node has no vote in it yet. Groups that have lost their majority do not count.
-func (c *Cluster) Repairing() bool {
-	view := c.Directory()
-	for g := range view.Groups() {
-		group, _ := view.Group(g)
-		voters, votes := 0, map[string]bool{}
-		for i := range group.Replicas {
-			r := &group.Replicas[i]
-			n, _ := view.Node(r.Node)
-			if r.State == directory.Preparing {
-				continue
-			}
-			voters++
-			if view.LogSurvives(r) && c.net.Tracker.IsAlive(&n) {
-				votes[r.Node] = true
-			}
-		}
-		if len(votes) >= view.Wanted() || len(votes) <= voters/2 || placement.AwaitsThirdNode(view, g) {
-			continue
-		}
-		for i := range view.Nodes {
-			if n := &view.Nodes[i]; n.Active() && !n.Emptying() && !votes[n.Name] && c.net.Tracker.IsAlive(n) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// stopBlocker returns the reason why group g could not continue without node, or "".
-func (c *Cluster) stopBlocker(view *directory.View, g directory.GroupID, node string) string {
-	group, _ := view.Group(g)
-	voters, others, here, coming := 0, 0, false, 0
-	for i := range group.Replicas {
-		r := &group.Replicas[i]
-		n, _ := view.Node(r.Node)
-		switch {
-		case r.State == directory.Preparing:
-			if g != directory.DirectoryGroup {
-				coming++
-			}
-			continue
-		case r.Node == node && view.LogSurvives(r):
-			here = true
-		case r.State == directory.Voter && view.LogSurvives(r) && c.net.Tracker.IsAlive(&n):
-			others++
-		}
-		voters++ // a leaving voter counts until it is dropped
-	}
-	switch {
-	case !here || others > voters/2:
-		return ""
-	case others+1 <= voters/2:
-		return "it has lost its majority, and the only copy is there: start the others, or go on from it with 'cloakroom recover'"
-	case placement.AwaitsThirdNode(view, g):
-		return "the only voter is there until a third node joins: add a node"
-	case voters == 1 && coming == 0 && view.Settings.Replication > 1:
-		return "the only replica is there: add nodes"
-	case voters == 1 && coming == 0:
-		return "the only replica is there: add nodes, or drain it first"
-	case coming > 0:
-		return fmt.Sprintf("%d of %d voters would be left, another is catching up: wait", others, voters)
-	}
-	return fmt.Sprintf("%d of %d voters would be left, and %d are needed: start the others first, or add nodes", others, voters, voters/2+1)
-}
+// Rebalancing reports whether a replica is moving to another node, or is about to.
+func (c *Cluster) Rebalancing(ctx context.Context) bool { return c.reconciler.Rebalancing(ctx) }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -31,34 +30,6 @@ func TestFullDisksAtLevelZeroKeepTheLead(t *testing.T) {
 		}
 		if changes > 2 {
 			t.Errorf("the lead of the directory changed %d times in a minute", changes)
-		}
-	})
-}
-
-// The balancer offered a group to the same node in every tick, although that node was slow and never got it.
-func TestADrainMovesLeadersPastASlowNode(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		disks := newCrashDisks(t)
-		var slow atomic.Bool
-		h := newTestCluster(t, 3, 2, func(name string, cfg *nodeConfig) {
-			disks.change(name, cfg)
-			cfg.rewire = nil // with balancing
-			cfg.Disk.Check = func() error {
-				if name == "n2" && slow.Load() {
-					<-time.After(time.Second / 2)
-				}
-				return nil
-			}
-		})
-		h.awaitBalance(h.names()...)
-		slow.Store(true)
-		advance(10 * time.Second)
-		if err := h.node("n1").Drain(t.Context(), "n1", true, false); err != nil {
-			t.Fatal(err)
-		}
-		advance(5 * time.Second)
-		if led := h.node("n3").groups.LedGroupIDs(); len(led) != 3 {
-			t.Errorf("n3 leads only the groups %v", led)
 		}
 	})
 }

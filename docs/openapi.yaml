@@ -2648,6 +2648,7 @@ components:
           properties:
             replication: { type: integer, description: "The setting cluster.replication." }
             directory_voters: { type: integer, description: "How many voters the directory should have." }
+            rebalancing: { type: boolean, description: "A replica is moving to another node, or is about to." }
             shortage:
               type: object
               description: "The room for replicas that the cluster lacks now, or would lack after the loss of one node."
@@ -2740,6 +2741,7 @@ components:
               state: { type: string, enum: [preparing, voter, leaving] }
               alive: { type: boolean, description: "Its node was heard from recently, in the run that created this replica." }
               complete: { type: boolean, description: "It is preparing, has caught up, and only has no vote. Only the operator port has it." }
+              lost: { type: boolean, description: "Its log cannot be used again, even if its node joins again with its folder." }
               not_working: { type: boolean, description: "It is a voter on a live node, but is loading, is out of service, or has not answered in time." }
         generation: { type: integer }
         term: { type: integer }

@@ -80,6 +80,15 @@ func (v *View) LogSurvives(r *ReplicaInfo) bool {
 	return hasLog && n.Joined()
 }
 
+// LogLost reports whether the log of r can never be used again, even if its node joins again with its folder. The log
+// was in the memory of an earlier incarnation, or the directory was recovered without that node.
+func (v *View) LogLost(r *ReplicaInfo) bool {
+	n, _ := v.Node(r.Node)
+	hasLog := r.Durable || n.Incarnation == r.Incarnation
+	earlierLineage := n.State == Removed && n.Removed <= v.Lineage.Epoch
+	return !hasLog || earlierLineage
+}
+
 func putNode(next *View, cmd *PutNode) Result {
 	n := cmd.Node
 	if fault := n.registrationFault(); fault != "" {

@@ -1,10 +1,12 @@
 package placement
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/topology"
 )
 
 // Transfer asks for the leadership of a group to move to another node.
@@ -28,14 +30,15 @@ func NextLead(
 	v *directory.View, health Health, leads map[directory.GroupID]string, skip map[directory.GroupID]bool,
 ) (Transfer, bool) {
 	p := leadPlanner{
-		v:      v,
-		s:      health,
-		leads:  leads,
-		count:  make(map[string]int),
-		voters: make(map[directory.GroupID][]*directory.ReplicaInfo),
+		v:       v,
+		s:       health,
+		cluster: Topology(v, health, leads),
+		leads:   leads,
+		count:   make(map[string]int),
+		voters:  make(map[directory.GroupID][]topology.Replica),
 	}
-	for i := range v.Nodes {
-		if n := &v.Nodes[i]; n.Active() && n.State == directory.Member && health.alive(n.Name) {
+	for _, n := range p.cluster.Nodes {
+		if n.TakesLeads() {
 			p.count[n.Name] = 0
 			p.nodes = append(p.nodes, n.Name)
 		}
@@ -53,54 +56,30 @@ func NextLead(
 	if t, found := p.evacuate(); found {
 		return t, true
 	}
-	if replicasMoving(v) {
+	if len(topology.Assess(p.cluster, "").Moving) > 0 {
 		return Transfer{}, false
 	}
 	return p.balance()
 }
 
-// replicasMoving reports whether any replica is being added or removed. The directory's non-voters do not count: they
-// stay in the state Preparing, to give their nodes a view.
-func replicasMoving(v *directory.View) bool {
-	for g := range v.Groups() {
-		group, _ := v.Group(g)
-		for i := range group.Replicas {
-			state := group.Replicas[i].State
-			beingAdded := state == directory.Preparing && g != directory.DirectoryGroup
-			if beingAdded || state == directory.Leaving {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // leadPlanner holds the current and the possible leaders of each group.
 type leadPlanner struct {
-	v      *directory.View
-	s      Health
-	leads  map[directory.GroupID]string
-	nodes  []string       // the nodes that may lead, sorted by name
-	count  map[string]int // number of groups led, for each of nodes
-	groups []directory.GroupID
-	voters map[directory.GroupID][]*directory.ReplicaInfo // the voters that could take over each group
+	v       *directory.View
+	s       Health
+	cluster *topology.Cluster
+	leads   map[directory.GroupID]string
+	nodes   []string       // the nodes that may lead, sorted by name
+	count   map[string]int // number of groups led, for each of nodes
+	groups  []directory.GroupID
+	voters  map[directory.GroupID][]topology.Replica // the voters that could take over each group
 }
 
 // eligible returns the voters that could take over g from leader. It returns voters with nearly full
 // disks only if there are no others, and the leader is draining or has a nearly full disk too.
-func (p *leadPlanner) eligible(g directory.GroupID, leader string) []*directory.ReplicaInfo {
-	var withSpace, nearlyFull []*directory.ReplicaInfo
-	group, _ := p.v.Group(g)
-	for i := range group.Replicas {
-		r := &group.Replicas[i]
-		_, mayLead := p.count[r.Node]
-		if !mayLead || r.Node == leader {
-			continue
-		}
-		if r.State != directory.Voter || !p.v.LogSurvives(r) {
-			continue
-		}
-		if p.diskFull(g, r.Node) {
+func (p *leadPlanner) eligible(g directory.GroupID, leader string) []topology.Replica {
+	var withSpace, nearlyFull []topology.Replica
+	for _, r := range p.cluster.Groups[g].Successors() {
+		if p.diskFull(g, r.Node.Name) {
 			nearlyFull = append(nearlyFull, r)
 		} else {
 			withSpace = append(withSpace, r)
@@ -128,36 +107,37 @@ func (p *leadPlanner) mustMove(g directory.GroupID) bool {
 	if n.State == directory.Draining {
 		return true
 	}
-	successorHasSpace := !p.diskFull(g, p.voters[g][0].Node) // either all eligible voters have space, or none
+	successorHasSpace := !p.diskFull(g, p.voters[g][0].Node.Name) // either all eligible voters have space, or none
 	return p.diskFull(g, n.Name) && successorHasSpace
 }
 
 // evacuate moves a leadership away from a node that is draining or has a nearly full disk, to the
-// eligible node that leads the fewest groups.
+// eligible node that leads the fewest groups. Slow nodes come last.
 func (p *leadPlanner) evacuate() (Transfer, bool) {
 	for _, g := range p.groups {
 		if !p.mustMove(g) {
 			continue
 		}
-		to := slices.MinFunc(p.voters[g], func(x, y *directory.ReplicaInfo) int {
-			if p.count[x.Node] != p.count[y.Node] {
-				return p.count[x.Node] - p.count[y.Node]
-			}
-			return strings.Compare(x.Node, y.Node)
+		to := slices.MinFunc(p.voters[g], func(x, y topology.Replica) int {
+			return cmp.Or(
+				x.Node.LeadCost()-y.Node.LeadCost(),
+				p.count[x.Node.Name]-p.count[y.Node.Name],
+				strings.Compare(x.Node.Name, y.Node.Name),
+			)
 		})
 		return p.transfer(g, to)
 	}
 	return Transfer{}, false
 }
 
-func (p *leadPlanner) transfer(g directory.GroupID, to *directory.ReplicaInfo) (Transfer, bool) {
-	return Transfer{Group: g, From: p.leads[g], To: to.Node, Replica: to.ID}, true
+func (p *leadPlanner) transfer(g directory.GroupID, to topology.Replica) (Transfer, bool) {
+	return Transfer{Group: g, From: p.leads[g], To: to.Node.Name, Replica: to.ID}, true
 }
 
 // hop is one edge of a path along which leaderships can move.
 type hop struct {
 	g  directory.GroupID
-	to *directory.ReplicaInfo
+	to topology.Replica
 }
 
 // balance searches, breadth first, for a path from a node to one that leads at least two groups fewer.
@@ -173,14 +153,14 @@ func (p *leadPlanner) balance() (Transfer, bool) {
 			at := queue[0]
 			queue = queue[1:]
 			for _, h := range p.hops(at) {
-				if reached[h.to.Node] {
+				if reached[h.to.Node.Name] {
 					continue
 				}
-				if p.count[h.to.Node] <= p.count[node]-2 {
+				if p.count[h.to.Node.Name] <= p.count[node]-2 {
 					return p.transfer(h.g, h.to)
 				}
-				reached[h.to.Node] = true
-				queue = append(queue, h.to.Node)
+				reached[h.to.Node.Name] = true
+				queue = append(queue, h.to.Node.Name)
 			}
 		}
 	}

@@ -22,6 +22,9 @@ type Health struct {
 	// DiskFull holds the nodes whose disks are nearly full. They get no replica of a shard that is kept on disk,
 	// and lead such a group only if no other node can.
 	DiskFull map[string]bool
+	// Slow holds the nodes that are much slower than most others. They get the leaderships of a draining node only if no
+	// other node can.
+	Slow map[string]bool
 	// Built holds the IDs of replicas that have their state, and only wait for a vote; see [DefersSecondVote].
 	Built map[string]bool
 	// Usage holds the nodes' reports. A node without one gets no replica of a shard. If Usage is nil, everything fits.

@@ -10,6 +10,8 @@ type Checkup struct {
 
 	DirectoryVoters int       `json:"directory_voters,omitempty"` // the intended number; earlier releases omit it
 	Shortage        *Shortage `json:"shortage,omitempty"`
+	// Rebalancing says that a replica is moving to another node, or is about to. Earlier releases omit it.
+	Rebalancing bool `json:"rebalancing,omitempty"`
 }
 
 // Shortage is the room for replicas that the cluster lacks now, or would lack after the loss of one node.

@@ -130,6 +130,8 @@ type MemberStatus struct {
 	Alive bool   `json:"alive"`
 	// Complete says that a preparing replica has caught up, and only has no vote. Only the operator port sets it.
 	Complete bool `json:"complete,omitempty"`
+	// Lost says that the replica's log cannot be used again, even if its node joins again. Earlier releases omit it.
+	Lost bool `json:"lost,omitempty"`
 	// NotWorking says that a voter on a live node is loading, is out of service, or has not answered in time.
 	NotWorking bool `json:"not_working,omitempty"`
 }

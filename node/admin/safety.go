@@ -10,6 +10,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/topology"
 	"cloakroom/internal/wait"
 )
 
@@ -21,7 +22,7 @@ func (s *Service) SafeToStop(ctx context.Context, name string) (safe bool, reaso
 		return false, reasons, err
 	}
 	own := faultOf(s.cluster.Readiness(ctx, name))
-	for _, other := range coVoters(s.cluster.Directory(), name) {
+	for _, other := range s.coVoters(name) {
 		fault := faultOf(s.cluster.Readiness(ctx, other.Name))
 		// Disks of equal size fill up at the same time, and a repair may need a stop. So a node with the same disk
 		// fault as this one does not block the stop. Otherwise neither could ever be repaired.
@@ -70,11 +71,10 @@ func (f nodeFault) String() string {
 // keepsMajorities reports whether every group keeps its majority without a node, and if not, why. It asks
 // the remaining voters now, because the last contact with them may be some seconds old.
 func (s *Service) keepsMajorities(ctx context.Context, name string) (safe bool, reasons []string, err error) {
-	view := s.cluster.Directory()
-	if _, there := view.Node(name); !there {
+	if _, there := s.cluster.Directory().Node(name); !there {
 		return false, nil, fmt.Errorf("no node called %s: %w", name, cloakroom.ErrNotFound)
 	}
-	for _, silent := range s.monitor.silent(ctx, coVoters(view, name)) {
+	for _, silent := range s.monitor.silent(ctx, s.coVoters(name)) {
 		reason := " does not answer now: start it, unless it is restarting"
 		if s.cluster.CannotDial(s.cfg.Name, silent) {
 			reason = " runs, but its cluster port is closed: open that first"
@@ -90,23 +90,10 @@ func (s *Service) keepsMajorities(ctx context.Context, name string) (safe bool, 
 }
 
 // coVoters returns the other nodes that vote in a group in which the named node votes.
-func coVoters(view *directory.View, name string) (nodes []directory.NodeInfo) {
-	found := make(map[string]bool)
-	votes := func(r directory.ReplicaInfo) bool { return r.State == directory.Voter && view.LogSurvives(&r) }
-	isOwnVoter := func(r directory.ReplicaInfo) bool { return r.Node == name && votes(r) }
-	for g := range view.Groups() {
-		group, _ := view.Group(g)
-		if !slices.ContainsFunc(group.Replicas, isOwnVoter) {
-			continue
-		}
-		for _, r := range group.Replicas {
-			if r.Node == name || !votes(r) || found[r.Node] {
-				continue
-			}
-			if info, there := view.Node(r.Node); there {
-				found[r.Node] = true
-				nodes = append(nodes, info)
-			}
+func (s *Service) coVoters(name string) (nodes []directory.NodeInfo) {
+	for _, other := range topology.Assess(s.cluster.Topology(), name).CoVoters {
+		if info, there := s.cluster.Directory().Node(other); there {
+			nodes = append(nodes, info)
 		}
 	}
 	return nodes

@@ -147,13 +147,15 @@ func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
 	var shortage *sysapi.Shortage
 	var outgrown map[string]int64
 	asked.Go(func() { shortage, outgrown = m.shortage(ctx) }) // bounded by its own timeout
+	var rebalancing bool
+	asked.Go(func() { rebalancing = m.cfg.Cluster.Rebalancing(ctx) }) // bounded by its own timeouts
 	var duplicates []sysapi.Duplicates
 	asked.Go(func() { duplicates = m.cfg.Service().subjects.DuplicateStatus(ctx) }) // bounded by its own timeout
 	gone := m.vanished(ctx)
 	asked.Wait()
 	s := m.status()
 	s.Checkup, s.Duplicates, s.Unclaimed = checkup, duplicates, s.Expiring.Unclaimed
-	s.Checkup.Shortage = shortage
+	s.Checkup.Shortage, s.Checkup.Rebalancing = shortage, rebalancing
 	for i, n := range checkup.Nodes {
 		checkup.Nodes[i].NeedsLimit = mebibytes(outgrown[n.Name]) << 20
 	}

@@ -7,6 +7,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/topology"
 	"cloakroom/securemem"
 )
 
@@ -66,7 +67,7 @@ func groupOf(s *cluster.GroupStatus) sysapi.GroupStatus {
 		Parked:     s.Parked,
 	}
 	for i, m := range s.Members {
-		g.Members[i] = sysapi.MemberStatus{Node: m.Node, State: string(m.State), Alive: m.Alive, NotWorking: m.NotWorking}
+		g.Members[i] = sysapi.MemberStatus{Node: m.Node, State: string(m.State), Alive: m.Alive, Lost: m.Lost, NotWorking: m.NotWorking}
 	}
 	return g
 }
@@ -117,19 +118,12 @@ func markGoneIn(g *sysapi.GroupStatus, gone []string) {
 	if slices.Contains(gone, g.Leader) {
 		g.Leader = ""
 	}
-	voters, heard := 0, 0
+	var heard, working topology.Quorum
 	for i := range g.Members {
 		m := &g.Members[i]
-		votes, lost := m.Alive && m.State == string(directory.Voter), slices.Contains(gone, m.Node)
-		if votes && !lost {
-			heard++
-		} else if votes && !m.NotWorking {
-			g.Tolerates = max(0, g.Tolerates-1)
-		}
-		if m.State != string(directory.Preparing) {
-			voters++
-		}
-		m.Alive = m.Alive && !lost
+		m.Alive = m.Alive && !slices.Contains(gone, m.Node)
+		heard.Add(directory.ReplicaState(m.State), m.Alive)
+		working.Add(directory.ReplicaState(m.State), m.Alive && !m.NotWorking)
 	}
-	g.Majority = heard > voters/2
+	g.Majority, g.Tolerates = heard.Majority(), working.Tolerates()
 }

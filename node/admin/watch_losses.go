@@ -26,8 +26,8 @@ func (m *Monitor) WatchLosses(ctx context.Context) {
 			switch {
 			case slices.Contains(told, l):
 			case l.Stopped:
-				m.cfg.Logger.Error("a shard has lost its majority for good, and answers nothing", "shard", l.Shard, "had", l.Had,
-					"next", "keep all folders and backups, and go on from one with 'cloakroom recover'; 'cloakroom health' says more")
+				m.cfg.Logger.Error("a shard has lost its majority, and answers nothing", "shard", l.Shard, "had", l.Had,
+					"next", "keep all folders and backups; 'cloakroom health' says whether a node can come back, or 'cloakroom recover' is needed")
 			default:
 				m.cfg.Logger.Error("a shard may have lost subjects: ids and sources that it does not know are unavailable", "shard", l.Shard, "had", l.Had, "kept", l.Kept,
 					"next", fmt.Sprintf("deposit them again under their ids if you can, then say 'cloakroom shards accept-loss %d'", l.Shard))

@@ -11,6 +11,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/topology"
 	"cloakroom/internal/wait"
 )
 
@@ -50,13 +51,21 @@ func (m *Monitor) WatchOthers(ctx context.Context) {
 		missed, back := silent.update(slices.DeleteFunc(m.unreachable(), m.cfg.Cluster.ExpectedBack))
 		for _, name := range missed {
 			m.missed.Store(name, true)
-			m.cfg.Logger.Warn("a node is not heard of: start it. If it is lost for good, take it out with 'cloakroom nodes remove --dead "+name+"'", "node", name)
+			m.cfg.Logger.Warn(m.missedAdvice(name), "node", name)
 		}
 		for _, name := range back {
 			m.missed.Delete(name)
 			m.cfg.Logger.Info("a node is heard of again, or was taken out", "node", name)
 		}
 	})
+}
+
+// missedAdvice says what to do about a silent node. It does not suggest removing one that a group needs.
+func (m *Monitor) missedAdvice(name string) string {
+	if slices.Contains(topology.Assess(m.cfg.Cluster.Topology(), "").Start, name) {
+		return "a node is not heard of: start it, because a shard needs it. If it is lost for good, 'cloakroom health' says what to do"
+	}
+	return "a node is not heard of: start it. If it is lost for good, take it out with 'cloakroom nodes remove --dead " + name + "'"
 }
 
 // WatchReadiness logs when this node stops answering requests, and when it answers again, until ctx ends.

@@ -8,13 +8,14 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/topology"
 )
 
 // Loss describes the subjects that a shard has lost, or would lose.
 type Loss struct {
 	Shard cloakroom.ShardID
 	directory.Loss
-	// Stopped means that the shard has lost its majority for good and cannot answer. Otherwise it
+	// Stopped means that the shard has lost its majority, even if all members run, and cannot answer. Otherwise it
 	// works, but reports no subject as missing until the loss is accepted.
 	Stopped bool
 }
@@ -34,7 +35,7 @@ func (rc *Recoverer) Losses() (losses []Loss) {
 }
 
 // CannotElect reports whether a shard has no leader, and has lost so many logs that it could not
-// elect one even if every node returned.
+// elect one even if every member returned.
 func (rc *Recoverer) CannotElect(view *directory.View, s *directory.ShardInfo) bool {
 	g := rc.groups.Group(directory.ShardGroup(s.ID))
 	if g == nil {
@@ -43,11 +44,12 @@ func (rc *Recoverer) CannotElect(view *directory.View, s *directory.ShardInfo) b
 	if _, led := g.Leader(); led {
 		return false
 	}
-	all, living := votesOf(view, s)
-	living = slices.DeleteFunc(living, func(r directory.ReplicaInfo) bool {
-		return r.State == directory.Leaving || r.Node == rc.local.Name && g.LogLost.Load()
-	})
-	return len(living) <= all/2 && rc.net.Monitor.Leaders(view)[g.ID] == ""
+	var atBest topology.Quorum
+	for _, r := range s.Replicas {
+		lostHere := r.Node == rc.local.Name && g.LogLost.Load()
+		atBest.Add(r.State, view.LogSurvives(&r) && !lostHere)
+	}
+	return !atBest.Majority() && rc.net.Monitor.Leaders(view)[g.ID] == ""
 }
 
 // AcceptLoss accepts the losses of the given shards, or of all if none is given. Without forGood it is a dry run.

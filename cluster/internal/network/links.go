@@ -18,7 +18,7 @@ type link struct {
 	dialFailed, dialBackFailed bool
 	// That test timed out, although the port was open.
 	dialSlow, dialBackSlow bool
-	// At that test, the other node called itself slow; see [Monitor.Slow].
+	// What the other node has last said in linksReply.Slow.
 	nodeSlow bool
 }
 
@@ -70,7 +70,7 @@ func (tr *Tracker) justCutOff() bool {
 	return heardWithin(1) == 0 && heardWithin(3) >= 2
 }
 
-// Slow reports whether another node has called itself slow at the last test of the links.
+// Slow reports whether another node has called itself slow when it was last asked.
 func (tr *Tracker) Slow(node string) bool {
 	return tr.countLinks(func(name string, l *link) bool { return name == node && l.nodeSlow }) > 0
 }
@@ -115,7 +115,7 @@ type (
 	}
 	linksReply struct {
 		Links      int
-		Slow       bool // see [Monitor.Slow]
+		Slow       bool // it is slow or draining, so that no slow node yields to it; see [Monitor.Slow]
 		Linked     bool // Links includes the node DialBack; releases up to 0.8.0 do not say
 		DialFailed bool
 		DialSlow   bool // it timed out at an open port; earlier releases do not say
@@ -129,8 +129,10 @@ func (mo *Monitor) serveLinks(ctx context.Context, req linksRequest) (reply link
 	}
 	reply.Links = mo.tracker.Links()
 	reply.Linked = mo.tracker.linkedWith(req.DialBack)
-	reply.Slow = mo.Slow()
-	if reply.Slow && !req.KnowsSlow {
+	self, _ := mo.local.Directory().Node(mo.local.Name)
+	slow := mo.Slow()
+	reply.Slow = slow || self.State == directory.Draining
+	if slow && !req.KnowsSlow {
 		reply.Links-- // so that the older node hands nothing back
 	}
 	return reply, nil
@@ -181,15 +183,15 @@ func (mo *Monitor) TestLinks(ctx context.Context) (ranks map[string]Rank, failed
 	return ranks, tr.countLinks(func(_ string, l *link) bool { return l.dialBackFailed && tr.recent(l.answeredAt) }) > 0
 }
 
-// LeadsAsWell reports whether a node says that it has no fewer links than this one, and is no slower. Comparing ranks
-// would not do: just after a stall, a node still counts the links that the others have lost.
-func (mo *Monitor) LeadsAsWell(ctx context.Context, node string) bool {
+// CompareAsLeader asks a node whether it has as many links as this one, and whether it is slower. Comparing ranks would
+// not do: just after a stall, a node still counts the links that the others have lost.
+func (mo *Monitor) CompareAsLeader(ctx context.Context, node string) (linked, slower bool) {
 	ctx, cancel := context.WithTimeout(ctx, local.PingTimeout)
 	defer cancel()
 	reply, err := mo.links.Ask(ctx, node, linksRequest{KnowsSlow: true})
 	if err != nil {
-		return unknownCall(err)
+		return unknownCall(err), false
 	}
-	slower := reply.Slow && !mo.Slow()
-	return reply.Links >= mo.tracker.Links() && !slower
+	mo.tracker.updateLink(node, func(l *link) { l.nodeSlow = reply.Slow })
+	return reply.Links >= mo.tracker.Links(), reply.Slow && !mo.Slow()
 }

@@ -7,6 +7,7 @@ import (
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/placement"
 	"cloakroom/cluster/replica"
+	"cloakroom/internal/topology"
 )
 
 // Role is the role of this node's replica in a group.
@@ -44,6 +45,7 @@ type MemberStatus struct {
 	Incarnation string                 // the node's incarnation when it got the replica
 	State       directory.ReplicaState // according to the directory
 	Alive       bool                   // the replica's node was heard recently
+	Lost        bool                   // see [directory.View.LogLost]
 	NotWorking  bool                   // see [Monitor.CheckVoters]
 
 	id string // of the replica
@@ -55,24 +57,19 @@ type MemberStatus struct {
 func (mo *Monitor) GroupStatus(g *groups.Group, led map[directory.GroupID]string) (s GroupStatus, ready bool) {
 	view := mo.local.Directory()
 	info, _ := view.Group(g.ID)
-	voters, present, here := 0, 0, false
+	var quorum topology.Quorum
+	here := false
 	for i := range info.Replicas {
 		r := &info.Replicas[i]
 		node, _ := view.Node(r.Node)
 		alive := view.LogSurvives(r) && mo.tracker.IsAlive(&node) && !(r.Node == mo.local.Name && g.LogLost.Load())
-		s.Members = append(s.Members, MemberStatus{Node: r.Node, Incarnation: r.Incarnation, State: r.State, Alive: alive, id: r.ID})
+		s.Members = append(s.Members, MemberStatus{Node: r.Node, Incarnation: r.Incarnation, State: r.State, Alive: alive, Lost: view.LogLost(r), id: r.ID})
 		if r.Node == mo.local.Name && r.State != directory.Leaving {
 			here = true
 		}
-		if r.State == directory.Preparing {
-			continue
-		}
-		voters++ // a leaving voter counts until it is dropped
-		if alive && r.State == directory.Voter {
-			present++
-		}
+		quorum.Add(r.State, alive)
 	}
-	s.Majority, s.Tolerates = present >= voters/2+1, max(0, present-(voters/2+1))
+	s.Majority, s.Tolerates = quorum.Majority(), quorum.Tolerates()
 	s.Role = Absent
 	if m := g.Member(); m != nil {
 		s.Status = m.Replica.Status()
@@ -82,7 +79,7 @@ func (mo *Monitor) GroupStatus(g *groups.Group, led map[directory.GroupID]string
 		s.Leader = g.LastLeader()
 	}
 	fit := s.Role == Leader || s.Role == Follower || s.Role == Absent && !here ||
-		s.Role == CatchingUp && (voters >= view.Settings.Replication || placement.AwaitsThirdNode(view, g.ID)) // a non-voter is then in its final role
+		s.Role == CatchingUp && (quorum.Voters >= view.Settings.Replication || placement.AwaitsThirdNode(view, g.ID)) // a non-voter is then in its final role
 	ready = fit && s.Leader != ""
 	if s.Role == Absent {
 		s.Leader = led[g.ID]
@@ -143,4 +140,16 @@ func (mo *Monitor) Leaders(view *directory.View) map[directory.GroupID]string {
 	}
 	mo.tracker.AddLeaders(view, known)
 	return known
+}
+
+// Topology describes the cluster as this node sees it. It calls no other node.
+func (mo *Monitor) Topology(view *directory.View) *topology.Cluster {
+	health := placement.Health{Alive: make(map[string]bool), Slow: make(map[string]bool)}
+	for i := range view.Nodes {
+		n := &view.Nodes[i]
+		health.Alive[n.Name] = mo.tracker.IsAlive(n)
+		health.Slow[n.Name] = mo.tracker.Slow(n.Name)
+	}
+	health.Slow[mo.local.Name] = mo.Slow()
+	return placement.Topology(view, health, mo.Leaders(view))
 }

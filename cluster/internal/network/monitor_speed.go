@@ -45,6 +45,29 @@ const (
 type speed struct {
 	Sync   time.Duration // how long an fsync takes
 	Stalls int           // within stallWindow
+
+	unknown bool // the node's release cannot tell
+}
+
+// slowDisk and unsteady report whether a node is slow by itself, whatever the others do.
+func (s speed) slowDisk() bool { return s.Sync >= slowSync }
+func (s speed) unsteady() bool { return s.Stalls >= 2*manyStalls }
+
+// slowerThan reports whether the disk of s is much slower than that of other. Beside a node that cannot tell, and may be
+// just as slow, that holds only for a disk that is slow by itself.
+func (s speed) slowerThan(other speed) bool {
+	if other.unknown {
+		return s.slowDisk()
+	}
+	return s.Sync > max(quickSync, slowFactor*other.Sync)
+}
+
+// stallsMoreThan is slowerThan for stalls.
+func (s speed) stallsMoreThan(other speed) bool {
+	if other.unknown {
+		return s.unsteady()
+	}
+	return s.Stalls >= manyStalls+2*other.Stalls
 }
 
 // speedState is what this node knows about its own speed.
@@ -88,12 +111,13 @@ func (mo *Monitor) serveSpeed(context.Context, struct{}) (speed, error) {
 	return speed{Sync: mo.groups.SyncTime(), Stalls: mo.recentStalls()}, nil
 }
 
-// speedOf asks a node for its speed. A node of an earlier release cannot tell, and counts as quick.
+// speedOf asks a node for its speed.
 func (mo *Monitor) speedOf(node string) (_ speed, answered bool) {
 	ctx, cancel := context.WithTimeout(mo.local.Ctx, speedTimeout)
 	defer cancel()
 	reply, err := mo.speed.Ask(ctx, node, struct{}{})
-	return reply, err == nil || unknownCall(err)
+	reply.unknown = unknownCall(err)
+	return reply, err == nil || reply.unknown
 }
 
 // SyncTimeOf asks a node how long an fsync now takes there. It returns 0 if the node does not say.
@@ -102,7 +126,8 @@ func (mo *Monitor) SyncTimeOf(node string) time.Duration {
 	return reply.Sync
 }
 
-// CompareSpeed updates [Monitor.Slow]. A quick and steady node asks nobody. Call it once a tick.
+// CompareSpeed updates [Monitor.Slow]. Only nodes with a vote count, because no commit waits for the others. A quick and
+// steady node asks nobody. Call it once a tick.
 func (mo *Monitor) CompareSpeed() {
 	own := speed{Sync: mo.groups.SyncTimes().Shortest(), Stalls: mo.recentStalls()}
 	if own.Sync <= quickSync && own.Stalls < manyStalls {
@@ -110,19 +135,21 @@ func (mo *Monitor) CompareSpeed() {
 	}
 	view := mo.local.Directory()
 	answers := askAll(view, mo.speedOf)
+	cluster := mo.Topology(view)
 	var nodes, quicker, steadier int
-	for _, node := range view.Nodes {
-		if node.Active() {
-			nodes++
+	for _, node := range cluster.Nodes {
+		if !cluster.Votes(node.Name) {
+			continue
 		}
+		nodes++
 		other, answered := answers[node.Name]
 		if !answered || node.Name == mo.local.Name {
 			continue
 		}
-		if own.Sync > max(quickSync, slowFactor*other.Sync) {
+		if own.slowerThan(other) {
 			quicker++
 		}
-		if own.Stalls >= manyStalls+2*other.Stalls {
+		if own.stallsMoreThan(other) {
 			steadier++
 		}
 	}
@@ -135,7 +162,7 @@ func (mo *Monitor) CompareSpeed() {
 }
 
 func (mo *Monitor) markSlow(cause wire.Warning) {
-	cause.Text += ", so it leads nothing until it has been steady for a while"
+	cause.Text += ", so it leads nothing that others can lead, until it has been steady for a while"
 	if !mo.Slow() {
 		mo.local.Logger.Warn("this node is much slower than the others", "reason", cause.Text)
 	}
@@ -164,11 +191,12 @@ func (mo *Monitor) speedWarnings() []wire.Warning {
 	if cause, slow := mo.slowCause(); slow {
 		return []wire.Warning{cause}
 	}
-	if usual := mo.groups.SyncTimes().Usual(); usual >= slowSync {
-		return []wire.Warning{mo.slowDiskWarning(usual)}
+	usual := speed{Sync: mo.groups.SyncTimes().Usual(), Stalls: mo.recentStalls()}
+	if usual.slowDisk() {
+		return []wire.Warning{mo.slowDiskWarning(usual.Sync)}
 	}
-	if stalls := mo.recentStalls(); stalls >= 2*manyStalls {
-		return []wire.Warning{mo.stallWarning(stalls)}
+	if usual.unsteady() {
+		return []wire.Warning{mo.stallWarning(usual.Stalls)}
 	}
 	return nil
 }

@@ -192,7 +192,7 @@ func (tr *Tracker) AddLeaders(view *directory.View, known map[directory.GroupID]
 // Settings.DeadAfter, counted from the tick since at the earliest: a new leader of the directory may
 // not have polled it before. deadAfter extends the limit for a node that others still hear.
 func (tr *Tracker) Liveness(view *directory.View, since int64, deadAfter func(*directory.NodeInfo, int64) int64) placement.Health {
-	s := placement.Health{Alive: make(map[string]bool), Dead: make(map[string]bool), DiskFull: make(map[string]bool)}
+	s := placement.Health{Alive: make(map[string]bool), Dead: make(map[string]bool), DiskFull: make(map[string]bool), Slow: make(map[string]bool)}
 	limit, now := int64(view.Settings.DeadAfter()/local.TickInterval), tr.local.Ticks()
 	own := tr.groups.DiskNearlyFull() && view.Features().FullDiskReports() // at cluster level 0 the other nodes do not report a full disk
 	tr.mu.Lock()
@@ -208,6 +208,7 @@ func (tr *Tracker) Liveness(view *directory.View, since int64, deadAfter func(*d
 		}
 		v := tr.stateLocked(n, now)
 		s.DiskFull[n.Name] = v.diskFull
+		s.Slow[n.Name] = v.link.nodeSlow
 		s.Alive[n.Name] = v.answered && now-v.lastHeard <= aliveTicks || !v.answered && !v.predatesLead && now-v.firstSeen <= aliveTicks // a new node counts as alive
 		s.Dead[n.Name] = now-max(v.lastHeard, v.firstSeen, since) >= deadAfter(n, limit)
 	}

@@ -14,6 +14,7 @@ import (
 	"cloakroom/cluster/placement"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wire"
+	"cloakroom/internal/topology"
 )
 
 const (
@@ -52,6 +53,7 @@ func (rec *Reconciler) BalanceLeadsLoop() {
 func (rec *Reconciler) moveLeads(ctx context.Context, backoff map[directory.GroupID]int64) {
 	view, tick := rec.local.Directory(), rec.local.Ticks()
 	s, leads := rec.liveness(view, tick), rec.net.Monitor.Leaders(view)
+	s.Slow[rec.local.Name] = rec.net.Monitor.Slow()
 	skip := make(map[directory.GroupID]bool)
 	for g, until := range backoff {
 		if until > tick {
@@ -130,11 +132,26 @@ func (rec *Reconciler) TransferToVoter(ctx context.Context, g *groups.Group, to 
 		return fmt.Errorf("%s: no other voter of that identity: %w", g.ID, cloakroom.ErrConflict)
 	}
 	node := rec.net.Router.NodeOf(to)
-	wouldReturn := !rec.net.Monitor.LeadsAsWell(ctx, node)
-	if wouldReturn || rec.tooSlowToBalance(node) {
+	if rec.wouldYield(ctx, g, node) || rec.tooSlowToBalance(node) {
 		return fmt.Errorf("hand %s over to %s: %w", g.ID, node, errTransferRefused)
 	}
 	return rec.transferTo(ctx, g, m, transferee{members[at].Identity, node})
+}
+
+// wouldYield reports whether a node would pass the leadership of g on at once, because another ranks higher. A slow node
+// does not yield to a draining one, so it takes over from that if no quicker node can.
+func (rec *Reconciler) wouldYield(ctx context.Context, g *groups.Group, node string) bool {
+	linked, slower := rec.net.Monitor.CompareAsLeader(ctx, node)
+	if !linked {
+		return true
+	}
+	if !slower {
+		return false
+	}
+	cluster := rec.net.Monitor.Topology(rec.local.Directory())
+	draining := cluster.Node(rec.local.Name).Drain != topology.DrainNothing
+	isQuick := func(r topology.Replica) bool { return !r.Node.Slow }
+	return !draining || slices.ContainsFunc(cluster.Groups[g.ID].Successors(), isQuick)
 }
 
 // tooSlowToBalance reports whether a transfer to a node would stop reads, although this node could go on leading.

@@ -2,8 +2,10 @@ package reconcile
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/network"
@@ -19,8 +21,11 @@ const joinerGraceTicks = 3
 func (rec *Reconciler) reconcilePlacement(ctx context.Context) time.Duration {
 	m, term := rec.groups.Dir.Lead()
 	if m == nil || rec.local.Alone() {
+		rec.lastPass.Store(nil)
 		return onNextEvent
 	}
+	var pass placementPass
+	defer func() { rec.lastPass.Store(&pass) }()
 	view := rec.local.Directory()
 	if term != rec.ledTerm {
 		rec.ledTerm, rec.ledSince = term, rec.local.Ticks()
@@ -30,6 +35,7 @@ func (rec *Reconciler) reconcilePlacement(ctx context.Context) time.Duration {
 	again := rec.findBuilt(ctx, view)
 	health.Built, health.Usage = rec.built, rec.net.Monitor.MemoryUsage(ctx, view, health.Alive)
 	rec.history.addTo(&health, view, rec.local.Ticks())
+	pass.built, pass.avoid = health.Built, health.Avoid
 	step, due := placement.Next(view, health, rec.local.Config.Installs)
 	if !due {
 		rec.missing = placement.Step{}
@@ -41,6 +47,7 @@ func (rec *Reconciler) reconcilePlacement(ctx context.Context) time.Duration {
 	}
 	if err := rec.applyPlacement(ctx, step); err != nil {
 		rec.groups.LogFailure(rec.groups.Dir, "replica not placed", err)
+		pass.failed = !errors.Is(err, cloakroom.ErrConflict) // a conflict only means that the view was old
 		return onNextEvent
 	}
 	if step.Why == placement.Failed {

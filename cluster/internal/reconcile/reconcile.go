@@ -35,6 +35,9 @@ type Reconciler struct {
 	loader    loader
 	retriedAt atomic.Int64 // the last tick at which a replica that had run out of memory was started
 
+	rebalancing *network.Question[struct{}, bool]
+	lastPass    atomic.Pointer[placementPass] // nil unless this node leads the directory
+
 	// Only the directory's Run uses these; see reconcilePlacement.
 	missing      placement.Step  // the step that would add a missing directory replica, if any
 	missingSince int64           // a tick of this node
@@ -64,12 +67,14 @@ type Config struct {
 
 // New returns a reconciler.
 func New(cfg Config) *Reconciler {
-	return &Reconciler{
+	rec := &Reconciler{
 		local: cfg.Local, groups: cfg.Groups, net: cfg.Net, dirClient: cfg.DirClient, replicas: cfg.Replicas,
 		joiner: cfg.Bootstrap.Joiner, recoverer: cfg.Bootstrap.Recoverer, leaderChanged: cfg.LeaderChanged,
 		history: moveHistory{backoffs: map[placement.Target]backoff{}},
 		Policy:  Policy{Votes: placement.Votes, Moves: pendingMoves, NextLead: placement.NextLead},
 	}
+	rec.rebalancing = network.NewQuestion(cfg.Net, "rebalancing", rec.serveRebalancing)
+	return rec
 }
 
 // Run reconciles one group until the cluster closes. It starts and stops the local

@@ -84,26 +84,25 @@ type transferee struct {
 }
 
 // transferees returns the voters that may take over m's leadership: those that are not leaving, on
-// other nodes that were heard recently. Nodes with the lowest count in given come first, and
-// draining and slow nodes last.
+// other nodes that were heard recently. They are in the order of [topology.Node.LeadCost], and then of their
+// counts in given.
 func (rec *Reconciler) transferees(m *groups.Member, given map[string]int) (all []transferee) {
 	_, members, err := m.Replica.Members()
 	if err != nil {
 		return nil
 	}
 	view := rec.local.Directory()
+	cluster := rec.net.Monitor.Topology(view)
 	cost := make(map[string]int)
 	for _, other := range members {
 		_, r, known := view.Replica(other.ID)
-		node, ok := view.Node(r.Node)
-		if !other.Voter || other.ID == m.Self.ID || !known || !ok || r.State == directory.Leaving || !view.LogSurvives(&r) || !rec.net.Tracker.IsAlive(&node) {
+		node := cluster.Node(r.Node)
+		stays := known && r.State != directory.Leaving && view.LogSurvives(&r)
+		if !other.Voter || other.ID == m.Self.ID || !stays || !node.Up() {
 			continue
 		}
 		all = append(all, transferee{other.Identity, r.Node})
-		cost[r.Node] = given[r.Node]
-		if node.State == directory.Draining || rec.net.Tracker.Slow(r.Node) {
-			cost[r.Node] += cloakroom.MaxShards + 1
-		}
+		cost[r.Node] = node.LeadCost()*(cloakroom.MaxShards+1) + given[r.Node]
 	}
 	slices.SortStableFunc(all, func(x, y transferee) int { return cost[x.node] - cost[y.node] })
 	return all
