@@ -77,6 +77,7 @@ func TestGuessedNodeCommandsPointToTheRightOnes(t *testing.T) {
 		{"nodes --help", 0, "cloakroom nodes drain n2\n  cloakroom nodes remove n2\n"},
 		{"nodes add n2", 2, "`cloakroom join-token create`"},
 		{"nodes join --config n2.yaml", 2, "`cloakroom node join`"},
+		{"nodes rm n2", 2, "`cloakroom nodes remove NAME`"},
 		{"node remove n2", 2, "`cloakroom nodes remove NAME`"},
 		{"node list", 2, "`cloakroom nodes list`"},
 		{"node list --json", 2, "`cloakroom nodes list`"},

@@ -28,9 +28,7 @@ func (c *Cluster) Judge() Report {
 	if c.Restore != nil && !c.Restore.Accepted {
 		r.addRestored(c.Restore.UnknownSince)
 	}
-	for i := range c.Nodes {
-		c.judgeNode(&r, &c.Nodes[i])
-	}
+	c.judgeNodes(&r)
 	if !c.Ready && r.Well && !c.refusesForLoss(c.Refusal) {
 		r.addRefusal(c.Node, c.Refusal)
 	}
@@ -47,6 +45,7 @@ func (c *Cluster) Judge() Report {
 	c.addWarnings(&r)
 	c.judgeBackups(&r)
 	c.judgeDisks(&r)
+	c.judgeRebalancing(&r)
 	return r
 }
 
@@ -83,27 +82,6 @@ func (c *Cluster) listed(name string) sysapi.Node {
 	return sysapi.Node{}
 }
 
-// draining reports whether a drain is moving a node's replicas, and not only its leaders.
-func (c *Cluster) draining(name string) bool {
-	d := c.listed(name).Drain
-	return d != nil && !d.LeadersOnly
-}
-
-// usable reports whether a node can take replicas: it is admitted, up and not draining.
-func (c *Cluster) usable(name string) bool {
-	return !c.Down(name) && !c.draining(name) && c.listed(name).State != "pending"
-}
-
-// members counts the nodes that were admitted.
-func (c *Cluster) members() (count int) {
-	for _, n := range c.Nodes {
-		if c.listed(n.Name).State != "pending" {
-			count++
-		}
-	}
-	return count
-}
-
 // replication returns the number of replicas per shard, 1 or 3. An older node does not report it, so
 // it is then guessed from the voters.
 func (c *Cluster) replication() int {
@@ -115,23 +93,11 @@ func (c *Cluster) replication() int {
 			return 3
 		}
 	}
-	if c.members() == 1 {
+	admitted := slices.DeleteFunc(slices.Clone(c.Nodes), func(n sysapi.NodeStatus) bool { return c.listed(n.Name).State == "pending" })
+	if len(admitted) == 1 {
 		return 3
 	}
 	return 1
-}
-
-// wantedVoters returns how many voters a group should have. Only c.Checkup, which a status from the API port lacks, tells whether
-// the directory should have five. Without it, a directory that has five voters is taken to want five.
-func (c *Cluster) wantedVoters(shard int) int {
-	switch {
-	case shard != directoryGroup:
-	case c.Checkup != nil && c.Checkup.DirectoryVoters > 0:
-		return c.Checkup.DirectoryVoters
-	case c.Checkup == nil && len(voters(&c.Directory)) == 5:
-		return 5
-	}
-	return min(c.replication(), c.members())
 }
 
 func (c *Cluster) groups() iter.Seq2[int, *sysapi.GroupStatus] {

@@ -13,17 +13,6 @@ func (c *Cluster) DiskFailed(name string) bool {
 	return slices.ContainsFunc(c.Nodes, func(n sysapi.NodeStatus) bool { return n.Name == name && n.DiskFailed() })
 }
 
-// mayHoldLastCopy reports whether a node's disk has failed, and one of its groups has no majority on working
-// disks. Replicas without a vote count too, because the second node of a two-node cluster has only such replicas.
-func (c *Cluster) mayHoldLastCopy(name string) bool {
-	for _, g := range c.groups() {
-		if !g.Majority && c.DiskFailed(name) && slices.ContainsFunc(g.Members, func(m sysapi.MemberStatus) bool { return m.Node == name }) {
-			return true
-		}
-	}
-	return false
-}
-
 func lastCopyAdvice(name string) string {
 	return "keep " + name + " running, because its memory may hold the last copy; run `cloakroom backup save FILE` with its own --addr and a file on another disk, and then see \"A disk has failed\" in docs/operate/recovery.md"
 }
@@ -34,7 +23,7 @@ func (c *Cluster) judgeDisks(r *Report) {
 		if !n.DiskFailed() {
 			continue
 		}
-		last := c.mayHoldLastCopy(n.Name)
+		last := c.assess(n.Name).LastCopy
 		follows := func(f Finding) bool {
 			return f.Node == n.Name || last && slices.Contains([]string{"no-majority", "cut-off", "memory-full", "no-redundancy"}, f.Code)
 		}

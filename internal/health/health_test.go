@@ -109,8 +109,10 @@ func TestFindingsOfACluster(t *testing.T) {
 		}},
 		{"the last copy in memory", "disk-failed/", func(c *Cluster) {
 			c.Shards[0].Majority, c.Nodes[0].MemoryLow, c.Nodes[0].MemoryFree = false, true, 2<<20
+			c.Shards[0].Members[0].Alive, c.Shards[0].Members[2].Alive = false, false
 			c.Nodes[0].Warnings, c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnDiskFailed}}, []sysapi.Warning{{Kind: sysapi.WarnMemoryFull}}
 		}},
+		{"between two moves", "catching-up/", func(c *Cluster) { c.Checkup.Rebalancing = true }},
 		{"a late voter", "catching-up/", func(c *Cluster) { c.Checkup.Nodes[1].Behind = 1 }},
 		{"a new replica", "catching-up/", func(c *Cluster) { c.Shards[0].Members[2].State = "preparing" }},
 		{"a replica of an old process", "catching-up/older-node", func(c *Cluster) { c.Checkup, c.Shards[0].Members[2].Alive = nil, false }},
@@ -216,7 +218,7 @@ func TestWaitingIsAdvisedOnlyIfItCanHelp(t *testing.T) {
 		{3, 3, func(c *Cluster) { c.List[2].Waits = true }, "needs n3"},
 		{4, 3, dead, ""}, // n4 gets its replicas
 		{5, 3, func(c *Cluster) { dead(c); c.Checkup.Nodes[2].Missed = true }, "needs n2 and n3"},
-		{3, 3, func(c *Cluster) { c.Losses = []sysapi.Loss{{Stopped: true}} }, "cloakroom recover"},
+		{3, 3, func(c *Cluster) { c.Losses = []sysapi.Loss{{Stopped: true}} }, "has stopped"},
 	} {
 		c := healthyCluster(tt.nodes, tt.replication)
 		if tt.change != nil {

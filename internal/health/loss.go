@@ -6,7 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/topology"
 )
 
 // Wiping a disk and accepting a loss cannot be undone. The functions here advise neither while
@@ -51,7 +53,11 @@ func (c *Cluster) judgeLosses(r *Report) {
 		}
 	}
 	if stopped.some() {
-		r.problem("shard-stopped", "", "the majority of "+stopped.String()+" is lost for good"+c.damagedFiles(), StoppedShardAdvice(c.Unwiped))
+		text := "the majority of " + stopped.String() + " is lost for good"
+		if a := c.assess(""); len(a.Start)+len(a.Rejoin) > 0 {
+			text = "the majority of " + stopped.String() + " is lost without " + joinNames(slices.Concat(a.Start, a.Rejoin))
+		}
+		r.problem("shard-stopped", "", text+c.damagedFiles(), c.StoppedShardsAdvice())
 	}
 	if lost.some() {
 		r.problem("loss", "", lost.String()+" may have lost subjects", LossAdvice(c.Losses))
@@ -76,8 +82,33 @@ func (c *Cluster) refusesForLoss(refusal string) bool {
 	return refusal == "unavailable" && len(c.Losses) == len(c.Shards) && !slices.ContainsFunc(c.Losses, func(l sysapi.Loss) bool { return !l.Stopped })
 }
 
-// StoppedShardAdvice says what to do about a stopped shard. unwiped names the nodes whose old
-// disks may hold a copy.
+// StoppedShardsAdvice says what to do about the stopped shards. The ways that lose nothing come first.
+func (c *Cluster) StoppedShardsAdvice() string {
+	a := c.assess("")
+	if len(a.MayElect) > 0 && c.damagedFiles() == "" {
+		return "if a node has just joined again with its folder, wait a minute; otherwise " + c.returnAdvice(&a)
+	}
+	return c.returnAdvice(&a)
+}
+
+// returnAdvice names the nodes that should come back, or a recovery if there are none.
+func (c *Cluster) returnAdvice(a *topology.Assessment) string {
+	switch {
+	case len(a.Rejoin) > 0:
+		return rejoinAdvice(a.Rejoin) + "; only if no node can come back, " + StoppedShardAdvice(c.Unwiped)
+	case len(a.Start) > 0:
+		return noMajorityAdvice(a)
+	}
+	return StoppedShardAdvice(c.Unwiped)
+}
+
+// rejoinAdvice says how to undo the removal of nodes whose replicas can still vote.
+func rejoinAdvice(nodes []string) string {
+	return "join " + joinNames(nodes) + " again, which loses nothing: start a removed node with its old folder and a new token from `cloakroom join-token create`"
+}
+
+// StoppedShardAdvice says what to do about a stopped shard whose nodes cannot come back. unwiped names the
+// nodes whose old disks may hold a copy.
 func StoppedShardAdvice(unwiped []string) string {
 	if len(unwiped) > 0 {
 		return "run `cloakroom recover`; if it finds no copy, run it with --from for each old folder of " + strings.Join(unwiped, ", ") +
@@ -96,6 +127,18 @@ func LossAdvice(losses []sysapi.Loss) string {
 
 // WhyKeepOldDisks describes the needed data that a removed node's disk may still hold. It returns ""
 // if the disk can be wiped.
+func (c *Cluster) WhyKeepOldDisks() string {
+	if needed := WhyKeepOldDisks(c.Losses, &c.GroupsStatus); needed != "" {
+		return needed
+	}
+	isShard := func(g directory.GroupID) bool { return g != directory.DirectoryGroup }
+	if slices.ContainsFunc(c.assess("").Incomplete, isShard) {
+		return "replicas that are not rebuilt yet"
+	}
+	return ""
+}
+
+// WhyKeepOldDisks is the part of [Cluster.WhyKeepOldDisks] that is about losses.
 func WhyKeepOldDisks(losses []sysapi.Loss, all *sysapi.GroupsStatus) string {
 	switch {
 	case anyStopped(losses), !all.Directory.Majority, slices.ContainsFunc(all.Shards, func(s sysapi.ShardStatus) bool { return !s.Majority }):
@@ -112,7 +155,7 @@ func anyStopped(losses []sysapi.Loss) bool {
 
 // warnOfOldDisks names the disks that removed or replaced nodes have left behind.
 func (c *Cluster) warnOfOldDisks(r *Report) {
-	needed := WhyKeepOldDisks(c.Losses, &c.GroupsStatus)
+	needed := c.WhyKeepOldDisks()
 	for _, name := range c.Unwiped {
 		disk, member := "the disk of the removed node "+name, slices.ContainsFunc(c.Nodes, func(n sysapi.NodeStatus) bool { return n.Name == name })
 		if member {
@@ -120,7 +163,7 @@ func (c *Cluster) warnOfOldDisks(r *Report) {
 		}
 		switch {
 		case needed != "":
-			r.warn("unwiped", name, disk+" may hold "+needed, "keep it until no shard is stopped or has a loss")
+			r.warn("unwiped", name, disk+" may hold "+needed, "keep it until every shard has all its replicas, and none has a loss")
 		case member:
 			r.warn("unwiped", name, disk+" may still hold files",
 				"do not wipe the disk that "+name+" uses now; wipe the earlier one if there is one and no cluster still runs on it, then run `cloakroom nodes wiped "+name+"`"+saveAuditLog)

@@ -216,3 +216,11 @@ func (g *groups) String() string {
 	}
 	return strings.Join(parts, " and ")
 }
+
+// joinNames lists nodes in a sentence.
+func joinNames(names []string) string {
+	if last := len(names) - 1; last > 0 {
+		return strings.Join(names[:last], ", ") + " and " + names[last]
+	}
+	return strings.Join(names, "")
+}

@@ -3,9 +3,10 @@ package health
 import (
 	"fmt"
 	"slices"
-	"strings"
 
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/topology"
 )
 
 // Obstacle returns what an operator must do before the named node can become safe to stop.
@@ -15,84 +16,41 @@ func (c *Cluster) Obstacle(name string) string {
 	if c.Recovery == "none" {
 		cost = "If you stop it anyway, subjects are lost, because recovery.mode is none."
 	}
-	var absent []string
-	spare := 0 // other nodes that can hold replicas
-	for _, n := range c.Nodes {
-		switch {
-		case n.Name == name:
-		case c.absent(n.Name):
-			absent = append(absent, n.Name)
-		default:
-			spare++
-		}
-	}
-	switch {
-	case c.mayHoldLastCopy(name):
+	switch a := c.assess(name); a.Next {
+	case topology.KeepRunning:
 		return "The disk of " + name + " has failed, and its memory may hold the last copy. Keep it running, and do what `cloakroom health` says."
-	case c.stoppedShardsOn(name) > 0:
-		return "A shard on " + name + " has lost its majority for good. Run `cloakroom recover` first."
-	case len(absent) > 0 && (spare < 2 && c.replication() > 1 || c.Stuck(name)):
-		return "The cluster needs " + strings.Join(absent, " and ") + " first, or a replacement. `cloakroom health` says what to do."
-	case c.replication() == 1 && c.absent(name):
+	case topology.RestoreShard:
+		return "A shard on " + name + " has stopped. First do what `cloakroom health` says."
+	case topology.StartOthers:
+		return "The cluster needs " + joinNames(a.Absent) + " first, or a replacement. `cloakroom health` says what to do."
+	case topology.StartNode:
 		return "Only " + name + " has its shards: start it again."
-	case c.replication() == 1 && spare == 0:
+	case topology.JoinAndDrain:
 		return "cluster.replication is 1. Join another node, then run `cloakroom nodes drain " + name + "`. " + cost
-	case c.replication() == 1 && !c.draining(name):
+	case topology.DrainNode:
 		return "cluster.replication is 1. Run `cloakroom nodes drain " + name + "` first. " + cost
-	case c.replication() > 1 && spare < 2:
+	case topology.JoinNodes:
 		return "A cluster needs three nodes to go on without one. Join more nodes first. " + cost
-	case c.votesInShortShard(name) && (len(absent) > 0 || !slices.ContainsFunc(c.Nodes, func(n sysapi.NodeStatus) bool { return c.Down(n.Name) })):
+	case topology.AddRoom:
 		return "Shards on " + name + " have too few copies, and no running node has room for more. `cloakroom health` says what to do."
 	}
 	return ""
 }
 
-// votesInShortShard reports whether a node votes in a shard that has too few copies for lack of room.
-func (c *Cluster) votesInShortShard(name string) bool {
-	return slices.ContainsFunc(c.Shards, func(s sysapi.ShardStatus) bool {
-		return slices.Contains(c.shortage().Shards, s.Shard) && slices.Contains(voters(&s.GroupStatus), name)
-	})
-}
-
-// stoppedShardsOn counts the stopped shards that have a voter on a node.
-func (c *Cluster) stoppedShardsOn(name string) (count int) {
-	for _, l := range c.Losses {
-		if l.Stopped && l.Shard >= 0 && l.Shard < len(c.Shards) && slices.Contains(voters(&c.Shards[l.Shard].GroupStatus), name) {
-			count++
-		}
-	}
-	return count
-}
-
 // Stuck reports whether the directory, or a shard on the named node, will lack a majority until
 // an operator acts. No replica can move in that state.
-func (c *Cluster) Stuck(name string) bool {
-	for shard, g := range c.groups() {
-		all, left := voters(g), slices.DeleteFunc(voters(g), c.absent)
-		if len(left) <= len(all)/2 && (shard == directoryGroup || slices.Contains(all, name)) {
-			return true
-		}
-	}
-	return c.stoppedShardsOn(name) > 0
-}
-
-// absent reports whether a node will not come back by itself.
-func (c *Cluster) absent(name string) bool {
-	return c.checkup(name).Missed || c.listed(name).Waits || c.DiskFailed(name)
-}
+func (c *Cluster) Stuck(name string) bool { return c.assess(name).Stuck }
 
 // RemovalObstacle returns why the named node must not be drained or, if dead is set, removed as dead: a group without a majority
 // may need it, or a drain would leave too few nodes for the replicas. It returns "" if there is no such reason.
 func (c *Cluster) RemovalObstacle(name string, dead bool) string {
-	var stopped groups
-	for shard, g := range c.groups() {
-		if !g.Majority && (shard == directoryGroup || slices.Contains(voters(g), name)) {
-			stopped.add(shard)
-		}
-	}
+	t := c.topology()
+	stopped := groupsOf(slices.DeleteFunc(topology.Assess(t, name).NoMajority, func(g directory.GroupID) bool {
+		return g != directory.DirectoryGroup && !t.Groups[g].HasVoteOn(name)
+	}))
 	others := 0
-	for _, n := range c.Nodes {
-		if n.Name != name && c.usable(n.Name) {
+	for _, n := range t.Nodes {
+		if n.Name != name && n.TakesReplicas() {
 			others++
 		}
 	}
@@ -103,4 +61,54 @@ func (c *Cluster) RemovalObstacle(name string, dead bool) string {
 		return fmt.Sprintf("Each shard needs %d nodes, and without %s only %d would be up. Add a node first.", c.replication(), name, others)
 	}
 	return ""
+}
+
+// StoppedByRemoval names the shards that have no majority once the named node is removed as dead, and the way back. It
+// returns "" if there is no such shard.
+func (c *Cluster) StoppedByRemoval(name string) string {
+	t := c.topology()
+	var shards []string
+	for _, b := range topology.Assess(t, name).Blockers {
+		if shard, isShard := b.Group.Shard(); isShard {
+			shards = append(shards, fmt.Sprint(shard))
+		}
+	}
+	if len(shards) == 0 {
+		return ""
+	}
+	text := "Without " + name + ", shards " + joinNames(shards) + " have no majority, and answer nothing. "
+	if len(shards) == 1 {
+		text = "Without " + name + ", shard " + shards[0] + " has no majority, and answers nothing. "
+	}
+	t.Remove(name, c.Recovery != "none")
+	a := topology.Assess(t, "")
+	if len(a.Start) > 0 {
+		text += "Start " + joinNames(a.Start) + " if you can. "
+	}
+	if len(a.Rejoin) > 0 {
+		text += "To undo the removal, " + rejoinAdvice(a.Rejoin) + ". "
+	}
+	return text + "Keep every disk. `cloakroom health` says what to do if no node can come back."
+}
+
+// LeadersObstacle says why the other voters do not take over the groups that the named node leads. passes is true if that
+// may end by itself, as it does when a replica is catching up.
+func (c *Cluster) LeadersObstacle(name string) (reason string, passes bool) {
+	t := c.topology()
+	report := c.Judge()
+	for _, g := range t.Groups {
+		if g.Leader != name {
+			continue
+		}
+		isOtherVoter := func(f Finding) bool { return f.Node != name && g.HasVoteOn(f.Node) }
+		if i := slices.IndexFunc(report.Problems, isOtherVoter); i >= 0 {
+			f := report.Problems[i]
+			return f.String(), f.Code == "starting" || f.Code == "catching-up"
+		}
+		isSlow := func(f Finding) bool { return f.Code == sysapi.WarnDiskSlow || f.Code == sysapi.WarnStalling }
+		if i := slices.IndexFunc(report.Warnings, func(f Finding) bool { return isOtherVoter(f) && isSlow(f) }); i >= 0 {
+			return report.Warnings[i].String(), false
+		}
+	}
+	return "the other voters have not taken them: `cloakroom health` says whether one of them has a problem", true
 }

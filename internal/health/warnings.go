@@ -17,12 +17,12 @@ func (c *Cluster) addWarnings(r *Report) {
 		r.warn("unclaimed", "", "nearly none of the latest sign-ups was claimed; "+UnclaimedText(c.Unclaimed),
 			"make your application claim each sign-up, and claim the people of its recent rows now")
 	}
-	switch {
+	switch members := c.topology().Members(); {
 	case c.replication() == 1:
 		r.warn("no-redundancy", "", "cluster.replication is 1, so each shard stops with its node", "drain a node before you stop it")
-	case c.members() == 2:
+	case members == 2:
 		r.warn("no-redundancy", "", twoNodes, "join nodes until there are three")
-	case c.members() < 3:
+	case members < 3:
 		r.warn("no-redundancy", "", "the cluster is too small to lose a node", "join nodes until there are three")
 	}
 	if c.Recovery == "none" && c.Stage != "" {

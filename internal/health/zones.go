@@ -17,6 +17,7 @@ func (c *Cluster) warnOfZones(r *Report) {
 	if len(zones) < 3 {
 		return
 	}
+	moving := c.assess("").Moving
 	for _, zone := range slices.Sorted(maps.Keys(zones)) {
 		c.warnOfDirectoryZone(r, zone)
 		var weak groups
@@ -27,7 +28,7 @@ func (c *Cluster) warnOfZones(r *Report) {
 			for _, node := range all {
 				count[c.listed(node).Zone]++
 			}
-			if len(all) < 3 || count[zone] <= len(all)/2 || c.isMoving(s.Shard, &s.GroupStatus) {
+			if len(all) < 3 || count[zone] <= len(all)/2 || slices.Contains(moving, groupID(s.Shard)) {
 				continue
 			}
 			weak.add(s.Shard)
@@ -46,7 +47,7 @@ func (c *Cluster) warnOfZones(r *Report) {
 // warnOfDirectoryZone warns if a zone has two of the directory's three votes. Placement spreads five votes by itself, but not three.
 func (c *Cluster) warnOfDirectoryZone(r *Report, zone string) {
 	inZone := slices.DeleteFunc(voters(&c.Directory), func(node string) bool { return c.listed(node).Zone != zone })
-	if len(voters(&c.Directory)) == 3 && c.wantedVoters(directoryGroup) == 3 && len(inZone) > 1 {
+	if len(voters(&c.Directory)) == 3 && c.topology().DirectoryVoters == 3 && len(inZone) > 1 {
 		r.warn("zone-majority", "", "most voters of the directory are in zone "+zone+", so the loss of that zone would stop the cluster",
 			"while all nodes run, move a vote with `cloakroom nodes drain "+slices.Max(inZone)+"`, and then end that drain with --cancel")
 	}

@@ -3,6 +3,7 @@
 package hosts
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -23,7 +24,7 @@ func TestAdviceAfterARecoveryOfFiveNodes(t *testing.T) {
 	if printed := n1.recover("--gone", strings.Join(all[1:], ",")); strings.Contains(printed, "accept-loss") {
 		t.Errorf("shards are still stopped, and recover says:\n%s", printed)
 	}
-	n1.followStanding("keep it until no shard is stopped or has a loss", func(string) {
+	n1.followStanding("keep it until every shard has all its replicas", func(string) {
 		n1.wantNoFinding("wipe it", "wipe each", "accept-loss")
 		if _, stderr, _ := n1.As("operator", "shards", "accept-loss"); !strings.Contains(stderr, "may hold the last copy") {
 			t.Errorf("accept-loss does not warn:\n%s", stderr)
@@ -53,34 +54,87 @@ func TestAdviceAfterARecoveryOfFiveNodes(t *testing.T) {
 	served(n2)
 }
 
+// rolesInFirstShard returns a node that has a replica of shard 0, the two others that have one, and a node that has none.
+func (f *Fleet) rolesInFirstShard(at *Node) (last *Node, others []string, spare *Node) {
+	sight, err := at.Groups()
+	must(f.t, err)
+	var holders []string
+	for _, m := range sight.Shards[0].Members {
+		holders = append(holders, m.Node)
+	}
+	spares := slices.DeleteFunc(f.Names(), func(name string) bool { return slices.Contains(holders, name) })
+	return f.Node(holders[0]), holders[1:], f.Node(spares[0])
+}
+
+// killNeeded kills two nodes that shard 0 needs, and waits until `health` at n says so.
+func (n *Node) killNeeded(names []string) {
+	for _, name := range names {
+		n.fleet.Node(name).Process().Kill()
+	}
+	n.awaitOutput("a shard needs it", "health")
+	n.wantNoFinding("--dead")
+}
+
+// removeNeeded removes dead nodes that shard 0 needs, as a clean-up job would.
+func (n *Node) removeNeeded(names ...string) {
+	for _, name := range names {
+		Await(n.fleet.t, defaultTimeout, func() error { // each removal needs the directory
+			_, stderr, code := n.As("operator", "nodes", "remove", name, "--dead")
+			if code != 0 || !strings.Contains(stderr, "shard 0 has no majority") {
+				return fmt.Errorf("exit code %d: %s", code, stderr)
+			}
+			return nil
+		})
+	}
+}
+
 func TestAdviceWhenTwoOfFiveNodesDie(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
 	n1 := f.startCluster(1, "n1", "n2", "n3", "n4", "n5")
 	served := f.depositPeople(n1, 3)
 	n1.awaitOutput("tolerates the loss of 2 nodes", "status")
-	sight, err := n1.Groups()
-	must(t, err)
-	var holders []string
-	for _, m := range sight.Shards[0].Members {
-		holders = append(holders, m.Node)
-	}
-	last, gone := f.Node(holders[0]), holders[1:]
-	spare := f.Node(slices.DeleteFunc(f.Names(), func(name string) bool { return slices.Contains(holders, name) })[0])
+	last, gone, spare := f.rolesInFirstShard(n1)
 
 	last.Do("operator", "settings", "set", "cluster.dead_after", "5s")
 	spare.Process().Kill()
 	last.follow("the cluster makes them once enough nodes run", func(string) { spare.Run("") })
 	last.awaitHealthy()
 
-	for _, name := range gone {
-		f.Node(name).Process().Kill()
-	}
-	for range gone { // each removal needs the directory
-		spare.follow("start it; if it is gone for good", func(action string) { spare.runAdvice(action) })
-	}
-	spare.followToStop(last.Name, " has lost its majority for good. Run `cloakroom recover` first.", func() { spare.recover() })
+	spare.killNeeded(gone)
+	spare.removeNeeded(gone...)
+	spare.followStanding("; only if no node can come back, ", func(string) {
+		spare.followToStop(last.Name, " has stopped. First do what `cloakroom health` says.", func() { spare.recover() })
+	})
 	spare.follow("restore what you can (docs/operate/recovery.md)", func(action string) { spare.runAdvice(action, "--yes") })
+	spare.awaitHealthy()
+	served(spare)
+}
+
+func TestAdviceAfterTheRemovalOfNodesThatAShardNeeds(t *testing.T) {
+	t.Parallel()
+	f := slowFleet(t)
+	n1 := f.startCluster(1, "n1", "n2", "n3", "n4", "n5")
+	served := f.depositPeople(n1, 3)
+	n1.awaitOutput("tolerates the loss of 2 nodes", "status")
+
+	_, gone, spare := f.rolesInFirstShard(n1)
+	rejoin := func(name string) { f.Node(name).Start(f.JoinToken(spare, name)) }
+	spare.killNeeded(gone)
+	spare.removeNeeded(gone[0])
+	spare.follow("; only if no node can come back, see", func(string) { rejoin(gone[0]) })
+	f.Node(gone[1]).Run("")
+	spare.awaitOutput("tolerates the loss of 2 nodes", "status")
+	spare.awaitHealthy()
+
+	_, gone, spare = f.rolesInFirstShard(spare)
+	spare.killNeeded(gone)
+	spare.removeNeeded(gone...)
+	spare.follow("again, which loses nothing: start a removed node with its old folder", func(string) {
+		spare.wantNoFinding("for good", "wipe it", "wipe each")
+		rejoin(gone[0])
+		rejoin(gone[1])
+	})
 	spare.awaitHealthy()
 	served(spare)
 }

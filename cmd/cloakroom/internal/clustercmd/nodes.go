@@ -13,6 +13,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/probe"
 	"cloakroom/internal/sysapi"
 )
 
@@ -73,9 +74,12 @@ A drain needs three other nodes. If the node is down and will not come back, run
 		nodesCACommand(env, dialer),
 	)
 	const steps = "`cloakroom nodes --help` shows the steps."
+	const remove = "To remove a node, drain it, and run `cloakroom nodes remove NAME`. " + steps
 	return connect.UseOperatorPort(cli.HintUnknown(group, map[string]string{
-		"add":  "To add a node, start it with a token from `cloakroom join-token create`. " + steps,
-		"join": "Run `cloakroom node join` on the new machine, or start the node there with a join token. " + steps,
+		"rm":     remove,
+		"delete": remove,
+		"add":    "To add a node, start it with a token from `cloakroom join-token create`. " + steps,
+		"join":   "Run `cloakroom node join` on the new machine, or start the node there with a join token. " + steps,
 	}))
 }
 
@@ -171,17 +175,28 @@ func nodesRemoveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Short: "Remove a node from the cluster permanently",
 		Long: `Remove takes a drained node out of the cluster. With --dead it removes a node that
 will not come back, and other nodes rebuild its replicas. If a removed node starts
-again, it learns that it was removed and needs a new token to join.`,
+again, it learns that it was removed and needs a new token to join.
+
+--dead never asks. If a shard has no majority without the node, the command names that
+shard and the way back, and still exits with 0. So run 'cloakroom health' first, which
+advises a removal only if no shard needs the node.`,
 		Args: cli.ValidArgs(cli.WantNodeName, cloakroom.ValidName),
 	}
 	dead := c.Flags().Bool("dead", false, "the node will not come back; data that only it held is lost")
 	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
 		name := args[0]
 		before, advice := inspectLeaving(ctx, server, name)
+		var stopped string
+		if *dead {
+			stopped = stoppedByRemoval(ctx, server, name)
+		}
 		if err := server.RemoveNode(ctx, name, *dead); err != nil {
 			return err
 		}
 		fmt.Fprintf(env.Out, "%s is removed\n", name)
+		if stopped != "" {
+			fmt.Fprintf(env.Err, "warning: %s\n", cli.Printable(stopped))
+		}
 		if *dead {
 			fmt.Fprintf(env.Err, "Its disk may still hold encrypted files. "+
 				"Keep it until `cloakroom health` says to wipe it, then run `cloakroom nodes wiped %s`.\n%s\n",
@@ -193,6 +208,16 @@ again, it learns that it was removed and needs a new token to join.`,
 		return nil
 	})
 	return c
+}
+
+// stoppedByRemoval returns the warning about the shards that need a dead node, or "". It asks before the removal, because
+// the logs that were in memory count as lost afterwards. A failed call must not stop the removal.
+func stoppedByRemoval(ctx context.Context, server *client.Client, name string) string {
+	cluster, err := probe.ReadCluster(ctx, server)
+	if err != nil {
+		return "The node gave no status, so check with `cloakroom health` that no shard has stopped."
+	}
+	return cluster.StoppedByRemoval(name)
 }
 
 // printAuditHandOver says whether another node has the audit log of n, a drained node as it was before its removal.

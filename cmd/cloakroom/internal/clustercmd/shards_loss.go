@@ -109,9 +109,9 @@ func printLosses(env *cli.Env, losses []client.Loss) error {
 }
 
 // lossRows returns the status rows about lost data, with advice.
-func (s *nodeStatus) lossRows() (rows [][]string) {
+func (s *nodeStatus) lossRows(cluster *health.Cluster) (rows [][]string) {
 	if shards, had, _ := sumLosses(s.Losses, true); shards != "" {
-		rows = append(rows, []string{"stopped", fmt.Sprintf("shard %s, with %d subjects: %s", shards, had, health.StoppedShardAdvice(s.Unwiped))})
+		rows = append(rows, []string{"stopped", fmt.Sprintf("shard %s, with %d subjects: %s", shards, had, cluster.StoppedShardsAdvice())})
 	}
 	if shards, had, kept := sumLosses(s.Losses, false); shards != "" {
 		fact := fmt.Sprintf("had %d subjects and kept %d: later writes may be lost too", had, kept)
@@ -132,7 +132,7 @@ func (s *nodeStatus) lossRows() (rows [][]string) {
 	if !s.Directory.Majority && !slices.ContainsFunc(s.Nodes, func(n sysapi.NodeStatus) bool { return n.DiskFailed() }) {
 		rows = append(rows, []string{"no majority", "start the other nodes; if they are gone for good, `recover` goes on without them"})
 	}
-	if needed := health.WhyKeepOldDisks(s.Losses, &s.GroupsStatus); len(s.Unwiped) > 0 && needed != "" {
+	if needed := cluster.WhyKeepOldDisks(); len(s.Unwiped) > 0 && needed != "" {
 		rows = append(rows, []string{"old disks", strings.Join(s.Unwiped, ", ") + ": keep each earlier disk of these nodes, since it may hold " + needed})
 	} else if len(s.Unwiped) > 0 {
 		rows = append(rows, []string{"old disks", strings.Join(s.Unwiped, ", ") + ": wipe each earlier disk of these nodes, never one that a node of the cluster uses now, then run `nodes wiped NAME`"})

@@ -34,7 +34,9 @@ type nodeStatus sysapi.Status[struct {
 func overview(document []byte) ([][]string, error) {
 	var s nodeStatus
 	var public client.Public
-	if err := errors.Join(json.Unmarshal(document, &s), json.Unmarshal(document, &public)); err != nil {
+	var cluster health.Cluster
+	err := errors.Join(json.Unmarshal(document, &s), json.Unmarshal(document, &public), json.Unmarshal(document, &cluster))
+	if err != nil {
 		return nil, err
 	}
 	if s.Shards == nil {
@@ -45,7 +47,7 @@ func overview(document []byte) ([][]string, error) {
 		return append(rows, healthRow), nil
 	}
 	groups := [][][]string{
-		s.stateGroup(&public),
+		s.stateGroup(&public, &cluster),
 		s.replicaGroup(),
 		s.dataGroup(),
 		s.capacityGroup(),
@@ -64,7 +66,7 @@ func overview(document []byte) ([][]string, error) {
 }
 
 // stateGroup says whether the node serves, and what needs attention.
-func (s *nodeStatus) stateGroup(public *client.Public) (rows [][]string) {
+func (s *nodeStatus) stateGroup(public *client.Public, cluster *health.Cluster) (rows [][]string) {
 	if r := s.Restore; r != nil && !r.Accepted {
 		rows = append(rows, restoredRow(r.UnknownSince))
 	}
@@ -75,7 +77,7 @@ func (s *nodeStatus) stateGroup(public *client.Public) (rows [][]string) {
 	rows = append(rows, adviceRows(public)...)
 	rows = append(rows, s.waitRows()...)
 	if s.Unloaded() == 0 { // the loss can be accepted only after a restore
-		rows = append(rows, s.lossRows()...)
+		rows = append(rows, s.lossRows(cluster)...)
 	}
 	rows = append(rows, s.nearlyFull()...)
 	if s.ClockSkew {

@@ -1,0 +1,81 @@
+package health
+
+import (
+	"slices"
+
+	"cloakroom/internal/sysapi"
+	"cloakroom/internal/topology"
+)
+
+// judgeGroups reports the worst problem of each group.
+func (c *Cluster) judgeGroups(r *Report) {
+	t := c.topology()
+	a := topology.Assess(t, "")
+	var stuck, parked, leaderless, moving, missing, noRoom groups
+	for shard, status := range c.groups() {
+		switch g := &t.Groups[groupID(shard)]; {
+		case g.Stopped:
+		case !status.Majority:
+			stuck.add(shard)
+		case status.Role == "parked":
+			parked.add(shard)
+		case g.Leader == "" && (status.Role != "absent" || c.Checkup != nil): // an older node without a replica may not know the leader
+			if c.canElect(g) && !c.DiskFailed(c.Node) { // otherwise the findings about the group's nodes give the advice
+				leaderless.add(shard)
+			}
+		case g.NoRoom:
+			noRoom.add(shard)
+		case slices.Contains(a.Moving, g.ID) || slices.Contains(a.Surplus, g.ID):
+			moving.add(shard)
+		case slices.Contains(a.Missing, g.ID):
+			missing.add(shard)
+		}
+	}
+	if stuck.some() {
+		r.problem("no-majority", "", c.Node+" reaches no majority of "+stuck.String(), noMajorityAdvice(&a))
+	}
+	if parked.some() && !r.Has(sysapi.WarnReplicaStopped) { // the API port and older nodes give no reason
+		r.problem("replica-stopped", c.Node, c.Node+" has taken its replica of "+parked.String()+" out of service", "`cloakroom shards list` says why")
+	}
+	if leaderless.some() {
+		r.problem("no-leader", "", "nobody leads "+leaderless.String(), "wait for the election")
+	}
+	if moving.some() {
+		r.addMoving("replicas of " + moving.String() + " are being copied or moved")
+	}
+	if s := c.shortage(); noRoom.some() {
+		r.problem("replicas-missing", "", "replicas of "+noRoom.String()+" are missing, and "+s.Text, s.Action)
+	}
+	if missing.some() {
+		r.problem("replicas-missing", "", "replicas of "+missing.String()+" are missing", "the cluster makes them once enough nodes run")
+	}
+}
+
+// judgeRebalancing reports a cluster that is between two moves of replicas, and has no other problem.
+func (c *Cluster) judgeRebalancing(r *Report) {
+	if r.Well && c.Checkup != nil && c.Checkup.Rebalancing {
+		r.addMoving("replicas are being moved, to balance the nodes")
+	}
+}
+
+func (r *Report) addMoving(text string) {
+	r.problem("catching-up", "", text, "wait; `cloakroom shards list` shows them")
+}
+
+// noMajorityAdvice says what to do about groups that would have a majority if their nodes were back.
+func noMajorityAdvice(a *topology.Assessment) string {
+	if len(a.Rejoin) > 0 {
+		return rejoinAdvice(a.Rejoin) + "; only if no node can come back, see `cloakroom recover --help`"
+	}
+	return "bring the other nodes back; if they are gone for good, see `cloakroom recover --help`"
+}
+
+// canElect reports whether most voters of a group are on nodes that run and have no failed replica.
+func (c *Cluster) canElect(g *topology.Group) bool {
+	var q topology.Quorum
+	for _, r := range g.Replicas {
+		failed := slices.ContainsFunc(c.Nodes, func(n sysapi.NodeStatus) bool { return n.Name == r.Node.Name && replicaFailure(&n) != nil })
+		q.Add(r.State, r.Node.Up() && !failed)
+	}
+	return q.Majority()
+}
