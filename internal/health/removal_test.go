@@ -31,6 +31,9 @@ func (c *Cluster) eachReplicaOn(nodes []string, change func(*sysapi.MemberStatus
 			}
 		}
 		g.Majority = working > len(g.Members)/2
+		if !g.Majority {
+			g.Leader = ""
+		}
 	}
 }
 

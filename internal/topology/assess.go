@@ -91,7 +91,7 @@ func (a *Assessment) addFaults(c *Cluster, g *Group) {
 	if g.staying() < c.intended(g) && !c.awaitsThirdNode(g) {
 		a.Missing = append(a.Missing, g.ID)
 	}
-	if q.Majority() {
+	if g.serves() {
 		return
 	}
 	a.NoMajority = append(a.NoMajority, g.ID)
@@ -136,7 +136,7 @@ func (a *Assessment) addChanges(c *Cluster, g *Group) {
 
 // addLoss adds what g would lose without a node.
 func (a *Assessment) addLoss(c *Cluster, g *Group, node string) {
-	if g.hasReplicaOn(node) && c.Node(node).DiskFailed && !g.Quorum().Majority() {
+	if g.hasReplicaOn(node) && c.Node(node).DiskFailed && !g.serves() {
 		a.LastCopy = true // also without a vote, because the second of two nodes has none
 	}
 	if !g.HasVoteOn(node) {
@@ -159,7 +159,8 @@ func (a *Assessment) addLoss(c *Cluster, g *Group, node string) {
 			a.NeedsSlow = append(a.NeedsSlow, r.Node.Name)
 		}
 	}
-	if !left.Majority() {
+	servesWithoutIt := c.Node(node).Down && g.serves()
+	if !left.Majority() && !servesWithoutIt {
 		a.Blockers = append(a.Blockers, blocker)
 	}
 }

@@ -6,15 +6,19 @@ import "cloakroom/cluster/directory"
 type Quorum struct {
 	Voters  int // replicas that have a vote, including leaving ones, which Raft may still count
 	Working int // those of them on which the group can rely
+	Leaving int // leaving replicas that work; they may lose their vote at any moment
 }
 
-// Add counts one replica. A leaving replica never counts as working, because it may lose its vote at any moment.
+// Add counts one replica.
 func (q *Quorum) Add(state directory.ReplicaState, works bool) {
 	if state != directory.Preparing {
 		q.Voters++
 	}
 	if state == directory.Voter && works {
 		q.Working++
+	}
+	if state == directory.Leaving && works {
+		q.Leaving++
 	}
 }
 
@@ -24,19 +28,27 @@ func (q Quorum) Needed() int { return q.Voters/2 + 1 }
 // Majority reports whether the working voters are a majority.
 func (q Quorum) Majority() bool { return q.Working >= q.Needed() }
 
+// Serves reports whether the group has a majority now. If it has a leader, its leaving replicas count too, because Raft
+// cannot remove those that it needs. A removed node that has joined again has only such replicas.
+func (q Quorum) Serves(hasLeader bool) bool {
+	return q.Majority() || hasLeader && q.Working+q.Leaving >= q.Needed()
+}
+
 // Tolerates returns how many more voters may fail before the group stops.
 func (q Quorum) Tolerates() int { return max(q.Working-q.Needed(), 0) }
 
 // quorum counts the votes of g, as they would be without the nodes for which gone returns true.
 func (g *Group) quorum(gone func(*Node) bool) (q Quorum) {
 	for _, r := range g.Replicas {
-		q.Add(r.State, r.Works() && !gone(r.Node))
+		q.Add(r.State, r.inService() && !gone(r.Node))
 	}
 	return q
 }
 
 // Quorum counts the votes of g.
 func (g *Group) Quorum() Quorum { return g.quorum(func(*Node) bool { return false }) }
+
+func (g *Group) serves() bool { return g.Quorum().Serves(g.Leader != "") }
 
 // couldElect reports whether g would have a majority if all nodes ran for which runs returns true.
 func (g *Group) couldElect(runs func(*Node) bool) bool {

@@ -143,10 +143,9 @@ func (g *Group) Successors() (all []Replica) {
 }
 
 // Works reports whether r is a voter on which its group can rely now.
-func (r Replica) Works() bool {
-	inService := !r.Lost && !r.Behind && !r.Node.DiskFailed
-	return r.State == directory.Voter && r.Node.Up() && inService
-}
+func (r Replica) Works() bool { return r.State == directory.Voter && r.inService() }
+
+func (r Replica) inService() bool { return r.Node.Up() && !r.Node.DiskFailed && !r.Lost && !r.Behind }
 
 // mayVote reports whether r has a vote, or would have one if its node were back. A leaving replica votes until its
 // group has committed the removal.

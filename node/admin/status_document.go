@@ -125,5 +125,5 @@ func markGoneIn(g *sysapi.GroupStatus, gone []string) {
 		heard.Add(directory.ReplicaState(m.State), m.Alive)
 		working.Add(directory.ReplicaState(m.State), m.Alive && !m.NotWorking)
 	}
-	g.Majority, g.Tolerates = heard.Majority(), working.Tolerates()
+	g.Majority, g.Tolerates = heard.Serves(g.Leader != ""), working.Tolerates()
 }

@@ -69,7 +69,7 @@ func (mo *Monitor) GroupStatus(g *groups.Group, led map[directory.GroupID]string
 		}
 		quorum.Add(r.State, alive)
 	}
-	s.Majority, s.Tolerates = quorum.Majority(), quorum.Tolerates()
+	s.Majority, s.Tolerates = quorum.Serves(mo.router.CurrentLeader(g) != ""), quorum.Tolerates()
 	s.Role = Absent
 	if m := g.Member(); m != nil {
 		s.Status = m.Replica.Status()

@@ -123,7 +123,10 @@ func TestAdviceAfterTheRemovalOfNodesThatAShardNeeds(t *testing.T) {
 	spare.killNeeded(gone)
 	spare.removeNeeded(gone[0])
 	spare.follow("; only if no node can come back, see", func(string) { rejoin(gone[0]) })
-	f.Node(gone[1]).Run("")
+	served(spare)
+	spare.follow("start it; if it is gone for good", func(action string) { spare.runAdvice(action) })
+	spare.awaitHealthy()
+	rejoin(gone[1])
 	spare.awaitOutput("tolerates the loss of 2 nodes", "status")
 	spare.awaitHealthy()
 
