@@ -23,7 +23,8 @@ func Topology(v *directory.View, health Health, leads map[directory.GroupID]stri
 		g := topology.Group{ID: id, Leader: leads[id]}
 		for i := range info.Replicas {
 			r := &info.Replicas[i]
-			g.Replicas = append(g.Replicas, topology.Replica{ID: r.ID, Node: nodes[r.Node], State: r.State, Lost: v.LogLost(r)})
+			replica := topology.Replica{ID: r.ID, Node: nodes[r.Node], State: r.State, Lost: v.LogLost(r)}
+			g.Replicas = append(g.Replicas, replica)
 		}
 		c.Groups = append(c.Groups, g)
 	}

@@ -93,8 +93,8 @@ func (c *Cluster) replication() int {
 			return 3
 		}
 	}
-	admitted := slices.DeleteFunc(slices.Clone(c.Nodes), func(n sysapi.NodeStatus) bool { return c.listed(n.Name).State == "pending" })
-	if len(admitted) == 1 {
+	isPending := func(n sysapi.NodeStatus) bool { return c.listed(n.Name).State == "pending" }
+	if admitted := slices.DeleteFunc(slices.Clone(c.Nodes), isPending); len(admitted) == 1 {
 		return 3
 	}
 	return 1

@@ -74,8 +74,8 @@ func noMajorityAdvice(a *topology.Assessment) string {
 func (c *Cluster) canElect(g *topology.Group) bool {
 	var q topology.Quorum
 	for _, r := range g.Replicas {
-		failed := slices.ContainsFunc(c.Nodes, func(n sysapi.NodeStatus) bool { return n.Name == r.Node.Name && replicaFailure(&n) != nil })
-		q.Add(r.State, r.Node.Up() && !failed)
+		hasFailure := func(n sysapi.NodeStatus) bool { return n.Name == r.Node.Name && replicaFailure(&n) != nil }
+		q.Add(r.State, r.Node.Up() && !slices.ContainsFunc(c.Nodes, hasFailure))
 	}
 	return q.Majority()
 }

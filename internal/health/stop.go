@@ -105,8 +105,10 @@ func (c *Cluster) LeadersObstacle(name string) (reason string, passes bool) {
 			f := report.Problems[i]
 			return f.String(), f.Code == "starting" || f.Code == "catching-up"
 		}
-		isSlow := func(f Finding) bool { return f.Code == sysapi.WarnDiskSlow || f.Code == sysapi.WarnStalling }
-		if i := slices.IndexFunc(report.Warnings, func(f Finding) bool { return isOtherVoter(f) && isSlow(f) }); i >= 0 {
+		isSlowVoter := func(f Finding) bool {
+			return isOtherVoter(f) && (f.Code == sysapi.WarnDiskSlow || f.Code == sysapi.WarnStalling)
+		}
+		if i := slices.IndexFunc(report.Warnings, isSlowVoter); i >= 0 {
 			return report.Warnings[i].String(), false
 		}
 	}

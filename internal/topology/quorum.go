@@ -31,7 +31,10 @@ func (q Quorum) Majority() bool { return q.Working >= q.Needed() }
 // Serves reports whether the group has a majority now. If it has a leader, its leaving replicas count too, because Raft
 // cannot remove those that it needs. A removed node that has joined again has only such replicas.
 func (q Quorum) Serves(hasLeader bool) bool {
-	return q.Majority() || hasLeader && q.Working+q.Leaving >= q.Needed()
+	if hasLeader {
+		return q.Working+q.Leaving >= q.Needed()
+	}
+	return q.Majority()
 }
 
 // Tolerates returns how many more voters may fail before the group stops.

@@ -155,7 +155,8 @@ func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
 	asked.Wait()
 	s := m.status()
 	s.Checkup, s.Duplicates, s.Unclaimed = checkup, duplicates, s.Expiring.Unclaimed
-	s.Checkup.Shortage, s.Checkup.Rebalancing = shortage, rebalancing
+	s.Checkup.Shortage = shortage
+	s.Checkup.Rebalancing = rebalancing
 	for i, n := range checkup.Nodes {
 		checkup.Nodes[i].NeedsLimit = mebibytes(outgrown[n.Name]) << 20
 	}

@@ -125,5 +125,6 @@ func markGoneIn(g *sysapi.GroupStatus, gone []string) {
 		heard.Add(directory.ReplicaState(m.State), m.Alive)
 		working.Add(directory.ReplicaState(m.State), m.Alive && !m.NotWorking)
 	}
-	g.Majority, g.Tolerates = heard.Serves(g.Leader != ""), working.Tolerates()
+	g.Majority = heard.Serves(g.Leader != "")
+	g.Tolerates = working.Tolerates()
 }
