@@ -16,10 +16,12 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/cluster/disk"
 	"cloakroom/cluster/peer"
 	"cloakroom/cluster/wire"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
+	"cloakroom/node/folder"
 	"cloakroom/node/operator"
 	"cloakroom/node/record"
 	"cloakroom/securemem/keyring"
@@ -92,6 +94,10 @@ func (l *testCluster) replaceKeys(stopped <-chan []byte) (secrets map[string][]b
 	l.kill("n1")
 	l.startSealed()
 	l.kill("n1") // a crash before the new shares arrive
+	_, err = folder.CreateForRestore(disk.OS(), l.cfg.Folder, func(string) (folder.Node, error) { return folder.Node{}, errors.New("replaced") })
+	if !errors.Is(err, folder.ErrNotEmpty) {
+		t.Fatalf("a restore in place of the only copy: %v", err)
+	}
 	started := l.startSealed()
 	_, err = l.node.Operators().FollowRecovery(ticket, true)
 	wantRefusal(t, "a second confirmation", err, cloakroom.ErrState, "--accept-unknown-erasures")

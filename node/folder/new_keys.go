@@ -11,6 +11,15 @@ import (
 // newKeysDir holds a backup under new keys and a new TLS key. The next start restores that backup.
 const newKeysDir = ".new-keys"
 
+// onlyCopyFile, beside a backup under new keys, says that the backup has replaced the folder's logs. No other restore may replace it.
+const onlyCopyFile = "only-copy"
+
+// hasOnlyCopy reports whether the unfinished restore in dir has data that may be nowhere else.
+func hasOnlyCopy(fsys disk.FS, dir string) bool {
+	_, err := fsys.Stat(filepath.Join(dir, restoreDir, onlyCopyFile))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
 // StageNewKeys prepares a restore under new keys, without effect until [Folder.CommitNewKeys]. fill writes the
 // backup into the folder that it is given.
 func (f *Folder) StageNewKeys(tlsKey []byte, fill func(dir string) error) error {
@@ -20,6 +29,11 @@ func (f *Folder) StageNewKeys(tlsKey []byte, fill func(dir string) error) error 
 	}
 	if err := disk.Replace(f.fs, filepath.Join(dir, keyFile), tlsKey); err != nil {
 		return err
+	}
+	if !RestoreIsReplaceable(f.fs, f.dir) {
+		if err := disk.Replace(f.fs, filepath.Join(dir, onlyCopyFile), nil); err != nil {
+			return err
+		}
 	}
 	return fill(dir)
 }

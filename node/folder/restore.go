@@ -49,10 +49,18 @@ func checkRestorable(fsys disk.FS, dir string) error {
 	}
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == lockFile || e.Name() == lostAndFound })
 	begun := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == restoreDir })
-	if node, err := Inspect(fsys, dir); len(entries) > 0 && !node.Restoring && !(begun && errors.Is(err, ErrNone)) {
+	_, err = Inspect(fsys, dir)
+	interrupted := begun && errors.Is(err, ErrNone)
+	if len(entries) > 0 && !interrupted && !RestoreIsReplaceable(fsys, dir) {
 		return fmt.Errorf("%s: %w", dir, ErrNotEmpty)
 	}
 	return nil
+}
+
+// RestoreIsReplaceable reports whether dir holds an unfinished restore of backups that exist elsewhere too.
+func RestoreIsReplaceable(fsys disk.FS, dir string) bool {
+	node, _ := Inspect(fsys, dir)
+	return node.Restoring && !hasOnlyCopy(fsys, dir)
 }
 
 func (f *Folder) fillForRestore(fill func(dir string) (Node, error)) error {

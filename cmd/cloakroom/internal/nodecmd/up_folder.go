@@ -127,7 +127,7 @@ func (f *upFolder) Found(config []byte, cfg node.InitConfig) error {
 // Restore is like [upFolder.Found], but builds the node from backups. The folder gets new tokens, and no share. Restore replaces
 // a restore that has not finished, and returns [node.ErrNotEmpty] for any other node.
 func (f *upFolder) Restore(config []byte, cfg node.RestoreConfig) (*node.PreparedRestore, error) {
-	if node.Restoring(f.path(dataDir)) {
+	if node.RestoreIsReplaceable(f.path(dataDir)) {
 		if err := errors.Join(os.Rename(f.path(dataDir), f.path(foundingDir)), osfile.SyncFolder(f.lock)); err != nil {
 			return nil, err
 		}
