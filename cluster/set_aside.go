@@ -3,8 +3,10 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"cloakroom"
+	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
 )
 
@@ -45,19 +47,30 @@ func (c *Cluster) checkOldLogsGone(ctx context.Context, node string) error {
 		return nil
 	}
 	dir, err := c.KeptLogs(ctx, node)
-	if err != nil && c.heldEarlierGeneration(node) {
+	if err != nil && len(c.earlierLogsOf(node)) > 0 {
 		return cloakroom.Because(cloakroom.ErrUnavailable, node+" does not answer, and may keep old logs on the disk that it uses now: start it first")
 	}
 	return keptLogsError(node, dir)
 }
 
-// heldEarlierGeneration reports whether the directory counts a log on a disk of node whose shard has started over since.
-func (c *Cluster) heldEarlierGeneration(node string) bool {
+// MayKeepLogs reports whether the directory counts a log of node that a shard with a loss has not used. It is for a node
+// that cannot be asked for its [Cluster.KeptLogs].
+func (c *Cluster) MayKeepLogs(node string) bool {
+	return slices.ContainsFunc(c.earlierLogsOf(node), func(s *directory.ShardInfo) bool { return s.Loss != nil })
+}
+
+// earlierLogsOf returns the shards of which the directory counts an earlier generation on a disk that node may still use. No node
+// can join with a disk from before a recovery of the directory.
+func (c *Cluster) earlierLogsOf(node string) (shards []*directory.ShardInfo) {
 	dirState := c.groups.DirState()
-	for _, h := range dirState.Holdings() {
-		if h.Node == node && h.OnDisk && h.Generation != dirState.Load().Shards[h.Shard].Generation {
-			return true
+	holdings := dirState.Holdings()
+	view := dirState.Load()
+	for _, h := range holdings {
+		s := &view.Shards[h.Shard]
+		leftBehind := h.Orphan && h.At < view.Lineage.At
+		if h.Node == node && h.OnDisk && h.Generation != s.Generation && !leftBehind {
+			shards = append(shards, s)
 		}
 	}
-	return false
+	return shards
 }

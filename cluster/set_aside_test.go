@@ -103,6 +103,9 @@ func TestRejoiningKeepsTheLogsThatARecoveryLacks(t *testing.T) {
 		}
 
 		w.kill(dark[0])
+		if !at.MayKeepLogs(dark[0]) || at.MayKeepLogs(w.spare) {
+			t.Error("the directory does not tell which node may keep logs")
+		}
 		w.acceptLoss(w.spare)
 		advance(3 * time.Second)
 		w.wantSetAside()
@@ -118,7 +121,7 @@ func TestRejoiningKeepsTheLogsThatARecoveryLacks(t *testing.T) {
 	})
 }
 
-// A node that was never removed comes back after a recovery, because it had lost its vote, not its log.
+// Damaged logs may still hold what the one sound copy lacks.
 func TestAMemberKeepsTheLogThatARecoveryDidNotUse(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: it simulates minutes of three nodes")
@@ -130,13 +133,8 @@ func TestAMemberKeepsTheLogThatARecoveryDidNotUse(t *testing.T) {
 		for _, name := range w.names() {
 			w.kill(name)
 		}
-		for _, name := range []string{"n2", "n3"} {
-			for _, file := range w.cellar.disks[name].Files() {
-				if strings.HasPrefix(file, "/shards/") && strings.HasSuffix(file, ".seg") {
-					w.cellar.disks[name].Poke(file, 300, []byte("damage"))
-				}
-			}
-		}
+		w.damageShard("n2")
+		w.damageShard("n3")
 		w.startAll("n1", "n2", "n3")
 		w.recover("n1", without())
 		w.awaitTolerance(1)
@@ -148,6 +146,35 @@ func TestAMemberKeepsTheLogThatARecoveryDidNotUse(t *testing.T) {
 		w.wantSetAside()
 		w.heldBy()
 	})
+}
+
+// The damaged log and the backup are of the same replica, and the damaged one is the newer.
+func TestADamagedLogOutlastsARecoveryFromItsOwnBackup(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it simulates a minute of three nodes")
+	}
+	inBubble(t, func(t *testing.T) {
+		w := newRecoveryCluster(t, directory.Continuous)
+		old := w.cellar.copyDisk("n1")
+		w.fill("n1", 3)
+		w.lose("n2", "n3")
+		w.kill("n1")
+		w.damageShard("n1")
+		w.copyBackup(old.disk, "n1")
+		up := w.startAlone("n1")
+		w.recover("n1", Recovery{Gone: []string{"n2", "n3"}, Directory: backup.Directory, Shards: backup.Shards})
+		w.must(<-up)
+		advance(5 * time.Second)
+		w.wantSetAside("n1")
+	})
+}
+
+func (w *recoveryCluster) damageShard(name string) {
+	for _, file := range w.cellar.disks[name].Files() {
+		if strings.HasPrefix(file, "/shards/") && strings.HasSuffix(file, ".seg") {
+			w.cellar.disks[name].Poke(file, 300, []byte("damage"))
+		}
+	}
 }
 
 // The new generation is lost too. A newer log that is left wins over the old ones, and without one they bring everybody back.

@@ -22,6 +22,7 @@ import (
 type Copy struct {
 	SeedableMachine
 	replica    string // ID of the replica that it came from; "" for an empty copy
+	dir        string // the folder from which it was read, if any
 	generation uint32
 	last       wal.Snapshot // position of the last entry
 	store      *wal.Store   // the log that [Manager.WriteSeed] has written; otherwise nil
@@ -103,6 +104,7 @@ func (rs *Manager) ReadCopy(g directory.GroupID, dir string) (*Copy, error) {
 	}
 	opening := &shardLogChecker{local: rs.local, group: g, generation: id.Generation, into: p}
 	p.replica, p.generation = filepath.Base(dir), id.Generation
+	p.dir = dir
 	p.last, err = wal.Read(wal.Config{
 		FS:            rs.local.Config.Disk.FS,
 		Dir:           dir,
@@ -201,7 +203,7 @@ func (rs *Manager) LocalCopy(id directory.GroupID, dirState *directory.Machine) 
 	}
 	best.Votes = running.Votes
 	if best.Fault == "" && rs.isOldCopy(&best, dirState) {
-		best.Fault = fmt.Sprintf("its log of %s is an old copy, and may lack writes that the node has acknowledged", id)
+		best.Fault = fmt.Sprintf("its log of %s is damaged or an old copy, and may lack writes that the node has acknowledged", id)
 	}
 	return best, err
 }

@@ -68,7 +68,7 @@ func (rs *Manager) WriteSeed(g *groups.Group, self replica.Identity, p *Copy, in
 		return replica.WriteSeed(conf)
 	})
 	if err == nil {
-		rs.noteSeed(p.replica, g.Generation.Load())
+		rs.noteSeed(p.dir, g.Generation.Load())
 	}
 	return err
 }

@@ -38,7 +38,7 @@ type Manager struct {
 	mu       sync.Mutex
 	used     map[string]bool   // IDs of the replicas that this process has started
 	migrated map[string]bool   // replicas in used whose logs this process has moved to disk
-	seeds    map[string]uint32 // the generations that this process has begun, by the replica whose log was the seed
+	seeds    map[string]uint32 // the generations that this process has begun, by the folder of their seed
 }
 
 // Config configures a [Manager]. One that only reads copies needs only Local and Groups.

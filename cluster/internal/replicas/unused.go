@@ -68,7 +68,7 @@ func (rs *Manager) actionFor(view *directory.View, dir string) logAction {
 		facts := logFacts{
 			running:  m != nil && m.Self.ID == name,
 			current:  id.Generation == s.Generation,
-			seed:     rs.seededGeneration(name) == s.Generation,
+			seed:     rs.seededGeneration(dir) == s.Generation,
 			seeding:  s.Seed != nil,
 			loss:     s.Loss != nil,
 			majority: status.Majority,
@@ -214,8 +214,8 @@ func (rs *Manager) KeptLogs(ctx context.Context, node string) (dir string, err e
 
 // serveKeptLogs answers [Manager.KeptLogs]. It reads the disk, since a node that has just started has set nothing aside yet.
 func (rs *Manager) serveKeptLogs(context.Context, struct{}) (string, error) {
-	if rs.local.Config.Disk == nil {
-		return "", nil
+	if rs.local.Config.Disk == nil || rs.groups.DiskFault() != nil {
+		return rs.SetAsideDir(), nil // a frozen disk would block the caller
 	}
 	dirs, view, err := rs.unlistedLogs()
 	for _, dir := range dirs {
@@ -235,17 +235,17 @@ func absolute(dir string) string {
 	return dir
 }
 
-// noteSeed records that a generation begins with the state of the replica's log.
-func (rs *Manager) noteSeed(replica string, generation uint32) {
+// noteSeed records that a generation begins with the state of the log in dir.
+func (rs *Manager) noteSeed(dir string, generation uint32) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	rs.seeds[replica] = generation
+	rs.seeds[dir] = generation
 }
 
-// seededGeneration returns the generation that this process has begun from the replica's log, or 0. After a restart the
+// seededGeneration returns the generation that this process has begun from the log in dir, or 0. After a restart the
 // node no longer knows, and keeps that log like any other.
-func (rs *Manager) seededGeneration(replica string) uint32 {
+func (rs *Manager) seededGeneration(dir string) uint32 {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	return rs.seeds[replica]
+	return rs.seeds[dir]
 }

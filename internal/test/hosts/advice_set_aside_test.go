@@ -103,6 +103,10 @@ func TestAdviceOnLogsThatWereSetAside(t *testing.T) {
 		}
 	}
 
+	c.dark[0].stop()
+	c.at.awaitOutput("it is down, and may keep old logs", "nodes", "drain", name)
+	c.dark[0].Run("")
+
 	c.at.follow("get the missing people back: restore a new backup as a second cluster", func(string) {
 		if _, stderr, _ := c.at.As("operator", "shards", "accept-loss"); !strings.Contains(stderr, aside) {
 			t.Errorf("accept-loss does not name the logs:\n%s", stderr)
