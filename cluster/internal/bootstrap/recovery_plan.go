@@ -17,6 +17,7 @@ import (
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/replicas"
 	"cloakroom/cluster/wal"
+	"cloakroom/internal/topology"
 )
 
 // Order is an operator's order to continue from the remaining copies.
@@ -71,7 +72,18 @@ func (rc *Recoverer) Plan(ctx context.Context, order Order) (*Plan, error) {
 	if len(p.Shards) == 0 && !p.Alone {
 		return nil, stateError("there is nothing to recover: the directory and every shard have a majority. 'cloakroom nodes remove --dead' takes out a node that is gone")
 	}
+	if !p.Alone {
+		rc.warnOfRejoin(p)
+	}
 	return p, nil
+}
+
+// warnOfRejoin warns if the return of removed nodes would make the recovery needless.
+func (rc *Recoverer) warnOfRejoin(p *Plan) {
+	if nodes := topology.Assess(rc.net.Monitor.Topology(p.view), "").Rejoin; len(nodes) > 0 {
+		p.Warnings = append(p.Warnings, "if the folders of "+strings.Join(nodes, ", ")+" still exist, "+
+			"join those nodes again instead, which loses no write; after this recovery that no longer helps")
+	}
 }
 
 // checkOldCopies warns if this node's folder is known to be an old copy, and refuses a backup of such a folder. An old copy that

@@ -104,7 +104,11 @@ func TestAdviceWhenTwoOfFiveNodesDie(t *testing.T) {
 	spare.killNeeded(gone)
 	spare.removeNeeded(gone...)
 	spare.followStanding("; only if no node can come back, ", func(string) {
-		spare.followToStop(last.Name, " has stopped. First do what `cloakroom health` says.", func() { spare.recover() })
+		spare.followToStop(last.Name, " has stopped. First do what `cloakroom health` says.", func() {
+			if printed := spare.recover(); !strings.Contains(printed, "join those nodes again instead") {
+				t.Errorf("the plan does not name the way that loses nothing:\n%s", printed)
+			}
+		})
 	})
 	spare.follow("restore what you can (docs/operate/recovery.md)", func(action string) { spare.runAdvice(action, "--yes") })
 	spare.awaitHealthy()
