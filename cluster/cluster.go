@@ -145,6 +145,7 @@ func Assemble(cfg Config) (*Cluster, error) {
 	c.bootstrap = bootstrap.New(bootstrap.Config{
 		Local: c.local, Groups: c.groups, Net: c.net, DirClient: c.dirClient, Replicas: c.replicas,
 		Stale:            func() bool { return c.Stale(c.LeasedView(), 0) },
+		CatchUp:          c.CatchUp,
 		DirectoryAnswers: c.viewLeases.requestViewLease,
 	})
 	c.reconciler = reconcile.New(reconcile.Config{
@@ -229,7 +230,7 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 	case wire.ViewSettle:
 		return c.viewLeases.serveViewSettle(ctx, body)
 	case wire.Level:
-		return c.dirClient.ServeLevel(body)
+		return c.dirClient.ServeLevel(from, body)
 	case wire.State:
 		return c.net.Monitor.ServeState(body)
 	case wire.Usage:

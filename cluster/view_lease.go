@@ -61,6 +61,20 @@ func (c *Cluster) Stale(s *LeasedView, checkedAt time.Duration) bool {
 	return true
 }
 
+// MaxLag is how long a member can lack a change of the directory before its view is stale. Members up to 0.9.0 refuse
+// a joining node without a [Cluster.CatchUp], so that node doubts their refusals for this long.
+const MaxLag = local.MaxLag
+
+// CatchUp waits until this node's view has every change that the directory had committed before the call, and reports
+// whether it has. A lease alone does not show that, because a view with a lease may be a whole lease behind.
+// CatchUp gives up after local.AttemptTimeout, and at once if the view is stale.
+func (c *Cluster) CatchUp() bool {
+	if c.local.Alone() {
+		return true
+	}
+	return !c.Stale(c.LeasedView(), 0) && c.viewLeases.requestViewLease()
+}
+
 // renewViewLoop renews this node's view lease until the cluster closes. If Stale finds the lease expired although the last
 // renewal succeeded, the computer was suspended, and the loop renews immediately.
 func (vl *viewLeases) renewViewLoop() {

@@ -2675,6 +2675,7 @@ components:
                   waits_for: { description: "What its start waits for, or why the handshake with it fails, and the remedy.", type: object, additionalProperties: false, required: [kind, text, action], properties: { kind: { type: string }, text: { type: string }, action: { type: string } } }
                   closed_to: { type: array, items: { type: string }, description: "Nodes that cannot connect to its cluster port, although it runs." }
                   slow_to: { type: array, items: { type: string }, description: "Nodes that can connect to its cluster port, but get no answer in time." }
+                  old_program: { type: string, description: "Present if a member has refused its last start, because its program lacks the cluster's level: the version of that program." }
                   needs_limit: { type: integer, description: "Present if it is stopped and would be full on its return: the `memory.limit` to give it, in bytes." }
         unwiped: { type: array, items: { type: string }, description: "Removed nodes whose disks may still hold files." }
         ledger_limit: { type: integer, description: "The value of `ledger` at which the ledger is full. A full ledger still allows erasing whole people." }

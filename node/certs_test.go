@@ -5,6 +5,8 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +16,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/cert"
+	"cloakroom/cluster/directory"
 	"cloakroom/cluster/wire"
 	"cloakroom/node"
 	"cloakroom/node/internal/membership"
@@ -179,7 +182,8 @@ func TestJoinerGetsNoCertificateForOtherHosts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{victim}}, key)
+			level := pkix.Name{SerialNumber: fmt.Sprint(directory.Level)}
+			csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: level, DNSNames: []string{victim}}, key)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -412,3 +412,9 @@ func (n *Node) AbandonReservation(ctx context.Context, id, email string) error {
 	_, _, err := n.cluster.Propose(ctx, n.ShardOf(id), []command.Command{r.Command(command.Forward)})
 	return err
 }
+
+// OrderLevel raises the cluster's level without waiting for the nodes to prepare their folders.
+func (n *Node) OrderLevel(ctx context.Context, level uint32) error {
+	raise := &directory.RaiseLevel{Level: level, Incarnations: n.cluster.Directory().ActiveIncarnations()}
+	return n.cluster.Order(ctx, &directory.Command{RaiseLevel: raise})
+}

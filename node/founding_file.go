@@ -50,6 +50,12 @@ func (f *foundingSpec) encode() ([]byte, error) {
 }
 
 func decodeFounding(data []byte) (*foundingSpec, error) {
+	// A newer program may have written members that this one does not know, so the level is read first.
+	var head struct{ Settings struct{ Level uint32 } }
+	if json.Unmarshal(data, &head) == nil && head.Settings.Level > directory.Level {
+		return nil, fmt.Errorf("read founding.json: the cluster was created at level %d, and this program is too old, "+
+			"because it knows no level above %d: install the program that ran `node init`", head.Settings.Level, directory.Level)
+	}
 	f := new(foundingSpec)
 	read := json.NewDecoder(bytes.NewReader(data))
 	read.DisallowUnknownFields()

@@ -96,7 +96,8 @@ func TestCopiedFolderCannotImpersonateTheNode(t *testing.T) {
 		}
 		for method := range wire.Method(64) {
 			_, _, err := port.CallAt(ctx, n.ClusterAddr(), uint8(method), change)
-			open := method == wire.Ping || method == wire.Keys || method == wire.Renew || method == wire.OfferKeys || method == wire.Seal || method == wire.Stall
+			open := method == wire.Ping || method == wire.Keys || method == wire.Renew || method == wire.OfferKeys || method == wire.Seal || method == wire.Stall ||
+				method == wire.Level
 			if errors.Is(err, cloakroom.ErrDenied) == open {
 				t.Errorf("%s as a guest: %v", method, err)
 			}

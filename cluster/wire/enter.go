@@ -34,7 +34,7 @@ const (
 	OldToken Verdict = 10
 	// Taken: another node has the name or the key.
 	Taken Verdict = 11
-	// Unreadable: the request breaks a rule of its format.
+	// Unreadable: the request breaks a rule of its format, or its sender's program is too old.
 	Unreadable Verdict = 12
 )
 
@@ -88,7 +88,8 @@ const (
 //	        2+…   recovery mode of its configuration; empty: not set
 //	        2     shards of its configuration; 0: not set
 //	        2     replication of its configuration; 0: not set
-//	        4+…   PKCS #10 request in DER, at most MaxDER; the name in it is ignored
+//	        4+…   PKCS #10 request in DER, at most MaxDER. The serialNumber of its subject is the highest
+//	              level of the sender's program, in decimal; releases up to 0.9.0 neither set nor read it
 //	        32    proof of the token's secret (node/internal/membership); it covers the preceding
 //	              bytes, and is valid only on this connection
 type EnterRequest struct {

@@ -47,8 +47,9 @@ const (
 
 // The errors for a file that cannot be used. Each says what to do.
 var (
-	ErrFormat    = errors.New("it is not a backup: name a file of `cloakroom backup save`")
-	ErrNewer     = errors.New("a newer version of Cloakroom wrote it: use that version")
+	ErrFormat = errors.New("it is not a backup: name a file of `cloakroom backup save`")
+	ErrNewer  = errors.New("a newer version of Cloakroom wrote it, after the cluster's level was raised, and this program is too old: " +
+		"use the version that the nodes ran then, or a later one")
 	ErrTruncated = errors.New("it is cut short: copy it again, or use another backup")
 	ErrDamaged   = errors.New("it is damaged or was changed: copy it again, or use another backup")
 )

@@ -79,4 +79,4 @@ func (l Level) HashedErasurePages() bool { return l >= 6 } // the pages of the l
 
 func (l Level) AuditChains() bool { return l >= 7 } // the directory says which audit entries must exist
 
-func (l Level) JoinLevels() bool { return l >= 8 } // a request to join must state the program's level
+func (l Level) JoinLevels() bool { return l >= 8 } // a program must state its level before it is registered, and before it gets the keys

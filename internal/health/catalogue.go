@@ -168,6 +168,8 @@ var Catalogue = []Topic{
 			"[Replace the program](../operate/upgrade.md#1-replace-the-program) on the remaining nodes."},
 		{"older-node", asWarning, "The node that you asked runs an old release, which knows less about the other nodes.",
 			"Ask a node that is already upgraded."},
+		{"old-program", asProblem, "A member has tried to start with a program that is too old for the cluster's level.",
+			"[Replace the program](../operate/upgrade.md#1-replace-the-program) on that node, and start it. A node without replicas can be removed instead."},
 		{"old-level", asWarning, "The nodes run a newer version, but the cluster's level is still the old one, so it lacks the newer fixes and features.",
 			"Once you will not go back, [raise the level](../operate/upgrade.md#2-raise-the-level)."},
 	}},

@@ -30,6 +30,8 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus, needed bool) {
 		r.problem("kept-out", name, name+" is registered at "+listed.Address+" and asks for the keys from a new address", c.setAddressPrompt(listed.MoveNeeds)+" `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
 	case listed.Waits:
 		r.addWaiting(name)
+	case reported.OldProgram != "":
+		c.addOldProgram(r, name)
 	case len(reported.ClosedTo) > 0 && !reported.Unresolved && reported.Refusal != "starting":
 		r.problem("link-down", name, name+" runs, but "+strings.Join(reported.ClosedTo, " and ")+" cannot connect to its cluster port "+n.Address,
 			"open that port in the firewalls between them; if the address is wrong, correct cluster.advertise; if both are right, check the load of these machines")

@@ -39,6 +39,8 @@ type NodeCheckup struct {
 	SlowTo []string `json:"slow_to,omitempty"`
 	// NeedsLimit is the memory.limit, in bytes, to give a stopped node that would be full on its return.
 	NeedsLimit int64 `json:"needs_limit,omitempty"`
+	// OldProgram is the version with which the node last tried to start, if that lacks the cluster's level.
+	OldProgram string `json:"old_program,omitempty"`
 	// WaitsFor is the node's [Public.WaitsFor]. Without a Refusal, it says why the handshake with the node fails.
 	WaitsFor *Warning `json:"waits_for,omitempty"`
 }

@@ -135,10 +135,10 @@ func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
 	if err := m.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
 	}
-	var conditions map[string]sysapi.Condition
 	var checkup *sysapi.Checkup
 	var asked sync.WaitGroup
-	asked.Go(func() { conditions = m.conditions(m.cfg.Cluster.States(ctx)) }) // bounded by its own timeout
+	var states map[string]cluster.State
+	asked.Go(func() { states = m.cfg.Cluster.States(ctx) }) // bounded by its own timeout
 	var answers map[string]*cluster.Checkup
 	asked.Go(func() { // bounded by its own timeouts
 		answers = m.cfg.Cluster.Checkups(ctx)
@@ -161,7 +161,8 @@ func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
 		checkup.Nodes[i].NeedsLimit = mebibytes(outgrown[n.Name]) << 20
 	}
 	s.markComplete(answers)
-	s.setConditions(conditions)
+	s.setConditions(m.conditions(states))
+	m.markOldPrograms(ctx, checkup, states)
 	s.markGone(gone)
 	return json.Marshal(s)
 }

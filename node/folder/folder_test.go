@@ -270,6 +270,25 @@ func TestRefusesWhatItCantRead(t *testing.T) {
 	}
 }
 
+// After a rollback, the error said only that the format is not known, or named an unknown member.
+func TestAFolderOfAHigherLevelSaysWhatToDo(t *testing.T) {
+	for _, more := range []string{"", `,"wings":2`, `,"boot":"of another type"`} {
+		dir := t.TempDir()
+		text := fmt.Sprintf(`{"name":"n1"%s,"format":%d}`, more, lastFormat+1)
+		if err := os.WriteFile(filepath.Join(dir, nodeFile), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, opened := Open(disk.OS(), dir)
+		_, inspected := Inspect(disk.OS(), dir)
+		want := fmt.Sprintf("level was raised to %d, and this program is too old, because it knows no level above %d: install", directory.Level+1, directory.Level)
+		for _, err := range []error{opened, inspected} {
+			if !strings.Contains(fmt.Sprint(err), want) {
+				t.Errorf("%s: got %v, want %q", text, err, want)
+			}
+		}
+	}
+}
+
 func TestUpdateRefusesFaults(t *testing.T) {
 	f := create(t, t.TempDir(), testNode())
 	if err := f.Update(func(n *Node) { n.Name = "" }); err == nil {

@@ -17,6 +17,7 @@ func TestGolden(t *testing.T) {
 	compareGolden(t, 6, "node-6.golden")
 	compareGolden(t, 7, "node-7.golden")
 	compareGolden(t, 8, "node-8.golden")
+	compareGolden(t, 9, "node-9.golden")
 }
 
 func compareGolden(t *testing.T, format int, name string) {

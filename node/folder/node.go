@@ -83,6 +83,13 @@ func (n *Node) check() error {
 	return errors.Join(faults...)
 }
 
+// levelError says that a folder has a level that this program lacks, and what to do.
+func levelError(level int) error {
+	return fmt.Errorf("the cluster's level was raised to %d, and this program is too old, "+
+		"because it knows no level above %d: install the newer program again. "+
+		"The only way back to a lower level is to restore a backup from before", level, feature.Newest)
+}
+
 func (n *Node) encode() ([]byte, error) {
 	data, err := json.MarshalIndent(n, "", "  ")
 	if err == nil && len(data) >= maxNodeBytes {
@@ -101,6 +108,10 @@ func (n *Node) decode(data []byte) error {
 	}
 	if !json.Valid(data) {
 		return fmt.Errorf("not readable: %w", ErrDamagedFile)
+	}
+	var head struct{ Format int } // a newer format may have members that this program does not know
+	if json.Unmarshal(data, &head) == nil && head.Format > lastFormat {
+		return fmt.Errorf("format %d is not known to this version: %w", head.Format, levelError(head.Format-Format))
 	}
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()

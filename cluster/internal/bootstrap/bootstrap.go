@@ -29,6 +29,7 @@ type Config struct {
 	DirClient        *dirclient.Client
 	Replicas         *replicas.Manager
 	Stale            func() bool // reports whether the lease of this node's view has expired
+	CatchUp          func() bool // brings this node's view up to date, and reports whether it could
 	DirectoryAnswers func() bool // reports whether the directory has a working majority
 }
 
@@ -44,7 +45,8 @@ type Components struct {
 // New returns the components. It starts none of their loops.
 func New(cfg Config) (c Components) {
 	c.Comparer = &Comparer{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, callers: make(map[string]string), sealed: make(map[string]verdict)}
-	c.Admitter = &Admitter{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, dirClient: cfg.DirClient, comparer: c.Comparer, stale: cfg.Stale}
+	c.Admitter = &Admitter{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, dirClient: cfg.DirClient, comparer: c.Comparer,
+		stale: cfg.Stale, catchUp: cfg.CatchUp}
 	c.Joiner = &Joiner{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, dirClient: cfg.DirClient, replicas: cfg.Replicas,
 		comparer: c.Comparer, admitter: c.Admitter}
 	c.Recoverer = &Recoverer{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, dirClient: cfg.DirClient, replicas: cfg.Replicas,

@@ -34,6 +34,8 @@ type Joiner struct {
 	listedID      atomic.Pointer[string]
 	diskReplicaID string // ID of the directory replica found on disk; set before the first join request
 
+	started time.Duration // uptime at which the directory replica started; set before the first join request
+
 	noDirectoryLog atomic.Bool   // this start found no usable log of the directory, or discarded it
 	registeredBoot atomic.Uint64 // boot number that the cluster has for this node; the next one must exceed it
 	removed        atomic.Bool   // another node said that this one was removed
@@ -108,16 +110,30 @@ func (j *Joiner) requestJoin(ctx context.Context, self replica.Identity) error {
 			}
 			errs = append(errs, err)
 		}
+		if err := j.checkRound(errs); err != nil {
+			return err
+		}
 		if err := wait.For(ctx, joinRetryDelay); err != nil {
 			return errors.Join(append(errs, err)...)
 		}
 	}
 }
 
+// checkRound returns a final refusal if the errors from all known addresses add up to one, and otherwise nil.
+func (j *Joiner) checkRound(errs []error) error {
+	err := unanimousRefusal(errs)
+	if errors.Is(err, ErrRemoved) {
+		j.removed.Store(true)
+	}
+	return err
+}
+
 // RequestJoinAt sends a join request to one address, and stores the reply's list of voters.
 func (j *Joiner) RequestJoinAt(ctx context.Context, addr string, self replica.Identity) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
+	// After MaxLag, a view that lacks a change from before this start is stale, and its node refuses nothing for good.
+	membersMayLag := j.local.Uptime() < j.started+local.MaxLag
 	req := j.joinRequest(self)
 	body, who, err := j.net.CallNew(ctx, addr, uint8(wire.Join), req.Append(nil))
 	if err != nil {
@@ -133,13 +149,15 @@ func (j *Joiner) RequestJoinAt(ctx context.Context, addr string, self replica.Id
 	if err := reply.Decode(body); err != nil {
 		return fmt.Errorf("join at %s: %w", addr, err)
 	}
-	if known := joinErrors[reply.Reason]; known != nil {
-		j.registeredBoot.Store(reply.Boot)
-		j.removed.Store(errors.Is(known, ErrRemoved))
-		return fmt.Errorf("join at %s: %w: %s", who.Node, known, reply.Text)
-	}
-	if err := reply.Code.Err(); err != nil {
-		return fmt.Errorf("join at %s: %w: %s", who.Node, err, reply.Text)
+	if refused := refusalIn(&reply, who.Node); refused != nil {
+		if membersMayLag && mayComeFromLag(&reply) {
+			return doubtedRefusal{refused}
+		}
+		if reply.Reason != wire.NoReason {
+			j.registeredBoot.Store(reply.Boot)
+			j.removed.Store(reply.Reason == wire.NodeRemoved)
+		}
+		return refused
 	}
 	if reply.Generation != j.groups.Dir.Generation.Load() {
 		return fmt.Errorf("join at %s: %w: the directory is of generation %d",

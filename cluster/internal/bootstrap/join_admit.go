@@ -24,6 +24,7 @@ type Admitter struct {
 	net       *network.Network
 	dirClient *dirclient.Client
 	stale     func() bool
+	catchUp   func() bool
 
 	lostVoters lostVoters
 }
@@ -37,21 +38,34 @@ func (ad *Admitter) ServeJoin(ctx context.Context, from peer.Peer, body []byte) 
 	ctx, cancel := local.WithReplyMargin(ctx)
 	defer cancel()
 	reply := wire.JoinReply{Generation: ad.groups.Dir.Generation.Load()}
+	upToDate := ad.isMember(req.Node) || ad.catchUp()
 	err := ad.admitNode(ctx, from, &req)
-	if isFinalRefusal(err) && ad.stale() {
+	if wire.CodeOf(err) == wire.Refused && (!upToDate || ad.stale()) {
 		// This node's view may be out of date, so make the refusal one after which the joiner retries.
 		err = fmt.Errorf("as far as this node has heard, %v: %w", err, cloakroom.ErrUnavailable)
 	}
+	view := ad.local.Directory()
 	if err != nil {
-		info, _ := ad.local.Directory().Node(req.Node)
-		reply.Text = err.Error()
+		info, _ := view.Node(req.Node)
+		reply.Text = withoutSentinels(err.Error())
 		reply.Reason = reasonOf(err)
 		reply.Boot = info.Boot
+		reply.Epoch = view.Epoch
 	} else {
-		reply.Epoch, reply.Members = directoryVoters(ad.local.Directory())
+		reply.Epoch, reply.Members = directoryVoters(view)
 	}
 	reply.Code = wire.CodeOf(err)
 	return reply.Append(nil), nil
+}
+
+// isMember reports whether this node's view lets a node register an incarnation. If not, the view may only lack the
+// node's join or admission.
+func (ad *Admitter) isMember(node string) bool {
+	info, ok := ad.local.Directory().Node(node)
+	if !ok {
+		return ad.local.Config.Network.Gate.Unregistered
+	}
+	return info.Joined()
 }
 
 // admitNode checks a join request, and registers the node and its directory replica. It is idempotent.

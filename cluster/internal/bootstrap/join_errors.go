@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"cloakroom"
 	"cloakroom/cluster/internal/replicas"
@@ -32,6 +33,62 @@ func reasonOf(err error) wire.JoinReason {
 		}
 	}
 	return wire.NoReason
+}
+
+// refusal is another node's refusal of a join request.
+type refusal struct {
+	by, text string
+	kind     error
+}
+
+func (r *refusal) Error() string { return fmt.Sprintf("join at %s: %s", r.by, r.text) }
+func (r *refusal) Unwrap() error { return r.kind }
+
+// refusalIn returns the refusal in a reply from the node by, or nil if the reply accepts the request.
+func refusalIn(reply *wire.JoinReply, by string) *refusal {
+	kind, known := joinErrors[reply.Reason]
+	if !known {
+		kind = reply.Code.Err()
+	}
+	if kind == nil {
+		return nil
+	}
+	return &refusal{by: by, text: withoutSentinels(reply.Text), kind: kind}
+}
+
+// withoutSentinels removes the words of two sentinels from the text of a refusal. They describe a caller's request, and
+// say nothing about a join.
+func withoutSentinels(text string) string {
+	text = strings.ReplaceAll(text, ": "+cloakroom.ErrConflict.Error(), "")
+	return strings.ReplaceAll(text, ": "+cloakroom.ErrDenied.Error(), "")
+}
+
+// mayComeFromLag reports whether a member may have refused only because its view lacks the node's join or admission.
+// Releases up to 0.9.0 refuse without catching up, and are recognised by sending no epoch with a refusal.
+func mayComeFromLag(reply *wire.JoinReply) bool {
+	aboutMembership := reply.Reason == wire.NoReason || reply.Reason == wire.NodeRemoved
+	return reply.Code == wire.Refused && aboutMembership && reply.Epoch == 0
+}
+
+// doubtedRefusal is a refusal that is not final by itself; see mayComeFromLag.
+type doubtedRefusal struct{ *refusal }
+
+func (doubtedRefusal) Unwrap() error { return cloakroom.ErrUnavailable }
+
+// unanimousRefusal returns the first of the errors of a round of requests, as a final refusal, if all are doubted
+// refusals. Otherwise it returns nil. The member that registered or admitted a node knows of that, so not all can lag.
+func unanimousRefusal(round []error) error {
+	var first error
+	for _, err := range round {
+		doubted, ok := errors.AsType[doubtedRefusal](err)
+		if !ok {
+			return nil
+		}
+		if first == nil {
+			first = doubted.refusal
+		}
+	}
+	return first
 }
 
 // isFinalRefusal reports whether a joining node should stop asking after err.

@@ -2,6 +2,7 @@ package dirclient
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -10,19 +11,20 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/network"
+	"cloakroom/cluster/peer"
 	"cloakroom/cluster/wire"
 	"cloakroom/internal/feature"
 )
 
-// ServeLevel returns the highest cluster level that this program knows. On request it also
-// prepares this node's folder for a level that is about to take effect.
-func (dc *Client) ServeLevel(body []byte) ([]byte, error) {
+// ServeLevel returns the highest cluster level that this program knows. If a member asks for that, it
+// also prepares this node's folder for a level that is about to take effect.
+func (dc *Client) ServeLevel(from peer.Peer, body []byte) ([]byte, error) {
 	var req wire.LevelRequest
 	if err := req.Decode(body); err != nil {
 		return nil, err
 	}
 	reply := wire.LevelReply{Level: directory.Level, Version: dc.local.Config.Version}
-	if feature.Level(req.Prepare).LevelChecks() && req.Prepare <= reply.Level {
+	if from.Admitted && feature.Level(req.Prepare).LevelChecks() && req.Prepare <= reply.Level {
 		if err := dc.PrepareLevel(req.Prepare); err != nil {
 			return nil, fmt.Errorf("%w: %w", cloakroom.ErrUnavailable, err)
 		}
@@ -136,9 +138,54 @@ func (dc *Client) CheckJoinerLevel(ctx context.Context, node, addr string, level
 	case who.Node != node:
 		return fmt.Errorf("%s leads to %s, and not yet to %s: %w", addr, who.Node, node, cloakroom.ErrUnavailable)
 	case reply.Level < level:
-		dc.local.Logger.Error("a node was refused: its program is too old", "node", node, "version", reply.Version, "needs", dc.local.Config.Version)
-		return fmt.Errorf("this cluster is at level %d, and the program of %s knows %d: start %s or later there: %w",
-			level, node, reply.Level, dc.local.Config.Version, cloakroom.ErrConflict)
+		dc.noteOldProgram(who, reply.Version)
+		return fmt.Errorf("%s: %w", dc.TooOldText(level, &reply.Level), cloakroom.ErrConflict)
 	}
 	return nil
+}
+
+// CheckSealedLevel asks the sealed node who, at addr, for its program's level. refusal is not empty if that is too low.
+// Programs up to 0.9.0 tell their level only once they have the keys, so a cluster of their levels does not ask.
+func (dc *Client) CheckSealedLevel(ctx context.Context, who peer.Peer, addr string) (refusal string, _ error) {
+	view := dc.local.Directory()
+	if !view.Features().JoinLevels() {
+		return "", nil
+	}
+	body, _, err := dc.net.AskAt(ctx, addr, wire.Level, (&wire.LevelRequest{}).Append(nil))
+	if errors.Is(err, cloakroom.ErrDenied) {
+		dc.noteOldProgram(who, silentReleases)
+		return dc.TooOldText(view.Settings.Level, nil), nil
+	}
+	var reply wire.LevelReply
+	if err == nil {
+		err = reply.Decode(body)
+	}
+	if err != nil {
+		return "", fmt.Errorf("ask %s which level it knows: %w", who.Node, err)
+	}
+	if reply.Level >= view.Settings.Level {
+		return "", nil
+	}
+	dc.noteOldProgram(who, reply.Version)
+	return dc.TooOldText(view.Settings.Level, &reply.Level), nil
+}
+
+// silentReleases names the releases that do not state their level when they join, or ask for the keys.
+const silentReleases = "0.9.0 or older"
+
+// TooOldText tells a node that its program lacks the cluster's level, and what to do. known is the highest level of
+// that program, or nil if it has not said.
+func (dc *Client) TooOldText(level uint32, known *uint32) string {
+	program := "is " + silentReleases + ", which knows no level above 7"
+	if known != nil {
+		program = fmt.Sprintf("knows no level above %d", *known)
+	}
+	return fmt.Sprintf("the cluster is at level %d, and this node's program %s: install %s or later on this node, and start it again",
+		level, program, dc.local.Config.Version)
+}
+
+// noteOldProgram logs that a registered node was refused for its level, and keeps that for `health`.
+func (dc *Client) noteOldProgram(who peer.Peer, version string) {
+	dc.local.Logger.Error("a node was refused: its program is too old", "node", who.Node, "version", version, "needs", dc.local.Config.Version)
+	dc.net.Monitor.NoteOldProgram(who.Node, network.OldProgram{Incarnation: who.Incarnation, Version: version})
 }

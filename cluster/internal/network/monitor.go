@@ -33,6 +33,8 @@ type Monitor struct {
 	shutdowns sync.Map // :: node → shutdownNotice
 
 	outvoted atomic.Bool // most nodes agree on another time than this one
+
+	oldPrograms oldPrograms
 }
 
 // Close ends the confirm rounds, and waits for them.

@@ -29,6 +29,8 @@ type State struct {
 	Warnings      []wire.Warning
 	Usage         wire.UsageReply // only States fills it; zero if unknown
 	Machine       *wire.Machine   // only States fills it; nil if unknown
+
+	OldPrograms map[string]OldProgram `json:",omitempty"` // the other nodes that it has refused for their level; only States fills it
 }
 
 func (mo *Monitor) warnings() []wire.Warning {
@@ -60,6 +62,7 @@ func (mo *Monitor) ownReport(ctx context.Context, _ struct{}) (State, error) {
 	state, _ := mo.State(ctx, mo.local.Name)
 	state.Usage = mo.localUsage()
 	state.Machine = mo.local.Config.OnMachine
+	state.OldPrograms = mo.oldPrograms.current(mo.local.Directory())
 	return state, nil
 }
 

@@ -119,7 +119,8 @@ func (n *Network) NodeInfo() (directory.NodeInfo, error) {
 // guestMethods returns the RPCs that are open to a caller that has only a certificate, even an
 // expired one.
 func guestMethods() []uint8 {
-	return []uint8{uint8(wire.Ping), uint8(wire.Keys), uint8(wire.Renew), uint8(wire.OfferKeys), uint8(wire.Seal), uint8(wire.Stall)}
+	return []uint8{uint8(wire.Ping), uint8(wire.Keys), uint8(wire.Renew), uint8(wire.OfferKeys), uint8(wire.Seal), uint8(wire.Stall),
+		uint8(wire.Level)}
 }
 
 // newcomerMethods returns the RPCs that are open to a node that has the keys, but whose incarnation

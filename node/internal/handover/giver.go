@@ -72,17 +72,21 @@ func (g *Giver) Serve(ctx context.Context, from cluster.Peer, body []byte) ([]by
 	}
 	ctx, cancel := context.WithTimeout(ctx, giveTimeout)
 	defer cancel()
+	upToDate := g.listsAsMember(from.Node) || g.node.Cluster.CatchUp()
 	reply := wire.KeysReply{}
 	reply.Verdict, reply.Text = g.mayHaveKeys(ctx, from, &req)
+	if reply.Verdict == wire.Granted {
+		reply.Verdict, reply.Text = g.checkProgram(ctx, from, req.Address)
+	}
 	if reply.Verdict == wire.Copied {
 		g.node.Cluster.NoteOldFolder(from)
 		if old := g.node.Cluster.OldFolders(); old != nil && !old.Majority {
 			reply.Text = "the node's folder is an old copy, and most nodes cannot serve. Ask " + g.node.Name + " what to do: cloakroom health"
 		}
 	}
-	if v := reply.Verdict; v.Final() && v != wire.Alive && g.node.Cluster.Stale(g.node.Cluster.LeasedView(), 0) {
-		// This node's view of the directory is stale, so its refusal must not be final.
-		reply.Verdict, reply.Text = wire.NotNow, "as far as this node has heard, "+reply.Text
+	mayLag := !upToDate || g.node.Cluster.Stale(g.node.Cluster.LeasedView(), 0)
+	if v := reply.Verdict; v.Final() && v != wire.Alive && mayLag {
+		reply.Verdict, reply.Text = wire.NotNow, membership.Unconfirmed+reply.Text
 	}
 	g.Verdicts.Add(reply.Verdict)
 	if err := g.recordHandover(ctx, from, &reply); err != nil {
@@ -95,6 +99,13 @@ func (g *Giver) Serve(ctx context.Context, from cluster.Peer, body []byte) ([]by
 		}
 	}
 	return reply.Append(nil), nil
+}
+
+// listsAsMember reports whether this node knows a node as registered and not removed. If not, its view may only lack
+// that node's join.
+func (g *Giver) listsAsMember(node string) bool {
+	info, there := g.members.Registered(node)
+	return there && info.State != directory.Removed
 }
 
 // recordHandover writes a hand-over, or its refusal, to the audit log and the log. A waiting node
@@ -152,6 +163,18 @@ func (g *Giver) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.Ke
 		return wire.Granted, ""
 	}
 	return wire.Unadmitted, admitText(&info)
+}
+
+// checkProgram keeps the keys from a node whose program is too old to start in this cluster.
+func (g *Giver) checkProgram(ctx context.Context, from cluster.Peer, addr string) (wire.Verdict, string) {
+	refusal, err := g.node.Cluster.CheckSealedLevel(ctx, from, addr)
+	switch {
+	case err != nil:
+		return wire.NotNow, fmt.Sprintf("it did not say at its registered address %s which level it knows: %s", addr, cause(err))
+	case refusal != "":
+		return wire.Unreadable, refusal // every release exits at this verdict, and prints the text
+	}
+	return wire.Granted, ""
 }
 
 // mayMove decides a request for the keys from a node that is not at its registered address. A copied folder

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -36,15 +35,21 @@ type Taker struct {
 
 	refusal  atomic.Pointer[membership.Refusal] // why another node makes this one wait
 	rejoined bool                               // the node has used its join token after a removal
+	began    time.Duration                      // uptime at which the node began to ask, or asked anew after it had rejoined
 }
 
 // AwaitKeys waits until another node hands the keys over or this node is unsealed. byCustodians reports
 // an unseal. The caller owns the keys.
 func (t *Taker) AwaitKeys(ctx context.Context) (ring *keyring.Keyring, byCustodians bool, err error) {
 	t.node.Stage.Set(stage.Sealed)
+	t.began = t.node.Uptime()
 	t.book.LogMoves()
 	if own, err := t.certs.Certificate(nil); err == nil && own.Leaf.NotBefore.After(t.node.Now()) {
 		t.node.Logger.Warn("this node's certificate is from the future: check the clock. If it is right, unseal this node with shares", "begins", own.Leaf.NotBefore)
+	}
+	if err := t.rejoinIfRemoved(ctx); err != nil {
+		t.node.Stage.Set(stage.Removed)
+		return nil, false, err
 	}
 	pause := time.NewTicker(askInterval)
 	defer pause.Stop()
@@ -130,9 +135,11 @@ func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 	if len(t.unsealer.Unsealed()) > 0 {
 		return nil, nil
 	}
-	var pending, final, other, explained *membership.Refusal
+	membersMayLag := t.joiner.Joining() && t.node.Uptime()-t.began < cluster.MaxLag
 	others := t.book.Others()
-	for _, addr := range t.book.Givers(others) {
+	refusals := map[string]*membership.Refusal{}
+	givers := t.book.Givers(others)
+	for _, addr := range givers {
 		if len(t.unsealer.Unsealed()) > 0 {
 			return nil, nil // custodians have unsealed the node, so do not wait for dead addresses
 		}
@@ -141,40 +148,36 @@ func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 			return ring, nil
 		}
 		t.node.Logger.Debug("no keys yet", "at", addr, "error", err)
-		var refusal *membership.Refusal
-		if !errors.As(err, &refusal) {
-			continue
-		}
-		switch {
-		case refusal.Verdict == wire.Unadmitted:
-			pending = refusal
-		case refusal.Verdict.Final() && refusal.Verdict != wire.Differs && slices.Contains(others, addr):
-			final = refusal // people can fix Differs, and an address that a caller only claimed is not trusted
-		case refusal.Text == membership.SealedText:
-			other = refusal
-		default:
-			other = refusal
-			if explained == nil {
-				explained = refusal
-			}
+		if refusal, refused := errors.AsType[*membership.Refusal](err); refused {
+			refusals[addr] = refusal
 		}
 	}
-	t.refusal.Store(explained)
+	round := sortRefusals(givers, others, refusals, membersMayLag)
+	t.refusal.Store(round.explained)
 	switch {
-	case final != nil && final.Verdict == wire.UnknownNode:
-		return nil, t.handleRemoval(ctx, final)
-	case final != nil:
-		return nil, final
-	case pending != nil && t.node.Stage.Get() != stage.Pending:
+	case round.final != nil && round.final.Verdict == wire.UnknownNode:
+		return nil, t.handleRemoval(ctx, round.final)
+	case round.final != nil:
+		return nil, round.final
+	case t.certs.Unadmitted() && t.renewAsAdmitted(ctx, round.renewAt):
+		t.node.Stage.Set(stage.Sealed)
+		return t.askForKeys(ctx) // the node can now be dialled back
+	case round.pending != nil && t.node.Stage.Get() != stage.Pending:
 		t.node.Stage.Set(stage.Pending)
-		t.node.Logger.Warn("this node waits to be admitted", "fingerprint", t.certs.Fingerprint(), "reason", pending.Text)
-	case pending == nil && other != nil && t.certs.Unadmitted():
-		if err := t.certs.Renew(ctx); err == nil && !t.certs.Unadmitted() {
-			t.node.Stage.Set(stage.Sealed)
-			return t.askForKeys(ctx) // admitted: the node can now be dialled back
-		}
+		t.node.Logger.Warn("this node waits to be admitted", "fingerprint", t.certs.Fingerprint(), "reason", round.pending.Text)
 	}
 	return nil, nil
+}
+
+// renewAsAdmitted asks for a new certificate at each address in turn, and reports whether it got that of an admitted
+// node. A member that lacks the admission would only sign another one for a node that waits.
+func (t *Taker) renewAsAdmitted(ctx context.Context, addrs []string) bool {
+	for _, addr := range addrs {
+		if err := t.certs.RenewAt(ctx, addr); err == nil && !t.certs.Unadmitted() {
+			return true
+		}
+	}
+	return false
 }
 
 // askKeysAt asks one node for the keys. The giver is not trusted: the keys must not be used until
@@ -241,6 +244,7 @@ func (t *Taker) handleRemoval(ctx context.Context, why *membership.Refusal) erro
 	if err := t.joiner.PresentToken(ctx); err != nil {
 		return errors.Join(errRemoved, err)
 	}
+	t.began = t.node.Uptime()
 	return nil
 }
 

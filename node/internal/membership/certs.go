@@ -69,9 +69,10 @@ func (m *Certificates) load() error {
 	return m.signOwn()
 }
 
-// SigningRequest returns a certificate request, in DER, which proves that this node has its TLS key.
+// SigningRequest returns a certificate request, in DER, which proves that this node has its TLS key, and
+// states its program's level.
 func (m *Certificates) SigningRequest() ([]byte, error) {
-	return x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, m.key)
+	return x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: subjectWithLevel()}, m.key)
 }
 
 // Pin returns the digest of the cluster's CA key, or zeros before the node has a certificate.

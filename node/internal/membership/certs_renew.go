@@ -125,7 +125,7 @@ func (m *Certificates) Renew(ctx context.Context) (err error) {
 	}
 	var faults []error
 	for _, addr := range m.book.Others() {
-		err := m.renewAt(ctx, addr)
+		err := m.RenewAt(ctx, addr)
 		if err == nil {
 			return nil
 		}
@@ -146,7 +146,8 @@ func (m *Certificates) signOwn() error {
 // renewTimeout bounds one request for a certificate.
 const renewTimeout = 5 * time.Second
 
-func (m *Certificates) renewAt(ctx context.Context, addr string) error {
+// RenewAt gets a new certificate from the node at addr.
+func (m *Certificates) RenewAt(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
 	body, who, err := m.node.Cluster.AskAt(ctx, addr, wire.Renew, (&wire.RenewRequest{PublicKey: spkiOf(&m.key.PublicKey)}).Append(nil))

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -35,6 +36,7 @@ type JoinClient struct {
 	token    []byte   // the text of the join token; may be empty
 	names    []string // see Config.JoinNames
 	settings JoinSettings
+	accepted bool // a member has accepted the join token during this start
 	refusal  atomic.Pointer[Refusal]
 	faults   atomic.Pointer[[]Fault]
 }
@@ -55,6 +57,23 @@ func (c *JoinClient) Faults() []Fault {
 
 // HasToken reports whether the node was given a join token.
 func (c *JoinClient) HasToken() bool { return len(c.token) > 0 }
+
+// HasUnexpiredToken reports whether the node was given a join token that has not expired. It may have been used.
+func (c *JoinClient) HasUnexpiredToken() bool {
+	token, err := ParseJoinToken(c.token)
+	if err != nil {
+		return false
+	}
+	token.Wipe()
+	return c.node.Now().Before(token.Expires)
+}
+
+// Joining reports whether this node may have been registered only a moment ago: during this start, or during an
+// earlier one that was interrupted.
+func (c *JoinClient) Joining() bool {
+	_, sawDirectory := c.members.Saved()
+	return c.accepted || !sawDirectory || c.certs.Unadmitted()
+}
 
 // Refusal returns why the cluster makes a running join wait, or nil.
 func (c *JoinClient) Refusal() *Refusal { return c.refusal.Load() }
@@ -133,10 +152,13 @@ func (c *JoinClient) PresentToken(ctx context.Context) error {
 	}
 	defer clear(request)
 	var logged string
+	began := c.node.Uptime()
 	for {
-		done, fault := c.joinRound(ctx, token, request)
+		tokenMayBeNew := c.node.Uptime()-began < cluster.MaxLag && c.HasUnexpiredToken()
+		done, fault := c.joinRound(ctx, token, request, tokenMayBeNew)
 		if done {
 			c.refusal.Store(nil)
+			c.accepted = fault == nil
 			return fault
 		}
 		if why := withoutDigits(fault); why != logged {
@@ -149,37 +171,35 @@ func (c *JoinClient) PresentToken(ctx context.Context) error {
 	}
 }
 
-// joinRound sends the join request to each address once. done reports whether the result is final.
-func (c *JoinClient) joinRound(ctx context.Context, token *JoinToken, request []byte) (done bool, _ error) {
+// joinRound sends the join request to each address once. done reports whether the result is final. tokenMayBeNew says
+// that a member may not have heard of the join token yet.
+func (c *JoinClient) joinRound(ctx context.Context, token *JoinToken, request []byte, tokenMayBeNew bool) (done bool, _ error) {
 	var faults []Fault
 	for addr, err := range c.addresses(ctx, token) {
 		final := false
 		if err == nil {
 			final, err = c.joinAt(ctx, token, addr, request)
 		}
-		// A node that does not know the token may be cut off from those that do, so ask the others too.
-		refusal, refused := errors.AsType[*Refusal](err)
-		tokenUnknown := refused && refusal.Verdict == wire.BadToken
-		if final && !tokenUnknown {
+		if final && !restsOnView(err) {
 			return true, err
 		}
 		faults = append(faults, Fault{Addr: addr, Err: err})
 	}
 	c.faults.Store(&faults)
 
-	temporary, unknownToken := chooseRefusals(faults)
-	if unknownToken != nil && !fromUnsealedNode(temporary) {
-		return true, unknownToken
+	refusal, final := chooseRefusal(faults, tokenMayBeNew)
+	if final {
+		return true, refusal
 	}
 	if allOfAnotherCluster(faults) {
 		return true, faults[0].Err
 	}
-	if temporary == nil && ctx.Err() != nil {
-		temporary = c.refusal.Load() // this round was cut short
+	if refusal == nil && ctx.Err() != nil {
+		refusal = c.refusal.Load() // this round was cut short
 	}
-	c.refusal.Store(temporary)
-	if temporary != nil {
-		return false, temporary // a refusal says more than the failed dials
+	c.refusal.Store(refusal)
+	if refusal != nil {
+		return false, refusal // a refusal says more than the failed dials
 	}
 	var errs []error
 	for _, fault := range faults {
@@ -188,25 +208,45 @@ func (c *JoinClient) joinRound(ctx context.Context, token *JoinToken, request []
 	return false, errors.Join(errs...)
 }
 
-// chooseRefusals returns two of the refusals among faults, each of which may be nil. unknownToken is the last from a
-// node that does not know the join token. temporary is one of the others: the first from an unsealed node, if any.
-func chooseRefusals(faults []Fault) (temporary, unknownToken *Refusal) {
-	for _, fault := range faults {
-		refusal, refused := errors.AsType[*Refusal](fault.Err)
-		if !refused {
-			continue
-		}
-		if refusal.Verdict == wire.BadToken {
-			unknownToken = refusal
-		} else if !fromUnsealedNode(temporary) {
-			temporary = refusal
-		}
-	}
-	return temporary, unknownToken
+// restsOnView reports whether err is a final refusal that a member decides from its own view. That member may be
+// behind the others, or cut off from them.
+func restsOnView(err error) bool {
+	refusal, refused := errors.AsType[*Refusal](err)
+	return refused && (refusal.Verdict == wire.BadToken || refusal.Verdict == wire.Differs)
 }
 
-// fromUnsealedNode reports whether r, which may be nil, comes from a node that was able to check the join token.
-func fromUnsealedNode(r *Refusal) bool { return r != nil && r.Text != SealedText }
+// chooseRefusal returns the refusal that says most about a round of requests to join, or nil if nobody refused.
+// final reports whether it ends the join.
+func chooseRefusal(faults []Fault, tokenMayBeNew bool) (_ *Refusal, final bool) {
+	var differs, unknownToken, undecided *Refusal
+	allRefused := true
+	for _, fault := range faults {
+		refusal, refused := errors.AsType[*Refusal](fault.Err)
+		switch {
+		case !refused:
+			allRefused = false
+		case refusal.Verdict == wire.Differs:
+			differs = refusal
+		case refusal.Verdict == wire.BadToken:
+			unknownToken = refusal
+		case refusal.Text == SealedText:
+			allRefused = false
+			undecided = cmp.Or(undecided, refusal)
+		case strings.HasPrefix(refusal.Text, Unconfirmed):
+			allRefused = false
+			undecided = refusal
+		default:
+			return refusal, false // this member has accepted the token and the settings
+		}
+	}
+	switch {
+	case differs != nil:
+		return differs, true
+	case unknownToken != nil:
+		return unknownToken, allRefused || !tokenMayBeNew // the member that made the token knows it
+	}
+	return undecided, false
+}
 
 // allOfAnotherCluster reports whether every address showed another CA than the one that the join token pins.
 func allOfAnotherCluster(faults []Fault) bool {

@@ -3,13 +3,11 @@ package membership
 import (
 	"context"
 	"crypto/x509"
-	"time"
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/cert"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/wire"
-	"cloakroom/internal/wait"
 	"cloakroom/node/internal/keys"
 	"cloakroom/node/internal/self"
 	"cloakroom/securemem"
@@ -75,7 +73,7 @@ func (s *JoinServer) logJoin(req *wire.EnterRequest, reply *wire.EnterReply, fro
 	case wire.UsedToken:
 		s.node.Logger.Warn("a join token was used a second time: it may have been stolen", "from", from)
 	default:
-		s.node.Logger.Warn("a node was not let in", "from", from, "verdict", reply.Verdict.String())
+		s.node.Logger.Warn("a node was not let in", "from", from, "verdict", reply.Verdict.String(), "reason", reply.Text)
 	}
 }
 
@@ -89,17 +87,23 @@ func (s *JoinServer) decideJoin(
 	if !ok || s.node.Cluster.Directory().Epoch == 0 {
 		return refuseJoin(wire.NotNow, SealedText)
 	}
+	if !signed(&secret) {
+		return refuseJoin(wire.BadToken, unknownTokenText)
+	}
+	upToDate := s.node.Cluster.CatchUp()
 	hash := directory.Digest(securemem.SHA256(secret[:]))
-	if !signed(&secret) || !s.knowsToken(ctx, hash) {
-		return refuseJoin(wire.BadToken, "the join token is not known: it is of another cluster, or ended long ago. "+
-			"Make a new one with 'cloakroom join-token create'")
+	if _, known := s.node.Cluster.Directory().JoinToken(hash); !known { // so a void token causes no commit
+		return refuseByView(upToDate, wire.BadToken, unknownTokenText)
 	}
 	if err := s.checkSettings(req); err != nil {
-		return refuseJoin(wire.Differs, err.Error())
+		return refuseByView(upToDate, wire.Differs, err.Error())
 	}
 	csr, err := readCSR(req.Certificate)
 	if err != nil || cert.CheckNode(req.Node) != nil {
 		return refuseJoin(wire.Unreadable, "the request for a certificate is malformed, or its signature is wrong")
+	}
+	if verdict, text := s.checkLevel(statedLevel(csr), upToDate); verdict != wire.Granted {
+		return refuseJoin(verdict, text)
 	}
 	newcomer := directory.NodeInfo{
 		Name:    req.Node,
@@ -114,22 +118,16 @@ func (s *JoinServer) decideJoin(
 	return s.certifyNew(s.asRegistered(newcomer), csr)
 }
 
-// tokenWait is how long an unknown join token may take to reach this node's view of the directory.
-const tokenWait = 300 * time.Millisecond
-
-// knowsToken reports whether the directory has that join token, used or not. This check keeps a caller
-// without a token from causing a commit.
-func (s *JoinServer) knowsToken(ctx context.Context, hash directory.Digest) bool {
-	known := func() bool {
-		_, known := s.node.Cluster.Directory().JoinToken(hash)
-		return known
+// refuseByView returns a refusal that rests on this node's view, which is final only if the view is up to date.
+func refuseByView(upToDate bool, verdict wire.Verdict, text string) wire.EnterReply {
+	if !upToDate {
+		return refuseJoin(wire.NotNow, Unconfirmed+text)
 	}
-	if known() {
-		return true
-	}
-	_ = wait.For(ctx, tokenWait) // look once more either way
-	return known()
+	return refuseJoin(verdict, text)
 }
+
+const unknownTokenText = "the join token is not known: it is of another cluster, or ended long ago. " +
+	"Make a new one with 'cloakroom join-token create'"
 
 // register consumes the join token and registers the node, atomically. If a member has the newcomer's name, it is
 // removed first, provided that [JoinServer.mayReplace] allows it.
@@ -140,6 +138,9 @@ func (s *JoinServer) register(
 	was, known := view.NodeWithKey(newcomer.Key)
 	if known && was.State == directory.Removed && LeftOut(view, &was) {
 		return wire.Taken, LeftOutText // an earlier release would use up the join token, and then exit
+	}
+	if s.resumesJoin(hash, newcomer) {
+		return wire.Granted, ""
 	}
 	holder, taken := s.holderOf(hash, newcomer)
 	if taken {
@@ -164,6 +165,17 @@ func (s *JoinServer) register(
 		}
 	}
 	return s.verdictOf(result, newcomer)
+}
+
+// resumesJoin reports whether the newcomer is a member that has never started, and has come with another valid join
+// token. The answer to its first request was lost, so it only lacks its certificate. The second token stays unused.
+func (s *JoinServer) resumesJoin(hash directory.Digest, newcomer *directory.NodeInfo) bool {
+	view := s.node.Cluster.Directory()
+	member, there := view.Node(newcomer.Name)
+	neverStarted := there && member.Joined() && member.Incarnation == ""
+	token, _ := view.JoinToken(hash)
+	tokenValid := token.UsedBy == "" && token.Expires > s.node.Cluster.Now().UnixMilli()
+	return neverStarted && member.Key == newcomer.Key && tokenValid
 }
 
 // verdictOf translates the result of a [directory.UseJoinToken] to the verdict and text for the newcomer.
@@ -210,7 +222,7 @@ func (s *JoinServer) checkSettings(req *wire.EnterRequest) error {
 }
 
 // readCSR parses a certificate request and verifies that its sender has the private key. It returns
-// only the public key, in an otherwise empty certificate.
+// only the subject and the public key, in an otherwise empty certificate.
 func readCSR(der []byte) (*x509.Certificate, error) {
 	csr, err := x509.ParseCertificateRequest(der)
 	if err != nil {
@@ -219,7 +231,11 @@ func readCSR(der []byte) (*x509.Certificate, error) {
 	if err := csr.CheckSignature(); err != nil {
 		return nil, err
 	}
-	return &x509.Certificate{RawSubjectPublicKeyInfo: csr.RawSubjectPublicKeyInfo, PublicKey: csr.PublicKey}, nil
+	return &x509.Certificate{
+		Subject:                 csr.Subject,
+		RawSubjectPublicKeyInfo: csr.RawSubjectPublicKeyInfo,
+		PublicKey:               csr.PublicKey,
+	}, nil
 }
 
 // certifyNew signs a certificate for a newly registered node, and returns the reply to its join request.

@@ -68,6 +68,10 @@ func LeftOut(view *directory.View, info *directory.NodeInfo) bool {
 // same in every release.
 const SealedText = "this node is sealed or starting"
 
+// Unconfirmed begins the text of a refusal that is not final, because the node's view may be out of date. Askers
+// compare the text, so it is the same in every release.
+const Unconfirmed = "as far as this node has heard, "
+
 // VerdictCounter counts answers by verdict. It is safe for concurrent use.
 type VerdictCounter [wire.Unreadable + 1]atomic.Uint64
 

@@ -1,0 +1,118 @@
+package node_test
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/disk"
+	"cloakroom/cluster/wire"
+	"cloakroom/node/folder"
+	"cloakroom/node/internal/membership"
+)
+
+// askToJoin sends the request of a program that states that level. Programs up to 0.9.0 state none.
+func askToJoin(t *testing.T, name string, joinToken []byte, level string) (reply wire.EnterReply) {
+	t.Helper()
+	token := must[*membership.JoinToken](t)(membership.ParseJoinToken(joinToken))
+	_, key, _ := ed25519.GenerateKey(rand.Reader)
+	template := &x509.CertificateRequest{Subject: pkix.Name{SerialNumber: level}}
+	csr := must[[]byte](t)(x509.CreateCertificateRequest(rand.Reader, template, key))
+	request := wire.EnterRequest{Ticket: token.Ticket, Node: name, Address: freePort(t), Certificate: csr}
+	client := cluster.AnonymousClient{Addr: token.Addresses[0], Pin: token.Pin, Carrier: network(t), Now: time.Now, Sign: token.Sign}
+	body, _, err := client.Ask(t.Context(), request.Append(nil))
+	if err != nil || reply.Decode(body) != nil {
+		t.Fatalf("no reply: %v", err)
+	}
+	return reply
+}
+
+// Such a program used up its token, got the keys, and stayed a member.
+func TestAProgramThatIsTooOldIsRefusedBeforeItUsesItsToken(t *testing.T) {
+	for _, test := range []struct {
+		cluster      int
+		stated, want string // want is empty if the program may join
+	}{
+		{8, "", "at level 8, and this node's program is 0.9.0 or older, which knows no level above 7: install "},
+		{8, "7", "at level 8, and this node's program knows no level above 7: install "},
+		{8, fmt.Sprint(directory.Level + 1), ""},
+		{7, "6", "at level 7, and this node's program knows no level above 6: install "},
+		{7, "", ""},
+	} {
+		t.Run(fmt.Sprintf("level %d and %q", test.cluster, test.stated), func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				s := newCluster(t, options{disk: "continuous", level: &test.cluster})
+				token := s.token()
+				reply := askToJoin(t, "n2", token, test.stated)
+				_, registered := s.node.DirectoryView().Node("n2")
+				if test.want == "" {
+					if reply.Verdict != wire.Granted || !registered {
+						t.Errorf("got %s: %s", reply.Verdict, reply.Text)
+					}
+					return
+				}
+				if !reply.Verdict.Final() || !strings.Contains(reply.Text, test.want) || registered {
+					t.Fatalf("got %s: %q, want %q; registered: %t", reply.Verdict, reply.Text, test.want, registered)
+				}
+				s.run(s.joinerConfig("n2", token)).waitReady()
+			})
+		})
+	}
+}
+
+func TestAMemberThatLacksTheRaisedLevelRegistersNoOldProgram(t *testing.T) {
+	if testing.Short() {
+		t.Skip("three nodes on disk")
+	}
+	bubble(t, func(t *testing.T) {
+		s := newLaggingCluster(t, options{level: new(7)})
+		token := s.tokenAt("behind")
+		s.lag(10 * time.Second)
+		s.must(s.node.OrderLevel(t.Context(), 8))
+		if reply := askToJoin(t, "n4", token, ""); reply.Verdict == wire.Granted {
+			t.Error("the request was granted")
+		}
+		if _, registered := s.node.DirectoryView().Node("n4"); registered {
+			t.Error("the node is registered")
+		}
+	})
+}
+
+func TestAFolderThatANewerProgramHasInitialisedSaysSo(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		made := initConfig(t)
+		mustInit(t, made)
+		newer := fmt.Sprintf(`{"format":1,"settings":{"level":%d,"wings":2}}`, directory.Level+1)
+		if err := os.WriteFile(filepath.Join(made.Folder, "founding.json"), []byte(newer), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		err := openNode(t, folderConfig(t, made.Name, made.Folder)).runInBackground().waitFailed()
+		if !strings.Contains(err.Error(), "this program is too old") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+// A marked folder could no longer be rolled back.
+func TestOnlyAMemberCanHaveAFolderMarkedForALevel(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newCluster(t, options{disk: "continuous", level: new(7)})
+		guest := openStolenPort(t, s.node, "n1", s.cfg.Folder, strings.Repeat("a", 32), nil)
+		prepare := (&wire.LevelRequest{Prepare: 8}).Append(nil)
+		if _, _, err := guest.CallAt(t.Context(), s.node.ClusterAddr(), uint8(wire.Level), prepare); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := folder.Inspect(disk.OS(), s.cfg.Folder); err != nil || got.Format != folder.Format+7 {
+			t.Errorf("got format %d, %v", got.Format, err)
+		}
+	})
+}
