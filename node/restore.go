@@ -164,7 +164,8 @@ func Restoring(dir string) bool {
 	return node.Restoring
 }
 
-// RestoreIsReplaceable is [Restoring] for a restore that another may replace. That of `recover --new-keys` may have the only copy.
+// RestoreIsReplaceable is [Restoring] for a restore that another may replace. That of `recover --new-keys` may have the
+// only copy.
 func RestoreIsReplaceable(dir string) bool { return folder.RestoreIsReplaceable(disk.OS(), dir) }
 
 // openRestore reads the backups of an unfinished restore. A restore is atomic, like a founding: the node

@@ -11,7 +11,8 @@ import (
 // newKeysDir holds a backup under new keys and a new TLS key. The next start restores that backup.
 const newKeysDir = ".new-keys"
 
-// onlyCopyFile, beside a backup under new keys, says that the backup has replaced the folder's logs. No other restore may replace it.
+// onlyCopyFile, beside a backup under new keys, says that the backup has replaced the folder's logs. No other restore
+// may replace it.
 const onlyCopyFile = "only-copy"
 
 // hasOnlyCopy reports whether the unfinished restore in dir has data that may be nowhere else.

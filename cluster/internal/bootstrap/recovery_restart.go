@@ -171,9 +171,11 @@ func (rc *Recoverer) recoverStuckRemovals(ctx context.Context, view *directory.V
 	}
 }
 
-// newestOfMajority finds the newest log among living, a bare majority of a shard. It finds none if the shard has a leader, or if
-// one of the logs is missing, damaged or an old copy.
-func (rc *Recoverer) newestOfMajority(ctx context.Context, view *directory.View, s *directory.ShardInfo, living []directory.ReplicaInfo) (f Finding, found bool) {
+// newestOfMajority finds the newest log among living, a bare majority of a shard. It finds none if the shard has a
+// leader, or if one of the logs is missing, damaged or an old copy.
+func (rc *Recoverer) newestOfMajority(
+	ctx context.Context, view *directory.View, s *directory.ShardInfo, living []directory.ReplicaInfo,
+) (f Finding, found bool) {
 	var nodes []string
 	for _, r := range s.Replicas {
 		if view.LogSurvives(&r) && !slices.Contains(nodes, r.Node) {
@@ -186,14 +188,18 @@ func (rc *Recoverer) newestOfMajority(ctx context.Context, view *directory.View,
 	return f, sound && !f.led && f.Copy.Generation == s.Generation
 }
 
-// leadersLog finds the log of a shard's leader among living, a bare majority in which every replica is leaving. That happens when
-// removed nodes join again without the one that had the last voter. The shard serves, but none of them can ever leave, and no new
-// replica gets a vote. Every commit needs the leader's log, so that has all writes when the new generation stops it.
-func (rc *Recoverer) leadersLog(view *directory.View, s *directory.ShardInfo, living []directory.ReplicaInfo) (f Finding, found bool) {
+// leadersLog finds the log of a shard's leader among living, a bare majority in which every replica is leaving. That
+// happens when removed nodes join again without the one that had the last voter. The shard serves, but none of them can
+// ever leave, and no new replica gets a vote. Every commit needs the leader's log, so that has all writes when the new
+// generation stops it.
+func (rc *Recoverer) leadersLog(
+	view *directory.View, s *directory.ShardInfo, living []directory.ReplicaInfo,
+) (f Finding, found bool) {
 	leader := rc.net.Monitor.Leaders(view)[directory.ShardGroup(s.ID)]
 	for _, r := range living {
 		if r.Node == leader && r.Durable {
-			return Finding{Shard: s.ID, Node: leader, Copy: wire.CopyReply{Replica: r.ID, Generation: s.Generation}}, true
+			log := wire.CopyReply{Replica: r.ID, Generation: s.Generation}
+			return Finding{Shard: s.ID, Node: leader, Copy: log}, true
 		}
 	}
 	return f, false

@@ -90,7 +90,8 @@ func (rs *Manager) rewriteFiles(shards []*groups.Shard) error {
 	return removeOldDirectoryLogs(rs.local.Config.Disk, rs.groups)
 }
 
-// removeOldDirectoryLogs removes the directory logs that were set aside, unless the directory has no leader: a recovery may need them.
+// removeOldDirectoryLogs removes the directory logs that were set aside, unless the directory has no leader: a recovery
+// may need them.
 func removeOldDirectoryLogs(d *local.Disk, table *groups.Table) error {
 	if _, led := table.Dir.Leader(); !led {
 		return nil

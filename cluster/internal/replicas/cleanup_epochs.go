@@ -90,16 +90,19 @@ func (e *Epochs) Forget(ctx context.Context, view *directory.View, epoch cloakro
 	return e.checkFolders(running)
 }
 
-// checkRemovedNodes returns an error while the disk of a removed node may have writes that a shard has lost. If that node joins
-// again, it gets the present keys in place of its own, so these must still open its logs. A node from before a recovery of the
-// directory cannot join with its folder.
+// checkRemovedNodes returns an error while the disk of a removed node may have writes that a shard has lost. If that
+// node joins again, it gets the present keys in place of its own, so these must still open its logs. A node from before
+// a recovery of the directory cannot join with its folder.
 func (e *Epochs) checkRemovedNodes(view *directory.View) error {
 	for _, h := range e.Groups.DirState().Holdings() {
 		s := &view.Shards[h.Shard]
-		n, _ := view.Node(h.Node)
-		mayRejoin := !n.Active() && (n.State != directory.Removed || n.Removed > view.Lineage.Epoch)
-		if h.OnDisk && s.Loss != nil && h.Generation != s.Generation && n.Name != "" && mayRejoin {
-			return fmt.Errorf("the disk of %s may hold writes that shard %d has lost, until that loss is accepted", h.Node, h.Shard)
+		n, known := view.Node(h.Node)
+		leftOut := n.State == directory.Removed && n.Removed <= view.Lineage.Epoch
+		mayRejoin := known && !n.Active() && !leftOut
+		mayHoldLostWrites := h.OnDisk && s.Loss != nil && h.Generation != s.Generation
+		if mayRejoin && mayHoldLostWrites {
+			return fmt.Errorf("the disk of %s may hold writes that shard %d has lost, until that loss is accepted",
+				h.Node, h.Shard)
 		}
 	}
 	return nil

@@ -152,8 +152,8 @@ func (rs *Manager) foldersIn(dir string) (folders []string, err error) {
 	return folders, nil
 }
 
-// NewestCopyIn returns the newest copy of g among the folders in dir, also those that were set aside, without the folder named
-// except. An error means that a copy may exist but cannot be read now.
+// NewestCopyIn returns the newest copy of g among the folders in dir, also those that were set aside, without the
+// folder named except. An error means that a copy may exist but cannot be read now.
 func (rs *Manager) NewestCopyIn(dir string, g directory.GroupID, except string, dirState *directory.Machine) (best wire.CopyReply, err error) {
 	folders, err := rs.foldersIn(dir)
 	if err != nil {

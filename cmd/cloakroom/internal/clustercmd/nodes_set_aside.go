@@ -13,7 +13,8 @@ import (
 // setAsideError ends the wait for the drain of a node that keeps logs which a shard may need.
 func setAsideError(n client.Node) error {
 	err := fmt.Errorf("%s has no replicas left, but %s", n.Name, cli.Printable(n.Drain.Detail))
-	return cli.WithHint(cli.WithCode(cli.ExitNotNow, err), "Keep its disk. `cloakroom health` says what to do. Then drain it again.")
+	return cli.WithHint(cli.WithCode(cli.ExitNotNow, err),
+		"Keep its disk. `cloakroom health` says what to do. Then drain it again.")
 }
 
 // warnOfLogsSetAside names the logs that accepting a loss deletes.
