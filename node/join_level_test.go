@@ -76,6 +76,9 @@ func TestAMemberThatLacksTheRaisedLevelRegistersNoOldProgram(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newLaggingCluster(t, options{level: new(7)})
 		token := s.tokenAt("behind")
+		await(t, "the slow node has the token", func() bool {
+			return s.nodes["behind"].node.DirectoryView().Epoch >= s.node.DirectoryView().Epoch
+		})
 		s.lag(10 * time.Second)
 		s.must(s.node.OrderLevel(t.Context(), 8))
 		if reply := askToJoin(t, "n4", token, ""); reply.Verdict == wire.Granted {
