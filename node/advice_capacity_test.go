@@ -172,7 +172,7 @@ func TestADamagedSnapshotIsNamed(t *testing.T) {
 		folder := must[[]string](t)(filepath.Glob(filepath.Join(s.cfg.Folder, "shards", "*")))[0]
 		s.must(os.WriteFile(filepath.Join(folder, name), []byte("damaged"), 0o600))
 		s.unseal(s.start("n1"))
-		s.waitLog("lost its majority for good")
+		s.waitLog("has lost its majority, and answers nothing")
 		if c := s.clusterHealth(); !strings.Contains(quoted(c.Judge().Problems), name) || !strings.Contains(s.logs.String(), name) {
 			t.Errorf("the log or the finding lacks the file: %v", c.Judge().Problems)
 		}
