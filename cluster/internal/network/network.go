@@ -290,8 +290,23 @@ func (n *Network) pin(node string) (key [32]byte, ok bool) {
 		}
 		return key, false
 	}
+	if n.mayHaveNewKey(view, node) {
+		return key, false
+	}
 	info, _ := view.Node(node)
 	return info.Key, info.Key != directory.Digest{}
+}
+
+// mayHaveNewKey reports whether a member has said that node votes in the directory with a replica that view lacks.
+// It may then have been replaced, and may be the leader, which alone can send the entry with its new key. Until the
+// view has caught up, it counts like a node that the view does not list. It must still prove the cluster's keys.
+func (n *Network) mayHaveNewKey(view *directory.View, node string) bool {
+	voter, newer := n.findNewerVoter(view, node)
+	if !newer {
+		return false
+	}
+	_, _, listed := view.Replica(voter.ID)
+	return !listed
 }
 
 // admitReturning returns an error unless an unregistered incarnation may connect with its directory
