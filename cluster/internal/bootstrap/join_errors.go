@@ -16,7 +16,13 @@ var errRolledBack = fmt.Errorf("the cluster knows a later start of this node: it
 	cloakroom.ErrConflict)
 
 // ErrRemoved means that the node is no longer a member of the cluster.
-var ErrRemoved = fmt.Errorf("the node was removed from the cluster: %w", cloakroom.ErrDenied)
+var ErrRemoved error = removedError{}
+
+// removedError wraps [cloakroom.ErrDenied] but leaves out its message, which is about a caller's grant.
+type removedError struct{}
+
+func (removedError) Error() string { return "the node was removed from the cluster" }
+func (removedError) Unwrap() error { return cloakroom.ErrDenied }
 
 // joinErrors maps the reasons in a join reply to the errors that the joining node acts on.
 var joinErrors = map[wire.JoinReason]error{

@@ -43,3 +43,9 @@ func TestARefusalGivesOnlyItsReason(t *testing.T) {
 		t.Errorf("got %q, want the final refusal %q", err, want)
 	}
 }
+
+func TestARemovedNodeIsToldNothingAboutGrants(t *testing.T) {
+	if text := ErrRemoved.Error(); text != "the node was removed from the cluster" || !errors.Is(ErrRemoved, cloakroom.ErrDenied) {
+		t.Errorf("got %q", text)
+	}
+}
