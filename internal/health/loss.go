@@ -60,8 +60,24 @@ func (c *Cluster) judgeLosses(r *Report) {
 		r.problem("shard-stopped", "", text+c.damagedFiles(), c.StoppedShardsAdvice())
 	}
 	if lost.some() {
-		r.problem("loss", "", lost.String()+" may have lost subjects", LossAdvice(c.Losses))
+		r.problem("loss", "", lost.String()+" may have lost subjects"+c.oldCopies(), LossAdvice(c.Losses))
 	}
+}
+
+// oldCopies says where lost subjects may still be, as the end of a sentence.
+func (c *Cluster) oldCopies() string {
+	nodes := slices.Clone(c.Unwiped)
+	isSetAside := func(w sysapi.Warning) bool { return w.Kind == sysapi.WarnSetAside }
+	for _, n := range c.Nodes {
+		if slices.ContainsFunc(n.Warnings, isSetAside) {
+			nodes = append(nodes, n.Name)
+		}
+	}
+	if len(nodes) == 0 {
+		return ""
+	}
+	slices.Sort(nodes)
+	return ", which old logs of " + joinNames(slices.Compact(nodes)) + " may have until you accept the loss"
 }
 
 // damagedFiles returns what the nodes report about damaged files, as the end of a sentence.

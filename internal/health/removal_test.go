@@ -157,3 +157,12 @@ func TestLeadersThatStayHaveAReason(t *testing.T) {
 		}
 	}
 }
+
+func TestALossNamesTheOldLogsBeforeItsAcceptance(t *testing.T) {
+	c := fiveNodes()
+	c.Losses, c.Unwiped = []sysapi.Loss{{}}, []string{"n9"}
+	c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnSetAside}}
+	if got := c.Judge().Problems[0].Text; !strings.Contains(got, "old logs of n2 and n9") {
+		t.Errorf("got %q", got)
+	}
+}
