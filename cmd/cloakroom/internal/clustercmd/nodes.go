@@ -197,14 +197,10 @@ advises a removal only if no shard needs the node.`,
 		if stopped != "" {
 			fmt.Fprintf(env.Err, "warning: %s\n", cli.Printable(stopped))
 		}
-		if *dead {
-			fmt.Fprintf(env.Err, "Its disk may still hold encrypted files. "+
-				"Keep it until `cloakroom health` says to wipe it, then run `cloakroom nodes wiped %s`.\n%s\n",
-				name, saveAuditLog(name))
-		} else if before.Drain != nil {
-			printAuditHandOver(env, before)
+		printLeftBehind(env, name, before, *dead)
+		if before.State != "removed" {
+			printLeavingAdvice(env, name, advice)
 		}
-		printLeavingAdvice(env, name, advice)
 		return nil
 	})
 	return c
@@ -220,14 +216,27 @@ func stoppedByRemoval(ctx context.Context, server *client.Client, name string) s
 	return cluster.StoppedByRemoval(name)
 }
 
+// printLeftBehind says what is still on the disk of a node that has just been removed. n is that node before its removal.
+func printLeftBehind(env *cli.Env, name string, n client.Node, dead bool) {
+	replaced := n.State == "member" && !n.Alive && n.Boot > 0 // dead for so long that it held no replica any more
+	switch {
+	case dead || replaced:
+		fmt.Fprintf(env.Err, "Its disk may still hold encrypted files. "+
+			"Keep it until `cloakroom health` says to wipe it, then run `cloakroom nodes wiped %s`.\n%s\n",
+			name, saveAuditLog(name))
+	case n.Drain != nil:
+		printAuditHandOver(env, n)
+	}
+}
+
 // printAuditHandOver says whether another node has the audit log of n, a drained node as it was before its removal.
 func printAuditHandOver(env *cli.Env, n client.Node) {
 	switch {
 	case n.Drain.Audit.State == sysapi.HandOverDone:
 		fmt.Fprintf(env.Err, "%s has its audit log.\n", cli.Printable(n.Drain.Audit.To))
 	case !n.Alive:
-		fmt.Fprintf(env.Err, "It was down. Unless it had stopped in order, "+
-			"the audit lacks the requests since its drain. %s\n", saveAuditLog(n.Name))
+		fmt.Fprintf(env.Err, "It was down. Unless it had finished its drain and stopped in order, "+
+			"the audit lacks its requests, so keep its disk while `cloakroom audit query` reports a gap. %s\n", saveAuditLog(n.Name))
 	default:
 		fmt.Fprintf(env.Err, "No node is known to have its audit log up to the last entry, "+
 			"so check that `cloakroom audit query` reports no gap. %s\n", saveAuditLog(n.Name))
@@ -280,6 +289,8 @@ func nodeState(n *client.Node) string {
 		return n.State
 	case n.Drain.Nowhere:
 		return n.State + ", nowhere to go"
+	case n.Drain.Done && n.Drain.LeadersOnly:
+		return n.State + ", done (leaders only)"
 	case n.Drain.Done:
 		return n.State + ", done"
 	}

@@ -61,3 +61,22 @@ func (stoppedShard) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	return w.Result(), nil
 }
+
+func TestARemovalSaysWhatStaysOnTheDisk(t *testing.T) {
+	for _, tt := range []struct {
+		what string
+		node client.Node
+		want string
+	}{
+		{"dead and replaced", client.Node{State: "member", Boot: 1}, "Its disk may still hold"},
+		{"drained while it was down", client.Node{State: "draining", Boot: 1, Drain: &client.Drain{}}, "the audit lacks its requests"},
+		{"never started", client.Node{State: "member"}, ""},
+		{"removed already", client.Node{State: "removed"}, ""},
+	} {
+		var said strings.Builder
+		printLeftBehind(&cli.Env{Err: &said}, "n1", tt.node, false)
+		if got := said.String(); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
+			t.Errorf("%s: got %q, want %q", tt.what, got, tt.want)
+		}
+	}
+}
