@@ -39,7 +39,8 @@ func (c *Cluster) addWarnings(r *Report) {
 			problem := w.Kind == sysapi.WarnMemoryFull || w.Kind == sysapi.WarnReplicaStopped || w.Kind == sysapi.WarnFileDamaged && r.Has("shard-stopped") ||
 				w.Kind == sysapi.WarnAudit && c.checkup(n.Name).Refusal == "audit-unavailable"
 			repeated := slices.ContainsFunc(r.Warnings, func(f Finding) bool { return f.Code == sysapi.WarnBudget && f.Text == w.Text })
-			if !problem && !repeated {
+			aboutToGo := w.Kind == sysapi.WarnSetAside && WhyKeepOldDisks(c.Losses, &c.GroupsStatus) == ""
+			if !problem && !repeated && !aboutToGo {
 				r.warn(w.Kind, n.Name, w.Text, w.Action)
 			}
 		}
