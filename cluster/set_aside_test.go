@@ -239,7 +239,7 @@ func TestAKeyRotationWaitsForLogsThatARecoveryLacks(t *testing.T) {
 		}
 		waitsFor(w.spare, "may hold writes that shard 0 has lost")
 		w.join(w.spare, dark...)
-		waitsFor(dark[0], "/shards/aside still holds the log")
+		waitsFor(dark[0], "/shards/aside holds old logs")
 		w.acceptLoss(w.spare)
 		waitsFor(dark[0], "<nil>")
 	})

@@ -163,6 +163,9 @@ func (e *Epochs) checkFolders(running []string) error {
 			return err
 		}
 		for _, entry := range entries {
+			if filepath.Base(dir) == wal.AsideFolder {
+				return fmt.Errorf("%s holds old logs, until no shard is stopped and every loss is accepted", dir)
+			}
 			if !slices.Contains(running, entry.Name()) {
 				return fmt.Errorf("%s still holds the log %s, which no replica uses", dir, entry.Name())
 			}

@@ -104,7 +104,7 @@ func TestAdviceOnLogsThatWereSetAside(t *testing.T) {
 	}
 
 	c.dark[0].stop()
-	c.at.awaitOutput("it is down, and may keep old logs", "nodes", "drain", name)
+	c.at.awaitOutput("it does not answer, and may keep old logs", "nodes", "drain", name)
 	c.dark[0].Run("")
 
 	c.at.follow("get the missing people back: restore a new backup as a second cluster", func(string) {

@@ -66,7 +66,7 @@ func TestTheExitCodeOfADrainIsTrue(t *testing.T) {
 		{"changed to leaders only", false, drainingNode{n1: always(relieved)}, 3, "changed its drain to --leaders-only", "is drained", 0},
 		{"changed to a full drain", true, drainingNode{n1: always(`"drain":{"left":2}`)}, 0, "leads nothing", "warning", 0},
 		{"nobody else may lead", true, drainingNode{n1: always(`"leads":2,"drain":{"leaders_only":true,"done":true,"left":2}`)},
-			0, "still leads 2 groups", "leads nothing", 0},
+			0, "still leads 2 of the groups", "leads nothing", 0},
 		{"an older leader refuses a slow node", true, drainingNode{n1: always(leading), n2: slowDisk}, 3, "the disk of n2 is slow", "leads nothing", 35 * time.Second},
 		{"so does a full drain with nowhere to go", false, drainingNode{n1: always(`"leads":2,"drain":{"left":2,"nowhere":true}`), n2: slowDisk},
 			3, "the disk of n2 is slow", "is drained", 35 * time.Second},

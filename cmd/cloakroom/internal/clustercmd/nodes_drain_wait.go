@@ -150,7 +150,7 @@ func printLeadersDrained(ctx context.Context, env *cli.Env, server *client.Clien
 	if n.Leads == 0 {
 		fmt.Fprintf(env.Out, "%s leads nothing any more, until `nodes drain %s --cancel`\n", n.Name, n.Name)
 	} else {
-		fmt.Fprintf(env.Out, "%s still leads %d groups, because no other node may lead them; `nodes drain %s --cancel` ends the drain\n",
+		fmt.Fprintf(env.Out, "%s still leads %d of the groups, because no other node may lead them; `nodes drain %s --cancel` ends the drain\n",
 			n.Name, n.Leads, n.Name)
 	}
 	checkSafeToStop(ctx, env, server, n.Name)
