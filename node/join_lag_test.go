@@ -1,6 +1,8 @@
 package node_test
 
 import (
+	"context"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -167,5 +169,32 @@ func TestARefusalEndsAJoinAtOnceWhileAMemberIsDown(t *testing.T) {
 		if took := time.Since(began); took > 10*time.Second {
 			t.Errorf("the refusals took %v", took)
 		}
+	})
+}
+
+// The question whether the node was removed waited for every member.
+func TestAMemberThatHangsDoesNotDelayTheKeysOfANodeWithAToken(t *testing.T) {
+	if testing.Short() {
+		t.Skip("three nodes on disk")
+	}
+	bubble(t, func(t *testing.T) {
+		s := newCluster(t, options{nodes: 3, disk: "continuous"})
+		hung, carrier := s.nodes["n3"].node.ClusterAddr(), network(t)
+		s.nodes["n2"].close()
+		dial := func(ctx context.Context, addr string) (net.Conn, error) {
+			if addr == hung {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			return carrier.Dial(ctx, addr)
+		}
+		began := time.Now()
+		h, mend := withBrokenDials(t, dial, func() *testNode { return s.start("n2") })
+		h.waitLog("took the keys over")
+		if took := time.Since(began); took >= membership.AnswerTimeout {
+			t.Errorf("it got the keys after %v", took)
+		}
+		mend()
+		h.waitReady()
 	})
 }
