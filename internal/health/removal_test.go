@@ -166,12 +166,3 @@ func TestALossNamesTheOldLogsBeforeItsAcceptance(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
-
-// A node that has not heard a shard's new voter yet sets its own old log aside for a second.
-func TestLogsThatNoShardNeedsGetNoWarning(t *testing.T) {
-	c := fiveNodes()
-	c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnSetAside, Action: "keep them"}}
-	check(t, "no loss", c.Judge(), "/")
-	c.Losses = []sysapi.Loss{{}}
-	check(t, "a loss", c.Judge(), "loss/set-aside")
-}

@@ -39,8 +39,7 @@ func (c *Cluster) addWarnings(r *Report) {
 			problem := w.Kind == sysapi.WarnMemoryFull || w.Kind == sysapi.WarnReplicaStopped || w.Kind == sysapi.WarnFileDamaged && r.Has("shard-stopped") ||
 				w.Kind == sysapi.WarnAudit && c.checkup(n.Name).Refusal == "audit-unavailable"
 			repeated := slices.ContainsFunc(r.Warnings, func(f Finding) bool { return f.Code == sysapi.WarnBudget && f.Text == w.Text })
-			aboutToGo := w.Kind == sysapi.WarnSetAside && WhyKeepOldDisks(c.Losses, &c.GroupsStatus) == ""
-			if !problem && !repeated && !aboutToGo {
+			if !problem && !repeated {
 				r.warn(w.Kind, n.Name, w.Text, w.Action)
 			}
 		}
