@@ -73,10 +73,10 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus, needed bool) {
 // isDrained reports whether a drain has moved all replicas off a node.
 func isDrained(n sysapi.Node) bool { return n.Drain != nil && !n.Drain.LeadersOnly && n.Replicas == 0 }
 
-// stoppedShardsOn counts the stopped shards that have a voter on a node.
+// stoppedShardsOn counts the stopped shards that have a replica on a node.
 func (c *Cluster) stoppedShardsOn(name string) (count int) {
 	for _, g := range c.topology().Groups {
-		if g.Stopped && g.HasVoteOn(name) {
+		if g.Stopped && g.HasReplicaOn(name) {
 			count++
 		}
 	}

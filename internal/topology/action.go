@@ -26,7 +26,7 @@ func (a *Assessment) nextAction(c *Cluster, node *Node) Action {
 	})
 	single := c.Replication == 1
 	tooFew := !single && others < 2
-	stopped := slices.ContainsFunc(c.Groups, func(g Group) bool { return g.Stopped && g.HasVoteOn(node.Name) })
+	stopped := slices.ContainsFunc(c.Groups, func(g Group) bool { return g.Stopped && g.HasReplicaOn(node.Name) })
 	lacksRoom := slices.ContainsFunc(c.Groups, func(g Group) bool { return g.NoRoom && g.HasVoteOn(node.Name) })
 	isDown := func(n *Node) bool { return n.State != Removed && n.Down }
 	roomMayReturn := len(a.Absent) == 0 && slices.ContainsFunc(c.Nodes, isDown) // the node may be restarting

@@ -136,7 +136,7 @@ func (a *Assessment) addChanges(c *Cluster, g *Group) {
 
 // addLoss adds what g would lose without a node.
 func (a *Assessment) addLoss(c *Cluster, g *Group, node string) {
-	if g.hasReplicaOn(node) && c.Node(node).DiskFailed && !g.serves() {
+	if g.HasReplicaOn(node) && c.Node(node).DiskFailed && !g.serves() {
 		a.LastCopy = true // also without a vote, because the second of two nodes has none
 	}
 	if !g.HasVoteOn(node) {
@@ -181,7 +181,7 @@ func (a *Assessment) addDrain(c *Cluster, g *Group, node string) {
 	}
 	returns := func(n *Node) bool { return n.State != Removed && !n.Absent }
 	needsOperator := g.Stopped || !g.couldElect(returns)
-	if needsOperator && (g.ID == directory.DirectoryGroup || g.HasVoteOn(node)) {
+	if needsOperator && (g.ID == directory.DirectoryGroup || g.HasReplicaOn(node)) {
 		a.Stuck = true
 	}
 }

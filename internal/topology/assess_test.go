@@ -121,7 +121,7 @@ func TestAssess(t *testing.T) {
 			"NoMajority[1] Missing[1] Incomplete[1] Moving[1] Blocker[1:0/3] Unplaced[0 1] Stuck Rejoin[d e] Next=restore-shard"},
 		{"the log of one is lost", "a b c", "b* c a", "a d:leaving,lost e:leaving !stopped",
 			"NoMajority[1] Missing[1] Incomplete[1] Moving[1] Blocker[1:0/3] Unplaced[0 1] Stuck Rejoin[e] Next=restore-shard"},
-		{"a return is not enough", "a b c", "b* c a", "a:lost d:leaving,lost e:leaving !stopped", "NoMajority[1] Missing[1] Incomplete[1] Moving[1] Surplus[1] Unplaced[0 1]"},
+		{"a return is not enough", "a b c", "b* c a", "a:lost d:leaving,lost e:leaving !stopped", "NoMajority[1] Missing[1] Incomplete[1] Moving[1] Surplus[1] Unplaced[0 1] Stuck Next=restore-shard"},
 		{"it needs the one that has joined again", "a b c d e:down", "b* c d", "a:leaving d* e", "Missing[1] Incomplete[1] Moving[1] Repairing[1] Blocker[1:1/3]"},
 		{"and does without the other", "a:down b c d e", "b* c d", "a d* e:leaving", "Missing[1] Incomplete[1] Moving[1] Repairing[1]"},
 		{"one has joined again", "a b c d", "b* c a", "a d:leaving e:leaving !stopped",

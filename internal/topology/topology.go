@@ -156,7 +156,8 @@ func (g *Group) HasVoteOn(node string) bool {
 	return slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Node.Name == node && r.mayVote() })
 }
 
-func (g *Group) hasReplicaOn(node string) bool {
+// HasReplicaOn reports whether g lists a replica on a node, even one that has no vote or is lost.
+func (g *Group) HasReplicaOn(node string) bool {
 	return slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Node.Name == node })
 }
 
