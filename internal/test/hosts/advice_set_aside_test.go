@@ -121,6 +121,12 @@ func TestAdviceOnLogsThatWereSetAside(t *testing.T) {
 		}
 		c.at.awaitStatus(c.worker, "GET", "/v1/subjects/"+personNumber(i), want)
 	}
+	Await(t, defaultTimeout, func() error { // the finding that was followed may have been about the other node
+		if _, printed := c.at.findings(); strings.Contains(printed, aside) {
+			return fmt.Errorf("health still names the logs:\n%s", printed)
+		}
+		return nil
+	})
 	if _, err := os.Stat(aside); err == nil {
 		t.Error("the logs have outlasted the loss")
 	}
