@@ -164,7 +164,8 @@ func (c *Cluster) DrainStatus(node string) (DrainStatus, error) {
 			s.Stuck = append(s.Stuck, g.String())
 		}
 	}
-	replicasDone := s.LeadersOnly || s.Replicas == len(s.Stuck) && !c.cleanupPending(node)
+	movedWhatCanMove := s.Replicas == len(s.Stuck) && !c.cleanupPending(node)
+	replicasDone := s.LeadersOnly || movedWhatCanMove
 	s.Done = s.Draining && len(a.MovableLeads) == 0 && replicasDone
 	return s, nil
 }

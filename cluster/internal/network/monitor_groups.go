@@ -69,7 +69,9 @@ func (mo *Monitor) GroupStatus(g *groups.Group, led map[directory.GroupID]string
 		}
 		quorum.Add(r.State, alive)
 	}
-	s.Majority, s.Tolerates = quorum.Serves(mo.router.CurrentLeader(g) != ""), quorum.Tolerates()
+	hasLeader := mo.router.CurrentLeader(g) != ""
+	s.Majority = quorum.Serves(hasLeader)
+	s.Tolerates = quorum.Tolerates()
 	s.Role = Absent
 	if m := g.Member(); m != nil {
 		s.Status = m.Replica.Status()

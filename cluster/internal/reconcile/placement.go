@@ -35,7 +35,8 @@ func (rec *Reconciler) reconcilePlacement(ctx context.Context) time.Duration {
 	again := rec.findBuilt(ctx, view)
 	health.Built, health.Usage = rec.built, rec.net.Monitor.MemoryUsage(ctx, view, health.Alive)
 	rec.history.addTo(&health, view, rec.local.Ticks())
-	pass.built, pass.avoid = health.Built, health.Avoid
+	pass.built = health.Built
+	pass.avoid = health.Avoid
 	step, due := placement.Next(view, health, rec.local.Config.Installs)
 	if !due {
 		rec.missing = placement.Step{}

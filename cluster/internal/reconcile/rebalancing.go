@@ -43,7 +43,8 @@ func (rec *Reconciler) serveRebalancing(ctx context.Context, _ struct{}) (bool, 
 	if pass := rec.lastPass.Load(); pass != nil {
 		last = *pass
 	}
-	health.Built, health.Avoid = last.built, last.avoid
+	health.Built = last.built
+	health.Avoid = last.avoid
 	health.Usage = rec.net.Monitor.MemoryUsage(ctx, view, health.Alive)
 	_, due := placement.Next(view, health, rec.local.Config.Installs)
 	return due && !last.failed, nil

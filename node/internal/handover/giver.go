@@ -86,7 +86,8 @@ func (g *Giver) Serve(ctx context.Context, from cluster.Peer, body []byte) ([]by
 	}
 	mayLag := !upToDate || g.node.Cluster.Stale(g.node.Cluster.LeasedView(), 0)
 	if v := reply.Verdict; v.Final() && v != wire.Alive && mayLag {
-		reply.Verdict, reply.Text = wire.NotNow, membership.Unconfirmed+reply.Text
+		reply.Verdict = wire.NotNow
+		reply.Text = membership.Unconfirmed + reply.Text
 	}
 	g.Verdicts.Add(reply.Verdict)
 	if err := g.recordHandover(ctx, from, &reply); err != nil {

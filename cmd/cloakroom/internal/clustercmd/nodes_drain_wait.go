@@ -60,7 +60,7 @@ func waitForDrain(ctx context.Context, env *cli.Env, server *client.Client, name
 			return errDrainWeakened(name)
 		case n.Drain.SetAside != "" && !leadersOnly:
 			return setAsideError(n)
-		case leadersOnly && (n.Drain.Done || !n.Drain.LeadersOnly && n.Leads == 0): // a full drain may have replaced it
+		case leadersOnly && leadersDrained(n):
 			show(0, 0)
 			printLeadersDrained(ctx, env, server, n)
 			return nil
@@ -83,6 +83,15 @@ func waitForDrain(ctx context.Context, env *cli.Env, server *client.Client, name
 			return interrupted(err)
 		}
 	}
+}
+
+// leadersDrained reports whether a drain of leaders has nothing left to wait for.
+func leadersDrained(n client.Node) bool {
+	becameFullDrain := !n.Drain.LeadersOnly
+	if becameFullDrain && n.Leads == 0 {
+		return true
+	}
+	return n.Drain.Done
 }
 
 // leadersProgress records since when a drain has waited only for leaders, without any having moved.
