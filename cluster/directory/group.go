@@ -36,9 +36,21 @@ func (g GroupID) String() string {
 	return "shard " + strconv.FormatUint(uint64(g)-1, 10)
 }
 
-// MaxReplicas bounds the replicas of one group, leaving ones included. A node that keeps restarting
-// leaves one replica behind each time, until the group has a leader that removes them.
-const MaxReplicas = 16
+const (
+	// MaxReplicas bounds the replicas of one group at any level. Every node can have a replica, and one that is leaving.
+	MaxReplicas = 2 * MaxNodes
+	// smallGroupReplicas is the bound at the levels without large groups.
+	smallGroupReplicas = 16
+)
+
+// ReplicaLimit returns how many replicas one group can have at the cluster's level, leaving ones included. A node that
+// keeps restarting leaves one replica behind each time, until the group has a leader that removes them.
+func (v *View) ReplicaLimit() int {
+	if v.Features().LargeGroups() {
+		return MaxReplicas
+	}
+	return smallGroupReplicas
+}
 
 // GroupInfo lists the replicas of one group. Every group of an initialised cluster has a voter.
 type GroupInfo struct {
@@ -204,8 +216,8 @@ func (v *View) groupFault(id GroupID, g *GroupInfo) string {
 		return "it changed after the view"
 	case n == 0:
 		return "no voter"
-	case len(g.Replicas) > MaxReplicas:
-		return fmt.Sprintf("more than %d replicas", MaxReplicas)
+	case len(g.Replicas) > v.ReplicaLimit():
+		return fmt.Sprintf("more than %d replicas", v.ReplicaLimit())
 	}
 	held := make(map[string]bool, len(g.Replicas)) // by node
 	for i := range g.Replicas {

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -244,18 +245,34 @@ func TestMalformedOrConflictingReplicasAreNotAdded(t *testing.T) {
 	l.want(Already, drop(1, "r-gone"))
 }
 
-// A node that keeps dying while a group has no leader leaves replicas behind. Their number is limited, as is the number of nodes.
-func TestTheNumbersOfReplicasAndNodesAreLimited(t *testing.T) {
-	l := newFeeder(t)
-	for i := 1; i < MaxReplicas; i++ {
-		l.want(Done, join("n2", i))
-		l.want(Done, l.add(1, preparing(fmt.Sprint(i), "n2", i)))
+// A node that keeps dying while a group has no leader leaves replicas behind. Their number is limited.
+func TestTheNumberOfReplicasIsLimitedByTheLevel(t *testing.T) {
+	for level, limit := range map[uint32]int{0: 16, 7: 16, 8: 128} {
+		for _, g := range []GroupID{DirectoryGroup, ShardGroup(0)} {
+			l := foundedAt(t, level)
+			start := func(n int) {
+				cmd := join("n2", n)
+				cmd.PutNode.Level = level
+				l.want(Done, cmd)
+			}
+			for i := 1; i < limit; i++ {
+				start(i)
+				l.want(Done, l.add(g, preparing(fmt.Sprint(i), "n2", i)))
+			}
+			start(limit)
+			l.want(Exhausted, l.add(g, preparing("x", "n2", limit)))
+			l.want(Done, drop(g, "r-1"))
+			l.want(Done, l.add(g, preparing("x", "n2", limit)))
+			if err := New().Restore(bytes.NewReader(image(t, l.Machine))); err != nil {
+				t.Errorf("level %d: restore a snapshot in which %s is full: %v", level, g, err)
+			}
+		}
 	}
-	l.want(Done, join("n2", MaxReplicas))
-	l.want(Exhausted, l.add(1, preparing("x", "n2", MaxReplicas)))
-	l.want(Done, drop(1, "r-1"))
-	l.want(Done, l.add(1, preparing("x", "n2", MaxReplicas)))
-	for i := 3; i <= MaxNodes; i++ {
+}
+
+func TestTheNumberOfNodesIsLimited(t *testing.T) {
+	l := newFeeder(t)
+	for i := 2; i <= MaxNodes; i++ {
 		l.want(Done, join(fmt.Sprintf("n%d", i), 1))
 	}
 	l.want(Exhausted, join("n65", 1))

@@ -347,7 +347,7 @@ func TestRandomHistoriesReachEveryCorner(t *testing.T) {
 			for _, r := range group.Replicas {
 				reached[fmt.Sprint(r.State, w.View().LogSurvives(&r))]++
 			}
-			if len(group.Replicas) == directory.MaxReplicas {
+			if len(group.Replicas) == w.View().ReplicaLimit() {
 				reached["full"]++
 			}
 		}

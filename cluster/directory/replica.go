@@ -66,8 +66,8 @@ func addReplica(next *View, cmd *AddReplica) Result {
 		return conflict("another life of the node is registered")
 	case cmd.Seen < group.Changed:
 		return conflict(fmt.Sprintf("%s changed at epoch %d", cmd.Group, group.Changed))
-	case len(group.Replicas) >= MaxReplicas:
-		detail := fmt.Sprintf("%s has %d replicas, leaving ones included", cmd.Group, MaxReplicas)
+	case len(group.Replicas) >= next.ReplicaLimit():
+		detail := fmt.Sprintf("%s has %d replicas, leaving ones included", cmd.Group, next.ReplicaLimit())
 		return Result{Code: Exhausted, Detail: detail}
 	case slices.ContainsFunc(group.Replicas, staysOnNode):
 		return conflict("the node has a replica of " + cmd.Group.String())

@@ -181,9 +181,9 @@ func (p *planner) repair(g *group) (Step, bool) {
 }
 
 // firstLost returns the first replica of g that is [planner.lost], or nil. A non-voter of the directory counts only
-// if the group has over half of directory.MaxReplicas, to keep room for new nodes.
+// if the group has over half of [directory.View.ReplicaLimit], to keep room for new nodes.
 func (p *planner) firstLost(g *group) *directory.ReplicaInfo {
-	needsRoom := g.total > directory.MaxReplicas/2
+	needsRoom := g.total > p.v.ReplicaLimit()/2
 	for _, r := range g.staying {
 		if g.isDirectoryNonVoter(r) && !needsRoom {
 			continue
@@ -209,7 +209,7 @@ func (p *planner) replaceLost(g *group) (Step, bool) {
 		return p.leave(g, gone, Dead)
 	case g.id == directory.DirectoryGroup: // every node already has a replica; see Votes
 		return Step{}, false
-	case p.copies(g) >= p.wanted || g.total >= directory.MaxReplicas:
+	case p.copies(g) >= p.wanted || g.total >= p.v.ReplicaLimit():
 		return Step{}, false // the successor is still catching up
 	case !p.nodeOf(gone).dead:
 		return p.add(g, p.target(g), Memory)
@@ -219,7 +219,7 @@ func (p *planner) replaceLost(g *group) (Step, bool) {
 
 // addMissing adds a replica to a group that has too few. A draining node takes one only if no other can.
 func (p *planner) addMissing(g *group) (Step, bool) {
-	if len(g.staying) >= p.wanted || g.total >= directory.MaxReplicas {
+	if len(g.staying) >= p.wanted || g.total >= p.v.ReplicaLimit() {
 		return Step{}, false
 	}
 	if p.bestTarget(g) != nil {
@@ -255,7 +255,7 @@ func (p *planner) drain(g *group) (Step, bool) {
 		return p.leave(g, toMove, Draining)
 	case g.id == directory.DirectoryGroup: // every node already has a replica; see Votes
 		return Step{}, false
-	case replicasElsewhere >= p.wanted || g.total >= directory.MaxReplicas:
+	case replicasElsewhere >= p.wanted || g.total >= p.v.ReplicaLimit():
 		return Step{}, false
 	}
 	return p.add(g, p.target(g), Draining)

@@ -41,7 +41,7 @@ func lost(v *directory.View, g directory.GroupID) bool {
 
 func full(v *directory.View, g directory.GroupID) bool {
 	group, _ := v.Group(g)
-	return len(group.Replicas) == directory.MaxReplicas
+	return len(group.Replicas) == v.ReplicaLimit()
 }
 
 // plenty is a limit on concurrent installs that no test reaches.
@@ -264,7 +264,7 @@ func TestGroupsRegainTheirVotersAfterLeadersActOnOldViews(t *testing.T) {
 				drive(w, known[who])
 			}
 		}
-		for left := 40 * directory.MaxReplicas; !whole(w.View()); left-- {
+		for left := 40 * w.View().ReplicaLimit(); !whole(w.View()); left-- {
 			if left == 0 {
 				t.Fatalf("not whole: %+v %+v", w.View().Directory, w.View().Shards)
 			}
@@ -403,7 +403,7 @@ func TestTheLeastLoadedNodeGetsNoSecondReplicaOfAShard(t *testing.T) {
 // A group without a leader cannot remove the replicas that a repeatedly restarting node leaves behind.
 func TestAGroupAtItsReplicaLimitGetsNoFurtherReplica(t *testing.T) {
 	w := zonedCluster(t, 1, "n3")
-	for range directory.MaxReplicas - 1 {
+	for range w.View().ReplicaLimit() - 1 {
 		step, more := next(w.View())
 		if !more || step.Group != directory.DirectoryGroup {
 			t.Fatalf("got %+v, %v", step, more)
@@ -494,7 +494,7 @@ func TestALostShardGetsNoNewReplica(t *testing.T) {
 func TestADirectoryAtItsReplicaLimitDropsADeadReplica(t *testing.T) {
 	v := &directory.View{Epoch: 1, Settings: directory.Settings{Replication: 3}}
 	health := placement.Health{Alive: map[string]bool{}, Dead: map[string]bool{}}
-	for i := range directory.MaxReplicas {
+	for i := range v.ReplicaLimit() {
 		name, state := string(rune('a'+i)), directory.Preparing
 		if i < 3 {
 			state = directory.Voter
