@@ -418,3 +418,9 @@ func (n *Node) OrderLevel(ctx context.Context, level uint32) error {
 	raise := &directory.RaiseLevel{Level: level, Incarnations: n.cluster.Directory().ActiveIncarnations()}
 	return n.cluster.Order(ctx, &directory.Command{RaiseLevel: raise})
 }
+
+// Calls returns how many calls of a method this node has made to other nodes.
+func (n *Node) Calls(method string) int { return int(n.cluster.Traffic().Calls[method]) }
+
+// HasFreeMemory reports whether the search index could take more record memory.
+func (n *Node) HasFreeMemory() bool { return n.cluster.HasFreeMemory(1) }

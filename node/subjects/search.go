@@ -111,11 +111,14 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 		return api.Found{}, err
 	}
 	x.At = c.after
-	if order == nil {
-		err = x.fill(ctx, q.Limit)
-	} else {
+	switch {
+	case order != nil:
 		order.After = c.row
 		err = x.fillInOrder(ctx, order, q.Limit)
+	case isLogin(r.caller.Rules, f, req, q):
+		err = x.fillLogin(ctx, r.domain, q.Limit)
+	default:
+		err = x.fill(ctx, q.Limit, q.Limit)
 	}
 	if err != nil {
 		return api.Found{}, err
@@ -162,10 +165,10 @@ func (x *pageSearch) charge(ctx context.Context, query cloakroom.Pseudonym, uniq
 	return cut, err
 }
 
-// fill finds hits until the page is full, all shards are done, or the time is over.
-func (x *pageSearch) fill(ctx context.Context, limit int) error {
+// fill finds hits until the page is full, all shards are done, or the time is over. Its first round asks for want hits.
+func (x *pageSearch) fill(ctx context.Context, limit, want int) error {
 	// If the caller may see few of the hits, later rounds ask for more.
-	for want := limit; !x.Done() && len(x.ids) < limit; want = min(4*want, scan.MaxRound) {
+	for ; !x.Done() && len(x.ids) < limit; want = min(4*want, scan.MaxRound) {
 		if err := x.take(ctx, x.Next(ctx, want), limit); err != nil {
 			return err
 		}

@@ -114,23 +114,41 @@ func (q *Query) Everybody(id cloakroom.ShardID) ([]cloakroom.Token, error) {
 	return all, nil
 }
 
-// prepare sets q.positions and q.queued for a shard, whose lock is held.
-func (q *Query) prepare(id cloakroom.ShardID) error {
+// Ready reports whether this node's index of a shard can answer the query.
+func (q *Query) Ready(id cloakroom.ShardID) bool {
+	s := &q.index.shards[id]
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	_, ready := q.locate(id)
+	return ready
+}
+
+// locate sets q.positions for a shard, whose lock is held, and returns its queue. If the index is not ready, it wakes [Index.Run].
+func (q *Query) locate(id cloakroom.ShardID) (queued []cloakroom.Token, ready bool) {
 	x := q.index
 	q.positions = q.positions[:0]
 	for _, f := range q.fields {
 		q.positions = append(q.positions, x.position(id, f))
 	}
 	queued, whole := x.cfg.Queues[id].all(x.shards[id].epoch)
-	if slices.Contains(q.positions, -1) || !whole {
-		select {
-		case x.wake <- struct{}{}:
-		default:
-		}
+	if whole && !slices.Contains(q.positions, -1) {
+		return queued, true
+	}
+	select {
+	case x.wake <- struct{}{}:
+	default:
+	}
+	return nil, false
+}
+
+// prepare sets q.positions and q.queued for a shard, whose lock is held.
+func (q *Query) prepare(id cloakroom.ShardID) error {
+	queued, ready := q.locate(id)
+	if !ready {
 		return ErrBuilding
 	}
 	if len(q.hashes) > 0 {
-		return q.queuedEqual(&x.shards[id], queued)
+		return q.queuedEqual(&q.index.shards[id], queued)
 	}
 	q.queued = sortedSet(append(q.queued[:0], queued...))
 	return nil

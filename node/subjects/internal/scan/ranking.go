@@ -268,26 +268,9 @@ func (r *ranking) add(shard cloakroom.ShardID) error {
 
 // shows reports whether one subject is not restricted, and has a pseudonym in the domain of the search.
 func (r *ranking) shows(replica search.Replica, subject []cloakroom.Token, id cloakroom.Pseudonym) (bool, error) {
-	view := r.s.Cluster.Directory()
-	if restricted := flags.Restricts(view.Flags.Of(r.s.Records.Slot(id), subject[0]), r.order.Purpose); restricted || len(view.Domains) <= 1 {
-		return !restricted, nil
+	list := r.s.Cluster.Directory().Flags.Of(r.s.Records.Slot(id), subject[0])
+	if flags.Restricts(list, r.order.Purpose) {
+		return false, nil
 	}
-	// The first read gets the subject, and the second its aliases.
-	for tokens := subject; len(tokens) > 0; {
-		r.links.Reset()
-		if err := replica.Read(tokens, &r.links); err != nil {
-			return false, err
-		}
-		count := len(tokens)
-		tokens = nil
-		for i := range count {
-			record, err := command.DecodeSubject(r.links.At(i))
-			if err == nil && record.Domain == r.order.Domain {
-				return true, nil
-			} else if err == nil && !record.Alias && !record.Erased {
-				tokens = append(tokens, record.Links.Aliases()...)
-			}
-		}
-	}
-	return false, nil
+	return r.s.inDomain(replica, subject, r.order.Domain, &r.links)
 }

@@ -27,6 +27,8 @@ type searchRequest struct {
 	Joined    bool                    `json:"joined,omitzero"`
 	More      []cloakroom.FieldNumber `json:"more,omitzero"` // more fields for words
 	Order     *Order                  `json:"order,omitzero"`
+
+	Visible *Visible `json:"visible,omitzero"` // nodes up to 0.9.0 ignore it
 }
 
 // searchPart is the search of one shard. Before it is answered, Last says where to start.
@@ -121,7 +123,7 @@ func (s *Searcher) ServeSearch(ctx context.Context, body []byte) ([]byte, error)
 		}
 	}
 	if request.Order == nil {
-		s.findLocal(ctx, query, local, request.Limit)
+		s.findLocal(ctx, &request, query, local)
 	} else if err := s.sortLocal(ctx, &request, query, local); err != nil {
 		return nil, err
 	}

@@ -65,15 +65,29 @@ func (c *Scan) SkippedAny() bool { return c.gap < c.shards && c.gap <= c.At.Shar
 // Skip notes that the results of a shard are incomplete.
 func (c *Scan) Skip(shard cloakroom.ShardID) { c.gap = min(c.gap, shard) }
 
-// round asks the remaining shards for hits, and retries the shards that fail.
-func (c *Scan) round(ctx context.Context, limit int) []searchPart {
+// UnderLease returns a scan for the same people at lease consistency. c must not have begun.
+func (c *Scan) UnderLease() *Scan {
+	leased := *c
+	leased.request.Level = cloakroom.Lease
+	return &leased
+}
+
+// remaining returns a part for each shard that the scan has not passed.
+func (c *Scan) remaining() []searchPart {
 	parts := make([]searchPart, c.shards-c.At.Shard)
 	for i := range parts {
 		shard := c.At.Shard + cloakroom.ShardID(i)
 		wait := store.IndexOf(c.waits, shard)
 		parts[i] = searchPart{Shard: shard, Index: wait.Index, Generation: wait.Generation, Failed: true}
 	}
-	parts[0].Last, c.request.Limit = c.At.Token, limit
+	parts[0].Last = c.At.Token
+	return parts
+}
+
+// round asks the remaining shards for hits, and retries the shards that fail.
+func (c *Scan) round(ctx context.Context, limit int) []searchPart {
+	parts := c.remaining()
+	c.request.Limit = limit
 	const quickTries = 6 // tries without a pause: enough for each replica, with the leader in between
 	for try := 0; ; try++ {
 		open := c.toRepeat(parts, try >= quickTries)
@@ -90,9 +104,7 @@ func (c *Scan) Next(ctx context.Context, limit int) (hits []store.Position) {
 	parts := c.round(ctx, limit)
 	for i := 0; i < len(parts) && len(hits) < limit; i++ {
 		p := &parts[i]
-		for _, token := range p.Hits {
-			hits = append(hits, store.Position{Shard: p.Shard, Token: token})
-		}
+		hits = c.appendHits(hits, p)
 		if p.Failed {
 			c.Skip(p.Shard)
 		} else if !p.Done {
@@ -104,9 +116,34 @@ func (c *Scan) Next(ctx context.Context, limit int) (hits []store.Position) {
 	return hits
 }
 
+// Once asks each shard once for up to limit hits, and ends the scan. It reports whether every shard was searched to its end.
+func (c *Scan) Once(ctx context.Context, limit int) (hits []store.Position, complete bool) {
+	parts := c.remaining()
+	c.request.Limit = limit
+	c.ask(ctx, c.toRepeat(parts, false), 0)
+	c.At = store.Position{Shard: c.shards}
+	for i := range parts {
+		if parts[i].Failed || !parts[i].Done {
+			return nil, false
+		}
+		hits = c.appendHits(hits, &parts[i])
+	}
+	return hits, true
+}
+
+func (c *Scan) appendHits(hits []store.Position, p *searchPart) []store.Position {
+	for _, token := range p.Hits {
+		if !c.restricted(token) {
+			hits = append(hits, store.Position{Shard: p.Shard, Token: token})
+		}
+	}
+	return hits
+}
+
 // toRepeat returns the failed parts that are needed to reach the limit. If timed is true, it leaves out the
 // parts that have timed out or whose shard is down.
 func (c *Scan) toRepeat(parts []searchPart, timed bool) (open []*searchPart) {
+	open = make([]*searchPart, 0, len(parts))
 	spent, hits := c.Elapsed(), 0
 	for i := 0; i < len(parts) && hits < c.request.Limit; i++ {
 		switch p := &parts[i]; {
@@ -124,12 +161,15 @@ func (c *Scan) toRepeat(parts []searchPart, timed bool) (open []*searchPart) {
 // ask searches each part on this node or on another one. It asks all nodes in parallel.
 func (c *Scan) ask(ctx context.Context, parts []*searchPart, try int) {
 	current := c.s.checkLocal(ctx, c.request.Level, parts)
-	var local []*searchPart
+	local := make([]*searchPart, 0, len(parts))
 	remote := map[string][]*searchPart{}
 	for i, p := range parts {
 		node := ""
-		if !current[i] || p.Building && try%2 == 1 { // another replica may have finished its index
-			node = c.s.Cluster.ReplicaNode(p.Shard, try)
+		if !current[i] {
+			node = c.nodeFor(p, try)
+		} else if c.request.Level == cloakroom.Lease && !c.Query.Ready(p.Shard) {
+			p.Building = true
+			node = c.nodeFor(p, try) // another replica may have finished its index
 		}
 		if node != "" {
 			remote[node] = append(remote[node], p)
@@ -144,11 +184,22 @@ func (c *Scan) ask(ctx context.Context, parts []*searchPart, try int) {
 		}
 	}
 	if c.request.Order == nil {
-		c.s.findLocal(ctx, c.Query, local, c.request.Limit)
+		c.s.findLocal(ctx, &c.request, c.Query, local)
 	} else if c.err == nil {
 		c.err = c.s.sortLocal(ctx, &c.request, c.Query, local)
 	}
 	asked.Wait()
+}
+
+// nodeFor returns another node to ask about a part, or "". Under the lease, the first try uses the few nodes that a read would
+// use, unless the part must see a write that only the leader is sure to have applied.
+func (c *Scan) nodeFor(p *searchPart, try int) string {
+	if try == 0 && c.request.Level == cloakroom.Lease && p.Index == 0 {
+		if node := c.s.Cluster.SourceNode(p.Shard); node != "" {
+			return node
+		}
+	}
+	return c.s.Cluster.ReplicaNode(p.Shard, try)
 }
 
 // checkLocal reports for each part whether this node's replica is new enough to answer it.
@@ -172,8 +223,9 @@ func (s *Searcher) checkLocal(ctx context.Context, consistency cloakroom.Level, 
 	return current
 }
 
-// findLocal searches parts in order, until it has limit hits. The remaining parts keep their start position.
-func (s *Searcher) findLocal(ctx context.Context, query *search.Query, parts []*searchPart, limit int) {
+// findLocal searches parts in order, until it has the hits that the request asks for. The remaining parts keep their start position.
+func (s *Searcher) findLocal(ctx context.Context, request *searchRequest, query *search.Query, parts []*searchPart) {
+	limit := request.Limit
 	query.Until = s.Uptime() + findTimeout
 	for _, p := range parts {
 		p.Failed, p.Building = false, false
@@ -181,6 +233,9 @@ func (s *Searcher) findLocal(ctx context.Context, query *search.Query, parts []*
 			continue
 		}
 		page, err := query.Find(ctx, p.Shard, p.Last, limit)
+		if err == nil {
+			page.Hits, err = s.visibleHits(request, p.Shard, page.Hits)
+		}
 		if err != nil {
 			p.Failed, p.Building = true, errors.Is(err, search.ErrBuilding)
 			continue

@@ -1,0 +1,282 @@
+package node_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node"
+)
+
+// calls counts what a request has asked of other nodes.
+type calls struct{ searches, reads int }
+
+// countedSearch requests one page, and counts the calls that the node makes meanwhile.
+func (h *testNode) countedSearch(members string, headers ...string) (hits, calls) {
+	h.t.Helper()
+	searches, reads := h.node.Calls("search"), h.node.Calls("read")
+	page := h.search(members, headers...)
+	return page, calls{h.node.Calls("search") - searches, h.node.Calls("read") - reads}
+}
+
+// startLoginCluster starts nodes with a unique e-mail address, and waits until the leaders are spread and the indexes are ready.
+func startLoginCluster(t *testing.T, n, shards int, changes ...func(*node.Config)) []*testNode {
+	t.Helper()
+	nodes := mustStartCluster(t, n, append(changes, withShards(shards), withUniqueEmail)...)
+	for _, h := range nodes {
+		awaitSlowly(t, "each node leads a shard and has its index", func() bool {
+			led, _ := h.node.LedShards()
+			return led > 0 && h.searchStatus().Search[0].State == "ready"
+		})
+	}
+	waitSettled(t, nodes)
+	awaitLeases()
+	return nodes
+}
+
+// awaitLeases lets a lease's length pass on the fake clock. Then every replica has the writes so far.
+func awaitLeases() { <-time.After(3 * time.Second) }
+
+func (h *testNode) wantLogin(members string, want ...deposited) calls {
+	h.t.Helper()
+	var ids []string
+	for _, d := range want {
+		ids = append(ids, d.ID)
+	}
+	page, made := h.countedSearch(members, linearizable...)
+	slices.Sort(ids)
+	slices.Sort(page.IDs)
+	if !slices.Equal(page.IDs, ids) || !page.Complete || page.Cursor != "" {
+		h.t.Errorf("%s at %s: got %+v, want %v", members, h.node.Name(), page, ids)
+	}
+	return made
+}
+
+func TestALoginAsksOnlyTheLeaderOfItsPerson(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		nodes := startLoginCluster(t, 3, 3)
+		d := nodes[0].deposit(ada)
+		awaitLeases()
+		for _, h := range nodes {
+			otherLeaders := 0
+			for _, other := range nodes {
+				if led, _ := other.node.LedShards(); led > 0 && other != h {
+					otherLeaders++
+				}
+			}
+			audited := strings.Count(h.node.AuditLines(), `"action":"search"`)
+			if made := h.wantLogin(hasEmail("Ada@example.org"), d); made.searches > 0 || made.reads > 1 {
+				t.Errorf("a login made %+v, want at most one read", made)
+			}
+			if made := h.wantLogin(hasEmail("nobody@example.org")); made != (calls{searches: otherLeaders}) {
+				t.Errorf("a login that finds nobody made %+v, want a search at %d leaders", made, otherLeaders)
+			}
+			if got := strings.Count(h.node.AuditLines(), `"action":"search"`) - audited; got != 2 {
+				t.Errorf("two logins have %d audit entries", got)
+			}
+			before := h.node.Calls("search")
+			h.call("POST", "/v1/subjects", ada).want(t, 409, "value-taken")
+			if got := h.node.Calls("search") - before; got != otherLeaders {
+				t.Errorf("the check of uniqueness asked %d other leaders, want %d", got, otherLeaders)
+			}
+
+			query := hasEmail("ada@example.org") + `,"limit":1,"fields":["display_name"]`
+			first := h.search(query, linearizable...)
+			if !slices.Equal(first.IDs, []string{d.ID}) || first.Subjects[d.ID] == nil || !first.Complete || first.Cursor == "" {
+				t.Fatalf("a full page: got %+v, want the person and a cursor", first)
+			}
+			h.wantLogin(query + `,"cursor":"` + first.Cursor + `"`)
+		}
+	})
+}
+
+// Followers learn of a commit after its writer does, so their replicas still have the old value under their leases.
+func TestALoginSeesEveryAcknowledgedChange(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: values move between many people")
+	}
+	bubble(t, func(t *testing.T) {
+		nodes := startLoginCluster(t, 3, 3)
+		for i := range 18 {
+			h, writer := nodes[i%3], nodes[i/3%3]
+			address := fmt.Sprint("moves", i, "@example.org")
+			heir := writer.deposit(withName("Heir"))
+			owner := writer.deposit(withEmail(address))
+			h.wantLogin(hasEmail(address), owner)
+			<-time.After(200 * time.Millisecond) // on the fake clock: the followers apply the deposit
+			writer.callSubject("PUT", owner, "", withEmail("old-"+address)).want(t, 200, "")
+			if i < 9 {
+				h.wantLogin(hasEmail(address))
+			}
+			writer.callSubject("PUT", heir, "", withEmail(address)).want(t, 200, "")
+			h.wantLogin(hasEmail(address), heir)
+		}
+	})
+}
+
+func TestALoginFindsEveryDuplicate(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: starts three nodes")
+	}
+	bubble(t, func(t *testing.T) {
+		nodes := startLoginCluster(t, 3, 3)
+		h := nodes[0]
+		byShard := map[cloakroom.ShardID][]deposited{}
+		for len(byShard[0]) < 3 || len(byShard[2]) < 1 {
+			d := h.deposit(withName("Twin"))
+			shard := h.node.ShardOf(d.ID)
+			byShard[shard] = append(byShard[shard], d)
+		}
+		twins := map[string][]deposited{
+			"one-shard@example.org":  byShard[0][:2],
+			"two-shards@example.org": {byShard[0][2], byShard[2][0]},
+		}
+		email := h.node.DirectoryView().Schema.Fields[1].Number
+		for address, people := range twins {
+			for _, d := range people {
+				if err := h.node.StoreUnchecked(t.Context(), d.ID, email, address); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		awaitLeases()
+		for address, people := range twins {
+			for _, h := range nodes {
+				h.wantLogin(hasEmail(address), people...)
+				h.wantFound(hasEmail(address)+`,"limit":1`, people, linearizable...)
+			}
+		}
+	})
+}
+
+func TestALoginOfAHiddenPersonMakesTheCallsOfNobody(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: starts four nodes")
+	}
+	bubble(t, func(t *testing.T) {
+		var c clock
+		nodes := startLoginCluster(t, 4, 4, withTwoShops, withClock(&c))
+		h := nodes[0]
+		person := func(name, domain, more string) deposited {
+			return h.deposit(`{"domain":"` + domain + `",` + more + withEmail(name + "@example.org")[1:])
+		}
+		h.setFlags(person("restricted", "shop", ""), `{"restrictions":{"*":true}}`)
+		h.callSubject("DELETE", person("erased", "shop", ""), "", "").want(t, 200, "")
+		h.scheduleErasure(person("scheduled", "shop", ""))
+		person("foreign", "clinic", "")
+		h.setFlags(person("expired", "shop", `"ttl":"1h",`), `{"hold":true}`) // the hold keeps the sweeper away
+		person("provisional", "shop", `"provisional":"1h",`)
+		canary := person("canary", "shop", "")
+		h.addCanary(canary.ID, sysapi.Canary{Name: "ward-7"})
+		objector := person("objector", "shop", "")
+		h.setFlags(objector, `{"restrictions":{"support":true}}`)
+		h.upsert(201, sourceWithEmail("both", "clinic", "both@example.org"))
+		alias := h.upsert(201, sourceWithEmail("both", "shop", "both@example.org"))
+		c.advance(2 * time.Hour)
+		awaitLeases()
+
+		inShop := func(name string) string { return hasEmail(name+"@example.org") + `,"domain":"shop"` }
+		for _, h := range nodes {
+			for _, limit := range []string{`,"limit":1`, `,"limit":2`} {
+				nobody := h.wantLogin(inShop("nobody") + limit)
+				for _, name := range []string{"restricted", "erased", "scheduled", "foreign", "expired", "provisional", "objector"} {
+					if made := h.wantLogin(inShop(name) + limit); made != nobody {
+						t.Errorf("%s%s: made %+v, want %+v as for nobody", name, limit, made, nobody)
+					}
+				}
+			}
+			nobody := h.wantLogin(inShop("nobody"))
+			if made := h.wantLogin(inShop("canary")); made.searches != nobody.searches {
+				t.Errorf("a canary: made %+v, want the searches of %+v", made, nobody)
+			}
+			if made := h.wantLogin(inShop("both"), alias); made.searches > 1 {
+				t.Errorf("an alias: made %+v, want at most the search under the lease", made)
+			}
+			h.wantLogin(inShop("objector")+`,"purpose":"contact"`, objector)
+			await(t, "the canary is reported", func() bool { return strings.Contains(h.node.AuditLines(), "ward-7") })
+		}
+	})
+}
+
+func TestASearchUnderTheLeaseAsksAsFewNodesAsAPage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: six nodes spread twelve shards")
+	}
+	bubble(t, func(t *testing.T) {
+		nodes := startLoginCluster(t, 6, 12)
+		ids := nodes[0].depositAll(slices.Repeat([]string{withName("Ada")}, 200))
+		d := nodes[0].deposit(ada)
+		awaitLeases()
+		for _, h := range nodes {
+			before := h.node.Calls("read")
+			h.resolve(ids, `["display_name"]`)
+			ofPage := h.node.Calls("read") - before
+			if page, made := h.countedSearch(hasEmail("nobody@example.org")); !page.Complete || made.searches != ofPage {
+				t.Errorf("%s: a search made %+v and got %+v, and a page made %d calls", h.node.Name(), made, page, ofPage)
+			}
+			if made := h.wantLogin(hasEmail("ada@example.org"), d); made.searches != ofPage || made.reads > 1 {
+				t.Errorf("%s: a login made %+v, and a page %d calls", h.node.Name(), made, ofPage)
+			}
+		}
+	})
+}
+
+func TestANodeWithoutMemoryForItsIndexAsksOthersAtOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: fills the memory of a node")
+	}
+	bubble(t, func(t *testing.T) {
+		nodes := startLoginCluster(t, 3, 3)
+		h := nodes[2]
+		d := h.deposit(ada)
+		awaitLeases()
+		ballast := h.node.Arena().NewSlab("test")
+		defer ballast.Close()
+		for h.node.HasFreeMemory() {
+			must[[]byte](t)(ballast.AllocPages(64 << 10))
+		}
+		h.changeField("display_name", map[string]any{"search": "exact"}).want(t, 200, "")
+		await(t, "only one node lacks the index", func() bool {
+			var states []string
+			for _, h := range nodes {
+				states = append(states, h.searchStatus().Search[0].State)
+			}
+			return slices.Equal(states, []string{"ready", "ready", "no-memory"})
+		})
+		began := time.Now()
+		page, made := h.countedSearch(`"field":"display_name","equals":"Ada Lovelace"`)
+		if !slices.Equal(page.IDs, []string{d.ID}) || !page.Complete || made.searches > 2 || time.Since(began) > 10*time.Millisecond {
+			t.Errorf("got %+v after %v and %+v", page, time.Since(began), made)
+		}
+	})
+}
+
+func TestALoginNeedsOnlyTheLeaderOfItsPerson(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: waits for an election")
+	}
+	bubble(t, func(t *testing.T) {
+		nodes := startLoginCluster(t, 3, 3)
+		h, dead := nodes[0], nodes[2]
+		people := map[bool]deposited{} // by whether the dead node led their shard
+		addresses := map[bool]string{}
+		for i := 0; len(people) < 2; i++ {
+			address := fmt.Sprint("person", i, "@example.org")
+			d := h.deposit(withEmail(address))
+			led := dead.node.Leads(h.node.ShardOf(d.ID))
+			people[led] = d
+			addresses[led] = address
+		}
+		awaitLeases()
+		dead.crash()
+		began := time.Now()
+		if h.wantLogin(hasEmail(addresses[false]), people[false]); time.Since(began) > 10*time.Millisecond {
+			t.Errorf("the login waited %v for the election of another shard", time.Since(began))
+		}
+		h.wantLogin(hasEmail(addresses[true]), people[true])
+	})
+}
