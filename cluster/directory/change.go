@@ -368,6 +368,8 @@ func (s *Settings) fault() string {
 		return "settings: access.strict needs level 1"
 	case s.DualControl && (!feature.Level(s.Level).DualControl() || !s.Strict || s.SinglePerson):
 		return "settings: access.dual_control needs level 2, access.strict and more than one person"
+	case s.ReadReplicas && !feature.Level(s.Level).ReadReplicas():
+		return "settings: cluster.read_replicas needs level 8"
 	case s.DeadAfterSec > 24*3600:
 		return "settings: a node is not waited for longer than a day"
 	case s.LeaseMillis < 1000 || s.LeaseMillis > 60_000:

@@ -58,6 +58,33 @@ type GroupInfo struct {
 	// Changed is the epoch of the view in which the replicas last changed; see [AddReplica.Seen].
 	Changed  uint64        `json:"changed,omitempty"`
 	Replicas []ReplicaInfo `json:"replicas"` // replicas in the order they were added
+	// ReadReplicas are the replicas of a shard that only answer reads. Each is ReadOnly or Leaving, and none has ever had
+	// a vote. They need level 8.
+	ReadReplicas []ReplicaInfo `json:"read_replicas,omitempty"`
+}
+
+// All yields the replicas of g, and then its read replicas.
+func (g *GroupInfo) All() iter.Seq[*ReplicaInfo] {
+	return func(yield func(*ReplicaInfo) bool) {
+		for at := range len(g.Replicas) + len(g.ReadReplicas) {
+			if !yield(g.at(at)) {
+				return
+			}
+		}
+	}
+}
+
+// at returns the replica at that position of [GroupInfo.All].
+func (g *GroupInfo) at(position int) *ReplicaInfo {
+	if position < len(g.Replicas) {
+		return &g.Replicas[position]
+	}
+	return &g.ReadReplicas[position-len(g.Replicas)]
+}
+
+// contains reports whether any replica or read replica of g matches.
+func (g *GroupInfo) contains(matches func(ReplicaInfo) bool) bool {
+	return slices.ContainsFunc(g.Replicas, matches) || slices.ContainsFunc(g.ReadReplicas, matches)
 }
 
 // ShardInfo describes one shard and its group.
@@ -73,6 +100,7 @@ type ReplicaState string
 
 // The states of a replica.
 const (
+	ReadOnly  ReplicaState = "read-only" // a read replica: it follows the log, and gets no vote unless it becomes Preparing
 	Preparing ReplicaState = "preparing" // the replica must still be started, joined as a non-voter, and caught up
 	Voter     ReplicaState = "voter"     // counts towards the quorum
 	Leaving   ReplicaState = "leaving"   // the replica must be removed from its Raft group, and then from the directory
@@ -93,7 +121,7 @@ type ReplicaInfo struct {
 	Kept bool `json:"kept,omitempty"`
 }
 
-// replicaRef locates a replica in a view: its group and its index in GroupInfo.Replicas.
+// replicaRef locates a replica in a view: its group and its position in [GroupInfo.All].
 type replicaRef struct {
 	group GroupID
 	at    int
@@ -137,7 +165,7 @@ func (v *View) lookupReplica(table map[string]replicaRef, key string) (GroupID, 
 		return 0, ReplicaInfo{}, false
 	}
 	group, _ := v.Group(p.group)
-	return p.group, group.Replicas[p.at], true
+	return p.group, *group.at(p.at), true
 }
 
 // indexReplicas rebuilds the look-up tables of replicas.
@@ -145,20 +173,34 @@ func (v *View) indexReplicas() {
 	v.byReplica, v.byAddress = make(map[string]replicaRef), make(map[string]replicaRef)
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
-		for at, r := range group.Replicas {
-			v.byReplica[r.ID], v.byAddress[r.Address] = replicaRef{g, at}, replicaRef{g, at}
+		at := 0
+		for r := range group.All() {
+			v.byReplica[r.ID] = replicaRef{g, at}
+			v.byAddress[r.Address] = replicaRef{g, at}
+			at++
 		}
 	}
 }
 
-// setReplicas replaces the replicas of group g, which must exist.
+// setReplicas replaces the replicas of group g, which must exist. Its read replicas stay.
 func (v *View) setReplicas(g GroupID, replicas []ReplicaInfo) {
+	group, _ := v.Group(g)
+	v.setAllReplicas(g, replicas, group.ReadReplicas)
+}
+
+// setAllReplicas replaces the replicas and the read replicas of group g, which must exist.
+func (v *View) setAllReplicas(g GroupID, replicas, readReplicas []ReplicaInfo) {
+	if len(readReplicas) == 0 {
+		readReplicas = nil // as after a snapshot
+	}
 	group := &v.Directory
 	if g != DirectoryGroup {
 		v.Shards = slices.Clone(v.Shards)
 		group = &v.Shards[g-1].GroupInfo
 	}
-	group.Replicas, group.Changed = replicas, v.Epoch
+	group.Replicas = replicas
+	group.ReadReplicas = readReplicas
+	group.Changed = v.Epoch
 	v.indexReplicas()
 }
 
@@ -196,7 +238,7 @@ func (v *View) groupsFault() string {
 		if fault := v.groupFault(g, &group); fault != "" {
 			return g.String() + ": " + fault
 		}
-		for _, r := range group.Replicas {
+		for r := range group.All() {
 			if seen["id "+r.ID] || seen["at "+r.Address] {
 				return "replicas: identities must be unique"
 			}
@@ -219,9 +261,11 @@ func (v *View) groupFault(id GroupID, g *GroupInfo) string {
 	case len(g.Replicas) > v.ReplicaLimit():
 		return fmt.Sprintf("more than %d replicas", v.ReplicaLimit())
 	}
+	if fault := v.readReplicasFault(id, g); fault != "" {
+		return fault
+	}
 	held := make(map[string]bool, len(g.Replicas)) // by node
-	for i := range g.Replicas {
-		r := &g.Replicas[i]
+	for r := range g.All() {
 		if fault := r.fault(); fault != "" {
 			return fault
 		}
@@ -252,7 +296,7 @@ func (r *ReplicaInfo) fault() string {
 		return "malformed identity of a replica"
 	case !cloakroom.ValidName(r.Node) || !validIncarnation(r.Incarnation):
 		return "malformed node or life of a replica"
-	case r.State != Preparing && r.State != Voter && r.State != Leaving:
+	case !slices.Contains([]ReplicaState{ReadOnly, Preparing, Voter, Leaving}, r.State):
 		return "unknown state of a replica"
 	}
 	return ""

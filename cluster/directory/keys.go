@@ -95,10 +95,10 @@ func (v *View) replicasChanged(epoch uint64) bool {
 	return v.Directory.Changed > epoch || slices.ContainsFunc(v.Shards, func(s ShardInfo) bool { return s.Changed > epoch })
 }
 
-// Lists reports whether group g has a replica on the node, not counting replicas that are leaving.
+// Lists reports whether group g has a replica or a read replica on the node, not counting replicas that are leaving.
 func (v *View) Lists(g GroupID, node string) bool {
 	group, _ := v.Group(g)
-	return slices.ContainsFunc(group.Replicas, func(r ReplicaInfo) bool { return r.Node == node && r.State != Leaving })
+	return group.contains(func(r ReplicaInfo) bool { return r.Node == node && r.State != Leaving })
 }
 
 // AwaitsBackup reports whether the rotation must keep the old key epochs until a new backup is taken, because the cluster's last

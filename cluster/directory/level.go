@@ -106,11 +106,18 @@ func (v *View) StoresOnDisk(g GroupID) bool {
 	return g == DirectoryGroup || v.Features().ShardLogsOnDisk() && v.Settings.RecoveryMode == Continuous
 }
 
-// durable reports whether a new replica of g is durable. The directory's replicas always are;
-// a shard's are if all its voters are.
-func (v *View) durable(g GroupID) bool {
+// NewReplicaDurable reports whether a new replica of g on a node is durable. That needs a node with a folder. The
+// directory's replicas then always are; a shard's are if all its voters are.
+func (v *View) NewReplicaDurable(g GroupID, node string) bool {
+	if n, _ := v.Node(node); n.Boot == 0 {
+		return false
+	}
+	if g == DirectoryGroup {
+		return true
+	}
 	group, _ := v.Group(g)
-	return g == DirectoryGroup || v.StoresOnDisk(g) && !slices.ContainsFunc(group.Replicas, func(r ReplicaInfo) bool { return r.State == Voter && !r.Durable })
+	voterInMemory := func(r ReplicaInfo) bool { return r.State == Voter && !r.Durable }
+	return v.StoresOnDisk(g) && !slices.ContainsFunc(group.Replicas, voterInMemory)
 }
 
 func keepReplica(next *View, cmd *KeepReplica) Result {

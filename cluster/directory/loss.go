@@ -73,7 +73,7 @@ func reviveGroup(next *View, cmd *ReviveGroup) Result {
 		return conflict(fmt.Sprintf("%s changed at epoch %d", cmd.Group, group.Changed))
 	}
 	r.Durable, r.Kept = n.Boot > 0 && next.StoresOnDisk(cmd.Group), false
-	next.setReplicas(cmd.Group, []ReplicaInfo{r})
+	next.setAllReplicas(cmd.Group, []ReplicaInfo{r}, nil)
 	s := &next.Shards[cmd.Group-1]
 	s.Generation, s.Seed = cmd.Generation, &cmd.Seed
 	if cmd.Loss != nil {

@@ -112,14 +112,13 @@ func (v *View) NodeWithKey(key Digest) (found NodeInfo, there bool) {
 }
 
 // Holds counts the replicas that prevent a node's removal: those that are durable or belong to its
-// current incarnation, leaving ones included. A non-voting replica of the directory does not count,
-// because it provides the node's view until the node is removed.
+// current incarnation, leaving ones and read replicas included. A non-voting replica of the directory does not
+// count, because it provides the node's view until the node is removed.
 func (v *View) Holds(node string) int {
 	count := 0
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
-		for i := range group.Replicas {
-			r := &group.Replicas[i]
+		for r := range group.All() {
 			if r.Node != node {
 				continue
 			}
@@ -254,8 +253,8 @@ func (v *View) forgetRemoved() {
 func (v *View) hasReplicaOn(node string) bool {
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
-		for i := range group.Replicas {
-			if group.Replicas[i].Node == node {
+		for r := range group.All() {
+			if r.Node == node {
 				return true
 			}
 		}

@@ -203,7 +203,7 @@ func (v *View) knowsIncarnation(incarnation string) bool {
 	}
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
-		if slices.ContainsFunc(group.Replicas, func(r ReplicaInfo) bool { return r.Incarnation == incarnation }) {
+		if group.contains(func(r ReplicaInfo) bool { return r.Incarnation == incarnation }) {
 			return true
 		}
 	}

@@ -94,7 +94,7 @@ func (m *Machine) syncHoldings(v *View) {
 	}
 	for i := range v.Shards {
 		s := &v.Shards[i]
-		for _, r := range s.Replicas {
+		for r := range s.All() {
 			h := before[r.ID]
 			h.Node, h.Shard, h.Generation, h.OnDisk = r.Node, s.ID, s.Generation, v.StoresOnDisk(ShardGroup(s.ID))
 			next[r.ID] = h

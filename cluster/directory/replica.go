@@ -12,11 +12,11 @@ type AddReplica struct {
 	// Seen is the epoch of the view in which the proposer found the replica missing. The command is refused
 	// if the group has changed since, so a delayed command cannot bring back a dropped identity.
 	Seen    uint64      `json:"seen"`
-	Replica ReplicaInfo `json:"replica"` // its state must be Preparing
+	Replica ReplicaInfo `json:"replica"` // its state must be Preparing, or ReadOnly for a read replica
 }
 
-// SetReplica moves a replica forward: preparing → voter → leaving, or
-// preparing → leaving. The last voter of a group cannot leave.
+// SetReplica moves a replica forward: read-only → preparing → voter → leaving. It can leave from any
+// state, but the last voter of a group cannot.
 type SetReplica struct {
 	Group GroupID      `json:"group"`
 	ID    string       `json:"id"`
@@ -37,12 +37,12 @@ type DropReplica struct {
 func addReplica(next *View, cmd *AddReplica) Result {
 	r := cmd.Replica
 	n, there := next.Node(r.Node)
-	r.Durable = n.Boot > 0 && next.durable(cmd.Group)
+	r.Durable = next.NewReplicaDurable(cmd.Group, r.Node)
 	r.Kept = false
 	if fault := r.fault(); fault != "" {
 		return invalid(fault)
 	}
-	if r.State != Preparing {
+	if r.State != Preparing && r.State != ReadOnly {
 		return invalid("a replica is added as preparing")
 	}
 	group, grouped := next.Group(cmd.Group)
@@ -69,8 +69,10 @@ func addReplica(next *View, cmd *AddReplica) Result {
 	case len(group.Replicas) >= next.ReplicaLimit():
 		detail := fmt.Sprintf("%s has %d replicas, leaving ones included", cmd.Group, next.ReplicaLimit())
 		return Result{Code: Exhausted, Detail: detail}
-	case slices.ContainsFunc(group.Replicas, staysOnNode):
+	case group.contains(staysOnNode):
 		return conflict("the node has a replica of " + cmd.Group.String())
+	case r.State == ReadOnly:
+		return addReadReplica(next, cmd.Group, r)
 	}
 	next.setReplicas(cmd.Group, append(slices.Clone(group.Replicas), r))
 	return Result{}
@@ -114,7 +116,7 @@ func refoundGroup(next *View, cmd *RefoundGroup) Result {
 	case !next.Lost(cmd.Group):
 		return conflict("a voter of " + cmd.Group.String() + " lives")
 	}
-	next.setReplicas(cmd.Group, []ReplicaInfo{r})
+	next.setAllReplicas(cmd.Group, []ReplicaInfo{r}, nil)
 	next.Shards[cmd.Group-1].Generation++
 	return Result{}
 }
@@ -129,6 +131,9 @@ func (v *View) Lost(g GroupID) bool {
 }
 
 func setReplica(next *View, cmd *SetReplica) Result {
+	if next.IsReadReplica(cmd.Group, cmd.ID) {
+		return setReadReplica(next, cmd)
+	}
 	if cmd.State != Voter && cmd.State != Leaving {
 		return invalid("a replica becomes voter or leaving")
 	}
@@ -166,19 +171,24 @@ func dropReplica(next *View, cmd *DropReplica) Result {
 	case r.State != Leaving:
 		return conflict("the replica is not leaving")
 	}
-	group, at, _ := next.findReplica(cmd.Group, cmd.ID)
-	next.setReplicas(cmd.Group, slices.Delete(slices.Clone(group.Replicas), at, at+1))
+	group, _ := next.Group(g)
+	next.setAllReplicas(g, withoutReplica(group.Replicas, r.ID), withoutReplica(group.ReadReplicas, r.ID))
 	return Result{}
 }
 
-// findReplica returns group g and the index of the replica with that ID in it.
+// withoutReplica returns a copy of replicas that lacks the one with that ID.
+func withoutReplica(replicas []ReplicaInfo, id string) []ReplicaInfo {
+	return slices.DeleteFunc(slices.Clone(replicas), func(r ReplicaInfo) bool { return r.ID == id })
+}
+
+// findReplica returns group g and the index of the replica with that ID in its Replicas. It finds no read replica.
 func (v *View) findReplica(g GroupID, id string) (group GroupInfo, at int, there bool) {
 	p, there := v.byReplica[id]
 	if !there || p.group != g {
 		return GroupInfo{}, 0, false
 	}
 	group, _ = v.Group(g)
-	return group, p.at, true
+	return group, p.at, p.at < len(group.Replicas)
 }
 
 // retireAll marks, in every group, the replicas whose logs are gone as leaving; see retire.
@@ -186,8 +196,11 @@ func (v *View) retireAll() {
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
 		replicas := slices.Clone(group.Replicas)
-		if v.retire(replicas) {
-			v.setReplicas(g, replicas)
+		readReplicas := slices.Clone(group.ReadReplicas)
+		retired := v.retire(replicas)
+		retiredReader := v.retire(readReplicas)
+		if retired || retiredReader {
+			v.setAllReplicas(g, replicas, readReplicas)
 		}
 	}
 }
