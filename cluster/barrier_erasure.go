@@ -90,7 +90,10 @@ func (rl *readLeases) holders(_ context.Context, m *groups.Member, term, positio
 func (rl *readLeases) pollHolder(ctx context.Context, g *groups.Group, who *lease.Grant, position uint64) bool {
 	request := wire.AwaitRequest{Group: uint32(g.ID), Generation: g.Generation.Load(), Index: position, Replica: who.Replica}
 	var reply wire.AwaitReply
-	return rl.net.Invoke(ctx, who.Node, wire.Await, request.Append(nil), &reply) == nil && reply.Code == wire.OK
+	stopTiming := rl.timeReadReplica(ctx, g.ID, who.Replica)
+	confirmed := rl.net.Invoke(ctx, who.Node, wire.Await, request.Append(nil), &reply) == nil && reply.Code == wire.OK
+	stopTiming(confirmed)
+	return confirmed
 }
 
 func (*readLeases) settleCall(g *groups.Group, position uint64) (wire.Method, []byte) {

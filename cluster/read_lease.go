@@ -29,10 +29,11 @@ type readLeases struct {
 	onGrant func(m *groups.Member, term uint64, replica, node string) uint64  // recordLease; tests replace it
 	onLease func(m *groups.Member, index uint64, start, length time.Duration) // acceptLease; tests replace it
 
-	barrier  barrier
-	renewNow notify.Notifier // notified when a local replica may need a lease immediately
-	failed   atomic.Uint64   // failed lease requests, counted per replica
-	running  sync.WaitGroup
+	barrier     barrier
+	slowReaders slowReaders
+	renewNow    notify.Notifier // notified when a local replica may need a lease immediately
+	failed      atomic.Uint64   // failed lease requests, counted per replica
+	running     sync.WaitGroup
 }
 
 func newReadLeases(c *Cluster) *readLeases {
@@ -237,6 +238,10 @@ func (g *leaseGrants) add(p *wire.LeasePart, answer *wire.LeaseAnswer) {
 	}
 	if index := m.GrantIndex(); index > p.Applied && index-p.Applied > maxLeaseLag {
 		// The replica could not use the lease, and erasures would wait for it.
+		*answer = wire.LeaseAnswer{Code: wire.Unavailable}
+		return
+	}
+	if g.leases.refusesReadReplica(s.ID, string(p.Replica)) {
 		*answer = wire.LeaseAnswer{Code: wire.Unavailable}
 		return
 	}

@@ -48,7 +48,7 @@ type (
 
 // The roles.
 const (
-	Absent     = network.Absent     // this node has no replica
+	Absent     = network.Absent     // this node has no replica, or only a read replica
 	CatchingUp = network.CatchingUp // the replica has no vote yet
 	Follower   = network.Follower
 	Leader     = network.Leader

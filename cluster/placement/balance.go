@@ -60,9 +60,9 @@ func (p *planner) assumeLeaving(g *group, r *directory.ReplicaInfo, sign int) {
 	p.nodeOf(r).leaving += int64(sign) * p.sizeOf(g, r)
 }
 
-// moveScore orders moves: by their reason, the pressure on both nodes, and the difference of the loads. It is zero
-// for a useless move.
-type moveScore [4]int
+// moveScore orders moves: by their reason, the pressure on the giver, whether the state must be transferred, the
+// pressure on the receiver, and the difference of the loads. It is zero for a useless move.
+type moveScore [5]int
 
 // rateMove rates the move that begins with a new replica of g on the node to. From the highest rank down, a move makes
 // room for a group that waits for it, gives g another zone, relieves a node above the high watermark, or evens out the
@@ -75,7 +75,7 @@ func (p *planner) rateMove(g *group, to *nodeState, quiet bool) (Reason, moveSco
 	old := p.mostExpendable(g, more)
 	from := p.nodeOf(old)
 	score := func(rank int) moveScore {
-		return moveScore{rank, from.pressure(0), -to.pressure(0), from.load - to.load}
+		return moveScore{rank, from.pressure(0), -p.transfers(g, to), -to.pressure(0), from.load - to.load}
 	}
 	if from == to {
 		return "", moveScore{} // the new replica would be the one to leave

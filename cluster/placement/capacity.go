@@ -34,6 +34,7 @@ type ReplicaUsage struct {
 	Bytes  int64 // its records, and its share of the search index
 	Leads  bool
 	Failed bool // it has stopped, and has not caught up since
+	Leased bool `json:",omitzero"` // it has a read lease, so it has caught up
 }
 
 // capacity is the room on one node, in bytes.
@@ -75,16 +76,22 @@ func (c *capacity) pressure(more int64) int {
 // free returns the memory that is left for deposits and further replicas.
 func (c *capacity) free() int64 { return c.usable - c.held - c.leaving - c.other }
 
-// readUsage sets the capacity of n. All its replicas count as leaving until [planner.measure] has seen them.
+// readUsage sets the capacity of n. Its read replicas take no room, because they give way. All its other replicas count
+// as leaving until [planner.measure] has seen them.
 func (p *planner) readUsage(n *nodeState) {
 	u, reported := p.s.Usage[n.Name]
 	n.reported = reported || p.s.Usage == nil
 	p.setLimit(n, u.Limit)
+	var readBytes int64
 	for id, r := range u.Replicas {
 		p.failed[id] = r.Failed
-		n.leaving += r.Bytes
+		if g, _, _ := p.v.Replica(id); p.v.IsReadReplica(g, id) {
+			readBytes += r.Bytes
+		} else {
+			n.leaving += r.Bytes
+		}
 	}
-	n.other = max(u.Used-n.leaving, 0)
+	n.other = max(u.Used-n.leaving-readBytes, 0)
 	n.disk = math.MaxInt64
 	if !p.v.StoresOnDisk(directory.ShardGroup(0)) {
 		return
@@ -92,8 +99,10 @@ func (p *planner) readUsage(n *nodeState) {
 	switch {
 	case p.s.DiskFull[n.Name]:
 		n.disk = -1
-	case reported && !u.Estimated:
+	case reported && !u.Estimated && u.Disk < 0:
 		n.disk = u.Disk
+	case reported && !u.Estimated:
+		n.disk = u.Disk + min(readBytes, math.MaxInt64-u.Disk)
 	}
 }
 

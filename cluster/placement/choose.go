@@ -77,9 +77,9 @@ func (p *planner) target(g *group) *nodeState {
 }
 
 // atInstallLimit reports whether as many replicas on n are receiving their state as may do so at once. The limit
-// does not apply to the directory.
+// does not apply to the directory, or if n has the state already.
 func (p *planner) atInstallLimit(g *group, n *nodeState) bool {
-	return g.id != directory.DirectoryGroup && n.installing >= p.installs
+	return g.id != directory.DirectoryGroup && n.installing >= p.installs && p.transfers(g, n) > 0
 }
 
 // sharesZone counts the replicas of g that will stay in the zone of n. It returns 0 if the cluster has fewer than
@@ -94,15 +94,15 @@ func (p *planner) sharesZone(g *group, n *nodeState) int {
 }
 
 // pick returns the best node for a new replica of g, or nil. It considers the eligible nodes that have no replica
-// of g and room for one. It prefers, in order: a zone without a replica of g, the lowest pressure, the lowest
-// load, and the first name.
+// of g and room for one. It prefers, in order: a zone without a replica of g, a read replica of g that has
+// caught up, the lowest pressure, the lowest load, and the first name.
 func (p *planner) pick(g *group, eligible func(*nodeState) bool) (best *nodeState) {
-	var bestScore [3]int
+	var bestScore [4]int
 	for _, n := range p.order { // p.order is sorted, so the first name wins a tie
 		if g.isOn(n) || !eligible(n) || !p.fits(g, n, 0) {
 			continue
 		}
-		score := [3]int{p.sharesZone(g, n), n.pressure(g.size), n.load}
+		score := [4]int{p.sharesZone(g, n), p.transfers(g, n), n.pressure(g.size), n.load}
 		if best == nil || slices.Compare(score[:], bestScore[:]) < 0 {
 			best = n
 			bestScore = score

@@ -102,6 +102,7 @@ func newForecast(v *directory.View, health Health) *planner {
 		g.leaving = false
 		g.total = len(g.staying)
 		g.sized = true
+		g.readReplicas = nil // they come and go, and must not change the advice
 		if step, found := p.giveUp(g); found {
 			p.apply(step)
 		}

@@ -47,7 +47,7 @@ type Kind uint8
 
 // The kinds.
 const (
-	Add   Kind = iota // add a replica of Group on Node
+	Add   Kind = iota // add a replica of Group on Node, or make Replica one if that is set
 	Leave             // remove Replica from Group
 )
 
@@ -64,6 +64,10 @@ const (
 	Zones      Reason = "two are in one zone"
 	Memory     Reason = "a node is short of memory"
 	Unbalanced Reason = "nodes hold unequally many"
+
+	// The further reasons for which a read replica leaves.
+	TurnedOff Reason = "cluster.read_replicas is off"
+	InMemory  Reason = "its log is not on disk"
 )
 
 // Step is one small change of one group.
@@ -74,7 +78,7 @@ type Step struct {
 	Seen  uint64 // epoch of the view; the directory refuses the step if the group has changed since
 
 	Node, Incarnation string // a node of the view and its incarnation; Add only
-	Replica           string // the Raft server ID; Leave only
+	Replica           string // the Raft server ID of the replica that leaves, or of the read replica on Node
 }
 
 const (
@@ -91,7 +95,7 @@ const (
 // and none where it does not fit.
 //
 // Next first gives up failed moves, then replaces lost and missing replicas, drains nodes, removes surplus
-// replicas, and balances. The directory comes first, and then the shards with the fewest copies. There is
+// replicas and unwanted read replicas, and balances. The directory comes first, and then the shards with the fewest copies. There is
 // no step while half of the nodes have just fallen silent, because the caller may itself be cut off. A group
 // without a majority of living voters is skipped, because it has no leader to carry out a step.
 func Next(v *directory.View, health Health, installs int) (Step, bool) {
@@ -100,6 +104,9 @@ func Next(v *directory.View, health Health, installs int) (Step, bool) {
 		return Step{}, false
 	}
 	if step, found := p.required(); found {
+		return step, true
+	}
+	if step, found := p.removeReadReplica(); found {
 		return step, true
 	}
 	return p.balance()
@@ -130,7 +137,9 @@ func (p *planner) add(g *group, on *nodeState, why Reason) (Step, bool) {
 	if on == nil {
 		return Step{}, false
 	}
-	return Step{Kind: Add, Group: g.id, Why: why, Seen: p.v.Epoch, Node: on.Name, Incarnation: on.Incarnation}, true
+	step := Step{Kind: Add, Group: g.id, Why: why, Seen: p.v.Epoch, Node: on.Name, Incarnation: on.Incarnation}
+	step.Replica = g.readReplicas[on.Name]
+	return step, true
 }
 
 func (p *planner) leave(g *group, r *directory.ReplicaInfo, why Reason) (Step, bool) {

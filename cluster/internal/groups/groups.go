@@ -16,6 +16,7 @@ import (
 	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
+	"cloakroom/cluster/internal/notify"
 )
 
 // Table is the table of Raft groups, in which the components find this node's replicas.
@@ -25,6 +26,7 @@ type Table struct {
 	Shards atomic.Pointer[[]*Shard] // nil before Start
 	Ready  atomic.Pointer[[]*Shard] // same as Shards, but nil until Start has returned
 	Wrote  atomic.Bool              // a shard has stored a write since the last report to the directory
+	Grown  notify.Notifier          // notified when a shard has stored a write
 	disk   diskState
 
 	// MembersMu is read-locked while a replica's state is read, and write-locked while a member is
@@ -140,6 +142,11 @@ func (gs *Table) LedGroupIDs() (groups []uint32) {
 		groups = append(groups, want.Group)
 	}
 	return groups
+}
+
+// IsReadReplica reports whether m, which may be nil, is a read replica of g.
+func (gs *Table) IsReadReplica(g *Group, m *Member) bool {
+	return m != nil && gs.local.Directory().IsReadReplica(g.ID, m.Self.ID)
 }
 
 // DiskNearlyFull reports whether this node's disk is nearly full.

@@ -15,7 +15,7 @@ type Role string
 
 // The roles.
 const (
-	Absent     Role = "absent"      // this node has no replica
+	Absent     Role = "absent"      // this node has no replica, or only a read replica
 	CatchingUp Role = "catching-up" // the replica has no vote yet
 	Follower   Role = "follower"
 	Leader     Role = "leader"
@@ -28,6 +28,10 @@ type GroupStatus struct {
 	Role           Role   // role of the local replica
 	Leader         string // node that leads, "" if unknown
 	Members        []MemberStatus
+	// ReadReplicas lists a shard's read replicas, which are no Members. If the local replica is one, ReadReplica is set, and
+	// Role is Absent.
+	ReadReplicas []MemberStatus
+	ReadReplica  bool
 	// Majority means that a majority of the voters was heard recently. Without one, the group
 	// cannot answer.
 	Majority bool
@@ -73,7 +77,13 @@ func (mo *Monitor) GroupStatus(g *groups.Group, led map[directory.GroupID]string
 	s.Majority = quorum.Serves(hasLeader)
 	s.Tolerates = quorum.Tolerates()
 	s.Role = Absent
-	if m := g.Member(); m != nil {
+	s.ReadReplicas = mo.readReplicaStatus(view, &info)
+	if m := g.Member(); mo.groups.IsReadReplica(g, m) {
+		s.ReadReplica = true
+		s.Status = m.Replica.Status()
+		s.Parked = "" // it is about to be dropped, and nothing depends on it
+		s.Leader = g.LastLeader()
+	} else if m != nil {
 		s.Status = m.Replica.Status()
 		s.Role, s.Lag = roleOf(m)
 		s.Leader = mo.router.LeaderNode(g, m)
@@ -87,6 +97,16 @@ func (mo *Monitor) GroupStatus(g *groups.Group, led map[directory.GroupID]string
 		s.Leader = led[g.ID]
 	}
 	return s, ready
+}
+
+// readReplicaStatus describes the read replicas of a group.
+func (mo *Monitor) readReplicaStatus(view *directory.View, info *directory.GroupInfo) (all []MemberStatus) {
+	for _, r := range info.ReadReplicas {
+		node, _ := view.Node(r.Node)
+		alive := view.LogSurvives(&r) && mo.tracker.IsAlive(&node)
+		all = append(all, MemberStatus{Node: r.Node, Incarnation: r.Incarnation, State: r.State, Alive: alive, id: r.ID})
+	}
+	return all
 }
 
 // LostMajority reports whether g has had no leader for longer than an election takes, and this node hears too few of

@@ -42,7 +42,12 @@ func (mo *Monitor) ownUsage(context.Context, struct{}) (placement.Usage, error) 
 	subjects, total := map[string]int64{}, int64(0)
 	for _, s := range mo.groups.AllShards() {
 		if m, bytes, count := mo.groups.Size(s); m != nil {
-			u.Replicas[m.Self.ID] = placement.ReplicaUsage{Bytes: bytes, Leads: m.Replica.Leads(), Failed: m.Replica.Parked() != nil}
+			u.Replicas[m.Self.ID] = placement.ReplicaUsage{
+				Bytes:  bytes,
+				Leads:  m.Replica.Leads(),
+				Failed: m.Replica.Parked() != nil,
+				Leased: m.Lease.Until() > mo.local.Uptime(),
+			}
 			subjects[m.Self.ID], total = int64(count), total+int64(count)
 		}
 		if f := s.Failure.Load(); f != nil {

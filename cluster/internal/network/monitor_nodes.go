@@ -31,6 +31,11 @@ type State struct {
 	Machine       *wire.Machine   // only States fills it; nil if unknown
 
 	OldPrograms map[string]OldProgram `json:",omitempty"` // the other nodes that it has refused for their level; only States fills it
+
+	// ReadyReadReplicas lists the shards whose read replica on the node has a lease. ReadReplicaBytes is the record memory
+	// of all its read replicas. Only States fills them.
+	ReadyReadReplicas []cloakroom.ShardID `json:",omitempty"`
+	ReadReplicaBytes  int64               `json:",omitzero"`
 }
 
 func (mo *Monitor) warnings() []wire.Warning {
@@ -63,6 +68,16 @@ func (mo *Monitor) ownReport(ctx context.Context, _ struct{}) (State, error) {
 	state.Usage = mo.localUsage()
 	state.Machine = mo.local.Config.OnMachine
 	state.OldPrograms = mo.oldPrograms.current(mo.local.Directory())
+	for _, s := range mo.groups.AllShards() {
+		m, bytes, _ := mo.groups.Size(s)
+		if !mo.groups.IsReadReplica(s.Group, m) {
+			continue
+		}
+		state.ReadReplicaBytes += bytes
+		if mo.router.readsLocally(s) {
+			state.ReadyReadReplicas = append(state.ReadyReadReplicas, s.ShardID)
+		}
+	}
 	return state, nil
 }
 

@@ -105,7 +105,10 @@ func (rt *Router) KnownLeader(g *groups.Group) string {
 // return this node.
 func (rt *Router) CurrentLeader(g *groups.Group) string {
 	if m := g.Member(); m != nil && m.InService() {
-		return rt.LeaderNode(g, m)
+		// A read replica may know no leader only because the leader has not added it yet, or does not reach it.
+		if node := rt.LeaderNode(g, m); node != "" || !rt.groups.IsReadReplica(g, m) {
+			return node
+		}
 	}
 	if rt.local.Ticks()-g.LeaderSeenAt.Load() <= 1 { // the other nodes are polled once a tick
 		return g.LastLeader()

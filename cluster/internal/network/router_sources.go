@@ -26,7 +26,7 @@ func (rt *Router) ChooseSources(since int64) {
 	}
 	shards, holds := rt.groups.AllShards(), make([]uint64, len(nodes))
 	for at, s := range shards {
-		if s.Member() != nil {
+		if rt.readsLocally(s) {
 			continue
 		}
 		info, _ := view.Group(s.ID)
@@ -39,6 +39,15 @@ func (rt *Router) ChooseSources(since int64) {
 	}
 	chosen := cover(len(shards), nodes, holds)
 	rt.sources.Store(&chosen)
+}
+
+// readsLocally reports whether this node has a replica of s. A read replica counts only while it has a lease.
+func (rt *Router) readsLocally(s *groups.Shard) bool {
+	m := s.Member()
+	if rt.groups.IsReadReplica(s.Group, m) {
+		return m.Lease.Until() > rt.local.Uptime()
+	}
+	return m != nil
 }
 
 // cover is a greedy set cover: it takes the node that holds most of the remaining shards, until no

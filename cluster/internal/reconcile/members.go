@@ -107,9 +107,12 @@ func (rec *Reconciler) reconcileMembers(ctx context.Context, g *groups.Group) ti
 	if placement.DefersSecondVote(view) && !slices.ContainsFunc(members, func(o replica.Member) bool { return o.Voter && o.ID != m.Self.ID }) {
 		moves, again = rec.promoteInPairs(ctx, g, m, moves)
 	}
+	moves = append(moves, rec.readReplicaMoves(&info, members, committed)...)
 	for _, next := range moves {
 		done, err := rec.applyMove(ctx, g, m, next, prev)
 		switch {
+		case errors.Is(err, network.ErrNoAnswer) && view.IsReadReplica(g.ID, next.id.ID):
+			again = min(again, readReplicaInterval) // its node is starting it, and waits with the next one
 		case errors.Is(err, network.ErrNoAnswer):
 			// The replica may still start, or its node may register a new incarnation.
 		case err != nil:

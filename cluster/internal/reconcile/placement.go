@@ -107,12 +107,16 @@ func (rec *Reconciler) applyPlacement(ctx context.Context, step placement.Step) 
 		return rec.dirClient.OrderWithTimeout(ctx, &directory.Command{SetReplica: &directory.SetReplica{
 			Group: step.Group, ID: step.Replica, State: directory.Leaving, Seen: step.Seen}})
 	}
+	if step.Why != placement.Missing {
+		rec.local.Logger.Info("replica is to be made", "group", step.Group.String(), "node", step.Node, "reason", string(step.Why))
+	}
+	if step.Replica != "" {
+		return rec.dirClient.OrderWithTimeout(ctx, &directory.Command{SetReplica: &directory.SetReplica{
+			Group: step.Group, ID: step.Replica, State: directory.Preparing, Seen: step.Seen}})
+	}
 	self, err := local.NewIdentity(rec.local.Config.Rand)
 	if err != nil {
 		return err
-	}
-	if step.Why != placement.Missing {
-		rec.local.Logger.Info("replica is to be made", "group", step.Group.String(), "node", step.Node, "reason", string(step.Why))
 	}
 	return rec.dirClient.OrderWithTimeout(ctx, &directory.Command{AddReplica: &directory.AddReplica{Group: step.Group, Seen: step.Seen,
 		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr,

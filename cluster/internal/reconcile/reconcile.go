@@ -1,5 +1,5 @@
 // Package reconcile moves replicas, votes and leaderships to where the directory wants them. The owner
-// calls [Reconciler.Run] for each group, and [Reconciler.BalanceLeadsLoop] and [Reconciler.WatchLinksLoop] once,
+// calls [Reconciler.Run] for each group, and each method whose name ends in Loop once,
 // each in its own goroutine. They return when the cluster closes. The pure functions of a [Policy] decide, and the
 // reconciler carries out their steps.
 package reconcile
@@ -33,6 +33,7 @@ type Reconciler struct {
 	Policy Policy
 
 	loader    loader
+	reads     readDecisions
 	retriedAt atomic.Int64 // the last tick at which a replica that had run out of memory was started
 
 	rebalancing *network.Question[struct{}, bool]
@@ -95,6 +96,7 @@ func (rec *Reconciler) Run(g *groups.Group) {
 	for {
 		memberChanged, leaderChanged := g.Watch()
 		views, tick := rec.local.Views.Changed(), rec.local.NextTick()
+		decided := rec.reads.changed.Wait()
 		k.trackLeader()
 		again := min(k.reconcileReplica(ctx), rec.reconcileMembers(ctx, g))
 		if g.ID == directory.DirectoryGroup {
@@ -110,6 +112,7 @@ func (rec *Reconciler) Run(g *groups.Group) {
 		case <-memberChanged:
 		case <-leaderChanged:
 		case <-views:
+		case <-decided:
 		case <-tick:
 		case do := <-tasks:
 			if do() == nil {

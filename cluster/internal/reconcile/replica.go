@@ -81,6 +81,7 @@ func (gr *groupReconciler) reconcileReplica(ctx context.Context) time.Duration {
 	// new generation could start in the old one, and be stopped for good with it.
 	view := gr.local.Directory()
 	gr.syncGeneration(view)
+	gr.dropReadReplica(ctx, view)
 	m := g.Member()
 	want, listed := gr.replicas.Wanted(view, g, m)
 	gr.trackFailure(ctx, m, want)
@@ -104,6 +105,8 @@ func (gr *groupReconciler) reconcileReplica(ctx context.Context) time.Duration {
 		return immediately
 	case g.ID == directory.DirectoryGroup:
 		return gr.findDirectoryLeader(ctx, m)
+	case view.IsReadReplica(g.ID, m.Self.ID):
+		return onNextEvent // placement replaces it if its log should be on disk
 	case seedOf(view, g.ID) != nil && want != nil && want.State == directory.Voter:
 		return gr.reportSeeded(ctx, m.Self.ID)
 	}
@@ -152,6 +155,8 @@ func (gr *groupReconciler) startMissing(ctx context.Context, view *directory.Vie
 		gr.listedID = want.ID
 	}
 	switch {
+	case want != nil && !gr.reads.mayStart(gr.g.ID, want):
+		return onNextEvent
 	case want != nil && want.State == directory.Voter && gr.g.ID != directory.DirectoryGroup && (!want.Durable || seedOf(view, gr.g.ID) != nil):
 		return gr.seedShard(ctx, view, want) // only a shard's first replica is a voter before it has a log
 	case want != nil && want.Durable && gr.g.ID != directory.DirectoryGroup:

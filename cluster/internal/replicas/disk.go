@@ -149,8 +149,13 @@ func (rs *Manager) DestroyMember(g *groups.Group, reason error) {
 	if m == nil || m.Store == nil {
 		return
 	}
-	if err := rs.discard(g, m.Self.ID, reason); err != nil {
-		rs.local.Logger.Error("cannot delete the folder of a replica", "group", g.ID.String(), "replica", m.Self.ID, "error", err)
+	rs.Discard(g, m.Self.ID, reason)
+}
+
+// Discard is [Manager.DestroyMember] for a replica that does not run.
+func (rs *Manager) Discard(g *groups.Group, id string, reason error) {
+	if err := rs.discard(g, id, reason); err != nil {
+		rs.local.Logger.Error("cannot delete the folder of a replica", "group", g.ID.String(), "replica", id, "error", err)
 	}
 }
 

@@ -234,6 +234,7 @@ func (rs *Manager) attachMachine(g *groups.Group, m *groups.Member, machine loca
 		generation: m.Generation,
 		written:    &m.Written,
 		wrote:      &rs.groups.Wrote,
+		grown:      &rs.groups.Grown,
 		restore:    func(r io.Reader) error { return rs.restore(m, r) },
 	}
 }
@@ -258,8 +259,7 @@ func (rs *Manager) isMigrated(id string) bool {
 // directory replica, until the directory lists the new one.
 func (rs *Manager) Wanted(view *directory.View, g *groups.Group, m *groups.Member) (want *directory.ReplicaInfo, listed bool) {
 	info, _ := view.Group(g.ID)
-	for i := range info.Replicas {
-		r := &info.Replicas[i]
+	for r := range info.All() {
 		isRunning := m != nil && r.ID == m.Self.ID
 		listed = listed || isRunning
 		if r.Node == rs.local.Name && r.State != directory.Leaving && (isRunning || rs.hasLog(g.ID, r) && !rs.IsUsed(r.ID)) {
