@@ -2754,6 +2754,18 @@ components:
         queue_bytes: { type: integer, description: "Bytes of commands queued at this node." }
         lease_ms: { type: integer, description: "How much longer this replica may serve reads by itself. At 0 it asks the leader." }
         leases: { type: integer, description: "At the leader, the number of replicas that hold a read lease from it." }
+        read_replicas:
+          type: array
+          description: "The shard's read replicas, which are not among `members`. A node that has one of them reports the role `absent`."
+          items:
+            type: object
+            additionalProperties: false
+            required: [node, alive, ready]
+            properties:
+              node: { type: string }
+              alive: { type: boolean }
+              ready: { type: boolean, description: "It has a read lease, and answers reads. Only the operator port finds that out." }
+              leaving: { type: boolean }
         subjects: { type: integer }
         erased: { type: integer }
     Live: { type: object, additionalProperties: false, required: [live], properties: { live: { type: boolean, const: true } } }

@@ -1609,6 +1609,8 @@ components:
         memory_low: { type: boolean, description: "Its record memory is nearly full." }
         memory_room: { type: integer, description: "Bytes of record memory that deposits may fill in all. Its fill is 1 - `memory_free` / `memory_room`. Absent if unknown." }
         memory_reclaimable: { type: integer, description: "Bytes of record memory that compaction is about to free." }
+        read_replicas: { type: integer, description: "Its read replicas, which do not count in `replicas`." }
+        read_replicas_ready: { type: integer, description: "Those of them that answer reads." }
     Addresses:
       type: object
       additionalProperties: false

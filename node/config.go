@@ -94,6 +94,8 @@ type Config struct {
 	// DeadAfter and HandoverWindow are cluster settings. 0 means unspecified, and any other value is
 	// checked against the cluster's.
 	DeadAfter, HandoverWindow time.Duration
+	// ReadReplicas is a cluster setting too. nil means unspecified.
+	ReadReplicas *bool
 
 	Schema     []directory.Field
 	Principals []Principal
@@ -240,7 +242,7 @@ func (cfg *Config) LimitCallers(connections, requests, streams, each int) {
 // settings returns the cluster-wide settings in cfg.
 func (cfg *Config) settings() membership.JoinSettings {
 	return membership.JoinSettings{Shards: cfg.Shards, Replication: cfg.Replication, RecoveryMode: cfg.RecoveryMode,
-		DeadAfter: cfg.DeadAfter, Handover: cfg.HandoverWindow}
+		DeadAfter: cfg.DeadAfter, Handover: cfg.HandoverWindow, ReadReplicas: cfg.ReadReplicas}
 }
 
 // Exposed returns a warning, with its remedy, for the node's folder and for each secret file that

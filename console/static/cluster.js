@@ -154,7 +154,8 @@ function chart(title, kind) {
 function roleIn(group, node) {
   const members = group.members?.filter((m) => m.node === node) ?? [];
   const member = members.find((m) => m.state !== "leaving") ?? members[0];
-  if (member?.complete) return "non-voter";
+  const reads = group.read_replicas?.some((r) => r.node === node);
+  if (member ? member.complete : reads) return "non-voter";
   return member && group.leader === node ? "leader" : (member?.state ?? "");
 }
 

@@ -67,6 +67,7 @@ export interface Group {
   majority: boolean;
   tolerates: number;
   members: { node: string; state: string; alive: boolean; complete?: boolean }[] | null;
+  read_replicas?: { node: string }[];
 }
 
 export interface NodeStatus {

@@ -53,6 +53,7 @@ type File struct {
 		Installs          int // replicas that one node receives at the same time
 		DeadAfter         time.Duration
 		HandoverWindow    time.Duration
+		ReadReplicas      bool
 	}
 	Recovery struct {
 		Mode string

@@ -108,6 +108,9 @@ type Node struct {
 	MemoryRoom        int64 `json:"memory_room,omitempty"`        // bytes of record memory that deposits may fill in all; 0 if unknown
 	MemoryReclaimable int64 `json:"memory_reclaimable,omitempty"` // bytes that compaction is about to free
 
+	ReadReplicas      int `json:"read_replicas,omitempty"`       // its read replicas, which do not count in Replicas
+	ReadReplicasReady int `json:"read_replicas_ready,omitempty"` // those of them that answer reads
+
 	Machine *Machine `json:"machine,omitempty"` // nil if the node did not answer, or runs 0.8.0 or earlier
 }
 

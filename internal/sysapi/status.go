@@ -146,6 +146,17 @@ type ShardStatus struct {
 	Subjects   int   `json:"subjects"` // subjects in this node's replica
 	Erased     int   `json:"erased"`
 	Unloaded   bool  `json:"unloaded,omitempty"` // a restore has yet to load it
+
+	// ReadReplicas are not among Members. A node that has one of them reports the role "absent".
+	ReadReplicas []ReadReplicaStatus `json:"read_replicas,omitempty"`
+}
+
+// ReadReplicaStatus is one read replica of a shard.
+type ReadReplicaStatus struct {
+	Node    string `json:"node"`
+	Alive   bool   `json:"alive"`
+	Ready   bool   `json:"ready"` // it has a read lease, and answers reads; only the operator port sets it
+	Leaving bool   `json:"leaving,omitempty"`
 }
 
 // Condition is a node's report on itself. For a node that does not answer, it holds at most a

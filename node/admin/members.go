@@ -39,7 +39,7 @@ func (s *Service) Nodes(ctx context.Context) ([]sysapi.Node, error) {
 			Alive:       s.cluster.Alive(info.Name),
 			Here:        info.Name == s.cfg.Name,
 			Boot:        info.Started(),
-			Replicas:    view.Holds(info.Name),
+			Replicas:    view.Holds(info.Name) - view.ReadReplicasOn(info.Name),
 			Leads:       leads[info.Name],
 			Waits:       s.cfg.Giver.Waits(info),
 			Version:     c.Version,
@@ -54,6 +54,8 @@ func (s *Service) Nodes(ctx context.Context) ([]sysapi.Node, error) {
 			MemoryReclaimable: c.MemoryReclaimable,
 			AsksFrom:          s.cfg.Book.AsksFrom(info),
 			MoveNeeds:         s.cfg.Book.MoveNeeds(info),
+			ReadReplicas:      view.ReadReplicasOn(info.Name),
+			ReadReplicasReady: len(states[info.Name].ReadyReadReplicas),
 		}
 		if info.State == directory.Draining {
 			drain, err := s.continueDrain(ctx, info)

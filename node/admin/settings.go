@@ -41,6 +41,7 @@ func clusterSettings() []clusterSetting {
 			fixed: "the data is cut by it, for the life of the cluster"},
 		{name: "cluster.dead_after", text: func(v *directory.View) string { return v.Settings.DeadAfter().String() }, change: setDeadAfter},
 		{name: "cluster.remove_dead", text: func(v *directory.View) string { return strconv.FormatBool(v.Settings.RemoveDead) }, change: setRemoveDead},
+		{name: "cluster.read_replicas", text: readReplicas, change: setReadReplicas},
 		{name: "cluster.handover_window", text: func(v *directory.View) string { return v.Settings.Handover().String() }, change: setHandover},
 		{name: "recovery.mode", text: func(v *directory.View) string { return v.Settings.RecoveryMode }, change: setRecoveryMode, final: logsOnDisk},
 		{name: "recovery.forget", text: func(v *directory.View) string { return v.Settings.Forget().String() }, change: setForget},
@@ -101,6 +102,19 @@ func setRemoveDead(s *directory.Settings, value string) error {
 		return cloakroom.Because(cloakroom.ErrState, "this needs level 4: update every node, then run 'cloakroom settings set level 4'")
 	}
 	s.RemoveDead = value == "true"
+	return nil
+}
+
+func readReplicas(v *directory.View) string { return strconv.FormatBool(v.Settings.ReadReplicas) }
+
+func setReadReplicas(s *directory.Settings, value string) error {
+	switch {
+	case value != "true" && value != "false":
+		return malformedf("want true or false")
+	case value == "true" && !feature.Level(s.Level).ReadReplicas():
+		return cloakroom.Because(cloakroom.ErrState, "this needs level 8: update every node, then run 'cloakroom settings set level 8'")
+	}
+	s.ReadReplicas = value == "true"
 	return nil
 }
 

@@ -161,6 +161,7 @@ func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
 		checkup.Nodes[i].NeedsLimit = mebibytes(outgrown[n.Name]) << 20
 	}
 	s.markComplete(answers)
+	s.markReady(states)
 	s.setConditions(m.conditions(states))
 	m.markOldPrograms(ctx, checkup, states)
 	s.markGone(gone)

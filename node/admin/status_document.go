@@ -26,6 +26,10 @@ func groups(all *cluster.Status) sysapi.GroupsStatus {
 			LeaseMS: shard.Lease.Valid.Milliseconds(), Leases: shard.Lease.Granted,
 			Subjects: shard.Subjects, Erased: shard.Erased,
 		}
+		for _, r := range shard.ReadReplicas {
+			replica := sysapi.ReadReplicaStatus{Node: r.Node, Alive: r.Alive, Leaving: r.State == directory.Leaving}
+			s.Shards[i].ReadReplicas = append(s.Shards[i].ReadReplicas, replica)
+		}
 	}
 	return s
 }
@@ -95,6 +99,16 @@ func (s *status) markComplete(answers map[string]*cluster.Checkup) {
 	}
 }
 
+// markReady marks the read replicas that have a lease.
+func (s *status) markReady(states map[string]cluster.State) {
+	for i := range s.Shards {
+		for j := range s.Shards[i].ReadReplicas {
+			r := &s.Shards[i].ReadReplicas[j]
+			r.Ready = !r.Leaving && slices.Contains(states[r.Node].ReadyReadReplicas, cloakroom.ShardID(i))
+		}
+	}
+}
+
 // markGone marks the named nodes as not alive, and corrects the groups that they belong to.
 func (s *status) markGone(gone []string) {
 	if len(gone) == 0 {
@@ -111,6 +125,10 @@ func (s *status) discountReplicas(nodes []string) {
 	markGoneIn(&s.Directory, nodes)
 	for i := range s.Shards {
 		markGoneIn(&s.Shards[i].GroupStatus, nodes)
+		for j := range s.Shards[i].ReadReplicas {
+			r := &s.Shards[i].ReadReplicas[j]
+			r.Alive = r.Alive && !slices.Contains(nodes, r.Node)
+		}
 	}
 }
 

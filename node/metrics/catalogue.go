@@ -117,6 +117,8 @@ var catalogue = []topic{
 			"How long this node's replica may still answer reads by itself. At 0, reads go to the leader."},
 		{gauge, "cloakroom_shard_leases", perShard(func(s *cluster.ShardStatus) int { return s.Lease.Granted }),
 			"Replicas that hold a read lease from this node's replica."},
+		{gauge, "cloakroom_shard_read_replica", perShard(func(s *cluster.ShardStatus) int { return oneIf(s.ReadReplica) }),
+			"1 if this node's replica is a read replica. Its role is then absent."},
 		{counter, "cloakroom_lease_failures_total", one(func(s *Sample) uint64 { return s.Traffic.LeaseFailures }),
 			"Read leases that this node asked for and did not get."},
 	}},

@@ -41,6 +41,9 @@ func (s *server) config() (node.Config, error) {
 	if _, given := f.Given("cluster.handover_window"); given {
 		cfg.HandoverWindow = f.Cluster.HandoverWindow
 	}
+	if _, given := f.Given("cluster.read_replicas"); given {
+		cfg.ReadReplicas = &f.Cluster.ReadReplicas
+	}
 	cfg.ShareFiles, cfg.SecretFiles = s.flags.Shares, []string{f.API.Key, f.Browser.Key, s.flags.JoinToken}
 	cfg.ShareCommands = s.flags.ShareCommands
 	cfg.Machine = s.flags.machine()

@@ -13,6 +13,7 @@ type JoinSettings struct {
 	Shards, Replication int
 	RecoveryMode        string
 	DeadAfter, Handover time.Duration
+	ReadReplicas        *bool
 }
 
 // Against returns an error that lists each specified setting that differs from the cluster's.
@@ -30,5 +31,8 @@ func (s JoinSettings) Against(shards int, all *directory.Settings) error {
 	compare("recovery.mode", s.RecoveryMode, all.RecoveryMode, s.RecoveryMode != "")
 	compare("cluster.dead_after", s.DeadAfter, all.DeadAfter(), s.DeadAfter != 0)
 	compare("cluster.handover_window", s.Handover, all.Handover(), s.Handover != 0)
+	if s.ReadReplicas != nil {
+		compare("cluster.read_replicas", *s.ReadReplicas, all.ReadReplicas, true)
+	}
 	return errors.Join(faults...)
 }

@@ -95,6 +95,18 @@ func nodesListCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	})
 }
 
+// replicasText counts the replicas of a node, and its read replicas if it has any.
+func replicasText(n *client.Node) string {
+	notReady := n.ReadReplicas - n.ReadReplicasReady
+	switch {
+	case n.ReadReplicas == 0:
+		return fmt.Sprint(n.Replicas)
+	case notReady > 0:
+		return fmt.Sprintf("%d + %d read (%d not ready)", n.Replicas, n.ReadReplicas, notReady)
+	}
+	return fmt.Sprintf("%d + %d read", n.Replicas, n.ReadReplicas)
+}
+
 func printNodeList(env *cli.Env, list []client.Node) error {
 	if env.JSON {
 		if list == nil {
@@ -115,7 +127,7 @@ func printNodeList(env *cli.Env, list []client.Node) error {
 		memory := fillText(n.MemoryFree, n.MemoryRoom, n.MemoryReclaimable)
 		rows = append(rows, []string{
 			name, nodeState(&n), yesNo(n.Alive), n.Zone, n.Address, n.API,
-			fmt.Sprint(n.Replicas), fmt.Sprint(n.Leads), n.Fingerprint, n.Version, levelOf(&n), memory,
+			replicasText(&n), fmt.Sprint(n.Leads), n.Fingerprint, n.Version, levelOf(&n), memory,
 		})
 		if n.Waits {
 			waiting = append(waiting, n)

@@ -80,6 +80,10 @@ permanently. Read docs/govern/access.md first.
 "settings set cluster.remove_dead true" removes each member that has been down for
 cluster.dead_after, once other nodes have rebuilt its replicas.
 
+"settings set cluster.read_replicas true" lets each node keep a replica of every shard,
+as far as it has room, so that more nodes serve more pages. The further replicas have
+no vote. The value "false" deletes them. Both are safe while the cluster serves.
+
 "settings set keys.rotate_every 90d" rotates the data key every 90 days, and the value
 "off" stops that. Each rotation ends the undo of earlier changes with "backup revert".
 The first begins at once if the key is already that old.

@@ -90,9 +90,10 @@ func shardsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Use:   "list",
 		Short: "List the shards with their leaders and replicas",
 		Long: `List shows every shard as the node at --addr sees it: its leader, the role of that
-node's replica (leader, follower, catching-up, absent, parked), how many more nodes the
-shard can lose, and how many entries the replica is behind. A parked replica is out of
-service until it is replaced.`,
+node's replica (leader, follower, read replica, catching-up, absent, parked), how many
+more nodes the shard can lose, and how many entries the replica is behind. A parked
+replica is out of service until it is replaced. If there are read replicas, a further
+column names their nodes.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return showStatus(c.Context(), env, dialer, printShards, func(document []byte) ([][]string, error) {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/internal/failure"
 	"cloakroom/internal/cli"
@@ -303,7 +302,7 @@ const roleAbsent = "absent"
 func (s *nodeStatus) subjects() string {
 	text, held := fmt.Sprintf("%d, and %d erased", s.Subjects, s.Erased), 0
 	for i := range s.Shards {
-		if s.Shards[i].Role != roleAbsent {
+		if s.holds(&s.Shards[i]) {
 			held++
 		}
 	}
@@ -447,64 +446,6 @@ func groupProblem(g *sysapi.GroupStatus) string {
 		return fmt.Sprintf("is catching up here, %d entries behind", g.Lag)
 	}
 	return ""
-}
-
-// shardRows returns a table of the groups, with the directory first.
-func shardRows(document []byte) ([][]string, error) {
-	var s nodeStatus
-	var public client.Public
-	if err := errors.Join(json.Unmarshal(document, &s), json.Unmarshal(document, &public)); err != nil {
-		return nil, err
-	}
-	if public.Sealed {
-		return nil, cloakroom.ErrSealed // a sealed node knows no shards
-	}
-	rows := [][]string{{"shard", "leader", "role here", "tolerates", "lag", "subjects", "replicas", ""}}
-	add := func(name, subjects string, g *sysapi.GroupStatus) {
-		var members []string
-		role := g.Role
-		for _, m := range g.Members {
-			text := m.Node
-			if m.Complete && m.Node == s.Node {
-				role = "non-voter"
-			}
-			if m.Complete {
-				text += " non-voter"
-			} else if m.State != "voter" {
-				text += " " + m.State
-			}
-			if slices.ContainsFunc(s.Nodes, func(n sysapi.NodeStatus) bool { return n.Name == m.Node && n.DiskFailed() }) {
-				text += " (disk failed)"
-			} else if !m.Alive {
-				text += " (not heard of)"
-			} else if m.NotWorking {
-				text += " (not working)"
-			}
-			members = append(members, text)
-		}
-		losses := nodesWord(g.Tolerates)
-		switch {
-		case !g.Majority:
-			losses = "no majority"
-		case g.Leader == "":
-			losses = "not known"
-		}
-		rows = append(rows, []string{name, cmp.Or(g.Leader, "unknown"), role, losses, fmt.Sprint(g.Lag),
-			subjects, strings.Join(members, ", "), g.Parked})
-	}
-	add("directory", "", &s.Directory)
-	for i := range s.Shards {
-		if s.Shards[i].Unloaded {
-			rows = append(rows, []string{fmt.Sprint(i), "", "", "", "", "not loaded yet", "", ""})
-			continue
-		}
-		subjects := fmt.Sprint(s.Shards[i].Subjects)
-		if s.Shards[i].Role == roleAbsent {
-			subjects = "not known here"
-		}
-		add(fmt.Sprint(i), subjects, &s.Shards[i].GroupStatus)
-	}
-	return rows, nil
 }
 
 func yesNo(b bool) string {

@@ -196,6 +196,7 @@ func initConfig(env *cli.Env, f *initFlags, file *nodefile.File) (node.InitConfi
 	cfg.Settings.Replication = file.Cluster.Replication
 	cfg.Settings.RecoveryMode = file.Recovery.Mode
 	cfg.Settings.DeadAfterSec = uint32(file.Cluster.DeadAfter.Seconds())
+	cfg.Settings.ReadReplicas = file.Cluster.ReadReplicas
 	cfg.Settings.HandoverSec = uint32(file.Cluster.HandoverWindow.Seconds())
 	switch {
 	case len(f.custodians) == 0 && !f.printing:

@@ -109,7 +109,9 @@ func (s *Manager) estimateIndex(ctx context.Context, change *directory.SetSchema
 		bytes := (search.BytesPerSubject(after) - before) * subjects * count / int64(len(view.Shards))
 		old := before * subjects / int64(len(view.Shards)) // a shard keeps its old index while it builds the new one
 		e.Bytes = max(e.Bytes, bytes)
-		if state := states[node]; state.Limit > 0 && state.Memory+state.Reclaimable < bytes+old {
+		state := states[node]
+		room := state.Memory + state.Reclaimable + state.ReadReplicaBytes // read replicas give way
+		if state.Limit > 0 && room < bytes+old {
 			e.NoRoom = append(e.NoRoom, node)
 		}
 	}
