@@ -32,7 +32,7 @@ const (
 	UsedToken Verdict = 9
 	// OldToken: the join token has expired.
 	OldToken Verdict = 10
-	// Taken: another node has the name or the key.
+	// Taken: another node has the name or the key, or the cluster has its most nodes.
 	Taken Verdict = 11
 	// Unreadable: the request breaks a rule of its format, or its sender's program is too old.
 	Unreadable Verdict = 12

@@ -131,6 +131,9 @@ func (ad *Admitter) nextNodeCommand(
 		return nil, fmt.Errorf("%s is pending, it must be admitted first: %w", req.Node, cloakroom.ErrDenied)
 	case info.Active() && req.Node != ad.local.Name && ad.net.PingAddress(ctx, &info):
 		return nil, fmt.Errorf("a node called %s lives at %s: %w", info.Name, info.Address, cloakroom.ErrConflict)
+	case ad.local.Directory().RoomInDirectory(req.Node) == 0:
+		// A registered incarnation that cannot run would keep the level from being raised.
+		return nil, fmt.Errorf("%s: %w", ad.local.Directory().NoRoomText(), cloakroom.ErrConflict)
 	}
 	level := ad.local.Directory().Settings.Level
 	if err := ad.dirClient.CheckJoinerLevel(ctx, req.Node, req.Address, level); err != nil {

@@ -19,9 +19,7 @@ func (s *JoinServer) holderOf(
 	if !there || !holder.Joined() || holder.Key == newcomer.Key {
 		return holder, false
 	}
-	token, _ := view.JoinToken(hash)
-	tokenValid := token.UsedBy == "" && token.Expires > s.node.Cluster.Now().UnixMilli()
-	return holder, tokenValid
+	return holder, s.tokenValid(view, hash)
 }
 
 // mayReplace decides whether a newcomer replaces a member without an operator. The newcomer may be

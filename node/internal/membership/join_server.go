@@ -22,6 +22,8 @@ type JoinServer struct {
 	keys    *keys.Manager
 	members *List
 	certs   *Certificates
+
+	registering chan struct{} // holds a value while a node is registered, so that two do not take the last place
 }
 
 // Serve answers a caller without a certificate, which may ask to join or ask for the time.
@@ -112,7 +114,7 @@ func (s *JoinServer) decideJoin(
 		API:     req.API,
 		Key:     directory.Digest(cert.KeyDigest(csr)),
 	}
-	if verdict, text := s.register(ctx, hash, &newcomer); verdict != wire.Granted {
+	if verdict, text := s.register(ctx, hash, &newcomer, upToDate); verdict != wire.Granted {
 		return refuseJoin(verdict, text)
 	}
 	return s.certifyNew(s.asRegistered(newcomer), csr)
@@ -132,7 +134,7 @@ const unknownTokenText = "the join token is not known: it is of another cluster,
 // register consumes the join token and registers the node, atomically. If a member has the newcomer's name, it is
 // removed first, provided that [JoinServer.mayReplace] allows it.
 func (s *JoinServer) register(
-	ctx context.Context, hash directory.Digest, newcomer *directory.NodeInfo,
+	ctx context.Context, hash directory.Digest, newcomer *directory.NodeInfo, upToDate bool,
 ) (wire.Verdict, string) {
 	view := s.node.Cluster.Directory()
 	was, known := view.NodeWithKey(newcomer.Key)
@@ -149,6 +151,17 @@ func (s *JoinServer) register(
 		}
 	}
 	const unavailable = "the directory cannot be changed now"
+	select {
+	case s.registering <- struct{}{}:
+		defer func() { <-s.registering }()
+	case <-ctx.Done():
+		return wire.NotNow, unavailable
+	}
+	view = s.node.Cluster.Directory()
+	if s.tokenValid(view, hash) && !fitsDirectory(view, newcomer.Name) {
+		refusal := refuseByView(upToDate, wire.Taken, view.NoRoomText()+tokenUnused)
+		return refusal.Verdict, refusal.Text
+	}
 	now := s.node.Cluster.Now().UnixMilli()
 	use := &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: hash, At: now, Node: *newcomer}}
 	result, err := s.node.Cluster.ProposeDirectory(ctx, use)
@@ -173,9 +186,13 @@ func (s *JoinServer) resumesJoin(hash directory.Digest, newcomer *directory.Node
 	view := s.node.Cluster.Directory()
 	member, there := view.Node(newcomer.Name)
 	neverStarted := there && member.Joined() && member.Incarnation == ""
+	return neverStarted && member.Key == newcomer.Key && s.tokenValid(view, hash)
+}
+
+// tokenValid reports whether the join token with that hash is unused, and has not expired.
+func (s *JoinServer) tokenValid(view *directory.View, hash directory.Digest) bool {
 	token, _ := view.JoinToken(hash)
-	tokenValid := token.UsedBy == "" && token.Expires > s.node.Cluster.Now().UnixMilli()
-	return neverStarted && member.Key == newcomer.Key && tokenValid
+	return token.UsedBy == "" && token.Expires > s.node.Cluster.Now().UnixMilli()
 }
 
 // verdictOf translates the result of a [directory.UseJoinToken] to the verdict and text for the newcomer.
@@ -187,7 +204,9 @@ func (s *JoinServer) verdictOf(result directory.Result, newcomer *directory.Node
 		return wire.UsedToken, result.Detail + ", and each lets in one node"
 	case directory.Expired:
 		return wire.OldToken, result.Detail + ". Make a new one with 'cloakroom join-token create'"
-	case directory.Conflict, directory.Exhausted:
+	case directory.Exhausted:
+		return wire.Taken, tooManyNodesText()
+	case directory.Conflict:
 		holder, known := s.node.Cluster.Directory().Node(newcomer.Name)
 		if known && holder.Joined() && holder.Key != newcomer.Key {
 			return wire.NotNow, "another node has just taken the name"

@@ -1,0 +1,23 @@
+package directory
+
+import "fmt"
+
+// RoomInDirectory returns how many more nodes can get a replica of the directory, which every node needs. It does not
+// count a replica of the named node. Nor does it count leaving replicas, which go soon.
+func (v *View) RoomInDirectory(node string) int {
+	room := v.ReplicaLimit()
+	for i := range v.Directory.Replicas {
+		if r := &v.Directory.Replicas[i]; r.State != Leaving && r.Node != node {
+			room--
+		}
+	}
+	return room
+}
+
+// NoRoomText tells a node what to do if the directory has no room for it. That happens only at the levels without
+// large groups.
+func (v *View) NoRoomText() string {
+	const format = "the cluster has %d nodes, the most that level %d allows: " +
+		"upgrade every node and run 'cloakroom settings set level %d', or remove a node"
+	return fmt.Sprintf(format, v.ReplicaLimit(), v.Settings.Level, Level)
+}
