@@ -33,7 +33,7 @@ var scenarios = []scenario{
 	{"columns", (*run).columns}, {"clients", (*run).clients}, {"reads", (*run).reads}, {"latency", (*run).latency},
 	{"memory", (*run).memory}, {"restore", (*run).restore}, {"log", (*run).longLog}, {"erasures", (*run).erasures},
 	{"slow", (*run).slow}, {"search", (*run).search}, {"three", (*run).three}, {"recovery", (*run).recovery},
-	{"busy", (*run).busy}, {"disks", (*run).disks}, {"against", (*run).against},
+	{"busy", (*run).busy}, {"disks", (*run).disks}, {"growth", (*run).growth}, {"against", (*run).against},
 }
 
 // Scenarios returns the names that Config.Only may hold.

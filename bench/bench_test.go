@@ -148,6 +148,8 @@ func TestConfigIsChecked(t *testing.T) {
 		"no people":   func(c *Config) { c.People = 0 },
 		"no rounds":   func(c *Config) { c.Rounds = 0 },
 		"no time":     func(c *Config) { c.Round = 0 },
+		"two nodes":   func(c *Config) { c.Nodes = []int{2, 3} },
+		"fewer nodes": func(c *Config) { c.Nodes = []int{6, 3} },
 		"no scenario": func(c *Config) { c.Only = []string{"lunch"} },
 	} {
 		cfg := Quick()

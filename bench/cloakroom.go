@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"cloakroom"
@@ -86,6 +87,42 @@ func (p *cloakroomProtocol) parseResolve(who []uint32, body []byte) error {
 		if values["display_name"] != name {
 			return fmt.Errorf("person %d has another name or none", one)
 		}
+	}
+	return nil
+}
+
+// login appends a search for the address of person i.
+func (p *cloakroomProtocol) login(dst []byte, i uint64) []byte {
+	body := appendEmail([]byte(`{"field":"email","equals":"`), p.population, i)
+	return p.request(dst, "/v1/search", append(body, `"}`...))
+}
+
+// checkLogin requires that a search has found exactly the people in want.
+func checkLogin(reply []byte, want ...string) error {
+	var answer struct {
+		IDs      []string
+		Complete bool
+	}
+	if err := json.Unmarshal(load.Body(reply), &answer); err != nil {
+		return errors.New("the answer is no JSON")
+	}
+	if !answer.Complete {
+		return fmt.Errorf("the search is incomplete: %w", load.ErrBusy)
+	}
+	if !slices.Equal(answer.IDs, want) {
+		return fmt.Errorf("the search has found %d people, who are not the expected %d", len(answer.IDs), len(want))
+	}
+	return nil
+}
+
+// erase appends the erasure of person i.
+func (p *cloakroomProtocol) erase(dst []byte, i uint64) []byte {
+	return fmt.Appendf(dst, "DELETE /v1/subjects/%s HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\n\r\n", p.population.ID(i).String(), p.addr, p.token)
+}
+
+func checkErasure(reply []byte) error {
+	if !bytes.Contains(load.Body(reply), []byte(`"signature"`)) {
+		return errors.New("the answer is no receipt")
 	}
 	return nil
 }

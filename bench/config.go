@@ -31,6 +31,7 @@ type Config struct {
 	FewerPeople int // people stored in three nodes, and people in one file of an import
 	Seed        uint64
 	Connections int
+	Nodes       []int // the sizes of the clusters in the scenario "growth", in ascending order
 
 	Rounds  int
 	Round   time.Duration
@@ -56,6 +57,7 @@ func Full() Config {
 		Connections:  32,
 		People:       1_000_000,
 		FewerPeople:  250_000,
+		Nodes:        []int{3, 6, 12},
 		Rounds:       5,
 		Round:        3 * time.Second,
 		WarmUp:       100 * time.Millisecond,
@@ -72,6 +74,7 @@ func Full() Config {
 func Quick() Config {
 	c := Full()
 	c.People, c.FewerPeople = 10_000, 2500
+	c.Nodes = []int{3, 4}
 	c.Rounds, c.Round, c.WarmUp = 1, 50*time.Millisecond, 10*time.Millisecond
 	c.Observe, c.Tail = 200*time.Millisecond, 200*time.Millisecond
 	c.Repeats, c.Queries = 1, 20
@@ -100,8 +103,20 @@ func (c *Config) complete() error {
 	need(c.People/clientShare >= page && c.FewerPeople >= page, "too few people for pages of %d", page)
 	need(c.Round > 0 && c.WarmUp > 0 && c.Observe > 0 && c.Tail > 0 && c.Limit > 0, "times must be above zero")
 	need((c.Against != "") == slices.Contains(c.Only, "against") || slices.Equal(c.Only, []string{"restore"}), "another build and the scenario \"against\" need each other")
+	need(validSizes(c.Nodes), "the numbers of nodes must rise, and begin with %d or more", defaultNodes)
 	for _, name := range c.Only {
 		need(slices.Contains(Scenarios(), name), "no scenario %q, there are %s", name, strings.Join(Scenarios(), ", "))
 	}
 	return errors.Join(faults...)
+}
+
+func validSizes(nodes []int) bool {
+	last := defaultNodes - 1
+	for _, n := range nodes {
+		if n <= last {
+			return false
+		}
+		last = n
+	}
+	return len(nodes) > 0
 }

@@ -52,6 +52,7 @@ func (p *Part) write(b *bytes.Buffer) {
 	p.latencyTable(b)
 	p.busyTable(b)
 	p.diskTable(b)
+	p.growthTables(b)
 	p.importTable(b)
 	if p.Repeated > 0 {
 		fmt.Fprintf(b, "\nSteps that were repeated because a server was busy: %d.\n", p.Repeated)

@@ -114,6 +114,7 @@ func (n *node) countedReader(ctx context.Context) (grant, error) {
 
 // grant is what the benchmark needs of `cloakroom principals list --json`.
 type grant struct {
+	Name                      string
 	Actions, Fields, Purposes []string
 	Used                      [1]struct {
 		Budget string

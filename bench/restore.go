@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"regexp"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/valkey-io/valkey-go"
@@ -213,21 +211,9 @@ func (c *cluster) joinAndCopy(ctx context.Context) error {
 	}
 }
 
-var hashedMetric = regexp.MustCompile(`\ncloakroom_hashed_bytes_total (\S+)`)
-
 // hashedBytes returns how many bytes the nodes have hashed since they started. Releases up to 0.6.0 do not tell, and count as 0.
-func hashedBytes(ctx context.Context, nodes ...*node) (sum float64, _ error) {
-	for _, n := range nodes {
-		text, err := n.get(ctx, "/metrics")
-		if err != nil {
-			return 0, err
-		}
-		if m := hashedMetric.FindSubmatch(text); m != nil {
-			bytes, _ := strconv.ParseFloat(string(m[1]), 64)
-			sum += bytes
-		}
-	}
-	return sum, nil
+func hashedBytes(ctx context.Context, nodes ...*node) (float64, error) {
+	return sumMetric(ctx, "cloakroom_hashed_bytes_total", nodes)
 }
 
 // peerOperations fills the peer, and returns its operations. It restarts and restores in the same way, by loading its file.
@@ -258,13 +244,13 @@ func (r *run) peerOperations(ctx context.Context) ([]operation, error) {
 	}}}, r.fill(ctx, r.People, t)
 }
 
-func callPeer(ctx context.Context, t *target, command string) (any, error) {
+func callPeer(ctx context.Context, t *target, command ...string) (any, error) {
 	peer, err := valkey.NewClient(valkey.ClientOption{InitAddress: []string{t.dial.Addr}, ForceSingleClient: true, DisableCache: true, DisableRetry: true})
 	if err != nil {
 		return nil, err
 	}
 	defer peer.Close()
-	return peer.Do(ctx, peer.B().Arbitrary(command).Blocking()).ToAny()
+	return peer.Do(ctx, peer.B().Arbitrary(command...).Blocking()).ToAny()
 }
 
 // backupFile is a part of the output of `backup save --json`.

@@ -34,7 +34,7 @@ func smallConfig(t *testing.T) Config {
 	cfg.People, cfg.FewerPeople, cfg.Connections = 1000, 500, 4
 	cfg.Observe, cfg.Tail = 50*time.Millisecond, 50*time.Millisecond
 	cfg.Only = slices.DeleteFunc(Scenarios(), func(name string) bool {
-		return name == "against" || name == "clients" || name == "disks" || slices.Contains(slowScenarios, name)
+		return name == "against" || name == "clients" || name == "disks" || name == "growth" || slices.Contains(slowScenarios, name)
 	})
 	cfg.shards, cfg.Round = 2, 20*time.Millisecond
 	return cfg

@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -57,6 +59,25 @@ func (n *node) get(ctx context.Context, path string) ([]byte, error) {
 		return nil, fmt.Errorf("GET %s: %s", path, answer.Status)
 	}
 	return io.ReadAll(answer.Body)
+}
+
+// sumMetric adds up a metric over the nodes, and over all its labels.
+func sumMetric(ctx context.Context, name string, nodes []*node) (sum float64, _ error) {
+	sample := regexp.MustCompile(`\n` + name + `(?:\{.*\})? (\S+)`)
+	for _, n := range nodes {
+		text, err := n.get(ctx, "/metrics")
+		if err != nil {
+			return 0, err
+		}
+		for _, match := range sample.FindAllSubmatch(text, -1) {
+			value, err := strconv.ParseFloat(string(match[1]), 64)
+			if err != nil {
+				return 0, fmt.Errorf("read %s: %w", name, err)
+			}
+			sum += value
+		}
+	}
+	return sum, nil
 }
 
 func countShards(s status, is func(sysapi.ShardStatus) bool) (shards int) {

@@ -96,6 +96,9 @@ func (r *run) round(ctx context.Context, gen *load.Generator, j job, row *Row) e
 	return nil
 }
 
+// clockTick is the resolution of the processor time of a process.
+const clockTick = 10 * time.Millisecond
+
 // usage is processor time.
 type usage struct {
 	server, generator time.Duration
@@ -125,8 +128,7 @@ func (row *Row) add(res load.Result, used usage) {
 
 func (row *Row) summarise() {
 	row.PerSecond = *spreadOf(row.rates)
-	// The clock of a process ticks 100 times a second.
-	row.CPUMicros = 1e6 * max(row.used.server, 10*time.Millisecond).Seconds() / float64(row.requests)
+	row.CPUMicros = 1e6 * max(row.used.server, clockTick).Seconds() / float64(row.requests)
 	row.ServerCores = row.used.server.Seconds() / row.elapsed.Seconds()
 	row.GeneratorCores = row.used.generator.Seconds() / row.elapsed.Seconds()
 }

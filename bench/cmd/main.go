@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -64,6 +65,7 @@ func parse(args []string) (cfg bench.Config, publish bool, err error) {
 	people := flags.Int("people", 0, "people in a single node, from which the other sizes follow; 0: the usual number")
 	rounds := flags.Int("rounds", 0, "rounds for each server, from which the other repetitions follow; 0: the usual number")
 	round := flags.Duration("round", 0, "length of a round; 0: the usual one")
+	nodes := flags.String("nodes", "", "sizes of the clusters in the scenario growth, separated by commas; empty: 3,6,12")
 	if err := flags.Parse(args); err != nil {
 		return cfg, false, err
 	}
@@ -87,8 +89,13 @@ func parse(args []string) (cfg bench.Config, publish bool, err error) {
 	if *round > 0 {
 		cfg.Round = *round
 	}
+	if *nodes != "" {
+		if cfg.Nodes, err = parseNumbers(*nodes); err != nil {
+			return cfg, false, fmt.Errorf("read -nodes: %w", err)
+		}
+	}
 	flags.Visit(func(f *flag.Flag) {
-		if slices.Contains([]string{"quick", "people", "rounds", "round", "against"}, f.Name) {
+		if slices.Contains([]string{"quick", "people", "rounds", "round", "nodes", "against"}, f.Name) {
 			cfg.Flags += fmt.Sprintf(" -%s=%s", f.Name, f.Value)
 		}
 	})
@@ -96,4 +103,15 @@ func parse(args []string) (cfg bench.Config, publish bool, err error) {
 		cfg.Only = strings.Split(*only, ",")
 	}
 	return cfg, publish, nil
+}
+
+func parseNumbers(list string) (numbers []int, _ error) {
+	for text := range strings.SplitSeq(list, ",") {
+		n, err := strconv.Atoi(text)
+		if err != nil {
+			return nil, err
+		}
+		numbers = append(numbers, n)
+	}
+	return numbers, nil
 }

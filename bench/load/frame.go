@@ -26,6 +26,20 @@ func HTTP(b []byte) (int, error) {
 		}
 		return 0, fmt.Errorf("reply: %s", firstLine(b))
 	}
+	return httpSize(b, head)
+}
+
+// AnyHTTP is [HTTP] for a reply with any status.
+func AnyHTTP(b []byte) (int, error) {
+	head := bytes.Index(b, headEnd)
+	if head < 0 {
+		return 0, nil
+	}
+	return httpSize(b, head)
+}
+
+// httpSize frames a reply whose header ends at the offset head.
+func httpSize(b []byte, head int) (int, error) {
 	at := bytes.Index(b[:head+2], contentLength)
 	if at < 0 {
 		return 0, errors.New("reply without Content-Length")

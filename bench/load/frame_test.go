@@ -15,6 +15,8 @@ func TestFramers(t *testing.T) {
 		{"http chunked", HTTP, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", true},
 		{"http bad length", HTTP, "HTTP/1.1 200 OK\r\nContent-Length: five\r\n\r\n", true},
 		{"http huge length", HTTP, "HTTP/1.1 200 OK\r\nContent-Length: 99999999999999999999\r\n\r\n", true},
+		{"any http denied", AnyHTTP, "HTTP/1.1 403 Forbidden\r\nContent-Length: 2\r\n\r\n{}", false},
+		{"any http chunked", AnyHTTP, "HTTP/1.1 403 Forbidden\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", true},
 		{"simple", RESP, "+OK\r\n", false},
 		{"integer", RESP, ":1000\r\n", false},
 		{"bulk", RESP, "$5\r\nhe\r\nl\r\n", false},
@@ -55,7 +57,7 @@ func FuzzFramers(f *testing.F) {
 	f.Add([]byte("*1000000000\r\n$1000000000\r\n"))
 	f.Add([]byte("\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		for _, frame := range []Framer{HTTP, RESP} {
+		for _, frame := range []Framer{HTTP, AnyHTTP, RESP} {
 			size, err := frame(b)
 			if size < 0 || size > len(b) {
 				t.Fatalf("size %d of %d bytes", size, len(b))
