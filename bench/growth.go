@@ -160,12 +160,7 @@ func (c *cluster) checkLayout(ctx context.Context, readReplicas bool) error {
 	if err != nil {
 		return err
 	}
-	type readReplica struct{ Ready bool }
-	var list struct {
-		Shards []struct {
-			ReadReplicas []readReplica `json:"read_replicas"`
-		}
-	}
+	var list struct{ Shards []sysapi.ShardStatus }
 	if err := json.Unmarshal(out, &list); err != nil {
 		return err
 	}
@@ -173,8 +168,9 @@ func (c *cluster) checkLayout(ctx context.Context, readReplicas bool) error {
 	if readReplicas {
 		want = len(c.nodes) - defaultNodes
 	}
+	notReady := func(r sysapi.ReadReplicaStatus) bool { return !r.Ready }
 	for _, shard := range list.Shards {
-		if len(shard.ReadReplicas) != want || slices.Contains(shard.ReadReplicas, readReplica{Ready: false}) {
+		if len(shard.ReadReplicas) != want || slices.ContainsFunc(shard.ReadReplicas, notReady) {
 			return fmt.Errorf("a shard has the read replicas %+v, want %d that are ready", shard.ReadReplicas, want)
 		}
 	}

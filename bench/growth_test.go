@@ -28,7 +28,7 @@ func TestGrowthSmoke(t *testing.T) {
 	report, err := Run(t.Context(), cfg)
 	server.Must(t, err)
 	part := report.part("growth")
-	for _, column := range []GrowthColumn{{Nodes: 3}, {Nodes: 4}} {
+	for _, column := range []GrowthColumn{{Nodes: 3}, {Nodes: 4}, {Nodes: 4, ReadReplicas: true}} {
 		for _, table := range []string{capacityTable, processorTable} {
 			if cell := part.growthCell(table, pageRow, column); cell == nil || cell.Value.Min <= 0 {
 				t.Errorf("%s of a page on %s: got %+v", table, column, cell)
