@@ -46,6 +46,8 @@ type hazards struct {
 	settleNewLeader   bool // a new leader does not wait for its predecessor's grants
 	settleOnce        bool // the simulation's clients skip the barrier of a repeated erasure
 
+	settleNoReadReplicas bool // the barrier does not wait for read replicas
+
 	viewNoRound   bool // as leaseNoRound, for leases of views
 	viewByNode    bool // as leaseByAddress
 	viewUnsettled bool // as settleNone
@@ -103,7 +105,7 @@ func (h hazards) rewire(c *Cluster) {
 		c.viewLeases.quorum = alwaysConfirmed{}
 	}
 	faultyBarrier{none: h.settleNone, young: h.settleNewLeader, byNode: h.leaseByAddress,
-		onlyMembers: h.settleOnlyMembers, onlyVoters: h.settleVotersOnly}.into(&c.readLeases.barrier)
+		onlyMembers: h.settleOnlyMembers, onlyVoters: h.settleVotersOnly, noReaders: h.settleNoReadReplicas}.into(&c.readLeases.barrier)
 	faultyBarrier{none: h.viewUnsettled, young: h.viewNewLeader, byNode: h.viewByNode}.into(&c.viewLeases.barrier)
 }
 
@@ -219,6 +221,7 @@ type faultyBarrier struct {
 	leaseKind
 	local                                        *local.Node
 	none, young, byNode, onlyMembers, onlyVoters bool
+	noReaders                                    bool
 }
 
 func (f faultyBarrier) into(b *barrier) {
@@ -236,6 +239,11 @@ func (f faultyBarrier) holders(ctx context.Context, m *groups.Member, term, at u
 	case f.young:
 		own := m.Granted.Before(at, f.local.Uptime(), nil)
 		ask, rest = slices.DeleteFunc(own, func(who lease.Grant) bool { return who.Node == f.local.Config.Node }), 0
+	case f.noReaders:
+		ask = slices.DeleteFunc(ask, func(who lease.Grant) bool {
+			_, r, _ := f.local.Directory().Replica(who.Replica)
+			return r.State == directory.ReadOnly
+		})
 	case f.onlyMembers, f.onlyVoters:
 		_, members, _ := m.Replica.Members()
 		ask = slices.DeleteFunc(ask, func(who lease.Grant) bool {

@@ -157,6 +157,9 @@ func (t *simInvariants) look(w *simWorld, l *simIncarnation, c *Cluster) {
 		if m == nil {
 			continue
 		}
+		if m.IsVoter() && c.Directory().IsReadReplica(g, m.Self.ID) && onlyRead(w, g, m.Self.ID) {
+			t.violated("%v: the read replica %s of %v has a vote", l, m.Self.ID, g)
+		}
 		term, leads := m.Replica.Lead()
 		t.mu.Lock()
 		if holder := t.holders[m.Self.ID]; holder == nil {
@@ -181,6 +184,22 @@ func (t *simInvariants) look(w *simWorld, l *simIncarnation, c *Cluster) {
 	}
 }
 
+// onlyRead reports whether all nodes are up, and none has a view in which the read replica id of g is promoted. A node's own view
+// may be behind.
+func onlyRead(w *simWorld, g directory.GroupID, id string) bool {
+	var newest *directory.View
+	for _, n := range w.nodes {
+		c := n.serves()
+		if c == nil {
+			return false
+		}
+		if view := c.Directory(); newest == nil || view.Epoch > newest.Epoch {
+			newest = view
+		}
+	}
+	return newest.IsReadReplica(g, id)
+}
+
 // lookAtView checks that the directory is the same everywhere at the same
 // epoch, and that no replica's identity is used for another.
 func (t *simInvariants) lookAtView(l *simIncarnation, view *directory.View) {
@@ -202,7 +221,7 @@ func (t *simInvariants) lookAtView(l *simIncarnation, view *directory.View) {
 	}
 	for g := range view.Groups() {
 		info, _ := view.Group(g)
-		for _, r := range info.Replicas {
+		for r := range info.All() {
 			card := simIdentity{g, r.Address, r.Node, r.Incarnation}
 			if before, there := t.cards[r.ID]; there && before != card {
 				t.reportViolation("replica %s was %v and is %v", r.ID, before, card)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"cloakroom"
@@ -19,7 +20,8 @@ type simScene struct {
 	d       *rand.Rand
 	shard   cloakroom.ShardID
 	leader  *simNode
-	others  []*simNode // the other voters' nodes
+	others  []*simNode // the other voters' nodes; the first may have a read replica instead
+	readers []*simNode // the nodes with a read replica
 	away    []*simNode // nodes without a replica
 	subject int        // at first used by this scene only
 	c       *simClient
@@ -47,12 +49,17 @@ func (w *simWorld) scene(seed uint64) *simScene {
 		case n == s.leader || n.serves() == nil:
 		case votes:
 			s.others = append(s.others, n)
+		case slices.ContainsFunc(info.ReadReplicas, func(r directory.ReplicaInfo) bool { return r.Node == n.name }):
+			s.readers = append(s.readers, n)
 		case !there:
 			s.away = append(s.away, n)
 		}
 	}
 	if len(s.others) < 2 || !s.deposit(time.Second) {
 		return nil
+	}
+	if len(s.readers) > 0 && d.IntN(2) == 0 {
+		s.others[0] = s.readers[0] // so that every scene is played with read replicas too
 	}
 	<-time.After(30 * time.Millisecond) // then it is applied everywhere
 	return s
@@ -220,7 +227,7 @@ func (s *simScene) remove(n *simNode, limit time.Duration) bool {
 // replicaOn returns the identity of the shard's replica on a node, or "" if it has none that is not leaving.
 func (s *simScene) replicaOn(c *Cluster, n *simNode) string {
 	info, _ := c.Directory().Group(directory.ShardGroup(s.shard))
-	for _, r := range info.Replicas {
+	for r := range info.All() {
 		if r.Node == n.name && r.State != directory.Leaving {
 			return r.ID
 		}

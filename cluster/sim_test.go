@@ -17,6 +17,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/placement"
 	"cloakroom/securemem"
 )
 
@@ -189,6 +190,8 @@ func simOrdinary(w *simWorld) {
 	defer working.Wait()
 	defer close(stop)
 	working.Go(func() { w.truth.watch(w, stop) }) // stopped by stop
+	clients, stopClients := context.WithCancel(context.Background())
+	defer stopClients()
 	w.nodes[0].start(true)
 	for _, n := range w.nodes[1:] {
 		if d.IntN(2) == 0 {
@@ -200,13 +203,17 @@ func simOrdinary(w *simWorld) {
 		w.truth.violated("not replicated a minute after the start: %s", w.standing())
 		return
 	}
+	if w.readReplicas && !w.until(time.Minute, w.readsLocally) {
+		w.truth.violated("not every node reads locally a minute after the start: %s", w.standing())
+		return
+	}
 	for i := range w.clients {
 		c := w.client(i)
 		c.fat = d.IntN(6) == 0
-		working.Go(func() { c.run(stop) }) // stopped by stop
+		working.Go(func() { c.run(clients.Done()) }) // stopped by stopClients
 	}
 	for _, n := range w.nodes {
-		working.Go(func() { w.reader(n).run(stop) }) // stopped by stop
+		working.Go(func() { w.reader(n).run(clients.Done()) }) // stopped by stopClients
 	}
 	w.injectFaults(drawFaults(d, w.kinds, len(w.nodes), 1+d.IntN(2+d.IntN(9)), w.within))
 	w.net.Heal()
@@ -217,6 +224,10 @@ func simOrdinary(w *simWorld) {
 	}
 	w.recover(d)
 	w.readAll()
+	if w.readReplicas {
+		stopClients()
+		w.wantReadReplicas()
+	}
 }
 
 // until waits for a condition, at most d.
@@ -249,7 +260,7 @@ func (w *simWorld) replicated() bool {
 			}
 		}
 		for g := range c.Directory().Groups() {
-			if info, _ := c.Directory().Group(g); !settled(&info) {
+			if info, _ := c.Directory().Group(g); !settled(&info, placement.Voters(c.Directory(), g)) {
 				return false
 			}
 		}
@@ -257,9 +268,9 @@ func (w *simWorld) replicated() bool {
 	return true
 }
 
-// settled reports whether a group has three voters and no replica is joining or leaving. A fourth node keeps a non-voting replica of
+// settled reports whether a group has so many voters, and no replica is leaving. A further node keeps a non-voting replica of
 // the directory.
-func settled(info *directory.GroupInfo) bool {
+func settled(info *directory.GroupInfo, want int) bool {
 	voters := 0
 	for i := range info.Replicas {
 		switch info.Replicas[i].State {
@@ -269,7 +280,7 @@ func settled(info *directory.GroupInfo) bool {
 			return false
 		}
 	}
-	return voters == 3
+	return voters == want
 }
 
 // standing describes the state of each node.
@@ -292,7 +303,7 @@ func (w *simWorld) standing() string {
 			info, _ := c.Directory().Group(directory.GroupID(i))
 			fmt.Fprintf(&text, "\n    %v: %s, leader %q, term %d, applied %d, tolerates %d, parked %q",
 				directory.GroupID(i), g.Role, g.Leader, g.Term, g.Applied, g.Tolerates, g.Parked)
-			for _, r := range info.Replicas {
+			for r := range info.All() {
 				fmt.Fprintf(&text, ", %.6s %s %.6s %s", r.ID, r.Node, r.Incarnation, r.State)
 			}
 		}

@@ -43,6 +43,8 @@ type simWorld struct {
 	kinds    []simFaultKind // that may happen
 	took     time.Duration  // in simulated time
 
+	readReplicas bool // the cluster is founded with cluster.read_replicas
+
 	subjects atomic.Int64                       // handed out so far
 	latest   [cloakroom.MaxShards]atomic.Uint64 // index of a recent write of each shard
 	versions atomic.Uint64
@@ -73,6 +75,8 @@ type simNode struct {
 	disk        simDisk
 	paused      atomic.Bool
 	alone       atomic.Bool // reaches nobody and is reached by nobody
+
+	shortOfMemory atomic.Bool // see recordMemory
 }
 
 // simIncarnation is one start of a node.
@@ -206,7 +210,7 @@ func (l *simIncarnation) config(found bool) nodeConfig {
 		Node: n.name, ClusterID: directory.ID{9}, Shards: w.shards, Clock: n.clock, Uptime: n.uptime().now,
 		Settings: directory.Settings{Replication: 3, RecoveryMode: "none", LeaseMillis: 3000, DeadAfterSec: simDeadAfter},
 		Rand:     &simRand{rand.New(rand.NewPCG(w.seed, hashed(l.String())))},
-		Logger:   w.log.logger(l.String()), Machine: l.machine, RecordMemory: n.memory.Arena().Free,
+		Logger:   w.log.logger(l.String()), Machine: l.machine, RecordMemory: n.recordMemory,
 		SealBatch:    seal,
 		SealSnapshot: func(w io.Writer, _ SnapshotInfo) (io.WriteCloser, error) { return simSealed{w}, nil },
 		OpenSnapshot: func(r io.Reader, _ SnapshotInfo) (io.Reader, error) { return simOpened{r}, nil },
@@ -217,6 +221,9 @@ func (l *simIncarnation) config(found bool) nodeConfig {
 	}
 	if w.disks {
 		n.disk.into(&cfg, n, found)
+	}
+	if w.readReplicas {
+		cfg.Settings.Level, cfg.Settings.ReadReplicas = directory.Level, true
 	}
 	if !found {
 		for _, other := range w.nodes {
