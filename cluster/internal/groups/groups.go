@@ -144,6 +144,12 @@ func (gs *Table) LedGroupIDs() (groups []uint32) {
 	return groups
 }
 
+// NoteWrite records that a shard has stored a write.
+func (gs *Table) NoteWrite() {
+	gs.Wrote.Store(true)
+	gs.Grown.Notify()
+}
+
 // IsReadReplica reports whether m, which may be nil, is a read replica of g.
 func (gs *Table) IsReadReplica(g *Group, m *Member) bool {
 	return m != nil && gs.local.Directory().IsReadReplica(g.ID, m.Self.ID)

@@ -100,7 +100,7 @@ func (rs *Manager) ReadCopy(g directory.GroupID, dir string) (*Copy, error) {
 		group:      uint32(shard),
 		generation: id.Generation,
 		written:    new(atomic.Uint64),
-		wrote:      new(atomic.Bool),
+		wrote:      func() {},
 	}
 	opening := &shardLogChecker{local: rs.local, group: g, generation: id.Generation, into: p}
 	p.replica, p.generation = filepath.Base(dir), id.Generation

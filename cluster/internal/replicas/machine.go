@@ -11,7 +11,6 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/internal/notify"
 	"cloakroom/cluster/placement"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/state"
@@ -22,11 +21,10 @@ type decryptingMachine struct {
 	local.Machine
 	open              func(dst []byte, group, generation uint32, encrypted []byte) ([]byte, error)
 	group, generation uint32
-	batch             []byte           // reused; Apply has one caller at a time
-	lastTimeIndex     uint64           // index of the last time command; 0 if there was none since Restore
-	written           *atomic.Uint64   // see groups.Member.Written
-	wrote             *atomic.Bool     // see groups.Table.Wrote
-	grown             *notify.Notifier // see groups.Table.Grown
+	batch             []byte         // reused; Apply has one caller at a time
+	lastTimeIndex     uint64         // index of the last time command; 0 if there was none since Restore
+	written           *atomic.Uint64 // see groups.Member.Written
+	wrote             func()         // see groups.Table.NoteWrite
 	restore           func(io.Reader) error
 }
 
@@ -54,8 +52,7 @@ func (m *decryptingMachine) Apply(index uint64, data []byte) (any, error) {
 		// counted, a stalled replica could keep getting leases, and show expired values.
 		index, m.lastTimeIndex = m.lastTimeIndex, index
 	} else {
-		m.wrote.Store(true)
-		m.grown.Notify()
+		m.wrote()
 	}
 	if index > m.written.Load() {
 		m.written.Store(index)

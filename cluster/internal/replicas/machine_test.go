@@ -2,7 +2,6 @@ package replicas
 
 import (
 	"io"
-	"sync/atomic"
 	"testing"
 
 	"cloakroom/cluster/command"
@@ -15,7 +14,7 @@ import (
 // is applied. After a snapshot, all applied entries count.
 func TestGrantsLeaveTheLastTimeOut(t *testing.T) {
 	var m groups.Member
-	machine := &decryptingMachine{Machine: keepsNothing{}, written: &m.Written, wrote: new(atomic.Bool), restore: keepsNothing{}.Restore,
+	machine := &decryptingMachine{Machine: keepsNothing{}, written: &m.Written, wrote: func() {}, restore: keepsNothing{}.Restore,
 		open: func(dst []byte, _, _ uint32, encrypted []byte) ([]byte, error) { return append(dst, encrypted...), nil }}
 	timed := commandtest.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}})
 	wrote := commandtest.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}, {Kind: command.Put}})

@@ -233,8 +233,7 @@ func (rs *Manager) attachMachine(g *groups.Group, m *groups.Member, machine loca
 		group:      uint32(shard),
 		generation: m.Generation,
 		written:    &m.Written,
-		wrote:      &rs.groups.Wrote,
-		grown:      &rs.groups.Grown,
+		wrote:      rs.groups.NoteWrite,
 		restore:    func(r io.Reader) error { return rs.restore(m, r) },
 	}
 }
