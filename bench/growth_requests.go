@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -223,25 +222,27 @@ func (g *growingCluster) measureNewPeople(ctx context.Context, m *meter) error {
 	return nil
 }
 
+// reportTimeout bounds how long the nodes may take to report people. They try every five seconds, and less often on slow disks.
+const reportTimeout = time.Minute
+
 // awaitCounted waits until the nodes have reported that many people of a principal to the directory.
 func (c *cluster) awaitCounted(ctx context.Context, principal string, people int) error {
-	for end := time.Now().Add(countTimeout); time.Now().Before(end); {
-		out, err := c.nodes[0].cliAs(ctx, "access", "principals", "list", "--json")
+	for end := time.Now().Add(reportTimeout); ; {
+		all, err := c.grants(ctx)
 		if err != nil {
 			return err
 		}
-		var list struct{ Principals []grant }
-		if err := json.Unmarshal(out, &list); err != nil {
-			return err
-		}
-		if slices.ContainsFunc(list.Principals, func(g grant) bool { return g.Name == principal && g.Used[0].People >= people }) {
+		counted := all[slices.IndexFunc(all, func(g grant) bool { return g.Name == principal })].Used[0].People
+		if counted >= people {
 			return nil
+		}
+		if time.Now().After(end) {
+			return fmt.Errorf("the directory has counted %d of the %d people of %s after %v", counted, people, principal, reportTimeout)
 		}
 		if err := wait.For(ctx, 500*time.Millisecond); err != nil {
 			return err
 		}
 	}
-	return fmt.Errorf("the directory has not counted the %d people of %s after %v", people, principal, countTimeout)
 }
 
 // timeErasures adds the latency of erasures that one caller sends, one after the other and to each node in turn.

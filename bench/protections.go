@@ -122,15 +122,21 @@ type grant struct {
 	}
 }
 
+func (c *cluster) grants(ctx context.Context) ([]grant, error) {
+	out, err := c.nodes[0].cliAs(ctx, "access", "principals", "list", "--json")
+	if err != nil {
+		return nil, err
+	}
+	var list struct{ Principals []grant }
+	err = json.Unmarshal(out, &list)
+	return list.Principals, err
+}
+
 // busiestReader returns the principal with most people counted against its budget.
 func (n *node) busiestReader(ctx context.Context) (grant, error) {
-	out, err := n.cluster.nodes[0].cliAs(ctx, "access", "principals", "list", "--json")
+	all, err := n.cluster.grants(ctx)
 	if err != nil {
 		return grant{}, err
 	}
-	var list struct{ Principals []grant }
-	if err := json.Unmarshal(out, &list); err != nil {
-		return grant{}, err
-	}
-	return slices.MaxFunc(list.Principals, func(a, b grant) int { return a.Used[0].People - b.Used[0].People }), nil
+	return slices.MaxFunc(all, func(a, b grant) int { return a.Used[0].People - b.Used[0].People }), nil
 }
