@@ -85,7 +85,7 @@ func (p *planner) readUsage(n *nodeState) {
 	var readBytes int64
 	for id, r := range u.Replicas {
 		p.failed[id] = r.Failed
-		if g, _, _ := p.v.Replica(id); p.v.IsReadReplica(g, id) {
+		if p.readReplicas[id] {
 			readBytes += r.Bytes
 		} else {
 			n.leaving += r.Bytes

@@ -26,6 +26,7 @@ type model struct {
 	sizes  []int64
 	ids    int
 	steps  []placement.Step
+	behind map[string]bool // the nodes whose read replicas have no lease
 }
 
 // newModel returns a settled cluster of empty shards on nodes n1, n2, … with these limits in MiB.
@@ -151,6 +152,14 @@ func (m *model) health() placement.Health {
 				h.Usage[r.Node] = u
 			}
 		}
+		for _, r := range m.v.Shards[i].ReadReplicas {
+			if u, alive := h.Usage[r.Node]; alive {
+				u.Replicas[r.ID] = placement.ReplicaUsage{Bytes: m.sizes[i], Leased: !m.behind[r.Node]}
+				u.Used += m.sizes[i]
+				u.Disk -= m.sizes[i]
+				h.Usage[r.Node] = u
+			}
+		}
 	}
 	return h
 }
@@ -163,7 +172,14 @@ func (m *model) step() bool {
 	}
 	m.steps = append(m.steps, step)
 	shard := int(step.Group) - 1
+	wasReader := m.takeReadReplica(shard, step.Replica)
+	if wasReader && step.Kind == placement.Leave {
+		return true
+	}
 	if step.Kind == placement.Add {
+		if slices.ContainsFunc(m.v.Shards[shard].ReadReplicas, func(r directory.ReplicaInfo) bool { return r.Node == step.Node }) {
+			m.t.Fatalf("%+v puts a replica beside a read replica\n%v", step, m)
+		}
 		m.put(shard, step.Node, directory.Preparing)
 		if m.left(step.Node) < 0 || m.disks[step.Node] < m.sizes[shard] {
 			m.t.Fatalf("%+v overfills the node\n%v", step, m)

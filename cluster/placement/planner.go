@@ -22,6 +22,8 @@ type planner struct {
 	stopped   bool            // a group cannot elect a leader
 	restoring bool
 	zoned     bool
+
+	readReplicas map[string]bool // by ID; includes those that are leaving
 }
 
 // nodeState is a node that may hold replicas, with its load and health.
@@ -90,6 +92,8 @@ func newPlanner(v *directory.View, health Health, installs int) *planner {
 		failed:    make(map[string]bool),
 		restoring: v.Restoring(),
 		zoned:     countZones(v) >= zonesNeeded,
+
+		readReplicas: readReplicaIDs(v),
 	}
 	for i := range v.Nodes {
 		n := &v.Nodes[i]

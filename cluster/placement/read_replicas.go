@@ -34,6 +34,17 @@ func (r NodeRoom) MustDropReadReplica(size int64) bool {
 	return memoryShort || diskShort
 }
 
+// readReplicaIDs returns the IDs of all read replicas.
+func readReplicaIDs(v *directory.View) map[string]bool {
+	ids := make(map[string]bool)
+	for i := range v.Shards {
+		for _, r := range v.Shards[i].ReadReplicas {
+			ids[r.ID] = true
+		}
+	}
+	return ids
+}
+
 // transfers returns 0 if n has a read replica of g that has caught up, and otherwise 1: a new replica there needs the
 // whole state. It is a number because it is a part of scores.
 func (p *planner) transfers(g *group, n *nodeState) int {
