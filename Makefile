@@ -217,7 +217,7 @@ chaos: ## simulate the cluster under SEEDS=1000 schedules of faults, FROM=1 on, 
 	SIM_SEEDS=$(SEEDS) SIM_FROM=$(FROM) SIM_BUDGET=$(TIME) $(GO) test -run '^TestSimulation(WithDisks|WithReadReplicas|OfSlowness)?$$' -count 1 -timeout 0 ./cluster
 	CHAOS_TIME=$(TIME) $(GO) test -run '^TestChaos$$' -count 1 -timeout 0 -v ./internal/test/hosts
 
-histories: ## check MANY=500 histories of clients of four real nodes that die and come back, and some of slow nodes
+histories: ## check MANY=500 histories of clients of real nodes that die and come back, without and with read replicas, and some of slow nodes
 	HISTORIES=$(MANY) $(GO) test -run '^TestHistories' -count 1 -timeout 0 -v ./node
 
 fuzz: ## fuzz each target for FUZZTIME=5m

@@ -424,3 +424,13 @@ func (n *Node) Calls(method string) int { return int(n.cluster.Traffic().Calls[m
 
 // HasFreeMemory reports whether the search index could take more record memory.
 func (n *Node) HasFreeMemory() bool { return n.cluster.HasFreeMemory(1) }
+
+// LeasedReadReplicas counts this node's read replicas that have a lease.
+func (n *Node) LeasedReadReplicas() (count int) {
+	for _, s := range n.cluster.Status().Shards {
+		if s.ReadReplica && s.Lease.Valid > 0 {
+			count++
+		}
+	}
+	return count
+}

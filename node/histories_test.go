@@ -27,6 +27,7 @@ type faultCluster struct {
 	client *http.Client
 	rates  []float64 // of the nodes' clocks
 	rng    *rand.Rand
+	change func(i int, cfg *node.Config) // may be nil
 
 	dead    int    // index of the dead node, if address is set
 	address string // of its cluster port
@@ -34,11 +35,13 @@ type faultCluster struct {
 	keys    sync.RWMutex // held while a client needs the keys of a live node
 }
 
-// startFaultCluster starts four nodes. Every shard is on three of them, so each node forwards requests
+// startFaultCluster starts four nodes or more. Every shard is on three of them, so each node forwards requests
 // for at least one shard. The clock rates differ by less than ten percent.
-func startFaultCluster(t *testing.T, seed uint64) *faultCluster {
-	s := &faultCluster{t: t, nodes: make([]atomic.Pointer[testNode], 4), rng: rand.New(rand.NewPCG(seed, 1)),
-		client: httpClient(t, nil)}
+func startFaultCluster(t *testing.T, nodes int, change func(i int, cfg *node.Config)) *faultCluster {
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	s := &faultCluster{t: t, nodes: make([]atomic.Pointer[testNode], nodes), rng: rand.New(rand.NewPCG(seed, 1)),
+		client: httpClient(t, nil), change: change}
 	for i := range s.nodes {
 		s.rates = append(s.rates, 0.95+0.09*s.rng.Float64())
 		s.startNode(i, freePort(t))
@@ -51,6 +54,9 @@ func (s *faultCluster) startNode(i int, address string) {
 	rate, begin := s.rates[i], time.Now()
 	s.nodes[i].Store(mustStart(s.t, joining(s.alive(), fmt.Sprintf("n%d", i+1), address), withShards(4), func(cfg *node.Config) {
 		cfg.Uptime = func() time.Duration { return time.Duration(rate * float64(time.Since(begin))) }
+		if s.change != nil {
+			s.change(i, cfg)
+		}
 	}))
 }
 
@@ -406,25 +412,25 @@ func (c *workload) await(calls int64, atMost time.Duration) {
 // run for half a second, or longer if an erasure waits for a dead node's lease.
 func TestHistories(t *testing.T) {
 	if n, _ := strconv.Atoi(os.Getenv("HISTORIES")); n > 0 {
-		checkHistories(t, n)
+		startFaultCluster(t, 4, nil).checkHistories(n, func() {})
 		return
 	}
 	n := 6
 	if testing.Short() {
 		n = 2
 	}
-	bubble(t, func(t *testing.T) { checkHistories(t, n) })
+	bubble(t, func(t *testing.T) { startFaultCluster(t, 4, nil).checkHistories(n, func() {}) })
 }
 
-func checkHistories(t *testing.T, n int) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	s := startFaultCluster(t, seed)
+// checkHistories records and checks n histories. It calls meanwhile at the start of each.
+func (s *faultCluster) checkHistories(n int, meanwhile func()) {
+	t := s.t
 	calls, ops, begin, slowest := 0, 0, time.Now(), time.Duration(0)
 	for i := range n {
 		c, stop := s.newWorkload(), make(chan struct{})
 		running := c.run(stop)
 		c.await(50, 200*time.Millisecond)
+		meanwhile()
 		s.killOrRestart(c.ids[0])
 		c.await(1<<62, 500*time.Millisecond-c.Now())
 		close(stop)

@@ -15,7 +15,8 @@ type slowMachine struct {
 	disk.FS
 	fsync    atomic.Int64 // a time.Duration
 	stutters atomic.Bool
-	deaf     atomic.Bool // what arrives is discarded
+	deaf     atomic.Bool  // what arrives is discarded
+	latency  atomic.Int64 // a time.Duration, by which what arrives is late
 }
 
 type slowMachineFile struct {
@@ -77,6 +78,9 @@ func (c stutteringConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	for err == nil && c.machine.deaf.Load() {
 		n, err = c.Conn.Read(p)
+	}
+	if latency := time.Duration(c.machine.latency.Load()); err == nil && latency > 0 {
+		<-time.After(latency)
 	}
 	if err == nil && c.machine.stutters.Load() {
 		<-time.After(time.Until(time.Now().Truncate(5 * time.Second).Add(2200 * time.Millisecond)))
