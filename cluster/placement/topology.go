@@ -26,6 +26,9 @@ func Topology(v *directory.View, health Health, leads map[directory.GroupID]stri
 			replica := topology.Replica{ID: r.ID, Node: nodes[r.Node], State: r.State, Lost: v.LogLost(r)}
 			g.Replicas = append(g.Replicas, replica)
 		}
+		for _, r := range info.ReadReplicas {
+			g.Readers = append(g.Readers, r.Node)
+		}
 		c.Groups = append(c.Groups, g)
 	}
 	return c

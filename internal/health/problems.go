@@ -71,7 +71,10 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus, needed bool) {
 }
 
 // isDrained reports whether a drain has moved all replicas off a node.
-func isDrained(n sysapi.Node) bool { return n.Drain != nil && !n.Drain.LeadersOnly && n.Replicas == 0 }
+func isDrained(n sysapi.Node) bool {
+	empty := n.Replicas == 0 && n.ReadReplicas == 0
+	return n.Drain != nil && !n.Drain.LeadersOnly && empty
+}
 
 // stoppedShardsOn counts the stopped shards that have a replica on a node.
 func (c *Cluster) stoppedShardsOn(name string) (count int) {

@@ -34,6 +34,12 @@ func (c *Cluster) topology() *topology.Cluster {
 		}
 		t.Groups = append(t.Groups, g)
 	}
+	for i := range c.Shards {
+		g := &t.Groups[1+i]
+		for _, r := range c.Shards[i].ReadReplicas {
+			g.Readers = append(g.Readers, r.Node)
+		}
+	}
 	return t
 }
 

@@ -39,6 +39,10 @@ func parse(nodes string, groups ...string) *Cluster {
 			if leads {
 				g.Leader = name
 			}
+			if marks == "read" {
+				g.Readers = append(g.Readers, name)
+				continue
+			}
 			r := Replica{Node: c.Node(name), State: directory.Voter, Lost: strings.Contains(marks, "lost"), Behind: strings.Contains(marks, "behind")}
 			for _, state := range []directory.ReplicaState{directory.Preparing, directory.Leaving} {
 				if strings.Contains(marks, string(state)) {
@@ -109,6 +113,11 @@ func TestAssess(t *testing.T) {
 		{"it has got its vote", "a b c d", "b* c d", "a b* c d", "Surplus[1]"},
 		{"another is leaving", "a b c d", "b* c d", "a b* c:leaving d", "Moving[1] Blocker[1:2/4]"},
 		{"a log is lost", "a b c d", "b* c d", "a:lost b* c", "Incomplete[1] Surplus[1] Repairing[1]"},
+
+		{"it has a read replica", "a b c d", "b* c d", "a:read b* c d", ""},
+		{"a read replica is down", "a b c d e:down", "a b* c", "a b* c e:read", ""},
+		{"a stopped shard keeps its read replica", "a b c d", "b* c d", "a:read b e:leaving f:leaving !stopped",
+			"NoMajority[1] Missing[1] Incomplete[1] Moving[1] Stuck Rejoin[e f] Next=restore-shard"},
 
 		{"only a slow node can lead", "a:leaders b:leaders c:slow", "a* b c", "a b* c", "NeedsSlow[c] Leads[0] MovableLeads[0] Unplaced[0 1]"},
 		{"nobody else can lead", "a:leaders b:leaders c:down", "a* b c", "a* b c", "Incomplete[0 1] Blocker[0:1/3] Blocker[1:1/3] Leads[0 1] Unplaced[0 1]"},

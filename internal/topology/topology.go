@@ -58,6 +58,7 @@ type Group struct {
 	ID       directory.GroupID
 	Leader   string // the node that leads, or ""
 	Replicas []Replica
+	Readers  []string // the nodes that have a read replica
 
 	Stopped bool // it has lost its majority, and the return of its members' voters would not be enough
 	NoRoom  bool // it needs another replica, and no node has room for one
@@ -156,9 +157,10 @@ func (g *Group) HasVoteOn(node string) bool {
 	return slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Node.Name == node && r.mayVote() })
 }
 
-// HasReplicaOn reports whether g lists a replica on a node, even one that has no vote or is lost.
+// HasReplicaOn reports whether g lists a replica on a node, even one that has no vote, only reads, or is lost.
 func (g *Group) HasReplicaOn(node string) bool {
-	return slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Node.Name == node })
+	onNode := func(r Replica) bool { return r.Node.Name == node }
+	return slices.ContainsFunc(g.Replicas, onNode) || slices.Contains(g.Readers, node)
 }
 
 func count[T any](list []T, matches func(T) bool) (n int) {
