@@ -45,6 +45,7 @@ func (c *Cluster) Activity() []state.Activity {
 		}
 		switch m := g.Member(); {
 		case m == nil:
+		case c.groups.IsReadReplica(g, m) && m.Lease.Until() <= c.local.Uptime(): // it may be far behind
 		case g.ID == directory.DirectoryGroup:
 			all[i] = state.Activity{Applied: m.Replica.AppliedIndex(), Changed: m.DirState.Changed()}
 		default:

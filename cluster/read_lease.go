@@ -101,6 +101,9 @@ func (rl *readLeases) dueLeaseCalls(latest map[string]*leaseCall, every time.Dur
 		if m == nil || !m.Replica.InService() {
 			continue
 		}
+		if m.Replica.AppliedIndex() == 0 && rl.groups.IsReadReplica(s.Group, m) {
+			continue // it is still waiting for its state, and erasures would wait for its lease
+		}
 		node := rl.local.Name
 		if !m.Replica.Leads() {
 			node = rl.router.KnownLeader(s.Group)

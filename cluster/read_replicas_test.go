@@ -248,6 +248,27 @@ func TestAShardIsRecoveredFromAReadReplica(t *testing.T) {
 	})
 }
 
+func TestAShardInMemoryDoesNotRestartEmptyBesideAReadReplica(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it restarts three nodes, and waits for their leases")
+	}
+	inBubble(t, func(t *testing.T) {
+		w := newRecoveryCluster(t, "none")
+		w.withReader()
+		voters := []string{"n1", "n2", "n3"}
+		for _, name := range voters {
+			w.kill(name)
+		}
+		w.startAll(voters...)
+		advance(35 * time.Second)
+		if plan := w.recover("n1", Recovery{}); len(plan.Shards) != 1 || plan.Shards[0].Node != "n4" {
+			t.Fatalf("got %+v", plan)
+		}
+		w.acceptLoss("n1")
+		w.check("n2")
+	})
+}
+
 func TestAReadReplicaInMemoryIsReplacedWhenTheLogsMoveToDisk(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: a further case of TestAClusterGetsItsLogsOntoTheDisks")

@@ -15,8 +15,8 @@ import (
 // RestartLostShards restarts a shard empty if all its voters were in memory and their incarnations
 // have ended, so that its data is certainly gone. It runs only on the directory's leader. It does
 // nothing while a voter may still run, because a partition must not destroy data that a majority
-// has. A shard on disk waits for an operator, who may have a copy. It reports whether it restarted a
-// shard, after which another may be due.
+// has. A shard on disk, or with a read replica, waits for an operator, who can recover it from that copy.
+// It reports whether it restarted a shard, after which another may be due.
 func (rc *Recoverer) RestartLostShards(ctx context.Context) bool {
 	m, term := rc.groups.Dir.Lead()
 	if m == nil || rc.local.Alone() {
@@ -32,7 +32,9 @@ func (rc *Recoverer) RestartLostShards(ctx context.Context) bool {
 	for i := range view.Shards {
 		g := directory.ShardGroup(view.Shards[i].ID)
 		onDisk := slices.ContainsFunc(view.Shards[i].Replicas, func(r directory.ReplicaInfo) bool { return r.Durable })
-		if onDisk || !view.Lost(g) || rc.MayServe(m, term, view, g) || rc.mayVote(asking, view, g) {
+		readOnly := func(r directory.ReplicaInfo) bool { return r.State == directory.ReadOnly }
+		hasCopy := onDisk || slices.ContainsFunc(view.Shards[i].ReadReplicas, readOnly)
+		if hasCopy || !view.Lost(g) || rc.MayServe(m, term, view, g) || rc.mayVote(asking, view, g) {
 			continue
 		}
 		node, ok := rc.leastLoaded(view)

@@ -20,6 +20,7 @@ type ownReplica struct {
 	read    bool  // it is a read replica that the node has not dropped
 	waiting bool  // it is a read replica that the node has not started yet
 	loading bool  // it is receiving its state, or is about to
+	last    bool  // it is only in memory, and may be the last copy of a shard that is down
 }
 
 // ownRoom describes this node's replicas of shards, and the room beside them.
@@ -80,12 +81,14 @@ func (rec *Reconciler) measureReplica(o *ownRoom, s *groups.Shard, r *directory.
 	}
 	own := ownReplica{group: s.Group, id: r.ID, read: r.State == directory.ReadOnly}
 	own.waiting = own.read && decision == nil
+	down := rec.net.Router.Down(s.Group)
 	caughtUp := false
 	if m, bytes, _ := rec.groups.Size(s); m != nil && m.Self.ID == r.ID {
 		own.bytes = bytes
+		own.last = down && m.Store == nil
 		caughtUp = m.Lease.Until() > 0
 	}
-	stuck := hasFailed(s.Group, r.ID) || rec.net.Router.Down(s.Group)
+	stuck := hasFailed(s.Group, r.ID) || down
 	own.loading = !caughtUp && !own.waiting && !stuck
 	o.replicas = append(o.replicas, own)
 	o.shardSize = max(o.shardSize, own.bytes)
@@ -126,7 +129,7 @@ func (rec *Reconciler) DropReadReplicasLoop() {
 // dropReadReplicas drops the read replicas that have failed, and as many others as it takes to make room.
 func (rec *Reconciler) dropReadReplicas(room *ownRoom) {
 	for _, r := range slices.Backward(room.replicas) {
-		if !r.read {
+		if !r.read || r.last {
 			continue
 		}
 		reason := "the node is getting short of memory or disk"
