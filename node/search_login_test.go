@@ -58,7 +58,7 @@ func (h *testNode) wantLogin(members string, want ...deposited) calls {
 
 func TestALoginAsksOnlyTheLeaderOfItsPerson(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		nodes := startLoginCluster(t, 3, 3)
+		nodes := startLoginCluster(t, 3, 3, withTwoShops)
 		d := nodes[0].deposit(ada)
 		awaitLeases()
 		for _, h := range nodes {
@@ -196,7 +196,9 @@ func TestALoginOfAHiddenPersonMakesTheCallsOfNobody(t *testing.T) {
 			if made := h.wantLogin(inShop("both"), alias); made.searches > 1 {
 				t.Errorf("an alias: made %+v, want at most the search under the lease", made)
 			}
-			h.wantLogin(inShop("objector")+`,"purpose":"contact"`, objector)
+			if made := h.wantLogin(inShop("objector")+`,"purpose":"contact"`, objector); made.searches > 1 {
+				t.Errorf("another purpose: made %+v, want at most the search under the lease", made)
+			}
 			await(t, "the canary is reported", func() bool { return strings.Contains(h.node.AuditLines(), "ward-7") })
 		}
 	})

@@ -62,6 +62,16 @@ func (r *read) matches(i int, query *search.Query) (bool, error) {
 	return query.Test(func(k int) (*cloakroom.Token, []byte) { return from.token(at, k), from.record(at, k) })
 }
 
+// inDomain reports whether id i, which has a visible first field, is a pseudonym of a domain.
+func (r *read) inDomain(i int, domain cloakroom.Domain) bool {
+	if r.states[i] == present {
+		header, err := record.ParseHeader(r.record(i, 0))
+		return err == nil && header.Domain == domain
+	}
+	subject, there := r.second.subject(r.second.position(i), r.second.columns-1)
+	return there && subject.Domain == domain
+}
+
 // subjectFound returns the read that has the records of a single subject, and its version.
 func (r *read) subjectFound() (from *read, version cloakroom.Version, err error) {
 	from = r

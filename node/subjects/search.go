@@ -60,7 +60,6 @@ func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, s
 type pageSearch struct {
 	*scan.Scan
 	s       *Service
-	waits   []cloakroom.Index
 	req     *api.Request
 	read    *read          // reads only the searched fields
 	domains policy.Domains // of the pseudonyms that it returns
@@ -95,7 +94,6 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	x := pageSearch{
 		Scan:    s.searcher.NewScan(query, f.SearchField(q.Contains), [][]byte{text}, store.Consistency{Level: req.Level, Waits: r.waits}),
 		s:       s,
-		waits:   r.waits,
 		req:     req,
 		read:    s.reads.get(),
 		domains: r.searchedDomains(),
@@ -236,9 +234,9 @@ func (x *pageSearch) pseudonyms(ctx context.Context, hits []store.Position) (ids
 }
 
 // inDomain replaces each subject token with the token of a pseudonym in x.domains, or with zero if
-// there is none.
+// there is none. It reads at the consistency of the scan.
 func (x *pageSearch) inDomain(ctx context.Context, names []store.Position) {
-	how := store.Consistency{Level: x.req.Level, Waits: x.waits}
+	how := x.Consistency()
 	var aliases []store.Position
 	var owners []int
 	records, failed := x.s.store.ReadPositions(ctx, how, names)

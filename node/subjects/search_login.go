@@ -36,7 +36,8 @@ func (x *pageSearch) fillLogin(ctx context.Context, domain cloakroom.Domain, lim
 	if err := trial.takeOnlyHit(ctx); err != nil {
 		return err
 	}
-	if len(trial.ids) == 1 {
+	// The pseudonym was chosen under the lease. It may since have expired, and been used again in another domain.
+	if len(trial.ids) == 1 && x.read.inDomain(0, domain) {
 		*x = trial
 		return nil
 	}

@@ -53,6 +53,11 @@ func (s *Searcher) NewScan(query *search.Query, f search.Field, values [][]byte,
 	}
 }
 
+// Consistency returns how current the replicas must be that answer the scan.
+func (c *Scan) Consistency() store.Consistency {
+	return store.Consistency{Level: c.request.Level, Waits: c.waits}
+}
+
 // Done reports whether the scan has passed the last shard.
 func (c *Scan) Done() bool { return c.At.Shard >= c.shards }
 
