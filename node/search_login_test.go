@@ -24,18 +24,20 @@ func (h *testNode) countedSearch(members string, headers ...string) (hits, calls
 }
 
 // startLoginCluster starts nodes with a unique e-mail address, and waits until the leaders are spread and the indexes are ready.
+// The first node that it returns leads shard 0.
 func startLoginCluster(t *testing.T, n, shards int, changes ...func(*node.Config)) []*testNode {
 	t.Helper()
 	nodes := mustStartCluster(t, n, append(changes, withShards(shards), withUniqueEmail)...)
 	for _, h := range nodes {
-		awaitSlowly(t, "each node leads a shard and has its index", func() bool {
+		awaitSlowly(t, "the node leads no more than its share, and has its index", func() bool {
 			led, _ := h.node.LedShards()
-			return led > 0 && h.searchStatus().Search[0].State == "ready"
+			return led <= shards/n+1 && h.searchStatus().Search[0].State == "ready"
 		})
 	}
 	waitSettled(t, nodes)
 	awaitLeases()
-	return nodes
+	first := slices.IndexFunc(nodes, func(h *testNode) bool { return h.node.Leads(0) })
+	return slices.Concat(nodes[first:], nodes[:first])
 }
 
 // awaitLeases lets a lease's length pass on the fake clock. Then every replica has the writes so far.
@@ -233,7 +235,7 @@ func TestANodeWithoutMemoryForItsIndexAsksOthersAtOnce(t *testing.T) {
 	}
 	bubble(t, func(t *testing.T) {
 		nodes := startLoginCluster(t, 3, 3)
-		h := nodes[2]
+		h := nodes[0]
 		d := h.deposit(ada)
 		awaitLeases()
 		ballast := h.node.Arena().NewSlab("test")
@@ -241,16 +243,17 @@ func TestANodeWithoutMemoryForItsIndexAsksOthersAtOnce(t *testing.T) {
 		for h.node.HasFreeMemory() {
 			must[[]byte](t)(ballast.AllocPages(64 << 10))
 		}
-		h.changeField("display_name", map[string]any{"search": "exact"}).want(t, 200, "")
+		h.changeField("email", map[string]any{"compare": "canonical"}).want(t, 200, "")
 		await(t, "only one node lacks the index", func() bool {
 			var states []string
 			for _, h := range nodes {
 				states = append(states, h.searchStatus().Search[0].State)
 			}
-			return slices.Equal(states, []string{"ready", "ready", "no-memory"})
+			return slices.Equal(states, []string{"no-memory", "ready", "ready"})
 		})
 		began := time.Now()
-		page, made := h.countedSearch(`"field":"display_name","equals":"Ada Lovelace"`)
+		page, made := h.countedSearch(hasEmail("ada@example.org"))
+		h.wantLogin(hasEmail("ada@example.org"), d) // although the node leads a shard
 		if !slices.Equal(page.IDs, []string{d.ID}) || !page.Complete || made.searches > 2 || time.Since(began) > 10*time.Millisecond {
 			t.Errorf("got %+v after %v and %+v", page, time.Since(began), made)
 		}
@@ -263,7 +266,7 @@ func TestALoginNeedsOnlyTheLeaderOfItsPerson(t *testing.T) {
 	}
 	bubble(t, func(t *testing.T) {
 		nodes := startLoginCluster(t, 3, 3)
-		h, dead := nodes[0], nodes[2]
+		h, dead := nodes[1], nodes[0]
 		people := map[bool]deposited{} // by whether the dead node led their shard
 		addresses := map[bool]string{}
 		for i := 0; len(people) < 2; i++ {
@@ -280,5 +283,36 @@ func TestALoginNeedsOnlyTheLeaderOfItsPerson(t *testing.T) {
 			t.Errorf("the login waited %v for the election of another shard", time.Since(began))
 		}
 		h.wantLogin(hasEmail(addresses[true]), people[true])
+	})
+}
+
+func TestALoginSearchesReadReplicas(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: five nodes get their read replicas")
+	}
+	bubble(t, func(t *testing.T) {
+		nodes := startLoginCluster(t, 5, 5)
+		d := nodes[0].deposit(ada)
+		retryCommand(t, func() error {
+			return nodes[0].node.Operators().ChangeSetting(t.Context(), "operator", "cluster.read_replicas", "true")
+		})
+		await(t, "every node searches all shards itself", func() bool {
+			local := true
+			for _, h := range nodes {
+				began := time.Now()
+				made := h.wantLogin(hasEmail("ada@example.org"), d)
+				if took := time.Since(began); took > 10*time.Millisecond {
+					t.Errorf("a login took %v while the read replicas were built", took)
+				}
+				local = local && made.searches == 0 && made.reads <= 1
+			}
+			return local
+		})
+		nodes[0].callSubject("DELETE", d, "", "").want(t, 200, "")
+		for _, h := range nodes {
+			if page := h.search(hasEmail("ada@example.org")); len(page.IDs) > 0 || !page.Complete {
+				t.Errorf("after the erasure, %s finds %+v", h.node.Name(), page)
+			}
+		}
 	})
 }
