@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster/disk"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
@@ -96,26 +97,30 @@ func TestALoginAsksOnlyTheLeaderOfItsPerson(t *testing.T) {
 	})
 }
 
-// Followers learn of a commit after its writer does, so their replicas still have the old value under their leases.
-func TestALoginSeesEveryAcknowledgedChange(t *testing.T) {
+func TestALoginAtAReplicaThatLagsSeesEveryAcknowledgedChange(t *testing.T) {
 	if testing.Short() {
-		t.Skip("long: values move between many people")
+		t.Skip("long: starts three nodes on disk")
 	}
 	bubble(t, func(t *testing.T) {
-		nodes := startLoginCluster(t, 3, 3)
-		for i := range 18 {
-			h, writer := nodes[i%3], nodes[i/3%3]
-			address := fmt.Sprint("moves", i, "@example.org")
-			heir := writer.deposit(withName("Heir"))
-			owner := writer.deposit(withEmail(address))
-			h.wantLogin(hasEmail(address), owner)
-			<-time.After(200 * time.Millisecond) // on the fake clock: the followers apply the deposit
-			writer.callSubject("PUT", owner, "", withEmail("old-"+address)).want(t, 200, "")
-			if i < 9 {
-				h.wantLogin(hasEmail(address))
-			}
-			writer.callSubject("PUT", heir, "", withEmail(address)).want(t, 200, "")
-			h.wantLogin(hasEmail(address), heir)
+		withSlowDisk := func(cfg *node.Config) { cfg.FS = &slowMachine{FS: disk.OS()} }
+		l := newCluster(t, options{nodes: 3, disk: "continuous", config: withSlowDisk})
+		l.changeField("email", map[string]any{"unique": true}).want(t, 200, "")
+		owner, heir := l.deposit(ada), l.deposit(withName("Heir"))
+		awaitLeases()
+		nodes := l.list()
+		leader := slices.IndexFunc(nodes, func(h *testNode) bool { return h.node.Leads(0) })
+		writer, lagging := nodes[leader], nodes[(leader+1)%3]
+		fsync := &lagging.cfg.FS.(*slowMachine).fsync
+		fsync.Store(int64(300 * time.Millisecond))
+		defer fsync.Store(0)
+
+		writer.callSubject("PUT", owner, "", withEmail("new@example.org")).want(t, 200, "")
+		lagging.wantLogin(hasEmail("ada@example.org"))
+		lagging.wantLogin(hasEmail("new@example.org"), owner)
+		writer.callSubject("PUT", heir, "", withEmail("ada@example.org")).want(t, 200, "")
+		lagging.wantLogin(hasEmail("ada@example.org"), heir)
+		if stale := lagging.search(hasEmail("ada@example.org")); !slices.Equal(stale.IDs, []string{owner.ID}) {
+			t.Errorf("the replica does not lag: under the lease it finds %v", stale.IDs)
 		}
 	})
 }
