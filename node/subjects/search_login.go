@@ -14,23 +14,27 @@ import (
 )
 
 const (
-	// loginTimeout limits the search under the lease and its read, so that a silent node leaves time to ask the leaders.
+	// loginTimeout limits the search under the lease and its read, so that a silent node leaves time to ask the
+	// leaders.
 	loginTimeout = 500 * time.Millisecond
-	// loginHits is the least number of hits that a login asks for. A round ends when it has enough, so with fewer a restricted
-	// person would cause another round.
+	// loginHits is the least number of hits that a login asks for. A round ends when it has enough, so with fewer a
+	// restricted person would cause another round.
 	loginHits = 16
 )
 
-// isLogin reports whether q is the first page of a linearizable search for a unique value, in a cluster of several nodes.
+// isLogin reports whether q is the first page of a linearizable search for a unique value, in a cluster of several
+// nodes.
 func isLogin(rules *access.Rules, f *access.Field, req *api.Request, q *api.Search) bool {
 	uniqueValue := f.Unique && !f.Unchecked && !q.Contains
 	plain := q.Cursor == nil && !q.Hidden
 	return uniqueValue && plain && req.Level == cloakroom.Linearizable && len(rules.View.Nodes) > 1
 }
 
-// fillLogin is [pageSearch.fill] for a login. It asks the leaders of all shards only if the person is not found under the lease.
+// fillLogin is [pageSearch.fill] for a login. It asks the leaders of all shards only if the person is not found
+// under the lease.
 func (x *pageSearch) fillLogin(ctx context.Context, domain cloakroom.Domain, limit int) error {
-	x.LeaveOutHidden(scan.Visible{Domain: domain, Schema: x.read.caller.Rules.View.Schema.Epoch, Purpose: x.req.Purpose})
+	schema := x.read.caller.Rules.View.Schema.Epoch
+	x.LeaveOutHidden(scan.Visible{Domain: domain, Schema: schema, Purpose: x.req.Purpose})
 	trial := *x // with its own scan, so that a failure leaves no trace in x
 	trial.Scan = x.UnderLease()
 	if err := trial.takeOnlyHit(ctx); err != nil {
@@ -44,8 +48,8 @@ func (x *pageSearch) fillLogin(ctx context.Context, domain cloakroom.Domain, lim
 	return x.fill(ctx, limit, max(limit, loginHits))
 }
 
-// takeOnlyHit asks every shard once. If all answer and there is one hit, it reads that hit at the consistency of the request, and
-// adds it to the page if it still matches and the caller may see it.
+// takeOnlyHit asks every shard once. If all answer and there is one hit, it reads that hit at the consistency of
+// the request, and adds it to the page if it still matches and the caller may see it.
 func (x *pageSearch) takeOnlyHit(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()

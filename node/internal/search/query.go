@@ -123,7 +123,8 @@ func (q *Query) Ready(id cloakroom.ShardID) bool {
 	return ready
 }
 
-// locate sets q.positions for a shard, whose lock is held, and returns its queue. If the index is not ready, it wakes [Index.Run].
+// locate sets q.positions for a shard, whose lock is held, and returns its queue. If the index is not ready, it
+// wakes [Index.Run].
 func (q *Query) locate(id cloakroom.ShardID) (queued []cloakroom.Token, ready bool) {
 	x := q.index
 	q.positions = q.positions[:0]

@@ -121,7 +121,8 @@ func (c *Scan) Next(ctx context.Context, limit int) (hits []store.Position) {
 	return hits
 }
 
-// Once asks each shard once for up to limit hits, and ends the scan. It reports whether every shard was searched to its end.
+// Once asks each shard once for up to limit hits, and ends the scan. It reports whether every shard was searched
+// to its end.
 func (c *Scan) Once(ctx context.Context, limit int) (hits []store.Position, complete bool) {
 	parts := c.remaining()
 	c.request.Limit = limit
@@ -196,8 +197,8 @@ func (c *Scan) ask(ctx context.Context, parts []*searchPart, try int) {
 	asked.Wait()
 }
 
-// nodeFor returns another node to ask about a part, or "". Under the lease, the first try uses the few nodes that a read would
-// use, unless the part must see a write that only the leader is sure to have applied.
+// nodeFor returns another node to ask about a part, or "". Under the lease, the first try uses the few nodes that
+// a read would use, unless the part must see a write that only the leader is sure to have applied.
 func (c *Scan) nodeFor(p *searchPart, try int) string {
 	if try == 0 && c.request.Level == cloakroom.Lease && p.Index == 0 {
 		if node := c.s.Cluster.SourceNode(p.Shard); node != "" {
@@ -228,7 +229,8 @@ func (s *Searcher) checkLocal(ctx context.Context, consistency cloakroom.Level, 
 	return current
 }
 
-// findLocal searches parts in order, until it has the hits that the request asks for. The remaining parts keep their start position.
+// findLocal searches parts in order, until it has the hits that the request asks for. The remaining parts keep
+// their start position.
 func (s *Searcher) findLocal(ctx context.Context, request *searchRequest, query *search.Query, parts []*searchPart) {
 	limit := request.Limit
 	query.Until = s.Uptime() + findTimeout

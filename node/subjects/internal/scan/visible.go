@@ -14,8 +14,8 @@ type Visible struct {
 	Purpose []byte           `json:"-"`      // the asking node checks flags itself
 }
 
-// LeaveOutHidden makes a scan for one value leave out the people whom its caller may not see, so that they cause no further call.
-// The caller must still read each hit, because an older node leaves out nobody.
+// LeaveOutHidden makes a scan for one value leave out the people whom its caller may not see, so that they cause
+// no further call. The caller must still read each hit, because an older node leaves out nobody.
 func (c *Scan) LeaveOutHidden(v Visible) { c.request.Visible = &v }
 
 // restricted reports whether the scan leaves out a subject because of its flags.
@@ -31,8 +31,10 @@ func (c *Scan) restricted(subject cloakroom.Token) bool {
 	return flags.Restricts(list, c.request.Visible.Purpose)
 }
 
-// visibleHits removes the hits of a local shard whose value has expired, or who have no pseudonym in the domain of the request.
-func (s *Searcher) visibleHits(request *searchRequest, shard cloakroom.ShardID, hits []cloakroom.Token) ([]cloakroom.Token, error) {
+// visibleHits removes the hits of a local shard whose value has expired, or who have no pseudonym in the domain of
+// the request.
+func (s *Searcher) visibleHits(request *searchRequest, shard cloakroom.ShardID,
+	hits []cloakroom.Token) ([]cloakroom.Token, error) {
 	if request.Visible == nil || len(hits) == 0 {
 		return hits, nil
 	}
@@ -59,8 +61,8 @@ func (s *Searcher) visibleHits(request *searchRequest, shard cloakroom.ShardID, 
 }
 
 // expired reports whether a subject's value is known to have expired. It reads into records.
-func (s *Searcher) expired(request *searchRequest, shard cloakroom.ShardID, replica search.Replica, subject cloakroom.Token,
-	records *command.Records) (bool, error) {
+func (s *Searcher) expired(request *searchRequest, shard cloakroom.ShardID, replica search.Replica,
+	subject cloakroom.Token, records *command.Records) (bool, error) {
 	rules := s.Access.Rules()
 	if rules.View.Schema.Epoch != request.Visible.Schema {
 		return false, nil // the asking node may know another retention
@@ -82,7 +84,8 @@ func (s *Searcher) expired(request *searchRequest, shard cloakroom.ShardID, repl
 }
 
 // inDomain reports whether one subject has a pseudonym in a domain. It reads into records.
-func (s *Searcher) inDomain(replica search.Replica, subject []cloakroom.Token, domain cloakroom.Domain, records *command.Records) (bool, error) {
+func (s *Searcher) inDomain(replica search.Replica, subject []cloakroom.Token, domain cloakroom.Domain,
+	records *command.Records) (bool, error) {
 	if len(s.Cluster.Directory().Domains) <= 1 {
 		return true, nil
 	}
