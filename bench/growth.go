@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -37,8 +38,10 @@ func (r *run) growth(ctx context.Context) error {
 		r.logf("this build has no read replicas")
 	}
 	for _, nodes := range r.Nodes {
-		if err := g.grow(ctx, nodes); err != nil {
-			return err
+		for len(g.nodes) < nodes {
+			if _, err := g.join(ctx); err != nil {
+				return err
+			}
 		}
 		if err := g.measure(ctx, false); err != nil {
 			return err
@@ -139,7 +142,7 @@ func (g *growingCluster) measure(ctx context.Context, readReplicas bool) error {
 	return nil
 }
 
-// awaitLayout waits until no replica or leader is left to move, and checkLayout passes.
+// awaitLayout waits until the cluster is healthy, and checkLayout passes.
 func (c *cluster) awaitLayout(ctx context.Context, readReplicas bool) error {
 	if _, err := c.nodes[0].cliAs(ctx, "operator", "health", "--wait", "--nodes", strconv.Itoa(len(c.nodes))); err != nil {
 		return err
@@ -148,20 +151,48 @@ func (c *cluster) awaitLayout(ctx context.Context, readReplicas bool) error {
 		if err := c.checkLayout(ctx, readReplicas); err == nil || time.Now().After(end) {
 			return err
 		}
-		if err := wait.For(ctx, 500*time.Millisecond); err != nil {
+		if err := wait.For(ctx, 250*time.Millisecond); err != nil {
 			return err
 		}
 	}
 }
 
-// checkLayout returns nil if all read replicas are ready, or all are gone, and every node has built its index.
-func (c *cluster) checkLayout(ctx context.Context, readReplicas bool) error {
+func (c *cluster) shards(ctx context.Context) ([]sysapi.ShardStatus, error) {
 	out, err := c.nodes[0].cliAs(ctx, "operator", "shards", "list", "--json")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var list struct{ Shards []sysapi.ShardStatus }
-	if err := json.Unmarshal(out, &list); err != nil {
+	err = json.Unmarshal(out, &list)
+	return list.Shards, err
+}
+
+// stableShards returns the shards if no replica or leader moves during a round. Up to 0.9.0, `health --wait` can return between two moves.
+func (c *cluster) stableShards(ctx context.Context) ([]sysapi.ShardStatus, error) {
+	before, err := c.shards(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := wait.For(ctx, c.run.Round); err != nil {
+		return nil, err
+	}
+	after, err := c.shards(ctx)
+	if err != nil {
+		return nil, err
+	}
+	stayed := func(a, b sysapi.ShardStatus) bool {
+		return len(b.Members) == defaultNodes && a.Leader == b.Leader && slices.Equal(a.Members, b.Members)
+	}
+	if !slices.EqualFunc(before, after, stayed) {
+		return nil, errors.New("replicas or leaders keep moving")
+	}
+	return after, nil
+}
+
+// checkLayout returns nil if nothing moves, all read replicas are ready or all are gone, and every node has built its index.
+func (c *cluster) checkLayout(ctx context.Context, readReplicas bool) error {
+	shards, err := c.stableShards(ctx)
+	if err != nil {
 		return err
 	}
 	want := 0
@@ -169,7 +200,7 @@ func (c *cluster) checkLayout(ctx context.Context, readReplicas bool) error {
 		want = len(c.nodes) - defaultNodes
 	}
 	notReady := func(r sysapi.ReadReplicaStatus) bool { return !r.Ready }
-	for _, shard := range list.Shards {
+	for _, shard := range shards {
 		if len(shard.ReadReplicas) != want || slices.ContainsFunc(shard.ReadReplicas, notReady) {
 			return fmt.Errorf("a shard has the read replicas %+v, want %d that are ready", shard.ReadReplicas, want)
 		}
