@@ -60,8 +60,8 @@ func (rl *readLeases) refusesReadReplica(g directory.GroupID, id string) bool {
 	return isReader && rl.slowReaders.refused(node.Incarnation, rl.local.Uptime())
 }
 
-// timeReadReplica times a barrier's poll of the replica id of g, if that is a read replica. The caller must call stop when
-// the poll has ended. The refusal begins during a slow poll, so that no further lease is granted meanwhile.
+// timeReadReplica times a barrier's poll of the replica id of g, if that is a read replica. The caller must call stop
+// when the poll has ended. The refusal begins during a slow poll, so that no further lease is granted meanwhile.
 func (rl *readLeases) timeReadReplica(ctx context.Context, g directory.GroupID, id string) (stop func(confirmed bool)) {
 	node, isReader := rl.readReplicaNode(g, id)
 	if !isReader {

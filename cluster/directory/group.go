@@ -37,7 +37,8 @@ func (g GroupID) String() string {
 }
 
 const (
-	// MaxReplicas bounds the replicas of one group at any level. Every node can have a replica, and one that is leaving.
+	// MaxReplicas bounds the replicas of one group at any level. Every node can have a replica, and one that is
+	// leaving.
 	MaxReplicas = 2 * MaxNodes
 	// smallGroupReplicas is the bound at the levels without large groups.
 	smallGroupReplicas = 16
@@ -58,8 +59,8 @@ type GroupInfo struct {
 	// Changed is the epoch of the view in which the replicas last changed; see [AddReplica.Seen].
 	Changed  uint64        `json:"changed,omitempty"`
 	Replicas []ReplicaInfo `json:"replicas"` // replicas in the order they were added
-	// ReadReplicas are the replicas of a shard that only answer reads. Each is ReadOnly or Leaving, and none has ever had
-	// a vote. They need level 8.
+	// ReadReplicas are the replicas of a shard that only answer reads. Each is ReadOnly or Leaving, and none has ever
+	// had a vote. They need level 8.
 	ReadReplicas []ReplicaInfo `json:"read_replicas,omitempty"`
 }
 
@@ -100,7 +101,7 @@ type ReplicaState string
 
 // The states of a replica.
 const (
-	ReadOnly  ReplicaState = "read-only" // a read replica: it follows the log, and gets no vote unless it becomes Preparing
+	ReadOnly  ReplicaState = "read-only" // a read replica; it must become Preparing to get a vote
 	Preparing ReplicaState = "preparing" // the replica must still be started, joined as a non-voter, and caught up
 	Voter     ReplicaState = "voter"     // counts towards the quorum
 	Leaving   ReplicaState = "leaving"   // the replica must be removed from its Raft group, and then from the directory

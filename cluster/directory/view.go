@@ -86,8 +86,8 @@ type Settings struct {
 	// RemoveDead is the setting cluster.remove_dead: a dead member is removed once its replicas are rebuilt.
 	// It needs level 4.
 	RemoveDead bool `json:"remove_dead,omitempty"`
-	// ReadReplicas is the setting cluster.read_replicas: each node keeps a replica of every shard, as far as it has room.
-	// It needs level 8.
+	// ReadReplicas is the setting cluster.read_replicas: each node keeps a replica of every shard, as far as it has
+	// room. It needs level 8.
 	ReadReplicas bool `json:"read_replicas,omitempty"`
 }
 

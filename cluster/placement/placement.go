@@ -95,9 +95,9 @@ const (
 // and none where it does not fit.
 //
 // Next first gives up failed moves, then replaces lost and missing replicas, drains nodes, removes surplus
-// replicas and unwanted read replicas, and balances. The directory comes first, and then the shards with the fewest copies. There is
-// no step while half of the nodes have just fallen silent, because the caller may itself be cut off. A group
-// without a majority of living voters is skipped, because it has no leader to carry out a step.
+// replicas and unwanted read replicas, and balances. The directory comes first, and then the shards with the fewest
+// copies. There is no step while half of the nodes have just fallen silent, because the caller may itself be cut off.
+// A group without a majority of living voters is skipped, because it has no leader to carry out a step.
 func Next(v *directory.View, health Health, installs int) (Step, bool) {
 	p := newPlanner(v, health, installs)
 	if !p.quorate() {

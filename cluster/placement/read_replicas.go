@@ -4,7 +4,8 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// A node adds a read replica up to the first mark of each pair, and drops one beyond the second. DESIGN.md explains them.
+// A node adds a read replica up to the first mark of each pair, and drops one beyond the second. DESIGN.md explains
+// them.
 const (
 	addUpToFill   = 0.6
 	dropAboveFill = highWatermark

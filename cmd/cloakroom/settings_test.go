@@ -19,6 +19,8 @@ func TestSettingsSet(t *testing.T) {
 		{"cluster.dead_after", "90s", nil, 0, "cluster.dead_after is 90s"},
 		{"cluster.dead_after", "80s", []string{"--json"}, 0, `"value": "80s"`},
 		{"recovery.mod", "none", nil, 2, "did you mean recovery.mode?"},
+		{"cluster.read_replicas", "true", nil, 0, "cluster.read_replicas is true"},
+		{"cluster.read_replicas", "on", nil, 2, "want true or false"},
 		{"dead_after", "90s", nil, 2, "did you mean cluster.dead_after?"},
 		{"Cluster.Dead_After", "90s", nil, 2, "did you mean cluster.dead_after?"},
 		{"a/b", "1", nil, 2, "`cloakroom settings show` lists them"},

@@ -28,8 +28,8 @@ type GroupStatus struct {
 	Role           Role   // role of the local replica
 	Leader         string // node that leads, "" if unknown
 	Members        []MemberStatus
-	// ReadReplicas lists a shard's read replicas, which are no Members. If the local replica is one, ReadReplica is set, and
-	// Role is Absent.
+	// ReadReplicas lists a shard's read replicas, which are no Members. If the local replica is one, ReadReplica is
+	// set, and Role is Absent.
 	ReadReplicas []MemberStatus
 	ReadReplica  bool
 	// Majority means that a majority of the voters was heard recently. Without one, the group
@@ -104,7 +104,7 @@ func (mo *Monitor) readReplicaStatus(view *directory.View, info *directory.Group
 	for _, r := range info.ReadReplicas {
 		node, _ := view.Node(r.Node)
 		alive := view.LogSurvives(&r) && mo.tracker.IsAlive(&node)
-		all = append(all, MemberStatus{Node: r.Node, Incarnation: r.Incarnation, State: r.State, Alive: alive, id: r.ID})
+		all = append(all, MemberStatus{Node: r.Node, Incarnation: r.Incarnation, State: r.State, Alive: alive})
 	}
 	return all
 }

@@ -32,8 +32,8 @@ type State struct {
 
 	OldPrograms map[string]OldProgram `json:",omitempty"` // the other nodes that it has refused for their level; only States fills it
 
-	// ReadyReadReplicas lists the shards whose read replica on the node has a lease. ReadReplicaBytes is the record memory
-	// of all its read replicas. Only States fills them.
+	// ReadyReadReplicas lists the shards whose read replica on the node has a lease. ReadReplicaBytes is the record
+	// memory of all its read replicas. Only States fills them.
 	ReadyReadReplicas []cloakroom.ShardID `json:",omitempty"`
 	ReadReplicaBytes  int64               `json:",omitzero"`
 }

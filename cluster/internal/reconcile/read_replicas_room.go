@@ -94,8 +94,8 @@ func (rec *Reconciler) measureReplica(o *ownRoom, s *groups.Shard, r *directory.
 	o.shardSize = max(o.shardSize, own.bytes)
 }
 
-// DropReadReplicasLoop drops read replicas when this node gets short of memory or disk, until the cluster closes. It calls
-// no other node.
+// DropReadReplicasLoop drops read replicas when this node gets short of memory or disk, until the cluster closes. It
+// calls no other node.
 func (rec *Reconciler) DropReadReplicasLoop() {
 	for {
 		grown := rec.groups.Grown.Wait()
@@ -155,8 +155,8 @@ func (rec *Reconciler) decideDrop(r *ownReplica, reason string) {
 	rec.reads.set(r.group.ID, &readDecision{id: r.id, drop: true, bytes: r.bytes})
 }
 
-// AddReadReplicasLoop gives this node a read replica of each shard that it lacks, one after the other and as far as it has
-// room, until the cluster closes. It starts those that the node has on its disk in the same way.
+// AddReadReplicasLoop gives this node a read replica of each shard that it lacks, one after the other and as far as
+// it has room, until the cluster closes. It starts those that the node has on its disk in the same way.
 func (rec *Reconciler) AddReadReplicasLoop() {
 	lastAdded := rec.local.Ticks()
 	for {
@@ -252,8 +252,8 @@ func (rec *Reconciler) shardSize(view *directory.View, g *groups.Group) (bytes i
 	return 0, false
 }
 
-// registerReadReplica asks the directory for a new read replica of g on this node. It reports whether that has worked, or is
-// worth trying again at once.
+// registerReadReplica asks the directory for a new read replica of g on this node. It reports whether that has
+// worked, or is worth trying again at once.
 func (rec *Reconciler) registerReadReplica(view *directory.View, g *groups.Group) bool {
 	self, err := local.NewIdentity(rec.local.Config.Rand)
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// shardRows returns a table of the groups, with the directory first. It has a column for read replicas only if there are any.
+// shardRows returns a table of the groups, with the directory first. It has a column for read replicas only if there
+// are any.
 func shardRows(document []byte) ([][]string, error) {
 	var s nodeStatus
 	var public client.Public
