@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -322,6 +323,27 @@ func TestANodeDropsItsReadReplicaWithoutTheDirectory(t *testing.T) {
 		w.awaitReadReplicas("n4", 0) // it pauses
 		advance(30 * time.Second)
 		w.awaitReadReplicas("n4", 1)
+	})
+}
+
+func TestAReadReplicaGivesWayToAnIndexThatIsNotBuiltYet(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: a further case of TestReadReplicasGiveWayToDeposits")
+	}
+	inBubble(t, func(t *testing.T) {
+		var indexBytes atomic.Int64
+		h := newTestCluster(t, 4, 1, func(_ string, cfg *nodeConfig) {
+			cfg.Settings.Level = directory.Level
+			cfg.IndexBytes = func(*directory.Schema) int64 { return indexBytes.Load() }
+			cfg.IndexSize = func() int64 { return 0 }
+		})
+		h.switchReadReplicas(true)
+		if err := h.node("n1").deposit(t.Context(), 0, 1, "value"); err != nil {
+			t.Fatal(err)
+		}
+		h.awaitReadReplicas("n4", 1)
+		indexBytes.Store(22 << 20) // of 28.8 MiB
+		h.awaitReadReplicas("n4", 0)
 	})
 }
 

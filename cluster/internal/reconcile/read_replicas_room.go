@@ -28,6 +28,7 @@ type ownRoom struct {
 	placement.NodeRoom
 	replicas    []ownReplica
 	shardSize   int64 // of the largest replica; shards are about equally large
+	subjects    int64 // in all replicas
 	outOfMemory bool  // a replica has failed for lack of memory
 }
 
@@ -43,8 +44,8 @@ func (o *ownRoom) free(bytes int64) {
 	}
 }
 
-// measureRoom returns this node's room as it will be when the replicas on their way have arrived, and the dropped ones
-// have stopped.
+// measureRoom returns this node's room as it will be when the replicas on their way have arrived, the dropped ones
+// have stopped, and the search index is built.
 func (rec *Reconciler) measureRoom(view *directory.View) *ownRoom {
 	free, limit := rec.local.Config.RecordMemory()
 	o := &ownRoom{NodeRoom: placement.NodeRoom{Used: limit - free, FreeDisk: math.MaxInt64}}
@@ -67,6 +68,9 @@ func (rec *Reconciler) measureRoom(view *directory.View) *ownRoom {
 			o.free(r.bytes - o.shardSize)
 		}
 	}
+	if cfg := &rec.local.Config; cfg.IndexBytes != nil && cfg.IndexSize != nil {
+		o.Used += max(o.subjects*cfg.IndexBytes(view.Schema)-cfg.IndexSize(), 0)
+	}
 	return o
 }
 
@@ -83,8 +87,9 @@ func (rec *Reconciler) measureReplica(o *ownRoom, s *groups.Shard, r *directory.
 	own.waiting = own.read && decision == nil
 	down := rec.net.Router.Down(s.Group)
 	caughtUp := false
-	if m, bytes, _ := rec.groups.Size(s); m != nil && m.Self.ID == r.ID {
+	if m, bytes, subjects := rec.groups.Size(s); m != nil && m.Self.ID == r.ID {
 		own.bytes = bytes
+		o.subjects += int64(subjects)
 		own.last = down && m.Store == nil
 		caughtUp = m.Lease.Until() > 0
 	}
