@@ -195,7 +195,8 @@ func (cfg Config) fill() (Config, error) {
 	}
 	for i, name := range cfg.Domains {
 		if !cloakroom.ValidName(name) {
-			faults = append(faults, fmt.Errorf("domain %q: the name must be lower-case letters, digits, '_', '-' and '.', a letter first", name))
+			faults = append(faults, fmt.Errorf(
+				"domain %q: the name must be 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first", name))
 		}
 		if name == "default" || slices.Contains(cfg.Domains[:i], name) {
 			faults = append(faults, fmt.Errorf("domain %q is there already", name))

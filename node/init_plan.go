@@ -106,7 +106,8 @@ func (cfg InitConfig) plan() (*initPlan, error) {
 		faults = append(faults, fmt.Errorf("recovery.mode %q is not in this version: want continuous or none", mode))
 	}
 	if !cloakroom.ValidName(cfg.Name) {
-		faults = append(faults, fmt.Errorf("node.name %q: want lower-case letters, digits, '_', '-' and '.', a letter first", cfg.Name))
+		faults = append(faults, fmt.Errorf(
+			"node.name %q: want 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first", cfg.Name))
 	}
 	faults = append(faults, p.dryRun())
 	return p, errors.Join(faults...)

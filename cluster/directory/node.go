@@ -214,7 +214,7 @@ func (v *View) knowsIncarnation(incarnation string) bool {
 func (n *NodeInfo) fault() string {
 	switch {
 	case !cloakroom.ValidName(n.Name):
-		return "node: the name must be lower-case letters, digits, '_', '-' and '.', a letter first"
+		return "node: the name must be 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first"
 	case n.Incarnation != "" && !validIncarnation(n.Incarnation), n.Last != "" && !validIncarnation(n.Last):
 		return "node: the life must be 32 lower-case hex digits"
 	case n.Address != "" && !ValidAddress(n.Address):

@@ -2,6 +2,7 @@ package directory
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -135,7 +136,7 @@ func (p *Principal) fault(v *View) string {
 	g := &p.Grant
 	switch {
 	case !cloakroom.ValidName(p.Name):
-		return "the name must be lower-case letters, digits, '_', '-' and '.', a letter first"
+		return "the name must be 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first"
 	case p.Credential == Digest{}:
 		return "the credential is empty"
 	case !p.Live():
@@ -153,9 +154,11 @@ func (p *Principal) fault(v *View) string {
 	case g.Expires < 0:
 		return "the expiry is negative"
 	case len(g.Purposes) > MaxPurposes || !allValid(g.Purposes):
-		return "malformed list of purposes"
+		const format = "malformed list of purposes: want at most %d names of 1 to %d bytes"
+		return fmt.Sprintf(format, MaxPurposes, cloakroom.MaxNameBytes)
 	case len(g.Issuers) > MaxIssuers || slices.ContainsFunc(g.Issuers, func(name string) bool { return !ValidIssuer(name) }):
-		return "malformed list of issuers"
+		const format = "malformed list of issuers: want at most %d, of 1 to %d bytes each"
+		return fmt.Sprintf(format, MaxIssuers, MaxIssuerBytes)
 	}
 	for _, a := range g.Actions {
 		if !actions.Known(a) || actions.Level(a) > v.Settings.Level { // an action of a higher level is refused as older nodes do

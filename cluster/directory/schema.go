@@ -251,7 +251,7 @@ func (old *Field) incompatibility(f *Field) string {
 func (f *Field) fault() string {
 	switch {
 	case !cloakroom.ValidName(f.Name) || strings.ContainsAny(f.Name, ".-"):
-		return "needs a name of lower-case letters, digits and _, a letter first"
+		return "needs a name of 1 to 64 lower-case letters, digits and _, a letter first"
 	case !slices.Contains(fieldtype.Names(), string(f.Type)):
 		return "has an unknown type"
 	case f.MaxBytes < 0 || f.MaxBytes > cloakroom.MaxSubjectBytes:
@@ -281,7 +281,8 @@ func (f *Field) fault() string {
 	case f.Number != 0 && f.Number < cloakroom.FirstField:
 		return "has a reserved number"
 	case !allValid(f.Purposes):
-		return "has a malformed list of purposes"
+		return "has a malformed list of purposes: " +
+			"want names of 1 to 64 lower-case letters, digits, _, - and ., a letter first"
 	}
 	return f.protectionFault()
 }

@@ -39,7 +39,7 @@ func newUpConfig(name, listen, memoryLock string) ([]byte, error) {
 		return nil, errors.New("--memory-lock: want auto, required or off")
 	}
 	if !cloakroom.ValidName(name) {
-		return nil, errors.New("--name: want a short name of lower-case letters, digits, '_', '-' and '.', a letter first")
+		return nil, errors.New("--name: want 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first")
 	}
 	tls := ""
 	if host != "localhost" && !net.ParseIP(host).IsLoopback() {
