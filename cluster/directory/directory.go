@@ -136,7 +136,12 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 		}
 	}
 	m.noteLeavingChain(old, &cmd)
-	m.publish(&next)
+	if cmd.RaiseBoot != nil && next.Features().LargeGroups() {
+		// It changes no holding. With 64 nodes and 4,096 holdings it comes 32 times a second, and an update takes 3 ms.
+		m.view.Store(&next)
+	} else {
+		m.publish(&next)
+	}
 	return result.withEpochs(&next)
 }
 
