@@ -11,6 +11,7 @@ const (
 	filesOfNode    = 64 // listeners, the audit log and its searches, backups, and child processes
 	filesPerGroup  = 8  // a log, a snapshot, and two connections to each follower
 	filesPerMember = 6  // calls, gossip, and the directory's connections
+	filesPerReader = 2  // for each member that may have read replicas: two connections from a shard's leader
 
 	minPortFiles = 16
 	maxPortFiles = 256
@@ -25,8 +26,8 @@ func (f openFiles) forPort() int { return min(max(int(f)/8, minPortFiles), maxPo
 
 // forCallers returns how many connections the API and the browser listener may have together. They always get a few,
 // because a node seldom needs its whole reserve.
-func (f openFiles) forCallers(shards, members int) int {
-	reserve := filesOfNode + (1+shards)*filesPerGroup + members*filesPerMember + 2*f.forPort()
+func (f openFiles) forCallers(shards, members, readers int) int {
+	reserve := filesOfNode + (1+shards)*filesPerGroup + members*filesPerMember + readers*filesPerReader + 2*f.forPort()
 	return max(int(f)-reserve, minPortFiles)
 }
 
@@ -34,12 +35,16 @@ func (f openFiles) forCallers(shards, members int) int {
 func (n *Node) filesForListener() int {
 	shards := cmp.Or(n.cfg.Shards, cloakroom.MaxShards) // until the node can read the directory
 	members := replication
+	readers := 0
 	if n.unsealed.Load() != nil {
 		view := n.cluster.Directory()
 		shards = cmp.Or(len(view.Shards), shards)
 		members = max(len(view.Nodes), members)
+		if view.Settings.ReadReplicas {
+			readers = members
+		}
 	}
-	files := n.openFiles.forCallers(shards, members)
+	files := n.openFiles.forCallers(shards, members, readers)
 	if n.browser.Load() != nil {
 		return files / 2
 	}
