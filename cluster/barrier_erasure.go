@@ -89,11 +89,14 @@ func (rl *readLeases) holders(_ context.Context, m *groups.Member, term, positio
 
 func (rl *readLeases) pollHolder(ctx context.Context, g *groups.Group, who *lease.Grant, position uint64) bool {
 	request := wire.AwaitRequest{Group: uint32(g.ID), Generation: g.Generation.Load(), Index: position, Replica: who.Replica}
-	var reply wire.AwaitReply
-	stopTiming := rl.timeReadReplica(ctx, g.ID, who.Replica)
-	confirmed := rl.net.Invoke(ctx, who.Node, wire.Await, request.Append(nil), &reply) == nil && reply.Code == wire.OK
-	stopTiming(confirmed)
-	return confirmed
+	poll := func(ctx context.Context) bool {
+		var reply wire.AwaitReply
+		return rl.net.Invoke(ctx, who.Node, wire.Await, request.Append(nil), &reply) == nil && reply.Code == wire.OK
+	}
+	if node, isReader := rl.readReplicaNode(g.ID, who.Replica); isReader {
+		return rl.pollReadReplica(ctx, &node, poll)
+	}
+	return poll(ctx)
 }
 
 func (*readLeases) settleCall(g *groups.Group, position uint64) (wire.Method, []byte) {

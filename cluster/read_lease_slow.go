@@ -60,25 +60,20 @@ func (rl *readLeases) refusesReadReplica(g directory.GroupID, id string) bool {
 	return isReader && rl.slowReaders.refused(node.Incarnation, rl.local.Uptime())
 }
 
-// timeReadReplica times a barrier's poll of the replica id of g, if that is a read replica. The caller must call stop
-// when the poll has ended. The refusal begins during a slow poll, so that no further lease is granted meanwhile.
-func (rl *readLeases) timeReadReplica(ctx context.Context, g directory.GroupID, id string) (stop func(confirmed bool)) {
-	node, isReader := rl.readReplicaNode(g, id)
-	if !isReader {
-		return func(bool) {}
+// pollReadReplica runs poll, a barrier's question to a read replica on node, and returns its result. The refusal begins
+// during a slow poll, so that no further lease is granted meanwhile.
+func (rl *readLeases) pollReadReplica(ctx context.Context, node *directory.NodeInfo, poll func(context.Context) bool) bool {
+	soon, cancel := context.WithTimeout(ctx, maxConfirmTime)
+	defer cancel()
+	if poll(soon) {
+		return true
 	}
-	refuse := func() {
-		if rl.slowReaders.refuse(node.Incarnation, rl.local.Uptime()) {
-			rl.local.Logger.Info("the read replicas of a node have delayed an erasure, and get no lease for a while",
-				"node", node.Name, "for", refusalTime.String())
-		}
+	if ctx.Err() != nil {
+		return false // the caller has given up, or the lease has expired
 	}
-	timer := time.AfterFunc(maxConfirmTime, refuse)
-	return func(confirmed bool) {
-		inTime := timer.Stop()
-		callerGaveUp := ctx.Err() != nil
-		if inTime && !confirmed && !callerGaveUp {
-			refuse()
-		}
+	if rl.slowReaders.refuse(node.Incarnation, rl.local.Uptime()) {
+		rl.local.Logger.Info("the read replicas of a node have delayed an erasure, and get no lease for a while",
+			"node", node.Name, "for", refusalTime.String())
 	}
+	return poll(ctx)
 }
