@@ -16,6 +16,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk/disktest"
 	"cloakroom/cluster/placement"
+	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wire"
 	"cloakroom/internal/test/simnet"
 )
@@ -225,6 +226,23 @@ func TestADrainPromotesAReadReplicaAndDeletesThoseOfItsNode(t *testing.T) {
 		w.awaitReadReplicas("n3", 1)
 		drain("n3")
 		w.check("n4")
+	})
+}
+
+// A leader whose view is behind can add a read replica that its predecessor has removed and dropped.
+func TestAnUnlistedNonVoterIsRemovedFromItsShard(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		h := newTestCluster(t, 3, 1, nil)
+		leader, _ := h.leaderOf(0)
+		m := h.node(leader).groups.Group(1).Member()
+		prev, _, _ := m.Replica.Members()
+		if err := m.Replica.AddNonvoter(t.Context(), replica.Identity{ID: "r-dropped", Addr: "at-dropped"}, prev); err != nil {
+			t.Fatal(err)
+		}
+		h.await("only the voters are members", func() (bool, string) {
+			_, members, _ := m.Replica.Members()
+			return len(members) == 3, fmt.Sprint(members)
+		})
 	})
 }
 

@@ -133,8 +133,8 @@ func (w *simWorld) wantReadReplicas() {
 	if err := w.setReadReplicas(false, serviceTime); err != nil {
 		w.truth.violated("cannot turn read replicas off: %v", err)
 	}
-	if !w.until(serviceTime, w.holdsOnlyReplicas) {
-		w.truth.violated("something is left of the read replicas after %v: %s", serviceTime, w.standing())
+	if !w.until(serviceTime, func() bool { return w.leftOver() == "" }) {
+		w.truth.violated("%v after the setting was turned off, %s: %s", serviceTime, w.leftOver(), w.standing())
 	}
 }
 
@@ -153,37 +153,41 @@ func (w *simWorld) readsLocally() bool {
 	return true
 }
 
-// holdsOnlyReplicas reports whether no read replica is listed, runs, is a member of Raft, or has files.
-func (w *simWorld) holdsOnlyReplicas() bool {
+// leftOver names a read replica that is still listed, runs, is a member of Raft, or has files. It returns "" if there is none.
+func (w *simWorld) leftOver() string {
 	for _, n := range w.nodes {
 		c := n.serves()
 		if c == nil {
-			return false
+			return n.name + " is down"
 		}
 		view := c.Directory()
-		unlisted := func(id string) bool {
-			_, _, listed := view.Replica(id)
-			return !listed
+		var ids []string
+		if w.disks {
+			ids, _ = c.replicas.ShardLogs()
 		}
 		for _, s := range c.groups.AllShards() {
-			m := s.Member()
-			if len(view.Shards[s.ShardID].ReadReplicas) > 0 || m != nil && unlisted(m.Self.ID) {
-				return false
+			for _, r := range view.Shards[s.ShardID].ReadReplicas {
+				return fmt.Sprintf("%s lists %+v", n.name, r)
+			}
+			if m := s.Member(); m != nil {
+				ids = append(ids, m.Self.ID)
 			}
 			if leader, _ := s.Lead(); leader != nil {
 				_, members, _ := leader.Replica.Members()
-				if len(members) != len(view.Shards[s.ShardID].Replicas) {
-					return false
+				for _, m := range members {
+					if _, _, listed := view.Replica(m.ID); !listed {
+						return fmt.Sprintf("%s has the member %+v", s.ID, m)
+					}
 				}
 			}
 		}
-		if w.disks {
-			if logs, err := c.replicas.ShardLogs(); err != nil || slices.ContainsFunc(logs, unlisted) {
-				return false
+		for _, id := range ids {
+			if _, _, listed := view.Replica(id); !listed {
+				return n.name + " has " + id
 			}
 		}
 	}
-	return true
+	return ""
 }
 
 // Without the barrier's wait for a read replica, one that is cut off answers with an erased value.

@@ -108,6 +108,9 @@ func (rec *Reconciler) reconcileMembers(ctx context.Context, g *groups.Group) ti
 		moves, again = rec.promoteInPairs(ctx, g, m, moves)
 	}
 	moves = append(moves, rec.readReplicaMoves(&info, members, committed)...)
+	if g.ID != directory.DirectoryGroup {
+		moves = append(moves, unlistedNonVoters(view, members)...)
+	}
 	for _, next := range moves {
 		done, err := rec.applyMove(ctx, g, m, next, prev)
 		switch {
@@ -125,6 +128,17 @@ func (rec *Reconciler) reconcileMembers(ctx context.Context, g *groups.Group) ti
 		}
 	}
 	return again
+}
+
+// unlistedNonVoters returns a removal for each member without a vote that view lacks. A leader whose view was behind may
+// have added it after it was dropped. If it is view that is behind, the replica is simply added again later.
+func unlistedNonVoters(view *directory.View, members []replica.Member) (moves []Move) {
+	for _, m := range members {
+		if _, _, listed := view.Replica(m.ID); !listed && !m.Voter {
+			moves = append(moves, Move{Kind: MoveRemove, id: m.Identity})
+		}
+	}
+	return moves
 }
 
 // promoteInPairs drops the promotions from the moves of a group with one voter, unless two replicas have
