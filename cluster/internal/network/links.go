@@ -1,8 +1,10 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
@@ -14,6 +16,7 @@ import (
 // link is what this node knows about its connections with another node.
 type link struct {
 	calledAt, answeredAt int64 // the ticks of that node's last poll, and of its last answer to one; or neverHeard
+	testedAt             int64 // the tick at which this node last asked the other to dial it
 	// The result of the last connection test: this node could not dial the other node, or the other could not dial this one.
 	dialFailed, dialBackFailed bool
 	// That test timed out, although the port was open.
@@ -111,12 +114,13 @@ func (tr *Tracker) dialFails(from, to string, slow bool) bool {
 type (
 	linksRequest struct {
 		DialBack  string // the asking node, if the other one is to test a new connection to it
+		From      string `json:",omitempty"` // the asking node; up to 0.9.0 only DialBack names it
 		KnowsSlow bool   // the asking node reads Slow; up to 0.8.0 it does not
 	}
 	linksReply struct {
 		Links      int
 		Slow       bool // it is slow or draining, so that no slow node yields to it; see [Monitor.Slow]
-		Linked     bool // Links includes the node DialBack; releases up to 0.8.0 do not say
+		Linked     bool // Links includes the asking node; releases up to 0.8.0 do not say
 		DialFailed bool
 		DialSlow   bool // it timed out at an open port; earlier releases do not say
 	}
@@ -128,7 +132,7 @@ func (mo *Monitor) serveLinks(ctx context.Context, req linksRequest) (reply link
 		mo.tracker.updateLink(info.Name, func(l *link) { l.dialFailed, l.dialSlow = reply.DialFailed, reply.DialSlow })
 	}
 	reply.Links = mo.tracker.Links()
-	reply.Linked = mo.tracker.linkedWith(req.DialBack)
+	reply.Linked = mo.tracker.linkedWith(cmp.Or(req.From, req.DialBack))
 	self, _ := mo.local.Directory().Node(mo.local.Name)
 	slow := mo.Slow()
 	reply.Slow = slow || self.State == directory.Draining
@@ -152,27 +156,69 @@ func (mo *Monitor) testDial(ctx context.Context, info *directory.NodeInfo) (fail
 	return true, mo.net.Accepts(ctx, info.Address)
 }
 
-// TestLinks has each node that answers open a new connection to this one. It returns the rank of
-// each, and whether any failed to connect. A node of an earlier release neither dials nor reports, and is
-// assumed to be linked with all others that answer this node.
-func (mo *Monitor) TestLinks(ctx context.Context) (ranks map[string]Rank, failed bool) {
+const (
+	// LinkTestTicks is the time between two tests of a link while all is well.
+	LinkTestTicks = 10
+	// maxLinkTests is how many links a node tests at once. Each costs a TLS handshake. Without a limit, the tests of
+	// a large cluster could overload its nodes, time out, and so keep causing further tests.
+	maxLinkTests = 4
+)
+
+// takeLinksToTest returns a few nodes whose links are due for a test, those that have waited longest first. A link is
+// due if its last test is old, or if all is set.
+func (tr *Tracker) takeLinksToTest(all bool) (due []string) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	now := tr.local.Ticks()
+	for node, v := range tr.nodes {
+		old := now-max(v.link.testedAt, v.firstSeen) >= LinkTestTicks
+		if tr.recent(v.lastHeard) && (old || all) {
+			due = append(due, node)
+		}
+	}
+	slices.SortFunc(due, func(a, b string) int {
+		return cmp.Or(cmp.Compare(tr.nodes[a].link.testedAt, tr.nodes[b].link.testedAt), cmp.Compare(a, b))
+	})
+	due = due[:min(len(due), maxLinkTests)]
+	for _, node := range due {
+		tr.nodes[node].link.testedAt = now
+	}
+	return due
+}
+
+// TestLinks has a few nodes open a new connection to this one: those whose last test is old. With rankAll any may be
+// among them, and it also asks all others that answer. It returns the rank of each node that it has asked, and
+// whether any node cannot connect. A node of an earlier release neither dials nor reports, and is assumed to be
+// linked with all others that answer this node.
+func (mo *Monitor) TestLinks(ctx context.Context, rankAll bool) (ranks map[string]Rank, failed bool) {
+	tr := mo.tracker
+	toTest := tr.takeLinksToTest(rankAll)
+	if len(toTest) == 0 && !rankAll {
+		return nil, false
+	}
 	ctx, cancel := context.WithTimeout(ctx, 2*local.PingTimeout)
 	defer cancel()
-	tr := mo.tracker
 	answering := tr.countLinks(func(_ string, l *link) bool { return tr.recent(l.answeredAt) })
 	ranks = askAll(mo.local.Directory(), func(node string) (Rank, bool) {
-		if node == mo.local.Name || !tr.Alive(node) {
+		tests := slices.Contains(toTest, node)
+		if node == mo.local.Name || !tr.Alive(node) || !tests && !rankAll {
 			return 0, false
 		}
-		reply, err := mo.links.Ask(ctx, node, linksRequest{DialBack: mo.local.Name, KnowsSlow: true})
+		request := linksRequest{From: mo.local.Name, KnowsSlow: true}
+		if tests {
+			request.DialBack = mo.local.Name
+		}
+		reply, err := mo.links.Ask(ctx, node, request)
 		if unknownCall(err) {
 			return rankOf(answering-1, false), true
 		}
 		if err == nil {
 			tr.updateLink(node, func(l *link) {
-				l.dialBackFailed = reply.DialFailed
-				l.dialBackSlow = reply.DialSlow
 				l.nodeSlow = reply.Slow
+				if tests {
+					l.dialBackFailed = reply.DialFailed
+					l.dialBackSlow = reply.DialSlow
+				}
 			})
 		}
 		if reply.Linked && !tr.linkedWith(node) {

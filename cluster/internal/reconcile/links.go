@@ -6,13 +6,10 @@ import (
 	"cloakroom/cluster/internal/network"
 )
 
-const (
-	// linkTestTicks is the time between two tests of the links while all is well. Each costs a TLS handshake for each node.
-	linkTestTicks = 10
-	// linkTestsToYield is how many tests in a row must find a node of a higher rank before this node gives up its leaderships.
-	// Nodes notice another's stop or start up to two ticks apart, and that brief difference must move no leader.
-	linkTestsToYield = 3
-)
+// linkTestsToYield is how many comparisons in a row must find a node of a higher rank before this node gives up its
+// leaderships. Nodes notice another's stop or start up to two ticks apart, and that brief difference must move no
+// leader.
+const linkTestsToYield = 3
 
 // WatchLinksLoop transfers this node's leaderships to voters of a higher [network.Rank], so that a node leads nothing
 // while others cannot reach it, or while it is slow. It returns when the cluster closes.
@@ -21,7 +18,7 @@ func (rec *Reconciler) WatchLinksLoop() {
 	monitor := rec.net.Monitor
 	var own network.Rank
 	outranked := 0 // tests in a row that have found a higher rank
-	nextTest := int64(linkTestTicks)
+	nextTest := int64(network.LinkTestTicks)
 	for wake := rec.local.NextTick(); ; {
 		select {
 		case <-wake:
@@ -35,11 +32,13 @@ func (rec *Reconciler) WatchLinksLoop() {
 		leads := len(rec.groups.LedGroupIDs()) > 0
 		slow := monitor.Slow()
 		due := own < before || rec.local.Ticks() >= nextTest || (slow && leads)
-		if !due || rec.local.Leaving.Load() {
+		if rec.local.Leaving.Load() {
 			continue
 		}
-
-		better, failed := monitor.TestLinks(ctx)
+		better, failed := monitor.TestLinks(ctx, due)
+		if !due && !failed {
+			continue
+		}
 		own = monitor.Rank()
 		maps.DeleteFunc(better, func(_ string, rank network.Rank) bool { return rank <= own })
 		outranked++
@@ -48,7 +47,7 @@ func (rec *Reconciler) WatchLinksLoop() {
 		}
 		nextTest = 0
 		if !failed && (outranked == 0 || slow) {
-			nextTest = rec.local.Ticks() + linkTestTicks
+			nextTest = rec.local.Ticks() + network.LinkTestTicks
 		}
 		if outranked == linkTestsToYield && leads && !slow {
 			rec.local.Logger.Warn("this node and some others cannot call each other, so it gives up what it leads: check the firewalls, and the load of the machines", "at", rec.net.Addr())

@@ -130,8 +130,8 @@ func (rec *Reconciler) reconcileMembers(ctx context.Context, g *groups.Group) ti
 	return again
 }
 
-// unlistedNonVoters returns a removal for each member without a vote that view lacks. A leader whose view was behind may
-// have added it after it was dropped. If it is view that is behind, the replica is simply added again later.
+// unlistedNonVoters returns a removal for each member without a vote that view lacks. A leader whose view was behind
+// may have added it after it was dropped. If it is view that is behind, the replica is simply added again later.
 func unlistedNonVoters(view *directory.View, members []replica.Member) (moves []Move) {
 	for _, m := range members {
 		if _, _, listed := view.Replica(m.ID); !listed && !m.Voter {
