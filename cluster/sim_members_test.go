@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -245,4 +246,41 @@ func (w *simWorld) balanced() bool {
 		}
 	}
 	return even(holds) && even(leads)
+}
+
+// The directory drops the replicas of its first two voters, and neither hears of that. Each then asked only the other, which
+// still listed it, so both stayed without a view for ever.
+func TestTwoVotersThatWereDroppedTogetherRejoinTheDirectory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: five nodes, of which two count as dead")
+	}
+	memory := simMemory(t)
+	w, broken := simBubble(t, 1, func(t *testing.T) *simWorld {
+		w := newSimWorld(t, 1, 5, 1, memory)
+		w.readReplicas = true // for the level that has five voters
+		w.alone(func(*rand.Rand, int) simFault { return simFault{what: t.Name(), begin: cutOffTwoVoters} })
+		return w
+	})
+	if len(broken) > 0 {
+		t.Errorf("%s\n%s", broken[0], w.log)
+	}
+}
+
+func cutOffTwoVoters(w *simWorld) (end func()) {
+	voters := w.nodes[0].serves().Directory().Directory.Replicas
+	index := func(r directory.ReplicaInfo) int {
+		return slices.IndexFunc(w.nodes, func(n *simNode) bool { return n.name == r.Node })
+	}
+	w.isolate(index(voters[0]), simnet.Swallow)
+	w.isolate(index(voters[1]), simnet.Swallow)
+	w.between(w.nodes[index(voters[0])], w.nodes[index(voters[1])], simnet.Open)
+	other := w.nodes[index(voters[2])].serves()
+	if !w.until(time.Minute, func() bool { return len(other.Directory().Directory.Replicas) == 3 }) {
+		w.truth.violated("the dead voters stay: %s", w.standing())
+	}
+	w.net.Heal()
+	if !w.until(30*time.Second, w.replicated) {
+		w.truth.violated("they have not rejoined: %s", w.standing())
+	}
+	return func() {}
 }

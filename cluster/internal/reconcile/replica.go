@@ -31,6 +31,7 @@ type groupReconciler struct {
 
 	leaderlessTicks int   // consecutive ticks without a known leader of the directory
 	checkedAt       int64 // the last tick that findDirectoryLeader counted
+	joinRequests    int   // calls of requestJoinAtVoters
 
 	leader string // replica ID of the group's leader
 
@@ -330,10 +331,15 @@ func (gr *groupReconciler) findDirectoryLeader(ctx context.Context, m *groups.Me
 }
 
 // requestJoinAtVoters sends a join request to each other voter of the directory in turn, until one
-// accepts it or reports that the replica has left.
+// accepts it or reports that the replica has left. Each call begins at another voter, because one whose
+// view is as old as this node's accepts a replica that has been dropped.
 func (gr *groupReconciler) requestJoinAtVoters(ctx context.Context, self replica.Identity) error {
 	var last error
-	for _, addr := range gr.joiner.VoterAddrs() {
+	addrs := gr.joiner.VoterAddrs()
+	first := gr.joinRequests
+	gr.joinRequests++
+	for i := range addrs {
+		addr := addrs[(first+i)%len(addrs)]
 		last = gr.joiner.RequestJoinAt(ctx, addr, self)
 		if last == nil || errors.Is(last, replicas.ErrReplicaLeft) {
 			return last
