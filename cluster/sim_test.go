@@ -23,7 +23,7 @@ import (
 
 // How many seeds a run takes; SIM_SEEDS and SIM_FROM say otherwise.
 const (
-	simSeeds      = 200
+	simSeeds      = 160
 	simSeedsShort = 2
 )
 

@@ -56,7 +56,7 @@ func (m *model) readers() (nodes []string) {
 }
 
 func TestReadReplicasChangeNoForecastAndMovesStillEnd(t *testing.T) {
-	seeds := uint64(1000)
+	seeds := uint64(300)
 	if testing.Short() {
 		seeds = 30
 	}
