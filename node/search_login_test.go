@@ -234,6 +234,34 @@ func TestASearchUnderTheLeaseAsksAsFewNodesAsAPage(t *testing.T) {
 	})
 }
 
+func TestASearchForAValueWaitsForAHungNodeOnlyAsLongAsAPage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: three nodes hang in turn")
+	}
+	bubble(t, func(t *testing.T) {
+		machines := map[string]*slowMachine{}
+		nodes := mustStartCluster(t, 4, withShards(1), withUniqueEmail, func(cfg *node.Config) {
+			machines[cfg.Name] = &slowMachine{FS: disk.OS()}
+			cfg.FS = machines[cfg.Name]
+		})
+		d := nodes[0].deposit(ada)
+		view := nodes[0].node.DirectoryView()
+		outsider := nodes[slices.IndexFunc(nodes, func(h *testNode) bool { return !view.Lists(1, h.node.Name()) })]
+		var longest time.Duration
+		for _, r := range view.Shards[0].Replicas {
+			<-time.After(6 * time.Second) // for the leases, and until the last one is heard again
+			machines[r.Node].latency.Store(int64(2 * time.Second))
+			began := time.Now()
+			outsider.wantFound(hasEmail("ada@example.org"), only(d))
+			longest = max(longest, time.Since(began))
+			machines[r.Node].latency.Store(0)
+		}
+		if longest < 300*time.Millisecond || longest > 500*time.Millisecond {
+			t.Errorf("the longest search took %v, want one attempt of 400 ms", longest)
+		}
+	})
+}
+
 func TestANodeWithoutMemoryForItsIndexAsksOthersAtOnce(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: fills the memory of a node")

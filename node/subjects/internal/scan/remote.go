@@ -3,6 +3,7 @@ package scan
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/go-json-experiment/json"
 
@@ -40,6 +41,8 @@ type searchPart struct {
 	Failed   bool  `json:"failed,omitzero"`
 	Building bool  `json:"building,omitzero"` // the search failed because the index is still being built
 	Rows     []Row `json:"rows,omitempty"`    // the answer to an Order; they may be of any shard
+
+	silent string // the last node that has not answered
 }
 
 // encryptValues encrypts the values of the query into the request, unless that is already done.
@@ -59,13 +62,25 @@ func (c *Scan) encryptValues() (err error) {
 	return err
 }
 
-// askNode sends parts to another node and stores the results in them. After a failure they are unchanged.
-func (c *Scan) askNode(ctx context.Context, node string, parts []*searchPart) {
-	timeout := 3 * findTimeout
-	if c.request.Order != nil {
-		timeout = sortTimeout
+// quickTimeout limits the first try of a search for whole values under the lease. As for a read, a silent node then
+// leaves time to ask another replica.
+const quickTimeout = 400 * time.Millisecond
+
+// timeout returns how long another node may take for a try.
+func (c *Scan) timeout(try int) time.Duration {
+	anyReplicaIsQuick := c.request.Level == cloakroom.Lease && !c.request.Words
+	switch {
+	case c.request.Order != nil:
+		return sortTimeout
+	case try == 0 && anyReplicaIsQuick:
+		return quickTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	return 3 * findTimeout
+}
+
+// askNode sends parts to another node and stores the results in them. After a failure they only name that node.
+func (c *Scan) askNode(ctx context.Context, node string, parts []*searchPart, try int) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout(try))
 	defer cancel()
 	request := c.request
 	for _, p := range parts {
@@ -79,6 +94,9 @@ func (c *Scan) askNode(ctx context.Context, node string, parts []*searchPart) {
 	}
 	var answered []searchPart
 	if err != nil || json.Unmarshal(body, &answered) != nil || len(answered) != len(parts) {
+		for _, p := range parts {
+			p.silent = node
+		}
 		return
 	}
 	for i, p := range parts {

@@ -186,7 +186,7 @@ func (c *Scan) ask(ctx context.Context, parts []*searchPart, try int) {
 	var asked sync.WaitGroup
 	if len(remote) > 0 && c.encryptValues() == nil {
 		for node, parts := range remote {
-			asked.Go(func() { c.askNode(ctx, node, parts) }) // ends with askNode's timeout
+			asked.Go(func() { c.askNode(ctx, node, parts, try) }) // ends with askNode's timeout
 		}
 	}
 	if c.request.Order == nil {
@@ -198,14 +198,23 @@ func (c *Scan) ask(ctx context.Context, parts []*searchPart, try int) {
 }
 
 // nodeFor returns another node to ask about a part, or "". Under the lease, the first try uses the few nodes that
-// a read would use, unless the part must see a write that only the leader is sure to have applied.
+// a read would use, unless the part must see a write that only the leader is sure to have applied. A further
+// try avoids the node that was just silent.
 func (c *Scan) nodeFor(p *searchPart, try int) string {
 	if try == 0 && c.request.Level == cloakroom.Lease && p.Index == 0 {
 		if node := c.s.Cluster.SourceNode(p.Shard); node != "" {
 			return node
 		}
 	}
-	return c.s.Cluster.ReplicaNode(p.Shard, try)
+	node := c.s.Cluster.ReplicaNode(p.Shard, try)
+	if c.request.Level != cloakroom.Lease {
+		return node
+	}
+	// The next two tries name the leader and another replica.
+	for next := try + 1; node == p.silent && next <= try+2; next++ {
+		node = c.s.Cluster.ReplicaNode(p.Shard, next)
+	}
+	return node
 }
 
 // checkLocal reports for each part whether this node's replica is new enough to answer it.
