@@ -138,7 +138,7 @@ func (p *planner) add(g *group, on *nodeState, why Reason) (Step, bool) {
 		return Step{}, false
 	}
 	step := Step{Kind: Add, Group: g.id, Why: why, Seen: p.v.Epoch, Node: on.Name, Incarnation: on.Incarnation}
-	step.Replica = g.readReplicas[on.Name]
+	step.Replica = g.readReplicaOn(on)
 	return step, true
 }
 

@@ -47,7 +47,7 @@ type group struct {
 	size    int64 // record memory of one replica
 	sized   bool  // size is reliable enough to place a replica
 
-	readReplicas map[string]string // IDs of those that are not leaving, by node
+	readReplicas []directory.ReplicaInfo // including leaving ones
 }
 
 // isOn reports whether g has a staying replica on n.
@@ -64,12 +64,7 @@ func (g *group) isDirectoryNonVoter(r *directory.ReplicaInfo) bool {
 // newGroup returns the group of the view with that id, without its size.
 func newGroup(v *directory.View, id directory.GroupID) *group {
 	info, _ := v.Group(id)
-	g := &group{id: id, total: len(info.Replicas), readReplicas: make(map[string]string)}
-	for _, r := range info.ReadReplicas {
-		if r.State == directory.ReadOnly {
-			g.readReplicas[r.Node] = r.ID
-		}
-	}
+	g := &group{id: id, total: len(info.Replicas), readReplicas: info.ReadReplicas}
 	for i := range info.Replicas {
 		r := &info.Replicas[i]
 		if r.State == directory.Leaving {

@@ -46,11 +46,21 @@ func readReplicaIDs(v *directory.View) map[string]bool {
 	return ids
 }
 
+// readReplicaOn returns the ID of the read replica of g on n, or "" if n has none that stays.
+func (g *group) readReplicaOn(n *nodeState) string {
+	for i := range g.readReplicas {
+		if r := &g.readReplicas[i]; r.Node == n.Name && r.State == directory.ReadOnly {
+			return r.ID
+		}
+	}
+	return ""
+}
+
 // transfers returns 0 if n has a read replica of g that has caught up, and otherwise 1: a new replica there needs the
 // whole state. It is a number because it is a part of scores.
 func (p *planner) transfers(g *group, n *nodeState) int {
-	id, has := g.readReplicas[n.Name]
-	if has && p.s.Usage[n.Name].Replicas[id].Leased {
+	id := g.readReplicaOn(n)
+	if id != "" && p.s.Usage[n.Name].Replicas[id].Leased {
 		return 0
 	}
 	return 1
@@ -59,9 +69,8 @@ func (p *planner) transfers(g *group, n *nodeState) int {
 // removeReadReplica returns a step for the first read replica that must leave.
 func (p *planner) removeReadReplica() (Step, bool) {
 	for _, g := range p.groups {
-		info, _ := p.v.Group(g.id)
-		for i := range info.ReadReplicas {
-			r := &info.ReadReplicas[i]
+		for i := range g.readReplicas {
+			r := &g.readReplicas[i]
 			if why := p.whyReadReplicaLeaves(g, r); why != "" {
 				return p.leave(g, r, why)
 			}

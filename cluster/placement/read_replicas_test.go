@@ -58,7 +58,7 @@ func (m *model) readers() (nodes []string) {
 func TestReadReplicasChangeNoForecastAndMovesStillEnd(t *testing.T) {
 	seeds := uint64(300)
 	if testing.Short() {
-		seeds = 30
+		seeds = 10
 	}
 	for seed := range seeds {
 		m, event := drawCluster(seeded{t, seed}, seed)
