@@ -39,6 +39,9 @@ func TestANodeThatTheDirectoryHasNoRoomForIsNotRegistered(t *testing.T) {
 
 // The replica that a node leaves behind does not count against it.
 func TestTheSixteenthNodeCanRestartWithoutItsLog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: four nodes, of which two restart")
+	}
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 4, 1, nil)
 		fillDirectory(h)

@@ -48,6 +48,9 @@ func TestANodeBeyondTheLimitIsRefusedBeforeItUsesItsToken(t *testing.T) {
 func removeN2(s *testCluster) error { return s.node.RemoveDead(s.t.Context(), "n2") }
 
 func TestOneOfSeveralNodesThatJoinAtOnceGetsTheLastPlace(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: several nodes join at once")
+	}
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{disk: "continuous", level: new(7)})
 		for i := 2; i < 16; i++ {

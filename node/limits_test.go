@@ -184,6 +184,9 @@ func TestSlowValuesAtTheirLimits(t *testing.T) {
 }
 
 func TestLoginsAtTheirLimit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it ties 64 logins, one after the other")
+	}
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		source := func(i int) string { return fmt.Sprintf(`{"issuer":"%0255d","subject":"%01024d"}`, i, i) }
