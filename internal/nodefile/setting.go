@@ -1,6 +1,9 @@
 package nodefile
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // setting is one key of the file.
 type setting struct {
@@ -15,6 +18,11 @@ type setting struct {
 
 // settings returns the table of all keys, each bound to its field in f, in the order of the reference.
 func settings(f *File) []setting {
+	return slices.Concat(endpointSettings(f), clusterSettings(f), processSettings(f))
+}
+
+// endpointSettings returns the keys that say who the node is, and where its callers reach it.
+func endpointSettings(f *File) []setting {
 	return []setting{
 		{key: "node.name", value: name(&f.Node.Name), required: true,
 			doc: "The name of this node, unique in the cluster. It is part of the node's certificate and can't be changed."},
@@ -48,7 +56,12 @@ func settings(f *File) []setting {
 
 		{key: "operator.listen", value: hostPortOrSocket(&f.Operator.Listen), defaultText: "127.0.0.1:8201",
 			doc: "Where operators reach this node: a TCP address, always TLS with a certificate of the cluster's own authority, or `unix:/path` for a socket that only this user may open."},
+	}
+}
 
+// clusterSettings returns the keys about the other nodes, and about recovery.
+func clusterSettings(f *File) []setting {
+	return []setting{
 		{key: "cluster.listen", value: hostPort(&f.Cluster.Listen), defaultText: "0.0.0.0:8202",
 			doc: "Where this node listens for other nodes, always with mutual TLS."},
 		{key: "cluster.advertise", value: optional(hostPort(&f.Cluster.Advertise)),
@@ -72,7 +85,12 @@ func settings(f *File) []setting {
 
 		{key: "recovery.mode", value: mode(&f.Recovery.Mode), defaultText: "continuous", shared: true,
 			doc: "`continuous`: every acknowledged write is encrypted on the disks of a majority and survives a power cut. `none`: subjects are in memory only and are lost when all nodes have stopped. A cluster can change only from `none` to `continuous`."},
+	}
+}
 
+// processSettings returns the keys about the node's memory, limits and logs.
+func processSettings(f *File) []setting {
+	return []setting{
 		{key: "memory.lock", value: choice(&f.Memory.Lock, "auto", "required", "off"), defaultText: "auto",
 			doc: "`required` refuses to start unless all memory can be locked, the machine has no swap, `kernel.yama.ptrace_scope` is 3, the kernel offers `memfd_secret`, and the node can turn off core dumps and confirm that in `/proc`. `auto` always locks the keys, and also locks the records if the limit allows. `off` locks nothing."},
 		{key: "memory.limit", value: size(&f.Memory.Limit, 1<<20, 1<<44),
