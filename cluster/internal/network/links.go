@@ -201,7 +201,8 @@ func (mo *Monitor) TestLinks(ctx context.Context, rankAll bool) (ranks map[strin
 	answering := tr.countLinks(func(_ string, l *link) bool { return tr.recent(l.answeredAt) })
 	ranks = askAll(mo.local.Directory(), func(node string) (Rank, bool) {
 		tests := slices.Contains(toTest, node)
-		if node == mo.local.Name || !tr.Alive(node) || !tests && !rankAll {
+		wanted := tests || rankAll
+		if !wanted || node == mo.local.Name || !tr.Alive(node) {
 			return 0, false
 		}
 		request := linksRequest{From: mo.local.Name, KnowsSlow: true}
