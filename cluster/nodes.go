@@ -148,5 +148,8 @@ func (c *Cluster) serveSearch(ctx context.Context, request []byte) ([]byte, erro
 	if c.local.Config.Search == nil {
 		return nil, cloakroom.ErrUnavailable
 	}
+	if c.groups.Shards.Load() == nil {
+		return nil, cloakroom.ErrStarting
+	}
 	return c.local.Config.Search(ctx, request)
 }

@@ -53,6 +53,8 @@ type Part struct {
 	Generation uint32
 	Tokens     []cloakroom.Token // record tokens, all of this shard
 	Spans      []command.Span    // one per token, filled by the read
+	// Position is set by a linearizable [Cluster.CheckLocal]. It covers every entry that could be read at the leader.
+	Position cloakroom.Index
 	// Err says why the part failed; its spans are then empty. It is [cloakroom.ErrUnavailable] if
 	// the shard did not answer in time.
 	Err error

@@ -55,11 +55,12 @@ func (l LocalReplica) Read(tokens []cloakroom.Token, dst *command.Records) error
 
 // CheckLocal sets Err of each part whose shard this node could not read with the given consistency
 // without asking another node. For the other parts, the [Watcher] has received every change that
-// such a read would see. Parts are as for [Cluster.ReadParts], but need no Tokens.
+// such a read would see. Parts are as for [Cluster.ReadParts], but need no Tokens. Like another node's read,
+// it works while this node is still starting.
 func (c *Cluster) CheckLocal(ctx context.Context, consistency cloakroom.Level, parts []Part) {
 	r := c.reader.reads.get()
 	defer c.reader.reads.put(r)
-	r.init(c.reader, c.groups.Ready.Load(), consistency, parts, new(command.Records))
+	r.init(c.reader, c.groups.Shards.Load(), consistency, parts, new(command.Records))
 	if consistency == cloakroom.Lease && !c.local.Alone() {
 		r.readLeased(r.pending)
 	}
@@ -68,11 +69,29 @@ func (c *Cluster) CheckLocal(ctx context.Context, consistency cloakroom.Level, p
 		parts[i].Err = local.ErrNotLeader
 	}
 	for i := range parts {
-		if l, ok := c.LocalReplica(parts[i].Shard); ok && consistency == cloakroom.Linearizable && parts[i].Err == nil {
-			// An entry's changes can be read before its Apply has notified the watcher, so wait for a running Apply.
-			parts[i].Err = l.use(func(m Machine) { m.(stateMachine).AwaitEntry() })
+		if consistency == cloakroom.Linearizable && parts[i].Err == nil {
+			leader := LocalReplica{c.groups, r.shards[i], r.members[i]}
+			parts[i].Position, parts[i].Err = leader.position()
 		}
 	}
+}
+
+// watchedMachine is a Machine that has a [Watcher].
+type watchedMachine interface {
+	AwaitEntry()
+	Applied() uint64
+}
+
+// position returns an index that covers every change that was readable in this copy at the call. The watcher has
+// received them all. The replica's AppliedIndex would not do, because it moves only after an entry can be read.
+func (l LocalReplica) position() (cloakroom.Index, error) {
+	at := cloakroom.Index{Shard: l.shard.ShardID, Generation: l.member.Generation}
+	err := l.use(func(m Machine) {
+		watched := m.(watchedMachine)
+		watched.AwaitEntry()
+		at.Index = watched.Applied()
+	})
+	return at, err
 }
 
 // ReplicaNode returns another node to ask about a shard, or "". Successive tries return the

@@ -78,6 +78,9 @@ func (n *Node) openCluster(context.Context) (err error) {
 		cfg.Disk, cfg.PrepareLevel, cfg.SignLog = n.disk(), n.folder.RaiseLevel, n.storage.SignLog
 		cfg.OpenBackup = n.openBackup
 	}
+	if n.cfg.changeCluster != nil {
+		n.cfg.changeCluster(&cfg)
+	}
 	if n.restoring != nil {
 		cfg.Disk.Restore = n.restoring.Restore(n.restoreCommands, n.amendRestore)
 		cfg.Disk.Restore.Spread = n.spreadRestore
@@ -201,9 +204,10 @@ func (n *Node) serveAudit(ctx context.Context, request []byte) ([]byte, error) {
 	return u.trail.Serve(ctx, request)
 }
 
-// serveSearch answers a search request from another node. It fails until this node is ready.
+// serveSearch answers a search request from another node. A node that is starting answers too, because it
+// may lead a shard already.
 func (n *Node) serveSearch(ctx context.Context, request []byte) ([]byte, error) {
-	if n.stage.Get() != Ready {
+	if stage := n.stage.Get(); stage != Starting && stage != Ready {
 		return nil, cloakroom.ErrStarting
 	}
 	return n.unsealed.Load().subjects.ServeSearch(ctx, request)

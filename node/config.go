@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
@@ -121,6 +122,10 @@ type Config struct {
 	Random io.Reader            // default crypto/rand
 
 	carrier cluster.Carrier // default TCP; tests set a network in memory
+
+	// Only tests set these.
+	changeCluster func(*cluster.Config)
+	beforeIndex   func(context.Context) // delays the build of the search index
 }
 
 // Principal is a caller with its bearer token in clear.

@@ -30,6 +30,19 @@ import (
 // SetCarrier replaces TCP between nodes.
 func (cfg *Config) SetCarrier(c cluster.Carrier) { cfg.carrier = c }
 
+// ChangeCluster makes the node pass the configuration of its cluster through change.
+func (cfg *Config) ChangeCluster(change func(*cluster.Config)) { cfg.changeCluster = change }
+
+// DelayIndex makes the node build no search index until release is closed.
+func (cfg *Config) DelayIndex(release <-chan struct{}) {
+	cfg.beforeIndex = func(ctx context.Context) {
+		select {
+		case <-release:
+		case <-ctx.Done():
+		}
+	}
+}
+
 // APIService returns the service behind the API server.
 func (n *Node) APIService() api.Service { return &n.apiService }
 

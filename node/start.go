@@ -110,7 +110,7 @@ func (n *Node) startShards(ctx context.Context) error {
 func (n *Node) finish(context.Context) error {
 	u := n.unsealed.Load()
 	u.background(u.sweeper.Run, u.budgets.Run, u.trail.WriteCounts, u.trail.RaiseAlarms)
-	u.background(subjects.NewAnnouncer(u.subjects, n.feed).Run, u.subjects.UpdateIndex, n.monitor.WatchReadiness)
+	u.background(subjects.NewAnnouncer(u.subjects, n.feed).Run, n.updateIndex, n.monitor.WatchReadiness)
 	u.background(n.rotator.Run, n.rotator.Rewrap, u.subjects.CountDuplicates, u.subjects.CountExpiring)
 	if n.cfg.Network != nil {
 		u.background(n.monitor.WatchOthers, n.feed.Poll)
@@ -128,4 +128,12 @@ func (n *Node) finish(context.Context) error {
 		n.background(n.monitor.WatchDisk, n.watchMembership)
 	}
 	return nil
+}
+
+// updateIndex builds the search index, and keeps it up to date until ctx ends.
+func (n *Node) updateIndex(ctx context.Context) {
+	if n.cfg.beforeIndex != nil {
+		n.cfg.beforeIndex(ctx)
+	}
+	n.unsealed.Load().subjects.UpdateIndex(ctx)
 }

@@ -30,6 +30,10 @@ type searchRequest struct {
 	Order     *Order                  `json:"order,omitzero"`
 
 	Visible *Visible `json:"visible,omitzero"` // nodes up to 0.9.0 ignore it
+
+	// Forwarded says that the leader of the shards asks, and that the Index of each part is its confirmed position.
+	// Nodes up to 0.9.0 ignore it, and answer under their lease if they have applied that index.
+	Forwarded bool `json:"forwarded,omitzero"`
 }
 
 // searchPart is the search of one shard. Before it is answered, Last says where to start.
@@ -41,8 +45,11 @@ type searchPart struct {
 	Failed   bool  `json:"failed,omitzero"`
 	Building bool  `json:"building,omitzero"` // the search failed because the index is still being built
 	Rows     []Row `json:"rows,omitempty"`    // the answer to an Order; they may be of any shard
+	// Applied answers a forwarded search: the replica is of that Generation, and has applied the Index.
+	Applied bool `json:"applied,omitzero"`
 
-	silent string // the last node that has not answered
+	silent   string           // the last node that has not answered
+	position *cloakroom.Index // set if this node has confirmed that it leads the shard
 }
 
 // encryptValues encrypts the values of the query into the request, unless that is already done.
@@ -67,10 +74,10 @@ func (c *Scan) encryptValues() (err error) {
 const quickTimeout = 400 * time.Millisecond
 
 // timeout returns how long another node may take for a try.
-func (c *Scan) timeout(try int) time.Duration {
-	anyReplicaIsQuick := c.request.Level == cloakroom.Lease && !c.request.Words
+func (r *searchRequest) timeout(try int) time.Duration {
+	anyReplicaIsQuick := r.Level == cloakroom.Lease && !r.Words
 	switch {
-	case c.request.Order != nil:
+	case r.Order != nil:
 		return sortTimeout
 	case try == 0 && anyReplicaIsQuick:
 		return quickTimeout
@@ -79,10 +86,10 @@ func (c *Scan) timeout(try int) time.Duration {
 }
 
 // askNode sends parts to another node and stores the results in them. After a failure they only name that node.
-func (c *Scan) askNode(ctx context.Context, node string, parts []*searchPart, try int) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout(try))
+func (s *Searcher) askNode(ctx context.Context, node string, request searchRequest, parts []*searchPart, try int) {
+	ctx, cancel := context.WithTimeout(ctx, request.timeout(try))
 	defer cancel()
-	request := c.request
+	request.Parts = nil
 	for _, p := range parts {
 		question := *p
 		question.Rows = nil
@@ -90,7 +97,7 @@ func (c *Scan) askNode(ctx context.Context, node string, parts []*searchPart, tr
 	}
 	body, err := json.Marshal(&request)
 	if err == nil {
-		body, err = c.s.Cluster.AskSearch(ctx, node, body)
+		body, err = s.Cluster.AskSearch(ctx, node, body)
 	}
 	var answered []searchPart
 	if err != nil || json.Unmarshal(body, &answered) != nil || len(answered) != len(parts) {
@@ -100,7 +107,10 @@ func (c *Scan) askNode(ctx context.Context, node string, parts []*searchPart, tr
 		return
 	}
 	for i, p := range parts {
-		p.Page, p.Failed, p.Building = answered[i].Page, answered[i].Failed, answered[i].Building
+		p.Page = answered[i].Page
+		p.Failed = answered[i].Failed
+		p.Building = answered[i].Building
+		p.Applied = answered[i].Applied
 		p.Rows = append(p.Rows, answered[i].Rows...)
 	}
 }
@@ -115,11 +125,20 @@ func (s *Searcher) ServeSearch(ctx context.Context, body []byte) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
+	if err := s.answer(ctx, &request); err != nil {
+		return nil, err
+	}
+	s.forward(ctx, request, unindexedLeads(request.Parts))
+	return json.Marshal(request.Parts)
+}
+
+// answer fills in the parts of another node's request for which this node's replicas are new enough.
+func (s *Searcher) answer(ctx context.Context, request *searchRequest) error {
 	var fields []search.Field
 	for _, number := range append([]cloakroom.FieldNumber{request.Field}, request.More...) {
 		f := s.Access.Rules().ByNumber[number]
 		if f == nil {
-			return nil, cloakroom.ErrStaleSchema
+			return cloakroom.ErrStaleSchema
 		}
 		fields = append(fields, f.SearchField(request.Words))
 	}
@@ -127,12 +146,15 @@ func (s *Searcher) ServeSearch(ctx context.Context, body []byte) ([]byte, error)
 	ctx = securemem.WithAccount(ctx)
 	query, err := s.index.NewQuery(ctx, s.Memory.Pool().Get, fields[0], len(request.Values), fields[1:]...)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer query.Close()
 	securemem.Do(func() { err = request.open(query) })
 	if err != nil {
-		return nil, err
+		return err
+	}
+	if request.Forwarded {
+		return s.answerForwarded(ctx, request, query)
 	}
 	var local []*searchPart
 	for i, current := range s.checkLocal(ctx, request.Level, request.Parts) {
@@ -140,12 +162,7 @@ func (s *Searcher) ServeSearch(ctx context.Context, body []byte) ([]byte, error)
 			local = append(local, request.Parts[i])
 		}
 	}
-	if request.Order == nil {
-		s.findLocal(ctx, &request, query, local)
-	} else if err := s.sortLocal(ctx, &request, query, local); err != nil {
-		return nil, err
-	}
-	return json.Marshal(request.Parts)
+	return s.searchLocal(ctx, request, query, local)
 }
 
 func decodeSearchRequest(body []byte) (r searchRequest, err error) {

@@ -186,13 +186,14 @@ func (c *Scan) ask(ctx context.Context, parts []*searchPart, try int) {
 	var asked sync.WaitGroup
 	if len(remote) > 0 && c.encryptValues() == nil {
 		for node, parts := range remote {
-			asked.Go(func() { c.askNode(ctx, node, parts, try) }) // ends with askNode's timeout
+			asked.Go(func() { c.s.askNode(ctx, node, c.request, parts, try) }) // ends with askNode's timeout
 		}
 	}
-	if c.request.Order == nil {
-		c.s.findLocal(ctx, &c.request, c.Query, local)
-	} else if c.err == nil {
-		c.err = c.s.sortLocal(ctx, &c.request, c.Query, local)
+	if c.err == nil {
+		c.err = c.s.searchLocal(ctx, &c.request, c.Query, local)
+	}
+	if leads := unindexedLeads(local); len(leads) > 0 && c.encryptValues() == nil {
+		c.s.forward(ctx, c.request, leads)
 	}
 	asked.Wait()
 }
@@ -234,8 +235,20 @@ func (s *Searcher) checkLocal(ctx context.Context, consistency cloakroom.Level, 
 	}
 	for i := range checks {
 		current[i] = checks[i].Err == nil
+		if current[i] && consistency == cloakroom.Linearizable {
+			parts[i].position = &checks[i].Position
+		}
 	}
 	return current
+}
+
+// searchLocal answers parts from this node's replicas. Only a sorted search can fail as a whole.
+func (s *Searcher) searchLocal(ctx context.Context, request *searchRequest, query *search.Query, parts []*searchPart) error {
+	if request.Order != nil {
+		return s.sortLocal(ctx, request, query, parts)
+	}
+	s.findLocal(ctx, request, query, parts)
+	return nil
 }
 
 // findLocal searches parts in order, until it has the hits that the request asks for. The remaining parts keep
