@@ -1,8 +1,8 @@
 package replica
 
 // bounds holds sizes in bytes. A snapshot is due when the log reaches full, or when an idle log has idle bytes after the last
-// snapshot. Afterwards, retained bytes of the log are kept for followers that are behind.
-type bounds struct{ full, idle, retained int }
+// snapshot. Afterwards, retained bytes of the log are kept for followers that are behind. Writers wait while the log is at its budget.
+type bounds struct{ full, idle, retained, budget int }
 
 // A log on disk is idle once it has grown by at most idleGrowth bytes in each of idleAfter seconds.
 const idleGrowth, idleAfter = 16 << 10, 5
@@ -16,7 +16,9 @@ const minThreshold = 3 << 20
 func maxThreshold(budget int) int { return budget / 4 * 3 }
 
 // memoryBounds returns the bounds of a log without a store, where a snapshot costs nothing.
-func memoryBounds(budget int) bounds { return bounds{full: maxThreshold(budget), retained: budget / 2} }
+func memoryBounds(budget int) bounds {
+	return bounds{full: maxThreshold(budget), retained: budget / 2, budget: budget}
+}
 
 // diskBounds returns the bounds of a log on disk, given the sizes of the state and of the newest snapshot file. A snapshot is due
 // when log and file together take 2.25 times the state's size. The disk should hold less than three times that size, and the rest
@@ -26,5 +28,5 @@ func memoryBounds(budget int) bounds { return bounds{full: maxThreshold(budget),
 func diskBounds(budget int, state, snapshot int64) bounds {
 	within := func(n int64) int { return int(min(max(n, minThreshold), int64(maxThreshold(budget)))) }
 	// full must stay above retained however large the file is, or a snapshot would free nothing.
-	return bounds{full: within(max(state*9/4-snapshot, state*3/4)), idle: within(state), retained: within(state) / 3}
+	return bounds{full: within(max(state*9/4-snapshot, state*3/4)), idle: within(state), retained: within(state) / 3, budget: budget}
 }

@@ -35,18 +35,18 @@ func TestBoundsOfALog(t *testing.T) {
 		state, snapshot int64
 		want            bounds
 	}{
-		"empty":            {0, 0, bounds{minThreshold, minThreshold, minThreshold / 3}},
-		"small":            {mib, mib, bounds{minThreshold, minThreshold, minThreshold / 3}},
-		"imported":         {12 * mib, 0, bounds{27 * mib, 12 * mib, 4 * mib}},
-		"rewritten":        {12 * mib, 12 * mib, bounds{15 * mib, 12 * mib, 4 * mib}},
-		"mostly erased":    {12 * mib, 100 * mib, bounds{9 * mib, 12 * mib, 4 * mib}},
-		"above the budget": {1 << 30, 1 << 30, bounds{48 * mib, 48 * mib, 16 * mib}},
+		"empty":            {0, 0, bounds{minThreshold, minThreshold, minThreshold / 3, budget}},
+		"small":            {mib, mib, bounds{minThreshold, minThreshold, minThreshold / 3, budget}},
+		"imported":         {12 * mib, 0, bounds{27 * mib, 12 * mib, 4 * mib, budget}},
+		"rewritten":        {12 * mib, 12 * mib, bounds{15 * mib, 12 * mib, 4 * mib, budget}},
+		"mostly erased":    {12 * mib, 100 * mib, bounds{9 * mib, 12 * mib, 4 * mib, budget}},
+		"above the budget": {1 << 30, 1 << 30, bounds{48 * mib, 48 * mib, 16 * mib, budget}},
 	} {
 		if got := diskBounds(budget, c.state, c.snapshot); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
-	if got, want := diskBounds(1<<20, 0, 0), (bounds{full: 768 << 10, idle: 768 << 10, retained: 256 << 10}); got != want {
+	if got, want := diskBounds(1<<20, 0, 0), (bounds{full: 768 << 10, idle: 768 << 10, retained: 256 << 10, budget: 1 << 20}); got != want {
 		t.Errorf("a small budget: got %v, want %v", got, want)
 	}
 }

@@ -21,6 +21,7 @@ type fsm struct {
 	machine    Machine
 	park       func(error)
 	termAt     func(index uint64) uint64 // returns the term of an entry in the log
+	read       func(*raft.Log) error     // adds the data to an entry of a log on disk; nil without one
 	members    *membership
 	proposals  *proposals
 	applied    notify.Notifier // notified after each command and each restored snapshot
@@ -52,7 +53,7 @@ func (f *fsm) Apply(log *raft.Log) any {
 	if f.hasFailed() {
 		return errParked
 	}
-	result, err := f.machine.Apply(log.Index, log.Data)
+	result, err := f.apply(log)
 	if err != nil {
 		f.markFailed(fmt.Errorf("apply entry %d: %w", log.Index, err))
 		return errParked
@@ -64,6 +65,17 @@ func (f *fsm) Apply(log *raft.Log) any {
 	f.proposals.applied(log, result)
 	f.applied.Notify()
 	return result
+}
+
+// apply passes an entry's data to the machine. Only an entry that this replica has just proposed brings its data from a log on disk.
+func (f *fsm) apply(log *raft.Log) (any, error) {
+	entry := *log
+	if entry.Data == nil && f.read != nil {
+		if err := f.read(&entry); err != nil {
+			return nil, err
+		}
+	}
+	return f.machine.Apply(entry.Index, entry.Data)
 }
 
 // hasFailed reports whether the machine has failed.

@@ -31,7 +31,6 @@ import (
 type memLog struct {
 	mapMem   func(n int) ([]byte, error)
 	unmapMem func([]byte)
-	budget   int
 	limit    int // bytes above which nothing is stored
 	bounds   bounds
 	segment  int           // bytes of an ordinary segment
@@ -70,7 +69,7 @@ func newMemLog(mapMem func(int) ([]byte, error), unmapMem func([]byte), budget i
 	// A segment is at most a quarter of the budget, so that there are always a few to recycle.
 	// Where the budget allows, it holds more than one entry of the maximum size.
 	segment := min(max(budget/16, 1<<20), 4<<20, budget/4)
-	return &memLog{mapMem: mapMem, unmapMem: unmapMem, budget: budget, limit: 2 * budget, bounds: memoryBounds(budget),
+	return &memLog{mapMem: mapMem, unmapMem: unmapMem, limit: 2 * budget, bounds: memoryBounds(budget),
 		segment: pages(segment), full: make(chan struct{}, 1)}
 }
 
@@ -164,6 +163,8 @@ func (l *memLog) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
+func (l *memLog) budget() int { return l.bounds.budget }
+
 func (l *memLog) due() chan struct{} { return l.full }
 
 func (l *memLog) snapshotDue() bool {
@@ -186,7 +187,7 @@ func (l *memLog) store(log *raft.Log) error {
 	// A leader's writers wait at the budget, but a follower cannot slow its leader down. So the
 	// hard limit is above the budget.
 	if l.used > 0 && l.used+size > l.limit {
-		return fmt.Errorf("store log: %w: %d bytes used, budget %d", errLogFull, l.used, l.budget)
+		return fmt.Errorf("store log: %w: %d bytes used, budget %d", errLogFull, l.used, l.bounds.budget)
 	}
 	if n := len(l.segs); n == 0 || !l.segs[n-1].fits(size) {
 		mem, err := l.alloc(size + offsetBytes)
@@ -218,7 +219,7 @@ func (l *memLog) alloc(n int) ([]byte, error) {
 // recycle keeps a segment's memory for reuse if it has the ordinary size and the budget allows.
 // Otherwise it unmaps the memory.
 func (l *memLog) recycle(mem []byte) {
-	if len(mem) == l.segment && l.mapped <= l.budget+l.segment {
+	if len(mem) == l.segment && l.mapped <= l.bounds.budget+l.segment {
 		l.spare = append(l.spare, mem)
 		return
 	}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"sort"
 	"sync"
@@ -12,26 +13,26 @@ import (
 )
 
 // diskLog is the log of a replica with a store. All entries are on disk. Only the tail is also in
-// memory: the entries that the machine has not applied, and a few that followers are about to
-// ask for. So applying never depends on a read from the disk.
+// memory: the newest entries, which the machine and the followers are about to ask for.
 //
 // The tail shares the data of its entries with raft; neither may modify it.
 type diskLog struct {
 	owner   *Replica
 	store   Store
-	budget  int
 	writeMu chan struct{} // held while the store is written
 	full    chan struct{} // signalled when a snapshot is due
 
 	storingSince atomic.Pointer[time.Duration] // the uptime at which raft's main loop began to store entries; nil if it stores none
 
 	mu         sync.RWMutex
-	limit      int         // bytes above which nothing is stored
-	first      uint64      // index of entries[0]
-	entries    []entryInfo // describes every entry of the log
-	end        int64       // the offset of the next entry
-	tail       []raft.Log  // the newest entries
-	unreadable uint64      // the highest index that the store could not read
+	loaded     int            // bytes of the log at the start
+	first      uint64         // index of entries[0]
+	entries    []entryInfo    // describes every entry of the log
+	types      []raft.LogType // of the same entries; in entryInfo, each would take eight bytes
+	end        int64          // the offset of the next entry
+	tail       []raft.Log     // the newest entries
+	ahead      []raft.Log     // entries that were read from disk, and that the machine applies next
+	unreadable uint64         // the highest index that the store could not read
 	closed     bool
 
 	idleEnd   int64 // end at the last tick
@@ -48,39 +49,40 @@ const (
 	// followerTail is how many bytes of applied entries stay in memory while the group is being written to. The slower follower
 	// usually lags by less than that, so its entries need not be read from disk.
 	followerTail = 1 << 20
+	// maxTail bounds the tail. A machine that is further behind gets its entries from disk.
+	maxTail = 4 << 20
+	// deleteStep is how many bytes of old entries are deleted while writes wait. Each file of 1 MiB costs an fsync.
+	deleteStep = 8 << 20
 	// recordOverhead is roughly how many bytes the store adds to an entry.
 	recordOverhead = 64
 )
 
 func newDiskLog(r *Replica) *diskLog {
-	return &diskLog{owner: r, store: r.cfg.Store, budget: r.cfg.LogBudget,
-		writeMu: make(chan struct{}, 1), full: make(chan struct{}, 1)}
+	return &diskLog{owner: r, store: r.cfg.Store, writeMu: make(chan struct{}, 1), full: make(chan struct{}, 1)}
 }
 
 func entrySize(log *raft.Log) int { return recordOverhead + len(log.Data) + len(log.Extensions) }
 
-// load reads the log from the store. It may exceed the budget, since the store deletes only whole files
-// and the budget may have been lowered. load then drops entries that the snapshot covers, and raises
-// the limit so that the remaining ones fit.
+// load lists the entries of the store. The log may exceed its budget, since the store deletes only whole files
+// and the budget may have been lowered. load then drops entries that the snapshot covers.
 func (l *diskLog) load() error {
-	covered := l.snapshot().Index
-	err := l.store.Replay(func(log *raft.Log) error {
-		found, err := configurationsIn([]*raft.Log{log})
+	err := l.store.Headers(func(header raft.Log, size int) error {
+		l.appendInfo(&header, recordOverhead+size)
+		if header.Type != raft.LogConfiguration {
+			return nil
+		}
+		entries, err := l.store.GetLogs(header.Index, 0)
 		if err != nil {
 			return err
 		}
+		found, err := configurationsIn([]*raft.Log{&entries[0]})
 		l.owner.members.stored(found)
-		l.appendInfo(log)
-		if log.Index > covered {
-			l.tail = append(l.tail, *log)
-		}
-		return nil
+		return err
 	})
-	if used, _ := l.size(); err == nil && used >= maxThreshold(l.budget) {
-		err = l.DeleteRange(l.first, min(covered, l.last()-max(l.retained(), 1)))
+	if used, _ := l.size(); err == nil && used >= maxThreshold(l.owner.cfg.LogBudget) {
+		err = l.DeleteRange(l.first, min(l.snapshot().Index, l.last()-max(l.retained(), 1)))
 	}
-	used, _ := l.size()
-	l.limit = max(2*l.budget, used+l.budget) // a new leader must store an entry before it can take a snapshot
+	l.loaded, _ = l.size()
 	return err
 }
 
@@ -96,41 +98,6 @@ func (l *diskLog) LastIndex() (uint64, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.last(), nil
-}
-
-// GetLog implements raft.LogStore. An entry that cannot be read back counts as compacted: the
-// machine has applied it, so a follower that lacks it can be sent the state.
-func (l *diskLog) GetLog(index uint64, log *raft.Log) error {
-	l.mu.RLock()
-	held, inTail := l.holds(index), l.inTail(index)
-	if inTail != nil {
-		*log = *inTail
-	}
-	l.mu.RUnlock()
-	switch {
-	case inTail != nil:
-		return nil
-	case !held:
-		return raft.ErrLogNotFound
-	}
-	err := l.store.GetLog(index, log)
-	if err != nil && err != raft.ErrLogNotFound {
-		l.repair(index, err)
-		return raft.ErrLogNotFound
-	}
-	return err
-}
-
-// repair requests a snapshot that covers an unreadable entry, and the replacement of all log files.
-// Otherwise the next start would find the damage and retire the replica.
-func (l *diskLog) repair(index uint64, reason error) {
-	l.mu.Lock()
-	l.unreadable = max(l.unreadable, index)
-	l.mu.Unlock()
-	if r := l.owner; !r.forgetting.Swap(true) {
-		r.cfg.Logger.Warn("cannot read an entry of the log on disk; replacing the log with a snapshot", "group", r.cfg.Group, "error", reason)
-	}
-	l.signal()
 }
 
 // StoreLog implements raft.LogStore.
@@ -166,6 +133,7 @@ func (l *diskLog) StoreLogs(logs []*raft.Log) error {
 
 // append adds entries to the tail, all or none.
 func (l *diskLog) append(logs []*raft.Log) error {
+	limit := l.limit()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -178,23 +146,24 @@ func (l *diskLog) append(logs []*raft.Log) error {
 	if next := logs[0].Index; used > 0 && next != l.last()+1 {
 		return fmt.Errorf("store log: index %d after %d", next, l.last())
 	}
-	if used > 0 && used+size > l.limit {
-		return fmt.Errorf("store log: %w: %d bytes used, budget %d", errLogFull, used, l.budget)
+	if used > 0 && used+size > limit {
+		return fmt.Errorf("store log: %w: %d bytes used, limit %d", errLogFull, used, limit)
 	}
 	for _, log := range logs {
-		l.appendInfo(log)
+		l.appendInfo(log, entrySize(log))
 		l.tail = append(l.tail, *log)
 	}
 	return nil
 }
 
 // appendInfo appends the entryInfo of an entry. The caller holds mu.
-func (l *diskLog) appendInfo(log *raft.Log) {
+func (l *diskLog) appendInfo(log *raft.Log, size int) {
 	if len(l.entries) == 0 {
 		l.first = log.Index
 	}
 	l.entries = append(l.entries, entryInfo{log.Term, l.end})
-	l.end += int64(entrySize(log))
+	l.types = append(l.types, log.Type)
+	l.end += int64(size)
 }
 
 func (l *diskLog) write(logs []*raft.Log) error {
@@ -203,9 +172,32 @@ func (l *diskLog) write(logs []*raft.Log) error {
 	return l.store.StoreLogs(logs)
 }
 
-// DeleteRange implements raft.LogStore. It deletes on disk first, because a restart could not continue
-// from a log that is longer on disk than raft believed.
+// DeleteRange implements raft.LogStore. Entries that the snapshot covers go in steps, so that writes can pass in between.
 func (l *diskLog) DeleteRange(from, to uint64) error {
+	covered := min(to, l.snapshot().Index)
+	first, _ := l.FirstIndex()
+	for step := l.stepEnd(); from <= first && step < covered; step = l.stepEnd() {
+		if err := l.delete(from, step); err != nil {
+			return err
+		}
+	}
+	return l.delete(from, to)
+}
+
+// stepEnd returns the index of the first entry that begins at least deleteStep bytes into the log. If that is the last or none,
+// it returns the highest possible index.
+func (l *diskLog) stepEnd() uint64 {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	n := sort.Search(len(l.entries), func(i int) bool { return l.entries[i].offset-l.entries[0].offset >= deleteStep })
+	if n >= len(l.entries)-1 {
+		return math.MaxUint64
+	}
+	return l.first + uint64(n)
+}
+
+// delete deletes on disk first, because a restart could not continue from a log that is longer on disk than raft believed.
+func (l *diskLog) delete(from, to uint64) error {
 	l.writeMu <- struct{}{}
 	defer func() { <-l.writeMu }()
 	if err := l.store.DeleteRange(from, to); err != nil {
@@ -224,28 +216,38 @@ func (l *diskLog) drop(from, to uint64) {
 		return
 	}
 	l.tail = slices.DeleteFunc(l.tail, func(log raft.Log) bool { return from <= log.Index && log.Index <= to })
+	l.ahead = nil
 	switch {
 	case from == l.first && to == l.last():
-		l.first, l.entries = 0, nil
+		l.first, l.entries, l.types = 0, nil, nil
 	case from == l.first:
-		l.first, l.entries = to+1, slices.Clone(l.entries[to+1-l.first:])
+		l.entries = slices.Clone(l.entries[to+1-l.first:])
+		l.types = slices.Clone(l.types[to+1-l.first:])
+		l.first = to + 1
 	default:
-		l.end, l.entries = l.entries[from-l.first].offset, l.entries[:from-l.first]
+		l.end = l.entries[from-l.first].offset
+		l.entries = l.entries[:from-l.first]
+		l.types = l.types[:from-l.first]
 	}
 }
 
-// trim drops applied entries from the tail until it has at most keep bytes. The newest entry
-// stays, because an idle leader reads it twice a second.
+// trim drops applied entries from the tail until it has at most keep bytes, and any until it has at most maxTail.
+// The newest entry stays.
 func (l *diskLog) trim(keep int) {
 	applied := l.owner.fsm.lastApplied()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for len(l.tail) > 1 && l.tail[0].Index <= applied && l.bytesFrom(l.tail[0].Index) > keep {
+	for len(l.tail) > 1 {
+		size := l.bytesFrom(l.tail[0].Index)
+		needed := l.tail[0].Index > applied || size <= keep
+		if needed && size <= maxTail {
+			break
+		}
 		l.tail[0] = raft.Log{}
 		l.tail = l.tail[1:]
 	}
 	if cap(l.tail) > 64 && len(l.tail) == 1 {
-		l.tail = slices.Clone(l.tail) // after load, the backing array may be as large as the whole log
+		l.tail = slices.Clone(l.tail) // the backing array may have held thousands of entries
 	}
 }
 
@@ -269,7 +271,7 @@ func (l *diskLog) snapshotDue() bool {
 	// Entries that are not applied yet have not added to the state's size, so they do not count against full, which depends on it.
 	used, waiting := l.bytesFrom(l.first), l.bytesFrom(applied+1)
 	idle := l.idleTicks >= idleAfter && l.bytesFrom(snapshot.Index+1)-waiting >= b.idle && !l.owner.Full()
-	return used >= maxThreshold(l.budget) || used-waiting >= b.full || l.unreadable > snapshot.Index || idle
+	return used >= maxThreshold(b.budget) || used-waiting >= b.full || l.unreadable > snapshot.Index || idle
 }
 
 // tick is called once a second. It frees what the log has kept for followers, and notices when a burst of writes has ended.
@@ -281,6 +283,7 @@ func (l *diskLog) tick() {
 		l.idleTicks = 0
 	}
 	l.idleEnd = l.end
+	l.ahead = nil
 	l.mu.Unlock()
 	l.signal()
 }
@@ -298,8 +301,14 @@ func (l *diskLog) bounds(snapshot raft.SnapshotMeta) bounds {
 	if size := l.owner.cfg.StateSize; size != nil {
 		state = size()
 	}
-	return diskBounds(l.budget, state, snapshot.Size)
+	return diskBounds(l.owner.cfg.LogBudget, state, snapshot.Size)
 }
+
+func (l *diskLog) budget() int { return l.bounds(l.snapshot()).budget }
+
+// limit returns the size above which nothing is stored. A leader's writers wait at the budget, but a follower cannot slow
+// its leader down. And a new leader must store an entry before it can take a snapshot, however long its log was at the start.
+func (l *diskLog) limit() int { return max(l.budget(), l.loaded) + l.owner.cfg.LogBudget }
 
 // snapshot describes the newest snapshot in the store. It is zero if there is none.
 func (l *diskLog) snapshot() raft.SnapshotMeta {
@@ -318,13 +327,12 @@ func (l *diskLog) term(index uint64) uint64 {
 	return l.entries[index-l.first].term
 }
 
-// nextForMachine searches only the tail, which has all entries that are not applied yet.
 func (l *diskLog) nextForMachine(after, last uint64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	for i := range l.tail {
-		if log := &l.tail[i]; after < log.Index && log.Index <= last && forMachine(log.Type) {
-			return log.Index
+	for index := max(after+1, l.first); index <= last && l.holds(index); index++ {
+		if forMachine(l.types[index-l.first]) {
+			return index
 		}
 	}
 	return 0
@@ -342,22 +350,16 @@ func (l *diskLog) size() (used, memory int) {
 func (l *diskLog) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.first, l.entries, l.tail, l.closed = 0, nil, nil, true
+	l.first, l.entries, l.types = 0, nil, nil
+	l.tail, l.ahead = nil, nil
+	l.closed = true
 }
 
-// last returns the newest index, 0 for none. The caller of last, holds, inTail and bytesFrom must hold mu.
+// last returns the newest index, 0 for none. The caller of last, holds and bytesFrom must hold mu.
 func (l *diskLog) last() uint64 { return l.first + uint64(max(len(l.entries)-1, 0)) }
 
 func (l *diskLog) holds(index uint64) bool {
 	return index >= l.first && index-l.first < uint64(len(l.entries))
-}
-
-// inTail returns the entry at index if it is in the tail, or nil.
-func (l *diskLog) inTail(index uint64) *raft.Log {
-	if len(l.tail) == 0 || index < l.tail[0].Index || index > l.last() {
-		return nil
-	}
-	return &l.tail[index-l.tail[0].Index]
 }
 
 // bytesFrom returns the size of the entries from index on.

@@ -97,8 +97,8 @@ func TestTheLogDoesNotShareTheProposersBuffer(t *testing.T) {
 		t.Fatal(err)
 	}
 	clear(data)
-	var entry raft.Log
-	if err := d.peers["a"].log.GetLog(index, &entry); err != nil || !bytes.Equal(entry.Data, want) {
+	entry := raft.Log{Index: index, Term: d.peers["a"].Term()}
+	if err := d.peers["a"].fsm.read(&entry); err != nil || !bytes.Equal(entry.Data, want) {
 		t.Errorf("got %x, %v, want %x", entry.Data, err, want)
 	}
 }

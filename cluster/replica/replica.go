@@ -275,6 +275,10 @@ func (r *Replica) start() (err error) {
 	r.trans.beforeVote = r.extendElectionTimeout
 	r.trans.afterPreVote = r.allowForDisks
 	r.trans.now = r.cfg.Now
+	if log, onDisk := r.log.(*diskLog); onDisk {
+		r.fsm.read = log.readForMachine
+		r.trans.read = log.readForFollower
+	}
 	r.trans.NetworkTransport.SetHeartbeatHandler(r.receiveHeartbeat)
 	r.running.Go(r.receiveLoop) // ends when the streams are disconnected
 	r.steps = r.newSteps()

@@ -13,7 +13,7 @@ type Status struct {
 	Applied     uint64 // all entries up to here have had their effect
 	LogBytes    int    // live entries, in memory or on disk
 	LogMapped   int    // memory of the log: with a store its tail, otherwise all of it and spares
-	LogBudget   int
+	LogBudget   int    // size at which writers wait
 	Compactions uint64
 	Parked      string // the reason, or "" if the replica is not parked
 }
@@ -26,7 +26,7 @@ func (r *Replica) Status() Status {
 		Group: r.cfg.Group, Identity: r.cfg.Identity, Generation: r.cfg.Generation,
 		Leading: r.Leads(), Term: progress.Term, LastIndex: progress.Last,
 		Commit: progress.Commit, Applied: progress.Applied, LogBytes: used, LogMapped: mapped,
-		LogBudget: r.cfg.LogBudget, Compactions: r.compactions.Load(),
+		LogBudget: r.log.budget(), Compactions: r.compactions.Load(),
 	}
 	s.Leader, _ = r.Leader()
 	if reason := r.parked.Load(); reason != nil {

@@ -14,12 +14,13 @@ import (
 // An error that matches syscall.ENOSPC means that nothing was done, and is temporary. Any other error
 // parks the replica. Retired then tells whether its identity can be used again.
 type Store interface {
-	// Replay calls each for every stored entry, oldest first. It is called once, before any entry is
-	// read or written.
-	Replay(each func(*raft.Log) error) error
-	// GetLog, StoreLogs and DeleteRange are as in raft.LogStore. GetLog verifies the entry, and its
-	// errors do not park the replica. The other two return once their change is durable.
-	GetLog(index uint64, log *raft.Log) error
+	// Headers calls each for every stored entry, oldest first, with its index, term and type, and the size of
+	// its data and extensions. It is called once, before any entry is written.
+	Headers(each func(header raft.Log, size int) error) error
+	// GetLogs returns the entry at index, or raft.ErrLogNotFound. It may add the following ones, up to size
+	// bytes in all. It verifies the entries, and its errors do not stop the store.
+	GetLogs(index uint64, size int) ([]raft.Log, error)
+	// StoreLogs and DeleteRange are as in raft.LogStore. They return once their change is durable.
 	StoreLogs(logs []*raft.Log) error
 	DeleteRange(min, max uint64) error
 	raft.StableStore
@@ -33,6 +34,8 @@ type Store interface {
 	// Full reports whether the disk is nearly full. Only urgent writes, and writes that free space,
 	// should be made then.
 	Full() bool
+	// Fits reports whether size bytes can be written before the disk is nearly full.
+	Fits(size int64) bool
 }
 
 // entryLog is a replica's log: a memLog without a store, and a diskLog with one.
@@ -45,6 +48,8 @@ type entryLog interface {
 	nextForMachine(after, last uint64) uint64
 	// size returns the bytes of all entries, and the bytes of memory that the log holds.
 	size() (used, memory int)
+	// budget returns the size at which writers have to wait.
+	budget() int
 	// snapshotDue reports whether a snapshot is due. The channel that due returns is signalled then.
 	snapshotDue() bool
 	due() chan struct{}

@@ -37,10 +37,11 @@ var errPreVotesPending = errors.New("the peer has not answered the earlier pre-v
 type transport struct {
 	*raft.NetworkTransport
 	streams      *streams
-	requests     chan raft.RPC       // to raft's main loop; see receiver.go
-	afterPreVote func(raft.ServerID) // if not nil, called before raft learns that this voter has granted a pre-vote
-	beforeVote   func()              // if not nil, called before a vote is requested
-	now          func() time.Time    // see Config.Now
+	requests     chan raft.RPC           // to raft's main loop; see receiver.go
+	afterPreVote func(raft.ServerID)     // if not nil, called before raft learns that this voter has granted a pre-vote
+	beforeVote   func()                  // if not nil, called before a vote is requested
+	now          func() time.Time        // see Config.Now
+	read         func([]*raft.Log) error // adds the data to entries of a log on disk; nil without one
 	notices      notices
 
 	mu              sync.Mutex
@@ -86,6 +87,11 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(req) {
 		t.awaitHeartbeat(addr)
+	}
+	if t.read != nil {
+		if err := t.read(req.Entries); err != nil {
+			return err
+		}
 	}
 	connLock := t.connLock(addr)
 	select {

@@ -70,7 +70,7 @@ func TestAChangedEntryIsNotReadBack(t *testing.T) {
 	must(t, err)
 	defer s.Close()
 	must(t, s.StoreLogs(entries(1, 3, 1)))
-	at, _ := s.log.locate(2)
+	at, _ := s.log.locate(2, 0)
 	name, sound := at.segment.name, at.segment.appendRecord(nil, entry(2, 1), 1)
 	refused := func(what string, record []byte) {
 		fsys.Poke(name, int64(at.from), record)

@@ -10,16 +10,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// log holds the entries on disk. Open reads all of them, and GetLog reads single ones.
+// log holds the entries on disk. Open checks all of them, and GetLogs reads them back.
 type log struct {
 	store   *Store
 	writeMu chan struct{} // held while the log is written; take it before mu
 
 	// Guarded by writeMu.
-	toRemove  []string // files that are still to be removed, in this order
-	number    uint64   // number of the newest segment
-	recovered []record // records read at the start, kept until Replay
-	buffer    []byte   // always empty; its capacity is reused for the records of a write
+	toRemove  []string      // files that are still to be removed, in this order
+	number    uint64        // number of the newest segment
+	recovered []entryHeader // entries found at the start, kept until Headers
+	buffer    []byte        // always empty; its capacity is reused for the records of a write
 
 	mu    sync.Mutex
 	live  []*segment // ascending; a segment's entries count only below the next one's base; writers also hold writeMu
@@ -272,13 +272,20 @@ func (l *log) deleteFront(index uint64) {
 	l.remove(dead) // oldest first, so that a crash leaves no gap
 }
 
-// Replay calls each for every entry that was in the log when the store was opened, oldest first. It may
-// be called once, before anything is written.
-func (s *Store) Replay(each func(*raft.Log) error) error {
+// entryHeader describes an entry without its content.
+type entryHeader struct {
+	Index, Term uint64
+	Size        uint32 // bytes of data and extensions
+	Type        raft.LogType
+}
+
+// Headers calls each for every entry that was in the log when the store was opened, oldest first. It passes only index,
+// term and type, and the size of data and extensions. It may be called once, before anything is written.
+func (s *Store) Headers(each func(header raft.Log, size int) error) error {
 	entries := s.log.recovered
 	s.log.recovered = nil
-	for i := range entries {
-		if err := each(&entries[i].Log); err != nil {
+	for _, e := range entries {
+		if err := each(raft.Log{Index: e.Index, Term: e.Term, Type: e.Type}, int(e.Size)); err != nil {
 			return err
 		}
 	}

@@ -48,16 +48,18 @@ func Read(cfg Config) (last Snapshot, err error) {
 	if last = r.store.snaps.newest(); r.abandoned(last) {
 		return last, nil
 	}
-	for _, entry := range r.entries {
-		if entry.Index <= last.Index {
-			continue
-		}
+	_, end := r.span()
+	err = r.store.readLogs(r.live, last.Index+1, end, func(entry *raft.Log) error {
 		if entry.Type == raft.LogCommand {
 			if err := apply(entry.Index, entry.Data); err != nil {
-				return last, fmt.Errorf("read replica folder %s: entry %d: %w", cfg.Dir, entry.Index, err)
+				return fmt.Errorf("entry %d: %w", entry.Index, err)
 			}
 		}
 		last = Snapshot{entry.Index, entry.Term}
+		return nil
+	})
+	if err != nil {
+		return last, fmt.Errorf("read replica folder %s: %w", cfg.Dir, err)
 	}
 	return last, nil
 }

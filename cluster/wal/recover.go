@@ -10,14 +10,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// recovery reconstructs the log from its segments.
+// recovery reconstructs the log from its segments. It has the content of one segment in memory at a time.
 type recovery struct {
 	store   *Store
 	live    []*segment
-	dead    []*segment // superseded, the newest first
-	ends    []uint64   // last index each live segment holds
-	entries []record   // the valid entries, without gaps
-	clean   bool       // only zeros follow the last record
+	dead    []*segment    // superseded, the newest first
+	entries []entryHeader // the valid entries, without gaps
+	end     uint64        // last index of the newest segment
+	clean   bool          // only zeros follow the last record
+	refused error         // the first error of Config.Check
 }
 
 // openLog reads every segment, checks the entries against the durability mark (see [marker]) and the newest snapshot, and
@@ -38,73 +39,104 @@ func openLog(s *Store) (*log, error) {
 	return l, nil
 }
 
-// readSegments reads and checks all segments, and returns the number of the newest.
+// readSegments reads and checks all segments, and returns the number of the newest. It begins with their headers, which
+// say what is overridden, so that Config.Check gets only the entries that count.
 func readSegments(s *Store) (r *recovery, newest uint64, err error) {
 	numbers, err := segmentNumbers(s.cfg.FS, s.cfg.Dir)
 	if err != nil {
 		return nil, 0, err
 	}
 	r = &recovery{store: s}
-	for i, number := range numbers {
-		if err := r.read(number, i == len(numbers)-1); err != nil {
+	for _, number := range numbers {
+		g, err := s.readSegmentHeader(number)
+		if err != nil {
+			return nil, 0, fmt.Errorf("segment %s: %w", segmentName(number), err)
+		}
+		r.supersede(g)
+		newest = number
+	}
+	for i := range r.live {
+		if err := r.read(i); err != nil {
 			return nil, 0, err
 		}
-		newest = number
 	}
 	return r, newest, r.verify()
 }
 
-// read reads one segment and adds its entries.
-func (r *recovery) read(number uint64, newest bool) error {
-	s := r.store
+// readSegmentHeader reads and checks the header of a segment.
+func (s *Store) readSegmentHeader(number uint64) (*segment, error) {
 	name := filepath.Join(s.cfg.Dir, segmentName(number))
-	content, err := s.cfg.FS.ReadFile(name)
-	var g *segment
-	if err == nil {
-		g, err = decodeSegment(content, s.self, s.signerOf)
-	}
-	if err == nil && g.number != number {
-		err = fmt.Errorf("%w: number %d", ErrDamaged, g.number)
-	}
+	header, err := s.readRange(name, 0, segmentHeader)
 	if err != nil {
-		return fmt.Errorf("segment %s: %w", segmentName(number), err)
+		return nil, err
 	}
-	g.name, g.size = name, len(content)
-	if err := r.supersede(g); err != nil {
-		return err
+	g, err := decodeSegment(header, s.self, s.signerOf)
+	if err != nil {
+		return nil, err
+	}
+	if g.number != number {
+		return nil, fmt.Errorf("%w: number %d", ErrDamaged, g.number)
+	}
+	g.name = name
+	return g, nil
+}
+
+// supersede adds g, and drops the segments that it overrides completely.
+func (r *recovery) supersede(g *segment) {
+	for n := len(r.live); n > 0 && (!g.keep || r.live[n-1].base >= g.base); n-- {
+		r.dead = append(r.dead, r.live[n-1])
+		r.live = r.live[:n-1]
+	}
+	r.live = append(r.live, g)
+}
+
+// read reads live segment i, and adds the entries that the next one does not override. It fails if there is a gap after them.
+func (r *recovery) read(i int) error {
+	g := r.live[i]
+	name := filepath.Base(g.name)
+	content, err := r.store.cfg.FS.ReadFile(g.name)
+	if err != nil {
+		return fmt.Errorf("segment %s: %w", name, err)
+	}
+	if len(content) < segmentHeader {
+		return fmt.Errorf("segment %s: %w: short", name, ErrDamaged)
 	}
 	records, used := scan(content, g)
-	g.offsets = []uint32{segmentHeader}
-	for i := range records {
-		g.addOffset(&records[i].Log)
+	g.size = len(content)
+	g.offsets = append(make([]uint32, 0, len(records)+1), segmentHeader)
+	for j := range records {
+		g.addOffset(&records[j].Log)
 	}
-	end := g.base - 1 + uint64(len(records))
-	if newest {
-		if hasLaterWrite(content, g, used, end) {
-			return fmt.Errorf("%w: entry %d in %s can't be read, and one that was written after it stands there", ErrDamaged, end+1, segmentName(number))
-		}
+	r.end = g.base - 1 + uint64(len(records))
+	switch isNewest := i == len(r.live)-1; {
+	case isNewest && hasLaterWrite(content, g, used, r.end):
+		return fmt.Errorf("%w: entry %d in %s can't be read, and one that was written after it stands there", ErrDamaged, r.end+1, name)
+	case isNewest:
 		r.clean = allZero(content[used:])
+	case r.end+1 < r.live[i+1].base:
+		return fmt.Errorf("%w: entry %d in %s can't be read", ErrDamaged, r.end+1, name)
+	default:
+		records = records[:r.live[i+1].base-g.base]
 	}
-	r.live, r.ends = append(r.live, g), append(r.ends, end)
-	r.entries = append(r.entries, records...)
+	for j := range records {
+		r.add(&records[j].Log)
+	}
 	return nil
 }
 
-// supersede drops the segments and entries that g overrides. It fails if there is a gap before g.
-func (r *recovery) supersede(g *segment) error {
-	for n := len(r.live); n > 0 && (!g.keep || r.live[n-1].base >= g.base); n-- {
-		r.dead = append(r.dead, r.live[n-1])
-		r.live, r.ends = r.live[:n-1], r.ends[:n-1]
+// add adds a valid entry, and passes it to Config.Check if it is a command.
+func (r *recovery) add(entry *raft.Log) {
+	size := uint32(len(entry.Data) + len(entry.Extensions))
+	r.entries = append(r.entries, entryHeader{Index: entry.Index, Term: entry.Term, Type: entry.Type, Size: size})
+	check := r.store.cfg.Check
+	if entry.Type != raft.LogCommand || check == nil || r.refused != nil {
+		return
 	}
-	if n := len(r.ends); n > 0 && r.ends[n-1] < g.base-1 {
-		return fmt.Errorf("%w: entry %d%s can't be read", ErrDamaged, r.ends[n-1]+1, r.inFile(r.ends[n-1]+1))
+	if err := check(entry.Index, entry.Data); errors.Is(err, cloakroom.ErrNoKey) {
+		r.refused = fmt.Errorf("open entry %d: %w", entry.Index, err)
+	} else if err != nil {
+		r.refused = fmt.Errorf("%w: open entry %d%s: %w", ErrDamaged, entry.Index, r.inFile(entry.Index), err)
 	}
-	kept := 0
-	for kept < len(r.entries) && len(r.live) > 0 && r.entries[kept].Index < g.base {
-		kept++
-	}
-	r.entries = r.entries[:kept]
-	return nil
 }
 
 // span returns the first and the last index, or 0 and 0 if there are no entries.
@@ -125,7 +157,7 @@ func (r *recovery) inFile(index uint64) string {
 	return " in a file that is gone"
 }
 
-// verify checks the log against the durability mark and the snapshot, and passes every command to Config.Check.
+// verify checks the log against the durability mark and the snapshot. If it passes, verify returns the error of Config.Check.
 func (r *recovery) verify() error {
 	s := r.store
 	first, last := r.span()
@@ -149,16 +181,8 @@ func (r *recovery) verify() error {
 			return fmt.Errorf("%w: entry %d%s is of an earlier term than the one before", ErrDamaged, entry.Index, r.inFile(entry.Index))
 		}
 		term = entry.Term
-		if entry.Type != raft.LogCommand || s.cfg.Check == nil {
-			continue
-		}
-		if err := s.cfg.Check(entry.Index, entry.Data); errors.Is(err, cloakroom.ErrNoKey) {
-			return fmt.Errorf("open entry %d: %w", entry.Index, err)
-		} else if err != nil {
-			return fmt.Errorf("%w: open entry %d%s: %w", ErrDamaged, entry.Index, r.inFile(entry.Index), err)
-		}
 	}
-	return nil
+	return r.refused
 }
 
 // repair finishes the work that a crash interrupted, and opens or creates the segment for new entries.
@@ -179,7 +203,7 @@ func (r *recovery) repair(l *log) error {
 	case len(r.live) == 0:
 		return l.roll(of.Index+1, false, nil)
 	case last == 0 && !r.clean:
-		return l.roll(r.ends[len(r.ends)-1]+1, false, nil)
+		return l.roll(r.end+1, false, nil)
 	case last > mark.index || !r.clean:
 		return r.rewrite(l, r.firstAtRisk(max(first, min(last, mark.index)+1)))
 	}
@@ -205,17 +229,14 @@ const blockSize = 4096
 // firstAtRisk returns the first entry that may be missing on disk, given that the entries from index on may be missing. A disk
 // loses whole blocks, so earlier entries that end in the block in which entry index begins are at risk too.
 func (r *recovery) firstAtRisk(index uint64) uint64 {
-	first, _ := r.span()
 	n := len(r.live) - 1
 	for n > 0 && r.live[n].base > index {
 		n--
 	}
-	base, at := max(first, r.live[n].base), segmentHeader
-	for i := base; i < index; i++ {
-		at += recordSize(&r.entries[i-first].Log)
-	}
-	for block := at &^ (blockSize - 1); index > base && at > block; index-- {
-		at -= recordSize(&r.entries[index-1-first].Log)
+	g := r.live[n]
+	block := g.offsets[index-g.base] &^ (blockSize - 1)
+	for index > g.base && g.offsets[index-g.base] > block {
+		index--
 	}
 	return index
 }
@@ -225,8 +246,12 @@ func (r *recovery) firstAtRisk(index uint64) uint64 {
 func (r *recovery) rewrite(l *log, index uint64) error {
 	first, last := r.span()
 	var again []*raft.Log
-	for i := range r.entries[index-first:] {
-		again = append(again, &r.entries[index-first+uint64(i)].Log)
+	err := r.store.readLogs(r.live, index, last, func(entry *raft.Log) error {
+		again = append(again, entry)
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	if err := l.roll(index, index > first, again); err != nil {
 		return err

@@ -112,7 +112,15 @@ func snap(t testing.TB, s *Store, index, term uint64) error {
 // replay returns the entries that the store had when it was opened.
 func replay(t testing.TB, s *Store) (logs []*raft.Log) {
 	t.Helper()
-	must(t, s.Replay(func(log *raft.Log) error { logs = append(logs, log); return nil }))
+	must(t, s.Headers(func(h raft.Log, size int) error {
+		log := new(raft.Log)
+		must(t, s.GetLog(h.Index, log))
+		if h.Term != log.Term || h.Type != log.Type || size != len(log.Data)+len(log.Extensions) {
+			t.Fatalf("header %v does not describe its entry", h)
+		}
+		logs = append(logs, log)
+		return nil
+	}))
 	return logs
 }
 

@@ -2,8 +2,8 @@
 // caller encrypts entries and snapshots before it passes them in.
 //
 // [Create] makes a new folder, and [Open] opens an existing one after checking all of it. Both return a
-// [Store], for use as the store of package replica. Call [Store.Replay] once to load the entries, before
-// writing. Writes are durable when they return. An error that matches syscall.ENOSPC means that nothing
+// [Store], for use as the store of package replica. [Store.Headers] lists the entries, and [Store.GetLogs]
+// reads them. Writes are durable when they return. An error that matches syscall.ENOSPC means that nothing
 // was written; after any other disk error, close the store and open it again.
 //
 // A folder that has lost or changed any acknowledged data is damaged ([ErrDamaged]), and its replica's
@@ -240,9 +240,12 @@ func (s *Store) Snapshots() raft.SnapshotStore { return s.snaps }
 
 // Full reports whether the disk has less than [Config.Floor] bytes free, or its free space is unknown.
 // Only urgent writes, and writes that free space, should be made then.
-func (s *Store) Full() bool {
+func (s *Store) Full() bool { return !s.Fits(0) }
+
+// Fits reports whether size bytes can be written before the store is [Store.Full].
+func (s *Store) Fits(size int64) bool {
 	free, err := s.cfg.FS.Free(s.cfg.Dir)
-	return err != nil || free < s.cfg.Floor
+	return err == nil && free >= s.cfg.Floor+uint64(size)
 }
 
 // Retired returns why the replica's [Identity] must not be used any more, or nil if it may be used.
