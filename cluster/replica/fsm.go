@@ -18,16 +18,18 @@ var errParked = errors.New("the replica is parked")
 // fsm adapts a [Machine] to raft.FSM. It tracks the last entry applied, so that a view and its index
 // can be taken together.
 type fsm struct {
-	machine    Machine
-	park       func(error)
-	termAt     func(index uint64) uint64 // returns the term of an entry in the log
-	read       func(*raft.Log) error     // adds the data to an entry of a log on disk; nil without one
-	members    *membership
-	proposals  *proposals
-	applied    notify.Notifier // notified after each command and each restored snapshot
-	persistent bool            // snapshots are written to disk
-	applyMu    chanMutex       // held while changing the state or taking a view; take it before mu
-	command    atomic.Uint64   // index of the last command applied; only grows
+	machine       Machine
+	park          func(error)
+	termAt        func(index uint64) uint64 // returns the term of an entry in the log
+	read          func(*raft.Log) error     // adds the data to an entry of a log on disk; nil without one
+	members       *membership
+	proposals     *proposals
+	applied       notify.Notifier // notified after each command and each restored snapshot
+	persistent    bool            // snapshots are written to disk
+	applyMu       chanMutex       // held while changing the state or taking a view; take it before mu
+	stateSize     func() int64    // see Config.StateSize
+	snapshotState atomic.Int64    // the state's size when it was last restored, or a snapshot was begun
+	command       atomic.Uint64   // index of the last command applied; only grows
 
 	mu          sync.Mutex
 	failed      bool   // the machine has failed, and nothing more is applied
@@ -121,6 +123,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, fmt.Errorf("take snapshot: %w", err)
 	}
+	f.noteSnapshot()
 	return liveSnapshot{view}, nil
 }
 
@@ -134,8 +137,17 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	}
 	if err := f.machine.Restore(source); err != nil {
 		f.markFailed(fmt.Errorf("restore: %w", err))
+		return nil
 	}
+	f.noteSnapshot()
 	return nil
+}
+
+// noteSnapshot records the size of a state that a snapshot holds.
+func (f *fsm) noteSnapshot() {
+	if f.stateSize != nil {
+		f.snapshotState.Store(f.stateSize())
+	}
 }
 
 // restored records the index, term and configuration of a snapshot that was just restored.

@@ -37,6 +37,7 @@ type diskLog struct {
 
 	idleEnd   int64 // end at the last tick
 	idleTicks int   // consecutive ticks in which the log has hardly grown
+	lowDisk   bool  // at the last tick, the disk lacked the room for a log that grows with the state
 }
 
 // entryInfo is the part of every entry that stays in memory.
@@ -71,11 +72,11 @@ func (l *diskLog) load() error {
 		if header.Type != raft.LogConfiguration {
 			return nil
 		}
-		entries, err := l.store.GetLogs(header.Index, 0)
-		if err != nil {
+		var entry raft.Log
+		if err := l.store.GetLog(header.Index, &entry); err != nil {
 			return err
 		}
-		found, err := configurationsIn([]*raft.Log{&entries[0]})
+		found, err := configurationsIn([]*raft.Log{&entry})
 		l.owner.members.stored(found)
 		return err
 	})
@@ -133,21 +134,20 @@ func (l *diskLog) StoreLogs(logs []*raft.Log) error {
 
 // append adds entries to the tail, all or none.
 func (l *diskLog) append(logs []*raft.Log) error {
-	limit := l.limit()
+	size := 0
+	for _, log := range logs {
+		size += entrySize(log)
+	}
+	if err := l.checkRoom(size); err != nil {
+		return err
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
 		return errLogClosed
 	}
-	used, size := l.bytesFrom(l.first), 0
-	for _, log := range logs {
-		size += entrySize(log)
-	}
-	if next := logs[0].Index; used > 0 && next != l.last()+1 {
+	if next := logs[0].Index; len(l.entries) > 0 && next != l.last()+1 {
 		return fmt.Errorf("store log: index %d after %d", next, l.last())
-	}
-	if used > 0 && used+size > limit {
-		return fmt.Errorf("store log: %w: %d bytes used, limit %d", errLogFull, used, limit)
 	}
 	for _, log := range logs {
 		l.appendInfo(log, entrySize(log))
@@ -249,73 +249,6 @@ func (l *diskLog) trim(keep int) {
 	if cap(l.tail) > 64 && len(l.tail) == 1 {
 		l.tail = slices.Clone(l.tail) // the backing array may have held thousands of entries
 	}
-}
-
-// signal asks for a snapshot if one is due.
-func (l *diskLog) signal() {
-	if l.snapshotDue() {
-		select {
-		case l.full <- struct{}{}:
-		default:
-		}
-	}
-}
-
-func (l *diskLog) due() chan struct{} { return l.full }
-
-func (l *diskLog) snapshotDue() bool {
-	applied, snapshot := l.owner.fsm.lastApplied(), l.snapshot()
-	b := l.bounds(snapshot)
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	// Entries that are not applied yet have not added to the state's size, so they do not count against full, which depends on it.
-	used, waiting := l.bytesFrom(l.first), l.bytesFrom(applied+1)
-	idle := l.idleTicks >= idleAfter && l.bytesFrom(snapshot.Index+1)-waiting >= b.idle && !l.owner.Full()
-	return used >= maxThreshold(b.budget) || used-waiting >= b.full || l.unreadable > snapshot.Index || idle
-}
-
-// tick is called once a second. It frees what the log has kept for followers, and notices when a burst of writes has ended.
-func (l *diskLog) tick() {
-	l.trim(0)
-	l.mu.Lock()
-	l.idleTicks++
-	if l.end-l.idleEnd > idleGrowth {
-		l.idleTicks = 0
-	}
-	l.idleEnd = l.end
-	l.ahead = nil
-	l.mu.Unlock()
-	l.signal()
-}
-
-func (l *diskLog) retained() uint64 {
-	keep := l.bounds(l.snapshot()).retained
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	n := len(l.entries)
-	return uint64(n - sort.Search(n, func(i int) bool { return l.end-l.entries[i].offset <= int64(keep) }))
-}
-
-func (l *diskLog) bounds(snapshot raft.SnapshotMeta) bounds {
-	state := snapshot.Size
-	if size := l.owner.cfg.StateSize; size != nil {
-		state = size()
-	}
-	return diskBounds(l.owner.cfg.LogBudget, state, snapshot.Size)
-}
-
-func (l *diskLog) budget() int { return l.bounds(l.snapshot()).budget }
-
-// limit returns the size above which nothing is stored. A leader's writers wait at the budget, but a follower cannot slow
-// its leader down. And a new leader must store an entry before it can take a snapshot, however long its log was at the start.
-func (l *diskLog) limit() int { return max(l.budget(), l.loaded) + l.owner.cfg.LogBudget }
-
-// snapshot describes the newest snapshot in the store. It is zero if there is none.
-func (l *diskLog) snapshot() raft.SnapshotMeta {
-	if newest, err := l.store.Snapshots().List(); err == nil && len(newest) > 0 {
-		return *newest[0]
-	}
-	return raft.SnapshotMeta{}
 }
 
 func (l *diskLog) term(index uint64) uint64 {

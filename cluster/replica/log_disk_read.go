@@ -21,7 +21,10 @@ func (l *diskLog) GetLog(index uint64, log *raft.Log) error {
 		*log = raft.Log{Index: index, Term: l.entries[index-l.first].term, Type: l.types[index-l.first]}
 	}
 	l.mu.RUnlock()
-	if !found || log.Type == raft.LogConfiguration && l.readOrRepair(log) != nil {
+	if !found {
+		return raft.ErrLogNotFound
+	}
+	if log.Type == raft.LogConfiguration && l.readOrRepair(log) != nil {
 		return raft.ErrLogNotFound
 	}
 	return nil
@@ -29,14 +32,21 @@ func (l *diskLog) GetLog(index uint64, log *raft.Log) error {
 
 // readForMachine completes a committed entry from GetLog.
 func (l *diskLog) readForMachine(log *raft.Log) error {
-	if l.readFromMemory(log) {
+	l.mu.RLock()
+	found := complete(log, l.tail) || complete(log, l.ahead)
+	l.mu.RUnlock()
+	if found {
 		return nil
 	}
-	entries, err := l.readFromDisk(log, readAhead)
+	entries, err := l.store.GetLogs(log.Index, readAhead)
+	if err != nil {
+		return err
+	}
+	*log = entries[0]
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ahead = entries
-	return err
+	return nil
 }
 
 // readForFollower completes entries from GetLog. After an error, raft gets them again, or sends a snapshot.
@@ -49,46 +59,39 @@ func (l *diskLog) readForFollower(logs []*raft.Log) error {
 	return nil
 }
 
-// readOrRepair completes an entry, and starts a repair if its file cannot be read.
+// readOrRepair completes an entry, and starts a repair if its file cannot be read. The error is raft.ErrLogNotFound
+// if the entry has been deleted or overwritten since GetLog.
 func (l *diskLog) readOrRepair(log *raft.Log) error {
-	if l.readFromMemory(log) {
+	l.mu.RLock()
+	found := complete(log, l.tail)
+	l.mu.RUnlock()
+	if found {
 		return nil
 	}
-	_, err := l.readFromDisk(log, 0)
-	if err != nil && err != raft.ErrLogNotFound {
+	var entry raft.Log
+	err := l.store.GetLog(log.Index, &entry)
+	switch {
+	case err == nil && entry.Term == log.Term:
+		*log = entry
+	case err == nil:
+		return raft.ErrLogNotFound
+	case err != raft.ErrLogNotFound:
 		l.repair(log.Index, err)
 	}
 	return err
 }
 
-// readFromMemory completes an entry if it is in memory. Index and term identify it, even if the log has been overwritten since GetLog.
-func (l *diskLog) readFromMemory(log *raft.Log) bool {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	for _, entries := range [][]raft.Log{l.tail, l.ahead} {
-		if len(entries) == 0 || log.Index < entries[0].Index {
-			continue
-		}
-		if i := log.Index - entries[0].Index; i < uint64(len(entries)) && entries[i].Term == log.Term {
-			*log = entries[i]
-			return true
-		}
+// complete completes an entry if it is among the consecutive entries. Index and term identify it, even if the log has been overwritten.
+func complete(log *raft.Log, entries []raft.Log) bool {
+	if len(entries) == 0 || log.Index < entries[0].Index {
+		return false
 	}
-	return false
-}
-
-// readFromDisk completes an entry, and returns it with those that follow within size bytes. The error is raft.ErrLogNotFound
-// if the entry has been deleted or overwritten since GetLog.
-func (l *diskLog) readFromDisk(log *raft.Log, size int) ([]raft.Log, error) {
-	entries, err := l.store.GetLogs(log.Index, size)
-	if err != nil {
-		return nil, err
+	i := log.Index - entries[0].Index
+	if i >= uint64(len(entries)) || entries[i].Term != log.Term {
+		return false
 	}
-	if entries[0].Term != log.Term {
-		return nil, raft.ErrLogNotFound
-	}
-	*log = entries[0]
-	return entries, nil
+	*log = entries[i]
+	return true
 }
 
 // repair requests a snapshot that covers an unreadable entry, and the replacement of all log files. Otherwise the next start

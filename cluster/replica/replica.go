@@ -82,7 +82,7 @@ type Config struct {
 
 	MapLog    func(n int) ([]byte, error) // off-heap memory for a log without a store; n is a multiple of 4 KiB
 	UnmapLog  func(mem []byte)
-	LogBudget int // bytes of log, in memory or on disk; default 64 MiB, at least 64 KiB
+	LogBudget int // bytes of log, in memory or on disk, but see GrowLog; default 64 MiB, at least 64 KiB
 
 	// Store keeps log, term, vote and snapshots on disk. If it is nil, nothing survives the process.
 	// The replica continues from the store's contents, and Bootstrap has an effect only if the store is
@@ -92,6 +92,9 @@ type Config struct {
 	// to it. It is called for each entry, concurrently with Machine.Apply. The default is the size of
 	// the newest snapshot.
 	StateSize func() int64
+	// GrowLog reports whether a log on disk may exceed LogBudget, in proportion to StateSize. It is called for each
+	// entry, and must not block. By default it returns false.
+	GrowLog func() bool
 	// SnapshotSlots is a semaphore that replicas can share. Its capacity limits how many of them write a
 	// snapshot to disk at the same time. nil means no limit.
 	SnapshotSlots chan struct{}
@@ -132,6 +135,9 @@ func (c *Config) check() error {
 	}
 	if c.Uptime == nil {
 		c.Uptime = func() time.Duration { return 0 }
+	}
+	if c.GrowLog == nil {
+		c.GrowLog = func() bool { return false }
 	}
 	if c.SyncTime == nil {
 		c.SyncTime = func(string) time.Duration { return 0 }
@@ -228,6 +234,7 @@ func New(cfg Config) (*Replica, error) {
 		machine:    cfg.Machine,
 		park:       r.park,
 		termAt:     r.log.term,
+		stateSize:  cfg.StateSize,
 		members:    r.members,
 		proposals:  &r.proposals,
 		persistent: cfg.Store != nil,

@@ -17,12 +17,14 @@ type Store interface {
 	// Headers calls each for every stored entry, oldest first, with its index, term and type, and the size of
 	// its data and extensions. It is called once, before any entry is written.
 	Headers(each func(header raft.Log, size int) error) error
-	// GetLogs returns the entry at index, or raft.ErrLogNotFound. It may add the following ones, up to size
-	// bytes in all. It verifies the entries, and its errors do not stop the store.
-	GetLogs(index uint64, size int) ([]raft.Log, error)
-	// StoreLogs and DeleteRange are as in raft.LogStore. They return once their change is durable.
+	// GetLog, StoreLogs and DeleteRange are as in raft.LogStore. GetLog verifies the entry, and its
+	// errors do not stop the store. The other two return once their change is durable.
+	GetLog(index uint64, log *raft.Log) error
 	StoreLogs(logs []*raft.Log) error
 	DeleteRange(min, max uint64) error
+	// GetLogs is like GetLog, but may add the following entries, up to size bytes in all. It may rely on the
+	// machine to authenticate their data.
+	GetLogs(index uint64, size int) ([]raft.Log, error)
 	raft.StableStore
 	Snapshots() raft.SnapshotStore
 	// Cut ends the current log file, and returns its last index. Forgotten returns nil once no file

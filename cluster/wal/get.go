@@ -2,6 +2,7 @@ package wal
 
 import (
 	"fmt"
+	"hash/maphash"
 	"path/filepath"
 	"sort"
 
@@ -17,21 +18,30 @@ type location struct {
 // readBytes is how much readLogs reads at a time.
 const readBytes = 256 << 10
 
-// GetLog is [Store.GetLogs] for one entry.
+// GetLog reads an entry back from its file, and checks its checksum and signature. It
+// returns raft.ErrLogNotFound if the log does not hold the entry. It does not wait for
+// writes, and its errors do not stop them.
 func (s *Store) GetLog(index uint64, entry *raft.Log) error {
-	entries, err := s.GetLogs(index, 0)
+	entries, err := s.get(index, 0, false)
 	if err == nil {
 		*entry = entries[0]
 	}
 	return err
 }
 
-// GetLogs reads an entry back from its file, and checks its checksum and signature. It adds following entries
-// of that file, up to size bytes in all. It returns raft.ErrLogNotFound if the log does not hold the
-// entry. It does not wait for writes, and its errors do not stop them.
-func (s *Store) GetLogs(index uint64, size int) ([]raft.Log, error) {
+// GetLogs is like [Store.GetLog], but adds following entries of the same file, up to size bytes in all. It is for a caller
+// that authenticates the data by decrypting it: an entry that Open has verified is compared only with a quick hash from then.
+// A second SHA-256 would make a start a fifth slower.
+func (s *Store) GetLogs(index uint64, size int) ([]raft.Log, error) { return s.get(index, size, true) }
+
+// quickHash has a random seed, so nobody can find another authentic entry with the same hash.
+func (s *Store) quickHash(rec []byte) uint64 {
+	return maphash.Bytes(s.seed, rec) // not secret: entries are encrypted
+}
+
+func (s *Store) get(index uint64, size int, quick bool) ([]raft.Log, error) {
 	for at, found := s.log.locate(index, size); found; {
-		entries, err := s.readRecords(at, index)
+		entries, err := s.readRecords(at, index, quick)
 		if err == nil {
 			return entries, nil
 		}
@@ -51,7 +61,7 @@ func (s *Store) readLogs(live []*segment, first, last uint64, each func(*raft.Lo
 		if !found {
 			return fmt.Errorf("read entry %d: %w", first, raft.ErrLogNotFound)
 		}
-		entries, err := s.readRecords(at, first)
+		entries, err := s.readRecords(at, first, false)
 		if err != nil {
 			return err
 		}
@@ -96,10 +106,17 @@ func locate(live []*segment, index, last uint64, size int) (at location, found b
 }
 
 // readRecords returns the entries at loc, which begin with index. It stops before a damaged one, and fails if that is the first.
-func (s *Store) readRecords(loc location, index uint64) (entries []raft.Log, err error) {
-	content, err := s.readRange(loc.segment.name, loc.from, loc.to)
+func (s *Store) readRecords(loc location, index uint64, quick bool) (entries []raft.Log, err error) {
+	g := loc.segment
+	valid := func(rec []byte) bool {
+		if i := index - g.base + uint64(len(entries)); quick && i < uint64(len(g.verified)) {
+			return s.quickHash(rec) == g.verified[i]
+		}
+		return g.hasValidSum(rec)
+	}
+	content, err := s.readRange(g.name, loc.from, loc.to)
 	for err == nil && len(content) > 0 {
-		r, size, invalid := loc.segment.decodeRecord(content)
+		r, size, invalid := decodeRecordIf(content, valid)
 		if invalid != nil || r.Index != index+uint64(len(entries)) {
 			err = ErrDamaged
 			break
@@ -108,7 +125,7 @@ func (s *Store) readRecords(loc location, index uint64) (entries []raft.Log, err
 		content = content[size:]
 	}
 	if len(entries) == 0 {
-		return nil, fmt.Errorf("read entry %d in %s: %w", index, filepath.Base(loc.segment.name), err)
+		return nil, fmt.Errorf("read entry %d in %s: %w", index, filepath.Base(g.name), err)
 	}
 	return entries, nil
 }

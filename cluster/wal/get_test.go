@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"cloakroom/cluster/disk"
+	"cloakroom/internal/checksum"
 
 	"github.com/hashicorp/raft"
 )
@@ -113,5 +114,63 @@ func TestAFileThatIsDeletedDuringAReadIsNoDamage(t *testing.T) {
 	fsys.do = func() { must(t, s.DeleteRange(1, 3)) }
 	if err := s.GetLog(2, new(raft.Log)); err != raft.ErrLogNotFound {
 		t.Errorf("got %v, want not found", err)
+	}
+}
+
+func TestAnEntryThatChangesAfterOpenIsNotReadBack(t *testing.T) {
+	fsys := newFS(t)
+	s := made(t, fsys)
+	must(t, errors.Join(s.StoreLogs(entries(1, 3, 1)), s.Close()))
+	s = opened(t, fsys)
+	defer s.Close()
+	must(t, s.StoreLogs(entries(4, 5, 1))) // Open has not seen these
+	for _, index := range []uint64{4, 2} {
+		at, _ := s.log.locate(index, 0)
+		for offset := at.from; offset < at.to; offset++ {
+			sound := fsys.Peek(at.segment.name)[offset]
+			fsys.Poke(at.segment.name, int64(offset), []byte{sound ^ 1})
+			if got, err := s.GetLogs(1, 1<<20); err != nil || len(got) != int(index)-1 {
+				t.Fatalf("byte %d: got %d entries, %v, want those before entry %d", offset, len(got), err, index)
+			}
+			if _, err := s.GetLogs(index, 1<<20); !errors.Is(err, ErrDamaged) {
+				t.Fatalf("byte %d: got %v, want damage", offset, err)
+			}
+			fsys.Poke(at.segment.name, int64(offset), []byte{sound})
+		}
+	}
+}
+
+func TestEntriesAreReadTogetherUpToASizeAndNotBeyondTheirTruncation(t *testing.T) {
+	s := made(t, newFS(t))
+	defer s.Close()
+	must(t, errors.Join(s.StoreLogs(entries(1, 8, 1)), s.DeleteRange(6, 8), s.StoreLogs(entries(6, 7, 2))))
+	two := recordSize(entry(2, 1)) + recordSize(entry(3, 1))
+	for _, c := range []struct {
+		index uint64
+		size  int
+		want  string
+	}{{2, 0, "2-2, terms [1]"}, {2, two, "2-3, terms [1]"}, {2, 1 << 20, "2-5, terms [1]"}, {6, 1 << 20, "6-7, terms [2]"}} {
+		got, err := s.GetLogs(c.index, c.size)
+		must(t, err)
+		var logs []*raft.Log
+		for i := range got {
+			logs = append(logs, &got[i])
+		}
+		if span(logs) != c.want {
+			t.Errorf("%d bytes from %d: got %s, want %s", c.size, c.index, span(logs), c.want)
+		}
+	}
+}
+
+func TestAStartHashesEachEntryOnce(t *testing.T) {
+	fsys := newFS(t)
+	s := made(t, fsys)
+	must(t, errors.Join(s.StoreLogs(entries(1, 10, 1)), s.Close()))
+	s = opened(t, fsys)
+	defer s.Close()
+	before := checksum.Total()
+	got, err := s.GetLogs(1, 1<<20)
+	if hashed := checksum.Total() - before; err != nil || len(got) != 10 || hashed > 0 {
+		t.Errorf("got %d entries, %v, after hashing %d bytes again", len(got), err, hashed)
 	}
 }

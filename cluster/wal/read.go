@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io/fs"
 	"path/filepath"
 
@@ -41,7 +42,7 @@ func Read(cfg Config) (last Snapshot, err error) {
 	}
 	apply := cfg.Check
 	cfg.Check = nil
-	r, err := (&Store{cfg: cfg}).readAll()
+	r, err := (&Store{cfg: cfg, seed: maphash.MakeSeed()}).readAll()
 	if err != nil {
 		return last, fmt.Errorf("read replica folder %s: %w", cfg.Dir, err)
 	}

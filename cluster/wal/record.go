@@ -83,6 +83,15 @@ func (g *segment) recordSum(rec []byte) []byte {
 // decodeRecord decodes and verifies the record at the beginning of b, and returns it with its size.
 // The record shares memory with b.
 func (g *segment) decodeRecord(b []byte) (r record, size int, err error) {
+	return decodeRecordIf(b, g.hasValidSum)
+}
+
+func (g *segment) hasValidSum(rec []byte) bool {
+	return string(rec[48:recordHeader]) == string(g.recordSum(rec))
+}
+
+// decodeRecordIf is decodeRecord with another check of the record's bytes.
+func decodeRecordIf(b []byte, valid func(rec []byte) bool) (r record, size int, err error) {
 	if len(b) < recordHeader || string(b[:4]) != recordMagic {
 		return r, 0, errRecord
 	}
@@ -91,7 +100,7 @@ func (g *segment) decodeRecord(b []byte) (r record, size int, err error) {
 		return r, 0, errRecord
 	}
 	size = recordHeader + padded(int(data)+int(ext))
-	if size > len(b) || string(b[48:recordHeader]) != string(g.recordSum(b[:size])) {
+	if size > len(b) || !valid(b[:size]) {
 		return r, 0, errRecord
 	}
 	body := b[recordHeader:size]

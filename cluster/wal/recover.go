@@ -103,9 +103,11 @@ func (r *recovery) read(i int) error {
 	}
 	records, used := scan(content, g)
 	g.size = len(content)
+	g.verified = make([]uint64, len(records))
 	g.offsets = append(make([]uint32, 0, len(records)+1), segmentHeader)
 	for j := range records {
 		g.addOffset(&records[j].Log)
+		g.verified[j] = r.store.quickHash(content[g.offsets[j]:g.offsets[j+1]])
 	}
 	r.end = g.base - 1 + uint64(len(records))
 	switch isNewest := i == len(r.live)-1; {

@@ -16,6 +16,7 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"log/slog"
 	"path/filepath"
@@ -133,6 +134,7 @@ type Store struct {
 	term   *termFile
 	mark   *marker
 	snaps  *Snapshots
+	seed   maphash.Seed // of quickHash
 
 	retired  atomic.Pointer[error]
 	writeErr atomic.Pointer[error] // the disk error that stops all writes until the store is opened again
@@ -160,7 +162,7 @@ func Open(cfg Config) (*Store, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
-	s := &Store{cfg: cfg}
+	s := &Store{cfg: cfg, seed: maphash.MakeSeed()}
 	err := s.open()
 	if err == nil {
 		err = syncDirAndParent(cfg.FS, cfg.Dir)

@@ -80,5 +80,6 @@ func (l Level) HashedErasurePages() bool { return l >= 6 } // the pages of the l
 func (l Level) AuditChains() bool { return l >= 7 } // the directory says which audit entries must exist
 
 func (l Level) LargeGroups() bool  { return l >= 8 } // a group can have a replica on each of 64 nodes
+func (l Level) LargeLogs() bool    { return l >= 8 } // a shard's log on disk grows with its state
 func (l Level) JoinLevels() bool   { return l >= 8 } // a program must state its level before it is registered, and before it gets the keys
 func (l Level) ReadReplicas() bool { return l >= 8 } // the setting cluster.read_replicas
