@@ -38,10 +38,25 @@ func (b *bucket) prefetchTokens(slab *securemem.Slab) {
 	}
 }
 
+// scanAhead is how many buckets a scan prefetches ahead.
+const scanAhead = 3
+
 // prefetchAfter prefetches the tokens of a later bucket, for a scan that has reached bucket b.
 func (s *segment) prefetchAfter(slab *securemem.Slab, b uint32) {
-	const ahead = 3 // buckets
-	if b+ahead < s.buckets {
-		s.bucket(b + ahead).prefetchTokens(slab)
+	if b+scanAhead < s.buckets {
+		s.bucket(b + scanAhead).prefetchTokens(slab)
+	}
+}
+
+// prefetchSubjectsAfter is prefetchAfter for a scan that reads only the records with the subject flag.
+func (s *segment) prefetchSubjectsAfter(slab *securemem.Slab, b uint32) {
+	if b+scanAhead >= s.buckets {
+		return
+	}
+	later := s.bucket(b + scanAhead)
+	for i := range bucketEntries {
+		if ref := later.ref(i); ref != 0 && later.flags(i)&subject != 0 {
+			prefetch.Bytes(slab.Bytes(ref))
+		}
 	}
 }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -21,7 +22,7 @@ func (m *Machine) Expired(after cloakroom.Token, now uint32, limit int, dst []cl
 	for len(dst) == start && limit > 0 && prefix <= 1<<32-1 {
 		dst, prefix = m.expiredFrom(uint32(prefix), after, now, dst)
 	}
-	slices.SortFunc(dst[start:], func(a, b cloakroom.Token) int { return bytes.Compare(a[:], b[:]) })
+	slices.SortFunc(dst[start:], tokenOrder)
 	return dst[:min(len(dst), start+max(limit, 0))]
 }
 
@@ -79,7 +80,7 @@ func (m *Machine) Living(after cloakroom.Token, limit int, dst []cloakroom.Token
 	for len(dst) == start && limit > 0 && prefix <= 1<<32-1 {
 		dst, prefix = m.livingFrom(uint32(prefix), after, dst)
 	}
-	slices.SortFunc(dst[start:], func(a, b cloakroom.Token) int { return bytes.Compare(a[:], b[:]) })
+	slices.SortFunc(dst[start:], tokenOrder)
 	return dst[:min(len(dst), start+max(limit, 0))]
 }
 
@@ -90,6 +91,7 @@ func (m *Machine) livingFrom(prefix uint32, after cloakroom.Token, dst []cloakro
 	defer m.mu.RUnlock()
 	s := m.index.segment(prefix)
 	for b := range s.buckets {
+		s.prefetchSubjectsAfter(m.slab, b)
 		b := s.bucket(b)
 		for i := range bucketEntries {
 			ref, kind := b.ref(i), b.flags(i)
@@ -113,4 +115,12 @@ func isLive(record []byte) bool {
 	}
 	s := decodeSubject(record)
 	return !s.Erased && !s.Alias
+}
+
+// tokenOrder orders tokens as [bytes.Compare] does. Their first eight bytes nearly always differ, and are quicker to compare.
+func tokenOrder(a, b cloakroom.Token) int {
+	if order := cmp.Compare(binary.BigEndian.Uint64(a[:]), binary.BigEndian.Uint64(b[:])); order != 0 {
+		return order
+	}
+	return cmp.Compare(binary.BigEndian.Uint64(a[8:]), binary.BigEndian.Uint64(b[8:]))
 }
