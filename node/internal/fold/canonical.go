@@ -44,6 +44,9 @@ func isInvisible(r rune) bool {
 // The local part ignores case, composition and invisible characters. No other character in it equals an ASCII
 // one, because a mail server may deliver straße@ and strasse@ to different people.
 func Mailbox(dst, text []byte) []byte {
+	if isASCII(text) && !bytes.Contains(text, []byte("--")) { // most addresses; Punycode begins with xn--
+		return ASCII(dst, text)
+	}
 	form, at := dst[len(dst):], bytes.IndexByte(text, '@')+1
 	for local, size := text[:at], 0; len(local) > 0; local = local[size:] {
 		var r rune

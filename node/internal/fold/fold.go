@@ -50,11 +50,10 @@ func HasWords(text, words []byte) bool {
 func appendForm(dst, text []byte, loose bool) []byte {
 	form, common := dst[len(dst):], commonLooseForms()
 	for len(text) > 0 {
-		if c := text[0]; c < utf8.RuneSelf {
-			if loose && c < ' ' {
-				c = ' '
-			}
-			form, text = append(form, lowerASCII(c)), text[1:]
+		if text[0] < utf8.RuneSelf {
+			n := foldASCIIPrefix(form[len(form):][:len(text)], text, loose)
+			form = form[:len(form)+n]
+			text = text[n:]
 			continue
 		}
 		r, size := utf8.DecodeRune(text)
@@ -69,6 +68,22 @@ func appendForm(dst, text []byte, loose bool) []byte {
 		text = text[size:]
 	}
 	return dst[:len(dst)+len(form)]
+}
+
+// foldASCIIPrefix writes the form of the ASCII characters at the start of text to dst, and returns their number. Most
+// values have no others, and this loop keeps its state in registers.
+func foldASCIIPrefix(dst, text []byte, loose bool) int {
+	lowest := byte(0)
+	if loose {
+		lowest = ' ' // control characters count as spaces
+	}
+	for i, c := range text {
+		if c >= utf8.RuneSelf {
+			return i
+		}
+		dst[i] = lowerASCII(max(c, lowest))
+	}
+	return len(text)
 }
 
 // commonLooseForms has the loose forms of Latin, Greek, Cyrillic, Hebrew and Arabic characters. These forms have no combining

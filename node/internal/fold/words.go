@@ -25,7 +25,7 @@ func appendJoined(dst, text []byte, gap byte) []byte {
 	form := Loose(dst, text)
 	end := len(dst)
 	for at, size := end, 0; at < len(form); at += size {
-		if c := form[at]; 'a' <= c && c <= 'z' {
+		if c := form[at]; ('a' <= c && c <= 'z') || ('0' <= c && c <= '9') {
 			form[end], end, size = c, end+1, 1
 			continue
 		}
