@@ -61,29 +61,39 @@ func eachGram(form []byte, seed uint64, visit func(a, b byte, length int)) {
 	}
 }
 
-// plainBlock is the columns of a block, one after the other, in guarded memory.
+// plainBlock is the signatures of a block, in guarded memory. For each 64 rows, it has one word of every column. So the bits of
+// a row lie within 2 KiB, and setting them takes half the time that it would in whole columns.
 type plainBlock []byte
+
+const signatureWords = columnCount * 8 // bytes of the signatures of 64 rows
 
 // add sets the signature of a row.
 func (p plainBlock) add(row int, form []byte, seed uint64) {
-	width, at, bit := len(p)/columnCount, row/8, byte(1)<<(row%8)
+	words := (*[signatureWords]byte)(p[row/64*signatureWords:])
+	at, bit := row/8%8, byte(1)<<(row%8)
 	eachGram(form, seed, func(a, b byte, _ int) {
-		p[int(a)*width+at] |= bit
-		p[int(b)*width+at] |= bit
+		words[8*int(a)+at] |= bit
+		words[8*int(b)+at] |= bit
 	})
 }
 
-// encryptBlock encrypts block b and clears its plaintext. Cells are ordered by column and then by block, so the
-// cells that a query reads for one column are adjacent.
+// encryptBlock encrypts block b and clears its plaintext.
 func (s *store) encryptBlock(columns *array, b int, block plainBlock, w *workspace) {
-	width, blocks := len(block)/columnCount, columns.count/columnCount
 	securemem.Do(func() {
 		for c := range columnCount {
-			s.encrypt(columns, c*blocks+b, block[c*width:][:width], w)
+			plain := w.cell[:0]
+			for at := 8 * c; at < len(block); at += signatureWords {
+				plain = binary.LittleEndian.AppendUint64(plain, binary.LittleEndian.Uint64(block[at:]))
+			}
+			s.encrypt(columns, columnCell(columns, c, b), plain, w)
 		}
 	})
 	clear(block)
 }
+
+// columnCell returns the cell of a column in block b. Cells are ordered by column and then by block, so the
+// cells that a query reads for one column are adjacent.
+func columnCell(columns *array, column, b int) int { return column*(columns.count/columnCount) + b }
 
 // appendColumns appends the columns that a value must have to contain those words. Triples
 // come first, because they are rarer than pairs.
@@ -136,7 +146,7 @@ func (s *store) keepTerm(match []uint64, seg *segment, fields []int, term []byte
 		columns, some := &seg.fields[field].columns, true
 		copy(inField[:], match)
 		for k := 0; k < len(term) && some; k++ {
-			some = intersect(inField[:len(match)], s.decrypt(columns, int(term[k])*(columns.count/columnCount)+b, w))
+			some = intersect(inField[:len(match)], s.decrypt(columns, columnCell(columns, int(term[k]), b), w))
 		}
 		for i := 0; i < len(match) && some; i++ {
 			inAny[i], left = inAny[i]|inField[i], true

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"cloakroom/internal/wait"
 	"cloakroom/securemem"
 )
 
@@ -22,21 +23,88 @@ func (s *store) newHashes(rows int) (array, error) {
 	return s.newArray(cellEntries*entryBytes+securemem.TagBytes, (rows+cellEntries-1)/cellEntries)
 }
 
-func (s *store) encryptHashes(hashes *array, entries []uint64, w *workspace) {
-	slices.Sort(entries)
-	securemem.Do(func() {
-		for i := range hashes.count {
-			plain := w.cell[:0]
-			for k := i * cellEntries; k < (i+1)*cellEntries; k++ {
-				entry := uint64(noEntry)
-				if k < len(entries) {
-					entry = entries[k]
-				}
-				plain = binary.BigEndian.AppendUint64(plain, entry)
+// pacedEntries is how many entries are handled between two yields.
+const pacedEntries = 64 * cellEntries
+
+// writeHashes fills the hashes and the filter of a field. hashes has one element for each row, and is overwritten.
+func (s *store) writeHashes(to *fieldIndex, hashes []uint64, w *workspace, pacer *wait.Pacer) {
+	for row, hash := range hashes {
+		hashes[row] = entryOf(hash, row)
+	}
+	sortEntries(hashes, pacer)
+	cell := 0
+	for some := range slices.Chunk(hashes, pacedEntries) {
+		pacer.Yield()
+		securemem.Do(func() {
+			for entries := range slices.Chunk(some, cellEntries) {
+				s.encryptEntries(&to.hashes, cell, entries, w)
+				w.toFilterKeys(entries)
+				to.filter.add(entries)
+				cell++
 			}
-			s.encrypt(hashes, i, plain, w)
+		})
+	}
+}
+
+func (s *store) encryptEntries(hashes *array, cell int, entries []uint64, w *workspace) {
+	plain := w.cell[:0]
+	for _, entry := range entries {
+		plain = binary.BigEndian.AppendUint64(plain, entry)
+	}
+	for range cellEntries - len(entries) {
+		plain = binary.BigEndian.AppendUint64(plain, noEntry)
+	}
+	s.encrypt(hashes, cell, plain, w)
+}
+
+// sortEntries sorts entries that are in the order of their rows. It is a radix sort on the four bytes of the hash, which is
+// six times as fast as [slices.Sort], and can yield.
+func sortEntries(entries []uint64, pacer *wait.Pacer) {
+	spare := make([]uint64, len(entries))
+	defer clear(spare)
+	from, to := entries, spare
+	for shift := 32; shift < 64; shift += 8 {
+		var next [256]int // for each value of the byte: first its count, then where its next entry goes
+		for some := range slices.Chunk(from, pacedEntries) {
+			pacer.Yield()
+			for _, entry := range some {
+				next[byte(entry>>shift)]++
+			}
 		}
-	})
+		start := 0
+		for value, count := range next {
+			next[value] = start
+			start += count
+		}
+		for some := range slices.Chunk(from, pacedEntries) {
+			pacer.Yield()
+			for _, entry := range some {
+				to[next[byte(entry>>shift)]] = entry
+				next[byte(entry>>shift)]++
+			}
+		}
+		from, to = to, from
+	}
+}
+
+// readHashes returns the hash of each row of a segment's field. Only their upper 32 bits count.
+func (s *store) readHashes(g *segment, field int, w *workspace, pacer *wait.Pacer) []uint64 {
+	const pacedCells = pacedEntries / cellEntries
+	cells := &g.fields[field].hashes
+	hashes := make([]uint64, g.rows())
+	for first := 0; first < cells.count; first += pacedCells {
+		pacer.Yield()
+		securemem.Do(func() {
+			for i := first; i < min(first+pacedCells, cells.count); i++ {
+				for plain := s.decrypt(cells, i, w); len(plain) > 0; plain = plain[entryBytes:] {
+					if entry := binary.BigEndian.Uint64(plain); entry != noEntry {
+						hashes[uint32(entry)] = entry
+					}
+				}
+			}
+		})
+	}
+	return hashes
 }
 
 // appendEqual appends the rows whose value may have the given hash: in order, starting at row from, and at most

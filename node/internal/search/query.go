@@ -20,7 +20,8 @@ type Query struct {
 
 	hashes []uint64 // hashes of the values, sorted before a look-up
 	sorted bool
-	likely []uint64 // those that pass the filter of the current segment
+	keys   []uint64 // their filter keys, which begin with the same 32 bits
+	likely []uint64 // the keys that pass the filter of the current segment
 
 	positions          []int // of the fields, in the segments of the current shard
 	queued, candidates []cloakroom.Token
@@ -38,15 +39,20 @@ func (x *Index) NewQuery(ctx context.Context, borrow Borrow, f Field, values int
 	if err != nil {
 		return nil, err
 	}
-	q := &Query{workspace: w, hashes: make([]uint64, 0, values)}
+	both := make([]uint64, 2*values)
+	q := &Query{workspace: w, hashes: both[:0:values], keys: both[values:values]}
 	q.NumberSpace, q.extra = q.extra[:phone.Space], q.extra[phone.Space:]
 	return q, nil
 }
 
 // AddValue makes a query of a field that is not partial match a value. It returns the value's hash.
 func (q *Query) AddValue(value []byte) uint64 {
-	q.hashes, q.sorted = append(q.hashes, q.Hash(value)), false
-	return q.hashes[len(q.hashes)-1]
+	hash := q.Hash(value)
+	q.hashes = append(q.hashes, hash)
+	q.keys = append(q.keys, hash)
+	q.toFilterKeys(q.keys[len(q.keys)-1:])
+	q.sorted = false
+	return hash
 }
 
 // Matches reports whether the query matches a value.
@@ -213,9 +219,9 @@ func (q *Query) collect(s *shardIndex, after cloakroom.Token, most int) (all boo
 // complete, or -1 if it is complete for the whole segment.
 func (q *Query) collectRows(seg *segment, from, most int) (last int) {
 	q.rows, q.likely, last = q.rows[:0], q.likely[:0], -1
-	for _, hash := range q.hashes {
-		if seg.fields[q.positions[0]].filter.mayHave(hash) {
-			q.likely = append(q.likely, hash)
+	for _, key := range q.keys {
+		if seg.fields[q.positions[0]].filter.mayHave(key) {
+			q.likely = append(q.likely, key)
 		}
 	}
 	if from == seg.rows() || !q.field.Partial && len(q.likely) == 0 {
@@ -230,9 +236,9 @@ func (q *Query) collectRows(seg *segment, from, most int) (last int) {
 				last = q.rows[most-1]
 			}
 		}
-		for _, hash := range q.likely {
+		for _, key := range q.likely {
 			before := len(q.rows)
-			q.rows = store.appendEqual(q.rows, &seg.fields[q.positions[0]].hashes, hash, from, most, &q.workspace)
+			q.rows = store.appendEqual(q.rows, &seg.fields[q.positions[0]].hashes, key, from, most, &q.workspace)
 			if len(q.rows)-before == most {
 				if row := q.rows[len(q.rows)-1]; last < 0 || row < last {
 					last = row

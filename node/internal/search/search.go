@@ -86,6 +86,7 @@ type shardIndex struct {
 	recentMu sync.Mutex // lets a query, which holds mu for reading, extend recent
 	recent   [][]uint64 // for each field, the hashes of the first queued subjects; see [Query.queuedEqual]
 
+	outdated    rowSet        // the rows of the first segment whose subjects have changed or gone
 	staleSince  time.Duration // uptime of the first change since the first segment was built; 0: none
 	pausedUntil time.Duration // uptime
 }
@@ -174,10 +175,7 @@ func (x *Index) Run(ctx context.Context) {
 	tick := time.NewTicker(updateEvery)
 	defer tick.Stop()
 	for {
-		fields := x.cfg.Fields()
-		for id := range cloakroom.ShardID(cloakroom.MaxShards) {
-			x.noteResult(ctx, id, x.update(ctx, id, fields))
-		}
+		x.updateAll(ctx)
 		x.compact(ctx)
 		select {
 		case <-tick.C:
@@ -185,6 +183,22 @@ func (x *Index) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// updateAll updates one shard after the other. If that takes long, it indexes the queues of all shards in between, so that
+// they wait for one rebuild at most.
+func (x *Index) updateAll(ctx context.Context) {
+	queuesAt := x.cfg.Uptime()
+	for id := range cloakroom.ShardID(cloakroom.MaxShards) {
+		x.noteResult(ctx, id, x.update(ctx, id, true))
+		if x.cfg.Uptime()-queuesAt < updateEvery {
+			continue
+		}
+		for other := range cloakroom.ShardID(cloakroom.MaxShards) {
+			x.noteResult(ctx, other, x.update(ctx, other, false))
+		}
+		queuesAt = x.cfg.Uptime()
 	}
 }
 

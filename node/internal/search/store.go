@@ -51,7 +51,10 @@ func (s *store) free(a *array) {
 	*a = array{}
 }
 
-func (a *array) cell(i int) []byte { return a.pages[i/a.perPage][i%a.perPage*a.size:][:a.size:a.size] }
+func (a *array) cell(i int) []byte {
+	page := int(uint32(i) / uint32(a.perPage)) // quicker than a division of 64 bits
+	return a.pages[page][(i-page*a.perPage)*a.size:][:a.size:a.size]
+}
 
 // nonceOf writes the nonce of cell i to dst. No nonce repeats: the key belongs to this process, array ids are
 // unique, and each cell is encrypted once.

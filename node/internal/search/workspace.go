@@ -36,18 +36,29 @@ type workspace struct {
 	records command.Records
 }
 
-// newWorkspace borrows memory for the values of some fields, and extra bytes more.
-func (x *Index) newWorkspace(ctx context.Context, borrow Borrow, fields []Field, extra int) (workspace, error) {
+// valueSizes returns the bytes that a workspace needs for a decrypted record of some fields, and for the form of their values.
+func valueSizes(fields []Field) (sealed, form int) {
 	longest, together := MaxQueryBytes, 0 // see [Query.Test]
 	for _, f := range fields {
 		longest, together = max(longest, f.MaxBytes), together+f.MaxBytes+1
 	}
-	form := fold.Growth * longest
+	form = fold.Growth * longest
 	if len(fields) > 1 {
 		form = max(form, fold.Growth*together)
 	}
-	sealed := record.SealedSize(min(longest, record.MaxValueBytes), 0, false) + record.MaxHeaderBytes
-	buffer, err := borrow(ctx, blockBytes+cellBytes+sealed+form+extra)
+	return record.SealedSize(min(longest, record.MaxValueBytes), 0, false) + record.MaxHeaderBytes, form
+}
+
+// workspaceBytes returns the guarded memory that a workspace for some fields borrows, without extra bytes.
+func workspaceBytes(fields []Field) int {
+	sealed, form := valueSizes(fields)
+	return blockBytes + cellBytes + sealed + form
+}
+
+// newWorkspace borrows memory for the values of some fields, and extra bytes more.
+func (x *Index) newWorkspace(ctx context.Context, borrow Borrow, fields []Field, extra int) (workspace, error) {
+	sealed, form := valueSizes(fields)
+	buffer, err := borrow(ctx, workspaceBytes(fields)+extra)
 	if err != nil {
 		return workspace{}, err
 	}

@@ -1,0 +1,205 @@
+package search
+
+import (
+	"context"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/internal/wait"
+	"cloakroom/node/internal/fold"
+	"cloakroom/securemem"
+)
+
+// readBatch is how many records are read while a replica's lock is held once.
+const readBatch = 256
+
+// maxWorkers is the most goroutines that build one segment.
+const maxWorkers = 4
+
+// inParallel calls work on n goroutines, one of which is the caller's, and waits for them. The first error ends the others' context.
+func (x *Index) inParallel(ctx context.Context, n int, work func(ctx context.Context, worker int, pacer *wait.Pacer) error) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	run := func(worker int, pacer *wait.Pacer) {
+		if err := work(ctx, worker, pacer); err != nil {
+			fail(err)
+		}
+	}
+	var others sync.WaitGroup
+	for worker := 1; worker < n; worker++ {
+		others.Go(func() { run(worker, &wait.Pacer{Reads: x.cfg.Reads}) })
+	}
+	run(0, &x.pacer)
+	others.Wait()
+	return context.Cause(ctx)
+}
+
+// allSubjects returns the living subjects of a replica, in order. Each worker lists one range of record tokens.
+func (x *Index) allSubjects(ctx context.Context, replica Replica) ([]cloakroom.Token, error) {
+	workers := min(runtime.GOMAXPROCS(0), maxWorkers)
+	lists := make([][][]cloakroom.Token, workers)
+	err := x.inParallel(ctx, workers, func(ctx context.Context, worker int, pacer *wait.Pacer) error {
+		after, last := rangeEnd(worker-1, workers), rangeEnd(worker, workers)
+		for ctx.Err() == nil {
+			pacer.Yield()
+			tokens, err := replica.Living(after, maxQueued)
+			if err != nil {
+				return err
+			}
+			tokens = slices.DeleteFunc(tokens, func(token cloakroom.Token) bool { return compareTokens(token, last) > 0 })
+			if len(tokens) == 0 {
+				break
+			}
+			after = tokens[len(tokens)-1]
+			if tokens, err = onlyLiving(replica, tokens, pacer); err != nil {
+				return err
+			}
+			lists[worker] = append(lists[worker], tokens)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(slices.Concat(lists...)...), nil
+}
+
+// rangeEnd divides the record tokens into n ranges, and returns the last token of range i. For -1, that is the zero token.
+func rangeEnd(i, n int) (last cloakroom.Token) {
+	if i < 0 {
+		return last
+	}
+	for k := range last {
+		last[k] = 0xff
+	}
+	last[0] = byte(256*(i+1)/n - 1)
+	return last
+}
+
+// onlyLiving removes the tokens of handles and aliases, and of subjects that are gone.
+func onlyLiving(replica Replica, tokens []cloakroom.Token, pacer *wait.Pacer) ([]cloakroom.Token, error) {
+	living := tokens[:0]
+	var records command.Records
+	for some := range slices.Chunk(tokens, readBatch) {
+		pacer.Yield()
+		records.Reset()
+		if err := replica.Read(some, &records); err != nil {
+			return nil, err
+		}
+		for i, token := range some {
+			if subject, err := command.DecodeSubject(records.At(i)); err == nil && !subject.Erased && !subject.Alias {
+				living = append(living, token)
+			}
+		}
+	}
+	return living, nil
+}
+
+// build makes a segment from the current values of the given subjects.
+func (x *Index) build(ctx context.Context, replica Replica, fields []Field, subjects []cloakroom.Token) (*segment, error) {
+	g, err := x.newSegment(fields, len(subjects))
+	if err != nil {
+		return nil, err
+	}
+	for row := range subjects {
+		copy(g.tokens.cell(row), subjects[row][:])
+	}
+	for i := 0; i < len(fields) && len(subjects) > 0; i++ {
+		b := &fieldBuilder{index: x, replica: replica, field: fields[i], subjects: subjects, to: &g.fields[i]}
+		if err := b.build(ctx); err != nil {
+			x.free(g)
+			return nil, err
+		}
+	}
+	return g, nil
+}
+
+// fieldBuilder fills the part of a segment for one field. Its workers take one block of rows at a time.
+type fieldBuilder struct {
+	index    *Index
+	replica  Replica
+	field    Field
+	subjects []cloakroom.Token
+	to       *fieldIndex
+
+	hashes []uint64     // one for each row
+	taken  atomic.Int64 // number of blocks that workers have begun
+}
+
+func (b *fieldBuilder) build(ctx context.Context) error {
+	x := b.index
+	b.hashes = make([]uint64, len(b.subjects))
+	defer clear(b.hashes)
+	if err := x.inParallel(ctx, b.workers(x.cfg.Memory.Pool().MaxBuffer()), b.work); err != nil {
+		return err
+	}
+	w, err := x.newWorkspace(ctx, x.cfg.Memory.Pool().Get, []Field{b.field}, 0)
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	x.store.writeHashes(b.to, b.hashes, &w, &x.pacer)
+	return nil
+}
+
+// workers returns the number of workers. Together they take at most the given bytes of guarded memory, unless one needs more.
+func (b *fieldBuilder) workers(guarded int) int {
+	each := securemem.BufferSize(workspaceBytes([]Field{b.field}))
+	if b.field.Partial {
+		each += columnCount * cellBytes
+	}
+	fit := max(guarded/each, 1)
+	return min(runtime.GOMAXPROCS(0), maxWorkers, shapeOf(len(b.subjects)).blocks, fit)
+}
+
+// work hashes the values of blocks and writes their columns, until no block is left.
+func (b *fieldBuilder) work(ctx context.Context, _ int, pacer *wait.Pacer) error {
+	ctx = securemem.WithAccount(ctx)
+	x, pool := b.index, b.index.cfg.Memory.Pool()
+	w, err := x.newWorkspace(ctx, pool.Get, []Field{b.field}, 0)
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	shape := shapeOf(len(b.subjects))
+	var block plainBlock
+	if b.field.Partial {
+		buffer, err := pool.More(ctx, columnCount*shape.rows/8)
+		if err != nil {
+			return err
+		}
+		defer buffer.Release()
+		block = buffer.Bytes()
+	}
+	for ctx.Err() == nil {
+		n := int(b.taken.Add(1)) - 1
+		if n >= shape.blocks {
+			break
+		}
+		first, end := n*shape.rows, min((n+1)*shape.rows, len(b.subjects))
+		for row := first; row < end; row++ { // a subject without a value keeps this random hash, so that sizes reveal nothing
+			b.hashes[row] = rand.Uint64()
+		}
+		for from := first; from < end; from += readBatch {
+			pacer.Yield()
+			err := w.eachValue(b.replica, b.subjects[from:min(from+readBatch, end)], func(i int, value []byte) {
+				b.hashes[from+i] = w.Hash(value)
+				if b.field.Partial {
+					block.add(from+i-first, fold.Value(w.form[:0], value), x.grams)
+				}
+			})
+			if err != nil {
+				return err
+			}
+		}
+		if b.field.Partial {
+			x.store.encryptBlock(&b.to.columns, n, block, &w)
+		}
+	}
+	return nil
+}
