@@ -18,6 +18,9 @@ import (
 // the node has its keys, so the callbacks that encrypt look the keys up when they are called.
 func (n *Node) openCluster(context.Context) (err error) {
 	arena := n.memory.Arena()
+	if n.cfg.budget != nil {
+		n.deposits.Store(n.cfg.budget.Records)
+	}
 	if n.feed, err = subjects.NewFeed(n.cfg.Shards, func() *cluster.Cluster { return n.cluster }, n.cfg.Uptime); err != nil {
 		return err
 	}
@@ -94,6 +97,9 @@ func (n *Node) openCluster(context.Context) (err error) {
 		return err
 	}
 	n.background(n.monitor.WatchDates, n.compact)
+	if n.cfg.budget != nil {
+		n.background(n.watchMemory)
+	}
 	if cfg.Network != nil {
 		n.background(n.membership.Clocks.Run, n.monitor.WatchClocks, n.membership.Certs.Run)
 	}
@@ -166,21 +172,6 @@ func (n *Node) disk() *cluster.Disk {
 		History:    n.folder.HistoryFile(),
 		Former:     n.folder.FormerFile(),
 	}
-}
-
-// recordMemory returns the free and total bytes of the record memory that deposits may use.
-func (n *Node) recordMemory() (free, limit int64) {
-	free, limit = n.memory.Arena().Free()
-	spare := n.cfg.spareMemory + n.workerMemory()
-	return max(free-spare, 0), limit - spare
-}
-
-// workerMemory is [Config.workerMemory] for the current schema.
-func (n *Node) workerMemory() int64 {
-	if n.cfg.slowWorkers == 0 {
-		return 0
-	}
-	return n.cfg.workerMemory(n.cluster.Directory().Schema.Fields)
 }
 
 // wallClock adapts Config.Now to the clock interface of package cluster.

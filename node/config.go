@@ -86,12 +86,16 @@ type Config struct {
 	APINames     []string    // further hosts in that certificate
 	// Shards and Replication are fixed when a cluster is founded. With a folder, 0 means unspecified,
 	// and any other value is checked against the cluster's.
-	Shards      int   // data shards, 1 to 64, default 16
-	Replication int   // voters per group, 1 or 3
-	spareMemory int64 // the part of Memory.Limit that deposits leave free; see FitMemory
-	slowWorkers int   // the workers of slow fields whose memory deposits leave free too
-	LogBudget   int   // bytes of log for each group, in memory or on disk, default 64 MiB
-	Installs    int   // replicas that one node takes over at the same time, default 2
+	Shards      int // data shards, 1 to 64, default 16
+	Replication int // voters per group, 1 or 3
+	LogBudget   int // bytes of log for each group, in memory or on disk, default 64 MiB
+	Installs    int // replicas that one node takes over at the same time, default 2
+
+	// FitMemory sets these.
+	budget      *Budget // nil: the operator has configured a limit
+	maxHeap     int64
+	slowWorkers int // the workers of slow fields whose memory deposits leave free
+
 	// DeadAfter and HandoverWindow are cluster settings. 0 means unspecified, and any other value is
 	// checked against the cluster's.
 	DeadAfter, HandoverWindow time.Duration

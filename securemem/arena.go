@@ -266,6 +266,15 @@ func (a *Arena) Free() (free, limit int64) {
 	return a.limit - a.allocated, a.limit
 }
 
+// SetLimit changes the limit. Slabs keep what they hold beyond it. Memory is locked only up to [Config.Limit], so stay below that.
+func (a *Arena) SetLimit(limit int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if closed := a.limit == 0; !closed {
+		a.limit = limit
+	}
+}
+
 // Stats sums up the counters of all slabs.
 func (a *Arena) Stats() ArenaStats {
 	a.mu.Lock()

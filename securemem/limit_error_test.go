@@ -37,3 +37,18 @@ func TestTheLockLimitThatTheErrorRecommendsIsEnough(t *testing.T) {
 		}
 	}
 }
+
+func TestTheHighestLockableLimitIsLocked(t *testing.T) {
+	for _, lockable := range []int64{200 << 20, 1 << 30, 5<<30 + 12345} {
+		limit := lockableRecords(lockable)
+		if _, err := planWith(Config{Lock: LockRequired, Limit: limit, Share: 1}, lockable); err != nil {
+			t.Errorf("%d of %d bytes: %v", limit, lockable, err)
+		}
+		if _, err := planWith(Config{Lock: LockRequired, Limit: limit + 1, Share: 1}, lockable); err == nil {
+			t.Errorf("more than %d of %d bytes can be locked", limit, lockable)
+		}
+	}
+	if limit := lockableRecords(usualLimit); limit != 0 {
+		t.Errorf("an ordinary user can lock %d bytes of records", limit)
+	}
+}

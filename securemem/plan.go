@@ -38,6 +38,15 @@ func (cfg Config) CheckLock() error {
 	return err
 }
 
+// LockableRecords returns the highest [Config.Limit] at which [Open] could lock the whole arena now, or 0 if not even one region fits.
+func LockableRecords() int64 { return lockableRecords(lockable(1)) }
+
+func lockableRecords(lockable int64) int64 {
+	keys, pool := keyAndPoolSizes(lockable)
+	left := max(lockable-int64(keys+pool), 0)
+	return left / regionBytes * regionBytes
+}
+
 // CheckFilter returns an error if a seccomp filter makes [Open] fall back from memfd_secret
 // to locked pages, which root can read. The error says what to allow.
 func (cfg Config) CheckFilter() (seccompErr error) {

@@ -41,8 +41,7 @@ type Config struct {
 	*self.Node
 	Version      string
 	Turns        *api.Turns
-	SpareMemory  int64        // the part of the record memory that deposits leave free
-	WorkerMemory func() int64 // the further part that they leave to the workers of slow fields
+	RecordMemory func() (free, limit int64) // the record memory that deposits may use
 
 	Keys      *keys.Manager
 	Sealer    *seal.Sealer
@@ -87,6 +86,7 @@ type Subjects interface {
 	Callers
 	DuplicateStatus(ctx context.Context) []sysapi.Duplicates
 	Expiring(timeout time.Duration) *sysapi.Expiring
+	Progress() *sysapi.Progress
 	SearchStatus() sysapi.SearchStatus
 }
 

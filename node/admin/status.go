@@ -179,6 +179,7 @@ func (m *Monitor) Status() ([]byte, error) {
 func (m *Monitor) status() status {
 	view, all := m.cfg.Cluster.Directory(), m.cfg.Cluster.CheckedStatus(m.cfg.Context)
 	arena, pool, log := m.cfg.Memory.Arena().Stats(), m.cfg.Memory.Pool().Stats(), m.cfg.Audit.Stats()
+	_, deposits := m.cfg.RecordMemory()
 	s := status{
 		Version:     m.cfg.Version,
 		Go:          runtime.Version(),
@@ -196,7 +197,7 @@ func (m *Monitor) status() status {
 		Losses:      lossesOf(m.cfg.Cluster.Losses()),
 		Unwiped:     m.cfg.Cluster.Unwiped(),
 		Memory:      m.cfg.Memory.Status(),
-		Arena: sysapi.ArenaStatus{Limit: arena.Limit, Deposits: arena.Limit - m.cfg.SpareMemory - m.cfg.WorkerMemory(),
+		Arena: sysapi.ArenaStatus{Limit: arena.Limit, Deposits: deposits,
 			Mapped: arena.Mapped, Used: arena.Used, Free: arena.Free, Fragmentation: arena.Fragmentation},
 		Pool:         sysapi.PoolStatus{Total: pool.Total, InUse: pool.InUse, Waiting: pool.Waiting, Refused: pool.Refused},
 		Audit:        sysapi.AuditStatus{Entries: log.Entries, Denied: log.Denied, Lost: log.Lost},

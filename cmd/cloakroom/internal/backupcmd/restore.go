@@ -92,7 +92,7 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, cfg node.Resto
 	cfg.Folder = file.Node.Data
 	cfg.Name = file.Node.Name
 	cfg.Progress = progressbar.New(env.Err, "parts copied")
-	cfg.Limit = recordLimit(file.Memory.Limit)
+	cfg.Limit = recordLimit(file)
 	cfg.Replication = file.Cluster.Replication
 	if err := ChooseSources(ctx, env, &cfg, args, before); err != nil {
 		return err
@@ -113,7 +113,7 @@ func runRestore(ctx context.Context, env *cli.Env, args []string, cfg node.Resto
 	case env.JSON:
 		return cli.PrintJSON(env.Out, made)
 	}
-	PrintRestore(env.Out, made, file.Memory.Limit)
+	PrintRestore(env.Out, made, file)
 	_, err = fmt.Fprintf(env.Out, `
 Start the node. Its fingerprint is %s.
 
@@ -163,23 +163,23 @@ func PrintShards(env *cli.Env, sources []node.BackupSource, wanted int) {
 	}
 }
 
-// memoryText says how much memory a restore needs. A node gives about a quarter of the machine's memory to its records.
+// memoryText says how much memory a restore needs.
 func memoryText(records int64) string {
 	return fmt.Sprintf("about %s of memory for the records, so %s on the machine",
-		cli.FormatBytes(records), cli.FormatBytes(max(4*records, 512<<20)))
+		cli.FormatBytes(records), cli.FormatBytes(node.MachineFor(records)))
 }
 
-// recordLimit returns the record memory of a node on this machine with that memory.limit, or 0 if it is not known.
-func recordLimit(limit int64) int64 {
-	if budget, err := node.FindBudget(); limit == 0 && err == nil {
-		return budget.Records
+// recordLimit returns the record memory of a node on this machine with that configuration, or 0 if it is not known.
+func recordLimit(file *nodefile.File) int64 {
+	if budget, err := node.FindBudget(); file.Memory.Limit == 0 && err == nil {
+		return budget.RecordsFor(file.Recovery.Mode)
 	}
-	return limit
+	return file.Memory.Limit
 }
 
 // PrintRestore says what a restore brings back, what it needs, and what it cannot know.
-// limit is the node's memory.limit, or 0.
-func PrintRestore(w io.Writer, made *node.PreparedRestore, limit int64) {
+// file is the node's configuration.
+func PrintRestore(w io.Writer, made *node.PreparedRestore, file *nodefile.File) {
 	for _, text := range made.Warnings {
 		fmt.Fprintf(w, "warning: %s\n", cli.Printable(text))
 	}
@@ -189,7 +189,7 @@ func PrintRestore(w io.Writer, made *node.PreparedRestore, limit int64) {
 	fmt.Fprintf(w, "The backup of the cluster %s has %d people, as of %s. Later writes are lost.\n",
 		made.Cluster, made.Subjects, made.ShardsTime.Format(time.RFC3339))
 	fmt.Fprintf(w, "The restore needs %s.\n", memoryText(made.Memory))
-	limit = recordLimit(limit)
+	limit := recordLimit(file)
 	if made.Nodes > 1 {
 		fmt.Fprintf(w, "This node has only %s for records, so the restore takes up to about %d such nodes. "+
 			"Once it has its keys, `cloakroom health` names the exact number.\n", cli.FormatBytes(limit), made.Nodes)

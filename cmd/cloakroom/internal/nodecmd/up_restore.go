@@ -10,6 +10,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/nodefile"
 	"cloakroom/node"
 )
 
@@ -33,7 +34,7 @@ func restoreStandalone(ctx context.Context, env *cli.Env, s *safety, config []by
 	} else if err != nil {
 		return err
 	}
-	backupcmd.PrintRestore(env.Err, made, 0)
+	backupcmd.PrintRestore(env.Err, made, &nodefile.File{})
 	if f.share != "" {
 		fmt.Fprintln(env.Err, "The new folder has no share, so later starts need --share-file too.")
 	}

@@ -1,0 +1,49 @@
+package node
+
+import (
+	"context"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/wait"
+)
+
+// fitEvery is how often a node without a configured limit divides its memory anew.
+const fitEvery = time.Second
+
+// watchMemory keeps the limits on records and on the heap within the node's budget, until ctx ends.
+func (n *Node) watchMemory(ctx context.Context) {
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	wait.Every(ctx, fitEvery, func() {
+		metrics.Read(live)
+		heap := n.fitMemory(int64(live[0].Value.Uint64()))
+		debug.SetMemoryLimit(heap)
+	})
+}
+
+// fitMemory sets the limits on records for a heap that holds live bytes, and returns the limit for the heap.
+func (n *Node) fitMemory(live int64) (heap int64) {
+	view := n.cluster.Directory()
+	modeKnown := view.Settings.RecoveryMode != ""
+	logsOnDisk := !modeKnown || view.StoresOnDisk(directory.ShardGroup(0))
+	limits := n.cfg.budget.limits(live, logsOnDisk)
+	arena := n.memory.Arena()
+	arena.SetLimit(limits.all)
+	n.deposits.Store(limits.deposits)
+	free, limit := arena.Free()
+	return min(n.cfg.budget.heapLimit(limit-free), n.cfg.maxHeap)
+}
+
+// recordMemory returns the free and total bytes of the record memory that deposits may use.
+func (n *Node) recordMemory() (free, limit int64) {
+	free, limit = n.memory.Arena().Free()
+	if n.cfg.budget == nil {
+		return free, limit
+	}
+	used := limit - free
+	limit = n.deposits.Load()
+	limit -= n.cfg.workerMemory(n.cluster.Directory().Schema.Fields, limit)
+	return max(limit-used, 0), limit
+}
