@@ -127,7 +127,18 @@ func (m *Monitor) waitsWithKeys(peers []contact) *sysapi.Warning {
 			return &sysapi.Warning{Kind: w.Kind, Text: step + ", but " + c.name + " is sealed, and " + w.Text, Action: w.Action}
 		}
 	}
-	return &sysapi.Warning{Kind: "loading", Text: step, Action: "wait; if this lasts, check that the other nodes can connect to " + m.cfg.Cluster.Addr()}
+	free, limit := m.cfg.Memory.Arena().Free()
+	return &sysapi.Warning{Kind: "loading", Text: step + loadedText(limit-free),
+		Action: "wait; if this lasts, check that the other nodes can connect to " + m.cfg.Cluster.Addr()}
+}
+
+// loadedText shows the progress of a start. It changes only every 256 MiB, because each change is logged.
+func loadedText(bytes int64) string {
+	const step = 256 << 20
+	if bytes < step {
+		return ""
+	}
+	return fmt.Sprintf(", and has loaded over %d MiB of records", mebibytes(bytes/step*step))
 }
 
 // registered reports whether view knows the present run of this node.

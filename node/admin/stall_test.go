@@ -12,3 +12,15 @@ func TestAMovedNodeGivesItsAdviceOnce(t *testing.T) {
 		t.Errorf("got %q and %q", got.Text, got.Action)
 	}
 }
+
+func TestALongStartShowsHowMuchItHasLoaded(t *testing.T) {
+	for bytes, want := range map[int64]string{
+		255 << 20:  "",
+		256 << 20:  ", and has loaded over 256 MiB of records",
+		1279 << 20: ", and has loaded over 1024 MiB of records",
+	} {
+		if got := loadedText(bytes); got != want {
+			t.Errorf("%d MiB: got %q", bytes>>20, got)
+		}
+	}
+}
