@@ -33,7 +33,8 @@ var scenarios = []scenario{
 	{"columns", (*run).columns}, {"clients", (*run).clients}, {"reads", (*run).reads}, {"latency", (*run).latency},
 	{"memory", (*run).memory}, {"restore", (*run).restore}, {"log", (*run).longLog}, {"erasures", (*run).erasures},
 	{"slow", (*run).slow}, {"search", (*run).search}, {"three", (*run).three}, {"recovery", (*run).recovery},
-	{"busy", (*run).busy}, {"disks", (*run).disks}, {"growth", (*run).growth}, {"against", (*run).against},
+	{"busy", (*run).busy}, {"disks", (*run).disks}, {"growth", (*run).growth}, {"people", (*run).morePeople},
+	{"against", (*run).against},
 }
 
 // Scenarios returns the names that Config.Only may hold.
@@ -72,6 +73,9 @@ func runAll(ctx context.Context, cfg Config, chosen []scenario) (report Report, 
 	setting := describe(ctx, cfg)
 	for _, s := range chosen {
 		r := &run{Config: cfg, population: population, part: Part{Scenario: s.name, Started: time.Now().UTC(), Setting: setting}}
+		if s.name == "people" {
+			r.Limit *= peopleFactor
+		}
 		r.logf("== %s", s.name)
 		part, err := r.supervise(ctx, s)
 		if ctx.Err() != nil { // an interrupted scenario does not replace its saved part

@@ -20,8 +20,8 @@ type Config struct {
 	Out       string // folder for the parts and the report; required
 	Flags     string // those that chose the sizes and times, which are published with the figures
 	Log       io.Writer
-	Only      []string      // scenarios; default: all but "against", or only that if there is another build
-	Limit     time.Duration // a scenario that takes longer has failed
+	Only      []string      // scenarios; default: all but "people" and "against", or only "against" if there is another build
+	Limit     time.Duration // a scenario that takes longer has failed; "people" gets ten times as long
 
 	// Tests make nodes cheaper with these.
 	unlocked bool // nodes lock no memory
@@ -89,7 +89,7 @@ func (c *Config) complete() error {
 	if len(c.Only) == 0 && c.Against != "" {
 		c.Only = []string{"against"}
 	} else if len(c.Only) == 0 {
-		c.Only = slices.DeleteFunc(Scenarios(), func(name string) bool { return name == "against" })
+		c.Only = slices.DeleteFunc(Scenarios(), func(name string) bool { return name == "against" || name == "people" })
 	}
 	var faults []error
 	need := func(ok bool, format string, args ...any) {

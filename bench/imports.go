@@ -79,16 +79,22 @@ var importColumns = []string{"display_name", "email", "birth_date"}
 // writeCSV writes the first people into a file. Each row has the person's key and then the
 // columns, which must be a prefix of importColumns.
 func writeCSV(path string, population *people.People, keyColumn string, key func(i uint64) string, columns []string, rows int) error {
+	return writeRows(path, append([]string{keyColumn}, columns...), rows, func(i uint64) []string {
+		return []string{key(i), string(population.AppendName(nil, i)),
+			string(population.AppendEmail(nil, i)), string(population.AppendBirthDate(nil, i))}[:1+len(columns)]
+	})
+}
+
+func writeRows(path string, header []string, rows int, row func(i uint64) []string) error {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
 	out := csv.NewWriter(file)
-	out.Write(append([]string{keyColumn}, columns...))
+	out.Write(header)
 	for i := range uint64(rows) {
-		out.Write([]string{key(i), string(population.AppendName(nil, i)),
-			string(population.AppendEmail(nil, i)), string(population.AppendBirthDate(nil, i))}[:1+len(columns)])
+		out.Write(row(i))
 	}
 	out.Flush()
 	return out.Error()

@@ -45,6 +45,7 @@ func (p *Part) write(b *bytes.Buffer) {
 	p.clientsTable(b)
 	p.costTable(b)
 	p.searchTable(b)
+	p.stepTables(b)
 	p.figureTable(b)
 	p.waysTable(b)
 	p.writersTable(b)

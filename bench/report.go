@@ -30,6 +30,7 @@ type Part struct {
 	Busy    []Busy        `json:"busy,omitempty"`
 	Disks   []DiskRow     `json:"disks,omitempty"`
 	Growth  []GrowthCell  `json:"growth,omitempty"`
+	Steps   []Step        `json:"steps,omitempty"`
 	Costs   []Cost        `json:"costs,omitempty"`
 	Passes  []float64     `json:"passes,omitempty"` // of SHA-256 in the nodes, for each of the operations
 }

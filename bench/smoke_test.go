@@ -18,7 +18,7 @@ import (
 )
 
 // slowScenarios are tested by `make integration`.
-var slowScenarios = []string{"busy", "three", "log"}
+var slowScenarios = []string{"busy", "three", "log", "people"}
 
 func TestMain(m *testing.M) {
 	ServeAsChild()
@@ -90,7 +90,12 @@ func TestIntegrationBackupsAndKeys(t *testing.T) {
 		t.Errorf("busy %+v", v)
 	}
 	checkFigures(t, *report.part("three"))
-	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "for each GiB", "`seal`", "ms to find one person")
+	for _, step := range report.part("people").Steps {
+		if few, many := step.Costs[0], step.Costs[1]; few.Seconds.Min <= 0 || many.People != 10*few.People || many.Peak.Min <= many.Overhead.Max {
+			t.Errorf("step %+v", step)
+		}
+	}
+	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "for each GiB", "`seal`", "ms to find one person", "| a restart, until logins work |")
 }
 
 func TestIntegrationPagesKeepTheirNamesOnSlowDisks(t *testing.T) {

@@ -30,6 +30,16 @@ func (s *Server) RSS() (int64, error) {
 	return int64(status.VmRSS), err
 }
 
+// Written returns the bytes that the process has sent to disks. Only root may read that of a node, which cannot be dumped.
+func (s *Server) Written() (int64, error) {
+	proc, err := procfs.NewProc(s.PID())
+	if err != nil {
+		return 0, err
+	}
+	counts, err := proc.IO()
+	return int64(counts.WriteBytes), err
+}
+
 // StealDuring calls work. It returns the seconds for which the host kept this machine's processors from running
 // meanwhile, and the seconds that have passed on all of them together.
 func StealDuring(work func() error) (stolen, passed float64, _ error) {
