@@ -103,6 +103,7 @@ type call struct {
 	upload io.Reader // a body that can be sent only once
 	header [][2]string
 	repeat bool // the call is idempotent, so a 504 may be retried
+	long   bool // the node may check every stored value before it answers
 
 	resolve *resolveRequest // the body before encoding; nil for other calls
 	page    bool            // a read of up to pageIDs people
@@ -164,7 +165,7 @@ func (c *Client) exchange(ctx context.Context, to *endpoint, call *call) (*reply
 	limit := c.limit(call)
 	var inUse sync.WaitGroup // counts request bodies; net/http always closes each
 	defer inUse.Wait()
-	attempt, cancel := context.WithTimeout(ctx, limit)
+	attempt, cancel := c.attemptContext(ctx, to, call, limit)
 	defer cancel() // runs before the wait, and makes net/http close the bodies
 	resp, err := c.open(attempt, to, call, &inUse)
 	if err != nil {

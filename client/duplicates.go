@@ -15,14 +15,15 @@ type (
 )
 
 // Duplicates lists the people who share the value of a unique field, as they may after a restore or a recovery. It
-// needs the action rights, all domains and all unique fields. The node reads every value of those fields.
+// needs the action rights, all domains and all unique fields. The node reads every value of those fields, so set
+// [Config.Progress] for a large cluster.
 func (c *Client) Duplicates(ctx context.Context) (list DuplicateList, err error) {
-	err = c.doInto(ctx, &call{verb: "list duplicates", method: http.MethodGet, path: "/v1/duplicates"}, &list)
+	err = c.doInto(ctx, &call{verb: "list duplicates", method: http.MethodGet, path: "/v1/duplicates", long: true}, &list)
 	return list, err
 }
 
 // CanonicalDuplicates is [Client.Duplicates] as if every unique field had compare: canonical.
 func (c *Client) CanonicalDuplicates(ctx context.Context) (list DuplicateList, err error) {
-	err = c.doInto(ctx, &call{verb: "list duplicates", method: http.MethodGet, path: "/v1/duplicates", query: "compare=canonical"}, &list)
+	err = c.doInto(ctx, &call{verb: "list duplicates", method: http.MethodGet, path: "/v1/duplicates", query: "compare=canonical", long: true}, &list)
 	return list, err
 }

@@ -19,7 +19,7 @@ const slowCall = time.Second
 // used up. The error matches a sentinel of package cloakroom if the server
 // answered, and [context.Canceled] and the like if ctx ended.
 func (c *Client) do(ctx context.Context, call *call) (answer *reply, err error) {
-	if c.cfg.Slow != nil {
+	if c.cfg.Slow != nil && !c.reportsProgress(call) {
 		defer time.AfterFunc(slowCall, c.cfg.Slow).Stop()
 	}
 	call.begun = time.Now()

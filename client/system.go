@@ -67,9 +67,10 @@ func (c *Client) SchemaJSON(ctx context.Context) (json.RawMessage, error) {
 	return c.read(ctx, "read schema", "/v1/schema")
 }
 
-// SetSchema applies a schema document and returns the resulting schema.
+// SetSchema applies a schema document and returns the resulting schema. If that makes a field unique, the node
+// reads every value of the field twice, so set [Config.Progress] for a large cluster.
 func (c *Client) SetSchema(ctx context.Context, document json.RawMessage) (json.RawMessage, error) {
-	answer, err := c.do(ctx, &call{verb: "apply schema", method: http.MethodPut, path: "/v1/schema", body: document})
+	answer, err := c.do(ctx, &call{verb: "apply schema", method: http.MethodPut, path: "/v1/schema", body: document, long: true})
 	if err != nil {
 		return nil, err
 	}

@@ -2604,6 +2604,13 @@ components:
                     text: { type: string }
                     action: { type: string }
         ready: { type: boolean }
+        progress:
+          type: object
+          description: "Present while this node checks the stored values of a field for duplicates. Making a field unique takes two such checks."
+          required: [field, percent]
+          properties:
+            field: { type: string }
+            percent: { type: integer }
         recovery: { type: string, enum: [continuous, periodic, none] }
         clock_skew: { type: boolean, description: "In a shard that this node leads, no majority of clocks agrees, so nothing expires there." }
         subjects: { type: integer, description: "The number of subjects in this node's replicas." }

@@ -27,6 +27,7 @@ type Dialer struct {
 
 	env        *cli.Env
 	port       portKind // the kind of port that Addr names
+	hasTimeout bool     // the user has given --timeout
 	sendsShare bool     // the command may send a custodian's share
 	purpose    string   // the purpose that a write declares, from --purpose
 	actor      string   // on whose behalf a command calls
@@ -54,6 +55,7 @@ func (d *Dialer) Configure(c *cobra.Command) {
 	if kind := addr.Annotations[portAnnotation]; len(kind) > 0 {
 		d.port = portKind(kind[0])
 	}
+	d.hasTimeout = c.Flags().Changed("timeout")
 	d.sendsShare = c.Flags().Lookup("share-file") != nil
 	d.env.TokenOnStdin = d.TokenFile == "-"
 }
@@ -113,6 +115,9 @@ func (d *Dialer) apiClients(named int, options []func(*client.Config)) (nodes []
 	if cli.IsTerminal(d.env.Err) && !d.HasProgressBar {
 		var once sync.Once // per command, however many requests it sends
 		cfg.Slow = func() { once.Do(func() { fmt.Fprintln(d.env.Err, "No answer yet: waiting for a leader…") }) }
+	}
+	if !d.hasTimeout {
+		cfg.Progress = PrintProgress(d.env.Err)
 	}
 	for _, option := range options {
 		option(&cfg)

@@ -34,11 +34,18 @@ type Status[Memory any] struct {
 	Access *AccessStatus `json:"access,omitempty"`
 
 	Expiring *Expiring `json:"expiring,omitempty"`
+	Progress *Progress `json:"progress,omitempty"`
 
 	Checkup *Checkup `json:"checkup,omitempty"` // only at the operator port
 	// Duplicates is only at the operator port too, and only after a restore or a recovery.
 	Duplicates []Duplicates `json:"duplicates,omitempty"`
 	Unclaimed  Unclaimed    `json:"unclaimed,omitzero"` // only at the operator port
+}
+
+// Progress says how far a node has checked the stored values of a field for duplicates.
+type Progress struct {
+	Field   string `json:"field"`
+	Percent int    `json:"percent"`
 }
 
 // SearchStatus is the search index of one node.

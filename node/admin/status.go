@@ -212,6 +212,7 @@ func (m *Monitor) status() status {
 	}
 	s.Keys = new(m.cfg.Rotator.Status())
 	s.Expiring = m.cfg.Service().subjects.Expiring(time.Second / 4)
+	s.Progress = m.cfg.Service().subjects.Progress()
 	s.NoBudget = withoutBudget(view, m.cfg.Cluster.Now().Unix())
 	for i := range s.Shards {
 		s.Subjects += s.Shards[i].Subjects

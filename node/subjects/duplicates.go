@@ -21,6 +21,9 @@ func (s *Service) DuplicateStatus(ctx context.Context) []sysapi.Duplicates {
 	return s.duplicates.Status(ctx)
 }
 
+// Progress returns how far a running check for duplicates has come, or nil.
+func (s *Service) Progress() *sysapi.Progress { return s.schema.Progress() }
+
 // maxListed is the number of people after which a list of duplicates ends.
 const maxListed = 1000
 
@@ -38,7 +41,7 @@ func (r Rights) Duplicates(ctx context.Context, req *api.Request) ([]byte, error
 	if !c.CoversAllDomains() || slices.ContainsFunc(c.Rules.Unique, func(f *access.Field) bool { return !c.Grant.Fields.Has(f.Number) }) {
 		return nil, r.s.access.Refuse(entry, errSeesTooFew)
 	}
-	ctx = context.WithoutCancel(ctx) // a count has its own timeout, which is longer
+	ctx = context.WithoutCancel(ctx) // a count may outlast the request's time, so each step has its own limit
 	list := sysapi.DuplicateList{Duplicates: []sysapi.Duplicate{}}
 	defer func() { clear(entry.Subjects) }()
 	for _, f := range c.Rules.Unique {
@@ -66,7 +69,9 @@ func (r Rights) Duplicates(ctx context.Context, req *api.Request) ([]byte, error
 		return nil, r.s.access.Refuse(entry, cloakroom.ErrUnauthenticated)
 	}
 	entry.Found = len(entry.Subjects)
-	return mustJSON(list), r.s.gate.Record(ctx, &entry, nil, nil)
+	step, cancel := context.WithTimeout(ctx, api.DefaultRequestTime)
+	defer cancel()
+	return mustJSON(list), r.s.gate.Record(step, &entry, nil, nil)
 }
 
 // sharers returns, for each value of f that several people have, their pseudonyms. The order says nothing about the values.

@@ -17,6 +17,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/schemafile"
 	"cloakroom/gateway"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/wait"
 )
@@ -82,6 +83,7 @@ func (s *setup) isSinglePerson(ctx context.Context) (bool, error) {
 func (s *setup) withAPI(ctx context.Context, token client.Token, call func(*client.Client) error) error {
 	options := s.cfg.ClientConfig()
 	options.Token = token
+	options.Progress = connect.PrintProgress(s.env.Err)
 	api, err := client.New(options)
 	if err != nil {
 		return err

@@ -21,7 +21,8 @@ Duplicates prints one line for each such value: the field, and the first pseudon
 of each person. It shows no value. Change or erase the field of all but one.
 
 You need the action rights, and a grant for all domains and all unique fields. The audit
-log records whom you saw. A large cluster may need a longer --timeout.`,
+log records whom you saw. Unless you give --timeout, the command waits for as long as
+the node works on it.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return dialer.WithAPI(func(server *client.Client) error {

@@ -2,6 +2,7 @@ package schema
 
 import (
 	"context"
+	"encoding/binary"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -12,16 +13,18 @@ import (
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/store"
 )
 
 // Writes keep a unique field unique. But the shards of a backup are of different moments, and a recovered shard may
 // bring back a value that somebody else has taken since.
 
 // Sharers returns the people who share a value of a field, as one list of their record tokens for each value.
+// It has no time limit as a whole, but fails within seconds if a shard does not answer.
 func (s *Manager) Sharers(ctx context.Context, f *access.Field) ([][]cloakroom.Token, error) {
-	ctx, cancel := context.WithTimeout(ctx, countTimeout)
+	step, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 	defer cancel()
-	query, err := s.Searcher.NewQuery(ctx, f.SearchField(false), 0)
+	query, err := s.Searcher.NewQuery(step, f.SearchField(false), 0)
 	if err != nil {
 		return nil, err
 	}
@@ -47,6 +50,20 @@ func (s *Manager) Sharers(ctx context.Context, f *access.Field) ([][]cloakroom.T
 		}
 	})
 	return slices.DeleteFunc(slices.Collect(maps.Values(shared)), func(list []cloakroom.Token) bool { return len(list) < 2 }), err
+}
+
+// Progress returns how far a running count has come, or nil. Of several, it returns the one that has read last.
+func (s *Manager) Progress() *sysapi.Progress { return s.progress.Load() }
+
+// noteProgress records that a count has read the earlier shards, and this one up to a record token.
+func (s *Manager) noteProgress(f *access.Field, shard cloakroom.ShardID, last cloakroom.Token) {
+	done := (float64(shard) + partUpTo(last)) / float64(len(s.Cluster.Directory().Shards))
+	s.progress.Store(&sysapi.Progress{Field: f.Name, Percent: int(100 * done)})
+}
+
+// partUpTo returns which part of a shard's subjects have record tokens up to last. Record tokens are random.
+func partUpTo(last cloakroom.Token) float64 {
+	return (float64(binary.BigEndian.Uint32(last[:])) + 1) / (1 << 32)
 }
 
 func countPeople(sharers [][]cloakroom.Token) (n int) {

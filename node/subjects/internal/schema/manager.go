@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cloakroom"
@@ -18,6 +19,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/kdf"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/api"
 	"cloakroom/node/approval"
 	"cloakroom/node/internal/gate"
@@ -39,6 +41,8 @@ type Manager struct {
 	Logger   *slog.Logger
 	Now      func() time.Time
 	Uptime   func() time.Duration
+
+	progress atomic.Pointer[sysapi.Progress]
 }
 
 // Get returns every field ever declared.
@@ -67,18 +71,18 @@ func (s *Manager) Set(ctx context.Context, req *api.Request, body []byte) ([]byt
 	}
 	var compared []cloakroom.FieldNumber
 	if err == nil && slices.ContainsFunc(change.Fields, isUnique) {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), countTimeout)
-		defer cancel()
+		ctx = context.WithoutCancel(ctx) // a count may outlast the request's time, so each step has its own limit
 		compared, err = s.refuseDuplicates(ctx, change)
 	}
 	if err != nil {
 		return nil, s.Access.Refuse(entry, err)
 	}
-	if err := s.Gate.Intent(ctx, &entry); err != nil {
+	step, cancel := context.WithTimeout(ctx, api.DefaultRequestTime)
+	defer cancel()
+	if err := s.Gate.Intent(step, &entry); err != nil {
 		return nil, err
 	}
-	if err := s.approveSchema(ctx, c, change); err != nil {
+	if err := s.approveSchema(step, c, change); err != nil {
 		return nil, s.Gate.Finish(&entry, err)
 	}
 	if err = s.applySchema(ctx, change); err == nil && slices.ContainsFunc(change.Fields, isUnchecked) {

@@ -2,7 +2,6 @@ package schema
 
 import (
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -204,7 +203,7 @@ func (c *census) count(i int) {
 
 // extrapolate scales the counts added since before, which cover the tokens up to last, to the whole shard.
 func (c *census) extrapolate(before []censusField, last cloakroom.Token) {
-	share := (float64(binary.BigEndian.Uint32(last[:])) + 1) / (1 << 32)
+	share := partUpTo(last)
 	scale := func(from, to int) int { return from + int(float64(to-from)/share) }
 	for i, b := range before {
 		f := &c.Fields[i]

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -17,9 +16,6 @@ import (
 // A field with stored values becomes unique in three steps. First the node counts the duplicates. Then it sets
 // the schema with the field marked as unchecked, which stops new duplicates. Then it counts again, and clears
 // either the mark or the uniqueness. If the node dies before that, the next schema change does the count.
-
-// countTimeout limits a schema change with unique fields. It replaces the request's shorter timeout.
-const countTimeout = 5 * time.Minute
 
 // refuseDuplicates marks the fields that a change makes unique as unchecked, and returns faults for those that have duplicates.
 // It also checks the already unique fields whose Compare setting changes, and returns their field numbers.
@@ -122,6 +118,7 @@ func (s *Manager) duplicates(ctx context.Context, f *access.Field) (string, erro
 
 // eachHash passes the hash of each living value of a field to visit, with the record token of its subject.
 func (s *Manager) eachHash(ctx context.Context, f *access.Field, query *search.Query, visit func(cloakroom.Token, uint64)) error {
+	defer s.progress.Store(nil)
 	for _, shard := range s.Cluster.Directory().Shards {
 		if err := s.eachHashIn(ctx, shard.ID, f, query, visit); err != nil {
 			return err
@@ -148,6 +145,7 @@ func (s *Manager) eachHashIn(ctx context.Context, shard cloakroom.ShardID, f *ac
 			return err
 		}
 		after, hashed = tokens[len(tokens)-1], slices.Grow(hashed[:0], len(tokens))
+		s.noteProgress(f, shard, after)
 		securemem.Do(func() {
 			for i := 0; i < len(tokens) && err == nil; i++ {
 				var value []byte
