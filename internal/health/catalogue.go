@@ -138,7 +138,7 @@ var Catalogue = []Topic{
 			"Add the memory or the number of nodes that the finding names."},
 		{"ledger", asWarning, "The cluster's list of erasures is more than 80 % full.",
 			"Follow the steps for [the same alert](../operate/alerts.md#cloakroomledgernearlyfull)."},
-		{"flags-nearly-full", asWarning, "The number of objections, restrictions, holds or flags of another kind is near [its limit](../start/limits.md#sizes).",
+		{"flags-nearly-full", asWarning, "The number of objections, restrictions, holds or flags of another kind is near [its limit](../start/limits.md#two-million-objections).",
 			"Lift those that you no longer need. If the cluster was upgraded, [finish the upgrade](../operate/upgrade.md#2-raise-the-level)."},
 	}},
 	{"The audit log", []Code{
