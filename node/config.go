@@ -88,7 +88,7 @@ type Config struct {
 	// and any other value is checked against the cluster's.
 	Shards      int // data shards, 1 to 64, default 16
 	Replication int // voters per group, 1 or 3
-	LogBudget   int // bytes of log for each group, in memory or on disk, default 64 MiB
+	LogBudget   int // bytes of log for each group, default 64 MiB; a large shard's log on disk may exceed it
 	Installs    int // replicas that one node takes over at the same time, default 2
 
 	// FitMemory sets these.

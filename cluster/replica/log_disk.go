@@ -36,7 +36,7 @@ type diskLog struct {
 	closed     bool
 
 	idleEnd   int64 // end at the last tick
-	idleTicks int   // consecutive ticks in which the log has hardly grown
+	idleTicks int   // consecutive ticks in which the log has hardly grown, and the machine was not behind
 	lowDisk   bool  // at the last tick, the disk lacked the room for a log that grows with the state
 }
 

@@ -24,11 +24,8 @@ func (l *diskLog) snapshotDue() bool {
 	fixed, b := l.bounds(snapshot)
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	waiting := l.bytesFrom(applied + 1)
-	full := l.isFull(fixed, b, applied)
-	quiet := l.idleTicks >= idleAfter && waiting <= idleGrowth
-	idle := quiet && l.bytesFrom(snapshot.Index+1)-waiting >= b.idle && !l.owner.Full()
-	return full || idle || l.unreadable > snapshot.Index
+	idle := l.idleTicks >= idleAfter && l.bytesFrom(snapshot.Index+1)-l.bytesFrom(applied+1) >= b.idle && !l.owner.Full()
+	return l.isFull(fixed, b, applied) || idle || l.unreadable > snapshot.Index
 }
 
 // isFull reports whether the log is so long that a snapshot is due. The caller holds mu.
@@ -52,9 +49,10 @@ func (l *diskLog) isFull(fixed, b bounds, applied uint64) bool {
 func (l *diskLog) tick() {
 	l.trim(0)
 	lowDisk := l.lacksRoomToGrow()
+	applied := l.owner.fsm.lastApplied()
 	l.mu.Lock()
 	l.idleTicks++
-	if l.end-l.idleEnd > idleGrowth {
+	if replaying := l.bytesFrom(applied+1) > idleGrowth; replaying || l.end-l.idleEnd > idleGrowth {
 		l.idleTicks = 0
 	}
 	l.idleEnd = l.end

@@ -168,7 +168,11 @@ func TestAStartTakesNoSnapshotWhileItReplays(t *testing.T) {
 			t.Error("a snapshot was asked for")
 		}
 		close(gate)
-		d.same("a")
+		<-time.After(2 * watchEvery) // the node's other replicas may still be replaying
+		if a.Status().Compactions > 0 {
+			t.Error("a snapshot was taken at once")
+		}
+		d.await("it takes one after a pause", func() bool { return a.Status().Compactions == 1 })
 	})
 }
 
