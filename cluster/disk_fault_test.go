@@ -83,7 +83,7 @@ func TestEveryFaultOfADiskPasses(t *testing.T) {
 
 func faultPasses(t *testing.T, nodes int, f diskFault) {
 	c := newCrashDisks(t)
-	h := newTestCluster(t, nodes, 1, c.change)
+	h := newTestCluster(t, nodes, 1, c.fixedLogs)
 	c.settle(h)
 	n1 := h.node("n1")
 	before := n1.identities()

@@ -68,7 +68,7 @@ func atMoments(t *testing.T, most int, test func(t *testing.T, at int64, rng *ra
 func TestAPowerCutDuringASnapshotLosesNobody(t *testing.T) {
 	atMoments(t, 80, func(t *testing.T, at int64, rng *rand.Rand) {
 		c := newCrashDisks(t)
-		h := newTestCluster(t, 1, 1, c.change)
+		h := newTestCluster(t, 1, 1, c.fixedLogs)
 		c.settle(h)
 		var began atomic.Bool
 		come := instant(c.disks["n1"], at, func(op disktest.Op) bool {

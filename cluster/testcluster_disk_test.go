@@ -109,6 +109,12 @@ func (c *crashDisks) change(name string, cfg *nodeConfig) {
 	cfg.SignLog = func(sum [32]byte) [32]byte { return sha256.Sum256(append([]byte("key"), sum[:]...)) }
 }
 
+// fixedLogs is like change, but at a level where logs keep to their budget. So deposits alone cause snapshots.
+func (c *crashDisks) fixedLogs(name string, cfg *nodeConfig) {
+	c.change(name, cfg)
+	cfg.Settings.Level = 7
+}
+
 // cut cuts the power of all nodes. A random draw decides which unsynced writes each disk keeps.
 func (c *crashDisks) cut(h *testCluster, draw func(n int) int) {
 	h.t.Helper()
