@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/wire"
 )
@@ -17,6 +18,8 @@ type (
 	State = network.State
 	// Checkup is the current health of a node and its replicas.
 	Checkup = network.Checkup
+	// IndexState is the state of a node's search index.
+	IndexState = local.IndexState
 )
 
 // WarnReplicaStopped is the kind of the [Warning] about a replica that has failed.

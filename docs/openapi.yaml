@@ -2683,6 +2683,13 @@ components:
                   closed_to: { type: array, items: { type: string }, description: "Nodes that cannot connect to its cluster port, although it runs." }
                   slow_to: { type: array, items: { type: string }, description: "Nodes that can connect to its cluster port, but get no answer in time." }
                   old_program: { type: string, description: "Present if a member has refused its last start, because its program lacks the cluster's level: the version of that program." }
+                  indexing:
+                    type: object
+                    description: "Present while it builds its search index after a start, and makes progress."
+                    required: [shards, indexed]
+                    properties:
+                      shards: { type: integer, description: "Shards with a replica on the node." }
+                      indexed: { type: integer, description: "How many of them are indexed." }
                   needs_limit: { type: integer, description: "Present if it is stopped and would be full on its return: the `memory.limit` to give it, in bytes." }
         unwiped: { type: array, items: { type: string }, description: "Removed nodes whose disks may still hold files." }
         ledger_limit: { type: integer, description: "The value of `ledger` at which the ledger is full. A full ledger still allows erasing whole people." }

@@ -55,6 +55,7 @@ paths:
           in: query
           description: |
             Also answer 503 after each start, until the node's replicas have become voters and caught up once.
+            While another node serves, that includes a search index that is making progress.
             After that, a rolling update may stop the next node.
           allowEmptyValue: true
           schema: { type: string, maxLength: 0 }

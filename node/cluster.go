@@ -52,6 +52,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		Usage:         n.usage,
 		Audit:         n.serveAudit,
 		Search:        n.serveSearch,
+		Index:         n.monitor.OwnIndex,
 		SealSnapshot:  n.storage.EncryptSnapshot,
 		OpenSnapshot:  n.storage.DecryptSnapshot,
 		SnapshotSize:  snapshot.Size,

@@ -121,7 +121,7 @@ func (n *Node) finish(context.Context) error {
 	collector.Run() // wipes copies of the keys that start-up left on the heap
 	n.ready.Store(true)
 	n.stage.Set(Ready)
-	u.background(u.trail.ReportHeads)
+	u.background(u.trail.ReportHeads, n.monitor.WatchIndex)
 	u.trail.StartIndexing()
 	if n.folder != nil {
 		u.background(n.monitor.WatchLosses)

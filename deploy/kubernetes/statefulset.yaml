@@ -69,7 +69,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 12
-          # Kubernetes stops the next pod when this one is ready, so its replicas must vote by then.
+          # Kubernetes stops the next pod when this one is ready, so its replicas must vote and be indexed by then.
           readinessProbe:
             httpGet: { scheme: HTTPS, port: operator, path: "/readyz?caught-up" }
             periodSeconds: 5

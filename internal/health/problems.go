@@ -67,6 +67,8 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus, needed bool) {
 		r.problem(failure.Kind, name, failure.Text, failure.Action)
 	case reported.Behind > 0 && reported.Behind > c.stoppedShardsOn(name):
 		r.problem("catching-up", name, "replicas on "+name+" have not caught up", "wait; if this lasts, check its disk and its log")
+	case reported.Indexing != nil:
+		r.problem("catching-up", name, name+" is building its search index, with "+reported.Indexing.String(), "wait until it is done before you stop another node")
 	}
 }
 

@@ -1,5 +1,7 @@
 package sysapi
 
+import "fmt"
+
 // FullDisk is the number of free bytes below which a replica cannot begin the next file of its log.
 const FullDisk = 4 << 20
 
@@ -43,4 +45,17 @@ type NodeCheckup struct {
 	OldProgram string `json:"old_program,omitempty"`
 	// WaitsFor is the node's [Public.WaitsFor]. Without a Refusal, it says why the handshake with the node fails.
 	WaitsFor *Warning `json:"waits_for,omitempty"`
+	// Indexing is set while the node builds its search index after a start, and makes progress.
+	Indexing *IndexProgress `json:"indexing,omitempty"`
+}
+
+// IndexProgress says how much of its search index a node has built.
+type IndexProgress struct {
+	Shards  int `json:"shards"`  // shards with a replica on the node
+	Indexed int `json:"indexed"` // number of those shards that are indexed
+}
+
+// String returns a phrase such as "3 of 16 shards done".
+func (p IndexProgress) String() string {
+	return fmt.Sprintf("%d of %d shards done", p.Indexed, p.Shards)
 }

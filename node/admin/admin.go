@@ -19,6 +19,7 @@ import (
 	"net/http"
 	"time"
 
+	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
@@ -88,6 +89,7 @@ type Subjects interface {
 	Expiring(timeout time.Duration) *sysapi.Expiring
 	Progress() *sysapi.Progress
 	SearchStatus() sysapi.SearchStatus
+	UnindexedShards() []cloakroom.ShardID
 }
 
 // Service carries out the requests that need the keys.

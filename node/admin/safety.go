@@ -15,7 +15,7 @@ import (
 )
 
 // SafeToStop reports whether the cluster can go on without a node, and if not, why. Another node counts
-// only if it serves requests and can write.
+// only if it serves requests and can write. The last search index of a shard must stay while another is being built.
 func (s *Service) SafeToStop(ctx context.Context, name string) (safe bool, reasons []string, err error) {
 	safe, reasons, err = s.keepsMajorities(ctx, name)
 	if !safe {
@@ -32,6 +32,8 @@ func (s *Service) SafeToStop(ctx context.Context, name string) (safe bool, reaso
 		}
 		reasons = append(reasons, other.Name+" "+fault.String())
 	}
+	blockers := lastIndexBlockers(s.cluster.Directory(), s.cluster.States(ctx), name)
+	reasons = append(reasons, describeBlockers(blockers)...)
 	return len(reasons) == 0, reasons, nil
 }
 

@@ -27,6 +27,8 @@ type Monitor struct {
 	history history
 	start   startWatch
 
+	firstIndex firstIndex
+
 	// What a status reads from a disk, which may hang.
 	exposed   wait.Latest[[]folder.Exposure]
 	auditFrom wait.Latest[time.Time]
@@ -159,6 +161,7 @@ func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
 	s.Checkup.Rebalancing = rebalancing
 	for i, n := range checkup.Nodes {
 		checkup.Nodes[i].NeedsLimit = mebibytes(outgrown[n.Name]) << 20
+		checkup.Nodes[i].Indexing = awaitedIndex(states[n.Name].Index)
 	}
 	s.markComplete(answers)
 	s.markReady(states)

@@ -29,7 +29,7 @@ func (m *Monitor) OwnWarnings() (list []cluster.Warning) {
 		list = append(list, cluster.Warning{Kind: sysapi.WarnMemoryProtection, Text: "on " + m.cfg.Name + ", " + w.Text, Action: w.Action})
 	}
 	return slices.Concat(list, m.fileWarnings(), m.historyWarnings(), m.manyFlags(), m.memoryWarnings(), m.writeWarnings(),
-		m.budgetWarnings(), m.stuckRotation(), m.unsafeTokens(), m.busyPrincipal(), m.setAsideLogs())
+		m.budgetWarnings(), m.stuckRotation(), m.unsafeTokens(), m.busyPrincipal(), m.setAsideLogs(), m.stalledIndex())
 }
 
 // busyPrincipal names the principal whose large requests have recently waited or been refused most.

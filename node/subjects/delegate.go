@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"time"
 
+	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/api"
@@ -57,6 +58,9 @@ func (s *Service) UpdateIndex(ctx context.Context) { s.searcher.UpdateIndex(ctx)
 
 // SearchStatus returns the size and build progress of this node's search index.
 func (s *Service) SearchStatus() sysapi.SearchStatus { return s.searcher.SearchStatus() }
+
+// UnindexedShards returns the shards with a replica on this node whose search index is not complete.
+func (s *Service) UnindexedShards() []cloakroom.ShardID { return s.searcher.UnindexedShards() }
 
 // CountExpiring runs the background counts whose results [Service.Expiring] returns, until ctx ends.
 func (s *Service) CountExpiring(ctx context.Context) { s.expiring.Run(ctx) }

@@ -88,6 +88,8 @@ type Config struct {
 	Audit func(ctx context.Context, question []byte) ([]byte, error)
 	// Search answers another node's cluster.Cluster.AskSearch. If it is nil, the call is refused.
 	Search func(ctx context.Context, request []byte) ([]byte, error)
+	// Index returns the state of the node's search index, for its report to other nodes. It may be nil.
+	Index func() IndexState
 
 	// PrepareLevel marks the node's folder for a cluster level ([directory.Level]), so that
 	// programs that do not know the level refuse the folder. It is called before the level takes
@@ -199,6 +201,16 @@ func (c *Config) setDefaults() {
 	if c.RecordMemory == nil {
 		c.RecordMemory = func() (free, limit int64) { return 0, 0 }
 	}
+}
+
+// IndexState is the state of a node's search index. It travels as JSON under these field names.
+type IndexState struct {
+	Missing []cloakroom.ShardID `json:",omitempty"` // shards with a replica on the node, and no complete index
+
+	// Building says that the node is building the index after its start, and makes progress. It has then finished
+	// Indexed of Shards.
+	Building        bool `json:",omitzero"`
+	Indexed, Shards int  `json:",omitzero"`
 }
 
 // Machine is the state machine of one shard. If it is an [io.Closer], it is closed once its

@@ -36,6 +36,8 @@ type State struct {
 	// memory of all its read replicas. Only States fills them.
 	ReadyReadReplicas []cloakroom.ShardID `json:",omitempty"`
 	ReadReplicaBytes  int64               `json:",omitzero"`
+
+	Index local.IndexState `json:",omitzero"` // only States fills it
 }
 
 func (mo *Monitor) warnings() []wire.Warning {
@@ -67,6 +69,9 @@ func (mo *Monitor) ownReport(ctx context.Context, _ struct{}) (State, error) {
 	state, _ := mo.State(ctx, mo.local.Name)
 	state.Usage = mo.localUsage()
 	state.Machine = mo.local.Config.OnMachine
+	if mo.local.Config.Index != nil {
+		state.Index = mo.local.Config.Index()
+	}
 	state.OldPrograms = mo.oldPrograms.current(mo.local.Directory())
 	for _, s := range mo.groups.AllShards() {
 		m, bytes, _ := mo.groups.Size(s)

@@ -151,6 +151,19 @@ func (x *Index) Progress(f Field) (p Progress) {
 	return p
 }
 
+// Missing returns the shards with a replica on this node whose index does not cover a field.
+func (x *Index) Missing(f Field) (shards []cloakroom.ShardID) {
+	for id := range cloakroom.ShardID(cloakroom.MaxShards) {
+		s := &x.shards[id]
+		s.mu.RLock()
+		if x.cfg.Replica(id) != nil && x.position(id, f) < 0 {
+			shards = append(shards, id)
+		}
+		s.mu.RUnlock()
+	}
+	return shards
+}
+
 // position returns the index of a field within the segments of a shard, or -1 if the segments are outdated or do
 // not cover it. The caller holds the shard's lock.
 func (x *Index) position(id cloakroom.ShardID, f Field) int {

@@ -35,8 +35,9 @@ changes. It exits with
   1  if it cannot ask, as with a wrong token or fingerprint
 
 With --wait it repeats the check until the cluster is healthy, even while the node is
-down. Run that after each node of a rolling restart. After you start a new node, add
---nodes, because the cluster also counts as healthy before that node has joined.
+down. That includes the search index that a node builds after its start. Run it after
+each node of a rolling restart. After you start a new node, add --nodes, because the
+cluster also counts as healthy before that node has joined.
 
 With --backups, a cluster is healthy only if it has a backup, and nothing is wrong with
 saving them. Use that in a monitor.

@@ -42,7 +42,8 @@ func nodesSafeToStopCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command
 	c := &cobra.Command{
 		Use:   "safe-to-stop NAME",
 		Short: "Check whether the cluster stays available if a node stops",
-		Long: `Safe-to-stop exits with 0 if every shard keeps its majority without this one node.
+		Long: `Safe-to-stop exits with 0 if every shard keeps its majority without this one node,
+and the node does not have a shard's only search index while another node builds one.
 Otherwise it prints the reasons and exits with 3. To check whether the cluster is
 healthy, use "cloakroom health". In a rolling restart, run for each node:
 

@@ -7,6 +7,7 @@ package scan
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -86,4 +87,13 @@ func (s *Searcher) SearchStatus() sysapi.SearchStatus {
 		status.Search = append(status.Search, sysapi.FieldIndex{Field: rules.ByNumber[f.Number].Name, Shards: p.Shards, Indexed: p.Indexed, State: state})
 	}
 	return status
+}
+
+// UnindexedShards returns, in order, the shards with a replica on this node whose index lacks a searchable field.
+func (s *Searcher) UnindexedShards() (shards []cloakroom.ShardID) {
+	for _, f := range s.Access.Rules().Indexed {
+		shards = append(shards, s.index.Missing(f)...)
+	}
+	slices.Sort(shards)
+	return slices.Compact(shards)
 }
