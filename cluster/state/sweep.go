@@ -2,7 +2,6 @@ package state
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -22,7 +21,7 @@ func (m *Machine) Expired(after cloakroom.Token, now uint32, limit int, dst []cl
 	for len(dst) == start && limit > 0 && prefix <= 1<<32-1 {
 		dst, prefix = m.expiredFrom(uint32(prefix), after, now, dst)
 	}
-	slices.SortFunc(dst[start:], tokenOrder)
+	slices.SortFunc(dst[start:], func(a, b cloakroom.Token) int { return bytes.Compare(a[:], b[:]) })
 	return dst[:min(len(dst), start+max(limit, 0))]
 }
 
@@ -76,20 +75,30 @@ func (s *segment) appendExpired(slab *securemem.Slab, after cloakroom.Token, now
 // are in order and greater than after. If Living appends nothing, none is left. A call scans segments
 // until one has such a token.
 func (m *Machine) Living(after cloakroom.Token, limit int, dst []cloakroom.Token) []cloakroom.Token {
-	start, prefix := len(dst), uint64(binary.BigEndian.Uint32(after[0:4]))
-	for len(dst) == start && limit > 0 && prefix <= 1<<32-1 {
-		dst, prefix = m.livingFrom(uint32(prefix), after, dst)
+	var living sorter
+	var depth uint8
+	prefix := uint64(binary.BigEndian.Uint32(after[0:4]))
+	for len(living.entries) == 0 && limit > 0 && prefix <= 1<<32-1 {
+		living.entries, depth = m.livingIn(uint32(prefix), after)
+		prefix = (prefix>>(32-depth) + 1) << (32 - depth)
 	}
-	slices.SortFunc(dst[start:], tokenOrder)
-	return dst[:min(len(dst), start+max(limit, 0))]
+	if len(living.entries) == 0 {
+		return dst
+	}
+	sorted := living.sort(depth)[:min(len(living.entries), limit)]
+	dst = slices.Grow(dst, len(sorted))
+	for i := range sorted {
+		dst = append(dst, sorted[i].token)
+	}
+	return dst
 }
 
-// livingFrom appends the living subjects and forwards of the segment at prefix, in no order. It also
-// returns the prefix that follows that segment.
-func (m *Machine) livingFrom(prefix uint32, after cloakroom.Token, dst []cloakroom.Token) ([]cloakroom.Token, uint64) {
+// livingIn returns the living subjects and forwards of the segment at prefix, in no order, and the segment's depth.
+func (m *Machine) livingIn(prefix uint32, after cloakroom.Token) (living []entry, depth uint8) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	s := m.index.segment(prefix)
+	living = make([]entry, 0, s.count/2) // most subjects have a field
 	for b := range s.buckets {
 		s.prefetchSubjectsAfter(m.slab, b)
 		b := s.bucket(b)
@@ -101,11 +110,11 @@ func (m *Machine) livingFrom(prefix uint32, after cloakroom.Token, dst []cloakro
 			slot := m.slab.Bytes(ref)
 			token := slotToken(slot, b.tag(i))
 			if bytes.Compare(token[:], after[:]) > 0 && isLive(slotRecord(slot, kind)) {
-				dst = append(dst, token)
+				living = append(living, entry{token: token})
 			}
 		}
 	}
-	return dst, uint64(s.prefix) + 1<<(32-s.depth)
+	return living, s.depth
 }
 
 // isLive reports whether a record with the subject flag is a living subject or a forward.
@@ -115,12 +124,4 @@ func isLive(record []byte) bool {
 	}
 	s := decodeSubject(record)
 	return !s.Erased && !s.Alias
-}
-
-// tokenOrder orders tokens as [bytes.Compare] does. Their first eight bytes nearly always differ, and are quicker to compare.
-func tokenOrder(a, b cloakroom.Token) int {
-	if order := cmp.Compare(binary.BigEndian.Uint64(a[:]), binary.BigEndian.Uint64(b[:])); order != 0 {
-		return order
-	}
-	return cmp.Compare(binary.BigEndian.Uint64(a[8:]), binary.BigEndian.Uint64(b[8:]))
 }

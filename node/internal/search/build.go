@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"cloakroom"
@@ -18,33 +17,13 @@ import (
 // readBatch is how many records are read while a replica's lock is held once.
 const readBatch = 256
 
-// maxWorkers is the most goroutines that build one segment.
-const maxWorkers = 4
-
-// inParallel calls work on n goroutines, one of which is the caller's, and waits for them. The first error ends the others' context.
-func (x *Index) inParallel(ctx context.Context, n int, work func(ctx context.Context, worker int, pacer *wait.Pacer) error) error {
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	run := func(worker int, pacer *wait.Pacer) {
-		if err := work(ctx, worker, pacer); err != nil {
-			fail(err)
-		}
-	}
-	var others sync.WaitGroup
-	for worker := 1; worker < n; worker++ {
-		others.Go(func() { run(worker, &wait.Pacer{Reads: x.cfg.Reads}) })
-	}
-	run(0, &x.pacer)
-	others.Wait()
-	return context.Cause(ctx)
-}
-
 // allSubjects returns the living subjects of a replica, in order. Each worker lists one range of record tokens.
 func (x *Index) allSubjects(ctx context.Context, replica Replica) ([]cloakroom.Token, error) {
 	workers := min(runtime.GOMAXPROCS(0), maxWorkers)
 	lists := make([][][]cloakroom.Token, workers)
 	err := x.inParallel(ctx, workers, func(ctx context.Context, worker int, pacer *wait.Pacer) error {
-		after, last := rangeEnd(worker-1, workers), rangeEnd(worker, workers)
+		after := rangeEnd(worker-1, workers)
+		last := rangeEnd(worker, workers)
 		for ctx.Err() == nil {
 			pacer.Yield()
 			tokens, err := replica.Living(after, maxQueued)
@@ -69,7 +48,8 @@ func (x *Index) allSubjects(ctx context.Context, replica Replica) ([]cloakroom.T
 	return slices.Concat(slices.Concat(lists...)...), nil
 }
 
-// rangeEnd divides the record tokens into n ranges, and returns the last token of range i. For -1, that is the zero token.
+// rangeEnd divides the record tokens into n ranges, and returns the last token of range i. For -1, that is the zero
+// token.
 func rangeEnd(i, n int) (last cloakroom.Token) {
 	if i < 0 {
 		return last
@@ -107,6 +87,7 @@ func (x *Index) build(ctx context.Context, replica Replica, fields []Field, subj
 		return nil, err
 	}
 	for row := range subjects {
+		x.yieldAt(row)
 		copy(g.tokens.cell(row), subjects[row][:])
 	}
 	for i := 0; i < len(fields) && len(subjects) > 0; i++ {
@@ -135,32 +116,18 @@ func (b *fieldBuilder) build(ctx context.Context) error {
 	x := b.index
 	b.hashes = make([]uint64, len(b.subjects))
 	defer clear(b.hashes)
-	if err := x.inParallel(ctx, b.workers(x.cfg.Memory.Pool().MaxBuffer()), b.work); err != nil {
+	workers := workersFor(b.field, len(b.subjects), x.cfg.Memory.Pool().MaxBuffer())
+	if err := x.inParallel(ctx, workers, b.work); err != nil {
 		return err
 	}
-	w, err := x.newWorkspace(ctx, x.cfg.Memory.Pool().Get, []Field{b.field}, 0)
-	if err != nil {
-		return err
-	}
-	defer w.Close()
-	x.store.writeHashes(b.to, b.hashes, &w, &x.pacer)
-	return nil
-}
-
-// workers returns the number of workers. Together they take at most the given bytes of guarded memory, unless one needs more.
-func (b *fieldBuilder) workers(guarded int) int {
-	each := securemem.BufferSize(workspaceBytes([]Field{b.field}))
-	if b.field.Partial {
-		each += columnCount * cellBytes
-	}
-	fit := max(guarded/each, 1)
-	return min(runtime.GOMAXPROCS(0), maxWorkers, shapeOf(len(b.subjects)).blocks, fit)
+	return x.writeHashes(ctx, b.field, b.hashes, b.to)
 }
 
 // work hashes the values of blocks and writes their columns, until no block is left.
 func (b *fieldBuilder) work(ctx context.Context, _ int, pacer *wait.Pacer) error {
 	ctx = securemem.WithAccount(ctx)
-	x, pool := b.index, b.index.cfg.Memory.Pool()
+	x := b.index
+	pool := x.cfg.Memory.Pool()
 	w, err := x.newWorkspace(ctx, pool.Get, []Field{b.field}, 0)
 	if err != nil {
 		return err
@@ -181,8 +148,10 @@ func (b *fieldBuilder) work(ctx context.Context, _ int, pacer *wait.Pacer) error
 		if n >= shape.blocks {
 			break
 		}
-		first, end := n*shape.rows, min((n+1)*shape.rows, len(b.subjects))
-		for row := first; row < end; row++ { // a subject without a value keeps this random hash, so that sizes reveal nothing
+		first := n * shape.rows
+		end := min(first+shape.rows, len(b.subjects))
+		// A subject without a value keeps this random hash, so that sizes reveal nothing.
+		for row := first; row < end; row++ {
 			b.hashes[row] = rand.Uint64()
 		}
 		for from := first; from < end; from += readBatch {

@@ -61,8 +61,8 @@ func eachGram(form []byte, seed uint64, visit func(a, b byte, length int)) {
 	}
 }
 
-// plainBlock is the signatures of a block, in guarded memory. For each 64 rows, it has one word of every column. So the bits of
-// a row lie within 2 KiB, and setting them takes half the time that it would in whole columns.
+// plainBlock is the signatures of a block, in guarded memory. For each 64 rows, it has one word of every column.
+// So the bits of a row lie within 2 KiB, and stay in the processor's cache.
 type plainBlock []byte
 
 const signatureWords = columnCount * 8 // bytes of the signatures of 64 rows
@@ -70,7 +70,8 @@ const signatureWords = columnCount * 8 // bytes of the signatures of 64 rows
 // add sets the signature of a row.
 func (p plainBlock) add(row int, form []byte, seed uint64) {
 	words := (*[signatureWords]byte)(p[row/64*signatureWords:])
-	at, bit := row/8%8, byte(1)<<(row%8)
+	at := row / 8 % 8
+	bit := byte(1) << (row % 8)
 	eachGram(form, seed, func(a, b byte, _ int) {
 		words[8*int(a)+at] |= bit
 		words[8*int(b)+at] |= bit

@@ -21,9 +21,10 @@ func (s *store) newFilter(rows int) (filter, error) {
 	return filter{words, maphash.MakeSeed()}, err
 }
 
-// toFilterKeys replaces at most [cellEntries] hashes by what a filter holds for them: the upper 32 bits, and 32 more that follow from
-// those under the index's key. It ignores the lower bits of a hash, because a segment does not keep them for a merge. Without the
-// secret bits, somebody could try all 2³² hashes on two filters, and see whether they share a value.
+// toFilterKeys replaces at most [cellEntries] hashes by what a filter holds for them: the upper 32 bits, and 32 more
+// that follow from those under the index's key. It ignores the lower bits of a hash, because a segment does not keep
+// them for a merge. Without the secret bits, somebody could try all 2³² hashes on two filters, and see whether they
+// share a value.
 func (w *workspace) toFilterKeys(hashes []uint64) {
 	blocks := w.cell[:len(hashes)*blockBytes]
 	for i, hash := range hashes {
@@ -47,8 +48,8 @@ func (f *filter) mayHave(key uint64) bool {
 	return binary.LittleEndian.Uint64(word)&bits == bits
 }
 
-// add adds at most [cellEntries] keys. For each that the filter has already, it adds a random one, so that the filter does not reveal
-// equal values.
+// add adds at most [cellEntries] keys. For each that the filter has already, it adds a random one, so that the filter
+// does not reveal equal values.
 func (f *filter) add(keys []uint64) {
 	var words [cellEntries][]byte
 	var bits [cellEntries]uint64

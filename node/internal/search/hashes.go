@@ -1,9 +1,11 @@
 package search
 
 import (
+	"context"
 	"encoding/binary"
 	"math"
 	"slices"
+	"sync"
 
 	"cloakroom/internal/wait"
 	"cloakroom/securemem"
@@ -27,23 +29,37 @@ func (s *store) newHashes(rows int) (array, error) {
 const pacedEntries = 64 * cellEntries
 
 // writeHashes fills the hashes and the filter of a field. hashes has one element for each row, and is overwritten.
-func (s *store) writeHashes(to *fieldIndex, hashes []uint64, w *workspace, pacer *wait.Pacer) {
+func (x *Index) writeHashes(ctx context.Context, f Field, hashes []uint64, to *fieldIndex) error {
 	for row, hash := range hashes {
 		hashes[row] = entryOf(hash, row)
 	}
-	sortEntries(hashes, pacer)
-	cell := 0
-	for some := range slices.Chunk(hashes, pacedEntries) {
-		pacer.Yield()
-		securemem.Do(func() {
-			for entries := range slices.Chunk(some, cellEntries) {
-				s.encryptEntries(&to.hashes, cell, entries, w)
-				w.toFilterKeys(entries)
-				to.filter.add(entries)
-				cell++
+	sortEntries(hashes, &x.pacer)
+	workers := workersFor(f, len(hashes), x.cfg.Memory.Pool().MaxBuffer())
+	var filterMu sync.Mutex
+	return x.inParallel(ctx, workers, func(ctx context.Context, worker int, pacer *wait.Pacer) error {
+		w, err := x.newWorkspace(ctx, x.cfg.Memory.Pool().Get, []Field{f}, 0)
+		if err != nil {
+			return err
+		}
+		defer w.Close()
+		for first := worker * pacedEntries; first < len(hashes); first += workers * pacedEntries {
+			pacer.Yield()
+			some := hashes[first:min(first+pacedEntries, len(hashes))]
+			securemem.Do(func() {
+				for at := 0; at < len(some); at += cellEntries {
+					entries := some[at:min(at+cellEntries, len(some))]
+					x.store.encryptEntries(&to.hashes, (first+at)/cellEntries, entries, &w)
+					w.toFilterKeys(entries)
+				}
+			})
+			filterMu.Lock()
+			for keys := range slices.Chunk(some, cellEntries) {
+				to.filter.add(keys)
 			}
-		})
-	}
+			filterMu.Unlock()
+		}
+		return nil
+	})
 }
 
 func (s *store) encryptEntries(hashes *array, cell int, entries []uint64, w *workspace) {
@@ -57,8 +73,8 @@ func (s *store) encryptEntries(hashes *array, cell int, entries []uint64, w *wor
 	s.encrypt(hashes, cell, plain, w)
 }
 
-// sortEntries sorts entries that are in the order of their rows. It is a radix sort on the four bytes of the hash, which is
-// six times as fast as [slices.Sort], and can yield.
+// sortEntries sorts entries that are in the order of their rows. It is a radix sort on the four bytes
+// of the hash, which takes a third of the time of [slices.Sort], and can yield.
 func sortEntries(entries []uint64, pacer *wait.Pacer) {
 	spare := make([]uint64, len(entries))
 	defer clear(spare)

@@ -31,8 +31,8 @@ const (
 // run is some adjacent rows of one source that stay adjacent in the merged segment.
 type run struct{ source, first, end int }
 
-// merge makes one segment of the rows of old that are not outdated, and all rows of fresh. It reads no record. It writes every
-// cell and filter anew, so the result does not show where a row came from.
+// merge makes one segment of the rows of old that are not outdated, and all rows of fresh. It reads no record. It
+// writes every cell and filter anew, so the result does not show where a row came from.
 func (x *Index) merge(ctx context.Context, fields []Field, old *segment, outdated rowSet, fresh *segment) (*segment, error) {
 	sources := [2]*segment{oldSource: old, newSource: fresh}
 	runs, rows := x.planMerge(old, outdated, fresh)
@@ -56,13 +56,6 @@ func (x *Index) merge(ctx context.Context, fields []Field, old *segment, outdate
 		}
 	}
 	return g, nil
-}
-
-// yieldAt yields now and then, in a loop that does little for each row.
-func (x *Index) yieldAt(row int) {
-	if row%pacedEntries == 0 {
-		x.pacer.Yield()
-	}
 }
 
 // planMerge returns the rows of the merged segment in the order of their record tokens, and their number.
@@ -100,27 +93,28 @@ func (x *Index) mergeField(ctx context.Context, f Field, i int, sources [2]*segm
 	if err != nil {
 		return err
 	}
-	defer w.Close()
-	x.mergeHashes(i, sources, runs, to, &w)
 	for column := 0; f.Partial && column < columnCount && ctx.Err() == nil; column++ {
 		x.mergeColumn(i, column, sources, runs, to, &w)
 	}
-	return ctx.Err()
+	hashes := x.mergedHashes(i, sources, runs, to.rows(), &w)
+	defer clear(hashes)
+	w.Close() // the workers must not wait for guarded memory while this is held
+	return x.writeHashes(ctx, f, hashes, &to.fields[i])
 }
 
-func (x *Index) mergeHashes(field int, sources [2]*segment, runs []run, to *segment, w *workspace) {
+// mergedHashes returns the hash of each row of the merged segment.
+func (x *Index) mergedHashes(field int, sources [2]*segment, runs []run, rows int, w *workspace) []uint64 {
 	var from [2][]uint64
 	for source, g := range sources {
 		from[source] = x.store.readHashes(g, field, w, &x.pacer)
 	}
-	hashes := make([]uint64, 0, to.rows())
+	hashes := make([]uint64, 0, rows)
 	for _, r := range runs {
 		hashes = append(hashes, from[r.source][r.first:r.end]...)
 	}
 	clear(from[oldSource])
 	clear(from[newSource])
-	x.store.writeHashes(&to.fields[field], hashes, w, &x.pacer)
-	clear(hashes)
+	return hashes
 }
 
 // mergeColumn copies one bit of every signature, block by block. It needs three cells of w.extra.
@@ -133,7 +127,8 @@ func (x *Index) mergeColumn(field, column int, sources [2]*segment, runs []run, 
 			plain: w.extra[source*cellBytes:][:cellBytes],
 		}
 	}
-	cells, shape := &to.fields[field].columns, shapeOf(to.rows())
+	cells := &to.fields[field].columns
+	shape := shapeOf(to.rows())
 	plain := w.extra[2*cellBytes:][:shape.rows/8]
 	var current run // the part of a run that is not copied yet
 	copyBlock := func(b int) {

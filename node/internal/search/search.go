@@ -199,8 +199,8 @@ func (x *Index) Run(ctx context.Context) {
 	}
 }
 
-// updateAll updates one shard after the other. If that takes long, it indexes the queues of all shards in between, so that
-// they wait for one rebuild at most.
+// updateAll updates one shard after the other. If that takes long, it indexes the queues of all shards in between, so
+// that they wait for one rebuild at most.
 func (x *Index) updateAll(ctx context.Context) {
 	queuesAt := x.cfg.Uptime()
 	for id := range cloakroom.ShardID(cloakroom.MaxShards) {

@@ -8,14 +8,16 @@ import (
 	"cloakroom"
 )
 
-// mergeAfter is how long a segment may keep the row of a subject that has changed or gone, and how long new rows may stay apart.
+// mergeAfter is how long a segment may keep the row of a subject that has changed or gone, and how long new rows may
+// stay apart.
 const mergeAfter = 10 * time.Minute
 
-// mergeRatio says when a merge is worth it: if the first segment has this many times as many rows as have changed. With more changes, it saves
-// little time, and needs more memory than a rebuild.
+// mergeRatio says when a merge is worth it: if the first segment has this many times as many rows as have changed.
+// With more changes, it saves little time, and needs more memory than a rebuild.
 const mergeRatio = 16
 
-// plan says what an update does. It builds a segment from the records of the queued subjects, and of those in all but the first keep segments.
+// plan says what an update does. It builds a segment from the records of the queued subjects, and of those in all but
+// the first keep segments.
 type plan struct {
 	keep  int  // 0: all subjects of the shard
 	merge bool // keep is 1, and the new segment is then merged with the first
@@ -90,8 +92,8 @@ func (s *shardIndex) plan(queued int, fields []Field, now time.Duration) plan {
 	return plan{keep: 1, merge: true}
 }
 
-// segmentsToKeep returns how many of the oldest segments are not built again. A segment is kept if it has more rows than the queue and
-// all newer segments together. So there are few segments, and a subject is indexed O(log n) times.
+// segmentsToKeep returns how many of the oldest segments are not built again. A segment is kept if it has more rows
+// than the queue and all newer segments together. So there are few segments, and a subject is indexed O(log n) times.
 func (s *shardIndex) segmentsToKeep(queued int) int {
 	keep := len(s.segments)
 	for rows := queued; queued > 0 && keep > 0 && s.segments[keep-1].rows() <= rows; keep-- {

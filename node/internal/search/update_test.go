@@ -20,7 +20,8 @@ func (r *rig) settle() {
 	r.updateAll(r.t.Context())
 }
 
-// content is all that a shard's segments hold, decrypted. It leaves out the hashes of rows without a value, which are random.
+// content is all that a shard's segments hold, decrypted. It leaves out the hashes of rows without a value, which are
+// random.
 type content struct {
 	tokens  []cloakroom.Token
 	hashes  [][]uint64
@@ -247,10 +248,8 @@ func TestAnyNumberOfWorkersBuildsTheSameIndex(t *testing.T) {
 func TestWorkersShareTheMemoryOfOneRequest(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(64))
 	const largestBuffer = 512 << 10 // of an ordinary user
-	subjects := make([]cloakroom.Token, 8*blockRows)
 	for f, want := range map[Field]int{emailField: maxWorkers, nameField: 3, {Partial: true, MaxBytes: 60000}: 1} {
-		b := fieldBuilder{field: f, subjects: subjects}
-		if got := b.workers(largestBuffer); got != want {
+		if got := workersFor(f, 8*blockRows, largestBuffer); got != want {
 			t.Errorf("%+v: got %d workers, want %d", f, got, want)
 		}
 	}

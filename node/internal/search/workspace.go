@@ -36,7 +36,8 @@ type workspace struct {
 	records command.Records
 }
 
-// valueSizes returns the bytes that a workspace needs for a decrypted record of some fields, and for the form of their values.
+// valueSizes returns the bytes that a workspace needs for a decrypted record of some fields, and for the form of their
+// values.
 func valueSizes(fields []Field) (sealed, form int) {
 	longest, together := MaxQueryBytes, 0 // see [Query.Test]
 	for _, f := range fields {
