@@ -1,7 +1,8 @@
 package replica
 
-// bounds holds sizes in bytes. A snapshot is due when the log reaches full, or when an idle log has idle bytes after the last
-// snapshot. Afterwards, retained bytes of the log are kept for followers that are behind. Writers wait while the log is at its budget.
+// bounds holds sizes in bytes. A snapshot is due when the log reaches full, or when an idle log has idle bytes after
+// the last snapshot. Afterwards, retained bytes of the log are kept for followers that are behind. Writers wait while
+// the log is at its budget.
 type bounds struct{ full, idle, retained, budget int }
 
 // A log on disk is idle once it has grown by at most idleGrowth bytes in each of idleAfter seconds.
@@ -31,14 +32,15 @@ func diskBounds(budget int, state, snapshot int64) bounds {
 	return bounds{full: within(max(state*9/4-snapshot, state*3/4)), idle: within(state), retained: within(state) / 3, budget: budget}
 }
 
-// entryCost is what an entry adds to its size when it is compared with grownBounds. A start takes longer for many small entries
-// than for a few large ones, and each needs memory.
+// entryCost is what an entry adds to its size when it is compared with grownBounds. A start takes longer for many small
+// entries than for a few large ones, and each needs memory.
 const entryCost = 512
 
-// grownBounds returns the bounds of a log on disk that grows with its state, so that the snapshots cost in proportion to the writes.
-// added is how much the state has grown since the newest snapshot. A start applies new records about as fast as it loads them, so
-// their entries, which are a third larger, bring no snapshot nearer. Other entries make a start slower, and may take a third of the
-// state's size. Writers wait only when log and file leave no room for the next snapshot within three times that size.
+// grownBounds returns the bounds of a log on disk that grows with its state, so that the snapshots cost in proportion
+// to the writes. added is how much the state has grown since the newest snapshot. A start applies new records about as
+// fast as it loads them, so their entries, which are a third larger, bring no snapshot nearer. Other entries make a
+// start slower, and may take a third of the state's size. Writers wait only when log and file leave no room for the
+// next snapshot within three times that size.
 func grownBounds(fixed bounds, state, snapshot, added int64) bounds {
 	return bounds{
 		full:     max(fixed.full, int(state/3+max(added, 0)*4/3)),

@@ -69,7 +69,8 @@ func (f *fsm) Apply(log *raft.Log) any {
 	return result
 }
 
-// apply passes an entry's data to the machine. Only an entry that this replica has just proposed brings its data from a log on disk.
+// apply passes an entry's data to the machine. Only an entry that this replica has just proposed brings its data from a
+// log on disk.
 func (f *fsm) apply(log *raft.Log) (any, error) {
 	entry := *log
 	if entry.Data == nil && f.read != nil {

@@ -172,7 +172,8 @@ func (l *diskLog) write(logs []*raft.Log) error {
 	return l.store.StoreLogs(logs)
 }
 
-// DeleteRange implements raft.LogStore. Entries that the snapshot covers go in steps, so that writes can pass in between.
+// DeleteRange implements raft.LogStore. Entries that the snapshot covers go in steps, so that writes can pass in
+// between.
 func (l *diskLog) DeleteRange(from, to uint64) error {
 	covered := min(to, l.snapshot().Index)
 	first, _ := l.FirstIndex()
@@ -184,8 +185,8 @@ func (l *diskLog) DeleteRange(from, to uint64) error {
 	return l.delete(from, to)
 }
 
-// stepEnd returns the index of the first entry that begins at least deleteStep bytes into the log. If that is the last or none,
-// it returns the highest possible index.
+// stepEnd returns the index of the first entry that begins at least deleteStep bytes into the log. If that is the last
+// or none, it returns the highest possible index.
 func (l *diskLog) stepEnd() uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -196,7 +197,8 @@ func (l *diskLog) stepEnd() uint64 {
 	return l.first + uint64(n)
 }
 
-// delete deletes on disk first, because a restart could not continue from a log that is longer on disk than raft believed.
+// delete deletes on disk first, because a restart could not continue from a log that is longer on disk than raft
+// believed.
 func (l *diskLog) delete(from, to uint64) error {
 	l.writeMu <- struct{}{}
 	defer func() { <-l.writeMu }()
@@ -219,7 +221,7 @@ func (l *diskLog) drop(from, to uint64) {
 	l.ahead = nil
 	switch {
 	case from == l.first && to == l.last():
-		l.first, l.entries, l.types = 0, nil, nil
+		l.clear()
 	case from == l.first:
 		l.entries = slices.Clone(l.entries[to+1-l.first:])
 		l.types = slices.Clone(l.types[to+1-l.first:])
@@ -283,9 +285,17 @@ func (l *diskLog) size() (used, memory int) {
 func (l *diskLog) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.first, l.entries, l.types = 0, nil, nil
-	l.tail, l.ahead = nil, nil
+	l.clear()
 	l.closed = true
+}
+
+// clear takes all entries out of memory. The caller holds mu.
+func (l *diskLog) clear() {
+	l.first = 0
+	l.entries = nil
+	l.types = nil
+	l.tail = nil
+	l.ahead = nil
 }
 
 // last returns the newest index, 0 for none. The caller of last, holds and bytesFrom must hold mu.

@@ -6,14 +6,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// readAhead is how many bytes of entries are read from disk at a time for the machine. Opening the file for each small entry
-// would take longer than applying it.
+// readAhead is how many bytes of entries are read from disk at a time for the machine. Opening the file for each small
+// entry would take longer than applying it.
 const readAhead = 256 << 10
 
-// GetLog implements raft.LogStore. Except for a configuration, it returns only index, term and type. raft queues up to 4,096
-// entries for the machine, which could be 1 GiB with their data. readForMachine and readForFollower add the rest.
+// GetLog implements raft.LogStore. Except for a configuration, it returns only index, term and type. raft queues up to
+// 4,096 entries for the machine, which could be 1 GiB with their data. readForMachine and readForFollower add the rest.
 //
-// An entry that cannot be read back counts as compacted: the machine has applied it, so a follower that lacks it can be sent the state.
+// An entry that cannot be read back counts as compacted: the machine has applied it, so a follower that lacks it can be
+// sent the state.
 func (l *diskLog) GetLog(index uint64, log *raft.Log) error {
 	l.mu.RLock()
 	found := l.holds(index) && index > l.unreadable
@@ -81,7 +82,8 @@ func (l *diskLog) readOrRepair(log *raft.Log) error {
 	return err
 }
 
-// complete completes an entry if it is among the consecutive entries. Index and term identify it, even if the log has been overwritten.
+// complete completes an entry if it is among the consecutive entries. Index and term identify it, even if the log has
+// been overwritten.
 func complete(log *raft.Log, entries []raft.Log) bool {
 	if len(entries) == 0 || log.Index < entries[0].Index {
 		return false
@@ -94,8 +96,9 @@ func complete(log *raft.Log, entries []raft.Log) bool {
 	return true
 }
 
-// repair requests a snapshot that covers an unreadable entry, and the replacement of all log files. Otherwise the next start
-// would find the damage and retire the replica. No snapshot can cover an entry that is not applied yet, so that parks the replica.
+// repair requests a snapshot that covers an unreadable entry, and the replacement of all log files. Otherwise the next
+// start would find the damage and retire the replica. No snapshot can cover an entry that is not applied yet, so that
+// parks the replica.
 func (l *diskLog) repair(index uint64, reason error) {
 	r := l.owner
 	if index > r.fsm.lastApplied() {

@@ -20,17 +20,20 @@ func (l *diskLog) signal() {
 func (l *diskLog) due() chan struct{} { return l.full }
 
 func (l *diskLog) snapshotDue() bool {
-	applied, snapshot := l.owner.fsm.lastApplied(), l.snapshot()
+	applied := l.owner.fsm.lastApplied()
+	snapshot := l.snapshot()
 	fixed, b := l.bounds(snapshot)
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	idle := l.idleTicks >= idleAfter && l.bytesFrom(snapshot.Index+1)-l.bytesFrom(applied+1) >= b.idle && !l.owner.Full()
+	sinceSnapshot := l.bytesFrom(snapshot.Index+1) - l.bytesFrom(applied+1)
+	idle := l.idleTicks >= idleAfter && sinceSnapshot >= b.idle && !l.owner.Full()
 	return l.isFull(fixed, b, applied) || idle || l.unreadable > snapshot.Index
 }
 
 // isFull reports whether the log is so long that a snapshot is due. The caller holds mu.
 func (l *diskLog) isFull(fixed, b bounds, applied uint64) bool {
-	// Entries that are not applied yet have not added to the state's size, so they do not count against bounds that depend on it.
+	// Entries that are not applied yet have not added to the state's size, so they do not count against bounds that
+	// depend on it.
 	used := l.bytesFrom(l.first)
 	done := used - l.bytesFrom(applied+1)
 	switch {
@@ -45,7 +48,8 @@ func (l *diskLog) isFull(fixed, b bounds, applied uint64) bool {
 	return done+entries*entryCost >= b.full
 }
 
-// tick is called once a second. It frees what the log has kept for followers, and notices when a burst of writes has ended.
+// tick is called once a second. It frees what the log has kept for followers, and notices when a burst of writes has
+// ended.
 func (l *diskLog) tick() {
 	l.trim(0)
 	lowDisk := l.lacksRoomToGrow()
@@ -62,8 +66,8 @@ func (l *diskLog) tick() {
 	l.signal()
 }
 
-// lacksRoomToGrow reports whether a log beyond its fixed bounds should get its snapshot now, while that still fits on the disk.
-// The room is for the snapshot, and for what all logs of the node add until it is this replica's turn.
+// lacksRoomToGrow reports whether a log beyond its fixed bounds should get its snapshot now, while that still fits on
+// the disk. The room is for the snapshot, and for what all logs of the node add until it is this replica's turn.
 func (l *diskLog) lacksRoomToGrow() bool {
 	snapshot := l.snapshot()
 	fixed, _ := l.bounds(snapshot)
@@ -88,8 +92,9 @@ func (l *diskLog) budget() int {
 	return b.budget
 }
 
-// checkRoom returns errLogFull if size more bytes must not be stored. A leader's writers wait at the budget, but a follower cannot slow
-// its leader down. And a new leader must store an entry before it can take a snapshot, however long its log was at the start.
+// checkRoom returns errLogFull if size more bytes must not be stored. A leader's writers wait at the budget, but a
+// follower cannot slow its leader down. And a new leader must store an entry before it can take a snapshot, however
+// long its log was at the start.
 func (l *diskLog) checkRoom(size int) error {
 	limit := max(l.budget(), l.loaded) + l.owner.cfg.LogBudget
 	applied := l.owner.fsm.lastApplied()
@@ -98,7 +103,8 @@ func (l *diskLog) checkRoom(size int) error {
 	used := l.bytesFrom(l.first)
 	counted := used + size
 	if l.owner.cfg.GrowLog() {
-		// A follower that catches up receives entries before they add to its state. raft's queue for the machine bounds those.
+		// A follower that catches up receives entries before they add to its state. raft's queue for the machine bounds
+		// those.
 		counted = used - l.bytesFrom(applied+1)
 	}
 	if used > 0 && counted > limit {
@@ -107,7 +113,8 @@ func (l *diskLog) checkRoom(size int) error {
 	return nil
 }
 
-// bounds returns the bounds that Config.LogBudget sets, and those in force. They differ only if the log grows with the state.
+// bounds returns the bounds that Config.LogBudget sets, and those in force. They differ only if the log grows with the
+// state.
 func (l *diskLog) bounds(snapshot raft.SnapshotMeta) (fixed, b bounds) {
 	state := l.stateSize(snapshot)
 	fixed = diskBounds(l.owner.cfg.LogBudget, state, snapshot.Size)

@@ -2,7 +2,6 @@ package wal
 
 import (
 	"fmt"
-	"hash/maphash"
 	"path/filepath"
 	"sort"
 
@@ -29,15 +28,10 @@ func (s *Store) GetLog(index uint64, entry *raft.Log) error {
 	return err
 }
 
-// GetLogs is like [Store.GetLog], but adds following entries of the same file, up to size bytes in all. It is for a caller
-// that authenticates the data by decrypting it: an entry that Open has verified is compared only with a quick hash from then.
-// A second SHA-256 would make a start a fifth slower.
+// GetLogs is like [Store.GetLog], but adds following entries of the same file, up to size bytes in all. It is for a
+// caller that authenticates the data by decrypting it: an entry that Open has verified is compared only with a quick
+// hash from then. A second SHA-256 would make a start a fifth slower.
 func (s *Store) GetLogs(index uint64, size int) ([]raft.Log, error) { return s.get(index, size, true) }
-
-// quickHash has a random seed, so nobody can find another authentic entry with the same hash.
-func (s *Store) quickHash(rec []byte) uint64 {
-	return maphash.Bytes(s.seed, rec) // not secret: entries are encrypted
-}
 
 func (s *Store) get(index uint64, size int, quick bool) ([]raft.Log, error) {
 	for at, found := s.log.locate(index, size); found; {
@@ -84,7 +78,8 @@ func (l *log) locate(index uint64, size int) (at location, found bool) {
 	return locate(l.live, index, l.last, size)
 }
 
-// locate finds the record of entry index, and those after it up to last that are in the same segment and fit into size bytes.
+// locate finds the record of entry index, and those after it up to last that are in the same segment and fit into size
+// bytes.
 func locate(live []*segment, index, last uint64, size int) (at location, found bool) {
 	next := sort.Search(len(live), func(i int) bool { return live[i].base > index })
 	if next == 0 {
@@ -105,7 +100,8 @@ func locate(live []*segment, index, last uint64, size int) (at location, found b
 	return location{g, offsets[0], offsets[end]}, true
 }
 
-// readRecords returns the entries at loc, which begin with index. It stops before a damaged one, and fails if that is the first.
+// readRecords returns the entries at loc, which begin with index. It stops before a damaged one, and fails if that is
+// the first.
 func (s *Store) readRecords(loc location, index uint64, quick bool) (entries []raft.Log, err error) {
 	g := loc.segment
 	valid := func(rec []byte) bool {

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"io/fs"
 	"path/filepath"
 
@@ -42,7 +41,7 @@ func Read(cfg Config) (last Snapshot, err error) {
 	}
 	apply := cfg.Check
 	cfg.Check = nil
-	r, err := (&Store{cfg: cfg, seed: maphash.MakeSeed()}).readAll()
+	r, err := (&Store{cfg: cfg, quickHash: newQuickHash()}).readAll()
 	if err != nil {
 		return last, fmt.Errorf("read replica folder %s: %w", cfg.Dir, err)
 	}

@@ -90,7 +90,8 @@ func (r *recovery) supersede(g *segment) {
 	r.live = append(r.live, g)
 }
 
-// read reads live segment i, and adds the entries that the next one does not override. It fails if there is a gap after them.
+// read reads live segment i, and adds the entries that the next one does not override. It fails if there is a gap after
+// them.
 func (r *recovery) read(i int) error {
 	g := r.live[i]
 	name := filepath.Base(g.name)
@@ -159,7 +160,8 @@ func (r *recovery) inFile(index uint64) string {
 	return " in a file that is gone"
 }
 
-// verify checks the log against the durability mark and the snapshot. If it passes, verify returns the error of Config.Check.
+// verify checks the log against the durability mark and the snapshot. If it passes, verify returns the error of
+// Config.Check.
 func (r *recovery) verify() error {
 	s := r.store
 	first, last := r.span()

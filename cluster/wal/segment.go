@@ -44,7 +44,8 @@ type segment struct {
 	// offsets holds the start of each record, followed by the end of the last one. It is guarded by
 	// log.mu, and its writers also hold log.writeMu.
 	offsets []uint32
-	// verified holds a quick hash of each record that Open has verified; see [Store.GetLogs]. It does not change afterwards.
+	// verified holds a quick hash of each record that Open has verified; see [Store.GetLogs]. It does not change
+	// afterwards.
 	verified []uint64
 }
 

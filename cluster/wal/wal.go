@@ -16,7 +16,6 @@ package wal
 import (
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"io"
 	"log/slog"
 	"path/filepath"
@@ -134,7 +133,8 @@ type Store struct {
 	term   *termFile
 	mark   *marker
 	snaps  *Snapshots
-	seed   maphash.Seed // of quickHash
+
+	quickHash func(rec []byte) uint64
 
 	retired  atomic.Pointer[error]
 	writeErr atomic.Pointer[error] // the disk error that stops all writes until the store is opened again
@@ -162,7 +162,7 @@ func Open(cfg Config) (*Store, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
-	s := &Store{cfg: cfg, seed: maphash.MakeSeed()}
+	s := &Store{cfg: cfg, quickHash: newQuickHash()}
 	err := s.open()
 	if err == nil {
 		err = syncDirAndParent(cfg.FS, cfg.Dir)
