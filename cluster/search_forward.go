@@ -49,7 +49,7 @@ func (c *Cluster) Announce(id cloakroom.ShardID) {
 // change up to it. A copy of another generation fails at once.
 func (l LocalReplica) AwaitPosition(ctx context.Context, generation uint32, index uint64) error {
 	if l.member.Generation != generation {
-		return fmt.Errorf("the replica of shard %d is of another generation: %w", l.shard.ShardID, cloakroom.ErrUnavailable)
+		return fmt.Errorf("shard %d has another generation: %w", l.shard.ShardID, cloakroom.ErrUnavailable)
 	}
 	return l.member.Replica.AwaitApplied(ctx, index)
 }
@@ -72,7 +72,8 @@ func (c *Cluster) awaitCommitted(ctx context.Context, id cloakroom.ShardID) erro
 		return fmt.Errorf("the replica of shard %d has stopped: %w", id, cloakroom.ErrUnavailable)
 	}
 	commit := l.member.Replica.Progress().Commit
-	for l.member.Replica.Progress().Applied < commit { // the entry may be no command, for which AwaitApplied would not do
+	// AwaitApplied would not do, because the entry may be no command.
+	for l.member.Replica.Progress().Applied < commit {
 		if wait.For(ctx, time.Millisecond) != nil {
 			return fmt.Errorf("wait for the commits of shard %d: %w", id, cloakroom.ErrUnavailable)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"time"
 
@@ -80,8 +81,12 @@ func AddWaitFlag(dialer *Dialer, c *cobra.Command, n int, want string, run func(
 // errWaitOver is the context's cause when the time of --wait has run out.
 var errWaitOver = errors.New("the time of --wait is over")
 
+// progressCount matches the part of a line that changes while work goes on.
+var progressCount = regexp.MustCompile(`\d+ of \d+`)
+
 // Repeat calls ask until it fails, returns no lines, or the time runs out, which is no error. Each line
 // is a reason to keep waiting. It is printed to progress after showAfter answers in a row contain it.
+// A line whose count, such as "3 of 16", has changed is the same reason, and is printed again as seldom.
 func (w *WaitFlag) Repeat(ctx context.Context, progress io.Writer, ask func(context.Context) (open []string, err error)) error {
 	if w.Limit == 0 {
 		_, err := ask(ctx)
@@ -90,6 +95,7 @@ func (w *WaitFlag) Repeat(ctx context.Context, progress io.Writer, ask func(cont
 	ctx, cancel := context.WithTimeoutCause(ctx, w.Limit, errWaitOver)
 	defer cancel()
 	var before map[string]int
+	printed := map[string]bool{}
 	for ctx.Err() == nil {
 		open, err := ask(ctx)
 		if err != nil && ctx.Err() != nil {
@@ -100,8 +106,11 @@ func (w *WaitFlag) Repeat(ctx context.Context, progress io.Writer, ask func(cont
 		}
 		inRow := map[string]int{}
 		for _, line := range open {
-			inRow[line] = before[line] + 1
-			if inRow[line] == showAfter {
+			reason := progressCount.ReplaceAllString(line, "")
+			inRow[reason] = before[reason] + 1
+			advanced := inRow[reason]%showAfter == 0 && !printed[line]
+			if inRow[reason] == showAfter || advanced {
+				printed[line] = true
 				fmt.Fprintf(progress, "waiting: %s\n", cli.Printable(line))
 			}
 		}

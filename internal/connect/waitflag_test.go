@@ -44,3 +44,21 @@ func TestWaitPrintsOnlyChanges(t *testing.T) {
 		}
 	})
 }
+
+func TestAWaitShowsACountThatKeepsChanging(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		answers := 0
+		err := (&WaitFlag{Limit: time.Minute}).Repeat(t.Context(), &out, func(context.Context) ([]string, error) {
+			answers++
+			if answers > 30 {
+				return nil, nil
+			}
+			return []string{fmt.Sprint(min(answers, 15), " of 16 done")}, nil
+		})
+		const want = "waiting: 6 of 16 done\nwaiting: 12 of 16 done\nwaiting: 15 of 16 done\n"
+		if err != nil || out.String() != want {
+			t.Errorf("got %q, %v, want %q", out.String(), err, want)
+		}
+	})
+}

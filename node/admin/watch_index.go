@@ -25,8 +25,8 @@ type firstIndex struct {
 	idleSeconds atomic.Int64 // since the index last finished a further shard
 }
 
-// WatchIndex follows the build of the search index until this node has all its replicas, and has indexed them. A replica
-// that is still catching up may get a snapshot, and then needs a new index.
+// WatchIndex follows the build of the search index until this node has all its replicas, and has indexed them.
+// A replica that is still catching up may get a snapshot, and then needs a new index.
 func (m *Monitor) WatchIndex(ctx context.Context) {
 	most := 0
 	for {
@@ -116,7 +116,8 @@ func (m *Monitor) stalledIndex() []cluster.Warning {
 	if !stalled {
 		return nil
 	}
-	text := fmt.Sprintf("the search index of %s has made no progress for %d minutes, with %s", m.cfg.Name, indexStallSeconds/60, built)
+	text := fmt.Sprintf("the search index of %s has made no progress for %d minutes, with %s",
+		m.cfg.Name, indexStallSeconds/60, built)
 	return []cluster.Warning{{Kind: sysapi.WarnSearchIndex, Text: text,
 		Action: "check the load of that machine and the node's log; if the index stays stuck, restart the node"}}
 }
@@ -136,7 +137,8 @@ func (m *Monitor) anotherNodeServes(ctx context.Context) bool {
 
 // lastIndexBlockers returns a blocker for each shard of which only the named node has a search index, while another
 // node is building one.
-func lastIndexBlockers(view *directory.View, states map[string]cluster.State, name string) (blockers []cluster.Blocker) {
+func lastIndexBlockers(view *directory.View, states map[string]cluster.State, name string) []cluster.Blocker {
+	var blockers []cluster.Blocker
 	for _, shard := range view.Shards {
 		var indexed []string
 		builder := ""

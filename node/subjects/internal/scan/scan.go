@@ -243,7 +243,8 @@ func (s *Searcher) checkLocal(ctx context.Context, consistency cloakroom.Level, 
 }
 
 // searchLocal answers parts from this node's replicas. Only a sorted search can fail as a whole.
-func (s *Searcher) searchLocal(ctx context.Context, request *searchRequest, query *search.Query, parts []*searchPart) error {
+func (s *Searcher) searchLocal(ctx context.Context, request *searchRequest, query *search.Query,
+	parts []*searchPart) error {
 	if request.Order != nil {
 		return s.sortLocal(ctx, request, query, parts)
 	}
