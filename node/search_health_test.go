@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom"
+	"cloakroom/cluster"
 	"cloakroom/node"
 )
 
@@ -117,5 +119,33 @@ func TestAnIndexWithoutMemoryIsOnlyAWarningAfterAStart(t *testing.T) {
 		if advises(t, h.node, awaitIndexAdvice) || !advises(t, h.node, "turn `search` off for a field") {
 			t.Error("health waits for the index, or does not warn of it")
 		}
+	})
+}
+
+func TestAnIndexIsNotReadyWhileItsReplicaLoads(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: restarts one of three nodes on disk")
+	}
+	bubble(t, func(t *testing.T) {
+		s := newCluster(t, options{nodes: 3, disk: "continuous"})
+		s.changeField("email", map[string]any{"unique": true}).want(t, 200, "")
+		var loading applyPause
+		loading.begin()
+		defer loading.end()
+		h := s.restart(s.nodes["n3"], func(cfg *node.Config) {
+			cfg.ChangeCluster(func(c *cluster.Config) {
+				newMachine := c.Machine
+				c.Machine = func(shard cloakroom.ShardID) (cluster.Machine, error) {
+					loading.wait()
+					return newMachine(shard)
+				}
+			})
+		})
+		h.waitReady()
+		if got := h.searchStatus().Search[0]; got.State != "building" || got.Shards != 1 {
+			t.Errorf("got %+v, want one shard that is not indexed", got)
+		}
+		loading.end()
+		await(t, "the index is built", func() bool { return h.searchStatus().Search[0].State == "ready" })
 	})
 }

@@ -62,9 +62,13 @@ func (m *Monitor) hasAllIndexes(ctx context.Context) bool {
 }
 
 // indexProgress reports whether this node is building its search index, and how far it is. An index that waits for
-// memory does not count as being built.
+// memory does not count as being built, and neither does one that only waits for replicas to start.
 func (m *Monitor) indexProgress() (built sysapi.IndexProgress, building bool) {
-	for _, f := range m.cfg.Service().subjects.SearchStatus().Search {
+	subjects := m.cfg.Service().subjects
+	if len(subjects.UnindexedShards()) == 0 {
+		return built, false
+	}
+	for _, f := range subjects.SearchStatus().Search {
 		if f.State == "no-memory" {
 			return sysapi.IndexProgress{}, false
 		}

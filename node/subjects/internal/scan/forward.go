@@ -32,7 +32,7 @@ func unindexedLeads(parts []*searchPart) (leads []*searchPart) {
 // forwardedPart is a part that a leader passes on to its followers.
 type forwardedPart struct {
 	original  *searchPart
-	attempt   searchPart         // the last question and its answer
+	attempt   searchPart             // the last question and its answer
 	followers []cluster.FollowerNode // those that may still answer; the first is asked next
 }
 

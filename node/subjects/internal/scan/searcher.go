@@ -77,8 +77,10 @@ func (s *Searcher) UpdateIndex(ctx context.Context) { s.index.Run(ctx) }
 // SearchStatus returns the size and build progress of this node's search index.
 func (s *Searcher) SearchStatus() sysapi.SearchStatus {
 	rules, status := s.Access.Rules(), sysapi.SearchStatus{SearchBytes: s.index.Bytes()}
+	loading := s.Cluster.LoadingReplicas() // first, so that a replica that starts meanwhile is not missed
 	for _, f := range rules.Indexed {
 		p, state := s.index.Progress(f), "ready"
+		p.Shards += loading
 		if p.NoMemory {
 			state = "no-memory"
 		} else if p.Indexed < p.Shards {
