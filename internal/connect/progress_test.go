@@ -18,7 +18,7 @@ func TestProgressIsPrintedEveryFewSeconds(t *testing.T) {
 			{Field: "email", Percent: 30}, {Field: "email", Percent: 60}, {Field: "email", Percent: 90}, {},
 			{Field: "email", Percent: 20}, {Field: "phone", Percent: 5}, {Field: "phone", Percent: 10},
 		} {
-			time.Sleep(3 * time.Second)
+			<-time.After(3 * time.Second)
 			report(p)
 		}
 		want := `The node is still working on this.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"regexp"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,7 +30,7 @@ const (
 // --wait --timeout 2m.
 type WaitFlag struct {
 	Limit time.Duration // 0: ask once
-	bare  bool          // the flag was given without a time
+	bare  bool          // no time was given, so progress starts Limit again
 }
 
 // String implements pflag.Value.
@@ -58,7 +59,7 @@ func (w *WaitFlag) Set(text string) error {
 // of arguments is not n.
 func AddWaitFlag(dialer *Dialer, c *cobra.Command, n int, want string, run func(ctx context.Context, w *WaitFlag, args []string) error) *cobra.Command {
 	w := &WaitFlag{}
-	c.Flags().VarPF(w, "wait", "", "repeat the check until it passes, for up to 5 minutes or the given time, as in --wait=2m").NoOptDefVal = "true"
+	c.Flags().VarPF(w, "wait", "", "repeat the check until it passes, for up to 5 minutes without progress or for the given time, as in --wait=2m").NoOptDefVal = "true"
 	c.RunE = func(c *cobra.Command, args []string) error {
 		for i := len(args) - 1; i >= 0 && len(args) > n && w.bare; i-- {
 			if w.Set(args[i]) == nil {
@@ -72,6 +73,7 @@ func AddWaitFlag(dialer *Dialer, c *cobra.Command, n int, want string, run func(
 			return cli.UsageError(errors.New(want))
 		case w.bare && c.Flags().Changed("timeout"):
 			w.Limit, dialer.Timeout = dialer.Timeout, min(dialer.Timeout, 30*time.Second)
+			w.bare = false
 		}
 		return run(c.Context(), w, args)
 	}
@@ -82,18 +84,38 @@ func AddWaitFlag(dialer *Dialer, c *cobra.Command, n int, want string, run func(
 var errWaitOver = errors.New("the time of --wait is over")
 
 // progressCount matches the part of a line that changes while work goes on.
-var progressCount = regexp.MustCompile(`\d+ of \d+`)
+var progressCount = regexp.MustCompile(`(\d+) of \d+`)
+
+// highestCounts has the highest count so far of each reason to wait.
+type highestCounts map[string]int
+
+// rises records the count in a line, and reports whether it is above all earlier ones. A count that
+// goes up and down therefore cannot prolong a wait for ever.
+func (h highestCounts) rises(reason, line string) bool {
+	match := progressCount.FindStringSubmatch(line)
+	if match == nil {
+		return false
+	}
+	count, _ := strconv.Atoi(match[1]) // it has only digits
+	highest, seen := h[reason]
+	h[reason] = max(highest, count)
+	return seen && count > highest
+}
 
 // Repeat calls ask until it fails, returns no lines, or the time runs out, which is no error. Each line
 // is a reason to keep waiting. It is printed to progress after showAfter answers in a row contain it.
 // A line whose count, such as "3 of 16", has changed is the same reason, and is printed again as seldom.
+// Unless the user has given a time, a count that rises starts the time again.
 func (w *WaitFlag) Repeat(ctx context.Context, progress io.Writer, ask func(context.Context) (open []string, err error)) error {
 	if w.Limit == 0 {
 		_, err := ask(ctx)
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, w.Limit, errWaitOver)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	timer := time.AfterFunc(w.Limit, func() { cancel(errWaitOver) })
+	defer timer.Stop()
+	highest := highestCounts{}
 	var before map[string]int
 	printed := map[string]bool{}
 	for ctx.Err() == nil {
@@ -107,6 +129,9 @@ func (w *WaitFlag) Repeat(ctx context.Context, progress io.Writer, ask func(cont
 		inRow := map[string]int{}
 		for _, line := range open {
 			reason := progressCount.ReplaceAllString(line, "")
+			if highest.rises(reason, line) && w.bare {
+				timer.Reset(w.Limit)
+			}
 			inRow[reason] = before[reason] + 1
 			advanced := inRow[reason]%showAfter == 0 && !printed[line]
 			if inRow[reason] == showAfter || advanced {

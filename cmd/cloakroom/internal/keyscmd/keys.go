@@ -75,6 +75,7 @@ var errUnderWay = cli.WithCode(cli.ExitNotNow, cli.WithHint(errors.New("the rota
 // showKeys prints the state of the keys, with --wait once no rotation is under way.
 func showKeys(ctx context.Context, env *cli.Env, server *client.Client, w *connect.WaitFlag) error {
 	var s client.KeysStatus
+	most := 0 // the most records that were ever left to rewrap
 	err := w.Repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
 		now, err := server.KeysStatus(ctx)
 		if w.Limit > 0 && (errors.Is(err, cloakroom.ErrUnavailable) || errors.Is(err, cloakroom.ErrStarting) || errors.Is(err, cloakroom.ErrDirectoryStale)) {
@@ -86,7 +87,12 @@ func showKeys(ctx context.Context, env *cli.Env, server *client.Client, w *conne
 		if s = now; s.Phase == sysapi.PhaseIdle {
 			return nil, nil
 		}
-		return append([]string{"phase " + s.Phase}, s.Waits...), nil
+		phase := "phase " + s.Phase
+		most = max(most, s.Records)
+		if s.Records > 0 {
+			phase += fmt.Sprintf(", with %d of %d records done", most-s.Records, most)
+		}
+		return append([]string{phase}, s.Waits...), nil
 	})
 	switch {
 	case err != nil:
