@@ -55,3 +55,23 @@ func TestACountThatWaitedDoesNotDelayTheNext(t *testing.T) {
 		await(t, "the new value is counted", func() bool { return count() == 1 })
 	})
 }
+
+// A count takes a third of the processor, and logins wait for the index.
+func TestTheSearchIndexIsBuiltBeforeExpiringValuesAreCounted(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		release := make(chan struct{})
+		h := mustStart(t, withSearch, func(cfg *node.Config) { cfg.DelayIndex(release) })
+		counted := func() bool {
+			var status struct{ Expiring sysapi.Expiring }
+			h.call("GET", "/v1/sys/status", "").want(t, 200, "").decode(t, &status)
+			return !status.Expiring.Counted.IsZero()
+		}
+		for range 3 {
+			if counted() {
+				t.Fatal("the count has not waited for the index")
+			}
+		}
+		close(release)
+		await(t, "the values are counted", counted)
+	})
+}

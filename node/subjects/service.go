@@ -161,7 +161,7 @@ func New(cfg Config) (_ *Service, err error) {
 		Random:  cfg.Random,
 		Reads:   cfg.Reads,
 	}
-	s.expiring = expiry.NewCounter(s.expiry)
+	s.expiring = expiry.NewCounter(s.expiry, s.searcher.Building)
 	return s, nil
 }
 

@@ -19,22 +19,25 @@ const (
 	// After a count, the counter pauses that long for each subject, and at most an hour. The duration of the count
 	// would be a bad measure, because it may have waited for a shard.
 	pausePerSubject = time.Millisecond
+	// maxIndexWait is how long a count waits for the search index. Logins need that, and a count would take a third of the processor.
+	maxIndexWait = 10 * time.Minute
 )
 
 // Counter counts the values that expire soon and the people who wait for a claim, in all shards. It reads only the headers of records.
 type Counter struct {
 	Config
-	asked chan struct{}
-	last  atomic.Pointer[sysapi.Expiring]
+	indexing func() bool // the node is building its search index
+	asked    chan struct{}
+	last     atomic.Pointer[sysapi.Expiring]
 
 	// Only Run uses these.
 	pacer    wait.Pacer
 	subjects int // in the latest count
 }
 
-// NewCounter returns a Counter. It counts only while [Counter.Run] is running.
-func NewCounter(cfg Config) *Counter {
-	c := &Counter{Config: cfg, asked: make(chan struct{})}
+// NewCounter returns a Counter. It counts only while [Counter.Run] is running, and lets a search index be built first.
+func NewCounter(cfg Config, indexing func() bool) *Counter {
+	c := &Counter{Config: cfg, indexing: indexing, asked: make(chan struct{})}
 	c.last.Store(new(sysapi.Expiring))
 	return c
 }
@@ -59,6 +62,7 @@ func (c *Counter) Run(ctx context.Context) {
 		case <-c.asked:
 		case <-time.After(countEvery):
 		}
+		wait.Until(ctx, maxIndexWait, func() bool { return !c.indexing() })
 		pause := time.Minute
 		if result, err := c.count(ctx); err == nil { // an error means that a shard does not answer, which the status shows
 			c.last.Store(result)

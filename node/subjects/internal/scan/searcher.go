@@ -91,6 +91,11 @@ func (s *Searcher) SearchStatus() sysapi.SearchStatus {
 	return status
 }
 
+// Building reports whether this node is building the index of a field.
+func (s *Searcher) Building() bool {
+	return slices.ContainsFunc(s.SearchStatus().Search, func(f sysapi.FieldIndex) bool { return f.State == "building" })
+}
+
 // UnindexedShards returns, in order, the shards with a replica on this node whose index lacks a searchable field.
 func (s *Searcher) UnindexedShards() (shards []cloakroom.ShardID) {
 	for _, f := range s.Access.Rules().Indexed {
