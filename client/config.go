@@ -77,9 +77,10 @@ type Config struct {
 	Total time.Duration
 	// Slow, if not nil, is called once when a call has lasted a second, on its own goroutine.
 	Slow func()
-	// Progress, if not nil, lets [Client.SetSchema] and [Client.Duplicates] last for as long as the node is alive, because they
-	// may take minutes in a large cluster. Timeout and Total then bound only how long the node may be silent. Progress is
-	// called every two seconds, in place of Slow. It gets a zero value if the token lacks the action "status".
+	// Progress, if not nil, lets [Client.SetSchema] and [Client.Duplicates] last for as long as the node is alive,
+	// because they may take minutes in a large cluster. Timeout and Total then bound only how long the node may be
+	// silent. Progress is called every two seconds, in place of Slow. It gets a zero value if the token lacks the
+	// action "status".
 	Progress func(Progress)
 	// Retries bounds how often one call is retried. The default is 4, plus one for each
 	// address after the first. A negative number disables retries, but a call still tries the

@@ -18,12 +18,16 @@ type (
 // needs the action rights, all domains and all unique fields. The node reads every value of those fields, so set
 // [Config.Progress] for a large cluster.
 func (c *Client) Duplicates(ctx context.Context) (list DuplicateList, err error) {
-	err = c.doInto(ctx, &call{verb: "list duplicates", method: http.MethodGet, path: "/v1/duplicates", long: true}, &list)
-	return list, err
+	return c.duplicates(ctx, "")
 }
 
 // CanonicalDuplicates is [Client.Duplicates] as if every unique field had compare: canonical.
 func (c *Client) CanonicalDuplicates(ctx context.Context) (list DuplicateList, err error) {
-	err = c.doInto(ctx, &call{verb: "list duplicates", method: http.MethodGet, path: "/v1/duplicates", query: "compare=canonical", long: true}, &list)
+	return c.duplicates(ctx, "compare=canonical")
+}
+
+func (c *Client) duplicates(ctx context.Context, query string) (list DuplicateList, err error) {
+	request := &call{verb: "list duplicates", method: http.MethodGet, path: "/v1/duplicates", query: query, long: true}
+	err = c.doInto(ctx, request, &list)
 	return list, err
 }

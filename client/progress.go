@@ -21,7 +21,9 @@ const progressEvery = 2 * time.Second
 
 // attemptContext returns the context of one attempt, which ends after limit. If the call reports its
 // progress, each answer of the node starts that time again.
-func (c *Client) attemptContext(ctx context.Context, to *endpoint, call *call, limit time.Duration) (context.Context, context.CancelFunc) {
+func (c *Client) attemptContext(
+	ctx context.Context, to *endpoint, call *call, limit time.Duration,
+) (context.Context, context.CancelFunc) {
 	if !c.reportsProgress(call) {
 		return context.WithTimeout(ctx, limit)
 	}

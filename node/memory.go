@@ -17,7 +17,7 @@ type Budget struct {
 	There   int64 // memory of the machine, or the limit of the process's control groups
 	Total   int64 // memory to divide: all of There if its own control group sets that limit, or else half
 	Bounded bool  // a control group sets the limit, so the kernel kills or stalls the process beyond it
-	Records int64 // bytes for encrypted records, if the logs are on disk and the heap is small; deposits are refused beyond it
+	Records int64 // the most that deposits may fill with encrypted records
 	Log     int   // bytes for each group's log; a log in memory may briefly take twice as much
 	Heap    int64 // the most that the Go runtime may take
 }
@@ -93,15 +93,15 @@ type recordLimits struct {
 	deposits int64
 }
 
-// besideLogs returns the limits of a node whose shards have their logs in memory. Such a node loads snapshots beside the old
-// states, several at once, so deposits leave a sixth free. No node gets lower limits than these.
+// besideLogs returns the limits of a node whose shards have their logs in memory. Such a node loads snapshots beside
+// the old states, several at once, so deposits leave a sixth free. No node gets lower limits than these.
 func (b *Budget) besideLogs() recordLimits {
 	all := max(b.Total-b.Heap-2*defaultGroups*int64(b.Log), minRecords)
 	return recordLimits{all: all, deposits: all - all/6}
 }
 
-// limits returns the limits of a node whose heap holds live bytes. The garbage collector lets the heap grow to twice that.
-// Only deposits give way to it, because a replica must be able to apply what the others have accepted.
+// limits returns the limits of a node whose heap holds live bytes. The garbage collector lets the heap grow to twice
+// that. Only deposits give way to it, because a replica must be able to apply what the others have accepted.
 func (b *Budget) limits(live int64, logsOnDisk bool) recordLimits {
 	least := b.besideLogs()
 	if !logsOnDisk {
@@ -128,8 +128,8 @@ func (b *Budget) heapLimit(records int64) int64 {
 	return min(b.Heap, max(b.Total-programBytes-records, heapBytes))
 }
 
-// MachineFor returns how much memory a machine needs for that many bytes of records, with the default recovery mode and no
-// configured limit.
+// MachineFor returns how much memory a machine needs for that many bytes of records, with the default recovery mode
+// and no configured limit.
 func MachineFor(records int64) int64 {
 	withReserve := records + records/9
 	large := 2 * (withReserve + programBytes + heapBytes)
@@ -141,14 +141,16 @@ func MachineFor(records int64) int64 {
 // configured no limit. The node then keeps the limits up to date.
 func (cfg *Config) FitMemory(b Budget) {
 	cfg.budget = &b
-	cfg.Memory.Limit, cfg.LogBudget = b.limits(0, true).all, b.Log
+	cfg.Memory.Limit = b.limits(0, true).all
+	cfg.LogBudget = b.Log
 	cfg.maxHeap = min(b.Heap, debug.SetMemoryLimit(-1)) // a lower GOMEMLIMIT stays in force
 	debug.SetMemoryLimit(cfg.maxHeap)
 	cfg.slowWorkers = kdf.Workers()
 }
 
-// workerMemory returns how much of the memory for deposits is left free for the key derivations of slow fields: at most half.
-// The limit of all records stays as it is, so a node still loads all that it stored before the schema had such a field.
+// workerMemory returns how much of the memory for deposits is left free for the key derivations of slow fields: at
+// most half. The limit of all records stays as it is, so a node still loads all that it stored before the schema had
+// such a field.
 func (cfg *Config) workerMemory(fields []directory.Field, deposits int64) int64 {
 	var each int64
 	for i := range fields {

@@ -266,7 +266,8 @@ func (a *Arena) Free() (free, limit int64) {
 	return a.limit - a.allocated, a.limit
 }
 
-// SetLimit changes the limit. Slabs keep what they hold beyond it. Memory is locked only up to [Config.Limit], so stay below that.
+// SetLimit changes the limit. Slabs keep what they hold beyond it. Memory is locked only up to [Config.Limit], so
+// stay below that.
 func (a *Arena) SetLimit(limit int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -38,7 +38,8 @@ func (cfg Config) CheckLock() error {
 	return err
 }
 
-// LockableRecords returns the highest [Config.Limit] at which [Open] could lock the whole arena now, or 0 if not even one region fits.
+// LockableRecords returns the highest [Config.Limit] at which [Open] could lock the whole arena now, or 0 if not even
+// one region fits.
 func LockableRecords() int64 { return lockableRecords(lockable(1)) }
 
 func lockableRecords(lockable int64) int64 {

@@ -20,8 +20,8 @@ type catchUp struct {
 const catchUpTimeout = 3 * time.Second
 
 // CaughtUp returns nil if the replicas of this ready node are up-to-date voters with a search index, or have been at
-// an earlier call. It waits for the index only while another node serves. After a restart of all nodes, a load balancer would
-// otherwise have none, although most requests need no index.
+// an earlier call. It waits for the index only while another node serves. After a restart of all nodes, a load
+// balancer would otherwise have none, although most requests need no index.
 func (m *Monitor) CaughtUp(ctx context.Context) error {
 	if m.catchUp.done.Load() {
 		return nil

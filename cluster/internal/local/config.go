@@ -107,7 +107,8 @@ type Config struct {
 	MapLog   func(n int) ([]byte, error)
 	UnmapLog func(mem []byte)
 	// LogBudget and DirectoryLogBudget bound the log of one group, in memory or on disk,
-	// in bytes; defaults 64 MiB and a quarter of LogBudget, at least 1 MiB. From level 8, a large shard's log on disk may exceed it.
+	// in bytes; defaults 64 MiB and a quarter of LogBudget, at least 1 MiB. From level 8, a large shard's log on disk
+	// may exceed it.
 	LogBudget, DirectoryLogBudget int
 
 	// RecordMemory returns the free and the total bytes of record memory. Every Propose calls

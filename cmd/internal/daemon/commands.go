@@ -89,7 +89,8 @@ Notes and warnings leave the exit code at 0.`,
 				return err
 			}
 			if file.Memory.Limit == 0 {
-				fmt.Fprintf(env.Out, "records may take up to %s on this machine; memory.limit changes that\n", cli.FormatBytes(budget.RecordsFor(file.Recovery.Mode)))
+				records := cli.FormatBytes(budget.RecordsFor(file.Recovery.Mode))
+				fmt.Fprintf(env.Out, "records may take up to %s on this machine; memory.limit changes that\n", records)
 			}
 			if err != nil {
 				budget.There = math.MaxInt64 // unknown, so assume no limit

@@ -62,7 +62,8 @@ func (s *server) config() (node.Config, error) {
 			return cfg, err
 		}
 		cfg.FitMemory(budget)
-		s.log.Info("memory for records follows from what there is", "records_mib", budget.RecordsFor(f.Recovery.Mode)>>20, "of_mib", budget.Total>>20, "control_group", budget.Bounded)
+		s.log.Info("memory for records follows from what there is",
+			"records_mib", budget.RecordsFor(f.Recovery.Mode)>>20, "of_mib", budget.Total>>20, "control_group", budget.Bounded)
 	}
 	if s.certs, err = s.loadCertificates("api.tls", f.API.Cert, f.API.Key); err != nil {
 		return cfg, err

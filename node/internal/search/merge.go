@@ -60,7 +60,8 @@ func (x *Index) merge(ctx context.Context, fields []Field, old *segment, outdate
 
 // planMerge returns the rows of the merged segment in the order of their record tokens, and their number.
 func (x *Index) planMerge(old *segment, outdated rowSet, fresh *segment) (runs []run, rows int) {
-	// Each outdated or fresh row ends at most one run of old rows. Growing the list would leave copies that nobody clears.
+	// Each outdated or fresh row ends at most one run of old rows. Growing the list would leave copies that nobody
+	// clears.
 	runs = make([]run, 0, outdated.count()+2*fresh.rows()+1)
 	take := func(source, row int) {
 		x.yieldAt(rows)

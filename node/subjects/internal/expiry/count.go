@@ -19,7 +19,8 @@ const (
 	// After a count, the counter pauses that long for each subject, and at most an hour. The duration of the count
 	// would be a bad measure, because it may have waited for a shard.
 	pausePerSubject = time.Millisecond
-	// maxIndexWait is how long a count waits for the search index. Logins need that, and a count would take a third of the processor.
+	// maxIndexWait is how long a count waits for the search index. Logins need that, and a count would take a third
+	// of the processor.
 	maxIndexWait = 10 * time.Minute
 )
 
