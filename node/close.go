@@ -43,7 +43,7 @@ func (n *Node) AwaitOthers(ctx context.Context) (reasons []string) {
 
 // Leave prepares a shutdown that callers do not notice. The node reports that it is not ready, transfers
 // its leaderships, and tells callers to send their next request elsewhere. Leave returns when the API
-// server has no connections left, or after linger. The node keeps answering until Close.
+// server has no callers left, or after linger. The node keeps answering until Close.
 func (n *Node) Leave(linger time.Duration) {
 	if !n.ready.Swap(false) {
 		return // the node was not reporting ready
@@ -55,8 +55,21 @@ func (n *Node) Leave(linger time.Duration) {
 	if n.server == nil {
 		return
 	}
-	wait.Until(context.Background(), linger, func() bool { return n.server.Stats().Connections == 0 })
+	var lastCaller time.Time
+	requests := n.server.Stats().Requests
+	wait.Until(context.Background(), linger, func() bool {
+		now := n.server.Stats()
+		if now.Connections > 0 || now.Requests > requests {
+			lastCaller = time.Now()
+		}
+		requests = now.Requests
+		return time.Since(lastCaller) >= callerPause
+	})
 }
+
+// callerPause is how long a leaving node waits for a further request. Each reply closes its connection, so a load balancer
+// that still uses the node often has none open.
+const callerPause = 500 * time.Millisecond
 
 // Close waits for requests in flight, stops every component and wipes all memory.
 func (n *Node) Close() error {

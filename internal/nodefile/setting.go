@@ -45,7 +45,7 @@ func endpointSettings(f *File) []setting {
 			doc: "Further names for the certificate of `api.tls: internal`, such as those of a load balancer or a Kubernetes Service."},
 
 		{key: "api.linger", value: timeSpan(&f.API.Linger, 0, time.Minute), defaultText: "2s",
-			doc: "How long a stopping node keeps answering after `/readyz` begins to fail, so that callers and load balancers can move elsewhere. It stops sooner if nobody is connected."},
+			doc: "How long a stopping node keeps answering after `/readyz` begins to fail, so that callers and load balancers can move elsewhere. It stops sooner if nobody has been connected for half a second."},
 
 		{key: "browser.listen", value: optional(hostPort(&f.Browser.Listen)),
 			doc: "Where [browsers](../use/browser.md) send their grants. Default: the listener is off. Beyond the loopback interface it needs `browser.tls` or `api.tls`."},
