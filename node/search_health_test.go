@@ -11,7 +11,7 @@ import (
 	"cloakroom/node"
 )
 
-const awaitIndexAdvice = "wait until it is done before you stop another node"
+const awaitIndexAdvice = "wait until it is done before you stop a node"
 
 func (h *testNode) caughtUp() error { return h.node.Operators().CaughtUp(h.t.Context()) }
 
@@ -48,7 +48,7 @@ func TestARollingRestartWaitsForTheIndex(t *testing.T) {
 		if got := early.reasonsNotToStop(done.cfg.Name); got != "" {
 			t.Errorf("reasons not to stop one of two indexes: %q", got)
 		}
-		follow(t, done.node, "wait until it is done before you stop another node", late.buildIndex)
+		follow(t, done.node, "wait until it is done before you stop a node", late.buildIndex)
 		if err := late.caughtUp(); err != nil {
 			t.Errorf("with its index: %v", err)
 		}

@@ -32,7 +32,7 @@ func PrintProgress(w io.Writer) func(client.Progress) {
 		}
 		printed = time.Now()
 		if p.Field == "" {
-			fmt.Fprintln(w, "The node is still working on this.")
+			fmt.Fprintln(w, "No answer yet: the node is checking stored values, or waiting for a leader…")
 			return
 		}
 		fmt.Fprintf(w, "Checking %s for duplicates%s: %d %%\n", cli.Printable(p.Field), again, p.Percent)

@@ -21,7 +21,7 @@ func TestProgressIsPrintedEveryFewSeconds(t *testing.T) {
 			<-time.After(3 * time.Second)
 			report(p)
 		}
-		want := `The node is still working on this.
+		want := `No answer yet: the node is checking stored values, or waiting for a leader…
 Checking email for duplicates: 60 %
 Checking email for duplicates again: 20 %
 Checking phone for duplicates: 10 %

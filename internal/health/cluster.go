@@ -19,6 +19,7 @@ type Cluster struct {
 	MinNodes  uint          `json:"-"` // with fewer usable nodes, the cluster is not well
 
 	NeedsBackups bool `json:"-"` // without working backups, the cluster is not well
+	NeedsIndexes bool `json:"-"` // while a node builds its search index after a start, the cluster is not well
 }
 
 // Judge returns the cluster's problems and warnings.

@@ -114,7 +114,10 @@ func TestFindingsOfACluster(t *testing.T) {
 		}},
 		{"between two moves", "catching-up/", func(c *Cluster) { c.Checkup.Rebalancing = true }},
 		{"a late voter", "catching-up/", func(c *Cluster) { c.Checkup.Nodes[1].Behind = 1 }},
-		{"a new search index", "catching-up/", func(c *Cluster) { c.Checkup.Nodes[1].Indexing = &sysapi.IndexProgress{Shards: 2} }},
+		{"a new search index", "/search-index", func(c *Cluster) { c.Checkup.Nodes[1].Indexing = &sysapi.IndexProgress{Shards: 2} }},
+		{"the same with --wait", "catching-up/", func(c *Cluster) {
+			c.Checkup.Nodes[1].Indexing, c.NeedsIndexes = &sysapi.IndexProgress{Shards: 2}, true
+		}},
 		{"a new replica", "catching-up/", func(c *Cluster) { c.Shards[0].Members[2].State = "preparing" }},
 		{"a replica of an old process", "catching-up/older-node", func(c *Cluster) { c.Checkup, c.Shards[0].Members[2].Alive = nil, false }},
 		{"an old node that refuses", "cut-off/older-node", func(c *Cluster) { c.Checkup, c.Ready, c.Refusal = nil, false, "directory-stale" }},

@@ -68,8 +68,20 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus, needed bool) {
 	case reported.Behind > 0 && reported.Behind > c.stoppedShardsOn(name):
 		r.problem("catching-up", name, "replicas on "+name+" have not caught up", "wait; if this lasts, check its disk and its log")
 	case reported.Indexing != nil:
-		r.problem("catching-up", name, name+" is building its search index, with "+reported.Indexing.String(), "wait until it is done before you stop another node")
+		c.addIndexing(r, name, reported.Indexing)
 	}
+}
+
+// addIndexing reports a node that builds its search index after a start. Other replicas answer for it, so only a caller
+// who is about to stop one of them needs to wait.
+func (c *Cluster) addIndexing(r *Report, name string, built *sysapi.IndexProgress) {
+	text := name + " is building its search index, with " + built.String()
+	const action = "wait until it is done before you stop a node"
+	if c.NeedsIndexes {
+		r.problem("catching-up", name, text, action)
+		return
+	}
+	r.warn(sysapi.WarnSearchIndex, name, text, action)
 }
 
 // isDrained reports whether a drain has moved all replicas off a node.

@@ -24,6 +24,7 @@ type Probe struct {
 	Operator *client.Client // nil if only the node is checked, not the cluster
 	MinNodes uint           // see [health.Cluster]
 	Backups  bool           // see [health.Cluster]
+	Indexes  bool           // see [health.Cluster]
 }
 
 // Close closes both clients.
@@ -101,6 +102,7 @@ func (p *Probe) fetch(ctx context.Context) (r Result, err error) {
 		return r, err
 	}
 	r.Cluster.Refusal, r.Cluster.MinNodes, r.Cluster.NeedsBackups = refusal, p.MinNodes, p.Backups
+	r.Cluster.NeedsIndexes = p.Indexes
 	r.Report = r.Cluster.Judge()
 	return r, nil
 }

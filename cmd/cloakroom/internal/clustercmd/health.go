@@ -70,6 +70,7 @@ func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *con
 	}
 	defer p.Close()
 	p.MinNodes, p.Backups = minNodes, backups
+	p.Indexes = w.Limit > 0
 	report := health.Unreachable(dialer.Addr, "timeout")
 	err = w.Repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
 		now, err := p.Check(ctx)
