@@ -7,7 +7,6 @@ import (
 	"io"
 	"regexp"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -31,6 +30,7 @@ const (
 type WaitFlag struct {
 	Limit time.Duration // 0: ask once
 	bare  bool          // no time was given, so progress starts Limit again
+	timer *time.Timer   // ends Repeat
 }
 
 // String implements pflag.Value.
@@ -51,7 +51,7 @@ func (w *WaitFlag) Set(text string) error {
 	case text != "false" && (err != nil || limit < 0):
 		return errors.New("want a time such as 90s or 2m")
 	}
-	*w = WaitFlag{limit, text == "true"}
+	*w = WaitFlag{Limit: limit, bare: text == "true"}
 	return nil
 }
 
@@ -84,28 +84,18 @@ func AddWaitFlag(dialer *Dialer, c *cobra.Command, n int, want string, run func(
 var errWaitOver = errors.New("the time of --wait is over")
 
 // progressCount matches the part of a line that changes while work goes on.
-var progressCount = regexp.MustCompile(`(\d+) of \d+`)
+var progressCount = regexp.MustCompile(`\d+ of \d+`)
 
-// highestCounts has the highest count so far of each reason to wait.
-type highestCounts map[string]int
-
-// rises records the count in a line, and reports whether it is above all earlier ones. A count that
-// goes up and down therefore cannot prolong a wait for ever.
-func (h highestCounts) rises(reason, line string) bool {
-	match := progressCount.FindStringSubmatch(line)
-	if match == nil {
-		return false
+// NoteProgress starts the time of [WaitFlag.Repeat] again, unless the user has given one. Call it from ask.
+func (w *WaitFlag) NoteProgress() {
+	if w.bare && w.timer != nil {
+		w.timer.Reset(w.Limit)
 	}
-	count, _ := strconv.Atoi(match[1]) // it has only digits
-	highest, seen := h[reason]
-	h[reason] = max(highest, count)
-	return seen && count > highest
 }
 
 // Repeat calls ask until it fails, returns no lines, or the time runs out, which is no error. Each line
 // is a reason to keep waiting. It is printed to progress after showAfter answers in a row contain it.
 // A line whose count, such as "3 of 16", has changed is the same reason, and is printed again as seldom.
-// Unless the user has given a time, a count that rises starts the time again.
 func (w *WaitFlag) Repeat(ctx context.Context, progress io.Writer, ask func(context.Context) (open []string, err error)) error {
 	if w.Limit == 0 {
 		_, err := ask(ctx)
@@ -113,9 +103,8 @@ func (w *WaitFlag) Repeat(ctx context.Context, progress io.Writer, ask func(cont
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timer := time.AfterFunc(w.Limit, func() { cancel(errWaitOver) })
-	defer timer.Stop()
-	highest := highestCounts{}
+	w.timer = time.AfterFunc(w.Limit, func() { cancel(errWaitOver) })
+	defer w.timer.Stop()
 	var before map[string]int
 	printed := map[string]bool{}
 	for ctx.Err() == nil {
@@ -129,9 +118,6 @@ func (w *WaitFlag) Repeat(ctx context.Context, progress io.Writer, ask func(cont
 		inRow := map[string]int{}
 		for _, line := range open {
 			reason := progressCount.ReplaceAllString(line, "")
-			if highest.rises(reason, line) && w.bare {
-				timer.Reset(w.Limit)
-			}
 			inRow[reason] = before[reason] + 1
 			advanced := inRow[reason]%showAfter == 0 && !printed[line]
 			if inRow[reason] == showAfter || advanced {

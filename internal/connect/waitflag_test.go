@@ -64,28 +64,22 @@ func TestAWaitShowsACountThatKeepsChanging(t *testing.T) {
 	})
 }
 
-func TestAWaitWithoutATimeLastsWhileACountRises(t *testing.T) {
-	rises := func(minutes int) int { return min(minutes, 16) }
-	for _, test := range []struct {
-		flag  string
-		count func(minutes int) int
-		want  time.Duration
-	}{
-		{"true", rises, 21 * time.Minute},
-		{"true", func(minutes int) int { return minutes % 3 }, 7 * time.Minute},
-		{"5m", rises, 5 * time.Minute},
-	} {
+func TestAWaitWithoutATimeLastsWhileThereIsProgress(t *testing.T) {
+	for flag, want := range map[string]time.Duration{"true": 21 * time.Minute, "5m": 5 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			var w WaitFlag
-			if err := w.Set(test.flag); err != nil {
+			if err := w.Set(flag); err != nil {
 				t.Fatal(err)
 			}
 			began := time.Now()
 			err := w.Repeat(t.Context(), io.Discard, func(context.Context) ([]string, error) {
-				return []string{fmt.Sprint(test.count(int(time.Since(began).Minutes())), " of 16 done")}, nil
+				if time.Since(began) <= 16*time.Minute {
+					w.NoteProgress()
+				}
+				return []string{"copying"}, nil
 			})
-			if took := time.Since(began); err != nil || took != test.want {
-				t.Errorf("--wait=%s gave up after %v, want %v: %v", test.flag, took, test.want, err)
+			if took := time.Since(began); err != nil || took != want {
+				t.Errorf("--wait=%s gave up after %v, want %v: %v", flag, took, want, err)
 			}
 		})
 	}

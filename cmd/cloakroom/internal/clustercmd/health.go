@@ -72,10 +72,14 @@ func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *con
 	p.MinNodes, p.Backups = minNodes, backups
 	p.Indexes = w.Limit > 0
 	report := health.Unreachable(dialer.Addr, "timeout")
+	seen := seenSteps{}
 	err = w.Repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
 		now, err := p.Check(ctx)
 		if err == nil {
 			report = now
+		}
+		if seen.add(now.Problems) {
+			w.NoteProgress()
 		}
 		return findingLines(mergeFindings(now.Problems)), err
 	})
@@ -92,6 +96,20 @@ func runHealth(ctx context.Context, env *cli.Env, dialer *connect.Dialer, w *con
 		return err
 	}
 	return errUnhealthy
+}
+
+// seenSteps has the texts of the findings so far that say how far replicas are copied or indexed.
+type seenSteps map[string]bool
+
+// add records such findings, and reports whether one is new. A state that keeps returning is no progress.
+func (s seenSteps) add(problems []health.Finding) (isNew bool) {
+	for _, f := range problems {
+		if f.Code == "catching-up" && !s[f.Text] {
+			s[f.Text] = true
+			isNew = true
+		}
+	}
+	return isNew
 }
 
 func printHealth(env *cli.Env, subject string, r health.Report) error {

@@ -84,6 +84,9 @@ func showKeys(ctx context.Context, env *cli.Env, server *client.Client, w *conne
 		if err != nil {
 			return nil, err
 		}
+		if now.Records < s.Records {
+			w.NoteProgress()
+		}
 		if s = now; s.Phase == sysapi.PhaseIdle {
 			return nil, nil
 		}
