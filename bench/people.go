@@ -115,7 +115,6 @@ func (r *run) runSteps(ctx context.Context, people int) (used []stepUsage, page 
 		_, err := n.saveBackup(ctx)
 		return err
 	})
-	measure("a joining node", func() error { return c.joinAndCopy(ctx) })
 	return used, page, err
 }
 
