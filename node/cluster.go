@@ -97,10 +97,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		n.cluster, n.local.Cluster = nil, nil
 		return err
 	}
-	n.background(n.monitor.WatchDates, n.compact)
-	if n.cfg.budget != nil {
-		n.background(n.watchMemory)
-	}
+	n.background(n.monitor.WatchDates, n.compact, n.watchMemory)
 	if cfg.Network != nil {
 		n.background(n.membership.Clocks.Run, n.monitor.WatchClocks, n.membership.Certs.Run)
 	}

@@ -14,7 +14,11 @@ import (
 const fitEvery = time.Second
 
 // watchMemory keeps the limits on records and on the heap within the node's budget, until ctx ends.
+// It does nothing if the operator has configured a limit.
 func (n *Node) watchMemory(ctx context.Context) {
+	if n.cfg.budget == nil {
+		return
+	}
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	wait.Every(ctx, fitEvery, func() {
 		metrics.Read(live)

@@ -114,10 +114,6 @@ func TestFindingsOfACluster(t *testing.T) {
 		}},
 		{"between two moves", "catching-up/", func(c *Cluster) { c.Checkup.Rebalancing = true }},
 		{"a late voter", "catching-up/", func(c *Cluster) { c.Checkup.Nodes[1].Behind = 1 }},
-		{"a new search index", "/search-index", func(c *Cluster) { c.Checkup.Nodes[1].Indexing = &sysapi.IndexProgress{Shards: 2} }},
-		{"the same with --wait", "catching-up/", func(c *Cluster) {
-			c.Checkup.Nodes[1].Indexing, c.NeedsIndexes = &sysapi.IndexProgress{Shards: 2}, true
-		}},
 		{"a new replica", "catching-up/", func(c *Cluster) { c.Shards[0].Members[2].State = "preparing" }},
 		{"a replica of an old process", "catching-up/older-node", func(c *Cluster) { c.Checkup, c.Shards[0].Members[2].Alive = nil, false }},
 		{"an old node that refuses", "cut-off/older-node", func(c *Cluster) { c.Checkup, c.Ready, c.Refusal = nil, false, "directory-stale" }},
@@ -152,6 +148,14 @@ func TestFindingsOfACluster(t *testing.T) {
 		tt.change(c)
 		check(t, tt.what, c.Judge(), tt.want)
 	}
+}
+
+func TestAnIndexThatIsBeingBuiltIsAProblemOnlyForAWait(t *testing.T) {
+	c := healthyCluster(3, 3)
+	c.Checkup.Nodes[1].Indexing = &sysapi.IndexProgress{Shards: 2}
+	check(t, "without --wait", c.Judge(), "/search-index")
+	c.NeedsIndexes = true
+	check(t, "with --wait", c.Judge(), "catching-up/")
 }
 
 func TestFindingsNameTheRightNextStep(t *testing.T) {
