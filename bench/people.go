@@ -110,7 +110,6 @@ func (r *run) runSteps(ctx context.Context, people int) (used []stepUsage, page 
 		page, err = r.medianPage(ctx, site, people)
 	}
 	measure("a restart, until logins work", func() error { return r.restartUntilLogin(ctx, n, site) })
-	measure("`keys rotate`", func() error { return r.rotate(ctx, n) }) // before a backup, for whose successor it would wait
 	measure("`backup save`", func() error {
 		_, err := n.saveBackup(ctx)
 		return err
