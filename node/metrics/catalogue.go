@@ -224,7 +224,7 @@ var catalogue = []topic{
 		{gauge, "cloakroom_key_rotation_running", one(func(s *Sample) int { return oneIf(s.Keys.Phase != sysapi.PhaseIdle) }),
 			"1 while the data key is being rotated."},
 		{gauge, "cloakroom_key_rotation_stuck", one(func(s *Sample) int { return oneIf(s.Keys.Stuck) }),
-			"1 if a phase of the rotation has lasted for an hour, or the rotation has waited for a backup for two days. `cloakroom keys show` says why."},
+			"1 if a phase of the rotation has lasted an hour longer than its work takes, or the rotation has waited for a backup for two days. `cloakroom keys show` says why."},
 		{gauge, "cloakroom_key_rotation_timestamp_seconds", one(func(s *Sample) int64 { return s.Keys.Rotated.Unix() }),
 			"When the latest rotation began, or the cluster was founded, in Unix time."},
 		{counter, "cloakroom_entries_total", by("verdict", func(s *Sample) map[string]uint64 { return s.Entries }),

@@ -24,6 +24,9 @@ const (
 	proposeTimeout    = 10 * time.Second
 )
 
+// rewrapTime returns how long a node takes to rewrap that many bytes of records at its full pace.
+func rewrapTime(bytes int64) time.Duration { return time.Duration(bytes/batchBytes) * batchInterval }
+
 // Rewrap re-encrypts the records of the shards that this node leads under the new key epoch, until ctx ends. It also runs in the
 // phase Forget, because a shard may have been recovered from an older copy by then.
 func (r *Rotator) Rewrap(ctx context.Context) {

@@ -12,7 +12,7 @@ import (
 )
 
 // A phase that lasts longer than stuckAfter counts as stuck. Backups are usually daily, so the wait for
-// one may last longer.
+// one may last longer. So may the rewrapping of many records.
 const (
 	stuckAfter       = time.Hour
 	stuckAfterBackup = 48 * time.Hour
@@ -64,6 +64,9 @@ func (r *Rotator) status(view *directory.View) sysapi.KeysStatus {
 		limit := stuckAfter
 		if view.AwaitsBackup() {
 			limit = stuckAfterBackup
+		} else if view.Keys.Phase == directory.Rewrap {
+			free, all := r.node.Memory.Arena().Free()
+			limit += rewrapTime(all - free)
 		}
 		s.Since = time.Unix(view.Keys.Since, 0).UTC()
 		s.Stuck = r.node.Cluster.Now().Sub(s.Since) > limit
