@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -76,6 +77,8 @@ var errUnderWay = cli.WithCode(cli.ExitNotNow, cli.WithHint(errors.New("the rota
 func showKeys(ctx context.Context, env *cli.Env, server *client.Client, w *connect.WaitFlag) error {
 	var s client.KeysStatus
 	most := 0 // the most records that were ever left to rewrap
+	// Only a new low is progress, because the number also falls and rises when a node comes and goes.
+	fewest := math.MaxInt
 	err := w.Repeat(ctx, env.Err, func(ctx context.Context) ([]string, error) {
 		now, err := server.KeysStatus(ctx)
 		if w.Limit > 0 && (errors.Is(err, cloakroom.ErrUnavailable) || errors.Is(err, cloakroom.ErrStarting) || errors.Is(err, cloakroom.ErrDirectoryStale)) {
@@ -84,7 +87,8 @@ func showKeys(ctx context.Context, env *cli.Env, server *client.Client, w *conne
 		if err != nil {
 			return nil, err
 		}
-		if now.Records < s.Records {
+		if now.Records > 0 && now.Records < fewest {
+			fewest = now.Records
 			w.NoteProgress()
 		}
 		if s = now; s.Phase == sysapi.PhaseIdle {
