@@ -253,6 +253,30 @@ func TestRefillsShowNoMorePeopleThanTheBudget(t *testing.T) {
 	})
 }
 
+// A new slice includes what was spent while its claim was under way. A node that forgot this would show too many people
+// only if another node takes the rest of the budget before the next claim.
+func TestPeopleReadDuringARefillCountAgainstTheNewSlice(t *testing.T) {
+	withCluster(t, "20000/1h", func(t *testing.T, w *testCluster) {
+		const budget, page = 20_000, 20
+		shown := 0
+		readUpTo := func(node, total int) {
+			for shown < total && w.read(node, shown, page) == nil {
+				shown += page
+			}
+		}
+		w.locked(func() { w.delay = 5 * time.Millisecond })
+		readUpTo(0, 400) // over half of the first slice
+		synctest.Wait()  // the refill is under way
+		readUpTo(0, 600)
+		w.advance(20 * time.Millisecond) // it has arrived
+		readUpTo(1, 2*budget)
+		readUpTo(0, 2*budget)
+		if shown > budget || shown < budget-2*page {
+			t.Errorf("got %d people, want the budget", shown)
+		}
+	})
+}
+
 func TestPeopleChargedTogetherExpireFromTheNodeAtDifferentTimes(t *testing.T) {
 	withCluster(t, "500000/1h", func(t *testing.T, w *testCluster) {
 		const people = 20_000
