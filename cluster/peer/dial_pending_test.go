@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"cloakroom/cluster/peer/peertest"
 )
 
 // slowWrites is a carrier whose outgoing connections delay each write. It counts them.
@@ -68,6 +70,20 @@ func TestAHandshakeWithAnOldBootNumberIsLeftToExpire(t *testing.T) {
 		synctest.Wait()
 		if got := a.Stats().Connections; got != 0 {
 			t.Errorf("%d connections are open", got)
+		}
+	})
+}
+
+// The old handshake would end in a connection to a node that the new roots do not trust.
+func TestAHandshakeWithReplacedCredentialsIsNotContinued(t *testing.T) {
+	bubbled(t, func(t *testing.T, r *rig) {
+		a, carrier := leaveHandshake(t, r)
+		next := peertest.NewCA(t, testCluster)
+		if err := a.Trust(next.Node("a"), next.Roots()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := a.dial(t.Context(), "b:1", hello{kind: calls, wantNode: "b"}); err == nil || carrier.dials.Load() != 2 {
+			t.Errorf("got %v with %d connections", err, carrier.dials.Load())
 		}
 	})
 }
