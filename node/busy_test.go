@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom"
+	"cloakroom/cluster/directory"
 	"cloakroom/node"
 )
 
@@ -45,6 +47,12 @@ func (h *testNode) uploadSlowly(body string, delay time.Duration) {
 	if answer.StatusCode != 200 {
 		h.t.Errorf("a slow upload got %d", answer.StatusCode)
 	}
+}
+
+// fillPool starts an upload in requests that makes large answers wait for three seconds.
+func (h *testNode) fillPool(requests *sync.WaitGroup) {
+	requests.Go(func() { h.uploadSlowly(largeBatch(1), 3*time.Second) })
+	await(h.t, "the upload runs", func() bool { return h.node.Pool().Stats().InUse >= h.node.Pool().MaxBuffer() })
 }
 
 func (h *testNode) awaitWaiting(count int) {
@@ -87,14 +95,32 @@ func TestAReadBeyondTheFirstFetchIsCompleteOnEveryNode(t *testing.T) {
 	})
 }
 
+// The values behind aliases come from a further fetch, which stops early too. Its people must not count as unavailable.
+func TestAliasesBeyondTheFirstFetchAreComplete(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withTwoShops)
+		street := strings.Repeat("x", 4000)
+		fields := `"fields":{"address":{"street":"` + street + `"}}`
+		ids := []string{h.deposit(`{` + fields + `}`).ID} // no alias, so the further fetch has only a part of the page
+		for i := range 50 {
+			source := fmt.Sprintf(`{"issuer":%q,"subject":"s%d",`, issuer, i)
+			h.upsert(201, source+fields+`}`)
+			ids = append(ids, h.upsert(201, source+`"domain":"shop",`+fields+`}`).ID)
+		}
+		a := h.call("POST", "/v1/resolve", resolveBody(`"address"`, ids...)).want(t, 200, "")
+		if got := strings.Count(a.body, street); got != len(ids) {
+			t.Errorf("got %d of %d addresses", got, len(ids))
+		}
+	})
+}
+
 func TestAWaitingReadHoldsNoBufferAndSeesErasuresAndRevocations(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newCluster(t, options{config: withJobs}).testNode
 		ids := h.depositLongNames(300)
 		idle := h.node.Pool().Stats().InUse
 		var requests sync.WaitGroup // its goroutines end with their answers
-		requests.Go(func() { h.uploadSlowly(largeBatch(1), 3*time.Second) })
-		await(t, "the upload runs", func() bool { return h.node.Pool().Stats().InUse >= h.node.Pool().MaxBuffer() })
+		h.fillPool(&requests)
 
 		var kept, revoked, arranged response
 		body := resolveBody(`"display_name"`, ids...)
@@ -123,6 +149,72 @@ func TestAWaitingReadHoldsNoBufferAndSeesErasuresAndRevocations(t *testing.T) {
 		}
 		if got := strings.Count(h.node.AuditLines(), `"job1"`) - strings.Count(before, `"job1"`); got != 1 {
 			t.Errorf("the resolve has %d audit entries", got)
+		}
+	})
+}
+
+func TestAWaitingReadObeysAGrantThatWasNarrowed(t *testing.T) {
+	cases := []struct {
+		name   string
+		narrow func(*directory.Grant)
+		status int
+	}{
+		{"masked", func(g *directory.Grant) { g.Form = directory.FormMasked }, 200},
+		{"another action", func(g *directory.Grant) { g.Actions = []directory.Action{directory.Deposit} }, 403},
+		{"another field", func(g *directory.Grant) {
+			g.AllFields = false
+			g.Fields = []cloakroom.FieldNumber{cloakroom.FirstField + 1}
+		}, 403},
+	}
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, options{config: withJobs}).testNode
+		body := resolveBody(`"display_name"`, h.depositLongNames(300)...)
+		var requests sync.WaitGroup // its goroutines end with their answers
+		h.fillPool(&requests)
+		answers := make([]response, len(cases))
+		var narrowed []node.Principal
+		for i, c := range cases {
+			requests.Go(func() { answers[i] = h.call("POST", "/v1/resolve", body, asJob(1+i)...) })
+			job := h.cfg.Principals[2+i] // after dev and job0
+			c.narrow(&job.Grant)
+			narrowed = append(narrowed, job)
+		}
+		h.awaitWaiting(len(cases))
+		if err := h.node.Declare(t.Context(), nil, narrowed); err != nil {
+			t.Error(err)
+		}
+		requests.Wait()
+
+		for i, c := range cases {
+			if got := strings.Count(answers[i].body, longName); got != 0 || answers[i].status != c.status {
+				t.Errorf("%s: got %d with %d plain names, want %d with none", c.name, answers[i].status, got, c.status)
+			}
+		}
+	})
+}
+
+// The body is wiped during the wait.
+func TestAWaitingReadKeepsThePurposeAndTheFormOfItsBody(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, options{config: withJobs}).testNode
+		ids := h.depositLongNames(300)
+		h.setFlags(deposited{ID: ids[0]}, `{"restrictions":{"display":true}}`)
+		h.setFlags(deposited{ID: ids[1]}, `{"restrictions":{"support":true}}`)
+		var requests sync.WaitGroup // its goroutines end with their answers
+		h.fillPool(&requests)
+		var answer response
+		body := `{"ids":` + quoted(ids) + `,"fields":["display_name"],"purpose":"display","form":"masked"}`
+		requests.Go(func() { answer = h.call("POST", "/v1/resolve", body, asJob(1)...) })
+		h.awaitWaiting(1)
+		requests.Wait()
+
+		var p page
+		answer.want(t, 200, "").decode(t, &p)
+		if len(p.Subjects) != len(ids)-1 || !slices.Equal(p.Missing, ids[:1]) {
+			t.Errorf("got %d people and %d missing, want all but the one who has restricted the purpose", len(p.Subjects), len(p.Missing))
+		}
+		if strings.Contains(answer.body, longName) {
+			t.Error("got plain names")
 		}
 	})
 }
