@@ -1,17 +1,22 @@
 """The database and the node after a restore, a copy or an expiry."""
 
+import io
 from unittest import mock
 
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
+from django.core.management import call_command
 from django.db import connection
 from django.test import TransactionTestCase, override_settings
 
+from cloakroom import CloakroomError
 from cloakroom._call import Call, encode
 from cloakroom.django._connection import _schema
 
 from .helpers import OwnNode, crash_after_commit, customer, fresh, requests, rolled_back, sync
 from .models import Customer, Guest
+
+COMMAND = "cloakroom.django.management.commands.cloakroom_sync"
 
 
 class Sync(OwnNode, TransactionTestCase):
@@ -28,6 +33,22 @@ class Sync(OwnNode, TransactionTestCase):
             self.assertRegex(sync(), f"^{lost.pseudonym} has no row.*\n1 rows or people")
             self.assertEqual([sync("--without-rows", "ignore"), sync("--without-rows", "erase"), sync()], ["ok"] * 3)
         self.assertEqual((customer("lost").email, fresh(kept).username), ("lost@example.org", "kept"))
+
+    def test_an_erasure_that_cannot_look_for_anybody_fails(self) -> None:
+        customer("ada")
+        with mock.patch(f"{COMMAND}.schema", dict):
+            self.assertIn("Nobody was erased", sync("--without-rows", "erase"))
+            self.assertEqual(sync(), "ok")
+        with mock.patch(f"{COMMAND}.search", side_effect=CloakroomError("budget", "used up", 429)):
+            self.assertIn("People without a row may remain", sync("--without-rows", "erase"))
+            self.assertEqual(sync(), "ok")
+
+    def test_a_model_that_was_not_searched_is_named(self) -> None:
+        out = io.StringIO()
+        with mock.patch(f"{COMMAND}.schema", return_value={"username": {"search": "partial"}}):
+            call_command("cloakroom_sync", "--without-rows", "erase", stdout=out)
+        self.assertIn("Guest was not searched", out.getvalue())
+        self.assertNotIn("Customer was not searched", out.getvalue())
 
     def test_lost_and_leftover_values_are_reported(self):
         ada, guest = customer("ada"), Guest.objects.create()

@@ -31,6 +31,7 @@ _MISSING = {
     "erasure-scheduled": "will be erased: bring them back with --cancel-erasures, or delete the row",
 }
 _LOST = "is erased, has expired or was lost in a restore: keep the pseudonym, under which a backup can bring them back"
+_NEEDS_SEARCH = "Finding people without a row takes a field with search: partial, and schema-read."
 _CANNOT_CHECK = "denied", "malformed", "purpose", "budget"  # a narrow token, or an older node
 
 
@@ -161,11 +162,13 @@ class Command(BaseCommand):
         try:
             for table in tables(self.db):
                 self._check_values(table, used)
-            if without_rows != "ignore" and used:
+            if without_rows != "ignore":
                 self._find_people_without_rows(used, erase=without_rows == "erase")
         except CloakroomError as error:
             if error.code not in _CANNOT_CHECK:
                 raise
+            if without_rows == "erase":
+                raise CommandError(f"People without a row may remain, because the command stopped: {error}") from error
             self._report(f"The rows were not fully compared with Cloakroom: {error}")
 
     def _check_values(self, model: Any, used: set[str]) -> None:
@@ -184,8 +187,16 @@ class Command(BaseCommand):
             self.stdout.write(f"{model._meta.label} has no field {name}, but {count} of its people still have a value.")
 
     def _find_people_without_rows(self, used: set[str], erase: bool) -> None:
-        if not (fields := [name for name in used if schema().get(name, {}).get("search") == "partial"]):
-            self.stdout.write("Finding people without a row takes a field with search: partial, and schema-read.")
+        fields = {name for name in used if schema().get(name, {}).get("search") == "partial"}
+        if not fields:
+            if erase:
+                raise CommandError(f"Nobody was erased. {_NEEDS_SEARCH}")
+            if used:
+                self.stdout.write(_NEEDS_SEARCH)
+            return
+        for model in tables(self.db):
+            if fields.isdisjoint(stored_names(model)):
+                self.stdout.write(f"{model._meta.label} was not searched: none of its fields has search: partial.")
         people = {UUID(id) for name in fields for page in search([name], order="ascending") for id in page.ids}
         for some in batched(people, 1000):
             # A person is claimed only after their row is committed, so ask the node first.
