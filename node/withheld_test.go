@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"cloakroom"
@@ -51,6 +52,59 @@ func TestAnAnswerNamesTheFieldsThatItWithholds(t *testing.T) {
 			h.call("GET", path, "", "If-None-Match", tag).want(t, 304, "")
 			h.call("GET", path, "", "If-None-Match", tag, "Cloakroom-Purpose", "display").want(t, 200, "")
 			h.call("GET", path, "", "If-None-Match", tag, "Authorization", "Bearer token-narrow").want(t, 200, "")
+		}
+	})
+}
+
+func withMaskedReader(cfg *node.Config) {
+	cfg.Principals = append(cfg.Principals, node.Principal{Name: "masked", Token: []byte("token-masked"), Grant: directory.Grant{
+		Actions: []directory.Action{directory.Read},
+		Domains: node.DomainNumbers(0), Fields: []cloakroom.FieldNumber{cloakroom.FirstField}, Form: directory.FormMasked}})
+}
+
+func TestARedactedAnswerAndAFullOneDoNotShareTheirETag(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withMaskedReader)
+		for _, test := range []struct {
+			query   string
+			headers []string
+		}{
+			{"", []string{"Authorization", "Bearer token-masked"}},
+			{"?fields=display_name", []string{"Authorization", "Bearer token-masked"}},
+			{"?fields=display_name,email", []string{"Cloakroom-Purpose", "display"}},
+		} {
+			person := h.deposit(ada)
+			subject := "/v1/subjects/" + person.ID
+			path := subject + test.query
+			full := h.call("GET", path, "").want(t, 200, "").header.Get("Etag")
+			redacted := h.call("GET", path, "", test.headers...).want(t, 200, "").header.Get("Etag")
+			compressed := "W/" + strings.TrimSuffix(redacted, `"`) + `-gzip"`
+
+			h.call("GET", path, "", "If-None-Match", full).want(t, 304, "")
+			h.call("GET", path, "", "If-None-Match", redacted).want(t, 200, "")
+			h.call("GET", path, "", "If-None-Match", compressed).want(t, 200, "")
+			h.call("GET", path, "", "If-None-Match", redacted+", "+full).want(t, 304, "")
+			h.call("GET", path, "", append(test.headers, "If-None-Match", full)...).want(t, 200, "")
+
+			changed := h.call("PATCH", subject, withName("Grace"), "If-Match", compressed).want(t, 200, "").header.Get("Etag")
+			if len(changed) != len(full) {
+				t.Errorf("a write has the ETag %s, want a bare version", changed)
+			}
+			h.call("PATCH", subject, withName("Joan"), "If-Match", redacted).want(t, 412, "version")
+			current := h.call("GET", path, "", test.headers...).header.Get("Etag")
+			h.call("DELETE", subject, "", "If-Match", current).want(t, 200, "")
+		}
+	})
+}
+
+// A node of 0.9.0 would answer the longer tag in If-Match with 400.
+func TestARedactedAnswerHasTheBareVersionBelowLevel8(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newCluster(t, options{disk: "none", level: new(7)})
+		person := s.deposit(ada)
+		read := s.call("GET", "/v1/subjects/"+person.ID+"?fields=display_name,email", "", "Cloakroom-Purpose", "display").want(t, 200, "")
+		if got := read.header.Get("Etag"); got != `"`+person.Version+`"` || read.header.Get("Cloakroom-Withheld") == "" {
+			t.Errorf("got the headers %v, want the bare version and a withheld field", read.header)
 		}
 	})
 }

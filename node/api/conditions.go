@@ -9,6 +9,9 @@ import (
 	"cloakroom/securemem"
 )
 
+// redactedSuffix follows the version in the ETag of an answer with masked or withheld values.
+const redactedSuffix = "-redacted"
+
 // readConditions fills x.req from the preconditions of a write (RFC 9110, 13.1). It refuses a precondition that
 // the call cannot check, because ignoring it could lose a change.
 func (x *exchange) readConditions() error {
@@ -29,22 +32,23 @@ func (x *exchange) readConditions() error {
 	if tag == "*" && (x.r.Method == http.MethodPatch || x.r.Method == http.MethodDelete) {
 		return nil // PATCH and DELETE need an existing subject anyway, so "*" adds no condition
 	}
-	x.req.IfMatch, x.req.HasIfMatch = versionOf(tag)
+	x.req.IfMatch, _, x.req.HasIfMatch = parseTag(tag)
 	if !x.req.HasIfMatch {
 		return problem.Malformed("header If-Match must be one quoted version")
 	}
 	return nil
 }
 
-// versionOf returns the version in an entity tag. It also accepts a weak tag and an appended content coding,
-// which a compressing proxy produces.
-func versionOf(tag string) (cloakroom.Version, bool) {
+// parseTag returns the version in an entity tag, and whether the tag belongs to a redacted answer. It also accepts
+// a weak tag and an appended content coding, which a compressing proxy produces.
+func parseTag(tag string) (version cloakroom.Version, redacted, ok bool) {
 	text, quoted := unquote(strings.TrimPrefix(tag, "W/"))
 	for _, coding := range [...]string{"-gzip", "-br", "-zstd"} {
 		text = strings.TrimSuffix(text, coding)
 	}
+	text, redacted = strings.CutSuffix(text, redactedSuffix)
 	version, err := cloakroom.ParseVersion(bytesOf(text))
-	return version, quoted && err == nil
+	return version, redacted, quoted && err == nil
 }
 
 // unchanged reports whether the If-None-Match header of a read matches reply.
@@ -56,8 +60,12 @@ func (x *exchange) unchanged(reply *SubjectReply) bool {
 		return false // a value may have expired under the same version, which changes only at the wipe (never at cluster level 0)
 	}
 	for _, line := range x.r.Header["If-None-Match"] {
+		if line == "*" {
+			return true
+		}
 		for tag := range strings.SplitSeq(line, ",") {
-			if version, ok := versionOf(strings.TrimSpace(tag)); line == "*" || ok && version == reply.version {
+			version, redacted, ok := parseTag(strings.TrimSpace(tag))
+			if ok && !redacted && version == reply.version {
 				return true
 			}
 		}
@@ -68,7 +76,11 @@ func (x *exchange) unchanged(reply *SubjectReply) bool {
 // setTag sets the ETag header to a version, and Location to the subject that was
 // created, if any.
 func (x *exchange) setTag(v cloakroom.Version, created *cloakroom.Pseudonym) {
-	text := append(appendVersion(append(x.tagText[:0], '"'), v), '"')
+	text := appendVersion(append(x.tagText[:0], '"'), v)
+	if x.req.Redacted {
+		text = append(text, redactedSuffix...)
+	}
+	text = append(text, '"')
 	n, h := len(text), x.header()
 	if created != nil {
 		text = created.AppendText(append(text, "/v1/subjects/"...))
