@@ -52,6 +52,25 @@ func TestUpRefusesBackupsThatCannotWork(t *testing.T) {
 	}
 }
 
+func TestUpSavesNoScheduleThatItHasGuessed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it starts the node twice")
+	}
+	t.Parallel()
+	u := newUpUser(t).withTwoShards()
+	u.Up("--backup-to", "backups", "--backup-every", "90m", "--backup-max-age", "365d").End(syscall.SIGTERM)
+	u.Shell("cd 'my shop'; rm up.json; mv backup.token right.token; echo out-of-date >backup.token")
+
+	p := u.Up("--backup-to", "backups")
+	u.Await(p, "no backups are taken until the cluster says")
+	u.wantOutput("cat 'my shop/up.json'", `"backup_every": ""`, `"backup_max_age": ""`)
+
+	u.Shell("cd 'my shop'; mv right.token backup.token")
+	u.Await(p, "The cluster has answered")
+	u.wantOutput("cat 'my shop/up.json'", `"backup_every": "90m"`, `"backup_max_age": "365d"`)
+	u.saver(p)
+}
+
 // followUnsafe checks that `health` gives the advice for exactly these tokens, and for none after the remedy.
 func (u *upUser) followUnsafe(advice, tokens, remedy string) {
 	u.Helper()

@@ -254,31 +254,54 @@ func (s *safety) startBackups(ctx context.Context, env *cli.Env, node *daemon.Ru
 		warn("nothing deletes the backups in " + name + " any more, so erased people stay in them: move or delete them, and then run `cloakroom backup forget " + quote(name) + "`")
 	}
 	dialer.TokenFile = token
-	if s.MaxAge == "" || len(s.Left) > 0 {
-		if err := dialer.WithOperator(ctx, func(c *client.Client) error { return s.settleFolders(ctx, c) }); err != nil {
+	if s.savesBackups() {
+		if err := s.completeSchedule(ctx, dialer); err != nil {
+			warn("no backups are taken until the cluster says how often to take them and how long to keep them. " +
+				"The node keeps asking, with the token in " + token + ": " + cli.ErrorText(err))
+		}
+		s.saving = s.hasSchedule()
+	}
+	if len(s.Left) > 0 {
+		if err := dialer.WithOperator(ctx, func(c *client.Client) error { return s.reportLeft(ctx, c) }); err != nil {
 			warn("the cluster's folders of backups could not be checked: " + cli.ErrorText(err))
 		}
 	}
-	s.Every, s.MaxAge, s.saving = cmp.Or(s.Every, defaultBackupEvery), cmp.Or(s.MaxAge, backupcmd.DefaultMaxAge), s.savesBackups()
 	_ = s.save() // a full disk must not stop the backups
-	if !s.saving {
+	if !s.savesBackups() {
 		return
 	}
-	args := []string{"backup", "save", s.BackupTo, "--child", "--incremental-audit", "--every", s.Every, "--max-age", s.MaxAge, "--addr", dialer.Addr, "--fingerprint", dialer.Fingerprint, "--token-file", token}
 	began := time.Now().Truncate(time.Second)
-	children.Go(func() { // ends with ctx
-		for pause := time.Second; ; pause = min(2*pause, 30*time.Second) {
-			err := runChild(ctx, env, args)
-			if ctx.Err() != nil {
-				return
-			}
-			if wait.For(ctx, pause) == nil { // otherwise the next child only saves the last backup
-				node.Log.Warn("the process that saves backups has ended, and starts again", "error", err)
-			}
-		}
-	})
-	if s.first && node.Node.UnacceptedRestore().IsZero() && feature.Level(node.Node.Level()).BackupWarnings() {
+	// The goroutine gets a copy, because the banner reads s meanwhile.
+	job := *s
+	children.Go(func() { job.runBackups(ctx, env, node, dialer) }) // ends with ctx
+	if s.saving && s.first && node.Node.UnacceptedRestore().IsZero() && feature.Level(node.Node.Level()).BackupWarnings() {
 		s.awaitBackup(ctx, env, dialer, began)
+	}
+}
+
+// runBackups keeps the child process running until ctx ends. It first waits for the schedule, because the child would
+// delete backups by a guessed age.
+func (s *safety) runBackups(ctx context.Context, env *cli.Env, node *daemon.Running, dialer *connect.Dialer) {
+	const maxPause = 30 * time.Second
+	for pause := time.Second; !s.hasSchedule(); pause = min(2*pause, maxPause) {
+		if wait.For(ctx, pause) != nil {
+			return
+		}
+		if s.completeSchedule(ctx, dialer) == nil {
+			_ = s.save() // a full disk must not stop the backups
+			fmt.Fprintf(env.Err, "The cluster has answered. Changes are backed up every %s, and kept for %s.\n", s.Every, s.MaxAge)
+		}
+	}
+	args := []string{"backup", "save", s.BackupTo, "--child", "--incremental-audit", "--every", s.Every, "--max-age", s.MaxAge,
+		"--addr", dialer.Addr, "--fingerprint", dialer.Fingerprint, "--token-file", dialer.TokenFile}
+	for pause := time.Second; ; pause = min(2*pause, maxPause) {
+		err := runChild(ctx, env, args)
+		if ctx.Err() != nil {
+			return
+		}
+		if wait.For(ctx, pause) == nil { // otherwise the next child only saves the last backup
+			node.Log.Warn("the process that saves backups has ended, and starts again", "error", err)
+		}
 	}
 }
 

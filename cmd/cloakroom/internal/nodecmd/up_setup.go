@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -15,6 +14,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/internal/charset"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/connect"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wholefile"
@@ -88,34 +88,67 @@ func (s *safety) continueSetup(env *cli.Env, lost map[string]string) error {
 	return err
 }
 
-// settleFolders tells the cluster of the folders that this node has left, and completes the schedule. Without --backup-max-age,
-// backups are kept as long as before: the cluster knows that age even after a restore from a backup of 0.6.0.
-func (s *safety) settleFolders(ctx context.Context, c *client.Client) error {
+// reportLeft tells the cluster of the folders that this node has left.
+func (s *safety) reportLeft(ctx context.Context, c *client.Client) error {
 	known, err := c.BackupStores(ctx)
-	var maxAge time.Duration
 	for _, store := range known.Stores {
-		if restored := store.Unbounded && store.By == ""; restored || store.Name == s.BackupTo {
-			maxAge = max(maxAge, time.Duration(store.MaxAgeSec)*time.Second)
-		}
 		if slices.Contains(s.Left, store.Name) && store.Name != s.BackupTo {
 			store.EverySec = 0
 			store.Unbounded = true
 			store.Failure = sysapi.FailureAbandoned + ": `cloakroom up` no longer saves there"
-			// Go on after a failure: the other folders still need their reports, and count for maxAge.
+			// Go on after a failure: the other folders still need their reports.
 			reportErr := c.ReportBackupStore(ctx, store)
 			if err == nil {
 				err = reportErr
 			}
 		}
 	}
-	if s.MaxAge == "" && maxAge > 0 {
-		s.MaxAge = maxAge.String()
-		if day := 24 * time.Hour; maxAge%day == 0 {
-			s.MaxAge = fmt.Sprintf("%dd", maxAge/day)
-		}
-	}
 	if err == nil {
 		s.Left = nil
 	}
 	return err
+}
+
+func (s *safety) hasSchedule() bool { return s.Every != "" && s.MaxAge != "" }
+
+// completeSchedule fills in what no flag and no saved setting has given, so that backups are taken and kept as before. The cluster
+// knows that even after a restore from a backup of 0.6.0. The defaults apply only if the cluster has answered, and knows nothing.
+func (s *safety) completeSchedule(ctx context.Context, dialer *connect.Dialer) error {
+	if s.hasSchedule() {
+		return nil
+	}
+	return dialer.WithOperator(ctx, func(c *client.Client) error {
+		known, err := c.BackupStores(ctx)
+		if err != nil {
+			return err
+		}
+		var every, maxAge uint32
+		for _, store := range known.Stores {
+			if restored := store.Unbounded && store.By == ""; restored || store.Name == s.BackupTo {
+				maxAge = max(maxAge, store.MaxAgeSec)
+			}
+			if store.Name == s.BackupTo {
+				every = max(every, store.EverySec)
+			}
+		}
+		s.Every = cmp.Or(s.Every, formatSeconds(every), defaultBackupEvery)
+		s.MaxAge = cmp.Or(s.MaxAge, formatSeconds(maxAge), backupcmd.DefaultMaxAge)
+		return nil
+	})
+}
+
+// formatSeconds returns a duration in the largest unit that divides it, or "" for 0.
+func formatSeconds(seconds uint32) string {
+	const minute, hour, day = 60, 60 * 60, 24 * 60 * 60
+	switch {
+	case seconds == 0:
+		return ""
+	case seconds%day == 0:
+		return fmt.Sprint(seconds/day, "d")
+	case seconds%hour == 0:
+		return fmt.Sprint(seconds/hour, "h")
+	case seconds%minute == 0:
+		return fmt.Sprint(seconds/minute, "m")
+	}
+	return fmt.Sprint(seconds, "s")
 }
