@@ -71,3 +71,11 @@ func (e *PartialError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the cause.
 func (e *PartialError) Unwrap() error { return e.Err }
+
+// StoppedAt returns the error of a command that has done its work for names[:i], and has failed for names[i].
+func StoppedAt(names []string, i int, err error) error {
+	if i == 0 {
+		return err
+	}
+	return &PartialError{Err: fmt.Errorf("stopped at %s: %w", names[i], err)}
+}

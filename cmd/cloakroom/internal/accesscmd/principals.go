@@ -266,9 +266,9 @@ caught up.`,
 					fmt.Fprintln(env.Err, "Waiting for every node to apply the change. This takes up to 30 s if a node does not answer.")
 				}).Stop()
 			}
-			for _, name := range args {
+			for i, name := range args {
 				if err := run(server, c.Context(), name); err != nil {
-					return err
+					return cli.StoppedAt(args, i, err)
 				}
 				if _, err := fmt.Fprintf(env.Out, "%s is %s\n", name, done); err != nil {
 					return err

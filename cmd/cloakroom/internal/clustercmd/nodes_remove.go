@@ -107,9 +107,9 @@ then refers to the disk of the earlier node. Do not wipe the disk of the running
 			return nil
 		},
 		RunE: dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
-			for _, name := range args {
+			for i, name := range args {
 				if err := server.NoteWiped(ctx, name); err != nil {
-					return err
+					return cli.StoppedAt(args, i, err)
 				}
 				fmt.Fprintf(env.Out, "the old disk of %s counts as wiped\n", name)
 			}

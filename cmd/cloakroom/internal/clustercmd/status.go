@@ -96,13 +96,10 @@ replica is out of service until it is replaced. If there are read replicas, a fu
 column names their nodes.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return showStatus(c.Context(), env, dialer, printShards, func(document []byte) ([][]string, error) {
-				rows, err := shardRows(document)
-				if dialer.TokenFile == "" { // the public status has no shards
-					rows = [][]string{{"The list needs a token, and none was given. " + connect.NoTokenHint()}}
-				}
-				return rows, err
-			})
+			if dialer.TokenFile == "" { // the public status has no shards
+				return cloakroom.ErrUnauthenticated
+			}
+			return showStatus(c.Context(), env, dialer, printShards, shardRows)
 		},
 	}
 	return connect.UseOperatorOrDevPort(cli.Group(&cobra.Command{Use: "shards", Short: "List the shards, or accept a loss"}, env.JSONFlag(list), acceptLossCommand(env, dialer)))
