@@ -30,6 +30,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/client/sealed"
 	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/values"
 	"cloakroom/internal/wait"
 )
@@ -105,6 +106,9 @@ type Config struct {
 	Note func(text string)
 	// WarnOfMask gets a warning for each column whose masks a deposit may store. The default is Note.
 	WarnOfMask func(text string)
+	// KnownMasked, if not nil, reports whether the file is a masked export, whatever its cells show. It is called
+	// at most once, when a 0 or false could replace a stored value.
+	KnownMasked func() bool
 	// Delivered, if not nil, is called after each batch with the rows that are deposited and those that are
 	// finished so far. It is never called concurrently with itself or Reject.
 	Delivered func(deposited, finished int)
@@ -167,7 +171,8 @@ type Importer struct {
 	outMu    sync.Mutex // serializes writes to Config.Out
 
 	stopMu    sync.Mutex
-	stoppedAt int // the first line that was left undone, or 0
+	stoppedAt int   // the first line that was left undone, or 0
+	uncertain error // of the first request or item whose outcome was unknown
 }
 
 // New validates cfg, fills in its defaults, and returns an Importer.
@@ -259,6 +264,18 @@ func (imp *Importer) markUnfinished(b *batch, line int) {
 	imp.stoppedAt = min(cmp.Or(imp.stoppedAt, line), line)
 }
 
+// noteOutcome remembers an unknown outcome, because another error may be the one that stops the import.
+func (imp *Importer) noteOutcome(err error) {
+	if !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
+		return
+	}
+	imp.stopMu.Lock()
+	defer imp.stopMu.Unlock()
+	if imp.uncertain == nil {
+		imp.uncertain = err
+	}
+}
+
 // Run imports the file. When ctx ends it sends nothing new, and waits for the batches in flight.
 // It returns ErrRejected or ErrStrict for bad rows, ErrUntied for refused sources, the cause of
 // ctx if that ended, or the error that stopped the import.
@@ -277,6 +294,9 @@ func (imp *Importer) Run(ctx context.Context) (Summary, error) {
 	summary.Unknown, summary.Linked = imp.inFlight.Load(), imp.linked.Load()
 	if imp.cfg.Update != nil {
 		summary.Updated, summary.Deposited = summary.Deposited, 0
+	}
+	if summary.Unknown > 0 && imp.uncertain != nil && problem.Temporary(err) {
+		err = fmt.Errorf("%w; for some rows: %w", err, imp.uncertain)
 	}
 	complete := err == nil
 	if err == nil && summary.Rejected > 0 {

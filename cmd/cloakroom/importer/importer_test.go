@@ -511,3 +511,22 @@ func TestFaultsWithoutARow(t *testing.T) {
 		t.Errorf("got %v, rejected %q", err, b.rejected)
 	}
 }
+
+// uncertainBatches answers the first item of each batch with an unknown outcome, and the others with a temporary failure.
+type uncertainBatches struct{ importer.Server }
+
+func (uncertainBatches) DepositBatchJSON(_ context.Context, _ string, _ []byte, n int, each func(int, client.Deposited)) error {
+	each(0, client.Deposited{Err: &client.Problem{Type: "/problems/outcome-unknown", Status: http.StatusGatewayTimeout}})
+	for i := 1; i < n; i++ {
+		each(i, client.Deposited{Err: &client.Problem{Type: "/problems/unavailable", Status: http.StatusServiceUnavailable}})
+	}
+	return nil
+}
+
+func TestALaterItemDoesNotHideAnUnknownOutcome(t *testing.T) {
+	b := newFixture(t)
+	b.change = func(cfg *importer.Config) { cfg.Server = uncertainBatches{cfg.Server} }
+	if _, err := b.run(t.Context(), people(2), ""); !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
+		t.Errorf("got %v, want an unknown outcome", err)
+	}
+}

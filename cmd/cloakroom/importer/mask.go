@@ -29,7 +29,10 @@ func (imp *Importer) findMask() (found bool) {
 		found = len(row.Masked) > 0
 		return !found
 	})
-	return found
+	if found || imp.cfg.KnownMasked == nil {
+		return found
+	}
+	return imp.cfg.KnownMasked()
 }
 
 // guardMasks keeps the masks of a row from replacing stored values. In an update they become bad values.

@@ -48,6 +48,7 @@ func (s *sender) deliver(ctx context.Context, b *batch) (finished bool) {
 		err = s.imp.tie(ctx, b.ties)
 	}
 	if err != nil {
+		s.imp.noteOutcome(err)
 		s.imp.fail(err)
 	}
 	return err == nil
@@ -145,6 +146,7 @@ func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, it
 				s.imp.inFlight.Add(-1)
 				b.tieLater(it)
 			case transient(d.Err):
+				s.imp.noteOutcome(d.Err)
 				later = d.Err
 			default:
 				it.settled = true

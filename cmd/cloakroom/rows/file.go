@@ -162,6 +162,10 @@ func each(source Source, visit func(*Row) bool) error {
 	}
 }
 
+// Start returns the bytes of the file, unpacked but not decoded. It does not affect a [Source]. It ends with an error
+// after the first [PipePreview] bytes of a pipe.
+func (f *File) Start() io.Reader { return f.unpacked(f.in.preview()) }
+
 // Lines returns how many lines Open has seen, as an estimate of the rows.
 func (f *File) Lines() int { return f.lines }
 

@@ -19,15 +19,20 @@ var maskedText = regexp.MustCompile(`(?s)^'?(` +
 func (t *target) masked() bool {
 	for i := range t.from {
 		for _, s := range t.from[i].slots {
-			if bytes.IndexByte(s.value, '*') < 0 {
-				continue
-			}
-			if maskedText.Match(s.value) || (s.json && hasMaskedString(s.value)) {
+			if HasAsteriskMask(s.value, s.json) {
 				return true
 			}
 		}
 	}
 	return false
+}
+
+// HasAsteriskMask reports whether a text is a mask, or JSON has a masked string.
+func HasAsteriskMask(value []byte, isJSON bool) bool {
+	if bytes.IndexByte(value, '*') < 0 {
+		return false
+	}
+	return maskedText.Match(value) || (isJSON && hasMaskedString(value))
 }
 
 // hasMaskedString reports whether JSON has the string of a mask. One is enough: the others may have been edited.
@@ -50,17 +55,17 @@ func (c *Cell) OnlyZeros() bool {
 	if !c.Raw {
 		return false
 	}
-	zeros, others := countScalars(c.Value)
+	zeros, others := CountScalars(c.Value)
 	return zeros > 0 && others == 0
 }
 
-// countScalars counts the values inside valid JSON that are 0 or false, and the others except null.
+// CountScalars counts the values inside valid JSON that are 0 or false, and the others except null.
 // It stops at the first of the others.
-func countScalars(value []byte) (zeros, others int) {
+func CountScalars(value []byte) (zeros, others int) {
 	switch jsontext.Value(value).Kind() {
 	case '{', '[':
 		for _, inner := range members(value) {
-			innerZeros, innerOthers := countScalars(inner)
+			innerZeros, innerOthers := CountScalars(inner)
 			zeros += innerZeros
 			if innerOthers > 0 {
 				return zeros, innerOthers
@@ -69,7 +74,7 @@ func countScalars(value []byte) (zeros, others int) {
 		return zeros, 0
 	case '"': // a program may have turned the JSON into text
 		if text, err := jsontext.AppendUnquote(nil, value); err == nil && jsontext.Value(text).IsValid() {
-			return countScalars(text)
+			return CountScalars(text)
 		}
 	case 'n':
 		return 0, 0

@@ -130,7 +130,7 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	for _, name := range f.query.Fields {
 		empty[name] = true
 	}
-	var summary exportSummary
+	summary := exportSummary{signs: formSigns{mask: f.query.Form == "masked", plain: f.query.Form == "plain"}}
 	cfg.Resolve = watchExport(newResolver(nodes, schema, cfg.Query.Fields), list, &closed, empty, &summary)
 	cfg.MaxWait = f.maxWait
 	cfg.Waiting = func(pause time.Duration) {
@@ -139,6 +139,9 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 		}
 	}
 	stream, err := writeExport(env, f.out, func(out io.Writer) (err error) {
+		recorder := newMaskRecorder(out, &summary.signs, notes)
+		defer recorder.record()
+		out = recorder
 		if f.format == "ndjson" {
 			out = cli.Escape(out)
 		}
@@ -152,11 +155,9 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	})
 	summary.Ciphertext, summary.Unopened = closed.noted, closed.failed
 	warnOfWithheld(notes, summary.Withheld)
-	summary.Masked = f.query.Form == "masked" || summary.Masked && !summary.plain
+	summary.Masked = summary.signs.masked()
 	if summary.Masked || len(summary.Withheld) > 0 {
 		fmt.Fprintln(notes, "warning: the export has masked or withheld values. Importing it can lose the true ones.")
-	} else if summary.zeros && !summary.others {
-		fmt.Fprintln(notes, "warning: every value is 0 or false. If your grant is masked, importing them loses the true ones.")
 	}
 	if err == nil && summary.Exported > 0 && len(empty) > 0 {
 		fmt.Fprintf(notes, "warning: empty for everybody: %s. Either nobody has a value, or your grant or purpose does not cover the field.\n", strings.Join(slices.Sorted(maps.Keys(empty)), ", "))
@@ -186,9 +187,7 @@ type exportSummary struct {
 	Unopened   int      `json:"unopened,omitempty"`   // values for which the keys have failed
 	Withheld   []string `json:"withheld,omitempty"`
 	Masked     bool     `json:"masked,omitempty"`
-	plain      bool     // a text lacks the asterisks of a mask
-	zeros      bool     // a value is 0 or false, like a masked number or boolean
-	others     bool     // a value is anything else
+	signs      formSigns
 }
 
 // openList opens the people to export: a list of pseudonyms, or the map that an import wrote. contextColumn may be "".
@@ -217,16 +216,16 @@ func watchExport(r *resolver, list *exporter.List, closed *unopened, empty map[s
 		if err != nil {
 			return nil, n, err
 		}
+		for _, fields := range got.Subjects {
+			for _, value := range fields {
+				s.signs.add(value)
+			}
+		}
+		if err := s.signs.settle(ctx, r, ids[:min(n, 1)], q); err != nil {
+			return nil, n, err
+		}
 		s.Withheld = slices.Compact(slices.Sorted(slices.Values(append(s.Withheld, got.Withheld...))))
 		for _, id := range ids[:n] {
-			for _, value := range got.Subjects[id] { // no answer names its form, and a refused request for plain values would be audited as a denial
-				mask := strings.Contains(value.Text(), "**")
-				zero := !value.IsText() && (value.Text() == "0" || value.Text() == "false")
-				s.Masked = s.Masked || mask
-				s.plain = s.plain || (value.IsText() && !mask)
-				s.zeros = s.zeros || zero
-				s.others = s.others || !zero
-			}
 			closed.check(id, got.Subjects[id])
 			for name := range empty {
 				if _, has := got.Subjects[id][name]; has || slices.Contains(s.Withheld, name) {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -120,6 +121,10 @@ func runImport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 		cfg.Parallel = 32 // a request has only one row, and concurrent ones share an fsync
 	}
 	if err := f.protect(env, &cfg, fields, nodes); err != nil {
+		return err
+	}
+	cfg.KnownMasked = sync.OnceValue(func() bool { return isRecorded(env.Err, file) })
+	if err := confirmZeros(env, f.id, file, cfg.KnownMasked); err != nil {
 		return err
 	}
 	if f.update {
