@@ -17,6 +17,7 @@ func refusingServer(t *testing.T, statuses map[string]int) string {
 		for part, status := range statuses {
 			if strings.Contains(r.URL.Path, part) {
 				w.Header().Set("Content-Type", "application/problem+json")
+				w.Header().Set("Retry-After", "3600") // longer than a command waits, so it does not retry
 				w.WriteHeader(status)
 				fmt.Fprintf(w, `{"type":"/problems/%s","title":"%[1]s","status":%d}`, kinds[status], status)
 				return
@@ -34,7 +35,7 @@ func TestAnUnknownOutcomeOutranksATemporaryFailure(t *testing.T) {
 	for _, args := range [][]string{{"erase", firstID, secondID}, {"erase", secondID, firstID}, {"hold", firstID, secondID}} {
 		t.Run(strings.Join(args, " "), func(t *testing.T) {
 			t.Parallel()
-			code, _, stderr := runInProcess("token", append(args, "--addr", addr, "--token-file", "-", "--timeout", "300ms")...)
+			code, _, stderr := runInProcess("token", append(args, "--addr", addr, "--token-file", "-")...)
 			if code != cli.ExitFailed || !strings.Contains(stderr, "It may or may not have been done") {
 				t.Errorf("got exit code %d, want 1 and an unknown outcome:\n%s", code, stderr)
 			}
@@ -48,7 +49,7 @@ func TestACommandThatStopsAtALaterNameDoesNotSayThatNothingWasDone(t *testing.T)
 	for _, command := range []string{"principals revoke", "nodes wiped"} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
-			args := append(strings.Fields(command), "first", "second", "--addr", addr, "--token-file", "-", "--timeout", "300ms")
+			args := append(strings.Fields(command), "first", "second", "--addr", addr, "--token-file", "-")
 			code, _, stderr := runInProcess("token", args...)
 			if code != cli.ExitNotNow || !strings.Contains(stderr, "stopped at second") || strings.Contains(stderr, "Nothing was done") {
 				t.Errorf("got exit code %d:\n%s", code, stderr)
