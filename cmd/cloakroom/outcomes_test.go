@@ -17,7 +17,6 @@ func refusingServer(t *testing.T, statuses map[string]int) string {
 		for part, status := range statuses {
 			if strings.Contains(r.URL.Path, part) {
 				w.Header().Set("Content-Type", "application/problem+json")
-				w.Header().Set("Retry-After", "3600") // longer than a command waits, so it does not retry
 				w.WriteHeader(status)
 				fmt.Fprintf(w, `{"type":"/problems/%s","title":"%[1]s","status":%d}`, kinds[status], status)
 				return
@@ -30,6 +29,9 @@ func refusingServer(t *testing.T, statuses map[string]int) string {
 }
 
 func TestAnUnknownOutcomeOutranksATemporaryFailure(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits for the client's retries")
+	}
 	t.Parallel()
 	addr := refusingServer(t, map[string]int{firstID: http.StatusServiceUnavailable, secondID: http.StatusGatewayTimeout})
 	for _, args := range [][]string{{"erase", firstID, secondID}, {"erase", secondID, firstID}, {"hold", firstID, secondID}} {
@@ -44,6 +46,9 @@ func TestAnUnknownOutcomeOutranksATemporaryFailure(t *testing.T) {
 }
 
 func TestACommandThatStopsAtALaterNameDoesNotSayThatNothingWasDone(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits for the client's retries")
+	}
 	t.Parallel()
 	addr := refusingServer(t, map[string]int{"second": http.StatusServiceUnavailable})
 	for _, command := range []string{"principals revoke", "nodes wiped"} {

@@ -266,6 +266,9 @@ func (imp *Importer) markUnfinished(b *batch, line int) {
 
 // noteOutcome remembers an unknown outcome, because another error may be the one that stops the import.
 func (imp *Importer) noteOutcome(err error) {
+	if unanswered, ok := errors.AsType[*client.UnreachableError](err); ok && !unanswered.NothingSent() {
+		err = fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, err)
+	}
 	if !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 		return
 	}

@@ -3,6 +3,7 @@ package importer
 import (
 	"context"
 	"errors"
+	"io"
 	"maps"
 	"net/http"
 	"strings"
@@ -56,25 +57,26 @@ func TestAnUpdateSendsItsTTLAndOutlastsAShortOutage(t *testing.T) {
 }
 
 func TestATemporaryFailureDoesNotHideAnUnknownOutcome(t *testing.T) {
-	file, err := rows.Open(strings.NewReader("id,city\n00000000-0000-4000-8000-000000000001,Kiel\n"),
-		rows.Config{Fields: []string{"city"}, JSON: []bool{false}, Key: "id"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	next := &client.Problem{Type: "/problems/outcome-unknown", Status: http.StatusGatewayTimeout}
-	imp, err := New(Config{
-		Server: new(client.Client), File: file, Key: "id", Fields: []Field{{Name: "city"}},
-		Sleep: func(context.Context, time.Duration) error { return nil },
-		Update: func(context.Context, cloakroom.Pseudonym, client.Change) (client.Deposited, error) {
-			failure := next
-			next = &client.Problem{Type: "/problems/unavailable", Status: http.StatusServiceUnavailable}
-			return client.Deposited{}, failure
-		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := imp.Run(t.Context()); !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
-		t.Errorf("got %v, want an unknown outcome", err)
+	for _, next := range []error{&client.Problem{Status: http.StatusGatewayTimeout}, &client.UnreachableError{Err: io.ErrUnexpectedEOF}} {
+		file, err := rows.Open(strings.NewReader("id,city\n00000000-0000-4000-8000-000000000001,Kiel\n"),
+			rows.Config{Fields: []string{"city"}, JSON: []bool{false}, Key: "id"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		imp, err := New(Config{
+			Server: new(client.Client), File: file, Key: "id", Fields: []Field{{Name: "city"}},
+			Sleep: func(context.Context, time.Duration) error { return nil },
+			Update: func(context.Context, cloakroom.Pseudonym, client.Change) (client.Deposited, error) {
+				failure := next
+				next = &client.Problem{Status: http.StatusServiceUnavailable}
+				return client.Deposited{}, failure
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := imp.Run(t.Context()); !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
+			t.Errorf("got %v, want an unknown outcome", err)
+		}
 	}
 }
