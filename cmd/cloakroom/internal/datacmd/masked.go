@@ -24,6 +24,10 @@ import (
 // hashedBytes is less than import reads ahead in a pipe, so the record exists before import looks for it.
 const hashedBytes = rows.PipePreview / 2
 
+func newExportHash() hash.Hash {
+	return sha256.New() // not secret: this process has the file in ordinary memory anyway
+}
+
 // recordPath returns the path of the record for the export with that hash.
 func recordPath(sum hash.Hash) (string, error) {
 	folder, err := os.UserConfigDir()
@@ -87,7 +91,7 @@ type maskRecorder struct {
 }
 
 func newMaskRecorder(out io.Writer, signs *formSigns, notes io.Writer) *maskRecorder {
-	return &maskRecorder{out: out, signs: signs, notes: notes, sum: sha256.New()}
+	return &maskRecorder{out: out, signs: signs, notes: notes, sum: newExportHash()}
 }
 
 // Write writes a part of the export.
@@ -123,7 +127,7 @@ func (m *maskRecorder) record() {
 
 // isRecorded reports whether a file is recorded as a masked export, and says so.
 func isRecorded(notes io.Writer, file *rows.File) bool {
-	sum := sha256.New()
+	sum := newExportHash()
 	_, _ = io.CopyN(sum, file.Start(), hashedBytes) // the import reports a read error when it gets there
 	path, err := recordPath(sum)
 	if err == nil {

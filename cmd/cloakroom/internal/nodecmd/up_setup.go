@@ -124,10 +124,12 @@ func (s *safety) completeSchedule(ctx context.Context, dialer *connect.Dialer) e
 		}
 		var every, maxAge uint32
 		for _, store := range known.Stores {
-			if restored := store.Unbounded && store.By == ""; restored || store.Name == s.BackupTo {
+			restored := store.Unbounded && store.By == ""
+			own := store.Name == s.BackupTo
+			if restored || own {
 				maxAge = max(maxAge, store.MaxAgeSec)
 			}
-			if store.Name == s.BackupTo {
+			if own {
 				every = max(every, store.EverySec)
 			}
 		}
