@@ -129,7 +129,7 @@ func handleDepositBatch(x *exchange) error {
 	}
 	x.setIndex()
 	// Reserve the space now. If append had to move the buffer, the old copy of the pseudonyms would not be wiped.
-	buf := slices.Grow(x.begin(), 96*len(results))
+	buf := slices.Grow(x.begin(), resultsBytes(results))
 	buf = append(buf, `{"results":[`...)
 	for i := range results {
 		if i > 0 {
@@ -138,6 +138,25 @@ func handleDepositBatch(x *exchange) error {
 		buf = appendDeposited(buf, &results[i])
 	}
 	return x.sendPlain(http.StatusOK, typeJSON, append(buf, ']', '}'))
+}
+
+// Bounds of the JSON of one result of a batch.
+const (
+	maxResultBytes        = 96
+	maxRefusedResultBytes = 256
+)
+
+// resultsBytes bounds the answer to a batch.
+func resultsBytes(results []Deposited) int {
+	size := 0
+	for i := range results {
+		if results[i].Err == nil {
+			size += maxResultBytes
+		} else {
+			size += maxRefusedResultBytes
+		}
+	}
+	return size
 }
 
 // sendDeposited answers a write of one subject with its id and version, or returns the write's error.

@@ -12,6 +12,7 @@ import (
 	"time"
 	"unsafe"
 
+	"cloakroom/internal/problem"
 	"cloakroom/internal/tlsrecord"
 )
 
@@ -307,5 +308,19 @@ func TestRequestTLS(t *testing.T) {
 	f.do("GET", "/livez", "")
 	if state == nil || !state.HandshakeComplete {
 		t.Errorf("TLS state %+v", state)
+	}
+}
+
+// An answer that outgrew its buffer would leave the pseudonyms in the old one.
+func TestEveryResultOfABatchFitsTheSpaceThatIsReserved(t *testing.T) {
+	results := []Deposited{{}}
+	for _, kind := range problem.Data.Kinds() {
+		results = append(results, Deposited{Err: kind.Err})
+	}
+	for i := range results {
+		got := len(`{"results":[]}`) + len(appendDeposited(nil, &results[i]))
+		if reserved := resultsBytes(results[i : i+1]); got > reserved {
+			t.Errorf("%v: got %d bytes, want at most %d", results[i].Err, got, reserved)
+		}
 	}
 }
