@@ -97,7 +97,7 @@ func (w *workspace) Close() {
 		opener.Close()
 	}
 	w.buffer.Release()
-	clear(w.ids[:cap(w.ids)])
+	clear(w.ids)
 }
 
 // Open decrypts a record of the field. The value is valid until the next call. Like all methods that see a
@@ -146,6 +146,7 @@ func (w *workspace) Hash(value []byte) uint64 {
 // read fetches the records of the subjects into w.records and their record tokens into w.tokens, field after field.
 func (w *workspace) read(replica Replica, subjects []cloakroom.Token) error {
 	records, n := w.index.cfg.Records, len(subjects)
+	clear(w.ids) // Grow may move the list
 	w.ids = slices.Grow(w.ids[:0], n)[:n]
 	w.tokens = slices.Grow(w.tokens[:0], n*len(w.fields))[:n*len(w.fields)]
 	if err := records.IDsOf(cloakroom.SubjectField, subjects, w.ids); err != nil {
