@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"os"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -55,6 +56,74 @@ func TestCallsLeaveNoListOfPseudonymsOnTheHeap(t *testing.T) {
 		for i, c := range calls {
 			if left := countBinary(t, heap, lists[i]); left > people/10 { // single ones remain on stacks
 				t.Errorf("%s leaves %d of %d pseudonyms", c.name, left, people)
+			}
+		}
+	})
+}
+
+// These calls find pseudonyms through the people's sources or other pseudonyms.
+func TestCallsLeaveNoListOfFoundPseudonymsOnTheHeap(t *testing.T) {
+	const people = 40
+	var h *testNode
+	each := func(ids []string, item func(id string) string) string {
+		var items []string
+		for _, id := range ids {
+			items = append(items, item(id))
+		}
+		return `"subjects":[` + strings.Join(items, ",") + `]`
+	}
+	subject := func(id string) string { return `"subject":"` + id + `"` } // each person's source is named after them
+	tie := func(ids []string) {
+		ties := each(ids, func(id string) string { return `{"id":"` + id + `",` + subject(id) + `}` })
+		h.call("POST", "/v1/subjects/sources", `{"issuer":"`+issuer+`",`+ties+`}`).want(h.t, 200, "")
+	}
+	aliases := map[string]string{}
+	calls := map[string]func(ids []string){
+		"a repeated batch of ties": tie,
+		"a check of sources": func(ids []string) {
+			sources := each(ids, func(id string) string { return `{` + subject(id) + `}` })
+			h.call("POST", "/v1/subjects/check", `{"issuer":"`+issuer+`",`+sources+`}`).want(h.t, 200, "")
+		},
+		"a batch of aliases": func(ids []string) {
+			items := each(ids, func(id string) string {
+				return `{"id":"` + aliases[id] + `","domain":"shop","fields":{"display_name":"Grace"}}`
+			})
+			h.call("POST", "/v1/subjects/batch", `{`+items+`}`).want(h.t, 200, "")
+		},
+		"a login of each in a further domain": func(ids []string) {
+			for _, id := range ids {
+				h.upsert(201, upsertBody(id, "clinic", "Ada"))
+			}
+		},
+		"a page of aliases": func(ids []string) {
+			var page []string
+			for _, id := range ids {
+				page = append(page, aliases[id])
+			}
+			h.resolve(page, `["display_name"]`)
+		},
+	}
+	sequentialBubble(t, func(t *testing.T) {
+		h = mustStart(t, withTwoShops)
+		lists := map[string][]string{}
+		for name := range calls {
+			lists[name] = h.depositAll(slices.Repeat([]string{withName("Ada")}, people))
+			tie(lists[name])
+			for _, id := range lists[name] {
+				aliases[id] = h.upsert(201, upsertBody(id, "shop", "Ada")).ID
+			}
+		}
+		<-time.After(time.Second) // for the collections that follow the start
+		runtime.GC()
+		defer debug.SetGCPercent(debug.SetGCPercent(-1))
+		for name, call := range calls {
+			call(lists[name])
+		}
+
+		heap := dumpHeap(t)
+		for name, ids := range lists {
+			if left := countBinary(t, heap, ids); left > people/4 { // single ones remain on stacks
+				t.Errorf("%s leaves %d of %d pseudonyms", name, left, people)
 			}
 		}
 	})

@@ -46,6 +46,7 @@ func (r *Codec) DomainHandle(handle cloakroom.Token, domain cloakroom.Domain) cl
 	binary.BigEndian.PutUint16(number[:], uint16(domain))
 	var sum [32]byte
 	r.keys.SourceMAC(&sum, contextDomain, handle[:], number[:])
+	clear(handle[:]) // it has escaped to the heap, and is the pseudonym if the source is tied
 	return cloakroom.Token(sum[:16])
 }
 

@@ -108,6 +108,7 @@ func (r Rights) checkSources(ctx context.Context, how store.Consistency, check *
 		return nil
 	}
 	paths, err := r.s.store.FollowAll(ctx, how, handles)
+	defer clear(paths)
 	for k := 0; k < len(items) && err == nil; k++ {
 		states[items[k]], err = r.checkSource(&paths[k])
 		if check.Known && paths[k].Known && states[items[k]] == cloakroom.StateAbsent {

@@ -75,6 +75,7 @@ func (s *Service) planTies(ctx context.Context, c *access.Caller, batch *api.Che
 		return nil, err
 	}
 	paths, err := s.store.FollowAll(ctx, store.Linearizable, s.store.HandlesOf(batch.Issuer, batch.People))
+	defer clear(paths)
 	if err != nil {
 		return nil, err
 	}

@@ -80,14 +80,22 @@ func (w *write) followAliases(ctx context.Context) error {
 
 // noteTarget records f, the result of looking up item i, in w.targets if the item's id is an alias that points to f.
 func (w *write) noteTarget(i int, f store.Subject) {
+	w.dropTarget(i)
 	if f.ID == w.items[i].ID {
-		delete(w.targets, i)
 		return
 	}
 	if w.targets == nil {
-		w.targets = make(map[int]store.Subject)
+		w.targets = make(map[int]*store.Subject)
 	}
-	w.targets[i] = f
+	w.targets[i] = new(f)
+}
+
+// dropTarget wipes and removes the target of item i, if it has one.
+func (w *write) dropTarget(i int) {
+	if target := w.targets[i]; target != nil {
+		*target = store.Subject{}
+		delete(w.targets, i)
+	}
 }
 
 // noteUnread makes the items of a shard fail with err.

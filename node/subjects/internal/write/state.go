@@ -37,8 +37,9 @@ type write struct {
 
 	person *person // the subject of an upsert; nil for other writes
 
-	// targets holds, by position, the subject of each item whose id is an alias.
-	targets map[int]store.Subject
+	// targets holds, by position, the subject of each item whose id is an alias. It has pointers, because a
+	// growing map leaves copies of its elements that nothing wipes.
+	targets map[int]*store.Subject
 
 	unread map[cloakroom.ShardID]error // shards that did not answer a read before the proposal
 
@@ -84,6 +85,9 @@ func (w *write) end() {
 	}
 	clear(w.slowKeys)
 	clear(w.entry.Subjects[:cap(w.entry.Subjects)])
+	for i := range w.targets {
+		w.dropTarget(i)
+	}
 	if w.person != nil {
 		*w.person = person{}
 	}
