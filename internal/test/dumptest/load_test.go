@@ -73,8 +73,10 @@ func (n *devNode) call(ctx context.Context, method, path, body, token string, wa
 	return status, err
 }
 
-// exchange is call, and returns the answer too.
-func (n *devNode) exchange(ctx context.Context, method, path, body, token string, want []byte) (status int, answer []byte, err error) {
+// exchange is call, and returns the answer too. headers alternates names and values.
+func (n *devNode) exchange(
+	ctx context.Context, method, path, body, token string, want []byte, headers ...string,
+) (status int, answer []byte, err error) {
 	req, err := http.NewRequestWithContext(ctx, method, n.url()+path, strings.NewReader(body))
 	if err != nil {
 		return 0, nil, err
@@ -82,6 +84,9 @@ func (n *devNode) exchange(ctx context.Context, method, path, body, token string
 	req.Header.Set("Authorization", "Bearer "+token)
 	if body != "" {
 		req.Header.Set("Content-Type", "application/json")
+	}
+	for header := range slices.Chunk(headers, 2) {
+		req.Header.Set(header[0], header[1])
 	}
 	if rand.N(2) == 0 {
 		req.Header.Set("Pragma", "no-cache") // the node leaves such a read to net/http, and answers the others directly

@@ -86,6 +86,8 @@ type nodeMode struct {
 	tls   bool
 	nodes int  // 0: one
 	leak  bool // it leaks names and keys on purpose
+
+	flags []string // further flags of dev
 }
 
 func startNode(t *testing.T, program string, mode nodeMode) *devNode {
@@ -95,6 +97,7 @@ func startNode(t *testing.T, program string, mode nodeMode) *devNode {
 	mode.nodes = max(mode.nodes, 1)
 	addrs := freeAddrs(t, mode.nodes)
 	args := []string{program, "dev", "--listen", addrs[0], "--token", devToken, "--people", "0", "--nodes", strconv.Itoa(mode.nodes), "--dump-test-keys"}
+	args = append(args, mode.flags...)
 	n := &devNode{program: program, log: new(server.Buffer), ask: askWrite, told: bufio.NewReader(tellRead)}
 	scheme := "http"
 	if mode.tls {
