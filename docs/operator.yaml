@@ -1982,6 +1982,7 @@ components:
         data: { type: string, format: byte, description: "The bytes as they are stored, so they may be compressed." }
         more: { type: boolean, description: "The file has more data after this chunk." }
         kept: { type: array, items: { type: string }, description: "With `files`: the former nodes whose logs the node keeps." }
+        only_in_backups: { type: array, items: { type: string }, description: "With `files`: the nodes with entries that only the backups have, as far as a backup job has told this node." }
     Canaries:
       type: object
       additionalProperties: false
@@ -2043,6 +2044,7 @@ components:
         began: { type: string, format: date-time, description: "From when the node is known to have written it." }
         seen: { type: string, format: date-time, description: "Until when the node is known to have written it." }
         first: { type: integer, description: "The first entry that `audit.keep` has left." }
+        first_hash: { type: string, pattern: '^[0-9a-f]{64}$', description: "The hash of the entry `first`, once `audit.keep` has deleted a file." }
         saved: { type: integer, description: "The last entry that came back from the backups." }
         saved_hash: { type: string, pattern: '^[0-9a-f]{64}$' }
         copied: { type: boolean, description: "A drain has begun, so other nodes may have a part." }

@@ -155,6 +155,10 @@ type AuditPiece struct {
 	Data  []byte   `json:"data,omitempty"`  // the log's bytes as stored, so they may be compressed
 	More  bool     `json:"more,omitempty"`  // more of the file follows
 	Kept  []string `json:"kept,omitempty"`  // with Files: the former nodes whose logs the node keeps
+
+	// OnlyInBackups goes with Files. It lists the nodes with entries that only the backups have, as far as a backup job
+	// has told this node. Nodes up to 0.9.0 omit it.
+	OnlyInBackups []string `json:"only_in_backups,omitempty"`
 }
 
 // EarlierFile begins the name of a file that a node keeps of an earlier node with its own name.
@@ -189,6 +193,8 @@ type AuditChain struct {
 	Began time.Time `json:"began,omitzero"`
 	Seen  time.Time `json:"seen,omitzero"`
 	First uint64    `json:"first"` // the first entry that audit.keep has left
+	// FirstHash is the hash of that entry, once audit.keep has deleted a file. Nodes up to 0.9.0 omit it.
+	FirstHash string `json:"first_hash,omitempty"`
 	// Saved and SavedHash identify the last entry that came back from the backups.
 	Saved     uint64    `json:"saved,omitempty"`
 	SavedHash string    `json:"saved_hash,omitempty"`
@@ -203,7 +209,7 @@ type AuditChain struct {
 // IsOpen reports whether a node still writes the chain.
 func (c *AuditChain) IsOpen() bool { return c.End == "open" }
 
-// AuditLoss is a range of entries that `audit verify` has not found.
+// AuditLoss is a range of entries that `audit verify` has not found, with those that it therefore cannot prove.
 type AuditLoss struct {
 	First uint64 `json:"first"`
 	Last  uint64 `json:"last"` // 0 if it is unknown

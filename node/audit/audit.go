@@ -193,7 +193,9 @@ func New(cfg Config) (*Log, error) {
 		chain:   newChain(cfg.After),
 	}
 	l.state.head = cfg.After
-	l.state.durable = cfg.After
+	if cfg.After.Seq > 0 {
+		l.chain.restart = cfg.After.Seq + 1
+	}
 	if cfg.File == nil {
 		l.ring.bytes = make([]byte, cfg.RingBytes)
 		close(l.stopped)
@@ -310,11 +312,13 @@ func (l *Log) Recent(dst []byte) []byte {
 }
 
 // Head returns the head of the lines that are certainly on disk, and whether those are all the
-// lines written. Without a file it returns the zero Head.
+// lines written. It returns the zero Head until a line of its own is on disk, because anybody could have
+// written those that the file had before. Without a file it always does.
 func (l *Log) Head() (durable Head, all bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.state.durable, l.state.durable == l.state.head
+	wroteNothing := l.state.head == l.cfg.After
+	return l.state.durable, wroteNothing || l.state.durable == l.state.head
 }
 
 // Written returns the head of all lines in the file, whether or not they are on disk yet.

@@ -10,7 +10,7 @@ import (
 
 // Head identifies the state of a log: the number of its latest entry, and a hash that covers
 // that entry and all earlier ones. The zero Head belongs to an empty log. A Head that is stored
-// elsewhere later proves that no entry up to it was changed, removed or inserted.
+// elsewhere later proves that no entry up to it was changed, removed or inserted since.
 type Head struct {
 	Seq  uint64
 	Hash [sha256.Size]byte
@@ -28,11 +28,21 @@ const (
 	lineEnd = `"}`
 )
 
+// restartMember stands before the number of the first entry that a process adds to an existing log. That process knows
+// the earlier entries only from the file, so its heads do not prove them.
+const restartMember = `,"restart":true`
+
+// followsRestart reports whether an entry has the [restartMember].
+func followsRestart(covered []byte) bool {
+	return bytes.HasSuffix(bytes.TrimRight(covered, "0123456789"), []byte(restartMember+seqKey))
+}
+
 // chain adds the sequence number and the hash to each line.
 type chain struct {
-	head   Head
-	digest hash.Hash
-	sum    [sha256.Size]byte // scratch; a local would escape through the hash.Hash interface
+	head    Head
+	restart uint64 // number of the entry that gets the [restartMember]; 0: none
+	digest  hash.Hash
+	sum     [sha256.Size]byte // scratch; a local would escape through the hash.Hash interface
 }
 
 func newChain(after Head) chain { return chain{head: after, digest: sha256.New()} } // not secret: lines of the log
@@ -42,6 +52,9 @@ func newChain(after Head) chain { return chain{head: after, digest: sha256.New()
 func (c *chain) append(dst, line []byte) []byte {
 	start := len(dst)
 	dst = append(dst, line...)
+	if c.head.Seq+1 == c.restart {
+		dst = append(dst, restartMember...)
+	}
 	dst = append(dst, seqKey...)
 	dst = strconv.AppendUint(dst, c.head.Seq+1, 10)
 	c.head = c.next(dst[start:])

@@ -2,20 +2,17 @@ package audit
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
-
-	"cloakroom/internal/sysapi"
 )
 
 // maxLine bounds a line that is checked. Names are bounded, so no entry comes
 // near it.
 const maxLine = 1 << 20
-
-// maxFaults bounds the faults that a [Report] lists.
-const maxFaults = 20
 
 // maxHoles bounds the holes of an extent. Further ones count as edits.
 const maxHoles = 10_000
@@ -27,10 +24,10 @@ const minReplacement = time.Second
 // were stored elsewhere. It is not safe for concurrent use.
 type Check struct {
 	chain  chain
-	heads  map[Head]bool // the stored heads; true once found in the files
-	known  bool          // a stored head was found since the chain last started
-	since  uint64        // entries read since the last stored head or fault; the next stored head proves them
-	first  Head          // the first entry that was read
+	stored map[Head]roles // the entries that the directory knows
+	known  bool           // a stored head was found since the chain last started
+	first  Head           // the first entry that was read
+	proof  proof
 	report Report
 
 	repeats repeats
@@ -43,71 +40,20 @@ type Check struct {
 	opening bool     // the file has had no entry yet
 }
 
-// Report is the result of a [Check].
-type Report struct {
-	Entries uint64 // number of whole lines
-	First   uint64 // number of the first entry; if above 1, earlier files are missing
-	Last    Head   // number and chain hash of the latest entry
-	Proven  uint64 // entries that a stored head shows to be unchanged
-	Torn    int    // lines cut short, by a crash or a full disk: never acknowledged
-	Begun   int    // times the chain restarted, because the node started without its file
-	Absent  []Head // heads kept outside the log that match no entry in the files
-	Faults  []Fault
-	More    int // faults beyond those listed
-	Between int // faults that are only entries missing between two files
-
-	Lost    []Loss   // the losses that restores have recorded
-	Unknown int      // faults that are only an earlier log whose heads were lost
-	Trimmed []uint64 // the first entry of each later log whose oldest entries are gone
-
-	// Changed has the absent heads that the files contradict, and Missing those whose files were not there.
-	// A restore has lost the other absent heads.
-	Changed, Missing []Head
-
-	// Accepted has the losses that somebody has accepted, and that are therefore neither faults nor absent.
-	// Unaccepted has the other losses. An edit is in neither.
-	Accepted   []sysapi.AcceptedAuditLoss
-	Unaccepted []sysapi.AuditLoss
-
-	// For queries: all that the files lack, even if it was trimmed or its loss was accepted.
-	gaps        []gap
-	absentHeads []absentHead
-
-	files []namedFile
-}
-
-// namedFile says which of all lines are those of one file.
-type namedFile struct {
-	name        string
-	first, last uint64
-}
-
-// Locate returns the file of a fault, and its line in that file. Both are zero if the file has no name.
-func (r Report) Locate(f Fault) (file string, line uint64) {
-	for _, named := range r.files {
-		if named.first <= f.Line && f.Line <= named.last {
-			return named.name, f.Line - named.first + 1
-		}
-	}
-	return "", 0
-}
-
-// Edited reports whether the files show a change that no missing file or lost disk explains.
-func (r Report) Edited() bool {
-	return len(r.Faults)+r.More > r.Between+r.Unknown || len(r.Changed) > 0
-}
-
-// Fault is a place where entries were changed, removed or inserted.
-type Fault struct {
-	Line uint64 // line number in all files together, from 1
-	Text string
+// roles says as what the directory knows an entry. Only a reported one comes from a node's memory. A node has read the
+// others from files, so they reveal a later change, but prove nothing.
+type roles struct {
+	reported bool // a head
+	saved    bool // the last entry that came back from the backups
+	kept     bool // the first entry that audit.keep has left
 }
 
 // NewCheck returns a Check. kept holds any of the log's stored heads, in any order.
 func NewCheck(kept []Head) *Check {
-	c := &Check{chain: newChain(Head{}), heads: make(map[Head]bool, len(kept))}
+	c := &Check{chain: newChain(Head{}), stored: make(map[Head]roles, len(kept))}
+	c.proof.runs = map[Head]uint64{}
 	for _, head := range kept {
-		c.heads[head] = false
+		c.stored[head] = roles{reported: true}
 	}
 	return c
 }
@@ -152,18 +98,19 @@ func (c *Check) ReadNamed(name string, r io.Reader) error {
 	return err
 }
 
-// line checks the next line, and adds its entry to the current [extent]. If the entry is a stored [Head], the unbroken
-// run of entries up to it counts as proven.
+// line checks the next line, and adds its entry to the current [extent].
 func (c *Check) line(number uint64, line []byte) {
 	covered, stated, ok := splitLine(line)
-	if !ok {
+	if !ok || bytes.ContainsAny(line[len(covered):], "ABCDEF") { // a node writes its hashes in lower case
 		c.report.Torn++
+		c.report.ignoreLine(number)
 		c.opening = c.opening || string(line) == "{" // a restore marks a missing piece like this
 		return
 	}
 	loss, lost := parseLoss(covered, stated)
 	if lost && stated.Seq <= c.chain.head.Seq && !c.apart {
-		return // somebody has put the lost entries back
+		c.report.ignoreLine(number) // somebody has put the lost entries back
+		return
 	}
 	c.link(number, covered, stated)
 	c.report.Entries++
@@ -184,35 +131,58 @@ func (c *Check) line(number uint64, line []byte) {
 	if !log.lost {
 		log.written = stated
 	}
-	_, log.atHead = c.heads[stated]
-	if log.atHead {
-		log.heads = appendNew(log.heads, stated)
-		log.lastHead = stated.Seq
-		c.heads[stated] = true
-		c.known = c.known || c.since > 0
-		c.report.Proven += c.since
-		c.since = 0
+	c.noteStored(stated)
+}
+
+// noteStored handles the last entry, if the directory knows it.
+func (c *Check) noteStored(entry Head) {
+	log := c.log()
+	role := c.stored[entry]
+	if role.kept {
+		log.kept = appendNew(log.kept, entry)
+	}
+	log.atHead = role.reported || role.saved
+	if !log.atHead {
+		return
+	}
+	log.heads = appendNew(log.heads, entry)
+	log.lastHead = entry.Seq
+	c.known = c.known || c.proof.hasRun()
+	if role.reported {
+		c.proof.prove(entry)
+	} else {
+		c.proof.markSaved()
 	}
 }
 
 // link checks that an entry continues the hash chain, or begins a new one.
 func (c *Check) link(number uint64, covered []byte, stated Head) {
-	c.since++
 	expected := c.chain.next(covered)
 	switch {
 	case len(c.logs) == 0, c.apart:
 		c.beginLog(number, covered, stated)
 	case stated == expected:
-		return
+		if followsRestart(covered) {
+			c.proof.endRun(ReasonBeforeStart)
+		}
+		c.proof.add(stated.Seq, number)
 	case stated.Seq == 1, c.mayBeginTrimmedLog(stated, timeOf(covered)):
 		c.beginLog(number, covered, stated)
 	case stated.Seq > expected.Seq && len(c.log().holes) < maxHoles:
-		c.since = 0
+		c.addUnlinked(number, stated, ReasonBreak)
 		skipped := hole{before: c.chain.head, after: stated, line: number, betweenFiles: c.opening}
 		c.log().holes = append(c.log().holes, skipped)
 	default:
-		c.fault(number, "the entry, or the one before it, was changed")
+		c.addUnlinked(number, stated, ReasonBreak)
+		c.report.addFault(number, "the entry, or the one before it, was changed")
 	}
+}
+
+// addUnlinked adds an entry whose hash does not follow from the one before it. No head proves this entry or the run
+// before it.
+func (c *Check) addUnlinked(number uint64, entry Head, why Reason) {
+	c.proof.add(entry.Seq, number)
+	c.proof.endRun(why)
 }
 
 // mayBeginTrimmedLog reports whether an entry that breaks the chain can be the oldest that a later node with the same
@@ -250,11 +220,15 @@ func (c *Check) beginLog(number uint64, covered []byte, first Head) {
 	})
 	c.chain.head = Head{}
 	c.known = false
-	c.since = 1
-	if first.Seq > 1 {
-		c.since = 0 // it cannot be verified without the entry before it
-	} else if c.chain.next(covered) != first {
-		c.fault(number, "the entry was changed")
+	c.proof.endLog()
+	switch {
+	case first.Seq > 1:
+		c.addUnlinked(number, first, ReasonFirst)
+	case c.chain.next(covered) != first:
+		c.addUnlinked(number, first, ReasonBreak)
+		c.report.addFault(number, "the entry was changed")
+	default:
+		c.proof.add(first.Seq, number)
 	}
 }
 
@@ -271,7 +245,7 @@ func (c *Check) endLog(number, next uint64) {
 	case !endExplained && log.closed:
 		log.unproven = Fault{number, "the log of a drained node ends before this entry, and no head proves its end"}
 	case !endExplained:
-		c.fault(number, "the log begins here, and the cluster remembers nothing of what stands before it")
+		c.report.addFault(number, "the log begins here, and the cluster remembers nothing of what stands before it")
 	}
 	if next > 1 {
 		c.report.Trimmed = append(c.report.Trimmed, next)
@@ -281,26 +255,15 @@ func (c *Check) endLog(number, next uint64) {
 	}
 }
 
-// fault records that an entry differs from what was written. A later head proves neither this entry
-// nor earlier ones, because the chain is broken here.
-func (c *Check) fault(line uint64, text string) {
-	c.since = 0
-	c.report.addFault(line, text)
-}
-
-func (r *Report) addFault(line uint64, text string) {
-	if len(r.Faults) == maxFaults {
-		r.More++
-		return
-	}
-	r.Faults = append(r.Faults, Fault{line, text})
-}
-
 // Report returns the result so far. It does not list heads from before the first entry as absent,
 // because their files were not given.
 func (c *Check) Report() Report {
 	r := c.Compare(Expected{})
-	for head, found := range c.heads {
+	for head, role := range c.stored {
+		if !role.reported && !role.saved {
+			continue
+		}
+		found := slices.ContainsFunc(c.logs, func(log extent) bool { return slices.Contains(log.heads, head) })
 		if !found && (head.Seq >= r.First || r.Begun > 0) {
 			r.Absent = append(r.Absent, head)
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/test/golden"
 	"cloakroom/node/audit"
 )
 
@@ -208,5 +209,51 @@ func TestCheckRefusesALineOf2MiB(t *testing.T) {
 	c := audit.NewCheck(nil)
 	if err := c.Read(strings.NewReader(strings.Repeat("x", 2<<20))); err == nil {
 		t.Error("a line of 2 MiB was taken for an entry")
+	}
+}
+
+// A node continued whatever it found in its file, and its next head proved that too.
+func TestAHeadDoesNotProveWhatItsProcessFoundAtItsStart(t *testing.T) {
+	lines, heads := record(t, 5)
+	synctest.Test(t, func(t *testing.T) {
+		f := &faultyFile{free: -1}
+		log := open(t, f, audit.Config{Sync: audit.SyncEach, After: heads[4]})
+		if head, all := log.Head(); head.Seq != 0 || !all {
+			t.Errorf("before its first entry, the log has the head %d, %v", head.Seq, all)
+		}
+		write(t, log, nil)
+		write(t, log, nil)
+		head, _ := log.Head()
+		closeLog(t, log)
+		r := check(t, []audit.Head{heads[2], head}, slices.Concat(lines...), f.bytes)
+		want := []audit.Range{{First: 4, Last: 5, Reason: audit.ReasonBeforeStart, Line: 4}}
+		if r.Proven != 5 || !slices.Equal(r.Unproven, want) || len(r.Faults) > 0 {
+			t.Errorf("got %+v", r)
+		}
+	})
+}
+
+func TestOnlyTheFirstEntryAfterARestartSaysSo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &faultyFile{}
+		log := open(t, f, audit.Config{Sync: audit.SyncEach, After: audit.Head{Seq: 7}})
+		entry := &audit.Entry{Action: "status", Outcome: "ok"}
+		if log.Note(entry) {
+			t.Error("an entry fits on a full disk")
+		}
+		f.set(func(f *faultyFile) { f.free = -1 })
+		log.Note(entry)
+		log.Note(entry)
+		closeLog(t, log)
+		golden.Check(t, "testdata/restart-1.golden", f.bytes)
+	})
+}
+
+func TestALineThatDiffersOnlyInTheCaseOfItsHashIsNotProven(t *testing.T) {
+	lines, heads := record(t, 3)
+	hash := lines[2][len(lines[2])-67:]
+	copy(hash, bytes.ToUpper(hash))
+	if r := check(t, heads[2:], slices.Concat(lines...)); r.Proven != 0 || !slices.Equal(r.Ignored, []uint64{3}) {
+		t.Errorf("got %+v", r)
 	}
 }

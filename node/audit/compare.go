@@ -17,6 +17,7 @@ const (
 	headLost                   // the backups did not have it
 	headMissing                // its file is not there
 	headChanged                // the files contradict it
+	endUnproven                // it is there, but the head that would prove it was lost
 	endUnknown                 // it may never have existed: nothing shows where its chain has ended
 )
 
@@ -24,7 +25,11 @@ const (
 func (c *Check) Compare(want Expected) Report {
 	read := c.report
 	read.Last = c.chain.head
-	return compare(want, c.logs, read)
+	read.Proven = c.proof.proven
+	read.Unproven = c.proof.unproven()
+	r := compare(want, c.logs, read)
+	r.Unproven = append(r.Unproven, want.unnamed(r, c.proof.runs)...)
+	return r
 }
 
 // Judge is [Check.Compare] for a caller that has only the stored heads, and no [row] for their hash chains.
@@ -42,6 +47,7 @@ type comparison struct {
 func compare(want Expected, logs []extent, read Report) Report {
 	c := comparison{Expected: want, logs: logs, report: read}
 	c.report.Faults = slices.Clone(read.Faults)
+	c.report.Unproven = slices.Clone(read.Unproven)
 	var before extent
 	for _, log := range logs {
 		c.judgeStart(before, log)
@@ -51,7 +57,7 @@ func compare(want Expected, logs []extent, read Report) Report {
 	}
 	for i := range c.rows {
 		c.judgeSplit(&c.rows[i])
-		c.judgeUnreported(&c.rows[i])
+		c.judgeKept(&c.rows[i])
 	}
 	for _, h := range want.Anchors {
 		c.judgeHead(h)
@@ -103,16 +109,34 @@ func (c *comparison) firstKept(log extent) (first uint64) {
 }
 
 // listLoss adds a loss to the report, and reports whether somebody has accepted it.
-func (c *comparison) listLoss(loss sysapi.AuditLoss) (accepted bool) {
+func (c *comparison) listLoss(l loss) (accepted bool) {
 	for _, a := range c.accepted {
-		if a.Loss == loss {
+		if l.isExcusedBy(a.Loss) {
 			c.report.Accepted = appendNew(c.report.Accepted, a)
 			return true
 		}
 	}
-	c.report.Unaccepted = appendNew(c.report.Unaccepted, loss)
+	c.report.Unaccepted = appendNew(c.report.Unaccepted, l.whole())
+	c.report.lacking = appendNew(c.report.lacking, l.gone)
 	return false
 }
+
+// listTrim names the entries from first to last, which are gone from before the entry in that line of an [extent]. It
+// also adds gaps for them, as far as the directory confirms the trim and for the rest.
+func (c *comparison) listTrim(log extent, first, last, line uint64, when Span) {
+	kept := max(c.firstKept(log), first)
+	if kept > first {
+		end := min(last, kept-1)
+		c.listRange(Range{First: first, Last: end, Reason: ReasonTrimmed, Line: line})
+		c.addGap(gap{why: headTrimmed, confirmed: true, when: when, first: first, last: end})
+	}
+	if kept <= last {
+		c.listRange(Range{First: kept, Last: last, Reason: ReasonUnconfirmedTrim, Line: line})
+		c.addGap(gap{why: headTrimmed, when: when, first: kept, last: last})
+	}
+}
+
+func (c *comparison) listRange(r Range) { c.report.Unproven = append(c.report.Unproven, r) }
 
 func appendNew[T comparable](list []T, item T) []T {
 	if slices.Contains(list, item) {
@@ -138,15 +162,20 @@ func (c *comparison) explainHole(log extent, h hole) absence {
 func (c *comparison) judgeHoles(log extent) {
 	for _, h := range log.holes {
 		why := c.explainHole(log, h)
-		c.addGap(gap{why: why, when: h.when, first: h.before.Seq + 1, last: h.after.Seq - 1})
-		switch {
-		case why == headTrimmed:
+		gone := h.loss()
+		when := Span{c.provenUntil(log, h.before.Seq), h.endedBy}
+		if why == headTrimmed {
 			c.report.Trimmed = append(slices.Clip(c.report.Trimmed), h.after.Seq)
-		case why == headChanged:
-			c.report.addFault(h.line, fmt.Sprint(h.loss(), " are missing before it, or were changed"))
-		case !c.listLoss(h.loss()):
+			c.listTrim(log, gone.First, gone.Last, h.line, when)
+			continue
+		}
+		l := log.lossIn(h)
+		c.addGap(gap{why: why, when: when, first: gone.First, last: gone.Last, firstUnproven: l.first})
+		if why == headChanged {
+			c.report.addFault(h.line, fmt.Sprint(gone, " are missing before it, or were changed"))
+		} else if !c.listLoss(l) {
 			c.report.Between++
-			c.report.addFault(h.line, fmt.Sprint(h.loss(), " are missing before it, between two files"))
+			c.report.addFault(h.line, fmt.Sprint(gone, " are missing before it, between two files"))
 		}
 	}
 }
@@ -158,9 +187,25 @@ func (c *comparison) judgeEnd(log extent) {
 		c.report.Lost = appendNew(c.report.Lost, log.loss)
 		c.addGap(gap{why: headLost, when: Span{log.loss.From, log.loss.To}, first: log.loss.Seq})
 	}
-	if log.unproven.Line > 0 && !c.listLoss(lossAfter(log.written, 0, Head{})) {
+	acceptsEnd := func(a sysapi.AcceptedAuditLoss) bool { return a.Loss.Last == 0 && a.Loss.First <= log.written.Seq+1 }
+	if log.copied && slices.ContainsFunc(c.accepted, acceptsEnd) {
+		c.addUnprovenEnd(log)
+	}
+	if log.unproven.Line > 0 && !c.listLoss(log.lossAtEnd(Head{})) {
 		c.report.Unknown++
 		c.report.addFault(log.unproven.Line, log.unproven.Text)
+	}
+}
+
+// judgeKept checks that the first entry that audit.keep has left is unchanged, unless it is gone too.
+func (c *comparison) judgeKept(r *row) {
+	found := slices.ContainsFunc(c.logs, func(log extent) bool { return slices.Contains(log.kept, r.kept) })
+	if r.kept.Seq == 0 || found {
+		return
+	}
+	if slices.ContainsFunc(c.logsOf(r), func(log extent) bool { return log.has(r.kept.Seq) }) {
+		c.report.Changed = appendNew(c.report.Changed, r.kept)
+		c.report.Absent = appendNew(c.report.Absent, r.kept)
 	}
 }
 
@@ -200,7 +245,7 @@ func (c *comparison) judgeHead(h Anchor) {
 	if h.Head.Seq < c.firstKept(log) && !log.has(h.Head.Seq) {
 		why = headTrimmed
 	}
-	c.report.absentHeads = append(c.report.absentHeads, absentHead{h, why, c.timeOfAbsence(h)})
+	c.addAbsentHead(h, why, log)
 	switch {
 	case why == headTrimmed, slices.Contains(c.report.Absent, h.Head):
 		return
@@ -212,15 +257,6 @@ func (c *comparison) judgeHead(h Anchor) {
 		c.report.Missing = append(c.report.Missing, h.Head)
 	}
 	c.report.Absent = append(c.report.Absent, h.Head)
-}
-
-// confirmedRow returns the directory's record of the hash chain to which a [Head] belongs, or nil.
-func (c *comparison) confirmedRow(head Head) *row {
-	at := slices.IndexFunc(c.rows, func(r row) bool { return slices.Contains(r.heads, head) })
-	if at < 0 {
-		return nil
-	}
-	return &c.rows[at]
 }
 
 // rowOfHead finds where a stored [Head] that the files lack should have been, for [row.explain]. It returns the record

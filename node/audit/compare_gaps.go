@@ -15,6 +15,10 @@ type gap struct {
 	when        Span   // To is before From if the clock went back
 	first, last uint64 // last is 0 if it is unknown
 	next        uint64 // with endUnknown: the entry with which the log starts again
+	confirmed   bool   // with headTrimmed: the directory knows that audit.keep has deleted them
+
+	// firstUnproven, if it is below first, is where the entries begin that the gap leaves unproven.
+	firstUnproven uint64
 }
 
 // absentHead is a stored head that the files lack.
@@ -22,44 +26,84 @@ type absentHead struct {
 	Anchor
 	why  absence
 	when Span // in which entries may be absent with it
+
+	ofOtherChain bool // the directory knows its hash chain, and the files have nothing of that
 }
 
 // includes reports whether an absent head is one of the gap's entries.
 func (g gap) includes(h absentHead) bool {
 	if g.why == headLost {
 		loss := Loss{Seq: g.first, From: g.when.From, To: g.when.To}
-		return h.why == headLost && loss.Covers(h.Head.Seq, h.At)
+		return h.why == headLost && !h.Required && loss.Covers(h.Head.Seq, h.At)
 	}
 	inTime := !h.At.Before(g.when.From) && h.At.Before(g.when.To.Add(headDelay))
-	return inTime && g.first <= h.Head.Seq && h.Head.Seq <= g.last
+	return !h.ofOtherChain && inTime && g.first <= h.Head.Seq && h.Head.Seq <= g.last
 }
 
 func (c *comparison) addGap(g gap) { c.report.gaps = append(c.report.gaps, g) }
 
-// judgeStart adds a [gap] if entries may be absent between an [extent] and the one before it. For the first extent,
-// before is the zero value.
-func (c *comparison) judgeStart(before, log extent) {
-	g := gap{first: before.last + 1, when: Span{before.to, log.from}}
-	endIsKnown := before.atHead || before.lost
-	switch {
-	case log.first == g.first, log.first == 1 && endIsKnown:
-		return
-	case log.first > g.first:
-		g.why = headTrimmed
-		g.last = log.first - 1
-	default:
-		g.why = endUnknown
-		g.next = log.first
+// addAbsentHead records for queries that the files lack a head. log is the [extent] that should have it, if any.
+func (c *comparison) addAbsentHead(h Anchor, why absence, log extent) {
+	r := c.confirmedRow(h.Head)
+	ofOtherChain := r != nil && len(c.logsOf(r)) == 0
+	c.report.absentHeads = append(c.report.absentHeads, absentHead{h, why, c.timeOfAbsence(h), ofOtherChain})
+	if why == headLost {
+		c.addUnprovenEnd(log)
 	}
-	c.addGap(g)
 }
 
-// judgeUnreported adds a [gap] for an ended hash chain of which the directory has no [Head] and the files no entry. Its
-// node may have served requests all the same.
-func (c *comparison) judgeUnreported(r *row) {
-	if !r.IsOpen() && len(r.heads) == 0 && len(c.logsOf(r)) == 0 {
-		c.addGap(gap{why: headMissing, first: 1, when: Span{To: r.Until}})
+// addUnprovenEnd adds a [gap] for the entries between the last head of an [extent] and its end, if there are any.
+func (c *comparison) addUnprovenEnd(log extent) {
+	first := log.firstUnproven(log.written.Seq)
+	if first <= log.written.Seq {
+		when := Span{c.provenUntil(log, log.written.Seq), later(log.to, log.loss.To)}
+		c.addGap(gap{why: endUnproven, when: when, first: first, last: log.written.Seq})
 	}
+}
+
+// judgeStart reports the entries that may be absent before an [extent]. before is the extent that precedes it in the
+// files, or the zero value. The numbers of the two have nothing to do with each other.
+func (c *comparison) judgeStart(before, log extent) {
+	endIsKnown := before.last == 0 || before.atHead || before.lost
+	if !endIsKnown {
+		c.addGap(gap{why: endUnknown, first: before.last + 1, next: log.first, when: Span{before.to, log.from}})
+	}
+	if log.first == 1 {
+		return
+	}
+	when := Span{c.began(log), log.beganBy}
+	if when.From.IsZero() {
+		when.From = before.to
+	}
+	c.listTrim(log, 1, log.first-1, log.line, when)
+}
+
+// began returns a time before which the hash chain of an [extent] has no entry, or the zero time.
+func (c *comparison) began(log extent) time.Time {
+	if rows := c.rowsOf(log); len(rows) > 0 && rows[0].FromStart {
+		return rows[0].Began
+	}
+	return time.Time{}
+}
+
+// provenUntil returns the time up to which an [extent] can be trusted, if its hash chain breaks after the entry seq.
+// It goes by the directory's times, because those of unproven entries may be forged.
+func (c *comparison) provenUntil(log extent, seq uint64) time.Time {
+	reported := firstReport(c.Anchors, log.headUpTo(seq))
+	if reported.IsZero() {
+		return c.began(log)
+	}
+	return later(reported.Add(-headDelay), c.began(log))
+}
+
+// firstReport returns when an entry was first reported, or the zero time.
+func firstReport(anchors []Anchor, head Head) (at time.Time) {
+	for _, a := range anchors {
+		if a.Head == head && (at.IsZero() || a.At.Before(at)) {
+			at = a.At
+		}
+	}
+	return at
 }
 
 // timeOfAbsence returns the time for which entries may be missing, given that the files lack the reported entry h. The
@@ -83,16 +127,16 @@ func (c *comparison) timeOfAbsence(h Anchor) Span {
 // node has found. Pass no heads for a chain that has reported none and whose log no node has. Pass the zero chain if
 // the directory has no record of it.
 func Unread(chain sysapi.AuditChain, heads ...Anchor) (times []Span) {
+	if len(heads) == 0 {
+		return []Span{{To: chain.Until}} // its node may have served requests all the same
+	}
 	r := row{AuditChain: chain}
 	for _, h := range heads {
 		r.heads = append(r.heads, h.Head)
 	}
-	report := compare(Expected{Anchors: heads, rows: []row{r}}, nil, Report{})
-	for _, g := range report.gaps {
-		times = append(times, g.when)
-	}
-	for _, h := range report.absentHeads {
-		times = append(times, h.when)
+	c := comparison{Expected: Expected{rows: []row{r}}}
+	for _, h := range heads {
+		times = append(times, c.timeOfAbsence(h))
 	}
 	return times
 }

@@ -87,7 +87,7 @@ func TestCompareTellsTrimsLossesAndEditsApart(t *testing.T) {
 func TestCompareGivesEachGapAReasonAndATime(t *testing.T) {
 	at := func(hour int64) time.Time { return time.Unix(hour*3600, 0) }
 	run := func(first, last uint64, from, to int64) extent {
-		return extent{first: first, last: last, from: at(from), to: at(to), written: Head{Seq: last}, copied: true}
+		return extent{first: first, last: last, from: at(from), beganBy: at(from), to: at(to), written: Head{Seq: last}, copied: true}
 	}
 	head := func(seq uint64, hour int64) []Anchor { return []Anchor{{Head: Head{Seq: seq}, At: at(hour)}} }
 	required := head(7, 7)
@@ -96,16 +96,22 @@ func TestCompareGivesEachGapAReasonAndATime(t *testing.T) {
 	proven := run(1, 4, 1, 4)
 	proven.atHead = true
 	holed := run(1, 9, 1, 9)
-	holed.holes = []hole{{before: Head{Seq: 2}, after: Head{Seq: 5}, when: Span{at(2), at(5)}, betweenFiles: true}}
+	holed.holes = []hole{{before: Head{Seq: 2}, after: Head{Seq: 5}, endedBy: at(5), betweenFiles: true}}
+	holed.heads = []Head{{Seq: 1}}
 	restored := run(1, 4, 1, 4)
 	restored.last = 5
 	restored.closed = true
 	restored.lost = true
 	restored.loss = Loss{Seq: 5, From: at(4), To: at(8)}
+	restored.heads = []Head{{Seq: 4}}
+	unsaved := restored
+	unsaved.heads = []Head{{Seq: 1}}
 	next := run(1, 2, 9, 10)
 
 	trim := []gap{{why: headTrimmed, first: 1, last: 4, when: Span{To: at(5)}}}
-	missing := []gap{{why: headMissing, first: 3, last: 4, when: Span{at(2), at(5)}}}
+	missing := []gap{{why: headMissing, first: 3, last: 4, firstUnproven: 2, when: Span{at(1).Add(-headDelay), at(5)}}}
+	unproven := gap{why: endUnproven, first: 2, last: 4, when: Span{at(1).Add(-headDelay), at(8)}}
+	laterTrim := gap{why: headTrimmed, first: 1, last: 5, when: Span{at(4), at(9)}}
 	loss := []gap{{why: headLost, first: 5, when: Span{at(4), at(8)}}}
 	restart := []gap{{why: endUnknown, first: 5, next: 1, when: Span{at(4), at(9)}}}
 	for name, test := range map[string]struct {
@@ -116,10 +122,12 @@ func TestCompareGivesEachGapAReasonAndATime(t *testing.T) {
 	}{
 		"trimmed head":             {[]extent{run(5, 9, 5, 9)}, head(3, 3), trim, 0},
 		"head of a later chain":    {[]extent{run(5, 9, 5, 9)}, head(3, 12), trim, 1},
-		"head in a missing file":   {[]extent{holed}, head(3, 3), missing, 0},
-		"head of an earlier chain": {[]extent{holed}, head(3, 0), missing, 1},
+		"head in a missing file":   {[]extent{holed}, append(head(1, 1), head(3, 3)...), missing, 0},
+		"head of an earlier chain": {[]extent{holed}, append(head(1, 1), head(3, 0)...), missing, 1},
 		"end removed":              {[]extent{proven}, head(7, 7), nil, 1},
 		"lost head":                {[]extent{restored}, head(7, 7), loss, 0},
+		"lost head, nothing saved": {[]extent{unsaved}, append(head(1, 1), head(7, 7)...), append(loss[:1:1], unproven), 0},
+		"trim after a loss":        {[]extent{restored, run(6, 9, 9, 10)}, nil, append(loss[:1:1], laterTrim), 0},
 		"head after the loss":      {[]extent{restored}, head(7, 9), loss, 1},
 		"forged loss":              {[]extent{restored}, required, loss, 1},
 		"new chain after a loss":   {[]extent{restored, next}, nil, loss, 0},
@@ -166,7 +174,7 @@ func TestALossExcludesSavedEntriesFromBeforeTheChainsRecordedStart(t *testing.T)
 	log := extent{first: 394, last: 901, from: start, to: start, written: Head{Seq: 900}, folder: 1, copied: true,
 		closed: true, lost: true, loss: Loss{Seq: 901, From: start, To: start.Add(2 * time.Hour)}}
 	report := compare(want, []extent{log}, Report{})
-	if kindOf(report) != "loss" || len(report.Unaccepted) != 1 || report.Unaccepted[0].First != 901 {
-		t.Errorf("got %+v, want a loss from entry 901", report.Unaccepted)
+	if kindOf(report) != "loss" || len(report.Unaccepted) != 1 || report.Unaccepted[0].First != 394 || report.lacking[0].First != 901 {
+		t.Errorf("got %v and %v, want a loss from entry 901 that leaves the others unproven", report.lacking, report.Unaccepted)
 	}
 }

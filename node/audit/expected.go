@@ -10,8 +10,9 @@ import (
 
 // Expected is what the directory says about the logs of all nodes that have had one name.
 type Expected struct {
-	Anchors []Anchor // the heads, and the last saved entry of each row
+	Anchors []Anchor // the heads, oldest first, and then the last saved entry of each row
 
+	reported []Head // the heads alone
 	rows     []row
 	accepted []sysapi.AcceptedAuditLoss
 }
@@ -21,6 +22,8 @@ type Expected struct {
 type row struct {
 	sysapi.AuditChain
 	heads   []Head // with the last saved entry
+	saved   Head   // the last saved entry
+	kept    Head   // the first entry that audit.keep has left; zero if its hash is not known
 	reaches uint64 // in an unconfirmed row: an entry before which its extent cannot have ended
 }
 
@@ -37,29 +40,43 @@ func Expect(node string, list sysapi.AuditHeadList) (Expected, error) {
 			return Expected{}, err
 		}
 		byLife[h.Life] = head
+		want.reported = append(want.reported, head)
 		want.Anchors = append(want.Anchors, Anchor{Head: head, At: h.At})
 	}
 	for _, chain := range list.Chains {
 		if chain.Node != node {
 			continue
 		}
-		r := row{AuditChain: chain}
-		for _, life := range chain.Lives {
-			r.heads = append(r.heads, byLife[life])
+		r, err := rowOf(chain, byLife)
+		if err != nil {
+			return Expected{}, err
 		}
 		if chain.Saved > 0 {
-			saved, err := parseHead(chain.Saved, chain.SavedHash)
-			if err != nil {
-				return Expected{}, err
-			}
-			r.heads = append(r.heads, saved)
-			want.Anchors = append(want.Anchors, Anchor{Head: saved, At: chain.Seen})
+			want.Anchors = append(want.Anchors, Anchor{Head: r.saved, At: chain.Seen})
 		}
 		want.rows = append(want.rows, r)
 	}
 	ofOtherNode := func(a sysapi.AcceptedAuditLoss) bool { return a.Node != node }
 	want.accepted = slices.DeleteFunc(slices.Clone(list.Accepted), ofOtherNode)
 	return want, nil
+}
+
+// rowOf parses a chain's entries. byLife has the head of each incarnation.
+func rowOf(chain sysapi.AuditChain, byLife map[string]Head) (r row, err error) {
+	r.AuditChain = chain
+	for _, life := range chain.Lives {
+		r.heads = append(r.heads, byLife[life])
+	}
+	if chain.Saved > 0 {
+		if r.saved, err = parseHead(chain.Saved, chain.SavedHash); err != nil {
+			return row{}, err
+		}
+		r.heads = append(r.heads, r.saved)
+	}
+	if chain.FirstHash != "" {
+		r.kept, err = parseHead(chain.First, chain.FirstHash)
+	}
+	return r, err
 }
 
 func parseHead(seq uint64, text string) (Head, error) {
@@ -74,9 +91,36 @@ func parseHead(seq uint64, text string) (Head, error) {
 
 // NewCheck returns a Check that looks for the expected entries.
 func (want Expected) NewCheck() *Check {
-	var heads []Head
-	for _, a := range want.Anchors {
-		heads = append(heads, a.Head)
+	c := NewCheck(want.reported)
+	for _, r := range want.rows {
+		role := c.stored[r.saved]
+		role.saved = true
+		c.stored[r.saved] = role
+
+		role = c.stored[r.kept]
+		role.kept = true
+		c.stored[r.kept] = role
 	}
-	return NewCheck(heads)
+	delete(c.stored, Head{})
+	return c
+}
+
+// lastBreak returns the highest number of an entry that may follow a hole in a log that passes a check.
+func (want Expected) lastBreak() (seq uint64) {
+	for _, r := range want.rows {
+		seq = max(seq, r.First)
+	}
+	for _, a := range want.accepted {
+		seq = max(seq, a.Loss.Last+1)
+	}
+	return seq
+}
+
+// confirmedRow returns the directory's record of the hash chain to which a [Head] belongs, or nil.
+func (want Expected) confirmedRow(head Head) *row {
+	at := slices.IndexFunc(want.rows, func(r row) bool { return slices.Contains(r.heads, head) })
+	if at < 0 {
+		return nil
+	}
+	return &want.rows[at]
 }

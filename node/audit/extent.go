@@ -14,10 +14,12 @@ import (
 type extent struct {
 	first, last uint64
 	from, to    time.Time // the times of those two entries
+	beganBy     time.Time // a limit for the true time of the first entry; only a search sets it
 	line        uint64    // of the first entry
 	written     Head      // the last entry that does not record a loss
 	heads       []Head    // the stored heads that it has
 	lastHead    uint64    // the number of the last of them
+	kept        []Head    // those of its entries that the directory knows as the first after a trim
 	holes       []hole
 	folder      int  // counts the calls of [Check.Folder]
 	copied      bool // see [Check.Folder]
@@ -34,7 +36,7 @@ type hole struct {
 	before, after Head
 	line          uint64
 	betweenFiles  bool
-	when          Span // the times of before and after; only a search sets it
+	endedBy       time.Time // a limit for the true time of after; only a search sets it
 }
 
 func (h hole) has(seq uint64) bool { return h.before.Seq < seq && seq < h.after.Seq }
@@ -57,17 +59,57 @@ func (e *extent) contradicts(head Head) bool {
 	return e.has(head.Seq) && !slices.Contains(e.heads, head)
 }
 
-// lossOf returns the range of missing entries that includes an absent head.
-func (e *extent) lossOf(head Head) sysapi.AuditLoss {
+// headUpTo returns the last stored head that the extent has up to that entry, or the zero value.
+func (e *extent) headUpTo(seq uint64) (last Head) {
+	for _, h := range e.heads {
+		if last.Seq < h.Seq && h.Seq <= seq {
+			last = h
+		}
+	}
+	return last
+}
+
+// firstUnproven returns the first entry that no head vouches for, if the hash chain breaks after the entry seq.
+func (e *extent) firstUnproven(seq uint64) uint64 { return max(e.headUpTo(seq).Seq+1, e.first) }
+
+// loss is a range of entries that are gone. The entries from first to last include those that it leaves unproven.
+type loss struct {
+	gone        sysapi.AuditLoss
+	first, last uint64
+}
+
+// whole returns what somebody must accept.
+func (l loss) whole() sysapi.AuditLoss {
+	return sysapi.AuditLoss{First: min(l.first, l.gone.First), Last: l.last, Hash: l.gone.Hash}
+}
+
+// isExcusedBy reports whether an accepted loss has the entries that are gone, and the same ones around them. Release
+// 0.9.0 has recorded no more than that.
+func (l loss) isExcusedBy(accepted sysapi.AuditLoss) bool {
+	return accepted.Hash == l.gone.Hash && accepted.First <= l.gone.First && l.gone.Last <= accepted.Last
+}
+
+// lossIn returns the loss that a hole is. The entry after a hole is not proven either.
+func (e *extent) lossIn(h hole) loss {
+	return loss{gone: h.loss(), first: e.firstUnproven(h.before.Seq), last: h.after.Seq}
+}
+
+// lossAtEnd returns the loss of the entries after the extent, up to next. A zero next is unknown.
+func (e *extent) lossAtEnd(next Head) loss {
+	return loss{gone: lossAfter(e.written, next.Seq, next), first: e.firstUnproven(e.written.Seq), last: next.Seq}
+}
+
+// lossOf returns the loss that includes an absent head.
+func (e *extent) lossOf(head Head) loss {
 	for _, h := range e.holes {
 		if h.has(head.Seq) {
-			return h.loss()
+			return e.lossIn(h)
 		}
 	}
 	if e.written.Seq >= head.Seq { // the head is of another chain
-		return lossAfter(Head{}, head.Seq, head)
+		return new(extent).lossAtEnd(head)
 	}
-	return lossAfter(e.written, head.Seq, head)
+	return e.lossAtEnd(head)
 }
 
 // lossAfter names the entries that follow before, up to last. Its hash changes with any earlier entry, and with next.

@@ -56,13 +56,14 @@ func CopyName(handle string) string {
 
 // logFile describes one file of a log by its name and its first entry.
 type logFile struct {
-	name   string
-	first  Head
-	at     time.Time
-	size   int64
-	plain  bool // not compressed
-	blanks int  // empty lines before the first entry; they announce copies of the previous file's last entries
-	loss   Loss // set if the first entry records one
+	name     string
+	first    Head
+	at       time.Time
+	secondAt time.Time // of the second entry; zero if there is none
+	size     int64
+	plain    bool // not compressed
+	blanks   int  // empty lines before the first entry; they announce copies of the previous file's last entries
+	loss     Loss // set if the first entry records one
 }
 
 // id identifies the bytes of a file, even after it was renamed.
@@ -151,6 +152,7 @@ func (v *logFile) readFirst(file io.Reader) error {
 			if loss, lost := parseLoss(covered, head); lost {
 				v.loss = loss
 			}
+			v.secondAt = timeOfNext(lines)
 			return nil
 		}
 		if len(lines.Bytes()) == 0 {
@@ -163,6 +165,16 @@ func (v *logFile) readFirst(file io.Reader) error {
 		return err
 	}
 	return lines.Err()
+}
+
+// timeOfNext returns the time of the next entry, or the zero time.
+func timeOfNext(lines *bufio.Scanner) time.Time {
+	for lines.Scan() {
+		if covered, _, whole := splitLine(lines.Bytes()); whole {
+			return timeOf(covered)
+		}
+	}
+	return time.Time{}
 }
 
 // listFiles returns the files that have entries, oldest first, and a fault for each unreadable one.

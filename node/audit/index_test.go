@@ -362,7 +362,8 @@ func TestAnIndexedSearchReportsTheEntriesLostInARestore(t *testing.T) {
 	f["log.end"] = string(l.files.LossLine(day(99), func(audit.Head) time.Time { return time.Time{} }))
 	l.store(f)
 	l.update()
-	got, want := l.ask(l.index, q, anchorOf(lines[155])), l.ask(nil, q, anchorOf(lines[155]))
+	saved, head := anchorOf(lines[149]), anchorOf(lines[155])
+	got, want := l.ask(l.index, q, saved, head), l.ask(nil, q, saved, head)
 	if !reflect.DeepEqual(got, want) || len(got.Lost) != 1 || !got.complete() {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -32,16 +32,17 @@ func TestALossLineExcusesOnlyEntriesMissingAfterTheRestoredOnes(t *testing.T) {
 	}
 	loss := []Loss{{4, start.Add(2 * time.Minute), start.Add(time.Hour)}}
 	for name, test := range map[string]struct {
-		lines, faults int
-		lost          []Loss
-	}{"restored": {3, 0, loss}, "its last entry removed": {2, 1, loss}, "the lost entries put back": {5, 0, nil}} {
+		lines, faults, gaps int
+		lost                []Loss
+	}{"restored": {3, 0, 0, loss}, "its last entry removed": {2, 1, 2, loss}, "the lost entries put back": {5, 0, 0, nil}} {
 		text := slices.Concat(lines[:test.lines]...)
 		write("log", text)
 		if again := files.LossLine(start.Add(2*time.Hour), unknown); (again != nil) != (test.lost == nil) {
 			t.Errorf("%s: a second restore adds %q", name, again)
 		}
-		s := &Search{Anchors: []Anchor{{Head: c.head, At: start.Add(5 * time.Minute)}}}
-		if s.Files(t.Context(), files); len(s.Gaps) != test.faults || len(s.Anchors) > 0 || !slices.Equal(s.Lost, test.lost) {
+		_, saved, _ := splitLine(bytes.TrimSpace(lines[min(test.lines, 3)-1]))
+		s := &Search{Anchors: []Anchor{{Head: saved, At: start}, {Head: c.head, At: start.Add(5 * time.Minute)}}}
+		if s.Files(t.Context(), files); len(s.Gaps) != test.gaps || len(s.Anchors) > 0 || !slices.Equal(s.Lost, test.lost) {
 			t.Errorf("%s: the search has the gaps %v and %v, and misses %v", name, s.Gaps, s.Lost, s.Anchors)
 		}
 		check := NewCheck(nil)

@@ -49,7 +49,7 @@ func (want Expected) Lacking(files []SavedFile) (holes, end []sysapi.AuditLoss) 
 		before = f
 	}
 	withoutHeads := Expected{rows: want.rows, accepted: want.accepted}
-	return compare(withoutHeads, logs, Report{}).Unaccepted, want.lackingAfter(before)
+	return compare(withoutHeads, logs, Report{}).lacking, want.lackingAfter(before)
 }
 
 // lackingAfter compares the last saved file with the newest head.
@@ -68,5 +68,5 @@ func (want Expected) lackingAfter(f SavedFile) []sysapi.AuditLoss {
 		log.heads = []Head{newest.Head}
 	}
 	onlyNewest := Expected{Anchors: []Anchor{newest}, accepted: want.accepted}
-	return compare(onlyNewest, []extent{log}, Report{}).Unaccepted
+	return compare(onlyNewest, []extent{log}, Report{}).lacking
 }

@@ -92,6 +92,8 @@ type Search struct {
 	// Anchors holds the reported entries to look for. The search removes those that it finds, those that lie
 	// in files outside the span, and those that are part of Gaps or Lost.
 	Anchors []Anchor
+	// Expected has the rows and the accepted losses of the log's name. The search ignores its anchors.
+	Expected Expected
 	// Gaps says in words why lines may be missing from the result.
 	Gaps []string
 	// GapEnds has, for some of Gaps, the time after which they lack nothing.
@@ -108,6 +110,7 @@ type Search struct {
 	list   []logFile // all files, with those that the search skips
 	copied bool      // no node writes these files
 	logs   []extent  // what the search has seen
+	found  []Anchor  // those that logs have
 	breaks int       // counts the extents and their holes
 
 	key       monthKey[Cipher]
@@ -142,19 +145,12 @@ func (s *Search) Files(ctx context.Context, files FileSet) {
 	if _, err := os.Stat(filepath.Join(files.Dir, NoEntries)); err != nil && len(list) == 0 && files.Live == "" {
 		s.gap("the folder for its log has no entries")
 	}
-	// Skip files by time only if their times are plausible. After a wrong clock, a file may hold
-	// entries of any time.
-	inFuture := !s.Now.IsZero() && len(list) > 0 && !list[len(list)-1].at.Before(s.Now.Add(time.Hour))
-	dated := slices.IsSortedFunc(list, byTime) && !inFuture
-	for dated && len(list) > 1 && !s.From.IsZero() && list[1].at.Add(time.Hour).Before(s.From) {
-		s.dropAnchors(func(a Anchor) bool { return a.Head.Seq >= list[0].first.Seq && a.Head.Seq < list[1].first.Seq })
-		list = list[1:]
+	start, end := s.filesInSpan(list)
+	for i := range start {
+		s.dropAnchorsIn(&list[i], &list[i+1])
 	}
-	afterSpan := func(v logFile) bool { return dated && !s.To.IsZero() && v.at.After(s.To.Add(time.Hour)) }
-	end := slices.IndexFunc(list, afterSpan)
-	if end < 0 {
-		end = len(list)
-	}
+	list = list[start:]
+	end -= start
 	if s.Index == nil || len(s.People) == 0 || s.Refused {
 		s.scan(ctx, files, list[:end])
 	} else {
@@ -165,13 +161,57 @@ func (s *Search) Files(ctx context.Context, files FileSet) {
 	} else if end < len(list) {
 		next := &list[end]
 		s.recordEntry(next.first, next.at)
-		s.dropAnchors(func(a Anchor) bool { return !a.At.Before(next.at.Truncate(time.Second)) })
+		s.dateFirstEntry(next.secondAt)
+		s.dropAnchorsFrom(next)
 		for _, skipped := range list[end:] {
 			if skipped.loss.Seq > 0 { // it shows that a restore has lost nothing earlier
 				s.Lost = append(s.Lost, skipped.loss)
 			}
 		}
 	}
+}
+
+// filesInSpan returns the files list[start:end] that the search must read.
+func (s *Search) filesInSpan(list []logFile) (start, end int) {
+	// After a wrong clock, a file may hold entries of any time.
+	inFuture := !s.Now.IsZero() && len(list) > 0 && !list[len(list)-1].at.Before(s.Now.Add(time.Hour))
+	if inFuture || !slices.IsSortedFunc(list, byTime) {
+		return 0, len(list)
+	}
+	// The time of a file's first entry may be forged if a hole precedes it, so the start goes by the second.
+	for i, v := range list {
+		if !v.secondAt.IsZero() && later(v.at, v.secondAt).Add(time.Hour).Before(s.From) {
+			start = i
+		}
+	}
+	// A hole leaves the entries before it unproven, so the search reads on to those that the directory knows.
+	lastBreak := s.Expected.lastBreak()
+	for end = start; end < len(list); end++ {
+		afterSpan := !s.To.IsZero() && list[end].at.After(s.To.Add(time.Hour))
+		if afterSpan && list[end].first.Seq >= lastBreak {
+			break
+		}
+	}
+	return start, end
+}
+
+// dropAnchorsIn removes the anchors that belong into a skipped file. One that was reported after the file had ended
+// is of another hash chain, or shows that the file's times are forged.
+func (s *Search) dropAnchorsIn(skipped, next *logFile) {
+	s.dropAnchors(func(a Anchor) bool {
+		inTime := a.At.Before(next.at.Add(headDelay))
+		return inTime && skipped.first.Seq <= a.Head.Seq && a.Head.Seq < next.first.Seq
+	})
+}
+
+// dropAnchorsFrom removes the anchors that belong into the first file after the span, into later ones, or into a later
+// hash chain.
+func (s *Search) dropAnchorsFrom(next *logFile) {
+	s.dropAnchors(func(a Anchor) bool {
+		r := s.Expected.confirmedRow(a.Head)
+		passedOver := r != nil && r.Began.Before(next.at) && a.Head.Seq < next.first.Seq
+		return !passedOver && !a.At.Before(next.at.Truncate(time.Second))
+	})
 }
 
 // scan reads every line of the files, oldest first.
@@ -317,10 +357,17 @@ func (s *Search) link(covered []byte, head Head) {
 	if head.Seq == 1 {
 		s.chain.head = Head{}
 	}
-	if head.Seq == s.chain.head.Seq+1 && s.chain.next(covered) != head {
+	at := timeOf(covered)
+	wrongHash := head.Seq == s.chain.head.Seq+1 && s.chain.next(covered) != head
+	switch {
+	case !wrongHash:
+		s.recordEntry(head, at)
+	case head.Seq > 1 && s.chainHasEnded(at):
+		s.beginLog(head, at)
+	default:
 		s.gap("entry %d, or the one before it, was changed", head.Seq)
+		s.recordEntry(head, at)
 	}
-	s.recordEntry(head, timeOf(covered))
 	if s.log().atHead {
 		s.recordHead(head)
 	}

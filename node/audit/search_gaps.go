@@ -10,30 +10,68 @@ const moreGaps = "the log has more gaps than these"
 
 func (s *Search) log() *extent { return &s.logs[len(s.logs)-1] }
 
-// recordEntry adds the next entry to the current [extent]. A skipped number makes a [hole]. A number that goes back, or
-// any entry after a recorded [Loss], begins a new extent.
+// recordEntry adds the next entry to the current [extent]. A skipped number makes a [hole], unless another hash chain
+// has begun. That, or a number that goes back, begins a new extent.
 func (s *Search) recordEntry(head Head, at time.Time) {
-	open := len(s.logs) > 0 && !s.log().lost
-	if open && head.Seq == s.log().last+1 {
+	if len(s.logs) > 0 && !s.log().lost && head.Seq == s.log().last+1 {
+		s.dateFirstEntry(at)
 		s.extendTo(head, at)
 		return
 	}
-	switch {
-	case s.breaks == maxHoles:
-		s.gap(moreGaps)
-	case open && head.Seq > s.log().last:
-		s.breaks++
+	if s.chainHasEnded(at) || head.Seq <= s.log().last {
+		s.beginLog(head, at)
+		return
+	}
+	if s.countBreak() {
 		s.log().holes = append(s.log().holes, hole{
 			before:       s.log().written,
 			after:        head,
-			when:         Span{s.log().to, at},
+			endedBy:      at,
 			betweenFiles: slices.ContainsFunc(s.list, func(v logFile) bool { return v.first == head }),
 		})
-	default:
-		s.breaks++
-		s.logs = append(s.logs, extent{first: head.Seq, from: at, copied: s.copied})
 	}
 	s.extendTo(head, at)
+	s.dateFirstEntry(firstReport(s.Anchors, head))
+}
+
+// beginLog begins an [extent] with that entry.
+func (s *Search) beginLog(head Head, at time.Time) {
+	if s.countBreak() {
+		s.logs = append(s.logs, extent{first: head.Seq, from: at, beganBy: at, copied: s.copied})
+	}
+	s.extendTo(head, at)
+	s.dateFirstEntry(firstReport(s.Anchors, head))
+}
+
+// countBreak reports whether there is room for another extent or hole.
+func (s *Search) countBreak() bool {
+	if s.breaks == maxHoles {
+		s.gap(moreGaps)
+		return false
+	}
+	s.breaks++
+	return true
+}
+
+// chainHasEnded reports whether an entry of that time cannot belong to the current [extent].
+func (s *Search) chainHasEnded(at time.Time) bool {
+	if len(s.logs) == 0 || s.log().lost {
+		return true
+	}
+	beganBetween := func(r row) bool { return r.FromStart && r.Began.After(s.log().to) && !r.Began.After(at) }
+	return slices.ContainsFunc(s.Expected.rows, beganBetween)
+}
+
+// dateFirstEntry notes that the last entry was written by that time, if it is the first of its [extent] or the first
+// after a [hole]. No hash covers such an entry, so its own time may be forged.
+func (s *Search) dateFirstEntry(by time.Time) {
+	log := s.log()
+	if log.last == log.first {
+		log.beganBy = later(log.beganBy, by)
+	}
+	if n := len(log.holes); n > 0 && log.last == log.holes[n-1].after.Seq {
+		log.holes[n-1].endedBy = later(log.holes[n-1].endedBy, by)
+	}
 }
 
 // extendTo makes an entry the end of the current extent, and the head of the hash chain.
@@ -52,6 +90,7 @@ func (s *Search) recordHead(head Head) {
 	log := s.log()
 	log.heads = appendNew(log.heads, head)
 	log.lastHead = max(log.lastHead, head.Seq)
+	s.found = append(s.found, Anchor{Head: head, At: firstReport(s.Anchors, head)})
 	s.dropAnchors(func(a Anchor) bool { return a.Head == head })
 }
 
@@ -66,14 +105,14 @@ func (s *Search) recordLoss(loss Loss) {
 
 // reportGaps compares the extents with the anchors, and reports the gaps that concern the span.
 func (s *Search) reportGaps() {
-	report := compare(Expected{Anchors: s.Anchors}, s.logs, Report{})
+	want := s.Expected
+	want.Anchors = slices.Concat(s.found, s.Anchors)
+	report := compare(want, s.logs, Report{})
 	s.Lost = slices.Concat(report.Lost, s.Lost)
 	absent := report.absentHeads
 	for _, g := range report.gaps {
-		if g.why != headLost { // the caller gets every loss in s.Lost, to join those of all logs
-			if !s.Overlaps(g.when.From, g.when.To) {
-				continue
-			}
+		// The caller gets every loss in s.Lost, to join those of all logs.
+		if g.why != headLost && s.Overlaps(g.when.From, g.when.To) {
 			s.recordGap(g)
 		}
 		absent = slices.DeleteFunc(absent, g.includes) // they would repeat this gap
@@ -85,14 +124,26 @@ func (s *Search) reportGaps() {
 }
 
 func (s *Search) recordGap(g gap) {
-	text := fmt.Sprintf("entries %d to %d, before %s, are missing", g.first, g.last, formatTime(g.when.To))
-	if g.why == endUnknown {
-		text = fmt.Sprintf("the log starts again with entry %d at %s, so entries after %s may be missing",
-			g.next, formatTime(g.when.To), formatTime(g.when.From))
-	}
+	text := g.String()
 	s.gap("%s", text)
 	if g.when.To.Before(g.when.From) || !slices.Contains(s.Gaps, text) {
 		return // the clock went back, or there are too many gaps
 	}
 	s.GapEnds[text] = g.when.To
+}
+
+func (g gap) String() string {
+	entries := fmt.Sprintf("entries %d to %d, before %s,", g.first, g.last, formatTime(g.when.To))
+	switch {
+	case g.why == endUnknown:
+		return fmt.Sprintf("the log starts again with entry %d at %s, so entries after %s may be missing",
+			g.next, formatTime(g.when.To), formatTime(g.when.From))
+	case g.why == endUnproven:
+		return entries + " may have been changed, because the later entry that would prove them is lost"
+	case g.confirmed:
+		return entries + " are missing, because audit.keep has deleted them"
+	case 0 < g.firstUnproven && g.firstUnproven < g.first:
+		return fmt.Sprintf("%s are missing, so the earlier ones from entry %d on may have been changed", entries, g.firstUnproven)
+	}
+	return entries + " are missing"
 }

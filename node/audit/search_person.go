@@ -199,6 +199,7 @@ func (s *personSearch) linkAll(ctx context.Context, parts []searchedPart) {
 		case whole:
 			s.link(covered, first)
 			if p.Last != first {
+				s.dateFirstEntry(p.file.secondAt)
 				s.extendTo(p.Last, p.LastTime)
 			}
 			s.repeats.hashes = nil

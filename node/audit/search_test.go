@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/internal/sysapi"
 	"cloakroom/internal/test/golden"
 	"cloakroom/node/audit"
 )
@@ -71,7 +73,8 @@ func TestASearchFindsAllOrSaysWhatIsMissing(t *testing.T) {
 		"all repeated":     {files: files{"log.1.gz": gzipped(l[0]), "log.2.gz": gzipped("\n" + l[0] + l[1]), "log": rest}, want: all},
 		"torn":             {files: files{"log.1": l[0] + l[1] + l[2][:40], "log": rest}, want: all},
 		"start deleted":    {files: files{"log": rest}, want: all[2:], gap: "entries 1 to 2"},
-		"deleted long ago": {files: files{"log": rest}, span: audit.Span{From: day(3)}, want: all[3:]},
+		"deleted long ago": {files: files{"log": rest}, span: audit.Span{From: day(4)}, want: all[4:]},
+		"start backdated":  {files: files{"log": strings.Replace(rest, "2026-01-31", "2026-01-01", 1)}, span: audit.Span{From: day(1)}, want: all[3:], gap: "entries 1 to 2"},
 		"middle deleted":   {files: files{"log.2": l[0], "log": rest}, span: audit.Span{To: day(2)}, want: all[:1], gap: "entries 2 to 2"},
 		"end deleted":      {files: files{"log": l[0]}, want: all[:1], absent: 1},
 		"begun anew":       {files: files{"log": l[0] + l[0]}, want: []int{0, 0}, gap: "starts again", absent: 1},
@@ -158,5 +161,54 @@ func TestAFreshLineKeepsItsFormat(t *testing.T) {
 	s.Files(t.Context(), files{"log": string(golden.Read(t, path))}.fileSet(t))
 	if !slices.Equal(s.Fresh, ids(1)) || len(s.Gaps) > 0 {
 		t.Errorf("got the fresh people %v and the gaps %v, want %v and none", s.Fresh, s.Gaps, ids(1))
+	}
+}
+
+// The numbers of an earlier node's log made a hole with those of the next, and hid that a later log was lost.
+func TestASearchKeepsTheNumbersOfTwoChainsApart(t *testing.T) {
+	earlier := fiveDays(t)
+	var now time.Time
+	reads, log := newReads(t, audit.Config{Now: func() time.Time { return now }})
+	for n := range 9 {
+		now = day(10 + n)
+		read(t, reads, nil, n)
+	}
+	later := slices.Collect(strings.Lines(string(log.Recent(nil))))
+	var list sysapi.AuditHeadList
+	for i, chain := range [][]string{earlier[:2], later} {
+		first, last := anchorOf(chain[0]), anchorOf(chain[len(chain)-1])
+		life := fmt.Sprint(i)
+		list.Heads = append(list.Heads, sysapi.AuditHead{Life: life, Seq: last.Head.Seq, Hash: fmt.Sprintf("%x", last.Head.Hash), At: last.At})
+		list.Chains = append(list.Chains, sysapi.AuditChain{Lives: []string{life}, Began: first.At, Seen: last.At, FromStart: true, First: 1})
+	}
+	list.Chains[1].First = 5
+	want, err := audit.Expect("", list)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const trim = "entries 1 to 4, before 2026-02-13T00:00:00Z, are missing, because audit.keep has deleted them"
+	both := files{"log.1": earlier[0] + earlier[1], "log": strings.Join(later[4:], "")}
+	for name, c := range map[string]struct {
+		files  files
+		span   audit.Span
+		gaps   []string
+		absent int
+	}{
+		"all":                     {files: both, gaps: []string{trim}},
+		"the earlier node's time": {files: both, span: audit.Span{To: day(8)}},
+		"the earlier log is lost": {files: files{"log": both["log"]}, gaps: []string{trim}, absent: 1},
+	} {
+		s := audit.Search{Query: audit.Query{Principal: "web", Span: c.span}, Keys: monthly, Found: func(*audit.Line) {},
+			Anchors: slices.Clone(want.Anchors), Expected: want}
+		if s.Files(t.Context(), c.files.fileSet(t)); !slices.Equal(s.Gaps, c.gaps) || len(s.Anchors) != c.absent {
+			t.Errorf("%s: got %q and %d absent heads, want %q and %d", name, s.Gaps, len(s.Anchors), c.gaps, c.absent)
+		}
+	}
+
+	lostLater := audit.Anchor{Head: anchorOf(later[1]).Head, At: day(11)}
+	s := audit.Search{Query: audit.Query{Principal: "web", Span: audit.Span{From: day(10)}}, Keys: monthly, Anchors: []audit.Anchor{lostLater}}
+	s.Files(t.Context(), files{"log.1": earlier[0] + earlier[1], "log": strings.Join(earlier[2:], "")}.fileSet(t))
+	if len(s.Anchors) != 1 {
+		t.Error("the head of a later log counts as found, because a skipped file has its number")
 	}
 }

@@ -1,0 +1,90 @@
+package audit
+
+import "cloakroom/internal/sysapi"
+
+// maxFaults bounds the faults that a [Report] lists.
+const maxFaults = 20
+
+// Report is the result of a [Check].
+type Report struct {
+	Entries uint64 // number of whole lines
+	First   uint64 // number of the first entry; if above 1, earlier files are missing
+	Last    Head   // number and chain hash of the latest entry
+	Proven  uint64 // entries that a stored head shows to be unchanged
+	Torn    int    // lines cut short, by a crash or a full disk: never acknowledged
+	Begun   int    // times the chain restarted, because the node started without its file
+	Absent  []Head // heads kept outside the log that match no entry in the files
+	Faults  []Fault
+	More    int // faults beyond those listed
+	Between int // faults that are only entries missing between two files
+
+	// Unproven names every entry that is not among the proven ones, except those of accepted losses and those after the
+	// last head that the files lack.
+	Unproven []Range
+	// Ignored has the first lines that are no entries of the log, such as torn ones.
+	Ignored []uint64
+
+	Lost    []Loss   // the losses that restores have recorded
+	Unknown int      // faults that are only an earlier log whose heads were lost
+	Trimmed []uint64 // the first entry of each later log whose oldest entries are gone
+
+	// Changed has the absent heads that the files contradict, and Missing those whose files were not there.
+	// A restore has lost the other absent heads.
+	Changed, Missing []Head
+
+	// Accepted has the losses that somebody has accepted, and that are therefore neither faults nor absent.
+	// Unaccepted has the other losses, each with the entries that it leaves unproven. An edit is in neither.
+	Accepted   []sysapi.AcceptedAuditLoss
+	Unaccepted []sysapi.AuditLoss
+	lacking    []sysapi.AuditLoss // Unaccepted, with only the entries that are gone
+
+	// For queries: all that the files lack, even if it was trimmed or its loss was accepted.
+	gaps        []gap
+	absentHeads []absentHead
+
+	files []namedFile
+}
+
+// namedFile says which of all lines are those of one file.
+type namedFile struct {
+	name        string
+	first, last uint64
+}
+
+// Locate returns the file of a fault, and its line in that file. Both are zero if the file has no name.
+func (r Report) Locate(f Fault) (file string, line uint64) { return r.LocateLine(f.Line) }
+
+// LocateLine is like [Report.Locate] for a line number in all files together.
+func (r Report) LocateLine(number uint64) (file string, line uint64) {
+	for _, named := range r.files {
+		if named.first <= number && number <= named.last {
+			return named.name, number - named.first + 1
+		}
+	}
+	return "", 0
+}
+
+// Edited reports whether the files show a change that no missing file or lost disk explains.
+func (r Report) Edited() bool {
+	return len(r.Faults)+r.More > r.Between+r.Unknown || len(r.Changed) > 0
+}
+
+// Fault is a place where entries were changed, removed or inserted.
+type Fault struct {
+	Line uint64 // line number in all files together, from 1
+	Text string
+}
+
+func (r *Report) addFault(line uint64, text string) {
+	if len(r.Faults) == maxFaults {
+		r.More++
+		return
+	}
+	r.Faults = append(r.Faults, Fault{line, text})
+}
+
+func (r *Report) ignoreLine(line uint64) {
+	if len(r.Ignored) < maxFaults {
+		r.Ignored = append(r.Ignored, line)
+	}
+}
