@@ -38,7 +38,7 @@ type (
 	AuditHeadList = sysapi.AuditHeadList
 	// AuditChain says which entries of one hash chain must exist.
 	AuditChain = sysapi.AuditChain
-	// AuditLoss is a range of entries that `audit verify` has not found.
+	// AuditLoss is a range of entries that `audit verify` has not found, with those that it therefore cannot prove.
 	AuditLoss = sysapi.AuditLoss
 	// AuditLosses lists such ranges of one node.
 	AuditLosses = sysapi.AuditLosses
@@ -122,6 +122,10 @@ type AuditLog struct {
 	KeptBy string      // the node that has the copy; "" for a node's own log
 	Files  []io.Reader // as from [Client.AuditFiles]; like an [os.File], each has a method Name
 	Err    error       // why the files could not be listed
+
+	// OnlyInBackups goes with a node's own log. It lists the nodes with entries that only the backups have, as far as
+	// a backup job has told this node.
+	OnlyInBackups []string
 }
 
 // AuditLogs returns all audit logs of the cluster, the copies first. If a node's own log has an Err, the copies that it keeps are not listed.
@@ -135,10 +139,10 @@ func (c *Client) AuditLogs(ctx context.Context) ([]AuditLog, error) {
 		want := sysapi.AuditExport{Node: node}
 		list, err := invoke(ctx, c, sysapi.AuditRead, want)
 		list.Files = slices.DeleteFunc(list.Files, func(name string) bool { return strings.HasPrefix(name, sysapi.EarlierFile) })
-		own = append(own, AuditLog{node, "", c.auditFiles(ctx, want, list.Files), err})
+		own = append(own, AuditLog{node, "", c.auditFiles(ctx, want, list.Files), err, list.OnlyInBackups})
 		for _, want.Log = range list.Kept {
 			kept, err := invoke(ctx, c, sysapi.AuditRead, want)
-			copies = append(copies, AuditLog{want.Log, node, c.auditFiles(ctx, want, kept.Files), err})
+			copies = append(copies, AuditLog{want.Log, node, c.auditFiles(ctx, want, kept.Files), err, nil})
 		}
 	}
 	return append(copies, own...), err

@@ -47,7 +47,8 @@ func newUnsealed(n *Node) (_ *unsealed, err error) {
 		Logger:    cfg.Logger,
 		Now:       cfg.Now,
 
-		RequestTime: max(cfg.Limits.Request, api.DefaultRequestTime),
+		OnlyInBackups: n.logsOnlyInBackups,
+		RequestTime:   max(cfg.Limits.Request, api.DefaultRequestTime),
 	})
 	if err != nil {
 		u.cancel()
@@ -136,4 +137,16 @@ func (n *Node) restarted() bool {
 		return registered
 	}
 	return n.folder != nil && n.folder.Node().Boot > 1
+}
+
+// logsOnlyInBackups returns the nodes with audit entries that only the backups have, as far as a job has told this node.
+func (n *Node) logsOnlyInBackups() (nodes []string) {
+	u := n.unsealed.Load()
+	if u == nil {
+		return nil
+	}
+	for _, store := range u.backups.Stores().Stores {
+		nodes = append(nodes, store.OnlyLogs...)
+	}
+	return nodes
 }

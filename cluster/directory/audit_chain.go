@@ -283,7 +283,7 @@ func (m *Machine) acceptAuditLoss(cmd *AcceptAuditLoss) Result {
 		if !named || loss.First == 0 || loss.At <= 0 || loss.At >= maxAt {
 			return invalid("audit log: a loss lacks a name, a first entry or a time")
 		}
-		if !slices.ContainsFunc(s.Accepted, loss.sameEntries) {
+		if !slices.ContainsFunc(s.Accepted, loss.SameEntries) {
 			s.Accepted = append(s.Accepted, loss)
 		}
 	}
@@ -295,6 +295,7 @@ func (m *Machine) acceptAuditLoss(cmd *AcceptAuditLoss) Result {
 	return Result{}
 }
 
-func (l AuditLoss) sameEntries(other AuditLoss) bool {
+// SameEntries reports whether two losses differ at most in who has accepted them, and when.
+func (l AuditLoss) SameEntries(other AuditLoss) bool {
 	return l.Node == other.Node && l.First == other.First && l.Last == other.Last && l.Hash == other.Hash
 }

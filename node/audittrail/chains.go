@@ -5,12 +5,14 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/wait"
 	"cloakroom/node/approval"
 	"cloakroom/node/audit"
 )
@@ -43,6 +45,9 @@ func ListHeads(heads []directory.AuditHead, state directory.AuditState) sysapi.A
 
 			FromStart: c.FromStart,
 			KeptSince: timeOrZero(c.Kept.At),
+		}
+		if c.Kept.Hash != (directory.Digest{}) {
+			chain.FirstHash = hex.EncodeToString(c.Kept.Hash[:])
 		}
 		if c.Saved.Seq > 0 {
 			chain.SavedHash = hex.EncodeToString(c.Saved.Hash[:])
@@ -155,7 +160,7 @@ func (t *Trail) AcceptLoss(ctx context.Context, caller string, req sysapi.AuditL
 		return problem.Malformed(fmt.Sprintf("losses must have 1 to %d items", directory.MaxAuditLosses))
 	}
 	now := t.cluster.LatestNow()
-	what := "Accept that the audit log of " + req.Node + " has lost these entries for good:"
+	what := "Accept that the audit log of " + req.Node + " has lost these entries, or the proof that they are unchanged, for good:"
 	var cmd directory.AcceptAuditLoss
 	for _, l := range req.Losses {
 		loss := directory.AuditLoss{Node: req.Node, First: l.First, Last: l.Last, By: caller, At: now.UnixMilli()}
@@ -170,5 +175,11 @@ func (t *Trail) AcceptLoss(ctx context.Context, caller string, req sysapi.AuditL
 	if err := approval.Require(ctx, t.cluster, now, action); err != nil {
 		return err
 	}
-	return t.cluster.Order(ctx, &directory.Command{AcceptAuditLoss: &cmd})
+	if err := t.cluster.Order(ctx, &directory.Command{AcceptAuditLoss: &cmd}); err != nil {
+		return err
+	}
+	// The command changes no view, so Order has not waited for this node. The loss is accepted even if the wait fails.
+	last := cmd.Losses[len(cmd.Losses)-1]
+	wait.Until(ctx, headTimeout, func() bool { return slices.ContainsFunc(t.cluster.AuditState().Accepted, last.SameEntries) })
+	return nil
 }

@@ -84,7 +84,11 @@ func (t *Trail) listForExport(ctx context.Context, node string) (sysapi.AuditPie
 		leftByDrain := !f.Start.Before(began)
 		return leftByDrain || slices.ContainsFunc(handles, same)
 	})
-	return sysapi.AuditPiece{Files: append(earlierHandles(elsewhere), handles...), Kept: own.Removed}, nil
+	return sysapi.AuditPiece{
+		Files:         append(earlierHandles(elsewhere), handles...),
+		Kept:          own.Removed,
+		OnlyInBackups: own.Piece.OnlyInBackups,
+	}, nil
 }
 
 // listRemoved lists the copies that members keep of a removed node's log. It fails if a member that may have some
@@ -207,6 +211,7 @@ func (t *Trail) piece(ctx context.Context, req *request) *response {
 		}
 	case want.File == "":
 		p.Files, err = files.Files(ctx)
+		p.OnlyInBackups = t.cfg.OnlyInBackups()
 		a.Removed = t.removedLogs()
 	default:
 		p.Data, err = files.Piece(ctx, want.File, want.Offset, pieceBytes)

@@ -67,7 +67,9 @@ func (t *Trail) reportHead(ctx context.Context, stored directory.PutAuditHead) (
 	if t.cluster.Directory().Features().AuditChains() {
 		oldest, kept := t.cfg.Log.Start()
 		report.Oldest = t.entryOf(oldest)
-		report.Kept = t.entryOf(kept)
+		if kept.Head.Seq <= t.cfg.Log.Written().Seq { // a forged number would excuse every later hole as a trim
+			report.Kept = t.entryOf(kept)
+		}
 	}
 	if report == stored || head.Seq == 0 {
 		return stored, nil

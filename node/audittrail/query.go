@@ -100,7 +100,9 @@ func (t *Trail) askAll(ctx context.Context, req *request) (*response, *coverage)
 	}
 	req.Within = timeout / 10 * 9 // leaves time to send a partial response
 	state := t.cluster.AuditState()
-	req.Anchors = anchorsOf(t.cluster.AuditHeads(), state)
+	heads := t.cluster.AuditHeads()
+	req.Anchors = anchorsOf(heads, state)
+	req.Heads = ListHeads(heads, state)
 	view := t.cluster.Directory()
 	found := newMerger(req)
 	c := newCoverage(req)

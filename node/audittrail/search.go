@@ -28,6 +28,7 @@ func (t *Trail) search(ctx context.Context, req *request) *response {
 	writes := anyChange{unfinished: map[[2]string]bool{}}
 	of := func(node string) *audit.Search {
 		anchors := slices.DeleteFunc(slices.Clone(req.Anchors), func(a audit.Anchor) bool { return a.Node != node })
+		expected, _ := audit.Expect(node, req.Heads) // a node has written the hashes, so they are well-formed
 		s := &audit.Search{
 			Query:        req.Query,
 			Keys:         t.keys,
@@ -37,6 +38,7 @@ func (t *Trail) search(ctx context.Context, req *request) *response {
 			Found:        found.addLine,
 			FoundRefused: found.addRefused,
 			Anchors:      anchors,
+			Expected:     expected,
 			Index:        t.index,
 		}
 		if req.Job != "" {

@@ -40,6 +40,9 @@ type Config struct {
 	Now    func() time.Time
 	Reads  *wait.Reads // indexing and long searches yield to them; may be nil
 
+	// OnlyInBackups returns the nodes with audit entries that only the backups have, as far as a job has told this node.
+	OnlyInBackups func() []string
+
 	RequestTime time.Duration // the deadline of a request
 	Restarted   bool          // the node has run before, so a log in memory lacks entries
 }
