@@ -269,3 +269,22 @@ func TestPiecesThatABackupReplacesMeanwhileAreStillRead(t *testing.T) {
 	must(t, err)
 	u.Shell(`grep -r '"resolve"' out/n1`)
 }
+
+func TestVerifyAdvisesReturningEntriesThatTheBackupsHave(t *testing.T) {
+	u := longUpUser(t, testing.Short()).withTwoShards()
+	u.Up("--backup-to", "none")
+	ada, save := u.deposit(), "cloakroom backup save backups --keep 2 --incremental-audit"+asOperator
+	u.readAs("staff-1", ada)
+	u.Shell("mkdir backups; mv 'my shop/data/audit.log' 'my shop/data/audit.log.1'")
+	u.readAs("staff-2", ada)
+	u.Shell(save + "; sed -i '$d' 'my shop/data/audit.log.1'; " + save)
+	got := u.Shell("! cloakroom audit verify" + withAuditorToken)
+	advice := regexp.MustCompile("cloakroom backup verify [^`]*").FindString(got)
+	if advice == "" || strings.Contains(got, "--accept-loss") {
+		t.Fatalf("want only the advice to return the entries: %s", got)
+	}
+	u.Shell(strings.NewReplacer("FOLDER", "backups", "SHARE", "'my shop/share'").Replace(advice) +
+		`; for f in logs/n1/*; do case $f in *end*) ;; *) cp $f "my shop/data/audit.log.0-${f#*audit.log.}";; esac; done`)
+	u.Shell("cloakroom audit verify" + withAuditorToken)
+	wantParts(t, u.Shell("cloakroom audit query --subject "+ada+withAuditorToken), "staff-1", "staff-2")
+}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"time"
 
 	"cloakroom/client"
 	"cloakroom/internal/cli"
@@ -25,15 +27,31 @@ func acceptLoss(ctx context.Context, env *cli.Env, server *client.Client, node s
 	}
 	if len(losses) == 0 {
 		fmt.Fprintf(env.Err, "No log of %s has a loss to accept.\n", cli.Printable(node))
-		return verifyCluster(ctx, env, server, heads)
+		return verifyCluster(ctx, env, server, server.AuditHeadList)
+	}
+	if slices.Contains(onlyInBackups(logs), node) {
+		fmt.Fprintf(env.Err, "The backups have entries of %s that no node has. Return them soon, because the folder may keep them for only 30 days.\n",
+			cli.Printable(node))
 	}
 	if err := server.AcceptAuditLoss(ctx, client.AuditLosses{Node: node, Losses: losses}); err != nil {
 		return err
 	}
-	if heads, err = server.AuditHeadList(ctx); err != nil {
-		return err
+	return verifyCluster(ctx, env, server, withAccepted(server.AuditHeadList, node, losses))
+}
+
+// withAccepted adds losses that were just accepted to the heads, which may come from a node that has not learned of
+// them yet. A check takes the first that fits, so the cluster's own record counts if it is there.
+func withAccepted(load headLoader, node string, losses []client.AuditLoss) headLoader {
+	return func(ctx context.Context) (client.AuditHeadList, error) {
+		heads, err := load(ctx)
+		if err != nil {
+			return heads, fmt.Errorf("the loss was accepted, but the logs were not checked again: %w", err)
+		}
+		for _, loss := range losses {
+			heads.Accepted = append(heads.Accepted, client.AcceptedAuditLoss{Node: node, Loss: loss, At: time.Now().UTC()})
+		}
+		return heads, nil
 	}
-	return verifyCluster(ctx, env, server, heads)
 }
 
 // lossesOf returns the losses of one name that may be accepted.

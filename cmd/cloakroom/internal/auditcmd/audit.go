@@ -3,10 +3,8 @@ package auditcmd
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -87,19 +85,23 @@ of removed nodes, and fails if a node does not answer.
 With --node it checks files. If the log was rotated, name all its files, in any order.
 They may be compressed with gzip or bzip2. Lines are counted from the oldest file on.
 
-Exit code 0: no entry was changed, removed or inserted between the first entry in the
-files and the last one that the cluster knows. Exit code 1: a log could not be read, or
-an entry was changed, removed, inserted or lost, and the output says which. Verify
-accepts a log whose oldest entries are gone, and says with which entry it begins. It
-skips exact copies of recent entries after an empty line, which a node may write during
-a rotation.
+An entry is proven if its hash chain leads to a head of the process that wrote it.
+Verify names all other entries, and says why they are not proven.
+
+Exit code 0: the files contradict no head, and lack no entry between their first one
+and the last that the cluster knows. Exit code 1: a log could not be read, or an entry
+was changed, removed, inserted or lost, and the output says which. Verify accepts a log
+whose oldest entries are gone, and says whether the cluster has confirmed that audit.keep
+deleted them. It skips exact copies of recent entries after an empty line, which a node
+may write during a rotation.
 
 --heads reads the heads from a file that 'audit heads --json' wrote earlier. With files,
 verify then neither contacts nor trusts the cluster.
 
---accept-loss records that the entries which one node's logs lack are gone for good. Verify
-then lists them and passes. It needs level 7 and a second person's approval, unless one
-person runs the cluster. It refuses a log that was changed.`,
+--accept-loss records that the entries which one node's logs lack are gone for good, and
+that the entries before them, back to the last head, may have been changed. Verify then
+lists them and passes. It needs level 7 and a second person's approval, unless one person
+runs the cluster. It refuses a log that contradicts a head or its own hashes.`,
 		Args: cobra.ArbitraryArgs,
 	}
 	c.Flags().StringVar(&node, "node", "", "`name` of the node whose log it is")
@@ -117,12 +119,19 @@ person runs the cluster. It refuses a log that was changed.`,
 				return acceptLoss(c.Context(), env, server, lost)
 			})
 		}
+		if node == "" && recorded == "" {
+			return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+				return verifyCluster(c.Context(), env, server, server.AuditHeadList)
+			})
+		}
 		heads, err := loadHeads(c.Context(), env, dialer, recorded)
 		if err != nil {
 			return err
 		}
 		if node == "" {
-			return dialer.WithOperator(c.Context(), func(server *client.Client) error { return verifyCluster(c.Context(), env, server, heads) })
+			return dialer.WithOperator(c.Context(), func(server *client.Client) error {
+				return verifyCluster(c.Context(), env, server, fixedHeads(heads))
+			})
 		}
 		report, err := verifyLog(env, files, node, heads)
 		if err != nil {
@@ -200,143 +209,6 @@ func checkFile(env *cli.Env, check *audit.Check, path string) error {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
 	return check.ReadNamed(name, charset.NewReader(unpacked, nil))
-}
-
-// printAuditReport prints r, and returns an error if the log cannot be trusted.
-func printAuditReport(env *cli.Env, r audit.Report) error {
-	if r.Entries == 0 && r.Torn > 0 {
-		return errors.New("no line is an entry of an audit log: is this the right file?")
-	}
-	slices.SortFunc(r.Absent, func(x, y audit.Head) int { return cmp.Compare(x.Seq, y.Seq) })
-	if env.JSON {
-		if err := cli.PrintJSON(env.Out, reportJSON(r)); err != nil {
-			return err
-		}
-	} else {
-		printAuditReportText(env.Out, r)
-	}
-	return verdict(r)
-}
-
-var errChanged = errors.New("the audit log is not as it was written")
-
-// verdict returns an error if the log cannot be trusted. That is errChanged only if no lost file or disk explains the report.
-func verdict(r audit.Report) error {
-	onlyEndsEarly := len(r.Faults) == 0 && len(r.Changed) == 1 && r.Changed[0].Seq > r.Last.Seq
-	switch {
-	case onlyEndsEarly:
-		return cli.WithHint(errChanged, "A running node goes on writing, so an export can lack the newest entry. `cloakroom audit verify` without arguments fetches all files itself.")
-	case r.Edited():
-		return errChanged
-	case r.Between > 0:
-		return errors.New("entries are missing between files. The usual causes are a file that was left out or deleted, and logrotate's copytruncate, which drops what is written during the copy")
-	case len(r.Missing) > 0:
-		return cli.WithHint(errors.New("files are missing: they were left out, deleted or lost with a disk, or are on a node that is down; the hashes of the others show no fault"),
-			"Several nodes may have had this name. The files of a removed one belong in audit-removed/NAME/ beside another node's log.")
-	case len(r.Faults) > 0 || len(r.Absent) > 0:
-		return errors.New("the log has a gap from a lost disk or a removed node, so entries that the node has reported are gone or not proven; the hashes of the others show no fault")
-	}
-	return nil
-}
-
-func printAuditReportText(w io.Writer, r audit.Report) {
-	for _, f := range r.Faults {
-		fmt.Fprintf(w, "line %d: %s\n", f.Line, f.Text)
-		if file, line := r.Locate(f); file != "" {
-			fmt.Fprintf(w, "  that is line %d of %s\n", line, cli.Printable(file))
-		}
-	}
-	if r.More > 0 {
-		fmt.Fprintf(w, "and %d more\n", r.More)
-	}
-	for _, loss := range r.Lost {
-		fmt.Fprintf(w, "gap: %s\n", loss)
-	}
-	for _, a := range r.Accepted {
-		fmt.Fprintf(w, "lost: %s; accepted by %s at %s\n", a.Loss, cli.Printable(a.By), a.At.Format(time.RFC3339))
-	}
-	for _, head := range r.Missing {
-		fmt.Fprintf(w, "entry %d, which the cluster remembers, is not there: its file is missing, or ends early\n", head.Seq)
-	}
-	for _, head := range r.Changed {
-		fmt.Fprintf(w, "entry %d, which the cluster remembers, is not there: entries were changed or taken out, or a file is missing\n", head.Seq)
-	}
-	if r.Begun > len(r.Lost) {
-		fmt.Fprintf(w, "the log began anew %d times: its file was not there when the node started\n", r.Begun-len(r.Lost))
-	}
-	if r.First > 1 {
-		fmt.Fprintf(w, "it begins with entry %d, which is not proven without the earlier file\n", r.First)
-		fmt.Fprintln(w, "unless audit.keep, logrotate or you have removed the earlier entries, somebody has deleted them: look in the backups")
-	}
-	for _, first := range slices.Compact(slices.Sorted(slices.Values(r.Trimmed))) {
-		fmt.Fprintf(w, "a later part begins with entry %d, which is not proven: the entries just before it are gone\n", first)
-	}
-	if r.Torn == 1 {
-		fmt.Fprintln(w, "1 line was cut short by a crash or a full disk; its request got no answer")
-	} else if r.Torn > 1 {
-		fmt.Fprintf(w, "%d lines were cut short by a crash or a full disk; their requests got no answer\n", r.Torn)
-	}
-	fmt.Fprintf(w, "%d entries, %d of them proven, %d not\n", r.Entries, r.Proven, r.Entries-r.Proven)
-	switch {
-	case len(r.Faults) > 0 || len(r.Absent) > 0:
-	case len(r.Accepted) > 0:
-		fmt.Fprintln(w, "passed, apart from the accepted losses")
-	case r.Proven == 0 && r.First > 1:
-		fmt.Fprintln(w, "passed, but nothing is proven: the node has reported none of the later entries to the cluster")
-	case r.Proven == 0:
-		fmt.Fprintln(w, "passed, but nothing is proven: the node has reported none of these entries to the cluster")
-	case r.Proven < r.Entries:
-		fmt.Fprintln(w, "passed: the proven entries are as they were written. Newer ones are proven once the node reports them, every ten seconds")
-	default:
-		fmt.Fprintln(w, "passed: all entries are as they were written")
-	}
-}
-
-// auditReportJSON is the --json form of an [audit.Report].
-type auditReportJSON struct {
-	Entries uint64           `json:"entries"`
-	First   uint64           `json:"first"`
-	Proven  uint64           `json:"proven"`
-	Begun   int              `json:"begun_anew"`
-	Torn    int              `json:"torn"`
-	Absent  []uint64         `json:"absent"` // sequence numbers of heads that the files lack
-	Faults  []auditFaultJSON `json:"faults"`
-	Lost    []audit.Loss     `json:"lost,omitempty"`
-	Trimmed []uint64         `json:"trimmed,omitempty"`
-
-	Accepted   []client.AcceptedAuditLoss `json:"accepted,omitempty"`
-	Unaccepted []client.AuditLoss         `json:"unaccepted,omitempty"`
-}
-
-type auditFaultJSON struct {
-	Line     uint64 `json:"line"`
-	Text     string `json:"text"`
-	File     string `json:"file,omitempty"`
-	FileLine uint64 `json:"file_line,omitempty"`
-}
-
-func reportJSON(r audit.Report) auditReportJSON {
-	v := auditReportJSON{
-		Entries:    r.Entries,
-		First:      r.First,
-		Proven:     r.Proven,
-		Begun:      r.Begun,
-		Torn:       r.Torn,
-		Lost:       r.Lost,
-		Trimmed:    r.Trimmed,
-		Accepted:   r.Accepted,
-		Unaccepted: r.Unaccepted,
-		Absent:     []uint64{},
-		Faults:     []auditFaultJSON{},
-	}
-	for _, head := range r.Absent {
-		v.Absent = append(v.Absent, head.Seq)
-	}
-	for _, f := range r.Faults {
-		file, line := r.Locate(f)
-		v.Faults = append(v.Faults, auditFaultJSON{Line: f.Line, Text: f.Text, File: file, FileLine: line})
-	}
-	return v
 }
 
 func exportCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -9,8 +9,8 @@ import (
 
 func TestALogWithOneTornLinePasses(t *testing.T) {
 	var out strings.Builder
-	printAuditReportText(&out, audit.Report{Entries: 27, Proven: 26, Torn: 1})
-	wantParts(t, out.String(), "1 line was", "\npassed: ")
+	printAuditReportText(&out, audit.Report{Entries: 27, Proven: 26, Torn: 1, Ignored: []uint64{9}})
+	wantParts(t, out.String(), "line 9 is no entry", "\npassed: ")
 }
 
 func wantParts(t *testing.T, text string, parts ...string) {

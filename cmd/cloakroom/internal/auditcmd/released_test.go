@@ -54,7 +54,7 @@ func TestTheRemovedLogsOfRelease090Pass(t *testing.T) {
 		proven   uint64
 		accepted int
 	}{
-		"n3": {proven: 3, accepted: 1},
+		"n3": {accepted: 1}, // its head is lost, and the backups prove nothing
 		"n4": {proven: 4},
 	} {
 		files, _ := filepath.Glob("testdata/0.9.0/audit-removed/" + node + "/*")

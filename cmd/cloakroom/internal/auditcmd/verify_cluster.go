@@ -23,8 +23,19 @@ type nodeReportJSON struct {
 	Report *auditReportJSON `json:"report,omitempty"`
 }
 
+// headLoader returns the heads against which logs are checked.
+type headLoader func(context.Context) (client.AuditHeadList, error)
+
+func fixedHeads(heads client.AuditHeadList) headLoader {
+	return func(context.Context) (client.AuditHeadList, error) { return heads, nil }
+}
+
 // verifyCluster checks the logs of every name that has a log or a head.
-func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, heads client.AuditHeadList) error {
+func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, load headLoader) error {
+	heads, err := load(ctx)
+	if err != nil {
+		return err
+	}
 	logs, err := server.AuditLogs(ctx)
 	if err != nil {
 		return err
@@ -44,6 +55,7 @@ func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, hea
 	for _, log := range logs {
 		byName[log.Node] = append(byName[log.Node], log)
 	}
+	saved := onlyInBackups(logs)
 	var results []nodeReportJSON
 	failed := map[string]error{}
 	var text strings.Builder
@@ -52,9 +64,7 @@ func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, hea
 		fmt.Fprintf(&text, "\n%s:\n", cli.Printable(node))
 		r, err := checkLogs(node, byName[node], heads)
 		for try := 0; try < 3 && errors.Is(err, cloakroom.ErrConflict); try++ { // a listed file was trimmed or compressed
-			if logs, err = server.AuditLogs(ctx); err == nil {
-				r, err = checkLogs(node, slices.DeleteFunc(logs, func(log client.AuditLog) bool { return log.Node != node }), heads)
-			}
+			r, err = checkAgain(ctx, server, node, load)
 		}
 		if err == nil {
 			printAuditReportText(&text, r)
@@ -67,8 +77,7 @@ func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, hea
 			fmt.Fprintf(&text, "failed: %s\n", cli.Printable(result.Error))
 		}
 		if len(r.Unaccepted) > 0 && !r.Edited() {
-			fmt.Fprintf(&text, "if neither a disk nor the next backup brings them back, run `cloakroom audit verify --accept-loss %s`\n",
-				cli.Printable(node))
+			fmt.Fprintln(&text, adviceOnLoss(node, slices.Contains(saved, node)))
 		}
 		results = append(results, result)
 	}
@@ -84,6 +93,37 @@ func verifyCluster(ctx context.Context, env *cli.Env, server *client.Client, hea
 		return ctx.Err()
 	}
 	return fmt.Errorf("the check has failed for %s", listFailures(failed))
+}
+
+// checkAgain lists the logs of one name anew, and checks them. It loads the heads anew too, which confirm a trim.
+func checkAgain(ctx context.Context, server *client.Client, node string, load headLoader) (audit.Report, error) {
+	heads, err := load(ctx)
+	if err != nil {
+		return audit.Report{}, err
+	}
+	logs, err := server.AuditLogs(ctx)
+	if err != nil {
+		return audit.Report{}, err
+	}
+	return checkLogs(node, slices.DeleteFunc(logs, func(log client.AuditLog) bool { return log.Node != node }), heads)
+}
+
+// onlyInBackups returns the nodes with entries that only the backups have.
+func onlyInBackups(logs []client.AuditLog) (nodes []string) {
+	for _, log := range logs {
+		nodes = append(nodes, log.OnlyInBackups...)
+	}
+	return nodes
+}
+
+// adviceOnLoss says what to do about entries that a node's logs lack.
+func adviceOnLoss(node string, inBackups bool) string {
+	if inBackups {
+		return "the backups have entries of " + cli.Printable(node) + " that no node has, so return them instead of accepting a loss: " +
+			"run `cloakroom backup verify FOLDER --share-file SHARE --audit-out logs`, " +
+			`and put them back as "Keep the audit logs" in docs/operate/backups.md says; accept only a loss that remains after that`
+	}
+	return "if neither a disk nor the next backup brings them back, run `cloakroom audit verify --accept-loss " + cli.Printable(node) + "`"
 }
 
 // listFailures names each node with the first words of its error. Edited logs come first.

@@ -45,7 +45,7 @@ func TestVerifyPassesIfTheOldestFileIsTrimmedMeanwhile(t *testing.T) {
 	}
 	defer server.Close()
 	var out strings.Builder
-	if err := verifyCluster(t.Context(), &cli.Env{Out: &out}, server, client.AuditHeadList{}); err != nil || len(files) != 1 {
+	if err := verifyCluster(t.Context(), &cli.Env{Out: &out}, server, fixedHeads(client.AuditHeadList{})); err != nil || len(files) != 1 {
 		t.Errorf("%v, with the files %v: %s", err, files, &out)
 	}
 }
@@ -72,10 +72,41 @@ func TestAFaultNamesItsFileAndTheNodeThatHasIt(t *testing.T) {
 	}
 	defer server.Close()
 	var out strings.Builder
-	err = verifyCluster(t.Context(), &cli.Env{Out: &out}, server, client.AuditHeadList{})
+	err = verifyCluster(t.Context(), &cli.Env{Out: &out}, server, fixedHeads(client.AuditHeadList{}))
 	for _, want := range []string{"line 1 of audit.log.1 on n1", "line 1 of audit-removed/n2/audit.log.1 on n1"} {
 		if err == nil || !strings.Contains(out.String(), want) {
 			t.Errorf("got %v and %q, want %q", err, &out, want)
 		}
+	}
+}
+
+// Behind a load balancer, the next call can reach a node that has not applied the change yet.
+func TestAcceptingALossSucceedsAtANodeThatLags(t *testing.T) {
+	m := twentyEntries(t)
+	m.list.Nodes = []string{"n1"}
+	files := map[string][]string{"first": m.folders[""][0].lines, "last": m.folders[""][3].lines}
+	accepted := false
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var want sysapi.AuditExport
+		switch r.URL.Path {
+		case sysapi.AuditHeads.Path:
+			json.NewEncoder(w).Encode(m.list)
+		case sysapi.AuditAcceptLoss.Path:
+			accepted = true
+			w.WriteHeader(http.StatusNoContent)
+		default:
+			json.NewDecoder(r.Body).Decode(&want)
+			json.NewEncoder(w).Encode(sysapi.AuditPiece{Files: []string{"first", "last"}, Data: []byte(textOf(files[want.File]))})
+		}
+	}))
+	defer node.Close()
+	server, err := client.New(client.Config{Addr: node.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	var out strings.Builder
+	if err := acceptLoss(t.Context(), &cli.Env{Out: &out}, server, "n1"); err != nil || !accepted {
+		t.Errorf("got %v: %s", err, &out)
 	}
 }
