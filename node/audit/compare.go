@@ -29,6 +29,7 @@ func (c *Check) Compare(want Expected) Report {
 	read.Unproven = c.proof.unproven()
 	r := compare(want, c.logs, read)
 	r.Unproven = append(r.Unproven, want.unnamed(r, c.proof.runs)...)
+	slices.SortStableFunc(r.Unproven, func(a, b Range) int { return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.First, b.First)) })
 	return r
 }
 

@@ -123,7 +123,11 @@ func printRange(w io.Writer, r audit.Report, entries audit.Range) {
 	if entries.First == entries.Last {
 		what = fmt.Sprint("entry ", entries.First)
 	}
-	if entries.Line > 0 {
+	switch entries.Reason {
+	case audit.ReasonLost:
+	case audit.ReasonTrimmed, audit.ReasonUnconfirmedTrim:
+		what += " (before " + placeOfLine(r, entries.Line) + ")"
+	default:
 		what += " (at " + placeOfLine(r, entries.Line) + ")"
 	}
 	text := rangeTexts[entries.Reason]
