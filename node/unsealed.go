@@ -139,7 +139,7 @@ func (n *Node) restarted() bool {
 	return n.folder != nil && n.folder.Node().Boot > 1
 }
 
-// logsOnlyInBackups returns the nodes with audit entries that only the backups have, as far as a job has told this node.
+// logsOnlyInBackups returns the nodes with audit entries that only the backups have, as far as this node knows.
 func (n *Node) logsOnlyInBackups() (nodes []string) {
 	u := n.unsealed.Load()
 	if u == nil {

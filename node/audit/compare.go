@@ -29,7 +29,9 @@ func (c *Check) Compare(want Expected) Report {
 	read.Unproven = c.proof.unproven()
 	r := compare(want, c.logs, read)
 	r.Unproven = append(r.Unproven, want.unnamed(r, c.proof.runs)...)
-	slices.SortStableFunc(r.Unproven, func(a, b Range) int { return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.First, b.First)) })
+	slices.SortStableFunc(r.Unproven, func(a, b Range) int {
+		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.First, b.First))
+	})
 	return r
 }
 
@@ -100,15 +102,6 @@ func (c *comparison) logsOf(r *row) (logs []extent) {
 	return logs
 }
 
-// firstKept returns the number of the oldest entry that the chain of an [extent] must still have, or 0 without a [row].
-// Earlier entries may have been trimmed.
-func (c *comparison) firstKept(log extent) (first uint64) {
-	for _, r := range c.rowsOf(log) {
-		first = max(first, r.First)
-	}
-	return first
-}
-
 // listLoss adds a loss to the report, and reports whether somebody has accepted it.
 func (c *comparison) listLoss(l loss) (accepted bool) {
 	for _, a := range c.accepted {
@@ -121,23 +114,6 @@ func (c *comparison) listLoss(l loss) (accepted bool) {
 	c.report.lacking = appendNew(c.report.lacking, l.gone)
 	return false
 }
-
-// listTrim names the entries from first to last, which are gone from before the entry in that line of an [extent]. It
-// also adds gaps for them, as far as the directory confirms the trim and for the rest.
-func (c *comparison) listTrim(log extent, first, last, line uint64, when Span) {
-	kept := max(c.firstKept(log), first)
-	if kept > first {
-		end := min(last, kept-1)
-		c.listRange(Range{First: first, Last: end, Reason: ReasonTrimmed, Line: line})
-		c.addGap(gap{why: headTrimmed, confirmed: true, when: when, first: first, last: end})
-	}
-	if kept <= last {
-		c.listRange(Range{First: kept, Last: last, Reason: ReasonUnconfirmedTrim, Line: line})
-		c.addGap(gap{why: headTrimmed, when: when, first: kept, last: last})
-	}
-}
-
-func (c *comparison) listRange(r Range) { c.report.Unproven = append(c.report.Unproven, r) }
 
 func appendNew[T comparable](list []T, item T) []T {
 	if slices.Contains(list, item) {
@@ -188,6 +164,7 @@ func (c *comparison) judgeEnd(log extent) {
 		c.report.Lost = appendNew(c.report.Lost, log.loss)
 		c.addGap(gap{why: headLost, when: Span{log.loss.From, log.loss.To}, first: log.loss.Seq})
 	}
+	// A search does not know whether a head proves the end, so the gap goes by what was accepted.
 	acceptsEnd := func(a sysapi.AcceptedAuditLoss) bool { return a.Loss.Last == 0 && a.Loss.First <= log.written.Seq+1 }
 	if log.copied && slices.ContainsFunc(c.accepted, acceptsEnd) {
 		c.addUnprovenEnd(log)
@@ -195,18 +172,6 @@ func (c *comparison) judgeEnd(log extent) {
 	if log.unproven.Line > 0 && !c.listLoss(log.lossAtEnd(Head{})) {
 		c.report.Unknown++
 		c.report.addFault(log.unproven.Line, log.unproven.Text)
-	}
-}
-
-// judgeKept checks that the first entry that audit.keep has left is unchanged, unless it is gone too.
-func (c *comparison) judgeKept(r *row) {
-	found := slices.ContainsFunc(c.logs, func(log extent) bool { return slices.Contains(log.kept, r.kept) })
-	if r.kept.Seq == 0 || found {
-		return
-	}
-	if slices.ContainsFunc(c.logsOf(r), func(log extent) bool { return log.has(r.kept.Seq) }) {
-		c.report.Changed = appendNew(c.report.Changed, r.kept)
-		c.report.Absent = appendNew(c.report.Absent, r.kept)
 	}
 }
 

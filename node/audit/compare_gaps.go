@@ -61,23 +61,6 @@ func (c *comparison) addUnprovenEnd(log extent) {
 	}
 }
 
-// judgeStart reports the entries that may be absent before an [extent]. before is the extent that precedes it in the
-// files, or the zero value. The numbers of the two have nothing to do with each other.
-func (c *comparison) judgeStart(before, log extent) {
-	endIsKnown := before.last == 0 || before.atHead || before.lost
-	if !endIsKnown {
-		c.addGap(gap{why: endUnknown, first: before.last + 1, next: log.first, when: Span{before.to, log.from}})
-	}
-	if log.first == 1 {
-		return
-	}
-	when := Span{c.began(log), log.beganBy}
-	if when.From.IsZero() {
-		when.From = before.to
-	}
-	c.listTrim(log, 1, log.first-1, log.line, when)
-}
-
 // began returns a time before which the hash chain of an [extent] has no entry, or the zero time.
 func (c *comparison) began(log extent) time.Time {
 	if rows := c.rowsOf(log); len(rows) > 0 && rows[0].FromStart {

@@ -105,17 +105,6 @@ func (want Expected) NewCheck() *Check {
 	return c
 }
 
-// lastBreak returns the highest number of an entry that may follow a hole in a log that passes a check.
-func (want Expected) lastBreak() (seq uint64) {
-	for _, r := range want.rows {
-		seq = max(seq, r.First)
-	}
-	for _, a := range want.accepted {
-		seq = max(seq, a.Loss.Last+1)
-	}
-	return seq
-}
-
 // confirmedRow returns the directory's record of the hash chain to which a [Head] belongs, or nil.
 func (want Expected) confirmedRow(head Head) *row {
 	at := slices.IndexFunc(want.rows, func(r row) bool { return slices.Contains(r.heads, head) })

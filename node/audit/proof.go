@@ -17,14 +17,14 @@ const (
 	ReasonFirst       Reason = "first"        // its hash needs the entry before it, which is gone
 	ReasonBreak       Reason = "break"        // the hash chain breaks before the next head
 	ReasonBeforeStart Reason = "before-start" // a node found them at its start, and had not reported them before
-	ReasonSaved       Reason = "saved"        // they lead to the last entry that came back from the backups, but to no head
+	ReasonSaved       Reason = "saved"        // they lead to the last saved entry, but to no head
 	ReasonNoHead      Reason = "no-head"      // no head follows them
 )
 
 // The reasons for entries that the files lack.
 const (
 	ReasonTrimmed         Reason = "trimmed"          // the directory knows that audit.keep has deleted them
-	ReasonUnconfirmedTrim Reason = "unconfirmed-trim" // they were the oldest, and the directory does not know who deleted them
+	ReasonUnconfirmedTrim Reason = "unconfirmed-trim" // they were the oldest, and the directory knows of no trim
 	ReasonLost            Reason = "lost"             // the cluster knows of them, and they are gone for another reason
 )
 

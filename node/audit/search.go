@@ -171,49 +171,6 @@ func (s *Search) Files(ctx context.Context, files FileSet) {
 	}
 }
 
-// filesInSpan returns the files list[start:end] that the search must read.
-func (s *Search) filesInSpan(list []logFile) (start, end int) {
-	// After a wrong clock, a file may hold entries of any time.
-	inFuture := !s.Now.IsZero() && len(list) > 0 && !list[len(list)-1].at.Before(s.Now.Add(time.Hour))
-	if inFuture || !slices.IsSortedFunc(list, byTime) {
-		return 0, len(list)
-	}
-	// The time of a file's first entry may be forged if a hole precedes it, so the start goes by the second.
-	for i, v := range list {
-		if !v.secondAt.IsZero() && later(v.at, v.secondAt).Add(time.Hour).Before(s.From) {
-			start = i
-		}
-	}
-	// A hole leaves the entries before it unproven, so the search reads on to those that the directory knows.
-	lastBreak := s.Expected.lastBreak()
-	for end = start; end < len(list); end++ {
-		afterSpan := !s.To.IsZero() && list[end].at.After(s.To.Add(time.Hour))
-		if afterSpan && list[end].first.Seq >= lastBreak {
-			break
-		}
-	}
-	return start, end
-}
-
-// dropAnchorsIn removes the anchors that belong into a skipped file. One that was reported after the file had ended
-// is of another hash chain, or shows that the file's times are forged.
-func (s *Search) dropAnchorsIn(skipped, next *logFile) {
-	s.dropAnchors(func(a Anchor) bool {
-		inTime := a.At.Before(next.at.Add(headDelay))
-		return inTime && skipped.first.Seq <= a.Head.Seq && a.Head.Seq < next.first.Seq
-	})
-}
-
-// dropAnchorsFrom removes the anchors that belong into the first file after the span, into later ones, or into a later
-// hash chain.
-func (s *Search) dropAnchorsFrom(next *logFile) {
-	s.dropAnchors(func(a Anchor) bool {
-		r := s.Expected.confirmedRow(a.Head)
-		passedOver := r != nil && r.Began.Before(next.at) && a.Head.Seq < next.first.Seq
-		return !passedOver && !a.At.Before(next.at.Truncate(time.Second))
-	})
-}
-
 // scan reads every line of the files, oldest first.
 func (s *Search) scan(ctx context.Context, files FileSet, list []logFile) {
 	for _, v := range list {

@@ -143,7 +143,8 @@ func (g gap) String() string {
 	case g.confirmed:
 		return entries + " are missing, because audit.keep has deleted them"
 	case 0 < g.firstUnproven && g.firstUnproven < g.first:
-		return fmt.Sprintf("%s are missing, so the earlier ones from entry %d on may have been changed", entries, g.firstUnproven)
+		return fmt.Sprintf("%s are missing, so the earlier ones from entry %d on may have been changed",
+			entries, g.firstUnproven)
 	}
 	return entries + " are missing"
 }

@@ -160,7 +160,7 @@ func (t *Trail) AcceptLoss(ctx context.Context, caller string, req sysapi.AuditL
 		return problem.Malformed(fmt.Sprintf("losses must have 1 to %d items", directory.MaxAuditLosses))
 	}
 	now := t.cluster.LatestNow()
-	what := "Accept that the audit log of " + req.Node + " has lost these entries, or the proof that they are unchanged, for good:"
+	what := "Accept that these entries of the audit log of " + req.Node + " are lost for good, or may have been changed:"
 	var cmd directory.AcceptAuditLoss
 	for _, l := range req.Losses {
 		loss := directory.AuditLoss{Node: req.Node, First: l.First, Last: l.Last, By: caller, At: now.UnixMilli()}
@@ -180,6 +180,7 @@ func (t *Trail) AcceptLoss(ctx context.Context, caller string, req sysapi.AuditL
 	}
 	// The command changes no view, so Order has not waited for this node. The loss is accepted even if the wait fails.
 	last := cmd.Losses[len(cmd.Losses)-1]
-	wait.Until(ctx, headTimeout, func() bool { return slices.ContainsFunc(t.cluster.AuditState().Accepted, last.SameEntries) })
+	applied := func() bool { return slices.ContainsFunc(t.cluster.AuditState().Accepted, last.SameEntries) }
+	wait.Until(ctx, headTimeout, applied)
 	return nil
 }

@@ -40,7 +40,7 @@ type Config struct {
 	Now    func() time.Time
 	Reads  *wait.Reads // indexing and long searches yield to them; may be nil
 
-	// OnlyInBackups returns the nodes with audit entries that only the backups have, as far as a job has told this node.
+	// OnlyInBackups returns the nodes with audit entries that only the backups have, as far as this node knows.
 	OnlyInBackups func() []string
 
 	RequestTime time.Duration // the deadline of a request

@@ -30,7 +30,8 @@ func acceptLoss(ctx context.Context, env *cli.Env, server *client.Client, node s
 		return verifyCluster(ctx, env, server, server.AuditHeadList)
 	}
 	if slices.Contains(onlyInBackups(logs), node) {
-		fmt.Fprintf(env.Err, "The backups have entries of %s that no node has. Return them soon, because the folder may keep them for only 30 days.\n",
+		fmt.Fprintf(env.Err, "The backups have entries of %s that no node has. "+
+			"Return them soon, because the folder may keep them for only 30 days.\n",
 			cli.Printable(node))
 	}
 	if err := server.AcceptAuditLoss(ctx, client.AuditLosses{Node: node, Losses: losses}); err != nil {
@@ -48,7 +49,8 @@ func withAccepted(load headLoader, node string, losses []client.AuditLoss) headL
 			return heads, fmt.Errorf("the loss was accepted, but the logs were not checked again: %w", err)
 		}
 		for _, loss := range losses {
-			heads.Accepted = append(heads.Accepted, client.AcceptedAuditLoss{Node: node, Loss: loss, At: time.Now().UTC()})
+			accepted := client.AcceptedAuditLoss{Node: node, Loss: loss, At: time.Now().UTC()}
+			heads.Accepted = append(heads.Accepted, accepted)
 		}
 		return heads, nil
 	}

@@ -36,17 +36,22 @@ func verdict(r audit.Report) error {
 	onlyEndsEarly := len(r.Faults) == 0 && len(r.Changed) == 1 && r.Changed[0].Seq > r.Last.Seq
 	switch {
 	case onlyEndsEarly:
-		return cli.WithHint(errChanged, "A running node goes on writing, so an export can lack the newest entry. `cloakroom audit verify` without arguments fetches all files itself.")
+		return cli.WithHint(errChanged, "A running node goes on writing, so an export can lack the newest entry. "+
+			"`cloakroom audit verify` without arguments fetches all files itself.")
 	case r.Edited():
 		return errChanged
 	case r.Between > 0:
-		return errors.New("entries are missing between files. The usual causes are a file that was left out or deleted, and logrotate's copytruncate, which drops what is written during the copy. " +
+		return errors.New("entries are missing between files. The usual causes are a file that was left out or deleted, " +
+			"and logrotate's copytruncate, which drops what is written during the copy. " +
 			"Such a hole can hide a change of the entries before it")
 	case len(r.Missing) > 0:
-		return cli.WithHint(errors.New("files are missing: they were left out, deleted or lost with a disk, or are on a node that is down; the proven entries are as they were written"),
-			"Several nodes may have had this name. The files of a removed one belong in audit-removed/NAME/ beside another node's log.")
+		return cli.WithHint(errors.New("files are missing: they were left out, deleted or lost with a disk, "+
+			"or are on a node that is down; the proven entries are as they were written"),
+			"Several nodes may have had this name. "+
+				"The files of a removed one belong in audit-removed/NAME/ beside another node's log.")
 	case len(r.Faults) > 0 || len(r.Absent) > 0:
-		return errors.New("the log has a gap from a lost disk or a removed node, so entries that the node has reported are gone or not proven; the proven entries are as they were written")
+		return errors.New("the log has a gap from a lost disk or a removed node, " +
+			"so entries that the node has reported are gone or not proven; the proven entries are as they were written")
 	}
 	return nil
 }
@@ -57,7 +62,8 @@ func printAuditReportText(w io.Writer, r audit.Report) {
 		fmt.Fprintf(w, "gap: %s\n", loss)
 	}
 	if r.Begun > len(r.Lost) {
-		fmt.Fprintf(w, "the log began anew %d times: its file was not there when the node started\n", r.Begun-len(r.Lost))
+		fmt.Fprintf(w, "the log began anew %d times: its file was not there when the node started\n",
+			r.Begun-len(r.Lost))
 	}
 	for _, a := range r.Accepted {
 		fmt.Fprintf(w, "lost: %s; accepted%s\n", a.Loss, acceptedBy(a))
@@ -69,7 +75,8 @@ func printAuditReportText(w io.Writer, r audit.Report) {
 		printRange(w, r, entries)
 	}
 	for _, line := range r.Ignored {
-		fmt.Fprintf(w, "not counted: %s is no entry of the log; a crash, a full disk or a restore can leave such a line\n", placeOfLine(r, line))
+		fmt.Fprintf(w, "not counted: %s is no entry of the log; a crash, a full disk or a restore can leave such a line\n",
+			placeOfLine(r, line))
 	}
 	if r.Torn > len(r.Ignored) {
 		fmt.Fprintf(w, "not counted: %d such lines in all\n", r.Torn)
@@ -91,10 +98,12 @@ func printFaults(w io.Writer, r audit.Report) {
 		fmt.Fprintf(w, "and %d more\n", r.More)
 	}
 	for _, head := range r.Missing {
-		fmt.Fprintf(w, "entry %d, which the cluster remembers, is not there: its file is missing, or ends early\n", head.Seq)
+		fmt.Fprintf(w, "entry %d, which the cluster remembers, is not there: its file is missing, or ends early\n",
+			head.Seq)
 	}
 	for _, head := range r.Changed {
-		fmt.Fprintf(w, "entry %d, which the cluster remembers, is not there: entries were changed or taken out, or a file is missing\n", head.Seq)
+		fmt.Fprintf(w, "entry %d, which the cluster remembers, is not there: "+
+			"entries were changed or taken out, or a file is missing\n", head.Seq)
 	}
 }
 
@@ -115,7 +124,8 @@ var rangeTexts = map[audit.Reason]struct{ verdict, why string }{
 	audit.ReasonLost:        {"lost", "the cluster knows of them, and the files lack them"},
 	audit.ReasonTrimmed:     {"trimmed", "the cluster has confirmed that audit.keep deleted them"},
 	audit.ReasonUnconfirmedTrim: {"trimmed, but not confirmed", "the cluster has no record of that\n" +
-		"  unless logrotate, you, or audit.keep below level 7 have removed them, somebody has deleted them: look in the backups"},
+		"  unless logrotate, you, or audit.keep below level 7 have removed them, " +
+		"somebody has deleted them: look in the backups"},
 }
 
 func printRange(w io.Writer, r audit.Report, entries audit.Range) {
@@ -154,7 +164,8 @@ func passed(r audit.Report) string {
 	case slices.ContainsFunc(r.Unproven, unconfirmed):
 		return "passed, apart from a trim that the cluster has not confirmed"
 	case r.Proven < r.Entries:
-		return "passed: the proven entries are as they were written. Newer ones are proven once the node reports them, every ten seconds"
+		return "passed: the proven entries are as they were written. " +
+			"Newer ones are proven once the node reports them, every ten seconds"
 	}
 	return "passed: all entries are as they were written"
 }

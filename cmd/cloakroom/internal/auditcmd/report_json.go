@@ -70,7 +70,8 @@ func reportJSON(r audit.Report) auditReportJSON {
 		v.Faults = append(v.Faults, auditFaultJSON{Line: f.Line, Text: f.Text, File: file, FileLine: line})
 	}
 	for _, entries := range r.Unproven {
-		v.Unproven = append(v.Unproven, auditRangeJSON{entries.First, entries.Last, entries.Reason, lineJSON(r, entries.Line)})
+		line := lineJSON(r, entries.Line)
+		v.Unproven = append(v.Unproven, auditRangeJSON{entries.First, entries.Last, entries.Reason, line})
 	}
 	for _, line := range r.Ignored {
 		v.Ignored = append(v.Ignored, lineJSON(r, line))

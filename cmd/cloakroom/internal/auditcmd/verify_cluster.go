@@ -118,12 +118,14 @@ func onlyInBackups(logs []client.AuditLog) (nodes []string) {
 
 // adviceOnLoss says what to do about entries that a node's logs lack.
 func adviceOnLoss(node string, inBackups bool) string {
-	if inBackups {
-		return "the backups have entries of " + cli.Printable(node) + " that no node has, so return them instead of accepting a loss: " +
-			"run `cloakroom backup verify FOLDER --share-file SHARE --audit-out logs`, " +
-			`and put them back as "Keep the audit logs" in docs/operate/backups.md says; accept only a loss that remains after that`
+	node = cli.Printable(node)
+	if !inBackups {
+		return "if neither a disk nor the next backup brings them back, run `cloakroom audit verify --accept-loss " + node + "`"
 	}
-	return "if neither a disk nor the next backup brings them back, run `cloakroom audit verify --accept-loss " + cli.Printable(node) + "`"
+	return "the backups have entries of " + node + " that no node has, so return them instead of accepting a loss: " +
+		"run `cloakroom backup verify FOLDER --share-file SHARE --audit-out logs`, " +
+		`and put them back as "Keep the audit logs" in docs/operate/backups.md says; ` +
+		"accept only a loss that remains after that"
 }
 
 // listFailures names each node with the first words of its error. Edited logs come first.
