@@ -50,6 +50,9 @@ type walk struct {
 // log visits a node's own log, or the log that it keeps of a removed node. kept names the removed nodes whose logs it
 // keeps.
 func (w *walk) log(ctx context.Context, node, removed string) (kept []string, whole bool) {
+	if w.err != nil {
+		return nil, false
+	}
 	ask := func(want sysapi.AuditExport) (*response, bool) {
 		want.Node = node
 		a, err := w.trail.export(ctx, request{Export: &want, Removed: removed})
