@@ -80,6 +80,7 @@ func setAddresses(t *testing.T, at *node.Node, caller string, addresses map[stri
 	if err != nil {
 		t.Fatal(err)
 	}
+	wantOutcomesIn(t, at.AuditLines())
 	return moves[0].Needs
 }
 

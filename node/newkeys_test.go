@@ -136,6 +136,7 @@ func TestNewKeysKeepTheDataAndEndAllOldRights(t *testing.T) {
 		oldFolder := l.copyRunning()
 		old.wantFound(oldFolder, "directory entries")
 		secrets := l.replaceKeys(stopped)
+		l.wantOutcomes()
 		if found := old.search(l.cfg.Folder); len(found) > 0 {
 			t.Errorf("the old keys open %v", found)
 		}

@@ -105,6 +105,7 @@ func TestOperatorPortIsAsDescribed(t *testing.T) {
 			t.Errorf("%s %s %s: %d %s; want %d with %s", call.method, call.path, call.body, e.Status, e.Answer, call.status, call.text)
 		}
 	}
+	s.wantOutcomes()
 	log := must[[]byte](t)(os.ReadFile(auditFile))
 	for _, action := range []string{"ask-principal", "suspend-principal", "set-budgets", "revoke-principal"} {
 		if !regexp.MustCompile(`"action":"` + action + `".*"target":"renderer".*"outcome":"ok"`).Match(log) {

@@ -66,6 +66,7 @@ func TestAWishDuringAFailingRevertStands(t *testing.T) {
 				})
 				_, err := b.node.Revert(ctx, "operator", io.MultiReader(strings.NewReader(quoted(b.order)+"\n"), bytes.NewReader(b.backup.data)))
 				others.Wait()
+				b.wantOutcomes()
 				if err == nil || !slices.Contains(confirmed, true) {
 					t.Errorf("the revert has returned %v, and these requests were confirmed: %v", err, confirmed)
 				}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"cloakroom"
@@ -336,6 +337,8 @@ func TestRotationByScheduleOnOneNode(t *testing.T) {
 		wall.advance(49 * time.Hour)
 		l.awaitEpoch(2)
 		old.wantNothing(l.cfg.Folder, l.node)
+		synctest.Wait()
+		l.wantOutcomes()
 		l.powerCut("n1")
 		if s := l.node.Keys().Status(); s.Next.Before(wall.now().Add(47*time.Hour)) || !hasOnlyEpoch(l.node, 2) {
 			t.Errorf("after the rotation: %+v", s)

@@ -5,6 +5,7 @@ import (
 	"crypto/subtle"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/membership"
 	"cloakroom/node/operator"
@@ -62,11 +63,20 @@ func (m Moves) Allow(call *operator.Call) error {
 func (m Moves) SetAddresses(
 	ctx context.Context, call operator.Call, addresses map[string]string,
 ) ([]sysapi.Move, error) {
+	var begun []operator.Call
 	audit := func(name string) error {
 		call.Target = name + "=" + addresses[name]
-		return m.Record(ctx, &call, "intent")
+		if err := m.Record(ctx, &call, "intent"); err != nil {
+			return err
+		}
+		begun = append(begun, call)
+		return nil
 	}
-	return m.cfg.Book.SetAddresses(m.consentOf(call.Caller), addresses, audit)
+	moves, err := m.cfg.Book.SetAddresses(m.consentOf(call.Caller), addresses, audit)
+	for i := range begun {
+		_ = m.Record(context.WithoutCancel(ctx), &begun[i], problem.Outcome(err)) // the audit log reports its own failures
+	}
+	return moves, err
 }
 
 // consentOf returns the roles in which the caller consents: as operator, as custodian, or both.

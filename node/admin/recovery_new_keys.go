@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/stage"
 	"cloakroom/securemem/keyring"
@@ -61,5 +62,7 @@ func (r *Recoverer) runNewKeys(ctx context.Context, j *recoveryJob, order sysapi
 	}
 	defer r.cfg.Restart()
 	r.cfg.Logger.Warn("the keys are replaced: this node restarts, and waits for the new shares", "cluster_fingerprint", made.Cluster, "fingerprint", made.Fingerprint)
-	return r.cfg.Folder.CommitNewKeys()
+	err = r.cfg.Folder.CommitNewKeys()
+	_ = r.cfg.RecordOwn("new-keys", made.Cluster, problem.Outcome(err)) // the audit log reports its own failures
+	return err
 }

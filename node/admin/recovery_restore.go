@@ -11,6 +11,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/backup"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/internal/backups"
@@ -72,10 +73,12 @@ func (r *Recoverer) AcceptRestore(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if err := r.cfg.Cluster.Order(ctx, &directory.Command{AcceptRestore: &directory.AcceptRestore{At: restore.At}}); err != nil {
+	err := r.cfg.Cluster.Order(ctx, &directory.Command{AcceptRestore: &directory.AcceptRestore{At: restore.At}})
+	auditErr := r.cfg.RecordOwn("accept-restore", target, problem.Outcome(err))
+	if err != nil {
 		return err
 	}
-	return r.cfg.RecordOwn("accept-restore", target, "ok")
+	return auditErr
 }
 
 // checkFile returns an error unless the keys open the backup file of an order.

@@ -12,6 +12,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/feature"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/approval"
 )
@@ -299,10 +300,11 @@ func (s *Service) endSinglePerson(ctx context.Context, caller string, next *dire
 	if err := s.cfg.RecordOwn("end-single-person", "by "+caller, "intent"); err != nil {
 		return errors.Join(cloakroom.ErrAuditUnavailable, err)
 	}
-	if err := s.propose(ctx, &directory.Command{SetSettings: next}); err != nil {
+	err := s.propose(ctx, &directory.Command{SetSettings: next})
+	_ = s.cfg.RecordOwn("end-single-person", "by "+caller, problem.Outcome(err)) // the audit log reports its own failures
+	if err != nil {
 		return err
 	}
 	s.cfg.Logger.Warn("dual control is on, and single-person mode has ended for good", "by", caller)
-	_ = s.cfg.RecordOwn("end-single-person", "by "+caller, "ok") // the audit log reports its own failures
 	return s.waitForViews(ctx)
 }

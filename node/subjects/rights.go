@@ -76,14 +76,19 @@ func (r Rights) SetFlags(ctx context.Context, req *api.Request, id cloakroom.Pse
 	}
 	for i := range entries {
 		if err := r.s.gate.Intent(ctx, &entries[i]); err != nil {
-			return nil, err
+			return nil, r.finishAll(entries[:i], err)
 		}
 	}
-	err = r.s.flags.Apply(ctx, &p, cmd)
+	err = r.finishAll(entries, r.s.flags.Apply(ctx, &p, cmd))
+	return r.flagsText(c, &p), err
+}
+
+// finishAll audits err as the outcome of each entry, and returns the error for the caller.
+func (r Rights) finishAll(entries []gate.Entry, err error) error {
 	for _, entry := range entries {
 		err = r.s.gate.Finish(&entry, err)
 	}
-	return r.flagsText(c, &p), err
+	return err
 }
 
 // plan turns the changes into a command, with one audit entry for each.

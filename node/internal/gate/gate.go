@@ -206,5 +206,11 @@ func (g *Gate) Write(ctx context.Context, e *Entry, outcome string) error {
 		e.begun = outcome == outcomeIntent
 	}
 	e.Outcome = outcome
-	return g.write(ctx, e)
+	err := g.write(ctx, e)
+	if outcome == outcomeIntent && err != nil && ctx.Err() != nil {
+		// The call has stopped waiting and gives up, but its intent still reaches the log.
+		e.Outcome = problem.Outcome(err)
+		_ = g.write(context.Background(), e) // the call fails anyway
+	}
+	return err
 }

@@ -9,6 +9,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/problem"
 )
 
 // report is a node's reply to wire.Rotation, as one JSON object.
@@ -159,18 +160,24 @@ func (r *Rotator) beginIfDue(ctx context.Context, view *directory.View) error {
 	return nil
 }
 
-// step writes an audit entry, and then commits the rotation's move from the phase in view to step.To.
+// step commits the rotation's move from the phase in view to step.To. A refused step is retried several times a
+// second, so only its first attempt and its success are audited.
 func (r *Rotator) step(ctx context.Context, view *directory.View, step directory.StepRotation) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	step.From, step.At = view.Keys.Step, r.node.Cluster.Now().Unix()
-	if r.audited.Load() != step.From+1 { // audit each step once, because a refused one is retried several times a second
+	first := r.audited.Load() != step.From+1
+	if first {
 		if err := r.node.RecordOwn("rotation-step", phaseName(step.To), "intent"); err != nil {
 			return err
 		}
 		r.audited.Store(step.From + 1)
 	}
-	if err := r.node.Cluster.Order(ctx, &directory.Command{StepRotation: &step}); err != nil {
+	err := r.node.Cluster.Order(ctx, &directory.Command{StepRotation: &step})
+	if first || err == nil {
+		_ = r.node.RecordOwn("rotation-step", phaseName(step.To), problem.Outcome(err)) // the audit log reports its own failures
+	}
+	if err != nil {
 		return err
 	}
 	if step.To != view.Keys.Phase {

@@ -92,7 +92,7 @@ func (a *applier) writeValues(ctx context.Context) error {
 		}
 		errs, err := a.Restore(ctx, a.rules, restored(people))
 		if err != nil {
-			return err
+			return a.auditFailure(audittrail.ActionRevert, people, err)
 		}
 		for i, p := range people {
 			if errs[i] != nil {
@@ -122,7 +122,7 @@ func (a *applier) command(p *person, kind command.Kind) command.Command {
 }
 
 // prepare gives expired people another hour, so that the shard accepts the conditional write of their values. It also clears the
-// unique fields in each person's vacate list.
+// unique fields in each person's vacate list. If it succeeds, the outcome of that write is also its own.
 func (a *applier) prepare(ctx context.Context, people []*person) error {
 	var commands []command.Command
 	for _, p := range people {
@@ -142,8 +142,10 @@ func (a *applier) prepare(ctx context.Context, people []*person) error {
 	if err := a.audit(audittrail.ActionRevert, "intent", people); err != nil {
 		return err
 	}
-	_, _, err := a.Cluster.Propose(ctx, people[0].Shard, commands)
-	return err
+	if _, _, err := a.Cluster.Propose(ctx, people[0].Shard, commands); err != nil {
+		return a.auditFailure(audittrail.ActionRevert, people, err)
+	}
+	return nil
 }
 
 // draft makes the command that writes p's values, with their original dates, under the current key.
@@ -191,6 +193,13 @@ func (a *applier) audit(action, outcome string, people []*person) error {
 		entry.Fields = a.fieldsOf(people...)
 	}
 	return a.Gate.Trail.Write(context.Background(), &entry, listedIDs(people))
+}
+
+// auditFailure records the end of a step that has failed with err, and returns err. The outcome is unknown, because
+// the step may have changed some of the people. So the next revert still finishes it.
+func (a *applier) auditFailure(action string, people []*person, err error) error {
+	_ = a.audit(action, problem.Outcome(cloakroom.ErrOutcomeUnknown), people) // the revert fails anyway
+	return err
 }
 
 func listedIDs(people []*person) (ids []cloakroom.Pseudonym) {

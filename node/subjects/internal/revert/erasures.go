@@ -26,14 +26,14 @@ func (a *applier) cancelErasures(ctx context.Context) error {
 	}
 	done, cancelErr := a.Cancel(ctx, listedIDs(people))
 	if done == nil {
-		return cancelErr
+		return a.auditFailure(cancelErase, people, cancelErr)
 	}
 	// The flags may be gone even if the cancellation has failed, or the caller has left.
 	if err := a.keepLateRequests(context.WithoutCancel(ctx), people, done); err != nil {
-		return err
+		return a.auditFailure(cancelErase, people, err)
 	}
 	if cancelErr != nil {
-		return cancelErr
+		return a.auditFailure(cancelErase, people, cancelErr)
 	}
 	for i, p := range people {
 		if errors.Is(done[i].Err, cloakroom.ErrErased) {

@@ -69,9 +69,7 @@ func (x *reserver) free(ctx context.Context, values []uniqueValue) error {
 			if err := x.w.Gate.Intent(ctx, &entry); err != nil {
 				return err
 			}
-			if err = x.removeValue(ctx, id, &h); err == nil {
-				err = x.w.Gate.Finish(&entry, nil)
-			}
+			err = x.w.Gate.Finish(&entry, x.removeValue(ctx, id, &h))
 			if err == nil && h.awaitsErasure {
 				x.w.takenValues = append(x.w.takenValues, takenValue{v.item, h.Token})
 			}
