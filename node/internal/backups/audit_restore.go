@@ -60,8 +60,7 @@ func (s *Set) RestoreAudit(
 		return nil
 	}
 	w := &logWriter{dir: audittrail.RemovedDir(auditFile, "")}
-	ownLog := audit.FileSet{Dir: filepath.Dir(auditFile), Live: filepath.Base(auditFile)}
-	w.own, _ = ownLog.Files(ctx) // the log may go to a pipe
+	w.own = audit.FileSet{Dir: filepath.Dir(auditFile), Live: filepath.Base(auditFile)}
 	err := w.writeAll(ctx, s.Set, ring, func(a *backup.Archive) (io.ReadCloser, error) { return fsys.Open(a.Name) })
 	s.HasLogs = len(w.written) > 0
 	for _, fault := range slices.Concat(w.damaged, w.keyless) {
@@ -72,8 +71,8 @@ func (s *Set) RestoreAudit(
 
 // logWriter decrypts the audit logs of a set of backups into one subfolder for each node.
 type logWriter struct {
-	dir string   // "": only count the bytes
-	own []string // the handles of files that have survived on another disk
+	dir string        // "": only count the bytes
+	own audit.FileSet // the node's own log, which may have survived on another disk
 
 	written          map[string]bool // paths
 	bytes            int64
@@ -180,18 +179,22 @@ func (w *logWriter) append(node, name string, data []byte) error {
 	return errors.Join(err, out.Close())
 }
 
-// finish deletes each restored file that the node's own log has too, and syncs the rest. If a file has come from both
-// a backup and the pieces, it keeps only the longer copy. It goes on after a failure, and returns the first.
+// finish deletes each restored file whose entries are all in another file, and syncs the rest. That other file belongs
+// to the node's own log, or is a second copy from the backups. It goes on after a failure, and returns the first.
 func (w *logWriter) finish(ctx context.Context) error {
 	var failures []error
-	listed := map[string][]string{} // the handles in each folder
+	ownFiles, _ := w.own.Files(ctx) // there may be no such log, or it may go to a pipe
+	listed := map[string][]string{} // the handles of the longest copies in each folder
 	for path := range w.written {
 		dir, name := filepath.Split(path)
+		restored := audit.FileSet{Dir: dir}
 		if _, known := listed[dir]; !known {
-			listed[dir], _ = audit.FileSet{Dir: dir}.Files(ctx) // after an error, all files stay
+			listed[dir], _ = restored.Files(ctx) // after an error, all files stay
 		}
-		handle := audit.FileSet{Dir: dir}.Handle(name)
-		if isRedundant(handle, w.own, listed[dir]) {
+		handle := restored.Handle(name)
+		isRedundant := hasCopy(ctx, w.own, ownFiles, path, handle) ||
+			hasCopy(ctx, restored, secondCopies(listed[dir], handle), path, handle)
+		if isRedundant {
 			delete(w.written, path)
 			failures = append(failures, os.Remove(path))
 			_ = os.Remove(dir) // only if it is empty now
@@ -204,16 +207,20 @@ func (w *logWriter) finish(ctx context.Context) error {
 	return firstError(failures)
 }
 
-// isRedundant reports whether a restored file can be deleted, because another file has its entries. own has the handles
-// of the node's own log, and longest has the handle of the longest copy of each restored file.
-func isRedundant(handle string, own, longest []string) bool {
-	sameFile := func(other string) bool { return audit.CopyName(other) == audit.CopyName(handle) }
-	if slices.ContainsFunc(own, sameFile) {
-		return true
-	}
-	return slices.ContainsFunc(longest, func(other string) bool {
+// hasCopy reports whether one of the candidates in files has every entry of the restored file with that path and
+// handle. Its length proves nothing: an older state of the file may have grown since, or somebody may have edited it.
+func hasCopy(ctx context.Context, files audit.FileSet, candidates []string, path, handle string) bool {
+	return slices.ContainsFunc(candidates, func(other string) bool {
+		return audit.CopyName(other) == audit.CopyName(handle) && files.HasEntriesOf(ctx, other, path)
+	})
+}
+
+// secondCopies returns those of the other restored files that may replace the one with that handle. Two files from
+// pieces never replace each other.
+func secondCopies(restored []string, handle string) []string {
+	return slices.DeleteFunc(slices.Clone(restored), func(other string) bool {
 		oneIsFromArchive := strings.Contains(other, ":restored.") || strings.Contains(handle, ":restored.")
-		return other != handle && sameFile(other) && oneIsFromArchive
+		return other == handle || !oneIsFromArchive
 	})
 }
 
