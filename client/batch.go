@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"cloakroom"
 )
@@ -16,6 +17,10 @@ func (c *Client) DepositBatch(ctx context.Context, subjects []Subject) ([]Deposi
 	const verb = "deposit batch"
 	if len(subjects) > cloakroom.MaxBatchSubjects {
 		return nil, fmt.Errorf("%s: more than %d subjects: %w", verb, cloakroom.MaxBatchSubjects, cloakroom.ErrTooLarge)
+	}
+	hasOwnID := func(s Subject) bool { return s.ID != cloakroom.Pseudonym{} }
+	if !slices.ContainsFunc(subjects, hasOwnID) {
+		ctx = c.drawnNow(ctx)
 	}
 	wire := struct {
 		Subjects []wireSubject `json:"subjects"`

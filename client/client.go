@@ -20,6 +20,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/drawn"
 	"cloakroom/internal/httpspec"
 )
 
@@ -144,6 +145,15 @@ func (c *Client) newKey() (string, error) {
 	return id.String(), nil
 }
 
+// drawnNow returns the context for a call whose key comes from [Client.newKey], and whose pseudonyms are as new. A key
+// from the caller's own [Config.Rand] may have been drawn before.
+func (c *Client) drawnNow(ctx context.Context) context.Context {
+	if c.cfg.Rand != rand.Reader {
+		return ctx
+	}
+	return drawn.At(ctx, time.Now())
+}
+
 // send makes one attempt at one node.
 func (c *Client) send(ctx context.Context, to *endpoint, call *call) (answer *reply, err error) {
 	begun := time.Now()
@@ -257,6 +267,9 @@ func (c *Client) request(ctx context.Context, to *endpoint, call *call, token To
 	}
 	if c.cfg.Purpose != "" && call.path != "/v1/resolve" { // a resolve has the purpose in its body
 		req.Header.Set("Cloakroom-Purpose", c.cfg.Purpose)
+	}
+	if at, ok := drawn.From(ctx); ok {
+		req.Header.Set(drawn.Header, drawn.Format(at))
 	}
 	for _, h := range call.header {
 		if h[1] != "" {

@@ -10,9 +10,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"cloakroom"
 	"cloakroom/client/sealed"
+	"cloakroom/internal/drawn"
 )
 
 // masked is what a node answers for a sealed value under a masked grant.
@@ -110,6 +112,7 @@ func randomID() (id cloakroom.Pseudonym) {
 // repeated call finds the same person.
 func (c *Client) depositSealed(ctx context.Context, verb string, s Subject) (Deposited, error) {
 	if s.IdempotencyKey == "" {
+		ctx = drawn.At(ctx, time.Now())
 		s.IdempotencyKey = randomID().String()
 	}
 	if _, err := cloakroom.ParsePseudonym([]byte(s.IdempotencyKey)); err != nil {

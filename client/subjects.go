@@ -199,6 +199,7 @@ func (c *Client) Deposit(ctx context.Context, s Subject) (Deposited, error) {
 	}
 	key := s.IdempotencyKey
 	if key == "" {
+		ctx = c.drawnNow(ctx)
 		if key, err = c.newKey(); err != nil {
 			return Deposited{}, fmt.Errorf("%s: %w", verb, err)
 		}

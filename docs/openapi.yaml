@@ -49,6 +49,7 @@ paths:
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
+        - { $ref: "#/components/parameters/Drawn" }
         - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
@@ -96,6 +97,7 @@ paths:
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
+        - { $ref: "#/components/parameters/Drawn" }
         - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
@@ -518,6 +520,7 @@ paths:
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
+        - { $ref: "#/components/parameters/Drawn" }
         - { $ref: "#/components/parameters/IfMatch" }
         - { $ref: "#/components/parameters/IfAbsent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -1697,6 +1700,14 @@ components:
         PUTs and PATCHes that other writes have followed, a shard remembers the latest 4,096. An older one is
         applied again if you repeat it without If-Match. The key may be enclosed in double quotes, which are not part of it.
       schema: { type: string, pattern: '^[!-~]{1,255}$' }
+    Drawn:
+      name: Cloakroom-Drawn
+      in: header
+      description: |
+        `at=UNIX_MS, age=MS`: when the client drew the Idempotency-Key and every id in this request at random, and how long
+        before this attempt that was. The reports of the new people then list no gap from before that time. Never send it
+        with a key or an id that may have been used before. A malformed value is ignored.
+      schema: { type: string }
     IfMatch:
       name: If-Match
       in: header

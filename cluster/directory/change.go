@@ -65,6 +65,8 @@ func change(next *View, cmd *Command) Result {
 		return noteBackup(next, cmd.NoteBackup)
 	case cmd.PutBackupStore != nil:
 		return putBackupStore(next, cmd.PutBackupStore)
+	case cmd.NoteExpiry != nil:
+		return noteExpiry(next, cmd.NoteExpiry)
 	case cmd.SetSlots != nil:
 		return setSlots(next, cmd.SetSlots)
 	case cmd.SetKeyring != nil:
@@ -157,6 +159,9 @@ func initialise(next *View, cmd *Init) Result {
 	for slot := range next.SlotTable {
 		// Contiguous runs, so that a slot range can be named in one line.
 		next.SlotTable[slot] = cloakroom.ShardID(slot * len(cmd.Shards) / cloakroom.Slots)
+	}
+	if next.Features().ExpiredSlots() {
+		next.ExpiredSlots = make([]byte, slotSetBytes)
 	}
 	next.indexed()
 	return Result{}

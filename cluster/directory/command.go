@@ -77,6 +77,8 @@ type Command struct {
 	Seeded        *Seeded        `json:"seeded,omitempty"`
 	AcceptLoss    *AcceptLoss    `json:"accept_loss,omitempty"`
 
+	NoteExpiry *NoteExpiry `json:"note_expiry,omitempty"`
+
 	NoteBackup     *NoteBackup    `json:"note_backup,omitempty"`
 	PutBackupStore *BackupStore   `json:"put_backup_store,omitempty"`
 	AcceptRestore  *AcceptRestore `json:"accept_restore,omitempty"`
@@ -197,7 +199,7 @@ func (c *Command) members() int {
 		c.Claim != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
 		c.PutCanary != nil, c.DropCanary != nil, c.NoteBackup != nil, c.PutBackupStore != nil, c.AcceptRestore != nil,
 		c.NoteAuditSaved != nil, c.NoteAuditTime != nil, c.AcceptAuditLoss != nil,
-		c.StepRotation != nil, c.BeginRekey != nil, c.ConfirmShare != nil,
+		c.NoteExpiry != nil, c.StepRotation != nil, c.BeginRekey != nil, c.ConfirmShare != nil,
 		c.RotateToken != nil, c.EndOldTokens != nil, c.ExchangeCode != nil,
 		c.PutJoinToken != nil, c.UseJoinToken != nil, c.AddReplica != nil, c.SetReplica != nil,
 		c.DropReplica != nil, c.RefoundGroup != nil, c.SetKeyring != nil, c.SetRecovery != nil, c.NextSealing != nil,

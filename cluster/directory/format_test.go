@@ -73,6 +73,7 @@ func samples() map[string]*Command {
 			Grant: Grant{Actions: []Action{Resolve}, Form: FormPlain, RequireActor: true, ActorBudgets: []Budget{{People: 10, Seconds: 60}}}}},
 		"put-backup-store": {PutBackupStore: &BackupStore{ID: "a", Name: "/b/", MaxAgeSec: 3600, EverySec: 240, Oldest: [][2]uint64{{1, 2}}, Unbounded: true}},
 		"note-backup":      {NoteBackup: &NoteBackup{Backup: Backup{At: 5, Began: 9, Hash: Digest{1}, KeyringVersion: 2, Epoch: 3}, DirectoryOnly: true, Lineage: ID{4}}},
+		"note-expiry":      {NoteExpiry: &NoteExpiry{Slots: []cloakroom.Slot{7, 4095}}},
 		"accept-restore":   {AcceptRestore: &AcceptRestore{At: 5}},
 		"step-rotation":    {StepRotation: &StepRotation{From: 8, To: Retire, At: asked, Hash: Digest{2}, Lowest: 2, Incarnations: []string{incarnation("n1", 1)}, Seen: 9}},
 		"begin-rekey": {BeginRekey: &Rekey{Order: Digest{1}, Replaces: "old", Fingerprint: "new", Deliveries: [][]byte{{7}}, Revoke: []string{"custodian-1"},

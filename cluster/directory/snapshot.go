@@ -218,6 +218,9 @@ func (v *View) fault() string {
 	if fault := v.requestsFault(); fault != "" {
 		return fault
 	}
+	if v.ExpiredSlots != nil && len(v.ExpiredSlots) != slotSetBytes {
+		return "malformed set of slots"
+	}
 	if len(v.Canaries) > MaxCanaries || slices.Contains(v.Canaries, nil) {
 		return "malformed list of canaries"
 	}

@@ -50,6 +50,10 @@ type View struct {
 	BackupStores []BackupStore `json:"backup_stores,omitempty"` // since cluster level 4
 	Starts       Starts        `json:"starts,omitempty"`        // since cluster level 5
 
+	// ExpiredSlots has a bit for each slot in which a subject has expired. It is nil, for unknown, unless the cluster
+	// was founded at level 8 or above.
+	ExpiredSlots []byte `json:"expired_slots,omitempty"`
+
 	byCredential map[Digest]*Principal
 	byDomain     map[string]cloakroom.Domain
 	byReplica    map[string]replicaRef // keyed by Raft server ID

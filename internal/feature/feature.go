@@ -79,6 +79,7 @@ func (l Level) HashedErasurePages() bool { return l >= 6 } // the pages of the l
 
 func (l Level) AuditChains() bool { return l >= 7 } // the directory says which audit entries must exist
 
+func (l Level) ExpiredSlots() bool { return l >= 8 } // a new cluster records in which slots a subject has expired
 func (l Level) LargeGroups() bool  { return l >= 8 } // a group can have a replica on each of 64 nodes
 func (l Level) LargeLogs() bool    { return l >= 8 } // a shard's log on disk grows with its state
 func (l Level) JoinLevels() bool   { return l >= 8 } // a program must state its level before it is registered, and before it gets the keys

@@ -9,6 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/bearer"
+	"cloakroom/internal/drawn"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 	"cloakroom/securemem"
@@ -227,6 +228,7 @@ func (x *exchange) prepare(call *call) error {
 		if x.req.IdempotencyKey, err = idempotencyKey(h); err != nil {
 			return err
 		}
+		x.req.Drawn, _, _ = single(h, drawn.Header) // a faulty one counts as absent
 		if err := x.readConditions(); err != nil {
 			return err
 		}

@@ -133,6 +133,8 @@ type Request struct {
 	Index []byte
 	// IdempotencyKey is empty when the header is absent.
 	IdempotencyKey []byte
+	// Drawn is the unchecked header Cloakroom-Drawn of a write.
+	Drawn string
 	// IfMatch is the version of the If-Match header.
 	IfMatch    cloakroom.Version
 	HasIfMatch bool

@@ -24,7 +24,7 @@ type Entry struct {
 	Fields    []string // names of the fields asked for or written
 	Cleared   []string // names of the fields that a write leaves without a value, whether they had one or not
 	Effect    string   // EffectCreated or EffectNone if a successful write has changed no existing person
-	Fresh     bool     // the cluster has just drawn the ids of these people at random, so no earlier call can name them
+	Fresh     bool     // nobody was ever stored under the ids of these people before this call
 	Form      string
 	Purpose   string
 	Asked     int // ids in the request
@@ -33,6 +33,10 @@ type Entry struct {
 	Withheld  int    // ids that did not fit a budget
 	Outcome   string // "ok", "denied", "intent", …
 	Times     int    // the number of requests, if the line stands for several; see WriteBounded
+
+	// Drawn is when the caller drew these people's ids at random, or the key from which they follow. No call from
+	// before that time can name them, but an earlier attempt of this call can.
+	Drawn time.Time
 
 	// [Reads] sets these.
 	since    time.Time // time of the first request that Times counts
@@ -50,6 +54,7 @@ const (
 	lineStart   = `{"v":2,"time":"`
 	peopleKey   = `,"people":[`
 	freshMember = `,"fresh":true`
+	drawnKey    = `,"drawn":`
 	subjectsKey = `,"subjects":[`
 )
 
@@ -58,8 +63,8 @@ const (
 //	{"v":2,"time":"2026-01-02T03:04:05.000006Z","request":"…",
 //	 "trace":"32 hex digits","principal":"…","action":"…","target":"…","value":"…","key":"…","fields":["…"],
 //	 "cleared":["…"],"form":"…","purpose":"…","asked":2,"found":1,"missing":1,"over_budget":5,"outcome":"…","times":300,
-//	 "since":"2026-01-02T03:03:05Z","address":"…","effect":"…","fresh":true,"actor":"see [Actor]",
-//	 "people":["22 characters"],"subjects":["22 characters"],
+//	 "since":"2026-01-02T03:03:05Z","address":"…","effect":"…","fresh":true,"drawn":"2026-01-02T03:04:04Z",
+//	 "actor":"see [Actor]","people":["22 characters"],"subjects":["22 characters"],
 //	 "seq":7,"hash":"64 hex digits"}
 //
 // all on one line. Members that would be empty are left out, except the
@@ -119,6 +124,9 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 	b = appendMember(b, `,"effect":`, e.Effect)
 	if e.Fresh {
 		b = append(b, freshMember...)
+	}
+	if !e.Drawn.IsZero() {
+		b = appendMember(b, drawnKey, formatTime(e.Drawn))
 	}
 	if e.Actor.text != "" {
 		b = append(b, `,"actor":"`...)

@@ -98,8 +98,8 @@ type Search struct {
 	Gaps []string
 	// GapEnds has, for some of Gaps, the time after which they lack nothing.
 	GapEnds map[string]time.Time
-	// FirstCall is the time of the earliest call that names one of People. Fresh has those of People who are in a line
-	// with [Entry.Fresh].
+	// FirstCall is when the earliest call began that names one of People. Fresh has those of People who are in a line
+	// with [Entry.Fresh] or [Entry.Drawn].
 	FirstCall time.Time
 	Fresh     []cloakroom.Pseudonym
 	// Lost has the losses that restores have recorded in the log.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"time"
 
 	"cloakroom"
 	"cloakroom/internal/actions"
@@ -64,11 +65,12 @@ func (s *Search) noteCall(covered []byte) error {
 	front, people, names := bytes.Cut(covered, []byte(subjectsKey))
 	// Without the key, the person's start only stays unknown.
 	if names && len(s.People) > 0 && s.switchKey() == nil && s.namesOne(people) {
-		if s.FirstCall.IsZero() || s.last.Before(s.FirstCall) {
-			s.FirstCall = s.last
+		began, fresh := startOf(front, s.last)
+		if s.FirstCall.IsZero() || began.Before(s.FirstCall) {
+			s.FirstCall = began
 		}
 		for i, token := range s.tokens {
-			if bytes.Contains(front, []byte(freshMember)) && bytes.Contains(people, token) {
+			if fresh && bytes.Contains(people, token) {
 				s.Fresh = appendNew(s.Fresh, s.People[i])
 			}
 		}
@@ -81,6 +83,20 @@ func (s *Search) noteCall(covered []byte) error {
 		s.FoundCall = nil
 	}
 	return err
+}
+
+// startOf returns when the call of a line from that time began, with all its attempts. fresh says that its people
+// cannot have existed before then.
+func startOf(front []byte, at time.Time) (began time.Time, fresh bool) {
+	_, text, _ := bytes.Cut(front, []byte(drawnKey+`"`))
+	text, _, _ = bytes.Cut(text, []byte(`"`))
+	if began.UnmarshalText(text) != nil {
+		return at, bytes.Contains(front, []byte(freshMember))
+	}
+	if at.Before(began) { // the clock went back
+		return at, true
+	}
+	return began, true
 }
 
 // byCaller reports whether a line has the principal and the address of the query.

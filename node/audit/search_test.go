@@ -147,6 +147,23 @@ func TestAFileThatBeginsUnderAWrongClockIsSearched(t *testing.T) {
 	}
 }
 
+// The line must not have "fresh", because release 0.9.0 would take its time for the start of its people.
+func TestADrawnLineKeepsItsFormat(t *testing.T) {
+	const path = "testdata/drawn-1.golden"
+	reads, log := newReads(t, audit.Config{Now: func() time.Time { return day(1) }})
+	deposit := &audit.Entry{Principal: "web", Action: "deposit", Effect: audit.EffectCreated, Drawn: day(0), Outcome: "ok"}
+	if err := reads.Write(t.Context(), deposit, ids(1)); err != nil {
+		t.Fatal(err)
+	}
+	golden.Check(t, path, log.Recent(nil))
+
+	s := audit.Search{Query: audit.Query{People: ids(1, 2)}, Keys: monthly, Found: func(*audit.Line) {}}
+	s.Files(t.Context(), files{"log": string(golden.Read(t, path))}.fileSet(t))
+	if !slices.Equal(s.Fresh, ids(1)) || !s.FirstCall.Equal(day(0)) {
+		t.Errorf("got the fresh people %v since %v, want %v since %v", s.Fresh, s.FirstCall, ids(1), day(0))
+	}
+}
+
 // Release 0.9.0 wrote the golden file.
 func TestAFreshLineKeepsItsFormat(t *testing.T) {
 	const path = "testdata/fresh-1.golden"

@@ -123,6 +123,7 @@ func (s *Service) bindGrant(ctx context.Context, g *access.BrowserGrant, entry *
 	case access.Create:
 		_, err = io.ReadFull(s.random, g.People[:])
 		(*cloakroom.Pseudonym)(&g.People).SetRandomForm()
+		entry.Fresh = true
 	case access.Update:
 		g.People = want.IDs[0]
 	}

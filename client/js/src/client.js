@@ -137,16 +137,18 @@ class Cloakroom {
   /** @type {api.Cloakroom["deposit"]} */
   async deposit(fields, options) {
     const { domain, ttl, context, provisional } = options ?? {};
+    const drawn = options?.idempotencyKey ? undefined : { monotonic: performance.now(), wall: Date.now() };
     const headers = keyHeader(options);
     const id = this.#shared.sealer?.pseudonym(/** @type {api.NewFields} */ (fields), headers["Idempotency-Key"]);
     const body = await this.#encode({ fields, domain, ttl, provisional: provisional || undefined }, context ?? id);
-    if (!id) return this.#store({ method: "POST", path: "/v1/subjects", headers, body });
+    if (!id) return this.#store({ method: "POST", path: "/v1/subjects", headers, body, drawn });
     try {
       return await this.#store({
         method: "PUT",
         path: pathOf(id),
         headers: { ...headers, "If-None-Match": "*" },
         body,
+        drawn,
       });
     } catch (error) {
       // Only this key leads to the pseudonym. So an earlier call has stored the person, in other bytes.

@@ -19,6 +19,8 @@ const { UndiciPool } = require("./undici.js");
  * @property {boolean} [once] It is not safe to repeat.
  * @property {boolean} [hasLabels] Its caller can show labels, so the breaker may cut it short.
  * @property {number} [silence] It is a background stream, which ends after so long without data.
+ * @property {{ monotonic: number, wall: number }} [drawn] When the client drew the key at random. The person whom the
+ *   call creates cannot have existed earlier.
  *
  * @typedef {Pick<IncomingMessage, "statusCode" | "headers"> & { chunks: Buffer[], resume?: never }} Whole
  * A response that has been read.
@@ -119,12 +121,13 @@ class Node {
    * @returns {Promise<IncomingMessage | Whole>}
    */
   async #request(call, token, abort, connectTimeout) {
-    const { method, path, headers = {}, body, actor, once, silence } = call;
+    const { method, path, headers = {}, body, actor, once, silence, drawn } = call;
     const id = crypto.randomUUID();
     /** @type {Record<string, string>} */
     const all = { [REQUEST_ID]: id };
     if (token) all.Authorization = `Bearer ${token}`;
     if (actor) all["Cloakroom-Actor"] = actor;
+    if (drawn) all["Cloakroom-Drawn"] = `at=${drawn.wall}, age=${Math.ceil(performance.now() - drawn.monotonic)}`;
     if (body) all["Content-Type"] = "application/json";
     for (const name in headers) if (headers[name]) all[name] = headers[name];
     if (abort.fired) throw new CloakroomError("closed", "the call has ended");

@@ -93,6 +93,19 @@ test("a deposit moves on with the same key, and the next call stays there", asyn
   }
 });
 
+test("each attempt of a deposit says when its key was drawn, unless the key is the caller's", async (t) => {
+  const nodes = [await fake(t, hangUp), await fake(t, stored)];
+  const client = connect(t, nodes);
+  const before = Date.now();
+  await client.deposit({});
+  await client.deposit({}, { idempotencyKey: "own" });
+  const [first, retry, own] = nodes.flatMap((node) => node.requests.map(({ headers }) => headers["cloakroom-drawn"]));
+  const [, at] = /^at=(\d+), age=\d+$/.exec(first);
+  assert.ok(before <= at && at <= Date.now());
+  assert.ok(retry.startsWith(`at=${at}, age=`));
+  assert.equal(own, undefined);
+});
+
 test("an update that may have arrived is repeated only with a version", async (t) => {
   const nodes = [await fake(t, hangUp), await fake(t, stored)];
   await assert.rejects(connect(t, nodes).update(ID, {}), { outcomeUnknown: true });

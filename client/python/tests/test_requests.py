@@ -128,6 +128,16 @@ class Writes(Case):
             self.assertEqual(first, second[:1])
             self.assertNotEqual(*second)
 
+    def test_each_attempt_of_a_deposit_says_when_its_key_was_drawn_unless_the_key_is_the_callers(self):
+        nodes = self.fake(hang_up), self.fake(stored)
+        client = self.connect(*nodes)
+        client.deposit({})
+        client.deposit({}, idempotency_key="own")
+        first, retry, own = (request.headers["Cloakroom-Drawn"] for node in nodes for request in node.requests)
+        self.assertRegex(first, r"^at=\d{13}, age=\d+$")
+        self.assertEqual(retry.split(",")[0], first.split(",")[0])
+        self.assertIsNone(own)
+
     def test_an_update_that_may_have_arrived_is_repeated_only_with_a_version(self):
         nodes = self.fake(hang_up), self.fake(stored)
         self.assertTrue(self.failure(self.connect(*nodes).update, ID, {}).outcome_unknown)

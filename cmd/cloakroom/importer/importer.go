@@ -146,6 +146,7 @@ var ErrUnmapped = errors.New("some stored rows are missing from the map")
 // Importer is one import.
 type Importer struct {
 	cfg        Config
+	started    time.Time
 	names      [][]byte // `"display_name":` for every field
 	hasher     hasher
 	seen       digestSet                           // keys of the rows so far
@@ -223,7 +224,7 @@ func New(cfg Config) (*Importer, error) {
 	if err := errors.Join(faults...); err != nil {
 		return nil, fmt.Errorf("configure import: %w", err)
 	}
-	imp := &Importer{cfg: cfg, hasher: newHasher()}
+	imp := &Importer{cfg: cfg, started: time.Now(), hasher: newHasher()}
 	imp.mapped = sync.OnceValue(imp.peopleOfMap)
 	imp.fileHasMask = sync.OnceValue(imp.findMask)
 	imp.limit.Store(int64(cfg.BatchBytes))

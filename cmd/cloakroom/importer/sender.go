@@ -16,6 +16,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/internal/drawn"
 )
 
 // maxAttempts limits how often a body is sent while single items fail temporarily. The client itself
@@ -71,7 +72,7 @@ func (s *sender) send(ctx context.Context, b *batch, items []item) error {
 	createOnly := s.imp.createOnly.Load()
 	body, s.scratch = b.assemble(items, s.scratch, createOnly)
 	s.size = len(body)
-	err = s.post(ctx, key, body, b, items)
+	err = s.post(s.withDrawn(ctx, items), key, body, b, items)
 	switch {
 	case err == nil || slices.ContainsFunc(items, func(entry item) bool { return entry.settled }):
 		return err
@@ -83,6 +84,18 @@ func (s *sender) send(ctx context.Context, b *batch, items []item) error {
 		return s.send(ctx, b, items)
 	}
 	return s.handleRefusal(ctx, b, items, err)
+}
+
+// withDrawn returns the context for sending items. It says since when their people can exist, unless a pseudonym may
+// be older than this run: it comes from the file, from the map, or from the seed of an interrupted run.
+func (s *sender) withDrawn(ctx context.Context, items []item) context.Context {
+	cfg := &s.imp.cfg
+	resumed := cfg.Journal != nil && cfg.Journal.resumed
+	restores := slices.ContainsFunc(items, func(it item) bool { return it.inMap })
+	if s.imp.mayReplace() || resumed || restores {
+		return ctx
+	}
+	return drawn.At(ctx, s.imp.started)
 }
 
 // inParallel runs call for 0 to n-1, eight at a time, and stops at the first error. It is for

@@ -1,6 +1,7 @@
 """A request before it is sent, and its answer."""
 
 import json
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from http.client import HTTPResponse
@@ -10,6 +11,22 @@ from ._errors import bad_answer, problem
 from ._options import check_visible
 
 _MAX_ANSWER_BYTES = 80 << 20  # above 1,000 people of 64 KiB
+
+
+@dataclass(frozen=True)
+class Drawn:
+    """When the client drew a call's key at random. The people whom that call creates cannot have existed earlier."""
+
+    at: float
+    monotonic: float
+
+    @classmethod
+    def now(cls) -> "Drawn":
+        return cls(time.time(), time.monotonic())
+
+    def header(self) -> str:
+        """Return the header Cloakroom-Drawn for an attempt that begins now."""
+        return f"at={int(self.at * 1000)}, age={int((time.monotonic() - self.monotonic) * 1000)}"
 
 
 @dataclass(frozen=True, repr=False)
@@ -33,6 +50,8 @@ class Call:
     """The caller's token, if it is known already."""
     field: str | None = None
     """It is a resolve whose caller needs only the text of this field."""
+    drawn: Drawn | None = None
+    """It is set only if the call has neither a key nor an id from the caller."""
 
     def __post_init__(self) -> None:
         for name, value in self.headers.items():

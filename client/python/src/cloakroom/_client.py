@@ -14,7 +14,7 @@ from uuid import UUID, uuid4
 
 from ._addresses import Addresses
 from ._cache import CacheOptions, CacheStats
-from ._call import Answer, Call, encode, read_headers
+from ._call import Answer, Call, Drawn, encode, read_headers
 from ._claim import check_claim, claim_all, finish_sign_up
 from ._cluster import Limits
 from ._dates import parse_dates, to_text
@@ -396,14 +396,15 @@ class Cloakroom:
         With your own `idempotency_key` you can repeat the call. The client's retries need none. With a sealed value the
         key must be a random UUID, and a repetition has `created=False` and an empty version.
         """
+        drawn = None if idempotency_key else Drawn.now()
         key = idempotency_key or str(uuid4())
         id = self._sealing.pseudonym(fields, key)
         values = self._sealing.seal(fields, id if context is None else context)
         body = encode(fields=values, domain=domain, ttl=ttl, provisional=provisional or None)
         if not id:
-            return self._store(Call("POST", "/v1/subjects", self._keyed(key), body))
+            return self._store(Call("POST", "/v1/subjects", self._keyed(key), body, drawn=drawn))
         try:
-            return self._store(Call("PUT", _path(id), {**self._keyed(key), "If-None-Match": "*"}, body))
+            return self._store(Call("PUT", _path(id), {**self._keyed(key), "If-None-Match": "*"}, body, drawn=drawn))
         except CloakroomError as error:
             if error.code not in ("idempotency", "version"):
                 raise

@@ -203,6 +203,7 @@ def _headers(call: Call, token: str, request_id: str) -> dict[str, str]:
         **call.headers,
         "Authorization": token and f"Bearer {token}",
         "Cloakroom-Actor": call.actor,
+        "Cloakroom-Drawn": call.drawn.header() if call.drawn else None,
         "Content-Type": "application/json" if call.body else None,
         _REQUEST_ID: request_id,
     }

@@ -10,9 +10,10 @@ from django.utils import timezone
 from django.views.debug import ExceptionReporter
 
 from cloakroom import CloakroomError
+from cloakroom.django._connection import deposit_all
 from cloakroom.django._pending import PendingWrite
 
-from .helpers import OwnNode, crash_after_commit, customer, flag, fresh, rolled_back, sync, usernames
+from .helpers import OwnNode, crash_after_commit, customer, flag, fresh, requests, rolled_back, sync, usernames
 from .models import Customer, Guest, Member, Staff
 
 
@@ -145,6 +146,12 @@ class Transactions(OwnNode, TransactionTestCase):
             self.assertIn("1 writes are pending", sync())
         flag(ada, hold=False)
         self.assertEqual((sync(), self.stored(ada)), ("ok", None))
+
+    def test_only_a_deposit_without_an_id_says_when_its_key_was_drawn(self):
+        with requests() as calls:
+            first = deposit_all([{"username": "ada"}])[0]
+            deposit_all([{"username": "ada"}], id=first["id"])
+        self.assertEqual([bool(call.drawn) for call in calls], [True, False])
 
     def test_a_change_shows_during_a_hold_and_the_last_one_wins(self):
         ada = customer("ada")

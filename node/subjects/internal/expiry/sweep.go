@@ -116,12 +116,15 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 	if !s.Cluster.Leads(shard) {
 		return cloakroom.Token{}, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
-	defer cancel()
 	tokens, err := s.Cluster.Expired(shard, after, before, store.BatchSize)
 	if err != nil || len(tokens) == 0 {
 		return cloakroom.Token{}, err
 	}
+	if err := s.noteSlots(ctx, tokens); err != nil {
+		return after, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
+	defer cancel()
 	k := store.Batch{Rules: s.Access.Rules()}
 	if err := k.Read(ctx, s.Store, shard, cloakroom.Lease, tokens); err != nil {
 		return after, err
@@ -161,6 +164,33 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 		return after, err
 	}
 	return tokens[len(tokens)-1], nil
+}
+
+// noteSlots records the slots of expired subjects in the directory, and waits until every node knows them. A write
+// that creates one of these subjects again then does not call it new.
+func (s *Sweeper) noteSlots(ctx context.Context, subjects []cloakroom.Token) error {
+	view := s.Cluster.Directory()
+	if view.ExpiredSlots == nil {
+		return nil
+	}
+	var slots []cloakroom.Slot
+	for _, token := range subjects {
+		id, err := s.Records.IDOf(cloakroom.SubjectField, token)
+		if err != nil {
+			return err
+		}
+		if slot := s.Records.Slot(id); !view.MayHaveExpired(slot) {
+			slots = append(slots, slot)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.Cluster.ViewLease()+store.BatchTimeout)
+	defer cancel()
+	if len(slots) > 0 {
+		if err := s.Cluster.Order(ctx, &directory.Command{NoteExpiry: &directory.NoteExpiry{Slots: slots}}); err != nil {
+			return err
+		}
+	}
+	return s.Cluster.SettleView(ctx, s.Cluster.Directory().Epoch) // an earlier sweep may have ended before this step
 }
 
 // linkEvery is how often a shard's leader looks for flagged people whose aliases the directory has not linked to them.

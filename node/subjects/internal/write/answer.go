@@ -74,7 +74,7 @@ func (w *write) writtenDrafts() []*draft {
 		case d.command.Provisional, result.Created && !knownPerson:
 			d.effect = audit.EffectCreated
 		}
-		d.fresh = w.drewID(i)
+		d.origin = w.originOf(i)
 		if result.Err == nil {
 			d.callerID = result.ID // a retry may have drawn another id
 			written = append(written, d)
@@ -83,7 +83,8 @@ func (w *write) writtenDrafts() []*draft {
 	return written
 }
 
-// auditSuccess audits the people who were written. A batch gets one entry for each effect and set of cleared fields.
+// auditSuccess audits the people who were written. A batch gets one entry for each effect, origin and set of cleared
+// fields.
 func (w *write) auditSuccess() error {
 	written := w.writtenDrafts()
 	if p := w.person; p != nil && p.now.Lives && len(w.at) > 0 {
@@ -91,7 +92,11 @@ func (w *write) auditSuccess() error {
 		w.entry.Fields = w.rules.Names(w.named.Without(p.now.Has))
 	}
 	compare := func(a, b *draft) int {
-		return cmp.Or(slices.Compare(a.cleared[:], b.cleared[:]), cmp.Compare(a.effect, b.effect))
+		return cmp.Or(
+			slices.Compare(a.cleared[:], b.cleared[:]),
+			cmp.Compare(a.effect, b.effect),
+			cmp.Compare(a.origin, b.origin),
+		)
 	}
 	slices.SortStableFunc(written, compare)
 	w.entry.Subjects = w.entry.Subjects[:0]
@@ -105,23 +110,11 @@ func (w *write) auditSuccess() error {
 			w.entry.Subjects = w.entry.Subjects[:0]
 			w.entry.Cleared = w.rules.Names(d.cleared)
 			w.entry.Effect = d.effect
-			w.entry.Fresh = true
+			w.setOrigin(d.origin)
 		}
-		w.entry.Fresh = w.entry.Fresh && d.fresh
 		w.entry.Subjects = append(w.entry.Subjects, d.callerID)
 	}
 	return w.Gate.Finish(&w.entry, nil)
-}
-
-// drewID reports whether this write has drawn at random the pseudonym that it returns for item i.
-func (w *write) drewID(i int) bool {
-	switch {
-	case w.results[i].ID != w.drafts[i].callerID:
-		return false
-	case w.person != nil:
-		return !w.person.idStored
-	}
-	return w.results[i].Created && !w.key.given && !w.items[i].HasID
 }
 
 // begun reports whether some item was written, or may have been.

@@ -102,6 +102,7 @@ func (w *write) identify() error {
 	slots := make([]cloakroom.Slot, len(ids))
 	w.Records.Slots(ids, slots)
 	for i := range w.drafts {
+		w.drafts[i].slot = slots[i]
 		w.drafts[i].shard = w.rules.View.ShardOf(slots[i])
 	}
 	return nil

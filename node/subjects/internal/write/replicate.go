@@ -158,6 +158,7 @@ func (w *write) setResult(pos int, c *command.Command, result command.Result) {
 	d := &w.drafts[pos]
 	createOnly := c.Flags&command.CreateOnly != 0
 	replayedCreate := createOnly && result.Code == command.Replayed
+	d.foundNoRecord = createOnly && result.Code == command.Created
 	out := api.Deposited{
 		ID:      d.callerID,
 		Version: result.Version,

@@ -1,8 +1,11 @@
 package write
 
 import (
+	"time"
+
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/drawn"
 	"cloakroom/internal/wait"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/gate"
@@ -22,6 +25,7 @@ type write struct {
 	rules  *access.Rules
 	entry  gate.Entry
 	key    idempotency
+	drawn  time.Time             // see [audit.Entry.Drawn]
 	base   command.SubjectRecord // the subject record that the change builds on; PATCH only
 	waits  []cloakroom.Index     // log indexes of the writes that base must include; PATCH only
 
@@ -74,6 +78,8 @@ func (wr *Writer) begin(req *api.Request, op *Operation, items []api.Deposit, re
 	w.entry.Asked = len(items)
 	if op.Source != nil {
 		w.person = new(person)
+	} else if req.Drawn != "" && c.Browser == nil { // the cluster draws the ids of logins and browser grants
+		w.drawn = drawn.Parse(req.Drawn, wr.Now())
 	}
 	return w
 }
@@ -99,6 +105,7 @@ type draft struct {
 	id       cloakroom.Pseudonym // the pseudonym under which the records are stored
 	callerID cloakroom.Pseudonym // the pseudonym that the caller sees
 	domain   cloakroom.Domain    // domain of callerID
+	slot     cloakroom.Slot
 	shard    cloakroom.ShardID
 	command  command.Command
 	values   []value // one for each field of the item, in the same order
@@ -106,9 +113,11 @@ type draft struct {
 
 	changes     bool          // the item counts against a change budget
 	effect      string        // for the audit entry of its success
-	fresh       bool          // the same; see [audit.Entry.Fresh]
+	origin      origin        // the same
 	replacesAll bool          // the command removes the granted fields that it does not write
 	cleared     policy.Fields // the fields that the command removes
+
+	foundNoRecord bool // the shard had no record under the pseudonym, not even an expired one
 
 	// For unique fields.
 	refusal       error // why this attempt could not reserve the item's values; see [draft.refuse]

@@ -13,7 +13,7 @@ from django.core.exceptions import BadRequest, ImproperlyConfigured
 from django.db import connections
 
 from .. import Cloakroom, CloakroomError, Fields, Hits
-from .._call import Call, encode, read_headers
+from .._call import Call, Drawn, encode, read_headers
 from .._errors import hides_variables
 
 TEST_NODE = "CLOAKROOM_DJANGO_TEST_NODE"
@@ -237,7 +237,8 @@ def deposit_all(people: Iterable[Fields], **members: Any) -> list[dict[str, Any]
     """Deposit provisional people in one request. Each result has an `id`, or a `problem`."""
     where = {"domain": domain()} if domain() else {}
     body = encode(subjects=[{"fields": fields, "provisional": True, **where, **members} for fields in people])
-    call = Call("POST", "/v1/subjects/batch", client()._keyed(None), body, expect="results")
+    drawn = None if "id" in members else Drawn.now()
+    call = Call("POST", "/v1/subjects/batch", client()._keyed(None), body, expect="results", drawn=drawn)
     return client()._send(call).body["results"]
 
 

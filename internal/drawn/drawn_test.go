@@ -1,0 +1,44 @@
+package drawn
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+var now = time.UnixMilli(1_000_000)
+
+func TestParseTakesTheEarlierTime(t *testing.T) {
+	for value, want := range map[string]int64{
+		"at=999000, age=1000":  999_000,
+		"at=5000000, age=1000": 999_000, // the client's clock is ahead
+		"at=900000, age=0":     900_000, // a proxy has delayed the request
+	} {
+		if got := Parse(value, now); got.UnixMilli() != want {
+			t.Errorf("%s: got %d, want %d", value, got.UnixMilli(), want)
+		}
+	}
+	for _, value := range []string{"", "at=999000", "age=0", "at=999000, age=-1", "at=0, age=0", "at=9, age=1000000", "at=1, age=1, x"} {
+		if got := Parse(value, now); !got.IsZero() {
+			t.Errorf("%s: got %v, want no time", value, got)
+		}
+	}
+}
+
+func TestFormatGivesTheAgeOfEachAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		at := time.Now()
+		<-time.After(time.Second)
+		if got, want := Format(at), "at=946684800000, age=1000"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
+func FuzzParse(f *testing.F) {
+	f.Fuzz(func(t *testing.T, value string) {
+		if got := Parse(value, now); got.After(now) {
+			t.Errorf("got %v, which is in the future", got)
+		}
+	})
+}
