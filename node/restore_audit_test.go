@@ -51,3 +51,35 @@ func TestARestoreDropsASavedAuditFileOnlyIfItsEntriesHaveSurvived(t *testing.T) 
 		}
 	})
 }
+
+func TestBothCopiesOfAnOlderLogSurviveASecondRestore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("two restores take long")
+	}
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous", config: withAuditFile(t)})
+		d := l.deposit(ada)
+		path := l.cfg.AuditFile
+		older := must[[]byte](t)(os.ReadFile(path))
+		l.callByID("GET", d, "", "Cloakroom-Actor", "first").want(t, 200, "")
+		saved := takeBackup(t, l.node, sysapi.BackupOrder{Audit: true})
+		l.close()
+		l.must(os.WriteFile(path, older, 0o600))
+
+		cfg := restoreConfig(filepath.Join(t.TempDir(), "n1"), saved)
+		cfg.Name = "n1" // so both copies have one folder in the next backup
+		_, err := node.PrepareRestore(cfg)
+		l.must(err)
+		l.configs["n1"] = with(folderConfig(t, "n1", cfg.Folder), func(cfg *node.Config) { cfg.AuditFile = path })
+		l.giveShares(l.startSealed()).waitReady()
+		l.accept().callByID("GET", d, "", "Cloakroom-Actor", "second").want(t, 200, "")
+
+		r := l.restore(takeBackup(t, l.node, sysapi.BackupOrder{Audit: true}))
+		got := r.node.Trail().History(t.Context(), idOf(t, d.ID), sysapi.ReadersQuery{})
+		for _, actor := range []string{"first", "second"} {
+			if !slices.ContainsFunc(got.Reads, func(r sysapi.Reading) bool { return r.Actor == actor }) {
+				t.Errorf("the query lacks the read by %s: %+v", actor, got.Reads)
+			}
+		}
+	})
+}

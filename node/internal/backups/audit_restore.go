@@ -60,8 +60,13 @@ func (s *Set) RestoreAudit(
 		return nil
 	}
 	w := &logWriter{dir: audittrail.RemovedDir(auditFile, "")}
-	w.own = audit.FileSet{Dir: filepath.Dir(auditFile), Live: filepath.Base(auditFile)}
 	err := w.writeAll(ctx, s.Set, ring, func(a *backup.Archive) (io.ReadCloser, error) { return fsys.Open(a.Name) })
+	if err == nil {
+		err = w.splitForks()
+	}
+	if err == nil {
+		err = w.dropSurvivors(ctx, audit.FileSet{Dir: filepath.Dir(auditFile), Live: filepath.Base(auditFile)})
+	}
 	s.HasLogs = len(w.written) > 0
 	for _, fault := range slices.Concat(w.damaged, w.keyless) {
 		log.Warn("the restored audit logs lack a piece", "reason", fault)
@@ -71,8 +76,7 @@ func (s *Set) RestoreAudit(
 
 // logWriter decrypts the audit logs of a set of backups into one subfolder for each node.
 type logWriter struct {
-	dir string        // "": only count the bytes
-	own audit.FileSet // the node's own log, which may have survived on another disk
+	dir string // "": only count the bytes
 
 	written          map[string]bool // paths
 	bytes            int64
@@ -179,49 +183,15 @@ func (w *logWriter) append(node, name string, data []byte) error {
 	return errors.Join(err, out.Close())
 }
 
-// finish deletes each restored file whose entries are all in another file, and syncs the rest. That other file belongs
-// to the node's own log, or is a second copy from the backups. It goes on after a failure, and returns the first.
+// finish deletes the second copies of files, and syncs the rest. It goes on after a failure, and returns the first.
 func (w *logWriter) finish(ctx context.Context) error {
-	var failures []error
-	ownFiles, _ := w.own.Files(ctx) // there may be no such log, or it may go to a pipe
-	listed := map[string][]string{} // the handles of the longest copies in each folder
+	failures := []error{w.dropSecondCopies(ctx)}
 	for path := range w.written {
-		dir, name := filepath.Split(path)
-		restored := audit.FileSet{Dir: dir}
-		if _, known := listed[dir]; !known {
-			listed[dir], _ = restored.Files(ctx) // after an error, all files stay
-		}
-		handle := restored.Handle(name)
-		isRedundant := hasCopy(ctx, w.own, ownFiles, path, handle) ||
-			hasCopy(ctx, restored, secondCopies(listed[dir], handle), path, handle)
-		if isRedundant {
-			delete(w.written, path)
-			failures = append(failures, os.Remove(path))
-			_ = os.Remove(dir) // only if it is empty now
-			continue
-		}
 		failures = append(failures, syncFile(path))
-		failures = append(failures, disk.OS().SyncDir(dir))
+		failures = append(failures, disk.OS().SyncDir(filepath.Dir(path)))
 		failures = append(failures, disk.OS().SyncDir(w.dir))
 	}
 	return firstError(failures)
-}
-
-// hasCopy reports whether one of the candidates in files has every entry of the restored file with that path and
-// handle. Its length proves nothing: an older state of the file may have grown since, or somebody may have edited it.
-func hasCopy(ctx context.Context, files audit.FileSet, candidates []string, path, handle string) bool {
-	return slices.ContainsFunc(candidates, func(other string) bool {
-		return audit.CopyName(other) == audit.CopyName(handle) && files.HasEntriesOf(ctx, other, path)
-	})
-}
-
-// secondCopies returns those of the other restored files that may replace the one with that handle. Two files from
-// pieces never replace each other.
-func secondCopies(restored []string, handle string) []string {
-	return slices.DeleteFunc(slices.Clone(restored), func(other string) bool {
-		oneIsFromArchive := strings.Contains(other, ":restored.") || strings.Contains(handle, ":restored.")
-		return other == handle || !oneIsFromArchive
-	})
 }
 
 // firstError returns the first error that is not nil, if there is one.
@@ -237,12 +207,8 @@ func firstError(errs []error) error {
 // markEnds records in each written log that later entries may be missing. Otherwise a query would take a lost node's
 // log for complete.
 func (w *logWriter) markEnds(now time.Time) error {
-	dirs := map[string]bool{}
-	for path := range w.written {
-		dirs[filepath.Dir(path)] = true
-	}
 	var failures []error
-	for dir := range dirs {
+	for _, dir := range w.folders() {
 		line := audit.FileSet{Dir: dir}.LossLine(now, func(audit.Head) time.Time { return time.Time{} })
 		if line != nil {
 			failures = append(failures, disk.Replace(disk.OS(), filepath.Join(dir, audit.LossFile(now)), line))
