@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"encoding/hex"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
+	"cloakroom/node"
 	"cloakroom/node/audit"
 )
 
@@ -71,4 +73,23 @@ func verify(t *testing.T, kept []audit.Head, log []byte) audit.Report {
 		t.Fatal(err)
 	}
 	return check.Report()
+}
+
+// A node that its peers unseal writes no entry at its start. It reported the end of its file, whoever had written that.
+func TestAnIdleNodeReportsNoHeadAfterItsStart(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		dir := t.TempDir()
+		l := newCluster(t, options{nodes: 3, disk: "continuous", config: func(cfg *node.Config) {
+			cfg.AuditFile = filepath.Join(dir, cfg.Name, "audit.log")
+		}})
+		l.nodes["n3"].resolveLatest([]string{l.deposit(ada).ID}, `["display_name"]`)
+		l.kill("n3")
+		l.start("n3").waitReady()
+		<-time.After(25 * time.Second) // two turns to report a head
+		for _, h := range l.node.Trail().Heads().Heads {
+			if h.Node == "n3" {
+				t.Errorf("n3 has reported entry %d, which it knows only from its file", h.Seq)
+			}
+		}
+	})
 }

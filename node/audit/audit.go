@@ -159,7 +159,7 @@ type health struct {
 	written       uint64    // bytes written so far
 	head          Head      // last line written
 	durable       Head      // last line that is certainly on disk
-	lastUnsafeSeq uint64    // the last entry that a failed fsync may have dropped
+	lastUnsafeSeq uint64    // the last entry that the file had at the start, or that a failed fsync may have dropped
 	failing       bool      // a failure was logged, and no recovery since
 	writeFailedAt time.Time // time of the latest write if it failed; otherwise zero
 }
@@ -193,6 +193,7 @@ func New(cfg Config) (*Log, error) {
 		chain:   newChain(cfg.After),
 	}
 	l.state.head = cfg.After
+	l.state.lastUnsafeSeq = cfg.After.Seq
 	if cfg.After.Seq > 0 {
 		l.chain.restart = cfg.After.Seq + 1
 	}

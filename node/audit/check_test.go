@@ -217,12 +217,14 @@ func TestAHeadDoesNotProveWhatItsProcessFoundAtItsStart(t *testing.T) {
 	lines, heads := record(t, 5)
 	synctest.Test(t, func(t *testing.T) {
 		f := &faultyFile{free: -1}
-		log := open(t, f, audit.Config{Sync: audit.SyncEach, After: heads[4]})
+		log := open(t, f, audit.Config{After: heads[4]})
+		advance(2 * time.Second) // an idle log is synced too
 		if head, all := log.Head(); head.Seq != 0 || !all {
 			t.Errorf("before its first entry, the log has the head %d, %v", head.Seq, all)
 		}
 		write(t, log, nil)
 		write(t, log, nil)
+		advance(time.Second)
 		head, _ := log.Head()
 		closeLog(t, log)
 		r := check(t, []audit.Head{heads[2], head}, slices.Concat(lines...), f.bytes)
