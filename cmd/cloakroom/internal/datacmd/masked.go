@@ -136,7 +136,8 @@ func isRecorded(notes io.Writer, file *rows.File) bool {
 	if err != nil {
 		return false
 	}
-	fmt.Fprintf(notes, "A masked export has written this file, so 0 and false are masks. If you do mean to store them, delete %s\n", path)
+	fmt.Fprintf(notes, "A masked export has written this file, so 0 and false are masks. "+
+		"If you do mean to store them, delete %s\n", path)
 	return true
 }
 
@@ -150,20 +151,21 @@ func confirmZeros(env *cli.Env, idColumn string, file *rows.File, recorded func(
 	if file.BeginsWithMasks() || recorded() {
 		return nil // the importer rejects the rows
 	}
-	fmt.Fprintln(env.Err, "warning: every value in the file is 0 or false. If it is a masked export, these masks replace the true values.")
+	fmt.Fprintln(env.Err, "warning: every number and boolean in the file is 0 or false. "+
+		"If it is a masked export, these masks replace the true values.")
 	if env.Interactive() && !env.Confirm("Store them?") {
 		return errors.New("nothing was imported")
 	}
 	return nil
 }
 
-// hasOnlyZeros reports whether a file has a 0 or false, and no value that a mask of numbers and booleans would have changed.
+// hasOnlyZeros reports whether a file has a 0 or false, and no JSON value that a mask would have changed. Text proves
+// nothing, because somebody may have typed it into a masked export.
 func hasOnlyZeros(file *rows.File) bool {
 	var zeros, others int
 	_ = file.Preview(func(row *rows.Row) bool { // the import reports a read error when it gets there
 		for _, cell := range row.Cells {
 			if !cell.Raw {
-				others++
 				continue
 			}
 			cellZeros, cellOthers := rows.CountScalars(cell.Value)

@@ -57,7 +57,8 @@ func TestImportAsksOnlyIfAFileMayBeAMaskedExport(t *testing.T) {
 		{"pseudonym", `{"pseudonym":"a","points":{"mail":false}}`, "no", false},
 		{"pseudonym", "pseudonym,points\na,0\n", "yes", true},
 		{"pseudonym", "pseudonym,points\na,0\nb,5\n", "no", true},
-		{"pseudonym", "pseudonym,points,name\na,0,Ada\n", "no", true},
+		{"pseudonym", "pseudonym,points,name\na,0,Ada\n", "no", false},
+		{"pseudonym", "pseudonym,name\na,Ada\n", "no", true},
 		{"id", "id,points\na,0\n", "no", true},
 		{"", "points\n0\n", "no", true},
 	} {
