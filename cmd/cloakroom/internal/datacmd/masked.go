@@ -108,11 +108,18 @@ func (m *maskRecorder) Write(text []byte) (int, error) {
 // record saves the record, at most once. Call it at the end of the export. A failure is only a warning, because the
 // export itself is complete, and a service may have no home folder.
 func (m *maskRecorder) record() {
-	if m.done || !m.signs.zeros || !m.signs.masked() {
+	if m.done {
+		return
+	}
+	path, err := recordPath(m.sum)
+	if m.signs.plain && err == nil {
+		m.done = true
+		_ = os.Remove(path) // a masked export with the same bytes had only true values; usually there is none
+	}
+	if !m.signs.zeros || !m.signs.masked() {
 		return
 	}
 	m.done = true
-	path, err := recordPath(m.sum)
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(path), 0o700)
 	}
