@@ -7,6 +7,7 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/node/audit"
 )
 
@@ -31,16 +32,16 @@ func DevConfig(token []byte) Config {
 // defaultSchema returns the schema of a cluster that is founded without one.
 func defaultSchema() []directory.Field {
 	const year = 365 * 24 * time.Hour
-	field := func(name string, typ directory.FieldType, purposes ...string) directory.Field {
+	field := func(name string, typ fieldtype.Type, purposes ...string) directory.Field {
 		return directory.Field{Name: name, Type: typ, Purposes: purposes, MaxRetention: 10 * year}
 	}
 	return []directory.Field{
-		field("display_name", directory.Text, "display", "support"),
-		field("email", directory.Email, "contact", "support"),
-		field("phone", directory.Phone, "contact", "support"),
-		field("birth_date", directory.Date, "age-check"),
-		field("national_id", directory.Text, "identity-check"),
-		field("address", directory.JSON, "shipping"),
+		field("display_name", fieldtype.Text, "display", "support"),
+		field("email", fieldtype.Email, "contact", "support"),
+		field("phone", fieldtype.Phone, "contact", "support"),
+		field("birth_date", fieldtype.Date, "age-check"),
+		field("national_id", fieldtype.Text, "identity-check"),
+		field("address", fieldtype.JSON, "shipping"),
 	}
 }
 

@@ -145,8 +145,8 @@ func (v *View) maskNewerValues(cmd *Command) {
 // valueLevel returns the level of a member's value, or 0 if it is not listed.
 func valueLevel(member string, value reflect.Value) (level uint32, listed bool) {
 	if member == "Field.Type" {
-		t := fieldtype.Named(value.String())
-		return t.Level, t.Name != ""
+		t := fieldtype.Type(value.String())
+		return t.Level(), t.Known()
 	}
 	if levels, enumerated := valueLevels[member]; enumerated {
 		return levels.find(fmt.Sprint(value))

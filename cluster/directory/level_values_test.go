@@ -145,7 +145,7 @@ func listedValues(member string) map[string]uint32 {
 	switch member {
 	case "Field.Type":
 		for _, name := range fieldtype.Names() {
-			levels[name] = fieldtype.Named(name).Level
+			levels[name] = fieldtype.Type(name).Level()
 		}
 	case "Grant.Actions":
 		for _, a := range actions.All() {

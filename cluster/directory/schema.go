@@ -12,16 +12,16 @@ import (
 )
 
 // FieldType says what shape the values of a field have.
-type FieldType string
+type FieldType = fieldtype.Type
 
-// Names for the field types that code refers to. Package fieldtype has the list.
+// Released names of field types, for programs that embed a node. Code in this module uses package fieldtype.
 const (
-	Text   FieldType = "text"
-	Email  FieldType = "email"
-	Phone  FieldType = "phone"  // E.164
-	Date   FieldType = "date"   // RFC 3339 full-date
-	JSON   FieldType = "json"   // any JSON value
-	Sealed FieldType = "sealed" // bytes the client encrypted; opaque here
+	Text   = fieldtype.Text
+	Email  = fieldtype.Email
+	Phone  = fieldtype.Phone
+	Date   = fieldtype.Date
+	JSON   = fieldtype.JSON
+	Sealed = fieldtype.Sealed
 )
 
 // Field declares one kind of PII.
@@ -212,7 +212,7 @@ func (s *Schema) declare(f Field) (declared Field, old *Field, reason string) {
 		return f, nil, "is new and retired"
 	case old == nil:
 		if f.MaxBytes == 0 {
-			f.MaxBytes = fieldtype.Named(string(f.Type)).MaxBytes
+			f.MaxBytes = f.Type.DefaultMaxBytes()
 		}
 		return f, nil, ""
 	}
@@ -252,25 +252,25 @@ func (f *Field) fault() string {
 	switch {
 	case !cloakroom.ValidName(f.Name) || strings.ContainsAny(f.Name, ".-"):
 		return "needs a name of 1 to 64 lower-case letters, digits and _, a letter first"
-	case !slices.Contains(fieldtype.Names(), string(f.Type)):
+	case !f.Type.Known():
 		return "has an unknown type"
 	case f.MaxBytes < 0 || f.MaxBytes > cloakroom.MaxSubjectBytes:
 		return fmt.Sprintf("max_bytes must be 1 to %d", cloakroom.MaxSubjectBytes)
-	case f.Lines && f.Type != Text:
+	case f.Lines && f.Type != fieldtype.Text:
 		return "can have lines only with the type text"
 	case f.RetentionFrom != "" && f.RetentionFrom != Collection && f.RetentionFrom != LastWrite:
 		return "retention_from must be collection or last_write"
 	case f.Search != "" && f.Search != Exact && f.Search != Partial:
 		return "search must be exact or partial"
-	case f.Unique && f.Type != Text && f.Type != Email && f.Type != Phone:
-		return "can be unique only with the type text, email or phone"
-	case f.Search != "" && (f.Type == JSON || f.Type == Sealed):
-		return "cannot have search with the type json or sealed"
+	case f.Unique && !f.Type.Allows(fieldtype.Unique):
+		return "can be unique only with the type " + fieldtype.Unique.AllowedBy()
+	case f.Search != "" && !f.Type.Allows(fieldtype.Search):
+		return "cannot have search with the type " + fieldtype.Search.RefusedBy()
 	case f.Compare != "" && f.Compare != Canonical:
 		return "compare must be canonical"
-	case f.Compare != "" && f.Type != Text && f.Type != Email:
-		return "can have compare only with the type text or email"
-	case f.Region != "" && f.Type != Phone:
+	case f.Compare != "" && !f.Type.Allows(fieldtype.Compare):
+		return "can have compare only with the type " + fieldtype.Compare.AllowedBy()
+	case f.Region != "" && f.Type != fieldtype.Phone:
 		return "can have a region only with the type phone"
 	case f.Region != "" && (len(f.Region) != 2 || strings.Trim(f.Region, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != ""):
 		return "needs a region of two capital letters, such as DE" // the proposer checks the list of regions, which may change

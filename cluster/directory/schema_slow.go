@@ -3,6 +3,7 @@ package directory
 import (
 	"fmt"
 
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/kdf"
 )
 
@@ -41,7 +42,7 @@ func (f *Field) protectionFault() string {
 		return ""
 	case f.Protection != Slow:
 		return "protection must be slow, or left out"
-	case f.Type == Sealed:
+	case f.Type == fieldtype.Sealed:
 		return "cannot be slow with the type sealed, which no node can read anyway"
 	case f.Search != "":
 		return "cannot be slow and have search or unique, because an index would give its values away without the derivation"

@@ -10,6 +10,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
@@ -97,9 +98,9 @@ func (r *read) checkFields(people int) error {
 func checkSortable(f *access.Field) error {
 	var reason string
 	switch {
-	case f.Type == directory.JSON:
+	case f.Type == fieldtype.JSON:
 		reason = "has the type json, which has no order"
-	case f.Slow || f.Type == directory.Sealed:
+	case f.Slow || f.Type == fieldtype.Sealed:
 		reason = "is slow or sealed, so a node cannot filter or sort by it"
 	default:
 		return nil

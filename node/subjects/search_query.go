@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/phone"
 	"cloakroom/internal/problem"
 	"cloakroom/node/api"
@@ -54,7 +55,7 @@ func searchedFields(rules *access.Rules, q *api.Search) []*access.Field {
 // newQuery checks that the fields support the search, and builds the query. It also returns the text for other
 // nodes, which is valid until the query is closed.
 func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*access.Field, q *api.Search) (query *search.Query, text []byte, err error) {
-	if !q.Contains && fields[0].Type != directory.Text { // no stored value has spaces around it, but a typed one may
+	if !q.Contains && fields[0].Type != fieldtype.Text { // no stored value has spaces around it, but a typed one may
 		securemem.Do(func() { q.Text = bytes.TrimSpace(q.Text) })
 	}
 	if len(q.Text) == 0 && !q.Contains {
@@ -64,7 +65,7 @@ func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*a
 	first := phoneField(fields)
 	for _, f := range fields {
 		switch {
-		case f.Slow || f.Type == directory.Sealed:
+		case f.Slow || f.Type == fieldtype.Sealed:
 			return nil, nil, fieldFault(f, "is slow or sealed, so it cannot have search")
 		case f.Search == "":
 			return nil, nil, fieldFault(f, reasonNoSearch)
@@ -72,7 +73,7 @@ func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*a
 			return nil, nil, fieldFault(f, reasonNoList)
 		case q.Contains && f.Search != directory.Partial:
 			return nil, nil, fieldFault(f, reasonNoPartial)
-		case f.Type == directory.Phone && f.Region != first.Region:
+		case f.Type == fieldtype.Phone && f.Region != first.Region:
 			return nil, nil, fieldFault(f, "has another region than the first phone field: search them one by one")
 		}
 		searched = append(searched, f.SearchField(q.Contains))
@@ -110,9 +111,9 @@ func joinsWords(rules *access.Rules) bool { return rules.View.Features().WordSea
 func setValue(query *search.Query, f *access.Field, text []byte) ([]byte, error) {
 	err := record.Check(f.RecordType, text, 0)
 	switch { // a date or phone number in another spelling would silently match nobody
-	case err != nil && f.Type == directory.Date:
+	case err != nil && f.Type == fieldtype.Date:
 		return nil, fieldFault(f, err.Error())
-	case err != nil && f.Type == directory.Phone:
+	case err != nil && f.Type == fieldtype.Phone:
 		text = phone.Parse(query.NumberSpace, text, f.Region)
 		if text == nil && f.Region == "" {
 			return nil, fieldFault(f, reasonNoRegion)
@@ -126,7 +127,7 @@ func setValue(query *search.Query, f *access.Field, text []byte) ([]byte, error)
 
 // phoneField returns the first field with phone numbers, or nil.
 func phoneField(fields []*access.Field) *access.Field {
-	if at := slices.IndexFunc(fields, func(f *access.Field) bool { return f.Type == directory.Phone }); at >= 0 {
+	if at := slices.IndexFunc(fields, func(f *access.Field) bool { return f.Type == fieldtype.Phone }); at >= 0 {
 		return fields[at]
 	}
 	return nil

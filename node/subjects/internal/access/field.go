@@ -6,6 +6,7 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/record"
 )
@@ -65,7 +66,7 @@ func (f *Field) Inherit(h, old *record.Header, asked bool) {
 
 // SearchField describes the field to package search, for words or for whole values.
 func (f *Field) SearchField(words bool) search.Field {
-	return search.Field{Number: f.Number, Partial: words, Email: f.Type == directory.Email, Canonical: f.Compare == directory.Canonical, MaxBytes: f.MaxBytes}
+	return search.Field{Number: f.Number, Partial: words, Email: f.Type == fieldtype.Email, Canonical: f.Compare == directory.Canonical, MaxBytes: f.MaxBytes}
 }
 
 // StoredSize returns how much a value of n bytes counts towards the size of its subject.

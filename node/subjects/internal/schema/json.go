@@ -9,6 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/kdf"
 	"cloakroom/internal/phone"
 )
@@ -24,7 +25,7 @@ type schemaJSON struct {
 type fieldJSON struct {
 	Number        cloakroom.FieldNumber   `json:"number,omitempty"`
 	Name          string                  `json:"name"`
-	Type          directory.FieldType     `json:"type"`
+	Type          fieldtype.Type          `json:"type"`
 	Purposes      []string                `json:"purposes"`
 	MaxRetention  string                  `json:"max_retention"` // "8760h"; PUT also takes "1y"
 	RetentionFrom directory.RetentionFrom `json:"retention_from,omitempty"`

@@ -18,6 +18,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/kdf"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/api"
@@ -126,7 +127,7 @@ func (s *Manager) schemaFaults(change *directory.SetSchema) error {
 		return cloakroom.Faults{{Item: at, Reason: "has search or unique, which need level 2: an operator runs 'cloakroom settings set level 2'"}}
 	}
 	protected := func(f directory.Field) bool {
-		return f.Type == directory.Sealed || f.Protection != "" || f.KDF != kdf.Cost{}
+		return f.Type == fieldtype.Sealed || f.Protection != "" || f.KDF != kdf.Cost{}
 	}
 	if at := slices.IndexFunc(change.Fields, protected); at >= 0 && !view.Features().ProtectedFields() {
 		return cloakroom.Faults{{Item: at, Reason: "is slow or sealed, which needs level 2: an operator runs 'cloakroom settings set level 2'"}}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster/directory"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/node/api"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
@@ -89,7 +89,7 @@ func (w *write) checkItem(i int, faults cloakroom.Faults) cloakroom.Faults {
 			faults = append(faults, cloakroom.Fault{Item: at, Reason: access.ReasonUnknownField})
 			continue
 		}
-		if f.Type == directory.JSON && v.Kind == api.String { // a JSON string is a JSON value like any other
+		if f.Type == fieldtype.JSON && v.Kind == api.String { // a JSON string is a JSON value like any other
 			v.Kind = api.JSON
 			v.Value = v.Raw
 		}
@@ -122,7 +122,7 @@ func (w *write) checkValue(item *api.Deposit, f *access.Field, v *api.FieldValue
 	switch {
 	case v.Kind == api.Null: // only a patch has them
 		return ""
-	case f.Type != directory.JSON && v.Kind != api.String:
+	case f.Type != fieldtype.JSON && v.Kind != api.String:
 		return reasonKind
 	}
 	if reason := checkTTL(item, f); reason != "" {
