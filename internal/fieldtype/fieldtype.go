@@ -62,6 +62,13 @@ func (t Type) row() row {
 	return row{}
 }
 
+// String returns the name that a schema uses.
+func (t Type) String() string { return string(t) }
+
+// RawJSON reports whether a value of the type is itself JSON and goes into a
+// reply as it is; values of the other types go in as JSON strings.
+func (t Type) RawJSON() bool { return t == JSON }
+
 // Known reports whether t has a row. No field has any other type.
 func (t Type) Known() bool { return t.row().typ != "" }
 

@@ -15,7 +15,7 @@ type checkCase struct {
 	want  Reason
 }
 
-func testCheck(t *testing.T, typ Type, cases []checkCase) {
+func testCheck(t *testing.T, typ fieldtype.Type, cases []checkCase) {
 	t.Helper()
 	for _, c := range cases {
 		err := Check(typ, []byte(c.value), 100)
@@ -32,7 +32,7 @@ func testCheck(t *testing.T, typ Type, cases []checkCase) {
 }
 
 func TestCheckText(t *testing.T) {
-	testCheck(t, Text, []checkCase{
+	testCheck(t, fieldtype.Text, []checkCase{
 		{"Ada Lovelace", ""},
 		{"Ἀριστοτέλης 李清照 👩‍🚀", ""},
 		{"a\u00a0b", ""},
@@ -51,7 +51,7 @@ func TestCheckText(t *testing.T) {
 }
 
 func TestCheckEmail(t *testing.T) {
-	testCheck(t, Email, []checkCase{
+	testCheck(t, fieldtype.Email, []checkCase{
 		{"ada@example.org", ""},
 		{"ada.o'neil+list@sub-domain.example.co.uk", ""},
 		{"δοκιμή@παράδειγμα.δοκιμή", ""},
@@ -85,7 +85,7 @@ func TestCheckEmail(t *testing.T) {
 }
 
 func TestCheckPhone(t *testing.T) {
-	testCheck(t, Phone, []checkCase{
+	testCheck(t, fieldtype.Phone, []checkCase{
 		{"+14155550123", ""},
 		{"+12", ""},
 		{"+123456789012345", ""},
@@ -100,7 +100,7 @@ func TestCheckPhone(t *testing.T) {
 }
 
 func TestCheckDate(t *testing.T) {
-	testCheck(t, Date, []checkCase{
+	testCheck(t, fieldtype.Date, []checkCase{
 		{"1815-12-10", ""},
 		{"2000-02-29", ""},
 		{"1900-02-29", reasonDate},
@@ -117,7 +117,7 @@ func TestCheckDate(t *testing.T) {
 }
 
 func TestCheckJSON(t *testing.T) {
-	testCheck(t, JSON, []checkCase{
+	testCheck(t, fieldtype.JSON, []checkCase{
 		{`{"street":"1 High St","lines":[1,-2.5e+3,true,null]}`, ""},
 		{" [ ] \n", ""},
 		{`"text"`, ""},
@@ -160,11 +160,11 @@ func TestCheckJSON(t *testing.T) {
 }
 
 func TestCheckSealedAndUnknown(t *testing.T) {
-	testCheck(t, Sealed, []checkCase{{strings.Repeat("Az9+/", 17) + "A==", ""}, {"", reasonEmpty}, {"Diabetes", reasonSealed},
+	testCheck(t, fieldtype.Sealed, []checkCase{{strings.Repeat("Az9+/", 17) + "A==", ""}, {"", reasonEmpty}, {"Diabetes", reasonSealed},
 		{strings.Repeat("A", 89), reasonSealed}, {strings.Repeat("A", 85) + "===", reasonSealed}, {strings.Repeat("A-", 44), reasonSealed},
 		{strings.Repeat("A=", 44), reasonSealed}, {strings.Repeat("A@", 44), reasonSealed}, {strings.Repeat("A\xc1", 44), reasonSealed}})
-	testCheck(t, 0, []checkCase{{"x", reasonType}})
-	testCheck(t, 200, []checkCase{{"x", reasonType}})
+	testCheck(t, "", []checkCase{{"x", reasonType}})
+	testCheck(t, "unknown", []checkCase{{"x", reasonType}})
 }
 
 func TestCheckLimits(t *testing.T) {
@@ -173,10 +173,10 @@ func TestCheckLimits(t *testing.T) {
 		value[i] = 'x'
 	}
 	for _, limit := range []int{0, -1, MaxValueBytes, 1 << 20} {
-		if err := Check(Text, value[:MaxValueBytes], limit); err != nil {
+		if err := Check(fieldtype.Text, value[:MaxValueBytes], limit); err != nil {
 			t.Errorf("the longest value, limit %d: %v", limit, err)
 		}
-		if err := Check(Text, value, limit); err != reasonLong {
+		if err := Check(fieldtype.Text, value, limit); err != reasonLong {
 			t.Errorf("a longer value, limit %d: %v", limit, err)
 		}
 	}
@@ -184,10 +184,10 @@ func TestCheckLimits(t *testing.T) {
 	if len(email) != maxEmail-1 {
 		t.Fatal(len(email))
 	}
-	if err := Check(Email, append(email, 'x'), 0); err != nil {
+	if err := Check(fieldtype.Email, append(email, 'x'), 0); err != nil {
 		t.Errorf("an address of 254 bytes: %v", err)
 	}
-	if err := Check(Email, append(email, "yz"...), 0); err != reasonLong {
+	if err := Check(fieldtype.Email, append(email, "yz"...), 0); err != reasonLong {
 		t.Errorf("an address of 255 bytes: %v", err)
 	}
 }
@@ -204,77 +204,70 @@ func TestJSONNames(t *testing.T) {
 		b.WriteByte('}')
 		return []byte(b.String())
 	}
-	if err := Check(JSON, object(MaxJSONNames), 0); err != nil {
+	if err := Check(fieldtype.JSON, object(MaxJSONNames), 0); err != nil {
 		t.Errorf("%d members: %v", MaxJSONNames, err)
 	}
-	if err := Check(JSON, object(MaxJSONNames+1), 0); err != reasonMembers {
+	if err := Check(fieldtype.JSON, object(MaxJSONNames+1), 0); err != reasonMembers {
 		t.Errorf("one more: %v, want %v", err, reasonMembers)
 	}
 	// Members of objects that are closed do not count.
 	many := []byte("[" + strings.Repeat(`{"a":1,"b":2},`, MaxJSONNames) + "0]")
-	if err := Check(JSON, many, 0); err != nil {
+	if err := Check(fieldtype.JSON, many, 0); err != nil {
 		t.Errorf("many objects: %v", err)
 	}
 }
 
-func TestTypes(t *testing.T) {
-	for typ, name := range map[Type]string{Text: "text", Email: "email", Phone: "phone", Date: "date", JSON: "json", Sealed: "sealed"} {
-		if typ.String() != name {
-			t.Errorf("type %d is %v, want %s: keep the order of the table in package fieldtype", typ, typ, name)
+func TestCheckKnowsEveryFieldType(t *testing.T) {
+	for _, name := range fieldtype.Names() {
+		if errors.Is(Check(fieldtype.Type(name), []byte("a"), 0), reasonType) {
+			t.Errorf("Check refuses every value of the type %s: give it a case", name)
 		}
 	}
-	last := Type(len(fieldtype.Names()))
-	for typ := Text; typ <= last; typ++ {
-		if errors.Is(Check(typ, []byte("a"), 0), reasonType) {
-			t.Errorf("Check refuses every value of the type %v: give it the constant %d and a case", typ, typ)
-		}
-		if got, err := ParseType(typ.String()); err != nil || got != typ {
-			t.Errorf("ParseType(%q) = %v, %v", typ, got, err)
-		}
-		if typ.RawJSON() != (typ == JSON) {
-			t.Errorf("%v.RawJSON() = %v", typ, typ.RawJSON())
+}
+
+func TestParseTypeAcceptsOnlyTheNamesOfASchema(t *testing.T) {
+	for _, name := range fieldtype.Names() {
+		if got, err := ParseType(name); err != nil || got.String() != name || got.RawJSON() != (name == "json") {
+			t.Errorf("ParseType(%q) = %v, %v", name, got, err)
 		}
 	}
-	for _, name := range []string{"", "TEXT", "unknown"} {
+	for _, name := range []string{"", "TEXT", "unknown", string(Lines)} {
 		if _, err := ParseType(name); !errors.Is(err, cloakroom.ErrSchema) {
 			t.Errorf("ParseType(%q) = %v, want ErrSchema", name, err)
 		}
-	}
-	if Type(0).String() != "unknown" || (last+1).String() != "unknown" {
-		t.Error("numbers that are no type have a name")
 	}
 }
 
 func TestMask(t *testing.T) {
 	for _, c := range []struct {
-		t           Type
+		t           fieldtype.Type
 		value, want string
 	}{
-		{Text, "Ada Lovelace", "A***"},
-		{Text, "Ada", "***"},
-		{Text, "Adam", "A***"},
-		{Text, "李清照", "***"},   // three characters, nine bytes
-		{Text, "欧阳修之", "欧***"}, // four
-		{Text, "e\u0301a\u0300o", "***"},
-		{Text, "e\u0301a\u0300oo", "e\u0301***"},
-		{Text, "👩\u200d🚀a", "***"},
-		{Text, "", "***"},
-		{Email, "ada.l@example.org", "a***@***.org"},
-		{Email, "ada@example.org", "***@***.org"},
-		{Email, "δοκιμή@παράδειγμα.δοκιμή", "δ***@***.δοκιμή"},
-		{Email, "broken", "***"},
-		{Phone, "+14155550123", "+***23"},
-		{Phone, "+123456", "+***"},
-		{Date, "1815-12-10", "1815-**-**"},
-		{Date, "broken", "***"},
-		{JSON, `{"zip":"12345","n":7}`, `{"zip":"***","n":0}`},
-		{JSON, `{"a" : {"b":[true,false,null,-1.5e+3,"x\"y"]}}`, `{"a" : {"b":[false,false,null,0,"***"]}}`},
-		{JSON, `"text"`, `"***"`},
-		{JSON, `12`, `0`},
-		{JSON, `true`, `false`},
-		{JSON, `{"a\"b":"c:"}`, `{"a\"b":"***"}`},
-		{JSON, `["",""]`, `["***","***"]`},
-		{Sealed, "\x00\x01\x02\x03\x04", "***"},
+		{fieldtype.Text, "Ada Lovelace", "A***"},
+		{fieldtype.Text, "Ada", "***"},
+		{fieldtype.Text, "Adam", "A***"},
+		{fieldtype.Text, "李清照", "***"},   // three characters, nine bytes
+		{fieldtype.Text, "欧阳修之", "欧***"}, // four
+		{fieldtype.Text, "e\u0301a\u0300o", "***"},
+		{fieldtype.Text, "e\u0301a\u0300oo", "e\u0301***"},
+		{fieldtype.Text, "👩\u200d🚀a", "***"},
+		{fieldtype.Text, "", "***"},
+		{fieldtype.Email, "ada.l@example.org", "a***@***.org"},
+		{fieldtype.Email, "ada@example.org", "***@***.org"},
+		{fieldtype.Email, "δοκιμή@παράδειγμα.δοκιμή", "δ***@***.δοκιμή"},
+		{fieldtype.Email, "broken", "***"},
+		{fieldtype.Phone, "+14155550123", "+***23"},
+		{fieldtype.Phone, "+123456", "+***"},
+		{fieldtype.Date, "1815-12-10", "1815-**-**"},
+		{fieldtype.Date, "broken", "***"},
+		{fieldtype.JSON, `{"zip":"12345","n":7}`, `{"zip":"***","n":0}`},
+		{fieldtype.JSON, `{"a" : {"b":[true,false,null,-1.5e+3,"x\"y"]}}`, `{"a" : {"b":[false,false,null,0,"***"]}}`},
+		{fieldtype.JSON, `"text"`, `"***"`},
+		{fieldtype.JSON, `12`, `0`},
+		{fieldtype.JSON, `true`, `false`},
+		{fieldtype.JSON, `{"a\"b":"c:"}`, `{"a\"b":"***"}`},
+		{fieldtype.JSON, `["",""]`, `["***","***"]`},
+		{fieldtype.Sealed, "\x00\x01\x02\x03\x04", "***"},
 	} {
 		before := []byte("before")
 		dst := append(make([]byte, 0, len(before)+MaskBound(c.t, len(c.value))), before...)
@@ -287,7 +280,7 @@ func TestMask(t *testing.T) {
 			t.Errorf("Mask(%v, %q) moved dst", c.t, c.value)
 		}
 	}
-	if _, err := Mask(make([]byte, 0, 10), Text, []byte("Ada Lovelace")); !errors.Is(err, cloakroom.ErrTooLarge) {
+	if _, err := Mask(make([]byte, 0, 10), fieldtype.Text, []byte("Ada Lovelace")); !errors.Is(err, cloakroom.ErrTooLarge) {
 		t.Errorf("Mask into a short dst = %v, want ErrTooLarge", err)
 	}
 }

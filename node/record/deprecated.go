@@ -1,6 +1,9 @@
 package record
 
-import "cloakroom"
+import (
+	"cloakroom"
+	"cloakroom/internal/fieldtype"
+)
 
 // Room is the former name of [Codec].
 //
@@ -24,4 +27,29 @@ func (r *Codec) SealLead(dst []byte, tok cloakroom.Token, to Reference) ([]byte,
 // Deprecated: Use OpenReference.
 func (r *Codec) OpenLead(tok cloakroom.Token, rec []byte) (Reference, error) {
 	return r.OpenReference(tok, rec)
+}
+
+// Type is the type of a field's values.
+//
+// Deprecated: Use FieldType of package directory, which is the same type.
+type Type = fieldtype.Type
+
+// Deprecated: Use the constants of package directory, which are the same.
+const (
+	Text   = fieldtype.Text
+	Email  = fieldtype.Email
+	Phone  = fieldtype.Phone
+	Date   = fieldtype.Date
+	JSON   = fieldtype.JSON
+	Sealed = fieldtype.Sealed
+)
+
+// ParseType reads the name that a schema uses.
+//
+// Deprecated: Convert the name. [Check] refuses an unknown type.
+func ParseType(name string) (Type, error) {
+	if t := Type(name); t.Known() {
+		return t, nil
+	}
+	return "", reasonType
 }

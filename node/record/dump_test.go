@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/test/dumptest"
 	"cloakroom/securemem"
 	"cloakroom/securemem/securememtest"
@@ -97,22 +98,17 @@ func passThrough(codec *Codec, rec, mem []byte) error {
 	}
 	marker := mem[:len(inverted)]
 	at := mem[64:64:1024]
-	values := [...][]byte{
-		Text:   marker,
-		Email:  append(append(at, marker...), "@example.org"...),
-		Phone:  nil,
-		Date:   nil,
-		JSON:   append(append(append(at[256:256:512], `{"`...), marker...), `":1,"x":"y"}`...),
-		Sealed: append(append(append(append(mem[512:512:1024], marker...), marker...), marker...), marker...),
+	values := map[fieldtype.Type][]byte{
+		fieldtype.Text:   marker,
+		fieldtype.Email:  append(append(at, marker...), "@example.org"...),
+		fieldtype.JSON:   append(append(append(at[256:256:512], `{"`...), marker...), `":1,"x":"y"}`...),
+		fieldtype.Sealed: append(append(append(append(mem[512:512:1024], marker...), marker...), marker...), marker...),
 	}
 	for typ, value := range values {
-		if value == nil {
-			continue
+		if err := Check(typ, value, 0); err != nil {
+			return fmt.Errorf("check %v: %w", typ, err)
 		}
-		if err := Check(Type(typ), value, 0); err != nil {
-			return fmt.Errorf("check %v: %w", Type(typ), err)
-		}
-		_ = Check(Date, value, 0)
+		_ = Check(fieldtype.Date, value, 0)
 		rec, err := codec.Seal(rec, cloakroom.Token{}, 2, 0, 0, false, value)
 		if err != nil {
 			return err
@@ -122,7 +118,7 @@ func passThrough(codec *Codec, rec, mem []byte) error {
 			return err
 		}
 		codec.Handle(value, marker)
-		if _, err := Mask(mem[4096:4096:8192], Type(typ), opened); err != nil {
+		if _, err := Mask(mem[4096:4096:8192], typ, opened); err != nil {
 			return err
 		}
 	}

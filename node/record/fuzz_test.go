@@ -12,6 +12,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"cloakroom/internal/fieldtype"
 	"cloakroom/securemem/keyring"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -113,7 +114,7 @@ func FuzzCheckText(f *testing.F) {
 	f.Fuzz(func(t *testing.T, value []byte) {
 		want := len(value) > 0 && len(value) <= MaxValueBytes && utf8.Valid(value) &&
 			!strings.ContainsFunc(string(value), unicode.IsControl)
-		if got := Check(Text, value, 0) == nil; got != want {
+		if got := Check(fieldtype.Text, value, 0) == nil; got != want {
 			t.Errorf("Check(text, %q) = %v, reference says %v", value, got, want)
 		}
 	})
@@ -124,7 +125,7 @@ func FuzzCheckEmail(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, value []byte) {
-		if got, want := Check(Email, value, 0) == nil, referenceEmail(string(value)); got != want {
+		if got, want := Check(fieldtype.Email, value, 0) == nil, referenceEmail(string(value)); got != want {
 			t.Errorf("Check(email, %q) = %v, reference says %v", value, got, want)
 		}
 	})
@@ -168,7 +169,7 @@ func FuzzCheckPhone(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, value []byte) {
 		want := referencePhone.Match(value)
-		if got := Check(Phone, value, 0) == nil; got != want {
+		if got := Check(fieldtype.Phone, value, 0) == nil; got != want {
 			t.Errorf("Check(phone, %q) = %v, reference says %v", value, got, want)
 		}
 	})
@@ -180,7 +181,7 @@ func FuzzCheckDate(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, value []byte) {
 		_, err := time.Parse(time.DateOnly, string(value))
-		if got := Check(Date, value, 0) == nil; got != (err == nil) {
+		if got := Check(fieldtype.Date, value, 0) == nil; got != (err == nil) {
 			t.Errorf("Check(date, %q) = %v, time.Parse says %v", value, got, err)
 		}
 	})
@@ -192,7 +193,7 @@ func FuzzCheckJSON(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, value []byte) {
-		err := Check(JSON, value, 0)
+		err := Check(fieldtype.JSON, value, 0)
 		if strict := jsontext.Value(value).IsValid(); err == nil != strict {
 			switch {
 			case strict && (err == reasonNull || err == reasonDeep || err == reasonMembers || err == reasonLong):
@@ -209,30 +210,32 @@ func FuzzCheckJSON(f *testing.F) {
 // A mask keeps the JSON type, stays within its length bound, reveals no more than documented, and never panics.
 func FuzzMask(f *testing.F) {
 	for typ, value := range checked {
-		f.Add(byte(typ), value)
+		f.Add(string(typ), value)
 	}
-	f.Add(byte(JSON), []byte(`{"a":{"b":["c",1.5e3,true]}}`))
-	f.Add(byte(JSON), []byte(`"\`))
-	f.Add(byte(Text), []byte("e\u0301\xff"))
-	f.Fuzz(func(t *testing.T, typ byte, value []byte) {
-		dst := make([]byte, 0, MaskBound(Type(typ), len(value)))
-		got, err := Mask(dst, Type(typ), value)
+	f.Add(string(fieldtype.JSON), []byte(`{"a":{"b":["c",1.5e3,true]}}`))
+	f.Add(string(fieldtype.JSON), []byte(`"\`))
+	f.Add(string(Lines), []byte("Ada\nLovelace"))
+	f.Add(string(fieldtype.Text), []byte("e\u0301\xff"))
+	f.Fuzz(func(t *testing.T, name string, value []byte) {
+		typ := fieldtype.Type(name)
+		dst := make([]byte, 0, MaskBound(typ, len(value)))
+		got, err := Mask(dst, typ, value)
 		if err != nil {
 			t.Fatalf("Mask: %v", err)
 		}
-		valid := Check(Type(typ), value, 0) == nil
-		if len(got) > cap(dst) && (valid || Type(typ) != JSON) {
+		valid := Check(typ, value, 0) == nil
+		if len(got) > cap(dst) && (valid || typ != fieldtype.JSON) {
 			t.Fatalf("%d bytes, bound %d", len(got), cap(dst))
 		}
 		if !valid {
 			return
 		}
-		switch Type(typ) {
-		case JSON:
+		switch typ {
+		case fieldtype.JSON:
 			if jsontext.Value(got).Kind() != maskedKind(value) || !jsontext.Value(got).IsValid() {
 				t.Errorf("mask of %q is %q", value, got)
 			}
-		case Text:
+		case fieldtype.Text:
 			if n := utf8.RuneCount(value); n < 4 && string(got) != fullMask || !utf8.Valid(got) {
 				t.Errorf("mask of %q is %q", value, got)
 			}

@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"cloakroom"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/unicode15"
 )
 
@@ -27,8 +28,8 @@ const minShown = 4
 
 // MaskBound returns the spare capacity that [Mask] needs in dst for a value of n
 // bytes. A JSON value must have passed [Check], as every stored one has.
-func MaskBound(t Type, n int) int {
-	if t == JSON {
+func MaskBound(t fieldtype.Type, n int) int {
+	if t == fieldtype.JSON {
 		return 2*n + 8 // at worst, the three bytes "", grow to the six bytes "***",
 	}
 	return n + 16
@@ -37,21 +38,21 @@ func MaskBound(t Type, n int) int {
 // Mask appends the masked form of value to dst and returns the appended part.
 // The masked form is still personal data, so dst must be guarded memory. Mask never
 // reallocates dst; it returns [cloakroom.ErrTooLarge] if dst has too little capacity.
-func Mask(dst []byte, t Type, value []byte) ([]byte, error) {
+func Mask(dst []byte, t fieldtype.Type, value []byte) ([]byte, error) {
 	if cap(dst)-len(dst) < MaskBound(t, len(value)) {
 		return nil, cloakroom.ErrTooLarge
 	}
 	from := len(dst)
 	switch t {
-	case Text, Lines:
+	case fieldtype.Text, Lines:
 		dst = maskText(dst, value)
-	case Email:
+	case fieldtype.Email:
 		dst = maskEmail(dst, value)
-	case Phone:
+	case fieldtype.Phone:
 		dst = maskPhone(dst, value)
-	case Date:
+	case fieldtype.Date:
 		dst = maskDate(dst, value)
-	case JSON:
+	case fieldtype.JSON:
 		dst = maskJSON(dst, value)
 	default:
 		dst = append(dst, fullMask...)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/securemem"
 	"cloakroom/securemem/keyring"
 	"cloakroom/securemem/securememtest"
@@ -163,9 +164,9 @@ func TestReadsDoNotAllocate(t *testing.T) {
 	}
 }
 
-var checked = map[Type][]byte{
-	Text: []byte("Ada Lovelace"), Email: []byte("ada@example.org"), Phone: []byte("+14155550123"),
-	Date: []byte("1815-12-10"), JSON: []byte(`{"a":"b"}`), Sealed: bytes.Repeat([]byte("A"), 88),
+var checked = map[fieldtype.Type][]byte{
+	fieldtype.Text: []byte("Ada Lovelace"), fieldtype.Email: []byte("ada@example.org"), fieldtype.Phone: []byte("+14155550123"),
+	fieldtype.Date: []byte("1815-12-10"), fieldtype.JSON: []byte(`{"a":"b"}`), fieldtype.Sealed: bytes.Repeat([]byte("A"), 88),
 }
 
 // Pads hold a value only while it is sealed.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"cloakroom/internal/fieldtype"
 	"cloakroom/node/record"
 )
 
@@ -25,19 +26,19 @@ func looksMasked(t *testing.T, value []byte, isJSON bool) (masked bool) {
 }
 
 func TestEveryMaskOfANodeIsRecognised(t *testing.T) {
-	for kind, values := range map[record.Type][]string{
-		record.Text:  {"Ada Lovelace", "Bo", "E\u0301mile", "山田 太郎", "\u200fשלום", "'t Hooft", "Hotel ***", "A*"},
-		record.Email: {"ada.l@example.org", "a@example.co.uk"},
-		record.Phone: {"+14155550123", "+12345"},
-		record.Date:  {"1815-12-10"},
-		record.JSON:  {`{"zip":"12345","n":7}`, `"text"`, `172`, `true`, `{"a": [0, 1.5, null], "b": false}`},
+	for kind, values := range map[fieldtype.Type][]string{
+		fieldtype.Text:  {"Ada Lovelace", "Bo", "E\u0301mile", "山田 太郎", "\u200fשלום", "'t Hooft", "Hotel ***", "A*"},
+		fieldtype.Email: {"ada.l@example.org", "a@example.co.uk"},
+		fieldtype.Phone: {"+14155550123", "+12345"},
+		fieldtype.Date:  {"1815-12-10"},
+		fieldtype.JSON:  {`{"zip":"12345","n":7}`, `"text"`, `172`, `true`, `{"a": [0, 1.5, null], "b": false}`},
 	} {
 		for _, value := range values {
 			mask, err := record.Mask(make([]byte, 0, 256), kind, []byte(value))
-			if err != nil || !looksMasked(t, mask, kind == record.JSON) {
+			if err != nil || !looksMasked(t, mask, kind == fieldtype.JSON) {
 				t.Errorf("the mask %s passes as a value: %v", mask, err)
 			}
-			if looksMasked(t, []byte(value), kind == record.JSON) {
+			if looksMasked(t, []byte(value), kind == fieldtype.JSON) {
 				t.Errorf("the value %s counts as a mask", value)
 			}
 		}

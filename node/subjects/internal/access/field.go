@@ -15,8 +15,8 @@ import (
 type Field struct {
 	directory.Field
 	Slow       bool
-	RecordType record.Type
-	QuotedName []byte // `"display_name":`
+	RecordType fieldtype.Type // Type, or [record.Lines]
+	QuotedName []byte         // `"display_name":`
 }
 
 // ExpiryOf returns when a stored value expires, in Unix seconds, or 0 for never. That is

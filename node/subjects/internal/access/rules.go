@@ -45,7 +45,7 @@ func compile(view *directory.View) *Rules {
 			f.Name = retiredName(view.Schema, &f.Field)
 		}
 		f.QuotedName = api.AppendName(nil, []byte(f.Name))
-		f.RecordType, _ = record.ParseType(string(f.Type)) // the directory holds declared types only
+		f.RecordType = f.Type
 		if f.Lines {
 			f.RecordType = record.Lines
 		}

@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/phone"
 	"cloakroom/node/api"
 	"cloakroom/node/record"
@@ -37,7 +38,7 @@ func (w *write) convertPhones(ctx context.Context) error {
 		space := buffer.Bytes()[:phone.Space]
 		numbers := buffer.Bytes()[phone.Space:]
 		for k, t := range typed {
-			if record.Check(record.Phone, t.Value, 0) == nil {
+			if record.Check(fieldtype.Phone, t.Value, 0) == nil {
 				continue
 			}
 			if number := phone.Parse(space, t.Value, t.region); number != nil {
