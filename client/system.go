@@ -17,7 +17,7 @@ type Schema struct {
 type SchemaField struct {
 	Number       uint16          `json:"number,omitempty"`
 	Name         string          `json:"name"`
-	Type         string          `json:"type"` // text, email, phone, date, json, sealed
+	Type         string          `json:"type"` // such as text or email; docs/use/schema.md lists all
 	Purposes     []string        `json:"purposes,omitempty"`
 	MaxRetention json.RawMessage `json:"max_retention,omitempty"`
 	MaxBytes     int             `json:"max_bytes,omitempty"` // 0: the type's own limit

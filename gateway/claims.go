@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"cloakroom/client"
+	"cloakroom/internal/fieldtype"
 )
 
 // claims are what a provider says about a person. Any of them can be missing or have any type.
@@ -157,6 +158,14 @@ func (c claims) name(claim string) string {
 }
 
 // claimType returns the type of a new field for a claim.
-func claimType(claim string) string {
-	return cmp.Or(map[string]string{"email": "email", "phone_number": "phone", "birthdate": "date"}[claim], "text")
+func claimType(claim string) fieldtype.Type {
+	switch claim {
+	case "email":
+		return fieldtype.Email
+	case "phone_number":
+		return fieldtype.Phone
+	case "birthdate":
+		return fieldtype.Date
+	}
+	return fieldtype.Text
 }

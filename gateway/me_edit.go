@@ -9,14 +9,15 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/internal/fieldtype"
 )
 
 // inputTypes has the type of the HTML input for each type of field that people can edit.
-var inputTypes = map[string]string{"text": "text", "email": "email", "phone": "tel", "date": "date"}
+var inputTypes = map[fieldtype.Type]string{fieldtype.Text: "text", fieldtype.Email: "email", fieldtype.Phone: "tel", fieldtype.Date: "date"}
 
 // IsEditable reports whether a field is fit for editing. A unique field would tell people which values others have.
 func IsEditable(f client.SchemaField) bool {
-	return inputTypes[f.Type] != "" && !f.Unique && !f.Retired
+	return inputTypes[fieldtype.Type(f.Type)] != "" && !f.Unique && !f.Retired
 }
 
 // Edits reports whether a rule lets people edit a field.
@@ -46,7 +47,7 @@ func (s *Server) inputs(ctx context.Context) (map[string]string, error) {
 	schema, err := s.clients[s.cfg.SchemaPrincipal().id].Schema(ctx)
 	for _, f := range schema.Fields {
 		if IsEditable(f) && s.cfg.Edits(f.Name) {
-			inputs[f.Name] = inputTypes[f.Type]
+			inputs[f.Name] = inputTypes[fieldtype.Type(f.Type)]
 			if f.Lines {
 				inputs[f.Name] = "lines"
 			}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"cloakroom/client"
+	"cloakroom/internal/fieldtype"
 )
 
 const (
@@ -119,11 +120,11 @@ func domainsOf(apps []*Application) (domains []string) {
 func (c *Config) Fields() (fields []client.SchemaField) {
 	needs := map[string]client.SchemaField{}
 	if len(c.signInApplications()) > 0 {
-		needs[signInField] = client.SchemaField{Type: "text"}
+		needs[signInField] = client.SchemaField{Type: string(fieldtype.Text)}
 	}
 	for _, p := range c.Providers {
 		for name, claim := range p.Fields {
-			needs[name] = client.SchemaField{Type: claimType(claim)}
+			needs[name] = client.SchemaField{Type: string(claimType(claim))}
 		}
 	}
 	for _, p := range c.Principals() {

@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"cloakroom"
+	"cloakroom/internal/fieldtype"
 )
 
 // Token is the only bearer token that a [Server] accepts.
@@ -124,9 +125,12 @@ func problem(status int, name string, faults ...map[string]any) map[string]any {
 }
 
 // fieldTypes is the schema of `cloakroom dev`.
-var fieldTypes = [][2]string{
-	{"display_name", "text"}, {"email", "email"}, {"phone", "phone"},
-	{"birth_date", "date"}, {"national_id", "text"}, {"address", "json"},
+var fieldTypes = []struct {
+	name string
+	typ  fieldtype.Type
+}{
+	{"display_name", fieldtype.Text}, {"email", fieldtype.Email}, {"phone", fieldtype.Phone},
+	{"birth_date", fieldtype.Date}, {"national_id", fieldtype.Text}, {"address", fieldtype.JSON},
 }
 
 // maxValue is the max_bytes of every field.
@@ -135,7 +139,7 @@ const maxValue = 4096
 func schema() map[string]any {
 	var fields []map[string]any
 	for i, f := range fieldTypes {
-		fields = append(fields, map[string]any{"number": i + 2, "name": f[0], "type": f[1], "max_bytes": maxValue})
+		fields = append(fields, map[string]any{"number": i + 2, "name": f.name, "type": f.typ, "max_bytes": maxValue})
 	}
 	return map[string]any{"epoch": 1, "fields": fields}
 }
@@ -143,18 +147,18 @@ func schema() map[string]any {
 // fault returns why a value does not fit the schema, or "".
 func fault(name string, raw json.RawMessage) string {
 	for _, f := range fieldTypes {
-		if f[0] != name {
+		if f.name != name {
 			continue
 		}
 		var text string
 		switch err := json.Unmarshal(raw, &text); {
-		case f[1] == "json":
+		case f.typ == fieldtype.JSON:
 			return ""
 		case err != nil || text == "":
 			return "want a text that is not empty"
 		case len(text) > maxValue || !utf8.ValidString(text):
 			return "too long"
-		case f[1] == "date" && len(text) != len("2006-01-02"):
+		case f.typ == fieldtype.Date && len(text) != len("2006-01-02"):
 			return "want a date such as 2006-01-02"
 		}
 		return ""

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"cloakroom"
+	"cloakroom/internal/fieldtype"
 )
 
 // Field describes a field of a user's schema.
@@ -40,12 +41,12 @@ func (f *Field) Known() bool { return f.kind() != "" }
 
 // kind returns what the field holds, or "" if that is not known.
 func (f *Field) kind() string {
-	switch f.Type {
-	case "email", "phone", "date":
+	switch fieldtype.Type(f.Type) {
+	case fieldtype.Email, fieldtype.Phone, fieldtype.Date:
 		return f.Type
-	case "text":
+	case fieldtype.Text:
 		return kindOfName(f.Name)
-	case "json":
+	case fieldtype.JSON:
 		if kindOfName(f.Name) == "address" {
 			return "json"
 		}

@@ -21,6 +21,7 @@ import (
 	"cloakroom/internal/charset"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/fieldtype"
 )
 
 // exportFlags are the flags of export.
@@ -122,7 +123,8 @@ func runExport(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path s
 	}
 	closed := unopened{out: notes}
 	for _, field := range schema {
-		if _, opened := f.keys.fields[field.Name]; field.Type == "sealed" && !opened && f.query.Form != "masked" && slices.Contains(cfg.Query.Fields, field.Name) {
+		_, opened := f.keys.fields[field.Name]
+		if field.Type == string(fieldtype.Sealed) && !opened && f.query.Form != "masked" && slices.Contains(cfg.Query.Fields, field.Name) {
 			closed.noteCiphertext(field.Name)
 		}
 	}
@@ -253,7 +255,7 @@ func (f *exportFlags) config(schema []client.SchemaField) (exporter.Config, erro
 	}
 	var all []string
 	for _, field := range schema {
-		if all = append(all, field.Name); field.Type == "json" {
+		if all = append(all, field.Name); field.Type == string(fieldtype.JSON) {
 			cfg.JSON = append(cfg.JSON, field.Name)
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"cloakroom/cmd/cloakroom/rows"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/values"
 	"cloakroom/internal/wholefile"
 )
@@ -186,7 +187,7 @@ func warnOfAbsentFields(w io.Writer, file *rows.File, schema []client.SchemaFiel
 
 // protect checks that each sealed field in the file has a public key. For slow fields it limits the size and number of calls.
 func (f *importFlags) protect(env *cli.Env, cfg *importer.Config, schema []client.SchemaField, nodes []*client.Client) error {
-	if !slices.ContainsFunc(schema, func(s client.SchemaField) bool { return s.Type == "sealed" || s.Protection != "" }) {
+	if !slices.ContainsFunc(schema, func(s client.SchemaField) bool { return s.Type == string(fieldtype.Sealed) || s.Protection != "" }) {
 		return f.keys.checkNames(schema)
 	}
 	filled, total, seals := map[string]bool{}, 0, false
@@ -340,14 +341,14 @@ func (m *lineMap) close() error {
 func (f *importFlags) fields(schema []client.SchemaField, file *rows.File) (fields []importer.Field) {
 	for i, s := range schema {
 		field := importer.Field{Name: s.Name, Column: cmp.Or(f.columns[s.Name], s.Name), MaxBytes: s.MaxBytes, Unique: s.Unique, Slow: s.Protection == "slow"}
-		switch s.Type {
-		case "sealed":
+		switch fieldtype.Type(s.Type) {
+		case fieldtype.Sealed:
 			field.Sealed, field.Readers, field.Label = true, f.keys.fields[s.Name].Readers, f.keys.label(s.Name)
-		case "text":
+		case fieldtype.Text:
 			field.Convert = values.Text(s.Lines)
-		case "phone":
+		case fieldtype.Phone:
 			field.Convert = values.Phone(cmp.Or(f.phoneRegion, s.Region))
-		case "date":
+		case fieldtype.Date:
 			orders := map[string]values.Order{}
 			field.Convert = values.Date(func(separator string) values.Order {
 				if _, known := orders[separator]; !known {

@@ -18,6 +18,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/rows"
 	"cloakroom/internal/charset"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/values"
 )
 
@@ -143,7 +144,7 @@ func (f *importFlags) rowsConfig(path string, fields []client.SchemaField) rows.
 		cfg.Comma = f.delimiter[0]
 	}
 	for _, field := range fields {
-		cfg.Fields, cfg.JSON = append(cfg.Fields, field.Name), append(cfg.JSON, field.Type == "json")
+		cfg.Fields, cfg.JSON = append(cfg.Fields, field.Name), append(cfg.JSON, field.Type == string(fieldtype.JSON))
 	}
 	return cfg
 }

@@ -18,6 +18,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/internal/charset"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/fieldtype"
 )
 
 // KeyFlags are the flags for sealed fields. Each names its fields, so a node's schema never decides
@@ -140,7 +141,8 @@ func (k *KeyFlags) label(field string) string { return cmp.Or(k.fields[field].La
 // checkNames refuses a key for a field that is not sealed. An empty schema is one that could not be read.
 func (k *KeyFlags) checkNames(schema []client.SchemaField) error {
 	for _, name := range slices.Sorted(maps.Keys(k.fields)) {
-		if len(schema) > 0 && !slices.ContainsFunc(schema, func(f client.SchemaField) bool { return f.Name == name && f.Type == "sealed" }) {
+		declaresSealed := func(f client.SchemaField) bool { return f.Name == name && f.Type == string(fieldtype.Sealed) }
+		if len(schema) > 0 && !slices.ContainsFunc(schema, declaresSealed) {
 			return cli.Usagef("a key is given for %s, but the schema has no sealed field of that name", name)
 		}
 	}
@@ -151,7 +153,7 @@ func (k *KeyFlags) checkNames(schema []client.SchemaField) error {
 // field.
 func (k *KeyFlags) checkReaders(schema []client.SchemaField, written func(field string) bool) error {
 	for _, f := range schema {
-		if f.Type == "sealed" && len(k.fields[f.Name].Readers) == 0 && written(f.Name) {
+		if f.Type == string(fieldtype.Sealed) && len(k.fields[f.Name].Readers) == 0 && written(f.Name) {
 			return cli.Usagef("%s is a sealed field, so nothing was sent: name its readers with --public-key %[1]s=FILE", f.Name)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/internal/fieldtype"
 )
 
 // order is a row of the shop's database. It holds nothing personal.
@@ -84,13 +85,13 @@ func (s *Shop) fields(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	has := func(name, typ string) bool {
-		return slices.ContainsFunc(schema.Fields, func(f client.SchemaField) bool { return f.Name == name && f.Type == typ && !f.Retired })
+	has := func(name string, typ fieldtype.Type) bool {
+		return slices.ContainsFunc(schema.Fields, func(f client.SchemaField) bool { return f.Name == name && f.Type == string(typ) && !f.Retired })
 	}
 	switch {
-	case !has("display_name", "text"):
+	case !has("display_name", fieldtype.Text):
 		return nil, statusError{http.StatusConflict, "The schema has no text field display_name. Declare it, or start dev without --schema."}
-	case has("email", "email"):
+	case has("email", fieldtype.Email):
 		return []string{"display_name", "email"}, nil
 	}
 	return []string{"display_name"}, nil

@@ -10,6 +10,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/people"
 )
 
@@ -40,7 +41,7 @@ func (opts *options) inventPeople(ctx context.Context, notes io.Writer, server *
 	for i, f := range fields {
 		field := people.Field{Name: f.Name, Type: f.Type, Region: f.Region, MaxBytes: f.MaxBytes, Unique: f.Unique}
 		inventors[i] = generator.Inventor(field)
-		if f.Type == "sealed" {
+		if f.Type == string(fieldtype.Sealed) {
 			fmt.Fprintf(notes, "%s stays empty, because it is sealed.\n", f.Name)
 			continue
 		}
@@ -61,7 +62,7 @@ func (opts *options) inventPeople(ctx context.Context, notes io.Writer, server *
 		for i := range fields {
 			switch value := inventors[i](ids[n]); {
 			case value == "" || empty[i][ids[n]]:
-			case fields[i].Type == "json":
+			case fields[i].Type == string(fieldtype.JSON):
 				values = append(values, `,"`+fields[i].Name+`":`+value...)
 			default:
 				values = append(values, `,"`+fields[i].Name+`":"`+value+`"`...)
@@ -81,7 +82,7 @@ func (opts *options) inventPeople(ctx context.Context, notes io.Writer, server *
 // withoutValue returns the people whose value does not fit, or is unique and belongs to an earlier one.
 // The node would give a unique value to whichever batch arrives first.
 func withoutValue(ids []cloakroom.Pseudonym, f client.SchemaField, invent func(cloakroom.Pseudonym) string) map[cloakroom.Pseudonym]bool {
-	if !f.Unique && f.MaxBytes >= 16 && f.Type != "json" { // every other type has a value of that length
+	if !f.Unique && f.MaxBytes >= 16 && f.Type != string(fieldtype.JSON) { // every other type has a value of that length
 		return nil
 	}
 	empty, taken := map[cloakroom.Pseudonym]bool{}, map[string]bool{"": true}

@@ -15,6 +15,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/people"
 	"cloakroom/internal/wait"
 )
@@ -40,10 +41,12 @@ func addPeople(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *
 	if opts.peopleFrom != "" {
 		return opts.inventPeople(ctx, env.Err, server, generator, schema.Fields)
 	}
-	lacking := map[string]string{"display_name": "text", "email": "email", "phone": "phone", "birth_date": "date", "address": "json"}
+	lacking := map[string]fieldtype.Type{
+		"display_name": fieldtype.Text, "email": fieldtype.Email, "phone": fieldtype.Phone, "birth_date": fieldtype.Date, "address": fieldtype.JSON,
+	}
 	all := len(lacking)
 	for _, f := range schema.Fields {
-		if lacking[f.Name] == f.Type {
+		if lacking[f.Name] == fieldtype.Type(f.Type) {
 			delete(lacking, f.Name)
 		}
 	}
@@ -68,7 +71,7 @@ func (opts *options) client(cfg client.Config, token []byte) (_ *client.Client, 
 // samples generates made-up people. It leaves out the fields that the schema lacks.
 type samples struct {
 	generator *people.People
-	lacking   map[string]string
+	lacking   map[string]fieldtype.Type
 }
 
 func (s samples) subject(i uint64) []byte {

@@ -19,6 +19,7 @@ import (
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/wait"
 )
 
@@ -140,7 +141,7 @@ func missingFields(schema client.Schema, cfg *gateway.Config) (fields []client.S
 			return nil, cfg.FieldFault(want.Name, "the schema has no field %s, and no provider fills it", want.Name)
 		case !exists:
 			f = client.SchemaField{Name: want.Name, Type: want.Type, RetentionFrom: "last_write", MaxRetention: retention(live, wanted)}
-		case want.Type != "" && f.Type != want.Type && f.Type != "text" && want.Type != "text" || want.Type != "" && f.Type == "sealed":
+		case want.Type != "" && !canHold(fieldtype.Type(f.Type), fieldtype.Type(want.Type)):
 			return nil, cfg.FieldFault(want.Name, "the field %s has the type %s, which cannot hold what the gateway writes", f.Name, f.Type)
 		case cfg.Edits(f.Name) && !gateway.IsEditable(f):
 			return nil, cfg.FieldFault(f.Name, "people cannot edit %s: want a field of the type text, email, phone or date that is not unique", f.Name)
@@ -175,4 +176,12 @@ func retention(live map[string]client.SchemaField, wanted []client.SchemaField) 
 		longest = defaultRetention
 	}
 	return fmt.Appendf(nil, "%q", dates.FormatDuration(longest))
+}
+
+// canHold reports whether the gateway may write its values of one type to a field of the declared type.
+func canHold(declared, written fieldtype.Type) bool {
+	if declared == fieldtype.Sealed {
+		return false
+	}
+	return declared == written || declared == fieldtype.Text || written == fieldtype.Text
 }

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"cloakroom/internal/fieldtype"
 )
 
 // banner is the text that `cloakroom up` prints when its node is ready. The first line is for programs
@@ -159,14 +161,14 @@ func (b *banner) tokenWarnings() (lines string) {
 
 // sample returns a valid value for the field, as JSON.
 func (f *bannerField) sample() string {
-	switch f.Type {
-	case "email":
+	switch fieldtype.Type(f.Type) {
+	case fieldtype.Email:
 		return `"ada@example.org"`
-	case "phone":
+	case fieldtype.Phone:
 		return `"+442079460000"`
-	case "date":
+	case fieldtype.Date:
 		return `"1990-12-10"`
-	case "json":
+	case fieldtype.JSON:
 		return `{"city":"London"}`
 	}
 	return `"Ada"`

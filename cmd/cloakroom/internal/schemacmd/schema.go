@@ -22,6 +22,7 @@ import (
 	"cloakroom/internal/charset"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/kdf"
 )
 
@@ -180,13 +181,13 @@ func warnOfMinutes(w io.Writer, document []byte) {
 func warnOfSealedRenames(ctx context.Context, w io.Writer, server *client.Client, document []byte) {
 	var next client.Schema
 	_ = json.Unmarshal(document, &next) // ReadJSON has checked it
-	if !slices.ContainsFunc(next.Fields, func(f client.SchemaField) bool { return f.Type == "sealed" }) {
+	if !slices.ContainsFunc(next.Fields, func(f client.SchemaField) bool { return f.Type == string(fieldtype.Sealed) }) {
 		return
 	}
 	current, _ := server.Schema(ctx) // a token that cannot read the schema gets no warning
 	for _, old := range current.Fields {
 		for _, f := range next.Fields {
-			if old.Type == "sealed" && f.Number == old.Number && f.Name != old.Name && !f.Retired {
+			if old.Type == string(fieldtype.Sealed) && f.Number == old.Number && f.Name != old.Name && !f.Retired {
 				fmt.Fprintf(w, "warning: this schema renames the sealed field %s to %s, but its values open only under their label. "+
 					"Unless the field has a label already, all readers and writers then need --label %[2]s=%[1]s, or that label in their client's configuration.\n", old.Name, f.Name)
 			}

@@ -10,6 +10,7 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/kdf"
 )
 
@@ -120,7 +121,7 @@ func costOf(f client.SchemaField) kdf.Cost { return kdf.Cost(f.KDF).WithDefaults
 // that admits one value in several spellings.
 func Warn(w io.Writer, fields []client.SchemaField) {
 	for _, f := range fields {
-		if f.Unique && f.Compare == "" && f.Type != "phone" && !f.Retired {
+		if f.Unique && f.Compare == "" && f.Type != string(fieldtype.Phone) && !f.Retired {
 			fmt.Fprintf(w, "warning: the unique field %q admits values that look the same: add `compare: canonical`\n", f.Name)
 		}
 		if cost := costOf(f); kdf.Weak(cost) && !f.Retired {
