@@ -136,6 +136,12 @@ func (s *Manager) schemaFaults(change *directory.SetSchema) error {
 	if at := slices.IndexFunc(change.Fields, matched); at >= 0 && !view.Features().FieldComparison() {
 		return cloakroom.Faults{{Item: at, Reason: "has compare or region, which need level 3: an operator runs 'cloakroom settings set level 3'"}}
 	}
+	for at, f := range change.Fields {
+		if level := f.Type.Level(); level > view.Settings.Level {
+			reason := fmt.Sprintf("has the type %s, which needs level %d: an operator runs 'cloakroom settings set level %[2]d'", f.Type, level)
+			return cloakroom.Faults{{Item: at, Reason: reason}}
+		}
+	}
 	schema := view.Schema
 	if schema.Epoch != change.ExpectedEpoch {
 		return nil
