@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"cloakroom/client"
-	"cloakroom/internal/sysapi"
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/wait"
 )
 
@@ -101,7 +101,7 @@ func (n *node) timeToDiskWarning(ctx context.Context) time.Duration {
 	began := time.Now()
 	for wait.For(ctx, 2*time.Second) == nil {
 		report, _ := n.cliAs(ctx, "operator", "health", "--json") // without a report there is no warning
-		if bytes.Contains(report, []byte(sysapi.WarnDiskSlow)) {
+		if bytes.Contains(report, []byte(healthcode.DiskSlow.String())) {
 			return time.Since(began)
 		}
 	}

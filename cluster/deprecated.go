@@ -73,3 +73,8 @@ func blockerTexts(blockers []Blocker) (texts []string) {
 	}
 	return texts
 }
+
+// WarnReplicaStopped is the kind of the [Warning] about a replica that has failed.
+//
+// Deprecated: The kinds are the codes of docs/reference/health.md, whose names never change.
+const WarnReplicaStopped = "replica-stopped"

@@ -22,9 +22,6 @@ type (
 	IndexState = local.IndexState
 )
 
-// WarnReplicaStopped is the kind of the [Warning] about a replica that has failed.
-const WarnReplicaStopped = network.WarnReplicaStopped
-
 // AskAt calls the node at an address, and returns its reply and its identity. This node need not be
 // a member. If TLS fails, AskAt retries with the handshake for expired certificates, which only some
 // methods allow.

@@ -13,6 +13,7 @@ import (
 	"cloakroom/internal/actions"
 	"cloakroom/internal/cli"
 	"cloakroom/internal/health"
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/probe"
 )
 
@@ -78,7 +79,7 @@ func (s *Server) snapshot(ctx context.Context) *snapshot {
 			best, out.Report, out.Status, out.Nodes = rank, result.Report, result.Cluster, nodes
 			s.operators.prefer(address)
 		}
-		if result.Public.Ready && !result.Report.Has("unreachable") || ctx.Err() != nil {
+		if result.Public.Ready && !result.Report.HasProblem(healthcode.Unreachable) || ctx.Err() != nil {
 			break
 		}
 		s.operators.forget(address)
@@ -111,16 +112,16 @@ func speakOfAllSealed(s *snapshot) {
 	ordered := slices.IndexFunc(answering, func(a asked) bool { return a.Seal != nil })
 	if ordered >= 0 {
 		s.Report = health.OfNode(&answering[ordered].Public, "")
-	} else if at := slices.IndexFunc(s.Report.Problems, func(f health.Finding) bool { return f.Code == "sealed" }); at >= 0 {
+	} else if at := slices.IndexFunc(s.Report.Problems, func(f health.Finding) bool { return f.Is(healthcode.Sealed) }); at >= 0 {
 		s.Report.Problems[at].Text, s.Report.Problems[at].Action = "the cluster is sealed", "custodians run `cloakroom unseal` at one node"
 	}
 }
 
 // adviseForDevelopment replaces the advice that the development cluster cannot follow.
 func adviseForDevelopment(r *health.Report) {
-	r.Warnings = slices.DeleteFunc(r.Warnings, func(f health.Finding) bool { return f.Code == "memory-only" || f.Code == "no-redundancy" })
+	r.Warnings = slices.DeleteFunc(r.Warnings, func(f health.Finding) bool { return f.Is(healthcode.MemoryOnly, healthcode.NoRedundancy) })
 	for i, f := range r.Problems {
-		if f.Code == "node-down" {
+		if f.Is(healthcode.NodeDown) {
 			r.Problems[i].Action = "bring it back in the demo, or with `cloakroom dev restart " + strings.TrimPrefix(f.Node, "n") + "`"
 		}
 	}
@@ -129,7 +130,7 @@ func adviseForDevelopment(r *health.Report) {
 // rankOf ranks a node's answer by how much information it has.
 func rankOf(r *probe.Result) int {
 	switch {
-	case r.Report.Has("unreachable"):
+	case r.Report.HasProblem(healthcode.Unreachable):
 		return 0
 	case r.Public.Ready:
 		return 3

@@ -3,12 +3,12 @@ package health
 import (
 	"slices"
 
-	"cloakroom/internal/sysapi"
+	"cloakroom/internal/healthcode"
 )
 
 // endangersRestore reports whether a finding means that the backups may not bring the cluster back.
 func endangersRestore(f Finding) bool {
-	return f.Code == sysapi.WarnBackup || f.Code == sysapi.WarnBackupFailed || f.Code == sysapi.WarnBackupMixed
+	return f.Is(healthcode.BackupOld, healthcode.BackupFailed, healthcode.BackupMixed)
 }
 
 // WarnsOfBackups reports whether a warning says that saving has stopped, or that a restore could not choose a backup.
@@ -21,11 +21,11 @@ func (c *Cluster) judgeBackups(r *Report) {
 	}
 	for _, f := range r.Warnings {
 		if endangersRestore(f) {
-			r.problem(f.Code, f.Node, f.Text, f.Action)
+			r.addProblem(f)
 		}
 	}
 	r.Warnings = slices.DeleteFunc(r.Warnings, endangersRestore)
-	if !r.Has(sysapi.WarnBackup) && (c.Backup == nil || c.Restore != nil && c.Backup.Time.Before(c.Restore.Time)) {
-		r.problem(sysapi.WarnBackup, "", "the cluster has no backup since it was created or restored", "start saving, with `up --backup-to` or `cloakroom backup save`")
+	if !r.HasProblem(healthcode.BackupOld) && (c.Backup == nil || c.Restore != nil && c.Backup.Time.Before(c.Restore.Time)) {
+		r.problem(healthcode.BackupOld, "", "the cluster has no backup since it was created or restored", "start saving, with `up --backup-to` or `cloakroom backup save`")
 	}
 }

@@ -3,6 +3,7 @@ package health
 import (
 	"slices"
 
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 )
 
@@ -25,13 +26,13 @@ func (c *Cluster) judgeDisks(r *Report) {
 		}
 		last := c.assess(n.Name).LastCopy
 		follows := func(f Finding) bool {
-			return f.Node == n.Name || last && slices.Contains([]string{"no-majority", "cut-off", "memory-full", "no-redundancy"}, f.Code)
+			return f.Node == n.Name || last && f.Is(healthcode.NoMajority, healthcode.CutOff, healthcode.MemoryFull, healthcode.NoRedundancy)
 		}
 		r.Problems, r.Warnings = slices.DeleteFunc(r.Problems, follows), slices.DeleteFunc(r.Warnings, follows)
 		if last {
-			r.problem(sysapi.WarnDiskFailed, n.Name, n.Warnings[0].Text, lastCopyAdvice(n.Name))
+			r.problem(healthcode.DiskFailed, n.Name, n.Warnings[0].Text, lastCopyAdvice(n.Name))
 		} else {
-			r.problem(sysapi.WarnDiskFailed, n.Name, n.Warnings[0].Text, "the other nodes have all data but its audit log; repair the disk, or replace the node as \"A disk has failed\" in docs/operate/recovery.md says")
+			r.problem(healthcode.DiskFailed, n.Name, n.Warnings[0].Text, "the other nodes have all data but its audit log; repair the disk, or replace the node as \"A disk has failed\" in docs/operate/recovery.md says")
 		}
 	}
 }

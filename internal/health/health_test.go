@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 )
 
@@ -41,7 +42,7 @@ func fiveVoters(c *Cluster, wanted int) {
 // check compares the codes with "PROBLEMS/WARNINGS", and looks each up in the docs.
 func check(t *testing.T, what string, r Report, want string) {
 	t.Helper()
-	page, err := os.ReadFile(referencePath)
+	page, err := os.ReadFile("../../docs/reference/health.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,10 +78,10 @@ func TestFindingsOfACluster(t *testing.T) {
 		{"four of five voters", "replicas-missing/", func(c *Cluster) { fiveVoters(c, 5); c.Directory.Members[4].State = "preparing" }},
 		{"two voters too many", "catching-up/", func(c *Cluster) { fiveVoters(c, 3) }},
 		{"a replica that fails in a loop", "replica-stopped/", func(c *Cluster) {
-			c.Checkup.Nodes[2].Behind, c.Nodes[2].Warnings = 1, []sysapi.Warning{{Kind: sysapi.WarnReplicaStopped, Action: "repair"}}
+			c.Checkup.Nodes[2].Behind, c.Nodes[2].Warnings = 1, []sysapi.Warning{{Kind: healthcode.ReplicaStopped.String(), Action: "repair"}}
 		}},
 		{"no election can succeed", "node-down replica-stopped/", func(c *Cluster) {
-			c.Checkup.Nodes[1].Answers, c.Nodes[2].Warnings = false, []sysapi.Warning{{Kind: sysapi.WarnReplicaStopped, Action: "repair"}}
+			c.Checkup.Nodes[1].Answers, c.Nodes[2].Warnings = false, []sysapi.Warning{{Kind: healthcode.ReplicaStopped.String(), Action: "repair"}}
 			c.Shards[0].Leader = ""
 		}},
 		{"the last voter of a stopped shard", "shard-stopped/", func(c *Cluster) {
@@ -100,7 +101,7 @@ func TestFindingsOfACluster(t *testing.T) {
 		{"stopping", "stopping/", func(c *Cluster) { c.Checkup.Nodes[2].Stopped = true }},
 		{"not admitted", "node-waits/", func(c *Cluster) { c.List[2].Waits = true }},
 		{"another's audit log", "audit-unavailable/", func(c *Cluster) {
-			c.Checkup.Nodes[1].Refusal, c.Nodes[1].Warnings = "audit-unavailable", []sysapi.Warning{{Kind: sysapi.WarnAudit}}
+			c.Checkup.Nodes[1].Refusal, c.Nodes[1].Warnings = "audit-unavailable", []sysapi.Warning{{Kind: healthcode.Audit.String()}}
 		}},
 		{"a broken link", "link-down/", func(c *Cluster) { c.Checkup.Nodes[1].Unheard = []string{"n3"} }},
 		{"a closed port", "link-down/", func(c *Cluster) { c.Checkup.Nodes[2] = sysapi.NodeCheckup{Name: "n3", ClosedTo: []string{"n1"}} }},
@@ -110,7 +111,7 @@ func TestFindingsOfACluster(t *testing.T) {
 		{"the last copy in memory", "disk-failed/", func(c *Cluster) {
 			c.Shards[0].Majority, c.Nodes[0].MemoryLow, c.Nodes[0].MemoryFree = false, true, 2<<20
 			c.Shards[0].Members[0].Alive, c.Shards[0].Members[2].Alive = false, false
-			c.Nodes[0].Warnings, c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnDiskFailed}}, []sysapi.Warning{{Kind: sysapi.WarnMemoryFull}}
+			c.Nodes[0].Warnings, c.Nodes[1].Warnings = []sysapi.Warning{{Kind: healthcode.DiskFailed.String()}}, []sysapi.Warning{{Kind: healthcode.MemoryFull.String()}}
 		}},
 		{"between two moves", "catching-up/", func(c *Cluster) { c.Checkup.Rebalancing = true }},
 		{"a late voter", "catching-up/", func(c *Cluster) { c.Checkup.Nodes[1].Behind = 1 }},
@@ -132,7 +133,7 @@ func TestFindingsOfACluster(t *testing.T) {
 		{"80% full", "/memory-filling", func(c *Cluster) { c.Nodes[1].MemoryFree, c.Nodes[1].MemoryRoom = 200, 1000 }},
 		{"no memory", "memory-full/", func(c *Cluster) { c.Nodes[1].MemoryLow = true }},
 		{"a refused write", "memory-full/", func(c *Cluster) {
-			c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnMemoryFull, Action: "raise the limit"}}
+			c.Nodes[1].Warnings = []sysapi.Warning{{Kind: healthcode.MemoryFull.String(), Action: "raise the limit"}}
 		}},
 		{"an upgrade", "/mixed-versions", func(c *Cluster) { c.Nodes[1].Version = "v2" }},
 		{"a ledger with room", "/", func(c *Cluster) { c.Ledger, c.LedgerLimit = 80, 100 }},
@@ -140,7 +141,7 @@ func TestFindingsOfACluster(t *testing.T) {
 		{"the ledger of an older node", "/", func(c *Cluster) { c.Ledger = 81 }},
 		{"clocks", "/clock", func(c *Cluster) { c.ClockSkew = true }},
 		{"a node's own warnings", "/certificate audit", func(c *Cluster) {
-			c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnCertificate, Action: "renew"}, {Kind: sysapi.WarnAudit, Action: "repair"}}
+			c.Nodes[1].Warnings = []sysapi.Warning{{Kind: healthcode.Certificate.String(), Action: "renew"}, {Kind: healthcode.Audit.String(), Action: "repair"}}
 		}},
 		{"leftovers", "/draining unwiped", func(c *Cluster) { c.List[0].Drain, c.Unwiped = &sysapi.Drain{}, []string{"n9"} }},
 	} {
@@ -241,7 +242,7 @@ func TestWaitingIsAdvisedOnlyIfItCanHelp(t *testing.T) {
 func TestAReplicaWithoutAVoteCanBeTheLastCopy(t *testing.T) {
 	c := healthyCluster(2, 3)
 	c.Shards[0].Majority, c.Shards[0].Members[1].State = false, "preparing"
-	c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnDiskFailed}}
+	c.Nodes[1].Warnings = []sysapi.Warning{{Kind: healthcode.DiskFailed.String()}}
 	if got := fmt.Sprint(c.Judge().Problems); !strings.Contains(got, "keep n2 running") {
 		t.Errorf("got %s", got)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/topology"
 )
@@ -15,16 +16,16 @@ import (
 // a folder may hold the last copy of a shard. `cloakroom status` prints the same advice.
 
 func (r *Report) addRestored(since time.Time) {
-	r.problem("restored", "", "the cluster was restored, and shows no value because erasures from "+since.Format(time.RFC3339)+" on are unknown",
+	r.problem(healthcode.Restored, "", "the cluster was restored, and shows no value because erasures from "+since.Format(time.RFC3339)+" on are unknown",
 		"repeat the later erasures, revocations and flags, then let custodians run `cloakroom recover --accept-unknown-erasures`, or restart `up` with that flag")
 }
 
 func (c *Cluster) judgeDuplicates(r *Report) {
 	for _, d := range c.Duplicates {
 		if d.Counted {
-			r.problem("duplicates", "", DuplicatesText(d), "list them with `cloakroom duplicates`, which needs the action rights; then change or erase the field of all but one, which needs the action update")
+			r.problem(healthcode.Duplicates, "", DuplicatesText(d), "list them with `cloakroom duplicates`, which needs the action rights; then change or erase the field of all but one, which needs the action update")
 		} else {
-			r.warn("uncounted", "", DuplicatesText(d), "ask again; the count needs every shard")
+			r.warn(healthcode.Uncounted, "", DuplicatesText(d), "ask again; the count needs every shard")
 		}
 	}
 }
@@ -57,17 +58,17 @@ func (c *Cluster) judgeLosses(r *Report) {
 		if a := c.assess(""); len(a.Start)+len(a.Rejoin) > 0 {
 			text = "the majority of " + stopped.String() + " is lost without " + joinNames(slices.Concat(a.Start, a.Rejoin))
 		}
-		r.problem("shard-stopped", "", text+c.damagedFiles(), c.StoppedShardsAdvice())
+		r.problem(healthcode.ShardStopped, "", text+c.damagedFiles(), c.StoppedShardsAdvice())
 	}
 	if lost.some() {
-		r.problem("loss", "", lost.String()+" may have lost subjects"+c.oldCopies(), LossAdvice(c.Losses))
+		r.problem(healthcode.Loss, "", lost.String()+" may have lost subjects"+c.oldCopies(), LossAdvice(c.Losses))
 	}
 }
 
 // oldCopies says where lost subjects may still be, as the end of a sentence.
 func (c *Cluster) oldCopies() string {
 	nodes := slices.Clone(c.Unwiped)
-	isSetAside := func(w sysapi.Warning) bool { return w.Kind == sysapi.WarnSetAside }
+	isSetAside := func(w sysapi.Warning) bool { return w.Is(healthcode.SetAside) }
 	for _, n := range c.Nodes {
 		if slices.ContainsFunc(n.Warnings, isSetAside) {
 			nodes = append(nodes, n.Name)
@@ -84,7 +85,7 @@ func (c *Cluster) oldCopies() string {
 func (c *Cluster) damagedFiles() (text string) {
 	for _, n := range c.Nodes {
 		for _, w := range n.Warnings {
-			if w.Kind == sysapi.WarnFileDamaged {
+			if w.Is(healthcode.FileDamaged) {
 				text += ", and " + w.Text
 			}
 		}
@@ -179,12 +180,12 @@ func (c *Cluster) warnOfOldDisks(r *Report) {
 		}
 		switch {
 		case needed != "":
-			r.warn("unwiped", name, disk+" may hold "+needed, "keep it until every shard has all its replicas, and none has a loss")
+			r.warn(healthcode.Unwiped, name, disk+" may hold "+needed, "keep it until every shard has all its replicas, and none has a loss")
 		case member:
-			r.warn("unwiped", name, disk+" may still hold files",
+			r.warn(healthcode.Unwiped, name, disk+" may still hold files",
 				"do not wipe the disk that "+name+" uses now; wipe the earlier one if there is one and no cluster still runs on it, then run `cloakroom nodes wiped "+name+"`"+saveAuditLog)
 		default:
-			r.warn("unwiped", name, disk+" may still hold files", "wipe it, then run `cloakroom nodes wiped "+name+"`"+saveAuditLog)
+			r.warn(healthcode.Unwiped, name, disk+" may still hold files", "wipe it, then run `cloakroom nodes wiped "+name+"`"+saveAuditLog)
 		}
 	}
 }

@@ -1,6 +1,10 @@
 package health
 
-import "fmt"
+import (
+	"fmt"
+
+	"cloakroom/internal/healthcode"
+)
 
 // addOldProgram reports a node that was refused, because its program lacks the cluster's level.
 func (c *Cluster) addOldProgram(r *Report, name string) {
@@ -10,5 +14,5 @@ func (c *Cluster) addOldProgram(r *Report, name string) {
 	if c.listed(name).Replicas == 0 {
 		action += ", or give up its join with `cloakroom nodes remove " + name + "`"
 	}
-	r.problem("old-program", name, text, action)
+	r.problem(healthcode.OldProgram, name, text, action)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 )
 
@@ -144,7 +145,7 @@ func TestLeadersThatStayHaveAReason(t *testing.T) {
 		passes bool
 	}{
 		{func(c *Cluster) {
-			c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnDiskSlow, Text: "n2 is slow"}}
+			c.Nodes[1].Warnings = []sysapi.Warning{{Kind: healthcode.DiskSlow.String(), Text: "n2 is slow"}}
 		}, "n2 is slow", false},
 		{func(c *Cluster) { c.Checkup.Nodes[1].ClosedTo = []string{"n3"} }, "cannot connect to its cluster port", false},
 		{func(c *Cluster) { c.Checkup.Nodes[1].Behind = 1 }, "have not caught up", true},
@@ -161,7 +162,7 @@ func TestLeadersThatStayHaveAReason(t *testing.T) {
 func TestALossNamesTheOldLogsBeforeItsAcceptance(t *testing.T) {
 	c := fiveNodes()
 	c.Losses, c.Unwiped = []sysapi.Loss{{}}, []string{"n9"}
-	c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnSetAside}}
+	c.Nodes[1].Warnings = []sysapi.Warning{{Kind: healthcode.SetAside.String()}}
 	if got := c.Judge().Problems[0].Text; !strings.Contains(got, "old logs of n2 and n9") {
 		t.Errorf("got %q", got)
 	}

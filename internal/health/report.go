@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 )
 
@@ -24,26 +25,29 @@ type Report struct {
 	Undo     *Undo     `json:"undo,omitempty"` // only for a cluster that can revert
 }
 
-// Finding is one problem or warning. Scripts rely on the codes, which [Catalogue] lists.
+// Finding is one problem or warning.
 type Finding struct {
-	Code   string `json:"code"`
+	Code   string `json:"code"`           // the name of a [healthcode.Code]; a newer node may send an unknown one
 	Node   string `json:"node,omitempty"` // the affected node
 	Text   string `json:"text"`
 	Action string `json:"action"`
 	Note   bool   `json:"note,omitempty"` // the warning needs no action
 }
 
+// Is reports whether the finding has one of the codes.
+func (f Finding) Is(codes ...healthcode.Code) bool { return healthcode.Matches(f.Code, codes...) }
+
 // isChosen reports whether a warning only describes what the set-up has chosen, so that nothing needs doing.
 func (f Finding) isChosen() bool {
-	switch f.Code {
-	case "no-redundancy":
+	switch {
+	case f.Is(healthcode.NoRedundancy):
 		return f.Text != twoNodes
-	case sysapi.WarnShareFiles:
+	case f.Is(healthcode.ShareFiles):
 		return strings.HasPrefix(f.Action, "guard that machine") // and not the warning of outdated shares
-	case sysapi.WarnUnsafeTokens:
+	case f.Is(healthcode.UnsafeTokens):
 		return strings.HasPrefix(f.Text, sysapi.GatewayTokens)
 	}
-	return f.Code == "memory-only"
+	return f.Is(healthcode.MemoryOnly)
 }
 
 // String returns the finding as one line.
@@ -53,29 +57,42 @@ func newReport(node string) Report {
 	return Report{Well: true, Node: node, Problems: []Finding{}, Warnings: []Finding{}}
 }
 
-func (r *Report) problem(code, node, text, action string) {
-	r.Well, r.Problems = false, append(r.Problems, Finding{Code: code, Node: node, Text: text, Action: action})
+func (r *Report) problem(code healthcode.Code, node, text, action string) {
+	r.addProblem(Finding{Code: code.String(), Node: node, Text: text, Action: action})
 }
 
-func (r *Report) warn(code, node, text, action string) {
-	f := Finding{Code: code, Node: node, Text: text, Action: action}
+func (r *Report) warn(code healthcode.Code, node, text, action string) {
+	r.addWarning(Finding{Code: code.String(), Node: node, Text: text, Action: action})
+}
+
+func (r *Report) addProblem(f Finding) {
+	r.Well = false
+	r.Problems = append(r.Problems, f)
+}
+
+func (r *Report) addWarning(f Finding) {
 	f.Note = f.isChosen()
 	r.Warnings = append(r.Warnings, f)
 }
 
-// Has reports whether there is a problem with that code.
+// HasProblem reports whether there is a problem with that code.
+func (r *Report) HasProblem(code healthcode.Code) bool { return r.Has(code.String()) }
+
+// Has is [Report.HasProblem] for the name of a code. Programs call it through the released package cmd/cloakroom/health.
 func (r *Report) Has(code string) bool {
 	return slices.ContainsFunc(r.Problems, func(f Finding) bool { return f.Code == code })
 }
 
 // OnlyElecting reports whether a missing leader is the only problem. A healthy cluster has that
 // problem for a moment when it rebalances its leaders.
-func (r *Report) OnlyElecting() bool { return len(r.Problems) == 1 && r.Has("no-leader") }
+func (r *Report) OnlyElecting() bool {
+	return len(r.Problems) == 1 && r.HasProblem(healthcode.NoLeader)
+}
 
 // Unreachable returns the report for an address that did not answer.
 func Unreachable(addr, cause string) Report {
 	r := newReport("")
-	r.problem("unreachable", "", fmt.Sprintf("no answer from %s (%s)", addr, cause), "start the node, or name another operator port with --addr")
+	r.problem(healthcode.Unreachable, "", fmt.Sprintf("no answer from %s (%s)", addr, cause), "start the node, or name another operator port with --addr")
 	return r
 }
 
@@ -86,23 +103,23 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 		r.addRestored(p.UnknownSince)
 	}
 	if !p.Ready && p.Seal != nil && p.OldFolders == nil {
-		r.problem("sealed", name, "the cluster was sealed by order", "find out who ordered it in the log; then custodians run `cloakroom unseal`")
+		r.problem(healthcode.Sealed, name, "the cluster was sealed by order", "find out who ordered it in the log; then custodians run `cloakroom unseal`")
 	}
 	if !p.Ready && p.Advice != "" {
 		r.addKeptOut(name, p.Advice, p.WaitsFor)
 	}
 	switch {
 	case p.OldFolders != nil:
-		r.problem(sysapi.WarnOldFolders, name, p.OldFolders.Text, p.OldFolders.Action)
+		r.problem(healthcode.OldFolders, name, p.OldFolders.Text, p.OldFolders.Action)
 	case p.DiskFailed && !p.Ready:
-		r.problem(sysapi.WarnDiskFailed, name, "the folder of "+name+" was deleted, or its disk has failed or is frozen", lastCopyAdvice(name))
+		r.problem(healthcode.DiskFailed, name, "the folder of "+name+" was deleted, or its disk has failed or is frozen", lastCopyAdvice(name))
 	case p.Ready, p.Seal != nil:
 	case p.Empty:
-		r.problem("empty", name, name+" is in no cluster yet", "run `cloakroom node join` there, or `cloakroom node init` for the first node of a new cluster")
+		r.problem(healthcode.Empty, name, name+" is in no cluster yet", "run `cloakroom node join` there, or `cloakroom node init` for the first node of a new cluster")
 	case p.Stage == "pending" && (p.WaitsFor == nil || p.WaitsFor.Kind == "admission"):
 		r.addWaiting(name)
 	case p.Stage == "pending":
-		r.addStall("node-waits", name, name+" waits for a custodian", p.WaitsFor)
+		r.addStall(healthcode.NodeWaits, name, name+" waits for a custodian", p.WaitsFor)
 	case p.Sealed:
 		text := name + " is sealed"
 		if u := p.Unseal; u != nil && u.Given > 0 {
@@ -112,20 +129,20 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 			text += " (" + p.ShareCommands + ")"
 		}
 		if p.WaitsFor != nil {
-			r.addStall("sealed", name, text, p.WaitsFor)
+			r.addStall(healthcode.Sealed, name, text, p.WaitsFor)
 		} else {
 			r.addSealed(name, text)
 		}
 	case p.Stage == "removed":
-		r.problem("removed", name, name+" was removed from the cluster", "ask another node")
+		r.problem(healthcode.Removed, name, name+" was removed from the cluster", "ask another node")
 	case p.Stage == "ready" && refusal == "starting":
 		r.addStopping(name)
 	case p.Reason == sysapi.NoDirectory:
-		r.problem("directory-lost", name, name+" cannot start, because "+p.Reason, "keep its folder, and run `cloakroom recover --from BACKUP`")
+		r.problem(healthcode.DirectoryLost, name, name+" cannot start, because "+p.Reason, "keep its folder, and run `cloakroom recover --from BACKUP`")
 	case p.WaitsFor != nil:
-		r.addStall("starting", name, name+" is starting", p.WaitsFor)
+		r.addStall(healthcode.Starting, name, name+" is starting", p.WaitsFor)
 	case p.Stage == "starting" && p.Reason != "":
-		r.problem("starting", name, name+" is starting, and "+p.Reason, "it needs most nodes, so start them; if most are gone for good, see `cloakroom recover --help`")
+		r.problem(healthcode.Starting, name, name+" is starting, and "+p.Reason, "it needs most nodes, so start them; if most are gone for good, see `cloakroom recover --help`")
 	case p.Stage == "joining" || p.Stage == "starting":
 		r.addRefusal(name, "starting")
 	default:
@@ -135,16 +152,16 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 }
 
 // addStall adds the problem of a node that has said what its start waits for.
-func (r *Report) addStall(code, node, text string, w *sysapi.Warning) {
+func (r *Report) addStall(code healthcode.Code, node, text string, w *sysapi.Warning) {
 	r.problem(code, node, text+", and "+w.Text, w.Action)
 }
 
 func (r *Report) addSealed(node, text string) {
-	r.problem("sealed", node, text, "running nodes give it the keys; if most nodes have stopped, run `cloakroom unseal`")
+	r.problem(healthcode.Sealed, node, text, "running nodes give it the keys; if most nodes have stopped, run `cloakroom unseal`")
 }
 
 func (r *Report) addWaiting(node string) {
-	r.problem("node-waits", node, node+" waits for a custodian", "run `cloakroom nodes admit "+node+" FINGERPRINT` at another node, with the fingerprint from the log of "+node)
+	r.problem(healthcode.NodeWaits, node, node+" waits for a custodian", "run `cloakroom nodes admit "+node+" FINGERPRINT` at another node, with the fingerprint from the log of "+node)
 }
 
 // addKeptOut adds the problem "kept-out" with the node's own explanation. A command at the end of that text becomes the action.
@@ -156,11 +173,11 @@ func (r *Report) addKeptOut(node, advice string, w *sysapi.Warning) {
 	} else if w != nil {
 		action = w.Action
 	}
-	r.problem("kept-out", node, text, action)
+	r.problem(healthcode.KeptOut, node, text, action)
 }
 
 func (r *Report) addStopping(node string) {
-	r.problem("stopping", node, node+" is stopping", "start it again when it has ended")
+	r.problem(healthcode.Stopping, node, node+" is stopping", "start it again when it has ended")
 }
 
 // addRefusal adds the problem of a node that refuses requests. refusal is the problem type.
@@ -173,13 +190,13 @@ func (r *Report) addRefusal(node, refusal string) {
 	case "sealed":
 		r.addSealed(node, who+" is sealed")
 	case "starting":
-		r.problem("starting", node, who+" is starting", "wait; if this lasts, check that most nodes run, and read its log")
+		r.problem(healthcode.Starting, node, who+" is starting", "wait; if this lasts, check that most nodes run, and read its log")
 	case "audit-unavailable":
-		r.problem("audit-unavailable", node, who+" refuses requests because it cannot write its audit log", "make room on that disk, or repair it")
+		r.problem(healthcode.AuditUnavailable, node, who+" refuses requests because it cannot write its audit log", "make room on that disk, or repair it")
 	case "directory-stale", "unavailable":
-		r.problem("cut-off", node, who+" refuses requests because it reaches no majority", "start the other nodes, or repair the network; if they are gone for good, see `cloakroom recover --help`")
+		r.problem(healthcode.CutOff, node, who+" refuses requests because it reaches no majority", "start the other nodes, or repair the network; if they are gone for good, see `cloakroom recover --help`")
 	default:
-		r.problem("not-ready", node, who+" is not ready", "if this lasts, read its log")
+		r.problem(healthcode.NotReady, node, who+" is not ready", "if this lasts, read its log")
 	}
 }
 

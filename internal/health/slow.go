@@ -3,6 +3,7 @@ package health
 import (
 	"slices"
 
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 )
 
@@ -20,7 +21,7 @@ func (c *Cluster) SlowWithout(name string) (warnings []string) {
 // slowCause returns what a slow node says about itself, and "" for any other node.
 func slowCause(n *sysapi.NodeStatus) string {
 	for _, w := range n.Warnings {
-		if w.Kind == sysapi.WarnDiskSlow || w.Kind == sysapi.WarnStalling {
+		if w.Is(healthcode.DiskSlow, healthcode.NodeStalling) {
 			return w.Text
 		}
 	}

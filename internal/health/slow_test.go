@@ -4,13 +4,14 @@ import (
 	"strings"
 	"testing"
 
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 )
 
 func TestAStopWarnsOnlyIfAMajorityThenNeedsASlowNode(t *testing.T) {
 	c := new(Cluster)
 	fiveVoters(c, 5) // the shard is on n1 to n3
-	c.Nodes[2].Warnings = []sysapi.Warning{{Kind: sysapi.WarnDiskSlow, Text: "slow", Action: "replace it"}}
+	c.Nodes[2].Warnings = []sysapi.Warning{{Kind: healthcode.DiskSlow.String(), Text: "slow", Action: "replace it"}}
 	check(t, "a slow disk", c.Judge(), "/disk-slow")
 	for name, want := range map[string]string{
 		"n1": "without n1, a majority needs n3, and writes wait for it: slow",
@@ -34,7 +35,7 @@ func TestWarningsAgreeOnWhichNodesCount(t *testing.T) {
 		{"drained", "nodes-missing/draining", func(c *Cluster) { c.List[3].Drain = &sysapi.Drain{Done: true} }},
 		{"without leaders", "/draining", func(c *Cluster) { c.List[3].Drain = &sysapi.Drain{LeadersOnly: true} }},
 		{"slow", "/disk-slow", func(c *Cluster) {
-			c.Nodes[3].Warnings = []sysapi.Warning{{Kind: sysapi.WarnDiskSlow, Text: "slow", Action: "replace it"}}
+			c.Nodes[3].Warnings = []sysapi.Warning{{Kind: healthcode.DiskSlow.String(), Text: "slow", Action: "replace it"}}
 		}},
 		{"joining", "node-waits nodes-missing/", func(c *Cluster) { c.List[3].State, c.List[3].Waits = "pending", true }},
 		{"older", "/mixed-versions", func(c *Cluster) { c.Nodes[3].Version = "v0" }},

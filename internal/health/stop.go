@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/sysapi"
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/topology"
 )
 
@@ -103,10 +103,10 @@ func (c *Cluster) LeadersObstacle(name string) (reason string, passes bool) {
 		isOtherVoter := func(f Finding) bool { return f.Node != name && g.HasVoteOn(f.Node) }
 		if i := slices.IndexFunc(report.Problems, isOtherVoter); i >= 0 {
 			f := report.Problems[i]
-			return f.String(), f.Code == "starting" || f.Code == "catching-up"
+			return f.String(), f.Is(healthcode.Starting, healthcode.CatchingUp)
 		}
 		isSlowVoter := func(f Finding) bool {
-			return isOtherVoter(f) && (f.Code == sysapi.WarnDiskSlow || f.Code == sysapi.WarnStalling)
+			return isOtherVoter(f) && f.Is(healthcode.DiskSlow, healthcode.NodeStalling)
 		}
 		if i := slices.IndexFunc(report.Warnings, isSlowVoter); i >= 0 {
 			return report.Warnings[i].String(), false

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 )
 
@@ -23,7 +24,7 @@ func (m *Monitor) oldFolders() *sysapi.Warning {
 	}
 	text := fmt.Sprintf("%s does not serve, because there is %s on %s, while %s has newer data", m.cfg.Name, what, strings.Join(old.Nodes, ", "), old.Witness)
 	if old.Majority {
-		return &sysapi.Warning{Kind: sysapi.WarnOldFolders, Text: text,
+		return &sysapi.Warning{Kind: healthcode.OldFolders.String(), Text: text,
 			Action: "start the nodes that have current folders, which then replace the old copies; if they run already, restart " + m.cfg.Name}
 	}
 	gone := ""
@@ -32,6 +33,6 @@ func (m *Monitor) oldFolders() *sysapi.Warning {
 			gone += " --gone " + n.Name
 		}
 	}
-	return &sysapi.Warning{Kind: sysapi.WarnOldFolders, Text: text, Action: fmt.Sprintf(
+	return &sysapi.Warning{Kind: healthcode.OldFolders.String(), Text: text, Action: fmt.Sprintf(
 		"put the current folders back if you have them; otherwise stop all nodes but %[1]s, keep every folder, and run `cloakroom recover%[2]s` with the shares at %[1]s (docs/operate/recovery.md)", old.Witness, gone)}
 }

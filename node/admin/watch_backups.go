@@ -11,6 +11,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/backups"
 	"cloakroom/node/stage"
@@ -61,10 +62,10 @@ func (m *Monitor) backupWarnings() (list []cluster.Warning) {
 		if view.Backup == nil {
 			text = "the cluster has people, and no backup"
 		}
-		list = append(list, cluster.Warning{Kind: sysapi.WarnBackup, Text: text, Action: "take one with `cloakroom backup save`; if `up` or a timer should have, its log says why it has not"})
+		list = append(list, cluster.Warning{Kind: healthcode.BackupOld.String(), Text: text, Action: "take one with `cloakroom backup save`; if `up` or a timer should have, its log says why it has not"})
 	}
 	if names := backups.OldTokens(view, stores); len(names) > 0 {
-		list = append(list, cluster.Warning{Kind: sysapi.WarnOldTokens, Text: "these tokens from before the restore still work: " + strings.Join(names, ", "),
+		list = append(list, cluster.Warning{Kind: healthcode.OldTokens.String(), Text: "these tokens from before the restore still work: " + strings.Join(names, ", "),
 			Action: "give the application its new app.token, then run `cloakroom principals revoke " + strings.Join(names, " ") + "` with the new access.token"})
 	}
 	return list
@@ -73,7 +74,9 @@ func (m *Monitor) backupWarnings() (list []cluster.Warning) {
 // savingHasStopped reports whether a backup is overdue, or saving to a folder has failed.
 func (m *Monitor) savingHasStopped() bool {
 	return m.cfg.Stage.Get() == stage.Ready &&
-		slices.ContainsFunc(m.backupWarnings(), func(w cluster.Warning) bool { return w.Kind == sysapi.WarnBackup || w.Kind == sysapi.WarnBackupFailed })
+		slices.ContainsFunc(m.backupWarnings(), func(w cluster.Warning) bool {
+			return healthcode.Matches(w.Kind, healthcode.BackupOld, healthcode.BackupFailed)
+		})
 }
 
 // stoppedWarning warns if nothing saves to a folder any more.
@@ -83,13 +86,13 @@ func stoppedWarning(view *directory.View, all []sysapi.BackupStore, s sysapi.Bac
 		s.Name = "a second folder at " + s.Name + " (beneath the mount point, or on another machine)"
 		forget += ", after which the next backup reports the folder in use again"
 	}
-	w, silence := cluster.Warning{Kind: sysapi.WarnBackupFailed}, now.Sub(s.Saved)
+	w, silence := cluster.Warning{Kind: healthcode.BackupFailed.String()}, now.Sub(s.Saved)
 	switch p := view.PrincipalNamed(s.By); {
 	case sysapi.HasFailureCode(s.Failure, sysapi.FailureAbandoned):
-		w.Kind, w.Text = sysapi.WarnBackupLeft, "`up` no longer saves to "+s.Name+", so nothing deletes its backups, and erased people stay in them"
+		w.Kind, w.Text = healthcode.BackupLeft.String(), "`up` no longer saves to "+s.Name+", so nothing deletes its backups, and erased people stay in them"
 		w.Action = forget
 	case sysapi.HasFailureCode(s.Failure, sysapi.FailureHidden):
-		w.Kind, w.Text = sysapi.WarnBackupLeft, "backups lie hidden beneath the mount point of "+s.Name+", so nothing deletes them, and erased people stay in them"
+		w.Kind, w.Text = healthcode.BackupLeft.String(), "backups lie hidden beneath the mount point of "+s.Name+", so nothing deletes them, and erased people stay in them"
 		w.Action = "unmount the disk, delete the files that then appear in that folder, mount it again, and run `cloakroom backup forget " + shellWord(s.Name) + "`"
 	case p != nil && principalState(p, now.Unix()) != "live":
 		w.Text = fmt.Sprintf("backups to %s have stopped, because their principal %s is %s", s.Name, p.Name, principalState(p, now.Unix()))
@@ -100,14 +103,14 @@ func stoppedWarning(view *directory.View, all []sysapi.BackupStore, s sysapi.Bac
 	case s.Failure != "":
 		w.Text, w.Action = fmt.Sprintf("the last backup to %s has failed (%s)", s.Name, s.Failure), "remove the cause, and the next backup ends this warning; "+forget
 	case view.Restore != nil && s.Unbounded && s.EverySec == 0 && s.Saved.UnixMilli() < view.Restore.At:
-		w.Kind, w.Text = sysapi.WarnBackupLeft, "nothing has been saved to "+s.Name+" since the restore, so nothing deletes its backups"
+		w.Kind, w.Text = healthcode.BackupLeft.String(), "nothing has been saved to "+s.Name+" since the restore, so nothing deletes its backups"
 		w.Action = "if this is a copy and the original still runs, leave that folder alone; otherwise save there again, as before the restore; " + forget
 	case s.Saved.IsZero(), silence <= directory.SaverSilence, s.EverySec == 0 && silence <= max(unusedFolder, time.Duration(s.MaxAgeSec)*time.Second):
 		return nil
 	default:
 		w.Text, w.Action = "nothing has been saved to "+s.Name+" since "+dates.Stamp(s.Saved)+", so nothing deletes its backups", "start the job that saves there; "+forget
 		if s.EverySec == 0 {
-			w.Kind = sysapi.WarnBackupLeft
+			w.Kind = healthcode.BackupLeft.String()
 		}
 	}
 	return []cluster.Warning{w}
@@ -117,18 +120,18 @@ func stoppedWarning(view *directory.View, all []sysapi.BackupStore, s sysapi.Bac
 func contentWarnings(s *sysapi.BackupStore) (list []cluster.Warning) {
 	expire := "`cloakroom backup save " + shellWord(s.Name) + " --expire-old-backups`"
 	if s.Predecessor != "" {
-		list = append(list, cluster.Warning{Kind: sysapi.WarnBackupMixed,
+		list = append(list, cluster.Warning{Kind: healthcode.BackupMixed.String(),
 			Text: "this cluster began empty beside the backups of another in " + s.Name + ", so its data disk may be lost or not mounted",
 			Action: "stop this node, and mount the disk or run `cloakroom up NEW-FOLDER --restore " + shellWord(s.Name) +
 				" --cluster FINGERPRINT --share-file SHARE`, with the fingerprint that you noted for the lost cluster; if you meant to begin anew, move the older backups to another folder"})
 	}
 	if s.Diverged > 0 {
-		list = append(list, cluster.Warning{Kind: sysapi.WarnBackupMixed,
+		list = append(list, cluster.Warning{Kind: healthcode.BackupMixed.String(),
 			Text:   fmt.Sprintf("%s has %d backups of another history, from a copy of a node, a rehearsal or before a recovery, so a restore cannot choose", s.Name, s.Diverged),
 			Action: "stop the copy if it still runs; then tell the real cluster to keep its own history, with " + expire})
 	}
 	if s.Earlier > 0 {
-		list = append(list, cluster.Warning{Kind: sysapi.WarnBackupLeft,
+		list = append(list, cluster.Warning{Kind: healthcode.BackupLeft.String(),
 			Text:   fmt.Sprintf("%s keeps %d backups from before a restore or a loss, because they may have the only copy of some people", s.Name, s.Earlier),
 			Action: "once nobody is missing, let them be deleted in their turn with " + expire})
 	}
@@ -139,20 +142,20 @@ func contentWarnings(s *sysapi.BackupStore) (list []cluster.Warning) {
 func (m *Monitor) localFolderWarnings() (list []cluster.Warning) {
 	for _, s := range m.cfg.Backups().Stores().Stores {
 		if s.Stuck != "" {
-			list = append(list, cluster.Warning{Kind: sysapi.WarnBackupLeft, Text: "a file in " + s.Name + " is never deleted, so erased people stay in it (" + s.Stuck + ")",
+			list = append(list, cluster.Warning{Kind: healthcode.BackupLeft.String(), Text: "a file in " + s.Name + " is never deleted, so erased people stay in it (" + s.Stuck + ")",
 				Action: "delete that file, or give it to the user who saves there; the next backup ends this warning"})
 		}
 		if len(s.OnlyLogs) > 0 {
-			list = append(list, cluster.Warning{Kind: sysapi.WarnBackupLeft,
+			list = append(list, cluster.Warning{Kind: healthcode.BackupLeft.String(),
 				Text:   "only " + s.Name + " has some audit files of " + strings.Join(s.OnlyLogs, ", ") + ", so queries lack them, and the folder may keep them for only 30 days",
 				Action: "take them out with `cloakroom backup verify " + shellWord(s.Name) + " --share-file SHARE --audit-out logs`, and put them back as \"Keep the audit logs\" in docs/operate/backups.md says; find out who deleted them, and if it was logrotate, let audit.keep do that instead"})
 		}
 		if s.AuditGap != "" {
-			list = append(list, cluster.Warning{Kind: sysapi.WarnBackupLeft, Text: s.Name + " lacks audit entries of " + s.AuditGap,
+			list = append(list, cluster.Warning{Kind: healthcode.BackupLeft.String(), Text: s.Name + " lacks audit entries of " + s.AuditGap,
 				Action: "let the node read every file of its log, in plain text, gzip or bzip2; the next backup ends this warning"})
 		}
 		if s.AuditNearlyFull {
-			list = append(list, cluster.Warning{Kind: sysapi.WarnAuditLimit, Text: "the audit logs need over 80% of the room that " + s.Name + " has for them",
+			list = append(list, cluster.Warning{Kind: healthcode.AuditLimit.String(), Text: "the audit logs need over 80% of the room that " + s.Name + " has for them",
 				Action: "give that disk more room, or lower audit.keep: see \"Keep the log small\" in docs/govern/audit.md"})
 		}
 	}

@@ -6,7 +6,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/sysapi"
+	"cloakroom/internal/healthcode"
 	"cloakroom/node/stage"
 )
 
@@ -35,12 +35,12 @@ func (m *Monitor) budgetWarnings() (list []cluster.Warning) {
 			if r.Full {
 				text += ", because " + r.Detail()
 			}
-			list = append(list, cluster.Warning{Kind: sysapi.WarnBudget, Text: text,
+			list = append(list, cluster.Warning{Kind: healthcode.Budget.String(), Text: text,
 				Action: "`audit query --principal " + p.Name + "` names the actor; if each actor needs more, run `cloakroom principals update " + p.Name + " --actor-budget PEOPLE/WINDOW" + otherBudgets("--actor-budget ", p.Grant.ActorBudgets, r.Budget) + "`"})
 		}
 		for _, b := range p.Grant.Budgets {
 			if people, _ := budgets.Spending().Used(p.Name, b); slices.Contains(full, b) || leads && people >= b.People {
-				list = append(list, cluster.Warning{Kind: sysapi.WarnBudget, Text: fmt.Sprintf("%s is at its budget %v, and can read no new people", p.Name, b),
+				list = append(list, cluster.Warning{Kind: healthcode.Budget.String(), Text: fmt.Sprintf("%s is at its budget %v, and can read no new people", p.Name, b),
 					Action: "if nobody expected that, suspend it; otherwise give mailings their own token, or run `cloakroom principals budget " + p.Name + " PEOPLE/WINDOW" + otherBudgets("", p.Grant.Budgets, b) + "`"})
 			}
 		}
@@ -75,7 +75,7 @@ func (m *Monitor) writeWarnings() (list []cluster.Warning) {
 			if alarm.Spent {
 				text = fmt.Sprintf("%s has reached its %s budget %v at %s, with calls that began after %s", p.Name, alarm.Kind, alarm.Limit, m.cfg.Name, began)
 			}
-			list = append(list, cluster.Warning{Kind: sysapi.WarnUnusualWrites, Text: text,
+			list = append(list, cluster.Warning{Kind: healthcode.UnusualWrites.String(), Text: text,
 				Action: "if that is a mistake, suspend it, list the people with `audit query --principal " + p.Name + " --changes --from " + began +
 					" --to now`, and see docs/operate/undo.md; if it is intended, run `cloakroom principals budget " + p.Name + " --" + string(alarm.Kind) + "-budget PEOPLE/WINDOW" +
 					otherBudgets("--"+string(alarm.Kind)+"-budget ", p.Grant.BudgetsOf(alarm.Kind), alarm.Limit) + "`"})

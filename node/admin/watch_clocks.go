@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cloakroom/internal/dates"
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 )
@@ -54,7 +55,7 @@ func (c clocks) wrong() map[string]sysapi.Warning {
 			others = names[1-i]
 		}
 		if offset := c.offset(name); offset.Abs() > clockTolerance {
-			list[name] = sysapi.Warning{Kind: sysapi.WarnClock, Action: "check its time synchronization",
+			list[name] = sysapi.Warning{Kind: healthcode.Clock.String(), Action: "check its time synchronization",
 				Text: fmt.Sprintf("the clock of %s is %s %s", name, dates.Offset(offset), others)}
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/sysapi"
+	"cloakroom/internal/healthcode"
 	"cloakroom/node/stage"
 )
 
@@ -51,7 +51,7 @@ func (m *Monitor) checkHistory(ctx context.Context, free uint64) {
 	m.checkOverdue(ctx, view, every)
 	var w *cluster.Warning
 	if text := m.cfg.Audit.NearLimit(free, maxAge); text != "" {
-		w = &cluster.Warning{Kind: sysapi.WarnAuditLimit, Text: "the audit log of " + m.cfg.Name + " " + text,
+		w = &cluster.Warning{Kind: healthcode.AuditLimit.String(), Text: "the audit log of " + m.cfg.Name + " " + text,
 			Action: "archive its oldest files, or give it more room: see \"Keep the log small\" in docs/govern/audit.md"}
 	}
 	m.history.audit.Store(w)

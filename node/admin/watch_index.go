@@ -9,6 +9,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/stage"
@@ -122,7 +123,7 @@ func (m *Monitor) stalledIndex() []cluster.Warning {
 	}
 	text := fmt.Sprintf("the search index of %s has made no progress for %d minutes, with %s",
 		m.cfg.Name, indexStallSeconds/60, built)
-	return []cluster.Warning{{Kind: sysapi.WarnSearchIndex, Text: text,
+	return []cluster.Warning{{Kind: healthcode.SearchIndex.String(), Text: text,
 		Action: "check the load of that machine and the node's log; if the index stays stuck, restart the node"}}
 }
 

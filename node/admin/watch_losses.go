@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"cloakroom/cluster"
-	"cloakroom/internal/sysapi"
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/wait"
 	"cloakroom/node/stage"
 )
@@ -47,7 +47,7 @@ func (m *Monitor) setAsideLogs() []cluster.Warning {
 		return nil
 	}
 	return []cluster.Warning{{
-		Kind: sysapi.WarnSetAside,
+		Kind: healthcode.SetAside.String(),
 		Text: m.cfg.Name + " keeps old logs in " + dir + ", which may hold writes that a shard lacks",
 		Action: "before you accept a loss, which deletes them, get the missing people back: restore a new backup as a second cluster, " +
 			"run `cloakroom recover --from` there with a copy of that folder, and export them (docs/operate/recovery.md has the steps)",

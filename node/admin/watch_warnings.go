@@ -10,6 +10,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/stage"
@@ -23,10 +24,10 @@ func (m *Monitor) OwnWarnings() (list []cluster.Warning) {
 		list = append(list, cluster.Warning(w))
 	}
 	if trouble := m.cfg.Audit.Trouble(); trouble != "" {
-		list = append(list, cluster.Warning{Kind: sysapi.WarnAudit, Text: "the audit log of " + m.cfg.Name + " " + trouble, Action: "make room on its disk, or repair it"})
+		list = append(list, cluster.Warning{Kind: healthcode.Audit.String(), Text: "the audit log of " + m.cfg.Name + " " + trouble, Action: "make room on its disk, or repair it"})
 	}
 	for _, w := range m.cfg.Memory.Warnings() {
-		list = append(list, cluster.Warning{Kind: sysapi.WarnMemoryProtection, Text: "on " + m.cfg.Name + ", " + w.Text, Action: w.Action})
+		list = append(list, cluster.Warning{Kind: healthcode.MemoryProtection.String(), Text: "on " + m.cfg.Name + ", " + w.Text, Action: w.Action})
 	}
 	return slices.Concat(list, m.fileWarnings(), m.historyWarnings(), m.manyFlags(), m.memoryWarnings(), m.writeWarnings(),
 		m.budgetWarnings(), m.stuckRotation(), m.unsafeTokens(), m.busyPrincipal(), m.setAsideLogs(), m.stalledIndex())
@@ -40,7 +41,7 @@ func (m *Monitor) busyPrincipal() []cluster.Warning {
 	}
 	text := fmt.Sprintf("large requests of %s queue at %s: in the last minute, %d waited long and %d were refused",
 		name, m.cfg.Name, delays.Waited, delays.Refused)
-	return []cluster.Warning{{Kind: sysapi.WarnBusyPrincipal, Text: text,
+	return []cluster.Warning{{Kind: healthcode.BusyPrincipal.String(), Text: text,
 		Action: "let its program send fewer requests at the same time"}}
 }
 
@@ -53,7 +54,7 @@ func (m *Monitor) stuckRotation() []cluster.Warning {
 	if !s.Stuck {
 		return nil
 	}
-	return []cluster.Warning{{Kind: sysapi.WarnRotation, Text: fmt.Sprintf("the key rotation has been in the phase %s since %s", s.Phase, dates.Stamp(s.Since)),
+	return []cluster.Warning{{Kind: healthcode.RotationStuck.String(), Text: fmt.Sprintf("the key rotation has been in the phase %s since %s", s.Phase, dates.Stamp(s.Since)),
 		Action: "`cloakroom keys show` says what it waits for"}}
 }
 
@@ -67,7 +68,7 @@ func (m *Monitor) manyFlags() []cluster.Warning {
 	if count <= limit/5*4 {
 		return nil
 	}
-	return []cluster.Warning{{Kind: sysapi.WarnFlags, Text: fmt.Sprintf("the cluster has %d of at most %d %s", count, limit, what),
+	return []cluster.Warning{{Kind: healthcode.FlagsNearlyFull.String(), Text: fmt.Sprintf("the cluster has %d of at most %d %s", count, limit, what),
 		Action: "lift those that you no longer need; below level 4, raise the level"}}
 }
 
@@ -88,7 +89,7 @@ func (m *Monitor) unfinishedIndex() []cluster.Warning {
 	if service == nil || m.cfg.Stage.Get() != stage.Ready || !slices.ContainsFunc(service.subjects.SearchStatus().Search, waits) {
 		return nil
 	}
-	return []cluster.Warning{{Kind: sysapi.WarnSearchIndex, Text: m.cfg.Name + " has too little record memory to finish its search index, so searches may be incomplete",
+	return []cluster.Warning{{Kind: healthcode.SearchIndex.String(), Text: m.cfg.Name + " has too little record memory to finish its search index, so searches may be incomplete",
 		Action: "raise its memory.limit and restart it, or turn `search` off for a field"}}
 }
 
@@ -101,13 +102,13 @@ func (m *Monitor) refusedWrites() []cluster.Warning {
 	if err == nil {
 		return nil
 	}
-	return []cluster.Warning{{Kind: sysapi.WarnMemoryFull, Text: fmt.Sprintf("%s has refused writes in the last ten seconds (%v)", m.cfg.Name, err),
+	return []cluster.Warning{{Kind: healthcode.MemoryFull.String(), Text: fmt.Sprintf("%s has refused writes in the last ten seconds (%v)", m.cfg.Name, err),
 		Action: "send smaller batches; if this lasts, raise memory.limit of the full node and restart it, or erase subjects"}}
 }
 
 func (m *Monitor) wrongTime() []sysapi.Warning {
 	if now := m.cfg.Now(); now.Before(dates.Earliest()) {
-		return []sysapi.Warning{{Kind: sysapi.WarnClock, Text: fmt.Sprintf("the clock of %s shows %s", m.cfg.Name, dates.Stamp(now)), Action: "set it"}}
+		return []sysapi.Warning{{Kind: healthcode.Clock.String(), Text: fmt.Sprintf("the clock of %s shows %s", m.cfg.Name, dates.Stamp(now)), Action: "set it"}}
 	}
 	if m.cfg.Stage.Get() != stage.Ready {
 		return nil
@@ -119,14 +120,14 @@ func (m *Monitor) wrongTime() []sysapi.Warning {
 	if !m.cfg.Cluster.Directory().Features().ClockRewind() {
 		remedy = "raise the cluster's level to let that time go back"
 	}
-	return []sysapi.Warning{{Kind: sysapi.WarnClock, Action: "check the clocks; if they are right, " + remedy,
+	return []sysapi.Warning{{Kind: healthcode.Clock.String(), Action: "check the clocks; if they are right, " + remedy,
 		Text: fmt.Sprintf("values on %s expire by a time that is %s the clocks", m.cfg.Name, dates.Offset(ahead))}}
 }
 
 func (m *Monitor) endingCertificates() []sysapi.Warning {
 	list := m.cfg.Certs.Warnings()
 	if text := dates.ChainEnding(m.cfg.APIChain(), m.cfg.Now()); text != "" {
-		list = append(list, sysapi.Warning{Kind: sysapi.WarnCertificate, Text: fmt.Sprintf("in api.tls.cert of %s, %s", m.cfg.Name, text), Action: "replace the file"})
+		list = append(list, sysapi.Warning{Kind: healthcode.Certificate.String(), Text: fmt.Sprintf("in api.tls.cert of %s, %s", m.cfg.Name, text), Action: "replace the file"})
 	}
 	return list
 }
@@ -171,14 +172,14 @@ func (m *Monitor) fileWarnings() (list []cluster.Warning) {
 		if have < needed {
 			text = fmt.Sprintf("%s has %d of the %d shares of an unseal in files or commands", m.cfg.Name, have, needed)
 		}
-		list = append(list, cluster.Warning{Kind: sysapi.WarnShareFiles, Text: text, Action: "guard that machine as you would guard the shares"})
+		list = append(list, cluster.Warning{Kind: healthcode.ShareFiles.String(), Text: text, Action: "guard that machine as you would guard the shares"})
 	}
 	if m.cfg.Unsealer.HasStaleShares() {
-		list = append(list, cluster.Warning{Kind: sysapi.WarnShareFiles, Text: m.cfg.Name + " was started with share files or commands of other shares than the current ones",
+		list = append(list, cluster.Warning{Kind: healthcode.ShareFiles.String(), Text: m.cfg.Name + " was started with share files or commands of other shares than the current ones",
 			Action: "give it the current shares, and restart it"})
 	}
 	for _, e := range m.exposed.Get(m.cfg.Exposed) {
-		list = append(list, cluster.Warning{Kind: sysapi.WarnPermissions, Text: "on " + m.cfg.Name + ", " + e.Text, Action: e.Action})
+		list = append(list, cluster.Warning{Kind: healthcode.Permissions.String(), Text: "on " + m.cfg.Name + ", " + e.Text, Action: e.Action})
 	}
 	return list
 }

@@ -14,6 +14,7 @@ import (
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/wire"
 	"cloakroom/internal/feature"
+	"cloakroom/internal/healthcode"
 )
 
 // State is a node's report about itself. It travels as JSON under these field names, so a new fact about
@@ -160,12 +161,6 @@ func DecodeLevelReply(body []byte, err error) (wire.LevelReply, error) {
 	return reply, err
 }
 
-// WarnReplicaStopped is the kind of the warning about a replica that has failed.
-const WarnReplicaStopped = "replica-stopped"
-
-// WarnDiskFailed is the kind of the warning about a folder that was deleted, or a disk that has failed or is frozen.
-const WarnDiskFailed = "disk-failed"
-
 // diskWarning describes a fault of this node's disk.
 func (mo *Monitor) diskWarning(fault error) wire.Warning {
 	text := "the disk of %s has failed (%v)"
@@ -174,18 +169,15 @@ func (mo *Monitor) diskWarning(fault error) wire.Warning {
 	} else if errors.Is(fault, groups.ErrDiskFrozen) {
 		text = "the disk of %s is frozen (%v)"
 	}
-	return wire.Warning{Kind: WarnDiskFailed, Text: fmt.Sprintf(text, mo.local.Name, fault), Action: "keep the node running; `cloakroom health` says what to do"}
+	return wire.Warning{Kind: healthcode.DiskFailed.String(), Text: fmt.Sprintf(text, mo.local.Name, fault), Action: "keep the node running; `cloakroom health` says what to do"}
 }
-
-// WarnFileDamaged is the kind of the warning about a replica that cannot start from its files.
-const WarnFileDamaged = "file-damaged"
 
 // damageWarnings names the first damaged replica that has not been replaced yet. The log names all of them.
 func (mo *Monitor) damageWarnings() []wire.Warning {
 	for _, s := range mo.groups.AllShards() {
 		if d := s.Damage.Load(); d != nil && s.Member() == nil {
 			if _, _, listed := mo.local.Directory().Replica(d.Replica); listed {
-				return []wire.Warning{{Kind: WarnFileDamaged, Text: fmt.Sprintf("%s cannot use its files of %s (%v)", mo.local.Name, s.ID, d.Err),
+				return []wire.Warning{{Kind: healthcode.FileDamaged.String(), Text: fmt.Sprintf("%s cannot use its files of %s (%v)", mo.local.Name, s.ID, d.Err),
 					Action: "check that disk; if no other node has the shard, run `cloakroom recover`"}}
 			}
 		}
@@ -216,5 +208,5 @@ func (mo *Monitor) failureWarnings() []wire.Warning {
 	if errors.Is(reason, cloakroom.ErrMemoryFull) {
 		action = "raise memory.limit on that node, and restart it"
 	}
-	return []wire.Warning{{Kind: WarnReplicaStopped, Text: text, Action: action}}
+	return []wire.Warning{{Kind: healthcode.ReplicaStopped.String(), Text: text, Action: action}}
 }

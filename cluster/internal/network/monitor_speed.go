@@ -9,6 +9,7 @@ import (
 
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/wire"
+	"cloakroom/internal/healthcode"
 )
 
 // Each node decides for itself whether it is slow. See "Who leads" in cluster/DESIGN.md.
@@ -33,12 +34,6 @@ const (
 	steadyTicks = 30
 	// speedTimeout limits the question for a node's speed. An election waits for the answer.
 	speedTimeout = 250 * time.Millisecond
-)
-
-// The kinds of the warnings about a slow node.
-const (
-	WarnDiskSlow = "disk-slow"
-	WarnStalling = "node-stalling"
 )
 
 // speed is the reply to the [Question] named "speed".
@@ -203,7 +198,7 @@ func (mo *Monitor) speedWarnings() []wire.Warning {
 
 func (mo *Monitor) slowDiskWarning(fsync time.Duration) wire.Warning {
 	return wire.Warning{
-		Kind:   WarnDiskSlow,
+		Kind:   healthcode.DiskSlow.String(),
 		Text:   fmt.Sprintf("the disk of %s is slow (%v for an fsync)", mo.local.Name, fsync.Round(10*time.Millisecond)),
 		Action: "give that disk more IOPS or less other work, or join a new node and drain this one with the --addr of another",
 	}
@@ -211,7 +206,7 @@ func (mo *Monitor) slowDiskWarning(fsync time.Duration) wire.Warning {
 
 func (mo *Monitor) stallWarning(stalls int) wire.Warning {
 	return wire.Warning{
-		Kind:   WarnStalling,
+		Kind:   healthcode.NodeStalling.String(),
 		Text:   fmt.Sprintf("%s keeps stalling (%d times in %.0f seconds)", mo.local.Name, stalls, stallWindow.Seconds()),
 		Action: "check that machine's load, swap, disk and network, or join a new node and drain this one",
 	}

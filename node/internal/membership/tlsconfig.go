@@ -13,6 +13,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/cert"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 )
 
@@ -94,7 +95,7 @@ const rootNotice = 30 * 24 * time.Hour
 // Warnings returns warnings about this node's cluster certificates that need an operator.
 func (m *Certificates) Warnings() (list []sysapi.Warning) {
 	warn := func(text, action string) {
-		list = append(list, sysapi.Warning{Kind: sysapi.WarnCertificate, Text: text, Action: action})
+		list = append(list, sysapi.Warning{Kind: healthcode.Certificate.String(), Text: text, Action: action})
 	}
 	now := m.node.Now()
 	if own := m.own.Load(); m.unsaved.Load() {

@@ -12,6 +12,7 @@ import (
 	"cloakroom/internal/cli"
 	"cloakroom/internal/connect"
 	"cloakroom/internal/health"
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/probe"
 )
 
@@ -104,7 +105,7 @@ type seenSteps map[string]bool
 // add records such findings, and reports whether one is new. A state that keeps returning is no progress.
 func (s seenSteps) add(problems []health.Finding) (isNew bool) {
 	for _, f := range problems {
-		if f.Code == "catching-up" && !s[f.Text] {
+		if f.Is(healthcode.CatchingUp) && !s[f.Text] {
 			s[f.Text] = true
 			isNew = true
 		}
@@ -121,7 +122,7 @@ func printHealth(env *cli.Env, subject string, r health.Report) error {
 		text = subject + " is well, but its backups are not\n"
 	} else if r.Well {
 		text = subject + " is well\n"
-	} else if r.Has("unreachable") {
+	} else if r.HasProblem(healthcode.Unreachable) {
 		text = "cannot tell whether " + subject + " is well\n"
 	}
 	for _, f := range mergeFindings(r.Problems) {

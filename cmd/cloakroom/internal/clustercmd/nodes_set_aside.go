@@ -6,8 +6,8 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/internal/cli"
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/probe"
-	"cloakroom/internal/sysapi"
 )
 
 // setAsideError ends the wait for the drain of a node that keeps logs which a shard may need.
@@ -25,7 +25,7 @@ func warnOfLogsSetAside(ctx context.Context, env *cli.Env, server *client.Client
 	}
 	for _, n := range cluster.Nodes {
 		for _, w := range n.Warnings {
-			if w.Kind == sysapi.WarnSetAside {
+			if w.Is(healthcode.SetAside) {
 				fmt.Fprintf(env.Err, "Warning: %s. Accepting that shard's loss deletes them.\n", cli.Printable(w.Text))
 			}
 		}
