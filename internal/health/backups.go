@@ -26,6 +26,7 @@ func (c *Cluster) judgeBackups(r *Report) {
 	}
 	r.Warnings = slices.DeleteFunc(r.Warnings, endangersRestore)
 	if !r.HasProblem(healthcode.BackupOld) && (c.Backup == nil || c.Restore != nil && c.Backup.Time.Before(c.Restore.Time)) {
-		r.problem(healthcode.BackupOld, "", "the cluster has no backup since it was created or restored", "start saving, with `up --backup-to` or `cloakroom backup save`")
+		r.addProblem(Finding{Code: healthcode.BackupOld.String(), Text: "the cluster has no backup since it was created or restored",
+			Action: "start saving, with `up --backup-to` or `cloakroom backup save`"})
 	}
 }

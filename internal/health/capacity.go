@@ -30,11 +30,11 @@ func (c *Cluster) judgeCapacity(r *Report) {
 	}
 	for _, n := range c.Nodes {
 		if refusing[n.Name] {
-			r.problem(healthcode.DiskFull, n.Name, "writes are refused because the disk of "+n.Name+" is too full", "make room in its node.data")
+			r.addFinding(healthcode.DiskFull, n.Name, "writes are refused because the disk of "+n.Name+" is too full", "make room in its node.data")
 		} else if n.DiskLow && n.DiskFree < sysapi.FullDisk {
-			r.problem(healthcode.DiskFull, n.Name, "the disk of "+n.Name+" is full, so its replicas cannot write", "make room in its node.data")
+			r.addFinding(healthcode.DiskFull, n.Name, "the disk of "+n.Name+" is full, so its replicas cannot write", "make room in its node.data")
 		} else if n.DiskLow {
-			r.warn(healthcode.DiskLow, n.Name, "the disk of "+n.Name+" is nearly full", "make room in its node.data")
+			r.addFinding(healthcode.DiskLow, n.Name, "the disk of "+n.Name+" is nearly full", "make room in its node.data")
 		}
 		c.judgeMemory(r, &n)
 	}
@@ -52,14 +52,14 @@ func (c *Cluster) judgeMemory(r *Report, n *sysapi.NodeStatus) {
 	}
 	switch needs := c.checkup(n.Name).NeedsLimit; {
 	case needs > 0:
-		r.warn(healthcode.NodeTooSmall, n.Name, "the shards of "+n.Name+" no longer fit into its record memory, so its return would stop deposits",
+		r.addFinding(healthcode.NodeTooSmall, n.Name, "the shards of "+n.Name+" no longer fit into its record memory, so its return would stop deposits",
 			fmt.Sprintf("before you start it, raise its memory.limit to %dMiB or more", needs>>20))
 	case n.MemoryLow && n.MemoryFree < leastMemory:
-		r.problem(healthcode.MemoryFull, n.Name, "deposits are refused because the record memory of "+n.Name+" is full", moreMemory)
+		r.addFinding(healthcode.MemoryFull, n.Name, "deposits are refused because the record memory of "+n.Name+" is full", moreMemory)
 	case n.MemoryLow:
-		r.warn(healthcode.MemoryLow, n.Name, "the record memory of "+n.Name+" is nearly full", moreMemory)
+		r.addFinding(healthcode.MemoryLow, n.Name, "the record memory of "+n.Name+" is nearly full", moreMemory)
 	case n.MemoryRoom > 0 && sysapi.Fill(n.MemoryFree, n.MemoryRoom) >= warningFill:
-		r.warn(healthcode.MemoryFilling, n.Name, fmt.Sprintf("the record memory of %s is %d%% full", n.Name, sysapi.Fill(n.MemoryFree, n.MemoryRoom)), moreMemory)
+		r.addFinding(healthcode.MemoryFilling, n.Name, fmt.Sprintf("the record memory of %s is %d%% full", n.Name, sysapi.Fill(n.MemoryFree, n.MemoryRoom)), moreMemory)
 	}
 }
 
@@ -72,7 +72,7 @@ func (c *Cluster) judgeRefusedWrites(r *Report) {
 	for _, n := range c.Nodes {
 		for _, w := range n.Warnings {
 			if w.Is(healthcode.MemoryFull) {
-				r.problem(healthcode.MemoryFull, n.Name, w.Text, w.Action)
+				r.addFinding(healthcode.MemoryFull, n.Name, w.Text, w.Action)
 			}
 		}
 	}
@@ -90,6 +90,6 @@ func (c *Cluster) shortage() sysapi.Shortage {
 func (c *Cluster) warnOfShortage(r *Report) {
 	s := c.shortage()
 	if s.Bytes > 0 && !slices.ContainsFunc(slices.Concat(r.Problems, r.Warnings), func(f Finding) bool { return f.Action == s.Action }) {
-		r.warn(healthcode.Capacity, "", s.Text, s.Action)
+		r.addFinding(healthcode.Capacity, "", s.Text, s.Action)
 	}
 }

@@ -30,9 +30,9 @@ func (c *Cluster) judgeDisks(r *Report) {
 		}
 		r.Problems, r.Warnings = slices.DeleteFunc(r.Problems, follows), slices.DeleteFunc(r.Warnings, follows)
 		if last {
-			r.problem(healthcode.DiskFailed, n.Name, n.Warnings[0].Text, lastCopyAdvice(n.Name))
+			r.addFinding(healthcode.DiskFailed, n.Name, n.Warnings[0].Text, lastCopyAdvice(n.Name))
 		} else {
-			r.problem(healthcode.DiskFailed, n.Name, n.Warnings[0].Text, "the other nodes have all data but its audit log; repair the disk, or replace the node as \"A disk has failed\" in docs/operate/recovery.md says")
+			r.addFinding(healthcode.DiskFailed, n.Name, n.Warnings[0].Text, "the other nodes have all data but its audit log; repair the disk, or replace the node as \"A disk has failed\" in docs/operate/recovery.md says")
 		}
 	}
 }

@@ -33,22 +33,22 @@ func (c *Cluster) judgeGroups(r *Report) {
 		}
 	}
 	if stuck.some() {
-		r.problem(healthcode.NoMajority, "", c.Node+" reaches no majority of "+stuck.String(), noMajorityAdvice(&a))
+		r.addFinding(healthcode.NoMajority, "", c.Node+" reaches no majority of "+stuck.String(), noMajorityAdvice(&a))
 	}
 	if parked.some() && !r.HasProblem(healthcode.ReplicaStopped) { // the API port and older nodes give no reason
-		r.problem(healthcode.ReplicaStopped, c.Node, c.Node+" has taken its replica of "+parked.String()+" out of service", "`cloakroom shards list` says why")
+		r.addFinding(healthcode.ReplicaStopped, c.Node, c.Node+" has taken its replica of "+parked.String()+" out of service", "`cloakroom shards list` says why")
 	}
 	if leaderless.some() {
-		r.problem(healthcode.NoLeader, "", "nobody leads "+leaderless.String(), "wait for the election")
+		r.addFinding(healthcode.NoLeader, "", "nobody leads "+leaderless.String(), "wait for the election")
 	}
 	if moving.some() {
 		r.addMoving("replicas of " + moving.String() + " are being copied or moved")
 	}
 	if s := c.shortage(); noRoom.some() {
-		r.problem(healthcode.ReplicasMissing, "", "replicas of "+noRoom.String()+" are missing, and "+s.Text, s.Action)
+		r.addFinding(healthcode.ReplicasMissing, "", "replicas of "+noRoom.String()+" are missing, and "+s.Text, s.Action)
 	}
 	if missing.some() {
-		r.problem(healthcode.ReplicasMissing, "", "replicas of "+missing.String()+" are missing", "the cluster makes them once enough nodes run")
+		r.addFinding(healthcode.ReplicasMissing, "", "replicas of "+missing.String()+" are missing", "the cluster makes them once enough nodes run")
 	}
 }
 
@@ -60,7 +60,7 @@ func (c *Cluster) judgeRebalancing(r *Report) {
 }
 
 func (r *Report) addMoving(text string) {
-	r.problem(healthcode.CatchingUp, "", text, "wait; `cloakroom shards list` shows them")
+	r.addFinding(healthcode.CatchingUp, "", text, "wait; `cloakroom shards list` shows them")
 }
 
 // noMajorityAdvice says what to do about groups that would have a majority if their nodes were back.

@@ -16,16 +16,16 @@ import (
 // a folder may hold the last copy of a shard. `cloakroom status` prints the same advice.
 
 func (r *Report) addRestored(since time.Time) {
-	r.problem(healthcode.Restored, "", "the cluster was restored, and shows no value because erasures from "+since.Format(time.RFC3339)+" on are unknown",
+	r.addFinding(healthcode.Restored, "", "the cluster was restored, and shows no value because erasures from "+since.Format(time.RFC3339)+" on are unknown",
 		"repeat the later erasures, revocations and flags, then let custodians run `cloakroom recover --accept-unknown-erasures`, or restart `up` with that flag")
 }
 
 func (c *Cluster) judgeDuplicates(r *Report) {
 	for _, d := range c.Duplicates {
 		if d.Counted {
-			r.problem(healthcode.Duplicates, "", DuplicatesText(d), "list them with `cloakroom duplicates`, which needs the action rights; then change or erase the field of all but one, which needs the action update")
+			r.addFinding(healthcode.Duplicates, "", DuplicatesText(d), "list them with `cloakroom duplicates`, which needs the action rights; then change or erase the field of all but one, which needs the action update")
 		} else {
-			r.warn(healthcode.Uncounted, "", DuplicatesText(d), "ask again; the count needs every shard")
+			r.addFinding(healthcode.Uncounted, "", DuplicatesText(d), "ask again; the count needs every shard")
 		}
 	}
 }
@@ -58,10 +58,10 @@ func (c *Cluster) judgeLosses(r *Report) {
 		if a := c.assess(""); len(a.Start)+len(a.Rejoin) > 0 {
 			text = "the majority of " + stopped.String() + " is lost without " + joinNames(slices.Concat(a.Start, a.Rejoin))
 		}
-		r.problem(healthcode.ShardStopped, "", text+c.damagedFiles(), c.StoppedShardsAdvice())
+		r.addFinding(healthcode.ShardStopped, "", text+c.damagedFiles(), c.StoppedShardsAdvice())
 	}
 	if lost.some() {
-		r.problem(healthcode.Loss, "", lost.String()+" may have lost subjects"+c.oldCopies(), LossAdvice(c.Losses))
+		r.addFinding(healthcode.Loss, "", lost.String()+" may have lost subjects"+c.oldCopies(), LossAdvice(c.Losses))
 	}
 }
 
@@ -180,12 +180,12 @@ func (c *Cluster) warnOfOldDisks(r *Report) {
 		}
 		switch {
 		case needed != "":
-			r.warn(healthcode.Unwiped, name, disk+" may hold "+needed, "keep it until every shard has all its replicas, and none has a loss")
+			r.addFinding(healthcode.Unwiped, name, disk+" may hold "+needed, "keep it until every shard has all its replicas, and none has a loss")
 		case member:
-			r.warn(healthcode.Unwiped, name, disk+" may still hold files",
+			r.addFinding(healthcode.Unwiped, name, disk+" may still hold files",
 				"do not wipe the disk that "+name+" uses now; wipe the earlier one if there is one and no cluster still runs on it, then run `cloakroom nodes wiped "+name+"`"+saveAuditLog)
 		default:
-			r.warn(healthcode.Unwiped, name, disk+" may still hold files", "wipe it, then run `cloakroom nodes wiped "+name+"`"+saveAuditLog)
+			r.addFinding(healthcode.Unwiped, name, disk+" may still hold files", "wipe it, then run `cloakroom nodes wiped "+name+"`"+saveAuditLog)
 		}
 	}
 }

@@ -14,5 +14,5 @@ func (c *Cluster) addOldProgram(r *Report, name string) {
 	if c.listed(name).Replicas == 0 {
 		action += ", or give up its join with `cloakroom nodes remove " + name + "`"
 	}
-	r.problem(healthcode.OldProgram, name, text, action)
+	r.addFinding(healthcode.OldProgram, name, text, action)
 }

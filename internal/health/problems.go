@@ -28,16 +28,16 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus, needed bool) {
 	onlyItsLinks := len(unheard) > 0 && c.Directory.Majority && (reported.Refusal == "directory-stale" || reported.Refusal == "unavailable")
 	switch down := c.Down(name); {
 	case listed.AsksFrom != "":
-		r.problem(healthcode.KeptOut, name, name+" is registered at "+listed.Address+" and asks for the keys from a new address", c.setAddressPrompt(listed.MoveNeeds)+" `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
+		r.addFinding(healthcode.KeptOut, name, name+" is registered at "+listed.Address+" and asks for the keys from a new address", c.setAddressPrompt(listed.MoveNeeds)+" `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
 	case listed.Waits:
 		r.addWaiting(name)
 	case reported.OldProgram != "":
 		c.addOldProgram(r, name)
 	case len(reported.ClosedTo) > 0 && !reported.Unresolved && reported.Refusal != "starting":
-		r.problem(healthcode.LinkDown, name, name+" runs, but "+strings.Join(reported.ClosedTo, " and ")+" cannot connect to its cluster port "+n.Address,
+		r.addFinding(healthcode.LinkDown, name, name+" runs, but "+strings.Join(reported.ClosedTo, " and ")+" cannot connect to its cluster port "+n.Address,
 			"open that port in the firewalls between them; if the address is wrong, correct cluster.advertise; if both are right, check the load of these machines")
 	case len(reported.SlowTo) > 0 && reported.Refusal != "starting":
-		r.problem(healthcode.NodeSlow, name, "the cluster port of "+name+" is open, but calls from "+strings.Join(reported.SlowTo, " and ")+" time out",
+		r.addFinding(healthcode.NodeSlow, name, "the cluster port of "+name+" is open, but calls from "+strings.Join(reported.SlowTo, " and ")+" time out",
 			"one of these nodes is too slow, or the network is: reduce the load of their machines, or give them more processor time")
 	case reported.WaitsFor != nil && reported.Refusal != "":
 		r.addStall(healthcode.Starting, name, name+" is starting", reported.WaitsFor)
@@ -46,28 +46,28 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus, needed bool) {
 	case down && reported.Refusal != "":
 		r.addRefusal(name, reported.Refusal)
 	case down && isDrained(listed):
-		r.problem(healthcode.NodeDown, name, name+" is drained and down", "run `cloakroom nodes remove "+name+"`, or start it")
+		r.addFinding(healthcode.NodeDown, name, name+" is drained and down", "run `cloakroom nodes remove "+name+"`, or start it")
 	case down && reported.Stopped:
-		r.problem(healthcode.NodeDown, name, name+" was stopped and is not back yet", "start it, unless it is restarting")
+		r.addFinding(healthcode.NodeDown, name, name+" was stopped and is not back yet", "start it, unless it is restarting")
 	case down && reported.Unresolved:
-		r.problem(healthcode.NodeDown, name, name+" is registered at "+n.Address+", and that name does not resolve on "+c.Node,
+		r.addFinding(healthcode.NodeDown, name, name+" is registered at "+n.Address+", and that name does not resolve on "+c.Node,
 			"if the name is wrong, correct cluster.advertise on "+name+" and restart it; otherwise start "+name+", or repair DNS")
 	case down && !c.Directory.Majority:
-		r.problem(healthcode.NodeDown, name, name+" does not answer "+c.Node, "start it, or repair the network")
+		r.addFinding(healthcode.NodeDown, name, name+" does not answer "+c.Node, "start it, or repair the network")
 	case down && needed:
-		r.problem(healthcode.NodeDown, name, name+" does not answer "+c.Node+", and a shard needs it for its majority", "start it, or repair the network")
+		r.addFinding(healthcode.NodeDown, name, name+" does not answer "+c.Node+", and a shard needs it for its majority", "start it, or repair the network")
 	case down:
-		r.problem(healthcode.NodeDown, name, name+" does not answer "+c.Node, "start it; if it is gone for good, run `cloakroom nodes remove "+name+" --dead`")
+		r.addFinding(healthcode.NodeDown, name, name+" does not answer "+c.Node, "start it; if it is gone for good, run `cloakroom nodes remove "+name+" --dead`")
 	case reported.Stopped || name == c.Node && c.Stage == "ready" && c.Refusal == "starting":
 		r.addStopping(name)
 	case reported.Refusal != "" && !c.refusesForLoss(reported.Refusal) && !onlyItsLinks:
 		r.addRefusal(name, reported.Refusal)
 	case len(unheard) > 0:
-		r.problem(healthcode.LinkDown, name, name+" does not hear "+strings.Join(unheard, ", "), "if this lasts, check the network between their cluster ports")
+		r.addFinding(healthcode.LinkDown, name, name+" does not hear "+strings.Join(unheard, ", "), "if this lasts, check the network between their cluster ports")
 	case failure != nil:
-		r.problem(healthcode.ReplicaStopped, name, failure.Text, failure.Action)
+		r.addFinding(healthcode.ReplicaStopped, name, failure.Text, failure.Action)
 	case reported.Behind > 0 && reported.Behind > c.stoppedShardsOn(name):
-		r.problem(healthcode.CatchingUp, name, "replicas on "+name+" have not caught up", "wait; if this lasts, check its disk and its log")
+		r.addFinding(healthcode.CatchingUp, name, "replicas on "+name+" have not caught up", "wait; if this lasts, check its disk and its log")
 	case reported.Indexing != nil:
 		c.addIndexing(r, name, reported.Indexing)
 	}
@@ -79,10 +79,10 @@ func (c *Cluster) addIndexing(r *Report, name string, built *sysapi.IndexProgres
 	text := name + " is building its search index, with " + built.String()
 	const action = "wait until it is done before you stop a node"
 	if c.NeedsIndexes {
-		r.problem(healthcode.CatchingUp, name, text, action)
+		r.addFinding(healthcode.CatchingUp, name, text, action)
 		return
 	}
-	r.warn(healthcode.SearchIndex, name, text, action)
+	r.addFinding(healthcode.SearchIndex, name, text, action)
 }
 
 // isDrained reports whether a drain has moved all replicas off a node.
@@ -120,7 +120,7 @@ func (c *Cluster) judgeSize(r *Report) {
 		}
 	}
 	if count < c.MinNodes {
-		r.problem(healthcode.NodesMissing, "", fmt.Sprintf("the cluster has %d of the %d nodes that --nodes asks for", count, c.MinNodes), "start the missing nodes, each with a join token")
+		r.addFinding(healthcode.NodesMissing, "", fmt.Sprintf("the cluster has %d of the %d nodes that --nodes asks for", count, c.MinNodes), "start the missing nodes, each with a join token")
 	}
 }
 

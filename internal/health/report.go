@@ -38,6 +38,7 @@ type Finding struct {
 func (f Finding) Is(codes ...healthcode.Code) bool { return healthcode.Matches(f.Code, codes...) }
 
 // isChosen reports whether a warning only describes what the set-up has chosen, so that nothing needs doing.
+// Other warnings with the same codes do need an action.
 func (f Finding) isChosen() bool {
 	switch {
 	case f.Is(healthcode.NoRedundancy):
@@ -47,7 +48,7 @@ func (f Finding) isChosen() bool {
 	case f.Is(healthcode.UnsafeTokens):
 		return strings.HasPrefix(f.Text, sysapi.GatewayTokens)
 	}
-	return f.Is(healthcode.MemoryOnly)
+	return false
 }
 
 // String returns the finding as one line.
@@ -57,12 +58,14 @@ func newReport(node string) Report {
 	return Report{Well: true, Node: node, Problems: []Finding{}, Warnings: []Finding{}}
 }
 
-func (r *Report) problem(code healthcode.Code, node, text, action string) {
-	r.addProblem(Finding{Code: code.String(), Node: node, Text: text, Action: action})
-}
-
-func (r *Report) warn(code healthcode.Code, node, text, action string) {
-	r.addWarning(Finding{Code: code.String(), Node: node, Text: text, Action: action})
+// addFinding adds a problem, a warning or a note, as the code's row says.
+func (r *Report) addFinding(code healthcode.Code, node, text, action string) {
+	f := Finding{Code: code.String(), Node: node, Text: text, Action: action, Note: code.IsNote()}
+	if code.IsProblem() {
+		r.addProblem(f)
+	} else {
+		r.addWarning(f)
+	}
 }
 
 func (r *Report) addProblem(f Finding) {
@@ -71,7 +74,7 @@ func (r *Report) addProblem(f Finding) {
 }
 
 func (r *Report) addWarning(f Finding) {
-	f.Note = f.isChosen()
+	f.Note = f.Note || f.isChosen()
 	r.Warnings = append(r.Warnings, f)
 }
 
@@ -92,7 +95,7 @@ func (r *Report) OnlyElecting() bool {
 // Unreachable returns the report for an address that did not answer.
 func Unreachable(addr, cause string) Report {
 	r := newReport("")
-	r.problem(healthcode.Unreachable, "", fmt.Sprintf("no answer from %s (%s)", addr, cause), "start the node, or name another operator port with --addr")
+	r.addFinding(healthcode.Unreachable, "", fmt.Sprintf("no answer from %s (%s)", addr, cause), "start the node, or name another operator port with --addr")
 	return r
 }
 
@@ -103,19 +106,19 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 		r.addRestored(p.UnknownSince)
 	}
 	if !p.Ready && p.Seal != nil && p.OldFolders == nil {
-		r.problem(healthcode.Sealed, name, "the cluster was sealed by order", "find out who ordered it in the log; then custodians run `cloakroom unseal`")
+		r.addFinding(healthcode.Sealed, name, "the cluster was sealed by order", "find out who ordered it in the log; then custodians run `cloakroom unseal`")
 	}
 	if !p.Ready && p.Advice != "" {
 		r.addKeptOut(name, p.Advice, p.WaitsFor)
 	}
 	switch {
 	case p.OldFolders != nil:
-		r.problem(healthcode.OldFolders, name, p.OldFolders.Text, p.OldFolders.Action)
+		r.addFinding(healthcode.OldFolders, name, p.OldFolders.Text, p.OldFolders.Action)
 	case p.DiskFailed && !p.Ready:
-		r.problem(healthcode.DiskFailed, name, "the folder of "+name+" was deleted, or its disk has failed or is frozen", lastCopyAdvice(name))
+		r.addFinding(healthcode.DiskFailed, name, "the folder of "+name+" was deleted, or its disk has failed or is frozen", lastCopyAdvice(name))
 	case p.Ready, p.Seal != nil:
 	case p.Empty:
-		r.problem(healthcode.Empty, name, name+" is in no cluster yet", "run `cloakroom node join` there, or `cloakroom node init` for the first node of a new cluster")
+		r.addFinding(healthcode.Empty, name, name+" is in no cluster yet", "run `cloakroom node join` there, or `cloakroom node init` for the first node of a new cluster")
 	case p.Stage == "pending" && (p.WaitsFor == nil || p.WaitsFor.Kind == "admission"):
 		r.addWaiting(name)
 	case p.Stage == "pending":
@@ -134,15 +137,15 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 			r.addSealed(name, text)
 		}
 	case p.Stage == "removed":
-		r.problem(healthcode.Removed, name, name+" was removed from the cluster", "ask another node")
+		r.addFinding(healthcode.Removed, name, name+" was removed from the cluster", "ask another node")
 	case p.Stage == "ready" && refusal == "starting":
 		r.addStopping(name)
 	case p.Reason == sysapi.NoDirectory:
-		r.problem(healthcode.DirectoryLost, name, name+" cannot start, because "+p.Reason, "keep its folder, and run `cloakroom recover --from BACKUP`")
+		r.addFinding(healthcode.DirectoryLost, name, name+" cannot start, because "+p.Reason, "keep its folder, and run `cloakroom recover --from BACKUP`")
 	case p.WaitsFor != nil:
 		r.addStall(healthcode.Starting, name, name+" is starting", p.WaitsFor)
 	case p.Stage == "starting" && p.Reason != "":
-		r.problem(healthcode.Starting, name, name+" is starting, and "+p.Reason, "it needs most nodes, so start them; if most are gone for good, see `cloakroom recover --help`")
+		r.addFinding(healthcode.Starting, name, name+" is starting, and "+p.Reason, "it needs most nodes, so start them; if most are gone for good, see `cloakroom recover --help`")
 	case p.Stage == "joining" || p.Stage == "starting":
 		r.addRefusal(name, "starting")
 	default:
@@ -153,15 +156,15 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 
 // addStall adds the problem of a node that has said what its start waits for.
 func (r *Report) addStall(code healthcode.Code, node, text string, w *sysapi.Warning) {
-	r.problem(code, node, text+", and "+w.Text, w.Action)
+	r.addFinding(code, node, text+", and "+w.Text, w.Action)
 }
 
 func (r *Report) addSealed(node, text string) {
-	r.problem(healthcode.Sealed, node, text, "running nodes give it the keys; if most nodes have stopped, run `cloakroom unseal`")
+	r.addFinding(healthcode.Sealed, node, text, "running nodes give it the keys; if most nodes have stopped, run `cloakroom unseal`")
 }
 
 func (r *Report) addWaiting(node string) {
-	r.problem(healthcode.NodeWaits, node, node+" waits for a custodian", "run `cloakroom nodes admit "+node+" FINGERPRINT` at another node, with the fingerprint from the log of "+node)
+	r.addFinding(healthcode.NodeWaits, node, node+" waits for a custodian", "run `cloakroom nodes admit "+node+" FINGERPRINT` at another node, with the fingerprint from the log of "+node)
 }
 
 // addKeptOut adds the problem "kept-out" with the node's own explanation. A command at the end of that text becomes the action.
@@ -173,11 +176,11 @@ func (r *Report) addKeptOut(node, advice string, w *sysapi.Warning) {
 	} else if w != nil {
 		action = w.Action
 	}
-	r.problem(healthcode.KeptOut, node, text, action)
+	r.addFinding(healthcode.KeptOut, node, text, action)
 }
 
 func (r *Report) addStopping(node string) {
-	r.problem(healthcode.Stopping, node, node+" is stopping", "start it again when it has ended")
+	r.addFinding(healthcode.Stopping, node, node+" is stopping", "start it again when it has ended")
 }
 
 // addRefusal adds the problem of a node that refuses requests. refusal is the problem type.
@@ -190,13 +193,13 @@ func (r *Report) addRefusal(node, refusal string) {
 	case "sealed":
 		r.addSealed(node, who+" is sealed")
 	case "starting":
-		r.problem(healthcode.Starting, node, who+" is starting", "wait; if this lasts, check that most nodes run, and read its log")
+		r.addFinding(healthcode.Starting, node, who+" is starting", "wait; if this lasts, check that most nodes run, and read its log")
 	case "audit-unavailable":
-		r.problem(healthcode.AuditUnavailable, node, who+" refuses requests because it cannot write its audit log", "make room on that disk, or repair it")
+		r.addFinding(healthcode.AuditUnavailable, node, who+" refuses requests because it cannot write its audit log", "make room on that disk, or repair it")
 	case "directory-stale", "unavailable":
-		r.problem(healthcode.CutOff, node, who+" refuses requests because it reaches no majority", "start the other nodes, or repair the network; if they are gone for good, see `cloakroom recover --help`")
+		r.addFinding(healthcode.CutOff, node, who+" refuses requests because it reaches no majority", "start the other nodes, or repair the network; if they are gone for good, see `cloakroom recover --help`")
 	default:
-		r.problem(healthcode.NotReady, node, who+" is not ready", "if this lasts, read its log")
+		r.addFinding(healthcode.NotReady, node, who+" is not ready", "if this lasts, read its log")
 	}
 }
 

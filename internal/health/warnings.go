@@ -15,25 +15,25 @@ const twoNodes = "the cluster is too small to lose a node, because two nodes are
 // addWarnings adds the findings that need attention but must not hold up a rolling restart.
 func (c *Cluster) addWarnings(r *Report) {
 	if c.Unclaimed.ClaimsStopped {
-		r.warn(healthcode.Unclaimed, "", "nearly none of the latest sign-ups was claimed; "+UnclaimedText(c.Unclaimed),
+		r.addFinding(healthcode.Unclaimed, "", "nearly none of the latest sign-ups was claimed; "+UnclaimedText(c.Unclaimed),
 			"make your application claim each sign-up, and claim the people of its recent rows now")
 	}
 	switch members := c.topology().Members(); {
 	case c.replication() == 1:
-		r.warn(healthcode.NoRedundancy, "", "cluster.replication is 1, so each shard stops with its node", "drain a node before you stop it")
+		r.addFinding(healthcode.NoRedundancy, "", "cluster.replication is 1, so each shard stops with its node", "drain a node before you stop it")
 	case members == 2:
-		r.warn(healthcode.NoRedundancy, "", twoNodes, "join nodes until there are three")
+		r.addFinding(healthcode.NoRedundancy, "", twoNodes, "join nodes until there are three")
 	case members < 3:
-		r.warn(healthcode.NoRedundancy, "", "the cluster is too small to lose a node", "join nodes until there are three")
+		r.addFinding(healthcode.NoRedundancy, "", "the cluster is too small to lose a node", "join nodes until there are three")
 	}
 	if c.Recovery == "none" && c.Stage != "" {
-		r.warn(healthcode.MemoryOnly, "", "recovery.mode is none, so a stop of all nodes loses every subject", "if you did not choose that, see docs/operate/upgrade.md")
+		r.addFinding(healthcode.MemoryOnly, "", "recovery.mode is none, so a stop of all nodes loses every subject", "if you did not choose that, see docs/operate/upgrade.md")
 	}
 	if c.LedgerLimit > 0 && c.Ledger > c.LedgerLimit/5*4 {
-		r.warn(healthcode.Ledger, "", "the ledger of erasures is more than 80% full", "see CloakroomLedgerNearlyFull in docs/operate/alerts.md")
+		r.addFinding(healthcode.Ledger, "", "the ledger of erasures is more than 80% full", "see CloakroomLedgerNearlyFull in docs/operate/alerts.md")
 	}
 	if c.ClockSkew {
-		r.warn(healthcode.Clock, "", "the clocks disagree, so nothing expires", "synchronize them")
+		r.addFinding(healthcode.Clock, "", "the clocks disagree, so nothing expires", "synchronize them")
 	}
 	for _, n := range c.Nodes {
 		for _, w := range n.Warnings {
@@ -46,7 +46,7 @@ func (c *Cluster) addWarnings(r *Report) {
 	c.warnOfVersions(r)
 	for _, n := range c.List {
 		if n.Drain != nil && n.Drain.LeadersOnly {
-			r.warn(healthcode.Draining, n.Name, n.Name+" is set to drain its leaders",
+			r.addFinding(healthcode.Draining, n.Name, n.Name+" is set to drain its leaders",
 				"to let it lead again, run `cloakroom nodes drain "+n.Name+" --cancel`")
 		} else if n.Drain != nil {
 			text := n.Name + " is set to drain"
@@ -55,7 +55,7 @@ func (c *Cluster) addWarnings(r *Report) {
 			} else if n.Drain.Nowhere && n.Drain.Shortage == nil {
 				text += ", but keeps replicas until another node joins or returns"
 			}
-			r.warn(healthcode.Draining, n.Name, text, "remove it when it is empty, or run `cloakroom nodes drain "+n.Name+" --cancel`")
+			r.addFinding(healthcode.Draining, n.Name, text, "remove it when it is empty, or run `cloakroom nodes drain "+n.Name+" --cancel`")
 		}
 	}
 	c.warnOfOldDisks(r)
@@ -83,7 +83,7 @@ func UnclaimedText(u sysapi.Unclaimed) string {
 
 func (c *Cluster) warnOfVersions(r *Report) {
 	if c.Checkup == nil && c.Stage != "" {
-		r.warn(healthcode.OlderNode, c.Node, c.Node+" runs an older release, which knows less about the other nodes", "ask an upgraded node for a full answer")
+		r.addFinding(healthcode.OlderNode, c.Node, c.Node+" runs an older release, which knows less about the other nodes", "ask an upgraded node for a full answer")
 	}
 	var others []string
 	for _, n := range c.Nodes {
@@ -92,9 +92,9 @@ func (c *Cluster) warnOfVersions(r *Report) {
 		}
 	}
 	if len(others) > 0 {
-		r.warn(healthcode.MixedVersions, "", c.Node+" runs "+c.Version+", but "+strings.Join(others, ", "), "finish the upgrade")
+		r.addFinding(healthcode.MixedVersions, "", c.Node+" runs "+c.Version+", but "+strings.Join(others, ", "), "finish the upgrade")
 	} else if c.Level < c.NewestLevel {
-		r.warn(healthcode.OldLevel, "", fmt.Sprintf("the upgrade is not finished: the cluster is at level %d, so it lacks the newer fixes and features", c.Level),
+		r.addFinding(healthcode.OldLevel, "", fmt.Sprintf("the upgrade is not finished: the cluster is at level %d, so it lacks the newer fixes and features", c.Level),
 			"once every node is upgraded and you will not go back, run `cloakroom settings set level "+fmt.Sprint(c.NewestLevel)+"`")
 	}
 }

@@ -40,7 +40,7 @@ func (c *Cluster) warnOfZones(r *Report) {
 			}
 		}
 		if weak.some() {
-			r.warn(healthcode.ZoneMajority, "", "most replicas of "+weak.String()+" are in zone "+zone+", so the loss of that zone would make people unavailable",
+			r.addFinding(healthcode.ZoneMajority, "", "most replicas of "+weak.String()+" are in zone "+zone+", so the loss of that zone would make people unavailable",
 				"if no replicas are moving, make room in "+strings.Join(needRoom, ", and in ")+": start or join a node there, or raise memory.limit there")
 		}
 	}
@@ -50,7 +50,7 @@ func (c *Cluster) warnOfZones(r *Report) {
 func (c *Cluster) warnOfDirectoryZone(r *Report, zone string) {
 	inZone := slices.DeleteFunc(voters(&c.Directory), func(node string) bool { return c.listed(node).Zone != zone })
 	if len(voters(&c.Directory)) == 3 && c.topology().DirectoryVoters == 3 && len(inZone) > 1 {
-		r.warn(healthcode.ZoneMajority, "", "most voters of the directory are in zone "+zone+", so the loss of that zone would stop the cluster",
+		r.addFinding(healthcode.ZoneMajority, "", "most voters of the directory are in zone "+zone+", so the loss of that zone would stop the cluster",
 			"while all nodes run, move a vote with `cloakroom nodes drain "+slices.Max(inZone)+"`, and then end that drain with --cancel")
 	}
 }

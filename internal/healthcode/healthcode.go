@@ -96,6 +96,9 @@ func (c Code) String() string { return table[c].name }
 // IsProblem reports whether a finding with this code means that the cluster is not well.
 func (c Code) IsProblem() bool { return table[c].severity == problem }
 
+// IsNote reports whether a finding with this code never needs an action.
+func (c Code) IsNote() bool { return table[c].severity == note }
+
 // Matches reports whether name is the name of one of the codes.
 func Matches(name string, codes ...Code) bool {
 	for _, c := range codes {

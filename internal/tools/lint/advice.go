@@ -71,7 +71,7 @@ type advice struct {
 	text string
 }
 
-// adviceIn finds the advice in a file: the last argument of problem and warn, the Action beside
+// adviceIn finds the advice in a file: the last argument of addFinding and warn, the Action beside
 // a Text, and the results of the functions that are named for giving advice.
 func (t *Tree) adviceIn(f *File) (found []advice) {
 	health := f.Package == "internal/health"
@@ -85,7 +85,9 @@ func (t *Tree) adviceIn(f *File) (found []advice) {
 	ast.Inspect(f.AST, func(node ast.Node) bool {
 		switch n := node.(type) {
 		case *ast.CallExpr:
-			if name := calledName(n); (health || f.Package == "node/internal/membership") && (name == "problem" || name == "warn") && len(n.Args) > 0 {
+			name := calledName(n)
+			givesAdvice := (health && name == "addFinding") || (f.Package == "node/internal/membership" && name == "warn")
+			if givesAdvice && len(n.Args) > 0 {
 				add(n.Args[len(n.Args)-1])
 			}
 		case *ast.CompositeLit:
