@@ -59,7 +59,8 @@ func (c *Cluster) judgeMemory(r *Report, n *sysapi.NodeStatus) {
 	case n.MemoryLow:
 		r.addFinding(healthcode.MemoryLow, n.Name, "the record memory of "+n.Name+" is nearly full", moreMemory)
 	case n.MemoryRoom > 0 && sysapi.Fill(n.MemoryFree, n.MemoryRoom) >= warningFill:
-		r.addFinding(healthcode.MemoryFilling, n.Name, fmt.Sprintf("the record memory of %s is %d%% full", n.Name, sysapi.Fill(n.MemoryFree, n.MemoryRoom)), moreMemory)
+		r.addFinding(healthcode.MemoryFilling, n.Name, fmt.Sprintf("the record memory of %s is %d%% full", n.Name, sysapi.Fill(n.MemoryFree, n.MemoryRoom)),
+			moreMemory)
 	}
 }
 

@@ -32,7 +32,8 @@ func (c *Cluster) judgeDisks(r *Report) {
 		if last {
 			r.addFinding(healthcode.DiskFailed, n.Name, n.Warnings[0].Text, lastCopyAdvice(n.Name))
 		} else {
-			r.addFinding(healthcode.DiskFailed, n.Name, n.Warnings[0].Text, "the other nodes have all data but its audit log; repair the disk, or replace the node as \"A disk has failed\" in docs/operate/recovery.md says")
+			r.addFinding(healthcode.DiskFailed, n.Name, n.Warnings[0].Text,
+				"the other nodes have all data but its audit log; repair the disk, or replace the node as \"A disk has failed\" in docs/operate/recovery.md says")
 		}
 	}
 }

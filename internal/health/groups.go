@@ -36,7 +36,8 @@ func (c *Cluster) judgeGroups(r *Report) {
 		r.addFinding(healthcode.NoMajority, "", c.Node+" reaches no majority of "+stuck.String(), noMajorityAdvice(&a))
 	}
 	if parked.some() && !r.HasProblem(healthcode.ReplicaStopped) { // the API port and older nodes give no reason
-		r.addFinding(healthcode.ReplicaStopped, c.Node, c.Node+" has taken its replica of "+parked.String()+" out of service", "`cloakroom shards list` says why")
+		r.addFinding(healthcode.ReplicaStopped, c.Node, c.Node+" has taken its replica of "+parked.String()+" out of service",
+			"`cloakroom shards list` says why")
 	}
 	if leaderless.some() {
 		r.addFinding(healthcode.NoLeader, "", "nobody leads "+leaderless.String(), "wait for the election")

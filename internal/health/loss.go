@@ -16,14 +16,16 @@ import (
 // a folder may hold the last copy of a shard. `cloakroom status` prints the same advice.
 
 func (r *Report) addRestored(since time.Time) {
-	r.addFinding(healthcode.Restored, "", "the cluster was restored, and shows no value because erasures from "+since.Format(time.RFC3339)+" on are unknown",
+	r.addFinding(healthcode.Restored, "",
+		"the cluster was restored, and shows no value because erasures from "+since.Format(time.RFC3339)+" on are unknown",
 		"repeat the later erasures, revocations and flags, then let custodians run `cloakroom recover --accept-unknown-erasures`, or restart `up` with that flag")
 }
 
 func (c *Cluster) judgeDuplicates(r *Report) {
 	for _, d := range c.Duplicates {
 		if d.Counted {
-			r.addFinding(healthcode.Duplicates, "", DuplicatesText(d), "list them with `cloakroom duplicates`, which needs the action rights; then change or erase the field of all but one, which needs the action update")
+			r.addFinding(healthcode.Duplicates, "", DuplicatesText(d),
+				"list them with `cloakroom duplicates`, which needs the action rights; then change or erase the field of all but one, which needs the action update")
 		} else {
 			r.addFinding(healthcode.Uncounted, "", DuplicatesText(d), "ask again; the count needs every shard")
 		}

@@ -28,7 +28,8 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus, needed bool) {
 	onlyItsLinks := len(unheard) > 0 && c.Directory.Majority && (reported.Refusal == "directory-stale" || reported.Refusal == "unavailable")
 	switch down := c.Down(name); {
 	case listed.AsksFrom != "":
-		r.addFinding(healthcode.KeptOut, name, name+" is registered at "+listed.Address+" and asks for the keys from a new address", c.setAddressPrompt(listed.MoveNeeds)+" `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
+		r.addFinding(healthcode.KeptOut, name, name+" is registered at "+listed.Address+" and asks for the keys from a new address",
+			c.setAddressPrompt(listed.MoveNeeds)+" `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
 	case listed.Waits:
 		r.addWaiting(name)
 	case reported.OldProgram != "":
@@ -55,15 +56,18 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus, needed bool) {
 	case down && !c.Directory.Majority:
 		r.addFinding(healthcode.NodeDown, name, name+" does not answer "+c.Node, "start it, or repair the network")
 	case down && needed:
-		r.addFinding(healthcode.NodeDown, name, name+" does not answer "+c.Node+", and a shard needs it for its majority", "start it, or repair the network")
+		r.addFinding(healthcode.NodeDown, name, name+" does not answer "+c.Node+", and a shard needs it for its majority",
+			"start it, or repair the network")
 	case down:
-		r.addFinding(healthcode.NodeDown, name, name+" does not answer "+c.Node, "start it; if it is gone for good, run `cloakroom nodes remove "+name+" --dead`")
+		r.addFinding(healthcode.NodeDown, name, name+" does not answer "+c.Node,
+			"start it; if it is gone for good, run `cloakroom nodes remove "+name+" --dead`")
 	case reported.Stopped || name == c.Node && c.Stage == "ready" && c.Refusal == "starting":
 		r.addStopping(name)
 	case reported.Refusal != "" && !c.refusesForLoss(reported.Refusal) && !onlyItsLinks:
 		r.addRefusal(name, reported.Refusal)
 	case len(unheard) > 0:
-		r.addFinding(healthcode.LinkDown, name, name+" does not hear "+strings.Join(unheard, ", "), "if this lasts, check the network between their cluster ports")
+		r.addFinding(healthcode.LinkDown, name, name+" does not hear "+strings.Join(unheard, ", "),
+			"if this lasts, check the network between their cluster ports")
 	case failure != nil:
 		r.addFinding(healthcode.ReplicaStopped, name, failure.Text, failure.Action)
 	case reported.Behind > 0 && reported.Behind > c.stoppedShardsOn(name):
@@ -120,7 +124,8 @@ func (c *Cluster) judgeSize(r *Report) {
 		}
 	}
 	if count < c.MinNodes {
-		r.addFinding(healthcode.NodesMissing, "", fmt.Sprintf("the cluster has %d of the %d nodes that --nodes asks for", count, c.MinNodes), "start the missing nodes, each with a join token")
+		r.addFinding(healthcode.NodesMissing, "", fmt.Sprintf("the cluster has %d of the %d nodes that --nodes asks for", count, c.MinNodes),
+			"start the missing nodes, each with a join token")
 	}
 }
 

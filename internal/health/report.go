@@ -95,7 +95,8 @@ func (r *Report) OnlyElecting() bool {
 // Unreachable returns the report for an address that did not answer.
 func Unreachable(addr, cause string) Report {
 	r := newReport("")
-	r.addFinding(healthcode.Unreachable, "", fmt.Sprintf("no answer from %s (%s)", addr, cause), "start the node, or name another operator port with --addr")
+	r.addFinding(healthcode.Unreachable, "", fmt.Sprintf("no answer from %s (%s)", addr, cause),
+		"start the node, or name another operator port with --addr")
 	return r
 }
 
@@ -106,7 +107,8 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 		r.addRestored(p.UnknownSince)
 	}
 	if !p.Ready && p.Seal != nil && p.OldFolders == nil {
-		r.addFinding(healthcode.Sealed, name, "the cluster was sealed by order", "find out who ordered it in the log; then custodians run `cloakroom unseal`")
+		r.addFinding(healthcode.Sealed, name, "the cluster was sealed by order",
+			"find out who ordered it in the log; then custodians run `cloakroom unseal`")
 	}
 	if !p.Ready && p.Advice != "" {
 		r.addKeptOut(name, p.Advice, p.WaitsFor)
@@ -118,7 +120,8 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 		r.addFinding(healthcode.DiskFailed, name, "the folder of "+name+" was deleted, or its disk has failed or is frozen", lastCopyAdvice(name))
 	case p.Ready, p.Seal != nil:
 	case p.Empty:
-		r.addFinding(healthcode.Empty, name, name+" is in no cluster yet", "run `cloakroom node join` there, or `cloakroom node init` for the first node of a new cluster")
+		r.addFinding(healthcode.Empty, name, name+" is in no cluster yet",
+			"run `cloakroom node join` there, or `cloakroom node init` for the first node of a new cluster")
 	case p.Stage == "pending" && (p.WaitsFor == nil || p.WaitsFor.Kind == "admission"):
 		r.addWaiting(name)
 	case p.Stage == "pending":
@@ -145,7 +148,8 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 	case p.WaitsFor != nil:
 		r.addStall(healthcode.Starting, name, name+" is starting", p.WaitsFor)
 	case p.Stage == "starting" && p.Reason != "":
-		r.addFinding(healthcode.Starting, name, name+" is starting, and "+p.Reason, "it needs most nodes, so start them; if most are gone for good, see `cloakroom recover --help`")
+		r.addFinding(healthcode.Starting, name, name+" is starting, and "+p.Reason,
+			"it needs most nodes, so start them; if most are gone for good, see `cloakroom recover --help`")
 	case p.Stage == "joining" || p.Stage == "starting":
 		r.addRefusal(name, "starting")
 	default:
@@ -164,7 +168,8 @@ func (r *Report) addSealed(node, text string) {
 }
 
 func (r *Report) addWaiting(node string) {
-	r.addFinding(healthcode.NodeWaits, node, node+" waits for a custodian", "run `cloakroom nodes admit "+node+" FINGERPRINT` at another node, with the fingerprint from the log of "+node)
+	r.addFinding(healthcode.NodeWaits, node, node+" waits for a custodian",
+		"run `cloakroom nodes admit "+node+" FINGERPRINT` at another node, with the fingerprint from the log of "+node)
 }
 
 // addKeptOut adds the problem "kept-out" with the node's own explanation. A command at the end of that text becomes the action.
@@ -195,9 +200,11 @@ func (r *Report) addRefusal(node, refusal string) {
 	case "starting":
 		r.addFinding(healthcode.Starting, node, who+" is starting", "wait; if this lasts, check that most nodes run, and read its log")
 	case "audit-unavailable":
-		r.addFinding(healthcode.AuditUnavailable, node, who+" refuses requests because it cannot write its audit log", "make room on that disk, or repair it")
+		r.addFinding(healthcode.AuditUnavailable, node, who+" refuses requests because it cannot write its audit log",
+			"make room on that disk, or repair it")
 	case "directory-stale", "unavailable":
-		r.addFinding(healthcode.CutOff, node, who+" refuses requests because it reaches no majority", "start the other nodes, or repair the network; if they are gone for good, see `cloakroom recover --help`")
+		r.addFinding(healthcode.CutOff, node, who+" refuses requests because it reaches no majority",
+			"start the other nodes, or repair the network; if they are gone for good, see `cloakroom recover --help`")
 	default:
 		r.addFinding(healthcode.NotReady, node, who+" is not ready", "if this lasts, read its log")
 	}

@@ -27,7 +27,8 @@ func (c *Cluster) addWarnings(r *Report) {
 		r.addFinding(healthcode.NoRedundancy, "", "the cluster is too small to lose a node", "join nodes until there are three")
 	}
 	if c.Recovery == "none" && c.Stage != "" {
-		r.addFinding(healthcode.MemoryOnly, "", "recovery.mode is none, so a stop of all nodes loses every subject", "if you did not choose that, see docs/operate/upgrade.md")
+		r.addFinding(healthcode.MemoryOnly, "", "recovery.mode is none, so a stop of all nodes loses every subject",
+			"if you did not choose that, see docs/operate/upgrade.md")
 	}
 	if c.LedgerLimit > 0 && c.Ledger > c.LedgerLimit/5*4 {
 		r.addFinding(healthcode.Ledger, "", "the ledger of erasures is more than 80% full", "see CloakroomLedgerNearlyFull in docs/operate/alerts.md")
@@ -83,7 +84,8 @@ func UnclaimedText(u sysapi.Unclaimed) string {
 
 func (c *Cluster) warnOfVersions(r *Report) {
 	if c.Checkup == nil && c.Stage != "" {
-		r.addFinding(healthcode.OlderNode, c.Node, c.Node+" runs an older release, which knows less about the other nodes", "ask an upgraded node for a full answer")
+		r.addFinding(healthcode.OlderNode, c.Node, c.Node+" runs an older release, which knows less about the other nodes",
+			"ask an upgraded node for a full answer")
 	}
 	var others []string
 	for _, n := range c.Nodes {
@@ -94,7 +96,8 @@ func (c *Cluster) warnOfVersions(r *Report) {
 	if len(others) > 0 {
 		r.addFinding(healthcode.MixedVersions, "", c.Node+" runs "+c.Version+", but "+strings.Join(others, ", "), "finish the upgrade")
 	} else if c.Level < c.NewestLevel {
-		r.addFinding(healthcode.OldLevel, "", fmt.Sprintf("the upgrade is not finished: the cluster is at level %d, so it lacks the newer fixes and features", c.Level),
+		r.addFinding(healthcode.OldLevel, "",
+			fmt.Sprintf("the upgrade is not finished: the cluster is at level %d, so it lacks the newer fixes and features", c.Level),
 			"once every node is upgraded and you will not go back, run `cloakroom settings set level "+fmt.Sprint(c.NewestLevel)+"`")
 	}
 }

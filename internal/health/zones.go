@@ -40,7 +40,8 @@ func (c *Cluster) warnOfZones(r *Report) {
 			}
 		}
 		if weak.some() {
-			r.addFinding(healthcode.ZoneMajority, "", "most replicas of "+weak.String()+" are in zone "+zone+", so the loss of that zone would make people unavailable",
+			r.addFinding(healthcode.ZoneMajority, "",
+				"most replicas of "+weak.String()+" are in zone "+zone+", so the loss of that zone would make people unavailable",
 				"if no replicas are moving, make room in "+strings.Join(needRoom, ", and in ")+": start or join a node there, or raise memory.limit there")
 		}
 	}

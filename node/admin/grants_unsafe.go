@@ -103,11 +103,13 @@ func (m *Monitor) unsafeTokens() (list []cluster.Warning) {
 		}
 	}
 	if len(names) > 0 {
-		list = append(list, cluster.Warning{Kind: healthcode.UnsafeTokens.String(), Text: "these tokens can erase people for good, or change them without a budget: " + someOf(names),
+		list = append(list, cluster.Warning{Kind: healthcode.UnsafeTokens.String(),
+			Text:   "these tokens can erase people for good, or change them without a budget: " + someOf(names),
 			Action: "limit each with the command that `cloakroom principals list` prints for it, or revoke it"})
 	}
 	if len(gateways) > 0 {
-		list = append(list, cluster.Warning{Kind: healthcode.UnsafeTokens.String(), Text: sysapi.GatewayTokens + ", so these tokens have no budget for changes or erasures: " + someOf(gateways),
+		list = append(list, cluster.Warning{Kind: healthcode.UnsafeTokens.String(),
+			Text:   sysapi.GatewayTokens + ", so these tokens have no budget for changes or erasures: " + someOf(gateways),
 			Action: "guard the gateway's folder as you would guard app.token"})
 	}
 	return list

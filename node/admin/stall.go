@@ -176,7 +176,8 @@ func callFault(whom string, err error) sysapi.Warning {
 	case lookup:
 		return sysapi.Warning{Kind: "dns", Text: "it cannot look up " + whom, Action: "repair DNS on the machine that waits, or create the missing name"}
 	case dates.Refused(err) != nil:
-		return sysapi.Warning{Kind: healthcode.Clock.String(), Text: "the certificate of " + whom + " is not valid at this time", Action: "compare the clocks of both machines, and correct the wrong one"}
+		return sysapi.Warning{Kind: healthcode.Clock.String(), Text: "the certificate of " + whom + " is not valid at this time",
+			Action: "compare the clocks of both machines, and correct the wrong one"}
 	case foreign || errors.Is(err, cluster.ErrPin):
 		return sysapi.Warning{Kind: "other-cluster", Text: "another cluster or service answers in place of " + whom, Action: "stop what answers there, or correct the address"}
 	case errors.Is(err, syscall.ECONNREFUSED):

@@ -62,10 +62,12 @@ func (m *Monitor) backupWarnings() (list []cluster.Warning) {
 		if view.Backup == nil {
 			text = "the cluster has people, and no backup"
 		}
-		list = append(list, cluster.Warning{Kind: healthcode.BackupOld.String(), Text: text, Action: "take one with `cloakroom backup save`; if `up` or a timer should have, its log says why it has not"})
+		list = append(list, cluster.Warning{Kind: healthcode.BackupOld.String(), Text: text,
+			Action: "take one with `cloakroom backup save`; if `up` or a timer should have, its log says why it has not"})
 	}
 	if names := backups.OldTokens(view, stores); len(names) > 0 {
-		list = append(list, cluster.Warning{Kind: healthcode.OldTokens.String(), Text: "these tokens from before the restore still work: " + strings.Join(names, ", "),
+		list = append(list, cluster.Warning{Kind: healthcode.OldTokens.String(),
+			Text:   "these tokens from before the restore still work: " + strings.Join(names, ", "),
 			Action: "give the application its new app.token, then run `cloakroom principals revoke " + strings.Join(names, " ") + "` with the new access.token"})
 	}
 	return list
@@ -89,10 +91,12 @@ func stoppedWarning(view *directory.View, all []sysapi.BackupStore, s sysapi.Bac
 	w, silence := cluster.Warning{Kind: healthcode.BackupFailed.String()}, now.Sub(s.Saved)
 	switch p := view.PrincipalNamed(s.By); {
 	case sysapi.HasFailureCode(s.Failure, sysapi.FailureAbandoned):
-		w.Kind, w.Text = healthcode.BackupLeft.String(), "`up` no longer saves to "+s.Name+", so nothing deletes its backups, and erased people stay in them"
+		w.Kind = healthcode.BackupLeft.String()
+		w.Text = "`up` no longer saves to " + s.Name + ", so nothing deletes its backups, and erased people stay in them"
 		w.Action = forget
 	case sysapi.HasFailureCode(s.Failure, sysapi.FailureHidden):
-		w.Kind, w.Text = healthcode.BackupLeft.String(), "backups lie hidden beneath the mount point of "+s.Name+", so nothing deletes them, and erased people stay in them"
+		w.Kind = healthcode.BackupLeft.String()
+		w.Text = "backups lie hidden beneath the mount point of " + s.Name + ", so nothing deletes them, and erased people stay in them"
 		w.Action = "unmount the disk, delete the files that then appear in that folder, mount it again, and run `cloakroom backup forget " + shellWord(s.Name) + "`"
 	case p != nil && principalState(p, now.Unix()) != "live":
 		w.Text = fmt.Sprintf("backups to %s have stopped, because their principal %s is %s", s.Name, p.Name, principalState(p, now.Unix()))
@@ -142,7 +146,8 @@ func contentWarnings(s *sysapi.BackupStore) (list []cluster.Warning) {
 func (m *Monitor) localFolderWarnings() (list []cluster.Warning) {
 	for _, s := range m.cfg.Backups().Stores().Stores {
 		if s.Stuck != "" {
-			list = append(list, cluster.Warning{Kind: healthcode.BackupLeft.String(), Text: "a file in " + s.Name + " is never deleted, so erased people stay in it (" + s.Stuck + ")",
+			list = append(list, cluster.Warning{Kind: healthcode.BackupLeft.String(),
+				Text:   "a file in " + s.Name + " is never deleted, so erased people stay in it (" + s.Stuck + ")",
 				Action: "delete that file, or give it to the user who saves there; the next backup ends this warning"})
 		}
 		if len(s.OnlyLogs) > 0 {
@@ -155,7 +160,8 @@ func (m *Monitor) localFolderWarnings() (list []cluster.Warning) {
 				Action: "let the node read every file of its log, in plain text, gzip or bzip2; the next backup ends this warning"})
 		}
 		if s.AuditNearlyFull {
-			list = append(list, cluster.Warning{Kind: healthcode.AuditLimit.String(), Text: "the audit logs need over 80% of the room that " + s.Name + " has for them",
+			list = append(list, cluster.Warning{Kind: healthcode.AuditLimit.String(),
+				Text:   "the audit logs need over 80% of the room that " + s.Name + " has for them",
 				Action: "give that disk more room, or lower audit.keep: see \"Keep the log small\" in docs/govern/audit.md"})
 		}
 	}

@@ -40,7 +40,8 @@ func (m *Monitor) budgetWarnings() (list []cluster.Warning) {
 		}
 		for _, b := range p.Grant.Budgets {
 			if people, _ := budgets.Spending().Used(p.Name, b); slices.Contains(full, b) || leads && people >= b.People {
-				list = append(list, cluster.Warning{Kind: healthcode.Budget.String(), Text: fmt.Sprintf("%s is at its budget %v, and can read no new people", p.Name, b),
+				list = append(list, cluster.Warning{Kind: healthcode.Budget.String(),
+					Text:   fmt.Sprintf("%s is at its budget %v, and can read no new people", p.Name, b),
 					Action: "if nobody expected that, suspend it; otherwise give mailings their own token, or run `cloakroom principals budget " + p.Name + " PEOPLE/WINDOW" + otherBudgets("", p.Grant.Budgets, b) + "`"})
 			}
 		}

@@ -24,7 +24,8 @@ func (m *Monitor) OwnWarnings() (list []cluster.Warning) {
 		list = append(list, cluster.Warning(w))
 	}
 	if trouble := m.cfg.Audit.Trouble(); trouble != "" {
-		list = append(list, cluster.Warning{Kind: healthcode.Audit.String(), Text: "the audit log of " + m.cfg.Name + " " + trouble, Action: "make room on its disk, or repair it"})
+		list = append(list, cluster.Warning{Kind: healthcode.Audit.String(), Text: "the audit log of " + m.cfg.Name + " " + trouble,
+			Action: "make room on its disk, or repair it"})
 	}
 	for _, w := range m.cfg.Memory.Warnings() {
 		list = append(list, cluster.Warning{Kind: healthcode.MemoryProtection.String(), Text: "on " + m.cfg.Name + ", " + w.Text, Action: w.Action})
@@ -54,7 +55,8 @@ func (m *Monitor) stuckRotation() []cluster.Warning {
 	if !s.Stuck {
 		return nil
 	}
-	return []cluster.Warning{{Kind: healthcode.RotationStuck.String(), Text: fmt.Sprintf("the key rotation has been in the phase %s since %s", s.Phase, dates.Stamp(s.Since)),
+	return []cluster.Warning{{Kind: healthcode.RotationStuck.String(),
+		Text:   fmt.Sprintf("the key rotation has been in the phase %s since %s", s.Phase, dates.Stamp(s.Since)),
 		Action: "`cloakroom keys show` says what it waits for"}}
 }
 
@@ -89,7 +91,8 @@ func (m *Monitor) unfinishedIndex() []cluster.Warning {
 	if service == nil || m.cfg.Stage.Get() != stage.Ready || !slices.ContainsFunc(service.subjects.SearchStatus().Search, waits) {
 		return nil
 	}
-	return []cluster.Warning{{Kind: healthcode.SearchIndex.String(), Text: m.cfg.Name + " has too little record memory to finish its search index, so searches may be incomplete",
+	return []cluster.Warning{{Kind: healthcode.SearchIndex.String(),
+		Text:   m.cfg.Name + " has too little record memory to finish its search index, so searches may be incomplete",
 		Action: "raise its memory.limit and restart it, or turn `search` off for a field"}}
 }
 
@@ -102,13 +105,15 @@ func (m *Monitor) refusedWrites() []cluster.Warning {
 	if err == nil {
 		return nil
 	}
-	return []cluster.Warning{{Kind: healthcode.MemoryFull.String(), Text: fmt.Sprintf("%s has refused writes in the last ten seconds (%v)", m.cfg.Name, err),
+	return []cluster.Warning{{Kind: healthcode.MemoryFull.String(),
+		Text:   fmt.Sprintf("%s has refused writes in the last ten seconds (%v)", m.cfg.Name, err),
 		Action: "send smaller batches; if this lasts, raise memory.limit of the full node and restart it, or erase subjects"}}
 }
 
 func (m *Monitor) wrongTime() []sysapi.Warning {
 	if now := m.cfg.Now(); now.Before(dates.Earliest()) {
-		return []sysapi.Warning{{Kind: healthcode.Clock.String(), Text: fmt.Sprintf("the clock of %s shows %s", m.cfg.Name, dates.Stamp(now)), Action: "set it"}}
+		return []sysapi.Warning{{Kind: healthcode.Clock.String(), Text: fmt.Sprintf("the clock of %s shows %s", m.cfg.Name, dates.Stamp(now)),
+			Action: "set it"}}
 	}
 	if m.cfg.Stage.Get() != stage.Ready {
 		return nil
@@ -127,7 +132,8 @@ func (m *Monitor) wrongTime() []sysapi.Warning {
 func (m *Monitor) endingCertificates() []sysapi.Warning {
 	list := m.cfg.Certs.Warnings()
 	if text := dates.ChainEnding(m.cfg.APIChain(), m.cfg.Now()); text != "" {
-		list = append(list, sysapi.Warning{Kind: healthcode.Certificate.String(), Text: fmt.Sprintf("in api.tls.cert of %s, %s", m.cfg.Name, text), Action: "replace the file"})
+		list = append(list, sysapi.Warning{Kind: healthcode.Certificate.String(), Text: fmt.Sprintf("in api.tls.cert of %s, %s", m.cfg.Name, text),
+			Action: "replace the file"})
 	}
 	return list
 }
@@ -175,7 +181,8 @@ func (m *Monitor) fileWarnings() (list []cluster.Warning) {
 		list = append(list, cluster.Warning{Kind: healthcode.ShareFiles.String(), Text: text, Action: "guard that machine as you would guard the shares"})
 	}
 	if m.cfg.Unsealer.HasStaleShares() {
-		list = append(list, cluster.Warning{Kind: healthcode.ShareFiles.String(), Text: m.cfg.Name + " was started with share files or commands of other shares than the current ones",
+		list = append(list, cluster.Warning{Kind: healthcode.ShareFiles.String(),
+			Text:   m.cfg.Name + " was started with share files or commands of other shares than the current ones",
 			Action: "give it the current shares, and restart it"})
 	}
 	for _, e := range m.exposed.Get(m.cfg.Exposed) {

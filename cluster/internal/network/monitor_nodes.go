@@ -169,7 +169,8 @@ func (mo *Monitor) diskWarning(fault error) wire.Warning {
 	} else if errors.Is(fault, groups.ErrDiskFrozen) {
 		text = "the disk of %s is frozen (%v)"
 	}
-	return wire.Warning{Kind: healthcode.DiskFailed.String(), Text: fmt.Sprintf(text, mo.local.Name, fault), Action: "keep the node running; `cloakroom health` says what to do"}
+	return wire.Warning{Kind: healthcode.DiskFailed.String(), Text: fmt.Sprintf(text, mo.local.Name, fault),
+		Action: "keep the node running; `cloakroom health` says what to do"}
 }
 
 // damageWarnings names the first damaged replica that has not been replaced yet. The log names all of them.
