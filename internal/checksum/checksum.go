@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 )
 
+// total is global because the metric counts for the whole process.
 var total atomic.Uint64
 
 // Total returns how many bytes this process has hashed.
