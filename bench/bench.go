@@ -31,8 +31,9 @@ type scenario struct {
 // scenarios are in the order of a run.
 var scenarios = []scenario{
 	{"columns", (*run).columns}, {"clients", (*run).clients}, {"reads", (*run).reads}, {"latency", (*run).latency},
-	{"memory", (*run).memory}, {"restore", (*run).restore}, {"log", (*run).longLog}, {"erasures", (*run).erasures},
-	{"slow", (*run).slow}, {"search", (*run).search}, {"three", (*run).three}, {"recovery", (*run).recovery},
+	{"memory", repeated((*run).memory)}, {"restore", (*run).restore}, {"log", repeated((*run).longLog)},
+	{"erasures", repeated((*run).erasures)}, {"slow", (*run).slow}, {"search", (*run).search},
+	{"three", repeated((*run).three)}, {"recovery", repeated((*run).recovery)},
 	{"busy", (*run).busy}, {"disks", (*run).disks}, {"growth", (*run).growth}, {"people", (*run).morePeople},
 	{"against", (*run).against},
 }
@@ -50,6 +51,8 @@ type run struct {
 	Config
 	population *people.People
 	part       Part
+
+	logMu sync.Mutex // the scenario and the noise meter both write to Log
 
 	mu       sync.Mutex
 	stops    []func() // end the servers and remove their files
@@ -71,13 +74,20 @@ func runAll(ctx context.Context, cfg Config, chosen []scenario) (report Report, 
 		return nil, err
 	}
 	setting := describe(ctx, cfg)
+	if cfg.ToPublish {
+		if err := checkBeforeRun(ctx, cfg, setting); err != nil {
+			return nil, fmt.Errorf("the figures could not be published, so nothing was measured: %w", err)
+		}
+	} else if err := setting.check(); err != nil {
+		fmt.Fprintf(cfg.Log, "== the figures cannot be published: %v\n", err)
+	}
 	for _, s := range chosen {
 		r := &run{Config: cfg, population: population, part: Part{Scenario: s.name, Started: time.Now().UTC(), Setting: setting}}
 		if s.name == "people" {
 			r.Limit *= peopleFactor
 		}
 		r.logf("== %s", s.name)
-		part, err := r.supervise(ctx, s)
+		part, err := r.superviseWithNoise(ctx, s)
 		if ctx.Err() != nil { // an interrupted scenario does not replace its saved part
 			return report, errors.Join(failures, ctx.Err())
 		}
@@ -94,12 +104,38 @@ func runAll(ctx context.Context, cfg Config, chosen []scenario) (report Report, 
 	return report, failures
 }
 
+// checkBeforeRun returns an error if it is already clear that [Publish] would refuse the figures.
+func checkBeforeRun(ctx context.Context, cfg Config, setting Setting) error {
+	if err := setting.check(); err != nil {
+		return err
+	}
+	return cfg.checkQuiet(ctx)
+}
+
+// superviseWithNoise is supervise, and records the noise. Too much of it ends a scenario that is meant to be published.
+func (r *run) superviseWithNoise(ctx context.Context, s scenario) (Part, error) {
+	defer r.stopServers() // after the last reading, because the children of a killed server count as other processes
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stop := r.watchNoise(func(err error) {
+		r.logf("== %s cannot be published: %v", s.name, err)
+		if r.ToPublish {
+			cancel()
+		}
+	})
+	part, err := r.supervise(ctx, s)
+	part.Noise = stop()
+	if noisy := part.Noise.check(); noisy != nil && r.ToPublish {
+		return part, noisy
+	}
+	return part, err
+}
+
 // grace is how long a scenario may take to return after its time limit.
 const grace = 10 * time.Second
 
-// supervise runs a scenario within its time limit, and ends its servers whatever happens.
+// supervise runs a scenario within its time limit.
 func (r *run) supervise(ctx context.Context, s scenario) (Part, error) {
-	defer r.stopServers()
 	ctx, cancel := context.WithTimeout(ctx, r.Limit)
 	defer cancel()
 	empty, done := r.part, make(chan error, 1)
@@ -163,5 +199,7 @@ func (r *run) stopServers() {
 }
 
 func (r *run) logf(format string, args ...any) {
+	r.logMu.Lock()
+	defer r.logMu.Unlock()
 	fmt.Fprintf(r.Log, format+"\n", args...)
 }

@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -20,6 +21,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/bench/load"
+	"cloakroom/internal/wait"
 )
 
 // mock returns a target whose server gives this name to person 0.
@@ -115,18 +117,49 @@ func TestScenariosGoOnAndKeepTheirParts(t *testing.T) {
 	})
 }
 
-func TestPublishFillsOnlyWhatWasMeasured(t *testing.T) {
-	cfg, dir := Config{Out: t.TempDir(), Log: io.Discard, Limit: time.Hour, Flags: " -quick=true"}, t.TempDir()
-	_, _ = runAll(t.Context(), cfg, []scenario{{"three", measuring}, {"latency", func(*run, context.Context) error { return io.EOF }}})
-	file, kept := filepath.Join(dir, "page.md"), "<!-- /bench -->prose<!-- bench:latency -->old<!-- /bench --><!-- bench:search -->old<!-- /bench -->"
-	if err := writeFile(file, []byte("<!-- bench:three -->old"+kept)); err != nil {
+// The quiet round must neither meet what the work has left to do, nor be shorter than the round with the work.
+func TestAQuietRoundFollowsAPauseAndLastsAsLongAsTheWork(t *testing.T) {
+	const length = 60 * time.Millisecond
+	r := testRun(t)
+	r.Repeats, r.Round = 1, 20*time.Millisecond
+	c, _ := mock(t, r, r.population.AppendName(nil, 0), 0)
+	var ended time.Time
+	long := work{do: func() error {
+		err := wait.For(t.Context(), length)
+		ended = time.Now()
+		return err
+	}}
+	if err := r.compareBusy(t.Context(), c, resolvePlan(c, eachOnce([]uint32{0})), 1000, long); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 {
-		if err := Publish(cfg.Out, file); err == nil || !strings.Contains(err.Error(), "-only latency") || strings.Contains(err.Error(), "search") {
-			t.Errorf("got %v", err)
+	if got, want := time.Since(ended), 2*r.Round+length; got < want {
+		t.Errorf("the measurement ended %v after the work, want at least %v", got, want)
+	}
+}
+
+func TestARepeatedScenarioHasNewServersAndARange(t *testing.T) {
+	r := testRun(t)
+	r.Repeats = 3
+	values, running := []float64{5, 9, 1}, 0
+	err := repeated(func(r *run, _ context.Context) error {
+		if running++; running > 1 {
+			return errors.New("the last round's server still runs")
 		}
-		mustContain(t, file, "| row of three |", "| 1,234 |", `"-only three -quick=true"`, "mean nothing", kept)
+		r.cleanup(func() { running-- })
+		v := values[0]
+		values = values[1:]
+		r.addFigure("figure", v)
+		r.addCost("cost", "peer", [2][]float64{{v}, {10 * v}})
+		return nil
+	})(r, t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := r.part.Figures, []Figure{{"figure", Spread{5, 1, 9}}}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	if got, want := r.part.Costs, []Cost{{"cost", "peer", Spread{5, 1, 9}, Spread{50, 10, 90}}}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"time"
 
 	"cloakroom/bench/load"
@@ -48,6 +49,9 @@ func (r *run) busy(ctx context.Context) error {
 	}
 	plan := resolvePlan(t, r.random(people, page))
 	for _, w := range works {
+		if err := r.settle(ctx); err != nil {
+			return err
+		}
 		capacity, err := r.capacity(ctx, job{t, plan}, nil)
 		if err != nil {
 			return err
@@ -59,11 +63,13 @@ func (r *run) busy(ctx context.Context) error {
 	return nil
 }
 
-// prepareWork returns the kinds of work. A rotation is the first, because it would wait for a backup under the new key
-// once there is one under the old. The import is the last, because it adds people.
+// prepareWork returns the kinds of work, each of which runs in its own process.
+// A rotation is the first, because it would wait for a backup under the new key once there is one under the old.
+// The import is the last, because it adds people.
 func (r *run) prepareWork(ctx context.Context, n *node) ([]work, error) {
 	admin, adminErr := n.client(ctx, "admin", "--action", "schema-read,schema-write")
-	searcher, searcherErr := n.client(ctx, "searcher", "--action", "search", "--purpose", "display", "--field", "display_name", "--budget", maxBudget)
+	_, searcherErr := n.cluster.createPrincipal(ctx, "searcher",
+		"--action", "search", "--purpose", "display", "--field", "display_name", "--budget", maxBudget)
 	nightly, nightlyErr := n.cluster.createReader(ctx, "nightly", "--budget", maxBudget)
 	file, rows := n.cluster.path("people.csv"), r.FewerPeople/5
 	if err := errors.Join(adminErr, searcherErr, nightlyErr, writeCSV(file, r.population, "key", importKey, importColumns, rows)); err != nil {
@@ -77,7 +83,8 @@ func (r *run) prepareWork(ctx context.Context, n *node) ([]work, error) {
 			return err
 		}},
 		{name: "the first 100 of everybody by name", do: func() error {
-			_, err := searcher.Search(ctx, client.Search{Field: "display_name", Order: client.Ascending, Limit: sortedHits})
+			_, err := n.cluster.cli(ctx, "search", "display_name", "--order", "ascending", "--limit", strconv.Itoa(sortedHits),
+				"--purpose", "display", "--addr", "http://"+n.api, "--token-file", n.cluster.path("searcher.token"))
 			return err
 		}},
 		r.bulkResolves(ctx, n, nightly, 1000),
@@ -92,39 +99,46 @@ func (r *run) prepareWork(ctx context.Context, n *node) ([]work, error) {
 	}, err
 }
 
-// compareBusy measures Repeats rounds with the work and without it. A round repeats the work until Round has passed.
+// settle waits until the node has finished what earlier writes have left to do. It begins its snapshots five seconds after the
+// last write, so a node that is idle at once may not be done.
+func (r *run) settle(ctx context.Context) error {
+	if err := wait.For(ctx, 2*r.Round); err != nil {
+		return err
+	}
+	return r.awaitIdle(ctx)
+}
+
+// compareBusy measures Repeats rounds with the work, and a quiet round after each. A round repeats the work until Round has passed.
+// The quiet round is as long, because one stall decides the p99 of a short round, and vanishes in that of a long one.
 func (r *run) compareBusy(ctx context.Context, t *target, plan *load.Plan, rate float64, w work) error {
-	var p99 [2][]float64
-	var seconds []float64
+	var busy, quiet, seconds []float64
+	var length time.Duration // of the latest round with the work
 	repeat := func() (err error) {
-		for end := time.Now().Add(r.Round); err == nil && time.Now().Before(end); {
+		start := time.Now()
+		for end := start.Add(r.Round); err == nil && time.Now().Before(end); {
 			began := time.Now()
 			err = w.do()
 			seconds = append(seconds, time.Since(began).Seconds())
 		}
+		length = time.Since(start)
 		return err
 	}
-	for _, i := range turns(r.Repeats, len(p99)) {
-		var res load.Result
-		err := r.drive(ctx, t, func(gen *load.Generator) (err error) {
-			if _, err = gen.Closed(ctx, plan, 0, r.WarmUp); err != nil { // uses every connection, as in openLoop
-				return err
-			} else if i == 0 {
-				res, err = gen.Open(ctx, plan, 0, r.Round, rate)
-			} else {
-				res, err = gen.OpenDuring(ctx, plan, rate, repeat)
-			}
-			return err
-		})
+	for range r.Repeats {
+		p99, err := r.p99During(ctx, t, plan, rate, work{name: w.name, do: repeat})
 		if err != nil {
 			return err
 		}
-		var l Latency
-		l.fill(res.Latency)
-		p99[i] = append(p99[i], l.P99)
-		r.logf("%s at %.0f/s: p50 %.2f ms, p99 %.2f ms, max %.2f ms", []string{"quiet", w.name}[i], rate, l.P50, l.P99, l.Max)
+		busy = append(busy, p99)
+		if err := r.settle(ctx); err != nil {
+			return err
+		}
+		p99, err = r.p99During(ctx, t, plan, rate, work{name: "quiet", do: func() error { return wait.For(ctx, length) }})
+		if err != nil {
+			return err
+		}
+		quiet = append(quiet, p99)
 	}
-	row := Busy{Work: w.name, PageRate: rate, Seconds: *spreadOf(seconds), P99: *spreadOf(p99[1]), QuietP99: *spreadOf(p99[0])}
+	row := Busy{Work: w.name, PageRate: rate, Seconds: *spreadOf(seconds), P99: *spreadOf(busy), QuietP99: *spreadOf(quiet)}
 	if w.timeAlone {
 		seconds = nil
 		for range r.Repeats {
@@ -136,6 +150,25 @@ func (r *run) compareBusy(ctx context.Context, t *target, plan *load.Plan, rate 
 	}
 	r.part.Busy = append(r.part.Busy, row)
 	return nil
+}
+
+// p99During sends pages at that rate while the work runs, and returns their p99 in ms.
+func (r *run) p99During(ctx context.Context, t *target, plan *load.Plan, rate float64, w work) (float64, error) {
+	var res load.Result
+	err := r.drive(ctx, t, func(gen *load.Generator) (err error) {
+		if _, err := gen.Closed(ctx, plan, 0, r.WarmUp); err != nil { // uses every connection, as in openLoop
+			return err
+		}
+		res, err = gen.OpenDuring(ctx, plan, rate, w.do)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	var l Latency
+	l.fill(res.Latency)
+	r.logf("%s at %.0f/s: p50 %.2f ms, p99 %.2f ms, max %.2f ms", w.name, rate, l.P50, l.P99, l.Max)
+	return l.P99, nil
 }
 
 func (p *Part) busyTable(b *bytes.Buffer) {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"cloakroom/bench/server"
 )
 
 // Config says what to measure, and for how long.
@@ -22,6 +24,9 @@ type Config struct {
 	Log       io.Writer
 	Only      []string      // scenarios; default: all but "people" and "against", or only "against" if there is another build
 	Limit     time.Duration // a scenario that takes longer has failed; "people" gets ten times as long
+	ToPublish bool          // stop measuring as soon as it is clear that [Publish] would refuse the figures
+
+	readLoad func() (server.Load, error) // tests replace [server.ReadLoad]
 
 	// Tests make nodes cheaper with these.
 	unlocked bool // nodes lock no memory

@@ -77,7 +77,7 @@ func (p *Part) headlineTable(b *bytes.Buffer) {
 	for _, w := range p.Ways {
 		line(b, w.Name, figure(w.Page.Median), figure(w.Rate.Median), figure(w.Write.Median))
 	}
-	fmt.Fprintf(b, "\nMeasured on %d cores of %s.\n", p.Setting.Cores, p.Setting.CPU)
+	fmt.Fprintf(b, "\nMeasured with build %s on %d cores of %s.\n", p.Setting.Build, p.Setting.Cores, p.Setting.CPU)
 }
 
 // waysTable writes each figure, and for the other ways Cloakroom's ratio to it.

@@ -33,10 +33,7 @@ func (c *cluster) measureStep(ctx context.Context, what string, do func() error)
 	err := do()
 	u.took = time.Since(began)
 	if err == nil {
-		err = wait.For(ctx, 2*r.Round) // until a node has noticed that the writes are over
-	}
-	if err == nil {
-		err = r.awaitIdle(ctx)
+		err = r.settle(ctx)
 	}
 	stop()
 	watcher.Wait()

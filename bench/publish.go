@@ -37,35 +37,74 @@ func loadParts(dir string) (all Report, faults error) {
 }
 
 // Publish writes the parts saved in dir into sections of Markdown files. A section lies between
-// <!-- bench:NAME --> and <!-- /bench -->. NAME is a scenario, "headline" or "protections".
-// A section stays as it is if its part is missing or has failed. Only the second is an error.
+// <!-- bench:NAME --> and <!-- /bench -->. NAME is a scenario, "headline", "protections" or "origins".
+// A section stays as it is if its part is missing. It also stays, and Publish returns an error, if its part
+// has failed, has too few rounds, or was measured on a noisy machine.
 func Publish(dir string, files ...string) error {
 	all, faults := loadParts(dir)
 	if len(all) == 0 {
 		return errors.Join(faults, fmt.Errorf("nothing is saved in %s: first run a scenario without -quick", dir))
 	}
-	section := regexp.MustCompile(`(?s)<!-- bench:(\w+) -->.*?<!-- /bench -->`)
+	var trusted Report
+	for _, p := range all {
+		if err := p.check(); err != nil {
+			faults = errors.Join(faults, fmt.Errorf("%[1]s is not published: %[2]w; run -only %[1]s again", p.Scenario, err))
+			continue
+		}
+		trusted = append(trusted, p)
+	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			return err
 		}
-		text = section.ReplaceAllFunc(text, func(old []byte) []byte {
-			name := string(section.FindSubmatch(old)[1])
-			p, write := all.section(name)
-			if p.Failure != "" {
-				faults = errors.Join(faults, fmt.Errorf("the place %q stays as it was: run -only %s again", name, p.Scenario))
-			}
-			if p.Scenario == "" || p.Failure != "" {
-				return old
-			}
-			var b bytes.Buffer
-			write(p, &b)
-			return fmt.Appendf(nil, "<!-- bench:%s -->\n%s\n<!-- /bench -->", name, &b)
-		})
-		faults = errors.Join(faults, writeFile(file, text))
+		faults = errors.Join(faults, writeFile(file, trusted.fill(text)))
 	}
 	return faults
+}
+
+// check returns an error if the part must not be published.
+func (p *Part) check() error {
+	if p.Failure != "" {
+		return errors.New("it has failed")
+	}
+	if err := p.Setting.check(); err != nil {
+		return err
+	}
+	return p.Noise.check()
+}
+
+// fill returns the page with the tables of these parts, and with the origins of all its tables.
+func (r Report) fill(page []byte) []byte {
+	page = replaceSections(page, func(name string) []byte {
+		p, write := r.section(name)
+		if p.Scenario == "" {
+			return nil
+		}
+		var b bytes.Buffer
+		write(p, &b)
+		return b.Bytes()
+	})
+	return replaceSections(page, func(name string) []byte {
+		if name != originsSection {
+			return nil
+		}
+		return describeOrigins(page)
+	})
+}
+
+var sectionPattern = regexp.MustCompile(`(?s)<!-- bench:(\w+) -->.*?<!-- /bench -->`)
+
+// replaceSections gives each section the text that content returns for its name, unless that is nil.
+func replaceSections(page []byte, content func(name string) []byte) []byte {
+	return sectionPattern.ReplaceAllFunc(page, func(old []byte) []byte {
+		name := string(sectionPattern.FindSubmatch(old)[1])
+		text := content(name)
+		if text == nil {
+			return old
+		}
+		return fmt.Appendf(nil, "<!-- bench:%s -->\n%s\n<!-- /bench -->", name, text)
+	})
 }
 
 // section returns the part that a section shows, and the function that writes it.

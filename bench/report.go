@@ -16,6 +16,7 @@ type Part struct {
 	Started     time.Time    `json:"started"`
 	Seconds     float64      `json:"seconds"`
 	Setting     Setting      `json:"setting"`
+	Noise       *Noise       `json:"noise,omitempty"`
 	Failure     string       `json:"failure,omitempty"`
 	Repeated    int          `json:"repeated_steps,omitempty"` // because a server was busy
 	Protections []Protection `json:"protections,omitempty"`

@@ -2,8 +2,11 @@ package bench
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"debug/buildinfo"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -28,26 +31,50 @@ type Setting struct {
 	RoundSeconds float64 `json:"round_seconds"`
 }
 
+// minRounds is the fewest rounds whose median ignores one disturbed round.
+const minRounds = 3
+
+// check returns an error if figures with this setting must not be published.
+func (s Setting) check() error {
+	if s.quick() {
+		return errors.New("the figures of a quick run mean nothing")
+	}
+	if s.Rounds < minRounds {
+		return fmt.Errorf("it takes at least %d rounds, not %d", minRounds, s.Rounds)
+	}
+	return nil
+}
+
+func (s Setting) quick() bool { return strings.Contains(s.Flags, "-quick=true") }
+
 // origin writes when, with which build and how a part was measured.
 func (p *Part) origin(b *bytes.Buffer) {
 	s := p.Setting
 	fmt.Fprintf(b, "\nMeasured on %s with build %s and %s, on %d cores of %s and Linux %s, by `make bench ARGS=\"-only %s%s\"`.\n",
 		p.Started.Format(time.DateOnly), s.Build, s.Go, s.Cores, s.CPU, s.Kernel, p.Scenario, s.Flags)
-	if strings.Contains(s.Flags, "-quick=true") {
+	if n := p.Noise; n != nil {
+		fmt.Fprintf(b, "In the worst minute, the host took %.1f %% of the processors, and other processes %.1f %%.\n", n.Steal, n.Others)
+	}
+	if s.quick() {
 		b.WriteString("**The figures of a quick run mean nothing.**\n")
 	}
 }
 
-// revision returns the commit from which a program was built.
+// revision returns the commit from which a program was built. If that is unknown, or files differed from it,
+// a hash of the program follows, so that two different builds never have the same name.
 func revision(program string) string {
+	stamps := map[string]string{}
 	if info, err := buildinfo.ReadFile(program); err == nil {
 		for _, s := range info.Settings {
-			if s.Key == "vcs.revision" {
-				return fmt.Sprintf("%.8s", s.Value)
-			}
+			stamps[s.Key] = s.Value
 		}
 	}
-	return "unknown"
+	commit := fmt.Sprintf("%.8s", cmp.Or(stamps["vcs.revision"], "unknown"))
+	if stamps["vcs.modified"] == "false" {
+		return commit
+	}
+	content, _ := os.ReadFile(program) // starting the program reports any error later
+	return fmt.Sprintf("%s+%.4x", commit, sha256.Sum256(content))
 }
 
 func describe(ctx context.Context, cfg Config) Setting {

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -71,9 +70,12 @@ func TestSmoke(t *testing.T) {
 		t.Errorf("bench.json holds another report: %v", err)
 	}
 	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| leases | on |", "steal, %", "durable writes a second for 4 callers", "after erasing", "one slow value", "bytes a person after", "| seconds for a restart after a kill |")
-	copied := filepath.Join(t.TempDir(), "README.md")
-	server.Must(t, errors.Join(writeFile(copied, mustContain(t, "../README.md")), Publish(cfg.Out, copied)))
-	mustContain(t, copied, "pages a second for 4 callers")
+	if page := saved.fill(mustContain(t, "../README.md")); !bytes.Contains(page, []byte("pages a second for 4 callers")) {
+		t.Errorf("the README did not get the headline:\n%s", page)
+	}
+	if err := Publish(cfg.Out); err == nil {
+		t.Error("a run of one round was published")
+	}
 }
 
 func TestIntegrationBackupsAndKeys(t *testing.T) {

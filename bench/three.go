@@ -20,27 +20,19 @@ func (r *run) three(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := wait.For(ctx, 2*r.Round); err != nil { // the nodes write snapshots
+	if err := r.settle(ctx); err != nil {
 		return err
 	}
-	if err := r.awaitIdle(ctx); err != nil {
+	began := time.Now()
+	file, err := t.node.saveBackup(ctx)
+	if err != nil {
 		return err
 	}
-	var sizes, seconds []float64
-	for range r.Repeats {
-		began := time.Now()
-		file, err := t.node.saveBackup(ctx)
-		if err != nil {
-			return err
-		}
-		if file.Subjects != r.People {
-			return fmt.Errorf("the backup has %d of %d people", file.Subjects, r.People)
-		}
-		sizes = append(sizes, mib(file.Bytes))
-		seconds = append(seconds, time.Since(began).Seconds()*1024/mib(file.Bytes))
+	if file.Subjects != r.People {
+		return fmt.Errorf("the backup has %d of %d people", file.Subjects, r.People)
 	}
-	r.addFigure("MiB in a backup of "+thousands(r.People)+" names", sizes[0])
-	r.addFigure("seconds of `backup save` for each GiB", seconds...)
+	r.addFigure("MiB in a backup of "+thousands(r.People)+" names", mib(file.Bytes))
+	r.addFigure("seconds of `backup save` for each GiB", time.Since(began).Seconds()*1024/mib(file.Bytes))
 	w, err := nodeWay(ctx, t.node)
 	if err != nil {
 		return err
@@ -53,7 +45,7 @@ func (r *run) three(ctx context.Context) error {
 		return err
 	}
 	r.addFigure("mean ms for one caller's deposit", 1e3/rate)
-	began := time.Now()
+	began = time.Now()
 	_, err = t.node.cliAs(ctx, "operator", "seal")
 	const restarted = "the cluster was sealed by order" // only the process after the exec logs this
 	for err == nil && slices.ContainsFunc(t.servers, func(s *server.Server) bool { return !strings.Contains(s.Log(), restarted) }) {

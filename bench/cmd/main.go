@@ -20,6 +20,9 @@ import (
 	"cloakroom/bench"
 )
 
+// pages are the files that -publish rewrites.
+var pages = []string{"README.md", "bench/README.md"}
+
 func main() {
 	bench.ServeAsChild()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -39,17 +42,21 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if publish {
-		return bench.Publish(cfg.Out, "README.md", "bench/README.md")
+	if publish && !cfg.ToPublish {
+		return bench.Publish(cfg.Out, pages...)
 	}
 	report, err := bench.Run(ctx, cfg)
 	os.Stdout.Write(report.Markdown())
+	measured := len(report) > 0 && ctx.Err() == nil
+	if publish && measured {
+		return errors.Join(err, bench.Publish(cfg.Out, pages...))
+	}
 	return err
 }
 
 func parse(args []string) (cfg bench.Config, publish bool, err error) {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	flags.BoolVar(&publish, "publish", false, "measure nothing, but write the saved parts into README.md and bench/README.md")
+	flags.BoolVar(&publish, "publish", false, "write the saved parts into README.md and bench/README.md; with -rounds, measure first")
 	quick := flags.Bool("quick", false, "only try the scenarios; the figures mean nothing")
 	cloakroom := flags.String("cloakroom", "bin/cloakroom", "program to measure")
 	against := flags.String("against", "", "another build of the program, to compare resolves and imports with")
@@ -82,6 +89,7 @@ func parse(args []string) (cfg bench.Config, publish bool, err error) {
 		cfg.People, cfg.FewerPeople = n, n/4
 	}
 	if *rounds > 0 {
+		cfg.ToPublish = publish
 		cfg.Tail = cfg.Tail * time.Duration(*rounds) / time.Duration(cfg.Rounds)
 		cfg.ClientRounds = cfg.ClientRounds * *rounds / cfg.Rounds
 		cfg.Rounds, cfg.Repeats = *rounds, min(*rounds, cfg.Repeats)
