@@ -1,7 +1,7 @@
 // Package cloakroom defines the project's basic types, sentinel errors and limits. Every other package
 // may import it. Its only logic parses and prints these types.
 //
-// A [Pseudonym] identifies a subject. A [Token] is the key under which one record of that subject is
+// A [Pseudonym] identifies a subject. A [RecordToken] is the key under which one record of that subject is
 // stored. A [Slot] is derived from the pseudonym too, and decides which shard owns the subject.
 package cloakroom
 
@@ -111,10 +111,10 @@ func digitsOf(nibbles uint64) uint64 {
 	return nibbles + lanes*'0' + letters*('a'-'0'-10)
 }
 
-// Token is a record token: the fixed-length key under which one record is stored. It is no bearer
+// RecordToken is the fixed-length key under which one record is stored. It is no bearer
 // token, and grants nothing. It is the pseudonym, encrypted with AES-256 under the field's token key.
 // Without that key it reveals nothing about the pseudonym or about the subject's other record tokens.
-type Token [16]byte
+type RecordToken [16]byte
 
 // Slot is one of the [Slots] parts into which a key divides all pseudonyms. All records of a
 // subject live in the shard that owns the subject's slot.

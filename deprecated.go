@@ -6,3 +6,8 @@ import "cloakroom/internal/plainhttp"
 //
 // Deprecated: The node's servers do this themselves, and net/http does the same for other servers.
 func TellTLS(err error) { plainhttp.Refuse(err) }
+
+// Token is the former name of [RecordToken].
+//
+// Deprecated: Use RecordToken.
+type Token = RecordToken

@@ -92,7 +92,7 @@ func (c *Cluster) UrgentIndex() uint64 {
 }
 
 // Erasure returns the ledger's entry for the erasure of a whole subject.
-func (c *Cluster) Erasure(shard cloakroom.ShardID, subject cloakroom.Token) (directory.Erasure, bool) {
+func (c *Cluster) Erasure(shard cloakroom.ShardID, subject cloakroom.RecordToken) (directory.Erasure, bool) {
 	if m := c.groups.Dir.Member(); m != nil {
 		return m.DirState.Erased(shard, subject)
 	}

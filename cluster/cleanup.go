@@ -23,7 +23,7 @@ func (c *Cluster) cleanupPending(node string) bool {
 }
 
 // Keepers returns how many nodes have not yet confirmed that their files no longer hold this erased subject.
-func (c *Cluster) Keepers(shard cloakroom.ShardID, subject cloakroom.Token) (int, error) {
+func (c *Cluster) Keepers(shard cloakroom.ShardID, subject cloakroom.RecordToken) (int, error) {
 	m := c.groups.Dir.Member()
 	if m == nil {
 		return 0, cloakroom.ErrStarting
@@ -37,7 +37,7 @@ func (c *Cluster) Keepers(shard cloakroom.ShardID, subject cloakroom.Token) (int
 
 // ErasedWithLinks reports whether the ledger has a subject's erasure from cluster level 1 or later, which it tells by the
 // recorded version. The tombstones of such an erasure link all pseudonyms of the person.
-func (c *Cluster) ErasedWithLinks(shard cloakroom.ShardID, subject cloakroom.Token) bool {
+func (c *Cluster) ErasedWithLinks(shard cloakroom.ShardID, subject cloakroom.RecordToken) bool {
 	m := c.groups.Dir.Member()
 	if m == nil {
 		return false

@@ -203,7 +203,7 @@ func TestLargePagesComeInPieces(t *testing.T) {
 			for i := range each {
 				c := subject(uint64(shard*each+i+1), string(bytes.Repeat([]byte{byte(i + 1)}, 60_000)))
 				cmds = append(cmds, c)
-				p.Tokens = append(p.Tokens, c.Fields[0].Token, cloakroom.Token{byte(i), 9})
+				p.Tokens = append(p.Tokens, c.Fields[0].Token, cloakroom.RecordToken{byte(i), 9})
 			}
 			_, _, err := h.node("n2").Propose(t.Context(), p.Shard, cmds)
 			for errors.Is(err, cloakroom.ErrOutcomeUnknown) {
@@ -246,7 +246,7 @@ func TestARemoteReadWaitsForItsIndex(t *testing.T) {
 			t.Fatal(index, err)
 		}
 		var got command.Records
-		if err := h.node("n2").Read(t.Context(), 0, cloakroom.Lease, index, []cloakroom.Token{c.Fields[0].Token}, &got); err != nil || string(got.At(0)) != "value" {
+		if err := h.node("n2").Read(t.Context(), 0, cloakroom.Lease, index, []cloakroom.RecordToken{c.Fields[0].Token}, &got); err != nil || string(got.At(0)) != "value" {
 			t.Fatalf("%q, %v", got.At(0), err)
 		}
 		index.Index += 1000

@@ -24,7 +24,7 @@ func TestReadWaitsForItsIndex(t *testing.T) {
 	}
 	<-m.enter
 	var got command.Records
-	if err := r.Read(t.Context(), 0, cloakroom.Linearizable, index, []cloakroom.Token{token, {}}, &got); err != nil {
+	if err := r.Read(t.Context(), 0, cloakroom.Linearizable, index, []cloakroom.RecordToken{token, {}}, &got); err != nil {
 		t.Fatal(err)
 	}
 	if len(got.At(0)) != 5 || got.At(1) != nil {

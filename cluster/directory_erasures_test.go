@@ -56,7 +56,7 @@ func TestErasuresAreRecordedAloneAndOnce(t *testing.T) {
 func TestErasuresThatFitNoViewAreRefused(t *testing.T) {
 	r := open(t, nil)
 	tests := map[string]func(*directory.Erasure){
-		"no subject":         func(e *directory.Erasure) { e.Subject = cloakroom.Token{} },
+		"no subject":         func(e *directory.Erasure) { e.Subject = cloakroom.RecordToken{} },
 		"unknown shard":      func(e *directory.Erasure) { e.Shard = 2 },
 		"no generation":      func(e *directory.Erasure) { e.Generation = 0 },
 		"later generation":   func(e *directory.Erasure) { e.Generation = 2 },

@@ -51,7 +51,7 @@ func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
 		if !errors.Is(err, cloakroom.ErrUnavailable) || ctx.Err() != nil || !strings.Contains(err.Error(), "n1 leads the directory, and its folder has 100 MiB left") {
 			t.Errorf("a change: got %v, want unavailable immediately, and whose disk it is", err)
 		}
-		if err := n1.RecordErasure(ctx, directory.Erasure{Subject: cloakroom.Token{1}, Shard: 1, Generation: 1, Index: 7}); err != nil {
+		if err := n1.RecordErasure(ctx, directory.Erasure{Subject: cloakroom.RecordToken{1}, Shard: 1, Generation: 1, Index: 7}); err != nil {
 			t.Errorf("an erasure: %v", err)
 		}
 		if _, err := n1.NextSealingNumber(ctx); err != nil {

@@ -51,8 +51,8 @@ type Part struct {
 	// it is 0 or of another generation.
 	Index      uint64
 	Generation uint32
-	Tokens     []cloakroom.Token // record tokens, all of this shard
-	Spans      []command.Span    // one per token, filled by the read
+	Tokens     []cloakroom.RecordToken // record tokens, all of this shard
+	Spans      []command.Span          // one per token, filled by the read
 	// Position is set by a linearizable [Cluster.CheckLocal]. It covers every entry that could be read at the leader.
 	Position cloakroom.Index
 	// Err says why the part failed; its spans are then empty. It is [cloakroom.ErrUnavailable] if
@@ -63,7 +63,7 @@ type Part struct {
 // Read appends the records of tokens, which all belong to shard, to dst: one span per token, in
 // order. It is [Cluster.ReadParts] for one part. An index of another shard is ignored.
 func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, consistency cloakroom.Level,
-	index cloakroom.Index, tokens []cloakroom.Token, dst *command.Records) error {
+	index cloakroom.Index, tokens []cloakroom.RecordToken, dst *command.Records) error {
 	before := len(dst.Spans)
 	parts := [1]Part{{Shard: shard, Tokens: tokens, Spans: dst.Extend(len(tokens))}}
 	if index.Shard == shard {

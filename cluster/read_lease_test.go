@@ -49,7 +49,7 @@ func (h *testCluster) leaderOf(shard cloakroom.ShardID) (leader string, others [
 // readLeased reads one subject at level lease.
 func (n *testNode) readLeased(ctx context.Context, shard cloakroom.ShardID, serial uint64) (string, error) {
 	var got command.Records
-	err := n.Read(ctx, shard, cloakroom.Lease, cloakroom.Index{}, []cloakroom.Token{put(serial, 0).Fields[0].Token}, &got)
+	err := n.Read(ctx, shard, cloakroom.Lease, cloakroom.Index{}, []cloakroom.RecordToken{put(serial, 0).Fields[0].Token}, &got)
 	if err != nil {
 		return "", err
 	}
@@ -197,7 +197,7 @@ func TestALocalReadNeedsALeaseThatIsValidFromItsStartToItsEnd(t *testing.T) {
 		m.Lease.Extend(c.until)
 		*during = c.then
 		var dst command.Records
-		parts := []Part{{Tokens: make([]cloakroom.Token, 2), Spans: dst.Extend(2), Index: c.index, Generation: 1}}
+		parts := []Part{{Tokens: make([]cloakroom.RecordToken, 2), Spans: dst.Extend(2), Index: c.index, Generation: 1}}
 		reading := r.reader.reads.get()
 		reading.init(r.reader, r.groups.Ready.Load(), cloakroom.Lease, parts, &dst)
 		reading.readLeased(reading.pending)
@@ -217,7 +217,7 @@ func TestARepeatedReadCoversTheTokensThatTheLimitCutOff(t *testing.T) {
 	m.Lease.Extend(5)
 	*during = func() { now.Store(5) }
 	var dst command.Records
-	parts := []Part{{Tokens: make([]cloakroom.Token, 3), Spans: dst.Extend(3)}}
+	parts := []Part{{Tokens: make([]cloakroom.RecordToken, 3), Spans: dst.Extend(3)}}
 	reading := r.reader.reads.get()
 	reading.init(r.reader, r.groups.Ready.Load(), cloakroom.Lease, parts, &dst)
 	parts[0].Spans = parts[0].Spans[:1] // as if the reply limit had cut it off
@@ -248,7 +248,7 @@ func TestAPartThatAwaitsAnIndexDelaysNoOtherPart(t *testing.T) {
 			})
 			for _, consistency := range []cloakroom.Level{cloakroom.Lease, cloakroom.Linearizable} {
 				var dst command.Records
-				token := []cloakroom.Token{put(1, 0).Fields[0].Token}
+				token := []cloakroom.RecordToken{put(1, 0).Fields[0].Token}
 				spans := dst.Extend(2)
 				parts := []Part{{Shard: 0, Index: 1 << 40, Generation: 1, Tokens: token, Spans: spans[:1]},
 					{Shard: 1, Index: 1 << 40, Generation: 9, Tokens: token, Spans: spans[1:]}}

@@ -15,7 +15,7 @@ import (
 // ListLiving returns the next record tokens of a shard's living subjects. It asks the shard's leader, on this node or
 // another, and retries until ctx ends. It needs cluster level 1.
 func (c *Cluster) ListLiving(ctx context.Context, id cloakroom.ShardID,
-	after cloakroom.Token) ([]cloakroom.Token, error) {
+	after cloakroom.RecordToken) ([]cloakroom.RecordToken, error) {
 	const pause = 20 * time.Millisecond
 	s, err := c.groups.Shard(id)
 	if err != nil {

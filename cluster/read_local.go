@@ -43,13 +43,13 @@ func (l LocalReplica) use(f func(Machine)) error {
 }
 
 // Living returns the record tokens of living subjects, like [Cluster.Living], but this copy need not lead its shard.
-func (l LocalReplica) Living(after cloakroom.Token, limit int) (tokens []cloakroom.Token, err error) {
+func (l LocalReplica) Living(after cloakroom.RecordToken, limit int) (tokens []cloakroom.RecordToken, err error) {
 	err = l.use(func(m Machine) { tokens = m.(sweepableMachine).Living(after, limit, nil) })
 	return tokens, err
 }
 
 // Read appends one span for each record token to dst.
-func (l LocalReplica) Read(tokens []cloakroom.Token, dst *command.Records) error {
+func (l LocalReplica) Read(tokens []cloakroom.RecordToken, dst *command.Records) error {
 	return l.use(func(m Machine) { m.Read(tokens, dst.Extend(len(tokens)), dst) })
 }
 

@@ -78,7 +78,7 @@ func (w *recoveryCluster) readLeased(at string, serial uint64) (value string, as
 	n := w.node(at)
 	before := n.net.Calls(wire.Read)
 	var got command.Records
-	w.must(n.Read(w.t.Context(), 0, cloakroom.Lease, cloakroom.Index{}, []cloakroom.Token{put(serial, 0).Fields[0].Token}, &got))
+	w.must(n.Read(w.t.Context(), 0, cloakroom.Lease, cloakroom.Index{}, []cloakroom.RecordToken{put(serial, 0).Fields[0].Token}, &got))
 	return string(got.At(0)), n.net.Calls(wire.Read) > before
 }
 

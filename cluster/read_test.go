@@ -18,7 +18,7 @@ type hookedMachine struct {
 	during *func()
 }
 
-func (m hookedMachine) Read(tokens []cloakroom.Token, spans []command.Span, dst *command.Records) {
+func (m hookedMachine) Read(tokens []cloakroom.RecordToken, spans []command.Span, dst *command.Records) {
 	m.Machine.Read(tokens, spans, dst)
 	if *m.during != nil {
 		(*m.during)()
@@ -39,7 +39,7 @@ func TestLosingLeadershipInAReadKeepsTheRecordsAlreadyFetched(t *testing.T) {
 	g := c.groups.Group(1)
 	m := g.Member()
 	var dst command.Records
-	parts := []Part{{Tokens: make([]cloakroom.Token, 2), Spans: dst.Extend(2)}}
+	parts := []Part{{Tokens: make([]cloakroom.RecordToken, 2), Spans: dst.Extend(2)}}
 	r := c.reader.reads.get()
 	r.init(c.reader, c.groups.Ready.Load(), cloakroom.Linearizable, parts, &dst)
 	r.fill(0, []command.Span{{Len: 5}}, 0)
@@ -59,7 +59,7 @@ func TestServingAHugeReadStopsAllocatingAtTheReplySizeLimit(t *testing.T) {
 	if _, _, err := r.Propose(t.Context(), 0, []command.Command{subject(1, strings.Repeat("x", 30_000))}); err != nil {
 		t.Fatal(err)
 	}
-	tokens := make([]cloakroom.Token, 5000)
+	tokens := make([]cloakroom.RecordToken, 5000)
 	for i := range tokens {
 		tokens[i] = put(1, 0).Fields[0].Token
 	}
@@ -96,7 +96,7 @@ func TestALongRemoteReadIsSplitIntoSeveralRequests(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		tokens := make([]cloakroom.Token, 2*wire.MaxReadTokens+1)
+		tokens := make([]cloakroom.RecordToken, 2*wire.MaxReadTokens+1)
 		for i := range tokens {
 			if i%2 == 0 {
 				tokens[i] = put(1, 0).Fields[0].Token

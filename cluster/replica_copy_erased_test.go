@@ -58,11 +58,11 @@ func TestTheErasedStayErasedWhenAShardBeginsAnew(t *testing.T) {
 // plainTokens knows the one field that put gives a subject.
 type plainTokens struct{}
 
-func (plainTokens) Fields(subject cloakroom.Token, _ []cloakroom.FieldNumber) ([]cloakroom.Token, error) {
+func (plainTokens) Fields(subject cloakroom.RecordToken, _ []cloakroom.FieldNumber) ([]cloakroom.RecordToken, error) {
 	subject[0] = 1
-	return []cloakroom.Token{subject}, nil
+	return []cloakroom.RecordToken{subject}, nil
 }
 
-func (plainTokens) Behind(cloakroom.Token, []byte) (cloakroom.Token, error) {
-	return cloakroom.Token{}, cloakroom.ErrNotFound
+func (plainTokens) Behind(cloakroom.RecordToken, []byte) (cloakroom.RecordToken, error) {
+	return cloakroom.RecordToken{}, cloakroom.ErrNotFound
 }

@@ -41,7 +41,7 @@ type recorder struct {
 	sizes   []int // its bytes
 	seen    map[cloakroom.Version]int
 	times   []uint64
-	stored  map[cloakroom.Token][]byte
+	stored  map[cloakroom.RecordToken][]byte
 }
 
 func (r *recorder) Apply(_ uint64, batch []byte, results []command.Result) ([]command.Result, error) {
@@ -96,7 +96,7 @@ func (r *recorder) record(c *command.Command) {
 	}
 }
 
-func (r *recorder) Read(tokens []cloakroom.Token, spans []command.Span, dst *command.Records) {
+func (r *recorder) Read(tokens []cloakroom.RecordToken, spans []command.Span, dst *command.Records) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i, t := range tokens {
@@ -180,7 +180,7 @@ func open(t testing.TB, change func(*Config, *rig)) *rig {
 	cfg.Machine = func(id cloakroom.ShardID) (Machine, error) {
 		mu.Lock()
 		defer mu.Unlock()
-		r.machines[id] = &recorder{seen: make(map[cloakroom.Version]int), stored: make(map[cloakroom.Token][]byte)}
+		r.machines[id] = &recorder{seen: make(map[cloakroom.Version]int), stored: make(map[cloakroom.RecordToken][]byte)}
 		return r.machines[id], nil
 	}
 	if change != nil {

@@ -65,7 +65,7 @@ func (h fiveHosts) page(node string, consistency cloakroom.Level) (failed []cloa
 	var dst command.Records
 	parts, spans := make([]Part, fiveHostsShards), dst.Extend(fiveHostsShards)
 	for i := range parts {
-		parts[i] = Part{Shard: cloakroom.ShardID(i), Tokens: []cloakroom.Token{put(1, 0).Fields[0].Token}, Spans: spans[i : i+1]}
+		parts[i] = Part{Shard: cloakroom.ShardID(i), Tokens: []cloakroom.RecordToken{put(1, 0).Fields[0].Token}, Spans: spans[i : i+1]}
 	}
 	ctx, cancel := context.WithTimeout(h.t.Context(), 5*time.Second)
 	defer cancel()

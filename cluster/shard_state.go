@@ -68,7 +68,7 @@ func (m stateMachine) Snapshot() (replica.View, error) {
 }
 
 // Read implements [Machine].
-func (m stateMachine) Read(tokens []cloakroom.Token, spans []command.Span, dst *command.Records) {
+func (m stateMachine) Read(tokens []cloakroom.RecordToken, spans []command.Span, dst *command.Records) {
 	share := [1]state.Share{{Machine: m.Machine, Tokens: tokens, Spans: spans}}
 	state.ReadShares(share[:], dst, 0)
 }
@@ -102,20 +102,20 @@ func (c *Cluster) CompactMemory(yield func() bool) {
 // sweepableMachine is a Machine that supports [Cluster.Expired] and [Cluster.Living].
 type sweepableMachine interface {
 	Time() uint64
-	Expired(after cloakroom.Token, now uint32, limit int, dst []cloakroom.Token) []cloakroom.Token
-	Living(after cloakroom.Token, limit int, dst []cloakroom.Token) []cloakroom.Token
+	Expired(after cloakroom.RecordToken, now uint32, limit int, dst []cloakroom.RecordToken) []cloakroom.RecordToken
+	Living(after cloakroom.RecordToken, limit int, dst []cloakroom.RecordToken) []cloakroom.RecordToken
 }
 
 // Expired returns the record tokens of up to limit subjects that expire by the time before, in Unix
 // seconds of shard time. The tokens are in order, and start after after. This node must lead the shard.
-func (c *Cluster) Expired(shard cloakroom.ShardID, after cloakroom.Token, before uint32, limit int) (tokens []cloakroom.Token, err error) {
+func (c *Cluster) Expired(shard cloakroom.ShardID, after cloakroom.RecordToken, before uint32, limit int) (tokens []cloakroom.RecordToken, err error) {
 	err = c.sweep(shard, func(m sweepableMachine) { tokens = m.Expired(after, before, limit, nil) })
 	return tokens, err
 }
 
 // Living returns the record tokens of up to limit living subjects. The tokens are in order, and
 // start after after. This node must lead the shard.
-func (c *Cluster) Living(shard cloakroom.ShardID, after cloakroom.Token, limit int) (tokens []cloakroom.Token, err error) {
+func (c *Cluster) Living(shard cloakroom.ShardID, after cloakroom.RecordToken, limit int) (tokens []cloakroom.RecordToken, err error) {
 	err = c.sweep(shard, func(m sweepableMachine) { tokens = m.Living(after, limit, nil) })
 	return tokens, err
 }

@@ -54,7 +54,7 @@ func TestDepositReadEraseThroughTheWholeWay(t *testing.T) {
 		t.Fatalf("put: %+v, %v", results, err)
 	}
 	var got command.Records
-	if err := r.Read(t.Context(), 0, cloakroom.Linearizable, index, []cloakroom.Token{field, {9}}, &got); err != nil {
+	if err := r.Read(t.Context(), 0, cloakroom.Linearizable, index, []cloakroom.RecordToken{field, {9}}, &got); err != nil {
 		t.Fatal(err)
 	}
 	if string(got.At(0)) != "sealed elsewhere" || got.At(1) != nil || got.Time != uint64(r.clock.Now().UnixMilli()) {
@@ -66,7 +66,7 @@ func TestDepositReadEraseThroughTheWholeWay(t *testing.T) {
 		t.Fatalf("erase: %+v, %v", results, err)
 	}
 	got.Reset()
-	if err := r.Read(t.Context(), 0, cloakroom.Lease, cloakroom.Index{}, []cloakroom.Token{field}, &got); err != nil || got.At(0) != nil {
+	if err := r.Read(t.Context(), 0, cloakroom.Lease, cloakroom.Index{}, []cloakroom.RecordToken{field}, &got); err != nil || got.At(0) != nil {
 		t.Fatalf("read after erasure: %q, %v", got.At(0), err)
 	}
 }
@@ -115,7 +115,7 @@ func TestStateOutlivesItsLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got command.Records
-	copied.Machine.Read([]cloakroom.Token{subject(7, "").Fields[0].Token, subject(serial+1, "").Fields[0].Token}, &got)
+	copied.Machine.Read([]cloakroom.RecordToken{subject(7, "").Fields[0].Token, subject(serial+1, "").Fields[0].Token}, &got)
 	if len(got.At(0)) != 900 || got.At(1) != nil {
 		t.Fatalf("restored: %d bytes and %q", len(got.At(0)), got.At(1))
 	}

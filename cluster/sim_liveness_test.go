@@ -119,8 +119,8 @@ func (w *simWorld) atEveryShard(without int, probe func(*Cluster, cloakroom.Shar
 const probeTimeout = 2 * time.Second
 
 // probeSubject returns a subject that no client knows.
-func probeSubject(shard cloakroom.ShardID) cloakroom.Token {
-	return cloakroom.Token{0: 0xff, 1: byte(shard)}
+func probeSubject(shard cloakroom.ShardID) cloakroom.RecordToken {
+	return cloakroom.RecordToken{0: 0xff, 1: byte(shard)}
 }
 
 func (w *simWorld) writeProbe(c *Cluster, shard cloakroom.ShardID) (cloakroom.Index, error) {
@@ -139,7 +139,7 @@ func (w *simWorld) answers(c *Cluster, shard cloakroom.ShardID) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
 	for _, consistency := range []cloakroom.Level{cloakroom.Linearizable, cloakroom.Lease} {
-		parts := []Part{{Shard: shard, Tokens: []cloakroom.Token{probeSubject(shard)}, Spans: make([]command.Span, 1)}}
+		parts := []Part{{Shard: shard, Tokens: []cloakroom.RecordToken{probeSubject(shard)}, Spans: make([]command.Span, 1)}}
 		c.ReadParts(ctx, consistency, parts, new(command.Records))
 		if parts[0].Err != nil {
 			return false

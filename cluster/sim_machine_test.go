@@ -61,7 +61,7 @@ func (m *simMachine) Apply(index uint64, batch []byte, results []command.Result)
 }
 
 // Read implements [Machine].
-func (m *simMachine) Read(tokens []cloakroom.Token, spans []command.Span, dst *command.Records) {
+func (m *simMachine) Read(tokens []cloakroom.RecordToken, spans []command.Span, dst *command.Records) {
 	m.stateMachine.Read(tokens, spans, dst)
 	m.dazed.wait()
 }

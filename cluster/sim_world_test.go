@@ -389,13 +389,13 @@ func hashed(s string) uint64 {
 }
 
 // subjectToken and fieldToken name the records of a subject.
-func subjectToken(subject int) (t cloakroom.Token) {
+func subjectToken(subject int) (t cloakroom.RecordToken) {
 	binary.BigEndian.PutUint64(t[:], hashed(fmt.Sprint(subject)))
 	binary.BigEndian.PutUint32(t[8:], uint32(subject))
 	return t
 }
 
-func fieldToken(subject int) cloakroom.Token {
+func fieldToken(subject int) cloakroom.RecordToken {
 	t := subjectToken(subject)
 	t[15] = 1
 	return t

@@ -291,7 +291,7 @@ func (n *testNode) depositWithRetry(ctx context.Context, shard cloakroom.ShardID
 // readLinearizable reads one subject through a node.
 func (n *testNode) readLinearizable(ctx context.Context, shard cloakroom.ShardID, serial uint64) (string, error) {
 	var got command.Records
-	err := n.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.Token{put(serial, 0).Fields[0].Token}, &got)
+	err := n.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.RecordToken{put(serial, 0).Fields[0].Token}, &got)
 	if err != nil {
 		return "", err
 	}

@@ -38,7 +38,7 @@ func (w *writer) effect(s *groups.Shard, p *proposal) (stores, grows bool) {
 	defer w.groups.MembersMu.RUnlock()
 	m := s.Member()
 	var c command.Command
-	var tokens []cloakroom.Token
+	var tokens []cloakroom.RecordToken
 	var old command.Records
 	for i, end := range p.ends {
 		item := p.items[p.start(i)+command.ItemOverhead : end]

@@ -29,7 +29,7 @@ func TestAnIdleShardKeepsItsTimeCurrentWithOneLogEntryAMinute(t *testing.T) {
 		for _, name := range append(others, leader) {
 			var got command.Records
 			token := put(1, 0).Fields[0].Token
-			if err := h.node(name).Read(t.Context(), 0, cloakroom.Lease, cloakroom.Index{}, []cloakroom.Token{token}, &got); err != nil {
+			if err := h.node(name).Read(t.Context(), 0, cloakroom.Lease, cloakroom.Index{}, []cloakroom.RecordToken{token}, &got); err != nil {
 				t.Fatal(err)
 			}
 			if behind := time.Now().UnixMilli() - int64(got.Time); behind > 2500 {

@@ -159,7 +159,7 @@ func (n *Node) ScrubOne(ctx context.Context, shard cloakroom.ShardID, id cloakro
 	if err != nil {
 		return err
 	}
-	return n.unsealed.Load().sweeper.Scrub(ctx, shard, 1, []cloakroom.Token{token})
+	return n.unsealed.Load().sweeper.Scrub(ctx, shard, 1, []cloakroom.RecordToken{token})
 }
 
 // Subjects counts the living subjects of all shards.
@@ -266,7 +266,7 @@ func (n *Node) TakeUnsealedVersion() (uint64, error) {
 // id is the person's first pseudonym.
 func (n *Node) EraseInShard(ctx context.Context, id string) error {
 	p, err := cloakroom.ParsePseudonym([]byte(id))
-	tokenOf := func(number cloakroom.FieldNumber) cloakroom.Token {
+	tokenOf := func(number cloakroom.FieldNumber) cloakroom.RecordToken {
 		token, failed := n.keys.Records().Token(number, p)
 		err = errors.Join(err, failed)
 		return token
@@ -293,7 +293,7 @@ func (n *Node) RemoveForward(ctx context.Context, issuer, subject string) error 
 	handle := n.keys.Records().Handle([]byte(issuer), []byte(subject))
 	shard := n.cluster.Directory().ShardOf(n.keys.Records().HandleSlot(handle))
 	var found command.Records
-	if err := n.cluster.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.Token{handle}, &found); err != nil {
+	if err := n.cluster.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.RecordToken{handle}, &found); err != nil {
 		return err
 	}
 	sealed, err := command.DecodeHandle(found.At(0))
@@ -306,7 +306,7 @@ func (n *Node) RemoveForward(ctx context.Context, issuer, subject string) error 
 
 // ScrubAll wipes the expired fields of up to 100 subjects of a shard.
 func (n *Node) ScrubAll(ctx context.Context, shard cloakroom.ShardID) error {
-	tokens, err := n.cluster.Living(shard, cloakroom.Token{}, 100)
+	tokens, err := n.cluster.Living(shard, cloakroom.RecordToken{}, 100)
 	if err != nil || len(tokens) == 0 {
 		return err
 	}
@@ -359,13 +359,13 @@ func (n *Node) Keyring() *keyring.Keyring { return n.keys.Keyring() }
 func (n *Node) Codec() *record.Codec { return n.keys.Records() }
 
 // StoredRecords returns the token and the encrypted record of a field for every subject of shard 0 that has one.
-func (n *Node) StoredRecords(ctx context.Context, field cloakroom.FieldNumber) (tokens []cloakroom.Token, stored [][]byte, err error) {
-	subjects, err := n.cluster.Living(0, cloakroom.Token{}, 10_000)
+func (n *Node) StoredRecords(ctx context.Context, field cloakroom.FieldNumber) (tokens []cloakroom.RecordToken, stored [][]byte, err error) {
+	subjects, err := n.cluster.Living(0, cloakroom.RecordToken{}, 10_000)
 	for i := 0; i < len(subjects) && err == nil; i++ {
 		id, _ := n.Codec().IDOf(cloakroom.SubjectField, subjects[i])
 		token, _ := n.Codec().Token(field, id)
 		var records command.Records
-		if err = n.cluster.Read(ctx, 0, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.Token{token}, &records); records.At(0) != nil {
+		if err = n.cluster.Read(ctx, 0, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.RecordToken{token}, &records); records.At(0) != nil {
 			tokens, stored = append(tokens, token), append(stored, records.At(0))
 		}
 	}

@@ -75,7 +75,7 @@ type pausingMachine struct {
 
 func (m pausingMachine) Snapshot() (replica.View, error) { return m.adapter.Snapshot() }
 
-func (m pausingMachine) Read(tokens []cloakroom.Token, spans []command.Span, dst *command.Records) {
+func (m pausingMachine) Read(tokens []cloakroom.RecordToken, spans []command.Span, dst *command.Records) {
 	m.adapter.Read(tokens, spans, dst)
 }
 

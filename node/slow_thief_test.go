@@ -20,7 +20,7 @@ type thief struct {
 	node    *node.Node
 	field   cloakroom.FieldNumber
 	opener  *record.Opener
-	tokens  []cloakroom.Token
+	tokens  []cloakroom.RecordToken
 	records [][]byte
 	scratch []byte
 }

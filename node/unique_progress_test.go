@@ -22,7 +22,7 @@ type largeMachine struct {
 	slow *atomic.Bool
 }
 
-func (m largeMachine) Living(after cloakroom.Token, limit int, dst []cloakroom.Token) []cloakroom.Token {
+func (m largeMachine) Living(after cloakroom.RecordToken, limit int, dst []cloakroom.RecordToken) []cloakroom.RecordToken {
 	if m.slow.Load() {
 		<-time.After(4 * time.Second)
 		limit = 1

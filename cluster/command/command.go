@@ -138,7 +138,7 @@ type Command struct {
 	Flags       Flags
 	Domain      cloakroom.Domain
 	SchemaEpoch uint32 // epoch of the schema that the proposer used
-	Subject     cloakroom.Token
+	Subject     cloakroom.RecordToken
 	Version     cloakroom.Version // version of the subject after this command
 	Expected    cloakroom.Version // only with HasExpected
 	KeyTag      KeyTag
@@ -162,7 +162,7 @@ type Command struct {
 // Field is one field of a subject: its record token and its new encrypted record. A nil Record
 // removes the field.
 type Field struct {
-	Token  cloakroom.Token
+	Token  cloakroom.RecordToken
 	Record []byte
 }
 

@@ -16,7 +16,7 @@ import (
 	"cloakroom/internal/test/golden"
 )
 
-func token(first byte) (t cloakroom.Token) {
+func token(first byte) (t cloakroom.RecordToken) {
 	for i := range t {
 		t[i] = first + byte(i)
 	}
@@ -68,7 +68,7 @@ func TestCommandGolden(t *testing.T) {
 }
 
 func TestForwardGolden(t *testing.T) {
-	links := []Link{{Kind: Handle, Token: cloakroom.Token{7}, Record: []byte("sealed")}}
+	links := []Link{{Kind: Handle, Token: cloakroom.RecordToken{7}, Record: []byte("sealed")}}
 	compareGolden(t, "forward-1.golden", [][]byte{
 		(&Command{Kind: Forward, Links: links}).Append(nil),
 		(&Command{Kind: Unforward, Links: links}).Append(nil),
@@ -115,7 +115,7 @@ func drawCommand(t *rapid.T) Command {
 		Flags:       Flags(rapid.SampledFrom([]int{0, 1, 2, 3, 32, 33, 34, 35}).Draw(t, "flags")),
 		Domain:      cloakroom.Domain(rapid.Uint16().Draw(t, "domain")),
 		SchemaEpoch: rapid.Uint32().Draw(t, "schema"),
-		Subject:     cloakroom.Token(tokens.Draw(t, "subject")),
+		Subject:     cloakroom.RecordToken(tokens.Draw(t, "subject")),
 		Version:     cloakroom.Version(bytes8.Draw(t, "version")),
 		KeyTag:      KeyTag(bytes8.Draw(t, "tag")),
 		Expiry:      rapid.Uint32().Draw(t, "expiry"),
@@ -124,9 +124,9 @@ func drawCommand(t *rapid.T) Command {
 	if c.Flags&HasExpected != 0 {
 		c.Expected = cloakroom.Version(bytes8.Draw(t, "expected"))
 	}
-	seen := map[cloakroom.Token]bool{c.Subject: true}
+	seen := map[cloakroom.RecordToken]bool{c.Subject: true}
 	for range rapid.IntRange(0, 5).Draw(t, "fields") {
-		f := Field{Token: cloakroom.Token(tokens.Draw(t, "token"))}
+		f := Field{Token: cloakroom.RecordToken(tokens.Draw(t, "token"))}
 		if rec := rapid.SliceOfN(rapid.Byte(), 0, 40).Draw(t, "record"); len(rec) > 0 {
 			f.Record = rec
 		}
@@ -151,7 +151,7 @@ func drawCommand(t *rapid.T) Command {
 func drawLink(t *rapid.T) Link {
 	l := Link{
 		Kind:   LinkKind(rapid.IntRange(1, 2).Draw(t, "link")),
-		Token:  cloakroom.Token(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "link token")),
+		Token:  cloakroom.RecordToken(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "link token")),
 		Record: rapid.SliceOfN(rapid.Byte(), 1, MaxLinkRecordBytes).Draw(t, "link record"),
 	}
 	if l.Kind == Alias {
@@ -211,7 +211,7 @@ func TestDecodeRefuses(t *testing.T) {
 	}
 	many := make([]Field, MaxFields+1)
 	for i := range many {
-		many[i].Token = cloakroom.Token{0xf0, byte(i)}
+		many[i].Token = cloakroom.RecordToken{0xf0, byte(i)}
 	}
 	for name, b := range map[string][]byte{
 		"nothing":          nil,

@@ -172,7 +172,7 @@ func Decode(b []byte, c *Command) error {
 	c.Provisional = format&forProvisional != 0
 	c.Domain = cloakroom.Domain(r.uint16())
 	c.SchemaEpoch = r.uint32()
-	c.Subject = cloakroom.Token(r.take(16))
+	c.Subject = cloakroom.RecordToken(r.take(16))
 	c.Version = cloakroom.Version(r.take(8))
 	if flags&HasExpected != 0 {
 		c.Expected = cloakroom.Version(r.take(8))
@@ -217,7 +217,7 @@ func (c *Command) decodeFields(r *reader) error {
 		return cloakroom.ErrMalformed
 	}
 	for i := range count {
-		token := cloakroom.Token(r.take(16))
+		token := cloakroom.RecordToken(r.take(16))
 		n := r.uint32()
 		if n > MaxRecordBytes || token == c.Subject ||
 			i > 0 && bytes.Compare(c.Fields[i-1].Token[:], token[:]) >= 0 {

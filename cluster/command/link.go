@@ -23,7 +23,7 @@ const (
 type Link struct {
 	Kind   LinkKind
 	Domain cloakroom.Domain // domain of an alias; zero for a handle
-	Token  cloakroom.Token
+	Token  cloakroom.RecordToken
 	Record []byte // encrypted; 1 to MaxLinkRecordBytes bytes
 }
 
@@ -68,7 +68,7 @@ func (c *Command) decodeLinks(r *reader) error {
 	for i := range count {
 		l := Link{Kind: LinkKind(r.take(1)[0])}
 		l.Domain = cloakroom.Domain(r.uint16())
-		l.Token = cloakroom.Token(r.take(16))
+		l.Token = cloakroom.RecordToken(r.take(16))
 		l.Record = r.take(int(r.take(1)[0]))
 		if r.short || len(l.Record) == 0 || l.Token == c.Subject ||
 			l.Kind != Alias && (l.Kind != Handle || l.Domain != 0) ||
@@ -141,9 +141,9 @@ const storedLinkBytes = 1 + 16
 func (l Links) Len() int { return len(l) / storedLinkBytes }
 
 // At returns link i.
-func (l Links) At(i int) (LinkKind, cloakroom.Token) {
+func (l Links) At(i int) (LinkKind, cloakroom.RecordToken) {
 	at := l[i*storedLinkBytes:][:storedLinkBytes]
-	return LinkKind(at[0]), cloakroom.Token(at[1:])
+	return LinkKind(at[0]), cloakroom.RecordToken(at[1:])
 }
 
 // AppendMerged appends the links of l and added to dst, in token order. Both must be sorted and have no
@@ -161,7 +161,7 @@ func (l Links) AppendMerged(dst Links, added []Link) Links {
 }
 
 // AppendAlias appends a link to an alias. token must be greater than every token in l.
-func (l Links) AppendAlias(token cloakroom.Token) Links {
+func (l Links) AppendAlias(token cloakroom.RecordToken) Links {
 	return append(append(l, byte(Alias)), token[:]...)
 }
 
@@ -183,7 +183,7 @@ func (l Links) valid(erased bool) bool {
 }
 
 // Aliases returns the tokens of the links of kind [Alias].
-func (l Links) Aliases() (tokens []cloakroom.Token) {
+func (l Links) Aliases() (tokens []cloakroom.RecordToken) {
 	for i := range l.Len() {
 		if kind, token := l.At(i); kind == Alias {
 			tokens = append(tokens, token)

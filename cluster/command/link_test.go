@@ -20,7 +20,7 @@ func TestDecodeRefusesLinks(t *testing.T) {
 	}
 	many := make([]Link, MaxLinks+1)
 	for i := range many {
-		many[i] = Link{Kind: Handle, Token: cloakroom.Token{0xf0, byte(i)}, Record: []byte("x")}
+		many[i] = Link{Kind: Handle, Token: cloakroom.RecordToken{0xf0, byte(i)}, Record: []byte("x")}
 	}
 	full := encode(func(c *Command) { c.Links = many[:MaxLinks] })
 	var c Command
@@ -60,7 +60,7 @@ func TestDecodeSubjectRefusesLinks(t *testing.T) {
 	both := Links(nil).AppendMerged(nil, links)
 	many := make([]Link, MaxLinks+1)
 	for i := range many {
-		many[i] = Link{Kind: Handle, Token: cloakroom.Token{0xf0, byte(i)}}
+		many[i] = Link{Kind: Handle, Token: cloakroom.RecordToken{0xf0, byte(i)}}
 	}
 	flagless := record(false, both)
 	flagless[0] &^= subjectHasLinks
@@ -98,7 +98,7 @@ func TestDecodeSubjectRefusesLinks(t *testing.T) {
 func TestLargestSubjectRecord(t *testing.T) {
 	many := make([]Link, MaxLinks)
 	for i := range many {
-		many[i] = Link{Kind: Alias, Token: cloakroom.Token{byte(i)}}
+		many[i] = Link{Kind: Alias, Token: cloakroom.RecordToken{byte(i)}}
 	}
 	s := SubjectRecord{KeyTag: KeyTag{1}, Expiry: 1, SignUp: Provisional, Links: Links(nil).AppendMerged(nil, many)}
 	if got := s.Append(nil); len(got) != MaxSubjectRecord || s.Size() != MaxSubjectRecord {
@@ -115,7 +115,7 @@ func TestLinksMerge(t *testing.T) {
 			n := rapid.IntRange(1, len(rest)).Draw(t, "batch size")
 			c := Command{}
 			for _, first := range rest[:n] {
-				c.Links = append(c.Links, Link{Kind: Handle + LinkKind(first&1), Token: cloakroom.Token{first}})
+				c.Links = append(c.Links, Link{Kind: Handle + LinkKind(first&1), Token: cloakroom.RecordToken{first}})
 			}
 			c.SortFields()
 			got, rest = got.AppendMerged(nil, c.Links), rest[n:]
@@ -125,7 +125,7 @@ func TestLinksMerge(t *testing.T) {
 			t.Fatalf("%d links of %d, %x", got.Len(), len(tokens), got)
 		}
 		for i, first := range tokens {
-			if kind, token := got.At(i); token != (cloakroom.Token{first}) || kind != Handle+LinkKind(first&1) {
+			if kind, token := got.At(i); token != (cloakroom.RecordToken{first}) || kind != Handle+LinkKind(first&1) {
 				t.Fatalf("link %d = %d, %x, want %x", i, kind, token, first)
 			}
 		}

@@ -9,8 +9,8 @@ import (
 // Reservation is a writer's claim on a unique value, kept in the shard of the writer's subject. The
 // shard stores it as a forward whose record is ID. Since cluster level 2.
 type Reservation struct {
-	Token cloakroom.Token // a keyed hash of field and value
-	ID    [16]byte        // random, for one attempt of one writer
+	Token cloakroom.RecordToken // a keyed hash of field and value
+	ID    [16]byte              // random, for one attempt of one writer
 }
 
 // reservationBytes is the size of a reservation in a command: token, then id.
@@ -23,7 +23,7 @@ func (r *Reservation) Command(kind Kind) Command {
 
 // DecodeReservation decodes the record stored under a token, and reports whether it is a reservation.
 // The length tells it from the forward of a source, which is encrypted and therefore longer.
-func DecodeReservation(token cloakroom.Token, stored []byte) (r Reservation, ok bool) {
+func DecodeReservation(token cloakroom.RecordToken, stored []byte) (r Reservation, ok bool) {
 	if len(stored) != 1+len(r.ID) || !IsForward(stored) {
 		return r, false
 	}
@@ -45,7 +45,7 @@ func (c *Command) decodeReservations(r *reader) error {
 		return cloakroom.ErrMalformed
 	}
 	for i := range n {
-		c.Reserved = append(c.Reserved, Reservation{cloakroom.Token(r.take(16)), [16]byte(r.take(16))})
+		c.Reserved = append(c.Reserved, Reservation{cloakroom.RecordToken(r.take(16)), [16]byte(r.take(16))})
 		if i > 0 && bytes.Compare(c.Reserved[i-1].Token[:], c.Reserved[i].Token[:]) >= 0 {
 			return cloakroom.ErrMalformed
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 func TestFormat2(t *testing.T) {
-	c := Command{Kind: Put, Reserved: []Reservation{{cloakroom.Token{1}, [16]byte{2}}}}
+	c := Command{Kind: Put, Reserved: []Reservation{{cloakroom.RecordToken{1}, [16]byte{2}}}}
 	want, _ := hex.DecodeString("0201" + strings.Repeat("00", 33) + "01" + "01" + strings.Repeat("00", 15) + "02" + strings.Repeat("00", 15))
 	var back Command
 	if got := c.Append(nil); !bytes.Equal(got, want) || c.Size() != len(want) || Decode(want, &back) != nil || !bytes.Equal(back.Append(nil), want) {

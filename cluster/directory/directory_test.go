@@ -474,7 +474,7 @@ func history(l *feeder) {
 
 // erasureOf returns the erasure of a numbered subject at an index of shard 1.
 func erasureOf(subject byte, index uint64, fields ...cloakroom.FieldNumber) Erasure {
-	return Erasure{Subject: cloakroom.Token{subject}, Fields: fields, Shard: 1, Generation: 1,
+	return Erasure{Subject: cloakroom.RecordToken{subject}, Fields: fields, Shard: 1, Generation: 1,
 		Index: index, At: 1_800_000_000_000 + int64(index)}
 }
 

@@ -25,7 +25,7 @@ type RecordErasures struct {
 // Erasure records that a subject or some of its fields were permanently removed at a position in the
 // shard's log. Values that an older copy of the shard still holds must not be served again.
 type Erasure struct {
-	Subject    cloakroom.Token         // record token of the subject's own record
+	Subject    cloakroom.RecordToken   // record token of the subject's own record
 	Fields     []cloakroom.FieldNumber // ascending; none: the whole subject
 	Shard      cloakroom.ShardID
 	Generation uint32 // generation of the shard, from 1
@@ -75,7 +75,7 @@ func (c *RecordErasures) UnmarshalJSON(text []byte) error {
 	}
 	c.Entries = make([]Erasure, len(wire.Entries))
 	for i, e := range wire.Entries {
-		c.Entries[i] = Erasure{cloakroom.Token(e.Subject), e.Fields, e.Shard, e.Generation, e.Index, e.At, cloakroom.Version{}, e.Domain, e.Empty}
+		c.Entries[i] = Erasure{cloakroom.RecordToken(e.Subject), e.Fields, e.Shard, e.Generation, e.Index, e.At, cloakroom.Version{}, e.Domain, e.Empty}
 		binary.BigEndian.PutUint64(c.Entries[i].Version[:], e.Version)
 	}
 	return nil
@@ -85,7 +85,7 @@ func (c *RecordErasures) UnmarshalJSON(text []byte) error {
 // in every later view.
 func (e *Erasure) Fault(v *View) string {
 	switch {
-	case e.Subject == cloakroom.Token{}:
+	case e.Subject == cloakroom.RecordToken{}:
 		return "the subject is missing"
 	case int(e.Shard) >= len(v.Shards):
 		return "an unknown shard"

@@ -164,7 +164,7 @@ func (s *Flags) In(slot cloakroom.Slot) []Flag {
 
 // Of returns the flags that apply to a token, also through a link. It does not allocate, and
 // the caller must not change them.
-func (s *Flags) Of(slot cloakroom.Slot, token cloakroom.Token) []Flag {
+func (s *Flags) Of(slot cloakroom.Slot, token cloakroom.RecordToken) []Flag {
 	if s.counts[Link] > 0 {
 		token = s.First(slot, token)
 	}
@@ -172,9 +172,9 @@ func (s *Flags) Of(slot cloakroom.Slot, token cloakroom.Token) []Flag {
 }
 
 // direct returns the flags stored under the token itself, without following a link.
-func (s *Flags) direct(slot cloakroom.Slot, token cloakroom.Token) []Flag {
+func (s *Flags) direct(slot cloakroom.Slot, token cloakroom.RecordToken) []Flag {
 	list := s.In(slot)
-	from, _ := slices.BinarySearchFunc(list, token, func(f Flag, t cloakroom.Token) int { return bytes.Compare(f.Token[:], t[:]) })
+	from, _ := slices.BinarySearchFunc(list, token, func(f Flag, t cloakroom.RecordToken) int { return bytes.Compare(f.Token[:], t[:]) })
 	to := from
 	for to < len(list) && list[to].Token == ID(token) {
 		to++
@@ -183,12 +183,12 @@ func (s *Flags) direct(slot cloakroom.Slot, token cloakroom.Token) []Flag {
 }
 
 // Has reports whether a token has a flag of that kind.
-func (s *Flags) Has(slot cloakroom.Slot, token cloakroom.Token, kind FlagKind) bool {
+func (s *Flags) Has(slot cloakroom.Slot, token cloakroom.RecordToken, kind FlagKind) bool {
 	return s.Get(slot, token, kind) != nil
 }
 
 // Get returns a token's first flag of that kind, or nil. The caller must not change it.
-func (s *Flags) Get(slot cloakroom.Slot, token cloakroom.Token, kind FlagKind) *Flag {
+func (s *Flags) Get(slot cloakroom.Slot, token cloakroom.RecordToken, kind FlagKind) *Flag {
 	if s.counts[kind] == 0 {
 		return nil
 	}

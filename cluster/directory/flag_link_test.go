@@ -10,9 +10,11 @@ import (
 )
 
 func TestALinkSharesFlagsAndEndsWithThem(t *testing.T) {
-	first, alias, other := cloakroom.Token{1}, cloakroom.Token{2}, cloakroom.Token{3}
+	first, alias, other := cloakroom.RecordToken{1}, cloakroom.RecordToken{2}, cloakroom.RecordToken{3}
 	hold := Flag{Slot: 7, Token: ID(first), Kind: LegalHold}
-	link := func(token cloakroom.Token) Flag { return Flag{Slot: 7, Token: ID(token), Kind: Link, First: ID(first)} }
+	link := func(token cloakroom.RecordToken) Flag {
+		return Flag{Slot: 7, Token: ID(token), Kind: Link, First: ID(first)}
+	}
 	place := &Command{SetFlags: &SetFlags{Place: []Flag{hold, link(alias), link(other)}}}
 	l := newFeeder(t)
 	raise := func(level uint32) {
@@ -31,7 +33,7 @@ func TestALinkSharesFlagsAndEndsWithThem(t *testing.T) {
 		t.Fatal(err)
 	}
 	flags := &back.Load().Flags
-	if !flags.Has(7, alias, LegalHold) || !slices.Equal(flags.Linked(7, alias), []cloakroom.Token{first, other}) {
+	if !flags.Has(7, alias, LegalHold) || !slices.Equal(flags.Linked(7, alias), []cloakroom.RecordToken{first, other}) {
 		t.Errorf("the alias has %v, and is linked to %v", flags.Of(7, alias), flags.Linked(7, alias))
 	}
 	l.want(Done, &Command{SetFlags: &SetFlags{Lift: []Flag{hold}}})

@@ -21,7 +21,7 @@ func TestFlagsChangeNoOlderViewAndKeepTheirFormat(t *testing.T) {
 		t.Errorf("placing a flag again: got code %d", got)
 	}
 	setFlags(&next, &SetFlags{Lift: []Flag{hold}})
-	if !old.Flags.Has(4095, cloakroom.Token{1}, LegalHold) || next.Flags.Has(4095, cloakroom.Token{1}, LegalHold) || next.Flags.Len() != 1 {
+	if !old.Flags.Has(4095, cloakroom.RecordToken{1}, LegalHold) || next.Flags.Has(4095, cloakroom.RecordToken{1}, LegalHold) || next.Flags.Len() != 1 {
 		t.Error("want the hold in the old view only")
 	}
 	const golden = "D/8BAAAAAAAAAAAAAAAAAAAAAgAAAAgDYWRzD/8BAAAAAAAAAAAAAAAAAAAAAwAAAAcA"

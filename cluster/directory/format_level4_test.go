@@ -87,7 +87,7 @@ func TestASnapshotOfLevel4(t *testing.T) {
 	for what, c := range map[string]struct{ got, want any }{
 		"grant":             {v.PrincipalNamed("app").Grant, writer.Grant},
 		"spent budgets":     {[]int{erased, changed}, []int{1, 2}},
-		"scheduled erasure": {v.Flags.Get(2, cloakroom.Token{2}, ScheduledErasure), &scheduled},
+		"scheduled erasure": {v.Flags.Get(2, cloakroom.RecordToken{2}, ScheduledErasure), &scheduled},
 		"reported folders":  {v.BackupStores, []BackupStore{store}},
 		"backup":            {v.Backup, &backup},
 		"ledger rows":       {m.ErasureCount(), 1},

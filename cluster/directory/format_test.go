@@ -60,7 +60,7 @@ func samples() map[string]*Command {
 			Replica: ReplicaInfo{ID: "r-b", Address: "at-b", Node: "n1", Incarnation: incarnation("n1", 1), State: Voter}}},
 		"seeded":       {Seeded: &Seeded{Group: 1, ID: "r-b", Incarnation: incarnation("n1", 1)}},
 		"accept-loss":  {AcceptLoss: &AcceptLoss{Shard: 1, Generation: 2}},
-		"record-marks": {RecordErasures: &RecordErasures{Entries: []Erasure{{Subject: cloakroom.Token{1}, Generation: 1, Index: 9, At: 1000, Version: cloakroom.Version{7: 3}, Domain: 2}}}},
+		"record-marks": {RecordErasures: &RecordErasures{Entries: []Erasure{{Subject: cloakroom.RecordToken{1}, Generation: 1, Index: 9, At: 1000, Version: cloakroom.Version{7: 3}, Domain: 2}}}},
 		"count-on":     {RaiseBoot: &RaiseBoot{Node: "n1", Incarnation: incarnation("n1", 1), Boot: 9}},
 		"claim":        {Claim: &Claim{Principal: "renderer", Holder: "h", Seq: 3, Want: []uint64{7, 1 << 60}, For: 1000, Leader: "l", Uptime: 9000}},
 		"set-budgets":  {SetBudgets: &SetBudgets{Name: "renderer", Budgets: []Budget{{People: 100, Seconds: 60}}, Unblock: true, By: "access-1"}},

@@ -54,7 +54,7 @@ func (e *Erasure) row(f cloakroom.FieldNumber) (r row) {
 // erasure decodes r.
 func (r *row) erasure() Erasure {
 	e := Erasure{
-		Subject:    cloakroom.Token(r[:16]),
+		Subject:    cloakroom.RecordToken(r[:16]),
 		Shard:      cloakroom.ShardID(binary.BigEndian.Uint16(r[18:])),
 		Generation: binary.BigEndian.Uint32(r[20:]),
 		Index:      r.index(),
@@ -349,7 +349,7 @@ func (m *Machine) ErasureCount() int { return m.ledger.len() }
 
 // Erased returns the erasure of a whole subject, from the earliest generation that has one.
 // It is safe for concurrent use.
-func (m *Machine) Erased(shard cloakroom.ShardID, subject cloakroom.Token) (Erasure, bool) {
+func (m *Machine) Erased(shard cloakroom.ShardID, subject cloakroom.RecordToken) (Erasure, bool) {
 	l := &m.ledger
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -85,7 +85,7 @@ func TestErasuresAreRefusedWhole(t *testing.T) {
 		return e
 	}
 	tests := map[string]Erasure{
-		"subject":          change(func(e *Erasure) { e.Subject = cloakroom.Token{} }),
+		"subject":          change(func(e *Erasure) { e.Subject = cloakroom.RecordToken{} }),
 		"shard":            change(func(e *Erasure) { e.Shard = 4 }),
 		"unknown gen":      change(func(e *Erasure) { e.Generation = 0 }),
 		"later generation": change(func(e *Erasure) { e.Generation = 2 }),
@@ -119,7 +119,7 @@ func TestTheMostErasuresFitOneCommand(t *testing.T) {
 	entries := make([]Erasure, MaxRecorded)
 	for i := range entries {
 		e := &entries[i]
-		*e = Erasure{Subject: cloakroom.Token{0xff}, Shard: math.MaxUint16, Generation: math.MaxUint32, Index: math.MaxUint64, At: maxAt - 1}
+		*e = Erasure{Subject: cloakroom.RecordToken{0xff}, Shard: math.MaxUint16, Generation: math.MaxUint32, Index: math.MaxUint64, At: maxAt - 1}
 		for f := range cloakroom.MaxFields {
 			e.Fields = append(e.Fields, cloakroom.FieldNumber(math.MaxUint16-f))
 		}
@@ -233,7 +233,7 @@ func TestTheLedgerIsReadAsItWas(t *testing.T) {
 
 func TestRowsSayWhatWasRecorded(t *testing.T) {
 	for _, e := range []Erasure{erasureOf(1, 10), erasureOf(0xff, 1<<40, 65),
-		{Subject: cloakroom.Token{15: 1}, Shard: 63, Generation: math.MaxUint32, Index: math.MaxUint64, At: maxAt - 1}} {
+		{Subject: cloakroom.RecordToken{15: 1}, Shard: 63, Generation: math.MaxUint32, Index: math.MaxUint64, At: maxAt - 1}} {
 		f := cloakroom.SubjectField
 		if len(e.Fields) > 0 {
 			f = e.Fields[0]

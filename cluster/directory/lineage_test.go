@@ -12,7 +12,7 @@ import (
 func TestTheSnapshotOfLevelOne(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Incarnations: l.Load().ActiveIncarnations()}})
-	row := Erasure{Subject: cloakroom.Token{1}, Generation: 1, Index: 9, At: 1000, Version: cloakroom.Version{7: 3}, Domain: 2}
+	row := Erasure{Subject: cloakroom.RecordToken{1}, Generation: 1, Index: 9, At: 1000, Version: cloakroom.Version{7: 3}, Domain: 2}
 	l.entered(Done, row)
 	n := l.Load().Nodes[0]
 	voter := func(id string) ReplicaInfo {

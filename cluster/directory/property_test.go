@@ -366,7 +366,7 @@ func TestRandomHistoriesReachEveryCorner(t *testing.T) {
 
 // told is the key of a ledger row: one field of a subject (0: the whole subject) in one generation of a shard.
 type told struct {
-	subject    cloakroom.Token
+	subject    cloakroom.RecordToken
 	field      cloakroom.FieldNumber
 	shard      cloakroom.ShardID
 	generation uint32

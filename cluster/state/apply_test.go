@@ -14,13 +14,13 @@ import (
 
 // Sample subjects and their records, for hand-written tests.
 var (
-	ada, bob   = cloakroom.Token{0xa0}, cloakroom.Token{0xb0}
-	name, mail = cloakroom.Token{1}, cloakroom.Token{2}
+	ada, bob   = cloakroom.RecordToken{0xa0}, cloakroom.RecordToken{0xb0}
+	name, mail = cloakroom.RecordToken{1}, cloakroom.RecordToken{2}
 	one, two   = cloakroom.Version{1}, cloakroom.Version{2}
 	keyTag     = command.KeyTag{7}
 )
 
-func field(token cloakroom.Token, record string) command.Field {
+func field(token cloakroom.RecordToken, record string) command.Field {
 	if record == "" {
 		return command.Field{Token: token}
 	}
@@ -325,7 +325,7 @@ func TestAShardEnforcesAndReportsItsSchemaEpoch(t *testing.T) {
 	for _, epoch := range []uint32{5, 3} {
 		wantCode(t, f.do(command.Command{Kind: command.Level, SchemaEpoch: epoch}), command.Done)
 		var got command.Records
-		f.Read([]cloakroom.Token{ada}, &got)
+		f.Read([]cloakroom.RecordToken{ada}, &got)
 		if got.Schema != 5 {
 			t.Errorf("told %d: the shard knows epoch %d, want 5", epoch, got.Schema)
 		}

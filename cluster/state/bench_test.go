@@ -15,9 +15,9 @@ const nameRecord = 71
 
 // fill puts n subjects with one name each into m, in batches of up to 1,000,
 // and returns the tokens of the names.
-func fill(t testing.TB, m *Machine, n int, r *rand.Rand) []cloakroom.Token {
+func fill(t testing.TB, m *Machine, n int, r *rand.Rand) []cloakroom.RecordToken {
 	t.Helper()
-	names := make([]cloakroom.Token, n)
+	names := make([]cloakroom.RecordToken, n)
 	record := make([]byte, nameRecord)
 	batch := make([]byte, 0, 140*min(n, 1000))
 	results := make([]command.Result, 0, min(n, 1000))
@@ -57,15 +57,15 @@ func BenchmarkRead100(b *testing.B) {
 		b.Run(fmt.Sprintf("shards=%d,millions=%d", shards, millions), func(b *testing.B) {
 			r := rand.New(rand.NewPCG(1, 2))
 			machines := make([]*Machine, shards)
-			names := make([][]cloakroom.Token, shards)
+			names := make([][]cloakroom.RecordToken, shards)
 			for i := range machines {
 				machines[i] = newMachine(b)
 				names[i] = fill(b, machines[i], millions*1_000_000/shards, r)
 			}
 			const pages = 4096 // distinct requests, far more than the caches hold
-			requests := make([][][]cloakroom.Token, pages)
+			requests := make([][][]cloakroom.RecordToken, pages)
 			for i := range requests {
-				requests[i] = make([][]cloakroom.Token, shards)
+				requests[i] = make([][]cloakroom.RecordToken, shards)
 				for range 100 {
 					s := r.IntN(shards)
 					requests[i][s] = append(requests[i][s], names[s][r.IntN(len(names[s]))])

@@ -114,22 +114,22 @@ func zeroBytes(x uint64) uint32 {
 
 // key is a token together with the values that locate it in the index.
 type key struct {
-	token  cloakroom.Token
+	token  cloakroom.RecordToken
 	prefix uint32 // its first bits choose the segment
 	hash   uint64 // its halves choose the two buckets
 }
 
-func newKey(token *cloakroom.Token) key {
+func newKey(token *cloakroom.RecordToken) key {
 	return key{*token, binary.BigEndian.Uint32(token[0:4]), hashToken(token)}
 }
 
 // tag returns the byte of the token that is stored in the bucket.
-func tag(token *cloakroom.Token) byte { return token[len(token)-1] }
+func tag(token *cloakroom.RecordToken) byte { return token[len(token)-1] }
 
 // hashToken mixes a token into 64 bits. Tokens are normally random already. The multiplication
 // keeps a segment usable when they are not (in tests, or from a foreign proposer), and makes the
 // choice of buckets independent of the choice of segment.
-func hashToken(token *cloakroom.Token) uint64 {
+func hashToken(token *cloakroom.RecordToken) uint64 {
 	hi, lo := bits.Mul64(
 		binary.LittleEndian.Uint64(token[0:8])^0x9e3779b97f4a7c15,
 		binary.LittleEndian.Uint64(token[8:16])^0xd6e8feb86659fd93)

@@ -112,7 +112,7 @@ func TestSlotsGiveBackWhatTheyHold(t *testing.T) {
 
 func TestPaddingAtItsEdges(t *testing.T) {
 	for _, pad := range []int{0, 1, 2, 3, 253, 254, 255, 256, 257, 9000} {
-		token, record := cloakroom.Token{1}, []byte("record")
+		token, record := cloakroom.RecordToken{1}, []byte("record")
 		slot := make([]byte, slotHead+len(record)+pad)
 		m := fillSlot(slot, &token, record)
 		if got := string(slotRecord(slot, m)); got != string(record) {

@@ -19,9 +19,9 @@ type agingShard struct {
 	r      *rand.Rand
 	arena  *securemem.Arena
 	people []pair
-	want   map[cloakroom.Token]string
+	want   map[cloakroom.RecordToken]string
 	view   *View // nil if none is open
-	viewed map[cloakroom.Token]string
+	viewed map[cloakroom.RecordToken]string
 }
 
 func newAgingShard(t *testing.T, r *rand.Rand) *agingShard {
@@ -31,7 +31,7 @@ func newAgingShard(t *testing.T, r *rand.Rand) *agingShard {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &agingShard{fixture: &fixture{Machine: m, t: t}, r: r, arena: arena, want: map[cloakroom.Token]string{}}
+	return &agingShard{fixture: &fixture{Machine: m, t: t}, r: r, arena: arena, want: map[cloakroom.RecordToken]string{}}
 }
 
 // put writes n records of about one size. A quarter of them overwrite others.
@@ -75,8 +75,8 @@ func (s *agingShard) toggleView() {
 	if _, err := s.view.WriteTo(&stream); err != nil {
 		s.t.Fatal(err)
 	}
-	got := map[cloakroom.Token]string{}
-	err := Scan(&stream, func(token cloakroom.Token, record []byte, isSubject bool) error {
+	got := map[cloakroom.RecordToken]string{}
+	err := Scan(&stream, func(token cloakroom.RecordToken, record []byte, isSubject bool) error {
 		if !isSubject {
 			got[token] = string(record)
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 // pair is a subject with two records that always carry the same number.
-type pair struct{ subject, left, right cloakroom.Token }
+type pair struct{ subject, left, right cloakroom.RecordToken }
 
 func (p pair) put(n byte) command.Command {
 	record := bytes.Repeat([]byte{n}, 20)
@@ -62,7 +62,7 @@ func readPairs(t *testing.T, m *Machine, pairs []pair, r *rand.Rand, done *atomi
 	for !done.Load() {
 		p := pairs[r.IntN(len(pairs))]
 		dst.Reset()
-		m.Read([]cloakroom.Token{p.left, p.subject, p.right}, &dst)
+		m.Read([]cloakroom.RecordToken{p.left, p.subject, p.right}, &dst)
 		left, subject, right := dst.At(0), dst.At(1), dst.At(2)
 		if left == nil && subject == nil && right == nil {
 			continue // not written yet
@@ -87,7 +87,7 @@ func snapshotAndSweep(t *testing.T, m *Machine, done *atomic.Bool) {
 			t.Error(err)
 		}
 		v.Release()
-		m.Expired(cloakroom.Token{}, 1<<31, 10, nil)
+		m.Expired(cloakroom.RecordToken{}, 1<<31, 10, nil)
 		m.Stats()
 	}
 }

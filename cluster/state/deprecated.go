@@ -6,6 +6,6 @@ import (
 )
 
 // Deprecated: Use [Machine.PutTombstone].
-func (m *Machine) Bury(subject cloakroom.Token, tombstone command.SubjectRecord, fields []cloakroom.Token) error {
+func (m *Machine) Bury(subject cloakroom.RecordToken, tombstone command.SubjectRecord, fields []cloakroom.RecordToken) error {
 	return m.PutTombstone(subject, tombstone, fields)
 }

@@ -14,7 +14,7 @@ import (
 // Replicas stay identical for any log content. One that applied everything and one that was restored midway give the same results and
 // the same snapshot, and each link has exactly one record.
 func FuzzApply(f *testing.F) {
-	linked, b := cloakroom.Token{0xc0}, bind(two, handle(cloakroom.Token{0x43}, "x"), alias(aliasB, 3, "y"))
+	linked, b := cloakroom.RecordToken{0xc0}, bind(two, handle(cloakroom.RecordToken{0x43}, "x"), alias(aliasB, 3, "y"))
 	for _, commands := range [][]command.Command{
 		{b, put(one), {Kind: command.Erase, Subject: ada}},
 		{{Kind: command.Time, Value: 1 << 41}, {Kind: command.Expire, Subject: ada, Expiry: 1_900_000_000}},
@@ -65,7 +65,7 @@ func FuzzApply(f *testing.F) {
 // checkLinks checks that each link in a snapshot has a record of its kind, and that each such record has exactly one link.
 func checkLinks(t *testing.T, stream []byte) {
 	t.Helper()
-	listed, kept := map[cloakroom.Token]command.LinkKind{}, map[cloakroom.Token]command.LinkKind{}
+	listed, kept := map[cloakroom.RecordToken]command.LinkKind{}, map[cloakroom.RecordToken]command.LinkKind{}
 	superseded := int(binary.BigEndian.Uint32(stream[headerBytes-4:]))
 	for rest := stream[headerBytes : len(stream)-32-superseded*supersededBytes]; len(rest) > 0; {
 		token, n, flags, ok := decodeRecordHead((*[recordHead]byte)(rest))

@@ -46,7 +46,7 @@ func TestHeadersWithDaysAreSharedWhole(t *testing.T) {
 func TestRecordsComeBackWhateverTheirHeads(t *testing.T) {
 	f, r := newFixture(t), seeded(t)
 	puts := make([]command.Command, 2000)
-	tokens := make([]cloakroom.Token, len(puts))
+	tokens := make([]cloakroom.RecordToken, len(puts))
 	for i := range puts {
 		tokens[i] = randomToken(r)
 		puts[i] = command.Command{Kind: command.Put, Subject: randomToken(r), Fields: []command.Field{{Token: tokens[i]}}}

@@ -44,7 +44,7 @@ func enforceHold(c *command.Command, b *priorState, d decision) decision {
 
 // Hold puts a subject under a legal hold without a log entry. Like [Machine.PutTombstone], it is only for a
 // machine that belongs to no group.
-func (m *Machine) Hold(subject cloakroom.Token) error {
+func (m *Machine) Hold(subject cloakroom.RecordToken) error {
 	return m.applyUnlogged(command.Hold, subject, nil, func(b *priorState) decision {
 		return decideHold(&command.Command{Kind: command.Hold, Value: 1}, b)
 	})

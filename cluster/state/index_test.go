@@ -12,8 +12,8 @@ import (
 type indexModel struct {
 	t      *testing.T
 	x      *index
-	tokens []cloakroom.Token
-	at     map[cloakroom.Token]int // :: token → position in tokens
+	tokens []cloakroom.RecordToken
+	at     map[cloakroom.RecordToken]int // :: token → position in tokens
 }
 
 func newIndexModel(t *testing.T) *indexModel {
@@ -21,10 +21,10 @@ func newIndexModel(t *testing.T) *indexModel {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &indexModel{t: t, x: x, at: map[cloakroom.Token]int{}}
+	return &indexModel{t: t, x: x, at: map[cloakroom.RecordToken]int{}}
 }
 
-func (m *indexModel) insert(token cloakroom.Token) {
+func (m *indexModel) insert(token cloakroom.RecordToken) {
 	m.t.Helper()
 	ref, slot, err := m.x.slab.Alloc(slotHead + 8)
 	if err != nil {
@@ -41,7 +41,7 @@ func (m *indexModel) insert(token cloakroom.Token) {
 	m.tokens = append(m.tokens, token)
 }
 
-func (m *indexModel) remove(token cloakroom.Token) {
+func (m *indexModel) remove(token cloakroom.RecordToken) {
 	m.t.Helper()
 	k := newKey(&token)
 	if err := m.x.reserve(&k, 0); err != nil {
@@ -152,16 +152,16 @@ func TestIndexAtScale(t *testing.T) {
 
 // Tokens are random by construction. If they ever are not, the index may become slower, but must stay correct and must not loop.
 func TestIndexTakesTokensThatAreNotRandom(t *testing.T) {
-	for name, token := range map[string]func(i int) cloakroom.Token{
-		"counted at the end": func(i int) (t cloakroom.Token) {
+	for name, token := range map[string]func(i int) cloakroom.RecordToken{
+		"counted at the end": func(i int) (t cloakroom.RecordToken) {
 			binary.BigEndian.PutUint64(t[8:], uint64(i))
 			return t
 		},
-		"counted in the middle": func(i int) (t cloakroom.Token) {
+		"counted in the middle": func(i int) (t cloakroom.RecordToken) {
 			binary.LittleEndian.PutUint64(t[4:], uint64(i))
 			return t
 		},
-		"in order": func(i int) (t cloakroom.Token) {
+		"in order": func(i int) (t cloakroom.RecordToken) {
 			binary.BigEndian.PutUint32(t[:], uint32(i)<<12)
 			return t
 		},

@@ -14,13 +14,13 @@ import (
 )
 
 // Tokens of links, for tests by hand.
-var handleH, aliasA, aliasB = cloakroom.Token{0x41}, cloakroom.Token{0x51}, cloakroom.Token{0x52}
+var handleH, aliasA, aliasB = cloakroom.RecordToken{0x41}, cloakroom.RecordToken{0x51}, cloakroom.RecordToken{0x52}
 
-func handle(token cloakroom.Token, record string) command.Link {
+func handle(token cloakroom.RecordToken, record string) command.Link {
 	return command.Link{Kind: command.Handle, Token: token, Record: []byte(record)}
 }
 
-func alias(token cloakroom.Token, domain cloakroom.Domain, record string) command.Link {
+func alias(token cloakroom.RecordToken, domain cloakroom.Domain, record string) command.Link {
 	return command.Link{Kind: command.Alias, Domain: domain, Token: token, Record: []byte(record)}
 }
 
@@ -39,7 +39,7 @@ func bindAda(f *fixture) {
 	}
 }
 
-func (f *fixture) kinds(token cloakroom.Token) (kinds []command.LinkKind) {
+func (f *fixture) kinds(token cloakroom.RecordToken) (kinds []command.LinkKind) {
 	s, _ := f.Subject(token)
 	for i := range s.Links.Len() {
 		kind, _ := s.Links.At(i)
@@ -161,7 +161,7 @@ func TestBindOntoAnErasedSubject(t *testing.T) {
 
 // The result Bound means that nothing changed: not even the command's unused links were stored.
 func TestBoundChangesNothing(t *testing.T) {
-	for what, taken := range map[string]cloakroom.Token{
+	for what, taken := range map[string]cloakroom.RecordToken{
 		"another's handle": handleH, "another's alias": aliasA, "a subject": bob, "a field": mail,
 		"an erased mark": {0xe0}, "a field of its own": name,
 	} {
@@ -171,12 +171,12 @@ func TestBoundChangesNothing(t *testing.T) {
 		f.do(b)
 		f.do(put(one, field(name, "ada")))
 		gone := put(one)
-		gone.Subject = cloakroom.Token{0xe0}
+		gone.Subject = cloakroom.RecordToken{0xe0}
 		f.do(gone)
 		gone.Kind = command.Erase
 		f.do(gone)
 		before := streamOf(t, f.Machine)
-		b = bind(two, handle(cloakroom.Token{0x42}, "free"), handle(taken, "taken"))
+		b = bind(two, handle(cloakroom.RecordToken{0x42}, "free"), handle(taken, "taken"))
 		b.Fields = nil
 		if got, want := f.do(b), (command.Result{Code: command.Bound, Version: one}); got != want {
 			t.Errorf("%s: %+v, want %+v", what, got, want)
@@ -231,7 +231,7 @@ func TestAliasIsNoSubject(t *testing.T) {
 			t.Errorf("%s onto an alias = %+v, want %+v", kind, got, want)
 		}
 	}
-	b := bind(two, handle(cloakroom.Token{0x42}, "x"))
+	b := bind(two, handle(cloakroom.RecordToken{0x42}, "x"))
 	b.Subject = aliasA
 	wantCode(t, f.do(b), command.Aliased)
 	if !bytes.Equal(records(before), records(streamOf(t, f.Machine))) {
@@ -244,9 +244,9 @@ func TestLinksAreNotOverwritten(t *testing.T) {
 	f := newFixture(t)
 	bindAda(f)
 	before := streamOf(t, f.Machine)
-	for _, token := range []cloakroom.Token{handleH, aliasA} {
+	for _, token := range []cloakroom.RecordToken{handleH, aliasA} {
 		for _, record := range []string{"", "x"} {
-			for _, subject := range []cloakroom.Token{ada, bob} {
+			for _, subject := range []cloakroom.RecordToken{ada, bob} {
 				for _, kind := range []command.Kind{command.Put, command.Merge, command.Erase, command.Expire} {
 					c := command.Command{Kind: kind, Subject: subject, Version: two,
 						Fields: []command.Field{field(token, record)}}
@@ -268,7 +268,7 @@ func TestTooManyLinks(t *testing.T) {
 	for n := range command.MaxLinks / 16 {
 		var links []command.Link
 		for i := range 16 { // every second alias in another command's range, so that merging is needed
-			links = append(links, alias(cloakroom.Token{0x60, byte(i), byte(n)}, cloakroom.Domain(i), "to ada"))
+			links = append(links, alias(cloakroom.RecordToken{0x60, byte(i), byte(n)}, cloakroom.Domain(i), "to ada"))
 		}
 		if got := f.do(bind(one, links...)); got.Code != command.Created && got.Code != command.Replaced {
 			t.Fatalf("bind %d = %+v", n, got)
@@ -297,7 +297,7 @@ func TestMalformedLinksAreRefused(t *testing.T) {
 	long := strings.Repeat("x", command.MaxLinkRecordBytes+1)
 	many := make([]command.Link, command.MaxLinks+1)
 	for i := range many {
-		many[i] = handle(cloakroom.Token{0x60, byte(i)}, "x")
+		many[i] = handle(cloakroom.RecordToken{0x60, byte(i)}, "x")
 	}
 	unbound := put(one)
 	unbound.Links = []command.Link{handle(handleH, "x")}
@@ -393,7 +393,7 @@ func TestManyLinkedSubjects(t *testing.T) {
 }
 
 // fillLinked puts n subjects into m with a name, a handle and an alias each.
-func fillLinked(t testing.TB, m *Machine, n int, r *rand.Rand) (subjects []cloakroom.Token) {
+func fillLinked(t testing.TB, m *Machine, n int, r *rand.Rand) (subjects []cloakroom.RecordToken) {
 	t.Helper()
 	encrypted := strings.Repeat("s", 69)
 	var commands []command.Command
@@ -423,7 +423,7 @@ func fillLinked(t testing.TB, m *Machine, n int, r *rand.Rand) (subjects []cloak
 func TestAForwardGoesOnlyIfItIsTheSame(t *testing.T) {
 	f := newFixture(t)
 	bindAda(f)
-	free := cloakroom.Token{0x61}
+	free := cloakroom.RecordToken{0x61}
 	for step, c := range []struct {
 		kind command.Kind
 		link command.Link

@@ -177,7 +177,7 @@ func (m *Machine) Err() error {
 
 // Subject returns a copy of the subject record under a token. The record may be a tombstone
 // (Erased is set) or an alias.
-func (m *Machine) Subject(token cloakroom.Token) (command.SubjectRecord, bool) {
+func (m *Machine) Subject(token cloakroom.RecordToken) (command.SubjectRecord, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	k := newKey(&token)

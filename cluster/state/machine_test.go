@@ -71,14 +71,14 @@ func (f *fixture) all(c ...command.Command) []command.Result {
 }
 
 // record returns what a read of one token finds.
-func (f *fixture) record(token cloakroom.Token) string {
+func (f *fixture) record(token cloakroom.RecordToken) string {
 	var r command.Records
-	f.Read([]cloakroom.Token{token}, &r)
+	f.Read([]cloakroom.RecordToken{token}, &r)
 	return string(r.At(0))
 }
 
 // randomToken draws a token as the token cipher would.
-func randomToken(r *rand.Rand) (t cloakroom.Token) {
+func randomToken(r *rand.Rand) (t cloakroom.RecordToken) {
 	binary.LittleEndian.PutUint64(t[:8], r.Uint64())
 	binary.LittleEndian.PutUint64(t[8:], r.Uint64())
 	return t
@@ -105,7 +105,7 @@ func TestAppliedCommandsAreForgotten(t *testing.T) {
 			Fields: []command.Field{{Token: randomToken(r), Record: sealedOn(1, 1)}}}
 	}
 	f.all(puts...)
-	var none cloakroom.Token
+	var none cloakroom.RecordToken
 	for i := range f.commands {
 		c := &f.commands[i]
 		if field := c.Fields[:1][0]; c.Subject != none || field.Token != none || field.Record != nil {

@@ -59,7 +59,7 @@ func TestReadDoesNotAllocate(t *testing.T) {
 	r := seeded(t)
 	names := fill(t, m, 20_000, r)
 	var dst command.Records
-	tokens := make([]cloakroom.Token, 0, 250)
+	tokens := make([]cloakroom.RecordToken, 0, 250)
 	if n := testing.AllocsPerRun(200, func() {
 		tokens = tokens[:0]
 		for len(tokens) < 250 {

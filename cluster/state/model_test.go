@@ -14,9 +14,9 @@ import (
 
 // model is a reference implementation of the shard's machine, with plain maps instead of an index and slots.
 type model struct {
-	subjects   map[cloakroom.Token]command.SubjectRecord // without links
-	fields     map[cloakroom.Token]string
-	links      map[cloakroom.Token]modelLink
+	subjects   map[cloakroom.RecordToken]command.SubjectRecord // without links
+	fields     map[cloakroom.RecordToken]string
+	links      map[cloakroom.RecordToken]modelLink
 	time       uint64
 	schema     uint32
 	applied    uint64
@@ -27,15 +27,15 @@ type model struct {
 
 // modelLink is the record under a link's token, and the subject that owns it.
 type modelLink struct {
-	owner cloakroom.Token
+	owner cloakroom.RecordToken
 	command.Link
 }
 
 func newModel() *model {
 	return &model{
-		subjects: map[cloakroom.Token]command.SubjectRecord{},
-		fields:   map[cloakroom.Token]string{},
-		links:    map[cloakroom.Token]modelLink{},
+		subjects: map[cloakroom.RecordToken]command.SubjectRecord{},
+		fields:   map[cloakroom.RecordToken]string{},
+		links:    map[cloakroom.RecordToken]modelLink{},
 	}
 }
 
@@ -116,7 +116,7 @@ func (m *model) taken(c *command.Command) bool {
 }
 
 // linksOf returns the tokens of a subject's links in order.
-func (m *model) linksOf(subject cloakroom.Token) (tokens []cloakroom.Token) {
+func (m *model) linksOf(subject cloakroom.RecordToken) (tokens []cloakroom.RecordToken) {
 	for token, link := range m.links {
 		if link.owner == subject {
 			tokens = append(tokens, token)
@@ -307,7 +307,7 @@ func (m *model) recordChanges(c *command.Command, domain cloakroom.Domain, kind 
 }
 
 // subject returns the subject record under a token, links and aliases included.
-func (m *model) subject(token cloakroom.Token) (command.SubjectRecord, bool) {
+func (m *model) subject(token cloakroom.RecordToken) (command.SubjectRecord, bool) {
 	if link := m.links[token]; link.Kind == command.Alias {
 		return command.SubjectRecord{Domain: link.Domain, Alias: true, Sealed: link.Record}, true
 	}
@@ -319,8 +319,8 @@ func (m *model) subject(token cloakroom.Token) (command.SubjectRecord, bool) {
 }
 
 // stored returns what the machine keeps under each token.
-func (m *model) stored() (records map[cloakroom.Token][]byte, entryFlags map[cloakroom.Token]flags) {
-	records, entryFlags = map[cloakroom.Token][]byte{}, map[cloakroom.Token]flags{}
+func (m *model) stored() (records map[cloakroom.RecordToken][]byte, entryFlags map[cloakroom.RecordToken]flags) {
+	records, entryFlags = map[cloakroom.RecordToken][]byte{}, map[cloakroom.RecordToken]flags{}
 	for token, record := range m.fields {
 		records[token] = []byte(record)
 	}
@@ -328,7 +328,7 @@ func (m *model) stored() (records map[cloakroom.Token][]byte, entryFlags map[clo
 		entryFlags[token] = subject
 		records[token] = append([]byte{0x30}, link.Record...)
 	}
-	for _, tokens := range [][]cloakroom.Token{slices.Collect(maps.Keys(m.subjects)), slices.Collect(maps.Keys(m.links))} {
+	for _, tokens := range [][]cloakroom.RecordToken{slices.Collect(maps.Keys(m.subjects)), slices.Collect(maps.Keys(m.links))} {
 		for _, token := range tokens {
 			if s, ok := m.subject(token); ok {
 				entryFlags[token] = subject
@@ -366,7 +366,7 @@ func (m *model) stream() []byte {
 }
 
 // expired returns the subjects that a sweep should find.
-func (m *model) expired(after cloakroom.Token, now uint32) (tokens []cloakroom.Token) {
+func (m *model) expired(after cloakroom.RecordToken, now uint32) (tokens []cloakroom.RecordToken) {
 	for token, s := range m.subjects {
 		if !s.Erased && s.Expiry != 0 && s.Expiry <= now && compareTokens(token, after) > 0 {
 			tokens = append(tokens, token)
@@ -377,7 +377,7 @@ func (m *model) expired(after cloakroom.Token, now uint32) (tokens []cloakroom.T
 }
 
 // living lists the living subjects after a token.
-func (m *model) living(after cloakroom.Token) (tokens []cloakroom.Token) {
+func (m *model) living(after cloakroom.RecordToken) (tokens []cloakroom.RecordToken) {
 	for token, s := range m.subjects {
 		if !s.Erased && compareTokens(token, after) > 0 {
 			tokens = append(tokens, token)
@@ -387,4 +387,4 @@ func (m *model) living(after cloakroom.Token) (tokens []cloakroom.Token) {
 	return tokens
 }
 
-func compareTokens(a, b cloakroom.Token) int { return bytes.Compare(a[:], b[:]) }
+func compareTokens(a, b cloakroom.RecordToken) int { return bytes.Compare(a[:], b[:]) }

@@ -14,14 +14,14 @@ import (
 )
 
 // modelToken returns one of the few tokens of the model test, so that commands often collide.
-func modelToken(n int) cloakroom.Token {
+func modelToken(n int) cloakroom.RecordToken {
 	sum := sha256.Sum256([]byte{byte(n)})
-	return cloakroom.Token(sum[:16])
+	return cloakroom.RecordToken(sum[:16])
 }
 
 // linkToken draws one of the few tokens of links, now and then a subject's or a
 // field's.
-func linkToken(t *rapid.T) cloakroom.Token {
+func linkToken(t *rapid.T) cloakroom.RecordToken {
 	if rapid.IntRange(0, 11).Draw(t, "foreign link") == 0 {
 		return modelToken(rapid.IntRange(0, 31).Draw(t, "token"))
 	}
@@ -30,7 +30,7 @@ func linkToken(t *rapid.T) cloakroom.Token {
 
 // drawLinks makes a command a bind of up to 3 links.
 func drawLinks(t *rapid.T, c *command.Command) {
-	used := []cloakroom.Token{c.Subject}
+	used := []cloakroom.RecordToken{c.Subject}
 	for _, f := range c.Fields {
 		used = append(used, f.Token)
 	}
@@ -181,7 +181,7 @@ func (r *modelRun) apply(t *rapid.T) {
 
 // sweep usually turns c into the expire command that a sweeper would propose, if any subject is due.
 func (r *modelRun) sweep(t *rapid.T, c *command.Command) {
-	due := r.model.expired(cloakroom.Token{}, r.model.seconds())
+	due := r.model.expired(cloakroom.RecordToken{}, r.model.seconds())
 	if len(due) == 0 || rapid.IntRange(0, 4).Draw(t, "not as the sweeper") == 0 {
 		return
 	}
@@ -227,7 +227,7 @@ func (r *modelRun) restore(t *rapid.T) {
 
 // compare looks at everything a reader can see.
 func (r *modelRun) compare(t *rapid.T) {
-	var tokens []cloakroom.Token
+	var tokens []cloakroom.RecordToken
 	for n := range 140 {
 		tokens = append(tokens, modelToken(n))
 	}
@@ -258,7 +258,7 @@ func (r *modelRun) compare(t *rapid.T) {
 func (r *modelRun) compareSweep(t *rapid.T) {
 	now := uint32(rapid.IntRange(0, 40).Draw(t, "sweep at"))
 	start := modelToken(rapid.IntRange(0, 7).Draw(t, "sweep after"))
-	var got []cloakroom.Token
+	var got []cloakroom.RecordToken
 	for after := start; len(got) <= 64; after = got[len(got)-1] {
 		n := len(got)
 		if got = r.machine.Expired(after, now, 2, got); len(got) == n {

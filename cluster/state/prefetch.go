@@ -23,7 +23,7 @@ func (x *index) prefetchCommand(c *command.Command) {
 }
 
 // prefetchBuckets prefetches both buckets of a token, since inserting one often needs the second.
-func (x *index) prefetchBuckets(token *cloakroom.Token) {
+func (x *index) prefetchBuckets(token *cloakroom.RecordToken) {
 	s, hash := x.segment(binary.BigEndian.Uint32(token[0:4])), hashToken(token)
 	prefetch.Line(s.bucket(s.first(hash)))
 	prefetch.Line(s.bucket(s.second(hash)))

@@ -19,14 +19,14 @@ const readStage = 128
 // Tokens[i].
 type Share struct {
 	Machine *Machine
-	Tokens  []cloakroom.Token
+	Tokens  []cloakroom.RecordToken
 	Spans   []command.Span // one span for each token
 }
 
 // Read appends to dst a span for each token, and the token's encrypted record if there is one.
 // Expired records are included; the caller hides them by comparing with dst.Time. Read does not
 // allocate once dst is large enough.
-func (m *Machine) Read(tokens []cloakroom.Token, dst *command.Records) {
+func (m *Machine) Read(tokens []cloakroom.RecordToken, dst *command.Records) {
 	share := [1]Share{{m, tokens, dst.Extend(len(tokens))}}
 	ReadShares(share[:], dst, 0)
 }
@@ -83,7 +83,7 @@ var pipelinePool = sync.Pool{New: func() any { return new(pipeline) }}
 // lookup is the state of one token in a pipeline.
 type lookup struct {
 	machine *Machine
-	token   *cloakroom.Token
+	token   *cloakroom.RecordToken
 	span    *command.Span
 	bucket  *bucket
 	ref     securemem.Ref // the candidate: a slot with the token's tag; 0: none
@@ -101,7 +101,7 @@ type pipeline struct {
 }
 
 // begin adds a token to the pipeline and prefetches its first bucket.
-func (r *pipeline) begin(m *Machine, token *cloakroom.Token, span *command.Span) {
+func (r *pipeline) begin(m *Machine, token *cloakroom.RecordToken, span *command.Span) {
 	f := &r.lookups[r.n]
 	r.n++
 	f.machine = m

@@ -9,7 +9,7 @@ import (
 
 // entry is one index entry with its whole token.
 type entry struct {
-	token  cloakroom.Token
+	token  cloakroom.RecordToken
 	ref    securemem.Ref
 	expiry uint32 // expiry of a living subject that expires; only Restore sets it
 	flags  flags
@@ -58,12 +58,12 @@ func (s *segment) copyTo(slab *securemem.Slab, fresh []*segment) (full int) {
 }
 
 // covers reports whether a token starts with the first depth bits of prefix.
-func covers(prefix uint32, depth uint8, token *cloakroom.Token) bool {
+func covers(prefix uint32, depth uint8, token *cloakroom.RecordToken) bool {
 	return (binary.BigEndian.Uint32(token[0:4])^prefix)>>(32-depth) == 0
 }
 
 // prefixOf returns the first depth bits of a token, then zeros.
-func prefixOf(token *cloakroom.Token, depth uint8) uint32 {
+func prefixOf(token *cloakroom.RecordToken, depth uint8) uint32 {
 	return binary.BigEndian.Uint32(token[0:4]) &^ (1<<(32-depth) - 1)
 }
 

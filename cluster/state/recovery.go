@@ -10,7 +10,7 @@ import (
 
 // PutTombstone stores a tombstone under a subject's token, and removes the subject's links and the given fields.
 // It does nothing if the token holds a tombstone already, or an alias, which is erased with its subject.
-func (m *Machine) PutTombstone(subject cloakroom.Token, tombstone command.SubjectRecord, fields []cloakroom.Token) error {
+func (m *Machine) PutTombstone(subject cloakroom.RecordToken, tombstone command.SubjectRecord, fields []cloakroom.RecordToken) error {
 	tombstone.Erased = true
 	return m.applyUnlogged(command.Erase, subject, fields, func(b *priorState) decision {
 		if b.exists {
@@ -21,7 +21,7 @@ func (m *Machine) PutTombstone(subject cloakroom.Token, tombstone command.Subjec
 }
 
 // DropFields removes fields of a living subject, and leaves its record as it is.
-func (m *Machine) DropFields(subject cloakroom.Token, fields []cloakroom.Token) error {
+func (m *Machine) DropFields(subject cloakroom.RecordToken, fields []cloakroom.RecordToken) error {
 	return m.applyUnlogged(command.Expire, subject, fields, func(b *priorState) decision {
 		if !b.exists {
 			return refuse(command.NotFound)
@@ -30,7 +30,7 @@ func (m *Machine) DropFields(subject cloakroom.Token, fields []cloakroom.Token) 
 	})
 }
 
-func (m *Machine) applyUnlogged(kind command.Kind, subject cloakroom.Token, fields []cloakroom.Token, decide func(*priorState) decision) error {
+func (m *Machine) applyUnlogged(kind command.Kind, subject cloakroom.RecordToken, fields []cloakroom.RecordToken, decide func(*priorState) decision) error {
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
 	m.mu.Lock()

@@ -57,13 +57,13 @@ func (m *Machine) Restore(r io.Reader) error {
 
 // Scan checks a stream as [Machine.Restore] does, but passes each record to visit instead of keeping it.
 // isSubject marks the record of a subject, an alias or a handle. record is valid only during the call.
-func Scan(r io.Reader, visit func(token cloakroom.Token, record []byte, isSubject bool) error) error {
+func Scan(r io.Reader, visit func(token cloakroom.RecordToken, record []byte, isSubject bool) error) error {
 	l := loader{visit: visit, in: bufio.NewReaderSize(r, 64<<10), sha: checksum.New()}
 	return l.load()
 }
 
 // ScanTrusted is [Scan] without the checksum, for a stream that the caller authenticates. That saves a fifth of a revert's time.
-func ScanTrusted(r io.Reader, visit func(token cloakroom.Token, record []byte, isSubject bool) error) error {
+func ScanTrusted(r io.Reader, visit func(token cloakroom.RecordToken, record []byte, isSubject bool) error) error {
 	l := loader{visit: visit, in: bufio.NewReaderSize(r, 64<<10)}
 	return l.load()
 }
@@ -91,7 +91,7 @@ func (m *Machine) dropSegments(x *index, segments []*segment) {
 // loader builds an index from a stream. Records arrive in token order, so it builds the segments one
 // after the other, each in its final size.
 type loader struct {
-	visit   func(cloakroom.Token, []byte, bool) error // if set, it gets the records, and nothing is built
+	visit   func(cloakroom.RecordToken, []byte, bool) error // if set, it gets the records, and nothing is built
 	machine *Machine
 	index   *index
 	depth   uint8      // depth of a segment, unless it has too many tokens and must split
@@ -104,7 +104,7 @@ type loader struct {
 	head    [recordHead]byte // here, because a local variable would escape to the heap
 	record  []byte
 
-	last       cloakroom.Token
+	last       cloakroom.RecordToken
 	counts     counts
 	superseded superseded
 	links      [command.Alias + 1]int // by kind: links that subjects list, minus link records found
@@ -225,7 +225,7 @@ func (l *loader) countSubject() (expiry uint32, err error) {
 const loadedEntries = 8800
 
 // add stores the current record. It first builds the pending segment if the token lies beyond it.
-func (l *loader) add(token *cloakroom.Token, m flags, expiry uint32) error {
+func (l *loader) add(token *cloakroom.RecordToken, m flags, expiry uint32) error {
 	if len(l.pending) > 0 && !covers(prefixOf(&l.pending[0].token, l.depth), l.depth, token) {
 		if err := l.flush(); err != nil {
 			return err

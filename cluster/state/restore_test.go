@@ -13,8 +13,8 @@ import (
 )
 
 // fieldStream is the stream of a state with a field under each of the tokens.
-func fieldStream(tokens []cloakroom.Token) []byte {
-	slices.SortFunc(tokens, func(a, b cloakroom.Token) int { return bytes.Compare(a[:], b[:]) })
+func fieldStream(tokens []cloakroom.RecordToken) []byte {
+	slices.SortFunc(tokens, func(a, b cloakroom.RecordToken) int { return bytes.Compare(a[:], b[:]) })
 	var records []byte
 	for i := range tokens {
 		records = appendRecord(records, &tokens[i], []byte("sealed"), 0)
@@ -25,14 +25,14 @@ func fieldStream(tokens []cloakroom.Token) []byte {
 // A restored index is as valid as one that grew, for any distribution of tokens, and supports inserts and deletes.
 func TestRestoreMakesASoundIndex(t *testing.T) {
 	r := seeded(t)
-	for name, token := range map[string]func(i int) cloakroom.Token{
-		"random": func(int) cloakroom.Token { return randomToken(r) },
-		"in two places": func(i int) cloakroom.Token {
+	for name, token := range map[string]func(i int) cloakroom.RecordToken{
+		"random": func(int) cloakroom.RecordToken { return randomToken(r) },
+		"in two places": func(i int) cloakroom.RecordToken {
 			t := randomToken(r)
 			t[0], t[1], t[2] = byte(i%2)<<7, 0, 0
 			return t
 		},
-		"counted at the end": func(i int) (t cloakroom.Token) {
+		"counted at the end": func(i int) (t cloakroom.RecordToken) {
 			binary.BigEndian.PutUint64(t[8:], uint64(i))
 			return t
 		},
@@ -41,7 +41,7 @@ func TestRestoreMakesASoundIndex(t *testing.T) {
 			if testing.Short() && n > 10_000 {
 				continue
 			}
-			tokens := make([]cloakroom.Token, n)
+			tokens := make([]cloakroom.RecordToken, n)
 			for i := range tokens {
 				tokens[i] = token(i)
 			}
@@ -49,7 +49,7 @@ func TestRestoreMakesASoundIndex(t *testing.T) {
 			if err := machine.Restore(bytes.NewReader(fieldStream(tokens))); err != nil {
 				t.Fatalf("%d tokens, %s: %v", n, name, err)
 			}
-			m := &indexModel{t: t, x: machine.index, at: map[cloakroom.Token]int{}}
+			m := &indexModel{t: t, x: machine.index, at: map[cloakroom.RecordToken]int{}}
 			for _, one := range tokens {
 				m.at[one] = len(m.tokens)
 				m.tokens = append(m.tokens, one)
@@ -69,7 +69,7 @@ func TestRestoreMakesASoundIndex(t *testing.T) {
 // A restore that runs out of memory frees all that it allocated.
 func TestRestoreWithoutRoomGivesAllBack(t *testing.T) {
 	r := seeded(t)
-	tokens := make([]cloakroom.Token, 60_000)
+	tokens := make([]cloakroom.RecordToken, 60_000)
 	for i := range tokens {
 		tokens[i] = randomToken(r)
 	}
@@ -92,7 +92,7 @@ func TestASignedStreamCountsOnlyAfterItsEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stream, forged, old := fieldStream([]cloakroom.Token{{1}}), errors.New("wrong signature"), m.index
+	stream, forged, old := fieldStream([]cloakroom.RecordToken{{1}}), errors.New("wrong signature"), m.index
 	if err := m.Restore(io.MultiReader(bytes.NewReader(stream), iotest.ErrReader(forged))); !errors.Is(err, forged) || m.index != old {
 		t.Errorf("a forged stream: %v", err)
 	}

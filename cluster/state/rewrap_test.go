@@ -31,8 +31,8 @@ func TestARewrapChangesOnlyTheRecordsThatWereRead(t *testing.T) {
 	}
 	w.machine = m
 	f := &fixture{Machine: m, t: t}
-	forwarded, changed, erased, other := cloakroom.Token{0x61}, cloakroom.Token{0x62}, cloakroom.Token{0x63}, cloakroom.Token{0x64}
-	reserved := command.Reservation{Token: cloakroom.Token{0x65}, ID: [16]byte{1, 0, 1}}
+	forwarded, changed, erased, other := cloakroom.RecordToken{0x61}, cloakroom.RecordToken{0x62}, cloakroom.RecordToken{0x63}, cloakroom.RecordToken{0x64}
+	reserved := command.Reservation{Token: cloakroom.RecordToken{0x65}, ID: [16]byte{1, 0, 1}}
 	b := bind(one, handle(handleH, under(1, "handle")), alias(aliasA, 9, under(1, "alias")))
 	b.Fields = []command.Field{field(name, under(1, "name"))}
 	f.do(b)
@@ -40,13 +40,13 @@ func TestARewrapChangesOnlyTheRecordsThatWereRead(t *testing.T) {
 	f.do(command.Command{Kind: command.Forward, Links: []command.Link{handle(forwarded, under(1, "forward"))}})
 	f.do(reserved.Command(command.Forward))
 	f.do(command.Command{Kind: command.Put, Subject: other, Fields: []command.Field{field(changed, under(1, "a")), field(erased, under(1, "b"))}})
-	read := f.Below(2, cloakroom.Token{}, 1<<20)
+	read := f.Below(2, cloakroom.RecordToken{}, 1<<20)
 	f.do(command.Command{Kind: command.Merge, Subject: other, Fields: []command.Field{field(changed, under(1, "c")), {Token: erased}}})
 
 	events, person := len(w.got), f.record(ada)
 	f.do(rewrapOf(read))
 	fresh := under(2, "rewrapped")
-	for token, want := range map[cloakroom.Token]string{
+	for token, want := range map[cloakroom.RecordToken]string{
 		ada: person, name: fresh, handleH: "\x30" + fresh, aliasA: "\x20\x00\x09" + fresh, forwarded: "\x31" + fresh, changed: under(1, "c"), erased: "",
 	} {
 		if got := f.record(token); got != want {
@@ -57,7 +57,7 @@ func TestARewrapChangesOnlyTheRecordsThatWereRead(t *testing.T) {
 	if _, left := f.Epochs(2); len(w.got) != events || left != 1 || f.do(raise).Code != command.OldEpoch {
 		t.Fatalf("got %d events and %d old records, want 0 and 1, which keeps the epoch", len(w.got)-events, left)
 	}
-	f.do(rewrapOf(f.Below(2, cloakroom.Token{}, 1)))
+	f.do(rewrapOf(f.Below(2, cloakroom.RecordToken{}, 1)))
 	if got := f.do(raise).Code; got != command.Done {
 		t.Fatalf("raise the epoch: %v", got)
 	}

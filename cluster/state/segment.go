@@ -70,7 +70,7 @@ type position struct {
 }
 
 // find returns the position of a token.
-func (s *segment) find(slab *securemem.Slab, token *cloakroom.Token, hash uint64) (position, bool) {
+func (s *segment) find(slab *securemem.Slab, token *cloakroom.RecordToken, hash uint64) (position, bool) {
 	first := s.first(hash)
 	b := s.bucket(first)
 	if i := b.find(slab, token); i >= 0 {
@@ -87,7 +87,7 @@ func (s *segment) find(slab *securemem.Slab, token *cloakroom.Token, hash uint64
 }
 
 // find returns the entry of the token in this bucket, or -1.
-func (b *bucket) find(slab *securemem.Slab, token *cloakroom.Token) int {
+func (b *bucket) find(slab *securemem.Slab, token *cloakroom.RecordToken) int {
 	for m := b.match(tag(token)); m != 0; m &= m - 1 {
 		i := bits.TrailingZeros32(m)
 		if ref := b.ref(i); ref != 0 && slotHolds(slab.Bytes(ref), token) {
@@ -100,7 +100,7 @@ func (b *bucket) find(slab *securemem.Slab, token *cloakroom.Token) int {
 // insert adds an entry for a token that is not in the segment, and moves other entries to their other
 // bucket if necessary. If that does not free a position it returns false, and the segment must grow.
 // All existing entries can still be found then.
-func (s *segment) insert(slab *securemem.Slab, token *cloakroom.Token, hash uint64, ref securemem.Ref, marks flags) bool {
+func (s *segment) insert(slab *securemem.Slab, token *cloakroom.RecordToken, hash uint64, ref securemem.Ref, marks flags) bool {
 	first := s.first(hash)
 	b := s.bucket(first)
 	if i := b.free(); i >= 0 {

@@ -18,7 +18,7 @@ import (
 const slotHead = 15
 
 // fillSlot writes a token and the parts of a record into a slot. It returns padded if space is left over.
-func fillSlot(slot []byte, token *cloakroom.Token, parts ...[]byte) flags {
+func fillSlot(slot []byte, token *cloakroom.RecordToken, parts ...[]byte) flags {
 	n := copy(slot, token[:slotHead])
 	for _, part := range parts {
 		n += copy(slot[n:], part)
@@ -51,21 +51,21 @@ func slotRecord(slot []byte, m flags) []byte {
 
 // slotHolds reports whether the slot belongs to the token, assuming that the tags are equal. It
 // compares the 15 bytes with two loads that overlap by one byte.
-func slotHolds(slot []byte, token *cloakroom.Token) bool {
+func slotHolds(slot []byte, token *cloakroom.RecordToken) bool {
 	_ = slot[slotHead]
 	return binary.LittleEndian.Uint64(slot[0:8]) == binary.LittleEndian.Uint64(token[0:8]) &&
 		binary.LittleEndian.Uint64(slot[7:15]) == binary.LittleEndian.Uint64(token[7:15])
 }
 
 // slotToken returns the token of a slot, given the tag from its bucket.
-func slotToken(slot []byte, tag byte) (token cloakroom.Token) {
+func slotToken(slot []byte, tag byte) (token cloakroom.RecordToken) {
 	readToken(&token, slot, tag)
 	return token
 }
 
 // readToken is like slotToken but writes into token. It stores the same two words that [hashToken]
 // loads, because a load that spans several recent stores has to wait for all of them.
-func readToken(token *cloakroom.Token, slot []byte, tag byte) {
+func readToken(token *cloakroom.RecordToken, slot []byte, tag byte) {
 	binary.LittleEndian.PutUint64(token[0:8], binary.LittleEndian.Uint64(slot[0:8]))
 	binary.LittleEndian.PutUint64(token[8:16], binary.LittleEndian.Uint64(slot[7:15])>>8|uint64(tag)<<56)
 }

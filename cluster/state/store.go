@@ -9,7 +9,7 @@ import (
 
 // store puts a record into a new slot, and returns the slot and the flags for its index entry.
 // kind is the subject flag, or 0 for a field's record. The caller of store, free and wipe holds mu.
-func (m *Machine) store(token *cloakroom.Token, record []byte, kind flags) (securemem.Ref, flags, error) {
+func (m *Machine) store(token *cloakroom.RecordToken, record []byte, kind flags) (securemem.Ref, flags, error) {
 	var number uint8
 	var prefix []byte
 	if kind&subject == 0 {

@@ -96,7 +96,7 @@ func decodeHeader(b *[headerBytes]byte) (h header, ok bool) {
 }
 
 // appendRecordHead appends the token, subject bit and length that precede a record in the stream.
-func appendRecordHead(dst []byte, token *cloakroom.Token, length int, m flags) []byte {
+func appendRecordHead(dst []byte, token *cloakroom.RecordToken, length int, m flags) []byte {
 	n := uint32(length)
 	if m&subject != 0 {
 		n |= subjectBit
@@ -106,8 +106,8 @@ func appendRecordHead(dst []byte, token *cloakroom.Token, length int, m flags) [
 }
 
 // decodeRecordHead is the inverse of appendRecordHead. It rejects lengths that no command can produce.
-func decodeRecordHead(b *[recordHead]byte) (token cloakroom.Token, length int, m flags, ok bool) {
-	token = cloakroom.Token(b[:16])
+func decodeRecordHead(b *[recordHead]byte) (token cloakroom.RecordToken, length int, m flags, ok bool) {
+	token = cloakroom.RecordToken(b[:16])
 	n := binary.BigEndian.Uint32(b[16:])
 	limit := uint32(command.MaxRecordBytes)
 	if n&subjectBit != 0 {

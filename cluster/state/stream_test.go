@@ -23,13 +23,13 @@ func sampleStream(t testing.TB) []byte {
 	p := put(one, field(name, "sealed name"), field(mail, "sealed mail"))
 	p.SchemaEpoch, p.Expiry, p.Domain, p.KeyTag = 3, 1_900_000_000, 2, keyTag
 	f.do(p)
-	p = put(two, field(cloakroom.Token{3}, "x"))
+	p = put(two, field(cloakroom.RecordToken{3}, "x"))
 	p.SchemaEpoch, p.Subject = 3, bob
 	f.do(p)
 	f.do(command.Command{Kind: command.Erase, SchemaEpoch: 4, Subject: bob, Version: one,
-		Fields: []command.Field{field(cloakroom.Token{3}, "")}})
+		Fields: []command.Field{field(cloakroom.RecordToken{3}, "")}})
 	b := bind(two, handle(handleH, "sealed id"), alias(aliasA, 9, "sealed id, too"))
-	b.SchemaEpoch, b.Subject, b.Fields = 4, cloakroom.Token{0xc0}, nil
+	b.SchemaEpoch, b.Subject, b.Fields = 4, cloakroom.RecordToken{0xc0}, nil
 	f.do(b)
 	return streamOf(t, f.Machine)
 }
@@ -87,7 +87,7 @@ func TestRestoreRefusesEveryFlippedByteAndEveryLength(t *testing.T) {
 
 // A snapshot with tokens that are out of order or repeated is refused, even if its checksum is right.
 func TestRestoreChecksMoreThanTheChecksum(t *testing.T) {
-	record := func(first byte) []byte { return appendRecord(nil, &cloakroom.Token{first}, []byte("x"), 0) }
+	record := func(first byte) []byte { return appendRecord(nil, &cloakroom.RecordToken{first}, []byte("x"), 0) }
 	erased := (&command.SubjectRecord{Erased: true}).Append(nil)
 	linked := command.SubjectRecord{Links: append([]byte{byte(command.Handle)}, handleH[:]...)}
 	handleRecord := appendRecord(nil, &handleH, []byte("\x30sealed"), subject)
@@ -130,7 +130,7 @@ func TestLinksThatWereForgedAreLeftAlone(t *testing.T) {
 	both := (&command.SubjectRecord{Links: links}).Append(nil)
 	records := [][]byte{
 		appendRecord(nil, &handleH, []byte("\x30sealed"), subject),
-		appendRecord(nil, &cloakroom.Token{0x42}, []byte("\x30nobody's"), subject),
+		appendRecord(nil, &cloakroom.RecordToken{0x42}, []byte("\x30nobody's"), subject),
 		appendRecord(nil, &aliasA, []byte("\x20\x00\x09sealed"), subject),
 		appendRecord(nil, &aliasB, []byte("\x20\x00\x09nobody's"), subject),
 		appendRecord(nil, &ada, both, subject),
@@ -140,7 +140,7 @@ func TestLinksThatWereForgedAreLeftAlone(t *testing.T) {
 	if err := f.Restore(bytes.NewReader(seal(header{records: 6, living: 2}, records...))); err != nil {
 		t.Fatal(err)
 	}
-	for _, token := range []cloakroom.Token{ada, bob} {
+	for _, token := range []cloakroom.RecordToken{ada, bob} {
 		wantCode(t, f.do(command.Command{Kind: command.Erase, Subject: token, Version: one}), command.Erased)
 	}
 	if s := f.Stats(); s.Erased != 3 || s.Linked != 2 || s.Records != 5 {
@@ -284,6 +284,6 @@ func FuzzRestore(f *testing.F) {
 
 var _ io.WriterTo = (*View)(nil)
 
-func appendRecord(dst []byte, token *cloakroom.Token, record []byte, m flags) []byte {
+func appendRecord(dst []byte, token *cloakroom.RecordToken, record []byte, m flags) []byte {
 	return append(appendRecordHead(dst, token, len(record), m), record...)
 }

@@ -22,7 +22,7 @@ type superseded struct {
 }
 
 type supersededKey struct {
-	subject cloakroom.Token
+	subject cloakroom.RecordToken
 	tag     command.KeyTag
 }
 
@@ -49,7 +49,7 @@ func (p *superseded) add(w supersededWrite) {
 }
 
 // find returns the version that the write with the given key tag produced, if it is remembered.
-func (p *superseded) find(subject *cloakroom.Token, tag command.KeyTag) (cloakroom.Version, bool) {
+func (p *superseded) find(subject *cloakroom.RecordToken, tag command.KeyTag) (cloakroom.Version, bool) {
 	if tag == (command.KeyTag{}) || len(p.writes) == 0 {
 		return cloakroom.Version{}, false
 	}
@@ -77,6 +77,6 @@ func (w *supersededWrite) append(dst []byte) []byte {
 }
 
 func decodeSuperseded(b *[supersededBytes]byte) (w supersededWrite, ok bool) {
-	w.subject, w.tag, w.version = cloakroom.Token(b[:16]), command.KeyTag(b[16:24]), cloakroom.Version(b[24:])
+	w.subject, w.tag, w.version = cloakroom.RecordToken(b[:16]), command.KeyTag(b[16:24]), cloakroom.Version(b[24:])
 	return w, binary.BigEndian.Uint64(b[16:24]) != 0
 }

@@ -16,18 +16,18 @@ import (
 //
 // A call scans one segment with expired subjects (about 12,000 entries). It may also scan segments
 // whose recorded earliest expiry is out of date, but corrects that, so each is scanned only once.
-func (m *Machine) Expired(after cloakroom.Token, now uint32, limit int, dst []cloakroom.Token) []cloakroom.Token {
+func (m *Machine) Expired(after cloakroom.RecordToken, now uint32, limit int, dst []cloakroom.RecordToken) []cloakroom.RecordToken {
 	start, prefix := len(dst), uint64(binary.BigEndian.Uint32(after[0:4]))
 	for len(dst) == start && limit > 0 && prefix <= 1<<32-1 {
 		dst, prefix = m.expiredFrom(uint32(prefix), after, now, dst)
 	}
-	slices.SortFunc(dst[start:], func(a, b cloakroom.Token) int { return bytes.Compare(a[:], b[:]) })
+	slices.SortFunc(dst[start:], func(a, b cloakroom.RecordToken) int { return bytes.Compare(a[:], b[:]) })
 	return dst[:min(len(dst), start+max(limit, 0))]
 }
 
 // expiredFrom scans the first segment at or after prefix that may have expired subjects, and appends
 // their tokens. It also returns the prefix that follows that segment.
-func (m *Machine) expiredFrom(prefix uint32, after cloakroom.Token, now uint32, dst []cloakroom.Token) ([]cloakroom.Token, uint64) {
+func (m *Machine) expiredFrom(prefix uint32, after cloakroom.RecordToken, now uint32, dst []cloakroom.RecordToken) ([]cloakroom.RecordToken, uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for {
@@ -45,7 +45,7 @@ func (m *Machine) expiredFrom(prefix uint32, after cloakroom.Token, now uint32, 
 
 // appendExpired appends the expired subjects of a segment in no order, and
 // corrects the segment's earliest expiry.
-func (s *segment) appendExpired(slab *securemem.Slab, after cloakroom.Token, now uint32, dst []cloakroom.Token) []cloakroom.Token {
+func (s *segment) appendExpired(slab *securemem.Slab, after cloakroom.RecordToken, now uint32, dst []cloakroom.RecordToken) []cloakroom.RecordToken {
 	earliest := uint32(0)
 	for b := range s.buckets {
 		b := s.bucket(b)
@@ -74,7 +74,7 @@ func (s *segment) appendExpired(slab *securemem.Slab, after cloakroom.Token, now
 // Living appends to dst the tokens of at most limit living subjects and forwarded handles. The tokens
 // are in order and greater than after. If Living appends nothing, none is left. A call scans segments
 // until one has such a token.
-func (m *Machine) Living(after cloakroom.Token, limit int, dst []cloakroom.Token) []cloakroom.Token {
+func (m *Machine) Living(after cloakroom.RecordToken, limit int, dst []cloakroom.RecordToken) []cloakroom.RecordToken {
 	var living sorter
 	var depth uint8
 	prefix := uint64(binary.BigEndian.Uint32(after[0:4]))
@@ -94,7 +94,7 @@ func (m *Machine) Living(after cloakroom.Token, limit int, dst []cloakroom.Token
 }
 
 // livingIn returns the living subjects and forwards of the segment at prefix, in no order, and the segment's depth.
-func (m *Machine) livingIn(prefix uint32, after cloakroom.Token) (living []entry, depth uint8) {
+func (m *Machine) livingIn(prefix uint32, after cloakroom.RecordToken) (living []entry, depth uint8) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	s := m.index.segment(prefix)

@@ -18,7 +18,7 @@ type Watcher interface {
 // Change reports that a pseudonym's values changed. A subject with aliases gets one Change for
 // itself and one for each alias.
 type Change struct {
-	Subject cloakroom.Token // token of the subject or of an alias
+	Subject cloakroom.RecordToken // token of the subject or of an alias
 	Domain  cloakroom.Domain
 	Kind    ChangeKind
 	Due     uint32 // an upcoming expiry given by the writer, in Unix seconds; 0 for an alias

@@ -27,7 +27,7 @@ func (w *witness) Applied(index uint64, changes []Change) {
 		w.t.Errorf("told of entry %d when %d is applied", index, got)
 	}
 	var r command.Records
-	w.machine.Read([]cloakroom.Token{name}, &r)
+	w.machine.Read([]cloakroom.RecordToken{name}, &r)
 	w.got = append(w.got, seen{index, slices.Clone(changes), string(r.At(0))})
 }
 

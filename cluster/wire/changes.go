@@ -55,7 +55,7 @@ func (m *ChangesRequest) Decode(b []byte) error {
 // SubjectChange is one change of one pseudonym.
 type SubjectChange struct {
 	Index  uint64 // index of the log entry that made the change
-	Token  cloakroom.Token
+	Token  cloakroom.RecordToken
 	Domain cloakroom.Domain
 	Kind   uint8 // kind of change, as numbered in package node/events
 }
@@ -151,7 +151,7 @@ func (m *ChangesReply) decodePart(r *reader, a *ChangesAnswer) {
 	a.Reach = r.uint64()
 	from, last := len(m.changes), uint64(0)
 	for range r.count(MaxChanges-from, changeBytes) {
-		c := SubjectChange{Index: r.uint64(), Token: cloakroom.Token(r.take(16)), Domain: cloakroom.Domain(r.uint16()), Kind: r.byte()}
+		c := SubjectChange{Index: r.uint64(), Token: cloakroom.RecordToken(r.take(16)), Domain: cloakroom.Domain(r.uint16()), Kind: r.byte()}
 		r.require(c.Index >= last && c.Index <= a.Reach && !a.Gap)
 		last = c.Index
 		m.changes = append(m.changes, c)

@@ -18,7 +18,7 @@ const MaxLiving = 8192
 //	9       16    the token after which the page starts
 type LivingRequest struct {
 	Group, Generation uint32
-	After             cloakroom.Token
+	After             cloakroom.RecordToken
 }
 
 // Append appends the message to dst.
@@ -30,7 +30,7 @@ func (m *LivingRequest) Append(dst []byte) []byte {
 // Decode reads one message.
 func (m *LivingRequest) Decode(b []byte) error {
 	r := newReader(b)
-	*m = LivingRequest{r.uint32(), r.uint32(), cloakroom.Token(r.take(16))}
+	*m = LivingRequest{r.uint32(), r.uint32(), cloakroom.RecordToken(r.take(16))}
 	return r.end()
 }
 
@@ -43,7 +43,7 @@ func (m *LivingRequest) Decode(b []byte) error {
 //	6       16 ×  token
 type LivingReply struct {
 	Code   Code
-	Tokens []cloakroom.Token
+	Tokens []cloakroom.RecordToken
 }
 
 // Append appends the message to dst.
@@ -60,7 +60,7 @@ func (m *LivingReply) Decode(b []byte) error {
 	r := newReader(b)
 	m.Code, m.Tokens = r.code(), m.Tokens[:0]
 	for range r.count(MaxLiving, 16) {
-		m.Tokens = append(m.Tokens, cloakroom.Token(r.take(16)))
+		m.Tokens = append(m.Tokens, cloakroom.RecordToken(r.take(16)))
 	}
 	return r.end()
 }

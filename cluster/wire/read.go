@@ -35,7 +35,7 @@ type ReadRequest struct {
 	Level cloakroom.Level
 	Parts []ReadPart
 
-	tokens []cloakroom.Token // decoded, of all parts
+	tokens []cloakroom.RecordToken // decoded, of all parts
 }
 
 // ReadPart is one group's part of a [ReadRequest].
@@ -44,7 +44,7 @@ type ReadPart struct {
 	Index             uint64 // log index to wait for; 0: none
 	Term              uint64 // Replica's term when the request was made
 	Replica           []byte // ID of the caller's own replica of the group; aliases the message
-	Tokens            []cloakroom.Token
+	Tokens            []cloakroom.RecordToken
 }
 
 const (
@@ -94,7 +94,7 @@ func (m *ReadRequest) Decode(b []byte) error {
 		n := r.count(MaxReadTokens-len(m.tokens), tokenBytes)
 		from := len(m.tokens)
 		for b := r.take(n * tokenBytes); len(b) > 0; b = b[tokenBytes:] {
-			m.tokens = append(m.tokens, cloakroom.Token(b))
+			m.tokens = append(m.tokens, cloakroom.RecordToken(b))
 		}
 		p.Tokens = m.tokens[from:len(m.tokens):len(m.tokens)]
 	}

@@ -114,7 +114,7 @@ var kinds = []func() message{
 	func() message { return &UsageReply{} },
 }
 
-func token(first byte) (t cloakroom.Token) {
+func token(first byte) (t cloakroom.RecordToken) {
 	for i := range t {
 		t[i] = first + byte(i)
 	}
@@ -155,7 +155,7 @@ func samples() []message {
 		&ChangeReply{Code: OK, Index: 5, Result: []byte("result")},
 		&ChangeReply{Code: Overloaded},
 		&ReadRequest{Level: cloakroom.Linearizable, Parts: []ReadPart{
-			{Group: 1, Generation: 1, Index: 99, Tokens: []cloakroom.Token{token(1), token(2)}},
+			{Group: 1, Generation: 1, Index: 99, Tokens: []cloakroom.RecordToken{token(1), token(2)}},
 			{Group: 9, Generation: 3, Term: 12, Replica: []byte("r9")}}},
 		&ReadRequest{},
 		&ReadReply{Time: 1_800_000_000_123, Schema: 7, Buf: []byte("..one.two"), Parts: []ReadAnswer{
@@ -222,8 +222,8 @@ func laterSamples() []message {
 		&StateReply{Level: 1, FreeDisk: 5 << 30, Version: "v1.2.3"},
 		&CopyRequest{Group: 3},
 		&CopyReply{Votes: true, Generation: 2, Term: 3, Index: 4, Subjects: 5, Time: 6, Schema: 7, Replica: "r-a", Fault: "damaged"},
-		&LivingRequest{Group: 3, Generation: 2, After: cloakroom.Token{1}},
-		&LivingReply{Code: OK, Tokens: []cloakroom.Token{{2}, {3}}},
+		&LivingRequest{Group: 3, Generation: 2, After: cloakroom.RecordToken{1}},
+		&LivingReply{Code: OK, Tokens: []cloakroom.RecordToken{{2}, {3}}},
 		&Empty{},
 		&ReadyReply{Refusal: "starting", Unheard: []string{"n2", "n3"}},
 		&ClockRequest{},
@@ -363,7 +363,7 @@ func TestDecodeRefuses(t *testing.T) {
 		"a group twice":         {&ReadRequest{}, two.Append(nil)},
 		"too many parts":        {&ReadRequest{}, (&ReadRequest{Parts: make([]ReadPart, MaxGroups+1)}).Append(nil)},
 		"a term of nobody":      {&ReadRequest{}, (&ReadRequest{Parts: []ReadPart{{Term: 1}}}).Append(nil)},
-		"too many tokens":       {&ReadRequest{}, (&ReadRequest{Parts: []ReadPart{{Tokens: make([]cloakroom.Token, MaxReadTokens)}, {Group: 1, Tokens: make([]cloakroom.Token, 1)}}}).Append(nil)},
+		"too many tokens":       {&ReadRequest{}, (&ReadRequest{Parts: []ReadPart{{Tokens: make([]cloakroom.RecordToken, MaxReadTokens)}, {Group: 1, Tokens: make([]cloakroom.RecordToken, 1)}}}).Append(nil)},
 		"too many spans":        {&ReadReply{}, (&ReadReply{Parts: []ReadAnswer{{Code: OK, Spans: make([]command.Span, MaxReadTokens+1)}}}).Append(nil)},
 		"a record too long":     {&ReadReply{}, append(patch(tooLong, 22, record...), make([]byte, command.MaxRecordBytes)...)},
 		"records cut short":     {&ReadReply{}, patch(&ReadReply{Buf: []byte("xy"), Parts: []ReadAnswer{{Code: OK, Spans: []command.Span{{Len: 2}}}}}, 22, 0, 0, 0, 3)},
@@ -393,7 +393,7 @@ func TestDecodeRefuses(t *testing.T) {
 // Messages at every size limit are still accepted.
 func TestLimitsAreTaken(t *testing.T) {
 	for _, m := range []message{
-		&ReadRequest{Parts: []ReadPart{{Tokens: make([]cloakroom.Token, MaxReadTokens)}}},
+		&ReadRequest{Parts: []ReadPart{{Tokens: make([]cloakroom.RecordToken, MaxReadTokens)}}},
 		&ReadReply{Parts: []ReadAnswer{{Code: OK, Spans: make([]command.Span, MaxReadTokens)}}},
 		&ReadReply{Buf: make([]byte, command.MaxRecordBytes), Parts: []ReadAnswer{{Code: OK, Spans: []command.Span{{Len: command.MaxRecordBytes}}}}},
 		&ProposeRequest{Count: MaxItems, Items: items(MaxItems)},
@@ -434,7 +434,7 @@ func TestHostileCountsAreChecked(t *testing.T) {
 }
 
 func TestUsedMessagesDoNotAllocate(t *testing.T) {
-	tokens := make([]cloakroom.Token, 100)
+	tokens := make([]cloakroom.RecordToken, 100)
 	spans := make([]command.Span, 100)
 	for i := range spans {
 		spans[i] = command.Span{Off: uint32(50 * i), Len: 50}

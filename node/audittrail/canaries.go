@@ -22,12 +22,12 @@ func (t *Trail) Canaries() []sysapi.Canary {
 
 // stateOf returns the [sysapi.Canary.State] of c.
 func (t *Trail) stateOf(ctx context.Context, c *directory.Canary) string {
-	token := cloakroom.Token(c.Subject)
+	token := cloakroom.RecordToken(c.Subject)
 	var records command.Records
 	id, err := t.records.IDOf(cloakroom.SubjectField, token)
 	if err == nil {
 		shard := t.cluster.Directory().ShardOf(t.records.Slot(id))
-		err = t.cluster.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.Token{token}, &records)
+		err = t.cluster.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.RecordToken{token}, &records)
 	}
 	if err != nil {
 		return "unknown"
@@ -54,7 +54,7 @@ func (t *Trail) AddCanary(ctx context.Context, id cloakroom.Pseudonym, c sysapi.
 
 func (t *Trail) canaryOf(ctx context.Context, id cloakroom.Pseudonym, c sysapi.Canary) (*directory.Canary, error) {
 	p, err := t.personOf(ctx, id)
-	if err == nil && p.first == (cloakroom.Token{}) {
+	if err == nil && p.first == (cloakroom.RecordToken{}) {
 		err = cloakroom.Because(cloakroom.ErrConflict, "nobody has this id: deposit the invented person first")
 	}
 	return &directory.Canary{Name: c.Name, Subject: directory.ID(p.first), Suspend: c.Suspend, Spare: c.Spare}, err

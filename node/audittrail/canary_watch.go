@@ -111,7 +111,7 @@ func (w *watch) note(
 
 // ReportCanary reports whether a subject is a canary, and raises the alarm if so. It is for a call that has found the
 // subject by a value, and does not show it. It suspends nobody, because an honest caller can type part of any name.
-func (t *Trail) ReportCanary(e *audit.Entry, subject cloakroom.Token) (is bool) {
+func (t *Trail) ReportCanary(e *audit.Entry, subject cloakroom.RecordToken) (is bool) {
 	for _, c := range t.cluster.Directory().Canaries {
 		if c.Subject == directory.ID(subject) {
 			t.watch.mu.Lock()
@@ -129,7 +129,7 @@ func (w *watch) updateTable(view *directory.View, records *record.Codec) (err er
 		ids := make([]cloakroom.Pseudonym, len(view.Canaries))
 		defer clear(ids)
 		for i, c := range view.Canaries {
-			if ids[i], err = records.IDOf(cloakroom.SubjectField, cloakroom.Token(c.Subject)); err != nil {
+			if ids[i], err = records.IDOf(cloakroom.SubjectField, cloakroom.RecordToken(c.Subject)); err != nil {
 				return err
 			}
 		}

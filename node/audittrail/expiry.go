@@ -18,7 +18,7 @@ const actionExpiry = "expire-pseudonyms"
 
 // RecordExpiry writes the pseudonyms behind the record tokens to the audit log, before their people, who have several
 // pseudonyms, are wiped. Below cluster level 2 it does nothing, because an older node would list the line as a read.
-func (t *Trail) RecordExpiry(tokens []cloakroom.Token) error {
+func (t *Trail) RecordExpiry(tokens []cloakroom.RecordToken) error {
 	if len(tokens) == 0 || !t.cluster.Directory().Features().ExpiryAudit() {
 		return nil
 	}

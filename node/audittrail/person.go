@@ -13,7 +13,7 @@ import (
 type person struct {
 	ids   []cloakroom.Pseudonym // all of them, starting with the one asked for
 	known bool                  // stored, or marked as erased
-	first cloakroom.Token       // the subject token of the first pseudonym; zero unless the person is stored
+	first cloakroom.RecordToken // the subject token of the first pseudonym; zero unless the person is stored
 	gap   string                // why ids may be incomplete; "" if it is complete
 
 	restarted bool // the shard was lost or restored, which can drop links
@@ -32,7 +32,7 @@ func (t *Trail) personOf(ctx context.Context, id cloakroom.Pseudonym) (person, e
 		var records command.Records
 		token, err := t.records.Token(cloakroom.SubjectField, p.ids[i])
 		if err == nil {
-			tokens := []cloakroom.Token{token}
+			tokens := []cloakroom.RecordToken{token}
 			err = t.cluster.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, tokens, &records)
 		}
 		if err == nil && records.At(0) != nil {
@@ -59,7 +59,7 @@ func (t *Trail) personOf(ctx context.Context, id cloakroom.Pseudonym) (person, e
 
 // follow adds to p.ids the pseudonyms that one subject record leads to, and sets p.known. The first record that is
 // neither an alias nor erased sets p.first. An erased record whose links were not kept sets p.gap.
-func (t *Trail) follow(p *person, shard cloakroom.ShardID, token cloakroom.Token, stored []byte) error {
+func (t *Trail) follow(p *person, shard cloakroom.ShardID, token cloakroom.RecordToken, stored []byte) error {
 	subject, err := command.DecodeSubject(stored)
 	if err != nil {
 		return err
@@ -73,7 +73,7 @@ func (t *Trail) follow(p *person, shard cloakroom.ShardID, token cloakroom.Token
 			return err
 		}
 		p.add(id)
-	case !subject.Erased && p.first == cloakroom.Token{}:
+	case !subject.Erased && p.first == cloakroom.RecordToken{}:
 		p.first = token
 	case subject.Erased && subject.Links.Len() == 0 && !t.cluster.ErasedWithLinks(shard, token):
 		p.gap = "the erasure of this person did not keep the links between pseudonyms; " +
@@ -83,7 +83,7 @@ func (t *Trail) follow(p *person, shard cloakroom.ShardID, token cloakroom.Token
 }
 
 // add adds the pseudonyms of those subject tokens.
-func (t *Trail) add(p *person, tokens []cloakroom.Token) error {
+func (t *Trail) add(p *person, tokens []cloakroom.RecordToken) error {
 	for _, token := range tokens {
 		id, err := t.records.IDOf(cloakroom.SubjectField, token)
 		if err != nil {

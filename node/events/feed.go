@@ -35,8 +35,8 @@ func (k Kind) Valid() bool { return k >= Changed && k <= Expired }
 
 // Change is one change of one pseudonym.
 type Change struct {
-	Index  uint64          // index of the log entry that made the change
-	Token  cloakroom.Token // token of the pseudonym's subject record
+	Index  uint64                // index of the log entry that made the change
+	Token  cloakroom.RecordToken // token of the pseudonym's subject record
 	Domain cloakroom.Domain
 	Kind   Kind
 }

@@ -29,8 +29,8 @@ func entry(index uint64, n int) []Change {
 	return list
 }
 
-func tokenOf(index uint64, i int) cloakroom.Token {
-	return cloakroom.Token{byte(index >> 16), byte(index >> 8), byte(index), byte(i >> 8), byte(i)}
+func tokenOf(index uint64, i int) cloakroom.RecordToken {
+	return cloakroom.RecordToken{byte(index >> 16), byte(index >> 8), byte(index), byte(i >> 8), byte(i)}
 }
 
 func everything(cloakroom.Domain) bool { return true }

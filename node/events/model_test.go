@@ -22,7 +22,7 @@ type reader struct {
 	node  int
 	sub   *Subscription
 	since [shards]uint64
-	told  map[cloakroom.Token]bool
+	told  map[cloakroom.RecordToken]bool
 }
 
 // The schedules mix writes, lag, snapshots, mirrors, small rings, reconnections to other nodes and gaps at random. A subscriber must
@@ -73,7 +73,7 @@ func (w *world) subscribe(r *reader, marks []uint64) (resumed bool) {
 
 // drop resets r: it forgets the received changes, and starts again from its current position.
 func (w *world) drop(r *reader) {
-	r.told = map[cloakroom.Token]bool{}
+	r.told = map[cloakroom.RecordToken]bool{}
 	copy(r.since[:], r.sub.Marks(nil))
 }
 

@@ -92,7 +92,7 @@ func (a *additionalData) setField(f cloakroom.FieldNumber) {
 }
 
 // of fills in a record's header and token and returns the complete additional data.
-func (a *additionalData) of(header []byte, tok *cloakroom.Token) []byte {
-	*(*cloakroom.Token)(a[MaxHeaderBytes+16:]) = *tok
+func (a *additionalData) of(header []byte, tok *cloakroom.RecordToken) []byte {
+	*(*cloakroom.RecordToken)(a[MaxHeaderBytes+16:]) = *tok
 	return a[MaxHeaderBytes-copy(a[MaxHeaderBytes-len(header):], header):]
 }

@@ -18,14 +18,14 @@ type Lead = Reference
 // SealLead is the former name of SealReference.
 //
 // Deprecated: Use SealReference.
-func (r *Codec) SealLead(dst []byte, tok cloakroom.Token, to Reference) ([]byte, error) {
+func (r *Codec) SealLead(dst []byte, tok cloakroom.RecordToken, to Reference) ([]byte, error) {
 	return r.SealReference(dst, tok, to)
 }
 
 // OpenLead is the former name of OpenReference.
 //
 // Deprecated: Use OpenReference.
-func (r *Codec) OpenLead(tok cloakroom.Token, rec []byte) (Reference, error) {
+func (r *Codec) OpenLead(tok cloakroom.RecordToken, rec []byte) (Reference, error) {
 	return r.OpenReference(tok, rec)
 }
 

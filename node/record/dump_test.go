@@ -109,11 +109,11 @@ func passThrough(codec *Codec, rec, mem []byte) error {
 			return fmt.Errorf("check %v: %w", typ, err)
 		}
 		_ = Check(fieldtype.Date, value, 0)
-		rec, err := codec.Seal(rec, cloakroom.Token{}, 2, 0, 0, false, value)
+		rec, err := codec.Seal(rec, cloakroom.RecordToken{}, 2, 0, 0, false, value)
 		if err != nil {
 			return err
 		}
-		opened, _, err := codec.Open(mem[2048:2048:4096], cloakroom.Token{}, 2, rec)
+		opened, _, err := codec.Open(mem[2048:2048:4096], cloakroom.RecordToken{}, 2, rec)
 		if err != nil {
 			return err
 		}

@@ -15,12 +15,12 @@ import (
 // fine is set. Seal returns [cloakroom.ErrTooLarge] for a value of more than [MaxValueBytes].
 //
 // dst may be ordinary memory, because it never holds the plaintext.
-func (r *Codec) Seal(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, domain cloakroom.Domain, expiry uint32, fine bool, value []byte) ([]byte, error) {
+func (r *Codec) Seal(dst []byte, tok cloakroom.RecordToken, f cloakroom.FieldNumber, domain cloakroom.Domain, expiry uint32, fine bool, value []byte) ([]byte, error) {
 	return r.SealAs(dst, tok, f, Header{Domain: domain, Expiry: expiry, Fine: fine}, value)
 }
 
 // SealAs is [Codec.Seal] with the domain, expiry and dates of h.
-func (r *Codec) SealAs(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, h Header, value []byte) ([]byte, error) {
+func (r *Codec) SealAs(dst []byte, tok cloakroom.RecordToken, f cloakroom.FieldNumber, h Header, value []byte) ([]byte, error) {
 	if len(value) > MaxValueBytes {
 		return dst, fmt.Errorf("encrypt value of field %d: %w", f, cloakroom.ErrTooLarge)
 	}
@@ -32,7 +32,7 @@ func (r *Codec) SealAs(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber,
 }
 
 // Reseal returns a record with the value of rec and the domain, expiry and dates of h.
-func (r *Codec) Reseal(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte, h Header) ([]byte, error) {
+func (r *Codec) Reseal(tok cloakroom.RecordToken, f cloakroom.FieldNumber, rec []byte, h Header) ([]byte, error) {
 	n := headerLen(rec)
 	if n == 0 {
 		return nil, ErrRecord
@@ -54,7 +54,7 @@ func (r *Codec) Reseal(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte,
 }
 
 // encrypt appends a record for a value of n bytes to dst. fill writes the plaintext into the pad.
-func (r *Codec) encrypt(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, h Header, n int, fill func(pad []byte) error) ([]byte, error) {
+func (r *Codec) encrypt(dst []byte, tok cloakroom.RecordToken, f cloakroom.FieldNumber, h Header, n int, fill func(pad []byte) error) ([]byte, error) {
 	epoch, number, aead, err := r.keys.Sealing(1)
 	if err != nil {
 		return dst, fmt.Errorf("encrypt value of field %d: %w", f, err)

@@ -17,18 +17,18 @@ import (
 // goldenCases are sealed in this order, with deterministic keys and nonces.
 var goldenCases = []struct {
 	name   string
-	tok    cloakroom.Token
+	tok    cloakroom.RecordToken
 	field  cloakroom.FieldNumber
 	domain cloakroom.Domain
 	expiry uint32
 	fine   bool
 	value  string
 }{
-	{"plain", cloakroom.Token{0xde, 0xad}, 2, 0, 0, false, "Ada Augusta King-Lovelace"},
-	{"days", cloakroom.Token{0xbe, 0xef}, 3, 513, 1_800_000_000, false, "ada@example.org"},
-	{"seconds", cloakroom.Token{0xbe, 0xef}, 4, 1, 1_800_000_001, true, "+14155550123"},
-	{"short", cloakroom.Token{}, 65535, 65535, 0, true, "A"},
-	{"long", cloakroom.Token{1}, 7, 2, 0, false, strings.Repeat("0123456789", 10)},
+	{"plain", cloakroom.RecordToken{0xde, 0xad}, 2, 0, 0, false, "Ada Augusta King-Lovelace"},
+	{"days", cloakroom.RecordToken{0xbe, 0xef}, 3, 513, 1_800_000_000, false, "ada@example.org"},
+	{"seconds", cloakroom.RecordToken{0xbe, 0xef}, 4, 1, 1_800_000_001, true, "+14155550123"},
+	{"short", cloakroom.RecordToken{}, 65535, 65535, 0, true, "A"},
+	{"long", cloakroom.RecordToken{1}, 7, 2, 0, false, strings.Repeat("0123456789", 10)},
 }
 
 const (
@@ -130,7 +130,7 @@ func TestClasses(t *testing.T) {
 // Every change of a record, of its token, field or cluster makes it unreadable.
 func TestOpenRefusesEveryChange(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
-	tok := cloakroom.Token{9, 8, 7}
+	tok := cloakroom.RecordToken{9, 8, 7}
 	rec, err := codec.Seal(nil, tok, 5, 1, 1_800_000_000, true, []byte("Ada Lovelace"))
 	if err != nil {
 		t.Fatal(err)
@@ -157,7 +157,7 @@ func TestOpenRefusesEveryChange(t *testing.T) {
 	if _, _, err := codec.Open(dst, tok, 6, rec); !errors.Is(err, ErrRecord) {
 		t.Errorf("as another field: %v", err)
 	}
-	if _, _, err := codec.Open(dst, cloakroom.Token{9, 8}, 5, rec); !errors.Is(err, ErrRecord) {
+	if _, _, err := codec.Open(dst, cloakroom.RecordToken{9, 8}, 5, rec); !errors.Is(err, ErrRecord) {
 		t.Errorf("under another token: %v", err)
 	}
 	codec.cluster[0] ^= 1
@@ -171,15 +171,15 @@ func TestOpenRefusesEveryChange(t *testing.T) {
 // Plaintext that outgrew dst would be moved to the heap.
 func TestOpenNeverMovesDst(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
-	rec, err := codec.Seal(nil, cloakroom.Token{}, 2, 0, 0, false, []byte("Ada"))
+	rec, err := codec.Seal(nil, cloakroom.RecordToken{}, 2, 0, 0, false, []byte("Ada"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := codec.Open(make([]byte, 3, 3+len(rec)-1), cloakroom.Token{}, 2, rec); !errors.Is(err, cloakroom.ErrTooLarge) {
+	if _, _, err := codec.Open(make([]byte, 3, 3+len(rec)-1), cloakroom.RecordToken{}, 2, rec); !errors.Is(err, cloakroom.ErrTooLarge) {
 		t.Errorf("Open into a short dst = %v, want ErrTooLarge", err)
 	}
 	dst := make([]byte, 3, 3+len(rec))
-	value, _, err := codec.Open(dst, cloakroom.Token{}, 2, rec)
+	value, _, err := codec.Open(dst, cloakroom.RecordToken{}, 2, rec)
 	if err != nil || &value[0] != &dst[:6][5] {
 		t.Errorf("Open = %q, %v, want it at dst[5]", value, err)
 	}
@@ -208,7 +208,7 @@ func TestUnpadAcceptsOnlyCanonicalPadding(t *testing.T) {
 
 func TestHeaderRefuses(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
-	rec, err := codec.Seal(nil, cloakroom.Token{}, 2, 0, 0, false, []byte("Ada"))
+	rec, err := codec.Seal(nil, cloakroom.RecordToken{}, 2, 0, 0, false, []byte("Ada"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -272,7 +272,7 @@ func TestNoncesDiffer(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
 	seen := make(map[string]bool)
 	for range 1000 {
-		rec, err := codec.Seal(nil, cloakroom.Token{}, 2, 0, 0, false, []byte("Ada"))
+		rec, err := codec.Seal(nil, cloakroom.RecordToken{}, 2, 0, 0, false, []byte("Ada"))
 		if err != nil {
 			t.Fatal(err)
 		}

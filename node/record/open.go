@@ -52,7 +52,7 @@ func (o *Opener) Close() {
 // keyring's error if the key is missing, and [ErrRecord] for any other fault of the record.
 //
 // Open does not allocate.
-func (o *Opener) Open(dst []byte, tok *cloakroom.Token, rec []byte) (value []byte, h Header, err error) {
+func (o *Opener) Open(dst []byte, tok *cloakroom.RecordToken, rec []byte) (value []byte, h Header, err error) {
 	if value, err = o.Value(dst, tok, rec); err == nil {
 		err = h.Parse(rec)
 	}
@@ -60,7 +60,7 @@ func (o *Opener) Open(dst []byte, tok *cloakroom.Token, rec []byte) (value []byt
 }
 
 // Value is [Opener.Open] for a caller that does not need the header.
-func (o *Opener) Value(dst []byte, tok *cloakroom.Token, rec []byte) ([]byte, error) {
+func (o *Opener) Value(dst []byte, tok *cloakroom.RecordToken, rec []byte) ([]byte, error) {
 	n := headerLen(rec)
 	if n == 0 {
 		return nil, ErrRecord
@@ -91,7 +91,7 @@ func (o *Opener) Value(dst []byte, tok *cloakroom.Token, rec []byte) ([]byte, er
 }
 
 // Open decrypts one record, as [Opener.Open] does. For several records of a field an Opener is faster.
-func (r *Codec) Open(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte) (value []byte, h Header, err error) {
+func (r *Codec) Open(dst []byte, tok cloakroom.RecordToken, f cloakroom.FieldNumber, rec []byte) (value []byte, h Header, err error) {
 	o := r.Opener(f)
 	value, h, err = o.Open(dst, &tok, rec)
 	o.Close()
@@ -99,13 +99,13 @@ func (r *Codec) Open(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, r
 }
 
 // ValueLen returns the length of the value in a record. The caller needs no guarded memory.
-func (r *Codec) ValueLen(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte) (length int, err error) {
+func (r *Codec) ValueLen(tok cloakroom.RecordToken, f cloakroom.FieldNumber, rec []byte) (length int, err error) {
 	err = r.inspect(tok, f, rec, func(value []byte) { length = len(value) })
 	return length, err
 }
 
 // inspect decrypts a record into a pad, and calls use with its value.
-func (r *Codec) inspect(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte, use func(value []byte)) error {
+func (r *Codec) inspect(tok cloakroom.RecordToken, f cloakroom.FieldNumber, rec []byte, use func(value []byte)) error {
 	n := headerLen(rec)
 	if n == 0 {
 		return ErrRecord

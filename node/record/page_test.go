@@ -15,13 +15,13 @@ func TestAnOpenerMeetsMoreKeysThanItKeeps(t *testing.T) {
 	numbers := map[cloakroom.SealingNumber]bool{}
 	dst := make([]byte, 0, 128)
 	for i, rec := range recs {
-		value, h, err := o.Open(dst, &cloakroom.Token{}, rec)
+		value, h, err := o.Open(dst, &cloakroom.RecordToken{}, rec)
 		if err != nil || !bytes.HasPrefix(value, []byte("Ada August")) {
 			t.Fatalf("record %d does not open: %v", i, err)
 		}
 		numbers[h.Sealing] = true
 		rec[1]++
-		if _, err := o.Value(dst, &cloakroom.Token{}, rec); err == nil || err == ErrRecord {
+		if _, err := o.Value(dst, &cloakroom.RecordToken{}, rec); err == nil || err == ErrRecord {
 			t.Fatalf("record %d in an unknown epoch: got %v, want the keyring's error", i, err)
 		}
 	}
@@ -38,7 +38,7 @@ func TestPagesOfEverySizeMatchSingleIDs(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
 	ids, _, _ := benchRecords(t, codec, 70)
 	for n := range ids {
-		tokens, slots := make([]cloakroom.Token, n), make([]cloakroom.Slot, n)
+		tokens, slots := make([]cloakroom.RecordToken, n), make([]cloakroom.Slot, n)
 		codec.Slots(ids[:n], slots)
 		if err := codec.Tokens(2, ids[:n], tokens); err != nil {
 			t.Fatal(err)

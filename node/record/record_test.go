@@ -62,7 +62,7 @@ func newCodecIn(t testing.TB, mem *securemem.Memory, golden bool) (*Codec, *keyr
 
 func TestSealThenOpen(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
-	tok := cloakroom.Token{1, 2, 3}
+	tok := cloakroom.RecordToken{1, 2, 3}
 	for _, n := range []int{0, 1, 13, 14, 15, 29, 30, 31, 62, 63, 1021, 1022, 1023, MaxValueBytes} {
 		value := bytes.Repeat([]byte{'x'}, n)
 		rec, err := codec.Seal([]byte("before"), tok, 2, 7, 0, false, value)
@@ -97,7 +97,7 @@ func TestTokens(t *testing.T) {
 	ids, toks, _ := benchRecords(t, codec, 300)
 	slots := make([]cloakroom.Slot, len(ids))
 	codec.Slots(ids, slots)
-	seen := make(map[cloakroom.Token]bool)
+	seen := make(map[cloakroom.RecordToken]bool)
 	different := 0
 	for i, id := range ids {
 		one, err := codec.Token(2, id)
@@ -175,7 +175,7 @@ func TestPadsAreWiped(t *testing.T) {
 	value := bytes.Repeat([]byte("Ada Lovelace"), 200)
 	for _, n := range []int{12, 900, 2400} {
 		for range 8 {
-			if _, err := codec.Seal(nil, cloakroom.Token{}, 2, 0, 0, false, value[:n]); err != nil {
+			if _, err := codec.Seal(nil, cloakroom.RecordToken{}, 2, 0, 0, false, value[:n]); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -199,7 +199,7 @@ func TestManySealAndOpenAtOnce(t *testing.T) {
 	for g := range 8 {
 		wg.Go(func() {
 			dst := make([]byte, 0, 4096)
-			tok := cloakroom.Token{byte(g)}
+			tok := cloakroom.RecordToken{byte(g)}
 			for i := range 200 {
 				value := bytes.Repeat([]byte{byte(g)}, 1+i*7)
 				rec, err := codec.Seal(nil, tok, 2, 0, 0, false, value)

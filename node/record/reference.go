@@ -7,14 +7,14 @@ import "cloakroom"
 // docs/reference/storage-format.md#record-tokens has the bytes.
 type Reference struct {
 	ID     cloakroom.Pseudonym
-	Domain cloakroom.Domain // the domain of ID; stored in the record's header
-	Issuer IssuerTag        // zero if unknown, or if the reference points to an alias
-	From   cloakroom.Token  // the handle of the tied source
-	Root   cloakroom.Token  // the handles of the person's aliases are derived from Root
+	Domain cloakroom.Domain      // the domain of ID; stored in the record's header
+	Issuer IssuerTag             // zero if unknown, or if the reference points to an alias
+	From   cloakroom.RecordToken // the handle of the tied source
+	Root   cloakroom.RecordToken // the handles of the person's aliases are derived from Root
 }
 
 // Tied reports whether the source was tied to a person who already existed.
-func (l *Reference) Tied() bool { return l.From != cloakroom.Token{} }
+func (l *Reference) Tied() bool { return l.From != cloakroom.RecordToken{} }
 
 // IssuerTag tells whether two sources of one person have the same issuer. The tags of
 // two people cannot be compared.
@@ -37,7 +37,7 @@ const (
 
 // SealReference encrypts l for storage under tok and appends the record to dst. Unless l is tied, the
 // record has [SealedPseudonym] bytes.
-func (r *Codec) SealReference(dst []byte, tok cloakroom.Token, l Reference) ([]byte, error) {
+func (r *Codec) SealReference(dst []byte, tok cloakroom.RecordToken, l Reference) ([]byte, error) {
 	var text [tiedLead]byte
 	copy(text[:], l.ID[:])
 	copy(text[bareLead:], l.Issuer[:])
@@ -53,7 +53,7 @@ func (r *Codec) SealReference(dst []byte, tok cloakroom.Token, l Reference) ([]b
 }
 
 // OpenReference decrypts the reference that is stored under tok. It returns [ErrRecord] if rec is not that reference.
-func (r *Codec) OpenReference(tok cloakroom.Token, rec []byte) (Reference, error) {
+func (r *Codec) OpenReference(tok cloakroom.RecordToken, rec []byte) (Reference, error) {
 	if len(rec) > len(blockBuffer{}) {
 		return Reference{}, ErrRecord
 	}
@@ -68,7 +68,7 @@ func (r *Codec) OpenReference(tok cloakroom.Token, rec []byte) (Reference, error
 	l := Reference{Domain: h.Domain}
 	switch len(text) {
 	case tiedLead:
-		l.From, l.Root = cloakroom.Token(text[taggedLead:]), cloakroom.Token(text[taggedLead+16:])
+		l.From, l.Root = cloakroom.RecordToken(text[taggedLead:]), cloakroom.RecordToken(text[taggedLead+16:])
 		fallthrough
 	case taggedLead:
 		l.Issuer = IssuerTag(text[bareLead:])

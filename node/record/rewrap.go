@@ -33,7 +33,7 @@ func (r *Codec) Rewrapper() *Rewrapper {
 
 // Append re-encrypts rec under the active epoch and appends the result to dst. It returns [ErrRecord] if rec is damaged or was
 // not encrypted for the record token tok. For speed, put one securemem.Do around a loop of calls.
-func (w *Rewrapper) Append(dst []byte, tok *cloakroom.Token, rec []byte) ([]byte, error) {
+func (w *Rewrapper) Append(dst []byte, tok *cloakroom.RecordToken, rec []byte) ([]byte, error) {
 	n := headerLen(rec)
 	if n == 0 {
 		return dst, ErrRecord

@@ -11,7 +11,7 @@ import (
 
 func TestARewrapKeepsValueAndHeaderOfEveryField(t *testing.T) {
 	codec, keys := newTestCodec(t, false)
-	tok, header := cloakroom.Token{1}, Header{Domain: 3, Expiry: 1_900_000_000, Fine: true, Written: 1_800_000_001, Collected: 1_800_000_000}
+	tok, header := cloakroom.RecordToken{1}, Header{Domain: 3, Expiry: 1_900_000_000, Fine: true, Written: 1_800_000_001, Collected: 1_800_000_000}
 	values := map[cloakroom.FieldNumber][]byte{cloakroom.AliasField: {}, 7: []byte("Ada"), cloakroom.MaxFields + 1: make([]byte, MaxValueBytes)}
 	stored := map[cloakroom.FieldNumber][]byte{}
 	for f, value := range values {
@@ -31,7 +31,7 @@ func TestARewrapKeepsValueAndHeaderOfEveryField(t *testing.T) {
 		if header.Epoch, header.Sealing = 2, h.Sealing; err != nil || h != header || !bytes.Equal(value, values[f]) || command.EpochOf(rec) != 2 {
 			t.Errorf("field %d: got %+v, %v", f, h, err)
 		}
-		if out, err := w.Append(nil, &cloakroom.Token{2}, old); !errors.Is(err, ErrRecord) || out != nil {
+		if out, err := w.Append(nil, &cloakroom.RecordToken{2}, old); !errors.Is(err, ErrRecord) || out != nil {
 			t.Errorf("field %d under another token: %v", f, err)
 		}
 	}

@@ -9,10 +9,10 @@ import (
 )
 
 // benchRecords seals n names and returns what a resolve of them handles.
-func benchRecords(b testing.TB, codec *Codec, n int) (ids []cloakroom.Pseudonym, toks []cloakroom.Token, recs [][]byte) {
+func benchRecords(b testing.TB, codec *Codec, n int) (ids []cloakroom.Pseudonym, toks []cloakroom.RecordToken, recs [][]byte) {
 	b.Helper()
 	ids = make([]cloakroom.Pseudonym, n)
-	toks = make([]cloakroom.Token, n)
+	toks = make([]cloakroom.RecordToken, n)
 	for i := range ids {
 		ids[i] = cloakroom.Pseudonym{byte(i), byte(i >> 8), 0xff}
 		ids[i].SetRandomForm()
@@ -44,7 +44,7 @@ func mixedRecords(t testing.TB, n, keys int) (*Codec, [][]byte) {
 			}
 		}
 		value := []byte("Ada Augusta King-Lovelace")[:10+random.IntN(16)]
-		if recs[i], err = codec.SealAs(nil, cloakroom.Token{}, 2, Header{Written: 2 * day0}, value); err != nil {
+		if recs[i], err = codec.SealAs(nil, cloakroom.RecordToken{}, 2, Header{Written: 2 * day0}, value); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -61,7 +61,7 @@ func (r *Codec) NewSlowHeader(cost kdf.Cost) (SlowHeader, error) {
 }
 
 // SlowHeaderOf returns the header of the slow value in a record.
-func (r *Codec) SlowHeaderOf(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte) (h SlowHeader, err error) {
+func (r *Codec) SlowHeaderOf(tok cloakroom.RecordToken, f cloakroom.FieldNumber, rec []byte) (h SlowHeader, err error) {
 	var parseErr error
 	err = r.inspect(tok, f, rec, func(envelope []byte) { h, parseErr = parseEnvelope(envelope) })
 	if err != nil {
@@ -117,7 +117,7 @@ func (r *Codec) slowCipher(key *SlowKey) (aead *securemem.AEAD, err error) {
 }
 
 // SealSlow is [Codec.SealAs] for the value of a slow field.
-func (r *Codec) SealSlow(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, h Header, key *SlowKey, value []byte) ([]byte, error) {
+func (r *Codec) SealSlow(dst []byte, tok cloakroom.RecordToken, f cloakroom.FieldNumber, h Header, key *SlowKey, value []byte) ([]byte, error) {
 	size := SlowSize(len(value))
 	if size > MaxValueBytes {
 		return dst, fmt.Errorf("encrypt value of field %d: %w", f, cloakroom.ErrTooLarge)

@@ -31,7 +31,7 @@ func newSlowKey(t testing.TB, codec *Codec, cost kdf.Cost) *SlowKey {
 func openSlow(codec *Codec, key *SlowKey, rec, scratch []byte) ([]byte, error) {
 	o := codec.Opener(2)
 	defer o.Close()
-	envelope, err := o.Value(scratch, &cloakroom.Token{1}, rec)
+	envelope, err := o.Value(scratch, &cloakroom.RecordToken{1}, rec)
 	if err != nil {
 		return nil, err
 	}
@@ -41,11 +41,11 @@ func openSlow(codec *Codec, key *SlowKey, rec, scratch []byte) ([]byte, error) {
 // roundTrip encrypts a value, changes the record's expiry, and decrypts it into scratch.
 func roundTrip(t *testing.T, codec *Codec, key *SlowKey, value, scratch []byte) []byte {
 	t.Helper()
-	rec, err := codec.SealSlow(nil, cloakroom.Token{1}, 2, Header{}, key, value)
+	rec, err := codec.SealSlow(nil, cloakroom.RecordToken{1}, 2, Header{}, key, value)
 	if err != nil || len(rec) != SealedSize(SlowSize(len(value)), 0, false) {
 		t.Fatalf("a record of %d bytes: %v", len(rec), err)
 	}
-	if rec, err = codec.Reseal(cloakroom.Token{1}, 2, rec, Header{Expiry: 2e9}); err != nil {
+	if rec, err = codec.Reseal(cloakroom.RecordToken{1}, 2, rec, Header{Expiry: 2e9}); err != nil {
 		t.Fatal(err)
 	}
 	got, err := openSlow(codec, key, rec, scratch)
@@ -64,7 +64,7 @@ func TestSlowValuesOfEveryLength(t *testing.T) {
 			t.Errorf("%d bytes came back as %d", n, len(got))
 		}
 	}
-	if _, err := codec.SealSlow(nil, cloakroom.Token{}, 2, Header{}, key, make([]byte, MaxValueBytes)); !errors.Is(err, cloakroom.ErrTooLarge) {
+	if _, err := codec.SealSlow(nil, cloakroom.RecordToken{}, 2, Header{}, key, make([]byte, MaxValueBytes)); !errors.Is(err, cloakroom.ErrTooLarge) {
 		t.Errorf("a value without space for its envelope: %v", err)
 	}
 }
@@ -73,7 +73,7 @@ func TestGoldenSlowRecords(t *testing.T) {
 	codec, _ := newTestCodec(t, true)
 	var got strings.Builder
 	for _, cost := range []kdf.Cost{cheapArgon2, cheapScrypt} {
-		rec, err := codec.SealSlow(nil, cloakroom.Token{1}, 2, Header{}, newSlowKey(t, codec, cost), []byte("AB123456C"))
+		rec, err := codec.SealSlow(nil, cloakroom.RecordToken{1}, 2, Header{}, newSlowKey(t, codec, cost), []byte("AB123456C"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,7 +82,7 @@ func TestGoldenSlowRecords(t *testing.T) {
 	golden.Check(t, "testdata/slow-1.golden", []byte(got.String()))
 	for line := range strings.FieldsSeq(got.String()) {
 		rec := unhex(t, line)
-		header, err := codec.SlowHeaderOf(cloakroom.Token{1}, 2, rec)
+		header, err := codec.SlowHeaderOf(cloakroom.RecordToken{1}, 2, rec)
 		key, scratch := &SlowKey{Header: header}, make([]byte, 0, len(rec))
 		if _, wrong := openSlow(codec, key, rec, scratch); err != nil || !errors.Is(wrong, ErrRecord) {
 			t.Fatalf("the header: %v; without the derivation: %v", err, wrong)

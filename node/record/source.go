@@ -27,10 +27,10 @@ const (
 
 // Handle returns the handle of the person whom issuer calls subject. Both arguments are in
 // guarded memory, and Handle leaves no copy of them.
-func (r *Codec) Handle(issuer, subject []byte) cloakroom.Token {
+func (r *Codec) Handle(issuer, subject []byte) cloakroom.RecordToken {
 	var sum [32]byte
 	r.keys.SourceMAC(&sum, contextHandle, issuer, subject)
-	return cloakroom.Token(sum[:16])
+	return cloakroom.RecordToken(sum[:16])
 }
 
 // ActorHash returns a keyed hash of an actor, which is the same on every node.
@@ -41,13 +41,13 @@ func (r *Codec) ActorHash(actor []byte) uint64 {
 }
 
 // DomainHandle returns the record token under which a person's alias in domain is stored. handle is the person's handle.
-func (r *Codec) DomainHandle(handle cloakroom.Token, domain cloakroom.Domain) cloakroom.Token {
+func (r *Codec) DomainHandle(handle cloakroom.RecordToken, domain cloakroom.Domain) cloakroom.RecordToken {
 	var number [2]byte
 	binary.BigEndian.PutUint16(number[:], uint16(domain))
 	var sum [32]byte
 	r.keys.SourceMAC(&sum, contextDomain, handle[:], number[:])
 	clear(handle[:]) // it has escaped to the heap, and is the pseudonym if the source is tied
-	return cloakroom.Token(sum[:16])
+	return cloakroom.RecordToken(sum[:16])
 }
 
 // DomainVersion returns a keyed hash of a subject's version. The hashes for two domains
@@ -60,18 +60,18 @@ func (r *Codec) DomainVersion(domain cloakroom.Domain, version cloakroom.Version
 
 // ValueToken returns the record token under which a value of a unique field is reserved. form is the value as it is compared, in
 // guarded memory.
-func (r *Codec) ValueToken(f cloakroom.FieldNumber, form []byte) cloakroom.Token {
+func (r *Codec) ValueToken(f cloakroom.FieldNumber, form []byte) cloakroom.RecordToken {
 	var sum [32]byte
 	b := r.blocks.Get().(*block) // this runs inside securemem.Do, where allocating two bytes took 2 µs
 	defer r.release(b)
 	r.keys.SourceMAC(&sum, contextUnique, binary.BigEndian.AppendUint16(b.in[:0], uint16(f)), form)
-	return cloakroom.Token(sum[:16])
+	return cloakroom.RecordToken(sum[:16])
 }
 
 // HandleSlot returns the slot of a handle and of all pseudonyms of its person. As for an id, the slot
 // is the first 12 bits after encryption with the slot key. The handle's own first bits would not do,
 // because a shard's index needs them to be evenly distributed.
-func (r *Codec) HandleSlot(handle cloakroom.Token) cloakroom.Slot {
+func (r *Codec) HandleSlot(handle cloakroom.RecordToken) cloakroom.Slot {
 	return r.Slot(cloakroom.Pseudonym(handle))
 }
 
@@ -103,7 +103,7 @@ func (r *Codec) Draw(slot cloakroom.Slot, random io.Reader) (cloakroom.Pseudonym
 
 // DrawHandles returns a random handle for each slot. A handle need not have the form of a
 // UUID, so one block is enough where [Codec.Draw] takes 64.
-func (r *Codec) DrawHandles(slots []cloakroom.Slot, random io.Reader) ([]cloakroom.Token, error) {
+func (r *Codec) DrawHandles(slots []cloakroom.Slot, random io.Reader) ([]cloakroom.RecordToken, error) {
 	b := make([]byte, 16*len(slots))
 	if _, err := io.ReadFull(random, b); err != nil {
 		return nil, fmt.Errorf("draw handles: %w", err)
@@ -112,9 +112,9 @@ func (r *Codec) DrawHandles(slots []cloakroom.Slot, random io.Reader) ([]cloakro
 		putSlot(b[16*i:], slot)
 	}
 	r.keys.SlotCipher().DecryptAll(b, b)
-	handles := make([]cloakroom.Token, len(slots))
+	handles := make([]cloakroom.RecordToken, len(slots))
 	for i := range handles {
-		handles[i] = cloakroom.Token(b[16*i:])
+		handles[i] = cloakroom.RecordToken(b[16*i:])
 	}
 	return handles, nil
 }
@@ -131,7 +131,7 @@ type blockBuffer [32 * 16]byte
 const SealedPseudonym = fixedHeader + nonceBytes + 2*minPaddedLen + tagBytes
 
 // OpenPseudonym decrypts the [Reference] that is stored under tok and returns its pseudonym and domain.
-func (r *Codec) OpenPseudonym(tok cloakroom.Token, rec []byte) (cloakroom.Pseudonym, cloakroom.Domain, error) {
+func (r *Codec) OpenPseudonym(tok cloakroom.RecordToken, rec []byte) (cloakroom.Pseudonym, cloakroom.Domain, error) {
 	ref, err := r.OpenReference(tok, rec)
 	return ref.ID, ref.Domain, err
 }

@@ -73,8 +73,8 @@ func TestDrawReportsRandomnessFailure(t *testing.T) {
 // Every domain has its own handle.
 func TestHandlesDiffer(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
-	seen := make(map[cloakroom.Token]string)
-	add := func(what string, handle cloakroom.Token) {
+	seen := make(map[cloakroom.RecordToken]string)
+	add := func(what string, handle cloakroom.RecordToken) {
 		if other, there := seen[handle]; there {
 			t.Errorf("%s has the handle of %s", what, other)
 		}
@@ -114,7 +114,7 @@ func TestSealedPseudonymOpensOnlyUnderItsToken(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name string
-		tok  cloakroom.Token
+		tok  cloakroom.RecordToken
 		rec  []byte
 	}{
 		{"another token", other, rec},

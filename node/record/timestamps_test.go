@@ -26,7 +26,7 @@ func TestGoldenRecordsWithDates(t *testing.T) {
 		{"one-second", Header{Expiry: end, Fine: true, Collected: midnight, Written: midnight}, 61, midnight, midnight},
 		{"two-seconds", Header{Expiry: end, Fine: true, Collected: midnight, Written: midnight + 5}, 65, midnight, midnight + 5},
 	} {
-		token := cloakroom.Token{1}
+		token := cloakroom.RecordToken{1}
 		old, err := codec.Seal(nil, token, 2, 0, 0, false, []byte("Ada"))
 		if err != nil {
 			t.Fatal(err)

@@ -20,10 +20,10 @@ func (r *Codec) release(b *block) {
 }
 
 // Token returns the record token under which field f of the subject id is stored.
-func (r *Codec) Token(f cloakroom.FieldNumber, id cloakroom.Pseudonym) (cloakroom.Token, error) {
+func (r *Codec) Token(f cloakroom.FieldNumber, id cloakroom.Pseudonym) (cloakroom.RecordToken, error) {
 	c, err := r.keys.TokenCipher(f)
 	if err != nil {
-		return cloakroom.Token{}, err
+		return cloakroom.RecordToken{}, err
 	}
 	b := r.blocks.Get().(*block)
 	defer r.release(b)
@@ -34,7 +34,7 @@ func (r *Codec) Token(f cloakroom.FieldNumber, id cloakroom.Pseudonym) (cloakroo
 
 // Tokens writes to dst the record token of each id: the key under which that subject's record of field f is stored.
 // dst must be at least as long as ids. Tokens does not allocate.
-func (r *Codec) Tokens(f cloakroom.FieldNumber, ids []cloakroom.Pseudonym, dst []cloakroom.Token) error {
+func (r *Codec) Tokens(f cloakroom.FieldNumber, ids []cloakroom.Pseudonym, dst []cloakroom.RecordToken) error {
 	c, err := r.keys.TokenCipher(f)
 	if err != nil {
 		return err
@@ -45,7 +45,7 @@ func (r *Codec) Tokens(f cloakroom.FieldNumber, ids []cloakroom.Pseudonym, dst [
 
 // IDOf returns the id that a token was derived from. The sweep of expired subjects has only the token
 // of the subject record, and needs the id to find the subject's other records.
-func (r *Codec) IDOf(f cloakroom.FieldNumber, tok cloakroom.Token) (cloakroom.Pseudonym, error) {
+func (r *Codec) IDOf(f cloakroom.FieldNumber, tok cloakroom.RecordToken) (cloakroom.Pseudonym, error) {
 	c, err := r.keys.TokenCipher(f)
 	if err != nil {
 		return cloakroom.Pseudonym{}, err
@@ -58,7 +58,7 @@ func (r *Codec) IDOf(f cloakroom.FieldNumber, tok cloakroom.Token) (cloakroom.Ps
 }
 
 // IDsOf is [Codec.IDOf] for many tokens. dst must be at least as long as tokens.
-func (r *Codec) IDsOf(f cloakroom.FieldNumber, tokens []cloakroom.Token, dst []cloakroom.Pseudonym) error {
+func (r *Codec) IDsOf(f cloakroom.FieldNumber, tokens []cloakroom.RecordToken, dst []cloakroom.Pseudonym) error {
 	c, err := r.keys.TokenCipher(f)
 	if err != nil {
 		return err

@@ -26,7 +26,7 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 	var words []byte // encrypted, because the body does not outlast a wait for a turn
 	if a.Contains != nil {
 		securemem.Do(func() {
-			words, err = s.records.Seal(nil, cloakroom.Token{}, cloakroom.SubjectField, 0, 0, false, a.Contains)
+			words, err = s.records.Seal(nil, cloakroom.RecordToken{}, cloakroom.SubjectField, 0, 0, false, a.Contains)
 		})
 		if err != nil {
 			return api.Arranged{}, err
@@ -78,7 +78,7 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 
 // setEncryptedWords decrypts the words of an arrange into its query. It runs inside securemem.Do.
 func (s *Service) setEncryptedWords(r *read, query *search.Query, encrypted []byte) error {
-	words, _, err := s.records.Open(query.Scratch(), cloakroom.Token{}, cloakroom.SubjectField, encrypted)
+	words, _, err := s.records.Open(query.Scratch(), cloakroom.RecordToken{}, cloakroom.SubjectField, encrypted)
 	if err == nil {
 		setWords(query, r.caller.Rules, r.fields, words)
 	}

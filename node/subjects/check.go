@@ -45,7 +45,7 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 // checkIDs sets the states of the pseudonyms that exist in the caller's domains. It reads each shard once.
 func (r Rights) checkIDs(ctx context.Context, req *api.Request, check *api.Check, states []cloakroom.State) error {
 	c, people := req.Caller.(*access.Caller), check.People
-	positions, tokens := map[cloakroom.ShardID][]int{}, map[cloakroom.ShardID][]cloakroom.Token{}
+	positions, tokens := map[cloakroom.ShardID][]int{}, map[cloakroom.ShardID][]cloakroom.RecordToken{}
 	for i := range people {
 		if people[i].ID == (cloakroom.Pseudonym{}) {
 			continue
@@ -83,7 +83,7 @@ func (r Rights) checkIDs(ctx context.Context, req *api.Request, check *api.Check
 }
 
 // detailOf returns the state of a stored person for [api.Check.Details].
-func (r Rights) detailOf(req *api.Request, id cloakroom.Pseudonym, token cloakroom.Token, subject *command.SubjectRecord) cloakroom.State {
+func (r Rights) detailOf(req *api.Request, id cloakroom.Pseudonym, token cloakroom.RecordToken, subject *command.SubjectRecord) cloakroom.State {
 	switch {
 	case r.s.store.AwaitsErasure(id):
 		return "erasure-scheduled"
@@ -98,7 +98,7 @@ func (r Rights) detailOf(req *api.Request, id cloakroom.Pseudonym, token cloakro
 // checkSources sets the states of the absent people who have a source.
 func (r Rights) checkSources(ctx context.Context, how store.Consistency, check *api.Check, states []cloakroom.State) error {
 	var items []int
-	var handles []cloakroom.Token
+	var handles []cloakroom.RecordToken
 	for i, handle := range r.s.store.HandlesOf(check.Issuer, check.People) {
 		if check.People[i].Subject != nil && states[i] == cloakroom.StateAbsent {
 			items, handles = append(items, i), append(handles, handle)

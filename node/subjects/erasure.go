@@ -137,7 +137,7 @@ type erasure struct {
 // erased is the shard's result of an erasure.
 type erased struct {
 	command.Result
-	subject cloakroom.Token // the record token under which the tombstone is stored
+	subject cloakroom.RecordToken // the record token under which the tombstone is stored
 	at      cloakroom.Index
 }
 
@@ -254,7 +254,7 @@ func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Era
 	}
 	for i := 0; i < len(rows); i++ { // rows grows as links are found
 		var records command.Records
-		tokens := []cloakroom.Token{rows[i].Subject}
+		tokens := []cloakroom.RecordToken{rows[i].Subject}
 		if err := s.cluster.Read(ctx, done.at.Shard, cloakroom.Lease, done.at, tokens, &records); err != nil {
 			return nil, err
 		}

@@ -49,9 +49,9 @@ func (s *Service) eraseDue(ctx context.Context, shard cloakroom.ShardID,
 func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
 	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 	defer cancel()
-	first := cloakroom.Token(flag.Token)
+	first := cloakroom.RecordToken(flag.Token)
 	linked := s.cluster.Directory().Flags.Linked(flag.Slot, first)
-	for _, token := range append([]cloakroom.Token{first}, linked...) {
+	for _, token := range append([]cloakroom.RecordToken{first}, linked...) {
 		id, err := s.records.IDOf(cloakroom.SubjectField, token)
 		if err != nil {
 			return err

@@ -92,7 +92,7 @@ func (r Rights) groupErasures(view *directory.View, domains policy.Domains, hash
 // pendingErasure describes a scheduled erasure, under a pseudonym that c may see.
 func (r Rights) pendingErasure(ctx context.Context, c *access.Caller,
 	f *directory.Flag) (status erasureStatus, visible bool, _ error) {
-	p, err := r.s.flags.ByToken(ctx, cloakroom.Token(f.Token))
+	p, err := r.s.flags.ByToken(ctx, cloakroom.RecordToken(f.Token))
 	if err != nil {
 		return status, false, err
 	}

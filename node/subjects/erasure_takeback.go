@@ -130,10 +130,10 @@ func (s *Service) describeLosses(ctx context.Context, c *access.Caller, p *flags
 
 // valueHolders returns the record tokens of those who have taken a unique value from the plan's person, and may be
 // named.
-func (s *Service) valueHolders(plan *takeback.Plan) (holders []cloakroom.Token) {
+func (s *Service) valueHolders(plan *takeback.Plan) (holders []cloakroom.RecordToken) {
 	for _, f := range s.flags.OfKind(&plan.Person, directory.ValueHolder) {
 		// Whom a login has created is told only after an approved call has taken that login back.
-		holder := cloakroom.Token(f.First)
+		holder := cloakroom.RecordToken(f.First)
 		if !slices.ContainsFunc(plan.Successors, func(other flags.Person) bool { return other.Token == holder }) {
 			holders = append(holders, holder)
 		}
@@ -154,12 +154,12 @@ func (s *Service) formerHolders(ctx context.Context, c *access.Caller, p *flags.
 	}
 	ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)
 	defer cancel()
-	var former []cloakroom.Token
+	var former []cloakroom.RecordToken
 	for f := range all.All() {
-		if f.Kind != directory.ValueHolder || cloakroom.Token(f.First) != p.Token {
+		if f.Kind != directory.ValueHolder || cloakroom.RecordToken(f.First) != p.Token {
 			continue
 		}
-		id, err := s.records.IDOf(cloakroom.SubjectField, cloakroom.Token(f.Token))
+		id, err := s.records.IDOf(cloakroom.SubjectField, cloakroom.RecordToken(f.Token))
 		if err != nil {
 			continue
 		}

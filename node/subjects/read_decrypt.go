@@ -59,7 +59,7 @@ func (r *read) matches(i int, query *search.Query) (bool, error) {
 	if from == nil {
 		return false, nil
 	}
-	return query.Test(func(k int) (*cloakroom.Token, []byte) { return from.token(at, k), from.record(at, k) })
+	return query.Test(func(k int) (*cloakroom.RecordToken, []byte) { return from.token(at, k), from.record(at, k) })
 }
 
 // inDomain reports whether id i, which has a visible first field, is a pseudonym of a domain.

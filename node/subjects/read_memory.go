@@ -32,9 +32,9 @@ type read struct {
 	columns  int // tokens per id: one per field, and the subject's own for a single read
 	slots    []cloakroom.Slot
 	order    []uint16 // position in shard order → position in ids
-	tokens   []cloakroom.Token
-	column   []cloakroom.Token // tokens of one field, in the order of ids
-	at       []uint16          // position in ids → position in shard order
+	tokens   []cloakroom.RecordToken
+	column   []cloakroom.RecordToken // tokens of one field, in the order of ids
+	at       []uint16                // position in ids → position in shard order
 	bounds   [cloakroom.MaxShards + 1]uint16
 	parts    []cluster.Part
 	records  command.Records
@@ -167,7 +167,7 @@ func (r *read) record(i, c int) []byte {
 }
 
 // token returns the token of field c of id i.
-func (r *read) token(i, c int) *cloakroom.Token {
+func (r *read) token(i, c int) *cloakroom.RecordToken {
 	return &r.tokens[int(r.at[i])*r.columns+c]
 }
 
@@ -223,7 +223,7 @@ func (b *read) position(i int) int {
 type aliases struct {
 	every     bool // this read is of alias targets, so the aliases' domains were already checked
 	at        []uint16
-	tokens    []*cloakroom.Token
+	tokens    []*cloakroom.RecordToken
 	encrypted [][]byte
 }
 
@@ -235,7 +235,7 @@ func (a *aliases) begin() {
 }
 
 // add notes that the id in position i is an alias.
-func (a *aliases) add(i int, token *cloakroom.Token, encrypted []byte) {
+func (a *aliases) add(i int, token *cloakroom.RecordToken, encrypted []byte) {
 	a.at = append(a.at, uint16(i))
 	a.tokens = append(a.tokens, token)
 	a.encrypted = append(a.encrypted, encrypted)

@@ -223,9 +223,9 @@ func (x *pageSearch) pseudonyms(ctx context.Context, hits []store.Position) (ids
 	if len(x.s.cluster.Directory().Domains) > 1 {
 		x.inDomain(ctx, names)
 	}
-	var tokens []cloakroom.Token
+	var tokens []cloakroom.RecordToken
 	for i := range names {
-		if names[i].Token != (cloakroom.Token{}) {
+		if names[i].Token != (cloakroom.RecordToken{}) {
 			tokens, from = append(tokens, names[i].Token), append(from, i)
 		}
 	}
@@ -248,7 +248,7 @@ func (x *pageSearch) inDomain(ctx context.Context, names []store.Position) {
 		for _, alias := range subject.Links.Aliases() {
 			aliases, owners = append(aliases, store.Position{Shard: names[i].Shard, Token: alias}), append(owners, i)
 		}
-		names[i].Token = cloakroom.Token{}
+		names[i].Token = cloakroom.RecordToken{}
 	}
 	records, failedToo := x.s.store.ReadPositions(ctx, how, aliases)
 	for k, i := range owners {

@@ -73,7 +73,7 @@ func (s *Service) decryptCursor(r *read, f *access.Field, q *api.Search) (c sear
 		return c, errSearchCursor
 	}
 	c.incomplete = plain[0] == 2
-	c.after = store.Position{Shard: cloakroom.ShardID(binary.BigEndian.Uint16(plain[17:])), Token: cloakroom.Token(plain[19:])}
+	c.after = store.Position{Shard: cloakroom.ShardID(binary.BigEndian.Uint16(plain[17:])), Token: cloakroom.RecordToken(plain[19:])}
 	if q.Order != 0 {
 		c.row = &scan.Row{Shard: c.after.Shard, Token: c.after.Token, Encrypted: plain[searchCursorBytes:]}
 	}

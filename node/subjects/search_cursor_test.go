@@ -32,7 +32,7 @@ func TestTheGoldenSearchCursor(t *testing.T) {
 	field.Number = 3
 	r := &read{caller: &access.Caller{Principal: "web"}, domain: 2}
 	c, err := s.decryptCursor(r, field, &api.Search{Text: []byte("ada"), Contains: true, Cursor: golden})
-	if err != nil || !c.incomplete || c.after != (store.Position{Shard: 5, Token: cloakroom.Token{7}}) || string(s.encryptCursor(&c)) != string(golden) {
+	if err != nil || !c.incomplete || c.after != (store.Position{Shard: 5, Token: cloakroom.RecordToken{7}}) || string(s.encryptCursor(&c)) != string(golden) {
 		t.Errorf("got %+v, %v", c, err)
 	}
 

@@ -31,7 +31,7 @@ type tie struct {
 	entry  *gate.Entry
 	id     cloakroom.Pseudonym
 	source *api.Source // nil if a source is taken back, of which only handle and issuer are known
-	handle cloakroom.Token
+	handle cloakroom.RecordToken
 	issuer record.IssuerTag
 
 	version cloakroom.Version // the person's version, as the domain of id sees it
@@ -76,7 +76,7 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 }
 
 // tieHandle makes one attempt to tie a source, given by its handle and the tag of its issuer. It neither authorizes nor audits.
-func (s *Service) tieHandle(ctx context.Context, id cloakroom.Pseudonym, handle cloakroom.Token, issuer record.IssuerTag) error {
+func (s *Service) tieHandle(ctx context.Context, id cloakroom.Pseudonym, handle cloakroom.RecordToken, issuer record.IssuerTag) error {
 	c := &access.Caller{Rules: s.access.Rules(), Grant: policy.Grant{Domains: policy.AllDomains()}}
 	return s.tieOnce(ctx, &tie{req: &api.Request{Caller: c}, id: id, handle: handle, issuer: issuer})
 }
@@ -132,7 +132,7 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 
 // secondHandle returns the handle for the source in the person's shard, and binds it
 // if it is new.
-func (s *Service) secondHandle(ctx context.Context, t *tie, person *store.Subject, now *store.SourcePath) (second cloakroom.Token, err error) {
+func (s *Service) secondHandle(ctx context.Context, t *tie, person *store.Subject, now *store.SourcePath) (second cloakroom.RecordToken, err error) {
 	refs, err := s.store.ReferencesOf(ctx, person)
 	if err != nil {
 		return second, err
@@ -141,7 +141,7 @@ func (s *Service) secondHandle(ctx context.Context, t *tie, person *store.Subjec
 		return second, errConcurrentTie
 	}
 	refs = append(refs, t.kept...)
-	ref := record.Reference{ID: person.ID, Domain: person.Record.Domain, Issuer: t.issuer, From: now.Handle, Root: cloakroom.Token(person.ID)}
+	ref := record.Reference{ID: person.ID, Domain: person.Record.Domain, Issuer: t.issuer, From: now.Handle, Root: cloakroom.RecordToken(person.ID)}
 	if t.source != nil {
 		securemem.Do(func() { ref.Issuer = s.records.IssuerTag(person.ID, t.source.Issuer) })
 	}
@@ -157,7 +157,7 @@ func (s *Service) secondHandle(ctx context.Context, t *tie, person *store.Subjec
 			}
 		}
 	}
-	if second != (cloakroom.Token{}) {
+	if second != (cloakroom.RecordToken{}) {
 		return second, nil
 	}
 	return s.bindSecond(ctx, t, person, ref)
@@ -185,7 +185,7 @@ func (s *Service) allows(ctx context.Context, ref *store.SourceReference, all []
 
 // bindSecond adds a random handle to a person. It expects the person's version, so that the later of two
 // concurrent ties sees the earlier one.
-func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject, ref record.Reference) (second cloakroom.Token, err error) {
+func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject, ref record.Reference) (second cloakroom.RecordToken, err error) {
 	if t.req.HasIfMatch && t.req.IfMatch != t.version {
 		return second, cloakroom.ErrVersion
 	}
@@ -216,7 +216,7 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject,
 		}
 		c.Links = append(c.Links, link)
 	}
-	second = cloakroom.Token(drawn)
+	second = cloakroom.RecordToken(drawn)
 	result, _, err := s.proposeReference(ctx, c, second, ref)
 	if err != nil {
 		return second, err
@@ -236,7 +236,7 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject,
 
 // aliasHandles returns new handles for the aliases of a person who has released all handles. A login in a further
 // domain then finds the same pseudonym as before.
-func (s *Service) aliasHandles(ctx context.Context, person *store.Subject, root cloakroom.Token) (links []command.Link, _ error) {
+func (s *Service) aliasHandles(ctx context.Context, person *store.Subject, root cloakroom.RecordToken) (links []command.Link, _ error) {
 	for _, token := range person.Record.Links.Aliases() {
 		id, err := s.records.IDOf(cloakroom.SubjectField, token)
 		if err != nil {
@@ -262,13 +262,13 @@ func (s *Service) aliasHandles(ctx context.Context, person *store.Subject, root 
 
 // bindCommand returns a command, still without links, that adds a handle if the person has head's version. A
 // renewal keeps the version, so the command must keep a later expiry.
-func bindCommand(subject cloakroom.Token, head *command.SubjectRecord, epoch uint32) command.Command {
+func bindCommand(subject cloakroom.RecordToken, head *command.SubjectRecord, epoch uint32) command.Command {
 	return command.Command{Kind: command.Bind, Flags: command.ReplaceOnly | command.HasExpected | command.LaterExpiry, Expected: head.Version,
 		Subject: subject, Domain: head.Domain, Expiry: head.Expiry, SchemaEpoch: epoch}
 }
 
 // proposeReference proposes a command that puts a reference under a handle.
-func (s *Service) proposeReference(ctx context.Context, c command.Command, handle cloakroom.Token, ref record.Reference) (result command.Result, at cloakroom.Index, err error) {
+func (s *Service) proposeReference(ctx context.Context, c command.Command, handle cloakroom.RecordToken, ref record.Reference) (result command.Result, at cloakroom.Index, err error) {
 	encrypted := make([]byte, 0, command.MaxLinkRecordBytes)
 	securemem.Do(func() { encrypted, err = s.records.SealReference(encrypted, handle, ref) })
 	if err != nil {

@@ -79,7 +79,7 @@ func (s *Service) planTies(ctx context.Context, c *access.Caller, batch *api.Che
 	if err != nil {
 		return nil, err
 	}
-	ties, taken := make([]firstTie, 0, len(at)), make(map[cloakroom.Token]bool, len(at))
+	ties, taken := make([]firstTie, 0, len(at)), make(map[cloakroom.RecordToken]bool, len(at))
 	for i, p := range batch.People {
 		t := &paths[i]
 		switch head, err := command.DecodeSubject(heads.At(i)); {
@@ -127,7 +127,7 @@ func (s *Service) encryptTies(ties []firstTie, batch *api.Check, paths []store.S
 			t.bind.Links, t.forward.Links = links[2*k:2*k+1], links[2*k+1:2*k+2]
 			t.bind.Links[0] = command.Link{Kind: command.Handle, Token: seconds[k]}
 			t.forward.Links[0] = command.Link{Kind: command.Handle, Token: handle}
-			ref := record.Reference{ID: id, Domain: t.bind.Domain, From: handle, Root: cloakroom.Token(id), Issuer: s.records.IssuerTag(id, batch.Issuer)}
+			ref := record.Reference{ID: id, Domain: t.bind.Domain, From: handle, Root: cloakroom.RecordToken(id), Issuer: s.records.IssuerTag(id, batch.Issuer)}
 			if memory, err = s.store.EncryptLink(&t.bind.Links[0], ref, memory); err != nil {
 				return
 			}

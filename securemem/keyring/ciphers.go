@@ -54,7 +54,7 @@ func (k *Keyring) TokenCipher(f cloakroom.FieldNumber) (*securemem.Block, error)
 }
 
 // MakeTokenCiphers derives the token key of each field ahead of its first use. That key turns a pseudonym into the
-// [cloakroom.Token] under which the field's record is stored.
+// [cloakroom.RecordToken] under which the field's record is stored.
 func (k *Keyring) MakeTokenCiphers(fields ...cloakroom.FieldNumber) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()

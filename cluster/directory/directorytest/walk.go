@@ -186,7 +186,7 @@ func (w *Walk) Erasures(v *directory.View) *directory.Command {
 	cmd := &directory.RecordErasures{Entries: make([]directory.Erasure, 1+w.Choose(4))}
 	for i := range cmd.Entries {
 		e := &cmd.Entries[i]
-		*e = directory.Erasure{Subject: cloakroom.Token{byte(1 + w.Choose(6))}, Shard: cloakroom.ShardID(w.Choose(len(v.Shards))),
+		*e = directory.Erasure{Subject: cloakroom.RecordToken{byte(1 + w.Choose(6))}, Shard: cloakroom.ShardID(w.Choose(len(v.Shards))),
 			Generation: 1, Index: uint64(1 + w.Choose(30)), At: int64(w.Choose(1000))}
 		for _, f := range v.Schema.Fields {
 			if w.Choose(2) == 0 {

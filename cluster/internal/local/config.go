@@ -220,7 +220,7 @@ type Machine interface {
 	// Apply applies a decrypted batch and appends one result per item.
 	Apply(index uint64, batch []byte, results []command.Result) ([]command.Result, error)
 	// Read fills one span per record token. It may run concurrently with Apply.
-	Read(tokens []cloakroom.Token, spans []command.Span, dst *command.Records)
+	Read(tokens []cloakroom.RecordToken, spans []command.Span, dst *command.Records)
 	Snapshot() (replica.View, error)
 	Restore(r io.Reader) error
 }
@@ -228,14 +228,14 @@ type Machine interface {
 // EpochMachine is a Machine whose records can be moved to a new key epoch; see [cloakroom/cluster/state.Machine].
 type EpochMachine interface {
 	Epochs(epoch cloakroom.Epoch) (lowest cloakroom.Epoch, below int)
-	Below(epoch cloakroom.Epoch, from cloakroom.Token, limit int) []command.Field
+	Below(epoch cloakroom.Epoch, from cloakroom.RecordToken, limit int) []command.Field
 }
 
 // Tokens derives record tokens, which needs the keys. A shard that is recovered from an older
 // copy uses it to remove the subjects that were erased since.
 type Tokens interface {
 	// Fields returns the record tokens of the given fields of a subject.
-	Fields(subject cloakroom.Token, numbers []cloakroom.FieldNumber) ([]cloakroom.Token, error)
+	Fields(subject cloakroom.RecordToken, numbers []cloakroom.FieldNumber) ([]cloakroom.RecordToken, error)
 	// Behind returns the record token of the subject to which an alias belongs.
-	Behind(alias cloakroom.Token, encrypted []byte) (cloakroom.Token, error)
+	Behind(alias cloakroom.RecordToken, encrypted []byte) (cloakroom.RecordToken, error)
 }

@@ -54,7 +54,7 @@ func (e *Epochs) Count(shard cloakroom.ShardID, epoch cloakroom.Epoch) (lowest c
 }
 
 // Below returns about limit bytes of the local replica's records below epoch, starting at the record token from.
-func (e *Epochs) Below(shard cloakroom.ShardID, epoch cloakroom.Epoch, from cloakroom.Token, limit int) (found []command.Field) {
+func (e *Epochs) Below(shard cloakroom.ShardID, epoch cloakroom.Epoch, from cloakroom.RecordToken, limit int) (found []command.Field) {
 	e.with(shard, func(m local.EpochMachine) { found = m.Below(epoch, from, limit) })
 	return found
 }

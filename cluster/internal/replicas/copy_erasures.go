@@ -36,8 +36,8 @@ func (rs *Manager) ApplyErasures(p *Copy, shard cloakroom.ShardID, dirState *dir
 // be newer than the directory.
 func applyHolds(p *Copy, shard cloakroom.ShardID, view *directory.View) error {
 	for f := range view.Flags.All() {
-		if view.ShardOf(f.Slot) == shard && view.Flags.Has(f.Slot, cloakroom.Token(f.Token), directory.LegalHold) {
-			if err := p.Hold(cloakroom.Token(f.Token)); err != nil {
+		if view.ShardOf(f.Slot) == shard && view.Flags.Has(f.Slot, cloakroom.RecordToken(f.Token), directory.LegalHold) {
+			if err := p.Hold(cloakroom.RecordToken(f.Token)); err != nil {
 				return err
 			}
 		}
@@ -55,7 +55,7 @@ func (rs *Manager) eraseSubject(p *Copy, e *directory.Erasure, declared []cloakr
 	if record.Alias {
 		subject, err = rs.local.Config.Tokens.Behind(subject, record.Sealed)
 	}
-	var fields []cloakroom.Token
+	var fields []cloakroom.RecordToken
 	if err == nil && ok && !record.Erased {
 		fields, err = rs.local.Config.Tokens.Fields(subject, declared)
 	}

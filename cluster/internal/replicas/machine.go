@@ -102,10 +102,10 @@ type SeedableMachine interface {
 	io.Closer
 	Stats() state.Stats
 	Footprint() (bytes int64, subjects int)
-	Subject(cloakroom.Token) (command.SubjectRecord, bool)
-	PutTombstone(subject cloakroom.Token, mark command.SubjectRecord, fields []cloakroom.Token) error
-	DropFields(subject cloakroom.Token, fields []cloakroom.Token) error
-	Hold(subject cloakroom.Token) error
+	Subject(cloakroom.RecordToken) (command.SubjectRecord, bool)
+	PutTombstone(subject cloakroom.RecordToken, mark command.SubjectRecord, fields []cloakroom.RecordToken) error
+	DropFields(subject cloakroom.RecordToken, fields []cloakroom.RecordToken) error
+	Hold(subject cloakroom.RecordToken) error
 	Rebase(index uint64, schema uint32, now uint64)
 }
 

@@ -176,7 +176,7 @@ func (v *verifier) readPart(a *backup.Archive, g directory.GroupID, use func(io.
 }
 
 // open decrypts one record of a shard.
-func (v *verifier) open(token cloakroom.Token, stored []byte, isSubject bool) error {
+func (v *verifier) open(token cloakroom.RecordToken, stored []byte, isSubject bool) error {
 	if !isSubject {
 		v.Values++
 		return v.openValue(token, stored)
@@ -196,7 +196,7 @@ func (v *verifier) open(token cloakroom.Token, stored []byte, isSubject bool) er
 
 // openValue finds the field of a value by trying each field's key on the record token. Under a wrong key, only one
 // token in 64 decrypts to something that has the form of a pseudonym.
-func (v *verifier) openValue(token cloakroom.Token, encrypted []byte) error {
+func (v *verifier) openValue(token cloakroom.RecordToken, encrypted []byte) error {
 	failure := record.ErrRecord
 	for i := range v.fields {
 		id, err := v.records.IDOf(v.fields[i].Number, token)

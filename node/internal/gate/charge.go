@@ -12,7 +12,7 @@ import (
 
 // chargeScratch is the working memory of one charge.
 type chargeScratch struct {
-	tokens []cloakroom.Token
+	tokens []cloakroom.RecordToken
 	people directory.Persons
 }
 

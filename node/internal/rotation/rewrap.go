@@ -48,7 +48,7 @@ func (r *Rotator) Rewrap(ctx context.Context) {
 // no position between calls, because it asks only for records that are still under an old epoch.
 func (r *Rotator) rewrapShard(ctx context.Context, shard cloakroom.ShardID, epoch cloakroom.Epoch) error {
 	epochs := r.node.Cluster.Epochs()
-	for from := (cloakroom.Token{}); r.node.Cluster.Leads(shard); {
+	for from := (cloakroom.RecordToken{}); r.node.Cluster.Leads(shard); {
 		began := r.node.Uptime()
 		switch lowest, left := epochs.Count(shard, epoch); {
 		case lowest >= epoch:

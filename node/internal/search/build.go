@@ -18,9 +18,9 @@ import (
 const readBatch = 256
 
 // allSubjects returns the living subjects of a replica, in order. Each worker lists one range of record tokens.
-func (x *Index) allSubjects(ctx context.Context, replica Replica) ([]cloakroom.Token, error) {
+func (x *Index) allSubjects(ctx context.Context, replica Replica) ([]cloakroom.RecordToken, error) {
 	workers := min(runtime.GOMAXPROCS(0), maxWorkers)
-	lists := make([][][]cloakroom.Token, workers)
+	lists := make([][][]cloakroom.RecordToken, workers)
 	err := x.inParallel(ctx, workers, func(ctx context.Context, worker int, pacer *wait.Pacer) error {
 		after := rangeEnd(worker-1, workers)
 		last := rangeEnd(worker, workers)
@@ -30,7 +30,7 @@ func (x *Index) allSubjects(ctx context.Context, replica Replica) ([]cloakroom.T
 			if err != nil {
 				return err
 			}
-			tokens = slices.DeleteFunc(tokens, func(token cloakroom.Token) bool { return compareTokens(token, last) > 0 })
+			tokens = slices.DeleteFunc(tokens, func(token cloakroom.RecordToken) bool { return compareTokens(token, last) > 0 })
 			if len(tokens) == 0 {
 				break
 			}
@@ -50,7 +50,7 @@ func (x *Index) allSubjects(ctx context.Context, replica Replica) ([]cloakroom.T
 
 // rangeEnd divides the record tokens into n ranges, and returns the last token of range i. For -1, that is the zero
 // token.
-func rangeEnd(i, n int) (last cloakroom.Token) {
+func rangeEnd(i, n int) (last cloakroom.RecordToken) {
 	if i < 0 {
 		return last
 	}
@@ -62,7 +62,7 @@ func rangeEnd(i, n int) (last cloakroom.Token) {
 }
 
 // onlyLiving removes the tokens of handles and aliases, and of subjects that are gone.
-func onlyLiving(replica Replica, tokens []cloakroom.Token, pacer *wait.Pacer) ([]cloakroom.Token, error) {
+func onlyLiving(replica Replica, tokens []cloakroom.RecordToken, pacer *wait.Pacer) ([]cloakroom.RecordToken, error) {
 	living := tokens[:0]
 	var records command.Records
 	for some := range slices.Chunk(tokens, readBatch) {
@@ -81,7 +81,7 @@ func onlyLiving(replica Replica, tokens []cloakroom.Token, pacer *wait.Pacer) ([
 }
 
 // build makes a segment from the current values of the given subjects.
-func (x *Index) build(ctx context.Context, replica Replica, fields []Field, subjects []cloakroom.Token) (*segment, error) {
+func (x *Index) build(ctx context.Context, replica Replica, fields []Field, subjects []cloakroom.RecordToken) (*segment, error) {
 	g, err := x.newSegment(fields, len(subjects))
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ type fieldBuilder struct {
 	index    *Index
 	replica  Replica
 	field    Field
-	subjects []cloakroom.Token
+	subjects []cloakroom.RecordToken
 	to       *fieldIndex
 
 	hashes []uint64     // one for each row

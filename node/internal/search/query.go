@@ -24,7 +24,7 @@ type Query struct {
 	likely []uint64 // the keys that pass the filter of the current segment
 
 	positions          []int // of the fields, in the segments of the current shard
-	queued, candidates []cloakroom.Token
+	queued, candidates []cloakroom.RecordToken
 	rows               []int
 }
 
@@ -74,14 +74,14 @@ func (q *Query) hasHash(hash uint64) bool {
 
 // Page is the result of a query in one shard.
 type Page struct {
-	Hits []cloakroom.Token `json:"hits,omitempty"` // record tokens of the subjects, ascending
-	Last cloakroom.Token   `json:"last,omitzero"`  // the query has looked at all tokens up to this one
-	Done bool              `json:"done,omitzero"`  // the query has reached the end of the shard
+	Hits []cloakroom.RecordToken `json:"hits,omitempty"` // record tokens of the subjects, ascending
+	Last cloakroom.RecordToken   `json:"last,omitzero"`  // the query has looked at all tokens up to this one
+	Done bool                    `json:"done,omitzero"`  // the query has reached the end of the shard
 }
 
 // Find returns at most limit subjects after the given one whose stored values match. If ctx ends, it returns the
 // hits so far. It returns [ErrBuilding] if the shard's index is not ready.
-func (q *Query) Find(ctx context.Context, id cloakroom.ShardID, after cloakroom.Token, limit int) (Page, error) {
+func (q *Query) Find(ctx context.Context, id cloakroom.ShardID, after cloakroom.RecordToken, limit int) (Page, error) {
 	s := &q.index.shards[id]
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -103,7 +103,7 @@ func (q *Query) Find(ctx context.Context, id cloakroom.ShardID, after cloakroom.
 
 // Everybody returns all subjects of a shard, without reading them. Some may come twice, have no value, or be gone.
 // It returns [ErrBuilding] if the shard's index is not ready.
-func (q *Query) Everybody(id cloakroom.ShardID) ([]cloakroom.Token, error) {
+func (q *Query) Everybody(id cloakroom.ShardID) ([]cloakroom.RecordToken, error) {
 	s := &q.index.shards[id]
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -131,7 +131,7 @@ func (q *Query) Ready(id cloakroom.ShardID) bool {
 
 // locate sets q.positions for a shard, whose lock is held, and returns its queue. If the index is not ready, it
 // wakes [Index.Run].
-func (q *Query) locate(id cloakroom.ShardID) (queued []cloakroom.Token, ready bool) {
+func (q *Query) locate(id cloakroom.ShardID) (queued []cloakroom.RecordToken, ready bool) {
 	x := q.index
 	q.positions = q.positions[:0]
 	for _, f := range q.fields {
@@ -163,7 +163,7 @@ func (q *Query) prepare(id cloakroom.ShardID) error {
 
 // queuedEqual sets q.queued to the queued subjects that may have one of the values. It caches their value hashes in s.recent, so
 // only the first query decrypts a subject. A subject that changes again is queued, and hashed, again.
-func (q *Query) queuedEqual(s *shardIndex, queued []cloakroom.Token) error {
+func (q *Query) queuedEqual(s *shardIndex, queued []cloakroom.RecordToken) error {
 	s.recentMu.Lock()
 	defer s.recentMu.Unlock()
 	known := &s.recent[q.positions[0]]
@@ -187,9 +187,9 @@ func (q *Query) queuedEqual(s *shardIndex, queued []cloakroom.Token) error {
 
 // collect fills q.candidates with the next subjects that may match, in order. It takes about most from each
 // segment, and reports whether no candidates remain.
-func (q *Query) collect(s *shardIndex, after cloakroom.Token, most int) (all bool) {
-	var bound *cloakroom.Token // the candidates are complete up to this token
-	cutAt := func(token cloakroom.Token) {
+func (q *Query) collect(s *shardIndex, after cloakroom.RecordToken, most int) (all bool) {
+	var bound *cloakroom.RecordToken // the candidates are complete up to this token
+	cutAt := func(token cloakroom.RecordToken) {
 		if bound == nil || compareTokens(token, *bound) < 0 {
 			bound = &token
 		}
@@ -257,7 +257,9 @@ func (q *Query) check(replica Replica, page *Page, limit int) error {
 		securemem.Do(func() {
 			for i := 0; i < len(some) && len(page.Hits) < limit && err == nil; i++ {
 				var hit bool
-				hit, err = q.Test(func(k int) (*cloakroom.Token, []byte) { return &q.tokens[k*len(some)+i], q.records.At(k*len(some) + i) })
+				hit, err = q.Test(func(k int) (*cloakroom.RecordToken, []byte) {
+					return &q.tokens[k*len(some)+i], q.records.At(k*len(some) + i)
+				})
 				if hit {
 					page.Hits = append(page.Hits, some[i])
 				}

@@ -20,14 +20,14 @@ type Queue struct {
 	epoch atomic.Uint64 // odd while the queue is active; incremented, under mu, at each start and stop
 
 	mu     sync.Mutex
-	tokens []cloakroom.Token
+	tokens []cloakroom.RecordToken
 }
 
 // Active reports whether the queue is collecting changes.
 func (q *Queue) Active() bool { return q.epoch.Load()%2 == 1 }
 
 // Add queues a changed subject. The change must already be visible to reads.
-func (q *Queue) Add(token cloakroom.Token) {
+func (q *Queue) Add(token cloakroom.RecordToken) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.tokens) == maxQueued {
@@ -63,7 +63,7 @@ func (q *Queue) start() uint64 {
 }
 
 // all returns the queued record tokens, which are valid until the next drop, and false if the queue has stopped since epoch.
-func (q *Queue) all(epoch uint64) ([]cloakroom.Token, bool) {
+func (q *Queue) all(epoch uint64) ([]cloakroom.RecordToken, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.tokens, q.epoch.Load() == epoch

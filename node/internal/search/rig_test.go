@@ -45,14 +45,14 @@ type testReplica struct {
 	listed      sync.Once
 }
 
-func (r *testReplica) Living(after cloakroom.Token, limit int) ([]cloakroom.Token, error) {
+func (r *testReplica) Living(after cloakroom.RecordToken, limit int) ([]cloakroom.RecordToken, error) {
 	if r.onFirstList != nil {
 		r.listed.Do(r.onFirstList)
 	}
 	return r.machine.Living(after, limit, nil), nil
 }
 
-func (r *testReplica) Read(tokens []cloakroom.Token, dst *command.Records) error {
+func (r *testReplica) Read(tokens []cloakroom.RecordToken, dst *command.Records) error {
 	if n := r.reads.Add(int64(len(tokens))); r.failAfter != 0 && n > r.failAfter {
 		return cloakroom.ErrUnavailable
 	}
@@ -136,10 +136,10 @@ func numbered(from, to int) (people []person) {
 	return people
 }
 
-func (r *rig) token(number int, f cloakroom.FieldNumber) cloakroom.Token {
+func (r *rig) token(number int, f cloakroom.FieldNumber) cloakroom.RecordToken {
 	var id cloakroom.Pseudonym
 	binary.BigEndian.PutUint64(id[:], uint64(number))
-	var token [1]cloakroom.Token
+	var token [1]cloakroom.RecordToken
 	r.must(r.cfg.Records.Tokens(f, []cloakroom.Pseudonym{id}, token[:]))
 	return token[0]
 }

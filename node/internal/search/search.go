@@ -42,9 +42,9 @@ type Field struct {
 type Replica interface {
 	// Living returns, in order, at most limit tokens after the given one. They include all living subjects in
 	// that range, and may include other records.
-	Living(after cloakroom.Token, limit int) ([]cloakroom.Token, error)
+	Living(after cloakroom.RecordToken, limit int) ([]cloakroom.RecordToken, error)
 	// Read appends one span for each token to dst.
-	Read(tokens []cloakroom.Token, dst *command.Records) error
+	Read(tokens []cloakroom.RecordToken, dst *command.Records) error
 }
 
 // Config holds the dependencies of an Index. Every field is required.

@@ -22,25 +22,27 @@ type fieldIndex struct {
 	columns array // see columns.go; empty unless the field is partial
 }
 
-func (g *segment) rows() int                     { return g.tokens.count }
-func (g *segment) token(row int) cloakroom.Token { return cloakroom.Token(g.tokens.cell(row)) }
+func (g *segment) rows() int { return g.tokens.count }
+func (g *segment) token(row int) cloakroom.RecordToken {
+	return cloakroom.RecordToken(g.tokens.cell(row))
+}
 
 // rowAfter returns the first row whose record token is above the given one.
-func (g *segment) rowAfter(after cloakroom.Token) int {
-	if after == (cloakroom.Token{}) {
+func (g *segment) rowAfter(after cloakroom.RecordToken) int {
+	if after == (cloakroom.RecordToken{}) {
 		return 0
 	}
 	return sort.Search(g.rows(), func(row int) bool { return compareTokens(g.token(row), after) > 0 })
 }
 
-func compareTokens(a, b cloakroom.Token) int {
+func compareTokens(a, b cloakroom.RecordToken) int {
 	if c := cmp.Compare(binary.BigEndian.Uint64(a[:]), binary.BigEndian.Uint64(b[:])); c != 0 {
 		return c
 	}
 	return cmp.Compare(binary.BigEndian.Uint64(a[8:]), binary.BigEndian.Uint64(b[8:]))
 }
 
-func sortedSet(tokens []cloakroom.Token) []cloakroom.Token {
+func sortedSet(tokens []cloakroom.RecordToken) []cloakroom.RecordToken {
 	slices.SortFunc(tokens, compareTokens)
 	return slices.Compact(tokens)
 }
@@ -53,7 +55,7 @@ func (x *Index) newSegment(fields []Field, rows int) (_ *segment, err error) {
 			x.free(g)
 		}
 	}()
-	if g.tokens, err = x.store.newArray(len(cloakroom.Token{}), rows); err != nil {
+	if g.tokens, err = x.store.newArray(len(cloakroom.RecordToken{}), rows); err != nil {
 		return nil, err
 	}
 	for i, f := range fields {

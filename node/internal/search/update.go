@@ -103,7 +103,7 @@ func (s *shardIndex) segmentsToKeep(queued int) int {
 }
 
 // carryOut returns the segment that a plan asks for.
-func (x *Index) carryOut(ctx context.Context, s *shardIndex, p plan, replica Replica, fields []Field, queued []cloakroom.Token) (*segment, error) {
+func (x *Index) carryOut(ctx context.Context, s *shardIndex, p plan, replica Replica, fields []Field, queued []cloakroom.RecordToken) (*segment, error) {
 	subjects, err := x.subjects(ctx, s, p.keep, replica, queued)
 	if err != nil {
 		return nil, err
@@ -121,7 +121,7 @@ func (x *Index) carryOut(ctx context.Context, s *shardIndex, p plan, replica Rep
 }
 
 // markOutdated notes which rows of the first segment belong to the queued subjects.
-func (x *Index) markOutdated(s *shardIndex, queued []cloakroom.Token) {
+func (x *Index) markOutdated(s *shardIndex, queued []cloakroom.RecordToken) {
 	first := s.segments[0]
 	for some := range slices.Chunk(queued, readBatch) {
 		x.pacer.Yield()
@@ -134,7 +134,7 @@ func (x *Index) markOutdated(s *shardIndex, queued []cloakroom.Token) {
 }
 
 // subjects returns, in order, the living subjects for the new segment, which replaces all but the first keep segments.
-func (x *Index) subjects(ctx context.Context, s *shardIndex, keep int, replica Replica, queued []cloakroom.Token) ([]cloakroom.Token, error) {
+func (x *Index) subjects(ctx context.Context, s *shardIndex, keep int, replica Replica, queued []cloakroom.RecordToken) ([]cloakroom.RecordToken, error) {
 	if keep == 0 {
 		return x.allSubjects(ctx, replica)
 	}

@@ -23,7 +23,7 @@ func (r *rig) settle() {
 // content is all that a shard's segments hold, decrypted. It leaves out the hashes of rows without a value, which are
 // random.
 type content struct {
-	tokens  []cloakroom.Token
+	tokens  []cloakroom.RecordToken
 	hashes  [][]uint64
 	columns [][]byte
 }
@@ -34,7 +34,7 @@ func (r *rig) content(segments ...*segment) (c content) {
 		w, err := r.newWorkspace(r.t.Context(), r.cfg.Memory.Pool().Get, []Field{f}, 0)
 		r.must(err)
 		for _, g := range segments {
-			var tokens []cloakroom.Token
+			var tokens []cloakroom.RecordToken
 			for row := range g.rows() {
 				tokens = append(tokens, g.token(row))
 			}
@@ -82,14 +82,14 @@ func (r *rig) wantFound(people ...person) {
 	q, err := r.NewQuery(r.t.Context(), r.cfg.Memory.Pool().Get, emailField, len(people))
 	r.must(err)
 	defer q.Close()
-	var want []cloakroom.Token
+	var want []cloakroom.RecordToken
 	for _, p := range people {
 		if p.email != "" {
 			q.AddValue([]byte(p.email))
 			want = append(want, r.token(p.number, cloakroom.SubjectField))
 		}
 	}
-	page, err := q.Find(r.t.Context(), 0, cloakroom.Token{}, len(people)+1)
+	page, err := q.Find(r.t.Context(), 0, cloakroom.RecordToken{}, len(people)+1)
 	r.must(err)
 	if !slices.Equal(page.Hits, sortedSet(want)) {
 		r.t.Errorf("got %d hits, want %d", len(page.Hits), len(want))

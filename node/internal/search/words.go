@@ -65,7 +65,7 @@ func (q *Query) More() (numbers []cloakroom.FieldNumber) {
 
 // Test reports whether the query matches a person. record returns the person's record of the query's field k with
 // its record token, or nil.
-func (q *Query) Test(record func(k int) (*cloakroom.Token, []byte)) (bool, error) {
+func (q *Query) Test(record func(k int) (*cloakroom.RecordToken, []byte)) (bool, error) {
 	text := q.form[:0]
 	for k := range q.fields {
 		token, encrypted := record(k)

@@ -32,7 +32,7 @@ type workspace struct {
 	value, form        []byte
 
 	ids     []cloakroom.Pseudonym
-	tokens  []cloakroom.Token
+	tokens  []cloakroom.RecordToken
 	records command.Records
 }
 
@@ -102,14 +102,14 @@ func (w *workspace) Close() {
 
 // Open decrypts a record of the field. The value is valid until the next call. Like all methods that see a
 // value, it must run inside [securemem.Do].
-func (w *workspace) Open(token *cloakroom.Token, encrypted []byte) ([]byte, error) {
+func (w *workspace) Open(token *cloakroom.RecordToken, encrypted []byte) ([]byte, error) {
 	return w.decrypt(0, token, encrypted)
 }
 
 // Scratch returns the empty memory into which Open decrypts. The text of a search fits too.
 func (w *workspace) Scratch() []byte { return w.value[:0] }
 
-func (w *workspace) decrypt(field int, token *cloakroom.Token, encrypted []byte) ([]byte, error) {
+func (w *workspace) decrypt(field int, token *cloakroom.RecordToken, encrypted []byte) ([]byte, error) {
 	value, err := w.openers[field].Value(w.value[:0], token, encrypted)
 	if err == nil && fold.Growth*len(value) > len(w.form) {
 		return nil, cloakroom.ErrStaleSchema // max_bytes has grown since
@@ -144,7 +144,7 @@ func (w *workspace) Hash(value []byte) uint64 {
 }
 
 // read fetches the records of the subjects into w.records and their record tokens into w.tokens, field after field.
-func (w *workspace) read(replica Replica, subjects []cloakroom.Token) error {
+func (w *workspace) read(replica Replica, subjects []cloakroom.RecordToken) error {
 	records, n := w.index.cfg.Records, len(subjects)
 	clear(w.ids) // Grow may move the list
 	w.ids = slices.Grow(w.ids[:0], n)[:n]
@@ -162,7 +162,7 @@ func (w *workspace) read(replica Replica, subjects []cloakroom.Token) error {
 }
 
 // eachValue calls visit for each of the subjects that has a value in the field.
-func (w *workspace) eachValue(replica Replica, subjects []cloakroom.Token, visit func(i int, value []byte)) (err error) {
+func (w *workspace) eachValue(replica Replica, subjects []cloakroom.RecordToken, visit func(i int, value []byte)) (err error) {
 	if err := w.read(replica, subjects); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ func TestALargerReadWipesThePseudonymsOfTheSmallerOne(t *testing.T) {
 	w, err := r.newWorkspace(t.Context(), r.cfg.Memory.Pool().Get, r.fields, 0)
 	r.must(err)
 	defer w.Close()
-	var subjects []cloakroom.Token
+	var subjects []cloakroom.RecordToken
 	for number := 1; number <= 100; number++ {
 		subjects = append(subjects, r.token(number, cloakroom.SubjectField))
 	}

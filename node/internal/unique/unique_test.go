@@ -36,15 +36,15 @@ type world struct {
 	late             sync.WaitGroup
 }
 
-func (w *world) token(kind byte, n int) (token cloakroom.Token) {
+func (w *world) token(kind byte, n int) (token cloakroom.RecordToken) {
 	binary.BigEndian.PutUint64(token[:], (w.schedule<<16|uint64(kind)<<8|uint64(n))*0x9e3779b97f4a7c15)
 	copy(token[8:], token[:8])
 	return token
 }
 
-func (w *world) read(shard int, token cloakroom.Token) []byte {
+func (w *world) read(shard int, token cloakroom.RecordToken) []byte {
 	var records command.Records
-	w.machines[shard].Read([]cloakroom.Token{token}, &records)
+	w.machines[shard].Read([]cloakroom.RecordToken{token}, &records)
 	return records.At(0)
 }
 

@@ -154,7 +154,7 @@ func DecryptBrowserGrant(cipher *securemem.AEAD, text []byte) *BrowserGrant {
 // nonce, because nobody sees it outside an encrypted grant. Sorting and SHA-256 would add a
 // quarter to a resolve (BenchmarkPageOf100 in package node).
 func HashIDs(cipher *securemem.Block, ids []cloakroom.Pseudonym) (hash [16]byte) {
-	blocks := make([]cloakroom.Token, len(ids))
+	blocks := make([]cloakroom.RecordToken, len(ids))
 	defer clear(blocks)
 	cipher.EncryptAll(securemem.ViewBlocks(blocks), securemem.ViewBlocks(ids))
 	for i := range blocks {

@@ -41,7 +41,7 @@ func (a *Control) SchemaOutdated(ctx context.Context, r *Rules, err error) bool 
 	ctx, cancel := context.WithTimeout(ctx, schemaProbeTimeout)
 	defer cancel()
 	var records command.Records
-	err = a.cluster.Read(ctx, 0, cloakroom.Lease, cloakroom.Index{}, []cloakroom.Token{{}}, &records)
+	err = a.cluster.Read(ctx, 0, cloakroom.Lease, cloakroom.Index{}, []cloakroom.RecordToken{{}}, &records)
 	return err == nil && records.Schema > r.View.Schema.Epoch
 }
 

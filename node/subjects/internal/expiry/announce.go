@@ -30,7 +30,7 @@ type Announcer struct {
 // shardWalk is the progress of one pass through all subjects of a shard, which finds their expiries for the [Schedule].
 type shardWalk struct {
 	running bool
-	after   cloakroom.Token
+	after   cloakroom.RecordToken
 	from    uint32 // earlier expiries are scheduled, or were announced
 }
 
@@ -90,7 +90,7 @@ func (a *Announcer) round(ctx context.Context, shard cloakroom.ShardID) error {
 func (a *Announcer) visit(ctx context.Context, shard cloakroom.ShardID, due []Due) error {
 	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 	defer cancel()
-	k, subjects := &a.batch, make([]cloakroom.Token, len(due))
+	k, subjects := &a.batch, make([]cloakroom.RecordToken, len(due))
 	for i := range due {
 		subjects[i] = due[i].Subject
 	}

@@ -80,8 +80,8 @@ func (c *Counter) count(ctx context.Context) (*sysapi.Expiring, error) {
 	fields := make([]sysapi.ExpiringField, len(k.Rules.ByNumber))
 	people := &signUps{days: map[cloakroom.Domain]*[signUpDays]signUpDay{}}
 	for _, shard := range k.Rules.View.Shards {
-		after, err := c.countSome(ctx, &k, shard.ID, cloakroom.Token{}, fields, people)
-		for err == nil && after != (cloakroom.Token{}) {
+		after, err := c.countSome(ctx, &k, shard.ID, cloakroom.RecordToken{}, fields, people)
+		for err == nil && after != (cloakroom.RecordToken{}) {
 			after, err = c.countSome(ctx, &k, shard.ID, after, fields, people)
 		}
 		if err != nil {
@@ -93,7 +93,7 @@ func (c *Counter) count(ctx context.Context) (*sysapi.Expiring, error) {
 }
 
 // countSome adds the next subjects of a shard to fields and people. It returns the last one's record token, or zero if none was left.
-func (c *Counter) countSome(ctx context.Context, k *store.Batch, shard cloakroom.ShardID, after cloakroom.Token, fields []sysapi.ExpiringField, people *signUps) (last cloakroom.Token, err error) {
+func (c *Counter) countSome(ctx context.Context, k *store.Batch, shard cloakroom.ShardID, after cloakroom.RecordToken, fields []sysapi.ExpiringField, people *signUps) (last cloakroom.RecordToken, err error) {
 	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 	defer cancel()
 	c.pacer.Yield()

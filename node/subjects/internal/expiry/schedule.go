@@ -28,7 +28,7 @@ func NoteDue(c *command.Command, end uint32, now time.Time) {
 
 // Due says that a subject or one of its values expires at a time, in Unix seconds.
 type Due struct {
-	Subject cloakroom.Token
+	Subject cloakroom.RecordToken
 	At      uint32
 }
 
@@ -36,9 +36,9 @@ type Due struct {
 // It is safe for concurrent use.
 type Schedule struct {
 	mu       sync.Mutex
-	earliest map[cloakroom.Token]uint32 // nil while the schedule is inactive
-	queue    expiryHeap                 // may hold entries that an earlier expiry has superseded
-	covered  uint32                     // expiries up to here are listed, or were announced
+	earliest map[cloakroom.RecordToken]uint32 // nil while the schedule is inactive
+	queue    expiryHeap                       // may hold entries that an earlier expiry has superseded
+	covered  uint32                           // expiries up to here are listed, or were announced
 	nextWalk uint32
 }
 
@@ -56,7 +56,7 @@ func (a *Schedule) beginWalk(now uint32) (from uint32, due bool) {
 	// Start over if this node has just become leader or the time was set back: it is then unknown which
 	// expiries were announced.
 	if a.earliest == nil || a.nextWalk > now+scheduleHorizon/2 {
-		a.earliest, a.queue, a.covered, a.nextWalk = make(map[cloakroom.Token]uint32), nil, 0, 0
+		a.earliest, a.queue, a.covered, a.nextWalk = make(map[cloakroom.RecordToken]uint32), nil, 0, 0
 	}
 	if now < a.nextWalk {
 		return 0, false

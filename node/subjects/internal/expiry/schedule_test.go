@@ -10,9 +10,9 @@ func TestAFullAgendaLeavesTheRestToAWalk(t *testing.T) {
 	var a Schedule
 	a.beginWalk(1000)
 	for i := range scheduleCapacity {
-		a.Add(Due{cloakroom.Token{byte(i), byte(i >> 8)}, 1100 + uint32(scheduleCapacity-i)})
+		a.Add(Due{cloakroom.RecordToken{byte(i), byte(i >> 8)}, 1100 + uint32(scheduleCapacity-i)})
 	}
-	a.Add(Due{cloakroom.Token{15: 1}, 1050})
+	a.Add(Due{cloakroom.RecordToken{15: 1}, 1050})
 	if _, due := a.beginWalk(1049); due {
 		t.Error("it walks before the expiry")
 	}

@@ -97,13 +97,13 @@ func (s *Sweeper) wipeExpired(ctx context.Context, shard cloakroom.ShardID, befo
 	if before == 0 {
 		return nil
 	}
-	var after cloakroom.Token
+	var after cloakroom.RecordToken
 	for {
 		next, err := s.sweepSome(ctx, shard, after, before)
 		if err != nil {
 			return err
 		}
-		if next == (cloakroom.Token{}) {
+		if next == (cloakroom.RecordToken{}) {
 			return s.scrubShard(ctx, shard, before)
 		}
 		after = next
@@ -112,13 +112,13 @@ func (s *Sweeper) wipeExpired(ctx context.Context, shard cloakroom.ShardID, befo
 
 // sweepSome wipes the next batch of subjects whose expiry is at most before. It returns the last record token that
 // it examined, or zero if none is left.
-func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after cloakroom.Token, before uint32) (cloakroom.Token, error) {
+func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after cloakroom.RecordToken, before uint32) (cloakroom.RecordToken, error) {
 	if !s.Cluster.Leads(shard) {
-		return cloakroom.Token{}, nil
+		return cloakroom.RecordToken{}, nil
 	}
 	tokens, err := s.Cluster.Expired(shard, after, before, store.BatchSize)
 	if err != nil || len(tokens) == 0 {
-		return cloakroom.Token{}, err
+		return cloakroom.RecordToken{}, err
 	}
 	if err := s.noteSlots(ctx, tokens); err != nil {
 		return after, err
@@ -130,7 +130,7 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 		return after, err
 	}
 	var w wipeBatch
-	var linked []cloakroom.Token // record tokens of all pseudonyms of the people who have aliases
+	var linked []cloakroom.RecordToken // record tokens of all pseudonyms of the people who have aliases
 	for i, token := range tokens {
 		subject, there := k.Subject(i)
 		if !there || k.Held(i, &subject) || subject.Expiry == 0 || subject.Expiry > before {
@@ -168,7 +168,7 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 
 // noteSlots records the slots of expired subjects in the directory, and waits until every node knows them. A write
 // that creates one of these subjects again then does not call it new.
-func (s *Sweeper) noteSlots(ctx context.Context, subjects []cloakroom.Token) error {
+func (s *Sweeper) noteSlots(ctx context.Context, subjects []cloakroom.RecordToken) error {
 	view := s.Cluster.Directory()
 	if view.ExpiredSlots == nil {
 		return nil
@@ -206,7 +206,7 @@ func (s *Sweeper) LinkShard(ctx context.Context, shard cloakroom.ShardID) error 
 	var people []flags.Person
 	for f := range view.Flags.All() {
 		if f.Kind != directory.SourceBlock && f.Kind != directory.FormerOwner && view.ShardOf(f.Slot) == shard {
-			people = append(people, flags.Person{Slot: f.Slot, Token: cloakroom.Token(f.Token)})
+			people = append(people, flags.Person{Slot: f.Slot, Token: cloakroom.RecordToken(f.Token)})
 		}
 	}
 	people = slices.CompactFunc(people, func(a, b flags.Person) bool { return a.Token == b.Token })

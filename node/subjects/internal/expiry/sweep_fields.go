@@ -25,16 +25,16 @@ const (
 // scrub holds the position of the pass through each shard.
 type scrub struct {
 	mu    sync.Mutex
-	after [cloakroom.MaxShards]cloakroom.Token
+	after [cloakroom.MaxShards]cloakroom.RecordToken
 }
 
-func (s *scrub) at(shard cloakroom.ShardID) cloakroom.Token {
+func (s *scrub) at(shard cloakroom.ShardID) cloakroom.RecordToken {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.after[shard]
 }
 
-func (s *scrub) set(shard cloakroom.ShardID, after cloakroom.Token) {
+func (s *scrub) set(shard cloakroom.ShardID, after cloakroom.RecordToken) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.after[shard] = after
@@ -55,7 +55,7 @@ func (s *Sweeper) scrubShard(ctx context.Context, shard cloakroom.ShardID, befor
 			return err
 		}
 		if len(tokens) == 0 { // the pass is complete
-			s.scrub.set(shard, cloakroom.Token{})
+			s.scrub.set(shard, cloakroom.RecordToken{})
 			return nil
 		}
 		if err := s.Scrub(ctx, shard, before, tokens); err != nil {
@@ -69,7 +69,7 @@ func (s *Sweeper) scrubShard(ctx context.Context, shard cloakroom.ShardID, befor
 // Scrub wipes those fields of subjects whose expiry is at most before. A concurrent write wins, because each
 // command expects the version that was read before the fields. Scrub also removes leftover reservations and
 // dead forwards among the record tokens.
-func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uint32, subjects []cloakroom.Token) error {
+func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uint32, subjects []cloakroom.RecordToken) error {
 	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 	defer cancel()
 	k := store.Batch{Rules: s.Access.Rules()}

@@ -9,7 +9,7 @@ import (
 	"cloakroom/node/subjects/internal/store"
 )
 
-func (m *Manager) BlockOf(handle cloakroom.Token) directory.Flag {
+func (m *Manager) BlockOf(handle cloakroom.RecordToken) directory.Flag {
 	return directory.Flag{Slot: m.Records.HandleSlot(handle), Token: directory.ID(handle), Kind: directory.SourceBlock, Since: uint32(m.Now().Unix())}
 }
 
@@ -44,7 +44,7 @@ func (m *Manager) BlocksOwned(ctx context.Context, p *Person) (owned []directory
 	}
 	blocks, err := m.BlocksOf(ctx, &p.Subject)
 	for _, b := range blocks {
-		if f := list.Get(b.Slot, cloakroom.Token(b.Token), directory.SourceBlock); f != nil && f.First == directory.ID(p.Token) {
+		if f := list.Get(b.Slot, cloakroom.RecordToken(b.Token), directory.SourceBlock); f != nil && f.First == directory.ID(p.Token) {
 			owned = append(owned, *f)
 		}
 	}

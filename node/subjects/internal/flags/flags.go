@@ -38,8 +38,8 @@ var errFlagLevel = cloakroom.Because(cloakroom.ErrConflict,
 type Person struct {
 	store.Subject
 	Slot   cloakroom.Slot
-	Token  cloakroom.Token
-	linked []cloakroom.Token // the other pseudonyms that shared the flags when the call began
+	Token  cloakroom.RecordToken
+	linked []cloakroom.RecordToken // the other pseudonyms that shared the flags when the call began
 }
 
 func (m *Manager) Locate(f store.Subject) (Person, error) {
@@ -49,7 +49,7 @@ func (m *Manager) Locate(f store.Subject) (Person, error) {
 }
 
 // ByToken returns the person of a pseudonym's record token. It checks no rights.
-func (m *Manager) ByToken(ctx context.Context, token cloakroom.Token) (Person, error) {
+func (m *Manager) ByToken(ctx context.Context, token cloakroom.RecordToken) (Person, error) {
 	subject, err := m.Store.FindToken(ctx, token)
 	if err != nil {
 		return Person{}, err
@@ -202,4 +202,6 @@ func (m *Manager) Lift(ctx context.Context, list []directory.Flag) (epoch uint64
 }
 
 // Tokens returns the record tokens of the person and of each linked pseudonym.
-func (p *Person) Tokens() []cloakroom.Token { return append([]cloakroom.Token{p.Token}, p.linked...) }
+func (p *Person) Tokens() []cloakroom.RecordToken {
+	return append([]cloakroom.RecordToken{p.Token}, p.linked...)
+}

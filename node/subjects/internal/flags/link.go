@@ -21,7 +21,7 @@ func LinksAllowed(view *directory.View) bool {
 
 // Link adds the missing links of those flagged people, who all belong to one shard.
 func (m *Manager) Link(ctx context.Context, people ...Person) error {
-	tokens := make([]cloakroom.Token, len(people))
+	tokens := make([]cloakroom.RecordToken, len(people))
 	for i := range people {
 		tokens[i] = people[i].Token
 	}

@@ -23,7 +23,7 @@ func (m *Manager) OfKind(p *Person, kinds ...directory.FlagKind) []directory.Fla
 func (m *Manager) WithFormerOwners(list []directory.Flag) (all []directory.Flag) {
 	for _, f := range list {
 		if f.Kind == directory.TakenSource {
-			all = append(all, directory.Flag{Slot: m.Records.HandleSlot(cloakroom.Token(f.First)), Token: f.First, Kind: directory.FormerOwner, First: f.Token})
+			all = append(all, directory.Flag{Slot: m.Records.HandleSlot(cloakroom.RecordToken(f.First)), Token: f.First, Kind: directory.FormerOwner, First: f.Token})
 		}
 	}
 	return append(all, list...)
@@ -65,14 +65,14 @@ func (m *Manager) RecordTakeover(ctx context.Context, p *Person) error {
 }
 
 // RecordSuccessor records the person whom a source has created as the successor of everybody who has lost that source.
-func (m *Manager) RecordSuccessor(ctx context.Context, handle, successor cloakroom.Token) error {
+func (m *Manager) RecordSuccessor(ctx context.Context, handle, successor cloakroom.RecordToken) error {
 	list := &m.Cluster.Directory().Flags
 	if list.Count(directory.FormerOwner) == 0 {
 		return nil
 	}
 	for _, f := range list.Of(m.Records.HandleSlot(handle), handle) {
 		if f.Kind == directory.FormerOwner && f.First != directory.ID(successor) {
-			if err := m.Record(ctx, cloakroom.Token(f.First), directory.Successor, successor); err != nil {
+			if err := m.Record(ctx, cloakroom.RecordToken(f.First), directory.Successor, successor); err != nil {
 				return err
 			}
 		}
@@ -81,7 +81,7 @@ func (m *Manager) RecordSuccessor(ctx context.Context, handle, successor cloakro
 }
 
 // Record gives the person with that record token a flag that names another, unless they have it.
-func (m *Manager) Record(ctx context.Context, person cloakroom.Token, kind directory.FlagKind, other cloakroom.Token) error {
+func (m *Manager) Record(ctx context.Context, person cloakroom.RecordToken, kind directory.FlagKind, other cloakroom.RecordToken) error {
 	id, err := m.Records.IDOf(cloakroom.SubjectField, person)
 	if err != nil || !m.Cluster.Directory().Features().TakeBack() {
 		return err
@@ -98,7 +98,7 @@ func (m *Manager) Record(ctx context.Context, person cloakroom.Token, kind direc
 // Named returns the people whom a person's flags of a kind name, also erased ones.
 func (m *Manager) Named(ctx context.Context, p *Person, kind directory.FlagKind) (people []Person, _ error) {
 	for _, f := range m.OfKind(p, kind) {
-		other, err := m.ByToken(ctx, cloakroom.Token(f.First))
+		other, err := m.ByToken(ctx, cloakroom.RecordToken(f.First))
 		if err != nil {
 			return nil, err
 		}

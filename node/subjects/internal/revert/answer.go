@@ -16,7 +16,7 @@ import (
 
 // fillAnswer gives each row its person's result. It includes the successors who have given a source back in an earlier run.
 func (c *call) fillAnswer(ctx context.Context, people []*person) error {
-	var replaced map[cloakroom.Token][]cloakroom.Token
+	var replaced map[cloakroom.RecordToken][]cloakroom.RecordToken
 	if c.order.TakeBack {
 		replaced = c.Replaced()
 	}
@@ -60,7 +60,7 @@ func (p *person) noteLosses() {
 }
 
 // noteNotCopied names the fields in which p's successors have another value than p, which their erasure will remove.
-func (c *call) noteNotCopied(ctx context.Context, p *person, successors []cloakroom.Token, listed map[cloakroom.Token]*person) error {
+func (c *call) noteNotCopied(ctx context.Context, p *person, successors []cloakroom.RecordToken, listed map[cloakroom.RecordToken]*person) error {
 	for _, s := range p.logins.successors {
 		if c.order.DryRun && p.takesBack {
 			successors = append(successors, s.Token)

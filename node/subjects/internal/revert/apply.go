@@ -28,8 +28,8 @@ type applier struct {
 
 // records is what writing a person needs besides the decision.
 type records struct {
-	links    []command.Link             // from the backup, for a person who was wiped
-	expiries map[cloakroom.Token]uint32 // of the current values that have not expired
+	links    []command.Link                   // from the backup, for a person who was wiped
+	expiries map[cloakroom.RecordToken]uint32 // of the current values that have not expired
 	expired  bool
 	older    policy.Fields // those that come from an earlier backup than the subject
 	command  command.Command

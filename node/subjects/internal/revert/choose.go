@@ -24,7 +24,7 @@ func (g *gatherer) choose(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	g.from = map[cloakroom.Token]int{}
+	g.from = map[cloakroom.RecordToken]int{}
 	for _, p := range g.people {
 		earliest := g.before(p.first())
 		g.from[p.Token] = earliest
@@ -62,7 +62,7 @@ func (g *gatherer) firstChange() time.Time {
 func (g *gatherer) before(t time.Time) int { return sysapi.LastBefore(g.sent, t) }
 
 // backupOf returns the backup from which a record comes, or nil if there is none that can be used.
-func (g *gatherer) backupOf(token cloakroom.Token) *backup.Archive {
+func (g *gatherer) backupOf(token cloakroom.RecordToken) *backup.Archive {
 	if i := g.from[token]; i >= 0 {
 		return g.backups[i]
 	}

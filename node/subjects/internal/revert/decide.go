@@ -16,9 +16,9 @@ import (
 
 // decision is what a revert does to one person. What then fails is moved to skipped.
 type decision struct {
-	values    []store.Value     // to write; one without a record clears its field
-	vacate    []cloakroom.Token // the unique fields that are cleared before any is written
-	cancel    bool              // cancel the scheduled erasure
+	values    []store.Value           // to write; one without a record clears its field
+	vacate    []cloakroom.RecordToken // the unique fields that are cleared before any is written
+	cancel    bool                    // cancel the scheduled erasure
 	takesBack bool
 	replaced  bool                // the person is a successor who gives a source back, or has done so
 	skipped   map[string][]string // see [sysapi.RevertedPerson]
@@ -26,10 +26,10 @@ type decision struct {
 
 // relations is what the decisions about a customer's other accounts mean for one person.
 type relations struct {
-	successorLeft bool              // the customer has asked to be erased through a later account
-	gets          []*access.Field   // the unique fields whose values a successor gives back
-	givesBack     bool              // an earlier account takes a source from this one
-	damaged       []cloakroom.Token // then: the unique values that the damage wrote last, which must return to their owners
+	successorLeft bool                    // the customer has asked to be erased through a later account
+	gets          []*access.Field         // the unique fields whose values a successor gives back
+	givesBack     bool                    // an earlier account takes a source from this one
+	damaged       []cloakroom.RecordToken // then: the unique values that the damage wrote last, which must return to their owners
 }
 
 // decideAll decides about each person alone, and again about those who are accounts of one customer.

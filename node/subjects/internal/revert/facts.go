@@ -123,8 +123,8 @@ func (f *facts) isDamaged(name string) bool {
 }
 
 // byToken finds the people by the subject token of any of their pseudonyms.
-func byToken(people []*person) map[cloakroom.Token]*person {
-	found := map[cloakroom.Token]*person{}
+func byToken(people []*person) map[cloakroom.RecordToken]*person {
+	found := map[cloakroom.RecordToken]*person{}
 	for _, p := range people {
 		if found[p.Token] == nil {
 			found[p.Token] = p

@@ -22,12 +22,12 @@ import (
 // gatherer reads the facts. It changes nothing in the cluster.
 type gatherer struct {
 	*call
-	people   []*person                  // sorted by shard
-	sent     []sysapi.RevertBackup      // the backups in the request, the oldest first
-	backups  []*backup.Archive          // one for each of sent; nil if its key is retired
-	from     map[cloakroom.Token]int    // the number of the backup from which each of the people's records comes
-	old      map[cloakroom.Token][]byte // those records
-	searched time.Time                  // when readHistory began
+	people   []*person                        // sorted by shard
+	sent     []sysapi.RevertBackup            // the backups in the request, the oldest first
+	backups  []*backup.Archive                // one for each of sent; nil if its key is retired
+	from     map[cloakroom.RecordToken]int    // the number of the backup from which each of the people's records comes
+	old      map[cloakroom.RecordToken][]byte // those records
+	searched time.Time                        // when readHistory began
 }
 
 func (c *call) gather(ctx context.Context, backups io.Reader) (*gatherer, error) {
@@ -74,7 +74,7 @@ func (g *gatherer) find(ctx context.Context) error {
 func (g *gatherer) compare(ctx context.Context) error {
 	g.rules = g.Access.Rules() // the upload may have taken long
 	for people := range batches(g.people, func(*person) bool { return true }) {
-		k, tokens := store.Batch{Rules: g.rules}, make([]cloakroom.Token, len(people))
+		k, tokens := store.Batch{Rules: g.rules}, make([]cloakroom.RecordToken, len(people))
 		for i, p := range people {
 			tokens[i] = p.Token
 		}
@@ -99,7 +99,7 @@ func (g *gatherer) comparePerson(ctx context.Context, p *person, k *store.Batch,
 	if p.erased() || !p.inBackup() {
 		return nil
 	}
-	p.held, p.expiries = k.Held(i, &p.head), map[cloakroom.Token]uint32{}
+	p.held, p.expiries = k.Held(i, &p.head), map[cloakroom.RecordToken]uint32{}
 	for c, number := range g.rules.Declared {
 		at := k.Row(i) + 1 + c
 		if err := g.compareField(ctx, p, store.Value{Field: g.rules.ByNumber[number], Token: k.Tokens[at], Encrypted: k.Records.At(at)}, k.Records.Time); err != nil {

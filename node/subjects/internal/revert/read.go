@@ -27,7 +27,7 @@ var errRetired = errors.New("it needs a key that the cluster has retired, so onl
 
 // read reads the backups to their ends, and fills g.old.
 func (g *gatherer) read(body io.Reader) error {
-	g.old, g.backups = map[cloakroom.Token][]byte{}, make([]*backup.Archive, len(g.sent))
+	g.old, g.backups = map[cloakroom.RecordToken][]byte{}, make([]*backup.Archive, len(g.sent))
 	kept := 0
 	for i, sent := range g.sent {
 		file, name := body, "the backup"
@@ -55,7 +55,7 @@ func (g *gatherer) read(body io.Reader) error {
 // readOne reads backup i, and keeps the records that come from it. unopened says why a shard's snapshot could not be read. It is
 // reported last, because the rest of the file may show the cause, such as damage or a retired key.
 func (g *gatherer) readOne(i int, file io.Reader, kept *int) (a *backup.Archive, unopened, err error) {
-	wanted, wiped := map[cloakroom.Token]bool{}, map[cloakroom.Pseudonym]*person{}
+	wanted, wiped := map[cloakroom.RecordToken]bool{}, map[cloakroom.Pseudonym]*person{}
 	for token, from := range g.from {
 		if from == i {
 			wanted[token] = true
@@ -66,7 +66,7 @@ func (g *gatherer) readOne(i int, file io.Reader, kept *int) (a *backup.Archive,
 			wiped[p.id] = p
 		}
 	}
-	keep := func(token cloakroom.Token, stored []byte, isSubject bool) error {
+	keep := func(token cloakroom.RecordToken, stored []byte, isSubject bool) error {
 		if wanted[token] {
 			g.old[token], *kept = bytes.Clone(stored), *kept+len(stored)
 		}
@@ -109,7 +109,7 @@ func (g *gatherer) checkBackup(a *backup.Archive, sent *sysapi.RevertBackup, uno
 }
 
 // keepLink keeps a source or an alias that leads directly to a wiped person.
-func (g *gatherer) keepLink(wiped map[cloakroom.Pseudonym]*person, token cloakroom.Token, stored []byte) {
+func (g *gatherer) keepLink(wiped map[cloakroom.Pseudonym]*person, token cloakroom.RecordToken, stored []byte) {
 	link := command.Link{Kind: command.Handle, Token: token}
 	if alias, _ := command.DecodeSubject(stored); alias.Alias {
 		link.Kind, link.Domain, link.Record = command.Alias, alias.Domain, alias.Sealed

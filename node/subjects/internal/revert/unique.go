@@ -13,7 +13,7 @@ import (
 // excludeTaken drops the unique values and the links that other people have now. The value is released
 // instead if its holder is a listed person who is about to lose it, or awaits erasure.
 func (a *applier) excludeTaken(ctx context.Context) error {
-	listed, replaced := byToken(a.people), map[cloakroom.Token]bool{}
+	listed, replaced := byToken(a.people), map[cloakroom.RecordToken]bool{}
 	for _, p := range a.people {
 		for _, v := range p.values {
 			replaced[v.Token] = true
@@ -23,7 +23,7 @@ func (a *applier) excludeTaken(ctx context.Context) error {
 		}
 	}
 	// Different backups may give one value to several people. The first gets it, and those who stay hidden come last.
-	claimed := map[cloakroom.Token]bool{}
+	claimed := map[cloakroom.RecordToken]bool{}
 	for _, hidden := range []bool{false, true} {
 		for people := range batches(a.people, func(p *person) bool { return p.changes() && p.staysHidden() == hidden }) {
 			holders, indexed, err := a.Holders(ctx, a.rules, restored(people))

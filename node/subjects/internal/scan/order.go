@@ -36,7 +36,7 @@ type Order struct {
 // First returns the first limit hits of all shards in a sort order, and ends the scan. It skips the shards that fail.
 func (c *Scan) First(ctx context.Context, order *Order, limit int) ([]Row, error) {
 	c.At.Shard = 0
-	c.At.Token = cloakroom.Token{}
+	c.At.Token = cloakroom.RecordToken{}
 	c.request.Order = order
 	ctx, cancel := context.WithTimeout(ctx, sortTimeout)
 	defer cancel()
@@ -84,7 +84,7 @@ func (s *Searcher) sortLocal(ctx context.Context, request *searchRequest, query 
 	}
 	close(open)
 	var queryMu sync.Mutex
-	find := func(shard cloakroom.ShardID, after cloakroom.Token) (search.Page, error) {
+	find := func(shard cloakroom.ShardID, after cloakroom.RecordToken) (search.Page, error) {
 		queryMu.Lock()
 		defer queryMu.Unlock()
 		if request.Order.Everybody {
@@ -113,7 +113,7 @@ func (s *Searcher) sortLocal(ctx context.Context, request *searchRequest, query 
 var errNoSorter = cloakroom.Because(cloakroom.ErrOverloaded, "the node has no free request buffer for sorting")
 
 // findFunc returns the next people of a shard who match.
-type findFunc func(shard cloakroom.ShardID, after cloakroom.Token) (search.Page, error)
+type findFunc func(shard cloakroom.ShardID, after cloakroom.RecordToken) (search.Page, error)
 
 // sortParts answers parts until none is left, and adds the first people of them all to result.
 func (s *Searcher) sortParts(ctx context.Context, request *searchRequest, open <-chan *searchPart, result *searchPart, find findFunc) error {

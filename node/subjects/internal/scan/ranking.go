@@ -26,9 +26,9 @@ import (
 //	0       2     length of the value, big-endian; 0 if there is none
 //	2       256   the value as [search.Sortable] cuts it, filled up with zeros
 type Row struct {
-	Shard     cloakroom.ShardID `json:"shard"`
-	Token     cloakroom.Token   `json:"token"`
-	Encrypted []byte            `json:"sealed"`
+	Shard     cloakroom.ShardID     `json:"shard"`
+	Token     cloakroom.RecordToken `json:"token"`
+	Encrypted []byte                `json:"sealed"`
 }
 
 const cellBytes = 2 + search.SortedBytes
@@ -37,7 +37,7 @@ var errOldCursor = problem.Malformed("cursor is under a key that this node does 
 
 // plainRow is a decrypted row.
 type plainRow struct {
-	token  cloakroom.Token
+	token  cloakroom.RecordToken
 	values [search.MaxFields][]byte // in memory
 	memory []byte                   // guarded
 	set    bool
@@ -64,7 +64,7 @@ type ranking struct {
 
 	// The current batch.
 	ids            [sortBatch]cloakroom.Pseudonym
-	tokens         []cloakroom.Token // one field after the other
+	tokens         []cloakroom.RecordToken // one field after the other
 	records, links command.Records
 }
 
@@ -80,7 +80,7 @@ func (s *Searcher) newRanking(ctx context.Context, request *searchRequest) (_ *r
 			r.listed = append(r.listed, slices.Index(numbers, number))
 		}
 	}
-	r.tokens = make([]cloakroom.Token, sortBatch*len(numbers))
+	r.tokens = make([]cloakroom.RecordToken, sortBatch*len(numbers))
 	longest := 0
 	for _, number := range numbers {
 		f := s.Access.Rules().ByNumber[number]
@@ -196,7 +196,7 @@ func (r *ranking) merge(rows []Row) (err error) {
 }
 
 // offer reads a batch of subjects, and adds those that are among the first so far and are not hidden.
-func (r *ranking) offer(shard cloakroom.ShardID, replica search.Replica, subjects []cloakroom.Token) error {
+func (r *ranking) offer(shard cloakroom.ShardID, replica search.Replica, subjects []cloakroom.RecordToken) error {
 	n := len(subjects)
 	if err := r.s.Records.IDsOf(cloakroom.SubjectField, subjects, r.ids[:n]); err != nil {
 		return err
@@ -234,7 +234,7 @@ func (r *ranking) live(k, at int) []byte {
 }
 
 // load decrypts the values of subject i of the batch into r.a, but does not pad them with zeros.
-func (r *ranking) load(subjects []cloakroom.Token, i int) (err error) {
+func (r *ranking) load(subjects []cloakroom.RecordToken, i int) (err error) {
 	r.a.token = subjects[i]
 	for k, opener := range r.openers {
 		var value []byte
@@ -267,7 +267,7 @@ func (r *ranking) add(shard cloakroom.ShardID) error {
 }
 
 // shows reports whether one subject is not restricted, and has a pseudonym in the domain of the search.
-func (r *ranking) shows(replica search.Replica, subject []cloakroom.Token, id cloakroom.Pseudonym) (bool, error) {
+func (r *ranking) shows(replica search.Replica, subject []cloakroom.RecordToken, id cloakroom.Pseudonym) (bool, error) {
 	list := r.s.Cluster.Directory().Flags.Of(r.s.Records.Slot(id), subject[0])
 	if flags.Restricts(list, r.order.Purpose) {
 		return false, nil

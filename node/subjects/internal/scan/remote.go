@@ -60,7 +60,7 @@ func (c *Scan) encryptValues() (err error) {
 	encrypted := make([][]byte, len(c.values))
 	securemem.Do(func() {
 		for i := 0; i < len(encrypted) && err == nil; i++ {
-			encrypted[i], err = c.s.Records.Seal(nil, cloakroom.Token{}, c.request.Field, 0, 0, false, c.values[i])
+			encrypted[i], err = c.s.Records.Seal(nil, cloakroom.RecordToken{}, c.request.Field, 0, 0, false, c.values[i])
 		}
 	})
 	if err == nil {
@@ -179,7 +179,7 @@ func decodeSearchRequest(body []byte) (r searchRequest, err error) {
 // open decrypts the values of the request into query.
 func (r *searchRequest) open(query *search.Query) error {
 	for _, encrypted := range r.Values {
-		switch value, err := query.Open(&cloakroom.Token{}, encrypted); {
+		switch value, err := query.Open(&cloakroom.RecordToken{}, encrypted); {
 		case err != nil:
 			return err
 		case !r.Words:

@@ -19,7 +19,7 @@ type Visible struct {
 func (c *Scan) LeaveOutHidden(v Visible) { c.request.Visible = &v }
 
 // restricted reports whether the scan leaves out a subject because of its flags.
-func (c *Scan) restricted(subject cloakroom.Token) bool {
+func (c *Scan) restricted(subject cloakroom.RecordToken) bool {
 	if c.request.Visible == nil {
 		return false
 	}
@@ -34,7 +34,7 @@ func (c *Scan) restricted(subject cloakroom.Token) bool {
 // visibleHits removes the hits of a local shard whose value has expired, or who have no pseudonym in the domain of
 // the request.
 func (s *Searcher) visibleHits(request *searchRequest, shard cloakroom.ShardID,
-	hits []cloakroom.Token) ([]cloakroom.Token, error) {
+	hits []cloakroom.RecordToken) ([]cloakroom.RecordToken, error) {
 	if request.Visible == nil || len(hits) == 0 {
 		return hits, nil
 	}
@@ -62,7 +62,7 @@ func (s *Searcher) visibleHits(request *searchRequest, shard cloakroom.ShardID,
 
 // expired reports whether a subject's value is known to have expired. It reads into records.
 func (s *Searcher) expired(request *searchRequest, shard cloakroom.ShardID, replica search.Replica,
-	subject cloakroom.Token, records *command.Records) (bool, error) {
+	subject cloakroom.RecordToken, records *command.Records) (bool, error) {
 	rules := s.Access.Rules()
 	if rules.View.Schema.Epoch != request.Visible.Schema {
 		return false, nil // the asking node may know another retention
@@ -76,7 +76,7 @@ func (s *Searcher) expired(request *searchRequest, shard cloakroom.ShardID, repl
 		return false, err
 	}
 	records.Reset()
-	if err := replica.Read([]cloakroom.Token{token}, records); err != nil {
+	if err := replica.Read([]cloakroom.RecordToken{token}, records); err != nil {
 		return false, err
 	}
 	_, live := rules.ByNumber[request.Field].LiveHeader(records.At(0), s.Cluster.ReadTime(shard))
@@ -84,7 +84,7 @@ func (s *Searcher) expired(request *searchRequest, shard cloakroom.ShardID, repl
 }
 
 // inDomain reports whether one subject has a pseudonym in a domain. It reads into records.
-func (s *Searcher) inDomain(replica search.Replica, subject []cloakroom.Token, domain cloakroom.Domain,
+func (s *Searcher) inDomain(replica search.Replica, subject []cloakroom.RecordToken, domain cloakroom.Domain,
 	records *command.Records) (bool, error) {
 	if len(s.Cluster.Directory().Domains) <= 1 {
 		return true, nil

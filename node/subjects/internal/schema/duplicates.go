@@ -21,7 +21,7 @@ import (
 
 // Sharers returns the people who share a value of a field, as one list of their record tokens for each value.
 // It has no time limit as a whole, but fails within seconds if a shard does not answer.
-func (s *Manager) Sharers(ctx context.Context, f *access.Field) ([][]cloakroom.Token, error) {
+func (s *Manager) Sharers(ctx context.Context, f *access.Field) ([][]cloakroom.RecordToken, error) {
 	step, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 	defer cancel()
 	query, err := s.Searcher.NewQuery(step, f.SearchField(false), 0)
@@ -30,11 +30,11 @@ func (s *Manager) Sharers(ctx context.Context, f *access.Field) ([][]cloakroom.T
 	}
 	defer query.Close()
 	var hashes []uint64
-	if err := s.eachHash(ctx, f, query, func(_ cloakroom.Token, hash uint64) { hashes = append(hashes, hash) }); err != nil {
+	if err := s.eachHash(ctx, f, query, func(_ cloakroom.RecordToken, hash uint64) { hashes = append(hashes, hash) }); err != nil {
 		return nil, err
 	}
 	slices.Sort(hashes)
-	shared := map[uint64][]cloakroom.Token{}
+	shared := map[uint64][]cloakroom.RecordToken{}
 	for i := 1; i < len(hashes); i++ {
 		if hashes[i] == hashes[i-1] {
 			shared[hashes[i]] = nil
@@ -44,29 +44,29 @@ func (s *Manager) Sharers(ctx context.Context, f *access.Field) ([][]cloakroom.T
 		return nil, nil
 	}
 	// The second pass saves the memory for everybody's token, and drops a value that only moved during the first.
-	err = s.eachHash(ctx, f, query, func(subject cloakroom.Token, hash uint64) {
+	err = s.eachHash(ctx, f, query, func(subject cloakroom.RecordToken, hash uint64) {
 		if list, is := shared[hash]; is {
 			shared[hash] = append(list, subject)
 		}
 	})
-	return slices.DeleteFunc(slices.Collect(maps.Values(shared)), func(list []cloakroom.Token) bool { return len(list) < 2 }), err
+	return slices.DeleteFunc(slices.Collect(maps.Values(shared)), func(list []cloakroom.RecordToken) bool { return len(list) < 2 }), err
 }
 
 // Progress returns how far a running count has come, or nil. Of several, it returns the one that has read last.
 func (s *Manager) Progress() *sysapi.Progress { return s.progress.Load() }
 
 // noteProgress records that a count has read the earlier shards, and this one up to a record token.
-func (s *Manager) noteProgress(f *access.Field, shard cloakroom.ShardID, last cloakroom.Token) {
+func (s *Manager) noteProgress(f *access.Field, shard cloakroom.ShardID, last cloakroom.RecordToken) {
 	done := (float64(shard) + partUpTo(last)) / float64(len(s.Cluster.Directory().Shards))
 	s.progress.Store(&sysapi.Progress{Field: f.Name, Percent: int(100 * done)})
 }
 
 // partUpTo returns which part of a shard's subjects have record tokens up to last. Record tokens are random.
-func partUpTo(last cloakroom.Token) float64 {
+func partUpTo(last cloakroom.RecordToken) float64 {
 	return (float64(binary.BigEndian.Uint32(last[:])) + 1) / (1 << 32)
 }
 
-func countPeople(sharers [][]cloakroom.Token) (n int) {
+func countPeople(sharers [][]cloakroom.RecordToken) (n int) {
 	for _, list := range sharers {
 		n += len(list)
 	}

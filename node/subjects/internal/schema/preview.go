@@ -161,7 +161,7 @@ func (c *census) take(ctx context.Context, manager *Manager, change *directory.S
 func (c *census) countShard(ctx context.Context, manager *Manager, shard cloakroom.ShardID, until time.Duration) error {
 	const leastSample = 2048
 	before, seen := slices.Clone(c.Fields), 0
-	var last cloakroom.Token
+	var last cloakroom.RecordToken
 	for {
 		tokens, err := manager.Cluster.ListLiving(ctx, shard, last)
 		if err != nil || len(tokens) == 0 {
@@ -202,7 +202,7 @@ func (c *census) count(i int) {
 }
 
 // extrapolate scales the counts added since before, which cover the tokens up to last, to the whole shard.
-func (c *census) extrapolate(before []censusField, last cloakroom.Token) {
+func (c *census) extrapolate(before []censusField, last cloakroom.RecordToken) {
 	share := partUpTo(last)
 	scale := func(from, to int) int { return from + int(float64(to-from)/share) }
 	for i, b := range before {

@@ -117,7 +117,7 @@ func (s *Manager) duplicates(ctx context.Context, f *access.Field) (string, erro
 }
 
 // eachHash passes the hash of each living value of a field to visit, with the record token of its subject.
-func (s *Manager) eachHash(ctx context.Context, f *access.Field, query *search.Query, visit func(cloakroom.Token, uint64)) error {
+func (s *Manager) eachHash(ctx context.Context, f *access.Field, query *search.Query, visit func(cloakroom.RecordToken, uint64)) error {
 	defer s.progress.Store(nil)
 	for _, shard := range s.Cluster.Directory().Shards {
 		if err := s.eachHashIn(ctx, shard.ID, f, query, visit); err != nil {
@@ -127,14 +127,14 @@ func (s *Manager) eachHash(ctx context.Context, f *access.Field, query *search.Q
 	return nil
 }
 
-func (s *Manager) eachHashIn(ctx context.Context, shard cloakroom.ShardID, f *access.Field, query *search.Query, visit func(cloakroom.Token, uint64)) error {
+func (s *Manager) eachHashIn(ctx context.Context, shard cloakroom.ShardID, f *access.Field, query *search.Query, visit func(cloakroom.RecordToken, uint64)) error {
 	k := store.Batch{Rules: &access.Rules{Declared: []cloakroom.FieldNumber{f.Number}}}
 	type valueHash struct {
 		row  int
 		hash uint64
 	}
 	var hashed []valueHash
-	for after := (cloakroom.Token{}); ; {
+	for after := (cloakroom.RecordToken{}); ; {
 		step, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 		tokens, err := s.Cluster.ListLiving(step, shard, after)
 		if err == nil && len(tokens) > 0 {

@@ -25,15 +25,15 @@ const (
 // Batch holds all records of some subjects of one shard. The values stay encrypted.
 type Batch struct {
 	Rules   *access.Rules
-	Tokens  []cloakroom.Token // for each subject: its own record token, then one for each declared field
-	slots   []cloakroom.Slot  // the slot of each subject
+	Tokens  []cloakroom.RecordToken // for each subject: its own record token, then one for each declared field
+	slots   []cloakroom.Slot        // the slot of each subject
 	Records command.Records
 }
 
 // Read fills the batch with the given subjects. A subject's record is read no later than its fields, so a
 // command that expects its version is refused if a field has changed since.
-func (k *Batch) Read(ctx context.Context, s *Store, shard cloakroom.ShardID, consistency cloakroom.Level, subjects []cloakroom.Token) (err error) {
-	ids, column := make([]cloakroom.Pseudonym, len(subjects)), make([]cloakroom.Token, len(subjects))
+func (k *Batch) Read(ctx context.Context, s *Store, shard cloakroom.ShardID, consistency cloakroom.Level, subjects []cloakroom.RecordToken) (err error) {
+	ids, column := make([]cloakroom.Pseudonym, len(subjects)), make([]cloakroom.RecordToken, len(subjects))
 	defer clear(ids)
 	k.Tokens = slices.Grow(k.Tokens[:0], k.Row(len(subjects)))[:k.Row(len(subjects))]
 	for i, token := range subjects {
@@ -77,7 +77,7 @@ func (k *Batch) Held(i int, head *command.SubjectRecord) bool {
 // Value is one value in a Batch.
 type Value struct {
 	Field     *access.Field
-	Token     cloakroom.Token
+	Token     cloakroom.RecordToken
 	Encrypted []byte
 	Header    record.Header
 	end       uint32 // when the value expires, in Unix seconds; 0: never

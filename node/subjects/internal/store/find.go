@@ -79,7 +79,7 @@ func (s *Store) subjectRecord(ctx context.Context, r *access.Rules, waits []cloa
 	}
 	shard := r.View.ShardOf(s.Records.Slot(id))
 	var records command.Records
-	err = s.Cluster.Read(ctx, shard, cloakroom.Linearizable, IndexOf(waits, shard), []cloakroom.Token{token}, &records)
+	err = s.Cluster.Read(ctx, shard, cloakroom.Linearizable, IndexOf(waits, shard), []cloakroom.RecordToken{token}, &records)
 	if err != nil || records.At(0) == nil {
 		return command.SubjectRecord{}, records.Time, err
 	}
@@ -88,7 +88,7 @@ func (s *Store) subjectRecord(ctx context.Context, r *access.Rules, waits []cloa
 }
 
 // FindToken is [Store.Find] for the record token of a pseudonym.
-func (s *Store) FindToken(ctx context.Context, token cloakroom.Token) (Subject, error) {
+func (s *Store) FindToken(ctx context.Context, token cloakroom.RecordToken) (Subject, error) {
 	id, err := s.Records.IDOf(cloakroom.SubjectField, token)
 	if err != nil {
 		return Subject{}, err

@@ -37,7 +37,7 @@ func (s *Store) AwaitsErasure(id cloakroom.Pseudonym) bool {
 }
 
 // NewRelease returns a command that gives a subject a new version, and releases nothing yet.
-func NewRelease(subject cloakroom.Token) command.Command {
+func NewRelease(subject cloakroom.RecordToken) command.Command {
 	c := command.Command{Kind: command.Release, Subject: subject}
 	_, _ = rand.Read(c.Version[:]) // never fails
 	return c
@@ -45,7 +45,7 @@ func NewRelease(subject cloakroom.Token) command.Command {
 
 // Release takes something from a person who awaits erasure: the field with the given record token, or else all
 // sources. It returns [ErrChanged] if the erasure was cancelled or the person has changed since version was read.
-func (s *Store) Release(ctx context.Context, id cloakroom.Pseudonym, version cloakroom.Version, field *cloakroom.Token) error {
+func (s *Store) Release(ctx context.Context, id cloakroom.Pseudonym, version cloakroom.Version, field *cloakroom.RecordToken) error {
 	rules := s.Access.Rules()
 	if err := s.Access.CheckView(rules, 0); err != nil {
 		return err
@@ -57,7 +57,7 @@ func (s *Store) Release(ctx context.Context, id cloakroom.Pseudonym, version clo
 }
 
 // ReleaseNow removes a field or all sources like [Store.Release], but does not check that the person awaits erasure.
-func (s *Store) ReleaseNow(ctx context.Context, id cloakroom.Pseudonym, version cloakroom.Version, field *cloakroom.Token) error {
+func (s *Store) ReleaseNow(ctx context.Context, id cloakroom.Pseudonym, version cloakroom.Version, field *cloakroom.RecordToken) error {
 	subject, err := s.Records.Token(cloakroom.SubjectField, id)
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ type SourcePath struct {
 	record.Reference // the reference to the person, if Known
 	Known            bool
 	AwaitsErasure    bool // the reference leads to a person who awaits erasure, so the source is not Known
-	Handle           cloakroom.Token
+	Handle           cloakroom.RecordToken
 	Slot             cloakroom.Slot // selects the shard of the second handle, or of Handle if there is no forward
 	Forward          []byte         // the encrypted forward under Handle, if there is one
 }
@@ -36,13 +36,13 @@ func (s *Store) MayBeLost(t *SourcePath) bool {
 	return s.MayHaveLost(t.Slot) || !t.Known && s.MayHaveLost(s.Records.HandleSlot(t.Handle))
 }
 
-func (s *Store) HandleOf(source *api.Source) (handle cloakroom.Token) {
+func (s *Store) HandleOf(source *api.Source) (handle cloakroom.RecordToken) {
 	securemem.Do(func() { handle = s.Records.Handle(source.Issuer, source.Subject) })
 	return handle
 }
 
 // Follow finds the person of a handle. It checks no rights.
-func (s *Store) Follow(ctx context.Context, how Consistency, handle cloakroom.Token) (SourcePath, error) {
+func (s *Store) Follow(ctx context.Context, how Consistency, handle cloakroom.RecordToken) (SourcePath, error) {
 	t := SourcePath{Handle: handle, Slot: s.Records.HandleSlot(handle)}
 	records, err := s.ReadSlot(ctx, how, t.Slot, handle)
 	if err != nil || records.At(0) == nil {
@@ -55,7 +55,7 @@ func (s *Store) Follow(ctx context.Context, how Consistency, handle cloakroom.To
 		s.hideScheduled(&t)
 		return t, err
 	}
-	second := cloakroom.Token(first.ID)
+	second := cloakroom.RecordToken(first.ID)
 	t.Forward, _ = command.DecodeHandle(records.At(0)) // openReference has checked it
 	t.Slot = s.Records.HandleSlot(second)
 	records, err = s.ReadSlot(ctx, how, t.Slot, second)
@@ -96,7 +96,7 @@ type PersonState struct {
 
 // StateOf reads the subject record and the given fields of the person of t.
 func (s *Store) StateOf(ctx context.Context, how Consistency, t *SourcePath, fields ...cloakroom.FieldNumber) (now PersonState, err error) {
-	tokens := make([]cloakroom.Token, 1+len(fields))
+	tokens := make([]cloakroom.RecordToken, 1+len(fields))
 	for i, number := range append([]cloakroom.FieldNumber{cloakroom.SubjectField}, fields...) {
 		if tokens[i], err = s.Records.Token(number, t.ID); err != nil {
 			return now, err
@@ -124,7 +124,7 @@ func (s *Store) StateOf(ctx context.Context, how Consistency, t *SourcePath, fie
 }
 
 // openReference decodes and decrypts the record that is stored under a handle.
-func (s *Store) openReference(handle cloakroom.Token, stored []byte) (ref record.Reference, err error) {
+func (s *Store) openReference(handle cloakroom.RecordToken, stored []byte) (ref record.Reference, err error) {
 	encrypted, err := command.DecodeHandle(stored)
 	if err != nil {
 		return ref, fmt.Errorf("read handle: %v", err) // not the caller's fault
@@ -136,12 +136,12 @@ func (s *Store) openReference(handle cloakroom.Token, stored []byte) (ref record
 // SourceReference is a reference to a person's first pseudonym, with the handle that it lies under.
 type SourceReference struct {
 	record.Reference
-	Handle cloakroom.Token
+	Handle cloakroom.RecordToken
 }
 
 // ReferencesOf returns one reference for each source of a person.
 func (s *Store) ReferencesOf(ctx context.Context, person *Subject) (refs []SourceReference, err error) {
-	var handles []cloakroom.Token
+	var handles []cloakroom.RecordToken
 	for i := range person.Record.Links.Len() {
 		if kind, token := person.Record.Links.At(i); kind == command.Handle {
 			handles = append(handles, token)
@@ -193,7 +193,7 @@ func (s *Store) Unforward(ctx context.Context, t *SourcePath) error {
 }
 
 // RemoveDeadForward removes the forward under a handle if it is a dead end, unless its person may be lost.
-func (s *Store) RemoveDeadForward(ctx context.Context, handle cloakroom.Token) error {
+func (s *Store) RemoveDeadForward(ctx context.Context, handle cloakroom.RecordToken) error {
 	t, err := s.Follow(ctx, Consistency{}, handle)
 	if err != nil || !t.DeadEnd() || s.MayHaveLost(t.Slot) {
 		return err

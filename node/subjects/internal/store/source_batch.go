@@ -10,8 +10,8 @@ import (
 )
 
 // HandlesOf returns the handle of each person's source.
-func (s *Store) HandlesOf(issuer []byte, people []api.Checked) []cloakroom.Token {
-	handles := make([]cloakroom.Token, len(people))
+func (s *Store) HandlesOf(issuer []byte, people []api.Checked) []cloakroom.RecordToken {
+	handles := make([]cloakroom.RecordToken, len(people))
 	securemem.Do(func() {
 		for i := range people {
 			handles[i] = s.Records.Handle(issuer, people[i].Subject)
@@ -22,7 +22,7 @@ func (s *Store) HandlesOf(issuer []byte, people []api.Checked) []cloakroom.Token
 
 // FollowAll is [Store.Follow] for many handles. It reads each shard at most twice, apart
 // from dead ends. The paths hold pseudonyms, so the caller wipes them, also after an error.
-func (s *Store) FollowAll(ctx context.Context, how Consistency, handles []cloakroom.Token) ([]SourcePath, error) {
+func (s *Store) FollowAll(ctx context.Context, how Consistency, handles []cloakroom.RecordToken) ([]SourcePath, error) {
 	view, paths, at := s.Cluster.Directory(), make([]SourcePath, len(handles)), make([]Position, len(handles))
 	for i, handle := range handles {
 		paths[i] = SourcePath{Handle: handle, Slot: s.Records.HandleSlot(handle)}
@@ -42,8 +42,8 @@ func (s *Store) FollowAll(ctx context.Context, how Consistency, handles []cloakr
 			continue
 		}
 		t.Forward, _ = command.DecodeHandle(stored) // openReference has checked it
-		t.Slot = s.Records.HandleSlot(cloakroom.Token(t.ID))
-		forwarded, at = append(forwarded, t), append(at, Position{view.ShardOf(t.Slot), cloakroom.Token(t.ID)})
+		t.Slot = s.Records.HandleSlot(cloakroom.RecordToken(t.ID))
+		forwarded, at = append(forwarded, t), append(at, Position{view.ShardOf(t.Slot), cloakroom.RecordToken(t.ID)})
 	}
 	if err != nil || len(at) == 0 {
 		return paths, err

@@ -46,7 +46,7 @@ func IndexOf(at []cloakroom.Index, shard cloakroom.ShardID) cloakroom.Index {
 // Position is the place of a record: its shard and its record token.
 type Position struct {
 	Shard cloakroom.ShardID
-	Token cloakroom.Token
+	Token cloakroom.RecordToken
 }
 
 // Consistency says how up to date a read must be.
@@ -59,7 +59,7 @@ type Consistency struct {
 var Linearizable = Consistency{Level: cloakroom.Linearizable}
 
 // ReadSlot reads tokens from the shard that owns a slot.
-func (s *Store) ReadSlot(ctx context.Context, how Consistency, slot cloakroom.Slot, tokens ...cloakroom.Token) (*command.Records, error) {
+func (s *Store) ReadSlot(ctx context.Context, how Consistency, slot cloakroom.Slot, tokens ...cloakroom.RecordToken) (*command.Records, error) {
 	shard := s.Cluster.Directory().ShardOf(slot)
 	records := new(command.Records)
 	return records, s.Cluster.Read(ctx, shard, how.Level, IndexOf(how.Waits, shard), tokens, records)
@@ -77,7 +77,7 @@ func (s *Store) ProposeOne(ctx context.Context, slot cloakroom.Slot, c command.C
 // ReadPositions reads the records at positions that are sorted by shard, from all shards at the
 // same time. It also returns the shards that did not answer.
 func (s *Store) ReadPositions(ctx context.Context, how Consistency, positions []Position) (records command.Records, failed []cloakroom.ShardID) {
-	tokens, spans := make([]cloakroom.Token, len(positions)), records.Extend(len(positions))
+	tokens, spans := make([]cloakroom.RecordToken, len(positions)), records.Extend(len(positions))
 	var parts []cluster.Part
 	for from, to := 0, 0; from < len(positions); from = to {
 		shard := positions[from].Shard

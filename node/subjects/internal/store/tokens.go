@@ -13,9 +13,9 @@ type Tokens struct {
 }
 
 // Fields returns the record tokens of those fields of a subject.
-func (t Tokens) Fields(subject cloakroom.Token, numbers []cloakroom.FieldNumber) ([]cloakroom.Token, error) {
+func (t Tokens) Fields(subject cloakroom.RecordToken, numbers []cloakroom.FieldNumber) ([]cloakroom.RecordToken, error) {
 	id, err := t.Records().IDOf(cloakroom.SubjectField, subject)
-	tokens := make([]cloakroom.Token, len(numbers))
+	tokens := make([]cloakroom.RecordToken, len(numbers))
 	for i := 0; err == nil && i < len(numbers); i++ {
 		tokens[i], err = t.Records().Token(numbers[i], id)
 	}
@@ -23,13 +23,13 @@ func (t Tokens) Fields(subject cloakroom.Token, numbers []cloakroom.FieldNumber)
 }
 
 // Behind returns the token of the subject to which an alias points, from the alias's encrypted target.
-func (t Tokens) Behind(alias cloakroom.Token, encrypted []byte) (cloakroom.Token, error) {
+func (t Tokens) Behind(alias cloakroom.RecordToken, encrypted []byte) (cloakroom.RecordToken, error) {
 	id, err := t.Records().IDOf(cloakroom.SubjectField, alias)
 	if err == nil {
 		id, err = openAlias(t.Records(), id, encrypted)
 	}
 	if err != nil {
-		return cloakroom.Token{}, err
+		return cloakroom.RecordToken{}, err
 	}
 	return t.Records().Token(cloakroom.SubjectField, id)
 }

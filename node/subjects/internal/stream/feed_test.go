@@ -26,7 +26,7 @@ func testFeed(t testing.TB) *events.Feed {
 func TestTheWatcherTellsKindsApart(t *testing.T) {
 	feed := testFeed(t)
 	w := &watcher{schedule: new(expiry.Schedule), queue: new(search.Queue), feed: feed, shard: 3}
-	token := func(n byte) cloakroom.Token { return cloakroom.Token{n} }
+	token := func(n byte) cloakroom.RecordToken { return cloakroom.RecordToken{n} }
 	w.Applied(7, []cluster.Change{
 		{Subject: token(1), Domain: 5, Kind: state.Changed}, {Subject: token(2), Kind: state.Created}, {Subject: token(3), Kind: state.Erased},
 		{Subject: token(4), Kind: state.Expired}, {Subject: token(5), Kind: 99}, {Subject: token(6)},

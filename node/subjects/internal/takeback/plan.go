@@ -35,12 +35,12 @@ var (
 type Mover struct {
 	*write.Writer
 	// Tie makes one attempt to tie the source with that handle to a person.
-	Tie func(ctx context.Context, id cloakroom.Pseudonym, handle cloakroom.Token, issuer record.IssuerTag) error
+	Tie func(ctx context.Context, id cloakroom.Pseudonym, handle cloakroom.RecordToken, issuer record.IssuerTag) error
 }
 
 // Source is a source that a person has lost.
 type Source struct {
-	Handle cloakroom.Token
+	Handle cloakroom.RecordToken
 	Issuer record.IssuerTag
 }
 
@@ -62,7 +62,7 @@ func (m Mover) Plan(ctx context.Context, id cloakroom.Pseudonym) (p Plan, err er
 		return p, err
 	}
 	for _, f := range m.Flags.OfKind(&p.Person, directory.TakenSource) {
-		source := Source{Handle: cloakroom.Token(f.First)}
+		source := Source{Handle: cloakroom.RecordToken(f.First)}
 		binary.BigEndian.PutUint64(source.Issuer[:], f.Issuer)
 		if err := m.addSource(ctx, &p, source); err != nil {
 			return p, err
@@ -141,18 +141,18 @@ func (m Mover) Err(p *Plan) error {
 
 // Replaced returns the record tokens of the successors who have given a source back and still await erasure, by the record token
 // of the person who has got it. It goes through all flags.
-func (m Mover) Replaced() map[cloakroom.Token][]cloakroom.Token {
-	replaced := map[cloakroom.Token][]cloakroom.Token{}
+func (m Mover) Replaced() map[cloakroom.RecordToken][]cloakroom.RecordToken {
+	replaced := map[cloakroom.RecordToken][]cloakroom.RecordToken{}
 	for f := range m.Cluster.Directory().Flags.All() {
-		if first := cloakroom.Token(f.First); f.Kind == directory.ScheduledErasure && f.First != (directory.ID{}) {
-			replaced[first] = append(replaced[first], cloakroom.Token(f.Token))
+		if first := cloakroom.RecordToken(f.First); f.Kind == directory.ScheduledErasure && f.First != (directory.ID{}) {
+			replaced[first] = append(replaced[first], cloakroom.RecordToken(f.Token))
 		}
 	}
 	return replaced
 }
 
 // PseudonymsIn returns the pseudonyms that the people with these record tokens have in a domain.
-func (m Mover) PseudonymsIn(ctx context.Context, domain cloakroom.Domain, people []cloakroom.Token) (ids []cloakroom.Pseudonym, _ error) {
+func (m Mover) PseudonymsIn(ctx context.Context, domain cloakroom.Domain, people []cloakroom.RecordToken) (ids []cloakroom.Pseudonym, _ error) {
 	for _, token := range people {
 		person, err := m.Store.FindToken(ctx, token)
 		if err != nil {

@@ -187,7 +187,7 @@ func (m *move) copyValue(ctx context.Context, to, from *store.Value) (same bool,
 }
 
 // release takes a unique value from a successor, or all sources if f is nil.
-func (m *move) release(ctx context.Context, s *flags.Person, f *access.Field, token *cloakroom.Token) error {
+func (m *move) release(ctx context.Context, s *flags.Person, f *access.Field, token *cloakroom.RecordToken) error {
 	now, err := m.Store.Find(ctx, m.Access.Rules(), nil, s.ID)
 	if err != nil {
 		return err

@@ -25,7 +25,7 @@ func (w *write) ledgerEntries(ctx context.Context, e directory.Erasure) []direct
 // emptyFields returns the fields that have no record after the patch, which lets the ledger of erasures merge a
 // person's entries. If it cannot tell, it returns none, which only makes the ledger longer.
 func (w *write) emptyFields(ctx context.Context) (empty directory.FieldSet) {
-	tokens := make([]cloakroom.Token, len(w.rules.Declared))
+	tokens := make([]cloakroom.RecordToken, len(w.rules.Declared))
 	for i, number := range w.rules.Declared {
 		var err error
 		if tokens[i], err = w.Records.Token(number, w.drafts[0].id); err != nil {

@@ -120,7 +120,7 @@ func claimedList(head *command.SubjectRecord, done *api.Claimed) *[]cloakroom.Ps
 func (wr *Writer) draftClaims(ctx context.Context, people []*claimant,
 	done *api.Claimed) (drafted []*claimant, err error) {
 	for from, to := 0, 0; from < len(people); from = to {
-		var tokens []cloakroom.Token
+		var tokens []cloakroom.RecordToken
 		for ; to < len(people) && people[to].Shard == people[from].Shard && len(tokens) < store.BatchSize; to++ {
 			tokens = append(tokens, people[to].Token)
 		}

@@ -226,7 +226,7 @@ func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
 	item := &w.items[i]
 	d := &w.drafts[i]
 	c := &d.command
-	tokenOf := func(f cloakroom.FieldNumber) (cloakroom.Token, error) { return w.space.token(w.Records, f, i) }
+	tokenOf := func(f cloakroom.FieldNumber) (cloakroom.RecordToken, error) { return w.space.token(w.Records, f, i) }
 	subject, err := tokenOf(cloakroom.SubjectField)
 	if err != nil {
 		return memory, err

@@ -16,7 +16,7 @@ const headerTimeout = 6 * time.Second
 
 // headerScratch is the working memory of [write.readOldHeaders].
 type headerScratch struct {
-	tokens  [cloakroom.MaxShards][]cloakroom.Token
+	tokens  [cloakroom.MaxShards][]cloakroom.RecordToken
 	parts   []cluster.Part
 	records command.Records
 }

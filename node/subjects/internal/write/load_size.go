@@ -82,7 +82,7 @@ func (w *write) effect(i int) (kept policy.Fields, added int) {
 func (w *write) growsTooLarge(ctx context.Context, i int, kept policy.Fields, added int) (bool, error) {
 	live := w.rules.Live
 	id := w.drafts[i].id
-	tokens := make([]cloakroom.Token, len(live))
+	tokens := make([]cloakroom.RecordToken, len(live))
 	for k, number := range live {
 		var err error
 		if tokens[k], err = w.Records.Token(number, id); err != nil {

@@ -21,7 +21,7 @@ var errNotRemoved = cloakroom.Because(cloakroom.ErrOutcomeUnknown,
 // provisional, is held, or is hidden from the caller.
 func (w *write) readFrom(ctx context.Context) error {
 	id := w.items[0].From
-	w.drafts[0].from = cloakroom.Token{}
+	w.drafts[0].from = cloakroom.RecordToken{}
 	if id == (cloakroom.Pseudonym{}) || id == w.items[0].ID {
 		return nil
 	}
@@ -39,7 +39,7 @@ func (w *write) readFrom(ctx context.Context) error {
 // its own, with its own audit entries. It goes on if the caller hangs up, because two people have the unique values
 // until it ends.
 func (w *write) removeMoved(ctx context.Context) error {
-	if w.drafts[0].from == (cloakroom.Token{}) {
+	if w.drafts[0].from == (cloakroom.RecordToken{}) {
 		return nil
 	}
 	items := []api.Deposit{{ID: w.items[0].From, HasID: true}}

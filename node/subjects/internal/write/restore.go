@@ -18,9 +18,9 @@ import (
 // Restored is a subject that gets values which are encrypted already.
 type Restored struct {
 	store.Position
-	Values  []store.Value   // one without a record clears its field
-	Command command.Command // writes Values
-	From    cloakroom.Token // a subject that may have the unique values too, because it loses them afterwards
+	Values  []store.Value         // one without a record clears its field
+	Command command.Command       // writes Values
+	From    cloakroom.RecordToken // a subject that may have the unique values too, because it loses them afterwards
 }
 
 // Size returns the bytes of the records.
@@ -33,18 +33,18 @@ func (p *Restored) Size() (n int) {
 
 // Holder has the record tokens of a subject and of one of its unique fields.
 type Holder struct {
-	Subject, Field cloakroom.Token
+	Subject, Field cloakroom.RecordToken
 	Releases       bool // the subject awaits erasure, so its value can be taken over
 }
 
 // Holders finds the other subjects that have a unique value of these people. Both results are keyed by the token of that value's
 // record. indexed has a token that is the same for equal values. Holders changes nothing.
-func (wr *Writer) Holders(ctx context.Context, rules *access.Rules, people []*Restored) (found map[cloakroom.Token]Holder, indexed map[cloakroom.Token]cloakroom.Token, _ error) {
-	found, indexed = map[cloakroom.Token]Holder{}, map[cloakroom.Token]cloakroom.Token{}
+func (wr *Writer) Holders(ctx context.Context, rules *access.Rules, people []*Restored) (found map[cloakroom.RecordToken]Holder, indexed map[cloakroom.RecordToken]cloakroom.RecordToken, _ error) {
+	found, indexed = map[cloakroom.RecordToken]Holder{}, map[cloakroom.RecordToken]cloakroom.RecordToken{}
 	ctx = securemem.WithAccount(ctx)
 	return found, indexed, wr.withUniqueValues(ctx, rules, people, func(x *reserver) error {
 		var claims []*unique.Claim
-		x.readOnly, x.claims = true, map[cloakroom.Token]*claim{}
+		x.readOnly, x.claims = true, map[cloakroom.RecordToken]*claim{}
 		for k, v := range x.values {
 			c := &claim{value: &x.values[k]}
 			c.Token, x.claims[v.token], claims = v.token, c, append(claims, &c.Claim)

@@ -77,5 +77,5 @@ func (w *write) recordSuccessors(ctx context.Context) {
 // takenValue says that an item has taken a unique value from the subject with that record token.
 type takenValue struct {
 	item int
-	from cloakroom.Token
+	from cloakroom.RecordToken
 }

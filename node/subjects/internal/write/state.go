@@ -125,7 +125,7 @@ type draft struct {
 	versionPinned bool  // the command expects a version only because a unique value is unchanged
 	raced         bool  // that expected version was wrong once, so the item now reserves its values
 
-	from cloakroom.Token // see [Restored.From] and [write.readFrom]
+	from cloakroom.RecordToken // see [Restored.From] and [write.readFrom]
 }
 
 // value is the state of one field of an item.

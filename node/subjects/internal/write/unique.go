@@ -20,17 +20,17 @@ import (
 type uniqueValue struct {
 	item   int
 	field  *access.Field
-	value  []byte          // in guarded memory
-	stored cloakroom.Token // record token of the field
-	token  cloakroom.Token // token under which the value is reserved
+	value  []byte                // in guarded memory
+	stored cloakroom.RecordToken // record token of the field
+	token  cloakroom.RecordToken // token under which the value is reserved
 }
 
 // reserver reserves the unique values for one attempt of a write. It implements [unique.Store].
 type reserver struct {
 	w       *write
 	values  []uniqueValue // the items' unique values, in the order of the items
-	claims  map[cloakroom.Token]*claim
-	holders map[cloakroom.Token][]holder // keyed by the token of the value
+	claims  map[cloakroom.RecordToken]*claim
+	holders map[cloakroom.RecordToken][]holder // keyed by the token of the value
 
 	readOnly bool // the holders are only looked up, and no write follows
 }
@@ -215,7 +215,7 @@ func (x *reserver) keepIfUnchanged(v *uniqueValue, query *search.Query, head, en
 // makeClaims fills x.claims with a claim for each value, and returns them in the order of the items. An item that
 // repeats a value of an earlier item gets no claims, and waits for the next attempt.
 func (x *reserver) makeClaims() []*unique.Claim {
-	x.claims = map[cloakroom.Token]*claim{}
+	x.claims = map[cloakroom.RecordToken]*claim{}
 	var claims []*unique.Claim
 	for from, to := 0, 0; from < len(x.values); from = to {
 		item := x.values[from].item

@@ -30,7 +30,7 @@ var (
 type holder struct {
 	store.Position
 	record command.SubjectRecord
-	stored cloakroom.Token // record token of the value
+	stored cloakroom.RecordToken // record token of the value
 
 	awaitsErasure bool
 }
@@ -116,7 +116,7 @@ func (x *reserver) Reservations(ctx context.Context, claims []*unique.Claim) ([]
 
 // CheckHolders implements [unique.Store].
 func (x *reserver) CheckHolders(ctx context.Context, claims []*unique.Claim) error {
-	x.holders = map[cloakroom.Token][]holder{}
+	x.holders = map[cloakroom.RecordToken][]holder{}
 	err := x.eachField(ctx, func(f *access.Field, query *search.Query) error {
 		var values [][]byte
 		securemem.Do(func() {
@@ -183,7 +183,7 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 				continue
 			}
 			h := holder{hits[i], subject, at[2*i+1].Token, awaitsErasure[i]}
-			var token cloakroom.Token
+			var token cloakroom.RecordToken
 			value, unreadable := query.Open(&h.stored, encrypted)
 			if unreadable == nil {
 				token = x.w.Records.ValueToken(f.Number, query.ExactForm(value))

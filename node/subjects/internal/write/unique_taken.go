@@ -20,7 +20,7 @@ func (x *reserver) reportTaken(ctx context.Context) {
 	var items []int
 	var counted []cloakroom.Pseudonym
 	var fields policy.Fields
-	holders := map[cloakroom.Token]bool{}
+	holders := map[cloakroom.RecordToken]bool{}
 	for k := range x.values {
 		v := &x.values[k]
 		if w.results[v.item].Err != (takenError{v}) {

@@ -21,7 +21,7 @@ type workspace struct {
 
 	ids     []cloakroom.Pseudonym   // the pseudonym of each draft
 	columns []cloakroom.FieldNumber // the fields whose tokens are computed
-	tokens  []cloakroom.Token       // for each of columns, one token for each id
+	tokens  []cloakroom.RecordToken // for each of columns, one token for each id
 }
 
 // takeIDs notes the ids of the drafts, and forgets the tokens of an earlier try.
@@ -35,14 +35,14 @@ func (m *workspace) takeIDs() {
 
 // token returns the record token of field f of draft i. The first call for a field computes its tokens for all
 // drafts in one pass, which is faster. One at a time, the tokens of three fields took 0.5 µs a person.
-func (m *workspace) token(codec *record.Codec, f cloakroom.FieldNumber, i int) (cloakroom.Token, error) {
+func (m *workspace) token(codec *record.Codec, f cloakroom.FieldNumber, i int) (cloakroom.RecordToken, error) {
 	if column := slices.Index(m.columns, f); column >= 0 {
 		return m.tokens[column*len(m.ids)+i], nil
 	}
 	made := len(m.tokens)
 	tokens := slices.Grow(m.tokens, len(m.ids))[:made+len(m.ids)]
 	if err := codec.Tokens(f, m.ids, tokens[made:]); err != nil {
-		return cloakroom.Token{}, err
+		return cloakroom.RecordToken{}, err
 	}
 	if cap(tokens) > cap(m.tokens) {
 		clear(m.tokens)

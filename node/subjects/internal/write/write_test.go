@@ -23,7 +23,7 @@ func TestAWorkspaceIsWipedWhenItReturnsToThePool(t *testing.T) {
 	resize(&m.fields, 3)[2].Token[0] = 1
 	resize(&m.commands, 3)[2].Subject[0] = 1
 	m.takeIDs()
-	m.columns, m.tokens = append(m.columns, 1), append(m.tokens, cloakroom.Token{1})
+	m.columns, m.tokens = append(m.columns, 1), append(m.tokens, cloakroom.RecordToken{1})
 	if resize(&m.drafts, 3)[2].id[0] != 1 {
 		t.Error("a retry lost its drafts")
 	}
