@@ -178,13 +178,12 @@ type Index struct {
 	Index      uint64
 }
 
-// Level is the consistency of a read: how fresh the answer must be. It has nothing to do with
-// the cluster's feature level.
-type Level uint8
+// Consistency says how fresh the answer to a read must be.
+type Consistency uint8
 
 const (
 	// Lease answers from local memory while the replica's read lease holds.
-	Lease Level = iota
+	Lease Consistency = iota
 	// Linearizable answers after a round of leader confirmation that starts after the request arrives.
 	Linearizable
 )

@@ -11,3 +11,8 @@ func TellTLS(err error) { plainhttp.Refuse(err) }
 //
 // Deprecated: Use RecordToken.
 type Token = RecordToken
+
+// Level is the former name of [Consistency].
+//
+// Deprecated: Use Consistency.
+type Level = Consistency

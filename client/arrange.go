@@ -27,7 +27,7 @@ type Arrangement struct {
 
 	Purpose string // "": [Config.Purpose]
 	After   string // the Index of a write that the call must see
-	Level   cloakroom.Level
+	Level   cloakroom.Consistency
 }
 
 // String hides the filter, which is personal data.

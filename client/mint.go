@@ -28,7 +28,7 @@ type MintOptions struct {
 	// These are as in [Query], and only for [Client.MintRead].
 	Form  string
 	After string
-	Level cloakroom.Level
+	Level cloakroom.Consistency
 }
 
 // BrowserGrant is what a web page needs to read or write people itself. Your endpoint that renews a page's grant can answer with

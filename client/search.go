@@ -38,7 +38,7 @@ type Search struct {
 	Domain  string   // whose pseudonyms to return; "" is the default one
 	Purpose string   // "": [Config.Purpose]
 	After   string   // the Index of a write that the search must see
-	Level   cloakroom.Level
+	Level   cloakroom.Consistency
 
 	// IncludeHidden also finds people who have objected, are restricted or await erasure. It needs Equals and the action
 	// "rights", and returns no values. Without a Domain, it covers all domains of the grant.

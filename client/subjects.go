@@ -71,7 +71,7 @@ type Query struct {
 	Form    string // "masked", or "" for the fullest that is granted; only for Resolve
 	Purpose string // "": [Config.Purpose]
 	After   string // the Index of another client's write that the answer must include
-	Level   cloakroom.Level
+	Level   cloakroom.Consistency
 
 	// SealContext returns the [Subject.SealContext] of a person. nil and "" mean the pseudonym.
 	SealContext func(cloakroom.Pseudonym) string

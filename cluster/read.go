@@ -62,7 +62,7 @@ type Part struct {
 
 // Read appends the records of tokens, which all belong to shard, to dst: one span per token, in
 // order. It is [Cluster.ReadParts] for one part. An index of another shard is ignored.
-func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, consistency cloakroom.Level,
+func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, consistency cloakroom.Consistency,
 	index cloakroom.Index, tokens []cloakroom.RecordToken, dst *command.Records) error {
 	before := len(dst.Spans)
 	parts := [1]Part{{Shard: shard, Tokens: tokens, Spans: dst.Extend(len(tokens))}}
@@ -91,7 +91,7 @@ func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, consistency
 // ([Cluster.ShardDown]).
 //
 // ReadParts returns its last reading of [Config.Uptime], for [Cluster.Stale], or 0 if it took none.
-func (c *Cluster) ReadParts(ctx context.Context, consistency cloakroom.Level, parts []Part,
+func (c *Cluster) ReadParts(ctx context.Context, consistency cloakroom.Consistency, parts []Part,
 	dst *command.Records) (checkedAt time.Duration) {
 	r := c.reader.reads.get()
 	r.init(c.reader, c.groups.Ready.Load(), consistency, parts, dst)
@@ -122,7 +122,7 @@ func (s partSet) each(yield func(int) bool) {
 // readOp is the state of one call of ReadParts. It is pooled.
 type readOp struct {
 	reader      *reader
-	consistency cloakroom.Level
+	consistency cloakroom.Consistency
 	parts       []Part
 	dst         *command.Records
 
@@ -168,7 +168,7 @@ func (p *readPool) put(r *readOp) {
 }
 
 // init prepares r for a call. A part with an unknown shard or consistency fails immediately.
-func (r *readOp) init(shared *reader, table *[]*groups.Shard, consistency cloakroom.Level,
+func (r *readOp) init(shared *reader, table *[]*groups.Shard, consistency cloakroom.Consistency,
 	parts []Part, dst *command.Records) {
 	r.reader = shared
 	r.consistency = consistency

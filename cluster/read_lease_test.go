@@ -246,7 +246,7 @@ func TestAPartThatAwaitsAnIndexDelaysNoOtherPart(t *testing.T) {
 				got, _ := h.node(name).readLeased(t.Context(), 1, 1)
 				return got == "value", "not at " + name
 			})
-			for _, consistency := range []cloakroom.Level{cloakroom.Lease, cloakroom.Linearizable} {
+			for _, consistency := range []cloakroom.Consistency{cloakroom.Lease, cloakroom.Linearizable} {
 				var dst command.Records
 				token := []cloakroom.RecordToken{put(1, 0).Fields[0].Token}
 				spans := dst.Extend(2)

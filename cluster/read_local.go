@@ -57,7 +57,7 @@ func (l LocalReplica) Read(tokens []cloakroom.RecordToken, dst *command.Records)
 // without asking another node. For the other parts, the [Watcher] has received every change that
 // such a read would see. Parts are as for [Cluster.ReadParts], but need no Tokens. Like another node's read,
 // it works while this node is still starting.
-func (c *Cluster) CheckLocal(ctx context.Context, consistency cloakroom.Level, parts []Part) {
+func (c *Cluster) CheckLocal(ctx context.Context, consistency cloakroom.Consistency, parts []Part) {
 	r := c.reader.reads.get()
 	defer c.reader.reads.put(r)
 	r.init(c.reader, c.groups.Shards.Load(), consistency, parts, new(command.Records))

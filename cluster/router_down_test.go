@@ -60,7 +60,7 @@ func except(nodes []string, but ...string) []string {
 }
 
 // page reads all shards at a node, within the five seconds that a resolve has.
-func (h fiveHosts) page(node string, consistency cloakroom.Level) (failed []cloakroom.ShardID, took time.Duration) {
+func (h fiveHosts) page(node string, consistency cloakroom.Consistency) (failed []cloakroom.ShardID, took time.Duration) {
 	h.t.Helper()
 	var dst command.Records
 	parts, spans := make([]Part, fiveHostsShards), dst.Extend(fiveHostsShards)
@@ -85,7 +85,7 @@ func (h fiveHosts) page(node string, consistency cloakroom.Level) (failed []cloa
 func (h fiveHosts) wantPages(nodes []string, down []cloakroom.ShardID) {
 	h.t.Helper()
 	for _, node := range nodes {
-		for _, consistency := range []cloakroom.Level{cloakroom.Lease, cloakroom.Linearizable} {
+		for _, consistency := range []cloakroom.Consistency{cloakroom.Lease, cloakroom.Linearizable} {
 			if failed, took := h.page(node, consistency); !slices.Equal(failed, down) || took > 100*time.Millisecond {
 				h.t.Errorf("%s, level %d: the shards %v failed after %v, want %v immediately", node, consistency, failed, took, down)
 			}
@@ -165,7 +165,7 @@ func TestPagesStayWholeThroughElections(t *testing.T) {
 			rest := except(h.names(), silent)
 			h.net.Pause(silent)
 			for i := range 24 {
-				if failed, took := h.page(rest[i/2%len(rest)], cloakroom.Level(i%2)); len(failed) > 0 {
+				if failed, took := h.page(rest[i/2%len(rest)], cloakroom.Consistency(i%2)); len(failed) > 0 {
 					t.Fatalf("without %s, the shards %v failed after %v", silent, failed, took)
 				}
 				<-time.After(local.TickInterval / 4)

@@ -91,7 +91,7 @@ func (c *simClient) look() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 	defer cancel()
-	c.read(ctx, l, cloakroom.Level(c.draw.IntN(2)), c.newest()...)
+	c.read(ctx, l, cloakroom.Consistency(c.draw.IntN(2)), c.newest()...)
 }
 
 // pick returns a subject: usually an active one, sometimes a new or an old one.
@@ -131,7 +131,7 @@ func (c *simClient) step() {
 	at := serving[c.draw.IntN(len(serving))]
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	consistency := cloakroom.Level(c.draw.IntN(2))
+	consistency := cloakroom.Consistency(c.draw.IntN(2))
 	switch {
 	case dice < 35:
 		c.put(ctx, at, subject, false)

@@ -138,7 +138,7 @@ func (w *simWorld) answers(c *Cluster, shard cloakroom.ShardID) bool {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
-	for _, consistency := range []cloakroom.Level{cloakroom.Linearizable, cloakroom.Lease} {
+	for _, consistency := range []cloakroom.Consistency{cloakroom.Linearizable, cloakroom.Lease} {
 		parts := []Part{{Shard: shard, Tokens: []cloakroom.RecordToken{probeSubject(shard)}, Spans: make([]command.Span, 1)}}
 		c.ReadParts(ctx, consistency, parts, new(command.Records))
 		if parts[0].Err != nil {

@@ -44,7 +44,7 @@ func (c *simClient) reading(subjects []int) *simReading {
 }
 
 // read reads subjects in one call, and reports whether all shards answered.
-func (c *simClient) read(ctx context.Context, l *simIncarnation, consistency cloakroom.Level, subjects ...int) bool {
+func (c *simClient) read(ctx context.Context, l *simIncarnation, consistency cloakroom.Consistency, subjects ...int) bool {
 	r := c.reading(subjects)
 	alone := l.node.alone.Load()
 	call := c.world.history.now()

@@ -32,7 +32,7 @@ const (
 // Before it answers, a leader must confirm that a majority is still in its term. The caller's term counts as one such vote. In a
 // group of three, that and its own are a majority, so the leader asks no other node. Without a replica ID the term must be 0.
 type ReadRequest struct {
-	Level cloakroom.Level
+	Level cloakroom.Consistency
 	Parts []ReadPart
 
 	tokens []cloakroom.RecordToken // decoded, of all parts
@@ -82,7 +82,7 @@ func (m *ReadRequest) Append(dst []byte) []byte {
 // Decode reads one message and reuses m's memory. The tokens are copies, valid until the next Decode.
 func (m *ReadRequest) Decode(b []byte) error {
 	r := newReader(b)
-	m.Level = cloakroom.Level(r.byte())
+	m.Level = cloakroom.Consistency(r.byte())
 	r.require(m.Level <= cloakroom.Linearizable)
 	parts := r.count(MaxGroups, readPartHead)
 	m.Parts, m.tokens = slices.Grow(m.Parts[:0], parts)[:parts], slices.Grow(m.tokens[:0], min(len(r.rest)/tokenBytes, MaxReadTokens))

@@ -127,7 +127,7 @@ type Request struct {
 	// Actor is the Cloakroom-Actor header: on whose behalf the caller says that it calls.
 	Actor []byte
 	// Level is the Cloakroom-Consistency header.
-	Level cloakroom.Level
+	Level cloakroom.Consistency
 	// Index is the Cloakroom-Index header: opaque, at most MaxIndexBytes,
 	// visible ASCII; empty when absent.
 	Index []byte

@@ -11,7 +11,7 @@ import (
 
 // authorizePerson authorizes a call that concerns a person but names no field. source is nil if the call
 // names no source. It does not audit a refusal.
-func (s *Service) authorizePerson(req *api.Request, call string, action policy.Action, source *api.Source) (entry gate.Entry, how store.Consistency, err error) {
+func (s *Service) authorizePerson(req *api.Request, call string, action policy.Action, source *api.Source) (entry gate.Entry, how store.ReadOptions, err error) {
 	c := req.Caller.(*access.Caller)
 	request, now := policy.Request{Action: action, NoFields: true}, s.now().Unix()
 	entry = access.NewEntry(req, call)

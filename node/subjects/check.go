@@ -96,7 +96,7 @@ func (r Rights) detailOf(req *api.Request, id cloakroom.Pseudonym, token cloakro
 }
 
 // checkSources sets the states of the absent people who have a source.
-func (r Rights) checkSources(ctx context.Context, how store.Consistency, check *api.Check, states []cloakroom.State) error {
+func (r Rights) checkSources(ctx context.Context, how store.ReadOptions, check *api.Check, states []cloakroom.State) error {
 	var items []int
 	var handles []cloakroom.RecordToken
 	for i, handle := range r.s.store.HandlesOf(check.Issuer, check.People) {

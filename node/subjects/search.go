@@ -92,7 +92,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	}
 	r.hits = emptyIDs(r.hits, q.Limit)[:q.Limit]
 	x := pageSearch{
-		Scan:    s.searcher.NewScan(query, f.SearchField(q.Contains), [][]byte{text}, store.Consistency{Level: req.Level, Waits: r.waits}),
+		Scan:    s.searcher.NewScan(query, f.SearchField(q.Contains), [][]byte{text}, store.ReadOptions{Level: req.Level, Waits: r.waits}),
 		s:       s,
 		req:     req,
 		read:    s.reads.get(),

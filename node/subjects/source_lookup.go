@@ -44,7 +44,7 @@ func (s *Service) LookUp(ctx context.Context, req *api.Request, source *api.Sour
 	return answer, s.gate.Record(ctx, &entry, nil, nil)
 }
 
-func (s *Service) lookUp(ctx context.Context, how store.Consistency, source *api.Source, domain cloakroom.Domain) (answer api.Deposited, err error) {
+func (s *Service) lookUp(ctx context.Context, how store.ReadOptions, source *api.Source, domain cloakroom.Domain) (answer api.Deposited, err error) {
 	t, err := s.store.Follow(ctx, how, s.store.HandleOf(source))
 	if err != nil {
 		return answer, err

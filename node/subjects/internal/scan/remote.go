@@ -19,7 +19,7 @@ type searchRequest struct {
 	Field  cloakroom.FieldNumber `json:"field"`
 	Words  bool                  `json:"words,omitzero"`
 	Values [][]byte              `json:"values"` // encrypted like values of the field, under the zero record token
-	Level  cloakroom.Level       `json:"level,omitzero"`
+	Level  cloakroom.Consistency `json:"level,omitzero"`
 	Limit  int                   `json:"limit"`
 	Parts  []*searchPart         `json:"parts"` // one part for each shard, in ascending order
 

@@ -38,7 +38,7 @@ type Scan struct {
 }
 
 // NewScan starts a scan at the first shard. The caller remains responsible for closing query.
-func (s *Searcher) NewScan(query *search.Query, f search.Field, values [][]byte, how store.Consistency) *Scan {
+func (s *Searcher) NewScan(query *search.Query, f search.Field, values [][]byte, how store.ReadOptions) *Scan {
 	shards := cloakroom.ShardID(len(s.Cluster.Directory().Shards))
 	return &Scan{
 		s:            s,
@@ -54,8 +54,8 @@ func (s *Searcher) NewScan(query *search.Query, f search.Field, values [][]byte,
 }
 
 // Consistency returns how current the replicas must be that answer the scan.
-func (c *Scan) Consistency() store.Consistency {
-	return store.Consistency{Level: c.request.Level, Waits: c.waits}
+func (c *Scan) Consistency() store.ReadOptions {
+	return store.ReadOptions{Level: c.request.Level, Waits: c.waits}
 }
 
 // Done reports whether the scan has passed the last shard.
@@ -219,7 +219,7 @@ func (c *Scan) nodeFor(p *searchPart, try int) string {
 }
 
 // checkLocal reports for each part whether this node's replica is new enough to answer it.
-func (s *Searcher) checkLocal(ctx context.Context, consistency cloakroom.Level, parts []*searchPart) []bool {
+func (s *Searcher) checkLocal(ctx context.Context, consistency cloakroom.Consistency, parts []*searchPart) []bool {
 	checks, current := make([]cluster.Part, len(parts)), make([]bool, len(parts))
 	for i, p := range parts {
 		checks[i] = cluster.Part{Shard: p.Shard, Index: p.Index, Generation: p.Generation}

@@ -42,7 +42,7 @@ func (s *Store) HandleOf(source *api.Source) (handle cloakroom.RecordToken) {
 }
 
 // Follow finds the person of a handle. It checks no rights.
-func (s *Store) Follow(ctx context.Context, how Consistency, handle cloakroom.RecordToken) (SourcePath, error) {
+func (s *Store) Follow(ctx context.Context, how ReadOptions, handle cloakroom.RecordToken) (SourcePath, error) {
 	t := SourcePath{Handle: handle, Slot: s.Records.HandleSlot(handle)}
 	records, err := s.ReadSlot(ctx, how, t.Slot, handle)
 	if err != nil || records.At(0) == nil {
@@ -72,7 +72,7 @@ func (s *Store) Follow(ctx context.Context, how Consistency, handle cloakroom.Re
 }
 
 // PseudonymIn returns the pseudonym that the person of t has in a domain, if any.
-func (s *Store) PseudonymIn(ctx context.Context, how Consistency, t *SourcePath, domain cloakroom.Domain) (id cloakroom.Pseudonym, has bool, err error) {
+func (s *Store) PseudonymIn(ctx context.Context, how ReadOptions, t *SourcePath, domain cloakroom.Domain) (id cloakroom.Pseudonym, has bool, err error) {
 	if !t.Known || t.Domain == domain {
 		return t.ID, t.Known, nil
 	}
@@ -95,7 +95,7 @@ type PersonState struct {
 }
 
 // StateOf reads the subject record and the given fields of the person of t.
-func (s *Store) StateOf(ctx context.Context, how Consistency, t *SourcePath, fields ...cloakroom.FieldNumber) (now PersonState, err error) {
+func (s *Store) StateOf(ctx context.Context, how ReadOptions, t *SourcePath, fields ...cloakroom.FieldNumber) (now PersonState, err error) {
 	tokens := make([]cloakroom.RecordToken, 1+len(fields))
 	for i, number := range append([]cloakroom.FieldNumber{cloakroom.SubjectField}, fields...) {
 		if tokens[i], err = s.Records.Token(number, t.ID); err != nil {
@@ -194,7 +194,7 @@ func (s *Store) Unforward(ctx context.Context, t *SourcePath) error {
 
 // RemoveDeadForward removes the forward under a handle if it is a dead end, unless its person may be lost.
 func (s *Store) RemoveDeadForward(ctx context.Context, handle cloakroom.RecordToken) error {
-	t, err := s.Follow(ctx, Consistency{}, handle)
+	t, err := s.Follow(ctx, ReadOptions{}, handle)
 	if err != nil || !t.DeadEnd() || s.MayHaveLost(t.Slot) {
 		return err
 	}

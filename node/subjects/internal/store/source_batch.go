@@ -22,7 +22,7 @@ func (s *Store) HandlesOf(issuer []byte, people []api.Checked) []cloakroom.Recor
 
 // FollowAll is [Store.Follow] for many handles. It reads each shard at most twice, apart
 // from dead ends. The paths hold pseudonyms, so the caller wipes them, also after an error.
-func (s *Store) FollowAll(ctx context.Context, how Consistency, handles []cloakroom.RecordToken) ([]SourcePath, error) {
+func (s *Store) FollowAll(ctx context.Context, how ReadOptions, handles []cloakroom.RecordToken) ([]SourcePath, error) {
 	view, paths, at := s.Cluster.Directory(), make([]SourcePath, len(handles)), make([]Position, len(handles))
 	for i, handle := range handles {
 		paths[i] = SourcePath{Handle: handle, Slot: s.Records.HandleSlot(handle)}

@@ -49,17 +49,17 @@ type Position struct {
 	Token cloakroom.RecordToken
 }
 
-// Consistency says how up to date a read must be.
-type Consistency struct {
-	Level cloakroom.Level
+// ReadOptions says how up to date a read must be.
+type ReadOptions struct {
+	Level cloakroom.Consistency
 	Waits []cloakroom.Index
 }
 
 // Linearizable sees every acknowledged write.
-var Linearizable = Consistency{Level: cloakroom.Linearizable}
+var Linearizable = ReadOptions{Level: cloakroom.Linearizable}
 
 // ReadSlot reads tokens from the shard that owns a slot.
-func (s *Store) ReadSlot(ctx context.Context, how Consistency, slot cloakroom.Slot, tokens ...cloakroom.RecordToken) (*command.Records, error) {
+func (s *Store) ReadSlot(ctx context.Context, how ReadOptions, slot cloakroom.Slot, tokens ...cloakroom.RecordToken) (*command.Records, error) {
 	shard := s.Cluster.Directory().ShardOf(slot)
 	records := new(command.Records)
 	return records, s.Cluster.Read(ctx, shard, how.Level, IndexOf(how.Waits, shard), tokens, records)
@@ -76,7 +76,7 @@ func (s *Store) ProposeOne(ctx context.Context, slot cloakroom.Slot, c command.C
 
 // ReadPositions reads the records at positions that are sorted by shard, from all shards at the
 // same time. It also returns the shards that did not answer.
-func (s *Store) ReadPositions(ctx context.Context, how Consistency, positions []Position) (records command.Records, failed []cloakroom.ShardID) {
+func (s *Store) ReadPositions(ctx context.Context, how ReadOptions, positions []Position) (records command.Records, failed []cloakroom.ShardID) {
 	tokens, spans := make([]cloakroom.RecordToken, len(positions)), records.Extend(len(positions))
 	var parts []cluster.Part
 	for from, to := 0, 0; from < len(positions); from = to {
@@ -99,7 +99,7 @@ func (s *Store) ReadPositions(ctx context.Context, how Consistency, positions []
 var errShardUnavailable = cloakroom.Because(cloakroom.ErrUnavailable, "a shard does not answer")
 
 // ReadScattered is [Store.ReadPositions] for positions in any order. It fails if any shard fails.
-func (s *Store) ReadScattered(ctx context.Context, how Consistency, positions []Position) (command.Records, error) {
+func (s *Store) ReadScattered(ctx context.Context, how ReadOptions, positions []Position) (command.Records, error) {
 	order, sorted := make([]int, len(positions)), make([]Position, len(positions))
 	for i := range order {
 		order[i] = i

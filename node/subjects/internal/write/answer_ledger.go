@@ -34,7 +34,7 @@ func (w *write) emptyFields(ctx context.Context) (empty directory.FieldSet) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)
 	defer cancel()
-	afterPatch := store.Consistency{Level: cloakroom.Lease, Waits: w.at}
+	afterPatch := store.ReadOptions{Level: cloakroom.Lease, Waits: w.at}
 	records, err := w.Store.ReadSlot(ctx, afterPatch, w.Records.Slot(w.drafts[0].id), tokens...)
 	if err != nil {
 		return 0

@@ -89,7 +89,7 @@ func (w *write) growsTooLarge(ctx context.Context, i int, kept policy.Fields, ad
 			return false, err
 		}
 	}
-	how := store.Consistency{Level: w.req.Level, Waits: w.waits}
+	how := store.ReadOptions{Level: w.req.Level, Waits: w.waits}
 	if w.Action == policy.Update {
 		how = store.Linearizable // no older than the version that the patch expects
 	}

@@ -166,7 +166,7 @@ func (x *reserver) dropUnchanged(ctx context.Context) (err error) {
 			store.Position{Shard: d.shard, Token: d.command.Subject},
 			store.Position{Shard: d.shard, Token: x.values[k].stored})
 	}
-	records, _ := x.w.Store.ReadPositions(ctx, store.Consistency{Level: w.req.Level, Waits: w.waits}, at)
+	records, _ := x.w.Store.ReadPositions(ctx, store.ReadOptions{Level: w.req.Level, Waits: w.waits}, at)
 	err = x.eachField(ctx, func(f *access.Field, query *search.Query) (err error) {
 		securemem.Do(func() {
 			for k := range x.values {

@@ -19,7 +19,7 @@ const reasonPseudonyms = "names a person with pseudonyms of too many domains"
 // linearizably.
 func (w *write) findPerson(ctx context.Context) (err error) {
 	p := w.person
-	how := store.Consistency{Level: w.req.Level, Waits: w.waits}
+	how := store.ReadOptions{Level: w.req.Level, Waits: w.waits}
 	if w.retry {
 		how = store.Linearizable
 	}
@@ -51,7 +51,7 @@ func (w *write) findPerson(ctx context.Context) (err error) {
 }
 
 // readPersonState finds out which fields of the request a known person has.
-func (w *write) readPersonState(ctx context.Context, how store.Consistency) (err error) {
+func (w *write) readPersonState(ctx context.Context, how store.ReadOptions) (err error) {
 	p := w.person
 	var fields []cloakroom.FieldNumber
 	for _, v := range w.drafts[0].values {
