@@ -18,7 +18,7 @@ import (
 // and close ends all of it. It borrows the keys from [keys.Manager], which must be closed afterwards.
 type unsealed struct {
 	trail    *audittrail.Trail
-	budgets  *budget.Gate
+	budgets  *budget.Limiter
 	subjects *subjects.Service
 	sweeper  *subjects.Sweeper
 	admin    *admin.Service

@@ -99,12 +99,12 @@ type Service struct {
 	monitor        *Monitor
 	subjects       Subjects
 	trail          *audittrail.Trail
-	budgets        *budget.Gate
+	budgets        *budget.Limiter
 	reinstatements reinstatements
 }
 
 // NewService returns the Service of the node that monitor watches. The cluster port must be open.
-func NewService(monitor *Monitor, subjects Subjects, trail *audittrail.Trail, budgets *budget.Gate) *Service {
+func NewService(monitor *Monitor, subjects Subjects, trail *audittrail.Trail, budgets *budget.Limiter) *Service {
 	return &Service{
 		cfg:      monitor.cfg,
 		cluster:  monitor.cfg.Cluster,

@@ -26,7 +26,7 @@ const (
 
 // account is one node's state for one kind of budgets of one principal.
 type account struct {
-	gate      *Gate
+	limiter   *Limiter
 	principal string
 	kind      directory.BudgetKind
 	writes    writeWatch
@@ -45,9 +45,9 @@ type account struct {
 	backoffUntil time.Duration
 }
 
-func newAccount(g *Gate, principal string, kind directory.BudgetKind) *account {
-	a := &account{gate: g, principal: principal, kind: kind, turn: make(chan struct{}, 1)}
-	a.names.maxBytes = g.MaxBytes
+func newAccount(lim *Limiter, principal string, kind directory.BudgetKind) *account {
+	a := &account{limiter: lim, principal: principal, kind: kind, turn: make(chan struct{}, 1)}
+	a.names.maxBytes = lim.MaxBytes
 	a.names.refill = a.askForRefill
 	a.actors.turn = make(chan struct{}, 1)
 	a.actors.waiting = make(chan *waitingClaim)
@@ -57,7 +57,7 @@ func newAccount(g *Gate, principal string, kind directory.BudgetKind) *account {
 
 // charge counts all of the people, or none.
 func (a *account) charge(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
-	if directory.AllLarge(budgets) && feature.Level(a.gate.directory.Level()).LargeBudgets() {
+	if directory.AllLarge(budgets) && feature.Level(a.limiter.directory.Level()).LargeBudgets() {
 		return a.chargeLarge(ctx, budgets, people)
 	}
 	return a.chargeByHash(ctx, budgets, people)
@@ -101,7 +101,7 @@ func (a *account) counterFor(budgets []directory.Budget) *counter {
 // small, it asks the directory for more. That claim outlives ctx, or callers with short deadlines would never get an
 // allowance.
 func (a *account) count(ctx context.Context, budgets []directory.Budget, people directory.Persons) bool {
-	uptime := a.gate.uptime
+	uptime := a.limiter.uptime
 	if c := a.counterFor(budgets); c != nil {
 		if c.hasCounted(budgets, people, uptime) || c.count(budgets, people, uptime) {
 			return true
@@ -115,7 +115,7 @@ func (a *account) count(ctx context.Context, budgets []directory.Budget, people 
 	}
 	counted := make(chan bool, 1)
 	own := slices.Clone(people) // the caller reuses people when it has given up
-	a.gate.tasks.start(func(background context.Context) {
+	a.limiter.tasks.start(func(background context.Context) {
 		defer a.endTurn()
 		counted <- a.claimAndCount(background, ctx.Err, budgets, own)
 	})
@@ -132,10 +132,10 @@ func (a *account) count(ctx context.Context, budgets []directory.Budget, people 
 func (a *account) claimAndCount(
 	ctx context.Context, requestErr func() error, budgets []directory.Budget, people directory.Persons,
 ) bool {
-	uptime := a.gate.uptime
+	uptime := a.limiter.uptime
 	c := a.counterFor(budgets)
 	if c == nil {
-		c = newCounter(budgets, a.gate.MaxBytes, a.askForRefill)
+		c = newCounter(budgets, a.limiter.MaxBytes, a.askForRefill)
 		counters := append(slices.Clone(*a.counters.Load()), c)
 		a.counters.Store(&counters)
 	}
@@ -170,7 +170,7 @@ func awaitRetry(ctx context.Context, err error) bool {
 
 // chargeByHash asks the directory until it has granted or refused the people, or ctx ends.
 func (a *account) chargeByHash(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
-	uptime := a.gate.uptime
+	uptime := a.limiter.uptime
 	if a.names.hasPaid(budgets, people, uptime) || a.names.pay(budgets, people, uptime) {
 		return nil
 	}
@@ -225,7 +225,7 @@ func (a *account) report(ctx context.Context) {
 	default:
 		return // another claim is in flight
 	}
-	if claim, due := a.names.report(a.gate.uptime()); due && ctx.Err() == nil {
+	if claim, due := a.names.report(a.limiter.uptime()); due && ctx.Err() == nil {
 		_, _ = a.sendNames(ctx, &claim)
 	}
 	a.maintainCounters(ctx)
@@ -233,7 +233,7 @@ func (a *account) report(ctx context.Context) {
 
 // refill refills the slices for which a request has asked. After a failure, the next request asks again.
 func (a *account) refill(ctx context.Context) {
-	if claim, due := a.names.refillClaim(a.gate.uptime()); due {
+	if claim, due := a.names.refillClaim(a.limiter.uptime()); due {
 		if _, err := a.sendNames(ctx, &claim); err != nil {
 			awaitRetry(ctx, err)
 		}
@@ -261,7 +261,7 @@ func (a *account) sendCounts(ctx context.Context, c *counter) {
 	if l := c.lease.Load(); l != nil {
 		budgets = l.budgets
 	}
-	now := a.gate.uptime()
+	now := a.limiter.uptime()
 	if claim, due := c.next(now); due && ctx.Err() == nil {
 		if answer, err := a.send(ctx, &claim); err == nil {
 			c.receive(budgets, &claim, now, answer)
@@ -271,10 +271,10 @@ func (a *account) sendCounts(ctx context.Context, c *counter) {
 
 // sendNames sends a claim that names people by their hashes, and applies the answer. The caller holds the turn.
 func (a *account) sendNames(ctx context.Context, claim *directory.Claim) (directory.Allowance, error) {
-	now := a.gate.uptime()
+	now := a.limiter.uptime()
 	answer, err := a.send(ctx, claim)
 	if err == nil {
-		a.names.receive(claim, now, a.gate.uptime()-now, answer)
+		a.names.receive(claim, now, a.limiter.uptime()-now, answer)
 	}
 	return answer, err
 }
@@ -285,5 +285,5 @@ func (a *account) send(ctx context.Context, claim *directory.Claim) (directory.A
 	claim.Principal = a.principal
 	claim.Kind = a.kind
 	claim.Seq = a.seq
-	return a.gate.claim(ctx, *claim)
+	return a.limiter.claim(ctx, *claim)
 }

@@ -31,27 +31,27 @@ type waitingClaim struct {
 	done   chan error // capacity 1; answer is set before the send on done
 }
 
-// ChargeActor is [Gate.Charge] for the budgets of one actor, who is named by a keyed hash.
-func (g *Gate) ChargeActor(
+// ChargeActor is [Limiter.Charge] for the budgets of one actor, who is named by a keyed hash.
+func (lim *Limiter) ChargeActor(
 	ctx context.Context, principal string, actor uint64, budgets []directory.Budget, people directory.Persons,
 ) error {
-	a := g.accountOf(principal)
-	if a.actors.hasPaid(actor, budgets, people, g.uptime()) {
+	a := lim.accountOf(principal)
+	if a.actors.hasPaid(actor, budgets, people, lim.uptime()) {
 		return nil
 	}
 	return a.noteActor(a.chargeActor(ctx, actor, budgets, distinct(people)))
 }
 
-// CheckActor returns the refusal that [Gate.ChargeActor] would get, as far as this node knows.
+// CheckActor returns the refusal that [Limiter.ChargeActor] would get, as far as this node knows.
 // It charges nobody.
-func (g *Gate) CheckActor(principal string, actor uint64, budgets []directory.Budget, people directory.Persons) error {
+func (lim *Limiter) CheckActor(principal string, actor uint64, budgets []directory.Budget, people directory.Persons) error {
 	people = distinct(people)
 	err := oversized(budgets, people)
-	answer := g.directory.Spending().PredictActor(principal, actorText(actor), budgets, people)
+	answer := lim.directory.Spending().PredictActor(principal, actorText(actor), budgets, people)
 	if err == nil && answer.Wait > 0 {
 		err = refusal(answer)
 	}
-	return g.accountOf(principal).noteActor(err)
+	return lim.accountOf(principal).noteActor(err)
 }
 
 // noteActor is [account.note] for the charge of an actor.
@@ -75,7 +75,7 @@ func (a *account) chargeActor(
 	if err := oversized(budgets, people); err != nil {
 		return err
 	}
-	g := a.gate
+	lim := a.limiter
 	term := termOf(budgets)
 	claim := directory.Claim{
 		Principal: a.principal,
@@ -85,9 +85,9 @@ func (a *account) chargeActor(
 		For:       term.Milliseconds(),
 	}
 	for ctx.Err() == nil {
-		sent := g.uptime()
+		sent := lim.uptime()
 		if int64(sent) < a.actors.backoffUntil.Load() {
-			answer := g.directory.Spending().PredictActor(a.principal, claim.Actor, budgets, people)
+			answer := lim.directory.Spending().PredictActor(a.principal, claim.Actor, budgets, people)
 			if answer.Wait > 0 {
 				return refusal(answer)
 			}
@@ -98,10 +98,10 @@ func (a *account) chargeActor(
 				return cloakroom.ErrBudgetUnavailable
 			}
 		case answer.Wait > 0:
-			a.actors.backoffUntil.Store(int64(g.uptime() + refusalBackoff))
+			a.actors.backoffUntil.Store(int64(lim.uptime() + refusalBackoff))
 			return refusal(answer)
-		case g.uptime() < sent+term: // a later answer has expired, so the claim is sent again
-			a.actors.pay(actor, budgets, people, sent, g.MaxBytes)
+		case lim.uptime() < sent+term: // a later answer has expired, so the claim is sent again
+			a.actors.pay(actor, budgets, people, sent, lim.MaxBytes)
 			return nil
 		}
 	}
@@ -111,14 +111,14 @@ func (a *account) chargeActor(
 // sendActor sends an actor's claim. From cluster level 3 on, claims that arrive while one is in flight are sent
 // together.
 func (a *account) sendActor(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
-	if !feature.Level(a.gate.directory.Level()).PackedActors() || len(claim.Want) > cloakroom.MaxResolveIDs {
-		return a.gate.claim(ctx, claim)
+	if !feature.Level(a.limiter.directory.Level()).PackedActors() || len(claim.Want) > cloakroom.MaxResolveIDs {
+		return a.limiter.claim(ctx, claim)
 	}
 	own := &waitingClaim{Claim: claim, done: make(chan error, 1)}
 	select {
 	case a.actors.waiting <- own:
 	case a.actors.turn <- struct{}{}:
-		a.gate.tasks.start(func(ctx context.Context) { // the others must not lose their claim if this request ends
+		a.limiter.tasks.start(func(ctx context.Context) { // the others must not lose their claim if this request ends
 			a.sendTogether(ctx, own)
 			<-a.actors.turn
 		})
@@ -158,7 +158,7 @@ func (a *account) sendTogether(ctx context.Context, first *waitingClaim) {
 		claim.Actors = append(claim.Actors, directory.ActorWant{Actor: c.Actor, Want: c.Want})
 		claim.For = max(claim.For, c.For)
 	}
-	answer, err := a.gate.claim(ctx, claim)
+	answer, err := a.limiter.claim(ctx, claim)
 	for i, c := range all {
 		if err == nil {
 			c.answer = answer.Actors[i]

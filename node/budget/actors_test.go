@@ -53,11 +53,11 @@ func newActorsCluster(t *testing.T, seed uint64, level uint32, budgets ...string
 }
 
 func (w *testCluster) readAs(actor, node, first, count int) error {
-	var gate *Gate
-	w.locked(func() { gate = w.nodes[node].gate })
+	var limiter *Limiter
+	w.locked(func() { limiter = w.nodes[node].limiter })
 	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
 	defer cancel()
-	return gate.ChargeActor(ctx, "ward", hashes(-1-actor, 1)[0], w.budgets, hashes(first, count))
+	return limiter.ChargeActor(ctx, "ward", hashes(-1-actor, 1)[0], w.budgets, hashes(first, count))
 }
 
 // Callers race at all nodes, while claims get lost or repeated, and leaders die and restart from snapshots.
@@ -124,7 +124,7 @@ func TestClaimsOfSeveralActorsAreBatchedFromLevel3On(t *testing.T) {
 				})
 			}
 			callers.Wait()
-			if claims := w.nodes[0].gate.claims.Load(); claims > most {
+			if claims := w.nodes[0].limiter.claims.Load(); claims > most {
 				t.Errorf("level %d: %d claims", level, claims)
 			}
 		})

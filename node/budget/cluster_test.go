@@ -35,10 +35,10 @@ type testCluster struct {
 // incarnation is one incarnation of a node.
 type incarnation struct {
 	*testCluster
-	name   string
-	booted time.Time
-	gate   *Gate
-	kill   context.CancelFunc
+	name    string
+	booted  time.Time
+	limiter *Limiter
+	kill    context.CancelFunc
 }
 
 func newTestCluster(t testing.TB, seed uint64, level uint32, budgets ...string) *testCluster {
@@ -82,9 +82,9 @@ func (w *testCluster) restart(i int) {
 	}
 	ctx, kill := context.WithCancel(w.t.Context())
 	l := &incarnation{testCluster: w, name: fmt.Sprint(w.random.Uint64()), kill: kill, booted: time.Now().Add(-time.Duration(w.random.IntN(1000)) * time.Hour)}
-	l.gate = New(l, func() time.Duration { return time.Since(l.booted) })
+	l.limiter = New(l, func() time.Duration { return time.Since(l.booted) })
 	w.nodes[i], w.leader = l, l
-	go l.gate.Run(ctx) // ends with the incarnation or the test
+	go l.limiter.Run(ctx) // ends with the incarnation or the test
 }
 
 func (w *testCluster) locked(do func()) {
@@ -112,11 +112,11 @@ func hashes(first, count int) directory.Persons {
 // read charges count people, numbered from first, at a node.
 func (w *testCluster) read(node, first, count int) error {
 	people := hashes(first, count)
-	var gate *Gate
-	w.locked(func() { gate = w.nodes[node%len(w.nodes)].gate })
+	var limiter *Limiter
+	w.locked(func() { limiter = w.nodes[node%len(w.nodes)].limiter })
 	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
 	defer cancel()
-	return gate.Charge(ctx, "desk", w.budgets, people)
+	return limiter.Charge(ctx, "desk", w.budgets, people)
 }
 
 func (w *testCluster) Spending() *directory.Spending { return w.walk.Machine.Spending() }

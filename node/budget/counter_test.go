@@ -45,7 +45,7 @@ func TestDirectoryKeepsOnlyCountsForALargeBudget(t *testing.T) {
 		}
 		w.advance(58 * time.Minute)
 		w.wantUsed(people, 0)
-		if w.advance(4 * time.Minute); !w.Spending().Idle() || len(*w.nodes[0].gate.accountOf("desk").counters.Load()) > 0 {
+		if w.advance(4 * time.Minute); !w.Spending().Idle() || len(*w.nodes[0].limiter.accountOf("desk").counters.Load()) > 0 {
 			t.Error("people are remembered after the window")
 		}
 	})
@@ -109,7 +109,7 @@ func TestStoppedNodeReturnsItsReservation(t *testing.T) {
 		withCluster(t, budget, func(t *testing.T, w *testCluster) {
 			w.want(nil, 0, 0, 100)
 			w.want(nil, 0, 100, 100)
-			w.nodes[0].gate.Release(t.Context())
+			w.nodes[0].limiter.Release(t.Context())
 			w.restart(0)
 			w.wantUsed(200, 0)
 			w.grant("300/1h")
@@ -156,7 +156,7 @@ func TestChangesOfALargeBudgetKeepWhatWasUsed(t *testing.T) {
 
 func TestANodeWithoutMemoryToRememberPeopleChargesThemAgain(t *testing.T) {
 	withCluster(t, "1000000000/1h", func(t *testing.T, w *testCluster) {
-		w.nodes[0].gate.MaxBytes = 64 << 10
+		w.nodes[0].limiter.MaxBytes = 64 << 10
 		w.readAll(0, 0, 20_000)
 		w.readAll(0, 0, 20_000)
 		w.advance(70 * time.Second)

@@ -56,7 +56,7 @@ func (a *account) askForRefill() {
 func (a *account) startSenderLocked() {
 	if !a.queue.sending {
 		a.queue.sending = true
-		a.gate.tasks.start(a.runSender)
+		a.limiter.tasks.start(a.runSender)
 	}
 }
 
@@ -121,7 +121,7 @@ func (a *account) serve(ctx context.Context, waiting []*request) []*request {
 			r.alone = true
 		}
 	case claim.Keep == 0: // with Keep > 0, the node's unused slice may be the cause, so retry
-		a.backoffUntil = a.gate.uptime() + refusalBackoff
+		a.backoffUntil = a.limiter.uptime() + refusalBackoff
 		first.done <- refusal(answer)
 		return waiting[1:]
 	}
@@ -135,12 +135,12 @@ func (a *account) answerLocally(r *request) bool {
 	if r.err() != nil {
 		return true
 	}
-	if a.names.pay(r.budgets, r.people, a.gate.uptime) {
+	if a.names.pay(r.budgets, r.people, a.limiter.uptime) {
 		r.done <- nil
 		return true
 	}
-	if a.gate.uptime() < a.backoffUntil {
-		answer := a.gate.directory.Spending().Predict(a.kind.Account(a.principal), r.budgets, r.people)
+	if a.limiter.uptime() < a.backoffUntil {
+		answer := a.limiter.directory.Spending().Predict(a.kind.Account(a.principal), r.budgets, r.people)
 		if answer.Wait > 0 {
 			r.done <- refusal(answer)
 			return true

@@ -33,12 +33,12 @@ func (downDirectory) Claim(context.Context, directory.Claim) (directory.Allowanc
 	return directory.Allowance{}, cloakroom.ErrBudgetUnavailable
 }
 
-// connect gives the first node a new gate, which claims at d.
-func (w *testCluster) connect(d Directory) *Gate {
-	gate := New(d, w.nodes[0].gate.uptime)
-	w.locked(func() { w.nodes[0].gate = gate })
-	go gate.Run(w.t.Context()) // ends with the test
-	return gate
+// connect gives the first node a new limiter, which claims at d.
+func (w *testCluster) connect(d Directory) *Limiter {
+	limiter := New(d, w.nodes[0].limiter.uptime)
+	w.locked(func() { w.nodes[0].limiter = limiter })
+	go limiter.Run(w.t.Context()) // ends with the test
+	return limiter
 }
 
 func TestRandomPagesDoNotWaitLongForSlowCommits(t *testing.T) {
@@ -47,7 +47,7 @@ func TestRandomPagesDoNotWaitLongForSlowCommits(t *testing.T) {
 		{commit: 1500 * time.Millisecond, longest: 3 * time.Second},
 	} {
 		withCluster(t, "20000/1h", func(t *testing.T, w *testCluster) {
-			gate := w.connect(slowDirectory{w.nodes[0], c.commit})
+			limiter := w.connect(slowDirectory{w.nodes[0], c.commit})
 			w.want(nil, 0, 0, 50)
 			everybody := hashes(0, 12_000)
 			var pages sync.WaitGroup
@@ -60,7 +60,7 @@ func TestRandomPagesDoNotWaitLongForSlowCommits(t *testing.T) {
 				pages.Go(func() {
 					ctx, cancel := context.WithTimeout(t.Context(), c.longest+time.Millisecond)
 					defer cancel()
-					if gate.Charge(ctx, "desk", w.budgets, page) != nil {
+					if limiter.Charge(ctx, "desk", w.budgets, page) != nil {
 						late.Add(1)
 					}
 				})
@@ -125,12 +125,12 @@ func TestOfRequestsThatShareAClaimOnlyThoseOverBudgetAreRefused(t *testing.T) {
 func TestNoRequestWaitsForADirectoryThatIsDown(t *testing.T) {
 	for _, budget := range []string{"20000/1h", "5000000/1h"} {
 		withCluster(t, budget, func(t *testing.T, w *testCluster) {
-			gate := w.connect(downDirectory{w.nodes[0]})
+			limiter := w.connect(downDirectory{w.nodes[0]})
 			begun := time.Now()
 			w.want(cloakroom.ErrBudgetUnavailable, 0, 0, 50)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			err := gate.ChargeActor(ctx, "desk", 1, w.budgets, hashes(0, 50))
+			err := limiter.ChargeActor(ctx, "desk", 1, w.budgets, hashes(0, 50))
 			if took := time.Since(begun); took > 0 || !errors.Is(err, cloakroom.ErrBudgetUnavailable) {
 				t.Errorf("%s: got %v after %v, want a refusal at once", budget, err, took)
 			}

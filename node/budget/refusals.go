@@ -23,7 +23,7 @@ func (a *account) note(err error) error {
 	over, refused := err.(*Exceeded)
 	if !refused {
 		if err != nil {
-			a.gate.unavailable.Add(1)
+			a.limiter.unavailable.Add(1)
 		}
 		return err
 	}
@@ -37,7 +37,7 @@ func (a *account) note(err error) error {
 		latest = &a.lastActorRefusal
 		message = "an actor is at their budget"
 	}
-	now := a.gate.uptime()
+	now := a.limiter.uptime()
 	old := latest.Load()
 	next := &Refusal{Exceeded: *over, at: now, logged: now}
 	quiet := old != nil && old.Budget == over.Budget && now-old.logged < logEvery
@@ -45,33 +45,33 @@ func (a *account) note(err error) error {
 		next.logged = old.logged
 	}
 	if latest.CompareAndSwap(old, next) && !quiet {
-		a.gate.Logger.Warn(message, "principal", a.principal, "budget", over.Budget.String(), "reason", over.Detail())
+		a.limiter.Logger.Warn(message, "principal", a.principal, "budget", over.Budget.String(), "reason", over.Detail())
 	}
 	return err
 }
 
 // Refusals returns this node's latest refusal of the principal and of one of its actors. It leaves out refusals
 // that are older than five minutes, or for a budget that the principal no longer has.
-func (g *Gate) Refusals(p *directory.Principal) (list []*Refusal) {
-	a, known := g.accounts.Load(p.Name)
+func (lim *Limiter) Refusals(p *directory.Principal) (list []*Refusal) {
+	a, known := lim.accounts.Load(p.Name)
 	if !known {
 		return nil
 	}
-	if r := a.(*account).lastRefusal.Load(); g.stillApplies(r, p.Grant.Budgets, refusalMaxAge) {
+	if r := a.(*account).lastRefusal.Load(); lim.stillApplies(r, p.Grant.Budgets, refusalMaxAge) {
 		list = append(list, r)
 	}
-	if r := a.(*account).lastActorRefusal.Load(); g.stillApplies(r, p.Grant.ActorBudgets, refusalMaxAge) {
+	if r := a.(*account).lastActorRefusal.Load(); lim.stillApplies(r, p.Grant.ActorBudgets, refusalMaxAge) {
 		list = append(list, r)
 	}
 	return list
 }
 
 // UsedUp reports whether one of the budgets has refused the principal in the last minute.
-func (g *Gate) UsedUp(principal string, budgets []directory.Budget) bool {
-	return g.stillApplies(g.accountOf(principal).lastRefusal.Load(), budgets, time.Minute)
+func (lim *Limiter) UsedUp(principal string, budgets []directory.Budget) bool {
+	return lim.stillApplies(lim.accountOf(principal).lastRefusal.Load(), budgets, time.Minute)
 }
 
 // stillApplies reports whether r, which may be nil, is younger than maxAge and came from one of the budgets.
-func (g *Gate) stillApplies(r *Refusal, budgets []directory.Budget, maxAge time.Duration) bool {
-	return r != nil && g.uptime()-r.at < maxAge && slices.Contains(budgets, r.Budget)
+func (lim *Limiter) stillApplies(r *Refusal, budgets []directory.Budget, maxAge time.Duration) bool {
+	return r != nil && lim.uptime()-r.at < maxAge && slices.Contains(budgets, r.Budget)
 }

@@ -28,13 +28,13 @@ type Alarm struct {
 	Began time.Duration // uptime of the first of these writes, or earlier
 }
 
-// ChargeWrite is [Gate.Charge] for people who are about to be changed or erased. Without budgets it refuses nothing,
+// ChargeWrite is [Limiter.Charge] for people who are about to be changed or erased. Without budgets it refuses nothing,
 // and only watches for an unusual number.
-func (g *Gate) ChargeWrite(
+func (lim *Limiter) ChargeWrite(
 	ctx context.Context, principal string, kind directory.BudgetKind, budgets []directory.Budget,
 	people directory.Persons,
 ) error {
-	a := g.account(principal, kind)
+	a := lim.account(principal, kind)
 	if len(budgets) == 0 {
 		a.watchWrites(people)
 		return nil
@@ -43,14 +43,14 @@ func (g *Gate) ChargeWrite(
 	if over, refused := err.(*Exceeded); refused {
 		over.Kind = kind
 		over.Principal = principal
-		a.writes.raise(g.spentAlarm(kind, over.Budget), g.uptime())
+		a.writes.raise(lim.spentAlarm(kind, over.Budget), lim.uptime())
 	}
 	return a.note(err)
 }
 
 // watchWrites counts the writes of a principal without a budget, and raises an alarm if they are unusually many.
 func (a *account) watchWrites(people directory.Persons) {
-	now := a.gate.uptime()
+	now := a.limiter.uptime()
 	limit := usual(a.kind)
 	began, over := a.writes.add(people, limit, now)
 	if !over {
@@ -58,14 +58,14 @@ func (a *account) watchWrites(people directory.Persons) {
 	}
 	isNew := a.writes.raise(Alarm{Kind: a.kind, Limit: limit, Began: began}, now)
 	if isNew {
-		a.gate.Logger.Warn("a principal changes or erases unusually many people",
+		a.limiter.Logger.Warn("a principal changes or erases unusually many people",
 			"principal", a.principal, "kind", string(a.kind))
 	}
 }
 
 // spentAlarm returns the alarm about a budget that is used up now. People count for up to 5 % longer than its window.
-func (g *Gate) spentAlarm(kind directory.BudgetKind, b directory.Budget) Alarm {
-	return Alarm{Kind: kind, Limit: b, Spent: true, Began: g.uptime() - b.Window() - b.Window()/20}
+func (lim *Limiter) spentAlarm(kind directory.BudgetKind, b directory.Budget) Alarm {
+	return Alarm{Kind: kind, Limit: b, Spent: true, Began: lim.uptime() - b.Window() - b.Window()/20}
 }
 
 // appliesTo reports whether the alarm still holds for a principal that now has these budgets.
@@ -78,20 +78,20 @@ func (a Alarm) appliesTo(budgets []directory.Budget) bool {
 
 // Alarms returns this node's alarms about a principal, at most one for each kind. Setting another budget ends an alarm.
 // The directory's leader also reports a budget that is used up and has refused nothing yet.
-func (g *Gate) Alarms(p *directory.Principal) (list []Alarm) {
+func (lim *Limiter) Alarms(p *directory.Principal) (list []Alarm) {
 	for _, kind := range []directory.BudgetKind{directory.EraseBudget, directory.ChangeBudget} {
 		name := kind.Account(p.Name)
 		budgets := p.Grant.BudgetsOf(kind)
-		if a, known := g.accounts.Load(name); known {
-			alarm, raised := a.(*account).writes.current(g.uptime())
+		if a, known := lim.accounts.Load(name); known {
+			alarm, raised := a.(*account).writes.current(lim.uptime())
 			if raised && alarm.appliesTo(budgets) {
 				list = append(list, alarm)
 				continue
 			}
 		}
 		for _, b := range budgets {
-			if people, _ := g.directory.Spending().Used(name, b); people >= b.People && g.directory.Leads() {
-				list = append(list, g.spentAlarm(kind, b))
+			if people, _ := lim.directory.Spending().Used(name, b); people >= b.People && lim.directory.Leads() {
+				list = append(list, lim.spentAlarm(kind, b))
 				break
 			}
 		}
@@ -101,13 +101,13 @@ func (g *Gate) Alarms(p *directory.Principal) (list []Alarm) {
 
 // Reached returns the windows, in seconds, of those budgets for erasures and changes that a principal has used up, or
 // at which this node has refused it within the window.
-func (g *Gate) Reached(p *directory.Principal) (windows []uint32) {
+func (lim *Limiter) Reached(p *directory.Principal) (windows []uint32) {
 	for _, kind := range []directory.BudgetKind{directory.EraseBudget, directory.ChangeBudget} {
 		name := kind.Account(p.Name)
-		a, known := g.accounts.Load(name)
+		a, known := lim.accounts.Load(name)
 		for _, b := range p.Grant.BudgetsOf(kind) {
-			people, _ := g.directory.Spending().Used(name, b)
-			refused := known && a.(*account).writes.refusedAt(b, g.uptime())
+			people, _ := lim.directory.Spending().Used(name, b)
+			refused := known && a.(*account).writes.refusedAt(b, lim.uptime())
 			if people >= b.People || refused {
 				windows = append(windows, uint32(b.Window().Seconds()))
 			}

@@ -52,7 +52,7 @@ type Config struct {
 	Audit   *audit.Log
 	Trail   *audittrail.Trail
 	Feed    *stream.Feed
-	Budgets *budget.Gate
+	Budgets *budget.Limiter
 	Memory  *securemem.Memory
 	Reads   *wait.Reads
 	Alone   bool // the node has no cluster port, so its reads are never stale

@@ -26,7 +26,7 @@ import (
 type Gate struct {
 	Log     *audit.Log
 	Trail   *audittrail.Trail
-	Budgets *budget.Gate
+	Budgets *budget.Limiter
 	Records *record.Codec
 
 	scratch sync.Pool // pool of *chargeScratch

@@ -4,9 +4,9 @@
 // The directory keeps the count. This package is one node's part: it charges requests against the allowance that the
 // node holds, and claims more from the directory when that is not enough.
 //
-// A node creates one [Gate] with [New] and runs [Gate.Run] in the background. Requests call [Gate.Charge],
-// [Gate.ChargeActor] and [Gate.ChargeWrite], which are safe for concurrent use. After its last request the node
-// calls [Gate.Release].
+// A node creates one [Limiter] with [New] and runs [Limiter.Run] in the background. Requests call [Limiter.Charge],
+// [Limiter.ChargeActor] and [Limiter.ChargeWrite], which are safe for concurrent use. After its last request the node
+// calls [Limiter.Release].
 //
 // A place is the allowance for one person. A slice is a number of places that a node may use without asking, for
 // a time that is called the term. DESIGN.md explains the protocol.
@@ -36,8 +36,8 @@ type Directory interface {
 	Level() uint32
 }
 
-// Gate charges people to budgets. A node has one. It is safe for concurrent use.
-type Gate struct {
+// Limiter charges people to budgets. A node has one. It is safe for concurrent use.
+type Limiter struct {
 	// MaxBytes bounds the memory in which the node remembers the people of one budget. Beyond
 	// it, a repeated read may count again. Set it before the first call.
 	MaxBytes int
@@ -56,9 +56,9 @@ type Gate struct {
 // clock returns the uptime.
 type clock = func() time.Duration
 
-// New returns a gate without any allowance. uptime must keep advancing while the machine sleeps.
-func New(d Directory, uptime func() time.Duration) *Gate {
-	return &Gate{
+// New returns a limiter without any allowance. uptime must keep advancing while the machine sleeps.
+func New(d Directory, uptime func() time.Duration) *Limiter {
+	return &Limiter{
 		MaxBytes:  16 << 20,
 		Logger:    slog.New(slog.DiscardHandler),
 		directory: d,
@@ -69,27 +69,27 @@ func New(d Directory, uptime func() time.Duration) *Gate {
 
 // Charge counts all of the people against a principal's budgets, or none of them. budgets must not be empty. The
 // error is an [*Exceeded] or [cloakroom.ErrBudgetUnavailable].
-func (g *Gate) Charge(
+func (lim *Limiter) Charge(
 	ctx context.Context, principal string, budgets []directory.Budget, people directory.Persons,
 ) error {
-	a := g.accountOf(principal)
+	a := lim.accountOf(principal)
 	return a.note(a.charge(ctx, budgets, people))
 }
 
 // Counted reports for each person whether they already count against the budget in over, as far as this node
-// knows. actor is used only if over came from [Gate.ChargeActor].
-func (g *Gate) Counted(principal string, actor uint64, over *Exceeded, people directory.Persons) []bool {
-	a := g.accountOf(principal)
+// knows. actor is used only if over came from [Limiter.ChargeActor].
+func (lim *Limiter) Counted(principal string, actor uint64, over *Exceeded, people directory.Persons) []bool {
+	a := lim.accountOf(principal)
 	if over.Actor {
 		name := directory.ActorAccount(principal, actorText(actor))
-		counted := g.directory.Spending().Counted(name, over.Budget, people)
+		counted := lim.directory.Spending().Counted(name, over.Budget, people)
 		p := a.actors.paid.Load() // the replica may not have this node's last claims yet
 		for i, person := range people {
 			counted[i] = counted[i] || p.has(person+actor)
 		}
 		return counted
 	}
-	counted := g.directory.Spending().Counted(principal, over.Budget, people)
+	counted := lim.directory.Spending().Counted(principal, over.Budget, people)
 	for i, person := range people {
 		counted[i] = counted[i] || a.knows(person)
 	}
@@ -106,10 +106,10 @@ func (a *account) knows(person uint64) bool {
 
 // HasRoom reports whether the budgets of a principal and of one of its actors have room for a new person, by this
 // node's replica. It charges nobody.
-func (g *Gate) HasRoom(
+func (lim *Limiter) HasRoom(
 	principal string, budgets []directory.Budget, actor uint64, actorBudgets []directory.Budget,
 ) bool {
-	spending := g.directory.Spending()
+	spending := lim.directory.Spending()
 	somebody := directory.Persons{0}
 	if spending.Predict(principal, budgets, somebody).Wait != 0 {
 		return false
@@ -121,42 +121,42 @@ func (g *Gate) HasRoom(
 }
 
 // accountOf returns the account of a principal's reads.
-func (g *Gate) accountOf(principal string) *account {
-	return g.account(principal, directory.ReadBudget)
+func (lim *Limiter) accountOf(principal string) *account {
+	return lim.account(principal, directory.ReadBudget)
 }
 
-func (g *Gate) account(principal string, kind directory.BudgetKind) *account {
-	a, known := g.accounts.Load(kind.Account(principal))
+func (lim *Limiter) account(principal string, kind directory.BudgetKind) *account {
+	a, known := lim.accounts.Load(kind.Account(principal))
 	if !known {
-		a, _ = g.accounts.LoadOrStore(kind.Account(principal), newAccount(g, principal, kind))
+		a, _ = lim.accounts.LoadOrStore(kind.Account(principal), newAccount(lim, principal, kind))
 	}
 	return a.(*account)
 }
 
 // claim sends a claim of an account.
-func (g *Gate) claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
+func (lim *Limiter) claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
 	if err := ctx.Err(); err != nil {
 		return directory.Allowance{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
-	g.claims.Add(1)
-	sent := g.uptime()
-	answer, err := g.directory.Claim(ctx, claim)
+	lim.claims.Add(1)
+	sent := lim.uptime()
+	answer, err := lim.directory.Claim(ctx, claim)
 	if err == nil {
-		g.claimTime.Store(int64(g.uptime() - sent))
+		lim.claimTime.Store(int64(lim.uptime() - sent))
 	}
 	return answer, err
 }
 
 // ClaimTime returns how long the latest claim that the directory answered took.
-func (g *Gate) ClaimTime() time.Duration { return time.Duration(g.claimTime.Load()) }
+func (lim *Limiter) ClaimTime() time.Duration { return time.Duration(lim.claimTime.Load()) }
 
 // Run reports spending and releases expired slices, until ctx ends. On the directory's leader it
 // also sends empty claims that advance the budgets' clock, while any person counts against a budget.
 // Before it returns, it ends the claims in flight.
-func (g *Gate) Run(ctx context.Context) {
-	defer g.tasks.stop()
+func (lim *Limiter) Run(ctx context.Context) {
+	defer lim.tasks.stop()
 	due := time.NewTimer(directory.ReportEvery)
 	defer due.Stop()
 	for {
@@ -164,38 +164,38 @@ func (g *Gate) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-due.C:
-			g.report(ctx)
+			lim.report(ctx)
 			due.Reset(directory.ReportEvery)
 		}
 	}
 }
 
-// report is one round of [Gate.Run]. The directory's clock for budgets advances only with claims, so its leader sends
+// report is one round of [Limiter.Run]. The directory's clock for budgets advances only with claims, so its leader sends
 // an empty one. Otherwise people would go on counting while no request arrives.
-func (g *Gate) report(ctx context.Context) {
-	if g.directory.Leads() && !g.directory.Spending().Idle() {
+func (lim *Limiter) report(ctx context.Context) {
+	if lim.directory.Leads() && !lim.directory.Spending().Idle() {
 		ctx, cancel := context.WithTimeout(ctx, claimTimeout)
-		_, _ = g.directory.Claim(ctx, directory.Claim{}) // after a failure, the next report advances the clock
+		_, _ = lim.directory.Claim(ctx, directory.Claim{}) // after a failure, the next report advances the clock
 		cancel()
 	}
-	for _, a := range g.accounts.Range {
+	for _, a := range lim.accounts.Range {
 		a.(*account).report(ctx)
-		a.(*account).actors.dropExpired(g.uptime())
-		a.(*account).writes.dropExpired(g.uptime())
+		a.(*account).actors.dropExpired(lim.uptime())
+		a.(*account).writes.dropExpired(lim.uptime())
 	}
 }
 
 // Release gives all slices and leases back to the directory, as far as ctx allows. A stopping node calls it after
 // its last request. Otherwise its unused places would count for a whole window.
-func (g *Gate) Release(ctx context.Context) {
+func (lim *Limiter) Release(ctx context.Context) {
 	var accounts sync.WaitGroup
-	for _, a := range g.accounts.Range {
+	for _, a := range lim.accounts.Range {
 		accounts.Go(func() { a.(*account).release(ctx) }) // ends with ctx, at the latest
 	}
 	accounts.Wait()
 }
 
-// Stats counts what a gate has done since the node started.
+// Stats counts what a limiter has done since the node started.
 type Stats struct {
 	Claims, Unavailable uint64
 	Refused             map[string]uint64 // requests, by principal
@@ -203,8 +203,8 @@ type Stats struct {
 
 // Stats returns the counters. Every principal that reads values or has budgets is listed from the start, so that
 // an alert sees its first refusal.
-func (g *Gate) Stats(principals []*directory.Principal) Stats {
-	stats := Stats{Claims: g.claims.Load(), Unavailable: g.unavailable.Load(), Refused: map[string]uint64{}}
+func (lim *Limiter) Stats(principals []*directory.Principal) Stats {
+	stats := Stats{Claims: lim.claims.Load(), Unavailable: lim.unavailable.Load(), Refused: map[string]uint64{}}
 	for _, p := range principals {
 		hasBudgets := len(p.Grant.Budgets) > 0 || len(p.Grant.ChangeBudgets) > 0 || len(p.Grant.EraseBudgets) > 0
 		listed := hasBudgets || p.Grant.ReadsValues()
@@ -213,7 +213,7 @@ func (g *Gate) Stats(principals []*directory.Principal) Stats {
 		}
 		stats.Refused[p.Name] = 0
 		for _, kind := range directory.BudgetKinds() {
-			if a, known := g.accounts.Load(kind.Account(p.Name)); known {
+			if a, known := lim.accounts.Load(kind.Account(p.Name)); known {
 				stats.Refused[p.Name] += a.(*account).refusals.Load()
 			}
 		}

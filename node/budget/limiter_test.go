@@ -104,7 +104,7 @@ func TestPeopleReadOnEveryNodeCountOnceAgainstTheBudget(t *testing.T) {
 			for w.read(0, got, 10) == nil && w.read(1, got, 10) == nil && w.read(2, got, 10) == nil {
 				got += 10
 			}
-			if t.Logf("%s: %d people, %d claims of one node", budget, got, w.nodes[0].gate.claims.Load()); got != all {
+			if t.Logf("%s: %d people, %d claims of one node", budget, got, w.nodes[0].limiter.claims.Load()); got != all {
 				t.Errorf("want all")
 			}
 		})
@@ -149,7 +149,7 @@ func TestIdleNodesReturnTheirSlicesAndForgetPeopleAfterTheWindow(t *testing.T) {
 		}
 		w.advance(over.Wait)
 		w.want(nil, 0, 0, 1000)
-		if w.advance(63 * time.Minute); !w.Spending().Idle() || w.nodes[0].gate.accountOf("desk").names.paid.Load() != nil {
+		if w.advance(63 * time.Minute); !w.Spending().Idle() || w.nodes[0].limiter.accountOf("desk").names.paid.Load() != nil {
 			t.Error("people are remembered after the window")
 		}
 	})
@@ -197,7 +197,7 @@ func TestRefusedReadsUseNoBudgetAndRarelyReachTheDirectory(t *testing.T) {
 			w.want(cloakroom.ErrBudgetExceeded, 0, 100+i, 2)
 		}
 		w.want(nil, 0, 999, 1)
-		if got := w.nodes[0].gate.Stats(w.walk.View().Principals); got.Claims != 3 || got.Refused["desk"] != 101 {
+		if got := w.nodes[0].limiter.Stats(w.walk.View().Principals); got.Claims != 3 || got.Refused["desk"] != 101 {
 			t.Errorf("got %+v, want 3 claims and 101 refusals", got)
 		}
 	})
@@ -220,7 +220,7 @@ func TestALargeSliceIsRefilledBeforeARequestHasToWait(t *testing.T) {
 		for first := 100; first < 5000; first += 100 {
 			w.want(nil, 0, first, 100)
 			synctest.Wait()
-			p := &w.nodes[0].gate.accountOf("desk").names
+			p := &w.nodes[0].limiter.accountOf("desk").names
 			p.mu.Lock()
 			left := p.left
 			p.mu.Unlock()
@@ -280,12 +280,12 @@ func TestPeopleReadDuringARefillCountAgainstTheNewSlice(t *testing.T) {
 func TestPeopleChargedTogetherExpireFromTheNodeAtDifferentTimes(t *testing.T) {
 	withCluster(t, "500000/1h", func(t *testing.T, w *testCluster) {
 		const people = 20_000
-		names, most := &w.nodes[0].gate.accountOf("desk").names, 0
+		names, most := &w.nodes[0].limiter.accountOf("desk").names, 0
 		for second := range 75 {
 			expired := 0
 			for first := 0; first < people; first += 1000 {
 				if p := names.paid.Load(); p != nil {
-					step := p.stepAt(w.nodes[0].gate.uptime())
+					step := p.stepAt(w.nodes[0].limiter.uptime())
 					for _, person := range hashes(first, 1000) {
 						if second > 0 && p.left(person, step) == 0 {
 							expired++

@@ -1,0 +1,6 @@
+package budget
+
+// Gate is the former name of [Limiter].
+//
+// Deprecated: Use Limiter.
+type Gate = Limiter
