@@ -71,7 +71,7 @@ const refusals = 4
 // setAddresses calls set-address at a node as a principal. It returns whose approval is still missing.
 func setAddresses(t *testing.T, at *node.Node, caller string, addresses map[string]string) string {
 	t.Helper()
-	service := admin.Moves{Gate: at.Operators().Gate}
+	service := admin.Moves{Authorizer: at.Operators().Authorizer}
 	call := operator.Call{Caller: caller, Name: "set-addresses", Any: []operator.Action{operator.Operate, operator.Custody}}
 	if err := service.Allow(&call); err != nil {
 		t.Fatal(err)
@@ -194,7 +194,7 @@ func TestCustodiansMoveAClusterThatHasNoMajority(t *testing.T) {
 		}
 		n1, n2 = e.restart(n1, listening(freePort(t))), e.restart(n2, listening(freePort(t)))
 		e.unseal(n1)
-		gate := admin.Moves{Gate: n1.node.Operators().Gate}
+		gate := admin.Moves{Authorizer: n1.node.Operators().Authorizer}
 		await(t, "n1 refuses a wrong token", func() bool {
 			_, err := gate.Authenticate([]byte("wrong"))
 			return errors.Is(err, cloakroom.ErrUnauthenticated)

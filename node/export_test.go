@@ -53,7 +53,7 @@ func (n *Node) Gate() *gate.Gate {
 
 // Operators combines the parts behind the operator server.
 type Operators struct {
-	*admin.Gate
+	*admin.Authorizer
 	*admin.Monitor
 	*admin.Recoverer
 	*admin.Service
@@ -61,7 +61,7 @@ type Operators struct {
 
 // Operators returns the parts behind the operator server.
 func (n *Node) Operators() Operators {
-	all := Operators{Gate: n.gate, Monitor: n.monitor, Recoverer: n.recoverer}
+	all := Operators{Authorizer: n.authorizer, Monitor: n.monitor, Recoverer: n.recoverer}
 	if u := n.unsealed.Load(); u != nil {
 		all.Service = u.admin
 	}

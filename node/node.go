@@ -83,7 +83,7 @@ type Node struct {
 	rotator    *rotation.Rotator
 	rekeyer    *rotation.Rekeyer
 	storage    *keys.StorageCipher
-	gate       *admin.Gate
+	authorizer *admin.Authorizer
 	monitor    *admin.Monitor
 	recoverer  *admin.Recoverer
 

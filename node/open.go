@@ -197,6 +197,6 @@ func (n *Node) openAdmin() error {
 			return nil
 		},
 	}
-	n.gate, n.monitor, n.recoverer = admin.NewGate(cfg), admin.NewMonitor(cfg), admin.NewRecoverer(cfg)
+	n.authorizer, n.monitor, n.recoverer = admin.NewAuthorizer(cfg), admin.NewMonitor(cfg), admin.NewRecoverer(cfg)
 	return nil
 }

@@ -23,7 +23,7 @@ const referenceHead = "# The operator API\n\n" +
 // Every call that a node registers appears exactly once in the reference and in operator.yaml.
 func TestOperatorReference(t *testing.T) {
 	t.Parallel()
-	mux := (&Node{gate: admin.NewGate(admin.Config{})}).operatorCalls()
+	mux := (&Node{authorizer: admin.NewAuthorizer(admin.Config{})}).operatorCalls()
 	routes := mux.Routes()
 	slices.SortStableFunc(routes, func(a, b sysapi.Route) int { return cmp.Compare(a.Path, b.Path) })
 	spec, page := described.Load(t, "../docs/operator.yaml"), referenceHead

@@ -20,7 +20,7 @@ import (
 // On a unix socket there is no TLS, and the metrics need no bearer token. Close stops the server.
 func (n *Node) ServeOperators(listener net.Listener) error {
 	cfg := operator.Config{
-		Gate:          n.gate,
+		Authorizer:    n.authorizer,
 		Health:        n.monitor,
 		Mux:           n.operatorCalls(),
 		Level:         directory.Level,
@@ -50,7 +50,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 
 // operatorCalls collects the handlers of every feature.
 func (n *Node) operatorCalls() (mux operator.Mux) {
-	n.gate.Register(&mux)
+	n.authorizer.Register(&mux)
 	n.recoverer.Register(&mux)
 	n.unsealer.Register(&mux)
 	n.membership.JoinServer.Register(&mux)

@@ -45,7 +45,7 @@ func newSealable(t *testing.T, nodes int, mode string) *sealable {
 
 // seal orders a seal at a node with the token of a principal.
 func (s *sealable) seal(at, principal string, destroyData bool) (*sysapi.Seal, error) {
-	seals := admin.Seals{Gate: s.nodes[at].node.Operators().Gate}
+	seals := admin.Seals{Authorizer: s.nodes[at].node.Operators().Authorizer}
 	call := operator.Call{Any: []operator.Action{operator.Operate, operator.Custody}}
 	var err error
 	for _, token := range s.made.Tokens {

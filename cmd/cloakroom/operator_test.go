@@ -68,7 +68,7 @@ func (f *fakeNode) serve(t *testing.T, env *testscript.Env, network, addr string
 	listener, err := net.Listen(network, addr)
 	must(t, err)
 	s, err := operator.New(operator.Config{
-		Gate: f, Health: f, Mux: f.calls(), Listener: listener, TLS: conf,
+		Authorizer: f, Health: f, Mux: f.calls(), Listener: listener, TLS: conf,
 		Allocate: func(n int) ([]byte, func(), error) { return make([]byte, n), func() {}, nil },
 		Random:   func([]byte) {},
 	})

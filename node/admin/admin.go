@@ -3,12 +3,12 @@
 //
 // Three types live as long as the process, because a sealed node needs them too:
 //
-//	Gate       authenticates, authorizes and audits each call
-//	Monitor    status, metrics, warnings; the node runs each Watch method in a goroutine
-//	Recoverer  recovery from the loss of a majority
+//	Authorizer  authenticates, authorizes and audits each call
+//	Monitor     status, metrics, warnings; the node runs each Watch method in a goroutine
+//	Recoverer   recovery from the loss of a majority
 //
 // A [Service] exists only while the node is unsealed. It manages principals, settings and members. Its methods
-// check neither the caller's actions nor the stage, because the server has passed the call through the Gate.
+// check neither the caller's actions nor the stage, because the server has asked the Authorizer.
 //
 // All types are safe for concurrent use. Nothing in this package can decrypt a value.
 package admin

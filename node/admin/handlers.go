@@ -11,16 +11,16 @@ type none = sysapi.None
 
 // Register adds the operator's calls that pass through g. Most reach the [Service], which is nil while the node
 // is sealed. The handlers need not check that, because g refuses every bearer token until then.
-func (g *Gate) Register(mux *operator.Mux) {
-	handlePrincipals(mux, g.cfg.Service)
-	handleGrants(mux, g.cfg.Service)
-	handleApprovals(mux, g.cfg.Service)
-	handleNodes(mux, g.cfg.Service)
-	handleSettings(mux, g.cfg.Service)
-	handleAudit(mux, g.cfg.Service)
-	g.handleCallers(mux)
-	Moves{g}.handle(mux)
-	Seals{g}.handle(mux)
+func (az *Authorizer) Register(mux *operator.Mux) {
+	handlePrincipals(mux, az.cfg.Service)
+	handleGrants(mux, az.cfg.Service)
+	handleApprovals(mux, az.cfg.Service)
+	handleNodes(mux, az.cfg.Service)
+	handleSettings(mux, az.cfg.Service)
+	handleAudit(mux, az.cfg.Service)
+	az.handleCallers(mux)
+	Moves{az}.handle(mux)
+	Seals{az}.handle(mux)
 }
 
 // errName is the error for an invalid name of something that is to be created.

@@ -71,7 +71,7 @@ func (h nodeHandlers) remove(ctx context.Context, call *operator.Call, _ none) (
 const maxAddresses = 64
 
 func (m Moves) handle(mux *operator.Mux) {
-	operator.HandleWithGate(mux, m, sysapi.AddressesSet, m.handleSet)
+	operator.HandleWithAuthorizer(mux, m, sysapi.AddressesSet, m.handleSet)
 }
 
 func (m Moves) handleSet(ctx context.Context, call *operator.Call, req sysapi.SetAddresses) (sysapi.Moves, error) {
@@ -83,7 +83,7 @@ func (m Moves) handleSet(ctx context.Context, call *operator.Call, req sysapi.Se
 }
 
 func (s Seals) handle(mux *operator.Mux) {
-	operator.HandleWithGate(mux, s, sysapi.ClusterSeal, s.handleSeal)
+	operator.HandleWithAuthorizer(mux, s, sysapi.ClusterSeal, s.handleSeal)
 }
 
 func (s Seals) handleSeal(ctx context.Context, call *operator.Call, req sysapi.OrderSeal) (sysapi.Seal, error) {

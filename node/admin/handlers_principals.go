@@ -84,9 +84,9 @@ func handleApprovals(mux *operator.Mux, service func() *Service) {
 	operator.Handle(mux, sysapi.ApprovalsReject, decide(true))
 }
 
-func (g *Gate) handleCallers(mux *operator.Mux) {
+func (az *Authorizer) handleCallers(mux *operator.Mux) {
 	operator.Handle(mux, sysapi.CallerShow, func(_ context.Context, call *operator.Call, _ none) (sysapi.Grant, error) {
-		return g.GrantOf(call.Caller)
+		return az.GrantOf(call.Caller)
 	})
 	operator.Handle(mux, sysapi.PrincipalsReinstate, func(ctx context.Context, call *operator.Call, share sysapi.Share) (sysapi.ReinstateStatus, error) {
 		query, err := call.Query("token_hash", "revoke")
@@ -97,6 +97,6 @@ func (g *Gate) handleCallers(mux *operator.Mux) {
 		if len(query["token_hash"]) > 1 || slices.ContainsFunc(revoke, func(name string) bool { return !cloakroom.ValidName(name) }) {
 			return sysapi.ReinstateStatus{}, problem.Malformed("give token_hash at most once, and in revoke the name of a principal")
 		}
-		return g.Reinstate(ctx, sysapi.Reinstatement{Name: call.Target, TokenHash: query.Get("token_hash"), Revoke: revoke}, share)
+		return az.Reinstate(ctx, sysapi.Reinstatement{Name: call.Target, TokenHash: query.Get("token_hash"), Revoke: revoke}, share)
 	})
 }

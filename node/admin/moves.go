@@ -15,7 +15,7 @@ import (
 
 // Moves accepts new addresses for nodes. It has its own checks of callers, because nodes whose addresses have changed
 // cannot reach each other, so there may be no majority to confirm the callers' rights.
-type Moves struct{ *Gate }
+type Moves struct{ *Authorizer }
 
 // stranded reports whether this node was unsealed and has not found its cluster since. It then knows the
 // principals only from its own disk.
@@ -27,21 +27,21 @@ func (m Moves) stranded() bool {
 // Authenticate returns the name of the principal that owns the bearer token.
 func (m Moves) Authenticate(token []byte) (string, error) {
 	if !m.stranded() {
-		return m.Gate.Authenticate(token)
+		return m.Authorizer.Authenticate(token)
 	}
 	return m.authenticateFromDisk(token)
 }
 
 // authenticateFromDisk is Authenticate for a node that has its keys and no majority yet. It accepts only a
 // principal's newest token.
-func (g *Gate) authenticateFromDisk(token []byte) (string, error) {
-	view := g.cfg.Cluster.Known()
+func (az *Authorizer) authenticateFromDisk(token []byte) (string, error) {
+	view := az.cfg.Cluster.Known()
 	if view.Epoch == 0 {
 		return "", cloakroom.Because(cloakroom.ErrStarting,
 			"this node has not read the directory from its disk: try again, or unseal another node")
 	}
 	sum := securemem.SHA256(token)
-	credential := g.cfg.Service().subjects.CredentialOf(sum)
+	credential := az.cfg.Service().subjects.CredentialOf(sum)
 	for _, p := range view.Principals {
 		if p.Live() && !p.Wrapped() && subtle.ConstantTimeCompare(p.Credential[:], credential[:]) == 1 {
 			return p.Name, nil
@@ -53,7 +53,7 @@ func (g *Gate) authenticateFromDisk(token []byte) (string, error) {
 // Allow checks the call against the caller's grant.
 func (m Moves) Allow(call *operator.Call) error {
 	if !m.stranded() {
-		return m.Gate.Allow(call)
+		return m.Authorizer.Allow(call)
 	}
 	return m.granted(call, m.cfg.Cluster.Known())
 }

@@ -32,11 +32,11 @@ type shareVote struct {
 }
 
 // Reinstate accepts one share, in guarded memory. With the last share needed, it carries out the request.
-func (g *Gate) Reinstate(ctx context.Context, request sysapi.Reinstatement, share []byte) (sysapi.ReinstateStatus, error) {
-	if err := g.cfg.Stage.Unsealed(); err != nil {
-		return sysapi.ReinstateStatus{}, g.withAdvice(err)
+func (az *Authorizer) Reinstate(ctx context.Context, request sysapi.Reinstatement, share []byte) (sysapi.ReinstateStatus, error) {
+	if err := az.cfg.Stage.Unsealed(); err != nil {
+		return sysapi.ReinstateStatus{}, az.withAdvice(err)
 	}
-	return g.cfg.Service().acceptShare(ctx, request, share)
+	return az.cfg.Service().acceptShare(ctx, request, share)
 }
 
 func (s *Service) acceptShare(ctx context.Context, request sysapi.Reinstatement, share []byte) (sysapi.ReinstateStatus, error) {

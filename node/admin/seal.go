@@ -10,12 +10,12 @@ import (
 	"cloakroom/node/stage"
 )
 
-// Seals is the Gate for orders to seal, which need no majority. It authorizes callers by this node's newest view, however old.
-type Seals struct{ *Gate }
+// Seals is the [Authorizer] for orders to seal, which need no majority. It authorizes callers by this node's newest view, however old.
+type Seals struct{ *Authorizer }
 
 // Authenticate returns the name of the principal that owns the bearer token.
 func (s Seals) Authenticate(token []byte) (string, error) {
-	name, err := s.Gate.Authenticate(token)
+	name, err := s.Authorizer.Authenticate(token)
 	if err != nil && s.cfg.Stage.Get() == stage.Starting && !s.founding() {
 		return s.authenticateFromDisk(token)
 	}

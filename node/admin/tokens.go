@@ -101,11 +101,11 @@ func (s *Service) EndOld(ctx context.Context, caller, name string) error {
 
 // Exchange replaces a single-use code by the token with that hash, and returns the principal's
 // name. A repeat with the same hash succeeds. One with another hash fails and raises an alert.
-func (g *Gate) Exchange(ctx context.Context, id api.RequestID, code []byte, hash string) (string, error) {
-	if err := g.cfg.Stage.Unsealed(); err != nil {
+func (az *Authorizer) Exchange(ctx context.Context, id api.RequestID, code []byte, hash string) (string, error) {
+	if err := az.cfg.Stage.Unsealed(); err != nil {
 		return "", err
 	}
-	return g.cfg.Service().exchange(ctx, id, code, hash)
+	return az.cfg.Service().exchange(ctx, id, code, hash)
 }
 
 func (s *Service) exchange(ctx context.Context, id api.RequestID, code []byte, hash string) (string, error) {

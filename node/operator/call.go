@@ -52,7 +52,7 @@ type Call struct {
 	Subjects []cloakroom.Pseudonym // the people whom an auditor's call is about
 
 	RawQuery string     // of the URL; it is not audited
-	Entry    gate.Entry // only the Gate uses it
+	Entry    gate.Entry // only the Authorizer uses it
 }
 
 // Query parses the call's query, and refuses any key that is not in keys.
@@ -77,8 +77,8 @@ func (c *Call) NoteValue(value string, err error) {
 	}
 }
 
-// Gate authenticates and authorizes callers, and writes the audit log.
-type Gate interface {
+// Authorizer authenticates and authorizes callers, and writes the audit log.
+type Authorizer interface {
 	// Authenticate returns the name of the principal that owns the bearer token, or
 	// [cloakroom.ErrUnauthenticated]. It must not retain token.
 	Authenticate(token []byte) (principal string, err error)

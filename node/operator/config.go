@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// Config configures a [Server]. Gate, Health, Listener, Allocate and Random are required.
+// Config configures a [Server]. Authorizer, Health, Listener, Allocate and Random are required.
 type Config struct {
-	Gate   Gate
-	Health Health
-	Mux    Mux // every call but those of Health
+	Authorizer Authorizer
+	Health     Health
+	Mux        Mux // every call but those of Health
 	// CaughtUp returns an error while this node is ready but its replicas are not yet up-to-date voters. It may be nil.
 	CaughtUp func(context.Context) error
 	// Level is the newest cluster level that this program knows.
@@ -82,7 +82,7 @@ func (cfg Config) fill() (Config, error) {
 			faults = append(faults, errors.New(text))
 		}
 	}
-	fault(cfg.Gate == nil, "Gate is missing")
+	fault(cfg.Authorizer == nil, "Authorizer is missing")
 	fault(cfg.Health == nil, "Health is missing")
 	fault(cfg.Listener == nil, "Listener is missing")
 	fault(cfg.Allocate == nil, "Allocate is missing")

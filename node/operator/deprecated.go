@@ -30,3 +30,15 @@ const (
 	Recovered  = sysapi.Recovered
 	Failed     = sysapi.Failed
 )
+
+// Gate is the former name of [Authorizer].
+//
+// Deprecated: Use Authorizer.
+type Gate = Authorizer
+
+// HandleWithGate is the former name of [HandleWithAuthorizer].
+//
+// Deprecated: Use HandleWithAuthorizer.
+func HandleWithGate[Req, Resp any](mux *Mux, by Authorizer, endpoint sysapi.Endpoint[Req, Resp], handler Handler[Req, Resp]) {
+	HandleWithAuthorizer(mux, by, endpoint, handler)
+}

@@ -105,7 +105,7 @@ func (x *exchange) serve(found *route) (any, error) {
 		return nil, err
 	}
 	if found.Audited {
-		if err := x.server.cfg.Gate.Record(x.ctx, &x.call, "intent"); err != nil {
+		if err := x.server.cfg.Authorizer.Record(x.ctx, &x.call, "intent"); err != nil {
 			return nil, err
 		}
 		x.intent = true
@@ -123,11 +123,11 @@ func (x *exchange) authorize(found *route) error {
 	if err != nil {
 		return err
 	}
-	gate := found.gate
-	if gate == nil {
-		gate = x.server.cfg.Gate
+	authorizer := found.authorizer
+	if authorizer == nil {
+		authorizer = x.server.cfg.Authorizer
 	}
-	caller, err := gate.Authenticate(token)
+	caller, err := authorizer.Authenticate(token)
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (x *exchange) authorize(found *route) error {
 	if found.AnyToken {
 		return nil
 	}
-	err = gate.Allow(&x.call)
+	err = authorizer.Allow(&x.call)
 	if errors.Is(err, cloakroom.ErrDenied) {
 		return cloakroom.Because(err, "this takes the token of a principal with "+wanted(found.Needs))
 	}
@@ -205,7 +205,7 @@ func (x *exchange) record(err error) error {
 	if err != nil {
 		outcome = problem.Operator.Of(err).Name
 	}
-	failed := x.server.cfg.Gate.Record(context.WithoutCancel(x.ctx), &x.call, outcome)
+	failed := x.server.cfg.Authorizer.Record(context.WithoutCancel(x.ctx), &x.call, outcome)
 	switch {
 	case failed == nil:
 		return err

@@ -16,12 +16,12 @@ type Mux struct{ routes []route }
 // route is a call and its handler.
 type route struct {
 	sysapi.Route
-	gate   Gate // nil: Config.Gate
-	body   bool
-	upload bool // the body is a [sysapi.Upload]
-	share  bool // the body is a [sysapi.Share]
-	probe  bool // a health check, which OPTIONS runs too
-	serve  func(*exchange) (any, error)
+	authorizer Authorizer // nil: Config.Authorizer
+	body       bool
+	upload     bool // the body is a [sysapi.Upload]
+	share      bool // the body is a [sysapi.Share]
+	probe      bool // a health check, which OPTIONS runs too
+	serve      func(*exchange) (any, error)
 }
 
 // Handler carries out a call. It runs after the server has authorized the caller, decoded the body and, for
@@ -30,15 +30,15 @@ type Handler[Req, Resp any] func(ctx context.Context, call *Call, req Req) (Resp
 
 // Handle registers the handler of an endpoint.
 func Handle[Req, Resp any](mux *Mux, endpoint sysapi.Endpoint[Req, Resp], handler Handler[Req, Resp]) {
-	HandleWithGate(mux, nil, endpoint, handler)
+	HandleWithAuthorizer(mux, nil, endpoint, handler)
 }
 
-// HandleWithGate is [Handle] for a call whose callers another Gate than the server's authenticates and authorizes.
-func HandleWithGate[Req, Resp any](mux *Mux, gate Gate, endpoint sysapi.Endpoint[Req, Resp], handler Handler[Req, Resp]) {
+// HandleWithAuthorizer is [Handle] for a call whose callers another Authorizer than the server's authenticates and authorizes.
+func HandleWithAuthorizer[Req, Resp any](mux *Mux, authorizer Authorizer, endpoint sysapi.Endpoint[Req, Resp], handler Handler[Req, Resp]) {
 	_, empty := any(new(Req)).(*sysapi.None)
 	_, long := any(new(Req)).(*sysapi.Upload)
 	_, share := any(new(Req)).(*sysapi.Share)
-	mux.routes = append(mux.routes, route{Route: sysapi.Route(endpoint), gate: gate, body: !empty, upload: long, share: share, serve: func(x *exchange) (any, error) {
+	mux.routes = append(mux.routes, route{Route: sysapi.Route(endpoint), authorizer: authorizer, body: !empty, upload: long, share: share, serve: func(x *exchange) (any, error) {
 		var req Req
 		run := func() (any, error) { return handler(x.ctx, &x.call, req) }
 		switch body := any(&req).(type) {

@@ -145,7 +145,7 @@ func startServer(t *testing.T, f *fakeNode, change func(*operator.Config)) func(
 	secure := httptest.NewTLSServer(http.NotFoundHandler())
 	t.Cleanup(secure.Close)
 	cfg := operator.Config{
-		Gate: f, Health: f, Mux: f.calls(), Listener: listener, TLS: secure.TLS,
+		Authorizer: f, Health: f, Mux: f.calls(), Listener: listener, TLS: secure.TLS,
 		CaughtUp: func(context.Context) error { return cloakroom.ErrStarting },
 		Allocate: f.allocBuffer, Random: func(id []byte) { id[0]++ },
 	}
@@ -407,7 +407,7 @@ func TestNewReportsAllFaults(t *testing.T) {
 	if err == nil {
 		t.Fatal("taken")
 	}
-	for _, want := range []string{"Gate", "Health", "Listener", "Allocate", "Random", "limits"} {
+	for _, want := range []string{"Authorizer", "Health", "Listener", "Allocate", "Random", "limits"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: want %s", err, want)
 		}

@@ -17,50 +17,50 @@ import (
 	"cloakroom/node/stage"
 )
 
-// Gate decides which calls reach the [Service], and audits all calls. It refuses every bearer token while the
-// node is sealed. [Gate.Exchange] and [Gate.Reinstate] take a code or a share instead of a token.
-type Gate struct{ cfg Config }
+// Authorizer decides which calls reach the [Service], and audits all calls. It refuses every bearer token while the
+// node is sealed. [Authorizer.Exchange] and [Authorizer.Reinstate] take a code or a share instead of a token.
+type Authorizer struct{ cfg Config }
 
-// NewGate returns a Gate.
-func NewGate(cfg Config) *Gate { return &Gate{cfg} }
+// NewAuthorizer returns an Authorizer.
+func NewAuthorizer(cfg Config) *Authorizer { return &Authorizer{cfg} }
 
 // Authenticate returns the name of the principal that owns the bearer token.
-func (g *Gate) Authenticate(token []byte) (string, error) {
-	if err := g.cfg.Stage.Unsealed(); err != nil {
-		return "", g.withAdvice(err)
+func (az *Authorizer) Authenticate(token []byte) (string, error) {
+	if err := az.cfg.Stage.Unsealed(); err != nil {
+		return "", az.withAdvice(err)
 	}
-	if g.founding() {
+	if az.founding() {
 		return "", cloakroom.ErrStarting
 	}
-	c, err := g.cfg.Service().subjects.Authenticate(token)
+	c, err := az.cfg.Service().subjects.Authenticate(token)
 	if err != nil {
-		return "", g.withAdvice(err)
+		return "", az.withAdvice(err)
 	}
 	return c.Name(), nil
 }
 
 // founding reports whether this node is still storing the cluster's first principals, or is restoring a backup. If it were
 // restarted now, it would begin that work again, and undo any change that a caller has made.
-func (g *Gate) founding() bool {
-	if g.cfg.Stage.Get() != stage.Starting || g.cfg.Folder == nil {
+func (az *Authorizer) founding() bool {
+	if az.cfg.Stage.Get() != stage.Starting || az.cfg.Folder == nil {
 		return false
 	}
-	_, err := g.cfg.Folder.Founding()
-	return err == nil || g.cfg.Folder.Node().Restoring
+	_, err := az.cfg.Folder.Founding()
+	return err == nil || az.cfg.Folder.Node().Restoring
 }
 
 // Allow checks the call against the caller's current grant. In a single-person cluster, the operator also
 // counts as a custodian. Monitoring calls are allowed even if this node's view of the directory is stale,
 // because they are needed most then.
-func (g *Gate) Allow(call *operator.Call) error {
-	shown := g.cfg.Cluster.LeasedView()
-	if err := g.granted(call, shown.View); err != nil {
+func (az *Authorizer) Allow(call *operator.Call) error {
+	shown := az.cfg.Cluster.LeasedView()
+	if err := az.granted(call, shown.View); err != nil {
 		return err
 	}
-	if actions.Any(call.Any, actions.Monitors) || g.backupAfterDiskFault(call) {
+	if actions.Any(call.Any, actions.Monitors) || az.backupAfterDiskFault(call) {
 		return nil
 	}
-	if g.cfg.Cluster.Stale(shown, 0) {
+	if az.cfg.Cluster.Stale(shown, 0) {
 		return cloakroom.ErrDirectoryStale
 	}
 	return nil
@@ -68,11 +68,11 @@ func (g *Gate) Allow(call *operator.Call) error {
 
 // backupAfterDiskFault reports whether a call takes a backup at a node whose disk has failed. Such a node can
 // neither renew its view nor write its audit log. The backup is encrypted, and may save the last copy.
-func (g *Gate) backupAfterDiskFault(call *operator.Call) bool {
-	return call.Name == sysapi.BackupsTake.Name && call.Caller != "" && g.cfg.Cluster.DiskFault() != nil
+func (az *Authorizer) backupAfterDiskFault(call *operator.Call) bool {
+	return call.Name == sysapi.BackupsTake.Name && call.Caller != "" && az.cfg.Cluster.DiskFault() != nil
 }
 
-func (g *Gate) granted(call *operator.Call, view *directory.View) error {
+func (az *Authorizer) granted(call *operator.Call, view *directory.View) error {
 	wanted := call.Any
 	if view.Settings.SinglePerson && slices.Contains(wanted, operator.Custody) {
 		wanted = append(slices.Clone(wanted), operator.Operate)
@@ -84,7 +84,7 @@ func (g *Gate) granted(call *operator.Call, view *directory.View) error {
 	// This grant has no fields and no form, so no call of this port can read values.
 	grant := policy.Grant{Actions: actions.NewSet(p.Grant.Actions...), Expires: p.Grant.Expires}
 	for _, action := range wanted {
-		if _, err := call.Entry.Authorize(&grant, nil, &policy.Request{Action: action}, g.cfg.Cluster.Now().Unix()); err == nil {
+		if _, err := call.Entry.Authorize(&grant, nil, &policy.Request{Action: action}, az.cfg.Cluster.Now().Unix()); err == nil {
 			return nil
 		}
 	}
@@ -92,8 +92,8 @@ func (g *Gate) granted(call *operator.Call, view *directory.View) error {
 }
 
 // GrantOf returns the grant of an authenticated caller. Like the status, it answers even from a stale view.
-func (g *Gate) GrantOf(caller string) (operator.Grant, error) {
-	view := g.cfg.Cluster.Directory()
+func (az *Authorizer) GrantOf(caller string) (operator.Grant, error) {
+	view := az.cfg.Cluster.Directory()
 	p := view.PrincipalNamed(caller)
 	if p == nil || !p.Live() {
 		return operator.Grant{}, cloakroom.ErrUnauthenticated
@@ -102,30 +102,30 @@ func (g *Gate) GrantOf(caller string) (operator.Grant, error) {
 }
 
 // Record writes one entry of the audit log.
-func (g *Gate) Record(ctx context.Context, call *operator.Call, outcome string) error {
+func (az *Authorizer) Record(ctx context.Context, call *operator.Call, outcome string) error {
 	call.Entry.Entry = audit.Entry{Request: hex.AppendEncode(nil, call.ID[:]), Principal: call.Caller, Action: call.Name, Address: call.Address}
 	if call.Caller != "" { // an unauthenticated caller could put anything into the target
-		call.Entry.Target, call.Entry.Value, call.Entry.Subjects = g.loggedTarget(call.Target), call.Value, call.Subjects
+		call.Entry.Target, call.Entry.Value, call.Entry.Subjects = az.loggedTarget(call.Target), call.Value, call.Subjects
 	}
-	writer := gate.Gate{Log: g.cfg.Audit}
-	if s := g.cfg.Service(); s != nil { // otherwise no caller is authenticated, so no entry names people
+	writer := gate.Gate{Log: az.cfg.Audit}
+	if s := az.cfg.Service(); s != nil { // otherwise no caller is authenticated, so no entry names people
 		writer.Trail = s.trail
 	}
 	err := writer.Write(ctx, &call.Entry, outcome)
-	if err != nil && g.backupAfterDiskFault(call) {
-		g.cfg.Logger.Warn("a backup is not in the audit log, because the disk has failed", "by", call.Caller, "from", call.Address, "outcome", outcome)
+	if err != nil && az.backupAfterDiskFault(call) {
+		az.cfg.Logger.Warn("a backup is not in the audit log, because the disk has failed", "by", call.Caller, "from", call.Address, "outcome", outcome)
 		return nil
 	}
 	return err
 }
 
 // withAdvice replaces err with the reason why this node is not in its cluster, if one is known.
-func (g *Gate) withAdvice(err error) error {
-	cause := g.cfg.Stage.Get().Err()
+func (az *Authorizer) withAdvice(err error) error {
+	cause := az.cfg.Stage.Get().Err()
 	if cause == nil || errors.Is(err, cloakroom.ErrUnauthenticated) {
 		return err
 	}
-	if advice := g.cfg.Taker.Advice(); advice != "" {
+	if advice := az.cfg.Taker.Advice(); advice != "" {
 		return cloakroom.Because(cause, advice)
 	}
 	return err
