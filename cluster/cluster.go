@@ -210,17 +210,17 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 	case wire.GiveLead:
 		return c.reconciler.ServeGiveLead(ctx, body)
 	case wire.Keys:
-		return callGate(ctx, c.local.Config.Network.Gate.Keys, from, body)
+		return callHook(ctx, c.local.Config.Network.Hooks.Keys, from, body)
 	case wire.Renew:
-		return callGate(ctx, c.local.Config.Network.Gate.Renew, from, body)
+		return callHook(ctx, c.local.Config.Network.Hooks.Renew, from, body)
 	case wire.ExchangeAddresses:
-		return callGate(ctx, c.local.Config.Network.Gate.ExchangeAddresses, from, body)
+		return callHook(ctx, c.local.Config.Network.Hooks.ExchangeAddresses, from, body)
 	case wire.OfferKeys:
-		return callGate(ctx, c.local.Config.Network.Gate.OfferKeys, from, body)
+		return callHook(ctx, c.local.Config.Network.Hooks.OfferKeys, from, body)
 	case wire.Seal:
-		return callGate(ctx, c.local.Config.Network.Gate.Seal, from, body)
+		return callHook(ctx, c.local.Config.Network.Hooks.Seal, from, body)
 	case wire.Stall:
-		return callGate(ctx, c.local.Config.Network.Gate.Stall, from, body)
+		return callHook(ctx, c.local.Config.Network.Hooks.Stall, from, body)
 	case wire.Retire:
 		return nil, c.serveRetire(ctx)
 	case wire.ViewLease:
@@ -248,9 +248,9 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 	case wire.Compare:
 		return c.bootstrap.Comparer.ServeCompare(from, body)
 	case wire.Rotation:
-		return callGate(ctx, c.local.Config.Network.Gate.Rotation, from, body)
+		return callHook(ctx, c.local.Config.Network.Hooks.Rotation, from, body)
 	case wire.NewKeys:
-		return callGate(ctx, c.local.Config.Network.Gate.NewKeys, from, body)
+		return callHook(ctx, c.local.Config.Network.Hooks.NewKeys, from, body)
 	case wire.Ping:
 		return (&wire.PingReply{Node: c.local.Name, Incarnation: c.local.Incarnation}).Append(nil), nil
 	default:
@@ -258,13 +258,13 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 	}
 }
 
-// errNoGate refuses an RPC for which the [Gate] has no handler.
-var errNoGate = fmt.Errorf("nobody gets in at this node: %w", cloakroom.ErrDenied)
+// errNoHook refuses an RPC for which the [PeerHooks] has no handler.
+var errNoHook = fmt.Errorf("nobody gets in at this node: %w", cloakroom.ErrDenied)
 
-// callGate passes a request to a handler of the [Gate], which may be nil.
-func callGate(ctx context.Context, answer func(context.Context, Peer, []byte) ([]byte, error), from Peer, body []byte) ([]byte, error) {
+// callHook passes a request to a handler of the [PeerHooks], which may be nil.
+func callHook(ctx context.Context, answer func(context.Context, Peer, []byte) ([]byte, error), from Peer, body []byte) ([]byte, error) {
 	if answer == nil {
-		return nil, errNoGate
+		return nil, errNoHook
 	}
 	return answer(ctx, from, body)
 }

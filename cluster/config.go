@@ -15,8 +15,8 @@ type (
 	Config = local.Config
 	// Network configures how a node connects to the other nodes.
 	Network = local.Network
-	// Gate holds the handlers for callers that are not members.
-	Gate = local.Gate
+	// PeerHooks holds the handlers for callers that are not members.
+	PeerHooks = local.PeerHooks
 	// Disk says where this node's replicas store their logs.
 	Disk = local.Disk
 	// Clock is the source of wall time.

@@ -78,3 +78,8 @@ func blockerTexts(blockers []Blocker) (texts []string) {
 //
 // Deprecated: The kinds are the codes of docs/reference/health.md, whose names never change.
 const WarnReplicaStopped = "replica-stopped"
+
+// Gate is the former name of [PeerHooks].
+//
+// Deprecated: Use PeerHooks.
+type Gate = PeerHooks

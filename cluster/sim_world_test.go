@@ -217,7 +217,7 @@ func (l *simIncarnation) config(found bool) nodeConfig {
 		SnapshotSize: func(n int64) int64 { return n },
 		OpenBatch:    unseal, MapLog: w.logs.take, UnmapLog: w.logs.give, LogBudget: 1 << 20,
 		Network: &Network{Listen: n.name + ":7000", Certificate: n.cert, Roots: w.roots, Carrier: l.host,
-			Gate: Gate{Prove: peertest.Keys("").Prove, Unregistered: true}},
+			Hooks: PeerHooks{Prove: peertest.Keys("").Prove, Unregistered: true}},
 	}
 	if w.disks {
 		n.disk.into(&cfg, n, found)

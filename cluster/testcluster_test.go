@@ -117,7 +117,7 @@ func (h *testCluster) config(name string, memory *securemem.Memory) nodeConfig {
 			return StateMachine(StateConfig{Slab: memory.Arena().NewSlab(fmt.Sprintf("shard %d", id))})
 		},
 		Network: &Network{Listen: "127.0.0.1:0", Certificate: h.certificate(name), Roots: h.roots, Carrier: h.carrier,
-			Gate: Gate{Prove: peertest.Keys("").Prove, Unregistered: true}},
+			Hooks: PeerHooks{Prove: peertest.Keys("").Prove, Unregistered: true}},
 	}}
 	if os.Getenv("CLOAKROOM_TEST_LOG") != "" {
 		cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", name)

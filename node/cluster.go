@@ -127,7 +127,7 @@ func (n *Node) port() (*cluster.Network, error) {
 		Moved:       n.membership.Book.FoundAt,
 		Found:       n.membership.Book.ContactAddresses,
 		Retire:      n.awaitRetirement,
-		Gate: cluster.Gate{
+		Hooks: cluster.PeerHooks{
 			HandleAnonymous: n.membership.JoinServer.Serve, Keys: n.giver.Serve, Renew: n.membership.Certs.ServeRenew,
 			ExchangeAddresses: n.membership.Book.ServeExchange, OfferKeys: n.membership.Book.ServeOffer, Seal: n.sealer.Serve,
 			Rotation: n.rotator.Serve, NewKeys: n.giver.ServeNewKeys, Stall: n.monitor.ServeStall,

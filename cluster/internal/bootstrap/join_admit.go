@@ -63,7 +63,7 @@ func (ad *Admitter) ServeJoin(ctx context.Context, from peer.Peer, body []byte) 
 func (ad *Admitter) isMember(node string) bool {
 	info, ok := ad.local.Directory().Node(node)
 	if !ok {
-		return ad.local.Config.Network.Gate.Unregistered
+		return ad.local.Config.Network.Hooks.Unregistered
 	}
 	return info.Joined()
 }
@@ -120,7 +120,7 @@ func (ad *Admitter) nextNodeCommand(
 		return nil, nil
 	}
 	switch {
-	case !ok && !ad.local.Config.Network.Gate.Unregistered:
+	case !ok && !ad.local.Config.Network.Hooks.Unregistered:
 		return nil, fmt.Errorf("no node called %s is registered, it needs a join token: %w",
 			req.Node, cloakroom.ErrConflict)
 	case info.State == directory.Removed:

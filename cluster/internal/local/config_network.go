@@ -31,7 +31,7 @@ type Network struct {
 	// Gossip lets nodes tell each other which nodes they hear. That gives only hints, and
 	// simulations leave it out.
 	Gossip bool
-	Gate   Gate // authenticates and admits other nodes
+	Hooks  PeerHooks // authenticates and admits other nodes
 
 	API  string // host:port of the node's API server, for display; may be empty
 	Boot uint64 // boot number, taken from Disk if set; 0: no folder, and a TLS key for this incarnation only
@@ -46,15 +46,15 @@ func (n *Network) validate() []error {
 	if len(n.Certificate.Certificate) == 0 || n.Roots == nil {
 		errs = append(errs, errors.New("cluster: Network.Certificate and Network.Roots are needed"))
 	}
-	if n.Gate.Prove == nil {
-		errs = append(errs, errors.New("cluster: Network.Gate.Prove is missing"))
+	if n.Hooks.Prove == nil {
+		errs = append(errs, errors.New("cluster: Network.Hooks.Prove is missing"))
 	}
 	return errs
 }
 
-// Gate holds the handlers for callers that are not members, or whose current incarnation is not
+// PeerHooks holds the handlers for callers that are not members, or whose current incarnation is not
 // registered yet. A call to a nil handler is refused.
-type Gate struct {
+type PeerHooks struct {
 	// HandleAnonymous answers a caller that has no certificate yet; see [peer.Config].
 	HandleAnonymous func(ctx context.Context, from peer.AnonymousCaller, request []byte) (reply []byte)
 	// Keys, Renew, ExchangeAddresses, OfferKeys, Seal and Stall answer the RPCs of these names. The caller has a

@@ -79,12 +79,12 @@ func (n *Network) Open(handle func(context.Context, peer.Peer, uint8, []byte) ([
 		Resolve:         n.resolve,
 		Admit:           n.Admit,
 		Handle:          handle,
-		Prove:           conf.Gate.Prove,
+		Prove:           conf.Hooks.Prove,
 		Guests:          guestMethods(),
 		Newcomers:       newcomerMethods(),
 		LateMethods:     guestMethods(),
 		Pin:             n.pin,
-		HandleAnonymous: conf.Gate.HandleAnonymous,
+		HandleAnonymous: conf.Hooks.HandleAnonymous,
 		Lineage:         n.lineage,
 		Superseded:      n.supersede,
 	}
@@ -285,7 +285,7 @@ func (n *Network) Invoke(ctx context.Context, node string, method wire.Method, r
 func (n *Network) pin(node string) (key [32]byte, ok bool) {
 	view := n.local.LatestView()
 	if view.Epoch == 0 {
-		if remembered := n.local.Config.Network.Gate.Pin; remembered != nil {
+		if remembered := n.local.Config.Network.Hooks.Pin; remembered != nil {
 			return remembered(node)
 		}
 		return key, false

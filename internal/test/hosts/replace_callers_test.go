@@ -29,7 +29,7 @@ import (
 // runCaller is the main function of a caller of TestEveryMachineIsReplaced. It needs a process
 // of its own for the name server of that test.
 func runCaller(kind string) {
-	if err := map[string]func() error{"go": callWithGo, "gateway": callGateway, "pages": timePages}[kind](); err != nil {
+	if err := map[string]func() error{"go": callWithGo, "gateway": callHookway, "pages": timePages}[kind](); err != nil {
 		fmt.Println("failed:", err)
 	}
 }
@@ -103,8 +103,8 @@ readers: [{ who: self, fields: [display_name] }]
 `
 )
 
-// callGateway signs a new person in, which writes, and reads that person's own page.
-func callGateway() error {
+// callHookway signs a new person in, which writes, and reads that person's own page.
+func callHookway() error {
 	listener, err := net.Listen("tcp", strings.TrimPrefix(providerAt, "http://"))
 	if err != nil {
 		return err

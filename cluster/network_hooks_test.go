@@ -44,9 +44,9 @@ func TestOnlyANodeWithTheKeysIsRegistered(t *testing.T) {
 		h := newTestCluster(t, 1, 1, func(name string, cfg *nodeConfig) {
 			switch name {
 			case "thief":
-				cfg.Network.Gate.Prove = peertest.Keys("made up").Prove
+				cfg.Network.Hooks.Prove = peertest.Keys("made up").Prove
 			case "bare":
-				cfg.Network.Gate.Prove = keyless
+				cfg.Network.Hooks.Prove = keyless
 			}
 			cfg.Network.Boot = 1
 		})
@@ -96,7 +96,7 @@ func TestAnIncarnationThatWasNeverHeardDidNotEndRecently(t *testing.T) {
 // A caller with the keys but without a join token cannot become a member.
 func TestANodeThatNobodyRegisteredIsNotLetIn(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newTestCluster(t, 1, 1, func(_ string, cfg *nodeConfig) { cfg.Network.Gate.Unregistered = false })
+		h := newTestCluster(t, 1, 1, func(_ string, cfg *nodeConfig) { cfg.Network.Hooks.Unregistered = false })
 		if _, err := h.open("n2"); !errors.Is(err, cloakroom.ErrConflict) || !strings.Contains(err.Error(), "needs a join token") {
 			t.Error(err)
 		}
