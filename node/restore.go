@@ -25,7 +25,7 @@ import (
 
 type (
 	// BackupSource is a backup to restore.
-	BackupSource = backups.Source
+	BackupSource = backups.Input
 	// BackupContents counts what [VerifyBackup] has opened.
 	BackupContents = backups.Contents
 )

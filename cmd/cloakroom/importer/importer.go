@@ -426,7 +426,7 @@ func (imp *Importer) resetKeys() {
 }
 
 // readAll cuts the rows into batches and hands them to the senders.
-func (imp *Importer) readAll(ctx context.Context, source rows.Source, free, work chan *batch) error {
+func (imp *Importer) readAll(ctx context.Context, source rows.Reader, free, work chan *batch) error {
 	var row rows.Row
 	b := <-free
 	for n := 0; ; n++ {
@@ -455,7 +455,7 @@ func (imp *Importer) readAll(ctx context.Context, source rows.Source, free, work
 
 // next reads one row into the batch. A row that is skipped or rejected leaves
 // the batch as it is.
-func (imp *Importer) next(source rows.Source, row *rows.Row, b *batch) error {
+func (imp *Importer) next(source rows.Reader, row *rows.Row, b *batch) error {
 	err := source.Next(row)
 	fault, bad := err.(*rows.Fault)
 	if err != nil && !bad {

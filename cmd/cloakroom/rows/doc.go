@@ -1,7 +1,7 @@
 // Package rows reads the files that are imported: CSV, TSV, JSON and xlsx.
 //
 // [Open] detects a file's format, and checks its columns against a [Config]. [File.Rows] then returns
-// a [Source], whose Next method yields one [Row] or one [Fault] at a time. [OpenList] reads the same
+// a [Reader], whose Next method yields one [Row] or one [Fault] at a time. [OpenList] reads the same
 // tables for the commands that need only their pseudonyms. [CSV] is the underlying tokenizer.
 //
 // A Fault names a line and a column, but never their content, which is personal data. Even column
@@ -42,9 +42,9 @@ type Row struct {
 
 func (r *Row) reset(line int) { *r = Row{Line: line, Cells: r.Cells[:0], Bad: r.Bad[:0]} }
 
-// Source yields the rows of a file. Next returns io.EOF at the end, and a *[Fault] for a bad row,
+// Reader yields the rows of a file. Next returns io.EOF at the end, and a *[Fault] for a bad row,
 // after which it may be called again. Any other error is final.
-type Source interface {
+type Reader interface {
 	Next(*Row) error
 }
 

@@ -60,7 +60,7 @@ type File struct {
 	zip      bool // it is compressed with gzip
 	workbook bool
 	slashes  backslashStats
-	open     func(raw io.Reader) (Source, error) // reads the file's bytes as rows
+	open     func(raw io.Reader) (Reader, error) // reads the file's bytes as rows
 }
 
 var jsonStart = regexp.MustCompile(`^\s*(\{\s*["}]|\[\s*[{\]])`)
@@ -137,10 +137,10 @@ func (f *File) examineText() error {
 }
 
 // Rows returns the rows from the beginning. A long pipe allows that only once.
-func (f *File) Rows() (Source, error) { return f.open(f.in.whole()) }
+func (f *File) Rows() (Reader, error) { return f.open(f.in.whole()) }
 
 // Preview calls visit for each row, including bad ones, until visit returns false. It does not affect
-// a [Source]. It sees only the first [PipePreview] bytes of a pipe.
+// a [Reader]. It sees only the first [PipePreview] bytes of a pipe.
 func (f *File) Preview(visit func(*Row) bool) error {
 	source, err := f.open(f.in.preview())
 	if err != nil {
@@ -149,7 +149,7 @@ func (f *File) Preview(visit func(*Row) bool) error {
 	return each(source, visit)
 }
 
-func each(source Source, visit func(*Row) bool) error {
+func each(source Reader, visit func(*Row) bool) error {
 	var row Row
 	for {
 		err := source.Next(&row)
@@ -162,7 +162,7 @@ func each(source Source, visit func(*Row) bool) error {
 	}
 }
 
-// Start returns the bytes of the file, unpacked but not decoded. It does not affect a [Source]. It ends with an error
+// Start returns the bytes of the file, unpacked but not decoded. It does not affect a [Reader]. It ends with an error
 // after the first [PipePreview] bytes of a pipe.
 func (f *File) Start() io.Reader { return f.unpacked(f.in.preview()) }
 

@@ -32,7 +32,7 @@ func (f *File) examineJSON() error {
 		}
 		return newObjects(&f.cfg, c.nextValue)
 	}
-	f.open = func(raw io.Reader) (Source, error) { return open(raw), nil }
+	f.open = func(raw io.Reader) (Reader, error) { return open(raw), nil }
 	return f.checkMembers(open(f.in.preview()))
 }
 

@@ -21,7 +21,7 @@ func config() Config {
 	}
 }
 
-func openAs(format Format, src io.Reader, cfg Config) (Source, error) {
+func openAs(format Format, src io.Reader, cfg Config) (Reader, error) {
 	cfg.Format = format
 	file, err := Open(src, cfg)
 	if err != nil {
@@ -31,7 +31,7 @@ func openAs(format Format, src io.Reader, cfg Config) (Source, error) {
 }
 
 // take reads a whole file and returns rows and faults as text.
-func take(t testing.TB, src Source) (all []string) {
+func take(t testing.TB, src Reader) (all []string) {
 	t.Helper()
 	var row Row
 	for {

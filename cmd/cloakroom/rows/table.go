@@ -94,7 +94,7 @@ func (f *File) useTable(h *header, open opener) error {
 			f.cfg.Note("Column " + column + " has numbers that end in .0, which is not removed. If a program added that, export the column as text.")
 		}
 	}
-	f.open = func(raw io.Reader) (Source, error) {
+	f.open = func(raw io.Reader) (Reader, error) {
 		t := newTable(open(raw), h, &f.cfg, marked)
 		t.floated = floated
 		return t, nil

@@ -10,16 +10,16 @@ import (
 	"strings"
 )
 
-// Source is the parsed source code of the program.
-type Source struct {
+// Code is the parsed source code of the program.
+type Code struct {
 	files []*ast.File
 	fset  *token.FileSet
 }
 
 // ReadSource reads all source files of the program. Tests that build the program or run the go
 // command must call it too, because the test cache tracks only files that the test itself opens.
-func ReadSource(root fs.FS) (*Source, error) {
-	s := &Source{fset: token.NewFileSet()}
+func ReadSource(root fs.FS) (*Code, error) {
+	s := &Code{fset: token.NewFileSet()}
 	err := fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -41,7 +41,7 @@ func ReadSource(root fs.FS) (*Source, error) {
 }
 
 // inPackage calls visit for every syntax node of the files in a folder.
-func (s *Source) inPackage(dir string, visit func(ast.Node)) {
+func (s *Code) inPackage(dir string, visit func(ast.Node)) {
 	for _, file := range s.files {
 		name := s.fset.Position(file.Package).Filename
 		if at := strings.LastIndexByte(name, '/'); at < 0 || name[:at] != dir {
@@ -58,7 +58,7 @@ func (s *Source) inPackage(dir string, visit func(ast.Node)) {
 var programFolders = []string{"cmd/", "console/", "gateway/", "internal/cli/", "internal/connect/", "internal/nodefile/"}
 
 // Environment lists the variables that the program reads.
-func (s *Source) Environment() []string {
+func (s *Code) Environment() []string {
 	lines := map[string]bool{}
 	note := func(node ast.Node) {
 		call, ok := node.(*ast.CallExpr)
@@ -83,7 +83,7 @@ func (s *Source) Environment() []string {
 }
 
 // MetricNames returns the names of the metrics that a package declares.
-func (s *Source) MetricNames(dir string) []string {
+func (s *Code) MetricNames(dir string) []string {
 	names := map[string]bool{}
 	s.inPackage(dir, func(node ast.Node) {
 		if literal, ok := node.(ast.Expr); ok && strings.HasPrefix(text(literal), "cloakroom_") {

@@ -72,7 +72,7 @@ func TestHTTP(t *testing.T) {
 	hold(t, "http.txt", lines)
 }
 
-func source(t *testing.T) *surface.Source {
+func source(t *testing.T) *surface.Code {
 	t.Helper()
 	if runtime.GOOS != "linux" {
 		t.Skip("the files in api/ are of Linux")

@@ -21,8 +21,8 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// Source is a backup to restore.
-type Source struct {
+// Input is a backup to restore.
+type Input struct {
 	Name string // for errors
 	Open func() (io.ReadCloser, error)
 }
@@ -57,7 +57,7 @@ const beforeFile = "before"
 type Order struct {
 	FS           disk.FS
 	Folder, Name string
-	Sources      []Source
+	Sources      []Input
 	Pieces       []backup.StoredPiece
 	Before       time.Time // if set, take the shards from a backup completed before this time
 	Fingerprint  string    // of the cluster; "" accepts any
@@ -124,7 +124,7 @@ func IsCopyOfAnother(path string, a *backup.Archive) bool {
 }
 
 // copy copies a backup into dir, and checks it in the same pass.
-func (o *Order) copy(source Source, dir string) (a *backup.Archive, err error) {
+func (o *Order) copy(source Input, dir string) (a *backup.Archive, err error) {
 	path := filepath.Join(dir, "copy")
 	in, err := source.Open()
 	if err != nil {

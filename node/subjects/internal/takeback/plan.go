@@ -38,8 +38,8 @@ type Mover struct {
 	Tie func(ctx context.Context, id cloakroom.Pseudonym, handle cloakroom.RecordToken, issuer record.IssuerTag) error
 }
 
-// Source is a source that a person has lost.
-type Source struct {
+// LostSource is a source that a person has lost.
+type LostSource struct {
 	Handle cloakroom.RecordToken
 	Issuer record.IssuerTag
 }
@@ -47,7 +47,7 @@ type Source struct {
 // Plan says what taking a person's sources back would do.
 type Plan struct {
 	flags.Person
-	Sources    []Source       // empty if there is nothing to take back
+	Sources    []LostSource   // empty if there is nothing to take back
 	Successors []flags.Person // also the erased ones; those who have a source now come first
 	// Refusal says why the sources cannot move. It ignores successors who have left; see [flags.Manager.HasLeft].
 	Refusal error
@@ -62,7 +62,7 @@ func (m Mover) Plan(ctx context.Context, id cloakroom.Pseudonym) (p Plan, err er
 		return p, err
 	}
 	for _, f := range m.Flags.OfKind(&p.Person, directory.TakenSource) {
-		source := Source{Handle: cloakroom.RecordToken(f.First)}
+		source := LostSource{Handle: cloakroom.RecordToken(f.First)}
 		binary.BigEndian.PutUint64(source.Issuer[:], f.Issuer)
 		if err := m.addSource(ctx, &p, source); err != nil {
 			return p, err
@@ -75,7 +75,7 @@ func (m Mover) Plan(ctx context.Context, id cloakroom.Pseudonym) (p Plan, err er
 }
 
 // addSource adds a source to the plan, unless it leads to the person.
-func (m Mover) addSource(ctx context.Context, p *Plan, source Source) error {
+func (m Mover) addSource(ctx context.Context, p *Plan, source LostSource) error {
 	t, err := m.Store.Follow(ctx, store.Linearizable, source.Handle)
 	held := t.Known || t.AwaitsErasure
 	if err != nil || held && t.ID == p.ID {
@@ -112,9 +112,9 @@ func (m Mover) check(ctx context.Context, p *Plan) error {
 			return err
 		}
 		for _, has := range sources {
-			if i == 0 && slices.ContainsFunc(p.Sources, func(s Source) bool { return s.Issuer == has.Issuer && s.Handle != has.Handle }) {
+			if i == 0 && slices.ContainsFunc(p.Sources, func(s LostSource) bool { return s.Issuer == has.Issuer && s.Handle != has.Handle }) {
 				p.Refusal = errHasIssuer
-			} else if i > 0 && !slices.ContainsFunc(p.Sources, func(s Source) bool { return s.Handle == has.Handle }) {
+			} else if i > 0 && !slices.ContainsFunc(p.Sources, func(s LostSource) bool { return s.Handle == has.Handle }) {
 				p.Refusal = errFurtherSources
 			}
 		}

@@ -1,0 +1,6 @@
+package rows
+
+// Source is the former name of [Reader].
+//
+// Deprecated: Use Reader.
+type Source = Reader
