@@ -32,7 +32,7 @@ var files embed.FS
 // Config configures a Server. Tokens, Operators, API and ReportPage are required.
 type Config struct {
 	Listen    string // a loopback address; "" takes a free port
-	Tokens    []Token
+	Tokens    []TokenFile
 	Operators []client.Config // the operator ports, without tokens
 	// API returns the API ports, without tokens. advertised are the addresses that the nodes name, if they are known.
 	API   func(advertised []string) ([]client.Config, error)
@@ -44,8 +44,8 @@ type Config struct {
 	SignedIn    func(nextURL string)                  // a page has used the code, and nextURL has a new one
 }
 
-// Token is a bearer token, and the name of its file for the commands that the page shows.
-type Token struct {
+// TokenFile is a bearer token, and the name of its file for the commands that the page shows.
+type TokenFile struct {
 	File string
 	client.Token
 }

@@ -26,7 +26,7 @@ func start(t *testing.T, nodes ...http.HandlerFunc) *page {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg := Config{Tokens: []Token{{"token", token}}}
+	cfg := Config{Tokens: []TokenFile{{"token", token}}}
 	for _, handler := range nodes {
 		node := httptest.NewServer(handler)
 		t.Cleanup(node.Close)

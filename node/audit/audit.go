@@ -1,6 +1,6 @@
 // Package audit writes and reads the audit log: one JSON line per request, written before the request
 // is answered. The log never holds a value or a caller's free text: every name in an [Entry] comes
-// from the schema or the directory. A pseudonym appears only encrypted, as an audit [Token].
+// from the schema or the directory. A pseudonym appears only encrypted, as an audit [EncryptedID].
 //
 // Open a file with [OpenFile], pass it to [New], and call [Log.Write] for each request. Write returns
 // when the operating system has the line, and the line is on disk within a second. If that fails, the

@@ -37,3 +37,8 @@ func (s FileSet) Describe(ctx context.Context, routine []string) ([]FileInfo, er
 	}
 	return files, err
 }
+
+// Token is the former name of [EncryptedID].
+//
+// Deprecated: Use EncryptedID.
+type Token = EncryptedID

@@ -149,12 +149,12 @@ func appendTokens(b []byte, key string, people []byte) []byte {
 		return append(b, ']')
 	}
 	at := len(b)
-	b = slices.Grow(b, len(people)/len(Token{})*(quotedToken+1))
+	b = slices.Grow(b, len(people)/len(EncryptedID{})*(quotedToken+1))
 	for len(people) > 0 {
 		b = b[:at+quotedToken+1]
-		(*Token)(people).quote((*[quotedToken]byte)(b[at:]))
+		(*EncryptedID)(people).quote((*[quotedToken]byte)(b[at:]))
 		b[at+quotedToken] = ','
-		people = people[len(Token{}):]
+		people = people[len(EncryptedID{}):]
 		at += quotedToken + 1
 	}
 	b[at-1] = ']'

@@ -73,7 +73,7 @@ func sourceOf(f *os.File, v *logFile, p *part) (s source) {
 	return s
 }
 
-func bucketOf(t *Token, buckets int) int {
+func bucketOf(t *EncryptedID, buckets int) int {
 	return int(binary.BigEndian.Uint16(t[tokenPrefix:])) % buckets
 }
 
@@ -141,7 +141,7 @@ func (r *indexReader) has(head Head) (bool, error) {
 //
 // An entry's number follows from its position, so the part must not be [part.Irregular]. inflate comes from
 // [flate.NewReader], and is reused for each block.
-func (r *indexReader) lookup(t *Token, inflate io.Reader, visit func(covered []byte, seq uint64)) error {
+func (r *indexReader) lookup(t *EncryptedID, inflate io.Reader, visit func(covered []byte, seq uint64)) error {
 	bucket, err := r.block(len(r.Ends)/4 - r.Buckets + bucketOf(t, r.Buckets))
 	var quoted [quotedToken]byte
 	t.quote(&quoted)
@@ -166,7 +166,7 @@ func (r *indexReader) lookup(t *Token, inflate io.Reader, visit func(covered []b
 			texts = bytes.Split(text.Bytes(), []byte("\n"))
 		}
 		covered := texts[at%blockEntries]
-		if *t != (Token{}) {
+		if *t != (EncryptedID{}) {
 			covered = slices.Concat(covered, quoted[:])
 		}
 		visit(covered, r.first+uint64(at))

@@ -88,7 +88,7 @@ func (w *indexWriter) add(covered []byte, head Head, at time.Time) {
 	if !read {
 		_, list, _ = bytes.Cut(covered, []byte(subjectsKey))
 	}
-	var token Token
+	var token EncryptedID
 	if !read && concernsEverybody(covered, at, list != nil) {
 		w.post(&token)
 		w.texts = append(w.texts, covered...)
@@ -117,7 +117,7 @@ func concernsEverybody(covered []byte, at time.Time, hasSubjects bool) bool {
 }
 
 // post records in the token's bucket that the current entry has the token.
-func (w *indexWriter) post(t *Token) {
+func (w *indexWriter) post(t *EncryptedID) {
 	posting := [postingBytes]byte{tokenPrefix: byte(w.entries >> 16), byte(w.entries >> 8), byte(w.entries)}
 	copy(posting[:], t[:tokenPrefix])
 	bucket := &w.buckets[bucketOf(t, maxBuckets)]

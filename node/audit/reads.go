@@ -90,7 +90,7 @@ func (r *Reads) Write(ctx context.Context, e *Entry, people []cloakroom.Pseudony
 	f := r.scratch.Get().(*newPeople)
 	defer r.scratch.Put(f)
 	f.at = r.log.cfg.Now()
-	f.tokens = slices.Grow(f.tokens[:0], len(people)*len(Token{}))
+	f.tokens = slices.Grow(f.tokens[:0], len(people)*len(EncryptedID{}))
 	for i := range people {
 		f.tokens = append(f.tokens, people[i][:]...)
 	}
@@ -147,7 +147,7 @@ func (r *Reads) findNew(f *newPeople, n *namedSet, at markPosition, people []clo
 	}
 	n.marks.Prefetch(marks)
 	// Reserve the space now. If append had to move f.tokens, plain pseudonyms would stay behind in the old array.
-	f.tokens = slices.Grow(f.tokens[:0], len(people)*len(Token{}))
+	f.tokens = slices.Grow(f.tokens[:0], len(people)*len(EncryptedID{}))
 	f.marks = marks[:0]
 	for i, mark := range marks {
 		if kinds, _ := n.marks.Get(mark); kinds&at.bit == 0 {

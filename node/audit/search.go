@@ -117,11 +117,11 @@ type Search struct {
 	actorKey  monthKey[AEAD]
 	chain     chain
 	repeats   repeats
-	last      time.Time // time of the previous line
-	by        []byte    // the "principal" member, encoded as in a line
-	address   []byte    // the same for "address"
-	tokens    [][]byte  // the quoted audit tokens of People for the current month
-	rawTokens []Token   // the same, not quoted
+	last      time.Time     // time of the previous line
+	by        []byte        // the "principal" member, encoded as in a line
+	address   []byte        // the same for "address"
+	tokens    [][]byte      // the quoted audit tokens of People for the current month
+	rawTokens []EncryptedID // the same, not quoted
 	timedOut  bool
 	people    []cloakroom.Pseudonym
 	buffer    []byte

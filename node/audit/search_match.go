@@ -195,7 +195,7 @@ func (s *Search) switchKey() error {
 		s.tokens = s.tokens[:0]
 		s.rawTokens = s.rawTokens[:0]
 		for i := range s.People {
-			var token Token
+			var token EncryptedID
 			s.key.cipher.Encrypt(token[:], s.People[i][:])
 			var quoted [quotedToken]byte
 			token.quote(&quoted)

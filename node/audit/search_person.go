@@ -143,7 +143,7 @@ func (s *personSearch) readIndex(r *indexReader, p *searchedPart) error {
 	if !linked {
 		p.Irregular = true
 	}
-	tokens := []Token{{}} // the zero token lists the entries that every search must see
+	tokens := []EncryptedID{{}} // the zero token lists the entries that every search must see
 	for _, at := range r.KeyTimes {
 		s.last = at
 		if !p.Irregular && s.switchKey() != nil {

@@ -10,16 +10,16 @@ import (
 	"cloakroom"
 )
 
-// Token is an audit token, which names a person in the log. It is a pseudonym, encrypted with the key
+// EncryptedID is an audit token, which names a person in the log. It is a pseudonym, encrypted with the key
 // of the month in which the line was written.
-type Token [16]byte
+type EncryptedID [16]byte
 
 // quotedToken is the length of an audit token in a line: 22 characters of base64url, in quotes.
 const quotedToken = 24
 
 // quote writes the token as a quoted base64url string. It looks up two characters at a time, which
 // takes 20 ns where encoding/base64 takes 33 (BenchmarkQuote).
-func (t *Token) quote(dst *[quotedToken]byte) {
+func (t *EncryptedID) quote(dst *[quotedToken]byte) {
 	eight := func(x uint64) uint64 { // characters of the top 48 bits
 		return uint64(pairs[x>>52]) |
 			uint64(pairs[x>>40&0xfff])<<16 |

@@ -9,7 +9,7 @@ import (
 func TestATokenIsQuotedAsBase64(t *testing.T) {
 	random := rand.NewChaCha8([32]byte{})
 	for range 10_000 {
-		var token Token
+		var token EncryptedID
 		var got [quotedToken]byte
 		random.Read(token[:])
 		if token.quote(&got); string(got[:]) != `"`+base64.RawURLEncoding.EncodeToString(token[:])+`"` {
@@ -19,7 +19,7 @@ func TestATokenIsQuotedAsBase64(t *testing.T) {
 }
 
 func BenchmarkQuote(b *testing.B) {
-	var token Token
+	var token EncryptedID
 	var quoted [quotedToken]byte
 	b.Run("table", func(b *testing.B) {
 		for b.Loop() {

@@ -41,7 +41,7 @@ func startConsole(env *cli.Env, opts *options, nodes *cluster, token []byte, tok
 		apis = append(apis, client.Config{Addr: baseURL(s.listen, opts.tls), CACert: caCert})
 	}
 	return console.Start(console.Config{
-		Tokens:      []console.Token{{File: tokenFile, Token: bearer}},
+		Tokens:      []console.TokenFile{{File: tokenFile, Token: bearer}},
 		Operators:   operators,
 		API:         func([]string) ([]client.Config, error) { return apis, nil },
 		Flags:       flags,

@@ -99,7 +99,7 @@ func run(ctx context.Context, env *cli.Env, dialer *connect.Dialer, opts *option
 		if err != nil {
 			return err
 		}
-		cfg.Tokens = append(cfg.Tokens, console.Token{File: file, Token: token})
+		cfg.Tokens = append(cfg.Tokens, console.TokenFile{File: file, Token: token})
 	}
 	var err error
 	if cfg.Operators, err = operatorConfigs(ctx, dialer); err != nil {

@@ -1,0 +1,6 @@
+package console
+
+// Token is the former name of [TokenFile].
+//
+// Deprecated: Use TokenFile.
+type Token = TokenFile
