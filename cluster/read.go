@@ -140,7 +140,7 @@ type readOp struct {
 	leaseEnds [cloakroom.MaxShards]time.Duration // end of the lease that was last tried, or 0
 	wants     []confirm.Want
 	confirmed []bool
-	shares    []state.Share
+	shares    []state.ShardRead
 
 	// For the parts that are read from other nodes.
 	calls      []*readCall // one per node in the current round
@@ -368,7 +368,7 @@ func (r *readOp) copyOut(set partSet) {
 		tokens := p.Tokens[from:]
 		spans := p.Spans[from:]
 		if m, ok := r.members[i].Machine.(stateMachine); ok {
-			r.shares = append(r.shares, state.Share{Machine: m.Machine, Tokens: tokens, Spans: spans})
+			r.shares = append(r.shares, state.ShardRead{Machine: m.Machine, Tokens: tokens, Spans: spans})
 		} else {
 			r.members[i].Machine.Read(tokens, spans, r.dst)
 		}

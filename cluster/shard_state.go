@@ -69,7 +69,7 @@ func (m stateMachine) Snapshot() (replica.View, error) {
 
 // Read implements [Machine].
 func (m stateMachine) Read(tokens []cloakroom.RecordToken, spans []command.Span, dst *command.Records) {
-	share := [1]state.Share{{Machine: m.Machine, Tokens: tokens, Spans: spans}}
+	share := [1]state.ShardRead{{Machine: m.Machine, Tokens: tokens, Spans: spans}}
 	state.ReadShares(share[:], dst, 0)
 }
 

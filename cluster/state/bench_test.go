@@ -72,13 +72,13 @@ func BenchmarkRead100(b *testing.B) {
 				}
 			}
 			var dst command.Records
-			shares := make([]Share, shards)
+			shares := make([]ShardRead, shards)
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				dst.Reset()
 				spans := dst.Extend(100)
 				for s, tokens := range requests[i%pages] {
-					shares[s] = Share{machines[s], tokens, spans[:len(tokens)]}
+					shares[s] = ShardRead{machines[s], tokens, spans[:len(tokens)]}
 					spans = spans[len(tokens):]
 				}
 				ReadShares(shares, &dst, 0)

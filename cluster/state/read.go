@@ -15,9 +15,9 @@ import (
 // readStage is how many tokens go through the stages of a read together.
 const readStage = 128
 
-// Share is one machine's part of a read. The read sets Spans[i] to the location of the record of
+// ShardRead is one machine's part of a read. The read sets Spans[i] to the location of the record of
 // Tokens[i].
-type Share struct {
+type ShardRead struct {
 	Machine *Machine
 	Tokens  []cloakroom.RecordToken
 	Spans   []command.Span // one span for each token
@@ -27,7 +27,7 @@ type Share struct {
 // Expired records are included; the caller hides them by comparing with dst.Time. Read does not
 // allocate once dst is large enough.
 func (m *Machine) Read(tokens []cloakroom.RecordToken, dst *command.Records) {
-	share := [1]Share{{m, tokens, dst.Extend(len(tokens))}}
+	share := [1]ShardRead{{m, tokens, dst.Extend(len(tokens))}}
 	ReadShares(share[:], dst, 0)
 }
 
@@ -42,7 +42,7 @@ func (m *Machine) Read(tokens []cloakroom.RecordToken, dst *command.Records) {
 //
 // ReadShares stops before dst.Buf would exceed limit bytes; 0 means no limit. It returns how many
 // tokens it has answered, counted over all shares in order. The spans of the others are unchanged.
-func ReadShares(shares []Share, dst *command.Records, limit int) (answered int) {
+func ReadShares(shares []ShardRead, dst *command.Records, limit int) (answered int) {
 	for i := range shares {
 		shares[i].Machine.mu.RLock()
 		dst.Time = max(dst.Time, shares[i].Machine.time)
