@@ -3,8 +3,8 @@ package api
 import (
 	"context"
 
-	"cloakroom/internal/bearer"
 	"cloakroom/internal/problem"
+	"cloakroom/node/internal/bearer"
 )
 
 // CodeExchanger replaces a single-use code with the bearer token that has the given hash, and audits the

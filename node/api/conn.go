@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cloakroom/internal/bearer"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/plainhttp"
 	"cloakroom/internal/tlsrecord"
+	"cloakroom/node/internal/bearer"
 )
 
 var errNotGuarded = errors.New("only a guarded payload is written")

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/internal/bearer"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/tlsrecord"
+	"cloakroom/node/internal/bearer"
 	"cloakroom/securemem"
 )
 

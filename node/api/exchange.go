@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/internal/bearer"
 	"cloakroom/internal/drawn"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
+	"cloakroom/node/internal/bearer"
 	"cloakroom/securemem"
 )
 

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"time"
 
-	"cloakroom/internal/bearer"
 	"cloakroom/internal/jsonscan"
+	"cloakroom/node/internal/bearer"
 )
 
 // Fixed limits on the wire.

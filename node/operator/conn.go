@@ -8,10 +8,10 @@ import (
 	"net/http"
 	"time"
 
-	"cloakroom/internal/bearer"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/plainhttp"
 	"cloakroom/internal/tlsrecord"
+	"cloakroom/node/internal/bearer"
 )
 
 // connKey is the context key for a request's connection.

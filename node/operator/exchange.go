@@ -13,10 +13,10 @@ import (
 	strict "github.com/go-json-experiment/json"
 
 	"cloakroom"
-	"cloakroom/internal/bearer"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/internal/bearer"
 )
 
 // exchange is one request and its answer.
