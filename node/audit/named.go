@@ -3,7 +3,7 @@ package audit
 import (
 	"sync"
 
-	"cloakroom/internal/hashmap"
+	"cloakroom/node/internal/hashmap"
 )
 
 // period is the time in which the log names a person only once for each kind of read: one hour of the clock. A failed

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/internal/hashmap"
+	"cloakroom/node/internal/hashmap"
 )
 
 // maxCounted bounds the kinds of reads that are counted between two calls of Flush.

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cloakroom/internal/hashmap"
+	"cloakroom/node/internal/hashmap"
 )
 
 // maxSteps bounds how long a person stays in a [recent].
