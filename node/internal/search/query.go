@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/internal/phone"
 	"cloakroom/node/internal/fold"
+	"cloakroom/node/internal/phone"
 	"cloakroom/securemem"
 )
 

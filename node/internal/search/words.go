@@ -4,8 +4,8 @@ import (
 	"bytes"
 
 	"cloakroom"
-	"cloakroom/internal/phone"
 	"cloakroom/node/internal/fold"
+	"cloakroom/node/internal/phone"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"cloakroom/internal/dates"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/kdf"
-	"cloakroom/internal/phone"
+	"cloakroom/node/internal/phone"
 )
 
 // schemaJSON is the schema on the wire.

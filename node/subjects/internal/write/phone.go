@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"cloakroom/internal/fieldtype"
-	"cloakroom/internal/phone"
 	"cloakroom/node/api"
+	"cloakroom/node/internal/phone"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
 )
