@@ -11,13 +11,13 @@ import (
 
 // This test breaks a cluster of five nodes, and lets an operator do whatever the messages advise first.
 //
-//	obedient_site_test.go      the machines, their disks and their network
-//	obedient_faults_test.go    what happens to them
-//	obedient_operator_test.go  how the operator reads the messages
-//	obedient_advice_test.go    what each piece of advice means to the operator
-//	obedient_commands_test.go  the operator's commands
-//	obedient_people_test.go    the application, which deposits, erases and reads
-//	obedient_checks_test.go    which losses are allowed
+//	sim_operator_site_test.go      the machines, their disks and their network
+//	sim_operator_faults_test.go    what happens to them
+//	sim_operator_actions_test.go   how the operator reads the messages
+//	sim_operator_advice_test.go    what each piece of advice means to the operator
+//	sim_operator_commands_test.go  the operator's commands
+//	sim_operator_people_test.go    the application, which deposits, erases and reads
+//	sim_operator_checks_test.go    which losses are allowed
 //
 // A seed fixes the faults and the operator's habits. Keys, election timeouts and the order of goroutines differ
 // from run to run, so repeat a seed with -count. With -v, each run prints its steps, and -artifacts keeps the
