@@ -12,8 +12,8 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/actions"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/idtext"
+	"cloakroom/internal/ui/cli"
 )
 
 // request holds the arguments of any call. Each call reads the few that it needs.

@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"cloakroom/client"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/problem"
+	"cloakroom/internal/ui/connect"
 )
 
 // pool calls one port of several nodes, and stays with the node that answers. The Go client cannot do

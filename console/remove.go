@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"cloakroom/client"
-	"cloakroom/internal/probe"
+	"cloakroom/internal/ui/probe"
 )
 
 // drainNode begins or cancels a drain. It refuses one that cannot finish.

@@ -11,10 +11,10 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/actions"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/health"
 	"cloakroom/internal/healthcode"
-	"cloakroom/internal/probe"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/health"
+	"cloakroom/internal/ui/probe"
 )
 
 // snapshot is what the page asks for every second.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"cloakroom/client"
-	"cloakroom/internal/health"
+	"cloakroom/internal/ui/health"
 )
 
 func TestTheHeadingNamesANodeOnlyIfOthersAreNotSealed(t *testing.T) {

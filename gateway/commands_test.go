@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/test/upuser"
+	"cloakroom/internal/ui/cli"
 )
 
 func (g *gatewayRig) edit(old, new string) {

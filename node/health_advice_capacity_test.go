@@ -13,8 +13,8 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cluster/peer"
-	"cloakroom/internal/health"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/health"
 	"cloakroom/node"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/internal/health"
+	"cloakroom/internal/ui/health"
 	"cloakroom/node"
 	"cloakroom/node/audit"
 )

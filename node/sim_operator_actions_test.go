@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"cloakroom/client"
-	"cloakroom/internal/health"
-	"cloakroom/internal/probe"
+	"cloakroom/internal/ui/health"
+	"cloakroom/internal/ui/probe"
 )
 
 // obedientOperator does what `health` and the nodes' exit messages advise first. Beside those texts, the operator knows only

@@ -11,8 +11,8 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cluster/disk/disktest"
-	"cloakroom/internal/health"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/health"
 	"cloakroom/node"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cluster/disk/disktest"
-	"cloakroom/internal/health"
+	"cloakroom/internal/ui/health"
 )
 
 // The kinds of advice that are counted.

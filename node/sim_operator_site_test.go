@@ -23,8 +23,8 @@ import (
 	"cloakroom/client"
 	"cloakroom/cluster/disk/disktest"
 	"cloakroom/internal/nodeexit"
-	"cloakroom/internal/probe"
 	"cloakroom/internal/test/simnet"
+	"cloakroom/internal/ui/probe"
 	"cloakroom/node"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"cloakroom/cluster/disk"
 	"cloakroom/cluster/peer"
-	"cloakroom/internal/health"
+	"cloakroom/internal/ui/health"
 	"cloakroom/node"
 )
 

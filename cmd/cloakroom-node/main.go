@@ -12,9 +12,9 @@ import (
 
 	"cloakroom/cmd/internal/daemon"
 	"cloakroom/cmd/internal/failure"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/kdf"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/node"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/test/upuser"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 )
 

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/test/upuser"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 func TestDevEndsWhenItsInputCloses(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/cmd/internal/failure"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/kdf"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 func main() {

@@ -23,10 +23,10 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"golang.org/x/sys/unix"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/collector"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/test/server"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wait"
 )
 

@@ -17,11 +17,11 @@ import (
 	"time"
 
 	"cloakroom/client"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/test/ports"
 	"cloakroom/internal/test/server"
 	"cloakroom/internal/test/upuser"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/node"
 	"cloakroom/node/folder"
 	"cloakroom/securemem"

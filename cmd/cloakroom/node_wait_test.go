@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/test/upuser"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/wait"
 )
 

@@ -17,9 +17,9 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/internal/daemon"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/node/operator"
 )
 

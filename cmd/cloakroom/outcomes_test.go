@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // refusingServer answers each request whose path has a key of statuses with that problem, and all others with success.

@@ -20,8 +20,8 @@ import (
 	"cloakroom/cmd/cloakroom/internal/privacycmd"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/cmd/cloakroom/internal/uicmd"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/node"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/test/upuser"
+	"cloakroom/internal/ui/cli"
 )
 
 // A runner is a process that runs the commands of one script in turn. A start of the program takes 40 ms, which is

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"cloakroom/client/clienttest"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // Real nodes do not give these answers on demand.

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/osfile"
+	"cloakroom/internal/ui/cli"
 )
 
 func TestSudoLeavesAFolderThatTheServiceCanUse(t *testing.T) {

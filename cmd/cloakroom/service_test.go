@@ -16,10 +16,10 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/test/server"
 	"cloakroom/internal/test/upuser"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wait"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/internal/backup"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/test/upuser"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 )
 

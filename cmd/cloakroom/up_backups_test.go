@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/test/ports"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/wait"
 	"cloakroom/securemem"
 )

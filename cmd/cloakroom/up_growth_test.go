@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/test/upuser"
+	"cloakroom/internal/ui/cli"
 )
 
 // at returns the address of the API at another host.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/test/upuser"
+	"cloakroom/internal/ui/cli"
 )
 
 // awaitBackup waits until the newest backup in a folder has that many people.

@@ -13,9 +13,9 @@ import (
 	"testing"
 
 	"cloakroom/cmd/cloakroom/internal/nodecmd"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/test/ports"
 	"cloakroom/internal/test/upuser"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 	"cloakroom/securemem"
 )

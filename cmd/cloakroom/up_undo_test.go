@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/internal/health"
 	"cloakroom/internal/test/upuser"
+	"cloakroom/internal/ui/health"
 )
 
 const (

@@ -4,8 +4,8 @@
 package health
 
 import (
-	"cloakroom/internal/health"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/health"
 )
 
 // Deprecated: these types are internal.

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/nodefile"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 )
 

@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/nodefile"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 	nodefolder "cloakroom/node/folder"
 )

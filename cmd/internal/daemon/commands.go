@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/nodefile"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/connect"
 )
 
 // fingerprintFile publishes a running node's fingerprints to the commands on this machine. It writes

@@ -16,9 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/nodefile"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/node"
 )
 

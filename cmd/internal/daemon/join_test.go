@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 	"cloakroom/securemem"
 )

@@ -4,8 +4,8 @@ import (
 	"log/slog"
 
 	"cloakroom/cmd/cloakroom/systemd"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/nodefile"
+	"cloakroom/internal/ui/cli"
 )
 
 // OpenLog returns the node's logger, which writes to standard error.

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"cloakroom/cmd/internal/failure"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 func TestOnlyTheJournalGetsPriorities(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"strings"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/osfile"
+	"cloakroom/internal/ui/cli"
 )
 
 // ownerWarnings names the files that root can use, but the owner of the node's folder cannot. It asks the kernel as that user,

@@ -14,11 +14,11 @@ import (
 
 	"cloakroom"
 	"cloakroom/cmd/cloakroom/systemd"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/nodeexit"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/node"
 )
 

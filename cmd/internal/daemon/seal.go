@@ -4,7 +4,7 @@ import (
 	"context"
 	"os"
 
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 )
 

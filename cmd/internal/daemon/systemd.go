@@ -15,9 +15,9 @@ import (
 	"cloakroom"
 	"cloakroom/cmd/cloakroom/systemd"
 	"cloakroom/cmd/internal/failure"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/nodeexit"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wait"
 	"cloakroom/node"
 )

@@ -12,10 +12,10 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/internal/failure"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wait"
 	"cloakroom/node"
 )

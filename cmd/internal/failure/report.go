@@ -16,11 +16,11 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/importer"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/nodeexit"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/problem"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/node"
 )
 

@@ -74,7 +74,7 @@ type advice struct {
 // adviceIn finds the advice in a file: the last argument of addFinding and warn, the Action beside
 // a Text, and the results of the functions that are named for giving advice.
 func (t *Tree) adviceIn(f *File) (found []advice) {
-	health := f.Package == "internal/health"
+	health := f.Package == "internal/ui/health"
 	add := func(e ast.Expr) {
 		for _, e := range valuesOf(f, e) {
 			if text := textOf(e); strings.Trim(text, "… ") != "" {

@@ -55,7 +55,7 @@ func (s *Code) inPackage(dir string, visit func(ast.Node)) {
 }
 
 // programFolders hold the commands and servers of the programs.
-var programFolders = []string{"cmd/", "console/", "gateway/", "internal/cli/", "internal/connect/", "internal/nodefile/"}
+var programFolders = []string{"cmd/", "console/", "gateway/", "internal/ui/cli/", "internal/ui/connect/", "internal/nodefile/"}
 
 // Environment lists the variables that the program reads.
 func (s *Code) Environment() []string {

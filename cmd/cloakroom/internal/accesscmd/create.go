@@ -15,10 +15,10 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/actions"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/grants"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wholefile"
 )
 

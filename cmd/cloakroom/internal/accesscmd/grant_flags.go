@@ -8,7 +8,7 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/internal/actions"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // grantFlags adds the flags that describe a grant. applyRoles adds the actions of each --role to the

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/grants"
 	"cloakroom/internal/test/golden"
+	"cloakroom/internal/ui/cli"
 )
 
 // randomFlags parses a random command line.

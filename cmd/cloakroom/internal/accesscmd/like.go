@@ -7,8 +7,8 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/internal/actions"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/grants"
+	"cloakroom/internal/ui/cli"
 )
 
 // copyGrant fills the parts of g that the command line left out with those of the principal called name.

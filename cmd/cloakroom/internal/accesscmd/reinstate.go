@@ -9,8 +9,8 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/keyscmd"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 func reinstateCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

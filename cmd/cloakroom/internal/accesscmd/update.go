@@ -11,9 +11,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/grants"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 func updateCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

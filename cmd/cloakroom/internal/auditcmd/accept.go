@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"cloakroom/client"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // acceptLoss accepts what the logs of one name lack, and then verifies all logs.

@@ -15,8 +15,8 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/internal/charset"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/node/audit"
 )
 

@@ -19,10 +19,10 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/changelist"
 	"cloakroom/cmd/cloakroom/internal/progressbar"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/idtext"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/node/audit"
 )
 

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/test/golden"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node/audit"
 )
 

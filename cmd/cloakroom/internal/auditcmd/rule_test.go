@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"cloakroom/client"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node/audit"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"cloakroom/client"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node/audit"
 )
 

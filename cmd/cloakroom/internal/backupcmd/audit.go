@@ -10,8 +10,8 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/internal/backup"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/cli"
 )
 
 // auditSlice is how long a loop saves audit logs before it looks for more urgent work.

@@ -7,7 +7,7 @@ import (
 
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/internal/backup"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // description is the output of save and verify.

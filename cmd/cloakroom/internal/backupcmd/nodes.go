@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"cloakroom/client"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/connect"
 )
 
 // nodes calls one of the nodes in --addr at a time.

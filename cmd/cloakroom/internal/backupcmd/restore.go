@@ -13,8 +13,8 @@ import (
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/progressbar"
 	"cloakroom/internal/backup"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/nodefile"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 )
 

@@ -11,8 +11,8 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/changelist"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/cli"
 )
 
 var skipReasons = map[string]string{

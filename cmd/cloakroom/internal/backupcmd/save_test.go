@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"cloakroom/cmd/cloakroom/internal/backupstore"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 func TestANewBackupIsDeletedIfItIsDamagedButNotIfItIsUnreadable(t *testing.T) {

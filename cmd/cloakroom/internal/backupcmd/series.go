@@ -13,10 +13,10 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/internal/backup"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/feature"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wait"
 )
 

@@ -19,7 +19,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/keyscmd"
 	"cloakroom/cmd/cloakroom/internal/progressbar"
 	"cloakroom/internal/backup"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 )
 

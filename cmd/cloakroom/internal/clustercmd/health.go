@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
-	"cloakroom/internal/health"
 	"cloakroom/internal/healthcode"
-	"cloakroom/internal/probe"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
+	"cloakroom/internal/ui/health"
+	"cloakroom/internal/ui/probe"
 )
 
 // errUnhealthy makes the command exit with 3. The findings are already printed.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"cloakroom/internal/health"
+	"cloakroom/internal/ui/health"
 )
 
 // mergeFindings returns each finding once for all nodes that share it. It keeps the text about the first node, and

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/internal/cli"
-	"cloakroom/internal/health"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/health"
 )
 
 func TestHealthPrintsASharedFindingOnce(t *testing.T) {

@@ -3,7 +3,7 @@ package clustercmd
 import (
 	"testing"
 
-	"cloakroom/internal/health"
+	"cloakroom/internal/ui/health"
 )
 
 func TestOnlyANewStepOfCatchingUpIsProgress(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 func nodesSetAddressCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -8,9 +8,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
-	"cloakroom/internal/probe"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
+	"cloakroom/internal/ui/probe"
 )
 
 // drainOptions holds the flags of `nodes drain`.

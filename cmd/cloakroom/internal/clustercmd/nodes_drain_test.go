@@ -12,7 +12,7 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/internal/failure"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // drainingNode plays the operator port of three nodes, of which n1 is draining and leads everything.

@@ -11,9 +11,9 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/progressbar"
 	"cloakroom/cmd/internal/failure"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/probe"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/probe"
 	"cloakroom/internal/wait"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"cloakroom/client"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // inspectLeaving returns a node that is to leave the cluster, and what the operator must move off its machine.

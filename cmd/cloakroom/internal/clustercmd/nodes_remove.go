@@ -9,10 +9,10 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
-	"cloakroom/internal/probe"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
+	"cloakroom/internal/ui/probe"
 )
 
 func nodesRemoveCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -10,10 +10,10 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
-	"cloakroom/internal/health"
-	"cloakroom/internal/probe"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
+	"cloakroom/internal/ui/health"
+	"cloakroom/internal/ui/probe"
 )
 
 // errNotSafe means that a node cannot be stopped now. errNeeded adds that this will not change until

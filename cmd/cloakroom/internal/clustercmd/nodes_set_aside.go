@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"cloakroom/client"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/healthcode"
-	"cloakroom/internal/probe"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/probe"
 )
 
 // setAsideError ends the wait for the drain of a node that keeps logs which a shard may need.

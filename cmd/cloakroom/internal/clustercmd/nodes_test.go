@@ -13,7 +13,7 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/internal/failure"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 func TestParseAddresses(t *testing.T) {

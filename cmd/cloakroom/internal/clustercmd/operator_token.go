@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 // suggestOperatorToken adds a hint to a denial if operator.token is in the folder of the denied token, as it is

@@ -12,11 +12,11 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
-	"cloakroom/internal/health"
-	"cloakroom/internal/probe"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
+	"cloakroom/internal/ui/health"
+	"cloakroom/internal/ui/probe"
 )
 
 func acceptLossCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

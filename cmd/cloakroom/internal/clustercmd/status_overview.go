@@ -11,9 +11,9 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/internal/failure"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/health"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/health"
 	"cloakroom/node"
 )
 

@@ -17,7 +17,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/rows"
 	"cloakroom/internal/charset"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // maxListMiB limits a list on standard input. It is enough for 1.7 million ids.

@@ -19,9 +19,9 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/exporter"
 	"cloakroom/internal/charset"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/fieldtype"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 // exportFlags are the flags of export.

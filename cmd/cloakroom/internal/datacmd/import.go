@@ -19,9 +19,9 @@ import (
 	"cloakroom/cmd/cloakroom/importer"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/cmd/cloakroom/rows"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/fieldtype"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/values"
 	"cloakroom/internal/wholefile"
 )

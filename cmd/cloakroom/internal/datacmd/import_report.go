@@ -16,7 +16,7 @@ import (
 
 	"cloakroom/cmd/cloakroom/importer"
 	"cloakroom/cmd/cloakroom/rows"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/wholefile"
 )
 

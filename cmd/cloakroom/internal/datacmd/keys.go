@@ -17,8 +17,8 @@ import (
 	"cloakroom/client/sealed"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/internal/charset"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/fieldtype"
+	"cloakroom/internal/ui/cli"
 )
 
 // KeyFlags are the flags for sealed fields. Each names its fields, so a node's schema never decides

@@ -14,7 +14,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/rows"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // The masks of numbers and booleans are 0 and false, so a file cannot show that they are masks. An export that has such

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"cloakroom/cmd/cloakroom/rows"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // terminalWith returns a terminal at which the user has typed a line.

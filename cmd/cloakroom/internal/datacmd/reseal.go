@@ -18,8 +18,8 @@ import (
 	"cloakroom/client"
 	"cloakroom/client/sealed"
 	"cloakroom/cmd/cloakroom/exporter"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 // resealAttempts is how often a person is read again because somebody else has written meanwhile.

@@ -16,7 +16,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client/sealed"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 func sealedCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -14,8 +14,8 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/charset"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 // searchPage is the largest number of hits that one request asks for. A budget allows or refuses a

@@ -19,10 +19,10 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/charset"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/idtext"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 // Commands returns the commands that write, read, find and watch subjects.

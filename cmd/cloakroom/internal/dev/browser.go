@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/elements"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/wait"
 	"cloakroom/node"
 )

@@ -9,7 +9,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/privacycmd"
 	"cloakroom/cmd/internal/daemon"
 	"cloakroom/console"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 )
 

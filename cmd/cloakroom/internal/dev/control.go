@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/cmd/cloakroom/internal/progressbar"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 // controlCommands returns the commands that control a running dev process. socket is the

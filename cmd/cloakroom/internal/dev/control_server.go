@@ -16,8 +16,8 @@ import (
 
 	"cloakroom/cmd/internal/daemon"
 	"cloakroom/cmd/internal/failure"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/osfile"
+	"cloakroom/internal/ui/cli"
 )
 
 // A dev process accepts requests on a unix socket that only its user can open. The client sends one

@@ -26,9 +26,9 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/nodecmd"
 	"cloakroom/cmd/internal/daemon"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/people"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wholefile"
 	"cloakroom/node"
 )

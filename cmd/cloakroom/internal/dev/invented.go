@@ -9,9 +9,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/people"
+	"cloakroom/internal/ui/cli"
 )
 
 var errTooManyPeople = errors.New("the people do not fit into memory: raise --memory-limit, or give a file with fewer UUIDs")

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"io"
 
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // watchInput returns a context that is also canceled when in reaches its end, and a channel that

@@ -14,8 +14,8 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/gateway"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 // Command returns the command `gateway`.

@@ -13,7 +13,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/gateway"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/wholefile"
 )
 

@@ -17,8 +17,8 @@ import (
 	"cloakroom/cmd/cloakroom/systemd"
 	"cloakroom/cmd/internal/daemon"
 	"cloakroom/gateway"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 // gatewayDrainTimeout is how long a stopping gateway waits for its requests.

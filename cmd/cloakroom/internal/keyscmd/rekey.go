@@ -13,8 +13,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 // rekeyFlags are the flags of keys rekey.

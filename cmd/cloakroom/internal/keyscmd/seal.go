@@ -11,8 +11,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wait"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"cloakroom/client"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 func TestNewKeysWarnOfMissingRoles(t *testing.T) {

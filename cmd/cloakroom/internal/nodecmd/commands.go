@@ -6,8 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/cmd/internal/daemon"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 // Commands returns the commands `node` and `up`.

@@ -18,8 +18,8 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/cmd/internal/daemon"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/nodefile"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 )
 

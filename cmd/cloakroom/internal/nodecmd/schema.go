@@ -3,7 +3,7 @@ package nodecmd
 import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/schemafile"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 )
 

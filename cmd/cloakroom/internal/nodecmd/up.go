@@ -19,9 +19,9 @@ import (
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/cmd/internal/daemon"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/nodefile"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/node"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/cmd/internal/daemon"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/nodefile"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wholefile"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/nodefile"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 )
 

@@ -13,10 +13,10 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/internal/charset"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wholefile"
 )
 

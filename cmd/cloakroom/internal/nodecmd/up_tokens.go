@@ -3,7 +3,7 @@ package nodecmd
 import (
 	"os"
 
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 )
 

@@ -13,8 +13,8 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/datacmd"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 // eraseFlags are the flags of `erase`.

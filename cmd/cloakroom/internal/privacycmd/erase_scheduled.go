@@ -11,7 +11,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // printErasures makes one call about the scheduled erasure of each person, and prints the answers.

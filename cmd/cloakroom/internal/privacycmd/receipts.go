@@ -17,8 +17,8 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/internal/charset"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 func receiptsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -7,9 +7,9 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/datacmd"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/idtext"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 func replaceCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {

@@ -14,8 +14,8 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/datacmd"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 //go:embed report.html

@@ -15,8 +15,8 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/datacmd"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 // Commands returns the commands for the rights of a data subject.

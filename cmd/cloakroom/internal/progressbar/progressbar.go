@@ -8,7 +8,7 @@ import (
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
 
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // New returns a function that updates a progress bar, on a terminal only. A call with

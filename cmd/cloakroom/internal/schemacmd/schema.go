@@ -20,10 +20,10 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/schemafile"
 	"cloakroom/internal/charset"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/kdf"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 // Command returns `schema` with its subcommands.

@@ -17,8 +17,8 @@ import (
 	"cloakroom/cmd/cloakroom/internal/privacycmd"
 	"cloakroom/cmd/internal/failure"
 	"cloakroom/console"
-	"cloakroom/internal/cli"
-	"cloakroom/internal/connect"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
 )
 
 // options are the flags of ui.

@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // Operator returns a client for the operator port. The client verifies the server by a fingerprint

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"cloakroom/internal/cli"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/wait"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/internal/connect"
-	"cloakroom/internal/health"
 	"cloakroom/internal/problem"
+	"cloakroom/internal/ui/connect"
+	"cloakroom/internal/ui/health"
 	"cloakroom/internal/wait"
 	"cloakroom/node"
 )

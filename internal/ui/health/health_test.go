@@ -42,7 +42,7 @@ func fiveVoters(c *Cluster, wanted int) {
 // check compares the codes with "PROBLEMS/WARNINGS", and looks each up in the docs.
 func check(t *testing.T, what string, r Report, want string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/reference/health.md")
+	page, err := os.ReadFile("../../../docs/reference/health.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"cloakroom/client"
-	"cloakroom/internal/cli"
+	"cloakroom/internal/ui/cli"
 )
 
 // progressLineEvery is the least time between two lines about the progress of a request.

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/idtext"
+	"cloakroom/internal/ui/cli"
 )
 
 // Dialer makes clients for the server that the common flags name. A command may change the exported

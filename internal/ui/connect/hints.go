@@ -13,8 +13,8 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/charset"
-	"cloakroom/internal/cli"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/ui/cli"
 )
 
 // Hint returns advice for an error in reaching or verifying the server, or "". code is the
