@@ -11,33 +11,47 @@ import (
 // layers say what some packages may not import, even through other packages of the tree. A name is a folder of the
 // tree or an outside module, and stands for everything below it. The root package is "cloakroom".
 var layers = []struct {
-	packages, never []string
-	reason          string
+	packages, except, never []string
+	reason                  string
 }{
 	{
-		[]string{"cluster"},
-		[]string{"node", "client", "securemem/keyring", "securemem/hybrid", "securemem/recovery"},
-		"cluster cannot decrypt a value",
+		packages: []string{"cluster"},
+		never:    []string{"node", "client", "securemem/keyring", "securemem/hybrid", "securemem/recovery"},
+		reason:   "cluster cannot decrypt a value",
 	},
 	{
-		[]string{"securemem", "snapshot"},
-		[]string{"node", "cluster", "client"},
-		"the code that guards keys depends on none of its users",
+		packages: []string{"securemem", "snapshot"},
+		never:    []string{"node", "cluster", "client"},
+		reason:   "the code that guards keys depends on none of its users",
 	},
 	{
-		[]string{"cloakroom", "client"},
-		[]string{"node", "cluster", "securemem"},
-		"an application links no part of a node",
+		packages: []string{"cloakroom", "client"},
+		never:    []string{"node", "cluster", "securemem"},
+		reason:   "an application links no part of a node",
 	},
 	{
-		[]string{"gateway"},
-		[]string{"node", "securemem"},
-		"the gateway is a caller like any other",
+		packages: []string{"gateway"},
+		never:    []string{"node", "securemem"},
+		reason:   "the gateway is a caller like any other",
 	},
 	{
-		[]string{"node", "cmd/cloakroom-node"},
-		[]string{"gateway", "console", "github.com/coreos/go-oidc", "github.com/go-jose", "github.com/emersion", "github.com/minio"},
-		"a node has no code for sign-in, mail, the console or S3",
+		packages: []string{"node", "cmd/cloakroom-node"},
+		never:    []string{"gateway", "console", "github.com/coreos/go-oidc", "github.com/go-jose", "github.com/emersion", "github.com/minio"},
+		reason:   "a node has no code for sign-in, mail, the console or S3",
+	},
+	{
+		packages: []string{"internal"},
+		except: []string{
+			"internal/ui",        // the commands and the console call a cluster, or look at a node
+			"internal/backup",    // a backup has snapshots, the directory and the keyring
+			"internal/nodeexit",  // it explains the errors with which a node stops
+			"internal/tlsrecord", // it wipes the buffers of TLS with securemem
+			"internal/topology",  // it judges the directory's view
+			"internal/test",
+			"internal/tools",
+		},
+		never:  []string{"node", "cluster", "client", "securemem", "snapshot", "gateway", "console", "internal/ui"},
+		reason: "any package may import this one",
 	},
 }
 
@@ -69,6 +83,7 @@ func checkLayers(t *Tree, report func(string, int, string)) {
 	}
 	for _, layer := range layers {
 		seen := map[string]bool{}
+		inLayer := func(pkg string) bool { return under(pkg, layer.packages...) && !under(pkg, layer.except...) }
 		var visit func(pkg, chain string)
 		visit = func(pkg, chain string) {
 			seen[pkg] = true
@@ -77,14 +92,14 @@ func checkLayers(t *Tree, report func(string, int, string)) {
 					switch next := imported(spec); {
 					case under(next, layer.never...):
 						report(f.Path, t.line(spec), fmt.Sprintf("%s imports %s, but %s", chain, next, layer.reason))
-					case !seen[next] && !under(next, layer.packages...):
+					case !seen[next] && !inLayer(next):
 						visit(next, chain+" imports "+next+", which")
 					}
 				}
 			}
 		}
 		for pkg := range files {
-			if under(pkg, layer.packages...) {
+			if inLayer(pkg) {
 				visit(pkg, pkg)
 			}
 		}
