@@ -79,7 +79,8 @@ func (s *Server) snapshot(ctx context.Context) *snapshot {
 			best, out.Report, out.Status, out.Nodes = rank, result.Report, result.Cluster, nodes
 			s.operators.prefer(address)
 		}
-		if result.Public.Ready && !result.Report.HasProblem(healthcode.Unreachable) || ctx.Err() != nil {
+		serves := result.Public.Ready && !result.Report.HasProblem(healthcode.Unreachable)
+		if serves || ctx.Err() != nil {
 			break
 		}
 		s.operators.forget(address)

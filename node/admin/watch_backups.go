@@ -88,7 +88,8 @@ func stoppedWarning(view *directory.View, all []sysapi.BackupStore, s sysapi.Bac
 		s.Name = "a second folder at " + s.Name + " (beneath the mount point, or on another machine)"
 		forget += ", after which the next backup reports the folder in use again"
 	}
-	w, silence := cluster.Warning{Kind: healthcode.BackupFailed.String()}, now.Sub(s.Saved)
+	w := cluster.Warning{Kind: healthcode.BackupFailed.String()}
+	silence := now.Sub(s.Saved)
 	switch p := view.PrincipalNamed(s.By); {
 	case sysapi.HasFailureCode(s.Failure, sysapi.FailureAbandoned):
 		w.Kind = healthcode.BackupLeft.String()
@@ -107,7 +108,8 @@ func stoppedWarning(view *directory.View, all []sysapi.BackupStore, s sysapi.Bac
 	case s.Failure != "":
 		w.Text, w.Action = fmt.Sprintf("the last backup to %s has failed (%s)", s.Name, s.Failure), "remove the cause, and the next backup ends this warning; "+forget
 	case view.Restore != nil && s.Unbounded && s.EverySec == 0 && s.Saved.UnixMilli() < view.Restore.At:
-		w.Kind, w.Text = healthcode.BackupLeft.String(), "nothing has been saved to "+s.Name+" since the restore, so nothing deletes its backups"
+		w.Kind = healthcode.BackupLeft.String()
+		w.Text = "nothing has been saved to " + s.Name + " since the restore, so nothing deletes its backups"
 		w.Action = "if this is a copy and the original still runs, leave that folder alone; otherwise save there again, as before the restore; " + forget
 	case s.Saved.IsZero(), silence <= directory.SaverSilence, s.EverySec == 0 && silence <= max(unusedFolder, time.Duration(s.MaxAgeSec)*time.Second):
 		return nil

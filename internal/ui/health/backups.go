@@ -25,7 +25,8 @@ func (c *Cluster) judgeBackups(r *Report) {
 		}
 	}
 	r.Warnings = slices.DeleteFunc(r.Warnings, endangersRestore)
-	if !r.HasProblem(healthcode.BackupOld) && (c.Backup == nil || c.Restore != nil && c.Backup.Time.Before(c.Restore.Time)) {
+	lacksBackup := c.Backup == nil || (c.Restore != nil && c.Backup.Time.Before(c.Restore.Time))
+	if lacksBackup && !r.HasProblem(healthcode.BackupOld) {
 		r.addProblem(Finding{Code: healthcode.BackupOld.String(), Text: "the cluster has no backup since it was created or restored",
 			Action: "start saving, with `up --backup-to` or `cloakroom backup save`"})
 	}

@@ -26,7 +26,8 @@ func (c *Cluster) judgeDisks(r *Report) {
 		}
 		last := c.assess(n.Name).LastCopy
 		follows := func(f Finding) bool {
-			return f.Node == n.Name || last && f.Is(healthcode.NoMajority, healthcode.CutOff, healthcode.MemoryFull, healthcode.NoRedundancy)
+			ofWholeCluster := f.Is(healthcode.NoMajority, healthcode.CutOff, healthcode.MemoryFull, healthcode.NoRedundancy)
+			return f.Node == n.Name || (last && ofWholeCluster)
 		}
 		r.Problems, r.Warnings = slices.DeleteFunc(r.Problems, follows), slices.DeleteFunc(r.Warnings, follows)
 		if last {

@@ -144,7 +144,8 @@ func (f *importFlags) rowsConfig(path string, fields []client.SchemaField) rows.
 		cfg.Comma = f.delimiter[0]
 	}
 	for _, field := range fields {
-		cfg.Fields, cfg.JSON = append(cfg.Fields, field.Name), append(cfg.JSON, field.Type == string(fieldtype.JSON))
+		cfg.Fields = append(cfg.Fields, field.Name)
+		cfg.JSON = append(cfg.JSON, field.Type == string(fieldtype.JSON))
 	}
 	return cfg
 }
