@@ -21,7 +21,7 @@ const (
 	maxLimit     = 1 << 40
 )
 
-// Arena supplies the chunks that the slabs of all shards cut into slots. It maps regions of 64 MiB
+// Arena supplies the chunks that the slabs of all shards cut into cells. It maps regions of 64 MiB
 // as they are needed. A region takes RAM only where chunks have been used.
 //
 // A chunk lies at a random place within its group of 2 MiB, and a group at a random place within its
@@ -57,9 +57,9 @@ type arenaRegion struct {
 type ArenaStats struct {
 	Limit         int64
 	Mapped        int64            // chunks that slabs hold
-	Used          int64            // live slots and pages, by class
+	Used          int64            // live cells and pages, by class
 	Free          int64            // Limit − Mapped: what any shard can still use for any size
-	Reusable      int64            // Mapped − Used: free slots, each usable only by its shard and class
+	Reusable      int64            // Mapped − Used: free cells, each usable only by its shard and class
 	Fragmentation float64          // Reusable ÷ Mapped
 	Purposes      map[string]int64 // bytes used, by the purpose of the slab
 }

@@ -25,7 +25,7 @@ func TestArenaRefusesAllocationsOverItsLimit(t *testing.T) {
 	}
 	for _, n := range []int{10, 1000, 60 << 10} {
 		if _, _, err := s.Alloc(n); !errors.Is(err, cloakroom.ErrMemoryFull) {
-			t.Errorf("slot of %d bytes: got %v", n, err)
+			t.Errorf("cell of %d bytes: got %v", n, err)
 		}
 	}
 	if got := arena.Stats(); got.Free != 0 || got.Mapped != 1<<20 || got.Used != 1<<20 || got.Fragmentation != 0 {

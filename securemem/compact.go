@@ -47,7 +47,7 @@ type Compaction struct {
 	stepEnd   int        // value of moved at which the current step ends
 }
 
-// Compact moves slots and pages together, and returns the emptied chunks to the arena. It needs no free memory, and
+// Compact moves cells and pages together, and returns the emptied chunks to the arena. It needs no free memory, and
 // does nothing if there are few gaps. Only one call may run at a time.
 //
 // locked must run a short step with exclusive access to the slab. moveAll must offer everything that the owner holds to
@@ -109,7 +109,7 @@ func (c *Compaction) plan() {
 }
 
 // planClass chooses the chunks of a size class that compaction will empty, and marks them as draining: the emptiest
-// ones whose slots fit into the other chunks, and one more whose remaining slots fit into a smaller chunk. Each chunk
+// ones whose cells fit into the other chunks, and one more whose remaining cells fit into a smaller chunk. Each chunk
 // is named by the number of its [row] in s.table.
 func (s *Slab) planClass(c *sizeClass) {
 	rows := slices.Concat(c.open[:]...)
@@ -121,13 +121,13 @@ func (s *Slab) planClass(c *sizeClass) {
 	c.smaller = 0
 	spare := 0
 	for _, r := range rows {
-		spare += int(s.slots[r].numFree)
+		spare += int(s.cells[r].numFree)
 	}
-	live := func(r uint32) uint32 { return s.table[r].slots - s.slots[r].numFree }
+	live := func(r uint32) uint32 { return s.table[r].cells - s.cells[r].numFree }
 	slices.SortFunc(rows, func(a, b uint32) int { return cmp.Compare(live(a), live(b)) })
 	for _, r := range rows {
-		meta := &s.slots[r]
-		rest := int(s.table[r].slots) - spare // live slots of this row for which the other rows have no room
+		meta := &s.cells[r]
+		rest := int(s.table[r].cells) - spare // live cells of this row for which the other rows have no room
 		switch {
 		case rest <= 0:
 			meta.draining = true
@@ -143,15 +143,15 @@ func (s *Slab) planClass(c *sizeClass) {
 	}
 }
 
-// Move returns the reference that replaces ref. If it differs, the content now lies in a random free slot of
-// another chunk, and the old slot is wiped.
+// Move returns the reference that replaces ref. If it differs, the content now lies in a random free cell of
+// another chunk, and the old cell is wiped.
 func (c *Compaction) Move(ref Ref) Ref {
 	s := c.slab
-	r := ref >> slotBits
-	if !s.slots[r].draining {
+	r := ref >> cellBits
+	if !s.cells[r].draining {
 		return ref
 	}
-	number := s.slots[r].class
+	number := s.cells[r].class
 	class := s.classes[number]
 	if class.filling == 0 {
 		class.filling = s.choose(class, drainingList+1)
@@ -166,7 +166,7 @@ func (c *Compaction) Move(ref Ref) Ref {
 	if class.filling == uint32(r) {
 		return ref
 	}
-	to := s.allocSlot(class)
+	to := s.allocCell(class)
 	copied := copy(s.Bytes(to), s.Bytes(ref))
 	c.moved += max(copied, minMoveBytes)
 	s.Free(ref)
@@ -176,7 +176,7 @@ func (c *Compaction) Move(ref Ref) Ref {
 // mayGrow reports whether the slab is below the limit of chunks that [Compaction.plan] has set.
 func (c *Compaction) mayGrow() bool { return c.slab.chunks.Load() < c.maxChunks }
 
-// moveRows moves whole chunks of slots for one step, beginning with s.table[from]. No [Ref] changes, because it names a
+// moveRows moves whole chunks of cells for one step, beginning with s.table[from]. No [Ref] changes, because it names a
 // chunk by its [row] in that table. It returns the row at which to go on, or 0 after the last.
 func (c *Compaction) moveRows(from int) int {
 	const rowsPerStep = 512
@@ -189,7 +189,7 @@ func (c *Compaction) moveRows(from int) int {
 		if row.base == nil {
 			continue
 		}
-		bytes := int(s.slots[r].pages) * pageBytes
+		bytes := int(s.cells[r].pages) * pageBytes
 		switch {
 		case bytes < chunkBytes:
 			row.base = c.moveRun(row.base, bytes)

@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-// holding is a slot, or else a run of pages, that is filled with one byte other than 0.
+// holding is a cell, or else a run of pages, that is filled with one byte other than 0.
 type holding struct {
 	ref   Ref
 	pages []byte
 	fill  byte
 }
 
-// slabOwner holds slots and pages, as a shard does.
+// slabOwner holds cells and pages, as a shard does.
 type slabOwner struct {
 	*Slab
 	held []holding
@@ -27,7 +27,7 @@ func (o *slabOwner) content(h holding) []byte {
 	return o.Bytes(h.ref)
 }
 
-// add allocates a slot of n bytes, or -n pages. It reports whether there was room.
+// add allocates a cell of n bytes, or -n pages. It reports whether there was room.
 func (o *slabOwner) add(n int) bool {
 	var err error
 	h := holding{fill: byte(1 + len(o.held)%255)}
@@ -108,8 +108,8 @@ func TestCompactionShrinksAFragmentedArenaToNearlyItsLiveSize(t *testing.T) {
 	for name, size := range map[string]func(*rand.Rand) int{
 		"one size":     func(*rand.Rand) int { return 400 },
 		"many sizes":   func(r *rand.Rand) int { return 400 + r.IntN(30) },
-		"medium slots": func(r *rand.Rand) int { return 4000 + r.IntN(sharedSlots-4000) },
-		"large slots":  func(r *rand.Rand) int { return sharedSlots + r.IntN(MaxSlot-sharedSlots) },
+		"medium cells": func(r *rand.Rand) int { return 4000 + r.IntN(sharedCells-4000) },
+		"large cells":  func(r *rand.Rand) int { return sharedCells + r.IntN(MaxCell-sharedCells) },
 		"pages":        func(r *rand.Rand) int { return -1 << r.IntN(4) },
 		"some of each": func(r *rand.Rand) int { return []int{70, 300, 3900, 40_000, -1, -8}[r.IntN(6)] },
 	} {
@@ -166,7 +166,7 @@ func freshSize(t *testing.T, owners []*slabOwner) int64 {
 }
 
 // A replica stops if a command finds no memory, so the chunks that are being emptied must stay usable.
-func TestAPausedCompactionLeavesAllFreeSlotsAllocatable(t *testing.T) {
+func TestAPausedCompactionLeavesAllFreeCellsAllocatable(t *testing.T) {
 	slab, a := testSlab(t, 4<<20)
 	o := &slabOwner{Slab: slab}
 	for o.add(500) {
@@ -180,12 +180,12 @@ func TestAPausedCompactionLeavesAllFreeSlotsAllocatable(t *testing.T) {
 	for o.add(500) {
 	}
 	if o.compact(); len(o.held) != all {
-		t.Errorf("%d slots fit, want %d", len(o.held), all)
+		t.Errorf("%d cells fit, want %d", len(o.held), all)
 	}
 	checkContent(t, a, o)
 }
 
-func TestMovedSlotsGetRandomPositions(t *testing.T) {
+func TestMovedCellsGetRandomPositions(t *testing.T) {
 	slab, _ := testSlab(t, 4<<20)
 	o := &slabOwner{Slab: slab}
 	for o.add(200) {
@@ -196,13 +196,13 @@ func TestMovedSlotsGetRandomPositions(t *testing.T) {
 	moved, rising, last := 0, 0, Ref(0)
 	for i, h := range o.held {
 		if h.ref != before[i].ref {
-			if h.ref&slotMask > last {
+			if h.ref&cellMask > last {
 				rising++
 			}
-			moved, last = moved+1, h.ref&slotMask
+			moved, last = moved+1, h.ref&cellMask
 		}
 	}
 	if moved < 1000 || rising < moved/3 || rising > moved*2/3 {
-		t.Errorf("%d of %d moved slots lie behind the one before", rising, moved)
+		t.Errorf("%d of %d moved cells lie behind the one before", rising, moved)
 	}
 }

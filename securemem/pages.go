@@ -11,7 +11,7 @@ const (
 	chunkPages = chunkBytes / pageBytes
 )
 
-// pageRuns allocates runs of 4 KiB pages from the arena's chunks. They hold index segments, slots
+// pageRuns allocates runs of 4 KiB pages from the arena's chunks. They hold index segments, cells
 // that are too large to share a chunk, and the small first chunks of a size class.
 type pageRuns struct {
 	byBase map[unsafe.Pointer]*pageChunk

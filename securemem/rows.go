@@ -7,7 +7,7 @@ import (
 	"cloakroom"
 )
 
-// allocLarge allocates a slot of whole pages, which gets a table row of its own.
+// allocLarge allocates a cell of whole pages, which gets a table row of its own.
 func (s *Slab) allocLarge(n int) (Ref, []byte, error) {
 	n = (n + pageBytes - 1) &^ (pageBytes - 1)
 	r, err := s.newRow()
@@ -19,11 +19,11 @@ func (s *Slab) allocLarge(n int) (Ref, []byte, error) {
 		s.vacate(r)
 		return 0, nil, fmt.Errorf("allocate slot: %w", err)
 	}
-	s.table[r] = row{base: base, size: uint32(n), slots: 1}
-	s.slots[r] = slots{used: []uint64{^uint64(0)}, class: pageClass, pages: uint8(n / pageBytes), at: -1}
+	s.table[r] = row{base: base, size: uint32(n), cells: 1}
+	s.cells[r] = cells{used: []uint64{^uint64(0)}, class: pageClass, pages: uint8(n / pageBytes), at: -1}
 	s.used.Add(int64(n))
 	s.count.Add(1)
-	return Ref(r << slotBits), s.Bytes(Ref(r << slotBits)), nil
+	return Ref(r << cellBits), s.Bytes(Ref(r << cellBits)), nil
 }
 
 // addChunk allocates a chunk for a size class, and returns the number of its [row] in s.table.
@@ -38,8 +38,8 @@ func (s *Slab) addChunk(class int, c *sizeClass, bytes int) (uint32, error) {
 		return 0, err
 	}
 	n := uint32(bytes / c.size)
-	s.table[r] = row{base: base, size: uint32(c.size), slots: n}
-	s.slots[r] = newSlots(n, uint16(class), bytes)
+	s.table[r] = row{base: base, size: uint32(c.size), cells: n}
+	s.cells[r] = newCells(n, uint16(class), bytes)
 	c.chunks++
 	return r, nil
 }
@@ -47,8 +47,8 @@ func (s *Slab) addChunk(class int, c *sizeClass, bytes int) (uint32, error) {
 // freeRow frees the chunk s.table[r], which is already wiped, and its entry in the table.
 func (s *Slab) freeRow(c *sizeClass, r uint32) {
 	c.chunks--
-	s.noteGaps(&c.gaps, -int(s.table[r].slots)*c.size)
-	s.freeRun(s.table[r].base, int(s.slots[r].pages)*pageBytes)
+	s.noteGaps(&c.gaps, -int(s.table[r].cells)*c.size)
+	s.freeRun(s.table[r].base, int(s.cells[r].pages)*pageBytes)
 	s.vacate(r)
 }
 
@@ -63,14 +63,14 @@ func (s *Slab) newRow() (uint32, error) {
 		return 0, fmt.Errorf("slab has %d chunks: %w", maxRows, cloakroom.ErrMemoryFull)
 	}
 	s.table = append(s.table, row{})
-	s.slots = append(s.slots, slots{at: -1})
+	s.cells = append(s.cells, cells{at: -1})
 	return uint32(len(s.table) - 1), nil
 }
 
 // vacate clears entry r of the table of chunks, for [Slab.newRow] to use again.
 func (s *Slab) vacate(r uint32) {
 	s.table[r] = row{}
-	s.slots[r] = slots{at: -1}
+	s.cells[r] = cells{at: -1}
 	s.vacant = append(s.vacant, r)
 }
 

@@ -10,16 +10,16 @@ const drainingList = 0
 
 const (
 	firstChunkBytes = 16 << 10 // a class begins small: most shards hold few records of most sizes
-	minChunkSlots   = 4
+	minChunkCells   = 4
 )
 
-// sizeClass tracks a slab's chunks of one slot size. A full chunk, and the chunk being filled,
+// sizeClass tracks a slab's chunks of one cell size. A full chunk, and the chunk being filled,
 // are in none of its lists.
 type sizeClass struct {
 	size    int
 	filling uint32 // row of the chunk being filled; 0 if none
 	chunks  int
-	open    [1 + fullnessLists][]uint32 // rows with free slots: drainingList, then by how many quarters are in use
+	open    [1 + fullnessLists][]uint32 // rows with free cells: drainingList, then by how many quarters are in use
 	gaps    int                         // bytes; see noteGaps
 	smaller int                         // bytes of a chunk that compaction may add to replace a larger one; 0: none
 }
@@ -30,10 +30,10 @@ func (c *sizeClass) chunkSize() int {
 	return max(firstChunkBytes<<min(c.chunks, 3), c.bytesFor(1))
 }
 
-// bytesFor returns the smallest size of a chunk with so many slots.
-func (c *sizeClass) bytesFor(slots int) int {
+// bytesFor returns the smallest size of a chunk with so many cells.
+func (c *sizeClass) bytesFor(cells int) int {
 	n := firstChunkBytes
-	for n < max(slots, minChunkSlots)*c.size && n < chunkBytes {
+	for n < max(cells, minChunkCells)*c.size && n < chunkBytes {
 		n <<= 1
 	}
 	return n
@@ -47,18 +47,18 @@ func (s *Slab) choose(c *sizeClass, lowest int) uint32 {
 		if open := c.open[i]; len(open) > 0 {
 			r := open[rand.IntN(len(open))]
 			s.unlist(c, r)
-			s.slots[r].draining = false
+			s.cells[r].draining = false
 			return r
 		}
 	}
 	return 0
 }
 
-// relist puts the chunk s.table[r], which has free slots, on the list of c.open for its fullness, or on drainingList if
+// relist puts the chunk s.table[r], which has free cells, on the list of c.open for its fullness, or on drainingList if
 // compaction is emptying it.
 func (s *Slab) relist(c *sizeClass, r uint32) {
-	meta := &s.slots[r]
-	all := s.table[r].slots
+	meta := &s.cells[r]
+	all := s.table[r].cells
 	want := 1 + uint8((all-meta.numFree)*fullnessLists/all)
 	if meta.draining {
 		want = drainingList
@@ -76,11 +76,11 @@ func (s *Slab) relist(c *sizeClass, r uint32) {
 
 // unlist takes the chunk s.table[r] off its list in c.open. The list's last chunk takes its place.
 func (s *Slab) unlist(c *sizeClass, r uint32) {
-	meta := &s.slots[r]
+	meta := &s.cells[r]
 	open := c.open[meta.list]
 	last := len(open) - 1
 	open[meta.at] = open[last]
-	s.slots[open[meta.at]].at = meta.at
+	s.cells[open[meta.at]].at = meta.at
 	meta.at = -1
 	c.open[meta.list] = open[:last]
 }

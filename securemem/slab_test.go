@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestSlotsKeepTheirBytesThroughRandomAllocationsAndFrees runs random operations against a map.
-func TestSlotsKeepTheirBytesThroughRandomAllocationsAndFrees(t *testing.T) {
+// TestCellsKeepTheirBytesThroughRandomAllocationsAndFrees runs random operations against a map.
+func TestCellsKeepTheirBytesThroughRandomAllocationsAndFrees(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
@@ -25,7 +25,7 @@ func TestSlotsKeepTheirBytesThroughRandomAllocationsAndFrees(t *testing.T) {
 			refs = refs[:len(refs)-1]
 			want := live[ref]
 			if got := s.Bytes(ref)[:len(want)]; !bytes.Equal(got, want) {
-				t.Fatalf("slot %d changed", ref)
+				t.Fatalf("cell %d changed", ref)
 			}
 			delete(live, ref)
 			s.Free(ref)
@@ -33,7 +33,7 @@ func TestSlotsKeepTheirBytesThroughRandomAllocationsAndFrees(t *testing.T) {
 		}
 		n := 1 + rng.IntN(200)
 		if rng.IntN(50) == 0 {
-			n = 1 + rng.IntN(MaxSlot)
+			n = 1 + rng.IntN(MaxCell)
 		}
 		ref, b, err := s.Alloc(n)
 		if err != nil {
@@ -43,7 +43,7 @@ func TestSlotsKeepTheirBytesThroughRandomAllocationsAndFrees(t *testing.T) {
 			t.Fatalf("ref %d given twice", ref)
 		}
 		if len(b) < n || bytes.ContainsFunc(b, func(r rune) bool { return r != 0 }) {
-			t.Fatalf("slot of %d bytes for %d is short or not zero", len(b), n)
+			t.Fatalf("cell of %d bytes for %d is short or not zero", len(b), n)
 		}
 		for i := range b[:n] {
 			b[i] = byte(rng.Uint32())
@@ -53,7 +53,7 @@ func TestSlotsKeepTheirBytesThroughRandomAllocationsAndFrees(t *testing.T) {
 	}
 	for _, ref := range refs {
 		if !bytes.Equal(s.Bytes(ref)[:len(live[ref])], live[ref]) {
-			t.Fatalf("slot %d changed", ref)
+			t.Fatalf("cell %d changed", ref)
 		}
 		s.Free(ref)
 	}
@@ -81,9 +81,9 @@ func mustAlloc(t *testing.T, s *Slab, n int) (Ref, []byte) {
 	return ref, b
 }
 
-// TestSlotPositionHidesAllocationOrder checks that the positions of slots in a chunk do not reveal their order. A
+// TestCellPositionHidesAllocationOrder checks that the positions of cells in a chunk do not reveal their order. A
 // correct allocator fails less than once in 10^30 runs.
-func TestSlotPositionHidesAllocationOrder(t *testing.T) {
+func TestCellPositionHidesAllocationOrder(t *testing.T) {
 	s, _ := testSlab(t, 4<<20)
 	const n = 1000
 	for range 16384/100 + 32768/100 + 65536/100 { // the class's first, smaller chunks
@@ -93,7 +93,7 @@ func TestSlotPositionHidesAllocationOrder(t *testing.T) {
 	places := make([]int, n)
 	for i := range places {
 		ref, _ := mustAlloc(t, s, 100)
-		places[i] = int(ref & slotMask)
+		places[i] = int(ref & cellMask)
 		if i > 0 && places[i] > places[i-1] {
 			rising++
 		}
@@ -102,22 +102,22 @@ func TestSlotPositionHidesAllocationOrder(t *testing.T) {
 		}
 	}
 	if rising < n/3 || rising > n*2/3 {
-		t.Errorf("%d of %d slots lie behind the one before", rising, n)
+		t.Errorf("%d of %d cells lie behind the one before", rising, n)
 	}
-	if mean, slots := sum/100, chunkBytes/100; mean < slots/4 || mean > slots*3/4 {
-		t.Errorf("the first hundred slots lie around %d of %d", mean, slots)
+	if mean, cells := sum/100, chunkBytes/100; mean < cells/4 || mean > cells*3/4 {
+		t.Errorf("the first hundred cells lie around %d of %d", mean, cells)
 	}
 }
 
 func TestFreeWipesAtOnce(t *testing.T) {
-	for _, n := range []int{20, 700, 30 << 10, MaxSlot} {
+	for _, n := range []int{20, 700, 30 << 10, MaxCell} {
 		s, _ := testSlab(t, 4<<20)
 		mustAlloc(t, s, n) // keeps the chunk
 		ref, b := mustAlloc(t, s, n)
 		copy(b, marker)
 		s.Free(ref)
 		if !bytes.Equal(b, make([]byte, len(b))) {
-			t.Errorf("slot of %d bytes is not wiped", n)
+			t.Errorf("cell of %d bytes is not wiped", n)
 		}
 	}
 }
@@ -140,9 +140,9 @@ func TestWrongFreesPanic(t *testing.T) {
 
 func TestAllocRefusesInvalidSizes(t *testing.T) {
 	s, _ := testSlab(t, 4<<20)
-	for _, n := range []int{-1, 0, MaxSlot + 1} {
+	for _, n := range []int{-1, 0, MaxCell + 1} {
 		if _, _, err := s.Alloc(n); err == nil {
-			t.Errorf("slot of %d bytes", n)
+			t.Errorf("cell of %d bytes", n)
 		}
 	}
 	for _, n := range []int{-4096, 0, 100, 132 << 10} {

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Computing a slot's address must not read its chunk, or a look-up would stall before it can prefetch. Here a read would fault. A
+// Computing a cell's address must not read its chunk, or a look-up would stall before it can prefetch. Here a read would fault. A
 // build for the race detector keeps that read.
-func TestSlabBytesReturnsASlotWithoutReadingItsMemory(t *testing.T) {
+func TestSlabBytesReturnsACellWithoutReadingItsMemory(t *testing.T) {
 	if testing.CoverMode() != "" {
 		t.Skip("with coverage, the compiler adds a nil check that reads the chunk")
 	}
@@ -20,8 +20,8 @@ func TestSlabBytesReturnsASlotWithoutReadingItsMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Munmap(mem)
-	s := Slab{table: []row{{base: unsafe.Pointer(&mem[0]), size: minSlot}}}
-	if &s.Bytes(1)[0] != &mem[minSlot] {
-		t.Error("the slot is at the wrong address")
+	s := Slab{table: []row{{base: unsafe.Pointer(&mem[0]), size: minCell}}}
+	if &s.Bytes(1)[0] != &mem[minCell] {
+		t.Error("the cell is at the wrong address")
 	}
 }

@@ -16,7 +16,7 @@ func TestUnmappingRegionsDoesNotGrowTheProcess(t *testing.T) {
 	s := m.Arena().NewSlab("test")
 	var refs []Ref
 	for regions := 1; regions < 3; {
-		ref, _ := mustAlloc(t, s, MaxSlot)
+		ref, _ := mustAlloc(t, s, MaxCell)
 		refs = append(refs, ref)
 		m.Arena().mu.Lock()
 		regions = len(m.Arena().regions)

@@ -12,12 +12,12 @@ import (
 const bucketEntries = 12
 
 // bucket is one cache line of the index, off the Go heap. An entry consists of a tag (the last
-// byte of the token), two flags, and a reference to the slot that holds the rest of the token and
+// byte of the token), two flags, and a reference to the cell that holds the rest of the token and
 // the record. Integers are little-endian.
 //
 //	offset  size  content
 //	0       12    tags
-//	12      4     flag bits: 0–11 the entry's slot is padded, 12–23 the entry
+//	12      4     flag bits: 0–11 the entry's cell is padded, 12–23 the entry
 //	              is a subject record, 24–31 how many entries whose first
 //	              choice is this bucket are in their second choice
 //	16      48    12 references; 0: no entry
@@ -39,7 +39,7 @@ const (
 type flags uint8
 
 const (
-	padded  flags = 1 << 0 // the slot is longer than its content
+	padded  flags = 1 << 0 // the cell is longer than its content
 	subject flags = 1 << 1 // the record is that of a subject, an alias or a handle, not of a field
 )
 

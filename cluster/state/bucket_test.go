@@ -72,7 +72,7 @@ func TestSaturatedStraysStay(t *testing.T) {
 	}
 }
 
-func TestSlotsGiveBackWhatTheyHold(t *testing.T) {
+func TestCellsGiveBackWhatTheyHold(t *testing.T) {
 	slab := newSlab(t, 0)
 	r := seeded(t)
 	lengths := []int{1, 11, 69, 496, 497, 498, 499, 500, 1000, 65_000, 68_000}
@@ -84,23 +84,23 @@ func TestSlotsGiveBackWhatTheyHold(t *testing.T) {
 		for i := range record {
 			record[i] = byte(r.Uint32())
 		}
-		ref, slot, err := slab.Alloc(slotHead + n)
+		ref, cell, err := slab.Alloc(cellHead + n)
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := fillSlot(slot, &token, record)
-		slot = slab.Bytes(ref)
-		if got := slotRecord(slot, m); string(got) != string(record) {
+		m := fillCell(cell, &token, record)
+		cell = slab.Bytes(ref)
+		if got := cellRecord(cell, m); string(got) != string(record) {
 			t.Fatalf("a record of %d bytes comes back with %d", n, len(got))
 		}
-		if !slotHolds(slot, &token) || slotToken(slot, tag(&token)) != token {
-			t.Fatal("a slot does not know its token")
+		if !cellHolds(cell, &token) || cellToken(cell, tag(&token)) != token {
+			t.Fatal("a cell does not know its token")
 		}
-		for i := range slotHead {
+		for i := range cellHead {
 			other := token
 			other[i] ^= 1
-			if slotHolds(slot, &other) {
-				t.Fatalf("a slot takes a token for its own that differs in byte %d", i)
+			if cellHolds(cell, &other) {
+				t.Fatalf("a cell takes a token for its own that differs in byte %d", i)
 			}
 		}
 		if n <= 497 && m&padded != 0 {
@@ -113,9 +113,9 @@ func TestSlotsGiveBackWhatTheyHold(t *testing.T) {
 func TestPaddingAtItsEdges(t *testing.T) {
 	for _, pad := range []int{0, 1, 2, 3, 253, 254, 255, 256, 257, 9000} {
 		token, record := cloakroom.RecordToken{1}, []byte("record")
-		slot := make([]byte, slotHead+len(record)+pad)
-		m := fillSlot(slot, &token, record)
-		if got := string(slotRecord(slot, m)); got != string(record) {
+		cell := make([]byte, cellHead+len(record)+pad)
+		m := fillCell(cell, &token, record)
+		if got := string(cellRecord(cell, m)); got != string(record) {
 			t.Errorf("padding %d: record = %q, want %q", pad, got, record)
 		}
 	}

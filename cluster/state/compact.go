@@ -43,7 +43,7 @@ type compactCursor struct {
 	bucket  uint32
 }
 
-// compact does one step within the cursor's segment, and advances the cursor. A slot lacks the last byte of its
+// compact does one step within the cursor's segment, and advances the cursor. A cell lacks the last byte of its
 // token, so only a scan finds its index entry.
 func (x *index) compact(c *securemem.Compaction, at *compactCursor) {
 	s := x.segment(uint32(at.prefix))

@@ -1,7 +1,7 @@
 package state
 
 // A head is the first bytes of a field's record. Encrypted records begin with a header that millions of them have in common, so a
-// machine stores each head once in a table, and a slot holds only the head's number in that table. That saves 12 of the 88 bytes
+// machine stores each head once in a table, and a cell holds only the head's number in that table. That saves 12 of the 88 bytes
 // that a typical person's name takes.
 //
 // The lengths suit the header of node/record, but records of any other form are stored correctly too.
@@ -19,11 +19,11 @@ const (
 // or 5, and the short head is used. That is intended, since few records share such a header.
 func longHead(record []byte) int { return (len(record) - 12) % 16 }
 
-// heads is the table of the heads that slots refer to by number. Number 0 is the empty head. Numbers
+// heads is the table of the heads that cells refer to by number. Number 0 is the empty head. Numbers
 // never leave the machine, so they may differ between replicas.
 type heads struct {
 	table   [maxHeads + 1]string
-	uses    [maxHeads + 1]uint32 // slots that use each head, including those in Machine.deferred
+	uses    [maxHeads + 1]uint32 // cells that use each head, including those in Machine.deferred
 	numbers map[string]uint8
 	last    uint8 // the number found last; the next record nearly always has the same head
 }
@@ -76,9 +76,9 @@ func (h *heads) release(number uint8) {
 	}
 }
 
-// record returns the record in a slot of any kind, in two parts.
-func (h *heads) record(slot []byte, m flags) (head string, rest []byte) {
-	stored := slotRecord(slot, m)
+// record returns the record in a cell of any kind, in two parts.
+func (h *heads) record(cell []byte, m flags) (head string, rest []byte) {
+	stored := cellRecord(cell, m)
 	if m&subject != 0 {
 		return "", stored
 	}

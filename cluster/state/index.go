@@ -11,9 +11,9 @@ import (
 // at that depth grow instead of splitting.
 const maxDepth = 16
 
-// index maps record tokens to slots by extendible hashing. The first bits of a token select a segment in
+// index maps record tokens to cells by extendible hashing. The first bits of a token select a segment in
 // the directory. A segment grows by whole pages, and splits in two when it is large. The index owns
-// its pages, but not the slots that its entries refer to.
+// its pages, but not the cells that its entries refer to.
 //
 // A writer needs exclusive access; readers may run concurrently.
 type index struct {

@@ -26,7 +26,7 @@ func newIndexModel(t *testing.T) *indexModel {
 
 func (m *indexModel) insert(token cloakroom.RecordToken) {
 	m.t.Helper()
-	ref, slot, err := m.x.slab.Alloc(slotHead + 8)
+	ref, cell, err := m.x.slab.Alloc(cellHead + 8)
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func (m *indexModel) insert(token cloakroom.RecordToken) {
 	if err := m.x.reserve(&k, 1); err != nil {
 		m.t.Fatal(err)
 	}
-	if err := m.x.insert(&k, ref, fillSlot(slot, &token, token[:8]), 0); err != nil {
+	if err := m.x.insert(&k, ref, fillCell(cell, &token, token[:8]), 0); err != nil {
 		m.t.Fatal(err)
 	}
 	m.at[token] = len(m.tokens)

@@ -59,7 +59,7 @@ type Machine struct {
 	counts     counts
 	superseded superseded
 	views      int            // not yet released
-	deferred   []deferredSlot // slots to wipe once no view can read them
+	deferred   []deferredCell // cells to wipe once no view can read them
 	failed     error          // set once: the replica must stop
 	heads      heads
 	changed    uint64 // see [Activity]
@@ -101,7 +101,7 @@ type Stats struct {
 	Time       uint64   // shard time, unix milliseconds
 	Schema     uint32   // highest schema epoch seen
 	Views      int      // snapshots not yet released
-	Parked     int      // freed slots that are wiped once all snapshots are released
+	Parked     int      // freed cells that are wiped once all snapshots are released
 	Slab       securemem.SlabStats
 }
 
@@ -131,7 +131,7 @@ func (m *Machine) Stats() Stats {
 // Size returns the bytes of records and index. It takes no lock.
 func (m *Machine) Size() int64 { return m.slab.Stats().Used }
 
-// Footprint returns the record memory that the machine holds, including its free slots, and the number of living subjects.
+// Footprint returns the record memory that the machine holds, including its free cells, and the number of living subjects.
 func (m *Machine) Footprint() (bytes int64, subjects int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -12,7 +12,7 @@ import (
 const maxSubjectBytes = 129
 
 // TestMemoryOfASubject counts the chunks a shard has mapped, index and unused
-// slots included.
+// cells included.
 func TestMemoryOfASubject(t *testing.T) {
 	m := newMachine(t)
 	r := seeded(t)
@@ -33,7 +33,7 @@ func TestMemoryOfASubject(t *testing.T) {
 }
 
 // maxLinkedBytes is what a subject may take that has a handle and an alias
-// beside its name. Each adds a link in the subject record (17), a slot
+// beside its name. Each adds a link in the subject record (17), a cell
 // (15 + 1 or 3 + an encrypted pseudonym of 69) and an index entry.
 const maxLinkedBytes = 360
 

@@ -12,7 +12,7 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// model is a reference implementation of the shard's machine, with plain maps instead of an index and slots.
+// model is a reference implementation of the shard's machine, with plain maps instead of an index and cells.
 type model struct {
 	subjects   map[cloakroom.RecordToken]command.SubjectRecord // without links
 	fields     map[cloakroom.RecordToken]string

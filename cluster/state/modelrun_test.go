@@ -86,7 +86,7 @@ func drawCommand(t *rapid.T, now uint32) command.Command {
 		default:
 			record := rapid.SliceOfN(rapid.Byte(), 1, 30).Draw(t, "record")
 			if len(record) == 30 {
-				record = bytes.Repeat(record, 40) // beyond the exact slot classes
+				record = bytes.Repeat(record, 40) // beyond the exact cell classes
 			}
 			c.Fields = append(c.Fields, command.Field{Token: modelToken(person + 8*(1+f)), Record: record})
 		}
@@ -138,7 +138,7 @@ func TestMachineEqualsModel(t *testing.T) {
 			run.release(rt)
 		}
 		if s := m.Stats(); s.Parked != 0 || s.Views != 0 {
-			rt.Fatalf("after the last view: %d parked slots, %d views, want none", s.Parked, s.Views)
+			rt.Fatalf("after the last view: %d parked cells, %d views, want none", s.Parked, s.Views)
 		}
 	})
 	if n := slab.Stats().Used; n != 0 {

@@ -7,7 +7,7 @@ import (
 )
 
 // plan executes one command in two steps, so that a lack of memory shows before anything has changed.
-// The first step allocates all slots and reserves capacity in the index. The second writes the index
+// The first step allocates all cells and reserves capacity in the index. The second writes the index
 // entries. It fails only if the index can neither place an entry nor grow, which stops the machine.
 type plan struct {
 	changes      []change // the subject's change, then those of the fields, then those of the links
@@ -69,7 +69,7 @@ func (p *plan) begin(m *Machine, c *command.Command) (b priorState) {
 		kind := bucket.flags(at.entry)
 		p.kindMismatch = p.kindMismatch || kind&subject != change.flags
 		if i == 0 && !p.kindMismatch {
-			p.loadSubject(slotRecord(m.slab.Bytes(bucket.ref(at.entry)), kind), &b)
+			p.loadSubject(cellRecord(m.slab.Bytes(bucket.ref(at.entry)), kind), &b)
 		}
 	}
 	return b
@@ -93,7 +93,7 @@ func (m *Machine) find(k *key) ([]byte, flags, bool) {
 	}
 	b := s.bucket(at.bucket)
 	kind := b.flags(at.entry)
-	return slotRecord(m.slab.Bytes(b.ref(at.entry)), kind), kind, true
+	return cellRecord(m.slab.Bytes(b.ref(at.entry)), kind), kind, true
 }
 
 // execute applies a decision to the subject record, the fields and the links.
@@ -199,7 +199,7 @@ func (m *Machine) linked(k *key, kind command.LinkKind) (cloakroom.Domain, bool)
 	return s.Domain, s.Alias && kind == command.Alias
 }
 
-// prepare allocates the slots and index capacity for all changes. On an error it frees the slots again.
+// prepare allocates the cells and index capacity for all changes. On an error it frees the cells again.
 func (p *plan) prepare(m *Machine) error {
 	fresh := 0
 	for i := range p.changes {

@@ -29,11 +29,11 @@ func (x *index) prefetchBuckets(token *cloakroom.RecordToken) {
 	prefetch.Line(s.bucket(s.second(hash)))
 }
 
-// prefetchTokens prefetches the tokens in all slots of a bucket.
+// prefetchTokens prefetches the tokens in all cells of a bucket.
 func (b *bucket) prefetchTokens(slab *securemem.Slab) {
 	for i := range bucketEntries {
 		if ref := b.ref(i); ref != 0 {
-			prefetch.Bytes(slab.Bytes(ref)[:slotHead+1])
+			prefetch.Bytes(slab.Bytes(ref)[:cellHead+1])
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (m *Machine) Read(tokens []cloakroom.RecordToken, dst *command.Records) {
 // All callers must list machines in the same order, and each machine only once. ReadShares holds all
 // their read locks together, so readers with different orders could deadlock with waiting writers.
 //
-// Tokens are looked up in stages (all buckets, then all slots, then all copies), so that the cache
+// Tokens are looked up in stages (all buckets, then all cells, then all copies), so that the cache
 // misses of a stage overlap. Those misses take most of the time.
 //
 // ReadShares stops before dst.Buf would exceed limit bytes; 0 means no limit. It returns how many
@@ -86,7 +86,7 @@ type lookup struct {
 	token   *cloakroom.RecordToken
 	span    *command.Span
 	bucket  *bucket
-	ref     securemem.Ref // the candidate: a slot with the token's tag; 0: none
+	ref     securemem.Ref // the candidate: a cell with the token's tag; 0: none
 	flags   flags
 }
 
@@ -143,10 +143,10 @@ func (r *pipeline) finish(dst *command.Records) {
 	r.n = 0
 }
 
-// slotAhead is how many bytes of a slot are prefetched. The CPU's own prefetcher handles longer copies.
-const slotAhead = 256
+// cellAhead is how many bytes of a cell are prefetched. The CPU's own prefetcher handles longer copies.
+const cellAhead = 256
 
-// candidate prefetches every slot of the bucket with the token's tag, and keeps the last one in f.ref.
+// candidate prefetches every cell of the bucket with the token's tag, and keeps the last one in f.ref.
 // It reports whether there is one.
 func (f *lookup) candidate() bool {
 	for match := f.bucket.match(tag(f.token)); match != 0; match &= match - 1 {
@@ -154,14 +154,14 @@ func (f *lookup) candidate() bool {
 		if ref := f.bucket.ref(i); ref != 0 {
 			f.ref = ref
 			f.flags = f.bucket.flags(i)
-			slot := f.machine.slab.Bytes(ref)
-			prefetch.Bytes(slot[:min(len(slot), slotAhead)])
+			cell := f.machine.slab.Bytes(ref)
+			prefetch.Bytes(cell[:min(len(cell), cellAhead)])
 		}
 	}
 	return f.ref != 0
 }
 
-// copyRecord appends the token's record to dst and sets its span. If the candidate slot belongs to another
+// copyRecord appends the token's record to dst and sets its span. If the candidate cell belongs to another
 // token, it falls back to index.find. It returns false if dst.Buf would exceed limit bytes.
 func (f *lookup) copyRecord(dst *command.Records, limit int) bool {
 	m := f.machine
@@ -169,9 +169,9 @@ func (f *lookup) copyRecord(dst *command.Records, limit int) bool {
 		*f.span = command.Span{}
 		return true
 	}
-	slot := m.slab.Bytes(f.ref)
+	cell := m.slab.Bytes(f.ref)
 	flags := f.flags
-	if !slotHolds(slot, f.token) {
+	if !cellHolds(cell, f.token) {
 		k := newKey(f.token)
 		s, at, ok := m.index.find(&k)
 		if !ok {
@@ -179,10 +179,10 @@ func (f *lookup) copyRecord(dst *command.Records, limit int) bool {
 			return true
 		}
 		b := s.bucket(at.bucket)
-		slot = m.slab.Bytes(b.ref(at.entry))
+		cell = m.slab.Bytes(b.ref(at.entry))
 		flags = b.flags(at.entry)
 	}
-	first, rest := m.heads.record(slot, flags)
+	first, rest := m.heads.record(cell, flags)
 	length := len(first) + len(rest)
 	if length > limit-len(dst.Buf) {
 		return false

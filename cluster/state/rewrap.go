@@ -43,9 +43,9 @@ func (c *epochCounts) below(epoch cloakroom.Epoch) (n int) {
 	return n
 }
 
-// epochOf returns the key epoch of the record in a slot, or 0 if it is not encrypted.
-func (m *Machine) epochOf(slot []byte, kind flags) cloakroom.Epoch {
-	head, rest := m.encrypted(slot, kind)
+// epochOf returns the key epoch of the record in a cell, or 0 if it is not encrypted.
+func (m *Machine) epochOf(cell []byte, kind flags) cloakroom.Epoch {
+	head, rest := m.encrypted(cell, kind)
 	switch {
 	case head == "":
 		return command.EpochOf(rest)
@@ -55,9 +55,9 @@ func (m *Machine) epochOf(slot []byte, kind flags) cloakroom.Epoch {
 	return cloakroom.Epoch(head[1])<<8 | cloakroom.Epoch(head[2])
 }
 
-// encrypted returns the encrypted record in a slot, in two parts. Both are empty if there is none.
-func (m *Machine) encrypted(slot []byte, kind flags) (head string, rest []byte) {
-	if head, rest = m.heads.record(slot, kind); kind&subject != 0 {
+// encrypted returns the encrypted record in a cell, in two parts. Both are empty if there is none.
+func (m *Machine) encrypted(cell []byte, kind flags) (head string, rest []byte) {
+	if head, rest = m.heads.record(cell, kind); kind&subject != 0 {
 		rest = command.Encrypted(rest)
 	}
 	return head, rest
@@ -103,15 +103,15 @@ func (m *Machine) rewrap(c *command.Command) error {
 			continue
 		}
 		b := s.bucket(at.bucket)
-		slot, kind := m.slab.Bytes(b.ref(at.entry)), b.flags(at.entry)
+		cell, kind := m.slab.Bytes(b.ref(at.entry)), b.flags(at.entry)
 		tag, record := f.Record[:command.TagBytes], f.Record[command.TagBytes:]
-		head, rest := m.encrypted(slot, kind)
+		head, rest := m.encrypted(cell, kind)
 		if len(head)+len(rest) != len(record) || !bytes.HasSuffix(rest, tag) || m.refuses(record) {
 			continue
 		}
 		change.flags, change.record = kind&subject, record
 		if kind&subject != 0 {
-			stored := slotRecord(slot, kind)
+			stored := cellRecord(cell, kind)
 			m.plan.stored = append(append(m.plan.stored[:0], stored[:len(stored)-len(rest)]...), record...)
 			change.record = m.plan.stored
 		}
@@ -146,11 +146,11 @@ func (m *Machine) Below(epoch cloakroom.Epoch, from cloakroom.RecordToken, limit
 				if b.ref(i) == 0 {
 					continue
 				}
-				slot, start := m.slab.Bytes(b.ref(i)), len(buf)
-				if e := m.epochOf(slot, b.flags(i)); e != 0 && e < epoch {
-					head, rest := m.encrypted(slot, b.flags(i))
+				cell, start := m.slab.Bytes(b.ref(i)), len(buf)
+				if e := m.epochOf(cell, b.flags(i)); e != 0 && e < epoch {
+					head, rest := m.encrypted(cell, b.flags(i))
 					buf = append(append(buf, head...), rest...)
-					found = append(found, command.Field{Token: slotToken(slot, b.tag(i)), Record: buf[start:]})
+					found = append(found, command.Field{Token: cellToken(cell, b.tag(i)), Record: buf[start:]})
 				}
 			}
 		}

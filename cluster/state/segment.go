@@ -90,7 +90,7 @@ func (s *segment) find(slab *securemem.Slab, token *cloakroom.RecordToken, hash 
 func (b *bucket) find(slab *securemem.Slab, token *cloakroom.RecordToken) int {
 	for m := b.match(tag(token)); m != 0; m &= m - 1 {
 		i := bits.TrailingZeros32(m)
-		if ref := b.ref(i); ref != 0 && slotHolds(slab.Bytes(ref), token) {
+		if ref := b.ref(i); ref != 0 && cellHolds(slab.Bytes(ref), token) {
 			return i
 		}
 	}
@@ -134,7 +134,7 @@ func (s *segment) vacate(slab *securemem.Slab, bucket uint32, depth int) int {
 	b := s.bucket(bucket)
 	b.prefetchTokens(slab)
 	for i := range bucketEntries {
-		token := slotToken(slab.Bytes(b.ref(i)), b.tag(i))
+		token := cellToken(slab.Bytes(b.ref(i)), b.tag(i))
 		hash := hashToken(&token)
 		first := s.first(hash)
 		to := first

@@ -219,7 +219,7 @@ func TestSnapshotStaysWhileTheStateGoesOn(t *testing.T) {
 	deferred := m.Stats().Parked
 	v.Release()
 	if s := m.Stats(); deferred == 0 || s.Parked != 0 {
-		t.Errorf("parked slots: %d before, %d after the release, want some and none", deferred, s.Parked)
+		t.Errorf("parked cells: %d before, %d after the release, want some and none", deferred, s.Parked)
 	}
 	now := streamOf(t, m)
 	other := newMachine(t)

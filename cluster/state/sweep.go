@@ -54,15 +54,15 @@ func (s *segment) appendExpired(slab *securemem.Slab, after cloakroom.RecordToke
 			if ref == 0 || m&subject == 0 {
 				continue
 			}
-			slot := slab.Bytes(ref)
-			expiry := livingExpiry(slotRecord(slot, m))
+			cell := slab.Bytes(ref)
+			expiry := livingExpiry(cellRecord(cell, m))
 			if expiry == 0 {
 				continue
 			}
 			if earliest == 0 || expiry < earliest {
 				earliest = expiry
 			}
-			if token := slotToken(slot, b.tag(i)); expiry <= now && bytes.Compare(token[:], after[:]) > 0 {
+			if token := cellToken(cell, b.tag(i)); expiry <= now && bytes.Compare(token[:], after[:]) > 0 {
 				dst = append(dst, token)
 			}
 		}
@@ -107,9 +107,9 @@ func (m *Machine) livingIn(prefix uint32, after cloakroom.RecordToken) (living [
 			if ref == 0 || kind&subject == 0 {
 				continue
 			}
-			slot := m.slab.Bytes(ref)
-			token := slotToken(slot, b.tag(i))
-			if bytes.Compare(token[:], after[:]) > 0 && isLive(slotRecord(slot, kind)) {
+			cell := m.slab.Bytes(ref)
+			token := cellToken(cell, b.tag(i))
+			if bytes.Compare(token[:], after[:]) > 0 && isLive(cellRecord(cell, kind)) {
 				living = append(living, entry{token: token})
 			}
 		}

@@ -1,7 +1,7 @@
 package state
 
 // View is the state at one moment, for a snapshot. The machine keeps applying entries meanwhile. Until the view is released, the
-// machine copies index segments before changing them, and does not wipe freed slots. A View is not safe for concurrent use.
+// machine copies index segments before changing them, and does not wipe freed cells. A View is not safe for concurrent use.
 type View struct {
 	machine    *Machine
 	segments   []*segment // segments in token order; the view holds a reference to each
@@ -35,7 +35,7 @@ func (v *View) Counts() (records, living, erased uint64) {
 	return v.header.records, v.header.living, v.header.erased
 }
 
-// Release releases the view. The last view to be released wipes the slots that were freed meanwhile.
+// Release releases the view. The last view to be released wipes the cells that were freed meanwhile.
 // A second Release does nothing.
 func (v *View) Release() {
 	m := v.machine
@@ -50,10 +50,10 @@ func (v *View) Release() {
 	}
 }
 
-// wipeAtOnce is how many deferred slots are wiped each time the lock is taken. One takes about 50 ns.
+// wipeAtOnce is how many deferred cells are wiped each time the lock is taken. One takes about 50 ns.
 const wipeAtOnce = 4096
 
-// wipeDeferred wipes up to wipeAtOnce deferred slots, unless a view exists. It reports whether the
+// wipeDeferred wipes up to wipeAtOnce deferred cells, unless a view exists. It reports whether the
 // caller should call it again.
 func (m *Machine) wipeDeferred() bool {
 	m.mu.Lock()
@@ -62,8 +62,8 @@ func (m *Machine) wipeDeferred() bool {
 		return false
 	}
 	rest := max(len(m.deferred)-wipeAtOnce, 0)
-	for _, slot := range m.deferred[rest:] {
-		m.wipe(slot.ref, slot.flags)
+	for _, cell := range m.deferred[rest:] {
+		m.wipe(cell.ref, cell.flags)
 	}
 	m.deferred = m.deferred[:rest]
 	if rest == 0 {

@@ -69,7 +69,7 @@ type ArenaStatus struct {
 	Mapped        int64   `json:"mapped"`
 	Used          int64   `json:"used"`
 	Free          int64   `json:"free"`
-	Fragmentation float64 `json:"fragmentation"` // the fraction of free slots in mapped chunks
+	Fragmentation float64 `json:"fragmentation"` // the fraction of free cells in mapped chunks
 }
 
 // PoolStatus is the guarded memory of requests.

@@ -1,0 +1,6 @@
+package securemem
+
+// MaxSlot is the former name of [MaxCell].
+//
+// Deprecated: Use MaxCell.
+const MaxSlot = MaxCell
