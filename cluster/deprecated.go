@@ -1,6 +1,10 @@
 package cluster
 
-import "context"
+import (
+	"context"
+
+	"cloakroom/cluster/directory"
+)
 
 // Deprecated: Use [Cluster.Repairing].
 func (c *Cluster) Mending() bool { return c.Repairing() }
@@ -83,3 +87,10 @@ const WarnReplicaStopped = "replica-stopped"
 //
 // Deprecated: Use PeerHooks.
 type Gate = PeerHooks
+
+// Claim is the former name of [Budgets.Debit].
+//
+// Deprecated: Use Debit.
+func (b Budgets) Claim(ctx context.Context, debit directory.Debit) (directory.Allowance, error) {
+	return b.Debit(ctx, debit)
+}

@@ -140,11 +140,11 @@ type Budgets struct{ c *Cluster }
 // Budgets returns this node's handle on the budgets.
 func (c *Cluster) Budgets() Budgets { return Budgets{c} }
 
-// Claim submits this node's claim on a budget to the directory and returns the allowance granted.
+// Debit submits this node's debit to the directory and returns the allowance granted.
 // It fails at once with [cloakroom.ErrBudgetUnavailable] if the directory has long been without a majority.
-func (b Budgets) Claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
-	claim.Holder, claim.Binary = b.c.local.Incarnation, feature.Level(b.Level()).LargeBudgets() && claim.Actor == ""
-	result, err := b.c.dirClient.Claim(ctx, &claim)
+func (b Budgets) Debit(ctx context.Context, debit directory.Debit) (directory.Allowance, error) {
+	debit.Holder, debit.Binary = b.c.local.Incarnation, feature.Level(b.Level()).LargeBudgets() && debit.Actor == ""
+	result, err := b.c.dirClient.Debit(ctx, &debit)
 	if err != nil {
 		return directory.Allowance{}, err
 	}

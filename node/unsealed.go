@@ -86,7 +86,7 @@ func (u *unsealed) background(jobs ...func(context.Context)) {
 	}
 }
 
-// A stopping node tries to return its part of the budgets for releaseTimeout, and longer while claims are slow.
+// A stopping node tries to return its part of the budgets for releaseTimeout, and longer while debits are slow.
 const (
 	releaseTimeout    = time.Second
 	maxReleaseTimeout = 5 * time.Second
@@ -95,7 +95,7 @@ const (
 // flush returns the node's part of the budgets, and reports the end of its audit log. Call it after the last
 // request, while the cluster still runs.
 func (u *unsealed) flush() {
-	timeout := releaseTimeout + 2*u.budgets.ClaimTime() // a claim in flight, and then the release
+	timeout := releaseTimeout + 2*u.budgets.DebitTime() // a debit in flight, and then the release
 	ctx, cancel := context.WithTimeout(u.ctx, min(timeout, maxReleaseTimeout))
 	defer cancel()
 	u.budgets.Release(ctx)

@@ -9,28 +9,28 @@ const (
 	// sliceShare limits a node's slice to 1/sliceShare of a budget's free capacity.
 	sliceShare = 32
 	// minSlice is the smallest slice that is granted. It keeps small budgets exact: a smaller slice
-	// saves few claims, and reserves capacity that another node may need.
+	// saves few debits, and reserves capacity that another node may need.
 	minSlice = 8
 )
 
 // account records how much of its budgets one principal or actor has used.
 type account struct {
 	windows []*window            // one for each budget, the longest last; never empty
-	slices  map[string]slice     // keyed by [Claim.Holder], the incarnation of a node
+	slices  map[string]slice     // keyed by [Debit.Holder], the incarnation of a node
 	counts  map[string]nodeCount // keyed by holder and window lengths; from cluster level 2 on
 }
 
 // slice is a part of a budget that is reserved for one node, which may serve that many people before it reports them
 // to the directory. The reservation counts against each of the account's budgets.
 type slice struct {
-	Seq    uint64 `json:"seq"` // sequence number of the holder's latest claim; 0: there is no holder
+	Seq    uint64 `json:"seq"` // sequence number of the holder's latest debit; 0: there is no holder
 	People int    `json:"people"`
 	Until  int64  `json:"until_ms"`
 }
 
 func (a *account) longest() *window { return a.windows[len(a.windows)-1] }
 
-// windowOf returns the window of a budget. If the budget has changed since the last claim,
+// windowOf returns the window of a budget. If the budget has changed since the last debit,
 // it returns the shortest window that covers the budget's period, or else the longest window.
 func (a *account) windowOf(b Budget) *window {
 	for _, w := range a.windows {

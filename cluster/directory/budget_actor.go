@@ -69,7 +69,7 @@ func (s *Spending) admitActor(principal string, budgets []Budget) Allowance {
 }
 
 // chargeActor charges all people in c.Want to the actor's budgets, or none. The node may show them for term milliseconds.
-// Repeating a claim changes nothing.
+// Repeating a debit changes nothing.
 func (s *Spending) chargeActor(v *View, p *Principal, c ActorWant, term int64) Allowance {
 	budgets, name, now := p.Grant.ActorBudgets, ActorAccount(p.Name, c.Actor), s.clock.Now
 	if len(budgets) == 0 {

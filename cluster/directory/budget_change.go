@@ -69,7 +69,7 @@ func (s *Spending) applyBudgetChange(v *View, cmd *SetBudgets) {
 		return
 	}
 	if cmd.Unblock {
-		delete(a.slices, lostClaims)
+		delete(a.slices, lostDebits)
 	}
 	if len(cmd.Budgets) > 0 {
 		s.accountOf(v, cmd.Name, cmd.Budgets)

@@ -14,8 +14,8 @@ const (
 	MaxSpare = 1 << 18
 	// CountSteps bounds the length of [Count.ByAge]: the 60 steps of a window, the current step, and one for rounding.
 	CountSteps = windowSteps + 2
-	// hashedReserve is the part of a large budget that is kept free for claims that list people by hash. Nodes that only send
-	// counts each count a person again, so a caller that reads the same few people at many nodes could use up the budget. Claims
+	// hashedReserve is the part of a large budget that is kept free for debits that list people by hash. Nodes that only send
+	// counts each count a person again, so a caller that reads the same few people at many nodes could use up the budget. Debits
 	// by hash count each person once.
 	hashedReserve = LargeBudget / 2
 )
@@ -120,14 +120,14 @@ func (n *nodeCount) addFreed(freed map[int64]int, w *window, now int64) {
 }
 
 // count stores a node's report, and then grants, refuses or ends the node's lease.
-func (a *account) count(budgets []Budget, c *Claim, now int64) Result {
+func (a *account) count(budgets []Budget, c *Debit, now int64) Result {
 	key := c.Holder // a node begins a new count when the windows change
 	for _, count := range c.Counts {
 		key += fmt.Sprint("/", count.Seconds)
 	}
 	n := a.counts[key]
 	if c.Seq <= n.Seq {
-		return conflict(laterClaim)
+		return conflict(laterDebit)
 	}
 	n.Seq, n.At, n.Counts, n.Spare = c.Seq, now, c.Counts, c.Keep
 	if c.For == 0 {
@@ -149,7 +149,7 @@ func (a *account) count(budgets []Budget, c *Claim, now int64) Result {
 
 // spare returns how many further people a node may count. fits is false if the node may not count
 // these budgets itself, or if its current count and c.Keep already exceed one of them.
-func (a *account) spare(budgets []Budget, c *Claim, now int64) (spare int, fits bool) {
+func (a *account) spare(budgets []Budget, c *Debit, now int64) (spare int, fits bool) {
 	if !AllLarge(budgets) || !slices.EqualFunc(budgets, c.Counts, func(b Budget, c Count) bool { return b.Seconds == c.Seconds }) {
 		return 0, false
 	}

@@ -35,7 +35,7 @@ type windowImage struct {
 	last   map[uint64]int64  // same as window.last; set before sortHashes and after readHashes
 }
 
-// image returns a copy of the state, which is zero before the first claim.
+// image returns a copy of the state, which is zero before the first debit.
 func (s *Spending) image() spendingImage {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -138,7 +138,7 @@ func (i *spendingImage) readHashes(r *bufio.Reader) error {
 	return nil
 }
 
-// valid reports whether a decoded image has the invariants that applying a claim relies on.
+// valid reports whether a decoded image has the invariants that applying a debit relies on.
 func (i *spendingImage) valid() bool {
 	for _, a := range i.Accounts {
 		if len(a.Windows) == 0 || slices.ContainsFunc(a.Windows, func(w windowImage) bool { return w.Length < windowSteps }) {

@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// maxPackedHashes bounds the hashes of a packed account, because each of its claims unpacks all of them.
+	// maxPackedHashes bounds the hashes of a packed account, because each of its debits unpacks all of them.
 	maxPackedHashes = 2048
 	// maxPackedWords bounds the packed accounts of one principal to 256 MiB. Further people are counted without storing a hash.
 	maxPackedWords = 32 << 20
 )
 
-// packedActors holds the accounts of one principal's actors between their claims, from cluster level 3 on.
+// packedActors holds the accounts of one principal's actors between their debits, from cluster level 3 on.
 type packedActors struct {
 	accounts map[string]packedAccount // keyed by actor
 	words    int

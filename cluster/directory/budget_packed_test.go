@@ -38,9 +38,9 @@ func (w *budgetFixture) grant(budgets ...Budget) {
 	w.do(cmd)
 }
 
-func (w *budgetFixture) stamp(c Claim) *Command {
+func (w *budgetFixture) stamp(c Debit) *Command {
 	c.Holder, c.Seq, c.For, c.Leader, c.Uptime = "h", 1, 1000, "l", w.uptime.Milliseconds()
-	return &Command{Claim: &c}
+	return &Command{Debit: &c}
 }
 
 // read charges an actor without the cost of encoding a command.
@@ -64,7 +64,7 @@ func peopleFrom(first, count int) (people Persons) {
 	return people
 }
 
-// One directory stays at level 2. The other is raised midway, and then gets its claims in batches. Both must answer alike.
+// One directory stays at level 2. The other is raised midway, and then gets its debits in batches. Both must answer alike.
 func TestPackedAccountsAnswerLikeThoseOfLevel2(t *testing.T) {
 	for seed, size := range []int{5, 5, 40, 1500} {
 		if testing.Short() && size > 40 {
@@ -82,7 +82,7 @@ func TestPackedAccountsAnswerLikeThoseOfLevel2(t *testing.T) {
 				together, want = append(together, one), append(want, old.read(one.Actor, one.Want...))
 				refused += int(min(want[len(want)-1].Wait, 1))
 			}
-			if cmd := packed.stamp(Claim{Principal: "ward", Actors: together}); step < 30 {
+			if cmd := packed.stamp(Debit{Principal: "ward", Actors: together}); step < 30 {
 				packed.want(Invalid, cmd)
 				for _, one := range together {
 					got = append(got, packed.read(one.Actor, one.Want...))
@@ -94,8 +94,8 @@ func TestPackedAccountsAnswerLikeThoseOfLevel2(t *testing.T) {
 			if !reflect.DeepEqual(got, want) {
 				t.Fatalf("seed %d, step %d: got %+v, want %+v", seed, step, got, want)
 			}
-			old.do(old.stamp(Claim{}))
-			packed.do(packed.stamp(Claim{}))
+			old.do(old.stamp(Debit{}))
+			packed.do(packed.stamp(Debit{}))
 			everybody := peopleFrom(0, 5*size)
 			if !slices.Equal(old.spending.Counted("ward/0", budgets[0], everybody), packed.spending.Counted("ward/0", budgets[0], everybody)) ||
 				!reflect.DeepEqual(old.spending.PredictActor("ward", "0", budgets, everybody[:size]), packed.spending.PredictActor("ward", "0", budgets, everybody[:size])) {
@@ -108,7 +108,7 @@ func TestPackedAccountsAnswerLikeThoseOfLevel2(t *testing.T) {
 			}
 		}
 		packed.uptime += 11 * time.Minute
-		packed.do(packed.stamp(Claim{}))
+		packed.do(packed.stamp(Debit{}))
 		if refused < 20 || !packed.spending.Idle() || packed.spending.storedHashes != 0 {
 			t.Errorf("seed %d: %d refusals, or people are remembered after the window", seed, refused)
 		}
@@ -129,7 +129,7 @@ func TestAtTheLimitOnlyNewActorsAreRefused(t *testing.T) {
 		t.Error("want a refusal for the new actor alone")
 	}
 	w.uptime = 2 * time.Hour
-	w.do(w.stamp(Claim{}))
+	w.do(w.stamp(Debit{}))
 	if w.read("late", 1).Wait > 0 {
 		t.Error("the accounts have not expired")
 	}
@@ -199,7 +199,7 @@ func TestPackedFigures(t *testing.T) {
 			t.Log(what, time.Since(start))
 		}
 		var data []byte
-		timed("expiry", func() { w.do(w.stamp(Claim{})) })
+		timed("expiry", func() { w.do(w.stamp(Debit{})) })
 		timed("copy", func() { w.Snapshot() })
 		timed("snapshot", func() { data = image(t, w.Machine) })
 		timed(fmt.Sprint("restore of ", len(data), " bytes"), func() {

@@ -7,7 +7,7 @@ import (
 )
 
 // Spending records how much of their budgets the principals have used. It is not part of the view,
-// so a claim does not raise the epoch. Its exported methods are safe for concurrent use.
+// so a debit does not raise the epoch. Its exported methods are safe for concurrent use.
 type Spending struct {
 	mu           sync.RWMutex
 	clock        budgetClock
@@ -18,7 +18,7 @@ type Spending struct {
 }
 
 // budgetClock adds up the uptime of the directory's leaders, so setting a wall clock does
-// not move it. It stands still from one leader's last claim to the next leader's first.
+// not move it. It stands still from one leader's last debit to the next leader's first.
 type budgetClock struct {
 	Now    int64  `json:"now_ms"`
 	Leader string `json:"leader"`
@@ -56,7 +56,7 @@ func (s *Spending) Used(principal string, b Budget) (people, reserved int) {
 	return people, min(reserved, max(b.People-people, 0))
 }
 
-// Predict returns what this replica would answer to a claim. It grants nothing.
+// Predict returns what this replica would answer to a debit. It grants nothing.
 func (s *Spending) Predict(principal string, budgets []Budget, want Persons) Allowance {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -79,9 +79,9 @@ func (s *Spending) Counted(name string, b Budget, people Persons) []bool {
 	return counted
 }
 
-func (s *Spending) claim(v *View, c *Claim) Result {
+func (s *Spending) debit(v *View, c *Debit) Result {
 	if !c.valid() {
-		return invalid("malformed claim")
+		return invalid("malformed claim") // results are replicated, so their texts keep the former name
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,15 +120,15 @@ func (s *Spending) expireAll() {
 	s.countActors()
 }
 
-const laterClaim = "a later claim of this node came first"
+const laterDebit = "a later claim of this node came first"
 
-// charge records the people that the claim's holder has spent, and then grants or refuses c.Want.
-func (s *Spending) charge(v *View, p *Principal, c *Claim) Result {
+// charge records the people that the debit's holder has spent, and then grants or refuses c.Want.
+func (s *Spending) charge(v *View, p *Principal, c *Debit) Result {
 	budgets := p.Grant.BudgetsOf(c.Kind)
 	a, now := s.accountOf(v, c.Kind.Account(p.Name), budgets), s.clock.Now
 	held, holds := a.slices[c.Holder]
 	if c.Seq <= held.Seq {
-		return conflict(laterClaim)
+		return conflict(laterDebit)
 	}
 	if holds {
 		s.add(v, a, c.Spent, held.Until)
@@ -196,8 +196,8 @@ func (s *Spending) accountOf(v *View, name string, budgets []Budget) *account {
 	return a
 }
 
-// lostClaims is the key in account.slices of a slice that no node holds. It stands for the claims that a recovery may have lost.
-const lostClaims = "recovery"
+// lostDebits is the key in account.slices of a slice that no node holds. It stands for the debits that a recovery may have lost.
+const lostDebits = "recovery"
 
 // exhaust marks every explicitly set read budget as fully spent for one window. A default budget keeps the
 // count of the surviving copy: a limit that nobody chose must not extend an outage. The budgets of writes
@@ -205,10 +205,10 @@ const lostClaims = "recovery"
 func (s *Spending) exhaust(v *View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.clock.Leader = "" // the clock skips the time up to the next claim, so the outage does not shorten the window
+	s.clock.Leader = "" // the clock skips the time up to the next debit, so the outage does not shorten the window
 	for _, p := range v.Principals {
 		if budgets := p.Grant.Budgets; !p.Revoked && len(budgets) > 0 && !budgets[0].Default {
-			s.accountOf(v, p.Name, budgets).slices[lostClaims] = slice{People: MaxBudgetPeople, Until: s.clock.Now}
+			s.accountOf(v, p.Name, budgets).slices[lostDebits] = slice{People: MaxBudgetPeople, Until: s.clock.Now}
 		}
 	}
 }

@@ -39,9 +39,9 @@ func withBudgets(t *testing.T, chosen ...Budget) *feeder {
 	return l
 }
 
-func (l *feeder) claims(granted bool, principal string, uptime time.Duration, people ...uint64) {
+func (l *feeder) debits(granted bool, principal string, uptime time.Duration, people ...uint64) {
 	l.t.Helper()
-	result := l.do(&Command{Claim: &Claim{Principal: principal, Holder: "h", Seq: l.index, Want: people, For: 1000, Leader: "l", Uptime: uptime.Milliseconds()}})
+	result := l.do(&Command{Debit: &Debit{Principal: principal, Holder: "h", Seq: l.index, Want: people, For: 1000, Leader: "l", Uptime: uptime.Milliseconds()}})
 	if got, err := result.Allowance(); err != nil || (got.Wait == 0) != granted {
 		l.t.Fatalf("got %+v, %v, want granted: %t", got, err, granted)
 	}
@@ -51,8 +51,8 @@ func TestARecoveryCountsChosenBudgetsAsSpent(t *testing.T) {
 	budget := Budget{People: 2, Seconds: 3600}
 	recovered := func() *feeder {
 		l := withBudgets(t, budget)
-		l.claims(true, "chosen", 0, 1)
-		l.claims(true, "default", 0, 2, 1)
+		l.debits(true, "chosen", 0, 1)
+		l.debits(true, "default", 0, 2, 1)
 		n := l.Load().Nodes[0]
 		if err := l.RecoverAlone(&Survivor{Node: n, Replica: ReplicaInfo{ID: "r", Address: "a", Node: n.Name, Incarnation: n.Incarnation, State: Voter}, ID: ID{9}}); err != nil {
 			t.Fatal(err)
@@ -64,13 +64,13 @@ func TestARecoveryCountsChosenBudgetsAsSpent(t *testing.T) {
 	}
 	l := recovered()
 	golden.Check(t, "testdata/snapshot-2-budgets.golden", image(t, l.Machine))
-	l.claims(false, "chosen", 5*time.Hour, 2)
-	l.claims(true, "default", 5*time.Hour, 3)
+	l.debits(false, "chosen", 5*time.Hour, 2)
+	l.debits(true, "default", 5*time.Hour, 3)
 	if used, _ := l.Spending().Used("default", DefaultBudgets()[0]); used != 3 {
 		t.Errorf("the default budget has %d people, want 3", used)
 	}
-	l.claims(false, "chosen", 6*time.Hour-time.Second, 2)
-	l.claims(true, "chosen", 6*time.Hour, 2)
+	l.debits(false, "chosen", 6*time.Hour-time.Second, 2)
+	l.debits(true, "chosen", 6*time.Hour, 2)
 
 	l = recovered()
 	unblock := &SetBudgets{Name: "chosen", Budgets: []Budget{budget}, Unblock: true, By: "x"}
@@ -79,8 +79,8 @@ func TestARecoveryCountsChosenBudgetsAsSpent(t *testing.T) {
 	l.want(Done, &Command{AskApproval: ask})
 	l.want(Done, &Command{DecideApproval: &DecideApproval{Hash: l.Load().ApprovalHash(ask), By: "y", At: 2}})
 	l.want(Done, &Command{SetBudgets: unblock})
-	l.claims(true, "chosen", 0, 2)
-	l.claims(false, "chosen", 0, 3)
+	l.debits(true, "chosen", 0, 2)
+	l.debits(false, "chosen", 0, 3)
 }
 
 func TestOnePersonCanOnlyTightenABudget(t *testing.T) {
@@ -96,13 +96,13 @@ func TestOnePersonCanOnlyTightenABudget(t *testing.T) {
 func TestPeopleBeyondTheMemoryAreStillCounted(t *testing.T) {
 	l := withBudgets(t, Budget{People: 4, Seconds: 60})
 	l.spending.storedHashes = sharedHashes - 2
-	l.claims(true, "chosen", 0, 1, 2, 3)
-	l.claims(true, "chosen", 0, 1, 2, 3) // the third counts again
-	l.claims(false, "chosen", 0, 4)
+	l.debits(true, "chosen", 0, 1, 2, 3)
+	l.debits(true, "chosen", 0, 1, 2, 3) // the third counts again
+	l.debits(false, "chosen", 0, 4)
 	if got := len(l.spending.accounts["chosen"].longest().last); got != 2 {
 		t.Errorf("%d people are remembered, want 2", got)
 	}
-	l.claims(true, "", 61*time.Second)
+	l.debits(true, "", 61*time.Second)
 	if !l.Spending().Idle() || l.spending.storedHashes != sharedHashes-2 {
 		t.Error("the memory is not free after the window")
 	}
@@ -118,12 +118,12 @@ func TestOtherPrincipalsTakeNoNamesFromABudget(t *testing.T) {
 	l := atLevel2(t, Budget{People: 3, Seconds: 60})
 	l.spending.storedHashes = sharedHashes
 	for range 3 {
-		l.claims(true, "chosen", 0, 1, 2, 3)
+		l.debits(true, "chosen", 0, 1, 2, 3)
 	}
 }
 
-func TestClaimsAndSnapshotsOfLevel2(t *testing.T) {
-	claims := map[string]*Claim{
+func TestDebitsAndSnapshotsOfLevel2(t *testing.T) {
+	debits := map[string]*Debit{
 		"names": {Principal: "default", Holder: "h", Seq: 1, Spent: Persons{9}, Keep: 8, Want: Persons{1 << 60, 2}, For: 1000, Binary: true, Leader: "l", Uptime: 5},
 		"counts": {Principal: "chosen", Holder: "h", Seq: 1, Counts: []Count{{Seconds: 3600, ByAge: []int{7, 0, 5}}}, Keep: 3, Need: 100, For: 1000,
 			Binary: true, Leader: "l", Uptime: 5},
@@ -131,7 +131,7 @@ func TestClaimsAndSnapshotsOfLevel2(t *testing.T) {
 	large := Budget{People: 2 * LargeBudget, Seconds: 3600}
 	old, l := withBudgets(t, large), atLevel2(t, large)
 	for _, name := range []string{"names", "counts"} {
-		cmd := &Command{Claim: claims[name]}
+		cmd := &Command{Debit: debits[name]}
 		data, err := cmd.Append(nil)
 		if err != nil {
 			t.Fatal(err)
@@ -155,7 +155,7 @@ func TestClaimsAndSnapshotsOfLevel2(t *testing.T) {
 	if people, reserved := l.Spending().Used("chosen", large); people != 12 || reserved != (large.People-hashedReserve-12)/sliceShare {
 		t.Errorf("got %d people and %d reserved places", people, reserved)
 	}
-	l.claims(true, "default", 0, 2, 3)
+	l.debits(true, "default", 0, 2, 3)
 	if people, _ := l.Spending().Used("default", DefaultBudgets()[0]); people != 3 {
 		t.Errorf("got %d people, want 3", people)
 	}
@@ -164,9 +164,9 @@ func TestClaimsAndSnapshotsOfLevel2(t *testing.T) {
 func TestARecoveryGivesNoLeaseOnALargeBudget(t *testing.T) {
 	l := atLevel2(t, Budget{People: MaxBudgetPeople, Seconds: 3600})
 	l.spending.exhaust(l.Load())
-	result := l.do(&Command{Claim: &Claim{Principal: "chosen", Holder: "h", Seq: 1, Counts: []Count{{Seconds: 3600}}, Need: 1, For: 1000, Leader: "l"}})
+	result := l.do(&Command{Debit: &Debit{Principal: "chosen", Holder: "h", Seq: 1, Counts: []Count{{Seconds: 3600}}, Need: 1, For: 1000, Leader: "l"}})
 	if got, err := result.Allowance(); err != nil || got.Slice > 0 {
 		t.Errorf("got %+v, %v, want no places", got, err)
 	}
-	l.claims(false, "chosen", 0, 1)
+	l.debits(false, "chosen", 0, 1)
 }

@@ -16,7 +16,7 @@ import (
 //
 // Commands are JSON because they are rare, hold no PII, and are read by people after a failure.
 // They are canonical because two spellings of one command would give one history two hashes.
-// A [Claim], by which a node charges a budget, is frequent and has a format of its own.
+// A [Debit], by which a node charges a budget, is frequent and has a format of its own.
 const Format = 1
 
 // MaxCommandBytes bounds an encoded command.
@@ -46,7 +46,7 @@ type Command struct {
 	NextSealing     *NextSealing     `json:"next_sealing,omitempty"`
 	RecordErasures  *RecordErasures  `json:"record_erasures,omitempty"`
 	PutAuditHead    *PutAuditHead    `json:"put_audit_head,omitempty"`
-	Claim           *Claim           `json:"claim,omitempty"`
+	Debit           *Debit           `json:"claim,omitempty"`
 	SetBudgets      *SetBudgets      `json:"set_budgets,omitempty"`
 	PutCanary       *Canary          `json:"put_canary,omitempty"`
 	DropCanary      *DropCanary      `json:"drop_canary,omitempty"`
@@ -157,8 +157,8 @@ func (c *Command) Append(dst []byte) ([]byte, error) {
 }
 
 func (c *Command) encode(dst []byte) ([]byte, error) {
-	if c.Claim != nil && c.Claim.Binary {
-		return c.Claim.appendBinary(append(dst, claimFormat))
+	if c.Debit != nil && c.Debit.Binary {
+		return c.Debit.appendBinary(append(dst, debitFormat))
 	}
 	body, err := json.Marshal(c)
 	return append(append(dst, Format), body...), err
@@ -174,8 +174,8 @@ func Decode(data []byte, c *Command) (err error) {
 		return fmt.Errorf("decode directory command: %w", cloakroom.ErrTooLarge)
 	case data[0] == Format:
 		err = json.Unmarshal(data[1:], c)
-	case data[0] == claimFormat:
-		c.Claim, err = decodeClaim(data[1:])
+	case data[0] == debitFormat:
+		c.Debit, err = decodeDebit(data[1:])
 	default:
 		return fmt.Errorf("decode directory command: unknown format %d", data[0])
 	}
@@ -196,7 +196,7 @@ func (c *Command) members() int {
 		c.RevokePrincipal != nil, c.SuspendPrincipal != nil, c.RequestPrincipal != nil,
 		c.ApprovePrincipal != nil, c.PutDomain != nil, c.SetSettings != nil, c.SetFlags != nil,
 		c.AskApproval != nil, c.DecideApproval != nil, c.ConfirmPrincipal != nil, c.UpdateGrant != nil,
-		c.Claim != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
+		c.Debit != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
 		c.PutCanary != nil, c.DropCanary != nil, c.NoteBackup != nil, c.PutBackupStore != nil, c.AcceptRestore != nil,
 		c.NoteAuditSaved != nil, c.NoteAuditTime != nil, c.AcceptAuditLoss != nil,
 		c.NoteExpiry != nil, c.StepRotation != nil, c.BeginRekey != nil, c.ConfirmShare != nil,

@@ -1,5 +1,7 @@
 package directory
 
+import "time"
+
 // Deprecated: Use [RaiseBoot].
 type CountOn = RaiseBoot
 
@@ -29,3 +31,14 @@ func (v *View) TakesTwo(p *Principal) bool { return v.RegrantNeedsSecond(p) }
 
 // Deprecated: Use [View.TokenNeedsSecond].
 func (v *View) TokenTakesTwo(p *Principal) bool { return v.TokenNeedsSecond(p) }
+
+// Deprecated: Use [Debit].
+type Claim = Debit
+
+// Deprecated: Use [IsDebit].
+func IsClaim(data []byte) bool { return IsDebit(data) }
+
+// Deprecated: Use [StampDebit].
+func StampClaim(data []byte, incarnation string, uptime time.Duration) ([]byte, error) {
+	return StampDebit(data, incarnation, uptime)
+}

@@ -67,7 +67,7 @@ func (m *Machine) Load() *View { return m.view.Load() }
 func (m *Machine) Applied() (uint64, [sha256.Size]byte) { return m.index, m.hash }
 
 // Decisions returns how many commands and snapshots this machine has received. It leaves out the nodes'
-// routine reports: budget claims, boot numbers, positions and audit heads. It is safe for concurrent use.
+// routine reports: budget debits, boot numbers, positions and audit heads. It is safe for concurrent use.
 func (m *Machine) Decisions() uint64 { return m.decisions.Load() }
 
 // Changed returns a log index after which no command has changed anything that a backup must hold. It is safe for concurrent use.
@@ -89,7 +89,7 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	}
 	m.Load().maskNewerValues(&cmd)
 	auditReport := cmd.PutAuditHead != nil || cmd.NoteAuditTime != nil
-	if cmd.Claim == nil && cmd.RaiseBoot == nil && cmd.NotePositions == nil && !auditReport {
+	if cmd.Debit == nil && cmd.RaiseBoot == nil && cmd.NotePositions == nil && !auditReport {
 		m.decisions.Add(1)
 		if f := cmd.SetFlags; f != nil && len(f.Lift) == 0 && len(f.Place) == 0 {
 			m.undone.Store(index)
@@ -105,8 +105,8 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 		switch {
 		case cmd.NotePositions != nil:
 			return m.notePositions(v, cmd.NotePositions).withEpochs(v)
-		case cmd.Claim != nil:
-			return m.spending.claim(v, cmd.Claim).withEpochs(v)
+		case cmd.Debit != nil:
+			return m.spending.debit(v, cmd.Debit).withEpochs(v)
 		case cmd.NoteWiped != nil:
 			return m.noteWiped(v, cmd.NoteWiped).withEpochs(v)
 		case cmd.RecordErasures != nil:

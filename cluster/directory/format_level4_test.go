@@ -17,8 +17,8 @@ func TestCommandsOfLevel4(t *testing.T) {
 	for name, cmd := range map[string]*Command{
 		"1-schedule-erasure":     {SetFlags: &SetFlags{Place: []Flag{scheduledFlag()}}},
 		"1-put-principal-writer": {PutPrincipal: limitedWriter()},
-		"1-claim-erase":          writeClaim(EraseBudget, false, 7),
-		"2-claim-change":         writeClaim(ChangeBudget, true, 7, 1<<60),
+		"1-claim-erase":          writeDebit(EraseBudget, false, 7),
+		"2-claim-change":         writeDebit(ChangeBudget, true, 7, 1<<60),
 		"1-record-cleared":       recordErasures(clearing(10, 0b011, 0b111)),
 		"1-forget-backup-store":  {PutBackupStore: &BackupStore{Name: "/b/"}},
 		"1-note-backup-indexes":  {NoteBackup: &NoteBackup{Backup: indexedBackup()}},
@@ -46,8 +46,8 @@ func limitedWriter() *Principal {
 		EraseBudgets: []Budget{{People: 2, Seconds: 3600}}, ChangeBudgets: []Budget{{People: 5, Seconds: 86400}}, EraseDelaySec: 3600}}
 }
 
-func writeClaim(kind BudgetKind, binary bool, people ...uint64) *Command {
-	return &Command{Claim: &Claim{Principal: "app", Holder: "h", Seq: 1, Want: people, For: 1000, Kind: kind, Binary: binary, Leader: "l", Uptime: 9000}}
+func writeDebit(kind BudgetKind, binary bool, people ...uint64) *Command {
+	return &Command{Debit: &Debit{Principal: "app", Holder: "h", Seq: 1, Want: people, For: 1000, Kind: kind, Binary: binary, Leader: "l", Uptime: 9000}}
 }
 
 func indexedBackup() Backup {
@@ -65,8 +65,8 @@ func TestASnapshotOfLevel4(t *testing.T) {
 	l.want(Done, &Command{PutBackupStore: &store})
 	l.want(Done, &Command{NoteBackup: &NoteBackup{Backup: backup}})
 	l.entered(Done, clearing(10, 0b011, 0b011), clearing(20, 0b100, 0b111))
-	l.do(writeClaim(EraseBudget, true, 7))
-	l.do(writeClaim(ChangeBudget, true, 7, 1<<60))
+	l.do(writeDebit(EraseBudget, true, 7))
+	l.do(writeDebit(ChangeBudget, true, 7, 1<<60))
 	golden.Check(t, "testdata/"+name, image(t, l.Machine))
 
 	file, err := os.ReadFile("testdata/" + name)

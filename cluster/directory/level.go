@@ -59,9 +59,9 @@ func unknown(data []byte) bool {
 	}
 	var cmd Command
 	body, into := data[1:], any(&cmd)
-	if data[0] == claimFormat {
-		_, _, body, _ = splitClaim(body)
-		into = new(Claim)
+	if data[0] == debitFormat {
+		_, _, body, _ = splitDebit(body)
+		into = new(Debit)
 	} else if data[0] != Format {
 		return true
 	}

@@ -19,7 +19,7 @@ var memberLevels = map[string]byLevel{
 		0: `Init SetSchema PutPrincipal RevokePrincipal PutDomain SetSettings SetSlots PutNode AdmitNode DrainNode
 			RemoveNode PutJoinToken UseJoinToken AddReplica SetReplica DropReplica RefoundGroup SetKeyring SetRecovery
 			NextSealing RecordErasures PutAuditHead RequestPrincipal ApprovePrincipal SuspendPrincipal RaiseLevel`,
-		1: `Claim SetBudgets PutCanary DropCanary SetFlags AskApproval DecideApproval ConfirmPrincipal RotateToken
+		1: `Debit SetBudgets PutCanary DropCanary SetFlags AskApproval DecideApproval ConfirmPrincipal RotateToken
 			EndOldTokens ExchangeCode KeepReplica RaiseBoot NotePositions NoteWiped ReviveGroup Seeded AcceptLoss`,
 		2: "NoteBackup AcceptRestore UpdateGrant StepRotation BeginRekey ConfirmShare",
 		4: "PutBackupStore",
@@ -41,12 +41,12 @@ var memberLevels = map[string]byLevel{
 	"BackupStore":      {4: "ID Name MaxAgeSec EverySec Oldest Unbounded", 5: "Saved By Failure Earlier Diverged Predecessor"},
 	"Budget":           {1: "People Seconds Default"},
 	"Canary":           {1: "Name Subject Suspend Spare"},
-	"Claim":            {1: "Principal Holder Seq Spent Keep Want For Leader Uptime", 2: "Counts Need Binary Actor", 3: "Actors", 4: "Kind"},
 	"ConfirmPrincipal": {1: "Name"},
 	"ConfirmShare":     {2: "Fingerprint Number Cancel At"},
 	"Cost":             {2: "Algorithm MemoryMiB Passes"},
 	"Count":            {2: "Seconds ByAge"},
 	"Cut":              {1: "Keep Collection From Until"},
+	"Debit":            {1: "Principal Holder Seq Spent Keep Want For Leader Uptime", 2: "Counts Need Binary Actor", 3: "Actors", 4: "Kind"},
 	"DecideApproval":   {1: "Hash By At Reject"},
 	"DrainNode":        {0: "Name LeadersOnly Cancel"},
 	"DropCanary":       {1: "Name"},
@@ -109,8 +109,8 @@ var memberLevels = map[string]byLevel{
 // valueLevels gives the level of every value, except the empty one, that an enumerated member can have. Packages
 // fieldtype and actions list their own. The entries of a released level never change.
 var valueLevels = map[string]byLevel{
-	"Claim.Kind":            {4: "change erase"},
 	"Cost.Algorithm":        {2: "argon2id scrypt"},
+	"Debit.Kind":            {4: "change erase"},
 	"Field.Compare":         {3: "canonical"},
 	"Field.Protection":      {2: "slow"},
 	"Field.RetentionFrom":   {1: "collection last_write"},
@@ -178,7 +178,7 @@ func eachMember(v reflect.Value, visit func(typ, member string, value reflect.Va
 		eachMember(v.Elem(), visit)
 	case reflect.Slice, reflect.Map:
 		if v.Type().Elem().Kind() == reflect.Uint64 {
-			break // skips lists of numbers: they have no level, and a claim can list thousands of people
+			break // skips lists of numbers: they have no level, and a debit can list thousands of people
 		}
 		for _, item := range v.Seq2() {
 			eachMember(item, visit)

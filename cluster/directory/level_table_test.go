@@ -21,6 +21,9 @@ const releasedLevel = 7
 // useNextLevel is the advice for anything new.
 var useNextLevel = fmt.Sprintf("give it level %d, and set feature.Newest to that", releasedLevel+1)
 
+// releasedNames translates Go names that have changed into those that the golden files list.
+var releasedNames = strings.NewReplacer("Debit", "Claim")
+
 // frozen compares the levels of names with a golden file that lists those of the released levels.
 // With -update it adds only the levels that were released since the file was written.
 func frozen(t *testing.T, file string, levels map[string]uint32) {
@@ -36,9 +39,13 @@ func frozen(t *testing.T, file string, levels map[string]uint32) {
 		t.Fatalf("%s begins with %q, and level %d is released: run this test with -update", file, head, releasedLevel)
 	}
 	want := slices.Collect(strings.Lines(body))
+	byReleasedName := map[string]int{}
+	for name, level := range levels {
+		byReleasedName[releasedNames.Replace(name)] = int(level)
+	}
 	var got []string
-	for _, name := range slices.Sorted(maps.Keys(levels)) {
-		level := int(levels[name])
+	for _, name := range slices.Sorted(maps.Keys(byReleasedName)) {
+		level := byReleasedName[name]
 		line := fmt.Sprintf("%s %d\n", name, level)
 		switch {
 		case level > Level:

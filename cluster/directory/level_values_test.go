@@ -27,10 +27,10 @@ import (
 
 // carriers has, for each enumerated member, commands that hold a value in it. They are valid if the value is.
 var carriers = map[string]func(v *View, value string) []*Command{
-	"Claim.Kind": func(_ *View, value string) []*Command {
+	"Debit.Kind": func(_ *View, value string) []*Command {
 		put, one := budgeted("writer", Resolve), []Budget{{People: 1, Seconds: 60}}
 		put.PutPrincipal.Grant.ChangeBudgets, put.PutPrincipal.Grant.EraseBudgets = one, one
-		return []*Command{put, {Claim: &Claim{Principal: "writer", Holder: "h", Seq: 1, Want: Persons{1, 2}, For: 1000, Leader: "l", Kind: BudgetKind(value)}}}
+		return []*Command{put, {Debit: &Debit{Principal: "writer", Holder: "h", Seq: 1, Want: Persons{1, 2}, For: 1000, Leader: "l", Kind: BudgetKind(value)}}}
 	},
 	"Cost.Algorithm": func(_ *View, value string) []*Command {
 		return declaring(Field{Type: Text, Protection: Slow, KDF: kdf.Cost{Algorithm: value, MemoryMiB: 16, Passes: 1}})

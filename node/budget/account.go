@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// retryPause is the wait between a failed claim and the next.
+	// retryPause is the wait between a failed debit and the next.
 	retryPause = 50 * time.Millisecond
-	// claimTimeout limits a claim whose answer got lost. It is far longer than a commit on a slow disk.
-	claimTimeout = 15 * time.Second
-	// refusalBackoff is how long a node avoids claims after a refusal. Otherwise a caller over its budget
+	// debitTimeout limits a debit whose answer got lost. It is far longer than a commit on a slow disk.
+	debitTimeout = 15 * time.Second
+	// refusalBackoff is how long a node avoids debits after a refusal. Otherwise a caller over its budget
 	// could cause a write to the directory with every request.
 	refusalBackoff = time.Second
 )
@@ -39,7 +39,7 @@ type account struct {
 	lastRefusal      atomic.Pointer[Refusal] // by a budget of the principal
 	lastActorRefusal atomic.Pointer[Refusal] // by a budget of one of its actors
 
-	// turn is a lock that allows one claim at a time. Only its holder may change counters and the fields below.
+	// turn is a lock that allows one debit at a time. Only its holder may change counters and the fields below.
 	turn         chan struct{}
 	seq          uint64
 	backoffUntil time.Duration
@@ -50,7 +50,7 @@ func newAccount(lim *Limiter, principal string, kind directory.BudgetKind) *acco
 	a.names.maxBytes = lim.MaxBytes
 	a.names.refill = a.askForRefill
 	a.actors.turn = make(chan struct{}, 1)
-	a.actors.waiting = make(chan *waitingClaim)
+	a.actors.waiting = make(chan *waitingDebit)
 	a.counters.Store(new([]*counter))
 	return a
 }
@@ -98,7 +98,7 @@ func (a *account) counterFor(budgets []directory.Budget) *counter {
 }
 
 // count charges the people to this node's [counter], and reports whether that succeeded. If the node's allowance is too
-// small, it asks the directory for more. That claim outlives ctx, or callers with short deadlines would never get an
+// small, it asks the directory for more. That debit outlives ctx, or callers with short deadlines would never get an
 // allowance.
 func (a *account) count(ctx context.Context, budgets []directory.Budget, people directory.Persons) bool {
 	uptime := a.limiter.uptime
@@ -117,7 +117,7 @@ func (a *account) count(ctx context.Context, budgets []directory.Budget, people 
 	own := slices.Clone(people) // the caller reuses people when it has given up
 	a.limiter.tasks.start(func(background context.Context) {
 		defer a.endTurn()
-		counted <- a.claimAndCount(background, ctx.Err, budgets, own)
+		counted <- a.debitAndCount(background, ctx.Err, budgets, own)
 	})
 	select {
 	case ok := <-counted:
@@ -127,9 +127,9 @@ func (a *account) count(ctx context.Context, budgets []directory.Budget, people 
 	}
 }
 
-// claimAndCount claims places until the counter covers the people, and reports whether it has counted them. It gives
-// up between two claims if requestErr returns an error. The caller holds the turn.
-func (a *account) claimAndCount(
+// debitAndCount sends debits until the counter covers the people, and reports whether it has counted them. It gives
+// up between two debits if requestErr returns an error. The caller holds the turn.
+func (a *account) debitAndCount(
 	ctx context.Context, requestErr func() error, budgets []directory.Budget, people directory.Persons,
 ) bool {
 	uptime := a.limiter.uptime
@@ -147,23 +147,23 @@ func (a *account) claimAndCount(
 		if int64(now) < c.retryAt.Load() {
 			return false
 		}
-		claim := c.claimFor(budgets, people, now)
-		answer, err := a.send(ctx, &claim)
+		debit := c.debitFor(budgets, people, now)
+		answer, err := a.send(ctx, &debit)
 		if err != nil {
 			if !awaitRetry(ctx, err) {
 				return false
 			}
 			continue
 		}
-		c.receive(budgets, &claim, now, answer)
-		if answer.Refused || answer.Slice < claim.Need {
+		c.receive(budgets, &debit, now, answer)
+		if answer.Refused || answer.Slice < debit.Need {
 			c.retryAt.Store(int64(uptime() + min(refusalBackoff, termOf(budgets)/4)))
 		}
 	}
 	return false
 }
 
-// awaitRetry pauses after a claim has failed with err, and reports whether another claim may succeed.
+// awaitRetry pauses after a debit has failed with err, and reports whether another debit may succeed.
 func awaitRetry(ctx context.Context, err error) bool {
 	return !errors.Is(err, cloakroom.ErrBudgetUnavailable) && wait.For(ctx, retryPause) == nil
 }
@@ -181,8 +181,8 @@ func (a *account) chargeByHash(ctx context.Context, budgets []directory.Budget, 
 	return a.await(ctx, budgets, people)
 }
 
-// takeTurn waits until the caller may send claims, and returns false if ctx ends first. It releases the leases
-// for any other list of budgets, because their places would count against the next claim.
+// takeTurn waits until the caller may send debits, and returns false if ctx ends first. It releases the leases
+// for any other list of budgets, because their places would count against the next debit.
 func (a *account) takeTurn(ctx context.Context, budgets []directory.Budget) bool {
 	select {
 	case a.turn <- struct{}{}:
@@ -194,7 +194,7 @@ func (a *account) takeTurn(ctx context.Context, budgets []directory.Budget) bool
 }
 
 // releaseOtherLeases gives back each [lease] that is for another list of budgets, because its unused allowance would
-// count against the next claim. The caller holds a.turn.
+// count against the next debit. The caller holds a.turn.
 func (a *account) releaseOtherLeases(ctx context.Context, budgets []directory.Budget) {
 	for _, c := range *a.counters.Load() {
 		if l := c.lease.Load(); l != nil && !slices.Equal(l.budgets, budgets) {
@@ -212,8 +212,8 @@ func (a *account) release(ctx context.Context) {
 		return
 	}
 	defer a.endTurn()
-	if claim, due := a.names.report(math.MaxInt64); due && ctx.Err() == nil {
-		_, _ = a.sendNames(ctx, &claim) // after a failure, the slice counts as spent
+	if debit, due := a.names.report(math.MaxInt64); due && ctx.Err() == nil {
+		_, _ = a.sendNames(ctx, &debit) // after a failure, the slice counts as spent
 	}
 }
 
@@ -223,25 +223,25 @@ func (a *account) report(ctx context.Context) {
 	case a.turn <- struct{}{}:
 		defer a.endTurn()
 	default:
-		return // another claim is in flight
+		return // another debit is in flight
 	}
-	if claim, due := a.names.report(a.limiter.uptime()); due && ctx.Err() == nil {
-		_, _ = a.sendNames(ctx, &claim)
+	if debit, due := a.names.report(a.limiter.uptime()); due && ctx.Err() == nil {
+		_, _ = a.sendNames(ctx, &debit)
 	}
 	a.maintainCounters(ctx)
 }
 
 // refill refills the slices for which a request has asked. After a failure, the next request asks again.
 func (a *account) refill(ctx context.Context) {
-	if claim, due := a.names.refillClaim(a.limiter.uptime()); due {
-		if _, err := a.sendNames(ctx, &claim); err != nil {
+	if debit, due := a.names.refillDebit(a.limiter.uptime()); due {
+		if _, err := a.sendNames(ctx, &debit); err != nil {
 			awaitRetry(ctx, err)
 		}
 	}
 	a.maintainCounters(ctx)
 }
 
-// maintainCounters sends the background claims of the counters, and drops idle counters.
+// maintainCounters sends the background debits of the counters, and drops idle counters.
 func (a *account) maintainCounters(ctx context.Context) {
 	counters := *a.counters.Load()
 	for _, c := range counters {
@@ -255,35 +255,35 @@ func (a *account) maintainCounters(ctx context.Context) {
 	}
 }
 
-// sendCounts sends the counter's background claim, if one is due.
+// sendCounts sends the counter's background debit, if one is due.
 func (a *account) sendCounts(ctx context.Context, c *counter) {
 	var budgets []directory.Budget
 	if l := c.lease.Load(); l != nil {
 		budgets = l.budgets
 	}
 	now := a.limiter.uptime()
-	if claim, due := c.next(now); due && ctx.Err() == nil {
-		if answer, err := a.send(ctx, &claim); err == nil {
-			c.receive(budgets, &claim, now, answer)
+	if debit, due := c.next(now); due && ctx.Err() == nil {
+		if answer, err := a.send(ctx, &debit); err == nil {
+			c.receive(budgets, &debit, now, answer)
 		}
 	}
 }
 
-// sendNames sends a claim that names people by their hashes, and applies the answer. The caller holds the turn.
-func (a *account) sendNames(ctx context.Context, claim *directory.Claim) (directory.Allowance, error) {
+// sendNames sends a debit that names people by their hashes, and applies the answer. The caller holds the turn.
+func (a *account) sendNames(ctx context.Context, debit *directory.Debit) (directory.Allowance, error) {
 	now := a.limiter.uptime()
-	answer, err := a.send(ctx, claim)
+	answer, err := a.send(ctx, debit)
 	if err == nil {
-		a.names.receive(claim, now, a.limiter.uptime()-now, answer)
+		a.names.receive(debit, now, a.limiter.uptime()-now, answer)
 	}
 	return answer, err
 }
 
-// send sends a claim with the account's next sequence number. The caller holds the turn.
-func (a *account) send(ctx context.Context, claim *directory.Claim) (directory.Allowance, error) {
+// send sends a debit with the account's next sequence number. The caller holds the turn.
+func (a *account) send(ctx context.Context, debit *directory.Debit) (directory.Allowance, error) {
 	a.seq++
-	claim.Principal = a.principal
-	claim.Kind = a.kind
-	claim.Seq = a.seq
-	return a.limiter.claim(ctx, *claim)
+	debit.Principal = a.principal
+	debit.Kind = a.kind
+	debit.Seq = a.seq
+	return a.limiter.debit(ctx, *debit)
 }

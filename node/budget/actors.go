@@ -20,13 +20,13 @@ type actors struct {
 	backoffUntil atomic.Int64
 	mu           sync.Mutex // held while paid is replaced
 
-	turn    chan struct{}      // a lock that allows one claim for many actors at a time
-	waiting chan *waitingClaim // unbuffered; the holder of turn receives other claims here and sends them with its own
+	turn    chan struct{}      // a lock that allows one debit for many actors at a time
+	waiting chan *waitingDebit // unbuffered; the holder of turn receives other debits here and sends them with its own
 }
 
-// waitingClaim is an actor's claim that another request may send.
-type waitingClaim struct {
-	directory.Claim
+// waitingDebit is an actor's debit that another request may send.
+type waitingDebit struct {
+	directory.Debit
 	answer directory.Allowance
 	done   chan error // capacity 1; answer is set before the send on done
 }
@@ -77,7 +77,7 @@ func (a *account) chargeActor(
 	}
 	lim := a.limiter
 	term := termOf(budgets)
-	claim := directory.Claim{
+	debit := directory.Debit{
 		Principal: a.principal,
 		Actor:     actorText(actor),
 		Seq:       1,
@@ -87,12 +87,12 @@ func (a *account) chargeActor(
 	for ctx.Err() == nil {
 		sent := lim.uptime()
 		if int64(sent) < a.actors.backoffUntil.Load() {
-			answer := lim.directory.Spending().PredictActor(a.principal, claim.Actor, budgets, people)
+			answer := lim.directory.Spending().PredictActor(a.principal, debit.Actor, budgets, people)
 			if answer.Wait > 0 {
 				return refusal(answer)
 			}
 		}
-		switch answer, err := a.sendActor(ctx, claim); {
+		switch answer, err := a.sendActor(ctx, debit); {
 		case err != nil:
 			if !awaitRetry(ctx, err) {
 				return cloakroom.ErrBudgetUnavailable
@@ -100,7 +100,7 @@ func (a *account) chargeActor(
 		case answer.Wait > 0:
 			a.actors.backoffUntil.Store(int64(lim.uptime() + refusalBackoff))
 			return refusal(answer)
-		case lim.uptime() < sent+term: // a later answer has expired, so the claim is sent again
+		case lim.uptime() < sent+term: // a later answer has expired, so the debit is sent again
 			a.actors.pay(actor, budgets, people, sent, lim.MaxBytes)
 			return nil
 		}
@@ -108,17 +108,17 @@ func (a *account) chargeActor(
 	return cloakroom.ErrBudgetUnavailable
 }
 
-// sendActor sends an actor's claim. From cluster level 3 on, claims that arrive while one is in flight are sent
+// sendActor sends an actor's debit. From cluster level 3 on, debits that arrive while one is in flight are sent
 // together.
-func (a *account) sendActor(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
-	if !feature.Level(a.limiter.directory.Level()).PackedActors() || len(claim.Want) > cloakroom.MaxResolveIDs {
-		return a.limiter.claim(ctx, claim)
+func (a *account) sendActor(ctx context.Context, debit directory.Debit) (directory.Allowance, error) {
+	if !feature.Level(a.limiter.directory.Level()).PackedActors() || len(debit.Want) > cloakroom.MaxResolveIDs {
+		return a.limiter.debit(ctx, debit)
 	}
-	own := &waitingClaim{Claim: claim, done: make(chan error, 1)}
+	own := &waitingDebit{Debit: debit, done: make(chan error, 1)}
 	select {
 	case a.actors.waiting <- own:
 	case a.actors.turn <- struct{}{}:
-		a.limiter.tasks.start(func(ctx context.Context) { // the others must not lose their claim if this request ends
+		a.limiter.tasks.start(func(ctx context.Context) { // the others must not lose their debit if this request ends
 			a.sendTogether(ctx, own)
 			<-a.actors.turn
 		})
@@ -132,11 +132,11 @@ func (a *account) sendActor(ctx context.Context, claim directory.Claim) (directo
 	}
 }
 
-// takeWaiting returns first and the claims that wait now, as many as can be sent together.
-func (a *actors) takeWaiting(first *waitingClaim) []*waitingClaim {
+// takeWaiting returns first and the debits that wait now, as many as can be sent together.
+func (a *actors) takeWaiting(first *waitingDebit) []*waitingDebit {
 	const maxActors = 64   // so that the answer fits a result
-	const maxPeople = 8192 // so that the claim fits a log entry
-	all := []*waitingClaim{first}
+	const maxPeople = 8192 // so that the debit fits a log entry
+	all := []*waitingDebit{first}
 	people := len(first.Want)
 	for len(all) < maxActors && people < maxPeople {
 		select {
@@ -150,15 +150,15 @@ func (a *actors) takeWaiting(first *waitingClaim) []*waitingClaim {
 	return all
 }
 
-// sendTogether sends one claim for first and for those that wait, and gives each its answer.
-func (a *account) sendTogether(ctx context.Context, first *waitingClaim) {
+// sendTogether sends one debit for first and for those that wait, and gives each its answer.
+func (a *account) sendTogether(ctx context.Context, first *waitingDebit) {
 	all := a.actors.takeWaiting(first)
-	claim := directory.Claim{Principal: a.principal, Seq: 1}
+	debit := directory.Debit{Principal: a.principal, Seq: 1}
 	for _, c := range all {
-		claim.Actors = append(claim.Actors, directory.ActorWant{Actor: c.Actor, Want: c.Want})
-		claim.For = max(claim.For, c.For)
+		debit.Actors = append(debit.Actors, directory.ActorWant{Actor: c.Actor, Want: c.Want})
+		debit.For = max(debit.For, c.For)
 	}
-	answer, err := a.limiter.claim(ctx, claim)
+	answer, err := a.limiter.debit(ctx, debit)
 	for i, c := range all {
 		if err == nil {
 			c.answer = answer.Actors[i]
@@ -168,7 +168,7 @@ func (a *account) sendTogether(ctx context.Context, first *waitingClaim) {
 }
 
 // hasPaid reports whether the directory has granted all of the people to this actor so recently that they need no new
-// claim. All actors share one set, keyed by the sum of the person's and the actor's hash.
+// debit. All actors share one set, keyed by the sum of the person's and the actor's hash.
 func (a *actors) hasPaid(actor uint64, budgets []directory.Budget, people directory.Persons, now time.Duration) bool {
 	p := a.paid.Load()
 	if p == nil || !slices.Equal(budgets, p.budgets) {
@@ -183,7 +183,7 @@ func (a *actors) hasPaid(actor uint64, budgets []directory.Budget, people direct
 	return !slices.ContainsFunc(people, func(person uint64) bool { return p.left(person+actor, step) == 0 })
 }
 
-// pay notes that the directory has granted the people to the actor, so that they need no new claim while this one is
+// pay notes that the directory has granted the people to the actor, so that they need no new debit while this one is
 // valid ([termOf]). sent is the uptime at which it was sent.
 func (a *actors) pay(
 	actor uint64, budgets []directory.Budget, people directory.Persons, sent time.Duration, maxBytes int,

@@ -15,10 +15,10 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// laggingDirectory grants every claim, and its replica has applied none of them yet.
+// laggingDirectory grants every debit, and its replica has applied none of them yet.
 type laggingDirectory struct{ Directory }
 
-func (laggingDirectory) Claim(context.Context, directory.Claim) (directory.Allowance, error) {
+func (laggingDirectory) Debit(context.Context, directory.Debit) (directory.Allowance, error) {
 	return directory.Allowance{}, nil
 }
 
@@ -60,7 +60,7 @@ func (w *testCluster) readAs(actor, node, first, count int) error {
 	return limiter.ChargeActor(ctx, "ward", hashes(-1-actor, 1)[0], w.budgets, hashes(first, count))
 }
 
-// Callers race at all nodes, while claims get lost or repeated, and leaders die and restart from snapshots.
+// Callers race at all nodes, while debits get lost or repeated, and leaders die and restart from snapshots.
 func TestNoPeriodShowsAnActorMorePeopleThanTheirBudget(t *testing.T) {
 	runs, _ := strconv.Atoi(os.Getenv("RUNS"))
 	for seed := range uint64(cmp.Or(runs, 3)) {
@@ -83,7 +83,7 @@ func TestNoPeriodShowsAnActorMorePeopleThanTheirBudget(t *testing.T) {
 									updatePeak(most, w.budgets, shown, 1)
 								})
 							}
-							w.advance(time.Until(time.Now().Truncate(2 * time.Second).Add(2 * time.Second))) // align the callers, so that their claims overlap
+							w.advance(time.Until(time.Now().Truncate(2 * time.Second).Add(2 * time.Second))) // align the callers, so that their debits overlap
 						}
 					})
 				}
@@ -104,7 +104,7 @@ func TestNoPeriodShowsAnActorMorePeopleThanTheirBudget(t *testing.T) {
 	}
 }
 
-func TestClaimsOfSeveralActorsAreBatchedFromLevel3On(t *testing.T) {
+func TestDebitsOfSeveralActorsAreBatchedFromLevel3On(t *testing.T) {
 	for level, most := range map[uint32]uint64{2: 200, 3: 12} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newActorsCluster(t, 1, level, "1000/1h")
@@ -124,8 +124,8 @@ func TestClaimsOfSeveralActorsAreBatchedFromLevel3On(t *testing.T) {
 				})
 			}
 			callers.Wait()
-			if claims := w.nodes[0].limiter.claims.Load(); claims > most {
-				t.Errorf("level %d: %d claims", level, claims)
+			if debits := w.nodes[0].limiter.debits.Load(); debits > most {
+				t.Errorf("level %d: %d debits", level, debits)
 			}
 		})
 	}

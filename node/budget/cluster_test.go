@@ -26,10 +26,10 @@ type testCluster struct {
 	nodes    [3]*incarnation
 	leader   *incarnation
 	random   *rand.Rand
-	lossy    bool              // claims and answers are delayed, lost and repeated
-	strays   []directory.Claim // delayed claims that may still arrive
+	lossy    bool              // debits and answers are delayed, lost and repeated
+	strays   []directory.Debit // delayed debits that may still arrive
 	noQuorum bool
-	delay    time.Duration // of each claim and each answer
+	delay    time.Duration // of each debit and each answer
 }
 
 // incarnation is one incarnation of a node.
@@ -128,20 +128,20 @@ func (l *incarnation) Leads() (leads bool) {
 	return leads
 }
 
-func (l *incarnation) Claim(_ context.Context, claim directory.Claim) (directory.Allowance, error) {
+func (l *incarnation) Debit(_ context.Context, debit directory.Debit) (directory.Allowance, error) {
 	l.networkDelay()
 	defer l.networkDelay()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	claim.Holder, claim.Binary = l.name, l.Level() >= 2
+	debit.Holder, debit.Binary = l.name, l.Level() >= 2
 	switch fault := l.random.IntN(12); {
 	case l.noQuorum:
 	case !l.lossy || fault > 2:
-		return l.commit(claim).Allowance()
+		return l.commit(debit).Allowance()
 	case fault == 0:
-		l.commit(claim)
+		l.commit(debit)
 	case fault == 1:
-		l.strays = append(l.strays, claim)
+		l.strays = append(l.strays, debit)
 	case len(l.strays) > 0:
 		l.commit(l.strays[l.random.IntN(len(l.strays))])
 	}
@@ -158,7 +158,7 @@ func (w *testCluster) networkDelay() {
 	w.advance(delay)
 }
 
-func (w *testCluster) commit(claim directory.Claim) *directory.Result {
-	claim.Leader, claim.Uptime = w.leader.name, time.Since(w.leader.booted).Milliseconds()
-	return new(w.walk.Apply(&directory.Command{Claim: &claim}))
+func (w *testCluster) commit(debit directory.Debit) *directory.Result {
+	debit.Leader, debit.Uptime = w.leader.name, time.Since(w.leader.booted).Milliseconds()
+	return new(w.walk.Apply(&directory.Command{Debit: &debit}))
 }

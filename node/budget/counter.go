@@ -13,7 +13,7 @@ import (
 // directory knows only their number.
 type counter struct {
 	windows []*window // one for each budget
-	refill  func()    // asks for a claim in the background
+	refill  func()    // asks for a debit in the background
 	lease   atomic.Pointer[lease]
 	retryAt atomic.Int64 // uptime before which the directory is not asked again after a refusal
 
@@ -144,36 +144,36 @@ func (c *counter) unknown(people directory.Persons) (n int) {
 	return n
 }
 
-// claimFor returns what to ask of the directory when the node's allowance ([slice]) does not cover a request.
-func (c *counter) claimFor(budgets []directory.Budget, people directory.Persons, now time.Duration) directory.Claim {
+// debitFor returns what to ask of the directory when the node's allowance ([slice]) does not cover a request.
+func (c *counter) debitFor(budgets []directory.Budget, people directory.Persons, now time.Duration) directory.Debit {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	claim := c.claim(now, termOf(budgets))
-	claim.Need = min(c.unknown(people), directory.MaxSpare)
-	return claim
+	debit := c.debit(now, termOf(budgets))
+	debit.Need = min(c.unknown(people), directory.MaxSpare)
+	return debit
 }
 
-// next returns the counter's background claim, and whether it must be sent. The claim renews the lease if a
+// next returns the counter's background debit, and whether it must be sent. The debit renews the lease if a
 // request has asked for that, releases a lease that has ended, and otherwise only reports the counts.
-func (c *counter) next(now time.Duration) (directory.Claim, bool) {
+func (c *counter) next(now time.Duration) (directory.Debit, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch l := c.lease.Load(); {
 	case l == nil || now >= c.ends:
 		c.endLocked()
-		return c.claim(now, 0), c.leased
+		return c.debit(now, 0), c.leased
 	case c.due:
-		return c.claim(now, termOf(l.budgets)), true
+		return c.debit(now, termOf(l.budgets)), true
 	}
-	return c.claim(now, c.ends-now), true
+	return c.debit(now, c.ends-now), true
 }
 
-// claim returns a claim that reports the counts and asks for a lease of that length. A length of 0 releases the lease.
+// debit returns a debit that reports the counts and asks for a lease of that length. A length of 0 releases the lease.
 // c.mu is held.
-func (c *counter) claim(now, length time.Duration) directory.Claim {
+func (c *counter) debit(now, length time.Duration) directory.Debit {
 	c.advance(now)
 	c.leased = c.leased || length > 0 // assume that the lease is granted, because the answer may get lost
-	claim := directory.Claim{Keep: c.left, For: (length + time.Millisecond - 1).Milliseconds()}
+	debit := directory.Debit{Keep: c.left, For: (length + time.Millisecond - 1).Milliseconds()}
 	for _, w := range c.windows {
 		count := directory.Count{Seconds: w.seconds}
 		for age := range int64(directory.CountSteps) {
@@ -183,27 +183,27 @@ func (c *counter) claim(now, length time.Duration) directory.Claim {
 				count.ByAge = append(count.ByAge, people)
 			}
 		}
-		claim.Counts = append(claim.Counts, count)
+		debit.Counts = append(debit.Counts, count)
 	}
-	return claim
+	return debit
 }
 
-// receive applies the directory's answer to a claim. sent is the uptime at which the claim was sent.
+// receive applies the directory's answer to a debit. sent is the uptime at which the debit was sent.
 func (c *counter) receive(
-	budgets []directory.Budget, claim *directory.Claim, sent time.Duration, answer directory.Allowance,
+	budgets []directory.Budget, debit *directory.Debit, sent time.Duration, answer directory.Allowance,
 ) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.due = false
 	switch {
-	case claim.For == 0:
+	case debit.For == 0:
 		c.leased = false
 	case answer.Refused:
 		c.endLocked()
 	default:
 		renewAt := c.renewAt
-		c.slice.receive(claim, sent, answer.Slice)
-		if claim.For < termOf(budgets).Milliseconds() {
+		c.slice.receive(debit, sent, answer.Slice)
+		if debit.For < termOf(budgets).Milliseconds() {
 			c.renewAt = renewAt // a report does not extend the lease
 		}
 		c.lease.Store(&lease{budgets, c.renewAt})

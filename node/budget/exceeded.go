@@ -31,7 +31,7 @@ func oversized(budgets []directory.Budget, people directory.Persons) error {
 	return nil
 }
 
-// refusal turns an answer in which the directory has refused a claim into the error for the caller.
+// refusal turns an answer in which the directory has refused a debit into the error for the caller.
 func refusal(answer directory.Allowance) *Exceeded {
 	seconds := (answer.Wait + 999) / 1000 // from milliseconds, rounded up
 	wait := time.Duration(seconds) * time.Second

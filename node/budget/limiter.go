@@ -2,7 +2,7 @@
 // whole cluster.
 //
 // The directory keeps the count. This package is one node's part: it charges requests against the allowance that the
-// node holds, and claims more from the directory when that is not enough.
+// node holds, and asks the directory for more when that is not enough.
 //
 // A node creates one [Limiter] with [New] and runs [Limiter.Run] in the background. Requests call [Limiter.Charge],
 // [Limiter.ChargeActor] and [Limiter.ChargeWrite], which are safe for concurrent use. After its last request the node
@@ -27,9 +27,9 @@ import (
 
 // Directory keeps the count for the cluster.
 type Directory interface {
-	// Claim sends a claim to the directory. The claim may have been applied even if Claim returns an error.
+	// Debit sends a debit to the directory. The debit may have been applied even if Debit returns an error.
 	// [cloakroom.ErrBudgetUnavailable] means that the directory is known to be down, so requests should not wait.
-	Claim(context.Context, directory.Claim) (directory.Allowance, error)
+	Debit(context.Context, directory.Debit) (directory.Allowance, error)
 	// Spending returns the budget counts in this node's replica of the directory, which may be out of date.
 	Spending() *directory.Spending
 	Leads() bool
@@ -48,9 +48,9 @@ type Limiter struct {
 	uptime    clock
 	accounts  sync.Map // [directory.BudgetKind.Account] → *account
 	tasks     *tasks
-	claimTime atomic.Int64 // see ClaimTime
+	debitTime atomic.Int64 // see DebitTime
 
-	claims, unavailable atomic.Uint64
+	debits, unavailable atomic.Uint64
 }
 
 // clock returns the uptime.
@@ -83,7 +83,7 @@ func (lim *Limiter) Counted(principal string, actor uint64, over *Exceeded, peop
 	if over.Actor {
 		name := directory.ActorAccount(principal, actorText(actor))
 		counted := lim.directory.Spending().Counted(name, over.Budget, people)
-		p := a.actors.paid.Load() // the replica may not have this node's last claims yet
+		p := a.actors.paid.Load() // the replica may not have this node's last debits yet
 		for i, person := range people {
 			counted[i] = counted[i] || p.has(person+actor)
 		}
@@ -133,28 +133,28 @@ func (lim *Limiter) account(principal string, kind directory.BudgetKind) *accoun
 	return a.(*account)
 }
 
-// claim sends a claim of an account.
-func (lim *Limiter) claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
+// debit sends a debit of an account.
+func (lim *Limiter) debit(ctx context.Context, debit directory.Debit) (directory.Allowance, error) {
 	if err := ctx.Err(); err != nil {
 		return directory.Allowance{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	ctx, cancel := context.WithTimeout(ctx, debitTimeout)
 	defer cancel()
-	lim.claims.Add(1)
+	lim.debits.Add(1)
 	sent := lim.uptime()
-	answer, err := lim.directory.Claim(ctx, claim)
+	answer, err := lim.directory.Debit(ctx, debit)
 	if err == nil {
-		lim.claimTime.Store(int64(lim.uptime() - sent))
+		lim.debitTime.Store(int64(lim.uptime() - sent))
 	}
 	return answer, err
 }
 
-// ClaimTime returns how long the latest claim that the directory answered took.
-func (lim *Limiter) ClaimTime() time.Duration { return time.Duration(lim.claimTime.Load()) }
+// DebitTime returns how long the latest debit that the directory answered took.
+func (lim *Limiter) DebitTime() time.Duration { return time.Duration(lim.debitTime.Load()) }
 
 // Run reports spending and releases expired slices, until ctx ends. On the directory's leader it
-// also sends empty claims that advance the budgets' clock, while any person counts against a budget.
-// Before it returns, it ends the claims in flight.
+// also sends empty debits that advance the budgets' clock, while any person counts against a budget.
+// Before it returns, it ends the debits in flight.
 func (lim *Limiter) Run(ctx context.Context) {
 	defer lim.tasks.stop()
 	due := time.NewTimer(directory.ReportEvery)
@@ -170,12 +170,12 @@ func (lim *Limiter) Run(ctx context.Context) {
 	}
 }
 
-// report is one round of [Limiter.Run]. The directory's clock for budgets advances only with claims, so its leader sends
+// report is one round of [Limiter.Run]. The directory's clock for budgets advances only with debits, so its leader sends
 // an empty one. Otherwise people would go on counting while no request arrives.
 func (lim *Limiter) report(ctx context.Context) {
 	if lim.directory.Leads() && !lim.directory.Spending().Idle() {
-		ctx, cancel := context.WithTimeout(ctx, claimTimeout)
-		_, _ = lim.directory.Claim(ctx, directory.Claim{}) // after a failure, the next report advances the clock
+		ctx, cancel := context.WithTimeout(ctx, debitTimeout)
+		_, _ = lim.directory.Debit(ctx, directory.Debit{}) // after a failure, the next report advances the clock
 		cancel()
 	}
 	for _, a := range lim.accounts.Range {
@@ -197,14 +197,14 @@ func (lim *Limiter) Release(ctx context.Context) {
 
 // Stats counts what a limiter has done since the node started.
 type Stats struct {
-	Claims, Unavailable uint64
+	Debits, Unavailable uint64
 	Refused             map[string]uint64 // requests, by principal
 }
 
 // Stats returns the counters. Every principal that reads values or has budgets is listed from the start, so that
 // an alert sees its first refusal.
 func (lim *Limiter) Stats(principals []*directory.Principal) Stats {
-	stats := Stats{Claims: lim.claims.Load(), Unavailable: lim.unavailable.Load(), Refused: map[string]uint64{}}
+	stats := Stats{Debits: lim.debits.Load(), Unavailable: lim.unavailable.Load(), Refused: map[string]uint64{}}
 	for _, p := range principals {
 		hasBudgets := len(p.Grant.Budgets) > 0 || len(p.Grant.ChangeBudgets) > 0 || len(p.Grant.EraseBudgets) > 0
 		listed := hasBudgets || p.Grant.ReadsValues()

@@ -104,7 +104,7 @@ func TestPeopleReadOnEveryNodeCountOnceAgainstTheBudget(t *testing.T) {
 			for w.read(0, got, 10) == nil && w.read(1, got, 10) == nil && w.read(2, got, 10) == nil {
 				got += 10
 			}
-			if t.Logf("%s: %d people, %d claims of one node", budget, got, w.nodes[0].limiter.claims.Load()); got != all {
+			if t.Logf("%s: %d people, %d debits of one node", budget, got, w.nodes[0].limiter.debits.Load()); got != all {
 				t.Errorf("want all")
 			}
 		})
@@ -197,8 +197,8 @@ func TestRefusedReadsUseNoBudgetAndRarelyReachTheDirectory(t *testing.T) {
 			w.want(cloakroom.ErrBudgetExceeded, 0, 100+i, 2)
 		}
 		w.want(nil, 0, 999, 1)
-		if got := w.nodes[0].limiter.Stats(w.walk.View().Principals); got.Claims != 3 || got.Refused["desk"] != 101 {
-			t.Errorf("got %+v, want 3 claims and 101 refusals", got)
+		if got := w.nodes[0].limiter.Stats(w.walk.View().Principals); got.Debits != 3 || got.Refused["desk"] != 101 {
+			t.Errorf("got %+v, want 3 debits and 101 refusals", got)
 		}
 	})
 }
@@ -253,8 +253,8 @@ func TestRefillsShowNoMorePeopleThanTheBudget(t *testing.T) {
 	})
 }
 
-// A new slice includes what was spent while its claim was under way. A node that forgot this would show too many people
-// only if another node takes the rest of the budget before the next claim.
+// A new slice includes what was spent while its debit was under way. A node that forgot this would show too many people
+// only if another node takes the rest of the budget before the next debit.
 func TestPeopleReadDuringARefillCountAgainstTheNewSlice(t *testing.T) {
 	withCluster(t, "20000/1h", func(t *testing.T, w *testCluster) {
 		const budget, page = 20_000, 20

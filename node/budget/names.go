@@ -12,11 +12,11 @@ import (
 const (
 	// stepsInTerm is the number of time steps in a term. Entries in the set of paid people expire only at a step.
 	stepsInTerm = 32
-	// slowClaim is the duration of a claim above which half a slice may not last until a refill has arrived.
-	slowClaim = 50 * time.Millisecond
+	// slowDebit is the duration of a debit above which half a slice may not last until a refill has arrived.
+	slowDebit = 50 * time.Millisecond
 )
 
-// termOf returns the term, which is how long a claim is valid. A person counts for up to one term longer than the
+// termOf returns the term, which is how long a debit is valid. A person counts for up to one term longer than the
 // window, so the term is only a thirtieth of the shortest window, within limits.
 func termOf(budgets []directory.Budget) time.Duration {
 	return min(max(budgets[0].Window()/30, time.Second), directory.MaxTerm)
@@ -30,12 +30,12 @@ type slice struct {
 	renewAt  time.Duration // a use after this uptime triggers a refill
 }
 
-// receive updates the slice after a claim, for which the directory has granted people places. sent is the uptime at
-// which the claim was sent. Those places include claim.Keep, of which requests may have spent some since then.
-func (s *slice) receive(claim *directory.Claim, sent time.Duration, people int) {
-	s.left = max(s.left+people-claim.Keep, 0)
+// receive updates the slice after a debit, for which the directory has granted people places. sent is the uptime at
+// which the debit was sent. Those places include debit.Keep, of which requests may have spent some since then.
+func (s *slice) receive(debit *directory.Debit, sent time.Duration, people int) {
+	s.left = max(s.left+people-debit.Keep, 0)
 	s.refillAt = people / 2
-	length := time.Duration(claim.For) * time.Millisecond
+	length := time.Duration(debit.For) * time.Millisecond
 	s.ends = max(s.ends, sent+length)
 	s.renewAt = max(s.renewAt, sent+length/2)
 }
@@ -48,7 +48,7 @@ func (s *slice) low(now time.Duration) bool {
 // names is a node's state for the budgets that are charged by hash: the directory knows each person's hash.
 type names struct {
 	maxBytes int
-	refill   func() // asks for a claim in the background
+	refill   func() // asks for a debit in the background
 	paid     atomic.Pointer[paid]
 
 	mu sync.Mutex
@@ -60,7 +60,7 @@ type names struct {
 	latest   uint64            // a person of the latest request that found the slice low
 }
 
-// paid holds the people who may be shown without a further claim.
+// paid holds the people who may be shown without a further debit.
 type paid struct {
 	budgets []directory.Budget
 	*recent
@@ -132,10 +132,10 @@ func (n *names) pay(budgets []directory.Budget, people directory.Persons, uptime
 	return true
 }
 
-// claimFor returns what to ask of the directory when this node's allowance does not cover a request. The claim also
-// lists the people who are already charged. That costs nothing, and the same request then needs no new claim until
+// debitFor returns what to ask of the directory when this node's allowance does not cover a request. The debit also
+// lists the people who are already charged. That costs nothing, and the same request then needs no new debit until
 // this one expires.
-func (n *names) claimFor(budgets []directory.Budget, people directory.Persons) directory.Claim {
+func (n *names) debitFor(budgets []directory.Budget, people directory.Persons) directory.Debit {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if p := n.paid.Load(); p == nil || !slices.Equal(budgets, p.budgets) {
@@ -145,23 +145,23 @@ func (n *names) claimFor(budgets []directory.Budget, people directory.Persons) d
 	return n.wanting(people)
 }
 
-// refillClaim returns a claim that refills the slice, and whether it is still needed. The directory refills only
-// if Want is not empty, so the claim lists one person who is already paid for.
-func (n *names) refillClaim(now time.Duration) (directory.Claim, bool) {
+// refillDebit returns a debit that refills the slice, and whether it is still needed. The directory refills only
+// if Want is not empty, so the debit lists one person who is already paid for.
+func (n *names) refillDebit(now time.Duration) (directory.Debit, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	needed := n.due && n.low(now)
 	n.due = false
 	if !needed {
-		return directory.Claim{}, false
+		return directory.Debit{}, false
 	}
 	return n.wanting(directory.Persons{n.latest}), true
 }
 
-// wanting returns a claim that asks for places for the people and for a new slice. n.mu is held.
-func (n *names) wanting(people directory.Persons) directory.Claim {
+// wanting returns a debit that asks for places for the people and for a new slice. n.mu is held.
+func (n *names) wanting(people directory.Persons) directory.Debit {
 	n.reserved = directory.MaxSlice // assume the largest slice, because the answer may get lost
-	return directory.Claim{
+	return directory.Debit{
 		Spent: slices.Clone(n.spent),
 		Keep:  n.left,
 		Want:  people,
@@ -169,8 +169,8 @@ func (n *names) wanting(people directory.Persons) directory.Claim {
 	}
 }
 
-// report returns a claim that only reports spending, and whether it must be sent.
-func (n *names) report(now time.Duration) (directory.Claim, bool) {
+// report returns a debit that only reports spending, and whether it must be sent.
+func (n *names) report(now time.Duration) (directory.Debit, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if now >= n.ends { // all paid people have expired too
@@ -178,32 +178,32 @@ func (n *names) report(now time.Duration) (directory.Claim, bool) {
 		n.paid.Store(nil)
 	}
 	due := n.reserved > n.left && now >= n.reportAt
-	return directory.Claim{Spent: slices.Clone(n.spent), Keep: n.left}, due
+	return directory.Debit{Spent: slices.Clone(n.spent), Keep: n.left}, due
 }
 
-// receive applies the directory's answer to a claim. sent is the uptime at which the claim was sent,
+// receive applies the directory's answer to a debit. sent is the uptime at which the debit was sent,
 // and took is how long the answer took.
-func (n *names) receive(claim *directory.Claim, sent, took time.Duration, answer directory.Allowance) {
+func (n *names) receive(debit *directory.Debit, sent, took time.Duration, answer directory.Allowance) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.spent = slices.Delete(n.spent, 0, len(claim.Spent))
-	n.reserved = max(claim.Keep, answer.Slice)
+	n.spent = slices.Delete(n.spent, 0, len(debit.Spent))
+	n.reserved = max(debit.Keep, answer.Slice)
 	switch {
-	case len(claim.Want) == 0:
+	case len(debit.Want) == 0:
 		n.spent = append(directory.Persons(nil), n.spent...) // an idle principal keeps no buffer
 	case answer.Wait > 0:
 		n.left = 0
 		n.refillAt = 0
 	default:
-		n.slice.receive(claim, sent, answer.Slice)
-		if took > slowClaim {
+		n.slice.receive(debit, sent, answer.Slice)
+		if took > slowDebit {
 			n.refillAt = answer.Slice - answer.Slice/8
 			n.reportAt = min(sent+directory.ReportEvery, n.ends)
 		}
 		p := n.paid.Load()
 		step := p.advance(sent)
 		if steps := p.stepAt(n.ends) - step; steps > 0 {
-			for _, person := range claim.Want {
+			for _, person := range debit.Want {
 				p.put(person, int(steps))
 			}
 		}

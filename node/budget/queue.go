@@ -9,11 +9,11 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// maxSharedPeople limits the people of requests that share a claim, so that the claim fits a log entry.
+// maxSharedPeople limits the people of requests that share a debit, so that the debit fits a log entry.
 const maxSharedPeople = 8192
 
-// queue holds the work for an account's sender: the goroutine that claims for waiting requests and refills slices.
-// The sender runs only while there is work.
+// queue holds the work for an account's sender: the goroutine that sends debits for waiting requests and refills
+// slices. The sender runs only while there is work.
 type queue struct {
 	mu        sync.Mutex // no lock of names or of a counter is taken while it is held
 	arrived   []*request
@@ -21,12 +21,12 @@ type queue struct {
 	sending   bool
 }
 
-// request is a charge that waits for a claim.
+// request is a charge that waits for a debit.
 type request struct {
 	budgets []directory.Budget
 	people  directory.Persons // distinct
 	err     func() error      // not nil once the caller has given up
-	alone   bool              // a claim that it shared was refused
+	alone   bool              // a debit that it shared was refused
 	done    chan error        // capacity 1
 }
 
@@ -76,7 +76,7 @@ func (q *queue) next(waiting []*request) (all []*request, refill bool) {
 	return nil, refill
 }
 
-// runSender sends claims until the queue is empty.
+// runSender sends debits until the queue is empty.
 func (a *account) runSender(ctx context.Context) {
 	var waiting []*request
 	for working := true; working; {
@@ -95,8 +95,8 @@ func (a *account) runSender(ctx context.Context) {
 	}
 }
 
-// serve answers the requests that need no claim, and sends one claim for the others. It returns those that still wait.
-// If the directory refuses a shared claim, each request then asks alone, because some may still fit.
+// serve answers the requests that need no debit, and sends one debit for the others. It returns those that still wait.
+// If the directory refuses a shared debit, each request then asks alone, because some may still fit.
 func (a *account) serve(ctx context.Context, waiting []*request) []*request {
 	waiting = slices.DeleteFunc(waiting, a.answerLocally)
 	if len(waiting) == 0 {
@@ -104,9 +104,9 @@ func (a *account) serve(ctx context.Context, waiting []*request) []*request {
 	}
 	first := waiting[0]
 	a.releaseOtherLeases(ctx, first.budgets)
-	sharing, people := shareClaim(waiting)
-	claim := a.names.claimFor(first.budgets, people)
-	switch answer, err := a.sendNames(ctx, &claim); {
+	sharing, people := shareDebit(waiting)
+	debit := a.names.debitFor(first.budgets, people)
+	switch answer, err := a.sendNames(ctx, &debit); {
 	case err != nil:
 		if !awaitRetry(ctx, err) {
 			for _, r := range waiting {
@@ -120,7 +120,7 @@ func (a *account) serve(ctx context.Context, waiting []*request) []*request {
 		for _, r := range sharing {
 			r.alone = true
 		}
-	case claim.Keep == 0: // with Keep > 0, the node's unused slice may be the cause, so retry
+	case debit.Keep == 0: // with Keep > 0, the node's unused slice may be the cause, so retry
 		a.backoffUntil = a.limiter.uptime() + refusalBackoff
 		first.done <- refusal(answer)
 		return waiting[1:]
@@ -128,7 +128,7 @@ func (a *account) serve(ctx context.Context, waiting []*request) []*request {
 	return waiting
 }
 
-// answerLocally answers r if that needs no claim, and reports whether r is finished. Shortly after a refusal it trusts
+// answerLocally answers r if that needs no debit, and reports whether r is finished. Shortly after a refusal it trusts
 // this node's replica of the directory to refuse, so that a caller over its budget cannot cause a write with every
 // request.
 func (a *account) answerLocally(r *request) bool {
@@ -149,8 +149,8 @@ func (a *account) answerLocally(r *request) bool {
 	return false
 }
 
-// shareClaim returns the first requests that can share a claim, at least one, and their distinct people.
-func shareClaim(waiting []*request) ([]*request, directory.Persons) {
+// shareDebit returns the first requests that can share a debit, at least one, and their distinct people.
+func shareDebit(waiting []*request) ([]*request, directory.Persons) {
 	first := waiting[0]
 	people := slices.Clone(first.people)
 	count := 1

@@ -13,27 +13,27 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// slowDirectory needs some time for each commit, and loses the answer if the claim's context ends first.
+// slowDirectory needs some time for each commit, and loses the answer if the debit's context ends first.
 type slowDirectory struct {
 	Directory
 	commit time.Duration
 }
 
-func (d slowDirectory) Claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
+func (d slowDirectory) Debit(ctx context.Context, debit directory.Debit) (directory.Allowance, error) {
 	if err := wait.For(ctx, d.commit); err != nil {
 		return directory.Allowance{}, err
 	}
-	return d.Directory.Claim(ctx, claim)
+	return d.Directory.Debit(ctx, debit)
 }
 
 // downDirectory is known to have no majority.
 type downDirectory struct{ Directory }
 
-func (downDirectory) Claim(context.Context, directory.Claim) (directory.Allowance, error) {
+func (downDirectory) Debit(context.Context, directory.Debit) (directory.Allowance, error) {
 	return directory.Allowance{}, cloakroom.ErrBudgetUnavailable
 }
 
-// connect gives the first node a new limiter, which claims at d.
+// connect gives the first node a new limiter, which sends its debits to d.
 func (w *testCluster) connect(d Directory) *Limiter {
 	limiter := New(d, w.nodes[0].limiter.uptime)
 	w.locked(func() { w.nodes[0].limiter = limiter })
@@ -74,7 +74,7 @@ func TestRandomPagesDoNotWaitLongForSlowCommits(t *testing.T) {
 	}
 }
 
-func TestRereadingTheSamePeopleNeverWaitsForARenewedClaim(t *testing.T) {
+func TestRereadingTheSamePeopleNeverWaitsForAnotherDebit(t *testing.T) {
 	withCluster(t, "20000/1h", func(t *testing.T, w *testCluster) {
 		w.connect(slowDirectory{w.nodes[0], time.Second})
 		w.want(nil, 0, 0, 50)
@@ -89,7 +89,7 @@ func TestRereadingTheSamePeopleNeverWaitsForARenewedClaim(t *testing.T) {
 	})
 }
 
-func TestASlowClaimOutlivesItsRequestAndServesTheNextOne(t *testing.T) {
+func TestASlowDebitOutlivesItsRequestAndServesTheNextOne(t *testing.T) {
 	for _, budget := range []string{"20000/1h", "5000000/1h"} {
 		withCluster(t, budget, func(t *testing.T, w *testCluster) {
 			w.connect(slowDirectory{w.nodes[0], 7 * time.Second})
@@ -99,7 +99,7 @@ func TestASlowClaimOutlivesItsRequestAndServesTheNextOne(t *testing.T) {
 	}
 }
 
-func TestOfRequestsThatShareAClaimOnlyThoseOverBudgetAreRefused(t *testing.T) {
+func TestOfRequestsThatShareADebitOnlyThoseOverBudgetAreRefused(t *testing.T) {
 	withCluster(t, "100/1h", func(t *testing.T, w *testCluster) {
 		w.connect(slowDirectory{w.nodes[0], 100 * time.Millisecond})
 		var pages sync.WaitGroup

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// tasks runs the goroutines that send claims, so that a claim does not end with the request that caused it.
+// tasks runs the goroutines that send debits, so that a debit does not end with the request that caused it.
 type tasks struct {
 	ctx     context.Context
 	cancel  context.CancelFunc

@@ -103,7 +103,7 @@ var catalogue = []topic{
 			"Above 0 for a day after the principal has changed or erased unusually many people, or has used up its budget for changes or erasures."},
 		{counter, "cloakroom_budget_unavailable_total", one(func(s *Sample) uint64 { return s.Budgets.Unavailable }),
 			"Requests that this node refused because it could not check a budget."},
-		{counter, "cloakroom_budget_claims_total", one(func(s *Sample) uint64 { return s.Budgets.Claims }),
+		{counter, "cloakroom_budget_claims_total", one(func(s *Sample) uint64 { return s.Budgets.Debits }),
 			"Writes to the directory in which this node reserved a part of a budget, or reported how much of it was used."},
 	}},
 	{"Shards", []metric{

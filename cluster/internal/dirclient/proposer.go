@@ -38,8 +38,8 @@ const (
 	// maxBatch and maxBatchBytes end a batch of changes. raft sends a follower 32 entries at once.
 	maxBatch      = 32
 	maxBatchBytes = 256 << 10
-	// After claims have taken longer than slowCommit, the next batch waits for 1/pauseShare of that time. A busy node
-	// claims again as soon as it has its answer. It would otherwise just miss that batch, and wait for two commits.
+	// After debits have taken longer than slowCommit, the next batch waits for 1/pauseShare of that time. A busy node
+	// sends another as soon as it has its answer. It would otherwise just miss that batch, and wait for two commits.
 	slowCommit = 100 * time.Millisecond
 	pauseShare = 16
 )
@@ -53,7 +53,7 @@ type change struct {
 	done    chan struct{}
 }
 
-func (c *change) isClaim() bool { return directory.IsClaim(c.data) }
+func (c *change) isDebit() bool { return directory.IsDebit(c.data) }
 
 func (c *change) finish(err error) {
 	c.err = err
@@ -73,7 +73,7 @@ func (pr *proposer) run() {
 		batch := pr.takeBatch(first)
 		begun := pr.uptime()
 		pr.apply(batch)
-		if took := pr.uptime() - begun; took > slowCommit && slices.ContainsFunc(batch, (*change).isClaim) {
+		if took := pr.uptime() - begun; took > slowCommit && slices.ContainsFunc(batch, (*change).isDebit) {
 			_ = wait.For(pr.OutcomeCtx, min(took/pauseShare, slowCommit)) // a shorter pause does no harm
 		}
 	}
@@ -112,9 +112,9 @@ func (pr *proposer) apply(batch []*change) {
 	outcomes := m.Replica.ApplyAll(entries)
 	ctx, cancel := context.WithTimeout(pr.OutcomeCtx, groups.ShortOutcomeTimeout) // for all undecided entries together
 	defer cancel()
-	// Either way followers learn of the commit at once, and can update their views. A claim is often followed by
+	// Either way followers learn of the commit at once, and can update their views. A debit is often followed by
 	// another, which would wait for the fsync of an empty entry.
-	if slices.ContainsFunc(proposed, (*change).isClaim) {
+	if slices.ContainsFunc(proposed, (*change).isDebit) {
 		m.Replica.Announce()
 	} else if len(pr.changes) == 0 {
 		m.Replica.ProposeNoop()
@@ -167,8 +167,8 @@ func isUrgent(data []byte) bool {
 		cmd.AddReplica != nil, cmd.SetReplica != nil, cmd.DropReplica != nil, cmd.RefoundGroup != nil,
 		cmd.ReviveGroup != nil, cmd.Seeded != nil, cmd.AcceptLoss != nil:
 		return true
-	case cmd.Claim != nil: // reads need budget, so claims for it must keep working
-		return cmd.Claim.Principal != ""
+	case cmd.Debit != nil: // reads need budget, so debits must keep working
+		return cmd.Debit.Principal != ""
 	}
 	return false
 }
@@ -224,10 +224,10 @@ func diskFullError(node string, free uint64) error {
 		node, free>>20, wal.DefaultFloor>>20))
 }
 
-// stampAndEncrypt encrypts a command for the directory's log. It first stamps a budget claim with this
+// stampAndEncrypt encrypts a command for the directory's log. It first stamps a budget debit with this
 // leader's uptime, by which budgets measure their windows.
 func (dc *Client) stampAndEncrypt(dst, data []byte) ([]byte, error) {
-	data, err := directory.StampClaim(data, dc.local.Incarnation, dc.local.Uptime())
+	data, err := directory.StampDebit(data, dc.local.Incarnation, dc.local.Uptime())
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 	"cloakroom"
 )
 
-// claimFormat is the encoding of a claim with [Claim.Binary]. JSON would scan each person
+// debitFormat is the encoding of a debit with [Debit.Binary]. JSON would scan each person
 // five times on the way from a node to the state. Numbers are big-endian:
 //
 //	offset  bytes  what
@@ -17,11 +17,11 @@ import (
 //	5       4      w, the number of people in Want
 //	9       8 s    Spent
 //	…       8 w    Want
-//	…       …      the claim without them, as canonical JSON
-const claimFormat = 2
+//	…       …      the debit without them, as canonical JSON
+const debitFormat = 2
 
-// appendBinary appends the claim in claimFormat, without the first byte.
-func (c Claim) appendBinary(dst []byte) ([]byte, error) {
+// appendBinary appends the debit in debitFormat, without the first byte.
+func (c Debit) appendBinary(dst []byte) ([]byte, error) {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(c.Spent)))
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(c.Want)))
 	dst = c.Want.appendBinary(c.Spent.appendBinary(dst))
@@ -30,8 +30,8 @@ func (c Claim) appendBinary(dst []byte) ([]byte, error) {
 	return append(dst, rest...), err
 }
 
-// splitClaim splits the output of appendBinary into the two lists of people and the JSON rest.
-func splitClaim(data []byte) (spent, want, rest []byte, ok bool) {
+// splitDebit splits the output of appendBinary into the two lists of people and the JSON rest.
+func splitDebit(data []byte) (spent, want, rest []byte, ok bool) {
 	if len(data) < 8 {
 		return nil, nil, nil, false
 	}
@@ -42,9 +42,9 @@ func splitClaim(data []byte) (spent, want, rest []byte, ok bool) {
 	return data[:s], data[s : s+w], data[s+w:], true
 }
 
-func decodeClaim(data []byte) (*Claim, error) {
-	c := &Claim{Binary: true}
-	spent, want, rest, ok := splitClaim(data)
+func decodeDebit(data []byte) (*Debit, error) {
+	c := &Debit{Binary: true}
+	spent, want, rest, ok := splitDebit(data)
 	if !ok || json.Unmarshal(rest, c) != nil {
 		return nil, cloakroom.ErrMalformed
 	}

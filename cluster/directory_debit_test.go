@@ -12,16 +12,16 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// timeClaim sends an empty claim, and returns how long that took.
-func (n *testNode) timeClaim(t *testing.T) (time.Duration, error) {
+// timeDebit sends an empty debit, and returns how long that took.
+func (n *testNode) timeDebit(t *testing.T) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 	defer cancel()
 	begun := time.Now()
-	_, err := n.Budgets().Claim(ctx, directory.Claim{})
+	_, err := n.Budgets().Debit(ctx, directory.Debit{})
 	return time.Since(begun), err
 }
 
-func TestAClaimWaitsForAnElectionButNotForALostMajority(t *testing.T) {
+func TestADebitWaitsForAnElectionButNotForALostMajority(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level = 2 })
 		h.awaitDirectoryVoters(3)
@@ -31,16 +31,16 @@ func TestAClaimWaitsForAnElectionButNotForALostMajority(t *testing.T) {
 		n := h.node(others[0])
 		h.kill(leader)
 		advance(100 * time.Millisecond) // the connection has closed, and no election has begun
-		if _, err := n.timeClaim(t); err != nil {
+		if _, err := n.timeDebit(t); err != nil {
 			t.Fatalf("during an election: %v", err)
 		}
 		h.kill(others[1])
 		advance(time.Second)
-		took, err := n.timeClaim(t)
+		took, err := n.timeDebit(t)
 		if !errors.Is(err, cloakroom.ErrBudgetUnavailable) || took < 2*time.Second || took > 6*time.Second {
 			t.Errorf("as the outage begins: got %v after %v, want a refusal once an election would be over", err, took)
 		}
-		if took, err := n.timeClaim(t); !errors.Is(err, cloakroom.ErrBudgetUnavailable) || took > 0 {
+		if took, err := n.timeDebit(t); !errors.Is(err, cloakroom.ErrBudgetUnavailable) || took > 0 {
 			t.Errorf("later: got %v after %v, want a refusal at once", err, took)
 		}
 	})
@@ -65,7 +65,7 @@ func TestNoRequestWaitsForAShardThatHasLongLostItsMajority(t *testing.T) {
 	})
 }
 
-func TestAClaimTakesOneEntryAndFollowersApplyItAtOnce(t *testing.T) {
+func TestADebitTakesOneEntryAndFollowersApplyItAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level = 2 })
 		h.awaitDirectoryVoters(3)
@@ -73,7 +73,7 @@ func TestAClaimTakesOneEntryAndFollowersApplyItAtOnce(t *testing.T) {
 		synctest.Wait()
 		leader := h.node(h.directoryLeader())
 		want := leader.groups.Dir.Member().Replica.Progress().Last + 1
-		if _, err := leader.timeClaim(t); err != nil {
+		if _, err := leader.timeDebit(t); err != nil {
 			t.Fatal(err)
 		}
 		advance(20 * time.Millisecond)
