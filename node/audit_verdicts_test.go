@@ -47,7 +47,7 @@ func TestTheDirectoryConfirmsATrimButNoForgedNumber(t *testing.T) {
 		confirmed := rotate("2")
 		gaps := l.node.Trail().Readers(t.Context(), idOf(t, person.ID), time.Time{}, time.Time{}).Gaps
 		if confirmed.FirstHash == "" || len(gaps) != 1 || !strings.Contains(gaps[0].Detail, "audit.keep has deleted them") {
-			t.Errorf("got the row %+v and the gaps %v", confirmed, gaps)
+			t.Errorf("got the outline %+v and the gaps %v", confirmed, gaps)
 		}
 
 		text, err := os.ReadFile(path)

@@ -31,7 +31,7 @@ type AuditState struct {
 	RestartedBy int64  `json:"restarted_by_ms,omitempty"`
 }
 
-// AuditChain is the row of one hash chain.
+// AuditChain is the outline of one hash chain.
 type AuditChain struct {
 	ID   uint64 `json:"id"` // from 1
 	Node string `json:"node"`
@@ -155,7 +155,7 @@ func (s *AuditState) openOrBegin(node string) *AuditChain {
 	return &s.Chains[len(s.Chains)-1]
 }
 
-// extendChain updates the row of a new head, and returns its ID.
+// extendChain updates the outline of a new head, and returns its ID.
 func (m *Machine) extendChain(cmd *PutAuditHead, node *NodeInfo) uint64 {
 	var previous AuditHead
 	for _, h := range m.AuditHeads() {
@@ -188,7 +188,7 @@ func (m *Machine) extendChain(cmd *PutAuditHead, node *NodeInfo) uint64 {
 	return c.ID
 }
 
-// noteLeavingChain updates the row of a node that an accepted command drains or removes.
+// noteLeavingChain updates the outline of a node that an accepted command drains or removes.
 func (m *Machine) noteLeavingChain(before *View, cmd *Command) {
 	if !before.Features().AuditChains() {
 		return

@@ -41,7 +41,7 @@ func TestAuditChainsAreRefusedAtLevel6(t *testing.T) {
 	}
 }
 
-func TestASnapshotKeepsTheRowOfALostAuditLog(t *testing.T) {
+func TestASnapshotKeepsTheOutlineOfALostAuditLog(t *testing.T) {
 	l := foundedAt(t, 7)
 	want := func(code Code, cmd *Command) {
 		t.Helper()

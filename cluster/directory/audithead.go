@@ -55,15 +55,15 @@ func (m *Machine) putAuditHead(v *View, cmd *PutAuditHead) Result {
 	}
 	heads := m.AuditHeads()
 	at := slices.IndexFunc(heads, head.sameIncarnation)
-	hasRow := cmd.Oldest.Seq > 0
+	hasOutline := cmd.Oldest.Seq > 0
 	if at >= 0 && heads[at].Seq >= head.Seq {
-		if !hasRow {
+		if !hasOutline {
 			return already()
 		}
-		head = heads[at] // only its row can be new
+		head = heads[at] // only its outline can be new
 	}
 	head.Chain = 0
-	if hasRow {
+	if hasOutline {
 		head.Chain = m.extendChain(cmd, &node)
 	}
 	heads = slices.Clone(heads)

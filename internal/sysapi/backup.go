@@ -42,7 +42,7 @@ type AuditFileList struct {
 	Unreadable int                 `json:"unreadable,omitempty"` // how many of Gaps are only about one file
 	Retired    map[string][]string `json:"retired,omitempty"`    // by node: the ids of the last files that audit.keep has deleted
 
-	// Chains has the row of each log that a member writes. It needs level 7.
+	// Chains has the outline of each log that a member writes. It needs level 7.
 	Chains []AuditChain `json:"chains,omitempty"`
 }
 

@@ -35,7 +35,7 @@ func (c *Check) Compare(want Expected) Report {
 	return r
 }
 
-// Judge is [Check.Compare] for a caller that has only the stored heads, and no [row] for their hash chains.
+// Judge is [Check.Compare] for a caller that has only the stored heads, and no [outline] for their hash chains.
 func (c *Check) Judge(heads []Anchor) Report { return c.Compare(Expected{Anchors: heads}) }
 
 // comparison is the state of one call of compare.
@@ -58,9 +58,9 @@ func compare(want Expected, logs []extent, read Report) Report {
 		c.judgeEnd(log)
 		before = log
 	}
-	for i := range c.rows {
-		c.judgeSplit(&c.rows[i])
-		c.judgeKept(&c.rows[i])
+	for i := range c.outlines {
+		c.judgeSplit(&c.outlines[i])
+		c.judgeKept(&c.outlines[i])
 	}
 	for _, h := range want.Anchors {
 		c.judgeHead(h)
@@ -69,17 +69,18 @@ func compare(want Expected, logs []extent, read Report) Report {
 	return c.report
 }
 
-// rowsOf returns each [row] of which an [extent] has a stored head. There are several if the files have outlived a
-// removal or a restore. An extent without such a head, as after a trim, gets the last row whose time it overlaps.
-func (c *comparison) rowsOf(log extent) []*row {
-	var byHead, byTime []*row
-	for i := range c.rows {
-		r := &c.rows[i]
+// outlinesOf returns each [outline] of which an [extent] has a stored head. There are several if the files
+// have outlived a removal or a restore. An extent without such a head, as after a trim, gets the last outline
+// whose time it overlaps.
+func (c *comparison) outlinesOf(log extent) []*outline {
+	var byHead, byTime []*outline
+	for i := range c.outlines {
+		r := &c.outlines[i]
 		if slices.ContainsFunc(log.heads, func(h Head) bool { return slices.Contains(r.heads, h) }) {
 			byHead = append(byHead, r)
 		}
 		if !log.to.Before(r.Began) && !log.from.Truncate(time.Millisecond).After(r.Seen) {
-			byTime = []*row{r}
+			byTime = []*outline{r}
 		}
 	}
 	if len(byHead) > 0 {
@@ -88,11 +89,11 @@ func (c *comparison) rowsOf(log extent) []*row {
 	return byTime
 }
 
-// logsOf returns each [extent] that belongs to a [row], such as the original log and its copies. The one with the
+// logsOf returns each [extent] that belongs to an [outline], such as the original log and its copies. The one with the
 // highest stored head comes first, and among equals the one with the highest entry.
-func (c *comparison) logsOf(r *row) (logs []extent) {
+func (c *comparison) logsOf(r *outline) (logs []extent) {
 	for _, log := range c.logs {
-		if slices.Contains(c.rowsOf(log), r) {
+		if slices.Contains(c.outlinesOf(log), r) {
 			logs = append(logs, log)
 		}
 	}
@@ -175,17 +176,17 @@ func (c *comparison) judgeEnd(log extent) {
 	}
 }
 
-// judgeSplit adds a fault if the single hash chain of a [row] appears in the files as two logs. Somebody could hide
-// removed entries that way, by passing off those before them as the log of an earlier node. A beginning in another
+// judgeSplit adds a fault if the single hash chain of an [outline] appears in the files as two logs. Somebody could
+// hide removed entries that way, by passing off those before them as the log of an earlier node. A beginning in another
 // folder passes unless it contradicts a stored head: it is a copy from before the original was trimmed.
-func (c *comparison) judgeSplit(r *row) {
+func (c *comparison) judgeSplit(r *outline) {
 	logs := c.logsOf(r)
 	if len(logs) < 2 {
 		return
 	}
 	rest := logs[0]
-	outlivedRow := !r.IsOpen() && len(c.rowsOf(rest)) > 1
-	if outlivedRow || rest.first <= r.First {
+	outlivedOutline := !r.IsOpen() && len(c.outlinesOf(rest)) > 1
+	if outlivedOutline || rest.first <= r.First {
 		return
 	}
 	for _, part := range logs[1:] {
@@ -206,7 +207,7 @@ func (c *comparison) judgeHead(h Anchor) {
 	if found {
 		return
 	}
-	r, logs := c.rowOfHead(h)
+	r, logs := c.outlineOfHead(h)
 	why, log := r.explain(logs, h.Head.Seq)
 	if h.Head.Seq < c.firstKept(log) && !log.has(h.Head.Seq) {
 		why = headTrimmed
@@ -225,16 +226,16 @@ func (c *comparison) judgeHead(h Anchor) {
 	c.report.Absent = append(c.report.Absent, h.Head)
 }
 
-// rowOfHead finds where a stored [Head] that the files lack should have been, for [row.explain]. It returns the record
-// of the head's hash chain, and the runs of entries that were read of that chain, the furthest first.
+// outlineOfHead finds where a stored [Head] that the files lack should have been, for [outline.explain]. It returns the
+// record of the head's hash chain, and the runs of entries that were read of that chain, the furthest first.
 //
-// If the directory has no such record, or nothing that was read matches it, [unconfirmedRow] goes by the head's time.
-// The exception is an ended chain in a check of whole folders, where no match means that its log is missing. Only a
-// restored log from before the record began can then stand in, if its [Loss] covers the head.
-func (c *comparison) rowOfHead(h Anchor) (*row, []extent) {
-	r := c.confirmedRow(h.Head)
+// If the directory has no such record, or nothing that was read matches it, [unconfirmedOutline] goes by the head's
+// time. The exception is an ended chain in a check of whole folders, where no match means that its log is missing. Only
+// a restored log from before the record began can then stand in, if its [Loss] covers the head.
+func (c *comparison) outlineOfHead(h Anchor) (*outline, []extent) {
+	r := c.confirmedOutline(h.Head)
 	if r == nil {
-		return unconfirmedRow(c.logs, h)
+		return unconfirmedOutline(c.logs, h)
 	}
 	if logs := c.logsOf(r); len(logs) > 0 {
 		return r, c.withRunningLog(r, logs)
@@ -242,19 +243,19 @@ func (c *comparison) rowOfHead(h Anchor) (*row, []extent) {
 	wholeCluster := slices.ContainsFunc(c.logs, func(log extent) bool { return log.folder > 0 })
 	if wholeCluster && !r.IsOpen() {
 		for _, log := range c.logs {
-			savedBeforeRow := log.lost && len(c.rowsOf(log)) == 0 && r.Saved == 0
-			if savedBeforeRow && log.loss.Covers(h.Head.Seq, h.At) {
+			savedBeforeOutline := log.lost && len(c.outlinesOf(log)) == 0 && r.Saved == 0
+			if savedBeforeOutline && log.loss.Covers(h.Head.Seq, h.At) {
 				return r, []extent{log}
 			}
 		}
 		return r, nil
 	}
-	return unconfirmedRow(c.logs, h) // all that the row knows was trimmed, or its files were not named
+	return unconfirmedOutline(c.logs, h) // all that the outline knows was trimmed, or its files were not named
 }
 
-// withRunningLog prepends the node's own files to logs, if the [row] is still open, logs begins with a copy, and the
-// own files begin after that copy. After a trim they may have no stored head, so [comparison.logsOf] can miss them.
-func (c *comparison) withRunningLog(r *row, logs []extent) []extent {
+// withRunningLog prepends the node's own files to logs, if the [outline] is still open, logs begins with a copy, and
+// the own files begin after that copy. After a trim they may have no stored head, so [comparison.logsOf] can miss them.
+func (c *comparison) withRunningLog(r *outline, logs []extent) []extent {
 	if !r.IsOpen() || !logs[0].copied {
 		return logs
 	}
@@ -268,7 +269,7 @@ func (c *comparison) withRunningLog(r *row, logs []extent) []extent {
 
 // explain returns why the stored [Head] with the number seq is absent, and the [extent] that should have it, if any.
 // logs has the extents of r, the furthest first. A copy may end early, but a running log that does has been edited.
-func (r *row) explain(logs []extent, seq uint64) (absence, extent) {
+func (r *outline) explain(logs []extent, seq uint64) (absence, extent) {
 	if len(logs) == 0 {
 		return headMissing, extent{}
 	}

@@ -6,7 +6,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// AfterAnchor is how long a node may have gone on serving after a report of its head, unless a row says more.
+// AfterAnchor is how long a node may have gone on serving after a report of its head, unless an outline says more.
 const AfterAnchor = time.Minute
 
 // gap describes entries that the files lack. Unlike a fault, it stays after a trim or an accepted loss.
@@ -44,7 +44,7 @@ func (c *comparison) addGap(g gap) { c.report.gaps = append(c.report.gaps, g) }
 
 // addAbsentHead records for queries that the files lack a head. log is the [extent] that should have it, if any.
 func (c *comparison) addAbsentHead(h Anchor, why absence, log extent) {
-	r := c.confirmedRow(h.Head)
+	r := c.confirmedOutline(h.Head)
 	ofOtherChain := r != nil && len(c.logsOf(r)) == 0
 	c.report.absentHeads = append(c.report.absentHeads, absentHead{h, why, c.timeOfAbsence(h), ofOtherChain})
 	if why == headLost {
@@ -63,8 +63,8 @@ func (c *comparison) addUnprovenEnd(log extent) {
 
 // began returns a time before which the hash chain of an [extent] has no entry, or the zero time.
 func (c *comparison) began(log extent) time.Time {
-	if rows := c.rowsOf(log); len(rows) > 0 && rows[0].FromStart {
-		return rows[0].Began
+	if outlines := c.outlinesOf(log); len(outlines) > 0 && outlines[0].FromStart {
+		return outlines[0].Began
 	}
 	return time.Time{}
 }
@@ -90,10 +90,10 @@ func firstReport(anchors []Anchor, head Head) (at time.Time) {
 }
 
 // timeOfAbsence returns the time for which entries may be missing, given that the files lack the reported entry h. The
-// span has no start unless the chain has ended and its [row] knows when it began.
+// span has no start unless the chain has ended and its [outline] knows when it began.
 func (c *comparison) timeOfAbsence(h Anchor) Span {
 	when := Span{To: h.At.Add(AfterAnchor)}
-	r := c.confirmedRow(h.Head)
+	r := c.confirmedOutline(h.Head)
 	if r == nil || r.IsOpen() {
 		return when
 	}
@@ -113,11 +113,11 @@ func Unread(chain sysapi.AuditChain, heads ...Anchor) (times []Span) {
 	if len(heads) == 0 {
 		return []Span{{To: chain.Until}} // its node may have served requests all the same
 	}
-	r := row{AuditChain: chain}
+	r := outline{AuditChain: chain}
 	for _, h := range heads {
 		r.heads = append(r.heads, h.Head)
 	}
-	c := comparison{Expected: Expected{rows: []row{r}}}
+	c := comparison{Expected: Expected{outlines: []outline{r}}}
 	for _, h := range heads {
 		times = append(times, c.timeOfAbsence(h))
 	}

@@ -13,13 +13,13 @@ type span struct{ first, last uint64 }
 // has proven.
 func (want Expected) unnamed(r Report, runs map[Head]uint64) (rest []Range) {
 	named := namedIn(r)
-	rows := make([]*row, len(want.Anchors))
+	outlines := make([]*outline, len(want.Anchors))
 	for i, h := range want.Anchors {
-		rows[i] = want.confirmedRow(h.Head)
+		outlines[i] = want.confirmedOutline(h.Head)
 		known := slices.Clone(named)
 		// A later process may have used the same numbers again, so only the runs of the heads up to this one count.
 		for j, earlier := range want.Anchors[:i+1] {
-			if first, proves := runs[earlier.Head]; proves && mayBeOneChain(rows[i], rows[j]) {
+			if first, proves := runs[earlier.Head]; proves && mayBeOneChain(outlines[i], outlines[j]) {
 				known = append(known, span{first, earlier.Head.Seq})
 			}
 		}
@@ -45,9 +45,9 @@ func namedIn(r Report) (named []span) {
 	return named
 }
 
-// mayBeOneChain reports whether two rows overlap in time, as they do if the files have outlived a restore. A nil row
-// is unknown.
-func mayBeOneChain(a, b *row) bool {
+// mayBeOneChain reports whether two outlines overlap in time, as they do if the files have outlived a restore. A
+// nil outline is unknown.
+func mayBeOneChain(a, b *outline) bool {
 	return a == nil || b == nil || (!a.Seen.Before(b.Began) && !b.Seen.Before(a.Began))
 }
 

@@ -35,9 +35,9 @@ func TestCompareTellsTrimsLossesAndEditsApart(t *testing.T) {
 	}
 	type chain = sysapi.AuditChain
 	for name, test := range map[string]struct {
-		row  chain
-		logs []extent
-		want string
+		outline chain
+		logs    []extent
+		want    string
 	}{
 		"whole":                {chain{End: "open"}, []extent{run(1, 9, head(9))}, "pass"},
 		"unconfirmed trim":     {chain{End: "open"}, []extent{run(5, 9, head(9))}, "pass"},
@@ -54,13 +54,13 @@ func TestCompareTellsTrimsLossesAndEditsApart(t *testing.T) {
 		"edited before saving": {chain{End: "lost", Saved: 10}, []extent{lost(run(1, 10, head(10)))}, "edit"},
 		"nothing saved":        {chain{End: "lost"}, nil, "loss"},
 	} {
-		r := row{AuditChain: test.row, heads: []Head{head(9)}}
+		r := outline{AuditChain: test.outline, heads: []Head{head(9)}}
 		r.Began = at(1)
 		r.Seen = at(10)
 		if r.Saved > 0 {
 			r.heads = append(r.heads, head(r.Saved))
 		}
-		want := Expected{rows: []row{r}}
+		want := Expected{outlines: []outline{r}}
 		for _, h := range r.heads {
 			want.Anchors = append(want.Anchors, Anchor{Head: h, At: at(h.Seq)})
 		}
@@ -165,12 +165,12 @@ func kindOf(r Report) string {
 	return "pass"
 }
 
-// A log that was last saved before level 7 has no entry from the time of its row, and counted as lost from entry 1.
+// A log that was last saved before level 7 has no entry from the time of its outline, and counted as lost from entry 1.
 func TestALossExcludesSavedEntriesFromBeforeTheChainsRecordedStart(t *testing.T) {
 	start := time.Unix(3600, 0)
 	unsaved := Anchor{Head: Head{Seq: 950}, At: start.Add(time.Hour)}
 	chain := sysapi.AuditChain{End: "lost", Began: start.Add(time.Minute), Seen: unsaved.At}
-	want := Expected{Anchors: []Anchor{unsaved}, rows: []row{{AuditChain: chain, heads: []Head{unsaved.Head}}}}
+	want := Expected{Anchors: []Anchor{unsaved}, outlines: []outline{{AuditChain: chain, heads: []Head{unsaved.Head}}}}
 	log := extent{first: 394, last: 901, from: start, to: start, written: Head{Seq: 900}, folder: 1, copied: true,
 		closed: true, lost: true, loss: Loss{Seq: 901, From: start, To: start.Add(2 * time.Hour)}}
 	report := compare(want, []extent{log}, Report{})

@@ -19,10 +19,10 @@ func (c *comparison) judgeStart(before, log extent) {
 	c.listTrim(log, 1, log.first-1, log.line, when)
 }
 
-// firstKept returns the number of the oldest entry that the chain of an [extent] must still have, or 0 without a [row].
-// Earlier entries may have been trimmed.
+// firstKept returns the number of the oldest entry that the chain of an [extent] must still have, or 0 without an
+// [outline]. Earlier entries may have been trimmed.
 func (c *comparison) firstKept(log extent) (first uint64) {
-	for _, r := range c.rowsOf(log) {
+	for _, r := range c.outlinesOf(log) {
 		first = max(first, r.First)
 	}
 	return first
@@ -46,7 +46,7 @@ func (c *comparison) listTrim(log extent, first, last, line uint64, when Span) {
 func (c *comparison) listRange(r Range) { c.report.Unproven = append(c.report.Unproven, r) }
 
 // judgeKept checks that the first entry that audit.keep has left is unchanged, unless it is gone too.
-func (c *comparison) judgeKept(r *row) {
+func (c *comparison) judgeKept(r *outline) {
 	found := slices.ContainsFunc(c.logs, func(log extent) bool { return slices.Contains(log.kept, r.kept) })
 	if r.kept.Seq == 0 || found {
 		return

@@ -10,21 +10,21 @@ import (
 
 // Expected is what the directory says about the logs of all nodes that have had one name.
 type Expected struct {
-	Anchors []Anchor // the heads, oldest first, and then the last saved entry of each row
+	Anchors []Anchor // the heads, oldest first, and then the last saved entry of each outline
 
 	reported []Head // the heads alone
-	rows     []row
+	outlines []outline
 	accepted []sysapi.AcceptedAuditLoss
 }
 
-// row is the directory's record of one hash chain: when it began, how it ended, and which entries must exist. For a
-// head without such a record, [unconfirmedRow] infers one from the log.
-type row struct {
+// outline is the directory's record of one hash chain: when it began, how it ended, and which entries must exist. For a
+// head without such a record, [unconfirmedOutline] infers one from the log.
+type outline struct {
 	sysapi.AuditChain
 	heads   []Head // with the last saved entry
 	saved   Head   // the last saved entry
 	kept    Head   // the first entry that audit.keep has left; zero if its hash is not known
-	reaches uint64 // in an unconfirmed row: an entry before which its extent cannot have ended
+	reaches uint64 // in an unconfirmed outline: an entry before which its extent cannot have ended
 }
 
 // Expect selects from the directory's list what concerns the nodes that have had one name.
@@ -47,29 +47,29 @@ func Expect(node string, list sysapi.AuditHeadList) (Expected, error) {
 		if chain.Node != node {
 			continue
 		}
-		r, err := rowOf(chain, byLife)
+		r, err := outlineOf(chain, byLife)
 		if err != nil {
 			return Expected{}, err
 		}
 		if chain.Saved > 0 {
 			want.Anchors = append(want.Anchors, Anchor{Head: r.saved, At: chain.Seen})
 		}
-		want.rows = append(want.rows, r)
+		want.outlines = append(want.outlines, r)
 	}
 	ofOtherNode := func(a sysapi.AcceptedAuditLoss) bool { return a.Node != node }
 	want.accepted = slices.DeleteFunc(slices.Clone(list.Accepted), ofOtherNode)
 	return want, nil
 }
 
-// rowOf parses a chain's entries. byLife has the head of each incarnation.
-func rowOf(chain sysapi.AuditChain, byLife map[string]Head) (r row, err error) {
+// outlineOf parses a chain's entries. byLife has the head of each incarnation.
+func outlineOf(chain sysapi.AuditChain, byLife map[string]Head) (r outline, err error) {
 	r.AuditChain = chain
 	for _, life := range chain.Lives {
 		r.heads = append(r.heads, byLife[life])
 	}
 	if chain.Saved > 0 {
 		if r.saved, err = parseHead(chain.Saved, chain.SavedHash); err != nil {
-			return row{}, err
+			return outline{}, err
 		}
 		r.heads = append(r.heads, r.saved)
 	}
@@ -92,7 +92,7 @@ func parseHead(seq uint64, text string) (Head, error) {
 // NewCheck returns a Check that looks for the expected entries.
 func (want Expected) NewCheck() *Check {
 	c := NewCheck(want.reported)
-	for _, r := range want.rows {
+	for _, r := range want.outlines {
 		role := c.stored[r.saved]
 		role.saved = true
 		c.stored[r.saved] = role
@@ -105,11 +105,11 @@ func (want Expected) NewCheck() *Check {
 	return c
 }
 
-// confirmedRow returns the directory's record of the hash chain to which a [Head] belongs, or nil.
-func (want Expected) confirmedRow(head Head) *row {
-	at := slices.IndexFunc(want.rows, func(r row) bool { return slices.Contains(r.heads, head) })
+// confirmedOutline returns the directory's record of the hash chain to which a [Head] belongs, or nil.
+func (want Expected) confirmedOutline(head Head) *outline {
+	at := slices.IndexFunc(want.outlines, func(r outline) bool { return slices.Contains(r.heads, head) })
 	if at < 0 {
 		return nil
 	}
-	return &want.rows[at]
+	return &want.outlines[at]
 }

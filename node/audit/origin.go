@@ -33,23 +33,23 @@ type BackupFile struct {
 	Marked bool      // the backups have a marker that an earlier node with that name wrote it
 }
 
-// OriginOf compares a saved file with the rows and the files that the nodes have listed. It changes no argument.
-// A row or a marker never assigns a file to the running log, because the pieces of that log can expire.
+// OriginOf compares a saved file with the outlines and the files that the nodes have listed. It changes no argument.
+// An outline or a marker never assigns a file to the running log, because the pieces of that log can expire.
 func OriginOf(f BackupFile, list *sysapi.AuditFileList) Origin {
-	unconfirmed, listed := rowFromFiles(f.Node, list.Files)
-	confirmed := openRow(f.Node, list.Chains)
+	unconfirmed, listed := outlineFromFiles(f.Node, list.Files)
+	confirmed := openOutline(f.Node, list.Chains)
 	member := listed || f.Own || slices.Contains(list.Members, f.Node)
 	onNoNode := !f.Own && !f.Copied
 
 	// The member still has its first file, so another file of the same second counts as older.
 	beforeFirstFile := unconfirmed.FromStart && !f.Own && f.Start.Unix() <= unconfirmed.Began.Unix()
-	beforeRow := confirmed.FromStart && f.Start.Unix() < confirmed.Began.Unix()
+	beforeOutline := confirmed.FromStart && f.Start.Unix() < confirmed.Began.Unix()
 	switch {
 	case !member, beforeFirstFile:
 		return OriginLost
 	case !listed:
 		return OriginUnknown
-	case onNoNode && (beforeRow || f.Marked):
+	case onNoNode && (beforeOutline || f.Marked):
 		return OriginFormer
 	case f.Start.Unix() < confirmed.KeptSince.Unix():
 		return OriginTrimmed
@@ -57,9 +57,9 @@ func OriginOf(f BackupFile, list *sysapi.AuditFileList) Origin {
 	return OriginRunning
 }
 
-// openRow returns the directory's record of the hash chain that a member is writing, or the zero value. Below cluster
-// level 7, there are no such records.
-func openRow(node string, chains []sysapi.AuditChain) sysapi.AuditChain {
+// openOutline returns the directory's record of the hash chain that a member is writing, or the zero value. Below
+// cluster level 7, there are no such records.
+func openOutline(node string, chains []sysapi.AuditChain) sysapi.AuditChain {
 	for _, chain := range chains {
 		if chain.Node == node && chain.IsOpen() {
 			return chain
@@ -68,9 +68,9 @@ func openRow(node string, chains []sysapi.AuditChain) sysapi.AuditChain {
 	return sysapi.AuditChain{}
 }
 
-// rowFromFiles infers when a member's hash chain began from the oldest file of its own log, without the directory.
+// outlineFromFiles infers when a member's hash chain began from the oldest file of its own log, without the directory.
 // files has each log's oldest file first.
-func rowFromFiles(node string, files []sysapi.AuditFile) (_ sysapi.AuditChain, found bool) {
+func outlineFromFiles(node string, files []sysapi.AuditFile) (_ sysapi.AuditChain, found bool) {
 	for _, f := range files {
 		if f.Node == node && f.Removed == "" {
 			return sysapi.AuditChain{Began: f.Start, FromStart: f.First == 1}, f.First > 0

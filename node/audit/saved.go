@@ -48,7 +48,7 @@ func (want Expected) Lacking(files []SavedFile) (holes, end []sysapi.AuditLoss) 
 		log.to = f.Start.Add(time.Second) // Start is rounded down
 		before = f
 	}
-	withoutHeads := Expected{rows: want.rows, accepted: want.accepted}
+	withoutHeads := Expected{outlines: want.outlines, accepted: want.accepted}
 	return compare(withoutHeads, logs, Report{}).lacking, want.lackingAfter(before)
 }
 

@@ -92,7 +92,7 @@ type Search struct {
 	// Anchors holds the reported entries to look for. The search removes those that it finds, those that lie
 	// in files outside the span, and those that are part of Gaps or Lost.
 	Anchors []Anchor
-	// Expected has the rows and the accepted losses of the log's name. The search ignores its anchors.
+	// Expected has the outlines and the accepted losses of the log's name. The search ignores its anchors.
 	Expected Expected
 	// Gaps says in words why lines may be missing from the result.
 	Gaps []string

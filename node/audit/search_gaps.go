@@ -58,8 +58,8 @@ func (s *Search) chainHasEnded(at time.Time) bool {
 	if len(s.logs) == 0 || s.log().lost {
 		return true
 	}
-	beganBetween := func(r row) bool { return r.FromStart && r.Began.After(s.log().to) && !r.Began.After(at) }
-	return slices.ContainsFunc(s.Expected.rows, beganBetween)
+	beganBetween := func(r outline) bool { return r.FromStart && r.Began.After(s.log().to) && !r.Began.After(at) }
+	return slices.ContainsFunc(s.Expected.outlines, beganBetween)
 }
 
 // dateFirstEntry notes that the last entry was written by that time, if it is the first of its [extent] or the first

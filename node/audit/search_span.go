@@ -42,7 +42,7 @@ func (s *Search) dropAnchorsIn(skipped, next *logFile) {
 // hash chain.
 func (s *Search) dropAnchorsFrom(next *logFile) {
 	s.dropAnchors(func(a Anchor) bool {
-		r := s.Expected.confirmedRow(a.Head)
+		r := s.Expected.confirmedOutline(a.Head)
 		passedOver := r != nil && r.Began.Before(next.at) && a.Head.Seq < next.first.Seq
 		return !passedOver && !a.At.Before(next.at.Truncate(time.Second))
 	})
@@ -50,7 +50,7 @@ func (s *Search) dropAnchorsFrom(next *logFile) {
 
 // lastBreak returns the highest number of an entry that may follow a hole in a log that passes a check.
 func (want Expected) lastBreak() (seq uint64) {
-	for _, r := range want.rows {
+	for _, r := range want.outlines {
 		seq = max(seq, r.First)
 	}
 	for _, a := range want.accepted {

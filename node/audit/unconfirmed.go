@@ -19,22 +19,22 @@ func (e *extent) end() time.Time {
 	return e.to
 }
 
-// unconfirmedRow infers which [extent] should have an absent [Head], when no [row] of the directory says so. It goes by
-// the time of the head's report, and by how each extent ends. It returns a stand-in row and at most one extent, for
-// [row.explain]. The row has reaches set if the extent cannot have ended before the head, so that an earlier end counts
-// as an edit. No extent means that the head's whole log is missing.
-func unconfirmedRow(logs []extent, h Anchor) (*row, []extent) {
+// unconfirmedOutline infers which [extent] should have an absent [Head], when no [outline] of the directory says so. It
+// goes by the time of the head's report, and by how each extent ends. It returns a stand-in outline and at most one
+// extent, for [outline.explain]. The outline has reaches set if the extent cannot have ended before the head, so that
+// an earlier end counts as an edit. No extent means that the head's whole log is missing.
+func unconfirmedOutline(logs []extent, h Anchor) (*outline, []extent) {
 	seq := h.Head.Seq
 	if len(logs) == 1 && seq < logs[0].first {
 		// The head was trimmed from the only log.
-		return &row{}, logs
+		return &outline{}, logs
 	}
 	for _, log := range logs {
 		if log.lost && log.loss.Covers(seq, h.At) {
 			if h.Required {
-				return &row{reaches: seq}, []extent{log}
+				return &outline{reaches: seq}, []extent{log}
 			}
-			return &row{}, []extent{log}
+			return &outline{}, []extent{log}
 		}
 	}
 
@@ -48,15 +48,15 @@ func unconfirmedRow(logs []extent, h Anchor) (*row, []extent) {
 	switch {
 	case ofNextLog && seq < next.first:
 		// The head was trimmed from the start of the next log.
-		return &row{}, []extent{next}
+		return &outline{}, []extent{next}
 	case ofThisLog && !log.copied, h.At.Before(log.end()), numberIsTaken && !endIsKnown && justAfterEnd:
 		// The log is no copy, or went on after the report, or has another entry with that number.
-		return &row{reaches: seq}, []extent{log}
+		return &outline{reaches: seq}, []extent{log}
 	case log.inHole(seq), ofThisLog && !log.has(seq):
 		// The head is in a missing file, or outside what was copied.
-		return &row{}, []extent{log}
+		return &outline{}, []extent{log}
 	}
-	return &row{}, nil
+	return &outline{}, nil
 }
 
 // around returns the last [extent] that began by that time, and the next one. Either may be the zero value.

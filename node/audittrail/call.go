@@ -28,7 +28,7 @@ type request struct {
 
 	Query   audit.Query
 	Anchors []audit.Anchor
-	Heads   sysapi.AuditHeadList `json:",omitzero"` // for its rows and accepted losses; up to 0.9.0, a node ignores it
+	Heads   sysapi.AuditHeadList `json:",omitzero"` // for its outlines and accepted losses; up to 0.9.0, a node ignores it
 	After   *cloakroom.Pseudonym // in a search by principal: only people after this one
 	Limit   int                  // the most rows in the response
 	Within  time.Duration

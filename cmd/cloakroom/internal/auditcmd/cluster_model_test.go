@@ -164,15 +164,15 @@ func (m *clusterModel) serve() {
 	}
 }
 
-// openRow returns the row of the running node, and begins one if there is none.
-func (m *clusterModel) openRow() *client.AuditChain {
+// openOutline returns the outline of the running node, and begins one if there is none.
+func (m *clusterModel) openOutline() *client.AuditChain {
 	if n := len(m.list.Chains); n == 0 || !m.list.Chains[n-1].IsOpen() {
 		m.list.Chains = append(m.list.Chains, client.AuditChain{Node: "n1", End: "open", First: 1})
 	}
 	return &m.list.Chains[len(m.list.Chains)-1]
 }
 
-// report stores the head, and changes the rows as the directory does.
+// report stores the head, and changes the outlines as the directory does.
 func (m *clusterModel) report() {
 	head, _ := m.log.Head()
 	if head.Seq == 0 {
@@ -180,28 +180,28 @@ func (m *clusterModel) report() {
 	}
 	m.now = m.now.Add(5 * time.Second)
 	life := strconv.Itoa(m.life)
-	row := m.openRow()
-	if n := len(m.list.Heads); n > 0 && slices.Contains(row.Lives, m.list.Heads[n-1].Life) {
+	outline := m.openOutline()
+	if n := len(m.list.Heads); n > 0 && slices.Contains(outline.Lives, m.list.Heads[n-1].Life) {
 		previous := m.list.Heads[n-1]
 		if previous.Life == life {
 			m.list.Heads = m.list.Heads[:n-1]
-			row.Lives = row.Lives[:len(row.Lives)-1]
+			outline.Lives = outline.Lives[:len(outline.Lives)-1]
 		} else if m.oldest.at.After(previous.At) && m.oldest.Seq <= previous.Seq {
-			row.End = "lost"
-			row.Until = m.oldest.at
-			row = m.openRow()
+			outline.End = "lost"
+			outline.Until = m.oldest.at
+			outline = m.openOutline()
 		}
 	}
-	if row.Began.IsZero() {
-		row.Began = m.oldest.at
-		row.FromStart = m.oldest.Seq == 1
+	if outline.Began.IsZero() {
+		outline.Began = m.oldest.at
+		outline.FromStart = m.oldest.Seq == 1
 	}
-	if m.kept.Seq > row.First && m.kept.Seq <= head.Seq {
-		row.First = m.kept.Seq
-		row.FirstHash = hex.EncodeToString(m.kept.Hash[:])
+	if m.kept.Seq > outline.First && m.kept.Seq <= head.Seq {
+		outline.First = m.kept.Seq
+		outline.FirstHash = hex.EncodeToString(m.kept.Hash[:])
 	}
-	row.Seen = m.now
-	row.Lives = append(row.Lives, life)
+	outline.Seen = m.now
+	outline.Lives = append(outline.Lives, life)
 	m.list.Heads = append(m.list.Heads, client.AuditHead{Node: "n1", Life: life, Seq: head.Seq, Hash: hex.EncodeToString(head.Hash[:]), At: m.now})
 }
 
@@ -216,11 +216,12 @@ func (m *clusterModel) trim() bool {
 	return true
 }
 
-// replace ends the running node's row, gives these of its files to another node, and starts a node with an empty disk.
+// replace ends the running node's outline, gives these of its files to another node, and starts a
+// node with an empty disk.
 func (m *clusterModel) replace(end string, files []*modelFile) {
-	row := m.openRow()
-	row.End = end
-	row.Until = m.now.Add(time.Minute)
+	outline := m.openOutline()
+	outline.End = end
+	outline.Until = m.now.Add(time.Minute)
 	keeper := fmt.Sprint("n", 2+m.rand.IntN(2))
 	m.folders[keeper] = append(m.folders[keeper], files...)
 	m.folders[""] = nil
@@ -239,11 +240,11 @@ func (m *clusterModel) restore(unsaved int) {
 	m.saved = append(m.saved, entriesOf(saved...)...)
 	last := lastOf(saved)
 	if last.Seq > 0 {
-		row := m.openRow()
-		row.Saved = last.Seq
-		row.SavedHash = hex.EncodeToString(last.Hash[:])
-		if last.at.After(row.Seen) && last.at.Before(m.now) {
-			row.Seen = last.at
+		outline := m.openOutline()
+		outline.Saved = last.Seq
+		outline.SavedHash = hex.EncodeToString(last.Hash[:])
+		if last.at.After(outline.Seen) && last.at.Before(m.now) {
+			outline.Seen = last.at
 		}
 		saved = append(saved, &modelFile{[]string{closingLine(last, "audit-lost", m.now.Add(time.Minute))}})
 	}
@@ -277,7 +278,7 @@ func (m *clusterModel) step(between func()) {
 			m.report()
 		}
 	case "drain":
-		m.openRow().Copied = true
+		m.openOutline().Copied = true
 		m.write(audit.ActionEnd)
 		m.report()
 		m.replace("drained", m.folders[""])

@@ -36,7 +36,7 @@ type history struct {
 type modelLog struct {
 	folder  string
 	entries []modelEntry
-	row     client.AuditChain
+	outline client.AuditChain
 }
 
 type modelEntry struct {
@@ -83,20 +83,20 @@ func (h *history) serve() {
 func (h *history) report() {
 	head := client.AuditHead{Node: "n1", Life: fmt.Sprint(h.life), Seq: h.last().Seq, Hash: fmt.Sprintf("%x", h.last().Hash), At: h.tick()}
 	h.heads = append(slices.DeleteFunc(h.heads, func(o client.AuditHead) bool { return o.Life == head.Life }), head)
-	if row := &h.own().row; h.confirmed {
-		if row.Node == "" {
-			*row = client.AuditChain{Node: "n1", End: "open", Began: h.own().entries[0].at}
+	if outline := &h.own().outline; h.confirmed {
+		if outline.Node == "" {
+			*outline = client.AuditChain{Node: "n1", End: "open", Began: h.own().entries[0].at}
 		}
-		row.Lives = append(row.Lives, head.Life)
-		row.Seen = head.At
+		outline.Lives = append(outline.Lives, head.Life)
+		outline.Seen = head.At
 	}
 }
 
 func (h *history) list() client.AuditHeadList {
 	list := client.AuditHeadList{Heads: h.heads, Accepted: h.accepted}
 	for _, log := range h.logs {
-		if log.row.Node != "" {
-			list.Chains = append(list.Chains, log.row)
+		if log.outline.Node != "" {
+			list.Chains = append(list.Chains, log.outline)
 		}
 	}
 	return list
@@ -110,9 +110,9 @@ func (h *history) isHead(e modelEntry) bool {
 
 // replace hands the log to one of two other nodes, and starts a new node.
 func (h *history) replace() {
-	h.own().row.End = "lost"
-	if h.own().row.Copied {
-		h.own().row.End = "drained"
+	h.own().outline.End = "lost"
+	if h.own().outline.Copied {
+		h.own().outline.End = "drained"
 	}
 	h.own().folder = fmt.Sprint("n", 2+h.IntN(2))
 	h.logs = append(h.logs, &modelLog{})
@@ -133,10 +133,10 @@ func (h *history) step() {
 		keep := h.last().file - h.IntN(2)
 		log.entries = slices.DeleteFunc(log.entries, func(e modelEntry) bool { return e.file < keep })
 		if len(h.steps)%2 == 0 { // otherwise it was logrotate
-			log.row.First = log.entries[0].Seq
+			log.outline.First = log.entries[0].Seq
 		}
 	case "drain":
-		log.row.Copied = true
+		log.outline.Copied = true
 		h.add(h.tick(), false, "audit-end", "")
 		h.report()
 		h.replace()
@@ -149,9 +149,9 @@ func (h *history) step() {
 		} else if h.IntN(2) == 0 {
 			h.serve()
 		}
-		log.row.Saved = h.last().Seq
-		log.row.SavedHash = fmt.Sprintf("%x", h.last().Hash)
-		log.row.Seen = h.now
+		log.outline.Saved = h.last().Seq
+		log.outline.SavedHash = fmt.Sprintf("%x", h.last().Hash)
+		log.outline.Seen = h.now
 		h.add(h.last().at, true, "audit-lost", fmt.Sprintf(`,"since":%q,"value":%q`, h.last().at.Format(time.RFC3339), h.tick().Format(time.RFC3339)))
 		h.replace()
 	}

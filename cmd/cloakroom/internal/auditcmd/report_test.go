@@ -64,9 +64,9 @@ func TestAnAcceptedLossCoversWhatItsHoleLeavesUnproven(t *testing.T) {
 }
 
 func (m *clusterModel) confirmTrim(first int) {
-	row := m.openRow()
-	row.First = uint64(first)
-	row.FirstHash = fmt.Sprintf("%x", m.written[first-1].Hash)
+	outline := m.openOutline()
+	outline.First = uint64(first)
+	outline.FirstHash = fmt.Sprintf("%x", m.written[first-1].Hash)
 	m.folders[""] = m.folders[""][first/5:]
 }
 

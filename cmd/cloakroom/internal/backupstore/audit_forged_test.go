@@ -14,12 +14,12 @@ import (
 // markerHistory models the machines that have had the name n1, and a folder in which somebody forges markers.
 type markerHistory struct {
 	*rand.Rand
-	now     time.Time
-	folder  AuditLogs
-	hasRows bool
-	row     sysapi.AuditChain
-	all     []*modelFile
-	running []*modelFile // the files that n1 has
+	now         time.Time
+	folder      AuditLogs
+	hasOutlines bool
+	outline     sysapi.AuditChain
+	all         []*modelFile
+	running     []*modelFile // the files that n1 has
 }
 
 // modelFile is the truth about a file.
@@ -45,7 +45,7 @@ func (h *markerHistory) replaceMachine() {
 	}
 	h.running = nil
 	h.now = h.now.Add(time.Second) // no machine is replaced sooner
-	h.row = sysapi.AuditChain{Node: "n1", End: "open", Began: h.now, FromStart: true}
+	h.outline = sysapi.AuditChain{Node: "n1", End: "open", Began: h.now, FromStart: true}
 	h.beginFile(1)
 }
 
@@ -64,8 +64,8 @@ func (h *markerHistory) step() {
 		h.deleteFile(h.IntN(len(h.running) - 1))
 	case 2, 3:
 		h.deleteFile(0)
-		if h.hasRows {
-			h.row.KeptSince = h.running[0].Start
+		if h.hasOutlines {
+			h.outline.KeptSince = h.running[0].Start
 		}
 	}
 }
@@ -80,7 +80,7 @@ func (h *markerHistory) forge() {
 		h.folder.others = append(h.folder.others, "n1."+f.Handle+".1"+missingInfix+since.Format(nameTime))
 		f.backdated = true
 	case 3:
-		if h.hasRows { // without a row, only its marker protects a lost log
+		if h.hasOutlines { // without an outline, only its marker protects a lost log
 			h.folder.others = nil
 		}
 	}
@@ -92,8 +92,8 @@ func (h *markerHistory) round() (expired int, _ error) {
 	for _, f := range h.running {
 		r.Files = append(r.Files, f.AuditFile)
 	}
-	if h.hasRows {
-		r.Chains = []sysapi.AuditChain{h.row}
+	if h.hasOutlines {
+		r.Chains = []sysapi.AuditChain{h.outline}
 	}
 	if h.IntN(5) == 0 {
 		r.Gaps = []string{"n2"}
@@ -106,7 +106,7 @@ func (h *markerHistory) round() (expired int, _ error) {
 		onlySaved := len(h.folder.files[key]) > 0 && !f.gone.IsZero()
 		timeIsOver := f.backdated || h.now.Sub(f.gone) > keepMissingFor
 		mayExpire := onlySaved && !f.lost && timeIsOver && r.reachedAll()
-		mustExist := f.lost || !f.Start.Before(h.row.KeptSince)
+		mustExist := f.lost || !f.Start.Before(h.outline.KeptSince)
 		switch {
 		case len(plan.expired[key]) > 0 && !mayExpire:
 			return 0, fmt.Errorf("%+v expires", *f)
@@ -127,7 +127,7 @@ func (h *markerHistory) round() (expired int, _ error) {
 func TestNoForgedMarkerDeletesALostLogOrHidesAWarning(t *testing.T) {
 	total := 0
 	for seed := range uint64(500) {
-		h := markerHistory{Rand: rand.New(rand.NewPCG(seed, 7)), hasRows: seed%3 > 0}
+		h := markerHistory{Rand: rand.New(rand.NewPCG(seed, 7)), hasOutlines: seed%3 > 0}
 		h.now = time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 		h.folder.files = map[fileKey][]backup.Piece{}
 		h.replaceMachine()

@@ -62,7 +62,7 @@ func (h *history) forgeEnd() string {
 		how = "moved"
 		h.logs = slices.Insert(h.logs, len(h.logs)-1, &modelLog{folder: "n2", entries: log.entries[:at+h.IntN(2)]})
 		log.entries = log.entries[at+1:]
-	case choice == 1 && !log.row.Copied:
+	case choice == 1 && !log.outline.Copied:
 		how = "without the rest"
 		log.entries = log.entries[:at+1]
 	}
@@ -94,7 +94,7 @@ func TestEveryHonestHistoryPassesOnceItsLossesAreAccepted(t *testing.T) {
 	}
 }
 
-func TestNoEditOrForgedLinePassesWithRows(t *testing.T) {
+func TestNoEditOrForgedLinePassesWithOutlines(t *testing.T) {
 	dir := t.TempDir()
 	for seed := range historyCount(testing.Short()) {
 		h := seededHistory(t, dir, seed, 0)
