@@ -118,8 +118,8 @@ func TestTheLogsAreIndexedInTheBackground(t *testing.T) {
 		}
 		h.resolveLatest([]string{first}, `["display_name"]`, asShop...)
 		indexed := func() bool {
-			parts, _ := filepath.Glob(filepath.Join(dir, "audit-index", "*", "*.0"))
-			return len(parts) == 1
+			sections, _ := filepath.Glob(filepath.Join(dir, "audit-index", "*", "*.0"))
+			return len(sections) == 1
 		}
 		awaitSlowly(t, "the rotated file is indexed", indexed)
 		rotate(t, h.node)

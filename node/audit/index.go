@@ -26,8 +26,8 @@ type IndexConfig struct {
 	Room func() int64
 	// Yield is called about once a millisecond while the index is built.
 	Yield func()
-	// PartBytes is the length of a part. The default of 16 MiB takes a search 0.1 s without its index.
-	PartBytes int64
+	// SectionBytes is the length of a section. The default of 16 MiB takes a search 0.1 s without its index.
+	SectionBytes int64
 }
 
 // Index lets a search for a person skip most of a log. It is derived from the log, and can be deleted at any time.
@@ -36,51 +36,53 @@ type Index struct {
 	cfg        IndexConfig
 	compressed sync.Map // see [FileSet.compressed]
 
-	built      map[string]builtPart // by name: the files that Update has written or checked
-	sinceYield int                  // bytes
+	built      map[string]builtSection // by name: the files that Update has written or checked
+	sinceYield int                     // bytes
 }
 
-type builtPart struct {
+type builtSection struct {
 	source source
 	final  bool
 }
 
-// ErrNoRoom says that a part of the log has no index, because the disk is nearly full.
+// ErrNoRoom says that a section of the log has no index, because the disk is nearly full.
 var ErrNoRoom = errors.New("the disk is nearly full")
 
 // NewIndex returns an index. It does not touch the disk.
 func NewIndex(cfg IndexConfig) *Index {
-	cfg.PartBytes = cmp.Or(cfg.PartBytes, 16<<20)
-	return &Index{cfg: cfg, built: map[string]builtPart{}}
+	cfg.SectionBytes = cmp.Or(cfg.SectionBytes, 16<<20)
+	return &Index{cfg: cfg, built: map[string]builtSection{}}
 }
 
-// partName names the index of a part after the first entry of its file, so a rename of that file changes nothing.
-func partName(v *logFile, number int) string { return fmt.Sprintf("%s.%d", v.id(), number) }
+// sectionName names the index of a section after the first entry of its file, so a rename of that file changes nothing.
+func sectionName(v *logFile, number int) string { return fmt.Sprintf("%s.%d", v.id(), number) }
 
-var partNames = regexp.MustCompile(`^[0-9a-f]{32}r?z?\.\d+$`)
+var sectionNames = regexp.MustCompile(`^[0-9a-f]{32}r?z?\.\d+$`)
 
-// parts returns the number of parts of a plain file.
-func (x *Index) parts(v *logFile) int { return int((v.size + x.cfg.PartBytes - 1) / x.cfg.PartBytes) }
+// sections returns the number of sections of a plain file.
+func (x *Index) sections(v *logFile) int {
+	return int((v.size + x.cfg.SectionBytes - 1) / x.cfg.SectionBytes)
+}
 
-// use calls read with the index of a part, and reports whether that succeeded. It deletes an index that is damaged or
-// does not fit the file, so that Update builds it again.
+// use calls read with the index of a section, and reports whether that succeeded. It deletes an index that is damaged
+// or does not fit the file, so that Update builds it again.
 func (x *Index) use(aead AEAD, f *os.File, v *logFile, number int, read func(*indexReader) error) bool {
-	name := partName(v, number)
+	name := sectionName(v, number)
 	file, err := os.OpenFile(filepath.Join(x.cfg.Dir, name), os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe must not block
 	if err != nil {
 		return false
 	}
 	defer file.Close()
 	r, err := newIndexReader(file, aead, name)
-	if err != nil || r.Source != sourceOf(f, v, &r.part) || read(r) != nil {
+	if err != nil || r.Source != sourceOf(f, v, &r.section) || read(r) != nil {
 		_ = os.Remove(file.Name()) // if it stays, the next search rejects it too
 		return false
 	}
 	return true
 }
 
-// Update indexes each [part] of the logs that is no longer written to, newest first. It also deletes the index of the
-// files that are gone.
+// Update indexes each [section] of the logs that is no longer written to, newest first. It also deletes the index of
+// the files that are gone.
 func (x *Index) Update(ctx context.Context, logs []FileSet) error {
 	u := &indexUpdate{Index: x, stored: map[string]bool{}}
 	defer func() {
@@ -90,7 +92,7 @@ func (x *Index) Update(ctx context.Context, logs []FileSet) error {
 	}()
 	entries, _ := os.ReadDir(x.cfg.Dir) // on an error, the first write fails too
 	for _, entry := range entries {
-		u.stored[entry.Name()] = partNames.MatchString(entry.Name())
+		u.stored[entry.Name()] = sectionNames.MatchString(entry.Name())
 	}
 	lists := make([][]logFile, len(logs))
 	for i := range logs {
@@ -156,20 +158,20 @@ func (u *indexUpdate) prune(files []logFile) (firstErr error) {
 	return firstErr
 }
 
-// file indexes each [part] of a file that has no index yet. It skips the last part of a plain file if that is still
-// growing, or is tiny.
+// file indexes each [section] of a file that has no index yet. It skips the last section of a plain file if that is
+// still growing, or is tiny.
 func (u *indexUpdate) file(ctx context.Context, files FileSet, v *logFile) error {
-	const smallest = 64 // a smaller fraction of a part is not worth an index
+	const smallest = 64 // a smaller fraction of a section is not worth an index
 	if !v.plain {
 		for n := 0; u.has(ctx, files, v, n); n++ {
-			if u.built[partName(v, n)].final {
+			if u.built[sectionName(v, n)].final {
 				return nil
 			}
 		}
 		return u.build(ctx, files, v, 0)
 	}
-	n := u.parts(v) - 1
-	if v.name == files.Live || v.size-int64(n)*u.cfg.PartBytes < u.cfg.PartBytes/smallest {
+	n := u.sections(v) - 1
+	if v.name == files.Live || v.size-int64(n)*u.cfg.SectionBytes < u.cfg.SectionBytes/smallest {
 		n--
 	}
 	for ; n >= 0; n-- {
@@ -194,9 +196,9 @@ func (u *indexUpdate) open(ctx context.Context, files FileSet, v *logFile) (*os.
 	return files.reopen(ctx, v.name, v.id())
 }
 
-// has reports whether a part has its index. It checks each index once after the node's start.
+// has reports whether a section has its index. It checks each index once after the node's start.
 func (u *indexUpdate) has(ctx context.Context, files FileSet, v *logFile, number int) bool {
-	name := partName(v, number)
+	name := sectionName(v, number)
 	if b, known := u.built[name]; known {
 		hasGrown := b.source.AtEOF && b.source.End < v.size
 		return !hasGrown
@@ -210,12 +212,12 @@ func (u *indexUpdate) has(ctx context.Context, files FileSet, v *logFile, number
 	}
 	defer f.Close()
 	return u.use(u.aead, f, v, number, func(r *indexReader) error {
-		u.built[name] = builtPart{r.Source, r.Final}
+		u.built[name] = builtSection{r.Source, r.Final}
 		return nil
 	})
 }
 
-// build indexes one part of a plain file, or all parts of a compressed one.
+// build indexes one section of a plain file, or all sections of a compressed one.
 func (u *indexUpdate) build(ctx context.Context, files FileSet, v *logFile, number int) error {
 	if err := u.mayWrite(ctx); err != nil {
 		return err
@@ -228,15 +230,15 @@ func (u *indexUpdate) build(ctx context.Context, files FileSet, v *logFile, numb
 	if u.writer == nil {
 		u.writer = newIndexWriter(u.cfg.Replaced)
 	}
-	r, err := readParts(f, v.plain, number, u.cfg.PartBytes)
+	r, err := readSections(f, v.plain, number, u.cfg.SectionBytes)
 	for ; err == nil; err = u.mayWrite(ctx) {
-		name := partName(v, r.number)
+		name := sectionName(v, r.number)
 		u.writer.reset()
 		p := r.summarize(ctx, func(covered []byte, head Head, at time.Time) {
 			u.writer.add(covered, head, at)
 			u.yield(len(covered))
 		})
-		s := indexSummary{part: p, Source: sourceOf(f, v, &p)}
+		s := indexSummary{section: p, Source: sourceOf(f, v, &p)}
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -244,7 +246,7 @@ func (u *indexUpdate) build(ctx context.Context, files FileSet, v *logFile, numb
 		if u.failed != nil {
 			return u.failed
 		}
-		u.built[name] = builtPart{s.Source, p.Final}
+		u.built[name] = builtSection{s.Source, p.Final}
 		if v.plain || p.Final {
 			return nil
 		}
@@ -252,9 +254,9 @@ func (u *indexUpdate) build(ctx context.Context, files FileSet, v *logFile, numb
 	return err
 }
 
-// mayWrite returns the reason why no further part can be indexed. If there is none, it creates the index's folder.
+// mayWrite returns the reason why no further section can be indexed. If there is none, it creates the index's folder.
 func (u *indexUpdate) mayWrite(ctx context.Context) error {
-	if u.cfg.Room() < 4*u.cfg.PartBytes { // well above the point at which prune deletes
+	if u.cfg.Room() < 4*u.cfg.SectionBytes { // well above the point at which prune deletes
 		return ErrNoRoom
 	}
 	if u.failed != nil {
@@ -266,7 +268,7 @@ func (u *indexUpdate) mayWrite(ctx context.Context) error {
 	return os.MkdirAll(u.cfg.Dir, 0o700)
 }
 
-// write stores the index of a part. The sync keeps its pages from piling up in front of the log's own syncs.
+// write stores the index of a section. The sync keeps its pages from piling up in front of the log's own syncs.
 func (x *Index) write(name string, encode func(io.Writer) error) error {
 	path := filepath.Join(x.cfg.Dir, "incomplete")
 	_ = os.Remove(path) // left by a crash

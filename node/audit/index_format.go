@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// The index of one part is a file of blocks. Integers are big-endian.
+// The index of one section is a file of blocks. Integers are big-endian.
 //
 //	bytes  what
 //	1      format, 1
@@ -21,7 +21,7 @@ import (
 //	…      the summary: the JSON of [indexSummary]
 //	…      blocks of entries: the first 16 bytes of 64 hashes, then the texts of those entries under DEFLATE,
 //	       one on each line
-//	…      buckets: for each audit token, its first 7 bytes, and the position of its entry within the part in 3 bytes
+//	…      buckets: for each audit token, its first 7 bytes, and the position of its entry within the section in 3 bytes
 //
 // The summary and each block are under XChaCha20-Poly1305. The nonce is the salt and the block's number, which is -1
 // for the summary. The additional data is the file's name. The text of an entry ends where its list of people begins,
@@ -40,14 +40,14 @@ const (
 	tokenPrefix  = 7
 	postingBytes = tokenPrefix + 3
 	maxBuckets   = 512
-	bucketBytes  = 4 << 10 // small parts have fewer buckets, of about this size
+	bucketBytes  = 4 << 10 // small sections have fewer buckets, of about this size
 )
 
 var errIndex = errors.New("the index is damaged")
 
-// indexSummary is what a search reads of every part.
+// indexSummary is what a search reads of every section.
 type indexSummary struct {
-	part
+	section
 	Source   source
 	KeyTimes []time.Time // the time of one entry for each key of audit tokens
 	Buckets  int         // a power of two
@@ -63,7 +63,7 @@ type source struct {
 }
 
 // sourceOf returns the [source] of a plain file up to the end of p, or that of a whole compressed file.
-func sourceOf(f *os.File, v *logFile, p *part) (s source) {
+func sourceOf(f *os.File, v *logFile, p *section) (s source) {
 	s.End = v.size
 	if v.plain {
 		s.End = p.End
@@ -81,7 +81,7 @@ func blockNonce(salt []byte, block int) []byte {
 	return binary.BigEndian.AppendUint32(slices.Clip(salt), uint32(block))
 }
 
-// indexReader reads the index of one part. It parses only what it has authenticated.
+// indexReader reads the index of one section. It parses only what it has authenticated.
 type indexReader struct {
 	indexSummary
 	file   io.ReaderAt
@@ -124,8 +124,8 @@ func (r *indexReader) block(number int) ([]byte, error) {
 	return r.decrypt(number, from, r.start+int64(binary.BigEndian.Uint32(r.Ends[4*number:])))
 }
 
-// has reports whether the indexed [part] has the entry with that number and hash. It finds the entry by its position,
-// so the part must not be [part.Irregular].
+// has reports whether the indexed [section] has the entry with that number and hash. It finds the entry by its
+// position, so the section must not be [section.Irregular].
 func (r *indexReader) has(head Head) (bool, error) {
 	if r.First == nil || head.Seq < r.first || head.Seq > r.Last.Seq {
 		return false, nil
@@ -135,11 +135,11 @@ func (r *indexReader) has(head Head) (bool, error) {
 	return err == nil && bytes.HasPrefix(block[at%blockEntries*shortHash:], head.Hash[:shortHash]), err
 }
 
-// lookup calls visit for each entry of the indexed [part] that names the person with the audit token t. The index
+// lookup calls visit for each entry of the indexed [section] that names the person with the audit token t. The index
 // stores a line only up to its list of people, so visit gets that text with t appended. The zero token instead selects
 // the entries that every search must see, which are stored whole.
 //
-// An entry's number follows from its position, so the part must not be [part.Irregular]. inflate comes from
+// An entry's number follows from its position, so the section must not be [section.Irregular]. inflate comes from
 // [flate.NewReader], and is reused for each block.
 func (r *indexReader) lookup(t *EncryptedID, inflate io.Reader, visit func(covered []byte, seq uint64)) error {
 	bucket, err := r.block(len(r.Ends)/4 - r.Buckets + bucketOf(t, r.Buckets))

@@ -27,12 +27,12 @@ func TestBuildingTheIndexLeavesLittleGarbage(t *testing.T) {
 	paths := l.update()
 	runtime.ReadMemStats(&after)
 	if len(paths) < 4 {
-		t.Fatalf("got %d parts, want at least 4", len(paths))
+		t.Fatalf("got %d sections, want at least 4", len(paths))
 	}
-	part, err := os.Stat(paths[0])
+	section, err := os.Stat(paths[0])
 	l.must(err)
 	const buffers = 3 << 20 // for reading, compressing and writing
-	if got, most := after.TotalAlloc-before.TotalAlloc, uint64(2*part.Size()+buffers); got > most {
-		t.Errorf("allocated %d KiB for %d parts, want at most %d", got>>10, len(paths), most>>10)
+	if got, most := after.TotalAlloc-before.TotalAlloc, uint64(2*section.Size()+buffers); got > most {
+		t.Errorf("allocated %d KiB for %d sections, want at most %d", got>>10, len(paths), most>>10)
 	}
 }

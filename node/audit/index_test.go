@@ -39,7 +39,7 @@ var newKeys = []audit.Replacement{{At: day(10),
 	Keys:      func(year int, month time.Month) (audit.Cipher, error) { return monthly(-year, month) },
 	ActorKeys: func(year int, month time.Month) (audit.AEAD, error) { return monthlyAEAD(-year, month) }}}
 
-const smallPart = 8 << 10
+const smallSection = 8 << 10
 
 // indexedLog is a log on disk with its index.
 type indexedLog struct {
@@ -50,9 +50,9 @@ type indexedLog struct {
 	room  int64
 }
 
-func newIndexedLog(t testing.TB, partBytes int64) *indexedLog {
+func newIndexedLog(t testing.TB, sectionBytes int64) *indexedLog {
 	l := &indexedLog{t: t, files: audit.FileSet{Dir: t.TempDir(), Live: "log"}, room: 1 << 40}
-	l.cfg = audit.IndexConfig{Dir: filepath.Join(l.files.Dir, "index"), Replaced: newKeys, PartBytes: partBytes, Yield: func() {},
+	l.cfg = audit.IndexConfig{Dir: filepath.Join(l.files.Dir, "index"), Replaced: newKeys, SectionBytes: sectionBytes, Yield: func() {},
 		Key: func() (audit.AEAD, error) { return monthlyAEAD(0, 0) }, Room: func() int64 { return l.room }}
 	l.index = audit.NewIndex(l.cfg)
 	return l
@@ -154,13 +154,13 @@ func (s *shop) call(after time.Duration, people, all int) {
 
 func (s *shop) lines() []string { return slices.Collect(strings.Lines(string(s.log.Recent(nil)))) }
 
-// twoMonths returns about ten small parts, in which each of 20 people occurs often.
+// twoMonths returns about ten small sections, in which each of 20 people occurs often.
 func twoMonths(t testing.TB, r *rand.Rand, more ...audit.Entry) []string {
 	s := newShop(t, r, nil)
 	for i := range 160 {
 		s.call(time.Duration(r.Int64N(int64(16*time.Hour))), r.IntN(6), 20)
 		if r.IntN(100) == 0 {
-			s.call(time.Second, 700, 10_000) // longer than a part
+			s.call(time.Second, 700, 10_000) // longer than a section
 		}
 		if i%40 == 20 && i/40 < len(more) {
 			s.log.Note(&more[i/40])
@@ -246,7 +246,7 @@ func TestAnIndexedSearchEqualsAScan(t *testing.T) {
 		seeds = 6
 	}
 	for seed := range seeds {
-		r, l := rand.New(rand.NewPCG(seed, 0)), newIndexedLog(t, smallPart)
+		r, l := rand.New(rand.NewPCG(seed, 0)), newIndexedLog(t, smallSection)
 		older := []audit.Entry{{Action: "erase", Outcome: "intent"}, {Action: "audit-gap", Times: 3}, *sampleRead()}
 		lines := twoMonths(t, r, older[:max(r.IntN(9)-5, 0)]...)
 		anchors := []audit.Anchor{anchorOf(lines[r.IntN(len(lines))]), anchorOf(lines[len(lines)-1])}
@@ -289,7 +289,7 @@ func TestAnIndexedSearchEqualsAScan(t *testing.T) {
 }
 
 func TestAnIndexedSearchReadsTheEncryptedIndexInsteadOfTheLog(t *testing.T) {
-	l, q := newIndexedLog(t, smallPart), audit.Query{People: ids(1), History: true}
+	l, q := newIndexedLog(t, smallSection), audit.Query{People: ids(1), History: true}
 	lines := twoMonths(t, rand.New(rand.NewPCG(1, 0)))
 	f := files{"log.2.gz": strings.Join(lines[10:60], ""), "log.1": strings.Join(lines[60:100], ""), "log": strings.Join(lines[100:], "")}
 	l.store(f)
@@ -320,7 +320,7 @@ func TestAnIndexedSearchReadsTheEncryptedIndexInsteadOfTheLog(t *testing.T) {
 
 // The forged entries end early, and their times put the gap outside the span.
 func TestAnIndexOfAForgedFileIsNotBelieved(t *testing.T) {
-	l, s := newIndexedLog(t, smallPart), newShop(t, rand.New(rand.NewPCG(3, 0)), nil)
+	l, s := newIndexedLog(t, smallSection), newShop(t, rand.New(rand.NewPCG(3, 0)), nil)
 	for range 5 {
 		s.call(24*time.Hour, 1, 1)
 	}
@@ -339,7 +339,7 @@ func TestAnIndexOfAForgedFileIsNotBelieved(t *testing.T) {
 
 // The log in testdata was edited after it was indexed, so only its index knows the principal "web".
 func TestAnIndexOfFormat1CanStillBeSearched(t *testing.T) {
-	l := newIndexedLog(t, smallPart)
+	l := newIndexedLog(t, smallSection)
 	l.must(os.CopyFS(l.files.Dir, os.DirFS("testdata/index-1")))
 	got := l.ask(l.index, audit.Query{People: ids(0)})
 	if text := fmt.Sprint(got.Lines); !got.complete() || len(got.Lines) != 3 || strings.Contains(text, "bob") {
@@ -348,7 +348,7 @@ func TestAnIndexOfFormat1CanStillBeSearched(t *testing.T) {
 }
 
 func TestAnIndexedSearchReportsTheEntriesLostInARestore(t *testing.T) {
-	l, q := newIndexedLog(t, smallPart), audit.Query{People: ids(1)}
+	l, q := newIndexedLog(t, smallSection), audit.Query{People: ids(1)}
 	lines := twoMonths(t, rand.New(rand.NewPCG(1, 0)))
 	l.files.Live = ""
 	l.cfg.Dir = t.TempDir()
@@ -370,7 +370,7 @@ func TestAnIndexedSearchReportsTheEntriesLostInARestore(t *testing.T) {
 }
 
 func TestTheIndexSurvivesARenameAndIsDeletedWithItsFileOrOnAFullDisk(t *testing.T) {
-	l := newIndexedLog(t, smallPart)
+	l := newIndexedLog(t, smallSection)
 	lines := twoMonths(t, rand.New(rand.NewPCG(1, 0)))
 	older, newer := strings.Join(lines[:80], ""), strings.Join(lines[80:], "")
 	l.store(files{"log.1": older, "log": newer})
@@ -383,18 +383,18 @@ func TestTheIndexSurvivesARenameAndIsDeletedWithItsFileOrOnAFullDisk(t *testing.
 		t.Error("a rename or a restart has rebuilt the index")
 	}
 	l.store(files{"log": newer})
-	if got, want := len(l.update()), len(newer)/smallPart; got != want {
-		t.Errorf("%d of %d parts are left, want %d", got, len(all), want)
+	if got, want := len(l.update()), len(newer)/smallSection; got != want {
+		t.Errorf("%d of %d sections are left, want %d", got, len(all), want)
 	}
 	l.room = -1
 	err := l.index.Update(t.Context(), []audit.FileSet{l.files})
 	if left, _ := os.ReadDir(l.cfg.Dir); !errors.Is(err, audit.ErrNoRoom) || len(left) > 0 {
-		t.Errorf("on a full disk: %v, and %d parts are left", err, len(left))
+		t.Errorf("on a full disk: %v, and %d sections are left", err, len(left))
 	}
 }
 
 func TestASearchForAPersonFindsTheNewestEntriesFirst(t *testing.T) {
-	l := newIndexedLog(t, smallPart)
+	l := newIndexedLog(t, smallSection)
 	lines := twoMonths(t, rand.New(rand.NewPCG(1, 0)))
 	l.store(files{"log": strings.Join(lines, "")})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -413,7 +413,7 @@ func TestASearchForAPersonFindsTheNewestEntriesFirst(t *testing.T) {
 
 // A file whose first line had over 64 KiB could not be listed.
 func TestASearchReadsAFileThatBeginsWithAVeryLongLine(t *testing.T) {
-	l, s := newIndexedLog(t, smallPart), newShop(t, rand.New(rand.NewPCG(1, 0)), nil)
+	l, s := newIndexedLog(t, smallSection), newShop(t, rand.New(rand.NewPCG(1, 0)), nil)
 	l.must(s.reads.Write(t.Context(), &audit.Entry{Action: "deposit"}, ids(make([]int, 5000)...)))
 	l.store(files{"log": s.lines()[0]})
 	if got := l.ask(nil, audit.Query{People: ids(0), History: true}); len(got.Lines) != 1 || !got.complete() {
@@ -426,7 +426,7 @@ func FuzzIndex(f *testing.F) {
 	lines := twoMonths(f, rand.New(rand.NewPCG(1, 0)))
 	text, q := strings.Join(lines[:30], ""), audit.Query{People: ids(1, 2), History: true}
 	f.Fuzz(func(t *testing.T, inLog, inIndex []byte, at uint16) {
-		l, cut := newIndexedLog(t, smallPart), int(at)%len(text)
+		l, cut := newIndexedLog(t, smallSection), int(at)%len(text)
 		l.store(files{"log": text[:cut] + string(inLog) + text[cut:]})
 		for _, path := range l.update() {
 			data, _ := os.ReadFile(path)

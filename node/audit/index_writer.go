@@ -18,7 +18,8 @@ const chunkBytes = 1 << 10
 // chunks holds the bytes of a block in pieces of at most chunkBytes. Unlike one slice, it grows without garbage.
 type chunks [][]byte
 
-// indexWriter collects the index of one part at a time. It holds that index once, and reuses the memory for the next.
+// indexWriter collects the index of one section at a time. It holds that index once, and reuses the
+// memory for the next.
 type indexWriter struct {
 	key      monthKey[Cipher] // only tells which entries share a key
 	keyTimes map[keyID]time.Time
@@ -29,7 +30,7 @@ type indexWriter struct {
 	buckets  [maxBuckets]chunks
 	postings int
 
-	spare   chunks       // left by earlier parts
+	spare   chunks       // left by earlier sections
 	scratch bytes.Buffer // the block that is being compressed or encrypted
 	deflate *flate.Writer
 	out     *bufio.Writer
@@ -42,7 +43,7 @@ func newIndexWriter(replaced []Replacement) *indexWriter {
 	return w
 }
 
-// reset begins another part.
+// reset begins another section.
 func (w *indexWriter) reset() {
 	for _, block := range w.blocks {
 		w.spare = append(w.spare, block...)

@@ -86,7 +86,7 @@ type Search struct {
 	Progress func(done, total int64)
 	// Yield, if set, runs after each line of a scan.
 	Yield func()
-	// Index, if set, speeds up a query for People. Found then gets the newest parts of the log first, and may get a
+	// Index, if set, speeds up a query for People. Found then gets the newest sections of the log first, and may get a
 	// line twice.
 	Index *Index
 	// Anchors holds the reported entries to look for. The search removes those that it finds, those that lie

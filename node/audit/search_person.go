@@ -11,19 +11,20 @@ import (
 	"time"
 )
 
-// personSearch searches the files of a log for a person, in two passes. The first finds the lines of each part, newest
-// first, in the index or else in the log. The second links the parts to each other and to the anchors, oldest first.
+// personSearch searches the files of a log for a person, in two passes. The first finds the lines of each
+// section, newest first, in the index or else in the log. The second links the sections to each other and to the
+// anchors, oldest first.
 type personSearch struct {
 	*Search
 	files   FileSet
 	aead    AEAD // nil: the index cannot be read
 	inflate io.Reader
-	next    []byte // in the first pass: the entry after the current part; nil if there is none
+	next    []byte // in the first pass: the entry after the current section; nil if there is none
 }
 
-// searchedPart is what the first pass knows of a part.
-type searchedPart struct {
-	part
+// searchedSection is what the first pass knows of a section.
+type searchedSection struct {
+	section
 	file    *logFile
 	number  int
 	anchors []Head // those that it has
@@ -40,16 +41,16 @@ func (s *Search) searchPerson(ctx context.Context, files FileSet, list []logFile
 			end = len(list)
 		}
 	}
-	var parts []searchedPart
+	var sections []searchedSection
 	for i := end - 1; i >= 0 && ctx.Err() == nil; i-- {
 		found, err := p.find(ctx, &list[i])
 		if err != nil {
 			s.unreadable(&list[i], err)
 		}
-		parts = append(parts, found...)
+		sections = append(sections, found...)
 	}
-	slices.Reverse(parts)
-	p.linkAll(ctx, parts)
+	slices.Reverse(sections)
+	p.linkAll(ctx, sections)
 	if ctx.Err() != nil {
 		s.gap("the search ran out of time, so older entries may be missing: " +
 			"try again when the node has indexed its log")
@@ -58,20 +59,20 @@ func (s *Search) searchPerson(ctx context.Context, files FileSet, list []logFile
 	return end
 }
 
-// stored reports whether the index has a file for a part.
+// stored reports whether the index has a file for a section.
 func (s *personSearch) stored(v *logFile, number int) bool {
-	_, err := os.Stat(filepath.Join(s.Index.cfg.Dir, partName(v, number)))
+	_, err := os.Stat(filepath.Join(s.Index.cfg.Dir, sectionName(v, number)))
 	return err == nil
 }
 
-// find is the first pass over one file. It returns the parts newest first.
-func (s *personSearch) find(ctx context.Context, v *logFile) (parts []searchedPart, err error) {
+// find is the first pass over one file. It returns the sections newest first.
+func (s *personSearch) find(ctx context.Context, v *logFile) (sections []searchedSection, err error) {
 	f, err := s.files.reopen(ctx, v.name, v.id())
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	last := s.Index.parts(v) - 1
+	last := s.Index.sections(v) - 1
 	if !v.plain {
 		for last = 0; s.stored(v, last+1); {
 			last++
@@ -79,28 +80,28 @@ func (s *personSearch) find(ctx context.Context, v *logFile) (parts []searchedPa
 	}
 	for n := last; n >= 0 && ctx.Err() == nil; n-- {
 		p, ok := s.fromIndex(f, v, n)
-		endsElsewhere := !v.plain && p.Final != (n == last) // the index and the file disagree on the last part
+		endsElsewhere := !v.plain && p.Final != (n == last) // the index and the file disagree on the last section
 		if !ok || endsElsewhere {
-			r, err := readParts(f, v.plain, n, s.Index.cfg.PartBytes)
+			r, err := readSections(f, v.plain, n, s.Index.cfg.SectionBytes)
 			if err != nil {
 				return nil, err
 			}
 			p = s.fromLog(ctx, r, v)
 			if !v.plain { // it can only be read from its start
 				s.next = p.First
-				parts = []searchedPart{p}
-				for !parts[0].Final {
-					parts = slices.Insert(parts, 0, s.fromLog(ctx, r, v))
+				sections = []searchedSection{p}
+				for !sections[0].Final {
+					sections = slices.Insert(sections, 0, s.fromLog(ctx, r, v))
 				}
-				return parts, nil
+				return sections, nil
 			}
 		}
 		if p.First != nil {
 			s.next = p.First
 		}
-		parts = append(parts, p)
+		sections = append(sections, p)
 	}
-	return parts, nil
+	return sections, nil
 }
 
 // continues reports whether a line is the unchanged entry after a head.
@@ -110,10 +111,10 @@ func continues(before Head, line []byte) bool {
 	return whole && c.next(covered) == head
 }
 
-// fromLog searches the next part of r line by line.
-func (s *personSearch) fromLog(ctx context.Context, r *partReader, v *logFile) searchedPart {
-	p := searchedPart{file: v, number: r.number}
-	p.part = r.summarize(ctx, func(covered []byte, head Head, at time.Time) {
+// fromLog searches the next section of r line by line.
+func (s *personSearch) fromLog(ctx context.Context, r *sectionReader, v *logFile) searchedSection {
+	p := searchedSection{file: v, number: r.number}
+	p.section = r.summarize(ctx, func(covered []byte, head Head, at time.Time) {
 		if s.isAnchor(head) {
 			p.anchors = append(p.anchors, head)
 		}
@@ -123,22 +124,22 @@ func (s *personSearch) fromLog(ctx context.Context, r *partReader, v *logFile) s
 	return p
 }
 
-// fromIndex searches a [part] in its index. It reports false if the caller must read the log instead, because the index
-// is missing or damaged, or the part is [part.Irregular].
-func (s *personSearch) fromIndex(f *os.File, v *logFile, number int) (p searchedPart, ok bool) {
+// fromIndex searches a [section] in its index. It reports false if the caller must read the log instead, because the
+// index is missing or damaged, or the section is [section.Irregular].
+func (s *personSearch) fromIndex(f *os.File, v *logFile, number int) (p searchedSection, ok bool) {
 	if s.aead == nil {
 		return p, false
 	}
 	sound := s.Index.use(s.aead, f, v, number, func(r *indexReader) error {
-		p = searchedPart{part: r.part, file: v, number: number}
+		p = searchedSection{section: r.section, file: v, number: number}
 		return s.readIndex(r, &p)
 	})
 	return p, sound && !p.Irregular
 }
 
 // readIndex finds the anchors and the person's lines in the index of p, or else marks p as irregular. The log may have
-// been edited while it was indexed, so the part must end at an anchor, or lead to the entry after it.
-func (s *personSearch) readIndex(r *indexReader, p *searchedPart) error {
+// been edited while it was indexed, so the section must end at an anchor, or lead to the entry after it.
+func (s *personSearch) readIndex(r *indexReader, p *searchedSection) error {
 	linked := p.First == nil || s.isAnchor(p.Last) || continues(p.Last, s.next)
 	if !linked {
 		p.Irregular = true
@@ -175,17 +176,18 @@ func (s *personSearch) readIndex(r *indexReader, p *searchedPart) error {
 	return nil
 }
 
-// linkAll is the second pass: it checks the hash chain across the parts, oldest first. It reads a [part] from the log
-// again if that is [part.Irregular] or does not continue the one before it. So the gaps are those of a full scan.
-func (s *personSearch) linkAll(ctx context.Context, parts []searchedPart) {
-	for i := range parts {
-		for before := max(i-2, 0); parts[i].Repeats && before < i; before++ {
-			parts[before].Irregular = true // only their lines show which are repeated
+// linkAll is the second pass: it checks the hash chain across the sections, oldest first. It reads a
+// [section] from the log again if that is [section.Irregular] or does not continue the one before it. So the
+// gaps are those of a full scan.
+func (s *personSearch) linkAll(ctx context.Context, sections []searchedSection) {
+	for i := range sections {
+		for before := max(i-2, 0); sections[i].Repeats && before < i; before++ {
+			sections[before].Irregular = true // only their lines show which are repeated
 		}
 	}
 	s.last = time.Time{}
-	for i := 0; i < len(parts) && ctx.Err() == nil; i++ {
-		p := &parts[i]
+	for i := 0; i < len(sections) && ctx.Err() == nil; i++ {
+		p := &sections[i]
 		covered, first, whole := splitLine(p.First)
 		beginsTrimmedLog := i == 0 && first.Seq > 1 && first == p.file.first && timeOf(covered).Equal(p.file.at)
 		breaksChain := whole && !beginsTrimmedLog && !continues(s.chain.head, p.First)
@@ -210,14 +212,14 @@ func (s *personSearch) linkAll(ctx context.Context, parts []searchedPart) {
 	}
 }
 
-// rescan links and matches each line of a part.
-func (s *personSearch) rescan(ctx context.Context, p *searchedPart) error {
+// rescan links and matches each line of a section.
+func (s *personSearch) rescan(ctx context.Context, p *searchedSection) error {
 	f, err := s.files.reopen(ctx, p.file.name, p.file.id())
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	r, err := readParts(f, p.file.plain, p.number, s.Index.cfg.PartBytes)
+	r, err := readSections(f, p.file.plain, p.number, s.Index.cfg.SectionBytes)
 	for err == nil && r.number < p.number {
 		_, err = r.eachLine(ctx, func([]byte) {})
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// indexEvery is how often the node looks for closed parts of its logs.
+	// indexEvery is how often the node looks for closed sections of its logs.
 	indexEvery = 30 * time.Second
 	// indexLeavesFree is the disk space that the index gives up. A node calls its disk nearly full at 256 MiB.
 	indexLeavesFree = 512 << 20
