@@ -26,8 +26,8 @@ type FieldNumber uint16
 const (
 	// SubjectField is the number of the subject record, which holds no PII.
 	SubjectField FieldNumber = 0
-	// AliasField is reserved for the encrypted record that holds a subject's source handle,
-	// aliases, restriction and hold.
+	// AliasField is reserved for the encrypted references that lead from a source's handle
+	// or a secondary pseudonym to a subject. It is unrelated to e-mail aliases.
 	AliasField FieldNumber = 1
 	// FirstField is the lowest number a schema may declare.
 	FirstField FieldNumber = 2

@@ -149,15 +149,15 @@ func TestThePersonsHistoryNamesTheActor(t *testing.T) {
 			t.Helper()
 			return h.call(method, path, body, asActor(actor)...)
 		}
-		var first, alias deposited
+		var first, secondary deposited
 		do(anna, "POST", bySource, upsertBody("s", "", "Ada")).decode(t, &first)
-		do(bert, "POST", bySource, upsertBody("s", "shop", "Ada")).decode(t, &alias)
+		do(bert, "POST", bySource, upsertBody("s", "shop", "Ada")).decode(t, &secondary)
 		other := h.deposit(ada)
 		for _, actor := range []string{anna, anna, bert} {
 			do(actor, "POST", "/v1/resolve", resolveBody(`"display_name"`, first.ID))
 		}
 		do(bert, "POST", bySource+"/lookup", sourceMember(issuer, "s"))
-		do(anna, "PATCH", "/v1/subjects/"+alias.ID, ada)
+		do(anna, "PATCH", "/v1/subjects/"+secondary.ID, ada)
 		do(anna, "PATCH", "/v1/subjects/"+other.ID, ada)
 		do(bert, "PATCH", "/v1/subjects/"+first.ID+"/flags", `{"hold":true}`)
 		do(anna, "DELETE", "/v1/subjects/"+first.ID, "")
@@ -171,7 +171,7 @@ func TestThePersonsHistoryNamesTheActor(t *testing.T) {
 		do(bert, "POST", "/v1/subjects/sources", `{"issuer":"i","subjects":[{"id":"`+first.ID+`","subject":"a"},{"id":"`+other.ID+`","subject":"b"}]}`)
 
 		tell := func(actor string) string {
-			found := h.node.Trail().History(t.Context(), idOf(t, alias.ID), sysapi.ReadersQuery{Actor: actor})
+			found := h.node.Trail().History(t.Context(), idOf(t, secondary.ID), sysapi.ReadersQuery{Actor: actor})
 			var rows []string
 			for _, r := range found.Reads {
 				rows = append(rows, r.Action+" "+r.Actor)

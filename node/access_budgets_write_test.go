@@ -39,7 +39,7 @@ func TestSpentWriteBudgetsRefuseOnlyWhatWouldChangeStoredPeople(t *testing.T) {
 		add := func(more string) deposited { return h.deposit(namedIn("shop", "Ada", more)) }
 		changed, gone, held, lapsed, draft := add(""), add(""), add(""), add(`"ttl":"2s",`), add(`"provisional":true,`)
 		kept, foreign := h.upsert(201, upsertBody("kept", "shop", "Ada")), h.upsert(201, upsertBody("both", "clinic", "Ada"))
-		alias, imported, goneBefore := h.post("", 201, upsertBody("both", "shop", "Ada")), deposited{ID: newID()}, add("")
+		secondary, imported, goneBefore := h.post("", 201, upsertBody("both", "shop", "Ada")), deposited{ID: newID()}, add("")
 		h.setFlags(held, `{"hold":true}`)
 		h.callSubject("DELETE", goneBefore, "", "").want(t, 200, "")
 		<-time.After(5 * time.Second) // on the fake clock
@@ -57,9 +57,9 @@ func TestSpentWriteBudgetsRefuseOnlyWhatWouldChangeStoredPeople(t *testing.T) {
 			{"DELETE", gone.ID, "", 200},
 			// Both budgets are spent now.
 			{"PUT", kept.ID, put, 429},
-			{"PUT", alias.ID, put, 429},
+			{"PUT", secondary.ID, put, 429},
 			{"PATCH", kept.ID, patch, 429},
-			{"PATCH", alias.ID, patch, 429},
+			{"PATCH", secondary.ID, patch, 429},
 			{"PATCH", kept.ID, `{"fields":{"display_name":null}}`, 429},
 			{"PATCH", kept.ID, `{"ttl":"1s","fields":{"display_name":"Ada"}}`, 429},
 			{"POST", "batch", batch(kept.ID), 429},
@@ -92,15 +92,15 @@ func TestSpentWriteBudgetsRefuseOnlyWhatWouldChangeStoredPeople(t *testing.T) {
 				t.Errorf("a repeated creation: %s", a.body)
 			}
 		}
-		if a := h.call("POST", "/v1/subjects/batch", batch(alias.ID), as...); !strings.Contains(a.body, "/problems/budget") {
-			t.Errorf("a batch with an alias: %s", a.body)
+		if a := h.call("POST", "/v1/subjects/batch", batch(secondary.ID), as...); !strings.Contains(a.body, "/problems/budget") {
+			t.Errorf("a batch with a secondary pseudonym: %s", a.body)
 		}
 		grant := h.mint(`"write":true,"ids":["`+kept.ID+`"],"fields":["display_name"]`, as...)
 		if a := h.browserListener().callSubject("PATCH", kept, "", patch, grant.headers()...).want(t, 429, "budget"); strings.Contains(a.body, "script") {
 			t.Errorf("a browser learns its minter: %s", a.body)
 		}
 		h.wantValues(kept, "Ada")
-		h.wantValues(alias, "Ada")
+		h.wantValues(secondary, "Ada")
 
 		if !strings.Contains(h.node.AuditLines(), `"outcome":"budget"`) {
 			t.Error("the audit log has no refusal")

@@ -303,7 +303,7 @@ func (s *side) fill(p *clusterPair) {
 		s.callSubject("PUT", d, "", quoted(body)).want(s.t, 201, "")
 		s.tie(d, sourceMember(issuer, who.source)).want(s.t, 200, "")
 		switch {
-		case i == 0: // the callers know this one by an alias
+		case i == 0: // the callers know this one by a secondary pseudonym
 			who.ids[s.index] = s.post("", 201, upsertBody(who.source, "shop", "Zed")).ID
 		case i == 1, state == heldInClinic:
 			s.setFlags(d, `{"hold":true}`)

@@ -170,8 +170,8 @@ func TestAnErasureInAnotherDomainDoesNotShow(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		var ids []string
-		for _, who := range []string{"living", "living alias", "erased", "erased alias"} {
-			if strings.HasSuffix(who, "alias") {
+		for _, who := range []string{"living", "living secondary", "erased", "erased secondary"} {
+			if strings.HasSuffix(who, "secondary") {
 				h.upsert(201, upsertBody(who, "shop", "Ada"), asShop...)
 			}
 			id := h.upsert(201, upsertBody(who, "clinic", "Ada"), asClinic...).ID

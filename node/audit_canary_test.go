@@ -24,7 +24,7 @@ func TestReadersOfACanaryAreReportedOrSuspended(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		canary, person := h.upsert(201, upsertBody("a", "shop", "Ada")).ID, h.upsert(201, upsertBody("b", "clinic", "Bea")).ID
 		h.addCanary(canary, sysapi.Canary{Name: "ward-7", Suspend: true, Spare: []string{"shop"}})
-		alias := h.upsert(201, upsertBody("a", "clinic", "Ada")).ID
+		secondary := h.upsert(201, upsertBody("a", "clinic", "Ada")).ID
 		entry := func(principal, outcome string) func() bool {
 			want := fmt.Sprintf(`"principal":%q,"action":"canary","target":"ward-7","asked":0,"found":0,"missing":0,"outcome":%q,"address":"127.0.0.1"`, principal, outcome)
 			return func() bool { return strings.Contains(h.node.AuditLines(), want) }
@@ -35,7 +35,7 @@ func TestReadersOfACanaryAreReportedOrSuspended(t *testing.T) {
 		h.call("GET", "/v1/subjects/"+person, "", asShop...).want(t, 404, "")
 
 		h.resolve([]string{person}, `["display_name"]`, asClinic...)
-		if got := h.resolve([]string{person, alias}, `["display_name"]`, asClinic...); len(got.Subjects) != 2 {
+		if got := h.resolve([]string{person, secondary}, `["display_name"]`, asClinic...); len(got.Subjects) != 2 {
 			t.Error("the canary is not answered")
 		}
 		next := h.call("GET", "/v1/subjects/"+person, "", asClinic...).want(t, 401, "")
@@ -43,7 +43,7 @@ func TestReadersOfACanaryAreReportedOrSuspended(t *testing.T) {
 		if len(next.body) != len(unknown.body) || len(next.header) != len(unknown.header) {
 			t.Errorf("the refusal %s differs from %s", next.body, unknown.body)
 		}
-		h.call("GET", "/v1/subjects/"+person, "").want(t, 200, "") // may reuse the memory that held the alias
+		h.call("GET", "/v1/subjects/"+person, "").want(t, 200, "") // may reuse the memory that held the secondary pseudonym
 		await(t, "the clinic is reported", entry("clinic", "suspend"))
 		await(t, "the clinic is suspended", func() bool { return h.node.DirectoryView().PrincipalNamed("clinic").Suspended })
 		if !strings.Contains(h.call("GET", "/metrics", "").want(t, 200, "").body, "\ncloakroom_canary_alarms_total 2\n") {
@@ -78,16 +78,16 @@ func TestFindingACanaryByValueRaisesTheAlarmAndSuspendsNobody(t *testing.T) {
 	})
 }
 
-// A restriction hides the person behind an alias as an expiry does, and needs no clock.
-func TestHiddenAliasTriggersNoCanary(t *testing.T) {
+// A restriction hides the person behind a secondary pseudonym as an expiry does, and needs no clock.
+func TestHiddenSecondaryTriggersNoCanary(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
-		canary, alias := h.upsert(201, upsertBody("a", "shop", "Ada")), h.upsert(201, upsertBody("a", "clinic", "Ada"))
+		canary, secondary := h.upsert(201, upsertBody("a", "shop", "Ada")), h.upsert(201, upsertBody("a", "clinic", "Ada"))
 		h.addCanary(canary.ID, sysapi.Canary{Name: "ward-7", Suspend: true})
 		h.setFlags(canary, `{"restrictions":{"*":true}}`)
 		for range 2 {
 			h.callSubject("GET", canary, "", "", asShop...).want(t, 404, "")
-			h.callSubject("GET", alias, "", "", asClinic...).want(t, 404, "")
+			h.callSubject("GET", secondary, "", "", asClinic...).want(t, 404, "")
 		}
 	})
 }

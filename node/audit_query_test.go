@@ -57,13 +57,13 @@ func TestReadersAreFoundOnAllNodesUnderAllPseudonyms(t *testing.T) {
 		})
 		h := nodes[0]
 		first := h.upsert(201, upsertBody("ada", "shop", "Ada"), "Idempotency-Key", "1").ID
-		alias := h.upsert(201, upsertBody("ada", "clinic", "Ada"), "Idempotency-Key", "2").ID
+		secondary := h.upsert(201, upsertBody("ada", "clinic", "Ada"), "Idempotency-Key", "2").ID
 		unread := h.deposit(ada).ID
 		nodes[1].resolveLatest([]string{first, unread}, `["display_name"]`, asShop...) // unread is of another domain
-		nodes[2].resolveLatest([]string{alias}, `["display_name"]`, asClinic...)
+		nodes[2].resolveLatest([]string{secondary}, `["display_name"]`, asClinic...)
 		both := []string{"shop@127.0.0.1", "clinic@127.0.0.1"}
 		h.wantReaders(first, "", both...)
-		h.wantReaders(alias, "", both...)
+		h.wantReaders(secondary, "", both...)
 		h.wantReaders(unread, "")
 		h.wantReaders(newID(), "nobody has this id")
 
@@ -75,12 +75,12 @@ func TestReadersAreFoundOnAllNodesUnderAllPseudonyms(t *testing.T) {
 				piece, _ := h.node.Trail().Export(t.Context(), sysapi.AuditExport{Node: "n3", File: file})
 				log += string(piece.Data)
 			}
-			return seen.Complete && len(seen.People) == 1 && seen.People[0].ID == alias && strings.Contains(log, `"clinic"`) && !strings.Contains(log, alias)
+			return seen.Complete && len(seen.People) == 1 && seen.People[0].ID == secondary && strings.Contains(log, `"clinic"`) && !strings.Contains(log, secondary)
 		})
 
 		h.callWithRetry("DELETE", "/v1/subjects/"+first, "").want(t, 200, "")
 		h.wantReaders(first, "", both...)
-		h.wantReaders(alias, "", both...)
+		h.wantReaders(secondary, "", both...)
 
 		pieces := h.takePieces("n3")
 		if h.returnPiece(pieces[0]) == nil {
@@ -109,8 +109,8 @@ func TestTheLogsAreIndexedInTheBackground(t *testing.T) {
 			cfg.Shards, cfg.AuditFile, cfg.AuditMaxSize = 1, filepath.Join(dir, "audit.log"), 400_000
 		})
 		first := h.upsert(201, upsertBody("ada", "shop", "Ada"), "Idempotency-Key", "1").ID
-		alias := h.upsert(201, upsertBody("ada", "clinic", "Ada"), "Idempotency-Key", "2").ID
-		h.resolveLatest([]string{alias}, `["display_name"]`, asClinic...)
+		secondary := h.upsert(201, upsertBody("ada", "clinic", "Ada"), "Idempotency-Key", "2").ID
+		h.resolveLatest([]string{secondary}, `["display_name"]`, asClinic...)
 		for range 2 {
 			if err := h.node.Trail().Write(t.Context(), &audit.Entry{Action: "deposit"}, make([]cloakroom.Pseudonym, 12_000)); err != nil {
 				t.Fatal(err)

@@ -62,7 +62,7 @@ func TestRotationChangesNothingThatCallersSee(t *testing.T) {
 		const nickname = `{"name":"nickname","type":"text",` + fieldRules + `}`
 		a.mustPutSchema(epoch, fields+","+nickname)
 		full := a.deposit(`{"fields":{"display_name":"Grace Hopper","email":"grace@example.org","passport":"P123","nickname":"Amazing"}}`)
-		login, alias := a.post("", 201, upsertBody("s", "shop", "Ada")), a.post("", 201, upsertBody("s", "clinic", "Ada"))
+		login, secondary := a.post("", 201, upsertBody("s", "shop", "Ada")), a.post("", 201, upsertBody("s", "clinic", "Ada"))
 		tied, erased := a.deposit(withName("Tied")), a.deposit(withEmail("gone@example.org"))
 		expires := `{"fields":{"display_name":"Alan","phone":"+441632960000"},"ttl":{"phone":"1h"}}`
 		held, expired := a.deposit(expires), a.deposit(expires)
@@ -78,7 +78,7 @@ func TestRotationChangesNothingThatCallersSee(t *testing.T) {
 		clear(events.changed)
 
 		seen := func() (all []string) {
-			for _, d := range []deposited{full, login, alias, tied, held, expired, erased} {
+			for _, d := range []deposited{full, login, secondary, tied, held, expired, erased} {
 				read := a.callSubject("GET", d, "", "")
 				if read.status != 200 {
 					read.body = read.problem()

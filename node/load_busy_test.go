@@ -95,13 +95,14 @@ func TestAReadBeyondTheFirstFetchIsCompleteOnEveryNode(t *testing.T) {
 	})
 }
 
-// The values behind aliases come from a further fetch, which stops early too. Its people must not count as unavailable.
-func TestAliasesBeyondTheFirstFetchAreComplete(t *testing.T) {
+// The values behind secondary pseudonyms come from a further fetch, which stops early too. Its people must
+// not count as unavailable.
+func TestSecondariesBeyondTheFirstFetchAreComplete(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		street := strings.Repeat("x", 4000)
 		fields := `"fields":{"address":{"street":"` + street + `"}}`
-		ids := []string{h.deposit(`{` + fields + `}`).ID} // no alias, so the further fetch has only a part of the page
+		ids := []string{h.deposit(`{` + fields + `}`).ID} // no secondary pseudonym, so the further fetch has only a part of the page
 		for i := range 50 {
 			source := fmt.Sprintf(`{"issuer":%q,"subject":"s%d",`, issuer, i)
 			h.upsert(201, source+fields+`}`)

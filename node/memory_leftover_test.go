@@ -77,16 +77,16 @@ func TestCallsLeaveNoListOfFoundPseudonymsOnTheHeap(t *testing.T) {
 		ties := each(ids, func(id string) string { return `{"id":"` + id + `",` + subject(id) + `}` })
 		h.call("POST", "/v1/subjects/sources", `{"issuer":"`+issuer+`",`+ties+`}`).want(h.t, 200, "")
 	}
-	aliases := map[string]string{}
+	secondaries := map[string]string{}
 	calls := map[string]func(ids []string){
 		"a repeated batch of ties": tie,
 		"a check of sources": func(ids []string) {
 			sources := each(ids, func(id string) string { return `{` + subject(id) + `}` })
 			h.call("POST", "/v1/subjects/check", `{"issuer":"`+issuer+`",`+sources+`}`).want(h.t, 200, "")
 		},
-		"a batch of aliases": func(ids []string) {
+		"a batch of secondary pseudonyms": func(ids []string) {
 			items := each(ids, func(id string) string {
-				return `{"id":"` + aliases[id] + `","domain":"shop","fields":{"display_name":"Grace"}}`
+				return `{"id":"` + secondaries[id] + `","domain":"shop","fields":{"display_name":"Grace"}}`
 			})
 			h.call("POST", "/v1/subjects/batch", `{`+items+`}`).want(h.t, 200, "")
 		},
@@ -95,10 +95,10 @@ func TestCallsLeaveNoListOfFoundPseudonymsOnTheHeap(t *testing.T) {
 				h.upsert(201, upsertBody(id, "clinic", "Ada"))
 			}
 		},
-		"a page of aliases": func(ids []string) {
+		"a page of secondary pseudonyms": func(ids []string) {
 			var page []string
 			for _, id := range ids {
-				page = append(page, aliases[id])
+				page = append(page, secondaries[id])
 			}
 			h.resolve(page, `["display_name"]`)
 		},
@@ -110,7 +110,7 @@ func TestCallsLeaveNoListOfFoundPseudonymsOnTheHeap(t *testing.T) {
 			lists[name] = h.depositAll(slices.Repeat([]string{withName("Ada")}, people))
 			tie(lists[name])
 			for _, id := range lists[name] {
-				aliases[id] = h.upsert(201, upsertBody(id, "shop", "Ada")).ID
+				secondaries[id] = h.upsert(201, upsertBody(id, "shop", "Ada")).ID
 			}
 		}
 		<-time.After(time.Second) // for the collections that follow the start

@@ -58,7 +58,7 @@ func TestARestrictionHoldsOnEveryNodeAndForEveryPseudonym(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes, who := mustStartCluster(t, 3, allowEvents, withOperators), newKey()
 		h := nodes[0]
-		first, alias := h.post("", 201, upsertBody(who, "", "Ada")), h.post("", 201, upsertBody(who, "shop", "Ada"))
+		first, secondary := h.post("", 201, upsertBody(who, "", "Ada")), h.post("", 201, upsertBody(who, "shop", "Ada"))
 		h.setFlags(first, `{"objections":{"display":false}}`)
 		cache := subscribe(t, nodes[2].clientWith(allToken, nil), "")
 		cache.waitCaughtUp()
@@ -68,15 +68,17 @@ func TestARestrictionHoldsOnEveryNodeAndForEveryPseudonym(t *testing.T) {
 			t.Helper()
 			for _, h := range nodes {
 				h.wantServed(want, first, purpose)
-				h.wantServed(want, alias, purpose)
+				h.wantServed(want, secondary, purpose)
 			}
 		}
-		h.setFlags(alias, `{"restrictions":{"display":true},"objections":{"display":true}}`)
+		h.setFlags(secondary, `{"restrictions":{"display":true},"objections":{"display":true}}`)
 		everywhere(false, "display")
 		everywhere(false, "")
-		cache.readUntil("caches are told", func() bool { return cache.changed[first.ID] && cache.changed[alias.ID] || cache.resets > resets })
+		cache.readUntil("caches are told", func() bool { return cache.changed[first.ID] && cache.changed[secondary.ID] || cache.resets > resets })
 		for _, h := range nodes {
-			await(t, "another purpose is served", func() bool { return h.callSubject("GET", alias, "", "", "Cloakroom-Purpose", "support").status == 200 })
+			await(t, "another purpose is served", func() bool {
+				return h.callSubject("GET", secondary, "", "", "Cloakroom-Purpose", "support").status == 200
+			})
 		}
 		h.callSubject("PUT", first, "", ada).want(t, 200, "")
 		h.setFlags(first, `{"restrictions":{"display":false}}`)
@@ -122,12 +124,12 @@ func TestARestrictionHoldsWhenTheViewGoesStaleDuringARead(t *testing.T) {
 func TestALegalHoldKeepsEveryValue(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
-		d, alias := h.post("", 201, upsertBody("s1", "", "Ada")), h.post("", 201, upsertBody("s1", "shop", "Ada"))
-		h.setFlags(alias, `{"hold":true}`)
+		d, secondary := h.post("", 201, upsertBody("s1", "", "Ada")), h.post("", 201, upsertBody("s1", "shop", "Ada"))
+		h.setFlags(secondary, `{"hold":true}`)
 		h.post("", 200, upsertBody("s1", "", "Other"))
 		h.post("", 201, `{"issuer":"`+issuer+`","subject":"s1","domain":"clinic","fields":{"email":"a@example.org"}}`)
 		h.tie(d, sourceMember("second", "x")).want(t, 200, "")
-		for _, p := range []deposited{d, alias} {
+		for _, p := range []deposited{d, secondary} {
 			h.callSubject("DELETE", p, "", "").want(t, 409, "held")
 			h.callSubject("DELETE", p, "?block_source=true", "").want(t, 409, "held")
 			h.callSubject("DELETE", p, "/fields?fields=display_name", "").want(t, 409, "held")
@@ -138,9 +140,9 @@ func TestALegalHoldKeepsEveryValue(t *testing.T) {
 		h.callWithRetry("PUT", bySource, upsertBody("s1", "", "Other")).want(t, 409, "held")
 		_ = h.node.EraseInShard(t.Context(), d.ID) // an erasure that was under way
 		h.wantValues(d, "Ada")
-		h.callSubject("PATCH", alias, "/flags", `{"hold":false}`, asShop...).want(t, 403, "denied")
+		h.callSubject("PATCH", secondary, "/flags", `{"hold":false}`, asShop...).want(t, 403, "denied")
 		h.setFlags(d, `{"hold":false,"objections":{"*":true}}`)
-		h.callSubject("DELETE", alias, "", "").want(t, 200, "")
+		h.callSubject("DELETE", secondary, "", "").want(t, 200, "")
 		h.callSubject("PATCH", d, "/flags", `{"hold":true}`).want(t, 409, "erased")
 		h.post("", 201, upsertBody("s1", "", "Ada")) // the refused erasure blocked nothing
 	})
@@ -176,11 +178,11 @@ func TestAHoldOnSomebodyWithAnExpiry(t *testing.T) {
 func TestBlockedSourceStaysBlocked(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
-		d, alias := h.post("", 201, upsertBody("s1", "", "Ada")), h.post("", 201, upsertBody("s1", "shop", "Ada"))
+		d, secondary := h.post("", 201, upsertBody("s1", "", "Ada")), h.post("", 201, upsertBody("s1", "shop", "Ada"))
 		h.tie(d, sourceMember("second", "x")).want(t, 200, "")
 		h.callWithRetry("POST", bySource+"/block", sourceMember(issuer, "s1")).want(t, 409, "conflict")
-		receipt := h.callSubject("DELETE", alias, "?block_source=true", "", asShop...).want(t, 200, "").body
-		if !strings.Contains(receipt, `"blocked_sources":2`) || h.callSubject("DELETE", alias, "?block_source=true", "").body != receipt {
+		receipt := h.callSubject("DELETE", secondary, "?block_source=true", "", asShop...).want(t, 200, "").body
+		if !strings.Contains(receipt, `"blocked_sources":2`) || h.callSubject("DELETE", secondary, "?block_source=true", "").body != receipt {
 			t.Error("want the same receipt twice, with two blocked sources")
 		}
 		for _, method := range []string{"PUT", "POST"} {
@@ -193,7 +195,7 @@ func TestBlockedSourceStaysBlocked(t *testing.T) {
 		h.callSubject("DELETE", other, "?block_source=true", "").want(t, 200, "")
 		h.callSubject("DELETE", d, "?block_source=true", "").want(t, 200, "")
 		h.post("/unblock", 200, sourceMember(issuer, "s1"))
-		h.callSubject("DELETE", alias, "?block_source=true", "").want(t, 409, "conflict").wantText(t, "unblocked since")
+		h.callSubject("DELETE", secondary, "?block_source=true", "").want(t, 409, "conflict").wantText(t, "unblocked since")
 		h.callSubject("DELETE", other, "?block_source=true", "").want(t, 200, "")
 
 		d = h.post("", 201, upsertBody("s1", "", "Ada"))
@@ -278,30 +280,30 @@ func TestAReportShowsNoMoreThanItsGrantReads(t *testing.T) {
 			}
 		})
 		masked := []string{"Authorization", "Bearer token-masked", "Cloakroom-Purpose", "display"}
-		d, alias := h.post("", 201, upsertBody("s1", "clinic", "Ada Lovelace")), h.post("", 201, upsertBody("s1", "shop", "Ada Lovelace"))
+		d, secondary := h.post("", 201, upsertBody("s1", "clinic", "Ada Lovelace")), h.post("", 201, upsertBody("s1", "shop", "Ada Lovelace"))
 		h.callSubject("GET", d, "", "", asClinic...).want(t, 200, "")
-		h.callSubject("GET", alias, "", "", asShop...).want(t, 200, "")
+		h.callSubject("GET", secondary, "", "", asShop...).want(t, 200, "")
 		h.setFlags(d, `{"restrictions":{"*":true}}`)
-		r := h.reportOn(alias)
-		if about := r.About["display_name"]; r.ID != alias.ID || r.Fields["display_name"].Text() != "Ada Lovelace" ||
+		r := h.reportOn(secondary)
+		if about := r.About["display_name"]; r.ID != secondary.ID || r.Fields["display_name"].Text() != "Ada Lovelace" ||
 			fmt.Sprint(about.Purposes) != "[display support]" || about.Expires.IsZero() || about.Since.IsZero() ||
 			len(r.Flags.Restrictions) != 1 || !seenBy(r, "clinic") {
 			t.Errorf("got %+v", r)
 		}
-		if r = h.reportOn(alias, masked...); r.Fields["display_name"].Text() == "Ada Lovelace" || len(r.Withheld) != 5 ||
+		if r = h.reportOn(secondary, masked...); r.Fields["display_name"].Text() == "Ada Lovelace" || len(r.Withheld) != 5 ||
 			!seenBy(r, "shop") || seenBy(r, "clinic") {
 			t.Errorf("got %+v, want a masked name, five fields withheld, and no reader of another domain", r)
 		}
 		h.callSubject("GET", d, "/report", "", masked...).want(t, 404, "not-found")
 		h.callSubject("PATCH", d, "/flags", `{"hold":true}`, masked...).want(t, 404, "not-found")
-		h.callSubject("GET", alias, "/report", "", asShop...).want(t, 403, "denied")
-		h.callSubject("GET", alias, "/report", "", "Authorization", "Bearer token-blind").want(t, 403, "denied")
+		h.callSubject("GET", secondary, "/report", "", asShop...).want(t, 403, "denied")
+		h.callSubject("GET", secondary, "/report", "", "Authorization", "Bearer token-blind").want(t, 403, "denied")
 		refusal := h.callSubject("PATCH", d, "/flags", `{"objections":{"`+secretMark+`":true}}`).want(t, 422, "schema").body
 		if strings.Contains(refusal+h.node.AuditLines(), secretMark) {
 			t.Error("an unknown purpose is repeated")
 		}
 		h.callSubject("DELETE", d, "", "").want(t, 200, "")
-		if r = h.reportOn(alias); r.State != "erased" || r.Erased.IsZero() || len(r.Fields) != 0 || !seenBy(r, "clinic") {
+		if r = h.reportOn(secondary); r.State != "erased" || r.Erased.IsZero() || len(r.Fields) != 0 || !seenBy(r, "clinic") {
 			t.Errorf("got %+v, want the time of the erasure and no value", r)
 		}
 	})

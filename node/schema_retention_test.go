@@ -85,11 +85,11 @@ func TestRetentionIsRenewedOnlyForLastWrite(t *testing.T) {
 		synced, user := a.post("", 201, loginOf("synced", nameAndEmail)), a.post("", 201, loginOf("user", nameAndEmail))
 		domain := fmt.Sprintf(`"domain":%q,`, a.node.DirectoryView().Domains[1].Name)
 		a.post("", 201, loginOf("twice", nameAndEmail))
-		alias := a.post("", 201, loginOf("twice", domain+nameAndEmail))
+		secondary := a.post("", 201, loginOf("twice", domain+nameAndEmail))
 
 		a.advance(6)
 		a.call("PUT", "/v1/subjects/"+put.ID, body).want(t, 200, "")
-		a.call("PUT", "/v1/subjects/"+alias.ID, "{"+domain+nameAndEmail+"}").want(t, 200, "")
+		a.call("PUT", "/v1/subjects/"+secondary.ID, "{"+domain+nameAndEmail+"}").want(t, 200, "")
 		a.call("POST", "/v1/subjects/batch", `{"subjects":[`+body+`,{"id":"`+batch.ID+`","ttl":"9h",`+nameAndEmail+`}]}`).want(t, 200, "")
 		a.call("PATCH", "/v1/subjects/"+patched.ID, body).want(t, 200, "")
 		a.call("PATCH", "/v1/subjects/"+anew.ID, `{"fields":{"email":null}}`).want(t, 200, "")
@@ -98,7 +98,7 @@ func TestRetentionIsRenewedOnlyForLastWrite(t *testing.T) {
 		if got := a.renew(loginOf("user", strings.Replace(nameAndEmail, "Ada", "Grace", 1))); got != user {
 			t.Error("the login changed the pseudonym or the version")
 		}
-		all := []deposited{put, alias, batch, patched, synced, user}
+		all := []deposited{put, secondary, batch, patched, synced, user}
 		a.advance(3)
 		for _, d := range all {
 			a.wantFields(d, "display_name email")
@@ -122,14 +122,14 @@ func TestAPatchKeepsItsValuesForTheirRetention(t *testing.T) {
 		const body, guest = "{" + nameAndEmail + "}", `{"ttl":"7h",` + nameAndEmail + "}"
 		people := only(a.deposit(body), a.deposit(body), a.deposit(body), a.deposit(guest), a.deposit(guest), a.deposit(withName("Ada")), a.deposit(guest))
 		a.post("", 201, loginOf("twice", nameAndEmail))
-		alias := a.post("", 201, loginOf("twice", fmt.Sprintf(`"domain":%q,`, a.node.DirectoryView().Domains[1].Name)+nameAndEmail))
+		secondary := a.post("", 201, loginOf("twice", fmt.Sprintf(`"domain":%q,`, a.node.DirectoryView().Domains[1].Name)+nameAndEmail))
 
 		a.advance(6)
 		renamed, lasting := patched(people[0], withName("Grace")), patched(people[1], `{"fields":{"phone":"+4930123456"}}`)
 		shortened := patched(people[2], `{"fields":{"display_name":"Grace"},"ttl":"1h"}`)
 		corrected, prolonged := patched(people[3], withEmail("b@example.org")), patched(people[4], `{"fields":{"email":"b@example.org"},"ttl":"3h"}`)
 		collected, both := patched(people[5], withEmail("b@example.org")), patched(people[6], body)
-		patched(alias, withName("Grace"))
+		patched(secondary, withName("Grace"))
 		a.advance(2)
 		a.wantFields(shortened, "email")
 		a.wantFields(prolonged, "email")
@@ -138,10 +138,10 @@ func TestAPatchKeepsItsValuesForTheirRetention(t *testing.T) {
 		a.advance(4)
 		a.wipe()
 		a.wantFields(renamed, "display_name")
-		a.wantFields(alias, "display_name")
+		a.wantFields(secondary, "display_name")
 		a.wantFields(collected, "email")
 		a.advance(5)
-		for _, d := range only(renamed, alias, collected, shortened, prolonged) {
+		for _, d := range only(renamed, secondary, collected, shortened, prolonged) {
 			a.callSubject("GET", d, "", "").want(t, 404, "")
 		}
 		a.wantFields(lasting, "phone")

@@ -70,20 +70,20 @@ func TestEveryCallWorksWithASlowField(t *testing.T) {
 		login := func(domain string) string {
 			return `{"issuer":"` + issuer + `","subject":"s1","domain":"` + domain + `",` + withPassport[1:]
 		}
-		var d, alias deposited
+		var d, secondary deposited
 		for _, step := range []struct {
 			name        string
 			derivations uint64
 			do          func()
 		}{
 			{"a first login", 1, func() { d = h.post("", 201, login("default")) }},
-			{"a login that stores nothing", 0, func() { alias = h.post("", 201, login("shop"), asShop...) }},
+			{"a login that stores nothing", 0, func() { secondary = h.post("", 201, login("shop"), asShop...) }},
 			{"an ordinary field", 0, func() { h.resolve([]string{d.ID}, `["display_name"]`) }},
 			{"a change of another field", 0, func() { h.callSubject("PATCH", d, "", withName("Ada King")).want(t, 200, "") }},
 			{"get", 1, func() { h.wantValues(d, passport) }},
-			{"get by an alias", 1, func() { h.wantValues(alias, passport) }},
+			{"get by a secondary pseudonym", 1, func() { h.wantValues(secondary, passport) }},
 			{"resolve", 1, func() {
-				if p := h.resolve([]string{alias.ID, newID()}, passportOnly); p.Subjects[alias.ID]["passport"] != passport || len(p.Missing) != 1 {
+				if p := h.resolve([]string{secondary.ID, newID()}, passportOnly); p.Subjects[secondary.ID]["passport"] != passport || len(p.Missing) != 1 {
 					t.Errorf("got %+v", p)
 				}
 			}},

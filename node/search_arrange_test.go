@@ -40,9 +40,9 @@ func TestArrangeFiltersAndSorts(t *testing.T) {
 			}
 		}
 
-		first, alias := h.upsert(201, upsertBody("s", "clinic", "Zed")).ID, h.upsert(201, upsertBody("s", "shop", "Zed")).ID
+		first, secondary := h.upsert(201, upsertBody("s", "clinic", "Zed")).ID, h.upsert(201, upsertBody("s", "shop", "Zed")).ID
 		own := h.upsert(201, upsertBody("t", "shop", "Ada")).ID
-		if got := h.arrange([]string{first, alias, own}, `,"order":"ascending"`, asShop...); fmt.Sprint(got) != fmt.Sprint(arranged{IDs: []string{own, alias}, Missing: []string{first}}) {
+		if got := h.arrange([]string{first, secondary, own}, `,"order":"ascending"`, asShop...); fmt.Sprint(got) != fmt.Sprint(arranged{IDs: []string{own, secondary}, Missing: []string{first}}) {
 			t.Errorf("in one domain: %v", got)
 		}
 		if h.arrange(sorted[:5], `,"contains":"nobody"`, asReception...); !seenBy(h.reportOn(deposited{ID: sorted[0]}), "reception") {

@@ -29,7 +29,7 @@ func TestStaffFindEverybodyWhomTheyMayServe(t *testing.T) {
 		h := mustStart(t, withSearch, withTwoShops, withOfficer("officer"), grantLast(actions.Search))
 		person := func(who, domain string) deposited { return h.upsert(201, upsertBody(who, domain, "Ada")) }
 		held, objected, restricted, erased, canary := person("a", "shop"), person("b", "shop"), person("c", "shop"), person("d", "shop"), person("e", "shop")
-		foreign, first, alias := person("g", "clinic"), person("h", "clinic"), person("h", "shop")
+		foreign, first, secondary := person("g", "clinic"), person("h", "clinic"), person("h", "shop")
 		h.addCanary(canary.ID, sysapi.Canary{Name: "ward-7"})
 		h.setFlags(held, `{"hold":true}`)
 		h.setFlags(objected, `{"objections":{"support":true}}`)
@@ -41,7 +41,7 @@ func TestStaffFindEverybodyWhomTheyMayServe(t *testing.T) {
 
 		const query = `"field":"display_name","equals":"ada"`
 		officer := asCaller("officer")
-		h.wantFound(query+includeHidden+`,"limit":1`, only(held, objected, restricted, alias), officer...)
+		h.wantFound(query+includeHidden+`,"limit":1`, only(held, objected, restricted, secondary), officer...)
 		h.wantFound(query+`,"domain":"shop"`, only(held), officer...)
 		h.wantFound(query+includeHidden, only(held, objected, restricted, first, foreign))
 		h.wantFound(query+includeHidden+`,"domain":"clinic"`, only(first, foreign))
@@ -49,7 +49,7 @@ func TestStaffFindEverybodyWhomTheyMayServe(t *testing.T) {
 		for i, id := range page.IDs {
 			got[id] = page.States[i]
 		}
-		if want := map[string]string{held.ID: "stored", objected.ID: "objected", restricted.ID: "restricted", alias.ID: "erasure-scheduled"}; !maps.Equal(got, want) {
+		if want := map[string]string{held.ID: "stored", objected.ID: "objected", restricted.ID: "restricted", secondary.ID: "erasure-scheduled"}; !maps.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 		if !seenBy(h.reportOn(restricted), "officer") || seenBy(h.reportOn(foreign), "officer") {
@@ -80,9 +80,9 @@ func TestIncludingHiddenPeopleTakesRightsAndBudget(t *testing.T) {
 func TestTheListOfErasuresHasAnotherOrderInEachDomain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops, withOfficer("officer"))
-		var firsts, aliases []deposited
+		var firsts, secondaries []deposited
 		for i := range 8 {
-			firsts, aliases = append(firsts, h.logIn(201, fmt.Sprint(i))), append(aliases, h.post("", 201, upsertBody(fmt.Sprint(i), "shop", "Ada")))
+			firsts, secondaries = append(firsts, h.logIn(201, fmt.Sprint(i))), append(secondaries, h.post("", 201, upsertBody(fmt.Sprint(i), "shop", "Ada")))
 			h.scheduleErasure(firsts[i])
 		}
 		// pages counts for each person the cursors that list them.
@@ -96,10 +96,10 @@ func TestTheListOfErasuresHasAnotherOrderInEachDomain(t *testing.T) {
 			}
 			return counts
 		}
-		if got := pages(aliases, 0, asCaller("officer")...); slices.Min(got) != 16 {
+		if got := pages(secondaries, 0, asCaller("officer")...); slices.Min(got) != 16 {
 			t.Fatalf("the cursors of level 5 tell people apart, or skip them: %v", got)
 		}
-		if got := pages(aliases, 4097, asCaller("officer")...); slices.Equal(got, pages(firsts, 4097)) {
+		if got := pages(secondaries, 4097, asCaller("officer")...); slices.Equal(got, pages(firsts, 4097)) {
 			t.Errorf("both domains get the positions %v", got)
 		}
 	})

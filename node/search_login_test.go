@@ -182,7 +182,7 @@ func TestALoginOfAHiddenPersonMakesTheCallsOfNobody(t *testing.T) {
 		objector := person("objector", "shop", "")
 		h.setFlags(objector, `{"restrictions":{"support":true}}`)
 		h.upsert(201, sourceWithEmail("both", "clinic", "both@example.org"))
-		alias := h.upsert(201, sourceWithEmail("both", "shop", "both@example.org"))
+		secondary := h.upsert(201, sourceWithEmail("both", "shop", "both@example.org"))
 		c.advance(2 * time.Hour)
 		awaitLeases()
 
@@ -200,8 +200,8 @@ func TestALoginOfAHiddenPersonMakesTheCallsOfNobody(t *testing.T) {
 			if made := h.wantLogin(inShop("canary")); made.searches != nobody.searches {
 				t.Errorf("a canary: made %+v, want the searches of %+v", made, nobody)
 			}
-			if made := h.wantLogin(inShop("both"), alias); made.searches > 1 {
-				t.Errorf("an alias: made %+v, want at most the search under the lease", made)
+			if made := h.wantLogin(inShop("both"), secondary); made.searches > 1 {
+				t.Errorf("a secondary pseudonym: made %+v, want at most the search under the lease", made)
 			}
 			if made := h.wantLogin(inShop("objector")+`,"purpose":"contact"`, objector); made.searches > 1 {
 				t.Errorf("another purpose: made %+v, want at most the search under the lease", made)

@@ -138,7 +138,7 @@ func TestAListShowsOnlyWhomAReadWouldShow(t *testing.T) {
 		})
 		person := func(who, domain string) deposited { return h.upsert(201, upsertBody(who, domain, "Ada "+who)) }
 		erased, restricted, canary, plain := person("a", "shop"), person("b", "shop"), person("c", "shop"), person("d", "shop")
-		foreign, first, alias := person("e", "clinic"), person("f", "clinic"), person("f", "shop")
+		foreign, first, secondary := person("e", "clinic"), person("f", "clinic"), person("f", "shop")
 		h.depositNames(slices.Repeat([]string{"Aaron"}, 50)...) // in the default domain
 		h.callSubject("DELETE", erased, "", "").want(t, 200, "")
 		h.setFlags(restricted, `{"restrictions":{"support":true}}`)
@@ -148,8 +148,8 @@ func TestAListShowsOnlyWhomAReadWouldShow(t *testing.T) {
 			t.Errorf("the first page: %+v", page)
 		}
 		await(t, "the canary raises its alarm", func() bool { return strings.Contains(h.node.AuditLines(), `"outcome":"found"`) })
-		h.wantList(inShop, []string{plain.ID, alias.ID}, asShop...)
-		h.wantList(inShop+`,"purpose":"display"`, []string{restricted.ID, plain.ID, alias.ID}, asShop...)
+		h.wantList(inShop, []string{plain.ID, secondary.ID}, asShop...)
+		h.wantList(inShop+`,"purpose":"display"`, []string{restricted.ID, plain.ID, secondary.ID}, asShop...)
 		h.wantList(byName+`,"domain":"clinic"`, []string{foreign.ID, first.ID})
 	})
 }

@@ -239,22 +239,22 @@ func TestSearchShowsOnlyWhomAReadWouldShow(t *testing.T) {
 		})
 		person := func(who, domain string) deposited { return h.upsert(201, upsertBody(who, domain, "Ada "+who)) }
 		plain, held, erased, restricted, canary, renamed := person("a", "shop"), person("b", "shop"), person("c", "shop"), person("d", "shop"), person("e", "shop"), person("f", "shop")
-		foreign, first, alias := person("g", "clinic"), person("h", "clinic"), person("h", "shop")
+		foreign, first, secondary := person("g", "clinic"), person("h", "clinic"), person("h", "shop")
 		inShop := contains("ada") + `,"domain":"shop","limit":2`
-		h.wantFound(inShop, only(plain, held, erased, restricted, canary, renamed, alias))
+		h.wantFound(inShop, only(plain, held, erased, restricted, canary, renamed, secondary))
 
 		h.setFlags(held, `{"hold":true}`)
 		h.setFlags(restricted, `{"restrictions":{"support":true}}`)
 		h.callSubject("DELETE", erased, "", "").want(t, 200, "")
 		h.callSubject("PATCH", renamed, "", withName("Grace")).want(t, 200, "")
 		h.addCanary(canary.ID, sysapi.Canary{Name: "ward-7", Suspend: true})
-		h.wantFound(inShop, only(plain, held, alias), asShop...)
-		h.wantFound(inShop+`,"purpose":"display"`, only(plain, held, alias, restricted), asShop...)
+		h.wantFound(inShop, only(plain, held, secondary), asShop...)
+		h.wantFound(inShop+`,"purpose":"display"`, only(plain, held, secondary, restricted), asShop...)
 		h.wantFound(contains("ada")+`,"domain":"clinic"`, only(foreign, first))
 		h.wantFound(contains("ada"), nil)
 		h.call("POST", "/v1/search", "{"+contains("ada")+`,"domain":"clinic"}`, asShop...).want(t, 403, "denied")
-		if got := h.search(contains("ada h")+`,"domain":"shop","fields":["display_name"]`, asShop...); got.Subjects[alias.ID]["display_name"] != "Ada h" {
-			t.Errorf("the values behind an alias: %v", got.Subjects)
+		if got := h.search(contains("ada h")+`,"domain":"shop","fields":["display_name"]`, asShop...); got.Subjects[secondary.ID]["display_name"] != "Ada h" {
+			t.Errorf("the values behind a secondary pseudonym: %v", got.Subjects)
 		}
 		if !seenBy(h.reportOn(plain), "shop") || seenBy(h.reportOn(foreign), "shop") {
 			t.Error("the audit record does not name exactly the hits")

@@ -114,10 +114,10 @@ func TestClaimsMeetOtherFeatures(t *testing.T) {
 		erased, restricted, ordinary, unknown := h.deposit(signUp("a@example.org")), h.deposit(signUp("b@example.org")), h.deposit(ada), deposited{ID: newID()}
 		inShop := h.deposit(`{"domain":"shop",` + signUp("c@example.org")[1:])
 		h.upsert(201, upsertBody("s", "clinic", "Ada"))
-		alias := h.upsert(201, upsertBody("s", "shop", "Ada"))
+		secondary := h.upsert(201, upsertBody("s", "shop", "Ada"))
 		h.callSubject("DELETE", erased, "", "").want(t, 200, "")
 		h.setFlags(restricted, `{"restrictions":{"*":true}}`)
-		if got := h.claim([]deposited{restricted, ordinary, erased, unknown, inShop, alias}, asShop...); got != "missing missing missing missing claimed claimed" {
+		if got := h.claim([]deposited{restricted, ordinary, erased, unknown, inShop, secondary}, asShop...); got != "missing missing missing missing claimed claimed" {
 			t.Errorf("from another domain: %s", got)
 		}
 		h.callSubject("PUT", restricted, "", ada).want(t, 409, "conflict")

@@ -51,8 +51,8 @@ func TestAUniqueValueHasOnePerson(t *testing.T) {
 		h.callSubject("PATCH", b, "", withEmail("a@example.org")).want(t, 200, "")
 		h.callSubject("DELETE", b, "", "").want(t, 200, "")
 		h.upsert(201, sourceWithEmail("s", "shop", "a@example.org"))
-		alias := h.upsert(201, sourceWithEmail("s", "clinic", "a@example.org"))
-		h.callSubject("PUT", alias, "", `{"domain":"clinic","fields":{"email":"a@example.org"}}`, asClinic...).want(t, 200, "")
+		secondary := h.upsert(201, sourceWithEmail("s", "clinic", "a@example.org"))
+		h.callSubject("PUT", secondary, "", `{"domain":"clinic","fields":{"email":"a@example.org"}}`, asClinic...).want(t, 200, "")
 		h.post("", 200, sourceWithEmail("s", "shop", "c@example.org")) // it stores nothing
 
 		var batch struct {

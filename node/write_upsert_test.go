@@ -190,8 +190,8 @@ func TestDomainsHavePseudonymsOfTheirOwn(t *testing.T) {
 	})
 }
 
-// Every operation on an alias applies to the person.
-func TestOperationsOnAnAliasApplyToThePerson(t *testing.T) {
+// Every operation on a secondary pseudonym applies to the person.
+func TestOperationsOnASecondaryApplyToThePerson(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, allowEvents)
 		before, who := h.node.Subjects(), newKey()
@@ -392,7 +392,7 @@ func TestAPersonExpires(t *testing.T) {
 				h.call("GET", "/v1/subjects/"+clinic.ID, "", asClinic...).status == 404
 		})
 		if p := h.resolve([]string{clinic.ID}, `["display_name"]`, asClinic...); len(p.Missing) != 1 {
-			t.Errorf("an alias of somebody who expired: %+v", p)
+			t.Errorf("a secondary pseudonym of somebody who expired: %+v", p)
 		}
 		if again := h.upsert(200, short("clinic"), asClinic...); again.ID != clinic.ID {
 			t.Error("another pseudonym before the person was wiped")

@@ -43,7 +43,7 @@ const (
 	// Reseal replaces records of a subject at the expected version by new encryptions of the same
 	// values. The subject gets the later of its own expiry and the command's. Since cluster level 1.
 	Reseal Kind = 6
-	// Bind is a put that also adds links to the subject: handles of its sources, and aliases.
+	// Bind is a put that also adds links to the subject: handles of its sources, and secondary pseudonyms.
 	// The tokens of the links must be free.
 	Bind Kind = 7
 	// Slice is unused. Its number is reserved for slices, the parts of a budget that a node may spend.
@@ -115,9 +115,9 @@ const (
 	// LaterExpiry makes a put or bind keep the subject's expiry if that is later than the command's.
 	// A write of only some fields must not shorten the retention of the others.
 	LaterExpiry Flags = 1 << 6
-	// LinkTombstones makes the tombstones of an erase refer to each other: the subject's tombstone lists the aliases, and each
-	// alias's lists the subject. A repeated erase by any pseudonym then finds all the person's pseudonyms, and can enter them in
-	// the ledger. Since cluster level 1.
+	// LinkTombstones makes the tombstones of an erase refer to each other: the subject's tombstone lists the secondary
+	// pseudonyms, and each of theirs lists the subject. A repeated erase by any pseudonym then finds all the person's
+	// pseudonyms, and can enter them in the ledger. Since cluster level 1.
 	LinkTombstones Flags = 1 << 7
 )
 
@@ -167,7 +167,7 @@ type Field struct {
 }
 
 const (
-	// MaxFields limits the fields of one command: as many as a schema may declare, plus the alias record.
+	// MaxFields limits the fields of one command: as many as a schema may declare, plus one for [cloakroom.AliasField].
 	MaxFields = cloakroom.MaxFields + 1
 	// MaxRecordBytes limits one encrypted record: the largest subject, plus padding and header.
 	MaxRecordBytes = cloakroom.MaxSubjectBytes + 4<<10

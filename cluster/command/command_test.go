@@ -39,7 +39,7 @@ func samples() []Command {
 		{Kind: Bind, Flags: CreateOnly, Domain: 3, SchemaEpoch: 9, Subject: token(7), Version: cloakroom.Version{2},
 			Fields: []Field{{token(0x24), []byte("z")}},
 			Links: []Link{{Kind: Handle, Token: token(0x25), Record: []byte("sealed id")},
-				{Kind: Alias, Domain: 0x0405, Token: token(0x26), Record: []byte("sealed too")}}},
+				{Kind: Secondary, Domain: 0x0405, Token: token(0x26), Record: []byte("sealed too")}}},
 		{Kind: Put, Flags: ReplaceOnly, SchemaEpoch: 9, Subject: token(8), Version: cloakroom.Version{3}},
 	}
 }
@@ -154,7 +154,7 @@ func drawLink(t *rapid.T) Link {
 		Token:  cloakroom.RecordToken(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "link token")),
 		Record: rapid.SliceOfN(rapid.Byte(), 1, MaxLinkRecordBytes).Draw(t, "link record"),
 	}
-	if l.Kind == Alias {
+	if l.Kind == Secondary {
 		l.Domain = cloakroom.Domain(rapid.Uint16().Draw(t, "link domain"))
 	}
 	return l
@@ -311,7 +311,7 @@ func TestNamesAndErrors(t *testing.T) {
 	if err := (Result{Code: Erased}).Err(Erase); err != nil {
 		t.Errorf("erase answered erased: %v, want nil", err)
 	}
-	for _, code := range []Code{Bound, Aliased, TooManyLinks} {
+	for _, code := range []Code{Bound, IsSecondary, TooManyLinks} {
 		if err := (Result{Code: code}).Err(Bind); !errors.Is(err, cloakroom.ErrConflict) || err == cloakroom.ErrConflict {
 			t.Errorf("answered %s: %v, want ErrConflict with the reason", code, err)
 		}

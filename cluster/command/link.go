@@ -13,16 +13,16 @@ type LinkKind uint8
 const (
 	// Handle is a link from a source. The record under its token is the subject's encrypted pseudonym ([DecodeHandle]).
 	Handle LinkKind = 1
-	// Alias is a link from the subject's pseudonym in another domain. Its token holds a
-	// [SubjectRecord] with Alias set.
-	Alias LinkKind = 2
+	// Secondary is a link from the subject's pseudonym in another domain. Its token holds a
+	// [SubjectRecord] with Secondary set.
+	Secondary LinkKind = 2
 )
 
-// Link is a further record token that leads to a subject: the handle of a source, or an alias. A [Bind] adds it, and the shard
-// removes the link's record together with the subject.
+// Link is a further record token that leads to a subject: the handle of a source, or a secondary pseudonym. A [Bind] adds it,
+// and the shard removes the link's record together with the subject.
 type Link struct {
 	Kind   LinkKind
-	Domain cloakroom.Domain // domain of an alias; zero for a handle
+	Domain cloakroom.Domain // domain of a secondary pseudonym; zero for a handle
 	Token  cloakroom.RecordToken
 	Record []byte // encrypted; 1 to MaxLinkRecordBytes bytes
 }
@@ -71,7 +71,7 @@ func (c *Command) decodeLinks(r *reader) error {
 		l.Token = cloakroom.RecordToken(r.take(16))
 		l.Record = r.take(int(r.take(1)[0]))
 		if r.short || len(l.Record) == 0 || l.Token == c.Subject ||
-			l.Kind != Alias && (l.Kind != Handle || l.Domain != 0) ||
+			l.Kind != Secondary && (l.Kind != Handle || l.Domain != 0) ||
 			i > 0 && bytes.Compare(c.Links[i-1].Token[:], l.Token[:]) >= 0 {
 			return cloakroom.ErrMalformed
 		}
@@ -104,7 +104,7 @@ func (l *Link) AppendStored(dst []byte) []byte {
 	if l.Kind == Handle {
 		return append(append(dst, formatHandle<<4), l.Record...)
 	}
-	s := SubjectRecord{Domain: l.Domain, Alias: true, Sealed: l.Record}
+	s := SubjectRecord{Domain: l.Domain, Secondary: true, Sealed: l.Record}
 	return s.Append(dst)
 }
 
@@ -160,19 +160,19 @@ func (l Links) AppendMerged(dst Links, added []Link) Links {
 	return append(dst, l...)
 }
 
-// AppendAlias appends a link to an alias. token must be greater than every token in l.
-func (l Links) AppendAlias(token cloakroom.RecordToken) Links {
-	return append(append(l, byte(Alias)), token[:]...)
+// AppendSecondary appends a link to a secondary pseudonym. token must be greater than every token in l.
+func (l Links) AppendSecondary(token cloakroom.RecordToken) Links {
+	return append(append(l, byte(Secondary)), token[:]...)
 }
 
 // valid reports whether l is well formed, sorted and within MaxLinks. The links of a tombstone
-// (erased is true) must all be aliases.
+// (erased is true) must all be secondary pseudonyms.
 func (l Links) valid(erased bool) bool {
 	if len(l)%storedLinkBytes != 0 || l.Len() > MaxLinks {
 		return false
 	}
 	for i := range l.Len() {
-		if kind, _ := l.At(i); kind != Alias && (kind != Handle || erased) {
+		if kind, _ := l.At(i); kind != Secondary && (kind != Handle || erased) {
 			return false
 		}
 		if i > 0 && bytes.Compare(l[(i-1)*storedLinkBytes+1:i*storedLinkBytes], l[i*storedLinkBytes+1:(i+1)*storedLinkBytes]) >= 0 {
@@ -182,10 +182,10 @@ func (l Links) valid(erased bool) bool {
 	return true
 }
 
-// Aliases returns the tokens of the links of kind [Alias].
-func (l Links) Aliases() (tokens []cloakroom.RecordToken) {
+// Secondaries returns the tokens of the links of kind [Secondary].
+func (l Links) Secondaries() (tokens []cloakroom.RecordToken) {
 	for i := range l.Len() {
-		if kind, token := l.At(i); kind == Alias {
+		if kind, token := l.At(i); kind == Secondary {
 			tokens = append(tokens, token)
 		}
 	}

@@ -65,19 +65,19 @@ func TestDecodeSubjectRefusesLinks(t *testing.T) {
 	flagless := record(false, both)
 	flagless[0] &^= subjectHasLinks
 	for name, b := range map[string][]byte{
-		"of an erased one":  record(true, both),
-		"cut short":         record(false, both[:len(both)-1]),
-		"out of order":      record(false, append(bytes.Clone(both[17:]), both[:17]...)),
-		"twice":             record(false, append(bytes.Clone(both[:17]), both[:17]...)),
-		"of kind 3":         record(false, append([]byte{3}, both[1:]...)),
-		"too many":          record(false, Links(nil).AppendMerged(nil, many)),
-		"without the flag":  flagless,
-		"the flag alone":    {formatSubject<<4 | subjectHasLinks, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0},
-		"a handle":          links[0].AppendStored(nil),
-		"an empty alias":    {formatAlias << 4, 0, 1},
-		"a long alias":      append([]byte{formatAlias << 4, 0, 1}, make([]byte, MaxLinkRecordBytes+1)...),
-		"an alias' flag":    {formatAlias<<4 | 1, 0, 1, 'x'},
-		"of another format": {4 << 4, 0, 1, 'x'},
+		"of an erased one":             record(true, both),
+		"cut short":                    record(false, both[:len(both)-1]),
+		"out of order":                 record(false, append(bytes.Clone(both[17:]), both[:17]...)),
+		"twice":                        record(false, append(bytes.Clone(both[:17]), both[:17]...)),
+		"of kind 3":                    record(false, append([]byte{3}, both[1:]...)),
+		"too many":                     record(false, Links(nil).AppendMerged(nil, many)),
+		"without the flag":             flagless,
+		"the flag alone":               {formatSubject<<4 | subjectHasLinks, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0},
+		"a handle":                     links[0].AppendStored(nil),
+		"an empty secondary pseudonym": {formatSecondary << 4, 0, 1},
+		"a long secondary pseudonym":   append([]byte{formatSecondary << 4, 0, 1}, make([]byte, MaxLinkRecordBytes+1)...),
+		"a secondary pseudonym's flag": {formatSecondary<<4 | 1, 0, 1, 'x'},
+		"of another format":            {4 << 4, 0, 1, 'x'},
 	} {
 		if s, err := DecodeSubject(b); !errors.Is(err, cloakroom.ErrMalformed) {
 			t.Errorf("%s: DecodeSubject = %+v, %v, want ErrMalformed", name, s, err)
@@ -85,8 +85,8 @@ func TestDecodeSubjectRefusesLinks(t *testing.T) {
 	}
 	for name, b := range map[string][]byte{
 		"nothing": nil, "an empty one": {formatHandle << 4}, "a flag": {formatHandle<<4 | 2, 'x'},
-		"a long one": append([]byte{formatHandle << 4}, make([]byte, MaxLinkRecordBytes+1)...),
-		"an alias":   links[1].AppendStored(nil),
+		"a long one":            append([]byte{formatHandle << 4}, make([]byte, MaxLinkRecordBytes+1)...),
+		"a secondary pseudonym": links[1].AppendStored(nil),
 	} {
 		if _, err := DecodeHandle(b); !errors.Is(err, cloakroom.ErrMalformed) {
 			t.Errorf("%s: DecodeHandle = %v, want ErrMalformed", name, err)
@@ -98,7 +98,7 @@ func TestDecodeSubjectRefusesLinks(t *testing.T) {
 func TestLargestSubjectRecord(t *testing.T) {
 	many := make([]Link, MaxLinks)
 	for i := range many {
-		many[i] = Link{Kind: Alias, Token: cloakroom.RecordToken{byte(i)}}
+		many[i] = Link{Kind: Secondary, Token: cloakroom.RecordToken{byte(i)}}
 	}
 	s := SubjectRecord{KeyTag: KeyTag{1}, Expiry: 1, SignUp: Provisional, Links: Links(nil).AppendMerged(nil, many)}
 	if got := s.Append(nil); len(got) != MaxSubjectRecord || s.Size() != MaxSubjectRecord {
@@ -138,7 +138,7 @@ func TestSubjectRecordsAreToldApart(t *testing.T) {
 		t.Error("no subject is one")
 	}
 	for i, s := range []SubjectRecord{
-		{Version: cloakroom.Version{1}}, {Domain: 1}, {KeyTag: KeyTag{1}}, {Expiry: 1}, {Erased: true}, {Alias: true},
+		{Version: cloakroom.Version{1}}, {Domain: 1}, {KeyTag: KeyTag{1}}, {Expiry: 1}, {Erased: true}, {Secondary: true},
 		{Links: make(Links, 17)}, {Sealed: []byte{0}},
 	} {
 		if s.IsZero() || s.Equal(&zero) || !s.Equal(&s) {

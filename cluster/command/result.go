@@ -40,8 +40,8 @@ const (
 	Done Code = 14
 	// Bound: the record token of a link or forward is already in use; nothing changed.
 	Bound Code = 15
-	// Aliased: the token belongs to an alias; address the subject itself instead.
-	Aliased Code = 16
+	// IsSecondary: the token belongs to a secondary pseudonym; address the subject itself instead.
+	IsSecondary Code = 16
 	// TooManyLinks: the subject would have more than MaxLinks; nothing changed.
 	TooManyLinks Code = 17
 	// Held: the subject is under a legal hold; nothing changed. Since cluster level 1.
@@ -61,7 +61,7 @@ var codeNames = [...]string{
 	Replayed: "replayed", AlreadyErased: "already-erased", NotFound: "not-found",
 	VersionMismatch: "version-mismatch", TagConflict: "tag-conflict", Exists: "exists",
 	StaleSchema: "stale-schema", Malformed: "malformed", Unsupported: "unsupported", Done: "done",
-	Bound: "bound", Aliased: "aliased", TooManyLinks: "too-many-links", Held: "held", Unreserved: "unreserved",
+	Bound: "bound", IsSecondary: "aliased", TooManyLinks: "too-many-links", Held: "held", Unreserved: "unreserved",
 	OldEpoch: "old-epoch", Claimed: "claimed", Unclaimed: "unclaimed",
 }
 
@@ -104,7 +104,7 @@ func (r Result) Err(kind Kind) error {
 		return cloakroom.ErrIdempotency
 	case Exists:
 		return cloakroom.ErrConflict
-	case Bound, Aliased, TooManyLinks, Unreserved: // a proposer that must tell these apart reads r.Code
+	case Bound, IsSecondary, TooManyLinks, Unreserved: // a proposer that must tell these apart reads r.Code
 		return fmt.Errorf("%s: %w", r.Code, cloakroom.ErrConflict)
 	case Held:
 		return cloakroom.ErrHeld

@@ -31,17 +31,17 @@ func EpochOf(record []byte) cloakroom.Epoch {
 //	0       16    the tag of the old record; the shard skips the field if it has another record now
 //	16      …     the new record, as long as the old one
 //
-// The field's token may also be that of a handle, a forward or an alias.
+// The field's token may also be that of a handle, a forward or a secondary pseudonym.
 func AppendRewrap(dst, old []byte) []byte { return append(dst, old[len(old)-TagBytes:]...) }
 
-// Encrypted returns the encrypted record within the bytes that are stored under the token of a handle, a forward or an alias. The
-// record is always a suffix of stored. For a subject or a tombstone the result is nil.
+// Encrypted returns the encrypted record within the bytes that are stored under the token of a handle, a forward or a secondary
+// pseudonym. The record is always a suffix of stored. For a subject or a tombstone the result is nil.
 func Encrypted(stored []byte) []byte {
 	switch {
 	case IsHandle(stored):
 		return stored[1:]
-	case len(stored) > aliasFixed && stored[0] == formatAlias<<4:
-		return stored[aliasFixed:]
+	case len(stored) > secondaryFixed && stored[0] == formatSecondary<<4:
+		return stored[secondaryFixed:]
 	}
 	return nil
 }

@@ -8,22 +8,22 @@ import (
 )
 
 // SubjectRecord is the record that a shard stores under a subject's own token, and under the token of
-// each of its aliases. It does not list the subject's fields.
+// each of its secondary pseudonyms. It does not list the subject's fields.
 //
-// The record of an alias has only Alias, Domain and Sealed. Version, expiry and fields belong to the
+// The record of a secondary pseudonym has only Secondary, Domain and Sealed. Version, expiry and fields belong to the
 // subject, whose encrypted pseudonym is in Sealed. A record with Erased set is a tombstone; its Links
 // name the other tombstones of the same erasure ([LinkTombstones]).
 type SubjectRecord struct {
-	Version cloakroom.Version
-	Domain  cloakroom.Domain
-	KeyTag  KeyTag // tag of the last request's idempotency key; zero: it carried none
-	Expiry  uint32 // unix seconds, 0: none; with Erased: when it was erased
-	Erased  bool
-	Held    bool // the subject is under a legal hold
-	Alias   bool
-	SignUp  SignUp
-	Links   Links  // shares memory with the decoded bytes
-	Sealed  []byte // for an alias, the subject's encrypted pseudonym; shares memory like Links
+	Version   cloakroom.Version
+	Domain    cloakroom.Domain
+	KeyTag    KeyTag // tag of the last request's idempotency key; zero: it carried none
+	Expiry    uint32 // unix seconds, 0: none; with Erased: when it was erased
+	Erased    bool
+	Held      bool // the subject is under a legal hold
+	Secondary bool
+	SignUp    SignUp
+	Links     Links  // shares memory with the decoded bytes
+	Sealed    []byte // for a secondary pseudonym, the subject's encrypted pseudonym; shares memory like Links
 }
 
 // SignUp says whether a subject is provisional, and what it has lost to later sign-ups. Since cluster level 3.
@@ -41,12 +41,13 @@ const (
 // IsProvisional reports whether nobody has claimed the subject yet.
 func (s *SubjectRecord) IsProvisional() bool { return s.SignUp&Provisional != 0 }
 
-// Format 1 of the records of subjects, aliases and handles. docs/reference/storage-format.md#a-shard has the tables
-// of their bytes. A subject without key tag, expiry and links takes 11 bytes. An optional part is never zero, the tokens of
-// the links ascend strictly, and a tombstone links to no handle. Holds and forwards need level 1, and sign-ups level 3.
+// Format 1 of the records of subjects, secondary pseudonyms and handles. docs/reference/storage-format.md#a-shard
+// has the tables of their bytes. A subject without key tag, expiry and links takes 11 bytes. An optional part is
+// never zero, the tokens of the links ascend strictly, and a tombstone links to no handle. Holds and forwards need
+// level 1, and sign-ups level 3.
 const (
 	formatSubject    = 1
-	formatAlias      = 2
+	formatSecondary  = 2
 	formatHandle     = 3
 	handleForwarded  = 1 << 0
 	subjectErased    = 1 << 0
@@ -56,28 +57,29 @@ const (
 	subjectHasSignUp = 1 << 6
 	subjectHeld      = 1 << 7
 	subjectFixed     = 11
-	aliasFixed       = 3
+	secondaryFixed   = 3
 	// MaxSubjectRecord is the length of the longest subject record, those of
-	// aliases and handles included.
+	// secondary pseudonyms and handles included.
 	MaxSubjectRecord = subjectFixed + 8 + 4 + 1 + MaxLinks*storedLinkBytes
 )
 
 // IsZero reports whether s is the zero value, which stands for no subject.
 func (s *SubjectRecord) IsZero() bool {
 	return s.Version == cloakroom.Version{} && s.Domain == 0 && s.KeyTag == KeyTag{} && s.Expiry == 0 &&
-		!s.Erased && !s.Held && !s.Alias && s.SignUp == 0 && len(s.Links) == 0 && len(s.Sealed) == 0
+		!s.Erased && !s.Held && !s.Secondary && s.SignUp == 0 && len(s.Links) == 0 && len(s.Sealed) == 0
 }
 
 // Equal reports whether s and o have the same contents.
 func (s *SubjectRecord) Equal(o *SubjectRecord) bool {
 	return s.Version == o.Version && s.Domain == o.Domain && s.KeyTag == o.KeyTag && s.Expiry == o.Expiry &&
-		s.Erased == o.Erased && s.Held == o.Held && s.Alias == o.Alias && s.SignUp == o.SignUp && bytes.Equal(s.Links, o.Links) && bytes.Equal(s.Sealed, o.Sealed)
+		s.Erased == o.Erased && s.Held == o.Held && s.Secondary == o.Secondary && s.SignUp == o.SignUp &&
+		bytes.Equal(s.Links, o.Links) && bytes.Equal(s.Sealed, o.Sealed)
 }
 
 // Size returns the number of bytes [SubjectRecord.Append] appends.
 func (s *SubjectRecord) Size() int {
-	if s.Alias {
-		return aliasFixed + len(s.Sealed)
+	if s.Secondary {
+		return secondaryFixed + len(s.Sealed)
 	}
 	n := subjectFixed + len(s.Links)
 	if s.KeyTag != (KeyTag{}) {
@@ -94,8 +96,8 @@ func (s *SubjectRecord) Size() int {
 
 // Append appends the record in format 1 to dst.
 func (s *SubjectRecord) Append(dst []byte) []byte {
-	if s.Alias {
-		dst = append(dst, formatAlias<<4)
+	if s.Secondary {
+		dst = append(dst, formatSecondary<<4)
 		dst = binary.BigEndian.AppendUint16(dst, uint16(s.Domain))
 		return append(dst, s.Sealed...)
 	}
@@ -133,14 +135,14 @@ func (s *SubjectRecord) Append(dst []byte) []byte {
 	return append(dst, s.Links...)
 }
 
-// DecodeSubject decodes the record of a subject or an alias. It accepts exactly the bytes that
+// DecodeSubject decodes the record of a subject or a secondary pseudonym. It accepts exactly the bytes that
 // [SubjectRecord.Append] writes, and returns [cloakroom.ErrMalformed] for any other input. Links and
 // Sealed share memory with b.
 func DecodeSubject(b []byte) (SubjectRecord, error) {
 	r := reader{rest: b}
 	head := r.take(1)[0]
-	if head == formatAlias<<4 {
-		return decodeAlias(&r)
+	if head == formatSecondary<<4 {
+		return decodeSecondary(&r)
 	}
 	s := SubjectRecord{Erased: head&subjectErased != 0, Held: head&subjectHeld != 0}
 	s.Version = cloakroom.Version(r.take(8))
@@ -167,9 +169,9 @@ func DecodeSubject(b []byte) (SubjectRecord, error) {
 	return s, nil
 }
 
-// decodeAlias decodes the record of an alias, after its first byte.
-func decodeAlias(r *reader) (SubjectRecord, error) {
-	s := SubjectRecord{Alias: true, Domain: cloakroom.Domain(r.uint16()), Sealed: r.rest}
+// decodeSecondary decodes the record of a secondary pseudonym, after its first byte.
+func decodeSecondary(r *reader) (SubjectRecord, error) {
+	s := SubjectRecord{Secondary: true, Domain: cloakroom.Domain(r.uint16()), Sealed: r.rest}
 	if r.short || len(s.Sealed) == 0 || len(s.Sealed) > MaxLinkRecordBytes {
 		return SubjectRecord{}, cloakroom.ErrMalformed
 	}

@@ -6,7 +6,7 @@ import (
 	"cloakroom"
 )
 
-// A [Link] gives an alias the flags of its person, even if the shard that connected the two is lost.
+// A [Link] gives a secondary pseudonym the flags of its person, even if the shard that connected the two is lost.
 // All pseudonyms of a person share a slot. A link lasts as long as the person has a flag.
 
 // First returns the record token that holds the flags of token: the target of its link, or else token itself.

@@ -22,7 +22,7 @@ const releasedLevel = 7
 var useNextLevel = fmt.Sprintf("give it level %d, and set feature.Newest to that", releasedLevel+1)
 
 // releasedNames translates Go names that have changed into those that the golden files list.
-var releasedNames = strings.NewReplacer("Debit", "Claim")
+var releasedNames = strings.NewReplacer("Debit", "Claim", "LinkKind Secondary", "LinkKind Alias")
 
 // frozen compares the levels of names with a golden file that lists those of the released levels.
 // With -update it adds only the levels that were released since the file was written.

@@ -313,7 +313,7 @@ func TestShardCommandsGetNoNewValues(t *testing.T) {
 	constants := readSource(t, "../command").constants
 	for _, typ := range []string{"Kind", "Flags", "LinkKind"} {
 		for _, c := range slices.DeleteFunc(constants[typ], func(c *types.Const) bool { return !c.Exported() }) {
-			values = append(values, fmt.Sprintf("%s %s %s", typ, c.Name(), c.Val()))
+			values = append(values, releasedNames.Replace(fmt.Sprintf("%s %s %s", typ, c.Name(), c.Val())))
 			if typ == "Kind" {
 				stops[values[len(values)-1]] = c.Name()
 			}

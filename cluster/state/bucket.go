@@ -40,7 +40,7 @@ type flags uint8
 
 const (
 	padded  flags = 1 << 0 // the cell is longer than its content
-	subject flags = 1 << 1 // the record is that of a subject, an alias or a handle, not of a field
+	subject flags = 1 << 1 // the record is that of a subject, a secondary pseudonym or a handle, not of a field
 )
 
 func (b *bucket) tag(i int) byte { return b[i] }

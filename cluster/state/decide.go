@@ -23,7 +23,7 @@ func accept(code command.Code, after command.SubjectRecord) decision {
 }
 
 // priorState is the state that a command finds: the subject record if it exists, and whether a record is already stored under the
-// record token of a handle or alias that the command would add.
+// record token of a handle or secondary pseudonym that the command would add.
 type priorState struct {
 	subject command.SubjectRecord
 	exists  bool
@@ -41,8 +41,8 @@ func (b *priorState) visible(now uint32) bool { return b.exists && !expired(&b.s
 // decide returns the effect of a command on a subject. It is a pure function of its arguments;
 // now is the shard time in unix seconds.
 func decide(c *command.Command, b *priorState, now uint32) decision {
-	if b.exists && b.subject.Alias { // an alias record only points to its subject
-		return refuse(command.Aliased)
+	if b.exists && b.subject.Secondary { // this record only points to its subject
+		return refuse(command.IsSecondary)
 	}
 	switch c.Kind {
 	case command.Hold, command.Announce:

@@ -14,11 +14,11 @@ import (
 // Replicas stay identical for any log content. One that applied everything and one that was restored midway give the same results and
 // the same snapshot, and each link has exactly one record.
 func FuzzApply(f *testing.F) {
-	linked, b := cloakroom.RecordToken{0xc0}, bind(two, handle(cloakroom.RecordToken{0x43}, "x"), alias(aliasB, 3, "y"))
+	linked, b := cloakroom.RecordToken{0xc0}, bind(two, handle(cloakroom.RecordToken{0x43}, "x"), secondary(secondaryB, 3, "y"))
 	for _, commands := range [][]command.Command{
 		{b, put(one), {Kind: command.Erase, Subject: ada}},
 		{{Kind: command.Time, Value: 1 << 41}, {Kind: command.Expire, Subject: ada, Expiry: 1_900_000_000}},
-		{{Kind: command.Erase, Subject: aliasA}, bind(two, handle(handleH, "x"))},
+		{{Kind: command.Erase, Subject: secondaryA}, bind(two, handle(handleH, "x"))},
 		{{Kind: command.Erase, Subject: linked}, bind(two, handle(handleH, "x"))},
 	} {
 		for i := range commands {
@@ -82,8 +82,8 @@ func checkLinks(t *testing.T, stream []byte) {
 			continue
 		}
 		s := decodeSubject(record)
-		if s.Alias {
-			kept[token] = command.Alias
+		if s.Secondary {
+			kept[token] = command.Secondary
 		}
 		for i := range s.Links.Len() {
 			kind, link := s.Links.At(i)

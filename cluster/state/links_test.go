@@ -14,14 +14,14 @@ import (
 )
 
 // Tokens of links, for tests by hand.
-var handleH, aliasA, aliasB = cloakroom.RecordToken{0x41}, cloakroom.RecordToken{0x51}, cloakroom.RecordToken{0x52}
+var handleH, secondaryA, secondaryB = cloakroom.RecordToken{0x41}, cloakroom.RecordToken{0x51}, cloakroom.RecordToken{0x52}
 
 func handle(token cloakroom.RecordToken, record string) command.Link {
 	return command.Link{Kind: command.Handle, Token: token, Record: []byte(record)}
 }
 
-func alias(token cloakroom.RecordToken, domain cloakroom.Domain, record string) command.Link {
-	return command.Link{Kind: command.Alias, Domain: domain, Token: token, Record: []byte(record)}
+func secondary(token cloakroom.RecordToken, domain cloakroom.Domain, record string) command.Link {
+	return command.Link{Kind: command.Secondary, Domain: domain, Token: token, Record: []byte(record)}
 }
 
 // bind makes or replaces ada, with a name.
@@ -30,10 +30,10 @@ func bind(version cloakroom.Version, links ...command.Link) command.Command {
 		Fields: []command.Field{field(name, "ada")}}
 }
 
-// bindAda makes ada with a handle and an alias in domain 9.
+// bindAda makes ada with a handle and a secondary pseudonym in domain 9.
 func bindAda(f *fixture) {
 	f.t.Helper()
-	b := bind(one, handle(handleH, "to ada"), alias(aliasA, 9, "to ada"))
+	b := bind(one, handle(handleH, "to ada"), secondary(secondaryA, 9, "to ada"))
 	if got := f.do(b); got.Code != command.Created {
 		f.t.Fatalf("bind = %+v", got)
 	}
@@ -55,7 +55,7 @@ func TestLinksAreThereAndStay(t *testing.T) {
 		{Kind: command.Time, Value: 5000},
 		put(two, field(name, "Ada")),
 		{Kind: command.Merge, Subject: ada, Version: one},
-		bind(two, alias(aliasB, 8, "to ada, too")),
+		bind(two, secondary(secondaryB, 8, "to ada, too")),
 	} {
 		if code := f.do(c).Code; code != command.Done && code != command.Replaced && code != command.Merged {
 			t.Errorf("step %d: %s", step, code)
@@ -63,16 +63,16 @@ func TestLinksAreThereAndStay(t *testing.T) {
 		if got, err := command.DecodeHandle([]byte(f.record(handleH))); err != nil || string(got) != "to ada" {
 			t.Errorf("step %d: handle %q, %v", step, got, err)
 		}
-		want := command.SubjectRecord{Alias: true, Domain: 9, Sealed: []byte("to ada")}
-		if got, ok := f.Subject(aliasA); !ok || !got.Equal(&want) {
-			t.Errorf("step %d: alias %+v, %t, want %+v", step, got, ok, want)
+		want := command.SubjectRecord{Secondary: true, Domain: 9, Sealed: []byte("to ada")}
+		if got, ok := f.Subject(secondaryA); !ok || !got.Equal(&want) {
+			t.Errorf("step %d: secondary pseudonym %+v, %t, want %+v", step, got, ok, want)
 		}
 		if _, ok := f.Subject(handleH); ok {
 			t.Errorf("step %d: a handle passes for a subject", step)
 		}
 	}
-	if got := f.kinds(ada); !slices.Equal(got, []command.LinkKind{command.Handle, command.Alias, command.Alias}) {
-		t.Errorf("links = %v, want a handle and two aliases", got)
+	if got := f.kinds(ada); !slices.Equal(got, []command.LinkKind{command.Handle, command.Secondary, command.Secondary}) {
+		t.Errorf("links = %v, want a handle and two secondary pseudonyms", got)
 	}
 	if s := f.Stats(); s.Subjects != 1 || s.Linked != 3 || s.Records != 5 || s.Erased != 0 {
 		t.Errorf("stats %+v, want 1 subject, 3 links, 5 records", s)
@@ -80,7 +80,7 @@ func TestLinksAreThereAndStay(t *testing.T) {
 }
 
 // An erase command lists fields, not links: the node may not know of them.
-func TestEraseTakesHandlesAndMarksAliases(t *testing.T) {
+func TestEraseTakesHandlesAndMarksSecondaries(t *testing.T) {
 	f := newFixture(t)
 	f.do(command.Command{Kind: command.Time, Value: 7_000_000})
 	bindAda(f)
@@ -93,27 +93,27 @@ func TestEraseTakesHandlesAndMarksAliases(t *testing.T) {
 	if s := f.Stats(); s.Subjects != 0 || s.Erased != 2 || s.Linked != 0 || s.Records != 2 {
 		t.Errorf("stats %+v, want two marks", s)
 	}
-	erase.Subject = aliasA
+	erase.Subject = secondaryA
 	want := command.Result{Code: command.AlreadyErased, Version: two, Expiry: 7000, Domain: 9}
 	if got := f.do(erase); got != want {
-		t.Errorf("erase of the alias = %+v, want that of the subject in the alias' domain: %+v", got, want)
+		t.Errorf("erase of the secondary pseudonym = %+v, want that of the subject in the secondary pseudonym's domain: %+v", got, want)
 	}
 	again := put(one)
-	again.Subject = aliasA
+	again.Subject = secondaryA
 	wantCode(t, f.do(again), command.Erased)
 
-	// The handle can be reused by another subject, but the alias cannot.
+	// The handle can be reused by another subject, but the secondary pseudonym cannot.
 	b := bind(one, handle(handleH, "to bob"))
 	b.Subject, b.Fields = bob, nil
 	wantCode(t, f.do(b), command.Created)
-	b = bind(two, alias(aliasA, 9, "to bob"))
+	b = bind(two, secondary(secondaryA, 9, "to bob"))
 	b.Subject, b.Fields = bob, nil
 	wantCode(t, f.do(b), command.Bound)
 }
 
 func TestExpireTakesLinksAndLeavesNoMark(t *testing.T) {
 	f := newFixture(t)
-	b := bind(one, handle(handleH, "to ada"), alias(aliasA, 9, "to ada"))
+	b := bind(one, handle(handleH, "to ada"), secondary(secondaryA, 9, "to ada"))
 	b.Expiry = 100
 	f.do(b)
 	f.do(command.Command{Kind: command.Time, Value: 100_000})
@@ -132,7 +132,7 @@ func TestRevivedSubjectKeepsItsLinks(t *testing.T) {
 	b.Expiry = 100
 	f.do(b)
 	f.do(command.Command{Kind: command.Time, Value: 100_000})
-	b = bind(two, alias(aliasA, 9, "to ada"))
+	b = bind(two, secondary(secondaryA, 9, "to ada"))
 	b.Flags = command.CreateOnly
 	wantCode(t, f.do(b), command.Exists)
 	b.Flags = command.HasExpected
@@ -162,11 +162,11 @@ func TestBindOntoAnErasedSubject(t *testing.T) {
 // The result Bound means that nothing changed: not even the command's unused links were stored.
 func TestBoundChangesNothing(t *testing.T) {
 	for what, taken := range map[string]cloakroom.RecordToken{
-		"another's handle": handleH, "another's alias": aliasA, "a subject": bob, "a field": mail,
+		"another's handle": handleH, "another's secondary pseudonym": secondaryA, "a subject": bob, "a field": mail,
 		"an erased mark": {0xe0}, "a field of its own": name,
 	} {
 		f := newFixture(t)
-		b := bind(one, handle(handleH, "to bob"), alias(aliasA, 9, "to bob"))
+		b := bind(one, handle(handleH, "to bob"), secondary(secondaryA, 9, "to bob"))
 		b.Subject, b.Fields = bob, []command.Field{field(mail, "b@b")}
 		f.do(b)
 		f.do(put(one, field(name, "ada")))
@@ -221,21 +221,21 @@ func TestTwoBindsOfOneHandleInOneEntry(t *testing.T) {
 	}
 }
 
-func TestAliasIsNoSubject(t *testing.T) {
+func TestSecondaryIsNoSubject(t *testing.T) {
 	f := newFixture(t)
 	bindAda(f)
 	before := streamOf(t, f.Machine)
 	for kind := command.Put; kind <= command.Expire; kind++ {
-		c := command.Command{Kind: kind, Subject: aliasA, Version: two, KeyTag: keyTag, Fields: []command.Field{field(mail, "")}}
-		if got, want := f.do(c), (command.Result{Code: command.Aliased, Domain: 9}); got != want {
-			t.Errorf("%s onto an alias = %+v, want %+v", kind, got, want)
+		c := command.Command{Kind: kind, Subject: secondaryA, Version: two, KeyTag: keyTag, Fields: []command.Field{field(mail, "")}}
+		if got, want := f.do(c), (command.Result{Code: command.IsSecondary, Domain: 9}); got != want {
+			t.Errorf("%s onto a secondary pseudonym = %+v, want %+v", kind, got, want)
 		}
 	}
 	b := bind(two, handle(cloakroom.RecordToken{0x42}, "x"))
-	b.Subject = aliasA
-	wantCode(t, f.do(b), command.Aliased)
+	b.Subject = secondaryA
+	wantCode(t, f.do(b), command.IsSecondary)
 	if !bytes.Equal(records(before), records(streamOf(t, f.Machine))) {
-		t.Error("a command onto an alias changed something")
+		t.Error("a command onto a secondary pseudonym changed something")
 	}
 }
 
@@ -244,7 +244,7 @@ func TestLinksAreNotOverwritten(t *testing.T) {
 	f := newFixture(t)
 	bindAda(f)
 	before := streamOf(t, f.Machine)
-	for _, token := range []cloakroom.RecordToken{handleH, aliasA} {
+	for _, token := range []cloakroom.RecordToken{handleH, secondaryA} {
 		for _, record := range []string{"", "x"} {
 			for _, subject := range []cloakroom.RecordToken{ada, bob} {
 				for _, kind := range []command.Kind{command.Put, command.Merge, command.Erase, command.Expire} {
@@ -267,8 +267,8 @@ func TestTooManyLinks(t *testing.T) {
 	f := newFixture(t)
 	for n := range command.MaxLinks / 16 {
 		var links []command.Link
-		for i := range 16 { // every second alias in another command's range, so that merging is needed
-			links = append(links, alias(cloakroom.RecordToken{0x60, byte(i), byte(n)}, cloakroom.Domain(i), "to ada"))
+		for i := range 16 { // every other one in another command's range, so that merging is needed
+			links = append(links, secondary(cloakroom.RecordToken{0x60, byte(i), byte(n)}, cloakroom.Domain(i), "to ada"))
 		}
 		if got := f.do(bind(one, links...)); got.Code != command.Created && got.Code != command.Replaced {
 			t.Fatalf("bind %d = %+v", n, got)
@@ -307,7 +307,7 @@ func TestMalformedLinksAreRefused(t *testing.T) {
 		"of a put":               unbound,
 		"its own subject":        bind(one, handle(ada, "x")),
 		"a field of the command": bind(one, handle(name, "x")),
-		"twice":                  bind(one, handle(handleH, "x"), alias(handleH, 1, "x")),
+		"twice":                  bind(one, handle(handleH, "x"), secondary(handleH, 1, "x")),
 		"no record":              bind(one, handle(handleH, "")),
 		"a long record":          bind(one, handle(handleH, long)),
 		"of kind 0":              bind(one, command.Link{Token: handleH, Record: []byte("x")}),
@@ -340,7 +340,7 @@ func TestFullMemoryStopsBeforeABind(t *testing.T) {
 		c := command.Command{Kind: command.Bind, Subject: randomToken(r),
 			Fields: []command.Field{{Token: randomToken(r), Record: make([]byte, 2000)}}}
 		for range 20 {
-			c.Links = append(c.Links, handle(randomToken(r), record), alias(randomToken(r), 3, record))
+			c.Links = append(c.Links, handle(randomToken(r), record), secondary(randomToken(r), 3, record))
 		}
 		c.SortFields()
 		stats := m.Stats()
@@ -392,7 +392,7 @@ func TestManyLinkedSubjects(t *testing.T) {
 	}
 }
 
-// fillLinked puts n subjects into m with a name, a handle and an alias each.
+// fillLinked puts n subjects into m with a name, a handle and a secondary pseudonym each.
 func fillLinked(t testing.TB, m *Machine, n int, r *rand.Rand) (subjects []cloakroom.RecordToken) {
 	t.Helper()
 	encrypted := strings.Repeat("s", 69)
@@ -402,7 +402,7 @@ func fillLinked(t testing.TB, m *Machine, n int, r *rand.Rand) (subjects []cloak
 		for range min(500, n-len(subjects)) {
 			c := command.Command{Kind: command.Bind, Flags: command.CreateOnly, Subject: randomToken(r),
 				Fields: []command.Field{{Token: randomToken(r), Record: make([]byte, nameRecord)}},
-				Links:  []command.Link{handle(randomToken(r), encrypted), alias(randomToken(r), 2, encrypted)}}
+				Links:  []command.Link{handle(randomToken(r), encrypted), secondary(randomToken(r), 2, encrypted)}}
 			c.SortFields()
 			commands = append(commands, c)
 			subjects = append(subjects, c.Subject)
@@ -432,7 +432,7 @@ func TestAForwardGoesOnlyIfItIsTheSame(t *testing.T) {
 		{command.Forward, handle(handleH, "x"), command.Bound},
 		{command.Unforward, handle(handleH, "to ada"), command.NotFound},
 		{command.Unforward, handle(free, "x"), command.NotFound},
-		{command.Forward, alias(free, 1, "x"), command.Malformed},
+		{command.Forward, secondary(free, 1, "x"), command.Malformed},
 		{command.Forward, handle(free, "x"), command.Done},
 		{command.Forward, handle(free, "y"), command.Bound},
 		{command.Bind, handle(free, "y"), command.Bound},

@@ -90,8 +90,8 @@ func New(cfg Config) (*Machine, error) {
 // Stats are the counters of a machine at one moment.
 type Stats struct {
 	Subjects   int      // living subjects
-	Erased     int      // tombstones, including those of aliases
-	Linked     int      // handles and aliases
+	Erased     int      // tombstones, including those of secondary pseudonyms
+	Linked     int      // handles and secondary pseudonyms
 	Records    int      // all index entries: subjects, tombstones, links and field records
 	Segments   int      // segments of the index
 	IndexBytes int64    // pages of the index, except those that only views hold
@@ -176,7 +176,7 @@ func (m *Machine) Err() error {
 }
 
 // Subject returns a copy of the subject record under a token. The record may be a tombstone
-// (Erased is set) or an alias.
+// (Erased is set) or a secondary pseudonym.
 func (m *Machine) Subject(token cloakroom.RecordToken) (command.SubjectRecord, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

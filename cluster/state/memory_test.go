@@ -32,7 +32,7 @@ func TestMemoryOfASubject(t *testing.T) {
 	}
 }
 
-// maxLinkedBytes is what a subject may take that has a handle and an alias
+// maxLinkedBytes is what a subject may take that has a handle and a secondary pseudonym
 // beside its name. Each adds a link in the subject record (17), a cell
 // (15 + 1 or 3 + an encrypted pseudonym of 69) and an index entry.
 const maxLinkedBytes = 360

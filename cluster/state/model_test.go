@@ -79,7 +79,7 @@ func (m *model) command(c *command.Command) command.Result {
 		return command.Result{Code: command.Malformed}
 	}
 	if link, ok := m.links[c.Subject]; ok {
-		return command.Result{Code: command.Aliased, Domain: link.Domain}
+		return command.Result{Code: command.IsSecondary, Domain: link.Domain}
 	}
 	before, exists := m.subjects[c.Subject]
 	code := m.write(c, before, exists)
@@ -90,7 +90,7 @@ func (m *model) command(c *command.Command) command.Result {
 	return command.Result{Code: code, Version: after.Version, Expiry: after.Expiry, Domain: after.Domain}
 }
 
-// clashes reports whether c would use a token for two kinds: subject, field, alias or handle.
+// clashes reports whether c would use a token for two kinds: subject, field, secondary pseudonym or handle.
 func (m *model) clashes(c *command.Command) bool {
 	_, kindMismatch := m.fields[c.Subject]
 	kindMismatch = kindMismatch || m.links[c.Subject].Kind == command.Handle
@@ -183,7 +183,7 @@ func (m *model) write(c *command.Command, s command.SubjectRecord, exists bool) 
 	m.recordChanges(c, next.Domain, kind)
 	for _, l := range c.Links {
 		m.links[l.Token] = modelLink{c.Subject, l}
-		if l.Kind == command.Alias {
+		if l.Kind == command.Secondary {
 			m.changes = append(m.changes, Change{l.Token, l.Domain, Created, 0})
 		}
 	}
@@ -283,12 +283,12 @@ func (m *model) setFields(c *command.Command, keep bool) {
 	}
 }
 
-// unlink removes the links of a deleted subject. If the subject was erased, its aliases become tombstones.
+// unlink removes the links of a deleted subject. If the subject was erased, its secondary pseudonyms become tombstones.
 func (m *model) unlink(c *command.Command, erased *command.SubjectRecord) {
 	for _, token := range m.linksOf(c.Subject) {
 		link := m.links[token]
 		delete(m.links, token)
-		if erased != nil && link.Kind == command.Alias {
+		if erased != nil && link.Kind == command.Secondary {
 			m.subjects[token] = command.SubjectRecord{
 				Version: erased.Version, Domain: link.Domain, Expiry: erased.Expiry, Erased: true,
 			}
@@ -296,20 +296,20 @@ func (m *model) unlink(c *command.Command, erased *command.SubjectRecord) {
 	}
 }
 
-// recordChanges records a change of a subject and of each of its aliases.
+// recordChanges records a change of a subject and of each of its secondary pseudonyms.
 func (m *model) recordChanges(c *command.Command, domain cloakroom.Domain, kind ChangeKind) {
 	m.changes = append(m.changes, Change{c.Subject, domain, kind, 0})
 	for _, token := range m.linksOf(c.Subject) {
-		if link := m.links[token]; link.Kind == command.Alias {
+		if link := m.links[token]; link.Kind == command.Secondary {
 			m.changes = append(m.changes, Change{token, link.Domain, kind, 0})
 		}
 	}
 }
 
-// subject returns the subject record under a token, links and aliases included.
+// subject returns the subject record under a token, links and secondary pseudonyms included.
 func (m *model) subject(token cloakroom.RecordToken) (command.SubjectRecord, bool) {
-	if link := m.links[token]; link.Kind == command.Alias {
-		return command.SubjectRecord{Domain: link.Domain, Alias: true, Sealed: link.Record}, true
+	if link := m.links[token]; link.Kind == command.Secondary {
+		return command.SubjectRecord{Domain: link.Domain, Secondary: true, Sealed: link.Record}, true
 	}
 	s, ok := m.subjects[token]
 	for _, link := range m.linksOf(token) {

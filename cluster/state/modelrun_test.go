@@ -37,8 +37,8 @@ func drawLinks(t *rapid.T, c *command.Command) {
 	for range rapid.IntRange(1, 3).Draw(t, "links") {
 		l := command.Link{Kind: command.Handle, Token: linkToken(t)}
 		l.Record = rapid.SliceOfN(rapid.Byte(), 1, 12).Draw(t, "link record")
-		if rapid.Bool().Draw(t, "alias") {
-			l.Kind, l.Domain = command.Alias, cloakroom.Domain(rapid.IntRange(0, 2).Draw(t, "link domain"))
+		if rapid.Bool().Draw(t, "secondary pseudonym") {
+			l.Kind, l.Domain = command.Secondary, cloakroom.Domain(rapid.IntRange(0, 2).Draw(t, "link domain"))
 		}
 		if !slices.Contains(used, l.Token) {
 			used = append(used, l.Token)

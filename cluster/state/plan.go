@@ -32,7 +32,7 @@ type change struct {
 type counts struct {
 	living int // subjects not erased
 	erased int // tombstones
-	linked int // handles and aliases
+	linked int // handles and secondary pseudonyms
 }
 
 func (n *counts) add(more counts) {
@@ -156,7 +156,7 @@ func (p *plan) complete(m *Machine, c *command.Command, b *priorState, d *decisi
 }
 
 // unlink adds the changes for the links of a subject that is erased or wiped. Handles are removed.
-// Aliases are removed too, unless the subject is erased: then each becomes a tombstone in its own domain.
+// Secondary pseudonyms are removed too, unless the subject is erased: then each becomes a tombstone in its own domain.
 //
 // A link whose token holds another kind of record is skipped. No log produces such a link, but a
 // forged snapshot could, and that must not make replicas panic.
@@ -170,11 +170,11 @@ func (p *plan) unlink(m *Machine, c *command.Command, links command.Links, d *de
 			continue
 		}
 		p.counts.linked--
-		if kind == command.Alias && d.keepRecord {
+		if kind == command.Secondary && d.keepRecord {
 			s := command.SubjectRecord{Version: d.after.Version, Domain: domain, Expiry: d.after.Expiry, Erased: true}
 			if c.Flags&command.LinkTombstones != 0 {
-				p.links = p.links.AppendAlias(token)
-				s.Links, d.after.Links = s.Links.AppendAlias(c.Subject), p.links
+				p.links = p.links.AppendSecondary(token)
+				s.Links, d.after.Links = s.Links.AppendSecondary(c.Subject), p.links
 			}
 			at := len(p.stored)
 			p.stored = s.Append(p.stored)
@@ -185,7 +185,7 @@ func (p *plan) unlink(m *Machine, c *command.Command, links command.Links, d *de
 	}
 }
 
-// linked reports whether the record under a link's token is of the given kind. For an alias it also
+// linked reports whether the record under a link's token is of the given kind. For a secondary pseudonym it also
 // returns the domain.
 func (m *Machine) linked(k *key, kind command.LinkKind) (cloakroom.Domain, bool) {
 	record, entry, ok := m.find(k)
@@ -196,7 +196,7 @@ func (m *Machine) linked(k *key, kind command.LinkKind) (cloakroom.Domain, bool)
 		return 0, kind == command.Handle
 	}
 	s := decodeSubject(record)
-	return s.Domain, s.Alias && kind == command.Alias
+	return s.Domain, s.Secondary && kind == command.Secondary
 }
 
 // prepare allocates the cells and index capacity for all changes. On an error it frees the cells again.

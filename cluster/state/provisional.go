@@ -11,7 +11,7 @@ func applySignUp(c *command.Command, b *priorState, d decision, now uint32) deci
 	switch {
 	case d.refused, !writes && !takes:
 	case writes && !b.visible(now) && c.Provisional && b.subject.Links.Len() > 0:
-		return refuse(command.Claimed) // so a provisional subject has no source and no alias
+		return refuse(command.Claimed) // so a provisional subject has no source and no secondary pseudonym
 	case writes && !b.visible(now):
 		if c.Provisional {
 			d.after.SignUp = command.Provisional

@@ -9,7 +9,7 @@ import (
 // belongs to no group, and whose state will become the initial state of a new generation.
 
 // PutTombstone stores a tombstone under a subject's token, and removes the subject's links and the given fields.
-// It does nothing if the token holds a tombstone already, or an alias, which is erased with its subject.
+// It does nothing if the token holds a tombstone already, or a secondary pseudonym, which is erased with its subject.
 func (m *Machine) PutTombstone(subject cloakroom.RecordToken, tombstone command.SubjectRecord, fields []cloakroom.RecordToken) error {
 	tombstone.Erased = true
 	return m.applyUnlogged(command.Erase, subject, fields, func(b *priorState) decision {
@@ -42,7 +42,7 @@ func (m *Machine) applyUnlogged(kind command.Kind, subject cloakroom.RecordToken
 	}
 	b := m.plan.begin(m, c)
 	d := decide(&b)
-	if m.failed != nil || m.plan.kindMismatch || b.subject.Erased || b.subject.Alias || d.refused {
+	if m.failed != nil || m.plan.kindMismatch || b.subject.Erased || b.subject.Secondary || d.refused {
 		return m.failed
 	}
 	m.failed = m.plan.execute(m, c, &b, &d)

@@ -26,14 +26,14 @@ func decideRelease(c *command.Command, b *priorState) decision {
 	return accept(command.Done, after)
 }
 
-// removeHandles adds the changes that remove the handles among links, and returns the aliases.
+// removeHandles adds the changes that remove the handles among links, and returns the secondary pseudonyms.
 func (p *plan) removeHandles(m *Machine, links command.Links) command.Links {
 	p.links = p.links[:0]
 	for i := range links.Len() {
 		kind, token := links.At(i)
 		link := change{key: newKey(&token), flags: subject, exists: true}
-		if kind == command.Alias {
-			p.links = p.links.AppendAlias(token)
+		if kind == command.Secondary {
+			p.links = p.links.AppendSecondary(token)
 		} else if _, ok := m.linked(&link.key, kind); ok {
 			p.changes = append(p.changes, link)
 			p.counts.linked--

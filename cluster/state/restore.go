@@ -56,7 +56,7 @@ func (m *Machine) Restore(r io.Reader) error {
 }
 
 // Scan checks a stream as [Machine.Restore] does, but passes each record to visit instead of keeping it.
-// isSubject marks the record of a subject, an alias or a handle. record is valid only during the call.
+// isSubject marks the record of a subject, a secondary pseudonym or a handle. record is valid only during the call.
 func Scan(r io.Reader, visit func(token cloakroom.RecordToken, record []byte, isSubject bool) error) error {
 	l := loader{visit: visit, in: bufio.NewReaderSize(r, 64<<10), sha: checksum.New()}
 	return l.load()
@@ -107,7 +107,7 @@ type loader struct {
 	last       cloakroom.RecordToken
 	counts     counts
 	superseded superseded
-	links      [command.Alias + 1]int // by kind: links that subjects list, minus link records found
+	links      [command.Secondary + 1]int // by kind: links that subjects list, minus link records found
 }
 
 func (l *loader) loadHeader() error {
@@ -142,7 +142,7 @@ func (l *loader) load() error {
 		}
 	}
 	if uint64(l.counts.living) != l.header.living || uint64(l.counts.erased) != l.header.erased ||
-		l.links != ([command.Alias + 1]int{}) {
+		l.links != ([command.Secondary + 1]int{}) {
 		return fmt.Errorf("%w: counts", ErrStream)
 	}
 	l.superseded.limit = maxSuperseded
@@ -204,9 +204,9 @@ func (l *loader) countSubject() (expiry uint32, err error) {
 	switch {
 	case err != nil:
 		return 0, fmt.Errorf("%w: subject record", ErrStream)
-	case s.Alias:
+	case s.Secondary:
 		l.counts.linked++
-		l.links[command.Alias]--
+		l.links[command.Secondary]--
 	case s.Erased:
 		l.counts.erased++
 	default:

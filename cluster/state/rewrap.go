@@ -132,8 +132,8 @@ func (m *Machine) Epochs(epoch cloakroom.Epoch) (lowest cloakroom.Epoch, below i
 }
 
 // Below returns copies of the records that are encrypted under a key epoch below the given one, about limit bytes in all: those
-// of fields, handles, forwards and aliases. The search starts at the index segment that holds the record token from. To continue,
-// re-encrypt the returned records with a Rewrap, and then pass the last one's record token as from.
+// of fields, handles, forwards and secondary pseudonyms. The search starts at the index segment that holds the record token from.
+// To continue, re-encrypt the returned records with a Rewrap, and then pass the last one's record token as from.
 func (m *Machine) Below(epoch cloakroom.Epoch, from cloakroom.RecordToken, limit int) (found []command.Field) {
 	buf := make([]byte, 0, limit)
 	for prefix := uint64(binary.BigEndian.Uint32(from[:])); len(buf) < limit && prefix <= math.MaxUint32; {

@@ -33,7 +33,7 @@ func TestARewrapChangesOnlyTheRecordsThatWereRead(t *testing.T) {
 	f := &fixture{Machine: m, t: t}
 	forwarded, changed, erased, other := cloakroom.RecordToken{0x61}, cloakroom.RecordToken{0x62}, cloakroom.RecordToken{0x63}, cloakroom.RecordToken{0x64}
 	reserved := command.Reservation{Token: cloakroom.RecordToken{0x65}, ID: [16]byte{1, 0, 1}}
-	b := bind(one, handle(handleH, under(1, "handle")), alias(aliasA, 9, under(1, "alias")))
+	b := bind(one, handle(handleH, under(1, "handle")), secondary(secondaryA, 9, under(1, "secondary")))
 	b.Fields = []command.Field{field(name, under(1, "name"))}
 	f.do(b)
 	f.do(command.Command{Kind: command.Hold, Subject: ada, Value: 1})
@@ -47,7 +47,7 @@ func TestARewrapChangesOnlyTheRecordsThatWereRead(t *testing.T) {
 	f.do(rewrapOf(read))
 	fresh := under(2, "rewrapped")
 	for token, want := range map[cloakroom.RecordToken]string{
-		ada: person, name: fresh, handleH: "\x30" + fresh, aliasA: "\x20\x00\x09" + fresh, forwarded: "\x31" + fresh, changed: under(1, "c"), erased: "",
+		ada: person, name: fresh, handleH: "\x30" + fresh, secondaryA: "\x20\x00\x09" + fresh, forwarded: "\x31" + fresh, changed: under(1, "c"), erased: "",
 	} {
 		if got := f.record(token); got != want {
 			t.Errorf("%x: got %q, want %q", token[0], got, want)
@@ -69,8 +69,8 @@ func TestARewrapChangesOnlyTheRecordsThatWereRead(t *testing.T) {
 	back.index = f.index
 	for _, late := range []command.Command{
 		{Kind: command.Merge, Subject: other, Fields: []command.Field{field(erased, under(1, "late"))}},
-		{Kind: command.Forward, Links: []command.Link{handle(aliasB, under(1, "late"))}},
-		bind(two, alias(aliasB, 3, under(1, "late"))),
+		{Kind: command.Forward, Links: []command.Link{handle(secondaryB, under(1, "late"))}},
+		bind(two, secondary(secondaryB, 3, under(1, "late"))),
 	} {
 		if got := back.do(late).Code; got != command.OldEpoch {
 			t.Errorf("a late %v: got %v", late.Kind, got)

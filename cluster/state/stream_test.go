@@ -28,7 +28,7 @@ func sampleStream(t testing.TB) []byte {
 	f.do(p)
 	f.do(command.Command{Kind: command.Erase, SchemaEpoch: 4, Subject: bob, Version: one,
 		Fields: []command.Field{field(cloakroom.RecordToken{3}, "")}})
-	b := bind(two, handle(handleH, "sealed id"), alias(aliasA, 9, "sealed id, too"))
+	b := bind(two, handle(handleH, "sealed id"), secondary(secondaryA, 9, "sealed id, too"))
 	b.SchemaEpoch, b.Subject, b.Fields = 4, cloakroom.RecordToken{0xc0}, nil
 	f.do(b)
 	return streamOf(t, f.Machine)
@@ -91,23 +91,23 @@ func TestRestoreChecksMoreThanTheChecksum(t *testing.T) {
 	erased := (&command.SubjectRecord{Erased: true}).Append(nil)
 	linked := command.SubjectRecord{Links: append([]byte{byte(command.Handle)}, handleH[:]...)}
 	handleRecord := appendRecord(nil, &handleH, []byte("\x30sealed"), subject)
-	aliasRecord := appendRecord(nil, &handleH, []byte("\x20\x00\x09sealed"), subject)
+	secondaryRecord := appendRecord(nil, &handleH, []byte("\x20\x00\x09sealed"), subject)
 	ofAda := appendRecord(nil, &ada, linked.Append(nil), subject)
 	m := newMachine(t)
 	for name, stream := range map[string][]byte{
-		"tokens in wrong order": seal(header{records: 2}, record(2), record(1)),
-		"token twice":           seal(header{records: 2}, record(1), record(1)),
-		"more subjects":         seal(header{records: 1, living: 1}, record(1)),
-		"mark as living":        seal(header{records: 1, living: 1}, appendRecord(nil, &ada, erased, subject)),
-		"more than all":         seal(header{records: 1, living: 1, erased: 1}, record(1)),
-		"bad subject":           seal(header{records: 1, living: 1}, appendRecord(nil, &ada, []byte("x"), subject)),
-		"empty record":          seal(header{records: 1}, appendRecord(nil, &ada, nil, 0)),
-		"handle of nobody":      seal(header{records: 1}, handleRecord),
-		"alias of nobody":       seal(header{records: 1}, aliasRecord),
-		"link to nothing":       seal(header{records: 1, living: 1}, ofAda),
-		"link of another kind":  seal(header{records: 2, living: 1}, aliasRecord, ofAda),
-		"handle as living":      seal(header{records: 1, living: 1}, handleRecord),
-		"empty handle":          seal(header{records: 2, living: 1}, appendRecord(nil, &handleH, []byte("\x30"), subject), ofAda),
+		"tokens in wrong order":         seal(header{records: 2}, record(2), record(1)),
+		"token twice":                   seal(header{records: 2}, record(1), record(1)),
+		"more subjects":                 seal(header{records: 1, living: 1}, record(1)),
+		"mark as living":                seal(header{records: 1, living: 1}, appendRecord(nil, &ada, erased, subject)),
+		"more than all":                 seal(header{records: 1, living: 1, erased: 1}, record(1)),
+		"bad subject":                   seal(header{records: 1, living: 1}, appendRecord(nil, &ada, []byte("x"), subject)),
+		"empty record":                  seal(header{records: 1}, appendRecord(nil, &ada, nil, 0)),
+		"handle of nobody":              seal(header{records: 1}, handleRecord),
+		"secondary pseudonym of nobody": seal(header{records: 1}, secondaryRecord),
+		"link to nothing":               seal(header{records: 1, living: 1}, ofAda),
+		"link of another kind":          seal(header{records: 2, living: 1}, secondaryRecord, ofAda),
+		"handle as living":              seal(header{records: 1, living: 1}, handleRecord),
+		"empty handle":                  seal(header{records: 2, living: 1}, appendRecord(nil, &handleH, []byte("\x30"), subject), ofAda),
 	} {
 		if err := m.Restore(bytes.NewReader(stream)); !errors.Is(err, ErrStream) {
 			t.Errorf("%s: Restore = %v, want ErrStream", name, err)
@@ -126,13 +126,13 @@ func TestRestoreChecksMoreThanTheChecksum(t *testing.T) {
 // Only a forged snapshot makes two subjects list one handle. Erasing them must not stop the replica, or free a record twice.
 func TestLinksThatWereForgedAreLeftAlone(t *testing.T) {
 	links := append([]byte{byte(command.Handle)}, handleH[:]...)
-	links = append(append(links, byte(command.Alias)), aliasA[:]...)
+	links = append(append(links, byte(command.Secondary)), secondaryA[:]...)
 	both := (&command.SubjectRecord{Links: links}).Append(nil)
 	records := [][]byte{
 		appendRecord(nil, &handleH, []byte("\x30sealed"), subject),
 		appendRecord(nil, &cloakroom.RecordToken{0x42}, []byte("\x30nobody's"), subject),
-		appendRecord(nil, &aliasA, []byte("\x20\x00\x09sealed"), subject),
-		appendRecord(nil, &aliasB, []byte("\x20\x00\x09nobody's"), subject),
+		appendRecord(nil, &secondaryA, []byte("\x20\x00\x09sealed"), subject),
+		appendRecord(nil, &secondaryB, []byte("\x20\x00\x09nobody's"), subject),
 		appendRecord(nil, &ada, both, subject),
 		appendRecord(nil, &bob, both, subject),
 	}
@@ -144,18 +144,18 @@ func TestLinksThatWereForgedAreLeftAlone(t *testing.T) {
 		wantCode(t, f.do(command.Command{Kind: command.Erase, Subject: token, Version: one}), command.Erased)
 	}
 	if s := f.Stats(); s.Erased != 3 || s.Linked != 2 || s.Records != 5 {
-		t.Errorf("%+v, want marks of ada, bob and the alias, and what is nobody's", s)
+		t.Errorf("%+v, want marks of ada, bob and the secondary pseudonym, and what is nobody's", s)
 	}
 }
 
 // Forged links that point to a record of the wrong kind must not stop the replica either.
 func TestLinksOfAnotherKindAreLeftAlone(t *testing.T) {
-	crossed := append([]byte{byte(command.Alias)}, handleH[:]...)
-	crossed = append(append(crossed, byte(command.Handle)), aliasA[:]...)
+	crossed := append([]byte{byte(command.Secondary)}, handleH[:]...)
+	crossed = append(append(crossed, byte(command.Handle)), secondaryA[:]...)
 	f := newFixture(t)
 	if err := f.Restore(bytes.NewReader(seal(header{records: 3, living: 1},
 		appendRecord(nil, &handleH, []byte("\x30sealed"), subject),
-		appendRecord(nil, &aliasA, []byte("\x20\x00\x09sealed"), subject),
+		appendRecord(nil, &secondaryA, []byte("\x20\x00\x09sealed"), subject),
 		appendRecord(nil, &ada, (&command.SubjectRecord{Links: crossed}).Append(nil), subject),
 	))); err != nil {
 		t.Fatal(err)

@@ -123,5 +123,5 @@ func isLive(record []byte) bool {
 		return command.IsForward(record)
 	}
 	s := decodeSubject(record)
-	return !s.Erased && !s.Alias
+	return !s.Erased && !s.Secondary
 }

@@ -15,13 +15,13 @@ type Watcher interface {
 	Restored(index uint64)
 }
 
-// Change reports that a pseudonym's values changed. A subject with aliases gets one Change for
-// itself and one for each alias.
+// Change reports that a pseudonym's values changed. A subject with secondary pseudonyms gets one Change for
+// itself and one for each secondary pseudonym.
 type Change struct {
-	Subject cloakroom.RecordToken // token of the subject or of an alias
+	Subject cloakroom.RecordToken // token of the subject or of a secondary pseudonym
 	Domain  cloakroom.Domain
 	Kind    ChangeKind
-	Due     uint32 // an upcoming expiry given by the writer, in Unix seconds; 0 for an alias
+	Due     uint32 // an upcoming expiry given by the writer, in Unix seconds; 0 for a secondary pseudonym
 }
 
 // ChangeKind says what happened to a subject.
@@ -68,7 +68,7 @@ func (m *Machine) recordChanges(c *command.Command, b *priorState, d *decision) 
 	}
 	m.changes = append(m.changes, change)
 	for i := range b.subject.Links.Len() {
-		if kind, token := b.subject.Links.At(i); kind == command.Alias {
+		if kind, token := b.subject.Links.At(i); kind == command.Secondary {
 			k := newKey(&token)
 			if domain, ok := m.linked(&k, kind); ok {
 				m.changes = append(m.changes, Change{Subject: token, Domain: domain, Kind: change.Kind})
@@ -76,7 +76,7 @@ func (m *Machine) recordChanges(c *command.Command, b *priorState, d *decision) 
 		}
 	}
 	for i := range c.Links {
-		if l := &c.Links[i]; l.Kind == command.Alias {
+		if l := &c.Links[i]; l.Kind == command.Secondary {
 			m.changes = append(m.changes, Change{Subject: l.Token, Domain: l.Domain, Kind: Created})
 		}
 	}

@@ -41,12 +41,12 @@ func TestWatcherIsToldWhatCanBeRead(t *testing.T) {
 	}
 	w.machine = m
 	f := &fixture{Machine: m, t: t}
-	b := bind(one, handle(handleH, "to ada"), alias(aliasA, 9, "to ada"))
+	b := bind(one, handle(handleH, "to ada"), secondary(secondaryA, 9, "to ada"))
 	b.Domain, b.KeyTag = 4, keyTag
 	f.do(b)
 	f.do(b) // replayed: nothing changes
 	f.do(command.Command{Kind: command.Time, Value: 1000})
-	f.do(command.Command{Kind: command.Erase, Subject: aliasA}) // aliased: nothing changes
+	f.do(command.Command{Kind: command.Erase, Subject: secondaryA}) // aliased: nothing changes
 	p := put(two, field(name, "Ada"))
 	p.Domain = 4
 	q := put(one)
@@ -55,9 +55,9 @@ func TestWatcherIsToldWhatCanBeRead(t *testing.T) {
 	f.do(command.Command{Kind: command.Erase, Subject: ada, Version: one, Fields: []command.Field{field(name, "")}})
 
 	want := []seen{
-		{1, []Change{{ada, 4, Created, 0}, {aliasA, 9, Created, 0}}, "ada"},
-		{5, []Change{{ada, 4, Changed, 0}, {aliasA, 9, Changed, 0}, {bob, 0, Created, 0}}, "Ada"},
-		{6, []Change{{ada, 4, Erased, 0}, {aliasA, 9, Erased, 0}}, ""},
+		{1, []Change{{ada, 4, Created, 0}, {secondaryA, 9, Created, 0}}, "ada"},
+		{5, []Change{{ada, 4, Changed, 0}, {secondaryA, 9, Changed, 0}, {bob, 0, Created, 0}}, "Ada"},
+		{6, []Change{{ada, 4, Erased, 0}, {secondaryA, 9, Erased, 0}}, ""},
 	}
 	if !slices.EqualFunc(w.got, want, func(a, b seen) bool {
 		return a.index == b.index && slices.Equal(a.changes, b.changes) && a.name == b.name

@@ -152,8 +152,8 @@ func TestGoClientSealsEveryWriteAndOpensEveryRead(t *testing.T) {
 	}
 
 	login.Domain = "shop"
-	alias := got(c.FindOrCreate(ctx, source, login)).ID
-	if err := got(c.Get(ctx, alias, byDiagnosis)).Fields["diagnosis"].Err(); !errors.Is(err, sealed.ErrMismatch) || !strings.Contains(err.Error(), "another domain") {
+	secondary := got(c.FindOrCreate(ctx, source, login)).ID
+	if err := got(c.Get(ctx, secondary, byDiagnosis)).Fields["diagnosis"].Err(); !errors.Is(err, sealed.ErrMismatch) || !strings.Contains(err.Error(), "another domain") {
 		t.Errorf("another domain without the context: %v", err)
 	}
 	got(c.Patch(ctx, ids[0], "", client.Fields{"diagnosis": client.Null()}))

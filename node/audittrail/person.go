@@ -58,7 +58,7 @@ func (t *Trail) personOf(ctx context.Context, id cloakroom.Pseudonym) (person, e
 }
 
 // follow adds to p.ids the pseudonyms that one subject record leads to, and sets p.known. The first record that is
-// neither an alias nor erased sets p.first. An erased record whose links were not kept sets p.gap.
+// neither a secondary pseudonym nor erased sets p.first. An erased record whose links were not kept sets p.gap.
 func (t *Trail) follow(p *person, shard cloakroom.ShardID, token cloakroom.RecordToken, stored []byte) error {
 	subject, err := command.DecodeSubject(stored)
 	if err != nil {
@@ -66,7 +66,7 @@ func (t *Trail) follow(p *person, shard cloakroom.ShardID, token cloakroom.Recor
 	}
 	p.known = true
 	switch {
-	case subject.Alias:
+	case subject.Secondary:
 		var id cloakroom.Pseudonym
 		securemem.Do(func() { id, _, err = t.records.OpenPseudonym(token, subject.Sealed) })
 		if err != nil {
@@ -79,7 +79,7 @@ func (t *Trail) follow(p *person, shard cloakroom.ShardID, token cloakroom.Recor
 		p.gap = "the erasure of this person did not keep the links between pseudonyms; " +
 			"reads under other pseudonyms may be missing"
 	}
-	return t.add(p, subject.Links.Aliases())
+	return t.add(p, subject.Links.Secondaries())
 }
 
 // add adds the pseudonyms of those subject tokens.

@@ -124,7 +124,7 @@ func New(ctx context.Context, cfg Config) (*Trail, error) {
 }
 
 // Record records a read before it is answered. shown holds the pseudonyms in the answer. For each of
-// them that is an alias, primaries holds the person's first pseudonym. Record refuses a caller that
+// them that is a secondary pseudonym, primaries holds the person's first pseudonym. Record refuses a caller that
 // is suspended for reading a canary.
 func (t *Trail) Record(e *audit.Entry, shown, primaries []cloakroom.Pseudonym) error {
 	view := t.cluster.Directory()

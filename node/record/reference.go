@@ -8,9 +8,9 @@ import "cloakroom"
 type Reference struct {
 	ID     cloakroom.Pseudonym
 	Domain cloakroom.Domain      // the domain of ID; stored in the record's header
-	Issuer IssuerTag             // zero if unknown, or if the reference points to an alias
+	Issuer IssuerTag             // zero if unknown, or if the reference points to a secondary pseudonym
 	From   cloakroom.RecordToken // the handle of the tied source
-	Root   cloakroom.RecordToken // the handles of the person's aliases are derived from Root
+	Root   cloakroom.RecordToken // the handles of the person's secondary pseudonyms are derived from Root
 }
 
 // Tied reports whether the source was tied to a person who already existed.

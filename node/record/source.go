@@ -10,7 +10,7 @@ import (
 
 // A source is an issuer (an identity provider) and the issuer's name for a person. Its handle is
 // the HMAC-SHA-256 of both under the source key, cut to the 16 bytes of a token. The person's
-// encrypted pseudonym is stored under the handle. Each alias of the person has a further handle.
+// encrypted pseudonym is stored under the handle. Each secondary pseudonym of the person has a further handle.
 //
 // The handle also determines the slot of the person's records. All pseudonyms of the person are
 // drawn from that slot, so that one command in one shard can create, find or erase the whole person.
@@ -40,7 +40,8 @@ func (r *Codec) ActorHash(actor []byte) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// DomainHandle returns the record token under which a person's alias in domain is stored. handle is the person's handle.
+// DomainHandle returns the record token under which a person's secondary pseudonym in domain is stored. handle
+// is the person's handle.
 func (r *Codec) DomainHandle(handle cloakroom.RecordToken, domain cloakroom.Domain) cloakroom.RecordToken {
 	var number [2]byte
 	binary.BigEndian.PutUint16(number[:], uint16(domain))

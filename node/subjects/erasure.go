@@ -142,7 +142,7 @@ type erased struct {
 }
 
 // proposeErase removes every field ever declared, retired ones included. The
-// shard removes the subject's handles and aliases with it, whichever of its
+// shard removes the subject's handles and secondary pseudonyms with it, whichever of its
 // pseudonyms the caller named.
 func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) {
 	c := e.caller

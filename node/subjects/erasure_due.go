@@ -45,7 +45,8 @@ func (s *Service) eraseDue(ctx context.Context, shard cloakroom.ShardID,
 }
 
 // eraseFlagged erases the person of a scheduled erasure under each pseudonym, because an import after a loss turns
-// aliases into separate subjects. It returns [cloakroom.ErrVersion] if the erasure was cancelled meanwhile.
+// secondary pseudonyms into separate subjects. It returns [cloakroom.ErrVersion] if the erasure was
+// cancelled meanwhile.
 func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
 	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 	defer cancel()
@@ -75,7 +76,7 @@ func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
 			return err
 		}
 		s.store.RemoveForwards(ctx, references)
-		if token == first { // audit entries for the aliases would show which pseudonyms are one person
+		if token == first { // audit entries for the secondary pseudonyms would show which pseudonyms are one person
 			entry := audit.Entry{Action: "erase-scheduled", Asked: 1, Found: 1, Outcome: "ok"}
 			if err := s.gate.Trail.Write(ctx, &entry, []cloakroom.Pseudonym{id}); err != nil {
 				// A broken audit log must not delay erasures.

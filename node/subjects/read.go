@@ -272,7 +272,7 @@ func (r *read) selectFields(records *record.Codec, granted policy.Fields) {
 func (s *Service) fetchRecords(ctx context.Context, r *read, req *api.Request, ids []cloakroom.Pseudonym,
 	withSubject bool) error {
 	r.ids = ids
-	r.alias.begin()
+	r.secondary.begin()
 	r.columns = len(r.fields)
 	if withSubject {
 		r.columns++
@@ -412,10 +412,10 @@ func (s *Service) markSubject(ctx context.Context, r *read, req *api.Request) er
 	r.dropHidden(0)
 	subject, there := r.subject(0, r.columns-1)
 	r.domain = subject.Domain
-	if there && subject.Alias {
-		r.alias.begin()
-		r.alias.add(0, r.token(0, r.columns-1), subject.Sealed)
-		return s.readAliasTargets(ctx, r, req)
+	if there && subject.Secondary {
+		r.secondary.begin()
+		r.secondary.add(0, r.token(0, r.columns-1), subject.Sealed)
+		return s.readSecondaryTargets(ctx, r, req)
 	}
 	if there {
 		r.states[0] = present
@@ -427,8 +427,8 @@ func (s *Service) markSubject(ctx context.Context, r *read, req *api.Request) er
 }
 
 // fetchWithoutFields reads the subject records of the ids that have none of the requested fields. Such an id may be
-// an alias, or a subject that must appear as {} instead of missing. It reads the fields again too. Otherwise
-// a subject created between the two reads would appear as {}, which it never was.
+// a secondary pseudonym, or a subject that must appear as {} instead of missing. It reads the fields again too.
+// Otherwise a subject created between the two reads would appear as {}, which it never was.
 func (s *Service) fetchWithoutFields(ctx context.Context, r *read, req *api.Request) error {
 	b := r.second
 	b.ids = emptyIDs(b.ids, len(r.ids)-r.found)
@@ -445,7 +445,7 @@ func (s *Service) fetchWithoutFields(ctx context.Context, r *read, req *api.Requ
 	if err := r.fetchFurther(ctx, s, b, req); err != nil {
 		return err
 	}
-	r.alias.begin()
+	r.secondary.begin()
 	for j, i := range b.asked {
 		if b.states[j] == unreachable {
 			r.states[i] = unreachable
@@ -455,8 +455,8 @@ func (s *Service) fetchWithoutFields(ctx context.Context, r *read, req *api.Requ
 		switch {
 		case !there:
 			r.states[i] = s.missingState(b, j)
-		case subject.Alias:
-			r.alias.add(int(i), b.token(j, b.columns-1), subject.Sealed)
+		case subject.Secondary:
+			r.secondary.add(int(i), b.token(j, b.columns-1), subject.Sealed)
 		default:
 			r.states[i] = late
 			if b.dropHidden(j) == 0 {
@@ -465,20 +465,21 @@ func (s *Service) fetchWithoutFields(ctx context.Context, r *read, req *api.Requ
 			r.found++
 		}
 	}
-	return s.readAliasTargets(ctx, r, req)
+	return s.readSecondaryTargets(ctx, r, req)
 }
 
-// readAliasTargets reads the subjects to which the aliases in r.alias point, and sets the aliases' states.
-func (s *Service) readAliasTargets(ctx context.Context, r *read, req *api.Request) error {
-	if len(r.alias.at) == 0 {
+// readSecondaryTargets reads the subjects to which the secondary pseudonyms in r.secondary point, and sets the
+// states of those ids.
+func (s *Service) readSecondaryTargets(ctx context.Context, r *read, req *api.Request) error {
+	if len(r.secondary.at) == 0 {
 		return nil
 	}
-	b := r.aliasTargets
-	b.ids = emptyIDs(b.ids, len(r.alias.at))[:len(r.alias.at)]
+	b := r.secondaryTargets
+	b.ids = emptyIDs(b.ids, len(r.secondary.at))[:len(r.secondary.at)]
 	var err error
 	securemem.Do(func() {
 		for j := range b.ids {
-			if b.ids[j], _, err = s.records.OpenPseudonym(*r.alias.tokens[j], r.alias.encrypted[j]); err != nil {
+			if b.ids[j], _, err = s.records.OpenPseudonym(*r.secondary.tokens[j], r.secondary.encrypted[j]); err != nil {
 				return
 			}
 		}
@@ -489,9 +490,9 @@ func (s *Service) readAliasTargets(ctx context.Context, r *read, req *api.Reques
 	if err := r.fetchFurther(ctx, s, b, req); err != nil {
 		return err
 	}
-	for j, i := range r.alias.at {
+	for j, i := range r.secondary.at {
 		r.states[i] = b.targetState(j)
-		if r.states[i] == aliased || r.states[i] == bare {
+		if r.states[i] == viaSecondary || r.states[i] == bare {
 			r.found++
 		} else {
 			clear(b.ids[j][:]) // not shown, so it must not count as a canary
@@ -505,12 +506,12 @@ func (s *Service) auditRead(ctx context.Context, r *read, asked int) error {
 	r.entry.Asked = asked
 	r.entry.Found = r.found
 	r.entry.Missing = len(r.ids) - r.found
-	var aliasTargets []cloakroom.Pseudonym
-	if len(r.alias.at) > 0 {
-		aliasTargets = r.aliasTargets.ids
+	var secondaryTargets []cloakroom.Pseudonym
+	if len(r.secondary.at) > 0 {
+		secondaryTargets = r.secondaryTargets.ids
 	}
 	if r.found == len(r.ids) {
-		return s.gate.Record(ctx, &r.entry, r.ids, aliasTargets)
+		return s.gate.Record(ctx, &r.entry, r.ids, secondaryTargets)
 	}
 	r.shown = emptyIDs(r.shown, len(r.ids))
 	for i, id := range r.ids {
@@ -518,7 +519,7 @@ func (s *Service) auditRead(ctx context.Context, r *read, asked int) error {
 			r.shown = append(r.shown, id)
 		}
 	}
-	return s.gate.Record(ctx, &r.entry, r.shown, aliasTargets)
+	return s.gate.Record(ctx, &r.entry, r.shown, secondaryTargets)
 }
 
 // missingState returns the state of id i, for which r found nothing visible: absent, or unreachable if its shard may

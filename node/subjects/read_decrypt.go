@@ -38,8 +38,8 @@ func (r *read) recordsOf(i int) (*read, int) {
 		return r, i
 	case late:
 		return r.second, r.second.position(i)
-	case aliased:
-		return r.aliasTargets, r.alias.position(i)
+	case viaSecondary:
+		return r.secondaryTargets, r.secondary.position(i)
 	}
 	return nil, 0
 }
@@ -80,8 +80,8 @@ func (r *read) subjectFound() (from *read, version cloakroom.Version, err error)
 		return nil, version, cloakroom.ErrUnavailable
 	case absent:
 		return nil, version, cloakroom.ErrNotFound
-	case aliased, bare: // a read of one subject has the state bare only if its id is an alias
-		from = r.aliasTargets
+	case viaSecondary, bare: // a read of one subject has the state bare only if its id is a secondary pseudonym
+		from = r.secondaryTargets
 	}
 	subject, there := from.subject(0, from.columns-1)
 	if !there {

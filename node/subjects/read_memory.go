@@ -50,10 +50,10 @@ type read struct {
 
 	lapsed bool // a value that was fetched has expired
 
-	second       *read // follow-up read for the ids that have none of the fields
-	aliasTargets *read // follow-up read for the subjects to which aliases point
-	alias        aliases
-	asked        []uint16 // maps positions among the ids of a follow-up read to positions in the request
+	second           *read // follow-up read for the ids that have none of the fields
+	secondaryTargets *read // follow-up read for the subjects to which secondary pseudonyms point
+	secondary        secondaries
+	asked            []uint16 // maps positions among the ids of a follow-up read to positions in the request
 }
 
 // readScope holds the parameters of a read besides its query. A handler sets it before it authorizes.
@@ -71,12 +71,12 @@ type readScope struct {
 type idState uint8
 
 const (
-	absent      idState = iota // does not exist, or the caller may not see it
-	present                    // the id has at least one record to decrypt
-	bare                       // exists, but has none of the fields
-	late                       // like present, but the records are in read.second
-	aliased                    // like present, but the records are in read.aliasTargets
-	unreachable                // the id's shard could not answer in time, or may have lost it
+	absent       idState = iota // does not exist, or the caller may not see it
+	present                     // the id has at least one record to decrypt
+	bare                        // exists, but has none of the fields
+	late                        // like present, but the records are in read.second
+	viaSecondary                // like present, but the records are in read.secondaryTargets
+	unreachable                 // the id's shard could not answer in time, or may have lost it
 )
 
 // reads is a pool of working memory.
@@ -89,7 +89,7 @@ func (p *reads) get() *read {
 	if r, _ := p.pool.Get().(*read); r != nil {
 		return r
 	}
-	return &read{buffers: &p.buffers, second: &read{}, aliasTargets: &read{alias: aliases{every: true}}}
+	return &read{buffers: &p.buffers, second: &read{}, secondaryTargets: &read{secondary: secondaries{every: true}}}
 }
 
 // put wipes the pseudonyms and keys that r owns, and returns r to the pool.
@@ -97,7 +97,7 @@ func (p *reads) put(r *read) {
 	r.scope = readScope{}
 	r.caller = nil
 	r.entry = gate.Entry{}
-	for _, b := range []*read{r.second, r.aliasTargets} {
+	for _, b := range []*read{r.second, r.secondaryTargets} {
 		b.caller = nil
 		b.waits = nil
 		b.fields = nil
@@ -185,8 +185,8 @@ func (r *read) visible(f *access.Field, rec []byte) bool {
 	return r.covers(header.Domain)
 }
 
-// subject returns the subject or alias record of id i, which is number c among the records fetched for that id. It
-// returns false if the record is missing, erased, expired or outside the caller's domains.
+// subject returns the subject record of id i, which is number c among the records fetched for
+// that id. It returns false if the record is missing, erased, expired or outside the caller's domains.
 func (r *read) subject(i, c int) (command.SubjectRecord, bool) {
 	rec := r.record(i, c)
 	if rec == nil {
@@ -218,42 +218,42 @@ func (b *read) position(i int) int {
 	return j
 }
 
-// aliases lists the ids of a read that are aliases in the caller's domains. Only ids without fields are
-// checked for being aliases, so other ids cost nothing extra.
-type aliases struct {
-	every     bool // this read is of alias targets, so the aliases' domains were already checked
+// secondaries lists the ids of a read that are secondary pseudonyms in the caller's domains. Only ids without fields
+// are checked for being secondary pseudonyms, so other ids cost nothing extra.
+type secondaries struct {
+	every     bool // this read is of the targets of secondary pseudonyms, whose domains were already checked
 	at        []uint16
 	tokens    []*cloakroom.RecordToken
 	encrypted [][]byte
 }
 
 // begin empties the list.
-func (a *aliases) begin() {
+func (a *secondaries) begin() {
 	a.at = a.at[:0]
 	a.tokens = a.tokens[:0]
 	a.encrypted = a.encrypted[:0]
 }
 
-// add notes that the id in position i is an alias.
-func (a *aliases) add(i int, token *cloakroom.RecordToken, encrypted []byte) {
+// add notes that the id in position i is a secondary pseudonym.
+func (a *secondaries) add(i int, token *cloakroom.RecordToken, encrypted []byte) {
 	a.at = append(a.at, uint16(i))
 	a.tokens = append(a.tokens, token)
 	a.encrypted = append(a.encrypted, encrypted)
 }
 
-// position maps position i of the request to a position among the aliases and their targets.
-func (a *aliases) position(i int) int {
+// position maps position i of the request to a position among the secondary pseudonyms and their targets.
+func (a *secondaries) position(i int) int {
 	j, _ := slices.BinarySearch(a.at, uint16(i))
 	return j
 }
 
-// covers reports whether the caller may see records of a domain. For the target of an alias it is always
-// true, because only the alias's domain counts.
+// covers reports whether the caller may see records of a domain. For the target of a secondary pseudonym it is always
+// true, because only the secondary pseudonym's domain counts.
 func (r *read) covers(domain cloakroom.Domain) bool {
-	return r.alias.every || r.caller.Grant.Domains.Has(domain)
+	return r.secondary.every || r.caller.Grant.Domains.Has(domain)
 }
 
-// targetState returns the state of alias j, given the records of its target.
+// targetState returns the state of secondary pseudonym j, given the records of its target.
 func (r *read) targetState(j int) idState {
 	if r.states[j] == unreachable {
 		return unreachable
@@ -264,7 +264,7 @@ func (r *read) targetState(j int) idState {
 	if r.dropHidden(j) == 0 {
 		return bare
 	}
-	return aliased
+	return viaSecondary
 }
 
 // grow returns s with length n, its content undefined.

@@ -60,7 +60,7 @@ func (r *read) fetchInTurn(req *api.Request, authorize, fetch func() error) erro
 	defer func() { r.records.Limit = 0 }()
 	for { // each round doubles the limit, or waits within the deadline
 		r.second.records.Reset()
-		r.aliasTargets.records.Reset()
+		r.secondaryTargets.records.Reset()
 		err := fetch()
 		cut := errors.Is(err, errCut)
 		if err != nil && !cut {
@@ -89,7 +89,7 @@ func (r *read) fetchInTurn(req *api.Request, authorize, fetch func() error) erro
 // is released during the wait, so it copies the names that point into it.
 func (r *read) awaitTurn(req *api.Request, size api.AnswerSize) error {
 	r.dropRecords()
-	for _, b := range [...]*read{r, r.second, r.aliasTargets} {
+	for _, b := range [...]*read{r, r.second, r.secondaryTargets} {
 		b.records = command.Records{Limit: b.records.Limit}
 		b.tokens = nil
 		b.column = nil
@@ -112,14 +112,14 @@ func (r *read) awaitTurn(req *api.Request, size api.AnswerSize) error {
 func (r *read) dropRecords() {
 	r.buffers.put(r.records.Buf)
 	r.records.Buf = nil
-	r.alias = aliases{}
+	r.secondary = secondaries{}
 }
 
 // answerSize estimates the memory that the answer needs, from the records that the caller may see. If a fetch has
 // stopped at its limit of bytes, it extrapolates from the records so far.
 func (r *read) answerSize() (size api.AnswerSize) {
 	longest := 0
-	for _, b := range [...]*read{r, r.second, r.aliasTargets} {
+	for _, b := range [...]*read{r, r.second, r.secondaryTargets} {
 		var count, total int
 		for _, span := range b.records.Spans {
 			if span.Len > 0 {

@@ -237,7 +237,7 @@ func (x *pageSearch) pseudonyms(ctx context.Context, hits []store.Position) (ids
 // there is none. It reads at the consistency of the scan.
 func (x *pageSearch) inDomain(ctx context.Context, names []store.Position) {
 	how := x.Consistency()
-	var aliases []store.Position
+	var secondaries []store.Position
 	var owners []int
 	records, failed := x.s.store.ReadPositions(ctx, how, names)
 	for i := range names {
@@ -245,15 +245,15 @@ func (x *pageSearch) inDomain(ctx context.Context, names []store.Position) {
 		if err == nil && x.domains.Has(subject.Domain) {
 			continue
 		}
-		for _, alias := range subject.Links.Aliases() {
-			aliases, owners = append(aliases, store.Position{Shard: names[i].Shard, Token: alias}), append(owners, i)
+		for _, secondary := range subject.Links.Secondaries() {
+			secondaries, owners = append(secondaries, store.Position{Shard: names[i].Shard, Token: secondary}), append(owners, i)
 		}
 		names[i].Token = cloakroom.RecordToken{}
 	}
-	records, failedToo := x.s.store.ReadPositions(ctx, how, aliases)
+	records, failedToo := x.s.store.ReadPositions(ctx, how, secondaries)
 	for k, i := range owners {
-		if alias, err := command.DecodeSubject(records.At(k)); err == nil && x.domains.Has(alias.Domain) {
-			names[i].Token = aliases[k].Token
+		if secondary, err := command.DecodeSubject(records.At(k)); err == nil && x.domains.Has(secondary.Domain) {
+			names[i].Token = secondaries[k].Token
 		}
 	}
 	for _, shard := range append(failed, failedToo...) {

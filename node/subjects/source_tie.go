@@ -203,7 +203,7 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject,
 		return second, err
 	}
 	if person.Record.SignUp&command.SourcesTaken != 0 {
-		if c.Links, err = s.aliasHandles(ctx, person, ref.Root); err != nil {
+		if c.Links, err = s.secondaryHandles(ctx, person, ref.Root); err != nil {
 			return second, err
 		}
 	}
@@ -234,24 +234,26 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject,
 	return second, result.Err(command.Bind)
 }
 
-// aliasHandles returns new handles for the aliases of a person who has released all handles. A login in a further
-// domain then finds the same pseudonym as before.
-func (s *Service) aliasHandles(ctx context.Context, person *store.Subject, root cloakroom.RecordToken) (links []command.Link, _ error) {
-	for _, token := range person.Record.Links.Aliases() {
+// secondaryHandles returns new handles for the secondary pseudonyms of a person who has released all handles. A login in a
+// further domain then finds the same pseudonym as before.
+func (s *Service) secondaryHandles(ctx context.Context, person *store.Subject, root cloakroom.RecordToken) (links []command.Link, _ error) {
+	for _, token := range person.Record.Links.Secondaries() {
 		id, err := s.records.IDOf(cloakroom.SubjectField, token)
 		if err != nil {
 			return nil, err
 		}
-		alias, err := s.store.Find(ctx, s.access.Rules(), nil, id)
+		secondary, err := s.store.Find(ctx, s.access.Rules(), nil, id)
 		if err != nil {
 			return nil, err
 		}
-		if alias.ID != person.ID {
+		if secondary.ID != person.ID {
 			return nil, store.ErrChanged
 		}
-		link := command.Link{Kind: command.Handle, Token: s.records.DomainHandle(root, alias.Domain)}
+		link := command.Link{Kind: command.Handle, Token: s.records.DomainHandle(root, secondary.Domain)}
 		memory := make([]byte, 0, command.MaxLinkRecordBytes)
-		securemem.Do(func() { _, err = s.store.EncryptLink(&link, record.Reference{ID: id, Domain: alias.Domain}, memory) })
+		securemem.Do(func() {
+			_, err = s.store.EncryptLink(&link, record.Reference{ID: id, Domain: secondary.Domain}, memory)
+		})
 		if err != nil {
 			return nil, err
 		}

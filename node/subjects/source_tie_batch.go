@@ -83,7 +83,7 @@ func (s *Service) planTies(ctx context.Context, c *access.Caller, batch *api.Che
 	for i, p := range batch.People {
 		t := &paths[i]
 		switch head, err := command.DecodeSubject(heads.At(i)); {
-		case err != nil || head.Erased || head.Alias || dates.Passed(head.Expiry, heads.Time) || !c.Grant.Domains.Has(head.Domain):
+		case err != nil || head.Erased || head.Secondary || dates.Passed(head.Expiry, heads.Time) || !c.Grant.Domains.Has(head.Domain):
 		case t.AwaitsErasure, s.store.AwaitsErasure(p.ID):
 		case t.Known:
 			tied[i] = t.ID == p.ID && t.Issuer != record.IssuerTag{}

@@ -44,7 +44,7 @@ const (
 	// at a time. 256 keys take up to 288 KiB of key memory.
 	maxOpenings = 256
 	// maxTokenCiphers bounds the token ciphers: a schema's fields, the subject
-	// record and the alias record.
+	// record and the references.
 	maxTokenCiphers = cloakroom.MaxFields + 2
 )
 

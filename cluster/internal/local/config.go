@@ -236,6 +236,6 @@ type EpochMachine interface {
 type Tokens interface {
 	// Fields returns the record tokens of the given fields of a subject.
 	Fields(subject cloakroom.RecordToken, numbers []cloakroom.FieldNumber) ([]cloakroom.RecordToken, error)
-	// Behind returns the record token of the subject to which an alias belongs.
-	Behind(alias cloakroom.RecordToken, encrypted []byte) (cloakroom.RecordToken, error)
+	// Behind returns the record token of the subject to which a secondary pseudonym belongs.
+	Behind(secondary cloakroom.RecordToken, encrypted []byte) (cloakroom.RecordToken, error)
 }

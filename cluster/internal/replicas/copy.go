@@ -43,7 +43,7 @@ func (p *Copy) reply(g directory.GroupID, dirState *directory.Machine) wire.Copy
 		if directory.ShardGroup(e.Shard) != g || len(e.Fields) > 0 {
 			continue
 		}
-		if record, ok := p.Subject(e.Subject); ok && !record.Erased && !record.Alias {
+		if record, ok := p.Subject(e.Subject); ok && !record.Erased && !record.Secondary {
 			erased[e.Subject] = true
 		}
 	}

@@ -52,7 +52,7 @@ func (rs *Manager) eraseSubject(p *Copy, e *directory.Erasure, declared []cloakr
 	}
 	subject := e.Subject
 	record, ok := p.Subject(subject)
-	if record.Alias {
+	if record.Secondary {
 		subject, err = rs.local.Config.Tokens.Behind(subject, record.Sealed)
 	}
 	var fields []cloakroom.RecordToken

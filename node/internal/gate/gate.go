@@ -91,7 +91,7 @@ func (e *Entry) hasBudgets() bool { return len(e.budgets) > 0 || len(e.ActorBudg
 func (e *Entry) Needs() actions.Action { return cmp.Or(e.action, actions.Action(e.Action)) }
 
 // Record audits a call that changes nothing. The call may answer only if Record returns nil. shown are the people
-// in the answer. targets are the first pseudonyms of the aliases among them.
+// in the answer. targets are the first pseudonyms of the secondary pseudonyms among them.
 //
 // The entry is written even if ctx has ended, because a read may have spent its time waiting for a failed shard.
 // The log has its own timeout.

@@ -61,7 +61,7 @@ func rangeEnd(i, n int) (last cloakroom.RecordToken) {
 	return last
 }
 
-// onlyLiving removes the tokens of handles and aliases, and of subjects that are gone.
+// onlyLiving removes the tokens of handles and secondary pseudonyms, and of subjects that are gone.
 func onlyLiving(replica Replica, tokens []cloakroom.RecordToken, pacer *wait.Pacer) ([]cloakroom.RecordToken, error) {
 	living := tokens[:0]
 	var records command.Records
@@ -72,7 +72,7 @@ func onlyLiving(replica Replica, tokens []cloakroom.RecordToken, pacer *wait.Pac
 			return nil, err
 		}
 		for i, token := range some {
-			if subject, err := command.DecodeSubject(records.At(i)); err == nil && !subject.Erased && !subject.Alias {
+			if subject, err := command.DecodeSubject(records.At(i)); err == nil && !subject.Erased && !subject.Secondary {
 				living = append(living, token)
 			}
 		}

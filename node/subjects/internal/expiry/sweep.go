@@ -130,7 +130,7 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 		return after, err
 	}
 	var w wipeBatch
-	var linked []cloakroom.RecordToken // record tokens of all pseudonyms of the people who have aliases
+	var linked []cloakroom.RecordToken // record tokens of all pseudonyms of the people who have secondary pseudonyms
 	for i, token := range tokens {
 		subject, there := k.Subject(i)
 		if !there || k.Held(i, &subject) || subject.Expiry == 0 || subject.Expiry > before {
@@ -153,8 +153,8 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 			fields = append(fields, v.Field)
 		}
 		w.add(c, fields)
-		if aliases := subject.Links.Aliases(); len(aliases) > 0 {
-			linked = append(append(linked, token), aliases...)
+		if secondaries := subject.Links.Secondaries(); len(secondaries) > 0 {
+			linked = append(append(linked, token), secondaries...)
 		}
 	}
 	if err := s.Gate.Trail.RecordExpiry(linked); err != nil { // a broken audit log must not delay wiping
@@ -193,11 +193,12 @@ func (s *Sweeper) noteSlots(ctx context.Context, subjects []cloakroom.RecordToke
 	return s.Cluster.SettleView(ctx, s.Cluster.Directory().Epoch) // an earlier sweep may have ended before this step
 }
 
-// linkEvery is how often a shard's leader looks for flagged people whose aliases the directory has not linked to them.
+// linkEvery is how often a shard's leader looks for flagged people whose secondary pseudonyms the directory
+// has not linked to them.
 const linkEvery = time.Hour
 
-// LinkShard links the aliases of flagged people in the directory, where a failure or a cluster level below 2 left that undone. It
-// works only on the shard's leader, and at most once per linkEvery.
+// LinkShard links the secondary pseudonyms of flagged people in the directory, where a failure or a cluster level below 2 left
+// that undone. It works only on the shard's leader, and at most once per linkEvery.
 func (s *Sweeper) LinkShard(ctx context.Context, shard cloakroom.ShardID) error {
 	view, now := s.Cluster.Directory(), s.Uptime()
 	if !flags.LinksAllowed(view) || !s.Cluster.Leads(shard) || now < time.Duration(s.linkDue[shard].Load()) {

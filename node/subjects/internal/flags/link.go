@@ -11,10 +11,12 @@ import (
 )
 
 // The directory stores a person's flags, such as restrictions and legal holds, under the pseudonym that the person got first.
-// Only the shard knows the person's pseudonyms in other domains (the aliases). From cluster level 2 on, the directory also
-// links each alias of a flagged person to the first pseudonym, so that the flags still cover the alias after the shard is lost.
+// Only the shard knows the person's pseudonyms in other domains (the secondary pseudonyms). From cluster level 2 on, the
+// directory also links each secondary pseudonym of a flagged person to the first pseudonym, so that the flags still cover the
+// secondary pseudonym after the shard is lost.
 
-// LinksAllowed reports whether the cluster level is high enough for the directory to link aliases to a first pseudonym.
+// LinksAllowed reports whether the cluster level is high enough for the directory to link secondary
+// pseudonyms to a first pseudonym.
 func LinksAllowed(view *directory.View) bool {
 	return view.Features().FlagLinks() && len(view.Domains) > 1
 }
@@ -37,9 +39,9 @@ func (m *Manager) Link(ctx context.Context, people ...Person) error {
 			continue // the person is gone
 		}
 		first := list.First(p.Slot, p.Token)
-		for _, alias := range subject.Links.Aliases() {
-			if list.First(p.Slot, alias) != first {
-				missing = append(missing, directory.Flag{Slot: p.Slot, Token: directory.ID(alias), Kind: directory.Link, First: directory.ID(first)})
+		for _, secondary := range subject.Links.Secondaries() {
+			if list.First(p.Slot, secondary) != first {
+				missing = append(missing, directory.Flag{Slot: p.Slot, Token: directory.ID(secondary), Kind: directory.Link, First: directory.ID(first)})
 			}
 		}
 	}
@@ -51,7 +53,7 @@ func (m *Manager) Link(ctx context.Context, people ...Person) error {
 	return nil
 }
 
-// LinkIfFlagged links p's aliases to p's first pseudonym in the directory, if p has flags.
+// LinkIfFlagged links p's secondary pseudonyms to p's first pseudonym in the directory, if p has flags.
 func (m *Manager) LinkIfFlagged(ctx context.Context, p *Person) error {
 	if !LinksAllowed(m.Cluster.Directory()) || len(m.Of(p)) == 0 {
 		return nil

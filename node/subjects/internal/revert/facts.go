@@ -75,7 +75,7 @@ func (f *facts) last() time.Time {
 func (f *facts) erased() bool { return f.head.Erased || f.old.Erased }
 
 func (f *facts) inBackup() bool {
-	return !f.old.IsZero() && !f.old.Alias && (f.head.IsZero() || f.head.Domain == f.old.Domain)
+	return !f.old.IsZero() && !f.old.Secondary && (f.head.IsZero() || f.head.Domain == f.old.Domain)
 }
 
 // listsAll reports whether a row names neither actions nor fields, and so asks for every change to be undone.
@@ -129,8 +129,8 @@ func byToken(people []*person) map[cloakroom.RecordToken]*person {
 		if found[p.Token] == nil {
 			found[p.Token] = p
 		}
-		for _, alias := range append(p.head.Links.Aliases(), p.old.Links.Aliases()...) {
-			found[alias] = p
+		for _, secondary := range append(p.head.Links.Secondaries(), p.old.Links.Secondaries()...) {
+			found[secondary] = p
 		}
 	}
 	return found

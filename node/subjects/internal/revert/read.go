@@ -108,11 +108,11 @@ func (g *gatherer) checkBackup(a *backup.Archive, sent *sysapi.RevertBackup, uno
 	return nil
 }
 
-// keepLink keeps a source or an alias that leads directly to a wiped person.
+// keepLink keeps a source or a secondary pseudonym that leads directly to a wiped person.
 func (g *gatherer) keepLink(wiped map[cloakroom.Pseudonym]*person, token cloakroom.RecordToken, stored []byte) {
 	link := command.Link{Kind: command.Handle, Token: token}
-	if alias, _ := command.DecodeSubject(stored); alias.Alias {
-		link.Kind, link.Domain, link.Record = command.Alias, alias.Domain, alias.Sealed
+	if secondary, _ := command.DecodeSubject(stored); secondary.Secondary {
+		link.Kind, link.Domain, link.Record = command.Secondary, secondary.Domain, secondary.Sealed
 	} else if !command.IsForward(stored) {
 		link.Record, _ = command.DecodeHandle(stored)
 	}

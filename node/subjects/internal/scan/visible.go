@@ -89,7 +89,7 @@ func (s *Searcher) inDomain(replica search.Replica, subject []cloakroom.RecordTo
 	if len(s.Cluster.Directory().Domains) <= 1 {
 		return true, nil
 	}
-	// The first read gets the subject, and the second its aliases.
+	// The first read gets the subject, and the second its secondary pseudonyms.
 	for tokens := subject; len(tokens) > 0; {
 		records.Reset()
 		if err := replica.Read(tokens, records); err != nil {
@@ -101,8 +101,8 @@ func (s *Searcher) inDomain(replica search.Replica, subject []cloakroom.RecordTo
 			record, err := command.DecodeSubject(records.At(i))
 			if err == nil && record.Domain == domain {
 				return true, nil
-			} else if err == nil && !record.Alias && !record.Erased {
-				tokens = append(tokens, record.Links.Aliases()...)
+			} else if err == nil && !record.Secondary && !record.Erased {
+				tokens = append(tokens, record.Links.Secondaries()...)
 			}
 		}
 	}

@@ -62,10 +62,10 @@ func (k *Batch) Row(i int) int { return i * (1 + len(k.Rules.Declared)) }
 // Now returns the shard's time at the read, in Unix seconds.
 func (k *Batch) Now() uint32 { return uint32(k.Records.Time / 1000) }
 
-// Subject returns the record of subject i. It returns false if that is missing, erased or an alias.
+// Subject returns the record of subject i. It returns false if that is missing, erased or a secondary pseudonym.
 func (k *Batch) Subject(i int) (command.SubjectRecord, bool) {
 	head, err := command.DecodeSubject(k.Records.At(k.Row(i)))
-	return head, err == nil && !head.Erased && !head.Alias
+	return head, err == nil && !head.Erased && !head.Secondary
 }
 
 // Held reports whether subject i is under a legal hold. It also checks the directory, because a call that

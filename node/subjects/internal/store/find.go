@@ -13,10 +13,10 @@ import (
 
 // Subject is the result of looking up a pseudonym.
 type Subject struct {
-	// ID is the pseudonym under which the subject's records are stored. For an alias, it is the subject's
+	// ID is the pseudonym under which the subject's records are stored. For a secondary pseudonym, it is the subject's
 	// first pseudonym.
 	ID cloakroom.Pseudonym
-	// Domain is the domain of the requested pseudonym, which the grant must cover. For an alias, the domain
+	// Domain is the domain of the requested pseudonym, which the grant must cover. For a secondary pseudonym, the domain
 	// in record does not matter.
 	Domain cloakroom.Domain
 	Record command.SubjectRecord // zero if there is no subject
@@ -28,15 +28,15 @@ func (f *Subject) VisibleTo(c *access.Caller) bool {
 	return !f.Record.IsZero() && c.Grant.Domains.Has(f.Domain)
 }
 
-// Find reads the subject of a pseudonym linearizably, and follows an alias. It checks no rights. waits are
+// Find reads the subject of a pseudonym linearizably, and follows a secondary pseudonym. It checks no rights. waits are
 // writes that the read must see.
 func (s *Store) Find(ctx context.Context, r *access.Rules, waits []cloakroom.Index, id cloakroom.Pseudonym) (Subject, error) {
 	record, at, err := s.subjectRecord(ctx, r, waits, id)
 	f := Subject{id, record.Domain, record, at}
-	if err != nil || !record.Alias {
+	if err != nil || !record.Secondary {
 		return f, err
 	}
-	if f.ID, err = openAlias(s.Records, id, record.Sealed); err != nil {
+	if f.ID, err = openSecondary(s.Records, id, record.Sealed); err != nil {
 		return f, err
 	}
 	f.Record, f.Time, err = s.subjectRecord(ctx, r, waits, f.ID)
@@ -60,9 +60,9 @@ func (s *Store) FindLiving(ctx context.Context, c *access.Caller, waits []cloakr
 	return f, nil
 }
 
-// openAlias decrypts the record of an alias, and returns the subject's first pseudonym.
-func openAlias(records *record.Codec, alias cloakroom.Pseudonym, encrypted []byte) (id cloakroom.Pseudonym, err error) {
-	token, err := records.Token(cloakroom.SubjectField, alias)
+// openSecondary decrypts the record of a secondary pseudonym, and returns the subject's first pseudonym.
+func openSecondary(records *record.Codec, secondary cloakroom.Pseudonym, encrypted []byte) (id cloakroom.Pseudonym, err error) {
+	token, err := records.Token(cloakroom.SubjectField, secondary)
 	if err != nil {
 		return id, err
 	}
@@ -104,12 +104,12 @@ func (s *Store) PseudonymWhere(ctx context.Context, person *Subject, wanted func
 	if wanted(person.Record.Domain) {
 		return person.ID, true, nil
 	}
-	for _, token := range person.Record.Links.Aliases() {
-		alias, err := s.FindToken(ctx, token)
+	for _, token := range person.Record.Links.Secondaries() {
+		secondary, err := s.FindToken(ctx, token)
 		if err != nil {
 			return id, false, err
 		}
-		if alias.ID == person.ID && wanted(alias.Domain) {
+		if secondary.ID == person.ID && wanted(secondary.Domain) {
 			id, err = s.Records.IDOf(cloakroom.SubjectField, token)
 			return id, err == nil, err
 		}

@@ -1,5 +1,5 @@
-// Package store reads and changes records in the shards. It follows aliases and sources to their subjects, and
-// confirms erasures.
+// Package store reads and changes records in the shards. It follows secondary pseudonyms and sources to their subjects,
+// and confirms erasures.
 //
 // It decrypts pseudonyms but no value, and it neither authorizes nor audits a request. [Store.Find] looks up a
 // pseudonym, [Store.Follow] a source, and a [Batch] holds all records of many subjects for background work.
@@ -146,8 +146,8 @@ func (s *Store) ProposeToShards(ctx context.Context, n int, item func(i int) (cl
 }
 
 // ErrChanged means that the shard's state differs from the one that the write was prepared for: the
-// pseudonym is an alias, a handle was bound, or the subject has gone. Nothing was written, and the write is
-// retried. A caller sees this error only after MaxRetries retries.
+// pseudonym is a secondary pseudonym, a handle was bound, or the subject has gone. Nothing was written, and the write
+// is retried. A caller sees this error only after MaxRetries retries.
 var ErrChanged = fmt.Errorf("the subject is elsewhere: %w", cloakroom.ErrConflict)
 
 // Retryable reports whether a command was refused because the schema, the subject or the data key changed after it

@@ -22,11 +22,11 @@ func (t Tokens) Fields(subject cloakroom.RecordToken, numbers []cloakroom.FieldN
 	return tokens, err
 }
 
-// Behind returns the token of the subject to which an alias points, from the alias's encrypted target.
-func (t Tokens) Behind(alias cloakroom.RecordToken, encrypted []byte) (cloakroom.RecordToken, error) {
-	id, err := t.Records().IDOf(cloakroom.SubjectField, alias)
+// Behind returns the token of the subject to which a secondary pseudonym points, from its encrypted target.
+func (t Tokens) Behind(secondary cloakroom.RecordToken, encrypted []byte) (cloakroom.RecordToken, error) {
+	id, err := t.Records().IDOf(cloakroom.SubjectField, secondary)
 	if err == nil {
-		id, err = openAlias(t.Records(), id, encrypted)
+		id, err = openSecondary(t.Records(), id, encrypted)
 	}
 	if err != nil {
 		return cloakroom.RecordToken{}, err

@@ -32,7 +32,7 @@ func (w *write) answer(ctx context.Context, err error) error {
 	}
 	if err == nil {
 		err = w.renewHolds(ctx)
-		w.linkNewAlias(ctx)
+		w.linkNewSecondary(ctx)
 		w.recordSuccessors(ctx)
 		w.renew(ctx)
 	}
@@ -176,9 +176,9 @@ func (w *write) renewHolds(ctx context.Context) error {
 	return nil
 }
 
-// linkNewAlias extends the person's flags in the directory to the alias that a login has just added. The login
-// succeeds even if this fails, and the shard's leader then does it later.
-func (w *write) linkNewAlias(ctx context.Context) {
+// linkNewSecondary extends the person's flags in the directory to the secondary pseudonym that a login has just added.
+// The login succeeds even if this fails, and the shard's leader then does it later.
+func (w *write) linkNewSecondary(ctx context.Context) {
 	if p := w.person; p == nil || !p.Known || p.idStored {
 		return
 	}

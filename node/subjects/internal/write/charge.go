@@ -61,11 +61,11 @@ func (w *write) changes(i int, record []byte, now uint64) bool {
 		return false
 	}
 	head, err := command.DecodeSubject(record)
-	if err != nil || head.Erased || head.Alias || head.IsProvisional() || dates.Passed(head.Expiry, now) {
-		return false // for an alias, the next attempt reads its target
+	if err != nil || head.Erased || head.Secondary || head.IsProvisional() || dates.Passed(head.Expiry, now) {
+		return false // for a secondary pseudonym, the next attempt reads its target
 	}
-	_, byAlias := w.targets[i]
-	mayReplace := head.Domain == d.domain || byAlias || w.person != nil
+	_, bySecondary := w.targets[i]
+	mayReplace := head.Domain == d.domain || bySecondary || w.person != nil
 	return mayReplace && head.Version != d.command.Version
 }
 

@@ -83,11 +83,11 @@ func (wr *Writer) findProvisional(ctx context.Context, c *access.Caller, people 
 	for i, p := range people {
 		head, err := command.DecodeSubject(records.At(i))
 		f := store.Subject{Domain: head.Domain, Record: head, Time: records.Time}
-		if head.Alias {
+		if head.Secondary {
 			f, err = wr.Store.Find(ctx, c.Rules, nil, p.id)
 		}
-		aliasUnread := head.Alias && err != nil
-		if aliasUnread || slices.Contains(failed, p.Shard) {
+		secondaryUnread := head.Secondary && err != nil
+		if secondaryUnread || slices.Contains(failed, p.Shard) {
 			continue // the person stays unavailable
 		}
 		visible := f.VisibleTo(c)

@@ -108,7 +108,7 @@ func (w *write) draft(i int, now time.Time) {
 	case w.Creates && !item.HasID, w.req.IfAbsent, w.caller.AddsOnly:
 		c.Flags = command.CreateOnly
 	default:
-		w.draftAlias(i)
+		w.draftSecondary(i)
 	}
 	if w.req.HasIfMatch {
 		c.Flags |= command.HasExpected
@@ -285,10 +285,10 @@ func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
 	return memory, nil
 }
 
-// draftAlias adapts the put of item i if its id is an alias. The records stay in the target's domain. The put
-// must not recreate a target that has gone, because the alias has then gone too.
-func (w *write) draftAlias(i int) {
-	if main, alias := w.targets[i]; alias {
+// draftSecondary adapts the put of item i if its id is a secondary pseudonym. The records stay in the target's domain.
+// The put must not recreate a target that has gone, because the secondary pseudonym has then gone too.
+func (w *write) draftSecondary(i int) {
+	if main, secondary := w.targets[i]; secondary {
 		c := &w.drafts[i].command
 		c.Domain = main.Record.Domain
 		c.Flags |= command.ReplaceOnly

@@ -22,7 +22,7 @@ func (w *write) load(ctx context.Context) (err error) {
 	case w.Action == policy.Update:
 		err = w.readBase(ctx)
 	case w.retry:
-		err = w.followAliases(ctx)
+		err = w.followSecondaries(ctx)
 	}
 	if err != nil {
 		return err
@@ -56,9 +56,9 @@ func (w *write) readBase(ctx context.Context) error {
 	return w.readFrom(ctx)
 }
 
-// followAliases finds the targets of the puts whose id the shard reported as an alias. It refuses a put that
-// names another domain than the alias's, just as the shard does for an ordinary subject.
-func (w *write) followAliases(ctx context.Context) error {
+// followSecondaries finds the targets of the puts whose id the shard reported as a secondary pseudonym. It refuses a
+// put that names another domain than the secondary pseudonym's, just as the shard does for an ordinary subject.
+func (w *write) followSecondaries(ctx context.Context) error {
 	for i := range w.items {
 		if !errors.Is(w.results[i].Err, store.ErrChanged) {
 			continue
@@ -68,7 +68,7 @@ func (w *write) followAliases(ctx context.Context) error {
 			return err
 		}
 		w.noteTarget(i, f)
-		if _, alias := w.targets[i]; alias && f.Domain != w.drafts[i].command.Domain {
+		if _, secondary := w.targets[i]; secondary && f.Domain != w.drafts[i].command.Domain {
 			w.results[i].Err = cloakroom.ErrConflict
 			if !w.Batch {
 				return cloakroom.ErrConflict
@@ -78,7 +78,8 @@ func (w *write) followAliases(ctx context.Context) error {
 	return nil
 }
 
-// noteTarget records f, the result of looking up item i, in w.targets if the item's id is an alias that points to f.
+// noteTarget records f, the result of looking up item i, in w.targets if the item's id is a secondary
+// pseudonym that points to f.
 func (w *write) noteTarget(i int, f store.Subject) {
 	w.dropTarget(i)
 	if f.ID == w.items[i].ID {

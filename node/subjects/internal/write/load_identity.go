@@ -90,7 +90,7 @@ func (w *write) identify() error {
 			d.id = w.items[i].ID
 		}
 		d.callerID = d.id
-		if main, alias := w.targets[i]; alias {
+		if main, secondary := w.targets[i]; secondary {
 			d.id = main.ID
 		}
 		if w.person != nil {

@@ -97,8 +97,8 @@ func (w *write) growsTooLarge(ctx context.Context, i int, kept policy.Fields, ad
 	if err != nil || added+len(records.Buf) <= cloakroom.MaxSubjectBytes {
 		return false, err
 	}
-	_, alias := w.targets[i]
-	domainChecked := alias || w.person != nil
+	_, secondary := w.targets[i]
+	domainChecked := secondary || w.person != nil
 	before := 0
 	after := added
 	for k, number := range live {

@@ -172,7 +172,7 @@ func (w *write) setResult(pos int, c *command.Command, result command.Result) {
 		out.Created = true
 		out.Err = nil
 	}
-	idTaken := result.Code == command.Exists || result.Code == command.Aliased
+	idTaken := result.Code == command.Exists || result.Code == command.IsSecondary
 	switch refusal := w.outOfBounds(pos, result); {
 	case refusal != nil:
 		out.Err = refusal
@@ -191,17 +191,17 @@ func (w *write) setResult(pos int, c *command.Command, result command.Result) {
 		w.person.setResult(c, result, &out)
 	case w.req.IfAbsent && w.items[pos].HasID && idTaken:
 		out.Err = cloakroom.ErrVersion
-	case result.Code == command.Aliased, result.Code == command.NotFound && c.Flags&command.ReplaceOnly != 0:
+	case result.Code == command.IsSecondary, result.Code == command.NotFound && c.Flags&command.ReplaceOnly != 0:
 		out.Err = store.ErrChanged
 	}
 	w.results[pos] = out
 }
 
 // outOfBounds returns an error if a put met a subject that its caller must not replace. Outside the grant's
-// domains, an erased person, an alias and a living person all give the same error.
+// domains, an erased person, a secondary pseudonym and a living person all give the same error.
 func (w *write) outOfBounds(pos int, result command.Result) error {
-	_, followed := w.targets[pos] // the caller named an alias in its own domain
-	met := result.Code == command.Erased || result.Code == command.Aliased || result.Code == command.Exists
+	_, followed := w.targets[pos] // the caller named a secondary pseudonym in its own domain
+	met := result.Code == command.Erased || result.Code == command.IsSecondary || result.Code == command.Exists
 	if !met || followed || w.person != nil || !w.items[pos].HasID || w.Action == policy.Update {
 		return nil
 	}

@@ -41,7 +41,7 @@ type write struct {
 
 	person *person // the subject of an upsert; nil for other writes
 
-	// targets holds, by position, the subject of each item whose id is an alias. It has pointers, because a
+	// targets holds, by position, the subject of each item whose id is a secondary pseudonym. It has pointers, because a
 	// growing map leaves copies of its elements that nothing wipes.
 	targets map[int]*store.Subject
 

@@ -242,8 +242,8 @@ func (x *reserver) taken(v *uniqueValue) bool {
 	})
 }
 
-// isOwn reports whether h is the person of v's item. The item may name the holder by an alias or source that
-// the write has not resolved yet: the shard refuses that write, and it is retried.
+// isOwn reports whether h is the person of v's item. The item may name the holder by a secondary pseudonym or source
+// that the write has not resolved yet: the shard refuses that write, and it is retried.
 func (x *reserver) isOwn(v *uniqueValue, h *holder) bool {
 	own := x.w.drafts[v.item].command.Subject
 	if h.awaitsErasure { // such a holder can lose the source at any time, so the links do not count

@@ -135,8 +135,8 @@ func (p *person) draft(c *command.Command) {
 // linkBytes is the space that encryptLinks needs.
 const linkBytes = 2 * record.SealedPseudonym
 
-// encryptLinks adds the handle, and for a further domain the alias, to a bind command. It appends their encrypted
-// records to memory and returns it.
+// encryptLinks adds the handle, and for a further domain the secondary pseudonym, to a bind command. It appends their
+// encrypted records to memory and returns it.
 func (w *write) encryptLinks(p *person, c *command.Command, memory []byte) ([]byte, error) {
 	c.Links = nil
 	if c.Kind != command.Bind {
@@ -153,12 +153,12 @@ func (w *write) encryptLinks(p *person, c *command.Command, memory []byte) ([]by
 	if err != nil {
 		return memory, err
 	}
-	alias := command.Link{Kind: command.Alias, Domain: p.domain}
-	if alias.Token, err = w.Records.Token(cloakroom.SubjectField, p.callerID); err != nil {
+	secondary := command.Link{Kind: command.Secondary, Domain: p.domain}
+	if secondary.Token, err = w.Records.Token(cloakroom.SubjectField, p.callerID); err != nil {
 		return memory, err
 	}
-	memory, err = w.Store.EncryptLink(&alias, record.Reference{ID: p.ID, Domain: p.Domain}, memory)
-	c.Links = append(p.links[:0], handle, alias) // the command's SortFields puts them in order
+	memory, err = w.Store.EncryptLink(&secondary, record.Reference{ID: p.ID, Domain: p.Domain}, memory)
+	c.Links = append(p.links[:0], handle, secondary) // the command's SortFields puts them in order
 	return memory, err
 }
 
