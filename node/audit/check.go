@@ -183,6 +183,9 @@ func (c *Check) link(number uint64, covered []byte, stated Head) {
 func (c *Check) addUnlinked(number uint64, entry Head, why Reason) {
 	c.proof.add(entry.Seq, number)
 	c.proof.endRun(why)
+	if why == ReasonBreak {
+		c.log().broken = true
+	}
 }
 
 // mayBeginTrimmedLog reports whether an entry that breaks the chain can be the oldest that a later node with the same

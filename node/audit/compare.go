@@ -28,7 +28,7 @@ func (c *Check) Compare(want Expected) Report {
 	read.Proven = c.proof.proven
 	read.Unproven = c.proof.unproven()
 	r := compare(want, c.logs, read)
-	r.Unproven = append(r.Unproven, want.unnamed(r, c.proof.runs)...)
+	r.Unproven = append(r.Unproven, want.unnamed(r, c.logs, c.proof.runs)...)
 	slices.SortStableFunc(r.Unproven, func(a, b Range) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.First, b.First))
 	})
@@ -211,6 +211,10 @@ func (c *comparison) judgeHead(h Anchor) {
 	why, log := r.explain(logs, h.Head.Seq)
 	if h.Head.Seq < c.firstKept(log) && !log.has(h.Head.Seq) {
 		why = headTrimmed
+	}
+	if why == headTrimmed && c.followsHeadOf(log, h.Head) {
+		why = headMissing
+		log = extent{}
 	}
 	c.addAbsentHead(h, why, log)
 	switch {

@@ -45,7 +45,7 @@ func (c *comparison) addGap(g gap) { c.report.gaps = append(c.report.gaps, g) }
 // addAbsentHead records for queries that the files lack a head. log is the [extent] that should have it, if any.
 func (c *comparison) addAbsentHead(h Anchor, why absence, log extent) {
 	r := c.confirmedOutline(h.Head)
-	ofOtherChain := r != nil && len(c.logsOf(r)) == 0
+	ofOtherChain := r != nil && (log.first == 0 || len(c.logsOf(r)) == 0)
 	c.report.absentHeads = append(c.report.absentHeads, absentHead{h, why, c.timeOfAbsence(h), ofOtherChain})
 	if why == headLost {
 		c.addUnprovenEnd(log)

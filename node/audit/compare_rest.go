@@ -11,7 +11,7 @@ type span struct{ first, last uint64 }
 // unnamed returns the entries up to each stored head that are not proven, and that the report does not name yet. It
 // needs no verdict on why they are absent, so no mistake in one can hide them. runs has the first entry that each head
 // has proven.
-func (want Expected) unnamed(r Report, runs map[Head]uint64) (rest []Range) {
+func (want Expected) unnamed(r Report, logs []extent, runs map[Head]uint64) (rest []Range) {
 	named := namedIn(r)
 	outlines := make([]*outline, len(want.Anchors))
 	for i, h := range want.Anchors {
@@ -19,7 +19,8 @@ func (want Expected) unnamed(r Report, runs map[Head]uint64) (rest []Range) {
 		known := slices.Clone(named)
 		// A later process may have used the same numbers again, so only the runs of the heads up to this one count.
 		for j, earlier := range want.Anchors[:i+1] {
-			if first, proves := runs[earlier.Head]; proves && mayBeOneChain(outlines[i], outlines[j]) {
+			first, proves := runs[earlier.Head]
+			if proves && (mayBeOneChain(outlines[i], outlines[j]) || inOneLog(logs, earlier.Head, h.Head)) {
 				known = append(known, span{first, earlier.Head.Seq})
 			}
 		}
@@ -49,6 +50,13 @@ func namedIn(r Report) (named []span) {
 // nil outline is unknown.
 func mayBeOneChain(a, b *outline) bool {
 	return a == nil || b == nil || (!a.Seen.Before(b.Began) && !b.Seen.Before(a.Began))
+}
+
+// inOneLog reports whether an unbroken [extent] has both heads.
+func inOneLog(logs []extent, a, b Head) bool {
+	return slices.ContainsFunc(logs, func(log extent) bool {
+		return !log.broken && slices.Contains(log.heads, a) && slices.Contains(log.heads, b)
+	})
 }
 
 // outside returns the entries from 1 to last that are in none of the spans. It sorts spans.

@@ -45,6 +45,13 @@ func (c *comparison) listTrim(log extent, first, last, line uint64, when Span) {
 
 func (c *comparison) listRange(r Range) { c.report.Unproven = append(c.report.Unproven, r) }
 
+// followsHeadOf reports whether a head was reported after one that an [extent] has. It then cannot be among the entries
+// before that extent, whatever its number: the node has run on other files meanwhile.
+func (c *comparison) followsHeadOf(log extent, head Head) bool {
+	earlier := c.reported[:max(0, slices.Index(c.reported, head))]
+	return slices.ContainsFunc(earlier, func(h Head) bool { return h.Seq > head.Seq && slices.Contains(log.heads, h) })
+}
+
 // judgeKept checks that the first entry that audit.keep has left is unchanged, unless it is gone too.
 func (c *comparison) judgeKept(r *outline) {
 	found := slices.ContainsFunc(c.logs, func(log extent) bool { return slices.Contains(log.kept, r.kept) })

@@ -24,6 +24,7 @@ type extent struct {
 	folder      int  // counts the calls of [Check.Folder]
 	copied      bool // see [Check.Folder]
 
+	broken   bool // an entry does not follow from the one before it; only a check sets it
 	atHead   bool // the last entry is a stored head
 	closed   bool // the last entry records a loss, or is an [ActionEnd]
 	lost     bool // the last entry records a loss

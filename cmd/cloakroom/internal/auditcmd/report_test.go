@@ -95,3 +95,27 @@ func TestAnotherHashOfTheFirstKeptEntryIsAnEdit(t *testing.T) {
 		t.Errorf("got %v, want an edit", err)
 	}
 }
+
+// A node has run without its files, which then came back. Their trim excused the log that it had written meanwhile.
+func TestATrimDoesNotExcuseALaterLogWithLowerNumbers(t *testing.T) {
+	m := twentyEntries(t)
+	m.confirmTrim(11)
+	aside := m.folders[""]
+	for _, files := range [][]*modelFile{nil, aside} {
+		m.folders[""] = files
+		m.start()
+		m.write("status")
+		m.write("status")
+		m.report()
+	}
+	m.stop()
+	logs := m.store(t.TempDir())
+	r := logs.verifyCluster()
+	wantParts(t, printed(r), "lost or not proven: entries 1 to 2\n")
+	if verdict(r) == nil || strings.Contains(printed(r), "the files lack them") {
+		t.Errorf("want only that loss:\n%s", printed(r))
+	}
+	if !logs.acceptProposedLosses() {
+		t.Error("the loss cannot be accepted")
+	}
+}
