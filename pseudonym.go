@@ -57,7 +57,8 @@ func (p Pseudonym) AppendText(dst []byte) []byte {
 	from := len(dst)
 	dst = append(dst, "------------------------------------"...)
 	text := dst[from : from+PseudonymTextLen]
-	b, c := toHex(le.Uint32(p[4:])), toHex(le.Uint32(p[8:]))
+	b := toHex(le.Uint32(p[4:]))
+	c := toHex(le.Uint32(p[8:]))
 	le.PutUint64(text[0:], toHex(le.Uint32(p[0:])))
 	le.PutUint32(text[9:], uint32(b))
 	le.PutUint32(text[14:], uint32(b>>32))

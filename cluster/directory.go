@@ -143,7 +143,8 @@ func (c *Cluster) Budgets() Budgets { return Budgets{c} }
 // Debit submits this node's debit to the directory and returns the allowance granted.
 // It fails at once with [cloakroom.ErrBudgetUnavailable] if the directory has long been without a majority.
 func (b Budgets) Debit(ctx context.Context, debit directory.Debit) (directory.Allowance, error) {
-	debit.Holder, debit.Binary = b.c.local.Incarnation, feature.Level(b.Level()).LargeBudgets() && debit.Actor == ""
+	debit.Holder = b.c.local.Incarnation
+	debit.Binary = feature.Level(b.Level()).LargeBudgets() && debit.Actor == ""
 	result, err := b.c.dirClient.Debit(ctx, &debit)
 	if err != nil {
 		return directory.Allowance{}, err

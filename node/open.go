@@ -197,6 +197,8 @@ func (n *Node) openAdmin() error {
 			return nil
 		},
 	}
-	n.authorizer, n.monitor, n.recoverer = admin.NewAuthorizer(cfg), admin.NewMonitor(cfg), admin.NewRecoverer(cfg)
+	n.authorizer = admin.NewAuthorizer(cfg)
+	n.monitor = admin.NewMonitor(cfg)
+	n.recoverer = admin.NewRecoverer(cfg)
 	return nil
 }

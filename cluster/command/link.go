@@ -70,9 +70,9 @@ func (c *Command) decodeLinks(r *reader) error {
 		l.Domain = cloakroom.Domain(r.uint16())
 		l.Token = cloakroom.RecordToken(r.take(16))
 		l.Record = r.take(int(r.take(1)[0]))
-		if r.short || len(l.Record) == 0 || l.Token == c.Subject ||
-			l.Kind != Secondary && (l.Kind != Handle || l.Domain != 0) ||
-			i > 0 && bytes.Compare(c.Links[i-1].Token[:], l.Token[:]) >= 0 {
+		validKind := l.Kind == Secondary || (l.Kind == Handle && l.Domain == 0)
+		ascending := i == 0 || bytes.Compare(c.Links[i-1].Token[:], l.Token[:]) < 0
+		if r.short || len(l.Record) == 0 || l.Token == c.Subject || !validKind || !ascending {
 			return cloakroom.ErrMalformed
 		}
 		c.Links = append(c.Links, l)

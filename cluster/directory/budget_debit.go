@@ -100,7 +100,8 @@ func StampDebit(data []byte, incarnation string, uptime time.Duration) ([]byte, 
 	if err := Decode(data, &cmd); err != nil {
 		return nil, fmt.Errorf("stamp debit: %w", err)
 	}
-	cmd.Debit.Leader, cmd.Debit.Uptime = incarnation, uptime.Milliseconds()
+	cmd.Debit.Leader = incarnation
+	cmd.Debit.Uptime = uptime.Milliseconds()
 	return cmd.Append(nil)
 }
 

@@ -174,7 +174,8 @@ func (p *plan) unlink(m *Machine, c *command.Command, links command.Links, d *de
 			s := command.SubjectRecord{Version: d.after.Version, Domain: domain, Expiry: d.after.Expiry, Erased: true}
 			if c.Flags&command.LinkTombstones != 0 {
 				p.links = p.links.AppendSecondary(token)
-				s.Links, d.after.Links = s.Links.AppendSecondary(c.Subject), p.links
+				s.Links = s.Links.AppendSecondary(c.Subject)
+				d.after.Links = p.links
 			}
 			at := len(p.stored)
 			p.stored = s.Append(p.stored)

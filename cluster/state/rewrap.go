@@ -103,7 +103,8 @@ func (m *Machine) rewrap(c *command.Command) error {
 			continue
 		}
 		b := s.bucket(at.bucket)
-		cell, kind := m.slab.Bytes(b.ref(at.entry)), b.flags(at.entry)
+		cell := m.slab.Bytes(b.ref(at.entry))
+		kind := b.flags(at.entry)
 		tag, record := f.Record[:command.TagBytes], f.Record[command.TagBytes:]
 		head, rest := m.encrypted(cell, kind)
 		if len(head)+len(rest) != len(record) || !bytes.HasSuffix(rest, tag) || m.refuses(record) {
@@ -146,7 +147,8 @@ func (m *Machine) Below(epoch cloakroom.Epoch, from cloakroom.RecordToken, limit
 				if b.ref(i) == 0 {
 					continue
 				}
-				cell, start := m.slab.Bytes(b.ref(i)), len(buf)
+				cell := m.slab.Bytes(b.ref(i))
+				start := len(buf)
 				if e := m.epochOf(cell, b.flags(i)); e != 0 && e < epoch {
 					head, rest := m.encrypted(cell, b.flags(i))
 					buf = append(append(buf, head...), rest...)

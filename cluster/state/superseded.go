@@ -77,6 +77,8 @@ func (w *supersededWrite) append(dst []byte) []byte {
 }
 
 func decodeSuperseded(b *[supersededBytes]byte) (w supersededWrite, ok bool) {
-	w.subject, w.tag, w.version = cloakroom.RecordToken(b[:16]), command.KeyTag(b[16:24]), cloakroom.Version(b[24:])
+	w.subject = cloakroom.RecordToken(b[:16])
+	w.tag = command.KeyTag(b[16:24])
+	w.version = cloakroom.Version(b[24:])
 	return w, binary.BigEndian.Uint64(b[16:24]) != 0
 }

@@ -105,7 +105,9 @@ func (az *Authorizer) GrantOf(caller string) (operator.Grant, error) {
 func (az *Authorizer) Record(ctx context.Context, call *operator.Call, outcome string) error {
 	call.Entry.Entry = audit.Entry{Request: hex.AppendEncode(nil, call.ID[:]), Principal: call.Caller, Action: call.Name, Address: call.Address}
 	if call.Caller != "" { // an unauthenticated caller could put anything into the target
-		call.Entry.Target, call.Entry.Value, call.Entry.Subjects = az.loggedTarget(call.Target), call.Value, call.Subjects
+		call.Entry.Target = az.loggedTarget(call.Target)
+		call.Entry.Value = call.Value
+		call.Entry.Subjects = call.Subjects
 	}
 	writer := gate.Gate{Log: az.cfg.Audit}
 	if s := az.cfg.Service(); s != nil { // otherwise no caller is authenticated, so no entry names people

@@ -20,10 +20,15 @@ func (az *Authorizer) loggedTarget(target string) string {
 	}
 	// The target of an approval has the name of its requester in the middle.
 	named := func(known string) bool { return strings.Contains(name, known) && likePseudonym.MatchString(known) }
-	if view := az.cfg.Cluster.Known(); view != nil && (slices.ContainsFunc(view.Principals, func(p *directory.Principal) bool { return named(p.Name) }) ||
+	view := az.cfg.Cluster.Known()
+	if view == nil {
+		return "(pseudonym)"
+	}
+	isRealName := slices.ContainsFunc(view.Principals, func(p *directory.Principal) bool { return named(p.Name) }) ||
 		slices.ContainsFunc(view.Requests, func(r *directory.Request) bool { return named(r.Name) }) ||
 		slices.ContainsFunc(view.Nodes, func(n directory.NodeInfo) bool { return named(n.Name) }) ||
-		slices.ContainsFunc(view.Domains, func(d directory.DomainInfo) bool { return named(d.Name) })) {
+		slices.ContainsFunc(view.Domains, func(d directory.DomainInfo) bool { return named(d.Name) })
+	if isRealName {
 		return target
 	}
 	return "(pseudonym)"

@@ -22,7 +22,8 @@ func FindFork(pathA, pathB string) (path string, offset int64, _ error) {
 		return "", 0, err
 	}
 	defer fileB.Close()
-	a, b := newEntryReader(fileA), newEntryReader(fileB)
+	a := newEntryReader(fileA)
+	b := newEntryReader(fileB)
 	for a.line != nil && b.line != nil {
 		switch {
 		case a.seq < b.seq:

@@ -68,7 +68,8 @@ func (r *Codec) OpenReference(tok cloakroom.RecordToken, rec []byte) (Reference,
 	l := Reference{Domain: h.Domain}
 	switch len(text) {
 	case tiedLead:
-		l.From, l.Root = cloakroom.RecordToken(text[taggedLead:]), cloakroom.RecordToken(text[taggedLead+16:])
+		l.From = cloakroom.RecordToken(text[taggedLead:])
+		l.Root = cloakroom.RecordToken(text[taggedLead+16:])
 		fallthrough
 	case taggedLead:
 		l.Issuer = IssuerTag(text[bareLead:])

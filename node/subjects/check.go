@@ -45,7 +45,8 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 // checkIDs sets the states of the pseudonyms that exist in the caller's domains. It reads each shard once.
 func (r Rights) checkIDs(ctx context.Context, req *api.Request, check *api.Check, states []cloakroom.State) error {
 	c, people := req.Caller.(*access.Caller), check.People
-	positions, tokens := map[cloakroom.ShardID][]int{}, map[cloakroom.ShardID][]cloakroom.RecordToken{}
+	positions := map[cloakroom.ShardID][]int{}
+	tokens := map[cloakroom.ShardID][]cloakroom.RecordToken{}
 	for i := range people {
 		if people[i].ID == (cloakroom.Pseudonym{}) {
 			continue

@@ -246,7 +246,8 @@ func (x *pageSearch) inDomain(ctx context.Context, names []store.Position) {
 			continue
 		}
 		for _, secondary := range subject.Links.Secondaries() {
-			secondaries, owners = append(secondaries, store.Position{Shard: names[i].Shard, Token: secondary}), append(owners, i)
+			secondaries = append(secondaries, store.Position{Shard: names[i].Shard, Token: secondary})
+			owners = append(owners, i)
 		}
 		names[i].Token = cloakroom.RecordToken{}
 	}

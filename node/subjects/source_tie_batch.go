@@ -79,7 +79,8 @@ func (s *Service) planTies(ctx context.Context, c *access.Caller, batch *api.Che
 	if err != nil {
 		return nil, err
 	}
-	ties, taken := make([]firstTie, 0, len(at)), make(map[cloakroom.RecordToken]bool, len(at))
+	ties = make([]firstTie, 0, len(at))
+	taken := make(map[cloakroom.RecordToken]bool, len(at))
 	for i, p := range batch.People {
 		t := &paths[i]
 		switch head, err := command.DecodeSubject(heads.At(i)); {

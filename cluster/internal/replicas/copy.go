@@ -38,7 +38,8 @@ func (p *Copy) Close() (err error) {
 
 // reply describes the copy of g. The count of subjects leaves out those that the ledger lists as erased.
 func (p *Copy) reply(g directory.GroupID, dirState *directory.Machine) wire.CopyReply {
-	s, erased := p.Stats(), map[cloakroom.RecordToken]bool{}
+	s := p.Stats()
+	erased := map[cloakroom.RecordToken]bool{}
 	for e := range dirState.Erasures() {
 		if directory.ShardGroup(e.Shard) != g || len(e.Fields) > 0 {
 			continue

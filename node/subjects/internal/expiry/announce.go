@@ -90,7 +90,8 @@ func (a *Announcer) round(ctx context.Context, shard cloakroom.ShardID) error {
 func (a *Announcer) visit(ctx context.Context, shard cloakroom.ShardID, due []Due) error {
 	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
 	defer cancel()
-	k, subjects := &a.batch, make([]cloakroom.RecordToken, len(due))
+	k := &a.batch
+	subjects := make([]cloakroom.RecordToken, len(due))
 	for i := range due {
 		subjects[i] = due[i].Subject
 	}

@@ -56,7 +56,10 @@ func (a *Schedule) beginWalk(now uint32) (from uint32, due bool) {
 	// Start over if this node has just become leader or the time was set back: it is then unknown which
 	// expiries were announced.
 	if a.earliest == nil || a.nextWalk > now+scheduleHorizon/2 {
-		a.earliest, a.queue, a.covered, a.nextWalk = make(map[cloakroom.RecordToken]uint32), nil, 0, 0
+		a.earliest = make(map[cloakroom.RecordToken]uint32)
+		a.queue = nil
+		a.covered = 0
+		a.nextWalk = 0
 	}
 	if now < a.nextWalk {
 		return 0, false

@@ -74,7 +74,8 @@ func (g *gatherer) find(ctx context.Context) error {
 func (g *gatherer) compare(ctx context.Context) error {
 	g.rules = g.Access.Rules() // the upload may have taken long
 	for people := range batches(g.people, func(*person) bool { return true }) {
-		k, tokens := store.Batch{Rules: g.rules}, make([]cloakroom.RecordToken, len(people))
+		k := store.Batch{Rules: g.rules}
+		tokens := make([]cloakroom.RecordToken, len(people))
 		for i, p := range people {
 			tokens[i] = p.Token
 		}
@@ -99,7 +100,8 @@ func (g *gatherer) comparePerson(ctx context.Context, p *person, k *store.Batch,
 	if p.erased() || !p.inBackup() {
 		return nil
 	}
-	p.held, p.expiries = k.Held(i, &p.head), map[cloakroom.RecordToken]uint32{}
+	p.held = k.Held(i, &p.head)
+	p.expiries = map[cloakroom.RecordToken]uint32{}
 	for c, number := range g.rules.Declared {
 		at := k.Row(i) + 1 + c
 		if err := g.compareField(ctx, p, store.Value{Field: g.rules.ByNumber[number], Token: k.Tokens[at], Encrypted: k.Records.At(at)}, k.Records.Time); err != nil {

@@ -27,7 +27,8 @@ var errRetired = errors.New("it needs a key that the cluster has retired, so onl
 
 // read reads the backups to their ends, and fills g.old.
 func (g *gatherer) read(body io.Reader) error {
-	g.old, g.backups = map[cloakroom.RecordToken][]byte{}, make([]*backup.Archive, len(g.sent))
+	g.old = map[cloakroom.RecordToken][]byte{}
+	g.backups = make([]*backup.Archive, len(g.sent))
 	kept := 0
 	for i, sent := range g.sent {
 		file, name := body, "the backup"
@@ -55,7 +56,8 @@ func (g *gatherer) read(body io.Reader) error {
 // readOne reads backup i, and keeps the records that come from it. unopened says why a shard's snapshot could not be read. It is
 // reported last, because the rest of the file may show the cause, such as damage or a retired key.
 func (g *gatherer) readOne(i int, file io.Reader, kept *int) (a *backup.Archive, unopened, err error) {
-	wanted, wiped := map[cloakroom.RecordToken]bool{}, map[cloakroom.Pseudonym]*person{}
+	wanted := map[cloakroom.RecordToken]bool{}
+	wiped := map[cloakroom.Pseudonym]*person{}
 	for token, from := range g.from {
 		if from == i {
 			wanted[token] = true
@@ -112,7 +114,9 @@ func (g *gatherer) checkBackup(a *backup.Archive, sent *sysapi.RevertBackup, uno
 func (g *gatherer) keepLink(wiped map[cloakroom.Pseudonym]*person, token cloakroom.RecordToken, stored []byte) {
 	link := command.Link{Kind: command.Handle, Token: token}
 	if secondary, _ := command.DecodeSubject(stored); secondary.Secondary {
-		link.Kind, link.Domain, link.Record = command.Secondary, secondary.Domain, secondary.Sealed
+		link.Kind = command.Secondary
+		link.Domain = secondary.Domain
+		link.Record = secondary.Sealed
 	} else if !command.IsForward(stored) {
 		link.Record, _ = command.DecodeHandle(stored)
 	}

@@ -13,7 +13,8 @@ import (
 // excludeTaken drops the unique values and the links that other people have now. The value is released
 // instead if its holder is a listed person who is about to lose it, or awaits erasure.
 func (a *applier) excludeTaken(ctx context.Context) error {
-	listed, replaced := byToken(a.people), map[cloakroom.RecordToken]bool{}
+	listed := byToken(a.people)
+	replaced := map[cloakroom.RecordToken]bool{}
 	for _, p := range a.people {
 		for _, v := range p.values {
 			replaced[v.Token] = true

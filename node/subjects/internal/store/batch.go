@@ -33,7 +33,8 @@ type Batch struct {
 // Read fills the batch with the given subjects. A subject's record is read no later than its fields, so a
 // command that expects its version is refused if a field has changed since.
 func (k *Batch) Read(ctx context.Context, s *Store, shard cloakroom.ShardID, consistency cloakroom.Consistency, subjects []cloakroom.RecordToken) (err error) {
-	ids, column := make([]cloakroom.Pseudonym, len(subjects)), make([]cloakroom.RecordToken, len(subjects))
+	ids := make([]cloakroom.Pseudonym, len(subjects))
+	column := make([]cloakroom.RecordToken, len(subjects))
 	defer clear(ids)
 	k.Tokens = slices.Grow(k.Tokens[:0], k.Row(len(subjects)))[:k.Row(len(subjects))]
 	for i, token := range subjects {

@@ -43,7 +43,8 @@ func (s *Store) FollowAll(ctx context.Context, how ReadOptions, handles []cloakr
 		}
 		t.Forward, _ = command.DecodeHandle(stored) // openReference has checked it
 		t.Slot = s.Records.HandleSlot(cloakroom.RecordToken(t.ID))
-		forwarded, at = append(forwarded, t), append(at, Position{view.ShardOf(t.Slot), cloakroom.RecordToken(t.ID)})
+		forwarded = append(forwarded, t)
+		at = append(at, Position{view.ShardOf(t.Slot), cloakroom.RecordToken(t.ID)})
 	}
 	if err != nil || len(at) == 0 {
 		return paths, err

@@ -77,7 +77,8 @@ func (s *Store) ProposeOne(ctx context.Context, slot cloakroom.Slot, c command.C
 // ReadPositions reads the records at positions that are sorted by shard, from all shards at the
 // same time. It also returns the shards that did not answer.
 func (s *Store) ReadPositions(ctx context.Context, how ReadOptions, positions []Position) (records command.Records, failed []cloakroom.ShardID) {
-	tokens, spans := make([]cloakroom.RecordToken, len(positions)), records.Extend(len(positions))
+	tokens := make([]cloakroom.RecordToken, len(positions))
+	spans := records.Extend(len(positions))
 	var parts []cluster.Part
 	for from, to := 0, 0; from < len(positions); from = to {
 		shard := positions[from].Shard

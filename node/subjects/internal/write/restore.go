@@ -40,11 +40,13 @@ type Holder struct {
 // Holders finds the other subjects that have a unique value of these people. Both results are keyed by the token of that value's
 // record. indexed has a token that is the same for equal values. Holders changes nothing.
 func (wr *Writer) Holders(ctx context.Context, rules *access.Rules, people []*Restored) (found map[cloakroom.RecordToken]Holder, indexed map[cloakroom.RecordToken]cloakroom.RecordToken, _ error) {
-	found, indexed = map[cloakroom.RecordToken]Holder{}, map[cloakroom.RecordToken]cloakroom.RecordToken{}
+	found = map[cloakroom.RecordToken]Holder{}
+	indexed = map[cloakroom.RecordToken]cloakroom.RecordToken{}
 	ctx = securemem.WithAccount(ctx)
 	return found, indexed, wr.withUniqueValues(ctx, rules, people, func(x *reserver) error {
 		var claims []*unique.Claim
-		x.readOnly, x.claims = true, map[cloakroom.RecordToken]*claim{}
+		x.readOnly = true
+		x.claims = map[cloakroom.RecordToken]*claim{}
 		for k, v := range x.values {
 			c := &claim{value: &x.values[k]}
 			c.Token, x.claims[v.token], claims = v.token, c, append(claims, &c.Claim)
