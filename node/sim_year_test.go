@@ -281,7 +281,7 @@ func (y *year) checkHealth() {
 			case f.Code == "node-waits" && f.Node == "n3":
 				y.admit(y.nodes["n3"])
 				y.waitSettled()
-			case f.Code == "catching-up" && y.events[y.day] != nil: // its advice is to wait
+			case endsByItself(f.Code) && y.events[y.day] != nil:
 			case f.Code == "backup-old":
 				takeBackup(y.t, y.node, sysapi.BackupOrder{})
 			case f.Code == "unclaimed" && y.claimsStopped > 0:
@@ -314,4 +314,9 @@ func (y *year) checkHealth() {
 		}
 		<-time.After(time.Duration(1+round*5) * time.Second) // some warnings take a moment to end
 	}
+}
+
+// endsByItself reports whether the advice of a finding is to wait. A node has these findings for a moment after its start.
+func endsByItself(code string) bool {
+	return code == "catching-up" || code == "search-index"
 }
