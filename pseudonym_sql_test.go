@@ -10,7 +10,7 @@ import (
 	"cloakroom"
 )
 
-func TestAPseudonymGoesIntoARowAndBack(t *testing.T) {
+func TestAPseudonymRoundTripsThroughSQLValueAndScan(t *testing.T) {
 	const text = "7d1f0c52-3b9e-4a66-8c01-5e2f9a7b4d13"
 	id, _ := cloakroom.ParsePseudonym([]byte(text))
 	for p, want := range map[cloakroom.Pseudonym]any{id: text, {}: nil} {

@@ -93,7 +93,7 @@ func measuring(r *run, _ context.Context) error {
 	return nil
 }
 
-func TestScenariosGoOnAndKeepTheirParts(t *testing.T) {
+func TestAFailedScenarioStopsNoOtherAndEarlierResultsStayInTheReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, killed := Config{Out: t.TempDir(), Log: io.Discard, Limit: time.Minute}, make(chan struct{})
 		if _, err := runAll(t.Context(), cfg, []scenario{{"slow", measuring}}); err != nil {
@@ -137,7 +137,7 @@ func TestAQuietRoundFollowsAPauseAndLastsAsLongAsTheWork(t *testing.T) {
 	}
 }
 
-func TestARepeatedScenarioHasNewServersAndARange(t *testing.T) {
+func TestARepeatedScenarioRestartsItsServersAndReportsMedianMinAndMax(t *testing.T) {
 	r := testRun(t)
 	r.Repeats = 3
 	values, running := []float64{5, 9, 1}, 0

@@ -56,7 +56,7 @@ func TestBuildingARequestAllocatesNothing(t *testing.T) {
 	}
 }
 
-func TestRedisRequests(t *testing.T) {
+func TestRedisRequestsAreEncodedAsRESPAndRepliesAreChecked(t *testing.T) {
 	p := &redisProtocol{population: testRun(t).population}
 	id := p.population.ID(3).String()
 	if got, want := string(p.resolve(nil, []uint32{3})), "*2\r\n$3\r\nGET\r\n$36\r\n"+id+"\r\n"; got != want {
@@ -130,7 +130,7 @@ func TestSpreadAndThousands(t *testing.T) {
 	}
 }
 
-func TestEverybodyIsShownOnce(t *testing.T) {
+func TestEachOnceRequestsEveryPersonExactlyOnceInShuffledOrder(t *testing.T) {
 	var shown []uint32
 	w := eachOnce(testRun(t).shuffled(everybody(250)))
 	for n := range w.requests {

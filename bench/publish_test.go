@@ -110,7 +110,7 @@ func TestALittleNoiseIsPublishedWithTheFigures(t *testing.T) {
 	})
 }
 
-func TestARunToPublishDoesNotBeginInVain(t *testing.T) {
+func TestARunToPublishFailsEarlyWithTooFewRoundsOrABusyMachine(t *testing.T) {
 	for want, spoil := range map[string]func(*Config){
 		"at least 3 rounds": func(c *Config) { c.Rounds = 2 },
 		"the host took":     func(c *Config) { c.readLoad = machineWith(true, 0, time.Hour) },

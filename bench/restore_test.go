@@ -3,7 +3,7 @@ package bench
 import "testing"
 
 // Hashing takes half of the time of a backup or a restore. Unlike that time, the number of passes is the same on every machine.
-func TestPassesOverEachByte(t *testing.T) {
+func TestBackupAndRestoreMakeTheExpectedNumberOfPassesOverTheData(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: it starts real nodes")
 	}

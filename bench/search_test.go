@@ -7,7 +7,7 @@ import (
 )
 
 // The node finds "Björn Lind" by "BjörnL", and LIKE does not.
-func TestTheNodeMayFindMoreOnlyWithContains(t *testing.T) {
+func TestTheNodeMayFindMoreThanSQLOnlyForAContainsQuery(t *testing.T) {
 	one, other := []cloakroom.Pseudonym{{1}}, []cloakroom.Pseudonym{{2}}
 	part, whole := query{contains: "BjörnL"}, query{equals: "a@example.org"}
 	if !agree(part, one, nil) || !agree(whole, one, one) {

@@ -50,7 +50,7 @@ func renderUntilNotSent(t *testing.T, c *Client, timeout time.Duration) {
 	t.Fatal("every page was sent")
 }
 
-func TestOnlyOneOfManyPagesIsTheTrial(t *testing.T) {
+func TestAnOpenBreakerSendsOnlyOneOfManyCallsAsATrial(t *testing.T) {
 	withCluster(t, Config{}, allNodes(vanished), func(t *testing.T, c *Client, _ *fakeCluster) {
 		renderPage(t.Context(), c, 6*time.Second)
 		if _, notSent := renderTogether(t.Context(), c, 100, 6*time.Second); notSent != 99 {
@@ -59,7 +59,7 @@ func TestOnlyOneOfManyPagesIsTheTrial(t *testing.T) {
 	})
 }
 
-func TestAShortDeadlineStopsNoPatientCaller(t *testing.T) {
+func TestABreakerOpenedByShortDeadlinesPassesCallsWithLongerOnes(t *testing.T) {
 	for _, short := range []time.Duration{50 * ms, time.Second} {
 		withCluster(t, Config{}, allNodes(fakeNode{delay: 2 * short}), func(t *testing.T, c *Client, _ *fakeCluster) {
 			renderUntilNotSent(t, c, short)
@@ -70,7 +70,7 @@ func TestAShortDeadlineStopsNoPatientCaller(t *testing.T) {
 	}
 }
 
-func TestAShortTrialDoesNotTakeThePatientCallersTrial(t *testing.T) {
+func TestAFailedTrialWithAShortDeadlineDoesNotBlockOneWithALongDeadline(t *testing.T) {
 	withCluster(t, Config{}, allNodes(vanished), func(t *testing.T, c *Client, f *fakeCluster) {
 		renderPage(t.Context(), c, 6*time.Second)
 		f.set(allNodes(fakeNode{delay: 100 * ms}))
@@ -100,7 +100,7 @@ func TestCancelledPagesNeitherOpenTheBreakerNorUseUpTheTrial(t *testing.T) {
 	})
 }
 
-func TestPagesWithoutADeadlineStopWaiting(t *testing.T) {
+func TestTheBreakerAlsoOpensOnTheClientsOwnTimeouts(t *testing.T) {
 	for _, cfg := range []Config{{}, {Total: 7 * time.Second}, {Timeout: 2 * time.Second}} {
 		withCluster(t, cfg, allNodes(vanished), func(t *testing.T, c *Client, _ *fakeCluster) {
 			renderUntilNotSent(t, c, time.Hour)
@@ -108,7 +108,7 @@ func TestPagesWithoutADeadlineStopWaiting(t *testing.T) {
 	}
 }
 
-func TestOnlyCallsWithLabelsAreNotSent(t *testing.T) {
+func TestAnOpenBreakerRejectsReadsWithAFallbackButSendsWrites(t *testing.T) {
 	withCluster(t, Config{Total: 7 * time.Second}, allNodes(vanished), func(t *testing.T, c *Client, f *fakeCluster) {
 		renderUntilNotSent(t, c, time.Hour)
 		ids := []string{adaID}
@@ -130,7 +130,7 @@ func TestOnlyCallsWithLabelsAreNotSent(t *testing.T) {
 	})
 }
 
-func TestNamesAreBackAfterATokenFunctionHasHung(t *testing.T) {
+func TestTheBreakerClosesAfterAHungTokenFuncRecovers(t *testing.T) {
 	released := false
 	tokenFunc := func(ctx context.Context) (Token, error) {
 		if !released {

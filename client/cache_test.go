@@ -118,7 +118,7 @@ func (c *cached) set(value string) {
 	c.value = value
 }
 
-func TestTheCacheAnswers(t *testing.T) {
+func TestTheCacheAnswersOnlyARepeatOfTheSameSubjectAndQuery(t *testing.T) {
 	withCache(t, CacheConfig{}, func(c *cached) {
 		c.want("first", adaID, "Ada", true)
 		c.set("other")
@@ -154,7 +154,7 @@ func TestCachedAnswersAreCopies(t *testing.T) {
 	})
 }
 
-func TestTheCacheHearsOfChanges(t *testing.T) {
+func TestAChangeEventStopsTheCacheFromServingASubjectForTwoLeases(t *testing.T) {
 	for name, event := range map[string]string{
 		"changed": changes("c1", nil, []string{graceID, adaID}),
 		"erased":  changes("c1", []string{adaID}, nil),
@@ -179,7 +179,7 @@ func TestTheCacheHearsOfChanges(t *testing.T) {
 }
 
 // An answer is not cached if its subject changed while the request was in flight.
-func TestAnAnswerOvertakenByItsEvent(t *testing.T) {
+func TestAnAnswerIsNotReusedIfItsSubjectWasErasedDuringTheRequest(t *testing.T) {
 	withCache(t, CacheConfig{}, func(c *cached) {
 		c.slow = make(chan struct{})
 		done := make(chan string)
@@ -196,7 +196,7 @@ func TestAnAnswerOvertakenByItsEvent(t *testing.T) {
 	})
 }
 
-func TestTheCacheOfASilentStream(t *testing.T) {
+func TestTheCacheIsEmptiedWhenTheEventStreamStaysSilent(t *testing.T) {
 	withCache(t, CacheConfig{Silence: 3 * time.Second}, func(c *cached) {
 		c.want("before", adaID, "Ada", true)
 		c.silent(2900 * time.Millisecond)
@@ -215,7 +215,7 @@ func TestTheCacheOfASilentStream(t *testing.T) {
 }
 
 // A delayed "alive" event counts from when the server sent it, not from when it arrived.
-func TestTheCacheOfASlowNetwork(t *testing.T) {
+func TestTheCacheDatesADelayedAliveEventFromWhenItWasSent(t *testing.T) {
 	withCache(t, CacheConfig{Silence: 3 * time.Second}, func(c *cached) {
 		c.want("before", adaID, "Ada", true)
 		c.set("new")
@@ -227,7 +227,7 @@ func TestTheCacheOfASlowNetwork(t *testing.T) {
 	})
 }
 
-func TestTheCacheForgetsWithTime(t *testing.T) {
+func TestTheCacheDropsAnswersAfterMaxAge(t *testing.T) {
 	withCache(t, CacheConfig{MaxAge: 10 * time.Second}, func(c *cached) {
 		c.want("first", adaID, "Ada", true)
 		c.set("new")
@@ -253,7 +253,7 @@ func TestAClientSeesItsOwnWrites(t *testing.T) {
 	})
 }
 
-func TestACacheWithoutTheRight(t *testing.T) {
+func TestACacheIsBypassedIfItsEventStreamIsDenied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeServer()
 		f.refuse = func(int) (int, string) { return 403, "denied" }
@@ -322,7 +322,7 @@ func TestARequiredCacheFailsNewOnlyIfRefused(t *testing.T) {
 }
 
 // While a machine sleeps its monotonic clock may stand still.
-func TestTheCacheOfAMachineThatSlept(t *testing.T) {
+func TestTheCacheIsBypassedAfterTheMachineWasSuspended(t *testing.T) {
 	withCache(t, CacheConfig{}, func(c *cached) {
 		c.want("before", adaID, "Ada", true)
 		c.set("new")
@@ -334,7 +334,7 @@ func TestTheCacheOfAMachineThatSlept(t *testing.T) {
 }
 
 // Two subjects whose keys collide are told apart.
-func TestCollidingAnswers(t *testing.T) {
+func TestAKeyCollisionDoesNotReturnAnotherSubjectsAnswer(t *testing.T) {
 	withCache(t, CacheConfig{}, func(c *cached) {
 		c.want("first", adaID, "Ada", true)
 		c.set("Grace")
@@ -347,7 +347,7 @@ func TestCollidingAnswers(t *testing.T) {
 	})
 }
 
-func TestBadCacheConfig(t *testing.T) {
+func TestNewReportsEveryFaultOfABadCacheConfig(t *testing.T) {
 	_, err := New(Config{Addr: "localhost:1", Transport: newFakeServer(), Cache: &CacheConfig{Bytes: 1, Silence: time.Second, MaxAge: -1}})
 	if err == nil || !strings.Contains(err.Error(), "size or age") || !strings.Contains(err.Error(), "silence") {
 		t.Errorf("got %v", err)

@@ -9,7 +9,7 @@ import (
 	"cloakroom/client"
 )
 
-func TestClaimSaysWhatBecameOfThePerson(t *testing.T) {
+func TestClaimMapsEachOutcomeToItsError(t *testing.T) {
 	id, _ := cloakroom.ParsePseudonym([]byte(adaID))
 	for list, want := range map[string]error{"claimed": nil, "value_taken": cloakroom.ErrValueTaken, "missing": cloakroom.ErrNotFound, "unavailable": cloakroom.ErrUnavailable} {
 		c, sent := scripted(t, `{"`+list+`":["`+adaID+`"]}`)

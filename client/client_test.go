@@ -38,7 +38,7 @@ func start(t *testing.T) (s *clienttest.Server, c *client.Client, slept *[]time.
 	return s, c, slept
 }
 
-func TestSubjectLife(t *testing.T) {
+func TestASubjectCanBeDepositedReadUpdatedAndErased(t *testing.T) {
 	s, c, _ := start(t)
 	ctx := t.Context()
 	made, err := c.Deposit(ctx, client.Subject{
@@ -109,7 +109,7 @@ func TestBatchReportsPerItem(t *testing.T) {
 	}
 }
 
-func TestBatchFaultsName(t *testing.T) {
+func TestABatchSchemaErrorNamesTheItemAndFieldButNotTheValue(t *testing.T) {
 	s, c, _ := start(t)
 	_, err := c.DepositBatch(t.Context(), []client.Subject{
 		{Fields: client.Fields{"display_name": client.Text(name)}},
@@ -165,7 +165,7 @@ func TestResolveSplitsAndMerges(t *testing.T) {
 	}
 }
 
-func TestResolveOneRequestUnavailable(t *testing.T) {
+func TestASplitResolveFailsOnlyIfAllItsRequestsAreUnavailable(t *testing.T) {
 	s, c, _ := start(t)
 	ids := make([]cloakroom.Pseudonym, 1500)
 	for i := range ids {
@@ -190,7 +190,7 @@ func TestResolveOneRequestUnavailable(t *testing.T) {
 	}
 }
 
-func TestReadHeaders(t *testing.T) {
+func TestGetSendsPurposeIndexAndConsistencyAsHeaders(t *testing.T) {
 	s, c, _ := start(t)
 	q := client.Query{Fields: []string{"email"}, Purpose: "support", After: "1-1-9", Level: cloakroom.Linearizable}
 	_, err := c.Get(t.Context(), cloakroom.Pseudonym{6: 0x40, 8: 0x80}, q)
@@ -228,7 +228,7 @@ func TestGetSeveralFields(t *testing.T) {
 	}
 }
 
-func TestSystemCalls(t *testing.T) {
+func TestSchemaStatusKeysAndReadyCallsSucceed(t *testing.T) {
 	_, c, _ := start(t)
 	ctx := t.Context()
 	schema, err := c.Schema(ctx)
@@ -249,7 +249,7 @@ func TestSystemCalls(t *testing.T) {
 	}
 }
 
-func TestTokenFile(t *testing.T) {
+func TestATokenFromAFileIsNeverPrintedAndBadTokensAreRefused(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(path, []byte("  s3cret\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -290,7 +290,7 @@ func TestValueMustBeUTF8(t *testing.T) {
 	}
 }
 
-func TestConfigFaults(t *testing.T) {
+func TestNewRefusesBadAddressesAndReportsEveryConfigFault(t *testing.T) {
 	for addr, want := range map[string]string{
 		"":                         "no address",
 		"http://10.0.0.1:8200":     "plain http beyond",

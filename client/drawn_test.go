@@ -10,7 +10,7 @@ import (
 	"cloakroom/internal/drawn"
 )
 
-func TestADepositSaysWhenItDrewItsKeyUnlessAnythingIsTheCallers(t *testing.T) {
+func TestADepositSendsTheDrawnHeaderUnlessTheCallerGaveKeyIDOrRand(t *testing.T) {
 	s, c, _ := start(t)
 	token, _ := client.NewToken([]byte(clienttest.Token))
 	seeded, err := client.New(client.Config{Addr: s.URL, Token: token, Rand: mathrand.NewChaCha8([32]byte{})})

@@ -8,7 +8,7 @@ import (
 	"cloakroom"
 )
 
-func TestBlockingAndTakingBackAskForIt(t *testing.T) {
+func TestScheduleErasureAndBlockAndTakeBackSendTheirQueryParameters(t *testing.T) {
 	id, _ := cloakroom.ParsePseudonym([]byte(adaID))
 	c, sent := scripted(t, `{"id":"ADA","state":"scheduled","blocked_sources":0}`, `{"id":"ADA","state":"cancelled","taken_from":["BO"]}`)
 	if got, err := c.ScheduleErasureAndBlock(t.Context(), id, "help"); err != nil || got.BlockedSources == nil || *got.BlockedSources != 0 {

@@ -19,7 +19,7 @@ func slept(t *testing.T, at time.Time, d time.Duration) time.Time {
 }
 
 // An event that waited in a buffer while the machine slept is not treated as fresh.
-func TestWordsOlderThanASleep(t *testing.T) {
+func TestAnEventBufferedDuringASuspendIsNotTreatedAsFresh(t *testing.T) {
 	now := time.Now()
 	m := message{name: "alive", data: []byte(`{"at_ms":2000}`)}
 	if _, err := m.event(slept(t, now.Add(-time.Second), 10*time.Minute), now); !errors.Is(err, errSlept) {
@@ -30,7 +30,7 @@ func TestWordsOlderThanASleep(t *testing.T) {
 	}
 }
 
-func TestAgeOfAWord(t *testing.T) {
+func TestAnEventsAgeIncludesSuspendedTimeAndIsNeverNegative(t *testing.T) {
 	const s = time.Second
 	for _, c := range []struct{ elapsed, byWall, at, want time.Duration }{
 		{5 * s, 5 * s, 3 * s, 2 * s},

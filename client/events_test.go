@@ -129,7 +129,7 @@ func watching(t *testing.T, c *Client, w Watch) (events chan Event, ended chan e
 	}
 }
 
-func TestEventsAreHandedOver(t *testing.T) {
+func TestEventsReachTheHandlerWithTheirCursorAndSendTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeServer()
 		c := f.client(t, nil)
@@ -160,7 +160,7 @@ func TestEventsAreHandedOver(t *testing.T) {
 	})
 }
 
-func TestEventsGoOnBehindTheCursor(t *testing.T) {
+func TestEventsReconnectsAndResumesFromTheLastCursor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeServer()
 		f.refuse = func(n int) (int, string) {
@@ -204,7 +204,7 @@ func TestEventsGoOnBehindTheCursor(t *testing.T) {
 	})
 }
 
-func TestEventsEndWhereTheyMust(t *testing.T) {
+func TestEventsReturnsOnAPermanentRefusalOrAHandlerError(t *testing.T) {
 	ours := errors.New("enough")
 	for name, c := range map[string]struct {
 		status  int
@@ -244,7 +244,7 @@ func TestEventsEndWhereTheyMust(t *testing.T) {
 }
 
 // A malformed event ends the connection and does not crash the program.
-func TestEventsThatAreNone(t *testing.T) {
+func TestMalformedEventsAreRejected(t *testing.T) {
 	for _, text := range []string{
 		"event: changes\ndata: {\"erased\":[\"x\"]}\n\n",
 		"event: changes\ndata: nonsense\n\n",

@@ -118,7 +118,7 @@ func putOne(ctx context.Context, c *Client) error {
 	return err
 }
 
-func TestTheTimeIsSharedAmongTheNodes(t *testing.T) {
+func TestFailoverSplitsACallsDeadlineAmongTheNodes(t *testing.T) {
 	type nodes = [3]fakeNode
 	const s = time.Second
 	page, late, slow := resolveOf(200), context.DeadlineExceeded, fakeNode{delay: 900 * ms}
@@ -216,7 +216,7 @@ func TestAPutMovesOnOnlyIfItGotNoConnection(t *testing.T) {
 	})
 }
 
-func TestAnOldNodeIsRememberedForAMinute(t *testing.T) {
+func TestANodeOfAnOlderReleaseIsRememberedAsSuchForAMinute(t *testing.T) {
 	withCluster(t, Config{}, [3]fakeNode{{old: true}, {old: true}}, func(t *testing.T, c *Client, f *fakeCluster) {
 		ids := []cloakroom.Pseudonym{{}, {6: 0x70, 8: 0x80}, parse(t, adaID)}
 		for i, step := range []struct {
@@ -234,7 +234,7 @@ func TestAnOldNodeIsRememberedForAMinute(t *testing.T) {
 	})
 }
 
-func TestABadRequestDoesNotMakeANodeOld(t *testing.T) {
+func TestABadRequestDoesNotMarkANodeAsAnOlderRelease(t *testing.T) {
 	withCluster(t, Config{}, [3]fakeNode{{status: 400}}, func(t *testing.T, c *Client, _ *fakeCluster) {
 		if err := resolveOf(1)(t.Context(), c); !errors.Is(err, cloakroom.ErrMalformed) || c.nodes[0].noPartialSince.Load() != nil {
 			t.Errorf("got %v", err)

@@ -152,7 +152,7 @@ func TestClientsSpreadAndMoveOnlyToANewReadyNode(t *testing.T) {
 	}
 }
 
-func TestAListSpreadsUnlessItKeepsItsOrder(t *testing.T) {
+func TestAClientMovesToItsPreferredAddressUnlessKeepOrderIsSet(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"id":%q}`, adaID) }))
 	defer s.Close()
 	for _, keep := range []bool{false, true} {

@@ -9,7 +9,7 @@ import (
 	"cloakroom/client"
 )
 
-func TestOddIDsLeaveTheNamesOnAPage(t *testing.T) {
+func TestResolveTextResolvesValidIDsBesideInvalidAndRepeatedOnes(t *testing.T) {
 	const ada, unknown = "63b6f1de-8c3f-4a1e-9d7a-0f6f3c1b2a4d", "AB12F1DE-8C3F-4A1E-9D7A-0F6F3C1B2A4D"
 	s, c, _ := start(t)
 	id, _ := cloakroom.ParsePseudonym([]byte(ada))

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestAnOlderNodesRefusalIsOverTheBudget(t *testing.T) {
+func TestWithoutPartialBudgetSupportA429ReportsTheIDsAsOverBudget(t *testing.T) {
 	ids := []string{numbered(1).String()}
 	c, s := script(t, Config{PartialBudget: true}, scriptedAnswer{status: http.StatusBadRequest},
 		scriptedAnswer{status: http.StatusOK, body: `{"missing":["` + ids[0] + `"]}`},

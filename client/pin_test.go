@@ -104,7 +104,7 @@ func greet(t *testing.T, cfg client.Config) error {
 	return err
 }
 
-func TestPins(t *testing.T) {
+func TestAPinAcceptsOnlyThePinnedNodeOrAValidNodeOfThePinnedCA(t *testing.T) {
 	own, other := newAuthority(t), newAuthority(t)
 	cluster := client.Fingerprint(own.cert)
 	addr, node := own.serveAs(t, own.cert)
@@ -156,7 +156,7 @@ func TestCheckFingerprint(t *testing.T) {
 	}
 }
 
-func TestUnixSocket(t *testing.T) {
+func TestTheClientConnectsToAUnixSocketByItsAbsolutePath(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	listener, err := net.Listen("unix", path)
 	if err != nil {

@@ -76,7 +76,7 @@ func TestRetryOnlyWhereSafe(t *testing.T) {
 	}
 }
 
-func TestRetryWaits(t *testing.T) {
+func TestARetryWaitsForRetryAfterPlusJitter(t *testing.T) {
 	s, c, slept := start(t)
 	s.Hook(fail(2, 503, "overloaded", "2"))
 	if err := deposit(t.Context(), c); err != nil {
@@ -107,7 +107,7 @@ func TestRetryStopsWithContext(t *testing.T) {
 	}
 }
 
-func TestProblemFromAProxy(t *testing.T) {
+func TestAProxysErrorPageBecomesAProblemWithoutQuotingItsBody(t *testing.T) {
 	s, c, _ := start(t)
 	s.Hook(func(w http.ResponseWriter, _ *http.Request) bool {
 		http.Error(w, "<html>"+name, http.StatusBadGateway)
@@ -120,7 +120,7 @@ func TestProblemFromAProxy(t *testing.T) {
 	}
 }
 
-func TestNoAnswerHidesThePseudonym(t *testing.T) {
+func TestAnUnreachableErrorDoesNotContainThePseudonym(t *testing.T) {
 	s, c, _ := start(t)
 	s.Server.Close()
 	id := cloakroom.Pseudonym{0: 1, 6: 0x40, 8: 0x80}
@@ -131,7 +131,7 @@ func TestNoAnswerHidesThePseudonym(t *testing.T) {
 	}
 }
 
-func TestBrokenAnswers(t *testing.T) {
+func TestMalformedResponseBodiesAreErrors(t *testing.T) {
 	for _, body := range []string{"", "{", `{"id":"x"}`, `{"results":[]}`, `{"subjects":{"x":{}},"missing":[]}`, "[]"} {
 		s, c, _ := start(t)
 		s.Hook(func(w http.ResponseWriter, _ *http.Request) bool {
@@ -165,7 +165,7 @@ func TestRedirectIsNotFollowed(t *testing.T) {
 	}
 }
 
-func TestCACert(t *testing.T) {
+func TestAServerWithAPrivateCAIsTrustedOnlyWithCACert(t *testing.T) {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("{}")) }))
 	defer server.Close()
 	path := filepath.Join(t.TempDir(), "ca.pem")
@@ -202,7 +202,7 @@ func (l *lateTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 }
 
 // An importer reuses a body's buffer as soon as the call returns, so the transport must have released it by then.
-func TestBodyIsLetGoOf(t *testing.T) {
+func TestACallReturnsOnlyAfterTheTransportHasReleasedItsBody(t *testing.T) {
 	late := &lateTransport{}
 	c, err := client.New(client.Config{Addr: "127.0.0.1:1", Transport: late})
 	if err != nil {

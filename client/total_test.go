@@ -32,7 +32,7 @@ func (l leaderless) RoundTrip(req *http.Request) (*http.Response, error) {
 }
 
 // If the shard has no leader, a call ends within its total timeout, returns the server's error, and is reported as slow once.
-func TestACallHasATotal(t *testing.T) {
+func TestACallEndsWithinItsTotalTimeoutAndIsReportedAsSlowOnce(t *testing.T) {
 	for _, test := range []struct {
 		took, total, atMost time.Duration
 		want                error

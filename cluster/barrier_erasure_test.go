@@ -144,7 +144,7 @@ func (s *barrierCluster) stale(serial uint64) (betrayed bool, took time.Duration
 
 // If a replica does not apply the erasure, the barrier waits for its lease to expire and no longer. From then on that replica's node
 // reads from the leader.
-func TestTheBarrierWaitsForWhoMayAnswer(t *testing.T) {
+func TestTheBarrierWaitsUntilALaggingReplicasLeaseExpires(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBarrierCluster(t, leaseSecond, hazards{})
 		for serial := range uint64(5) { // the lease may be nearly over by then
@@ -164,7 +164,7 @@ func TestTheBarrierWaitsForWhoMayAnswer(t *testing.T) {
 }
 
 // The same script runs with one rule disabled at a time. n3 must then return the erased value.
-func TestTheBarrierNeedsItsRules(t *testing.T) {
+func TestDisablingAnyBarrierRuleLetsAReplicaServeAnErasedValue(t *testing.T) {
 	for name, rules := range map[string]hazards{
 		"settleNone":     {settleNone: true},
 		"leaseUnentered": {leaseUnentered: true},
@@ -186,7 +186,7 @@ func TestTheBarrierNeedsItsRules(t *testing.T) {
 }
 
 // As soon as the replica applies the erasure the barrier is over.
-func TestTheBarrierEndsWithTheLastReplica(t *testing.T) {
+func TestTheBarrierEndsWhenTheLastReplicaAppliesTheErasure(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBarrierCluster(t, leaseLong, hazards{})
 		s.followers()
@@ -277,7 +277,7 @@ func TestTheFirstLeaderWaitsForNobody(t *testing.T) {
 }
 
 // A barrier that times out has an unknown outcome. An index that does not belong to the shard is refused.
-func TestABarrierInVain(t *testing.T) {
+func TestABarrierTimesOutWithAnUnknownOutcomeAndRefusesABadIndex(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBarrierCluster(t, leaseLong, hazards{})
 		s.followers()
@@ -306,7 +306,7 @@ func TestABarrierInVain(t *testing.T) {
 }
 
 // Concurrent erasures share the requests that their barriers send to the replicas.
-func TestBarriersShareTheirAsks(t *testing.T) {
+func TestSimultaneousBarriersShareTheirRequestsToReplicas(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBarrierCluster(t, leaseLong, hazards{})
 		s.followers()
@@ -364,7 +364,7 @@ func TestADeadNodeIsWaitedOut(t *testing.T) {
 
 // An erasure during a drain used to time out: each new leader restarted the wait for earlier leases, and was replaced before that
 // wait ended.
-func TestABarrierOutlastsNoLease(t *testing.T) {
+func TestABarrierCompletesDespiteRepeatedLeaderChanges(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const length = 2 * settleServeTimeout // too long for any one leader to finish the wait
 		s := newBarrierCluster(t, length, hazards{})

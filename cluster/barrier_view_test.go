@@ -13,7 +13,7 @@ import (
 
 // A new leader of the directory does not know which nodes hold view leases from its predecessor. It asks all possible holders instead
 // of waiting for those leases to expire.
-func TestARightTakenAwayNeedNotOutwaitTheLeaderBefore(t *testing.T) {
+func TestANewDirectoryLeaderSettlesAViewWithoutWaitingOutOldLeases(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
 		h.await("the lead of the directory moves", func() (bool, string) {

@@ -17,7 +17,7 @@ import (
 
 // A deposit on any node can be read on every node, and the cluster survives the death of one node. That node returns as a new
 // incarnation and becomes a voter.
-func TestThreeNodes(t *testing.T) {
+func TestThreeNodesServeReadsAndWritesAsEachIsKilledAndRestarted(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	h := newTestClusterOver(t, peer.TCP(), 3, 4, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
@@ -62,7 +62,7 @@ func TestThreeNodes(t *testing.T) {
 }
 
 // With two of three replicas down, requests have no effect and their errors say so.
-func TestWithoutAQuorum(t *testing.T) {
+func TestWithoutAQuorumWritesAndLinearizableReadsAreUnavailable(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 2, nil)
 		if err := h.node("n1").depositWithRetry(t.Context(), 0, 1, "first"); err != nil {
@@ -136,7 +136,7 @@ func TestTheDirectoryIsChangedFromAnyNode(t *testing.T) {
 }
 
 // A node that shuts down cleanly transfers its leaderships, so writes continue without an election.
-func TestCloseHandsOver(t *testing.T) {
+func TestCloseTransfersLeadershipSoWritesNeedNoElection(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 4, nil)
 		from, _ := h.leaderOf(0)
@@ -154,7 +154,7 @@ func TestCloseHandsOver(t *testing.T) {
 }
 
 // With more nodes than voters, the other nodes forward requests and still receive the directory.
-func TestFiveNodes(t *testing.T) {
+func TestFiveNodesAllServeReadsAndWritesWithThreeVotersPerGroup(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 5, 3, nil)
 		h.await("three voters for each group", func() (bool, string) { // one that moves has a fourth for a moment

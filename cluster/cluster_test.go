@@ -105,7 +105,7 @@ func TestSealingNumbersAreHandedOutOnce(t *testing.T) {
 	wg.Wait()
 }
 
-func TestDirectoryRefusesByResult(t *testing.T) {
+func TestProposeDirectoryReportsARefusalInTheResultNotAsAnError(t *testing.T) {
 	r := open(t, nil)
 	result, err := r.ProposeDirectory(t.Context(), &directory.Command{SetSchema: &directory.SetSchema{ExpectedEpoch: 5}})
 	if err != nil || !errors.Is(result.Err(), cloakroom.ErrConflict) {
@@ -119,7 +119,7 @@ func TestDirectoryRefusesByResult(t *testing.T) {
 	}
 }
 
-func TestBeforeStart(t *testing.T) {
+func TestBeforeStartShardWritesFailButTheDirectoryWorks(t *testing.T) {
 	r := open(t, nil)
 	cfg := r.local.Config
 	c, err := New(t.Context(), cfg)

@@ -31,7 +31,7 @@ func ledgerOf(c *Cluster) map[uint64]int {
 	return found
 }
 
-func TestErasuresAreRecordedAloneAndOnce(t *testing.T) {
+func TestASingleNodeRecordsRepeatedErasuresOnlyOnce(t *testing.T) {
 	r := open(t, nil)
 	var wg sync.WaitGroup
 	for i := range uint64(300) {
@@ -53,7 +53,7 @@ func TestErasuresAreRecordedAloneAndOnce(t *testing.T) {
 	}
 }
 
-func TestErasuresThatFitNoViewAreRefused(t *testing.T) {
+func TestRecordErasureRefusesMalformedErasures(t *testing.T) {
 	r := open(t, nil)
 	tests := map[string]func(*directory.Erasure){
 		"no subject":         func(e *directory.Erasure) { e.Subject = cloakroom.RecordToken{} },

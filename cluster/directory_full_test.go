@@ -36,7 +36,7 @@ func newLimitedCluster(t *testing.T, nodes, shards int) (*testCluster, *limitedF
 }
 
 // On a nearly full disk the directory accepts only urgent commands.
-func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
+func TestOnANearlyFullDiskTheDirectoryAcceptsOnlyUrgentCommands(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h, fsys := newLimitedCluster(t, 1, 2)
 		n1 := h.node("n1")
@@ -73,7 +73,7 @@ func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
 
 // A change requested on another node is also refused immediately, and the error names the node with the full disk. The request used
 // to look for another leader until it timed out.
-func TestAFullDiskIsNamedElsewhere(t *testing.T) {
+func TestAFollowersErrorNamesTheDirectoryLeaderWhoseDiskIsFull(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h, fsys := newLimitedCluster(t, 3, 1)
 		fsys.free.Store(100 << 20)

@@ -128,7 +128,7 @@ func TestTwoOldFoldersDoNotOutvoteTheCurrentOne(t *testing.T) {
 }
 
 // Without logs on disk, the memory of that node is the only copy.
-func TestANodeThatKeptRunningKeepsItsData(t *testing.T) {
+func TestARunningNodeKeepsItsDataWhenTwoOthersStartFromOldFolders(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: a further case of TestTwoOldFoldersDoNotOutvoteTheCurrentOne")
 	}
@@ -150,7 +150,7 @@ func TestANodeThatKeptRunningKeepsItsData(t *testing.T) {
 	})
 }
 
-func TestOldFoldersThatLackOnlyDepositsStop(t *testing.T) {
+func TestTheClusterStopsEvenIfOldFoldersLackOnlyDeposits(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: a further case of TestTwoOldFoldersDoNotOutvoteTheCurrentOne")
 	}
@@ -182,7 +182,7 @@ func stopTwo(t *testing.T) (w *recoveryCluster, current map[string]*diskCopy, n1
 	return w, current, n1Up
 }
 
-func TestOldFoldersStayStoppedWithoutTheWitness(t *testing.T) {
+func TestNodesOnOldFoldersStayStoppedWithoutTheNewerNodeUntilRecovered(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: a further case of TestTwoOldFoldersDoNotOutvoteTheCurrentOne")
 	}
@@ -210,7 +210,7 @@ func TestOldFoldersStayStoppedWithoutTheWitness(t *testing.T) {
 	})
 }
 
-func TestAnOldFolderIsNoBackupForTheWitness(t *testing.T) {
+func TestTheNodeWithNewerDataRefusesToRecoverFromAnOldFoldersBackup(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: a further case of TestTwoOldFoldersDoNotOutvoteTheCurrentOne")
 	}
@@ -224,7 +224,7 @@ func TestAnOldFolderIsNoBackupForTheWitness(t *testing.T) {
 	})
 }
 
-func TestOneCurrentFolderMoreEndsTheStop(t *testing.T) {
+func TestAStoppedClusterResumesOnceAMajorityHasCurrentFolders(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w, current, up := stopTwo(t)
 		w.restore(map[string]*diskCopy{"n2": current["n2"]}, "n2")
@@ -307,7 +307,7 @@ func TestANodeThatStoppedForAnotherReportsItsOwnOldFolder(t *testing.T) {
 	})
 }
 
-func TestThreeOldFoldersOfFiveStop(t *testing.T) {
+func TestTheClusterStopsIfThreeOfFiveNodesStartFromOldFolders(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: a further case of TestTwoOldFoldersDoNotOutvoteTheCurrentOne")
 	}

@@ -61,7 +61,7 @@ func (n *testNode) identities() (ids [2]string) {
 
 // A disk fails or is full at one of its operations, during deposits, log compactions and snapshots. The node recovers by itself with
 // the same replicas, and every acknowledged deposit survives a power cut. FAULTS=all tries every operation.
-func TestEveryFaultOfADiskPasses(t *testing.T) {
+func TestANodeRecoversFromAnyDiskErrorWithoutLosingDeposits(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))

@@ -102,7 +102,7 @@ func TestAPowerCutDuringASnapshotLosesNobody(t *testing.T) {
 
 // One of three nodes is killed at some disk operation while the logs move from memory to disk. The others keep all subjects, and the
 // move completes.
-func TestANodeIsKilledWhileLogsAreMoved(t *testing.T) {
+func TestKillingANodeWhileLogsMoveToDiskLosesNoSubject(t *testing.T) {
 	atMoments(t, 40, func(t *testing.T, at int64, _ *rand.Rand) {
 		c, h := inMemoryFirst(t, 3, 1)
 		said := map[uint64]string{7: "from before"}
@@ -129,7 +129,7 @@ func TestANodeIsKilledWhileLogsAreMoved(t *testing.T) {
 
 // All nodes lose power at some disk operation while the level is raised. They restart at the old or the new level, and raising it
 // again works.
-func TestAPowerCutWhileTheLevelIsRaised(t *testing.T) {
+func TestTheClusterSurvivesAPowerCutWhileTheLevelIsRaised(t *testing.T) {
 	atMoments(t, 30, func(t *testing.T, at int64, rng *rand.Rand) {
 		c, h := inMemoryFirst(t, 3, 1)
 		h.node("n1").addDomain(t, "research")

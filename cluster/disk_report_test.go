@@ -90,7 +90,7 @@ func TestAnOlderDiskIsNotUsed(t *testing.T) {
 }
 
 // If every replica's log is outdated, the logs are kept, because they are all that is left of the shard.
-func TestLogsThatAreBehindStayWithoutAMajority(t *testing.T) {
+func TestOutdatedLogsAreKeptButNotUsedIfNoReplicaHasACurrentOne(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCrashDisks(t)
 		h := newTestCluster(t, 3, 1, c.change)

@@ -107,7 +107,7 @@ func TestAFailedReplicaIsRebuilt(t *testing.T) {
 }
 
 // A shard's only replica has no source to be rebuilt from, so it stays parked and reports that.
-func TestTheLastReplicaStaysParked(t *testing.T) {
+func TestAShardsOnlyReplicaStaysUnavailableAfterItFails(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h, switches := newFailingCluster(t, 1)
 		switches["n1"].Store(true)
@@ -156,7 +156,7 @@ func TestAFailedDirectoryIsRebuilt(t *testing.T) {
 }
 
 // All replicas reject an undecodable command, whichever node receives it, and apply the other commands of its batch.
-func TestPoisonIsRejectedByAll(t *testing.T) {
+func TestAllReplicasRejectUndecodableCommandsAndApplyTheRestOfTheBatch(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
 		for _, name := range []string{"n1", "n2"} {
@@ -193,7 +193,7 @@ func TestPoisonIsRejectedByAll(t *testing.T) {
 }
 
 // A clock that is a year ahead does not move any shard's time, whichever node leads.
-func TestAYearAhead(t *testing.T) {
+func TestOneClockAYearAheadDoesNotSkewShardTime(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 2, func(name string, cfg *nodeConfig) {
 			if name == "n2" {
@@ -262,7 +262,7 @@ func TestAYearAhead(t *testing.T) {
 }
 
 // A running node keeps its name. A second node that starts under that name is refused, and nothing changes.
-func TestTwoNodesWithOneName(t *testing.T) {
+func TestASecondNodeWithARunningNodesNameIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
 		before := h.node("n1").Directory().Nodes
@@ -279,7 +279,7 @@ func TestTwoNodesWithOneName(t *testing.T) {
 }
 
 // A live node that misses one ping keeps its name. A second node with that name used to take it over, along with its replicas.
-func TestAMissedPingCostsNoName(t *testing.T) {
+func TestANodeThatMissesOnePingDoesNotLoseItsNameToAnother(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		deaf := &hangingCarrier{}
 		h := newTestCluster(t, 3, 1, func(name string, cfg *nodeConfig) {
@@ -329,7 +329,7 @@ func (d *hangingCarrier) Dial(ctx context.Context, addr string) (net.Conn, error
 }
 
 // Of several that start at the same time under one free name, one gets it.
-func TestARaceForAName(t *testing.T) {
+func TestExactlyOneOfSeveralNodesRacingForANameGetsIt(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 1, 1, nil)
 		var mu sync.Mutex
@@ -359,7 +359,7 @@ func TestARaceForAName(t *testing.T) {
 
 // All three nodes are restarted in turn, by a kill or a clean stop, while clients deposit on every node. In the end, every node has
 // all acknowledged deposits.
-func TestRestartOfAllUnderLoad(t *testing.T) {
+func TestARollingRestartUnderLoadLosesNoAcknowledgedDeposit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: clients write all the time")
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // A node started from a copy of a running node's folder is refused, whatever its boot number, and does not disturb the original.
-func TestARunningCopyIsRefused(t *testing.T) {
+func TestANodeStartedFromACopyOfARunningNodesFolderIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		f := newCrashDisks(t)
 		h := newTestCluster(t, 3, 1, f.directoryOnly)

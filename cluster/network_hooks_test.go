@@ -73,7 +73,7 @@ func TestOnlyANodeWithTheKeysIsRegistered(t *testing.T) {
 
 // At its start, the directory's leader used to count every registered incarnation as recently heard. For a while, it would then give
 // the keys to an old copy of a folder without asking any custodian.
-func TestAnIncarnationThatWasNeverHeardDidNotEndRecently(t *testing.T) {
+func TestARegisteredIncarnationCountsAsHeardOnlyAfterContact(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 1, 1, nil)
 		n1 := h.node("n1")
@@ -118,7 +118,7 @@ func TestANodeIsKnownByItsKey(t *testing.T) {
 }
 
 // Without a handler for requests for keys and renewals, a node refuses them, even from members.
-func TestAGateThatIsNotThere(t *testing.T) {
+func TestKeyAndRenewalRequestsAreDeniedWithoutAHandler(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 2, 1, nil)
 		n1, n2 := h.nodes["n1"], h.nodes["n2"]

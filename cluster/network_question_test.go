@@ -10,7 +10,7 @@ import (
 )
 
 // The tests of upgrades show that the report of an earlier release still arrives.
-func TestAReportIsOneQuestionThatCanGrow(t *testing.T) {
+func TestANodeReportUsesTheGenericCallAndToleratesUnknownFields(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, func(name string, cfg *nodeConfig) {
 			cfg.Version = "version of " + name

@@ -29,7 +29,7 @@ func TestAnEndedIncarnationIsNotAdmitted(t *testing.T) {
 
 // A node sends raft messages for a replica that the directory does not list on that node. They must be ignored, because a higher term
 // in them would depose any leader.
-func TestAnUnlistedReplicaIsNotHeard(t *testing.T) {
+func TestRaftConnectionsFromAnUnlistedReplicaAreRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
 		n1, n2 := h.node("n1"), h.node("n2")

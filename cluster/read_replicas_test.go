@@ -143,7 +143,7 @@ func TestASlowReadReplicaDelaysErasuresOnlyOnce(t *testing.T) {
 	})
 }
 
-func TestADeadReadReplicaHoldsBackOnlyReceiptsAboutFiles(t *testing.T) {
+func TestADeadReadReplicaDelaysNoWriteButCountsAsKeepingErasedData(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: it simulates minutes of four nodes")
 	}
@@ -344,9 +344,9 @@ func TestANodeDropsItsReadReplicaWithoutTheDirectory(t *testing.T) {
 	})
 }
 
-func TestAReadReplicaGivesWayToAnIndexThatIsNotBuiltYet(t *testing.T) {
+func TestAReadReplicaIsDroppedToLeaveMemoryForAnUnbuiltSearchIndex(t *testing.T) {
 	if testing.Short() {
-		t.Skip("long: a further case of TestReadReplicasGiveWayToDeposits")
+		t.Skip("long: a further case of TestReadReplicasAreDroppedBeforeADepositIsRefusedForMemory")
 	}
 	inBubble(t, func(t *testing.T) {
 		var indexBytes atomic.Int64
@@ -366,7 +366,7 @@ func TestAReadReplicaGivesWayToAnIndexThatIsNotBuiltYet(t *testing.T) {
 }
 
 // Six nodes are filled as fast as they take it. They hold as much as without read replicas, and none of these returns.
-func TestReadReplicasGiveWayToDeposits(t *testing.T) {
+func TestReadReplicasAreDroppedBeforeADepositIsRefusedForMemory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: it fills six nodes")
 	}

@@ -14,7 +14,7 @@ import (
 
 // A node that is shutting down leads few groups, so the balancer used to give it more while it handed its own over. Writers to those
 // groups then had to wait for an election.
-func TestANodeThatEndsTakesNoLead(t *testing.T) {
+func TestANodeThatIsShuttingDownRefusesLeadershipTransfers(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
 		_, others := h.leaderOf(0)

@@ -57,7 +57,7 @@ func (n *testNode) terms() (terms []uint64) {
 	return terms
 }
 
-func TestClosedPort(t *testing.T) {
+func TestLeadershipMovesOffANodeWithAFirewalledPortAndStaysStable(t *testing.T) {
 	t.Parallel()
 	// Node 0 leads the directory. Each pair is a node that dials, and the node that it cannot reach.
 	inbound, outbound := [][2]int{{1, 0}, {2, 0}}, [][2]int{{0, 1}, {0, 2}}

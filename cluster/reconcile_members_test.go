@@ -9,7 +9,7 @@ import (
 
 // One of three voters was marked as leaving while it was cut off, and has returned. Another voter is dead. Removing the first would
 // leave two voters, one of them dead, so the removal could never be committed.
-func TestWhoIsNeededIsNotRemoved(t *testing.T) {
+func TestALeavingVoterIsNotRemovedIfTheQuorumNeedsIt(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, nil)
 		leader, others := h.leaderOf(0)

@@ -213,7 +213,7 @@ func TestANodeThatCannotGetItsReplicasIsNotCatchingUp(t *testing.T) {
 	})
 }
 
-func TestDrainsAndDepositsKnowOfCompaction(t *testing.T) {
+func TestDrainStatusAndDepositErrorsAccountForPendingCompaction(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var free, reclaimable atomic.Int64
 		free.Store(64 << 20)

@@ -30,7 +30,7 @@ func (m failingState) Apply(index uint64, batch []byte, results []command.Result
 }
 
 // Such a replica used to look healthy between its failures, so the group's other nodes were reported as safe to stop.
-func TestNobodyCountsOnAReplicaThatFailsInALoop(t *testing.T) {
+func TestACrashLoopingReplicaDoesNotCountAsHealthy(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: a further case of TestAFailedReplicaIsRebuilt")
 	}

@@ -37,7 +37,7 @@ func TestNoReplicaStartsTwice(t *testing.T) {
 }
 
 // A joining node that is refused, or reaches no other node, leaves nothing behind.
-func TestJoinersThatDontGetIn(t *testing.T) {
+func TestAJoinFailsWithAWrongSeedClusterCAOrGeneration(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 1, 1, nil)
 		try := func(what string, want error, change func(*Config)) {

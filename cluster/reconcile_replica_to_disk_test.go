@@ -92,7 +92,7 @@ func TestNobodyIsLostWhenNoLogCanBeMoved(t *testing.T) {
 }
 
 // The power fails when only one replica's log has moved to disk. The shard is not durable yet, so it starts over.
-func TestAPowerCutWhileLogsAreMoved(t *testing.T) {
+func TestAShardAcceptsWritesAfterAPowerCutWhileItsLogsMoveToDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c, h := inMemoryFirst(t, 3, 1)
 		h.continuous()

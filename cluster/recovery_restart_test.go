@@ -10,7 +10,7 @@ import (
 )
 
 // A node that was removed as dead may only be cut off. It can serve its old shards until the lease of its view expires.
-func TestAShardBeginsAnewWhenARemovedNodeCanServeItNoMore(t *testing.T) {
+func TestAShardStartsOverOnlyAfterARemovedNodesViewLeaseExpires(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var ahead atomic.Int64
 		h := newTestCluster(t, 3, 1, func(_ string, cfg *nodeConfig) {

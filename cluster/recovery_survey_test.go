@@ -10,7 +10,7 @@ import (
 
 // The leader begins to remove a live voter just as the third voter dies for good. Raft can never commit that removal, although two of
 // three copies survive.
-func TestAStuckRemovalLosesNobody(t *testing.T) {
+func TestAShardWithAnUncommittableVoterRemovalRecoversWithoutLoss(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, "none")
 		leader, leaving := w.node("n1").groups.Group(1).Member().Replica, w.node("n3").identities()[1]

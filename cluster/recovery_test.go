@@ -18,7 +18,7 @@ import (
 	"cloakroom/cluster/internal/local"
 )
 
-func TestOneSurvivorIsEnough(t *testing.T) {
+func TestAClusterIsRecoveredFromOneSurvivingNode(t *testing.T) {
 	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		w.refuses("n1", without(), "nothing to recover")
 		w.refuses("n1", without("n2"), "n2 is not gone")
@@ -104,7 +104,7 @@ func TestRecoveryCountsAVoterThatTheDirectoryDoesNotKnow(t *testing.T) {
 // The same, but the unknown voter is the node that is lost.
 func TestRecoveryCountsALostVoterThatTheDirectoryDoesNotKnow(t *testing.T) {
 	if testing.Short() {
-		t.Skip("long: a further case of TestOneSurvivorIsEnough")
+		t.Skip("long: a further case of TestAClusterIsRecoveredFromOneSurvivingNode")
 	}
 	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		second := w.stopWithTwoVoters()
@@ -254,7 +254,7 @@ func TestADamagedCopyIsNamedAndNotUsed(t *testing.T) {
 	})
 }
 
-func TestThoseWhoWereOnlyCutOffGiveWay(t *testing.T) {
+func TestPartitionedNodesAreSupersededByARecoveryWithoutThem(t *testing.T) {
 	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		w.cutOff("n1")
 		w.recover("n1", without("n2", "n3"))
@@ -271,7 +271,7 @@ func TestThoseWhoWereOnlyCutOffGiveWay(t *testing.T) {
 
 func TestNoRecoveryIfTheOthersComeBackInTime(t *testing.T) {
 	if testing.Short() {
-		t.Skip("long: a further case of TestOneSurvivorIsEnough")
+		t.Skip("long: a further case of TestAClusterIsRecoveredFromOneSurvivingNode")
 	}
 	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		w.cutOff("n1")
@@ -284,7 +284,7 @@ func TestNoRecoveryIfTheOthersComeBackInTime(t *testing.T) {
 	})
 }
 
-func TestOfTwoRecoveriesOneGivesWay(t *testing.T) {
+func TestExactlyOneOfTwoCompetingRecoveriesIsSuperseded(t *testing.T) {
 	inEachMode(t, func(t *testing.T, w *recoveryCluster) {
 		w.lose("n3")
 		w.cutOff("n1")
@@ -304,7 +304,7 @@ func TestOfTwoRecoveriesOneGivesWay(t *testing.T) {
 	})
 }
 
-func TestADeadNodeComesBackWithItsOldFolder(t *testing.T) {
+func TestANodeReturningAfterARecoveryIsRefusedAndKeepsItsFolder(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, directory.Continuous)
 		replica := w.node("n2").identities()[1]
@@ -323,9 +323,9 @@ func TestADeadNodeComesBackWithItsOldFolder(t *testing.T) {
 }
 
 // After a power cut at any point of a recovery, the node either starts or can be recovered again.
-func TestKilledInTheMiddleOfARecovery(t *testing.T) {
+func TestAfterAPowerCutDuringRecoveryANodeStartsOrCanBeRecoveredAgain(t *testing.T) {
 	if testing.Short() {
-		t.Skip("long: a further case of TestOneSurvivorIsEnough")
+		t.Skip("long: a further case of TestAClusterIsRecoveredFromOneSurvivingNode")
 	}
 	inBubble(t, func(t *testing.T) {
 		w := newRecoveryCluster(t, directory.Continuous)
@@ -355,7 +355,7 @@ func TestKilledInTheMiddleOfARecovery(t *testing.T) {
 }
 
 // Each seed has five losses of any kind, one after the other.
-func TestRandomLossesAndRecoveries(t *testing.T) {
+func TestAClusterRecoversFromRandomSequencesOfLosses(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: combines the losses of the other tests")
 	}

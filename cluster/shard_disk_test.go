@@ -204,7 +204,7 @@ func TestOneDamagedShardDoesNotStopANode(t *testing.T) {
 }
 
 // Values that expired while all nodes were down are hidden from the very first read.
-func TestTheTimeIsKnownBeforeAnybodyIsAnswered(t *testing.T) {
+func TestTheAgreedTimeIsCurrentAsSoonAsRestartedNodesServe(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCrashDisks(t)
 		h := newTestCluster(t, 3, 1, c.change)
@@ -227,7 +227,7 @@ func TestTheTimeIsKnownBeforeAnybodyIsAnswered(t *testing.T) {
 }
 
 // When one of three nodes has a full disk, the others keep writing. Lagging reports that node until it has caught up.
-func TestWhoHasNotKeptUpIsTold(t *testing.T) {
+func TestLaggingReportsANodeWithAFullDiskUntilItCatchesUp(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCrashDisks(t)
 		h := newTestCluster(t, 3, 1, c.change)

@@ -45,7 +45,7 @@ func subject(serial uint64, value string) command.Command {
 	return c
 }
 
-func TestDepositReadEraseThroughTheWholeWay(t *testing.T) {
+func TestADepositToARealStateMachineIsReadableUntilErased(t *testing.T) {
 	r, _ := openReal(t, 64<<20)
 	c := subject(1, "sealed elsewhere")
 	field := c.Fields[0].Token
@@ -73,7 +73,7 @@ func TestDepositReadEraseThroughTheWholeWay(t *testing.T) {
 
 // The writes total many times the log's budget. A view of the state survives them, writes the same bytes twice, and restores to an
 // equal machine.
-func TestStateOutlivesItsLog(t *testing.T) {
+func TestStateLargerThanTheLogBudgetCanBeSnapshottedAndRestored(t *testing.T) {
 	r, machines := openReal(t, 64<<20)
 	serial := uint64(0)
 	for range 40 {
@@ -122,7 +122,7 @@ func TestStateOutlivesItsLog(t *testing.T) {
 }
 
 // Deposits stop before the arena is full, erasures go on, and no shard parks.
-func TestFullArenaParksNobody(t *testing.T) {
+func TestFullMemoryRefusesDepositsButStopsNoShardOrErasure(t *testing.T) {
 	r, _ := openReal(t, 8<<20)
 	var err error
 	serial := uint64(0)

@@ -14,7 +14,7 @@ import (
 // those of TestSimulation, which passes with all safeguards. Only one kind of fault is injected, so that few seeds suffice.
 
 // Without the confirmation round, a deposed leader that has not noticed serves stale reads.
-func TestSimulationMissesTheConfirmRound(t *testing.T) {
+func TestSimulationDetectsAnOmittedLeaderConfirmation(t *testing.T) {
 	if testing.Short() || raceEnabled {
 		t.Skip("long: it tries seeds until one shows the missing rule")
 	}

@@ -12,7 +12,7 @@ func wrote(s simState, call, ret int64) simOp {
 }
 func saw(s simState, call, ret int64) simOp { return simOp{state: s, call: call, ret: ret} }
 
-func TestHistoriesThatCanOrCannotBe(t *testing.T) {
+func TestHistoriesAreRejectedExactlyIfNotLinearizable(t *testing.T) {
 	for name, test := range map[string]struct {
 		ops []simOp
 		bad bool

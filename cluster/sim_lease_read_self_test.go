@@ -7,7 +7,7 @@ import (
 
 // Reads under leases, against one deposit, a replacement five seconds later and
 // an erasure five seconds after that, which settled at 12 s.
-func TestLeaseReadsThatCanOrCannotBe(t *testing.T) {
+func TestTheHistoryCheckerRejectsOnlyImpossibleLeaseReads(t *testing.T) {
 	at := func(seconds float64) int64 { return int64(seconds * float64(time.Second)) }
 	for name, test := range map[string]struct {
 		look simLeaseRead

@@ -191,7 +191,7 @@ func (w *simWorld) leftOver() string {
 }
 
 // Without the barrier's wait for a read replica, one that is cut off answers with an erased value.
-func TestSimulationMissesTheWaitForReadReplicas(t *testing.T) {
+func TestSimulationDetectsABarrierThatSkipsReadReplicas(t *testing.T) {
 	if testing.Short() || raceEnabled {
 		t.Skip("long: it tries seeds until one shows the missing rule")
 	}

@@ -245,7 +245,7 @@ func playViews(t *testing.T, seed uint64, memory *securemem.Memory, left hazards
 }
 
 // Every node obeys a settled change, even if nodes are cut off, the leader changes, or a replaced incarnation keeps running.
-func TestSettledViewsHoldEverywhere(t *testing.T) {
+func TestEveryNodeObeysADirectoryChangeAfterItsBarrier(t *testing.T) {
 	seeds := simNumber(t, "SIM_SEEDS", 24)
 	if testing.Short() || raceEnabled {
 		seeds = 3
@@ -271,7 +271,7 @@ func TestSettledViewsHoldEverywhere(t *testing.T) {
 }
 
 // For each rule of view leases, some scene fails if the rule is disabled.
-func TestSimulationMissesEachRuleOfViews(t *testing.T) {
+func TestSimulationDetectsEachOmittedViewLeaseRule(t *testing.T) {
 	if testing.Short() || raceEnabled {
 		t.Skip("long: it tries seeds until one shows the missing rule")
 	}

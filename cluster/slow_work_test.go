@@ -65,7 +65,7 @@ func onOwnHosts(t *testing.T, shards int, wrap func(*simnet.Host) peer.Carrier) 
 }
 
 // The connection to a hung node is cut only after three seconds.
-func TestAnErasureLeavesAHungLeaderOnceItIsReplaced(t *testing.T) {
+func TestAnErasureStopsWaitingForAHungLeaderOnceANewOneIsElected(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h, network := onOwnHosts(t, 1, func(host *simnet.Host) peer.Carrier { return host })
 		network.Pause("n1") // the founder leads

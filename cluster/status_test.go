@@ -18,7 +18,7 @@ func (h *testCluster) awaitCatchUp(name string) {
 }
 
 // Without logs on disk, a restarted node serves before it has a replica.
-func TestTheNextNodeMayStopWhenOneHasCaughtUp(t *testing.T) {
+func TestAnotherNodeCanStopOnceARestartedNodeHasCaughtUp(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 2, nil)
 		h.awaitTolerance(1)

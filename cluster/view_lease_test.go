@@ -71,7 +71,7 @@ func TestAViewOutlivesItsQuorumByOneLease(t *testing.T) {
 }
 
 // A view barrier takes one round trip while all nodes are up. If one is down, the barrier waits for its lease to expire.
-func TestTheBarrierOfViewsWaitsForWhoIsSilent(t *testing.T) {
+func TestAViewBarrierWaitsForADeadNodesLeaseToExpire(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.LeaseMillis = 1000 })
 		change := func() time.Duration {

@@ -13,7 +13,7 @@ func (c *setClock) Now() time.Time                         { return time.Now().A
 func (c *setClock) After(d time.Duration) <-chan time.Time { return time.After(d) }
 
 // After a founding with a clock that was a year ahead, shard time used to stay ahead, so nothing expired for a year.
-func TestShardTimeComesBackFromAFoundingInTheFuture(t *testing.T) {
+func TestShardTimeIsRewoundOnceAMajorityOfFutureClocksIsCorrected(t *testing.T) {
 	const today = 30 * year // a bubble begins in 2000
 	for name, test := range map[string]struct {
 		level  uint32
@@ -60,7 +60,7 @@ func TestShardTimeComesBackFromAFoundingInTheFuture(t *testing.T) {
 // Earlier programs of level 1 skip a Rewind, and then decide writes by another time.
 func TestShardTimeIsRewoundOnlyOnceEveryNodeIsKnownToSupportIt(t *testing.T) {
 	if testing.Short() {
-		t.Skip("long: a further case of TestShardTimeComesBackFromAFoundingInTheFuture")
+		t.Skip("long: a further case of TestShardTimeIsRewoundOnceAMajorityOfFutureClocksIsCorrected")
 	}
 	inBubble(t, func(t *testing.T) {
 		c, clock := newCrashDisks(t), new(setClock)

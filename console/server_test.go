@@ -113,7 +113,7 @@ func TestOnlyThePageThatSignedInReachesANode(t *testing.T) {
 	}
 }
 
-func TestBadInputReachesNoNodeAndIsNotRepeated(t *testing.T) {
+func TestBadInputReachesNoNodeAndIsNotEchoed(t *testing.T) {
 	p := start(t, func(http.ResponseWriter, *http.Request) { t.Error("a node was called") }).signIn()
 	for _, c := range [][2]string{
 		{"resolve", `{}`},
@@ -163,7 +163,7 @@ func TestAChangeGoesToTheNextNodeOnlyIfNothingWasDone(t *testing.T) {
 	}
 }
 
-func TestOnlyACheckboxBlocksOrMovesALogin(t *testing.T) {
+func TestBlockSourceAndTakeBackAreSentOnlyIfTheirBoxIsChecked(t *testing.T) {
 	const id = "0b5c1f3e-8a4d-4e6f-9b2a-7c8d9e0f1a2b"
 	const status = `{"id":"` + id + `","state":"cancelled","second_erased":true,"taken_from":["00000000-0000-4000-8000-000000000002"]}`
 	var asked atomic.Value

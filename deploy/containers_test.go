@@ -60,7 +60,7 @@ func expect(t *testing.T, value any, wants map[string]any) {
 	}
 }
 
-func TestManifestsKeepWhatAClusterNeeds(t *testing.T) {
+func TestKubernetesManifestsHaveMatchingSelectorsProbesAndHardening(t *testing.T) {
 	all := map[string]any{}
 	for _, m := range documents(t, "kubernetes/*.yaml") {
 		all[fmt.Sprint(m["kind"], "/", at(m, "metadata name"))] = m

@@ -15,7 +15,7 @@ var runBy = map[string]string{
 	"compose/gateway.yaml":         "TestPackagedComposeFollowsItsPage",
 	"compose/node.yaml":            "TestPackagedComposeFollowsItsPage",
 
-	"systemd/cloakroom-up.service": "TestPackagedUnitOfUp",
+	"systemd/cloakroom-up.service": "TestPackagedSystemdUnitForUpInstallsAndRestoresAsDocumented",
 
 	"debian/cloakroom.service": "TestPackagedProduction",
 	"debian/node.yaml":         "TestPackagedProduction",
@@ -43,16 +43,16 @@ var runBy = map[string]string{
 	"kubernetes/services.yaml":           "TestPackagedKubernetesFollowsItsPage",
 	"kubernetes/statefulset.yaml":        "TestPackagedKubernetesFollowsItsPage",
 
-	"prometheus/cloakroom-alerts.yml":      "TestPrometheusAndHAProxyFollowAnOutage",
+	"prometheus/cloakroom-alerts.yml":      "TestAlertsFireAndHAProxyDropsNodesDuringAnOutage",
 	"prometheus/cloakroom-alerts.test.yml": "TestTheRulesPassTheirTests",
 }
 
 // readBy names the test that checks each shipped file that starts no command.
 var readBy = map[string]string{
 	"grafana/cloakroom.json":               "TestEveryPanelParses",
-	"kubernetes/00-namespace.yaml":         "TestManifestsKeepWhatAClusterNeeds",
-	"kubernetes/disruption-budget.yaml":    "TestManifestsKeepWhatAClusterNeeds",
-	"kubernetes/network-policy.yaml":       "TestManifestsKeepWhatAClusterNeeds",
+	"kubernetes/00-namespace.yaml":         "TestKubernetesManifestsHaveMatchingSelectorsProbesAndHardening",
+	"kubernetes/disruption-budget.yaml":    "TestKubernetesManifestsHaveMatchingSelectorsProbesAndHardening",
+	"kubernetes/network-policy.yaml":       "TestKubernetesManifestsHaveMatchingSelectorsProbesAndHardening",
 	"kubernetes/gateway/00-namespace.yaml": "TestGatewaysAreConfined",
 	"kubernetes/gateway/service.yaml":      "TestGatewaysAreConfined",
 }

@@ -8,7 +8,7 @@ import (
 	"cloakroom/internal/test/upuser"
 )
 
-func TestGatewayAccounts(t *testing.T) {
+func TestGatewayLetsUsersSearchEditThemselvesAndReplaceTheirLogin(t *testing.T) {
 	t.Parallel()
 	g := newGatewayRigWith(t, gatewaySchema+"  - {name: phone, type: phone, purposes: [contact], max_retention: 2y}\n", strings.NewReplacer(
 		"budget: 5/24h", "budget: 12/24h, search: true",

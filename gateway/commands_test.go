@@ -34,7 +34,7 @@ func TestGatewayInitNamesTheUnsafeTokensThatItCreates(t *testing.T) {
 	g.equal("the second run names it", strings.Contains(g.as("access", command), "--safe"), false)
 }
 
-func TestGatewayInit(t *testing.T) {
+func TestGatewayInitIsIdempotentAndSyncsPrincipalsWithTheConfig(t *testing.T) {
 	t.Parallel()
 	g := newGatewayRig(t)
 	const command, ready = "gateway init --config gateway.yaml", "The cluster is ready for the gateway."
@@ -81,7 +81,7 @@ func TestGatewayInit(t *testing.T) {
 	refused(cli.ExitUsage, "line 12: readers[1].fields: the schema has no field nickname")
 }
 
-func TestGatewayRun(t *testing.T) {
+func TestGatewayRunServesTLSAndMetricsAndRefusesABadSetup(t *testing.T) {
 	t.Parallel()
 	g := newGatewayRig(t)
 	cert, listen, metrics := testCertificate(), freePort(t), freePort(t)

@@ -33,7 +33,7 @@ func faultsOf(err error) string {
 	return strings.Join(faults.Lines(), "\n")
 }
 
-func TestAFileIsReadAsEditorsSaveIt(t *testing.T) {
+func TestAConfigParsesTheSameWithWindowsLineEndsAndEncodings(t *testing.T) {
 	want, err := parseConfig("gateway.yaml", []byte(sample))
 	if err != nil || want.Providers[0].ClientID != "0123" || want.Readers[1].Name != "staff.support-level-1" {
 		t.Fatalf("got %+v, %s", want, faultsOf(err))
@@ -132,7 +132,7 @@ mail:
     - { application: shop, from: Shop <shop@bücher.example> }
 `
 
-func TestTheSectionMailIsChecked(t *testing.T) {
+func TestInvalidMailSettingsAreRefusedWithTheirKey(t *testing.T) {
 	c, err := parseConfig("gateway.yaml", []byte(strings.Replace(mailSample, ":587", ":465", 1)))
 	if err != nil || c.Mail.Upstream.TLS != "implicit" || c.Mail.Senders[0].bounces.Address != "shop@xn--bcher-kva.example" {
 		t.Fatalf("got %+v, %s", c, faultsOf(err))
@@ -158,7 +158,7 @@ func TestTheSectionMailIsChecked(t *testing.T) {
 	}
 }
 
-func TestSecretsAreChecked(t *testing.T) {
+func TestAMissingMalformedOrReusedSecretIsRefused(t *testing.T) {
 	for secret, want := range map[string]string{
 		"":                      "line 8: applications[0].secret_file: read the file: no such file",
 		"short":                 "line 8: applications[0].secret_file: want a file with one line of 16",

@@ -27,7 +27,7 @@ import (
 
 const noRecipient = "550 5.1.1 This person cannot be written to"
 
-func TestMail(t *testing.T) {
+func TestMailRelayDeliversOnlyPermittedMailAndReportsFailures(t *testing.T) {
 	t.Parallel()
 	m := newMailRig(t)
 	m.run("logins and senders", mailLogins)

@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-func TestTheLogHasTheReasonButNobodysData(t *testing.T) {
+func TestRedactKeepsAnSMTPErrorsReasonAndDropsPersonalData(t *testing.T) {
 	got := redact("Message rejected: Email address is not verified. Ada Lovelace <mail@user.example> QWRh")
 	if want := "Message rejected: Email address is not verified. ..."; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-func TestGreetingAndLogin(t *testing.T) {
+func TestTheRelayGreetsAndLogsInUpstreamButNotAfterAFailedSTARTTLS(t *testing.T) {
 	for mode, c := range map[string]struct{ answers, want string }{
 		"off":      {"220 hi|250-hi\r\n250 AUTH LOGIN|334 VXNlciBOYW1l|334 cGFzc3dvcmQ=|235 ok", "EHLO shop.example|AUTH LOGIN|dQ==|cA==|"},
 		"starttls": {"220 hi|250-hi\r\n250 AUTH LOGIN|502 no", "EHLO shop.example|STARTTLS|"},

@@ -16,7 +16,7 @@ import (
 	"cloakroom/internal/test/upuser"
 )
 
-func TestGatewayNames(t *testing.T) {
+func TestGatewayResolvesNamesOnlyAsSessionsRulesAndBudgetsAllow(t *testing.T) {
 	t.Parallel()
 	g := newGatewayRig(t)
 	g.run("rules", readersRules)

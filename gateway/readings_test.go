@@ -9,7 +9,7 @@ import (
 	"cloakroom/client"
 )
 
-func TestAnAnswerHasJSONValuesAndTheLastOfAllFields(t *testing.T) {
+func TestAResolveAnswerKeepsJSONValuesVerbatimAndIncludesThe64thField(t *testing.T) {
 	var fields []string
 	for i := range cloakroom.MaxFields {
 		fields = append(fields, fmt.Sprintf("f%02d", i))

@@ -8,7 +8,7 @@ import (
 )
 
 // Release 0.4.0 has stored such values. A session that was signed out must stay so after an upgrade.
-func TestTheFormatOfSignOutsStays(t *testing.T) {
+func TestSignOutsStoredByRelease040AreStillRead(t *testing.T) {
 	for stored, want := range map[string][]string{
 		"signed out:":                       nil,
 		"signed out: ABCDEFGHIJ KLMNOPQRST": {"ABCDEFGHIJ", "KLMNOPQRST"},

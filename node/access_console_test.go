@@ -86,7 +86,7 @@ func TestOnlyALiveTokenSeesItsGrant(t *testing.T) {
 	}
 }
 
-func TestOneStatusCountsForAllNodes(t *testing.T) {
+func TestStatusFromOneNodeIncludesTheCountersOfEveryNode(t *testing.T) {
 	t.Parallel()
 	var u uptime
 	nodes := mustStartCluster(t, 3, func(cfg *node.Config) { cfg.Uptime = u.now })

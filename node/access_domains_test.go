@@ -59,7 +59,7 @@ func TestDomainsCannotBeJoinedOnVersions(t *testing.T) {
 	})
 }
 
-func TestConditionsWorkWithTheVersionsOfADomain(t *testing.T) {
+func TestConditionalRequestsMatchOnlyTheVersionOfTheirOwnDomain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		first := h.post("", 201, upsertBody("s", "", "Ada"))
@@ -82,7 +82,7 @@ func TestConditionsWorkWithTheVersionsOfADomain(t *testing.T) {
 	})
 }
 
-func TestVersionsOfTheDefaultDomainOutliveLevel1(t *testing.T) {
+func TestDefaultDomainVersionsStayValidAfterRaisingTheLevelTo2(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "none", level: new(1)})
 		l.post("", 201, upsertBody("s", "shop", "Ada"))

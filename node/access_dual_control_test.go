@@ -58,7 +58,7 @@ func TestDualControlAcceptsNoCustodianAsApprover(t *testing.T) {
 	})
 }
 
-func TestWithDualControlASuspendingCanaryNeedsTwo(t *testing.T) {
+func TestWithDualControlAddingASuspendingCanaryNeedsAnApproval(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := startDualControl(t)
 		d := h.deposit(ada)

@@ -114,7 +114,7 @@ func TestEveryRouteOfTheOperatorPortPassesTheGate(t *testing.T) {
 	}
 }
 
-func TestTheGateChargesWhatAHandlerLeavesOut(t *testing.T) {
+func TestTheGateEnforcesDenialsAndBudgetsEvenIfAHandlerSkipsThem(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withReception(3))
 		g, budgets := h.node.Gate(), []directory.Budget{{People: 3, Seconds: 3600}}

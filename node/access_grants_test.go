@@ -69,7 +69,7 @@ func TestEachRoleDoesItsJobAndNoOther(t *testing.T) {
 	})
 }
 
-func TestAnUpdateKeepsTheTokenAndAWiderOneNeedsTwo(t *testing.T) {
+func TestAGrantUpdateKeepsTheTokenAndNeedsApprovalOnlyToWiden(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators, withSearch, withShop)
 		g := rendererGrant()

@@ -47,7 +47,7 @@ var exceptions = []exception{
 	{"Time", nil},
 }
 
-func TestSecurityListsTheSameExceptions(t *testing.T) {
+func TestSecurityMdListsTheSameInformationLeaksAsTheTestsAllow(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../SECURITY.md")
 	if err != nil {

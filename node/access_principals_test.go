@@ -147,7 +147,7 @@ func TestGrantWithoutApprovalAppliesAtOnce(t *testing.T) {
 	})
 }
 
-func TestGrantsThatAreRefused(t *testing.T) {
+func TestInvalidGrantRequestsAreRefusedAndLeaveNothingPending(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators)
 		change := func(what func(*operator.Grant)) operator.Grant {

@@ -40,7 +40,7 @@ func holdBody(t *testing.T, conn net.Conn, call, token, body string) func() int 
 	}
 }
 
-func TestRevokedBeforeTheBody(t *testing.T) {
+func TestARequestGets401IfItsTokenIsRevokedBeforeItsBodyArrives(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) {
 		withOperators(cfg)

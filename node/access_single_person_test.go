@@ -96,7 +96,7 @@ func TestOnePersonCannotGiveAFieldAnotherPurpose(t *testing.T) {
 	})
 }
 
-func TestOnePersonsDepositorOnlyAddsPeople(t *testing.T) {
+func TestADepositGrantWithoutASecondApproverCannotOverwritePeople(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators)
 		as := h.createWithApprovals(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true})
@@ -117,7 +117,7 @@ func TestOnePersonsDepositorOnlyAddsPeople(t *testing.T) {
 	})
 }
 
-func TestErasingAPersonTakesAllFields(t *testing.T) {
+func TestErasingAPersonNeedsAGrantForAllFields(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators)
 		path := "/v1/subjects/" + h.deposit(ada).ID
@@ -128,7 +128,7 @@ func TestErasingAPersonTakesAllFields(t *testing.T) {
 	})
 }
 
-func TestALenientClusterBecomesStrict(t *testing.T) {
+func TestEnablingStrictAccessBlocksWriteGrantsUntilTheyAreApproved(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators)
 		operators := h.node.Operators()
@@ -166,7 +166,7 @@ func TestALenientClusterBecomesStrict(t *testing.T) {
 	})
 }
 
-func TestAnErasureInAnotherDomainDoesNotShow(t *testing.T) {
+func TestWritesDoNotRevealWhetherAnIDOfAnotherDomainIsErased(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		var ids []string

@@ -79,7 +79,7 @@ func TestFindingACanaryByValueRaisesTheAlarmAndSuspendsNobody(t *testing.T) {
 }
 
 // A restriction hides the person behind a secondary pseudonym as an expiry does, and needs no clock.
-func TestHiddenSecondaryTriggersNoCanary(t *testing.T) {
+func TestReadingARestrictedCanaryByEitherPseudonymSuspendsNobody(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		canary, secondary := h.upsert(201, upsertBody("a", "shop", "Ada")), h.upsert(201, upsertBody("a", "clinic", "Ada"))
@@ -137,7 +137,7 @@ func TestACanaryLooksLikeAPerson(t *testing.T) {
 	}
 }
 
-func TestTheListSaysWhichCanariesAreGone(t *testing.T) {
+func TestTheCanaryListShowsWhichCanariesAreErasedOrExpired(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := startRetentionNode(t)
 		erased := a.deposit(ada)

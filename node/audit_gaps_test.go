@@ -44,7 +44,7 @@ func drawnHeader(at time.Time, age time.Duration) string {
 	return fmt.Sprintf("at=%d, age=%d", at.UnixMilli(), age.Milliseconds())
 }
 
-func TestTrimsAndRestoresAreGapsOnlyForEarlierPeople(t *testing.T) {
+func TestTrimsAndRestoresAreAuditGapsOnlyForPeopleWhoMayPredateThem(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous", config: withShortLog(t)})
 		old := l.deposit(ada)
@@ -99,7 +99,7 @@ func TestTrimsAndRestoresAreGapsOnlyForEarlierPeople(t *testing.T) {
 	})
 }
 
-func TestAKeyThatCreatesItsPersonAgainKeepsTheGap(t *testing.T) {
+func TestAPersonRecreatedByAnIdempotencyKeyAfterARestoreHasAnAuditGap(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous", config: func(cfg *node.Config) {
 			cfg.AuditFile = filepath.Join(t.TempDir(), "audit.log")
@@ -133,7 +133,7 @@ func TestAKeyThatCreatesItsPersonAgainKeepsTheGap(t *testing.T) {
 	})
 }
 
-func TestATrimIsAGapForTheCallersKeyOnlyIfItsPersonCanHaveExisted(t *testing.T) {
+func TestALogTrimIsAnAuditGapForAReusedIdempotencyKeyButNotForANewOne(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := new(retentionNode)
 		a.testNode = mustStart(t, withShortLog(t), withShards(1), withClock(&a.wall), func(cfg *node.Config) { cfg.Uptime = a.up.now })

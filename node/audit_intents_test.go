@@ -55,7 +55,7 @@ type afterAudit func()
 func (afterAudit) BeginAudit() {}
 func (f afterAudit) EndAudit() { f() }
 
-func TestATakeoverThatLosesToAClaimHasAnOutcome(t *testing.T) {
+func TestAUniqueValueTakeoverThatLosesToAClaimIsAuditedAsAConflict(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withUniqueEmail)
 		first := h.deposit(signUp("a@example.org"))
@@ -81,7 +81,7 @@ func TestATakeoverThatLosesToAClaimHasAnOutcome(t *testing.T) {
 	})
 }
 
-func TestAnIntentWhoseCallerHasLeftHasAnOutcome(t *testing.T) {
+func TestAnAuditedIntentGetsAnOutcomeEntryEvenIfItsRequestIsCanceled(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withAuditFile(t))
 		ctx, leave := context.WithCancel(t.Context())

@@ -66,7 +66,7 @@ func (h *testNode) returnLog(pieces []savedPiece) {
 }
 
 // The log did not return until the new machine with the same name had written its first entry.
-func TestALogReturnsWhileItsSuccessorIsEmpty(t *testing.T) {
+func TestARemovedNodesLogCanBeReturnedWhileANewNodeOfItsNameHasNoEntry(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		dir := t.TempDir()
 		withFile := func(cfg *node.Config) { cfg.AuditFile = filepath.Join(dir, cfg.Name, "audit.log") }

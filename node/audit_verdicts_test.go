@@ -26,7 +26,7 @@ func TestEveryNodeListsALossOnceItHasAcceptedIt(t *testing.T) {
 	})
 }
 
-func TestTheDirectoryConfirmsATrimButNoForgedNumber(t *testing.T) {
+func TestTheDirectoryRecordsALogTrimButNotAForgedFirstEntryNumber(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "audit.log")
 		l := newCluster(t, options{disk: "continuous", config: func(cfg *node.Config) {

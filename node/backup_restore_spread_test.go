@@ -10,7 +10,7 @@ import (
 )
 
 // Most of these shards are empty, and the custodians must admit each node while no node is ready.
-func TestCustodiansRestoreOnSeveralNodes(t *testing.T) {
+func TestARestoreOntoTwoNodesFinishesOnceCustodiansAdmitTheSecond(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous", shards: 3, custodians: true})
 		cfg := restoreConfig(filepath.Join(t.TempDir(), "new1"), takeBackup(t, l.node, sysapi.BackupOrder{}))
@@ -31,7 +31,7 @@ func TestCustodiansRestoreOnSeveralNodes(t *testing.T) {
 }
 
 // A small limit has a reserve of one half, which the estimate must leave free as the node does.
-func TestARestoreCountsTheReserveOfEachNode(t *testing.T) {
+func TestARestoreIsRefusedIfTheNodesHaveNoRoomForTheirMemoryReserve(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous", shards: 3})
 		saved := takeBackup(t, l.node, sysapi.BackupOrder{})

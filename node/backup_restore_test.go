@@ -7,7 +7,7 @@ import (
 	"cloakroom/node"
 )
 
-func TestABackupFromAfterALossGivesItsErasuresButNotItsPeople(t *testing.T) {
+func TestARestoreTakesOnlyTheErasuresFromABackupMadeAfterADataLoss(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "none"})
 		kept, erased := l.deposit(ada), l.deposit(ada)
@@ -27,7 +27,7 @@ func TestABackupFromAfterALossGivesItsErasuresButNotItsPeople(t *testing.T) {
 	})
 }
 
-func TestASecondRestoreKeepsTheFirstDate(t *testing.T) {
+func TestASecondRestoreKeepsTheUnknownSinceDateOfAnUnacceptedRestore(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})
 		first := takeBackup(t, l.node, full)

@@ -14,7 +14,7 @@ func (b *revertCluster) loseLogin(first deposited, who string) deposited {
 	return b.logIn(201, who)
 }
 
-func TestATakeBackMovesNoDamagedAddress(t *testing.T) {
+func TestARevertCopiesNoDamagedEmailFromASuccessorToTheFirstPerson(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := startRevertCluster(t, 1)
 		saved, owner := b.logIn(201, "s"), b.person("o")
@@ -53,7 +53,7 @@ func TestASecondRevertLeavesTheSecondPersonAlone(t *testing.T) {
 	})
 }
 
-func TestAnAddressThatTwoBackupsGiveToTwoPeople(t *testing.T) {
+func TestARevertGivesAnEmailWithTwoOwnersInBackupsToTheActiveOne(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := startRevertCluster(t, 1)
 		left := b.person("p")
@@ -75,7 +75,7 @@ func TestAnAddressThatTwoBackupsGiveToTwoPeople(t *testing.T) {
 	})
 }
 
-func TestAListedPersonWhoLeavesGivesUpAnAddress(t *testing.T) {
+func TestARevertTakesAnEmailBackFromAListedPersonWhoAwaitsErasure(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := startRevertCluster(t, 1)
 		owner := b.person("o")
@@ -111,7 +111,7 @@ func TestASecondRevertKeepsTheAddressThatWasTakenBack(t *testing.T) {
 	})
 }
 
-func TestDamageOlderThanEveryBackupCostsOnlyItsOwnField(t *testing.T) {
+func TestARevertSkipsOnlyTheFieldThatWasDamagedBeforeEveryBackup(t *testing.T) {
 	if testing.Short() {
 		t.Skip("four minutes of heartbeats take long")
 	}

@@ -26,7 +26,7 @@ func (b *revertCluster) edit(d deposited, body string) {
 	b.callSubject("PATCH", d, "", body).want(b.t, 200, "")
 }
 
-func TestEachFieldComesFromItsBestBackup(t *testing.T) {
+func TestARevertTakesEachFieldFromTheNewestBackupBeforeItsDamage(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := startRevertCluster(t, 1)
 		var backups []saved
@@ -79,7 +79,7 @@ func TestEachFieldComesFromItsBestBackup(t *testing.T) {
 	})
 }
 
-func TestABackupOfARetiredKeyCostsOnlyItsOwnPeople(t *testing.T) {
+func TestARevertSkipsOnlyThePeopleWhoseBackupNeedsARetiredKey(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a rotation takes long")
 	}
@@ -99,7 +99,7 @@ func TestABackupOfARetiredKeyCostsOnlyItsOwnPeople(t *testing.T) {
 	})
 }
 
-func TestNeedNothingMeansThatNothingWasLost(t *testing.T) {
+func TestARevertReportsDamageThatItCannotUndoAndOmitsUnharmedPeople(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := startRevertCluster(t, 1)
 		added, stale, same, corrected, tied := b.deposit(withName("a")), b.person("s"), b.person("u"), b.person("c"), b.person("t")
@@ -120,7 +120,7 @@ func TestNeedNothingMeansThatNothingWasLost(t *testing.T) {
 	})
 }
 
-func TestOneApprovalNamesEveryPairOfPartAndBackup(t *testing.T) {
+func TestOneApprovalCoversAllListsAndBackupsOfARevertButNoOthers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := &revertCluster{testCluster: newCluster(t, options{disk: "continuous", custodians: true, config: withAuditFile(t)})}
 		older, newer := takeBackup(t, b.node, full), takeBackup(t, b.node, full)
@@ -157,7 +157,7 @@ func TestOneApprovalNamesEveryPairOfPartAndBackup(t *testing.T) {
 	})
 }
 
-func TestALoginCountsAsAWriteOnlyOfWhatItStores(t *testing.T) {
+func TestALaterLoginDoesNotBlockTheRevertOfAFieldThatItDidNotWrite(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := startRevertCluster(t, 1)
 		domain, fill := b.post("", 201, upsertBody("d", "", "d")), b.post("", 201, upsertBody("f", "", "f"))

@@ -37,7 +37,7 @@ func (b *revertCluster) awaitCancellation(n int) {
 	}
 }
 
-func TestAWishDuringAFailingRevertStands(t *testing.T) {
+func TestAnErasureRequestedDuringAFailingRevertStaysScheduled(t *testing.T) {
 	if testing.Short() {
 		t.Skip("three nodes on disk take long")
 	}
@@ -80,7 +80,7 @@ func TestAWishDuringAFailingRevertStands(t *testing.T) {
 	}
 }
 
-func TestARefusedTakeBackFailsItsRow(t *testing.T) {
+func TestARevertReportsAPersonAsFailedIfAHoldBlocksTheTakeBack(t *testing.T) {
 	if testing.Short() {
 		t.Skip("three nodes on disk take long")
 	}
@@ -106,7 +106,7 @@ func TestARefusedTakeBackFailsItsRow(t *testing.T) {
 	})
 }
 
-func TestATakeBackNamesTheEditsThatItDrops(t *testing.T) {
+func TestARevertListsTheEditsOfASuccessorThatItDoesNotCopyBack(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := startRevertCluster(t, 1)
 		people := b.scheduleAsDamage()

@@ -249,7 +249,7 @@ func TestARevertUndoesAShortTTL(t *testing.T) {
 	})
 }
 
-func TestUndoingAfterARestoreOrALoss(t *testing.T) {
+func TestDamageIsUndoneByAnEarlierRestoreOrByARevertAfterARestoreOrLoss(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := startRevertCluster(t, 1)
 		plain, erased, field, held, freed, scheduled := b.person("p"), b.person("e"), b.person("f"), b.person("h"), b.person("r"), b.person("s")
@@ -314,7 +314,7 @@ func TestUndoingAfterARestoreOrALoss(t *testing.T) {
 	})
 }
 
-func TestARevertWithANodeDownAndOtherWriters(t *testing.T) {
+func TestARevertKeepsOthersWritesAndNeedsAcceptGapsIfANodeIsDown(t *testing.T) {
 	if testing.Short() {
 		t.Skip("three nodes on disk take long")
 	}

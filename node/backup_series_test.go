@@ -64,7 +64,7 @@ func TestOnlyAChangeMakesABackupDue(t *testing.T) {
 	})
 }
 
-func TestTheReceiptAboutFilesCoversReportedBackups(t *testing.T) {
+func TestTheFilesReceiptSaysWhetherABackupMayStillHoldTheErasedPerson(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})
 		l.must(l.node.SetForgetSeconds(t.Context(), 2))
@@ -121,7 +121,7 @@ func TestAdviceOnAnAuditLogNearItsLimit(t *testing.T) {
 	})
 }
 
-func TestEveryNodeLearnsOfAnUndo(t *testing.T) {
+func TestComparingWithABackupReportsAnErasureCanceledAtAnotherNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("three nodes on disk take long")
 	}

@@ -210,7 +210,7 @@ func TestARestoreBringsBackEverythingButTheErased(t *testing.T) {
 func after(moment time.Time) func() bool { return func() bool { return time.Now().After(moment) } }
 
 // An older backup of the original knows an erasure that the restored cluster never heard of.
-func TestErasuresOfAnEarlierClusterHold(t *testing.T) {
+func TestASecondRestoreAppliesErasuresFromBackupsOfTheOriginalCluster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})
 		kept, erased, changed := l.deposit(ada), l.deposit(ada), l.deposit(ada)
@@ -312,7 +312,7 @@ func TestAShardIsRecoveredFromABackupFile(t *testing.T) {
 	})
 }
 
-func TestAuditQueriesAfterARestore(t *testing.T) {
+func TestAuditQueriesAfterARestoreFindBackedUpReadsAndReportAGap(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})
 		l.reconfigure("n1", withAuditFile(t))
@@ -388,7 +388,7 @@ func TestTheGoldenBackupOpensAndRestores(t *testing.T) {
 }
 
 // docs/reference/storage-format.md offers this backup to people who write their own reader, so it never changes.
-func TestTheExampleOfTheStorageFormatOpens(t *testing.T) {
+func TestTheExampleBackupInTheManualVerifiesWithAnyTwoOfItsShares(t *testing.T) {
 	data, err := os.ReadFile("../internal/backup/testdata/example.tar")
 	text, missing := os.ReadFile("../internal/backup/testdata/example.shares")
 	page, unread := os.ReadFile("../docs/reference/storage-format.md")
@@ -408,7 +408,7 @@ func TestTheExampleOfTheStorageFormatOpens(t *testing.T) {
 }
 
 // The backup is taken at a node that leads no shard or not all, while another node is down.
-func TestABackupOfThreeNodesWithOneDown(t *testing.T) {
+func TestABackupIsCompleteWithOneOfThreeNodesDown(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{nodes: 3, shards: 2, disk: "continuous"})
 		ids := l.depositAll(slices.Repeat([]string{ada}, 50))

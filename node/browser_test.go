@@ -103,7 +103,7 @@ func TestBrowserGrantResolvesAsItsIssuerAtEveryNode(t *testing.T) {
 	})
 }
 
-func TestAGrantAllowsNothingElse(t *testing.T) {
+func TestABrowserGrantAllowsOnlyItsOwnIDsFieldsOriginAndLifetime(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var wall clock
 		h := mustStart(t, withClock(&wall))
@@ -181,7 +181,7 @@ func TestMintingRefusesBadInput(t *testing.T) {
 	})
 }
 
-func TestAGrantToWriteStoresOneForm(t *testing.T) {
+func TestABrowserWriteGrantWritesOnlyItsFieldsOfOnePerson(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			cfg.Domains, cfg.Schema[1].Unique, cfg.Schema[1].Search = []string{"shop"}, true, directory.Exact

@@ -131,7 +131,7 @@ func TestWithCustodiansNobodyMovesOrReplacesANodeAlone(t *testing.T) {
 	})
 }
 
-func TestNodesAreFoundByTheirKeys(t *testing.T) {
+func TestNodesFindEachOtherAgainAfterTheirAddressesAreSwappedOrChanged(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: a further case of TestAllNodesMoveToNewAddresses")
 	}
@@ -174,7 +174,7 @@ func TestNodesAreFoundByTheirKeys(t *testing.T) {
 }
 
 // The node used to join under its name, ask for the keys under its IP address, and be refused.
-func TestANameInListenIsAdvertised(t *testing.T) {
+func TestAHostNameInTheListenAddressIsAdvertisedInsteadOfItsIP(t *testing.T) {
 	t.Parallel()
 	e := newCluster(t, options{nodes: 1})
 	cfg := e.joinerConfig("n2", e.token())

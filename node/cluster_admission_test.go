@@ -76,7 +76,7 @@ func TestJoinNeedsAdmission(t *testing.T) {
 
 // Two custodians admit the same node. The second admission, given just after the node got the keys,
 // used to stay valid, so that any later start got the keys without a custodian.
-func TestTwoCustodiansAdmitOneStart(t *testing.T) {
+func TestASecondCustodiansAdmissionDoesNotAdmitALaterStartOfTheNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		e := newCluster(t, options{disk: "continuous", custodians: true, init: shortHandover})
 		c := e.join("n2")

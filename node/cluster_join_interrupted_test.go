@@ -50,7 +50,7 @@ func (fs *steppingFS) Rename(from, to string) error {
 	return fs.FS.Rename(from, to)
 }
 
-func TestAJoinIsInterruptedAtEachStep(t *testing.T) {
+func TestAJoinSucceedsAfterACrashAtAnyStep(t *testing.T) {
 	if testing.Short() {
 		t.Skip("some dozen joins")
 	}

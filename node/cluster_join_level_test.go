@@ -69,7 +69,7 @@ func TestAProgramThatIsTooOldIsRefusedBeforeItUsesItsToken(t *testing.T) {
 	}
 }
 
-func TestAMemberThatLacksTheRaisedLevelRegistersNoOldProgram(t *testing.T) {
+func TestALaggingMemberLetsNoOldProgramJoinAfterTheLevelIsRaised(t *testing.T) {
 	if testing.Short() {
 		t.Skip("three nodes on disk")
 	}
@@ -90,7 +90,7 @@ func TestAMemberThatLacksTheRaisedLevelRegistersNoOldProgram(t *testing.T) {
 	})
 }
 
-func TestAFolderThatANewerProgramHasInitialisedSaysSo(t *testing.T) {
+func TestAFolderFromANewerReleaseFailsTheStartWithProgramTooOld(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		made := initConfig(t)
 		mustInit(t, made)
@@ -106,7 +106,7 @@ func TestAFolderThatANewerProgramHasInitialisedSaysSo(t *testing.T) {
 }
 
 // A marked folder could no longer be rolled back.
-func TestOnlyAMemberCanHaveAFolderMarkedForALevel(t *testing.T) {
+func TestALevelRequestFromANonMemberDoesNotRaiseTheFolderFormat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{disk: "continuous", level: new(7)})
 		guest := openStolenPort(t, s.node, "n1", s.cfg.Folder, strings.Repeat("a", 32), nil)

@@ -44,7 +44,7 @@ func TestANodeJoinsByItsToken(t *testing.T) {
 	}
 }
 
-func TestJoinTokensAreRefused(t *testing.T) {
+func TestAJoinIsRefusedForABadTokenATakenNameOrDifferentSettings(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var wall clock
 		e := newCluster(t, options{nodes: 1, config: withClock(&wall)})
@@ -149,7 +149,7 @@ func TestUnusableJoinTokenWritesNothing(t *testing.T) {
 
 // The operator of a joining node knows its key from the start. Without the key, the operator could not
 // ask the node what it waits for.
-func TestANewNodeHasItsKeyBeforeItJoins(t *testing.T) {
+func TestANewNodeHasAFingerprintBeforeItJoins(t *testing.T) {
 	text, err := (&membership.JoinToken{Cluster: [16]byte{1}, Expires: time.Now().Add(time.Hour), Addresses: []string{"127.0.0.1:1"}}).Append(nil)
 	if err != nil {
 		t.Fatal(err)

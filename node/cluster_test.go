@@ -19,7 +19,7 @@ import (
 	"cloakroom/node/api"
 )
 
-func TestThreeNodesAreOneStore(t *testing.T) {
+func TestWritesAndErasuresAtOneNodeAreSeenAtTheOthers(t *testing.T) {
 	t.Parallel()
 	nodes := mustStartCluster(t, 3, withLockedMemory(t))
 	if page := nodes[0].call("GET", "/metrics", "").want(t, 200, "").body; !strings.Contains(page, "\ncloakroom_memory_locked_bytes") {
@@ -148,7 +148,7 @@ func TestANodeThatComesBackIsSentSealedSnapshots(t *testing.T) {
 }
 
 // Two nodes with the same name would be counted as one.
-func TestTwoNodesOfOneName(t *testing.T) {
+func TestANodeCannotJoinUnderTheNameOfAMember(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3, allowEvents, withOperators)
 		if err := openNode(t, with(devConfig(), joining(nodes, "n2", freePort(t)), withShards(2))).runInBackground().waitFailed(); !errors.Is(err, cloakroom.ErrConflict) {
@@ -162,7 +162,7 @@ func TestTwoNodesOfOneName(t *testing.T) {
 }
 
 // Without a majority, a node reports what it cannot serve. 503 means that nothing was done.
-func TestWithoutAMajority(t *testing.T) {
+func TestANodeWithoutAMajorityAnswers503AndReportsItInItsStatus(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3, func(cfg *node.Config) {
 			cfg.Limits.Read, cfg.Limits.Request = 300*time.Millisecond, time.Second
@@ -211,7 +211,7 @@ func TestWithoutAMajority(t *testing.T) {
 }
 
 // If some shards have lost their majority, a resolve still serves the ids of the other shards.
-func TestSomeShardsCannotAnswer(t *testing.T) {
+func TestAResolveServesTheOtherShardsIfSomeHaveNoMajority(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: a further case of TestNoReadWaitsForAShardThatIsDown")
 	}
@@ -339,7 +339,7 @@ func TestEveryDeclaredMetricIsExposed(t *testing.T) {
 		}
 		for _, name := range names {
 			if name == "cloakroom_hardening" || name == "cloakroom_memory_locked_bytes" {
-				continue // the test process is not hardened; for the other see TestThreeNodesAreOneStore
+				continue // the test process is not hardened; for the other see TestWritesAndErasuresAtOneNodeAreSeenAtTheOthers
 			}
 			if !strings.Contains(page, "\n"+name) {
 				t.Errorf("declared and never exposed: %s", name)
@@ -349,7 +349,7 @@ func TestEveryDeclaredMetricIsExposed(t *testing.T) {
 }
 
 // A node whose cluster cannot accept it fails after its timeout, and leaves nothing behind.
-func TestJoinTimesOut(t *testing.T) {
+func TestAJoinTimesOutIfTheClusterHasNoMajority(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3)
 		for _, h := range nodes[:2] {

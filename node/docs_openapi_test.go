@@ -18,9 +18,9 @@ import (
 	"cloakroom/node"
 )
 
-// TestDocumentsAreAsDescribed checks the documents that this package writes against the OpenAPI
+// TestResponseBodiesMatchTheOpenAPISchemas checks the documents that this package writes against the OpenAPI
 // description. Package api does the same for the HTTP server.
-func TestDocumentsAreAsDescribed(t *testing.T) {
+func TestResponseBodiesMatchTheOpenAPISchemas(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		doc := described.Load(t, "../docs/openapi.yaml")
 		h := mustStart(t)
@@ -80,8 +80,8 @@ func TestAReceiptCanBeVerified(t *testing.T) {
 	})
 }
 
-// TestOperatorPortIsAsDescribed makes every operator call to a single-person cluster.
-func TestOperatorPortIsAsDescribed(t *testing.T) {
+// TestEveryOperatorCallMatchesItsOpenAPIDescription makes every operator call to a single-person cluster.
+func TestEveryOperatorCallMatchesItsOpenAPIDescription(t *testing.T) {
 	t.Parallel()
 	doc := described.Load(t, "../docs/operator.yaml")
 	auditFile := filepath.Join(t.TempDir(), "audit.log")

@@ -13,7 +13,7 @@ import (
 
 const hundredDays = 100 * 24 * time.Hour
 
-func TestJoinAfterBootstrapWithAFastClock(t *testing.T) {
+func TestAJoinSucceedsOnceTheFirstNodesFastClockIsCorrected(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var wall clock
 		wall.set(hundredDays)
@@ -135,7 +135,7 @@ func TestCAStaysValidAfterBootstrapWithAFastClock(t *testing.T) {
 	})
 }
 
-func TestNothingIsWipedOnceAFastClockIsCorrected(t *testing.T) {
+func TestNobodyIsWipedAsExpiredOnceAFastClockIsCorrected(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := startRetentionNode(t)
 		a.deposit(`{"fields":{"display_name":"Ada Lovelace"}}`)

@@ -88,7 +88,7 @@ func rawRequest(method, path, body string, lacking int) string {
 }
 
 // The test is not parallel, because it counts the goroutines of the process.
-func TestNothingGrowsWhileTheDisksAndTheCallersHang(t *testing.T) {
+func TestNoGoroutinesOrGuardedMemoryLeakWhileDisksAndCallersHang(t *testing.T) {
 	length := hangTime(testing.Short())
 	sequentialBubble(t, func(t *testing.T) {
 		disks := &hang{over: make(chan struct{})}
@@ -137,7 +137,7 @@ func TestNothingGrowsWhileTheDisksAndTheCallersHang(t *testing.T) {
 }
 
 // The test is not parallel, because it counts the goroutines of the process.
-func TestNothingGrowsWhileTheOtherNodesHang(t *testing.T) {
+func TestNoGoroutinesLeakWhileTheOtherNodesHang(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: three nodes run for ten minutes")
 	}

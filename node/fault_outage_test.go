@@ -13,9 +13,9 @@ import (
 // After the whole cluster has stopped, custodians unseal one node and the others get the keys from it.
 // That must work although the directory has no majority until they have the keys, and even after half
 // a year, when all certificates have expired.
-func TestTheWholeClusterComesBack(t *testing.T) {
+func TestOneUnsealRestartsAStoppedClusterWhoseCertificatesHaveExpired(t *testing.T) {
 	if testing.Short() {
-		t.Skip("long: a further case of TestAllNodesComeBack")
+		t.Skip("long: a further case of TestUnsealingOneNodeUnsealsAllAfterAFullClusterStop")
 	}
 	bubble(t, func(t *testing.T) {
 		e := newCluster(t, options{nodes: 3, disk: "continuous", custodians: true, init: func(cfg *node.InitConfig) { cfg.Settings.HandoverSec = 60 }})

@@ -144,7 +144,7 @@ func TestRecoveryNeedsEnoughSharesForOneRequest(t *testing.T) {
 	})
 }
 
-func TestTheReceiptAboutFiles(t *testing.T) {
+func TestTheFilesReceiptIsSignedOnlyOnceNoFileHoldsTheErasedPerson(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})
 		d := l.deposit(ada)

@@ -69,7 +69,7 @@ func TestANodeStartsWhenTheDirectoryIsSlow(t *testing.T) {
 }
 
 // The removal at the provisional person was given up after three seconds, so every attempt had an unknown outcome.
-func TestAValueMovesWhenItsRemovalIsSlow(t *testing.T) {
+func TestAUniqueValueMovesFromAProvisionalPersonWhenItsRemovalIsSlow(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		logs := newSlowLogs("/shards/")
 		s := newCluster(t, options{disk: "continuous", config: logs.use})

@@ -42,7 +42,7 @@ func (h *testNode) depositLarge(bytes int64) (ids []string) {
 	}
 }
 
-func TestAStoppedNodeThatIsTooSmallIsNamedAndToleratesNoLoss(t *testing.T) {
+func TestHealthReportsANodeWithTooLittleMemoryAndDoesNotCountItsReplica(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{nodes: 2, disk: "continuous"})
 		small := s.join("n3", withLimit(3<<20))
@@ -146,7 +146,7 @@ func (c *slowCarrier) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return c.Carrier.Dial(ctx, addr)
 }
 
-func TestASlowNodeIsNotBehindAFirewall(t *testing.T) {
+func TestHealthBlamesLoadAndNotAFirewallForASlowNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		carrier := &slowCarrier{Carrier: network(t)}
 		networks.Store(t, carrier)
@@ -161,7 +161,7 @@ func TestASlowNodeIsNotBehindAFirewall(t *testing.T) {
 	})
 }
 
-func TestADamagedSnapshotIsNamed(t *testing.T) {
+func TestHealthAndTheLogNameTheFileOfADamagedSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{disk: "continuous"})
 		s.deposit(ada)

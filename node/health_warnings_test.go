@@ -92,7 +92,7 @@ func TestACertificateThatCannotBeSavedIsUsedAndSavedLater(t *testing.T) {
 	})
 }
 
-func TestANodeWithoutAMajorityNamesTheOthers(t *testing.T) {
+func TestANodeWithoutAMajorityReportsWhichNodesItHasNotReached(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{nodes: 3, disk: "continuous"})
 		s.kill("n1", "n2", "n3")
@@ -119,7 +119,7 @@ func TestAnAdmittedNodeAtAWrongAddressAsksForNoAdmission(t *testing.T) {
 	})
 }
 
-func TestNodesWithTheSameDiskFaultDoNotWaitForEachOther(t *testing.T) {
+func TestANodeWithAFailingAuditLogIsSafeToStopEvenIfAnotherHasOneToo(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s, files := newCluster(t, options{nodes: 3, disk: "continuous"}), map[string]*unsyncable{"n2": {}, "n3": {}}
 		for name, file := range files {

@@ -95,7 +95,7 @@ func TestANodeComesBackWithAnExpiredCertificate(t *testing.T) {
 
 // Start-up and the renewal loop both renew an expired certificate. One used to remove the other's
 // half-written file, and the start failed.
-func TestTwoRenewalsAtOnce(t *testing.T) {
+func TestConcurrentCertificateRenewalsAllSucceed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newCluster(t, options{disk: "continuous"}).node
 		var renewing sync.WaitGroup
@@ -115,7 +115,7 @@ func TestTwoRenewalsAtOnce(t *testing.T) {
 
 // A sealed node cannot renew its certificate. It must do so as soon as it has the keys, or other nodes
 // would refuse it until the next attempt, a minute later.
-func TestAnExpiredCertificateIsRenewedWithTheKeys(t *testing.T) {
+func TestAnExpiredCertificateIsRenewedAsSoonAsTheNodeIsUnsealed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const later = 182 * 24 * time.Hour
 		s := newCluster(t, options{disk: "continuous"})

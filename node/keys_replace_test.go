@@ -116,7 +116,7 @@ func (l *testCluster) replaceKeys(stopped <-chan []byte) (secrets map[string][]b
 	return secrets
 }
 
-func TestNewKeysKeepTheDataAndEndAllOldRights(t *testing.T) {
+func TestReplacingKeysKeepsTheDataAndRevokesAllOldCredentials(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})
 		stopped, auditFile := make(chan []byte, 1), filepath.Join(l.cfg.Folder, "audit.log")
@@ -229,7 +229,7 @@ func (l *testCluster) wantClusterPortRefuses(oldFolder string, stolen *keyring.K
 	})
 }
 
-func TestNewKeysSayWhatTheyLack(t *testing.T) {
+func TestReplacingKeysIsRefusedWithoutAShardCopyOrBelowLevel2(t *testing.T) {
 	t.Parallel()
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
@@ -247,7 +247,7 @@ func TestNewKeysSayWhatTheyLack(t *testing.T) {
 	}
 }
 
-func TestNewKeysDeleteNoLogThatWasSetAside(t *testing.T) {
+func TestReplacingKeysIsRefusedUntilSetAsideShardLogsAreMovedAway(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})
 		identity, err := age.GenerateX25519Identity()
@@ -267,7 +267,7 @@ func TestNewKeysDeleteNoLogThatWasSetAside(t *testing.T) {
 	})
 }
 
-func TestNewKeysKeepTheRolesApartUnderDualControl(t *testing.T) {
+func TestReplacingKeysUnderDualControlEncryptsEachSecretToItsHolderOnly(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous", custodians: true, init: func(cfg *node.InitConfig) { cfg.Settings.DualControl = true }})
 		l.kill("n1")
@@ -299,7 +299,7 @@ func TestNewKeysKeepTheRolesApartUnderDualControl(t *testing.T) {
 	})
 }
 
-func TestAShareWithNothingToAccept(t *testing.T) {
+func TestAcceptingARestoreNeedsARestoreAndAValidShareAndIsRepeatable(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l, order := newCluster(t, options{disk: "continuous"}), operator.RecoveryOrder{AcceptUnknownErasures: true}
 		_, err := l.node.Operators().OrderRecovery(t.Context(), order, l.share(0))

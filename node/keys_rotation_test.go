@@ -317,7 +317,7 @@ func TestANodeWithAnOlderKeyringCatchesUp(t *testing.T) {
 	})
 }
 
-func TestRotationByScheduleOnOneNode(t *testing.T) {
+func TestASingleNodeRotatesItsKeyWhenTheConfiguredIntervalHasPassed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})
 		d, old := l.deposit(ada), copyKeys(t, l.node)
@@ -360,7 +360,7 @@ func TestKeysChangeOnlyFromLevel2(t *testing.T) {
 	})
 }
 
-func TestBackupsFromBeforeAndDuringARotation(t *testing.T) {
+func TestBackupsFromBeforeAndDuringARotationCanBeRestored(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})
 		kept, erased := l.deposit(ada), l.deposit(ada)

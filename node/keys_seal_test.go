@@ -196,7 +196,7 @@ func script(t *testing.T, text string) string {
 	return "sh " + shareFiles(t, text)[0]
 }
 
-func TestShareCommands(t *testing.T) {
+func TestShareCommandsUnsealANodeAndTheirFailuresLeakNoShare(t *testing.T) {
 	t.Parallel()
 	init := initConfig(t)
 	init.Shards, init.Shares, init.Threshold = 1, 3, 2

@@ -31,7 +31,7 @@ func (s *testCluster) shareFiles() []string {
 	return shareFiles(s.t, string(s.share(0)), string(s.share(1)))
 }
 
-func TestNodesWithShareFilesComeBackWithoutPeople(t *testing.T) {
+func TestNodesWithShareFilesUnsealThemselvesUnlessMovedOrRemoved(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: a further case of TestShareFilesCountTowardAnUnseal")
 	}

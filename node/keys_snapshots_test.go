@@ -88,7 +88,7 @@ func (v countingView) WriteTo(w io.Writer) (int64, error) {
 }
 
 // The caller has already measured the state, so sealing must not serialize it a third time.
-func TestSealingTakesTheLengthItIsGiven(t *testing.T) {
+func TestSealSnapshotUsesTheGivenLengthWithoutSerializingTheState(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, times := mustStart(t, allowEvents), 0
 		for _, group := range []string{"directory", "shard 0"} {

@@ -191,7 +191,7 @@ func TestCopyOfARunningNodeGetsNoKeys(t *testing.T) {
 
 // A joining node identifies the cluster by its CA, so a stolen TLS key of any node passes. The
 // attacker used to receive the join token, and could join with it.
-func TestAStolenKeyCollectsNoTokens(t *testing.T) {
+func TestAJoinRequestCapturedWithAStolenNodeKeyCannotBeReplayed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		e := newCluster(t, options{nodes: 1})
 		c := e.join("n2")

@@ -81,7 +81,7 @@ func TestLargeAnswersOfManyTokensDoNotDeadlockTheSmallestPool(t *testing.T) {
 }
 
 // The first fetch stops early. The people after that point must not count as missing.
-func TestAReadBeyondTheFirstFetchIsCompleteOnEveryNode(t *testing.T) {
+func TestAResolveTooLargeForOneFetchIsCompleteOnEveryNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		e := newCluster(t, options{nodes: 3})
 		ids := e.depositLongNames(1000)

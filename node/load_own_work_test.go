@@ -23,7 +23,7 @@ func (h *testNode) noteReads(ctx context.Context) {
 }
 
 // On the fake clock, the work of a count is its calls to other nodes.
-func TestTheCountOfAStatusYieldsToReads(t *testing.T) {
+func TestCountingExpiringPeopleYieldsToReads(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2)) // the time between two pauses depends on it
 	sequentialBubble(t, func(t *testing.T) {
 		s := newCluster(t, options{nodes: 2, shards: 8})

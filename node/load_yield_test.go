@@ -38,7 +38,7 @@ func largeBatch(people int) string {
 // Batches used to take all memory for bodies, and each resolve then waited behind them.
 func TestResolvesDoNotQueueBehindLargeBatches(t *testing.T) {
 	if testing.Short() {
-		t.Skip("long: a further case of TestLargeBatchesBesideReadsWithANodeDown")
+		t.Skip("long: a further case of TestLargeBatchesDoNotStallDuringReadsWithANodeDown")
 	}
 	bubble(t, func(t *testing.T) {
 		h := newCluster(t, options{}).testNode
@@ -75,7 +75,7 @@ func (r *slowReader) Read(p []byte) (int, error) {
 	return r.rest.Read(p[:min(len(p), max(r.rest.Len()-1, 1))])
 }
 
-func TestLargeBatchesBesideReadsWithANodeDown(t *testing.T) {
+func TestLargeBatchesDoNotStallDuringReadsWithANodeDown(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		e := newCluster(t, options{nodes: 3, shards: 4})
 		id := e.deposit(`{"fields":{"display_name":"Ada"}}`).ID

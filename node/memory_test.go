@@ -34,7 +34,7 @@ func TestMemoryBudgetsFitTheMachine(t *testing.T) {
 }
 
 // Release 0.9.0 gave the heap a quarter and the logs an eighth, and deposits left a sixth of the rest free.
-func TestNoMachineGetsLessThanItsReleasedDefault(t *testing.T) {
+func TestDefaultMemoryLimitsAreNeverBelowThoseOfTheEarlierRelease(t *testing.T) {
 	for _, total := range totals() {
 		heap := max(total/4, 64<<20)
 		records := total - heap - 34*min(max(total/8/34, 1<<20), 64<<20)
@@ -67,7 +67,7 @@ func TestAMachineOfTheAdvisedSizeHoldsItsRecords(t *testing.T) {
 }
 
 // With a higher limit than can be locked, a node would refuse to start, or stop locking its records.
-func TestRecordsThatCouldBeLockedStillCanBe(t *testing.T) {
+func TestTheRecordLimitIsCappedAtLockableMemoryIfTheOldDefaultFitsIt(t *testing.T) {
 	const gib = 1 << 30
 	for lockable, want := range map[int64]int64{0: 7.5 * gib, 4 * gib: 7.5 * gib, 6 * gib: 6 * gib, 9 * gib: 7.5 * gib} {
 		b := divide(8 * gib)

@@ -143,7 +143,7 @@ func (h *testNode) resolveLatest(ids []string, fields string, headers ...string)
 
 const ada = `{"fields":{"display_name":"Ada Lovelace","email":"ada@example.org"}}`
 
-func TestDepositResolveErase(t *testing.T) {
+func TestADepositedPersonResolvesUntilErasedAndCannotBeWrittenAgain(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, allowEvents)
 	d := h.deposit(ada)
@@ -184,7 +184,7 @@ func TestErasingAgainGivesTheSameReceipt(t *testing.T) {
 	})
 }
 
-func TestGetPutPatch(t *testing.T) {
+func TestPutReplacesAllFieldsAndPatchChangesOnlyTheGivenOnes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, allowEvents)
 		id := "/v1/subjects/" + newID()
@@ -215,7 +215,7 @@ func TestGetPutPatch(t *testing.T) {
 	})
 }
 
-func TestIdempotencyKey(t *testing.T) {
+func TestAReusedIdempotencyKeyGivesTheSamePersonAndRefusesAnotherBody(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, allowEvents)
 		key, other := newKey(), newKey()
@@ -235,7 +235,7 @@ func TestIdempotencyKey(t *testing.T) {
 
 // The same key and body with another method is another request: a PUT removes
 // what a PATCH keeps.
-func TestKeyOfAPatchIsNotThatOfAPut(t *testing.T) {
+func TestAPutCannotReuseTheIdempotencyKeyOfAPatch(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, allowEvents)
 		key := newKey()
@@ -246,7 +246,7 @@ func TestKeyOfAPatchIsNotThatOfAPut(t *testing.T) {
 	})
 }
 
-func TestBatchDepositsWholeItems(t *testing.T) {
+func TestAnErasedIDFailsOnlyItsBatchItemButASchemaErrorFailsTheBatch(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, allowEvents)
 		erased := h.deposit(ada)

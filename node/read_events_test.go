@@ -72,7 +72,7 @@ func subscribe(t *testing.T, c *client.Client, cursor string) *subscriber {
 	return s
 }
 
-func TestAStreamCountsNoNegativeTime(t *testing.T) {
+func TestAnEventStreamAddsNoNegativeTimeToTheLatencyMetric(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t)
 		defer subscribe(t, h.clientWith(allToken, nil), "").stop()
@@ -207,7 +207,7 @@ func TestSubscribersGetTheirOwnPseudonym(t *testing.T) {
 	})
 }
 
-func TestCursorsAreRefusedOrReset(t *testing.T) {
+func TestAForgedCursorIsRefusedAndAnotherPrincipalOrSchemaResetsTheStream(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, stranger := mustStart(t, allowEvents), mustStart(t)
 		first := subscribe(t, h.clientWith(allToken, nil), "")
@@ -333,7 +333,7 @@ func TestCursorResumesAtAnotherNode(t *testing.T) {
 }
 
 // With four nodes, each lacks some shards. Subscribers at every node still get all events.
-func TestNodesWithoutAShardAskOthers(t *testing.T) {
+func TestSubscribersGetEventsOfShardsThatTheirNodeDoesNotHold(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 4, withShards(4))
 		elsewhere := 0

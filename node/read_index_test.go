@@ -24,7 +24,7 @@ func (h *testNode) indexOf(a response) []cloakroom.Index {
 	return at
 }
 
-func TestEveryWriteAnswersAnIndexThatAnyNodeWaitsFor(t *testing.T) {
+func TestAReadWithTheIndexHeaderOfAWriteSeesThatWriteAtAnyNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3, allowEvents, withOperators)
 		id := "/v1/subjects/" + newID()
@@ -63,7 +63,7 @@ func TestEveryWriteAnswersAnIndexThatAnyNodeWaitsFor(t *testing.T) {
 }
 
 // The response to a batch has an index for each shard that it wrote to.
-func TestABatchAnswersAnIndexOfEveryShard(t *testing.T) {
+func TestTheIndexHeaderOfABatchCoversEveryShardItWroteTo(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3, withShards(4), allowEvents, withOperators)
 		items := make([]string, 64)
@@ -176,7 +176,7 @@ func TestAnIndexOfAnotherGenerationIsIgnored(t *testing.T) {
 }
 
 // The header has room for the longest index.
-func TestTheLongestIndexFits(t *testing.T) {
+func TestAnIndexOfAllShardsFitsInTheIndexHeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, allowEvents)
 		var at []cloakroom.Index
@@ -197,7 +197,7 @@ func TestTheLongestIndexFits(t *testing.T) {
 	})
 }
 
-func TestTheConsistencyHeader(t *testing.T) {
+func TestTheConsistencyHeaderAcceptsOnlyLeaseAndLinearizable(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3, allowEvents, withOperators)
 		before := countSubjects(t, nodes)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestOrderedValuesBelongToTheirIDs(t *testing.T) {
+func TestAnOrderedResolveReturnsEachValueAtThePositionOfItsID(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStartCluster(t, 1, withReception(6))[0]
 		var bodies []string

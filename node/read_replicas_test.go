@@ -118,7 +118,7 @@ func TestAReadReplicaShowsWhatAVoterShows(t *testing.T) {
 	})
 }
 
-func TestTheStatusTakesNoReadReplicaForAVoterOrAMove(t *testing.T) {
+func TestTheStatusListsReadReplicasApartFromVotersAndReportsNoProblem(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: four nodes on disk")
 	}

@@ -138,7 +138,7 @@ func TestAScheduledErasureFreesTheAddressAndTheLogin(t *testing.T) {
 	})
 }
 
-func TestAScheduledErasureWaitsForHoldsAndForAClockThatJumps(t *testing.T) {
+func TestAScheduledErasureDoesNotRunUnderAHoldOrRightAfterAClockJump(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var c clock
 		var u uptime
@@ -231,7 +231,7 @@ func TestAnErasureAndItsCancellationNeverBothSucceed(t *testing.T) {
 	})
 }
 
-func TestATokenThatOnlySchedulesMakesNothingPermanent(t *testing.T) {
+func TestATokenThatMayOnlyScheduleErasuresCannotEraseByOtherMeans(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withDelayed(0))
 		d := h.post("", 201, sourceWithEmail("s", "", "a@example.org"))

@@ -137,7 +137,7 @@ func TestNothingIsWrittenUnderAnErasedID(t *testing.T) {
 
 // An erasure races with every kind of write, from every node. Each write finishes before the erasure
 // or is refused, so no value is visible after the erasure is acknowledged.
-func TestAnErasureRacesWithWrites(t *testing.T) {
+func TestNoValueIsServedAfterAnErasureThatRacesWithWrites(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3, allowEvents, withOperators)
 		before, records := countSubjects(t, nodes), nodes[0].node.Records()
@@ -202,7 +202,7 @@ func TestAnErasureRacesWithWrites(t *testing.T) {
 // An erasure that is not confirmed in time returns outcome-unknown, never "nothing was done", and a
 // retry completes it. The test stops the lease clock until then, so that the dead node's leases do not
 // expire.
-func TestAnErasureThatIsNotConfirmedIsUnknown(t *testing.T) {
+func TestAnUnconfirmedErasureReturnsOutcomeUnknownAndARetryCompletesIt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var u uptime
 		nodes := mustStartCluster(t, 3, func(cfg *node.Config) {

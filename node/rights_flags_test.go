@@ -148,7 +148,7 @@ func TestALegalHoldKeepsEveryValue(t *testing.T) {
 	})
 }
 
-func TestAHoldOnSomebodyWithAnExpiry(t *testing.T) {
+func TestAnExpiredPersonUnderALegalHoldIsHiddenButNotWiped(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var c clock
 		var u uptime
@@ -175,7 +175,7 @@ func TestAHoldOnSomebodyWithAnExpiry(t *testing.T) {
 	})
 }
 
-func TestBlockedSourceStaysBlocked(t *testing.T) {
+func TestABlockedSourceIsRefusedUntilItIsUnblocked(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		d, secondary := h.post("", 201, upsertBody("s1", "", "Ada")), h.post("", 201, upsertBody("s1", "shop", "Ada"))
@@ -206,7 +206,7 @@ func TestBlockedSourceStaysBlocked(t *testing.T) {
 	})
 }
 
-func TestABlockFromLevel2CountsForARepeatedErasure(t *testing.T) {
+func TestAtLevel2ARepeatedErasureWithBlockSourceSucceedsUntilAnUnblock(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous", level: new(2)})
 		d := l.post("", 201, upsertBody("s1", "", "Ada"))

@@ -9,7 +9,7 @@ import (
 	"cloakroom/node"
 )
 
-func TestFlagsReachEveryPseudonymAfterALoss(t *testing.T) {
+func TestFlagsApplyToEveryPseudonymOfAPersonReimportedAfterAShardLoss(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "none", level: new(1)})
 		pseudonyms := map[string]deposited{}
@@ -76,7 +76,7 @@ func (h *testNode) depositLinked(first deposited, domain string) (d deposited) {
 	return d
 }
 
-func TestAnErasureFreesTheLinksOfFlags(t *testing.T) {
+func TestErasingAPersonWithSeveralPseudonymsLeavesNoFlagInTheDirectory(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		h.post("", 201, upsertBody("s", "", "Ada"))
@@ -91,7 +91,7 @@ func TestAnErasureFreesTheLinksOfFlags(t *testing.T) {
 	})
 }
 
-func TestAnAuditQueryKnowsThatAnErasureAtLevel0KeptNoLinks(t *testing.T) {
+func TestAnAuditQueryReportsAGapIfALevel0ErasureDroppedPseudonymLinks(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "none", level: new(0)})
 		first := l.post("", 201, upsertBody("s", "", "Ada"))
@@ -101,7 +101,7 @@ func TestAnAuditQueryKnowsThatAnErasureAtLevel0KeptNoLinks(t *testing.T) {
 	})
 }
 
-func TestAnAuditQueryKnowsThatAnExpiryDroppedLinks(t *testing.T) {
+func TestAnAuditQueryReportsAGapIfAnExpiryDroppedPseudonymLinks(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var c clock
 		var u uptime

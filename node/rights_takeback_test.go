@@ -54,7 +54,7 @@ func withOfficer(name string, issuers ...string) func(*node.Config) {
 	}
 }
 
-func TestTakingBackReturnsEveryLoginAndTheAddress(t *testing.T) {
+func TestTakeBackReturnsAllLoginsAndTheEmailAddressToTheFirstPerson(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withUniqueEmail, withTwoShops)
 		const atOther = `{"issuer":"other","subject":"s","fields":{"display_name":"Ada"}}`
@@ -105,7 +105,7 @@ func TestTakingBackReturnsEveryLoginAndTheAddress(t *testing.T) {
 	})
 }
 
-func TestTakingBackKeepsTheRefusalsOfAReplacement(t *testing.T) {
+func TestTakeBackIsRefusedOnAHoldAConflictOrAMissingPermission(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withUniqueEmail, withTwoShops, withOfficer("officer", issuer), withOfficer("stranger", "other"))
 		for who, c := range map[string]struct {
@@ -167,7 +167,7 @@ func TestTheHolderOfAnAddressIsNamedOnlyInTheSameDomain(t *testing.T) {
 	})
 }
 
-func TestTheSecondAccountNamesTheFirstOnlyWhereTheFirstWouldNameIt(t *testing.T) {
+func TestAFormerHolderOfAnAddressIsNamedOnlyToPermittedCallersInItsDomain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withUniqueEmail, withTwoShops, withOfficer("officer"), withOfficer("app"), func(cfg *node.Config) {
 			cfg.Principals[len(cfg.Principals)-1].Grant.Actions = []directory.Action{actions.ScheduleErase}
@@ -197,7 +197,7 @@ func TestTheSecondAccountNamesTheFirstOnlyWhereTheFirstWouldNameIt(t *testing.T)
 	})
 }
 
-func TestTakingBackTakesAnApprovalAndLevel5(t *testing.T) {
+func TestTakeBackNeedsAnApprovalAndLevel5(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newCluster(t, options{disk: "continuous", custodians: true, level: new(4)})
 		as := h.createWithApprovals(2, operator.Grant{Name: "officer", Actions: []string{"deposit", "erase", "rights"}, AllFields: true, AllIssuers: true})
@@ -230,7 +230,7 @@ func TestTakingBackTakesAnApprovalAndLevel5(t *testing.T) {
 	})
 }
 
-func TestATakeoverOutlivesARestore(t *testing.T) {
+func TestALoginCanBeTakenBackFromASuccessorAfterARestore(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newCluster(t, options{disk: "continuous"})
 		first, second := h.comeBack("s")
@@ -249,7 +249,7 @@ func TestATakeoverOutlivesARestore(t *testing.T) {
 	})
 }
 
-func TestLoginsDuringATakeBackEndWithTheFirstPerson(t *testing.T) {
+func TestTakeBackReturnsTheLoginToTheFirstPersonDespiteParallelLogins(t *testing.T) {
 	if testing.Short() {
 		t.Skip("three nodes take long")
 	}
@@ -340,7 +340,7 @@ func TestARevertTakesLoginsBack(t *testing.T) {
 	})
 }
 
-func TestARevertKeepsEveryRealWishToBeErased(t *testing.T) {
+func TestARevertKeepsErasuresThatWereRequestedOutsideTheRevertedDamage(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := startRevertCluster(t, 1)
 		before, after, withdrawn := b.logIn(201, "b"), b.logIn(201, "a"), b.logIn(201, "w")
@@ -374,7 +374,7 @@ func TestARevertKeepsEveryRealWishToBeErased(t *testing.T) {
 	})
 }
 
-func TestAWishDuringARevertStands(t *testing.T) {
+func TestAnErasureRequestedDuringARevertStaysScheduled(t *testing.T) {
 	if testing.Short() {
 		t.Skip("three nodes on disk take long")
 	}
@@ -407,7 +407,7 @@ func TestAWishDuringARevertStands(t *testing.T) {
 	})
 }
 
-func TestADelayedErasureLiftsNoBan(t *testing.T) {
+func TestSchedulingAnErasureDoesNotLetARestrictedOrBlockedPersonLogIn(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var c clock
 		h := mustStart(t, withTwoShops, withDelayed(time.Minute), withClock(&c), func(cfg *node.Config) {

@@ -35,7 +35,7 @@ func TestEveryNodeCountsTheValuesThatExpireSoon(t *testing.T) {
 }
 
 // A count that had waited for another node used to keep the next one back 500 times as long.
-func TestACountThatWaitedDoesNotDelayTheNext(t *testing.T) {
+func TestADelayedCountOfExpiringValuesDoesNotPostponeTheNextCount(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		machine := &slowMachine{FS: disk.OS()}
 		s := newCluster(t, options{nodes: 3, config: func(cfg *node.Config) { cfg.FS = machine }})

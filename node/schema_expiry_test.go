@@ -97,7 +97,7 @@ func TestSlowClockLosesNoWrite(t *testing.T) {
 }
 
 // A time to live that has passed or exceeds the limit is a validation error, and changes nothing.
-func TestInvalidTTLs(t *testing.T) {
+func TestAnInvalidTTLIsRefusedAndChangesNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3, allowEvents, withOperators)
 		there := countSubjects(t, nodes)

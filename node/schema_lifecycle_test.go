@@ -74,7 +74,7 @@ func sweepUntilExpired(t *testing.T, h *testNode, c *clock, u *uptime, id string
 }
 
 // One sweep wipes everything that has expired. Otherwise it could fall behind for ever.
-func TestSweepLeavesNothingForLater(t *testing.T) {
+func TestOneSweepWipesAllExpiredSubjects(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var c clock
 		var u uptime
@@ -93,7 +93,7 @@ func TestSweepLeavesNothingForLater(t *testing.T) {
 	})
 }
 
-func TestForeignDomainIsMissing(t *testing.T) {
+func TestASubjectOfAnotherDomainIsNotFoundAndCannotBeChanged(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			cfg.Domains = []string{"shop", "clinic"}
@@ -232,7 +232,7 @@ func TestDepositsFromManyCallersAreAllThere(t *testing.T) {
 	})
 }
 
-func TestStatusAndReadiness(t *testing.T) {
+func TestStatusAndHealthEndpointsReportAReadyNodeAndItsShards(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withShards(3))
 		h.deposit(ada)
@@ -257,7 +257,7 @@ func TestStatusAndReadiness(t *testing.T) {
 	})
 }
 
-func TestPutLeavesFieldsOutsideItsGrant(t *testing.T) {
+func TestPutKeepsFieldsThatTheCallerMayNotWrite(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: "names", Token: []byte("token-names"), Grant: directory.Grant{

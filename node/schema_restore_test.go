@@ -18,7 +18,7 @@ func (h *testNode) mustPutSchema(epoch int, fields string) int {
 	return epoch
 }
 
-func TestARestoredFieldHasOnlyItsLivingValues(t *testing.T) {
+func TestRestoringARetiredFieldRevivesNoErasedReplacedOrExpiredValue(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := startRetentionNode(t)
 		epoch := a.mustPutSchema(1, keptField+","+restoredEmail)
@@ -56,7 +56,7 @@ func TestARestoredFieldHasOnlyItsLivingValues(t *testing.T) {
 	})
 }
 
-func TestARestoreEndsAfterSevenDays(t *testing.T) {
+func TestARetiredFieldCannotBeRestoredAfterSevenDays(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := startRetentionNode(t)
 		epoch := a.mustPutSchema(1, keptField)

@@ -76,7 +76,7 @@ func loginOf(name, rest string) string {
 	return fmt.Sprintf(`{"issuer":%q,"subject":%q,%s}`, issuer, name, rest)
 }
 
-func TestRetentionIsRenewedOnlyForLastWrite(t *testing.T) {
+func TestAWriteRenewsRetentionOnlyForFieldsThatCountFromLastWrite(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := startRetentionNode(t)
 		const body = "{" + nameAndEmail + "}"
@@ -148,7 +148,7 @@ func TestAPatchKeepsItsValuesForTheirRetention(t *testing.T) {
 	})
 }
 
-func TestRetentionEndsWithAnEventAndIsCounted(t *testing.T) {
+func TestAnExpiryProducesAChangeEventAMetricAndAnAuditEntry(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := startRetentionNode(t)
 		part := a.deposit(`{` + nameAndEmail + `,"ttl":{"email":"2h"}}`)
@@ -247,7 +247,7 @@ func TestRetentionThatIsShortenedReachesStoredValues(t *testing.T) {
 	})
 }
 
-func TestRetentionOnEveryNode(t *testing.T) {
+func TestExpiryEventsAndRetentionPreviewsWorkAcrossNodes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3, allowEvents, withOperators)
 		s := subscribe(t, nodes[2].clientWith(allToken, nil), "")
@@ -268,7 +268,7 @@ func TestRetentionOnEveryNode(t *testing.T) {
 	})
 }
 
-func TestRetentionChangesShowTheApproverNumbers(t *testing.T) {
+func TestARetentionChangeThatNeedsApprovalIsRefusedWithItsEffects(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			cfg.Approvals, cfg.Shards = true, 1
@@ -287,7 +287,7 @@ func TestRetentionChangesShowTheApproverNumbers(t *testing.T) {
 	})
 }
 
-func TestRetentionUnderAHold(t *testing.T) {
+func TestAValuePastItsRetentionUnderALegalHoldIsHiddenButNotWiped(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := startRetentionNode(t)
 		d := a.post("", 201, loginOf("held", nameAndEmail))
@@ -306,7 +306,7 @@ func TestRetentionUnderAHold(t *testing.T) {
 	})
 }
 
-func TestRetentionUnderAHoldThatOnlyTheDirectoryHas(t *testing.T) {
+func TestAHoldThatOnlyTheDirectoryHasKeepsExpiredValuesFromBeingWiped(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := startRetentionNode(t)
 		for _, ttl := range []string{`"2h"`, `{"email":"2h"}`} {
@@ -321,7 +321,7 @@ func TestRetentionUnderAHoldThatOnlyTheDirectoryHas(t *testing.T) {
 	})
 }
 
-func TestPendingRetentionExpiresNoSubject(t *testing.T) {
+func TestASubjectWhoseLastValueExpiresSurvivesAShortenedRetention(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := startRetentionNode(t)
 		d := a.deposit(`{` + nameAndEmail + `,"ttl":{"display_name":"2h"}}`)

@@ -167,7 +167,7 @@ func TestALostSlowValueDoesNotLookErased(t *testing.T) {
 	})
 }
 
-func TestBadInputForProtectedFields(t *testing.T) {
+func TestInvalidUseOfSlowOrSealedFieldsIsRefusedWithoutAKeyDerivation(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := startWithSlowField(t)
 		for members, want := range map[string]string{
@@ -220,7 +220,7 @@ func TestBadInputForProtectedFields(t *testing.T) {
 	})
 }
 
-func TestAStoredCostBeyondTheLimitHidesNobodyElse(t *testing.T) {
+func TestAnExcessiveStoredKDFCostMakesOnlyThatPersonUnavailable(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := startWithSlowField(t)
 		good, bad := h.deposit(withPassport), h.deposit(ada)
@@ -273,7 +273,7 @@ func (h *testNode) getWith(req *api.Request, d deposited) (string, error) {
 	return string(content), err
 }
 
-func TestWhatHappensDuringADerivationCounts(t *testing.T) {
+func TestACallHonoursAnErasureOrRevocationMadeDuringItsKeyDerivation(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := startWithSlowField(t)
 		erase := func(d deposited) { h.callSubject("DELETE", d, "", "").want(t, 200, "") }

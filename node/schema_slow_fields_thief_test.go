@@ -58,7 +58,7 @@ func (th *thief) slow(i int, derive func(secret, salt []byte, passes, kib uint32
 	return padded[2:][:binary.BigEndian.Uint16(padded)], nil
 }
 
-func TestAThiefPaysForEverySlowValue(t *testing.T) {
+func TestEachSlowValueNeedsItsOwnKeyDerivationEvenWithStolenKeys(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})
 		l.addFields(slowField).want(t, 200, "")

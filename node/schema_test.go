@@ -29,7 +29,7 @@ func (h *testNode) getSchema() (epoch int, fields string) {
 
 // A schema change that would strand stored values is refused and changes nothing. The error names the
 // field and a way to make the change.
-func TestASchemaChangeThatStrandsValuesIsRefused(t *testing.T) {
+func TestASchemaChangeIncompatibleWithStoredValuesIsRefused(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t)
 		keep := func(field string) string {
@@ -413,7 +413,7 @@ func (c *schemaModel) read(t *testing.T, h *testNode, done <-chan struct{}) {
 // The schema changes repeatedly at all nodes while clients write and read. No acknowledged write is
 // lost, no retired field is served, and no declared field is refused. In the end, everything is
 // erased.
-func TestSchemaChangesUnderLoad(t *testing.T) {
+func TestSchemaChangesUnderLoadLoseNoWriteAndServeNoRetiredField(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: a further case of TestASchemaChangeHoldsOnEveryNodeAtOnce")
 	}

@@ -57,7 +57,7 @@ func TestArrangeFiltersAndSorts(t *testing.T) {
 	})
 }
 
-func TestArrangeTakesFiveThousand(t *testing.T) {
+func TestArrangeSorts5000PseudonymsAndRefusesMore(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withReception(5000))
 		var ids []string

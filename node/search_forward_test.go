@@ -250,7 +250,7 @@ func TestAForwardedSearchShowsNoChangeThatALaterReadMisses(t *testing.T) {
 	})
 }
 
-func TestALeaderPassesOverAFollowerThatLags(t *testing.T) {
+func TestALeaderWithoutAnIndexAnswersCorrectlyWhenOneFollowerLags(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: each follower lags in turn")
 	}

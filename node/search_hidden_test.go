@@ -24,7 +24,7 @@ func grantLast(more ...directory.Action) func(*node.Config) {
 	}
 }
 
-func TestStaffFindEverybodyWhomTheyMayServe(t *testing.T) {
+func TestIncludeHiddenFindsHiddenPeopleOnlyInTheCallersDomains(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withSearch, withTwoShops, withOfficer("officer"), grantLast(actions.Search))
 		person := func(who, domain string) deposited { return h.upsert(201, upsertBody(who, domain, "Ada")) }

@@ -160,7 +160,7 @@ func TestALoginFindsEveryDuplicate(t *testing.T) {
 	})
 }
 
-func TestALoginOfAHiddenPersonMakesTheCallsOfNobody(t *testing.T) {
+func TestALoginMakesTheSamePeerCallsForHiddenAndUnknownPeople(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: starts four nodes")
 	}
@@ -211,7 +211,7 @@ func TestALoginOfAHiddenPersonMakesTheCallsOfNobody(t *testing.T) {
 	})
 }
 
-func TestASearchUnderTheLeaseAsksAsFewNodesAsAPage(t *testing.T) {
+func TestASearchUnderTheLeaseMakesAsManyPeerCallsAsAResolve(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: six nodes spread twelve shards")
 	}
@@ -234,7 +234,7 @@ func TestASearchUnderTheLeaseAsksAsFewNodesAsAPage(t *testing.T) {
 	})
 }
 
-func TestASearchForAValueWaitsForAHungNodeOnlyAsLongAsAPage(t *testing.T) {
+func TestAnExactSearchWaitsForAHungNodeForOnlyOneAttempt(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: three nodes hang in turn")
 	}

@@ -85,7 +85,7 @@ func TestEverySearchedFieldIsAuthorizedAndAudited(t *testing.T) {
 	})
 }
 
-func TestPhoneNumbersInNationalForm(t *testing.T) {
+func TestNationalPhoneNumbersAreNormalizedByTheFieldsRegion(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withNamesAndPhones)
 		h.changeField("phone", map[string]any{"unique": true}).want(t, 200, "")
@@ -145,7 +145,7 @@ func TestUnclearQueriesAreRefusedOnlyIfTheyFindNobody(t *testing.T) {
 	})
 }
 
-func TestANewAttemptTakesOverAnAddressInAnotherSpelling(t *testing.T) {
+func TestASignUpTakesAProvisionalPersonsUniqueValueInAnotherSpelling(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withUniqueEmail, func(cfg *node.Config) { cfg.Schema[2].Unique, cfg.Schema[2].Region = true, "DE" })
 		first, twin := h.deposit(signUp("kai@bücher.example")), h.deposit(signUp("kai@BÜCHER.example"))
@@ -197,7 +197,7 @@ func TestCanonicalComparisonReportsItsDuplicates(t *testing.T) {
 }
 
 // Writers offer each address twice. Under either comparison the second is refused as taken, whatever state the index is in.
-func TestTheComparisonChangesWhileWritersRun(t *testing.T) {
+func TestChangingAUniqueFieldsComparisonWhileWritersRunStoresNoDuplicate(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withUniqueEmail)
 		var writers sync.WaitGroup
@@ -228,7 +228,7 @@ func TestTheComparisonChangesWhileWritersRun(t *testing.T) {
 }
 
 // Older nodes may serve at level 2, so every node must give the answers that they give.
-func TestTheNewMatchingNeedsLevel3(t *testing.T) {
+func TestCanonicalComparisonPhoneRegionsAndMultiFieldSearchNeedLevel3(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "none", level: new(2)})
 		for field, members := range map[string]map[string]any{"email": canonical, "phone": {"region": "DE"}} {

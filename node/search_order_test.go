@@ -100,7 +100,7 @@ func TestAListByTwoFieldsPutsMissingValuesLast(t *testing.T) {
 	})
 }
 
-func TestACursorOutlivesItsPersonAndShowsNothing(t *testing.T) {
+func TestAListCursorSurvivesTheErasureOfItsPersonAndRevealsNoName(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withSearch, func(cfg *node.Config) { cfg.Schema[0].MaxBytes = 1000 })
 		long := strings.Repeat("ü", 200) // the two names that begin so count as equal
@@ -154,7 +154,7 @@ func TestAListShowsOnlyWhomAReadWouldShow(t *testing.T) {
 	})
 }
 
-func TestAnExpiredValueCountsAsNone(t *testing.T) {
+func TestASortedListTreatsAnExpiredValueAsMissing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var c clock
 		h := mustStart(t, withPartialEmail, withClock(&c))
@@ -167,7 +167,7 @@ func TestAnExpiredValueCountsAsNone(t *testing.T) {
 }
 
 // A cursor holds a name, perhaps of a person who was erased since. After a rotation, no key may decrypt the cursor.
-func TestARotationEndsTheCursorsOfLists(t *testing.T) {
+func TestAKeyRotationInvalidatesListCursors(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withSearch, withShards(1))
 		h.depositNames("A", "B")
@@ -179,7 +179,7 @@ func TestARotationEndsTheCursorsOfLists(t *testing.T) {
 	})
 }
 
-func TestAListCostsOnlyItsPages(t *testing.T) {
+func TestAListChargesAndAuditsOnlyThePeopleItReturns(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withSearchingReception(3))
 		ids, query := h.depositNames("A", "B", "C", "D", "E"), byName+`,"limit":1`
@@ -210,7 +210,7 @@ func TestAListRefusesBadInput(t *testing.T) {
 	})
 }
 
-func TestAGrantForALoginListsNobody(t *testing.T) {
+func TestAGrantForOnlyAnExactSearchFieldCannotListPeople(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			withSearchingReception(100)(cfg)

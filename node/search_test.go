@@ -109,7 +109,7 @@ func (h *testNode) searchStatus() (status sysapi.SearchStatus) {
 	return status
 }
 
-func TestSearchFindsWhatPeopleType(t *testing.T) {
+func TestContainsIgnoresCaseAndAccentsButEqualsRespectsAccents(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withSearch)
 		people := map[string]deposited{}
@@ -141,7 +141,7 @@ func TestSearchFindsWhatPeopleType(t *testing.T) {
 }
 
 // Queries remember the hashes of people who are not in a segment yet.
-func TestEqualsFollowsEachChangeAtOnce(t *testing.T) {
+func TestAnEqualsSearchReflectsEachWriteAtOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withSearch, withShards(1))
 		address := func(i int) string { return fmt.Sprintf("ada%d@example.org", i) }
@@ -308,7 +308,7 @@ func TestASearchShowsAndRecordsTheHitsThatFitTheBudget(t *testing.T) {
 	})
 }
 
-func TestASpentBudgetHidesWhetherAMissedSourceHasCome(t *testing.T) {
+func TestALookupOverBudgetDoesNotRevealWhetherAMissingSourceNowExists(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withReception(2))
 		for _, who := range []string{"a", "a", "b"} {
@@ -347,7 +347,7 @@ func TestSearchAndUniqueNeedLevel2(t *testing.T) {
 	})
 }
 
-func TestSearchAndUniqueAfterARestart(t *testing.T) {
+func TestSearchAndUniquenessStillWorkAfterARestart(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})
 		l.changeField("email", map[string]any{"unique": true}).want(t, 200, "")
@@ -358,7 +358,7 @@ func TestSearchAndUniqueAfterARestart(t *testing.T) {
 	})
 }
 
-func TestSearchAndUniqueAfterALoss(t *testing.T) {
+func TestAShardLossMakesSearchIncompleteAndBlocksDepositsOfUniqueValues(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "none"})
 		l.changeField("email", map[string]any{"unique": true}).want(t, 200, "")

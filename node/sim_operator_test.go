@@ -28,7 +28,7 @@ const obedientSeeds = 6
 // importantAdvice is what the default seeds must make the operator do.
 var importantAdvice = []string{didRemove, didRejoin, didRecover, didRecoverAll, didSetAside, didWipe, didAcceptLoss}
 
-func TestAnObedientOperatorLosesNobody(t *testing.T) {
+func TestFollowingTheAdviceRepairsABrokenClusterWithoutAvoidableLoss(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: breaks and repairs a cluster of five for each seed")
 	}

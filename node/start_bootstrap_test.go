@@ -51,7 +51,7 @@ func TestFirstStartBootstrapsTheCluster(t *testing.T) {
 	})
 }
 
-func TestUnseal(t *testing.T) {
+func TestUnsealRefusesBadSharesAndSucceedsAtTheThreshold(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{disk: "continuous"})
 		s.close()
@@ -126,7 +126,7 @@ func TestBootstrapRestartsAfterACrash(t *testing.T) {
 	})
 }
 
-func TestBootstrapRefusals(t *testing.T) {
+func TestBootstrapRefusesMismatchedSettingsOrADamagedFoundingFile(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		change func(*node.Config, string)
@@ -203,7 +203,7 @@ func TestUnsealNamesADamagedKeyring(t *testing.T) {
 
 // After the whole cluster has stopped, enough shares bring back the directory with its tokens, schema
 // and recovery recipient.
-func TestTheClusterComesBackWithItsShares(t *testing.T) {
+func TestUnsealingAStoppedClusterRestoresItsTokensAndSchema(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{disk: "continuous"})
 		s.close()

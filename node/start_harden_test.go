@@ -7,7 +7,7 @@ import (
 	"cloakroom/securemem"
 )
 
-func TestRequiredLockNamesAllThatIsMissing(t *testing.T) {
+func TestRequiredMemoryLockErrorNamesEveryUnmetHardeningCheck(t *testing.T) {
 	checks := []securemem.Check{{Name: "dumpable", OK: true}, {Name: "self_read"}, {Name: "ptrace_scope"}, {Name: "swap"}}
 	if err := unmetChecks(checks[:1]); err != nil {
 		t.Error(err)

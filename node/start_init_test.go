@@ -72,7 +72,7 @@ func readFounding(t *testing.T, dir string) (f foundingFile, text []byte) {
 	return f, text
 }
 
-func TestInitOfASinglePerson(t *testing.T) {
+func TestInitForASingleOperatorCreatesThreeTokensAndThreeShares(t *testing.T) {
 	t.Parallel()
 	cfg := initConfig(t)
 	made := mustInit(t, cfg)

@@ -9,7 +9,7 @@ import (
 // still be accepted, and no subject is lost.
 func TestAllNodesRestartAfterRaisingStartNumbers(t *testing.T) {
 	if testing.Short() {
-		t.Skip("long: a further case of TestAllNodesComeBack")
+		t.Skip("long: a further case of TestUnsealingOneNodeUnsealsAllAfterAFullClusterStop")
 	}
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{nodes: 3, shards: 2, disk: "continuous"})

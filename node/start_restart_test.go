@@ -26,7 +26,7 @@ func (s *testCluster) wantPrincipals(i *testNode) {
 
 // After the whole cluster has stopped, one share at one node brings back all nodes, and the shards too
 // if they are on disk.
-func TestAllNodesComeBack(t *testing.T) {
+func TestUnsealingOneNodeUnsealsAllAfterAFullClusterStop(t *testing.T) {
 	t.Parallel()
 	for mode, begunAnew := range map[string]int{"continuous": 0, "none": 2} {
 		runBubble(t, mode, func(t *testing.T) { allNodesComeBack(t, mode, begunAnew) })
@@ -61,7 +61,7 @@ func allNodesComeBack(t *testing.T, mode string, begunAnew int) {
 }
 
 // One of three nodes restarts without help, and keeps its replicas.
-func TestANodeComesBackByItself(t *testing.T) {
+func TestARestartedNodeRejoinsWithoutSharesAndKeepsItsReplicas(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{nodes: 3, disk: "continuous"})
 		before := s.nodes["n1"].node.DirectoryView().Directory.Replicas
@@ -85,9 +85,9 @@ func TestANodeComesBackByItself(t *testing.T) {
 
 // A node was down while another joined, so it does not know the new node. After a stop of the whole
 // cluster, it is unsealed first. It must not reject the new node as removed.
-func TestStaleMembershipRejectsNoNode(t *testing.T) {
+func TestANodeWithStaleMembershipDoesNotRejectANewerNodeAsRemoved(t *testing.T) {
 	if testing.Short() {
-		t.Skip("long: a further case of TestAllNodesComeBack")
+		t.Skip("long: a further case of TestUnsealingOneNodeUnsealsAllAfterAFullClusterStop")
 	}
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{nodes: 3, disk: "continuous"})
@@ -210,7 +210,7 @@ func TestASealedNodeSaysWhatItWaitsFor(t *testing.T) {
 
 // After all nodes have stopped, no peer can tell a sealed node that its folder is an old copy. The
 // node detects that once it has the keys, however often it was started before.
-func TestUnsealedOldCopyStartsOver(t *testing.T) {
+func TestANodeUnsealedOnAnOldCopyOfItsFolderStartsOver(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: a further case of TestAnOldCopyOfAFolderGetsNoKeys")
 	}
@@ -237,7 +237,7 @@ func TestUnsealedOldCopyStartsOver(t *testing.T) {
 }
 
 // Two processes on one folder would both act as the same node.
-func TestAFolderIsForOneProcess(t *testing.T) {
+func TestOpenRefusesAFolderThatARunningNodeUses(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{disk: "continuous"})
 		if _, err := node.Open(t.Context(), s.configs["n1"]); !errors.Is(err, folder.ErrTaken) {
@@ -248,7 +248,7 @@ func TestAFolderIsForOneProcess(t *testing.T) {
 }
 
 // A member uses the cluster's settings, and reports where its configuration file differs.
-func TestTheClusterOverridesANodesFile(t *testing.T) {
+func TestClusterSettingsOverrideANodesConfigFileAndTheMismatchIsLogged(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{disk: "continuous", shards: 2})
 		s.kill("n1")

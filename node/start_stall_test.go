@@ -83,7 +83,7 @@ func (h *testNode) followStall(reason, advice string, remedy func(), others ...*
 	h.waitReady()
 }
 
-func TestASealedNodeNamesWhatKeepsItFromTheOthers(t *testing.T) {
+func TestASealedNodeReportsWhyItCannotReachItsPeers(t *testing.T) {
 	if testing.Short() {
 		t.Skip("restarts a node seven times")
 	}

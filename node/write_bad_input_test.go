@@ -15,9 +15,9 @@ import (
 // secretMark is part of every value in a bad request. It must appear in no response and no log line.
 const secretMark = "Zq7Marker"
 
-// TestBadInput sends requests that the node must refuse, and checks that nothing changed. Package api
+// TestInvalidOrUnauthorizedRequestsAreRefusedAndChangeNothing sends requests that the node must refuse, and checks that nothing changed. Package api
 // tests the requests that the HTTP server refuses by itself.
-func TestBadInput(t *testing.T) {
+func TestInvalidOrUnauthorizedRequestsAreRefusedAndChangeNothing(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) {
 		cfg.Principals = append(cfg.Principals,
@@ -116,7 +116,7 @@ func TestASubjectOver64KiBIsRefused(t *testing.T) {
 	})
 }
 
-func TestArenaFullStillErases(t *testing.T) {
+func TestFullMemoryRefusesDepositsButAllowsErasures(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withShards(2), func(cfg *node.Config) { cfg.Memory.Limit = 16 << 20 })
 		value := strings.Repeat("v", 900)
@@ -157,7 +157,7 @@ func TestArenaFullStillErases(t *testing.T) {
 
 // An accepted write must find memory. Records of many sizes need more memory than records of one size,
 // and a shard that runs out of memory stops permanently.
-func TestManySizesStopNoShard(t *testing.T) {
+func TestRecordsOfManySizesInNearlyFullMemoryStopNoShard(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: it fills 64 MiB with records")
 	}
@@ -203,7 +203,7 @@ func TestManySizesStopNoShard(t *testing.T) {
 	})
 }
 
-func TestAnUnknownBackendRefuses(t *testing.T) {
+func TestNewRefusesAnUnknownMemoryBackend(t *testing.T) {
 	cfg := node.DevConfig([]byte("t"))
 	cfg.Memory = securemem.Config{Lock: securemem.LockRequired, Backend: "no-such-backend"}
 	if n, err := node.New(t.Context(), cfg); err == nil {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCheckAndCreateOnlyBatch(t *testing.T) {
+func TestCheckReportsEachPersonsStateAndAnIfAbsentBatchOnlyCreates(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		stored, erased := h.upsert(201, upsertBody("stored", "shop", "Ada"), asShop...).ID, h.upsert(201, upsertBody("erased", "shop", "Eve"), asShop...).ID

@@ -49,7 +49,7 @@ func TestRetryOnAnotherNodeIsAppliedOnce(t *testing.T) {
 }
 
 // A retry of a whole batch keeps the items that were stored, with the same ids.
-func TestABatchIsRepeatedOnAnotherNode(t *testing.T) {
+func TestABatchRetriedOnAnotherNodeIsStoredOnceAndGetsTheSameAnswer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3, allowEvents, withOperators)
 		before, key := countSubjects(t, nodes), newKey()

@@ -51,7 +51,7 @@ func TestLoginWithOnlyNullsExtendsNoExpiry(t *testing.T) {
 	})
 }
 
-func TestAnErrorShowsTheRightForm(t *testing.T) {
+func TestAValidationErrorShowsTheExpectedFormatAndEchoesNoPersonalData(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		for body, want := range map[string]string{

@@ -44,7 +44,7 @@ func numbered(format string, count int) (texts []string) {
 
 func letters(count int) string { return strings.Repeat("x", count) }
 
-func TestRequestsAtTheirLimits(t *testing.T) {
+func TestResolveAndArrangeSucceedAtTheirLimitsAndAreRefusedAbove(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withSearch)
 		post := func(path, body string, headers ...string) response {
@@ -62,7 +62,7 @@ func TestRequestsAtTheirLimits(t *testing.T) {
 	})
 }
 
-func TestBatchesAtTheirLimits(t *testing.T) {
+func TestBatchesSucceedAtTheirLimitsAndAreRefusedAbove(t *testing.T) {
 	if testing.Short() {
 		t.Skip("bodies of 16 MiB")
 	}
@@ -78,7 +78,7 @@ func TestBatchesAtTheirLimits(t *testing.T) {
 	})
 }
 
-func TestSearchesAtTheirLimits(t *testing.T) {
+func TestSearchesSucceedAtTheirLimitsAndAreRefusedAbove(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withSearch)
 		h.depositAll(slices.Repeat([]string{withName("Ada")}, 1001))
@@ -98,7 +98,7 @@ func TestSearchesAtTheirLimits(t *testing.T) {
 	})
 }
 
-func TestBrowserGrantsAtTheirLimits(t *testing.T) {
+func TestBrowserGrantsWorkAtTheirLimitsAndAreRefusedAbove(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		purpose := letters(64)
 		h := mustStart(t, func(cfg *node.Config) { cfg.Schema[0].Purposes = append(cfg.Schema[0].Purposes, purpose) })
@@ -127,7 +127,7 @@ func TestBrowserGrantsAtTheirLimits(t *testing.T) {
 	})
 }
 
-func TestASchemaAtItsLimits(t *testing.T) {
+func TestASchemaWorksAtItsLimitsAndIsRefusedAbove(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) { cfg.Schema = cfg.Schema[:1] }) // with two purposes
 		wantLimit(t, 63, "63", func(n int) response {
@@ -158,7 +158,7 @@ func TestASchemaAtItsLimits(t *testing.T) {
 	})
 }
 
-func TestSlowValuesAtTheirLimits(t *testing.T) {
+func TestSlowValuesWorkAtTheirLimitsAndAreRefusedAbove(t *testing.T) {
 	if testing.Short() {
 		t.Skip("derives 18 keys")
 	}
@@ -183,7 +183,7 @@ func TestSlowValuesAtTheirLimits(t *testing.T) {
 	})
 }
 
-func TestLoginsAtTheirLimit(t *testing.T) {
+func TestAPersonCanHaveLoginsUpToTheLimitAndNoMore(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: it ties 64 logins, one after the other")
 	}
@@ -207,7 +207,7 @@ func TestLoginsAtTheirLimit(t *testing.T) {
 	})
 }
 
-func TestDomainsAtTheirLimit(t *testing.T) {
+func TestAClusterWorksWith1024DomainsAndRefusesMore(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a commit for each domain")
 	}
@@ -226,7 +226,7 @@ func TestDomainsAtTheirLimit(t *testing.T) {
 	})
 }
 
-func TestGrantsAtTheirLimits(t *testing.T) {
+func TestGrantsAreAcceptedAtTheirLimitsAndRefusedAbove(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators)
 		ask := func(g operator.Grant) error {
@@ -255,7 +255,7 @@ func TestGrantsAtTheirLimits(t *testing.T) {
 	})
 }
 
-func TestAClusterOf64ShardsWithTheLongestNodeNames(t *testing.T) {
+func TestAClusterWorksWith64ShardsAnd64ByteNodeNamesAndRefusesMore(t *testing.T) {
 	if testing.Short() {
 		t.Skip("64 shards on disk")
 	}

@@ -30,7 +30,7 @@ func TestAPatchMovesValuesFromAProvisionalPerson(t *testing.T) {
 	})
 }
 
-func TestAPatchMovesNothingFromOtherPeople(t *testing.T) {
+func TestAPatchMovesNoValueFromAnOrdinaryHeldOrOtherDomainPerson(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withUniqueEmail, withTwoShops)
 		person := h.deposit(`{"domain":"shop",` + ada[1:])
@@ -53,7 +53,7 @@ func TestAPatchMovesNothingFromOtherPeople(t *testing.T) {
 	})
 }
 
-func TestADepositCanLeaveAProvisionalPersonTheirValue(t *testing.T) {
+func TestADepositWithTakeOverFalseIsRefusedAProvisionalPersonsValue(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withUniqueEmail)
 		politely := func(email string) string { return `{"take_over":false,` + signUp(email)[1:] }

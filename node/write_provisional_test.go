@@ -74,7 +74,7 @@ func TestAProvisionalPersonVanishesUnlessClaimed(t *testing.T) {
 	})
 }
 
-func TestANewAttemptTakesOverOnlyTheUniqueValue(t *testing.T) {
+func TestASignUpTakesOnlyTheUniqueValueFromAProvisionalPerson(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withUniqueEmail, withTwoShops, func(cfg *node.Config) { cfg.Schema[2].Unique = true })
 		first := h.deposit(signUp("a@example.org"), "Idempotency-Key", "first")
@@ -108,7 +108,7 @@ func TestANewAttemptTakesOverOnlyTheUniqueValue(t *testing.T) {
 	})
 }
 
-func TestClaimsMeetOtherFeatures(t *testing.T) {
+func TestClaimRespectsDomainsAndErasuresAndRefusesBadInput(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		erased, restricted, ordinary, unknown := h.deposit(signUp("a@example.org")), h.deposit(signUp("b@example.org")), h.deposit(ada), deposited{ID: newID()}
@@ -162,7 +162,7 @@ func TestProvisionalPeopleNeedLevel3(t *testing.T) {
 	})
 }
 
-func TestAClaimIsRepeatedAfterARestore(t *testing.T) {
+func TestAClaimLostInARestoreCanBeMadeAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})
 		before, claimed := l.deposit(signUp("a@example.org")), l.deposit(signUp("b@example.org"))
@@ -223,9 +223,9 @@ func claimSome(t *testing.T, h *testNode, ids []string) {
 
 // Visitors who share a few addresses sign up concurrently, and some are rolled back. Each committed person ends up with their
 // address, unless the claim reported its loss. No other person remains.
-func TestNoCommittedPersonLosesAValueInSilence(t *testing.T) {
+func TestParallelSignUpsKeepTheirAddressUnlessTheClaimReportsItTaken(t *testing.T) {
 	if testing.Short() {
-		t.Skip("long: a further case of TestANewAttemptTakesOverOnlyTheUniqueValue")
+		t.Skip("long: a further case of TestASignUpTakesOnlyTheUniqueValueFromAProvisionalPerson")
 	}
 	bubble(t, func(t *testing.T) {
 		var c clock

@@ -17,7 +17,7 @@ func (h *testNode) takeSource(d, from deposited, subject string) response {
 	return h.callWithRetry("PUT", "/v1/subjects/"+d.ID+"/source?replace=true&take_from="+from.ID, sourceMember(issuer, subject))
 }
 
-func TestANewLoginGetsTheOldPseudonyms(t *testing.T) {
+func TestReplacingASourceGivesTheNewLoginThePersonsPseudonyms(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		logIn := func(status int, issuer, subject string) (ids [2]deposited) {

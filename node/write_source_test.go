@@ -44,7 +44,7 @@ func (h *testNode) wantValues(d deposited, values ...string) {
 	}
 }
 
-func TestALoginKeepsWhatThePersonChose(t *testing.T) {
+func TestALoginAddsMissingFieldsButOverwritesNoStoredValue(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		h.call("POST", bySource+"/lookup", sourceMember(issuer, "s1")).want(t, 404, "not-found")
@@ -154,7 +154,7 @@ func TestABatchTiesOnlyFreeSourcesToPeopleWithoutOne(t *testing.T) {
 	})
 }
 
-func TestATieEndsWithItsPerson(t *testing.T) {
+func TestErasingAPersonFreesTheirTiedSource(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		inShard := func(p deposited) {
@@ -197,7 +197,7 @@ func TestATieEndsWithItsPerson(t *testing.T) {
 	})
 }
 
-func TestAHalfDoneTie(t *testing.T) {
+func TestAnInterruptedTieCanBeRetriedAndBlocksOthersUntilItsSourceIsTaken(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		p := h.deposit(ada)
@@ -220,7 +220,7 @@ func TestAHalfDoneTie(t *testing.T) {
 }
 
 // Two people, two sources and a login race. Whatever was acknowledged must hold.
-func TestRacingTiesAgree(t *testing.T) {
+func TestEveryAcknowledgedTieHoldsWhenTiesRaceWithALogin(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withTwoShops)
 		c := h.clientWith(allToken, nil)
@@ -251,7 +251,7 @@ func TestRacingTiesAgree(t *testing.T) {
 	})
 }
 
-func TestTiesAndLinesBeginWithLevelOne(t *testing.T) {
+func TestTyingSourcesAndMultiLineTextNeedLevel1(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "none", level: new(0)})
 		schema := func(epoch int, kind string) string {

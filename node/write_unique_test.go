@@ -95,7 +95,7 @@ func TestARepeatedWriteGetsItsFirstAnswerWhenItsValueIsTaken(t *testing.T) {
 	})
 }
 
-func TestATakenValueCostsForEachPersonAndIsInItsOwnersHistory(t *testing.T) {
+func TestWritingATakenValueChargesTheBudgetAndShowsInItsOwnersHistory(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			withSearchingReception(3)(cfg)
@@ -243,7 +243,7 @@ func TestAPersonCanEnterAValueAgainThatAShorterRetentionEnded(t *testing.T) {
 	})
 }
 
-func TestUniqueIsRefusedOverDuplicates(t *testing.T) {
+func TestAFieldWithDuplicatesCannotBeMadeUnique(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t)
 		ids := h.depositAll([]string{withEmail("a@example.org"), withEmail("A@example.org"), ada, ada, ada, withEmail("b@example.org")})

@@ -87,7 +87,7 @@ func TestUpsertHonoursKeyAndVersion(t *testing.T) {
 	})
 }
 
-func TestUpsertIsRefused(t *testing.T) {
+func TestAnInvalidOrUnauthorizedUpsertIsRefusedAndStoresNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, allowEvents)
 		before := h.node.Subjects()
@@ -301,7 +301,7 @@ func TestTwoLoginsAtOnceAreOnePerson(t *testing.T) {
 
 // An erasure races with logins. The erased person is gone under every pseudonym, and all later logins
 // lead to one new person.
-func TestEraseRacesWithLogins(t *testing.T) {
+func TestAnErasureRacingWithLoginsLeavesExactlyOneNewPerson(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3, allowEvents, withOperators)
 		before, people := countSubjects(t, nodes), newKey()
@@ -376,7 +376,7 @@ func oneOldOneNew(t *testing.T, h *testNode, ids []string, erased, alive string,
 
 // An expired person is hidden under every pseudonym at once. Until the wipe, a login brings back the
 // same pseudonyms. After the wipe, it creates a new person.
-func TestAPersonExpires(t *testing.T) {
+func TestAnExpiredPersonIsHiddenAndALoginRevivesThemOnlyUntilTheWipe(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var c clock
 		var u uptime

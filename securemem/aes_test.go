@@ -26,7 +26,7 @@ func newCiphers(key []byte) (*AEAD, *Block) {
 }
 
 // The standard library has another state for each of these settings, and each must survive the move.
-func TestCiphersWorkOnOtherProcessors(t *testing.T) {
+func TestCiphersWorkInFIPSModeAndWithoutAESInstructions(t *testing.T) {
 	const inChild = "SECUREMEM_TEST_LIBRARY"
 	if os.Getenv(inChild) != "" {
 		if err := keysOnly(64 << 10).testCiphers(); err != nil {

@@ -38,7 +38,7 @@ func TestTheLockLimitThatTheErrorRecommendsIsEnough(t *testing.T) {
 	}
 }
 
-func TestTheHighestLockableLimitIsLocked(t *testing.T) {
+func TestLockableRecordsReturnsTheHighestLimitThatCanBeLocked(t *testing.T) {
 	for _, lockable := range []int64{200 << 20, 1 << 30, 5<<30 + 12345} {
 		limit := lockableRecords(lockable)
 		if _, err := planWith(Config{Lock: LockRequired, Limit: limit, Share: 1}, lockable); err != nil {

@@ -116,7 +116,7 @@ func TestALoneRequestGetsThreeMaximumSizeBuffersBesideSmallOnes(t *testing.T) {
 	}
 }
 
-func TestSmallRequestsPassLargeWorkThatWaits(t *testing.T) {
+func TestASmallRequestGetsABufferWhileLargeOnesWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testPool()
 		for range 5 {

@@ -64,7 +64,7 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	w.Write(body)
 }
 
-func TestClosedRun(t *testing.T) {
+func TestAClosedLoopRunCountsItsRequestsItemsAndLatencies(t *testing.T) {
 	withAndWithoutTLS(t, echo, func(t *testing.T, g *Generator) {
 		res, err := g.Closed(t.Context(), echoPlan(7, 100), 20*time.Millisecond, 100*time.Millisecond)
 		if err != nil {
@@ -145,10 +145,10 @@ func TestLargeRequestsAndReplies(t *testing.T) {
 	})
 }
 
-// TestOpenRunCountsFromTheIntendedStart stalls the server once: every request
+// TestAnOpenLoopRunMeasuresLatencyFromTheScheduledStart stalls the server once: every request
 // that should have started meanwhile must show the wait, not just those in
 // flight (coordinated omission).
-func TestOpenRunCountsFromTheIntendedStart(t *testing.T) {
+func TestAnOpenLoopRunMeasuresLatencyFromTheScheduledStart(t *testing.T) {
 	const stall = 100 * time.Millisecond
 	var stalled atomic.Bool
 	var release atomic.Pointer[chan struct{}]
@@ -208,7 +208,7 @@ func TestRunHonoursTheContext(t *testing.T) {
 	})
 }
 
-func TestDialRefuses(t *testing.T) {
+func TestDialFailsOnABadConfigOrAnUnreachableServer(t *testing.T) {
 	for name, cfg := range map[string]Config{
 		"nothing":       {},
 		"too many":      {Addr: "127.0.0.1:1", Connections: MaxConnections + 1},
@@ -223,8 +223,8 @@ func TestDialRefuses(t *testing.T) {
 	}
 }
 
-// TestRedisProtocol runs GET and MGET against a few lines of Redis.
-func TestRedisProtocol(t *testing.T) {
+// TestTheGeneratorReadsAndChecksRedisReplies runs GET and MGET against a few lines of Redis.
+func TestTheGeneratorReadsAndChecksRedisReplies(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

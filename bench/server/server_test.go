@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestUsageOfAProcess(t *testing.T) {
+func TestAServerReportsItsCPUAndRSSAndStopsEvenIfPaused(t *testing.T) {
 	if _, err := os.Stat("/proc/self/stat"); err != nil {
 		t.Skip("no /proc")
 	}

@@ -147,7 +147,7 @@ func TestOpenNoticesEveryChange(t *testing.T) {
 	}
 }
 
-func TestKeysAsPeopleSaveThem(t *testing.T) {
+func TestPEMKeysParseDespiteCRLFBOMIndentationOrSurroundingText(t *testing.T) {
 	private, public := file("reader.key"), file("reader.pub")
 	if key := reader(); string(key.PEM()) != private || string(key.Public().PEM()) != public {
 		t.Error("the PEM differs from that of OpenSSL")
@@ -168,7 +168,7 @@ func TestKeysAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
-func TestAWrongKeyGetsItsCause(t *testing.T) {
+func TestParsingAnUnusableKeySaysWhatIsWrongWithIt(t *testing.T) {
 	block := func(kind string, der []byte) string {
 		return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
 	}

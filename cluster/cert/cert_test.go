@@ -114,7 +114,7 @@ func TestANodeIsVerifiedAndNamed(t *testing.T) {
 }
 
 // The certificate of a node that waits for admission is valid for a TLS client, but not for a server.
-func TestANodeThatWaitsIsNoServer(t *testing.T) {
+func TestACertificateBeforeAdmissionIsValidOnlyForClientAuth(t *testing.T) {
 	root, signer := testRoot(t)
 	req := testRequest()
 	req.Waiting = true
@@ -144,7 +144,7 @@ func TestANodeThatWaitsIsNoServer(t *testing.T) {
 }
 
 // A certificate that is signed with a node's key is never accepted.
-func TestANodeIsNoAuthority(t *testing.T) {
+func TestACertificateSignedWithANodesKeyIsRejected(t *testing.T) {
 	root, signer := testRoot(t)
 	der, err := Issue(root, signer, testRequest())
 	if err != nil {

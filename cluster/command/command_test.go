@@ -294,7 +294,7 @@ func TestOpenBatchRefuses(t *testing.T) {
 	}
 }
 
-func TestNamesAndErrors(t *testing.T) {
+func TestKindsAndCodesHaveNamesAndResultsMapToErrors(t *testing.T) {
 	for k := Put; k <= Time; k++ {
 		if k.String() == "" || k.String() == "unknown" {
 			t.Errorf("kind %d has no name", k)

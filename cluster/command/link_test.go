@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestDecodeRefusesLinks(t *testing.T) {
+func TestDecodeRefusesMalformedLinks(t *testing.T) {
 	encode := func(change func(*Command)) []byte {
 		c := samples()[5]
 		c.Links = slices.Clone(c.Links)
@@ -52,7 +52,7 @@ func TestDecodeRefusesLinks(t *testing.T) {
 	}
 }
 
-func TestDecodeSubjectRefusesLinks(t *testing.T) {
+func TestDecodeSubjectAndDecodeHandleRefuseMalformedLinks(t *testing.T) {
 	links := samples()[5].Links
 	record := func(erased bool, links []byte) []byte {
 		return (&SubjectRecord{Erased: erased, Links: links}).Append(nil)
@@ -95,7 +95,7 @@ func TestDecodeSubjectRefusesLinks(t *testing.T) {
 }
 
 // The largest subject record is as large as MaxSubjectRecord says.
-func TestLargestSubjectRecord(t *testing.T) {
+func TestTheLargestSubjectRecordHasMaxSubjectRecordBytes(t *testing.T) {
 	many := make([]Link, MaxLinks)
 	for i := range many {
 		many[i] = Link{Kind: Secondary, Token: cloakroom.RecordToken{byte(i)}}

@@ -9,7 +9,7 @@ import (
 	"cloakroom"
 )
 
-func TestFormat2(t *testing.T) {
+func TestReservationsRoundTripInFormat2AndMalformedOnesAreRefused(t *testing.T) {
 	c := Command{Kind: Put, Reserved: []Reservation{{cloakroom.RecordToken{1}, [16]byte{2}}}}
 	want, _ := hex.DecodeString("0201" + strings.Repeat("00", 33) + "01" + "01" + strings.Repeat("00", 15) + "02" + strings.Repeat("00", 15))
 	var back Command

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestClocksComeWithTheAnswers(t *testing.T) {
+func TestPeerClockOffsetsAreMeasuredFromTheirAnswers(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		if got := g.rounds.Clocks(); got != nil {
 			t.Errorf("Clocks = %v before anybody answered, want none", got)
@@ -38,7 +38,7 @@ func TestClocksComeWithTheAnswers(t *testing.T) {
 }
 
 // The two fastest of three voters are a majority. The third must still be contacted now and then.
-func TestWhoIsNeverNeededIsHeardAllTheSame(t *testing.T) {
+func TestAVoterNotNeededForTheQuorumIsStillContacted(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		g.lead(2, 5, "a", "c", "d")
 		hold := g.confirm(t.Context(), Want{2, 5}) // keeps a request to c outstanding
@@ -70,7 +70,7 @@ func TestWhoIsNeverNeededIsHeardAllTheSame(t *testing.T) {
 }
 
 // Setting the clock back must not stop requests to a node until the clock has caught up.
-func TestTheClockIsSetBack(t *testing.T) {
+func TestSettingTheClockBackDoesNotDelayTheRetryOfAPeer(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		g.confirm(t.Context(), one)
 		g.at("c").fail() // requests to c now pause
@@ -175,7 +175,7 @@ func TestNoMinorityMovesTheMedian(t *testing.T) {
 }
 
 // Shard time does not advance unless a majority of the clocks agree.
-func TestNoMajorityNoTime(t *testing.T) {
+func TestMedianGivesATimeOnlyIfAMajorityOfClocksAgree(t *testing.T) {
 	base := time.UnixMilli(1_800_000_000_000)
 	rapid.Check(t, func(t *rapid.T) {
 		configured := rapid.IntRange(1, 7).Draw(t, "configured")

@@ -57,7 +57,7 @@ func TestAnAnswerToAnEarlierRoundDoesNotCount(t *testing.T) {
 	})
 }
 
-func TestWhoComesDuringARoundGetsTheNext(t *testing.T) {
+func TestCallersArrivingDuringARoundShareTheNextRound(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		first := g.confirm(t.Context(), one)
 		var later []*call
@@ -105,7 +105,7 @@ func TestASlowPeerDelaysNobody(t *testing.T) {
 	})
 }
 
-func TestDeadPeersAnswerNoAndAreLeftAlone(t *testing.T) {
+func TestFailedPeersCountAsNoAndAreRetriedOnlyAfterADelay(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		c := g.confirm(t.Context(), one)
 		g.at("b").fail()
@@ -125,7 +125,7 @@ func TestDeadPeersAnswerNoAndAreLeftAlone(t *testing.T) {
 	})
 }
 
-func TestNoCountsAgainst(t *testing.T) {
+func TestConfirmFailsOnAMajorityOfNoVotesOrOnTimeout(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		c := g.confirm(t.Context(), one)
 		g.at("b").answer(false) // restarted: the replica is gone
@@ -147,7 +147,7 @@ func TestNoCountsAgainst(t *testing.T) {
 	})
 }
 
-func TestOwnVoteIsAVote(t *testing.T) {
+func TestTheLeadersOwnNoCountsLikeAnyOtherVote(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		g.vote(false)
 		c := g.confirm(t.Context(), one)
@@ -173,7 +173,7 @@ func TestALeaderOutsideTheConfigurationHasNoVote(t *testing.T) {
 }
 
 // The node's previous replica may still be a voter, in addition to the replica that leads.
-func TestAnotherReplicaOfThisNodeIsAskedHere(t *testing.T) {
+func TestAVoterOnTheSameNodeIsNotAskedOverTheNetwork(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		g.leads[1].Voters[1].Node = "a"
 		c := g.confirm(t.Context(), one)
@@ -185,7 +185,7 @@ func TestAnotherReplicaOfThisNodeIsAskedHere(t *testing.T) {
 	})
 }
 
-func TestAVoterWithoutANodeCountsAgainst(t *testing.T) {
+func TestAVoterWithoutAKnownNodeCountsAsANoVote(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		g.leads[1].Voters[1].Node = ""
 		c := g.confirm(t.Context(), one)
@@ -236,7 +236,7 @@ func TestAnotherTermIsRefusedWithoutAsking(t *testing.T) {
 	})
 }
 
-func TestTheTermChangesInTheMiddle(t *testing.T) {
+func TestAfterATermChangeOnlyCallersOfTheNewTermAreConfirmed(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		old := g.confirm(t.Context(), one)
 		stale := g.confirm(t.Context(), one)
@@ -310,7 +310,7 @@ func TestAGroupOutOfReachDoesNotHoldUpAnother(t *testing.T) {
 	})
 }
 
-func TestAGroupWantedTwiceIsAnsweredTwice(t *testing.T) {
+func TestAGroupListedRepeatedlyInOneCallGetsAResultPerEntry(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		c := g.confirm(t.Context(), one, Want{1, 4}, one)
 		g.at("b").answer(true)
@@ -321,7 +321,7 @@ func TestAGroupWantedTwiceIsAnsweredTwice(t *testing.T) {
 	})
 }
 
-func TestTheCallerLeaves(t *testing.T) {
+func TestACancelledCallerGetsFalseWithoutAffectingOtherCallers(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		ctx, cancel := context.WithCancel(t.Context())
 		sharing, waiting := g.confirm(ctx, one), g.confirm(ctx, one)
@@ -359,7 +359,7 @@ func TestNobodyIsAskedForCallersWhoLeft(t *testing.T) {
 	})
 }
 
-func TestAnsweredInPartWhenTheCallerLeaves(t *testing.T) {
+func TestACallThatTimesOutKeepsTheGroupsAlreadyConfirmed(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		g.lead(2, 5, "a", "d", "e")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
@@ -374,7 +374,7 @@ func TestAnsweredInPartWhenTheCallerLeaves(t *testing.T) {
 }
 
 // When a round needs no peer, the first caller returns without running the later callers' rounds.
-func TestRoundsOfSingleVotersAreStartedForOthers(t *testing.T) {
+func TestWithASingleVoterACallerDoesNotWaitForLaterCallersRounds(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		g.lead(1, 5, "a")
 		gate := make(chan struct{})
@@ -388,7 +388,7 @@ func TestRoundsOfSingleVotersAreStartedForOthers(t *testing.T) {
 	})
 }
 
-func TestClose(t *testing.T) {
+func TestCloseWaitsForRequestsInFlightAndFailsAllCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t)
 		sharing, waiting := g.confirm(t.Context(), one), g.confirm(t.Context(), one)
@@ -409,7 +409,7 @@ func TestClose(t *testing.T) {
 	})
 }
 
-func TestCloseWhileARoundStarts(t *testing.T) {
+func TestCloseWhileARoundStartsFailsItsCallersAndAsksNoPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t)
 		gate := make(chan struct{})
@@ -425,7 +425,7 @@ func TestCloseWhileARoundStarts(t *testing.T) {
 	})
 }
 
-func TestCloseWhileDeadPeersRest(t *testing.T) {
+func TestCloseDoesNotWaitForTheRetryDelayOfFailedPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newRig(t)
 		g.confirm(t.Context(), one)

@@ -77,7 +77,7 @@ func TestOneAskerCannotFillTheListOfApprovals(t *testing.T) {
 	l.want(Done, more)
 }
 
-func TestStrictNeedsLevelOneAndTwoPeopleToEnd(t *testing.T) {
+func TestStrictModeNeedsLevel1AndEndingItNeedsAnApproval(t *testing.T) {
 	old := two(t)
 	old.want(Invalid, old.strict(true))
 	l := raised(t)

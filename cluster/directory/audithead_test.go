@@ -13,7 +13,7 @@ func headOf(node string, start int, seq uint64) AuditHead {
 
 func putHead(h AuditHead) *Command { return &Command{PutAuditHead: &PutAuditHead{Head: h}} }
 
-func TestOneAuditHeadIsKeptForEachLife(t *testing.T) {
+func TestOnlyTheLatestAuditHeadOfEachIncarnationIsKept(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, &Command{PutNode: &PutNode{Node: node("n2", 1)}})
 	before := l.Load()

@@ -9,7 +9,7 @@ import (
 	"cloakroom/internal/test/golden"
 )
 
-func TestWhatLevel5KnowsOfBackups(t *testing.T) {
+func TestBackupStoresAndOverdueBackupsAreRecordedFromLevel5On(t *testing.T) {
 	store := BackupStore{ID: "a", Name: "/b/", Saved: 5, By: "nightly", Failure: "full", Earlier: 1, Diverged: 2, Predecessor: "sha256:x"}
 	backup := indexedBackup()
 	overdue := backup
@@ -44,7 +44,7 @@ func TestWhatLevel5KnowsOfBackups(t *testing.T) {
 	}
 }
 
-func TestAReceiptDoesNotOverlookAFolder(t *testing.T) {
+func TestInBackupsConsidersEveryBackupFolderThatMayHoldAnErasedPerson(t *testing.T) {
 	l, erasure := atLevel(t, 5, false), &Erasure{Generation: 1, Index: 5}
 	put := func(code Code, s BackupStore, wantHeld, wantDate bool) {
 		t.Helper()
@@ -66,7 +66,7 @@ func TestAReceiptDoesNotOverlookAFolder(t *testing.T) {
 	put(Done, BackupStore{ID: "b", Name: "/timed/", MaxAgeSec: 1}, true, false)
 }
 
-func TestStartsStayComparableBeyondTheirLimit(t *testing.T) {
+func TestDivergenceIsStillDetectedAfterTheListOfStartsIsTrimmed(t *testing.T) {
 	v := View{Settings: Settings{Level: 5}}
 	var lists []Starts
 	for v.Epoch = 1; v.Epoch <= 2*maxStarts; v.Epoch++ {

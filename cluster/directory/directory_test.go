@@ -185,7 +185,7 @@ func TestSchemaRefuses(t *testing.T) {
 }
 
 // A schema change that would strand stored values is refused, with a hint on how to proceed.
-func TestSchemaStrandsNoValues(t *testing.T) {
+func TestASchemaChangeThatWouldMakeStoredValuesUnusableIsRefused(t *testing.T) {
 	wide := Field{Name: "kept", Type: Text, MaxBytes: 2000, Purposes: []string{"mail", "login"}}
 	change := func(what func(*Field)) Field {
 		f := wide
@@ -246,7 +246,7 @@ func TestSchemaReportsEveryFault(t *testing.T) {
 	}
 }
 
-func TestSchemaExpectsItsEpoch(t *testing.T) {
+func TestASchemaChangeWithAStaleEpochIsAConflict(t *testing.T) {
 	l := newFeeder(t)
 	l.want(Done, schema(0, text("a")))
 	got := l.want(Conflict, schema(0, text("b")))
@@ -509,7 +509,7 @@ func TestSameCommandsSameBytes(t *testing.T) {
 	}
 }
 
-func TestRestoredMachineGoesOnAlike(t *testing.T) {
+func TestARestoredMachineAppliesCommandsLikeTheOriginal(t *testing.T) {
 	a := newFeeder(t)
 	history(a)
 	b := New()
@@ -624,7 +624,7 @@ func recoveryOf(k, n int) *Recovery {
 	return r
 }
 
-func TestRecovery(t *testing.T) {
+func TestSetRecoveryRefusesInvalidSharesAndStoresValidOnes(t *testing.T) {
 	l := newFeeder(t)
 	for name, bad := range map[string]*Recovery{
 		"no share": recoveryOf(0, 0), "too many": recoveryOf(2, 33), "no threshold": recoveryOf(0, 3),

@@ -186,7 +186,7 @@ func TestTheLedgerIsBoundedAndSmall(t *testing.T) {
 }
 
 // A reader sees the ledger as it was at one moment, whatever is written meanwhile.
-func TestTheLedgerIsReadAsItWas(t *testing.T) {
+func TestLedgerSnapshotsAndIteratorsDoNotSeeLaterWrites(t *testing.T) {
 	l := newRecorder(t)
 	for i := range 2 * chunkRows {
 		e := erasureOf(0, 10, 2)
@@ -231,7 +231,7 @@ func TestTheLedgerIsReadAsItWas(t *testing.T) {
 	}
 }
 
-func TestRowsSayWhatWasRecorded(t *testing.T) {
+func TestAnErasureRoundTripsThroughItsLedgerRow(t *testing.T) {
 	for _, e := range []Erasure{erasureOf(1, 10), erasureOf(0xff, 1<<40, 65),
 		{Subject: cloakroom.RecordToken{15: 1}, Shard: 63, Generation: math.MaxUint32, Index: math.MaxUint64, At: maxAt - 1}} {
 		f := cloakroom.SubjectField

@@ -15,7 +15,7 @@ import (
 
 // Each release recorded random histories at its level, with the state that they led to.
 // This program reaches the same state, byte for byte, so old and new nodes can share a cluster.
-func TestHistoriesOfReleases(t *testing.T) {
+func TestHistoriesOfEarlierReleasesReplayToTheSameState(t *testing.T) {
 	t.Run("ddb4a28", func(t *testing.T) { replay(t, "history-0.golden.gz") })
 	t.Run("e43c20e", func(t *testing.T) { replay(t, "history-1.golden.gz") })
 	t.Run("00dea4a8", func(t *testing.T) { replay(t, "history-2.golden.gz") })
@@ -107,7 +107,7 @@ func TestTheLevelIsRaisedOnce(t *testing.T) {
 }
 
 // A node's counter also grows while it runs, so the number of starts that operators see is kept separately.
-func TestANodeCountsOn(t *testing.T) {
+func TestRaiseBootIncreasesTheBootNumberButNotTheCountOfStarts(t *testing.T) {
 	l := newFeeder(t)
 	n := l.Load().Nodes[0]
 	count := func(boot uint64) *Command {

@@ -276,7 +276,7 @@ func TestAValueIsUnknownBelowItsLevel(t *testing.T) {
 }
 
 // Each released value came together with a member, which is refused first. So this test moves all values to the newest level.
-func TestTheTableAloneHoldsAValueBack(t *testing.T) {
+func TestTheValueLevelTableAloneMakesAValueUnknownBelowItsLevel(t *testing.T) {
 	table := maps.Clone(valueLevels)
 	t.Cleanup(func() { valueLevels = table })
 	for member := range table {

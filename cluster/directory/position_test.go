@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestPositionsOnlyGrow(t *testing.T) {
+func TestRecordedLogPositionsOfReplicasNeverDecrease(t *testing.T) {
 	l := newFeeder(t)
 	r := l.Load().Shards[0].Replicas[0]
 	note := func(want Code, incarnation, id string, at Position) {

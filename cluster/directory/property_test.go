@@ -236,7 +236,7 @@ func TestRandomHistoriesKeepTheInvariants(t *testing.T) {
 
 // Every command except Init and NextSealing may be sent twice. If it succeeded the first time, the repeat is reported
 // as already done. Otherwise the repeat gets the same result code.
-func TestRepeatedStepsAreDoneAlready(t *testing.T) {
+func TestARepeatedCommandReportsAlreadyDoneOrTheSameRefusal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
@@ -262,7 +262,7 @@ func TestRepeatedStepsAreDoneAlready(t *testing.T) {
 }
 
 // A machine that is restored at any point of a history has the same view, and gives the same results for the remaining commands.
-func TestRestoredAnywhereItGoesOnAlike(t *testing.T) {
+func TestAMachineRestoredAtAnyPointGivesTheSameResultsAndState(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)
 		other := directory.New()
@@ -318,7 +318,7 @@ func TestEncodingsOfCommandsAndResultsAreCanonical(t *testing.T) {
 }
 
 // The random histories must reach all interesting states. Otherwise the tests that use them prove nothing.
-func TestRandomHistoriesReachEveryCorner(t *testing.T) {
+func TestRandomHistoriesReachAllListedStatesAndResultCodes(t *testing.T) {
 	reached := map[string]int{}
 	choose := rapid.Custom(func(t *rapid.T) []int {
 		return rapid.SliceOfN(rapid.IntRange(0, 1<<20), 4000, 4000).Draw(t, "choices")
@@ -396,7 +396,7 @@ func (b book) add(e *directory.Erasure) bool {
 }
 
 // The ledger agrees with a plain map, through any sequence of records, restores and reads.
-func TestTheLedgerSaysWhatAMapSays(t *testing.T) {
+func TestTheLedgerMatchesAMapModelAcrossErasuresAndRestores(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)
 		fields := &directory.SetSchema{Fields: []directory.Field{{Name: "a", Type: directory.Text}, {Name: "b", Type: directory.Text}}}

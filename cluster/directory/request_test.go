@@ -58,7 +58,7 @@ func two(t testing.TB) *feeder {
 	return l
 }
 
-func TestAReaderNeedsASecondOnesApproval(t *testing.T) {
+func TestAResolveGrantNeedsASecondAccessOfficersApproval(t *testing.T) {
 	l := two(t)
 	l.want(Done, ask(request("renderer", "access-1", Resolve)))
 	l.want(Already, ask(request("renderer", "access-1", Resolve)))
@@ -104,7 +104,7 @@ func TestAnApprovalIsOfTheRequestThatWasSeen(t *testing.T) {
 	l.want(Conflict, seen)
 }
 
-func TestWhoNeedsASecondOne(t *testing.T) {
+func TestOnlyTheListedActionsCanBeGrantedWithoutASecondApprover(t *testing.T) {
 	alone := map[Action]bool{Deposit: true, Update: true, Erase: true, SchemaRead: true, Status: true, Metrics: true, Events: true, actions.ScheduleErase: true}
 	for _, a := range Actions() {
 		l := two(t)
@@ -137,7 +137,7 @@ func TestWhoNeedsASecondOne(t *testing.T) {
 	}
 }
 
-func TestRequestsEnd(t *testing.T) {
+func TestAPendingRequestEndsWhenItExpiresOrIsRevoked(t *testing.T) {
 	l := two(t)
 	l.want(Done, ask(request("renderer", "access-1", Resolve)))
 	late := l.approval("renderer", "access-2")
@@ -158,7 +158,7 @@ func TestRequestsEnd(t *testing.T) {
 }
 
 // A waiting request ends when its principal loses the right to make it.
-func TestARequestEndsWithWhoAskedForIt(t *testing.T) {
+func TestARequestCannotBeApprovedWhileItsRequesterIsSuspended(t *testing.T) {
 	l := two(t)
 	l.want(Done, &Command{PutPrincipal: accessor("access-3", 7)})
 	l.want(Done, ask(request("renderer", "access-1", Resolve)))
@@ -213,7 +213,7 @@ func TestRequestsThatAreRefused(t *testing.T) {
 	l.want(Exhausted, ask(request("new", "access-1", Resolve)))
 }
 
-func TestSuspendedUntilResumed(t *testing.T) {
+func TestASuspendedPrincipalIsNotFoundByCredentialUntilResumed(t *testing.T) {
 	l := two(t)
 	l.want(Done, suspend("operate", "access-1", true))
 	l.want(Already, suspend("operate", "access-1", true))
@@ -247,7 +247,7 @@ func TestTheLastAccessPrincipalStays(t *testing.T) {
 	l.want(Done, l.approval("renderer", "access-3"))
 }
 
-func TestWhetherOnePersonMayDoEverythingIsFixed(t *testing.T) {
+func TestSetSettingsCannotTurnOnSinglePersonMode(t *testing.T) {
 	l := two(t)
 	s := l.Load().Settings
 	s.SinglePerson = true

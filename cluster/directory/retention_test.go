@@ -15,7 +15,7 @@ func withRetention(v *View, hour, keep uint32, from RetentionFrom) *Field {
 
 // The retention rule changes at random. A value may expire only if both the current rule and a day-old one expire it. It must expire
 // once the current rule is a day old, and it never returns.
-func TestRetentionAfterManyChanges(t *testing.T) {
+func TestRetentionChangesExpireAValueAfterADaysNoticeAndForGood(t *testing.T) {
 	const collected, written, first = 1, 20, 1000
 	for seed := range uint64(500) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -43,7 +43,7 @@ func TestRetentionAfterManyChanges(t *testing.T) {
 	}
 }
 
-func TestRetentionOfAFieldFromLevel0(t *testing.T) {
+func TestShorteningALevel0FieldsRetentionRecordsACutOnlyIfStrict(t *testing.T) {
 	v := &View{Schema: newSchema(0, nil)}
 	withRetention(v, 0, 1000, "")
 	v.Settings.Level = 1

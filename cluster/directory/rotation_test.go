@@ -43,7 +43,7 @@ func TestANewTokenTakesTheApprovalOfExactlyThatToken(t *testing.T) {
 	l.want(Conflict, &Command{RotateToken: &RotateToken{Name: "access-1", Credential: Digest{31: 2}, By: "access-1", At: asked}}) // could lock everybody out
 }
 
-func TestCodesAndOldTokensAreBoundedAndRestored(t *testing.T) {
+func TestACodeWorksOnceOldTokensAreLimitedAndBothSurviveASnapshot(t *testing.T) {
 	code := Digest{31: 1}
 	q := &Request{Name: "probe", Grant: Grant{Actions: []Action{Status}, Form: FormPlain}, Token: code, Credential: code,
 		WrapSec: 60, By: "access-1", At: asked, Expires: asked + 60}
@@ -97,7 +97,7 @@ func TestOnePersonCannotTakeOverWhatTwoApproved(t *testing.T) {
 }
 
 // An officer who knew the principal's code could use it to request a looser schema, and then approve that request.
-func TestASchemaWriterGetsNoCode(t *testing.T) {
+func TestASchemaWritersTokenCannotBeWrappedInAOneTimeCode(t *testing.T) {
 	q := &Request{Name: "deploy", Grant: Grant{Actions: []Action{SchemaWrite}, Form: FormPlain}, Token: Digest{31: 1},
 		Credential: Digest{31: 1}, WrapSec: 60, By: "access-1", At: asked, Expires: asked + 60}
 	l := raised(t)
@@ -106,7 +106,7 @@ func TestASchemaWriterGetsNoCode(t *testing.T) {
 	l.want(Done, &Command{RequestPrincipal: q})
 }
 
-func TestApprovalsEndWithAStolenToken(t *testing.T) {
+func TestRotatingAStolenTokenDropsTheApprovalsItGaveOrRequested(t *testing.T) {
 	l := raised(t)
 	r := &RotateToken{Name: "access-2", Credential: Digest{31: 1}, By: "access-1", At: asked}
 	given, wanted, other := action("thing", "operate", Digest{1}), action("thing", r.Name, Digest{2}), action("thing", "operate", Digest{3})

@@ -30,7 +30,7 @@ func atLevel(t *testing.T, level uint32, strict bool) *feeder {
 	return l
 }
 
-func TestWhenARetiredFieldCanBeRestored(t *testing.T) {
+func TestARetiredFieldIsRestorableForAWeekUnlessItsNameWasReused(t *testing.T) {
 	const retired, week = 1_800_000_000, 7 * 24 * 3600
 	l := atLevel(t, 2, false)
 	l.want(Done, editFirst(l, retired, func(f *Field) { f.Retired, f.MaxBytes = true, 1 }))
@@ -52,7 +52,7 @@ func TestWhenARetiredFieldCanBeRestored(t *testing.T) {
 	l.want(Invalid, editFirst(l, retired, restore))
 }
 
-func TestARestoreTakesTwo(t *testing.T) {
+func TestRetiringOrRestoringAFieldNeedsAnApproval(t *testing.T) {
 	l := atLevel(t, 2, true)
 	for i, edit := range []func(*Field){retire, restore} {
 		change := editFirst(l, 1_800_000_000, edit)
@@ -77,7 +77,7 @@ func withRetired(t *testing.T, level, at uint32) *feeder {
 	return l
 }
 
-func TestChangingARetiredFieldOrTakingItsNameTakesTwo(t *testing.T) {
+func TestChangingARetiredFieldOrReusingItsNameNeedsAnApproval(t *testing.T) {
 	const retired, late = 1_800_000_000, 1_900_000_000
 	for _, test := range []struct {
 		says     string // "": one person can do it

@@ -21,7 +21,7 @@ func (l *feeder) allow(kind string, content Digest) {
 	l.want(Done, l.decision(a, "access-2", false))
 }
 
-func TestChangingStoredPeopleTakesTwoOnlyIfStrict(t *testing.T) {
+func TestGrantsToChangeStoredPeopleNeedASecondApproverOnlyIfStrict(t *testing.T) {
 	issuer, issuers := request("x", "access-1", Deposit), request("x", "access-1", Deposit)
 	issuer.Grant.Issuers, issuers.Grant.AllIssuers = []string{"https://login.example.org"}, true
 	for _, r := range []*Request{request("x", "access-1", Update), request("x", "access-1", Erase), issuer, issuers} {
@@ -42,7 +42,7 @@ func TestLevelZeroDoesNotNoteTheSecondPerson(t *testing.T) {
 	}
 }
 
-func TestResumingTakesWhatTheGrantTook(t *testing.T) {
+func TestResumingAPrincipalNeedsAnApprovalIfItsGrantHadOne(t *testing.T) {
 	l := strictly(t)
 	l.want(Done, ask(request("sign-up", "access-1", Deposit)))
 	l.want(Done, l.approval("sign-up", "access-1"))
@@ -75,7 +75,7 @@ func TestNoCustodianStandsInForAnOfficerWhoseGrantEndsLater(t *testing.T) {
 	}
 }
 
-func TestWhichSchemaChangesTakeTwo(t *testing.T) {
+func TestInStrictModeNewPurposesRetentionsRenamesAndRetiringNeedApproval(t *testing.T) {
 	for says, edit := range map[string]func(*Field){
 		"read for: ads":   func(f *Field) { f.Purposes = []string{"ads", "bills", "care"} },
 		"for 1000 days":   func(f *Field) { f.MaxRetention = 24000 * time.Hour },

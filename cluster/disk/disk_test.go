@@ -24,7 +24,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func TestFiles(t *testing.T) {
+func TestRealAndFakeFSCreateWriteAndReadFilesAlike(t *testing.T) {
 	both(t, func(t *testing.T, fsys disk.FS, dir string) {
 		folder := filepath.Join(dir, "a", "b")
 		check(t, fsys.MkdirAll(folder))
@@ -68,7 +68,7 @@ func TestFiles(t *testing.T) {
 	})
 }
 
-func TestNames(t *testing.T) {
+func TestRealAndFakeFSListRenameAndRemoveFilesAlike(t *testing.T) {
 	both(t, func(t *testing.T, fsys disk.FS, dir string) {
 		for _, name := range []string{"b", "a"} {
 			check(t, disk.Replace(fsys, filepath.Join(dir, name), []byte(name)))
@@ -111,7 +111,7 @@ func TestNames(t *testing.T) {
 	})
 }
 
-func TestLock(t *testing.T) {
+func TestALockIsExclusiveUntilItIsClosed(t *testing.T) {
 	both(t, func(t *testing.T, fsys disk.FS, dir string) {
 		name := filepath.Join(dir, "lock")
 		held, err := fsys.Lock(name)

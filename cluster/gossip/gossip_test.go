@@ -272,7 +272,7 @@ func TestAMemberThatOthersReachIsNotMissed(t *testing.T) {
 	})
 }
 
-func TestWhoIsNotRegisteredIsNotSpokenOf(t *testing.T) {
+func TestARemovedMemberIsForgottenAndDoesNotComeBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		a, b := r.start("a"), r.start("b")
@@ -286,7 +286,7 @@ func TestWhoIsNotRegisteredIsNotSpokenOf(t *testing.T) {
 	})
 }
 
-func TestWhoLeavesIsMissedAtOnce(t *testing.T) {
+func TestAMemberThatLeavesIsSeenAsDownWithinASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		a, b := r.start("a"), r.start("b")
@@ -301,7 +301,7 @@ func TestWhoLeavesIsMissedAtOnce(t *testing.T) {
 }
 
 // A peer that does not read, or one that floods, only causes lost packets.
-func TestNobodyHoldsUpTheGossip(t *testing.T) {
+func TestAStalledOrFloodingPeerDoesNotBlockGossip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		a := r.start("a")
@@ -336,7 +336,7 @@ func TestNobodyHoldsUpTheGossip(t *testing.T) {
 	})
 }
 
-func TestLanesEndWhenIdle(t *testing.T) {
+func TestIdleSendQueuesAreRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		cfg := Config{Self: r.register("a"), Members: r.all, Now: time.Now,

@@ -20,7 +20,7 @@ func TestGoldenBytes(t *testing.T) {
 	golden.Check(t, path, []byte(got))
 }
 
-func TestNames(t *testing.T) {
+func TestParseNameAcceptsOnlyANodeNameWithAValidIncarnation(t *testing.T) {
 	incarnation := strings.Repeat("0a", 16)
 	if m, ok := parseName("n-1.x:" + incarnation); !ok || m != (Member{"n-1.x", incarnation}) {
 		t.Error(m, ok)

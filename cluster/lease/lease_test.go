@@ -13,7 +13,7 @@ const length = 3 * time.Second
 // at returns a function that always returns that index.
 func at(index uint64) func() uint64 { return func() uint64 { return index } }
 
-func TestUsable(t *testing.T) {
+func TestNinetyPercentOfALeaseIsUsable(t *testing.T) {
 	if got := Usable(length); got != 2700*time.Millisecond {
 		t.Errorf("got %v, want 2.7s", got)
 	}
@@ -29,7 +29,7 @@ func TestHolderGoesForwardOnly(t *testing.T) {
 	}
 }
 
-func TestBefore(t *testing.T) {
+func TestBeforeListsUnexpiredLeasesGrantedBelowAnIndex(t *testing.T) {
 	var table Table
 	if got := table.Record(4, "a", "n1", time.Second, length, at(10)); got != 10 {
 		t.Fatalf("granted at index %d, want 10", got)
@@ -57,7 +57,7 @@ func TestBefore(t *testing.T) {
 	}
 }
 
-func TestYoung(t *testing.T) {
+func TestEveryLeaderButTheFirstWaitsOneLeaseForPriorLeasesToExpire(t *testing.T) {
 	var table Table
 	table.Bootstrap(2)
 	if got := table.PriorLeaseExpiry(2, time.Second, length); got > time.Second {
@@ -82,7 +82,7 @@ func TestYoung(t *testing.T) {
 }
 
 // A table never forgets a valid lease, reports it no longer than the last grant before an index lasts, and stays small.
-func TestTableAgainstAList(t *testing.T) {
+func TestTableNeverForgetsAValidLeaseAndStaysBounded(t *testing.T) {
 	seed := rand.Uint64()
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	type entry struct {
@@ -128,7 +128,7 @@ func TestTableAgainstAList(t *testing.T) {
 }
 
 // A holder that keeps renewing does not block a barrier for ever: grants after an index do not extend the grants before it.
-func TestAskingWithoutEnd(t *testing.T) {
+func TestRenewalsDoNotExtendLeasesGrantedAtEarlierIndexes(t *testing.T) {
 	var table Table
 	for i := range 100 {
 		table.Record(1, "a", "n", time.Duration(i)*20*time.Millisecond, length, at(uint64(i)))

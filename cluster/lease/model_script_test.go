@@ -25,7 +25,7 @@ func (w *world) copyAndCommit(l, f *replica) {
 // The vote that a replica sends with its lease request helps to prove that the leader still led when the lease began. If the vote
 // were older than the request, the replica might have voted for a new leader in between. Random schedules rarely find this, so the
 // test scripts it: the replica reads its term, pauses, reads its clock and sends the request, while its raft keeps running.
-func TestAVoteIsNoOlderThanItsQuestion(t *testing.T) {
+func TestADeposedLeaderGrantsALeaseOnlyIfTheRequestCarriesAStaleVote(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	for _, old := range []bool{false, true} {

@@ -46,7 +46,7 @@ func (r rule) String() string {
 // With all rules in place, and random terms, logs, configurations, messages and clocks, no read misses an erasure that was
 // acknowledged before the read began. No read returns a state that is more than a lease old when the replica reads its clock. The
 // test uses the real tables and holders.
-func TestLeasesNeverLie(t *testing.T) {
+func TestLeasedReadsMissNoErasureAndAreAtMostOneLeaseOld(t *testing.T) {
 	from, n := *seed, 1
 	if from == 0 {
 		from, n = rand.Uint64(), *seeds
@@ -71,7 +71,7 @@ func TestLeasesNeverLie(t *testing.T) {
 
 // The model must detect each omitted rule. Otherwise its passing proves nothing. A seed determines the whole run, so the results are
 // repeatable.
-func TestEachRuleIsMissed(t *testing.T) {
+func TestTheModelDetectsEachOmittedLeaseRule(t *testing.T) {
 	for without := everyRule + 1; without < rules; without++ {
 		t.Run(without.String(), func(t *testing.T) {
 			for i := range uint64(1000) {

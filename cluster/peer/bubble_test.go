@@ -10,7 +10,7 @@ import (
 )
 
 // The whole port works on fake time, in the year 2000.
-func TestWorksInABubble(t *testing.T) {
+func TestCallsAndStreamsWorkUnderSynctest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, &peertest.Network{})
 		a, b := r.start("a"), r.start("b")

@@ -23,7 +23,7 @@ type handler = func(ctx context.Context, from Peer, method uint8, body []byte) (
 
 func handledBy(h handler) func(*Config) { return func(cfg *Config) { cfg.Handle = h } }
 
-func TestCallsTellWhoAsks(t *testing.T) {
+func TestAHandlerLearnsTheCallersIdentityAndWhetherItIsAMember(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		b := r.start("b", handledBy(func(ctx context.Context, from Peer, method uint8, body []byte) ([]byte, error) {
@@ -126,7 +126,7 @@ func TestSizesHaveLimits(t *testing.T) {
 }
 
 // In each of these cases, the call fails as unsent.
-func TestUnreachable(t *testing.T) {
+func TestACallThatCannotBeSentFailsWithErrUnreachable(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		r.register("nobody", "nobody:1", fmt.Sprintf("%032x", 99))
@@ -227,7 +227,7 @@ func (c *countingCarrier) Dial(ctx context.Context, addr string) (net.Conn, erro
 // A write may be retried only if it was certainly not sent. The test combines short deadlines, a slow handler, a peer that often
 // stops reading, and broken connections. The handler must never see a call that was reported as unsent, and must see an answered call
 // exactly once.
-func TestUnreachableIsExact(t *testing.T) {
+func TestACallReportedAsUnreachableNeverReachesTheHandler(t *testing.T) {
 	seeds := 30
 	if testing.Short() {
 		seeds = 5
@@ -298,7 +298,7 @@ func exactness(t *testing.T, seed uint64) {
 
 // Waiting callers are notified a moment after their connection is cut. A new call in that moment used to report an unknown outcome,
 // although none of it was sent.
-func TestACallBesideACutGoesAnotherWay(t *testing.T) {
+func TestACallRightAfterADisconnectUsesANewConnection(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		r.start("b")

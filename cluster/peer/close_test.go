@@ -195,7 +195,7 @@ func openDescriptors(t *testing.T) int {
 }
 
 // On real sockets, a refused dialler receives the reason even if the other side has not read all that it sent.
-func TestARefusalIsHeard(t *testing.T) {
+func TestARefusedDiallerReceivesTheReasonOverTCP(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.start("a"), r.start("b")
 	r.remove("a")
@@ -218,7 +218,7 @@ func TestARefusalIsHeard(t *testing.T) {
 }
 
 // The port recovers after Accept has failed for a while, for example for lack of file descriptors.
-func TestAcceptErrorsPass(t *testing.T) {
+func TestThePortKeepsAcceptingAfterTemporaryAcceptErrors(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		failing := &failingCarrier{Carrier: r.carrier}
 		a := r.start("a")

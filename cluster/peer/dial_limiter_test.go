@@ -90,7 +90,7 @@ func (d *unreadCarrier) Dial(context.Context, string) (net.Conn, error) {
 }
 
 // After a stall, nodes that were short of CPU used to keep starting handshakes and never finish one.
-func TestALateHandshakeNarrowsTheQueue(t *testing.T) {
+func TestAHandshakeTimeoutLowersTheDialLimitForItsAddress(t *testing.T) {
 	carrier := &unreadCarrier{Carrier: TCP()}
 	p := newRig(t, nil).start("a", func(cfg *Config) { cfg.Carrier, cfg.Handshake = carrier, time.Hour })
 	acquireDialSlot := func(limit time.Duration) error {

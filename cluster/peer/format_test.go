@@ -84,7 +84,7 @@ func TestGoldenBytes(t *testing.T) {
 	}
 }
 
-func TestHelloAndAnswerComeBack(t *testing.T) {
+func TestHelloAndAnswerEncodingsRoundTrip(t *testing.T) {
 	for name, want := range sampleHellos() {
 		if got, err := readHello(bytes.NewReader(want.append(nil))); err != nil || *got != want {
 			t.Errorf("%s: got %+v, %v, want %+v", name, got, err, want)
@@ -192,7 +192,7 @@ func TestFrameRefusesWhatDoesNotFit(t *testing.T) {
 }
 
 // A header that announces the largest body allocates little memory until the body arrives.
-func TestAClaimTakesNoMemory(t *testing.T) {
+func TestAHugeAnnouncedBodyAllocatesLittleUntilItArrives(t *testing.T) {
 	body, err := readBody(strings.NewReader("short"), nil, MaxMessage)
 	if err == nil || cap(body) > 512<<10 {
 		t.Errorf("%d bytes for a claim, %v", cap(body), err)

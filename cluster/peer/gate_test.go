@@ -89,7 +89,7 @@ func gated(t *testing.T, f func(t *testing.T, r *rig, g *gate, a *Port, seen *at
 }
 
 // Many small calls are batched into few writes, which keeps them cheap.
-func TestWritesAreShared(t *testing.T) {
+func TestManySmallCallsAreBatchedIntoFewWrites(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		l := a.way("b").link
 		open, before := g.shut(), l.raw.writes.Load()
@@ -119,7 +119,7 @@ func (p *Port) way(node string) *caller {
 
 // A call that is queued behind a write counts as unsent, whether its deadline passes or the connection breaks. The call that is being
 // written has an unknown outcome.
-func TestWhatWaitsBehindAWriteIsUnsent(t *testing.T) {
+func TestACallQueuedBehindABlockedWriteCountsAsUnsent(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		for name, end := range map[string]func(){
 			"the connection breaks": func() { a.breakAll() }, // the unsent call uses the next connection
@@ -210,7 +210,7 @@ func TestNoTimeLeftMeansNotSent(t *testing.T) {
 }
 
 // A large message on a slow link does not count as a stall, because parts of it keep arriving.
-func TestASlowWayIsNoStall(t *testing.T) {
+func TestALargeMessageOnASlowLinkDoesNotCountAsAStall(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		g.pause = 20 * time.Millisecond
 		body := make([]byte, 8<<20) // 512 records
@@ -225,7 +225,7 @@ func TestASlowWayIsNoStall(t *testing.T) {
 }
 
 // If a node changes its address while it is being dialled, no connection is leaked.
-func TestADialThatIsOvertakenIsDropped(t *testing.T) {
+func TestAnAddressChangeDuringADialLeaksNoConnection(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		c := r.start("c")
 		_, incarnation, _ := r.resolve("c")
@@ -250,7 +250,7 @@ func TestADialThatIsOvertakenIsDropped(t *testing.T) {
 }
 
 // A peer that is refused while it is still writing learns why.
-func TestAnAlertIsHeardByWhoStillWrites(t *testing.T) {
+func TestADiallerThatIsStillWritingSeesATLSAlertAsARefusal(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		strange := newRig(t, r.carrier)
 		strange.start("s", func(cfg *Config) { cfg.Roots, cfg.Certificate = strange.ca.Roots(), r.ca.Node("s") })

@@ -21,7 +21,7 @@ func (r *rig) gossips(node string) (*Port, chan heard) {
 	}), arrived
 }
 
-func TestGossipReachesTheNodeAndLifeThatWasMeant(t *testing.T) {
+func TestGossipConnectsOnlyToTheRegisteredIncarnationOfANode(t *testing.T) {
 	r := newRig(t, nil)
 	a, _ := r.gossips("a")
 	b, arrived := r.gossips("b")
@@ -80,7 +80,7 @@ func TestGossipEndsWithMembership(t *testing.T) {
 }
 
 // Gossip connections and call connections do not evict each other, and each node may hold only a limited number.
-func TestGossipHasItsOwnSeats(t *testing.T) {
+func TestGossipConnectionsAreLimitedSeparatelyFromCallConnections(t *testing.T) {
 	r := newRig(t, nil)
 	a, _ := r.gossips("a")
 	_, arrived := r.gossips("b")
@@ -111,7 +111,7 @@ func TestGossipHasItsOwnSeats(t *testing.T) {
 	}
 }
 
-func TestWhoDoesNotGossipIsNotGossipedWith(t *testing.T) {
+func TestDialGossipFailsBetweenNodesWithoutGossip(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.start("a")
 	r.start("b")

@@ -151,7 +151,7 @@ func TestSlowHandshakeIsCut(t *testing.T) {
 }
 
 // Unauthenticated connections that fill the port evict each other, not the nodes' connections.
-func TestManyStrangersKeepNobodyOut(t *testing.T) {
+func TestUnauthenticatedConnectionsEvictEachOtherAndNotMembers(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
 		wantReachable(t, a, "b")
@@ -240,7 +240,7 @@ func toReplica(id string) func(*hello) {
 	}
 }
 
-func TestTLSRefuses(t *testing.T) {
+func TestTLSRefusesBadCertificatesOldVersionsAndUnservedProtocols(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		b := r.start("b")
 		mine := r.ca.Node("a")
@@ -371,7 +371,7 @@ func (r *rig) impostor(addr string, as tls.Certificate, reply func(*tls.Conn, *h
 }
 
 // The time that counts for certificates is Config.Now.
-func TestNowDecidesAboutCertificates(t *testing.T) {
+func TestCertificateExpiryIsCheckedAgainstTheConfiguredClock(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		now := time.Now()
 		month := func(cfg *Config) {
@@ -399,7 +399,7 @@ func TestNowDecidesAboutCertificates(t *testing.T) {
 func callErr(_ []byte, err error) error { return err }
 
 // A caller that is refused again and again does not flood the log.
-func TestComplaintsAreFew(t *testing.T) {
+func TestLoggingOfRefusedConnectionsIsRateLimited(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		b := r.start("b")
 		for range 500 {
@@ -423,7 +423,7 @@ func TestComplaintsAreFew(t *testing.T) {
 }
 
 // Other nodes call a node as soon as it is admitted, before it has renewed its certificate. That must cause no warning.
-func TestANodeThatWaitsDoesNotWarnOfCallers(t *testing.T) {
+func TestANodeAwaitingAdmissionLogsRefusedCallersAtDebugLevel(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		r.start("b", func(cfg *Config) {

@@ -29,7 +29,7 @@ func (r *rig) rawFrom(host, addr string) net.Conn {
 }
 
 // One host used to be able to take all sixteen connections that joining nodes may use.
-func TestOneHostKeepsNobodyFromJoining(t *testing.T) {
+func TestOneHostCannotTakeAllConnectionsForJoiningNodes(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		r.start("b", r.withAnonymousHandler(func(ctx context.Context, _ AnonymousCaller, question []byte) []byte {
 			if string(question) == "slow" {
@@ -65,7 +65,7 @@ func TestOneHostKeepsNobodyFromJoining(t *testing.T) {
 }
 
 // An anonymous caller that keeps its connection open after the answer blocks nobody.
-func TestALingeringStrangerIsInNobodysWay(t *testing.T) {
+func TestAnsweredAnonymousConnectionsLeftOpenBlockNoNewCaller(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		r.start("b", r.withAnonymousHandler(func(context.Context, AnonymousCaller, []byte) []byte { return []byte("in") }))
 		for i := range maxUnauthenticated {
@@ -84,7 +84,7 @@ func TestALingeringStrangerIsInNobodysWay(t *testing.T) {
 }
 
 // A flood from one host evicts that host's connections, not the handshake of a node on another host.
-func TestAFloodPushesOutItsOwn(t *testing.T) {
+func TestAConnectionFloodFromOneHostEvictsOnlyThatHostsConnections(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		b := r.start("b")
 		certificate := r.ca.Node("c")
@@ -106,7 +106,7 @@ func TestAFloodPushesOutItsOwn(t *testing.T) {
 }
 
 // A guest may keep its connection only for the length of a call, and may send only small bodies.
-func TestAGuestStaysForACall(t *testing.T) {
+func TestAGuestConnectionIsLimitedInLifetimeAndBodySize(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a", func(cfg *Config) { cfg.Guests = []uint8{7} })
 		b := r.start("b")

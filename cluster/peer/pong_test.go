@@ -22,7 +22,7 @@ func TestPingsWithoutEndAreCut(t *testing.T) {
 }
 
 // A peer that kept sending farewells and read nothing used to fill its caller's memory.
-func TestAFarewellIsSaidOnce(t *testing.T) {
+func TestASecondGoAwayFrameIsAProtocolError(t *testing.T) {
 	c := &caller{out: newSender(io.Discard, nil)}
 	c.out.writing = true // as if a write were blocked
 	for i, want := range []error{nil, errFrame} {

@@ -188,7 +188,7 @@ func TestASealedNodeHasNoMembers(t *testing.T) {
 }
 
 // Guest connections made with a stolen TLS key do not evict the real node's connection.
-func TestGuestsHaveTheirOwnSeats(t *testing.T) {
+func TestGuestConnectionsInANodesNameDoNotEvictItsMemberConnection(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, _ := r.startPair(t)
 		wantReachable(t, a, "b")

@@ -10,7 +10,7 @@ import (
 	"cloakroom/internal/wait"
 )
 
-func TestADialFollowsAName(t *testing.T) {
+func TestADialFollowsDNSChangesAndUsesTheLastAddressIfDNSFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		type step struct {
 			what  string

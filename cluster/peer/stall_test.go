@@ -34,7 +34,7 @@ func TestASlowAnswerIsAwaited(t *testing.T) {
 }
 
 // The handler's deadline follows the caller's. It has one even if the caller set none.
-func TestDeadlinesTravel(t *testing.T) {
+func TestAHandlerGetsTheCallersDeadlineCappedAtMaxCall(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		took := make(chan time.Duration, 1)
 		wait := handledBy(func(ctx context.Context, _ Peer, _ uint8, _ []byte) ([]byte, error) {
@@ -65,7 +65,7 @@ func TestDeadlinesTravel(t *testing.T) {
 }
 
 // A handler that ignores its context delays its caller by MaxCall at most.
-func TestCallsEnd(t *testing.T) {
+func TestACallToAStuckHandlerFailsAfterMaxCall(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		r.start("b", handledBy(func(context.Context, Peer, uint8, []byte) ([]byte, error) {
@@ -148,7 +148,7 @@ func (c *unreadConn) Close() error {
 
 // A peer that stops reading holds up no caller beyond its deadline, and is cut
 // off; callers of others notice nothing.
-func TestAPeerThatNeverReadsHoldsUpNobody(t *testing.T) {
+func TestAPeerThatNeverReadsBlocksNoCallPastItsDeadlineAndIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		deaf := &unread{Network: &peertest.Network{}}
 		r := newRig(t, deaf.Network)
@@ -291,7 +291,7 @@ func TestBodiesAreBounded(t *testing.T) {
 }
 
 // While a caller does not read its answers, the port takes no more of its calls. It resumes when the caller reads again.
-func TestReadingGoesOn(t *testing.T) {
+func TestThePortPausesACallersRequestsUntilItReadsItsAnswers(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		r.start("a")
 		_, incarnation, _ := r.resolve("a")
@@ -357,7 +357,7 @@ func TestCallsWaitForTheirTurn(t *testing.T) {
 }
 
 // A peer that answers pings and never a call is cut off too.
-func TestAPeerThatOwesTooMuchIsCutOff(t *testing.T) {
+func TestAPeerWithTooManyUnansweredCallsIsDisconnected(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		cfg := r.config("s")
@@ -510,7 +510,7 @@ func TestUnaskedAnswersEndTheConnection(t *testing.T) {
 }
 
 // Short writes that coincide with the stall check, as periodic calls can, do not keep a dead connection alive.
-func TestShortWritesDoNotHideSilence(t *testing.T) {
+func TestPeriodicShortWritesDoNotKeepADeadConnectionAlive(t *testing.T) {
 	for every := 1; every <= ticksPerStall; every++ { // a node polls at every second check
 		c := &caller{link: &link{raw: &countingConn{}}, out: newSender(io.Discard, nil), waiting: map[uint32]*call{1: {}}}
 		var err error

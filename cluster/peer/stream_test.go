@@ -254,7 +254,7 @@ type endless struct{}
 func (endless) Read(b []byte) (int, error) { return len(b), nil }
 
 // Review closes the connections of nodes that the directory no longer lists.
-func TestReviewCutsWhoIsGone(t *testing.T) {
+func TestReviewClosesOnlyTheConnectionsOfRemovedNodes(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
 		c := r.start("c")
@@ -291,7 +291,7 @@ func TestReviewCutsWhoIsGone(t *testing.T) {
 }
 
 // A restarted node is a new incarnation. Calls to the old one do not reach it, and it is reachable as soon as it is registered.
-func TestANewLifeIsAnother(t *testing.T) {
+func TestARestartedNodeIsReachableOnlyUnderItsNewIncarnation(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
 		wantReachable(t, a, "b")

@@ -27,7 +27,7 @@ func (r *rig) anonymousClient(addr string) AnonymousClient {
 	return AnonymousClient{Addr: addr, Pin: KeyOf(r.ca.Root), Carrier: r.carrier, Now: time.Now}
 }
 
-func TestAStrangerIsAnswered(t *testing.T) {
+func TestAnAnonymousCallerGetsAnAnswerAndTheRootCertificate(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		r.start("b", r.withAnonymousHandler(func(_ context.Context, _ AnonymousCaller, request []byte) []byte {
@@ -55,7 +55,7 @@ func TestAStrangerIsAnswered(t *testing.T) {
 }
 
 // An anonymous caller sends nothing to a server that does not match the pinned fingerprint.
-func TestAStrangerTellsNobodyElse(t *testing.T) {
+func TestAnAnonymousClientSendsNothingToAServerThatFailsThePinCheck(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		var heard atomic.Int32
 		count := func(context.Context, AnonymousCaller, []byte) []byte {
@@ -95,7 +95,7 @@ func TestAStrangerTellsNobodyElse(t *testing.T) {
 }
 
 // A caller without a certificate may ask one question, and gets none of the protocols for nodes.
-func TestHostileStrangers(t *testing.T) {
+func TestMalformedOrStalledAnonymousRequestsAreDisconnected(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		var heard atomic.Int32
@@ -155,7 +155,7 @@ func TestHostileStrangers(t *testing.T) {
 }
 
 // Only a few anonymous callers are served at a time. The others are told so.
-func TestManyStrangersAtOnce(t *testing.T) {
+func TestConcurrentAnonymousCallsBeyondTheLimitGetErrBusy(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		open := make(chan struct{})
@@ -192,7 +192,7 @@ func TestManyStrangersAtOnce(t *testing.T) {
 }
 
 // An anonymous call fails if its answer is too late or too long.
-func TestAStrangerWaitsOnlySoLong(t *testing.T) {
+func TestAnAnonymousCallIsLimitedInDurationAndAnswerSize(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		b := r.start("b", r.withAnonymousHandler(func(ctx context.Context, _ AnonymousCaller, request []byte) []byte {
 			if string(request) == "long" {
@@ -223,7 +223,7 @@ func TestAStrangerWaitsOnlySoLong(t *testing.T) {
 }
 
 // A node with an expired certificate may call only the LateMethods, and only with its pinned key.
-func TestACertificatePastItsEnd(t *testing.T) {
+func TestAnExpiredCertificateAllowsOnlyLateMethodsWithAPinnedKey(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		now := time.Now()
 		pins := map[string][32]byte{}

@@ -8,7 +8,7 @@ import (
 )
 
 // n1 is draining and leads the shard, whose other voters are n2 and n3. n4 has joined, and has no vote yet.
-func TestWhoTakesOverFromADrainingLeader(t *testing.T) {
+func TestADrainingLeaderHandsOverToAHealthyVoterOrElseASlowOne(t *testing.T) {
 	for _, tt := range []struct{ n2, n3, want string }{
 		{"up", "up", "n2"},
 		{"dead", "up", "n3"},

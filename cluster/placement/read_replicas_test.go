@@ -118,7 +118,7 @@ func TestAMoveForBalancePrefersAReadReplica(t *testing.T) {
 	}
 }
 
-func TestWhichReadReplicasLeave(t *testing.T) {
+func TestReadReplicasLeaveIfTurnedOffDeadDrainingOrStillInMemory(t *testing.T) {
 	for why, c := range map[placement.Reason]struct {
 		change func(m *model)
 		left   []string
@@ -149,7 +149,7 @@ func TestWhichReadReplicasLeave(t *testing.T) {
 
 // Whatever the sizes are, a node that has dropped a read replica does not add it again, and one that has added one can hold its
 // shard twice without dropping it.
-func TestTheMarksOfReadReplicasLeaveAGap(t *testing.T) {
+func TestAReadReplicaThatFitsIsNotDroppedRightAfterItIsAdded(t *testing.T) {
 	const usable = 1 << 30
 	added, dropped := 0, 0
 	for size := int64(1); size < usable; size += 1 + size/2 {

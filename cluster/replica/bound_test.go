@@ -4,7 +4,7 @@ import "testing"
 
 // The log of a small state does not grow to its whole disk budget. After a restart, entries that the last snapshot covers do not
 // trigger another snapshot.
-func TestTheLogOnDiskFollowsTheState(t *testing.T) {
+func TestASmallStateKeepsItsDiskLogFarBelowTheBudget(t *testing.T) {
 	roomy := func(c *Config) { c.LogBudget = 64 << 20 }
 	d := newDurable(t, roomy, "a")
 	a := d.peers["a"]
@@ -29,7 +29,7 @@ func TestTheLogOnDiskFollowsTheState(t *testing.T) {
 	d.same("a")
 }
 
-func TestBoundsOfALog(t *testing.T) {
+func TestDiskLogBoundsScaleWithTheStateUpToTheBudget(t *testing.T) {
 	const budget, mib = 64 << 20, 1 << 20
 	for name, c := range map[string]struct {
 		state, snapshot int64

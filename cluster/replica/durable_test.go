@@ -157,7 +157,7 @@ func TestEntriesThatAreAppliedTogetherShareTheirFsyncs(t *testing.T) {
 }
 
 // A briefly stalled disk, on the leader or on a follower, only delays writes. The leader stays the same.
-func TestAStalledDiskCostsNoLead(t *testing.T) {
+func TestABrieflyStalledDiskCausesNoLeaderChange(t *testing.T) {
 	for _, slow := range []string{"a", "b"} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newDurable(t, nil, "a", "b", "c")
@@ -184,7 +184,7 @@ func TestAStalledDiskCostsNoLead(t *testing.T) {
 }
 
 // A leader whose disk hangs must step down if others could lead. Its heartbeats continue, so no follower would start an election.
-func TestALeaderWhoseDiskStandsStillGivesWay(t *testing.T) {
+func TestALeaderWhoseDiskHangsStepsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDurable(t, nil, "a", "b", "c")
 		a := d.peers["a"]
@@ -329,7 +329,7 @@ func TestADiskThatFailsParksItsReplica(t *testing.T) {
 }
 
 // A full disk makes the replica refuse entries until there is space again, but does not park it.
-func TestAFullDiskPasses(t *testing.T) {
+func TestAReplicaWithAFullDiskCatchesUpOnceThereIsSpace(t *testing.T) {
 	for _, full := range []string{"a", "b"} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newDurable(t, nil, "a", "b", "c")

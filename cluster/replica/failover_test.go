@@ -13,7 +13,7 @@ import (
 )
 
 // A dead leader is replaced by a replica that has all acknowledged entries.
-func TestFailover(t *testing.T) {
+func TestADeadLeaderIsReplacedQuicklyWithoutLosingAcknowledgedEntries(t *testing.T) {
 	var times []time.Duration
 	for range 20 {
 		synctest.Test(t, func(t *testing.T) {
@@ -43,7 +43,7 @@ func TestFailover(t *testing.T) {
 }
 
 // Failover with real clocks and goroutines.
-func TestFailoverForReal(t *testing.T) {
+func TestADeadLeaderIsReplacedWithRealClocks(t *testing.T) {
 	g := newGroup(t, nil, "a", "b", "c")
 	g.proposeUntilAcked(100)
 	g.kill("a")
@@ -78,7 +78,7 @@ func TestLeaderThatIsCutOffStepsDown(t *testing.T) {
 
 // An entry that is in flight when the leadership is lost may or may not be committed. The call must return, and report an unknown
 // outcome.
-func TestLeadLostWithAnEntryInFlight(t *testing.T) {
+func TestApplyReportsAnUnknownOutcomeIfLeadershipIsLostBeforeCommit(t *testing.T) {
 	for name, kept := range map[string]bool{"it is lost": false, "it is kept": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -134,7 +134,7 @@ func TestLeadLostWithAnEntryInFlight(t *testing.T) {
 }
 
 // Close does not wait for an entry that no follower acknowledges.
-func TestCloseWithADeadQuorum(t *testing.T) {
+func TestCloseDoesNotWaitForAnEntryWithoutAQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		a := g.peers["a"]
@@ -158,7 +158,7 @@ func TestCloseWithADeadQuorum(t *testing.T) {
 
 // The followers answer heartbeats but accept no entries, so the leader stays in office and its entry never commits. Close must not
 // wait for that entry.
-func TestCloseWhileFollowersTakeNoEntries(t *testing.T) {
+func TestCloseReturnsWhileFollowersRefuseAPendingEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		a := g.peers["a"]
@@ -186,7 +186,7 @@ func TestCloseWhileFollowersTakeNoEntries(t *testing.T) {
 }
 
 // A follower closes immediately, in the middle of whatever its leader sends.
-func TestCloseAFollowerUnderLoad(t *testing.T) {
+func TestClosingAFollowerUnderLoadLeavesTheOthersConsistent(t *testing.T) {
 	g := newGroup(t, nil, "a", "b", "c")
 	stop := g.keepWriting(500, 0)
 	g.end(g.peers["b"])
@@ -224,7 +224,7 @@ func TestTransferLead(t *testing.T) {
 }
 
 // A leadership transfer to an unresponsive replica fails, and the leader keeps working.
-func TestTransferToTheDeaf(t *testing.T) {
+func TestATransferToAnUnresponsiveReplicaFailsAndWritesResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		a := g.peers["a"]
@@ -269,7 +269,7 @@ func TestTransferHonoursItsContext(t *testing.T) {
 }
 
 // Changed signals every change that it documents, and nothing else.
-func TestChanged(t *testing.T) {
+func TestChangedSignalsLeaderMemberAndLifecycleChangesButNotEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		<-time.After(2 * time.Second)

@@ -16,7 +16,7 @@ import (
 )
 
 // A failed allocation on one follower parks only that follower. It is then rebuilt under a new identity.
-func TestApplyFailsOnAFollower(t *testing.T) {
+func TestAFailedApplyOnAFollowerParksOnlyThatFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		a, b := g.peers["a"], g.peers["b"]
@@ -48,7 +48,7 @@ func TestApplyFailsOnAFollower(t *testing.T) {
 }
 
 // If Apply fails on the leader, the entry has an unknown outcome, and another replica takes over.
-func TestApplyFailsOnTheLeader(t *testing.T) {
+func TestAFailedApplyOnTheLeaderHasAnUnknownOutcomeAndCausesFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		a := g.peers["a"]
@@ -70,7 +70,7 @@ func TestApplyFailsOnTheLeader(t *testing.T) {
 }
 
 // An invalid entry has the same result on all replicas, and stops none of them.
-func TestPoisonEntry(t *testing.T) {
+func TestAnInvalidEntryIsRefusedAndStopsNoReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		a := g.peers["a"]
@@ -111,7 +111,7 @@ func lagging(t *testing.T, n int, voter bool) (*group, *peer) {
 }
 
 // A follower that stops reading in the middle of a snapshot delays nobody. Its stream is cut, and it catches up when it reads again.
-func TestFollowerStopsReadingInTheMiddleOfASnapshot(t *testing.T) {
+func TestAFollowerThatStopsReadingASnapshotDelaysNoWritesAndCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, d := lagging(t, 4<<20, false)
 		a := g.peers["a"]
@@ -139,7 +139,7 @@ func TestFollowerStopsReadingInTheMiddleOfASnapshot(t *testing.T) {
 }
 
 // A leader that stalls while sending a snapshot must not keep the follower from voting, although raft's main loop reads the snapshot.
-func TestLeaderStopsInTheMiddleOfASnapshot(t *testing.T) {
+func TestALeaderThatStallsSendingASnapshotDoesNotBlockAnElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, d := lagging(t, 4<<20, true)
 		g.net.trip("at-a", "at-d", 1<<20)
@@ -163,7 +163,7 @@ func TestLeaderStopsInTheMiddleOfASnapshot(t *testing.T) {
 }
 
 // A slow follower's log may grow to twice its budget. The others continue, and the follower catches up in the end.
-func TestLogOverBudgetOnASlowFollower(t *testing.T) {
+func TestASlowFollowersLogExceedsItsBudgetButStaysBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const budget = 256 << 10
 		g := newGroup(t, func(c *Config) { c.LogBudget = budget }, "a", "b", "c")
@@ -294,7 +294,7 @@ func TestSnapshotsTravelSealed(t *testing.T) {
 }
 
 // Restore takes the state of an earlier generation unencrypted.
-func TestRestoreIsPlain(t *testing.T) {
+func TestRestoreTakesUnencryptedStateEvenIfSnapshotsAreEncrypted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, sealing, "a")
 		r, w := io.Pipe()
@@ -399,7 +399,7 @@ func TestCommittedEntryThatIsGoneParks(t *testing.T) {
 
 // raft records a snapshot's index without checking whether a later snapshot was installed meanwhile. That index must not go back
 // (raft issue 248).
-func TestAMarkNeverGoesBack(t *testing.T) {
+func TestALocalSnapshotOlderThanAnInstalledOneIsRefused(t *testing.T) {
 	mem := &memory{}
 	s := newSnapshots(&Config{MapLog: mem.Map, UnmapLog: mem.Unmap}, &fsm{})
 	taken := func(index uint64, live bool) *sink {

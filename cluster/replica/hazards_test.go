@@ -48,7 +48,7 @@ func (g *group) leaderWithin(d time.Duration) *peer {
 }
 
 // A replica that lost its memory returns with a new ID at its old address. It grants any vote, which is counted as the old replica's.
-func TestHazardSameAddress(t *testing.T) {
+func TestHazardReusingAReplicaAddressLosesAcknowledgedEntries(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, nil, "a", "b", "c")
 		g.net.cut("at-a", "at-c")
@@ -74,7 +74,7 @@ func TestHazardSameAddress(t *testing.T) {
 
 // A new leader's commit index lies below what the old one acknowledged, until
 // an entry of its own term is committed.
-func TestHazardReadBeforeOwnTerm(t *testing.T) {
+func TestHazardReadingBeforeACommitInTheNewTermMissesEntries(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, func(c *Config) { c.beforeRaft = hazards{ReadBeforeOwnTerm: open}.disable }, "a", "b", "c")
 		g.same("a", "b", "c")
@@ -110,7 +110,7 @@ func (g *group) oldState() []byte {
 
 // RecoverCluster on an empty log restarts at term 1, below the snapshot's term. A replica with only the snapshot then wins elections
 // against one with later entries. Restoring the state into a new group of one voter avoids this.
-func TestHazardRecoverCluster(t *testing.T) {
+func TestHazardRecoverClusterLosesEntriesButRestoreDoesNot(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, nil)
 		state := g.oldState()
@@ -174,7 +174,7 @@ func (g *group) changeMembersWith(what string, step func(lead *peer, prev uint64
 
 // raft adopts a snapshot of an earlier incarnation, and then treats the new group's first entries as applied. Every incarnation
 // therefore starts with empty stores.
-func TestHazardOldSnapshot(t *testing.T) {
+func TestHazardStartingWithAnOldSnapshotBringsBackOldState(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, nil, "a")
 		for range 20 {
@@ -209,7 +209,7 @@ func setTransferInProgress(r *raft.Raft, value int32) {
 
 // After a transfer that never ended, a leader refuses everything for ever, and keeps the others from electing a new one (raft issue
 // 696). The cause is a race that leaks two of raft's goroutines. The script sets the resulting state directly.
-func TestHazardTransferThatNeverEnds(t *testing.T) {
+func TestHazardAStuckTransferBlocksTheLeaderWithoutTheWatchdog(t *testing.T) {
 	// Each kind of call that the flag blocks must trigger the watchdog.
 	work := map[string]func(a *peer, g *group) error{
 		"entry": func(a *peer, g *group) error {
@@ -252,7 +252,7 @@ func TestHazardTransferThatNeverEnds(t *testing.T) {
 }
 
 // A transfer that ends late parks neither the leader nor a replica that was just elected.
-func TestTransferThatEndsLate(t *testing.T) {
+func TestALeadershipTransferThatEndsLateStopsNoReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		a, b := g.peers["a"], g.peers["b"]
@@ -281,7 +281,7 @@ func TestTransferThatEndsLate(t *testing.T) {
 
 // A replica is elected with the transfer flag still set. It never commits an entry of its own term, so it never reports that it
 // leads.
-func TestHazardTransferThatNeverEndsBeforeAnElection(t *testing.T) {
+func TestHazardAStuckTransferBlocksANewLeaderWithoutTheWatchdog(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, func(c *Config) { c.beforeRaft = hazards{NoTransferWatchdog: open}.disable }, "a", "b", "c")
 		setTransferInProgress(g.peers["b"].raft, 1)
@@ -331,7 +331,7 @@ func TestTransfersThatFailLeaveNothingBehind(t *testing.T) {
 
 // A follower whose log extends beyond the snapshot that it is sent keeps its old last index. It rejects all later entries, is sent
 // another snapshot, and so on (raft issue 697).
-func TestHazardInstallLoop(t *testing.T) {
+func TestHazardSnapshotInstallsRepeatForeverWithoutTheWatchdog(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, func(c *Config) {
 			c.LogBudget = 64 << 10
@@ -373,7 +373,7 @@ func TestHazardInstallLoop(t *testing.T) {
 }
 
 // An occasional failed look-up of an entry does not mark the log as torn. Nor do many, as long as other entries are being stored.
-func TestTornLogTakesThreeLooks(t *testing.T) {
+func TestALogGapIsReportedAfterThreePollsWithMissesAndNoNewEntries(t *testing.T) {
 	var log gapDetector
 	miss := func(want bool) {
 		t.Helper()
@@ -401,7 +401,7 @@ func TestTornLogTakesThreeLooks(t *testing.T) {
 }
 
 // VerifyLeader succeeds on a deposed leader if an old heartbeat is answered late. Asking the voters for their terms does not.
-func TestHazardVerifyLeader(t *testing.T) {
+func TestHazardVerifyLeaderSucceedsOnADeposedLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		a, b, c := g.peers["a"], g.peers["b"], g.peers["c"]
@@ -440,7 +440,7 @@ func TestHazardVerifyLeader(t *testing.T) {
 
 // The leader dies right after a promotion that one voter has not learned of. That voter refuses to vote for the promoted replica,
 // which is the only one with all entries.
-func TestHazardVotersByName(t *testing.T) {
+func TestHazardAVoterUnawareOfAPromotionCanBlockTheElection(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, func(c *Config) { c.beforeRaft = hazards{VotersByName: open}.disable }, "a", "b")
 		c := g.start("c", nil)

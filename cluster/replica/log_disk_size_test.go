@@ -125,7 +125,7 @@ func TestALogGrowsOnlyOnceThatIsAllowed(t *testing.T) {
 	})
 }
 
-func TestAGrownLogGivesWayBeforeTheDiskIsNearlyFull(t *testing.T) {
+func TestAGrownLogIsShortenedBeforeTheDiskIsNearlyFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := growing(t, 1000, "a")
 		a := d.peers["a"]

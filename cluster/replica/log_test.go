@@ -105,7 +105,7 @@ func compare(t *testing.T, step int, log *memLog, model []raft.Log) {
 }
 
 // The trailing entries fit into their byte limit, and one more entry would not.
-func TestTrailingCountsBytes(t *testing.T) {
+func TestTrailingCountsTheNewestEntriesThatFitAByteLimit(t *testing.T) {
 	mem := &memory{}
 	log := newMemLog(mem.Map, mem.Unmap, 256<<10)
 	defer log.close()
@@ -127,7 +127,7 @@ func TestTrailingCountsBytes(t *testing.T) {
 }
 
 // raft deletes ranges that are empty or outside the log. The library's own store loses its indexes for the range (0, 0).
-func TestDeleteOutsideTheLog(t *testing.T) {
+func TestDeleteRangeIgnoresEmptyOrOutsideRangesAndRefusesHoles(t *testing.T) {
 	mem := &memory{}
 	log := newMemLog(mem.Map, mem.Unmap, 64<<10)
 	defer log.close()

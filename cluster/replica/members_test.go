@@ -116,7 +116,7 @@ func (g *group) wantMemberChange(what string, want error, step func(lead *peer, 
 }
 
 // The index that Members returns matches raft's. A change based on it succeeds after every kind of change, on every replica.
-func TestMembersFollowRaft(t *testing.T) {
+func TestMembersMatchesRaftsConfigurationAfterEveryChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		check := func() {
@@ -266,7 +266,7 @@ func (g *group) keepWriting(n int, pause time.Duration) (stop func()) {
 
 // A replica that loses its memory comes back as another one. The old one is
 // removed first, so that there are never four voters with one dead.
-func TestRestartAsANewIdentity(t *testing.T) {
+func TestEveryReplicaInTurnCanBeReplacedUnderANewIdentity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		for i, name := range []string{"a", "b", "c"} {
@@ -321,7 +321,7 @@ func TestRemovedReplicaDisturbsNobody(t *testing.T) {
 }
 
 // Compacting the log's front drops no configuration. Truncating its tail does.
-func TestRosterOutlivesCompaction(t *testing.T) {
+func TestMembershipSurvivesLogCompactionButNotTailTruncation(t *testing.T) {
 	mem := &memory{}
 	logs := newMemLog(mem.Map, mem.Unmap, 64<<10)
 	defer logs.close()
@@ -348,7 +348,7 @@ func TestRosterOutlivesCompaction(t *testing.T) {
 	}
 }
 
-func TestRosterForgetsWhatIsTruncated(t *testing.T) {
+func TestMembershipDropsTruncatedConfigurationsUnlessCommitted(t *testing.T) {
 	rings := 0
 	r := &membership{changed: func() { rings++ }}
 	config := func(names ...string) raft.Configuration {
@@ -422,7 +422,7 @@ func TestABrokenConfigurationIsRefused(t *testing.T) {
 
 // An endless request is cut off before raft has read all of it into memory. Snapshots have no such limit, and each answer resets the
 // count.
-func TestALongRequestIsCut(t *testing.T) {
+func TestAnOversizedRequestIsRefusedUnlessItIsASnapshot(t *testing.T) {
 	read := func(kind byte, answers bool) (passed uint64, err error) {
 		w := &trackedConn{Conn: endless{kind}, streams: &streams{}}
 		p := make([]byte, 1<<20)

@@ -199,7 +199,7 @@ func TestLogStaysWithinItsBudget(t *testing.T) {
 }
 
 // An entry that is larger than the budget is admitted alone, and must not block the log.
-func TestEntryAboveTheBudget(t *testing.T) {
+func TestAnEntryLargerThanTheLogBudgetIsAppliedAndBlocksNoLaterOne(t *testing.T) {
 	r, _, mem := open(t, func(c *Config) { c.LogBudget = 64 << 10 })
 	for range 5 {
 		mustApply(t, r, make([]byte, 100<<10))
@@ -352,7 +352,7 @@ func TestNoLogMemoryDoesNotPark(t *testing.T) {
 	}
 }
 
-func TestCloseWhileApplying(t *testing.T) {
+func TestApplyFailsAsUnavailableWhileTheReplicaCloses(t *testing.T) {
 	r, _, _ := open(t, nil)
 	var wg sync.WaitGroup
 	for range 8 {

@@ -51,7 +51,7 @@ func TestEquallySlowDisksKeepTheirLeaderAndElectANewOne(t *testing.T) {
 	}
 }
 
-func TestEarlyAnswersCountForNothingAndEndWhenADiskHangs(t *testing.T) {
+func TestEarlyAnswersBeforeFsyncCommitNothingAndEndWhenADiskHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDurable(t, nil, "a", "b", "c")
 		a := d.peers["a"]

@@ -43,7 +43,7 @@ func TestOpenStreamsTheLiveState(t *testing.T) {
 }
 
 // A reader that closes early must not leak the writing goroutine (goleak checks).
-func TestStreamClosedEarly(t *testing.T) {
+func TestClosingASnapshotStreamEarlyLeaksNoGoroutine(t *testing.T) {
 	r, _, _ := open(t, nil)
 	mustApply(t, r, []byte{5})
 	if err := r.takeSnapshot(); err != nil {
@@ -59,7 +59,7 @@ func TestStreamClosedEarly(t *testing.T) {
 	}
 }
 
-func TestOpenOfAConfigurationKnowsItsTerm(t *testing.T) {
+func TestASnapshotOfOnlyTheFirstConfigurationHasItsIndexAndTerm(t *testing.T) {
 	r, _, _ := open(t, nil)
 	// The machine has applied nothing but the first configuration.
 	if err := r.takeSnapshot(); err != nil {
@@ -115,7 +115,7 @@ func TestUnreadableSnapshotParks(t *testing.T) {
 	}
 }
 
-func TestSpoolGivesBackWhatItHeld(t *testing.T) {
+func TestSpoolReturnsTheWrittenBytesAndUnmapsItsMemory(t *testing.T) {
 	mem := &memory{}
 	s := &spool{mapMem: mem.Map, unmapMem: mem.Unmap}
 	want := bytes.Repeat([]byte("0123456789abcdef!"), 3*spoolPiece/16)

@@ -138,7 +138,7 @@ func TestStalledRequestIsCut(t *testing.T) {
 }
 
 // An idle connection is closed after a while, unless an answer is pending on it.
-func TestIdleConnectionGoes(t *testing.T) {
+func TestAnIdleConnectionIsClosedUnlessAnAnswerIsPending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dialled, _, near, _ := streamPair(t)
 		for range idleSweeps {
@@ -172,7 +172,7 @@ func TestIdleConnectionGoes(t *testing.T) {
 }
 
 // A replica that is cut off makes no connection and takes none.
-func TestCutOff(t *testing.T) {
+func TestDisconnectedStreamsNeitherDialNorAccept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		s := newStreams("at-a", n.open("at-a"))
@@ -239,7 +239,7 @@ func TestOneConnectionForEachFollower(t *testing.T) {
 }
 
 // Entries and heartbeats for a peer wait briefly for each other. After that, they open a second connection.
-func TestHeartbeatsWaitForEntriesForAWhile(t *testing.T) {
+func TestAppendEntriesWaitsAWhileBeforeOpeningASecondConnection(t *testing.T) {
 	for name, test := range map[string]struct {
 		busy        time.Duration // how long the first is under way
 		connections int
@@ -297,7 +297,7 @@ func TestHeartbeatsGoThroughTheMainLoop(t *testing.T) {
 }
 
 // A follower that rejects everything must not be sent snapshots without a pause.
-func TestSnapshotsForOnePeerKeepADistance(t *testing.T) {
+func TestSnapshotsToOnePeerAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStreams("at-a", nil)
 		trans := newTransport(s, hclog.NewNullLogger())
@@ -313,7 +313,7 @@ func TestSnapshotsForOnePeerKeepADistance(t *testing.T) {
 }
 
 // An unreachable peer is logged once a minute, and not as a fault of this node: it may have been shut down on purpose.
-func TestRaftRepeatsItselfOnceAMinute(t *testing.T) {
+func TestRepeatedRaftLogMessagesAreLoggedOnceAMinute(t *testing.T) {
 	var out bytes.Buffer
 	logger, sink := raftLogger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})), "shard 3")
 	lines := func() int { return strings.Count(out.String(), "\n") }
@@ -346,7 +346,7 @@ func TestRaftRepeatsItselfOnceAMinute(t *testing.T) {
 }
 
 // No-ops and barriers never reach the state machine. An idle follower still counts as caught up, unless it has entries left to apply.
-func TestProgress(t *testing.T) {
+func TestAFollowerCountsAsCaughtUpOnlyOnceItHasAppliedTheCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		a, b := g.peers["a"], g.peers["b"]
@@ -388,7 +388,7 @@ func TestProgress(t *testing.T) {
 }
 
 // ProposeNoop tells the followers of the last commit immediately, and does not block.
-func TestNudge(t *testing.T) {
+func TestProposeNoopTellsFollowersOfTheLastCommitImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		<-time.After(3 * time.Second)

@@ -43,7 +43,7 @@ func (p loopbackPort) Dial(addr string, timeout time.Duration) (net.Conn, error)
 	return net.DialTimeout("tcp", at, timeout)
 }
 
-func TestOverTCP(t *testing.T) {
+func TestReplicationFailoverAndJoiningWorkOverTCP(t *testing.T) {
 	g := newGroup(t, nil)
 	g.stream = newLoopback(t).open
 	g.found("a")

@@ -31,7 +31,7 @@ func TestMatchFindsEveryTag(t *testing.T) {
 	}
 }
 
-func TestMarksStayWithTheirEntry(t *testing.T) {
+func TestBucketFlagsAndTheOverflowCountDoNotOverwriteEachOther(t *testing.T) {
 	r := seeded(t)
 	var b bucket
 	var want [bucketEntries]flags
@@ -59,7 +59,7 @@ func TestMarksStayWithTheirEntry(t *testing.T) {
 }
 
 // A saturated counter has lost the true count. It must never be decremented, or entries in their second bucket would be lost.
-func TestSaturatedStraysStay(t *testing.T) {
+func TestASaturatedOverflowCountIsNeverDecremented(t *testing.T) {
 	var b bucket
 	for range 300 {
 		b.addOverflow()
@@ -72,7 +72,7 @@ func TestSaturatedStraysStay(t *testing.T) {
 	}
 }
 
-func TestCellsGiveBackWhatTheyHold(t *testing.T) {
+func TestCellsRoundTripTheirTokenAndRecord(t *testing.T) {
 	slab := newSlab(t, 0)
 	r := seeded(t)
 	lengths := []int{1, 11, 69, 496, 497, 498, 499, 500, 1000, 65_000, 68_000}
@@ -110,7 +110,7 @@ func TestCellsGiveBackWhatTheyHold(t *testing.T) {
 	}
 }
 
-func TestPaddingAtItsEdges(t *testing.T) {
+func TestARecordRoundTripsAtBoundaryPaddingLengths(t *testing.T) {
 	for _, pad := range []int{0, 1, 2, 3, 253, 254, 255, 256, 257, 9000} {
 		token, record := cloakroom.RecordToken{1}, []byte("record")
 		cell := make([]byte, cellHead+len(record)+pad)

@@ -104,8 +104,8 @@ func (s *agingShard) compactFully() {
 	}
 }
 
-// TestCompactionEqualsAMap puts, erases, takes snapshots and restores, also between any two steps of a compaction.
-func TestCompactionEqualsAMap(t *testing.T) {
+// TestCompactionKeepsAllRecordsAmidWritesSnapshotsAndRestores puts, erases, takes snapshots and restores, also between any two steps of a compaction.
+func TestCompactionKeepsAllRecordsAmidWritesSnapshotsAndRestores(t *testing.T) {
 	rounds := 20
 	if testing.Short() {
 		rounds = 6
@@ -169,7 +169,7 @@ func TestCompactionWaitsForASnapshot(t *testing.T) {
 }
 
 // Run it with -race.
-func TestReadsAndWritesWhileCompacting(t *testing.T) {
+func TestReadsAndWritesStayConsistentWhileCompacting(t *testing.T) {
 	s := newAgingShard(t, seeded(t))
 	pairs := make([]pair, 500)
 	for i := range pairs {

@@ -23,10 +23,10 @@ func (p pair) put(n byte) command.Command {
 	return c
 }
 
-// TestReadsBesideWrites runs readers, a writer, snapshots and sweeps together.
+// TestConcurrentReadsNeverSeeAHalfAppliedCommand runs readers, a writer, snapshots and sweeps together.
 // A reader must never see half of a command, nor a record that is not the
 // token's. Run it with -race.
-func TestReadsBesideWrites(t *testing.T) {
+func TestConcurrentReadsNeverSeeAHalfAppliedCommand(t *testing.T) {
 	r := seeded(t)
 	m := newMachine(t)
 	pairs := make([]pair, 500)

@@ -16,7 +16,7 @@ func sealedOn(sealing, day int) []byte {
 	return record
 }
 
-func TestYearsOfWritesStillShareTheirHeads(t *testing.T) {
+func TestRecordPrefixesAreStillSharedAfterTenYearsOfWrites(t *testing.T) {
 	h := &newMachine(t).heads
 	for day := range 3650 {
 		want := shortHead
@@ -29,7 +29,7 @@ func TestYearsOfWritesStillShareTheirHeads(t *testing.T) {
 	}
 }
 
-func TestHeadersWithDaysAreSharedWhole(t *testing.T) {
+func TestRecordHeadersOfUpTo15BytesAreSharedWhole(t *testing.T) {
 	h := &newMachine(t).heads
 	for header, want := range map[int]int{9: 9, 11: 11, 13: 13, 15: 15, 17: shortHead, 21: shortHead} {
 		for _, padded := range []int{16, 32, 192} {
@@ -43,7 +43,7 @@ func TestHeadersWithDaysAreSharedWhole(t *testing.T) {
 
 // There are more distinct record heads than numbers for them, and each round replaces them all. A view must keep its own heads, and a
 // restored machine numbers them differently.
-func TestRecordsComeBackWhateverTheirHeads(t *testing.T) {
+func TestRecordsStayIntactWithMorePrefixesThanTheSharedTableHolds(t *testing.T) {
 	f, r := newFixture(t), seeded(t)
 	puts := make([]command.Command, 2000)
 	tokens := make([]cloakroom.RecordToken, len(puts))

@@ -113,9 +113,9 @@ func (m *indexModel) checkStrays(s *segment) {
 	}
 }
 
-// TestIndexAtScale grows to 300,000 tokens, replaces many, and goes down
+// TestALargeIndexStaysCorrectAndDenseAsItGrowsAndShrinks grows to 300,000 tokens, replaces many, and goes down
 // again. From 10,000 on an entry takes at most 6.7 bytes of index.
-func TestIndexAtScale(t *testing.T) {
+func TestALargeIndexStaysCorrectAndDenseAsItGrowsAndShrinks(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: 300,000 tokens")
 	}

@@ -48,7 +48,7 @@ func (f *fixture) kinds(token cloakroom.RecordToken) (kinds []command.LinkKind) 
 	return kinds
 }
 
-func TestLinksAreThereAndStay(t *testing.T) {
+func TestLinksSurviveLaterWritesToTheirSubject(t *testing.T) {
 	f := newFixture(t)
 	bindAda(f)
 	for step, c := range []command.Command{
@@ -80,7 +80,7 @@ func TestLinksAreThereAndStay(t *testing.T) {
 }
 
 // An erase command lists fields, not links: the node may not know of them.
-func TestEraseTakesHandlesAndMarksSecondaries(t *testing.T) {
+func TestEraseDeletesHandlesAndLeavesTombstonesForSecondaries(t *testing.T) {
 	f := newFixture(t)
 	f.do(command.Command{Kind: command.Time, Value: 7_000_000})
 	bindAda(f)
@@ -111,7 +111,7 @@ func TestEraseTakesHandlesAndMarksSecondaries(t *testing.T) {
 	wantCode(t, f.do(b), command.Bound)
 }
 
-func TestExpireTakesLinksAndLeavesNoMark(t *testing.T) {
+func TestExpireDeletesLinksAndLeavesNoTombstone(t *testing.T) {
 	f := newFixture(t)
 	b := bind(one, handle(handleH, "to ada"), secondary(secondaryA, 9, "to ada"))
 	b.Expiry = 100
@@ -149,7 +149,7 @@ func TestRevivedSubjectKeepsItsLinks(t *testing.T) {
 	wantCode(t, f.do(command.Command{Kind: command.Expire, Subject: ada, Expiry: 100}), command.VersionMismatch)
 }
 
-func TestBindOntoAnErasedSubject(t *testing.T) {
+func TestBindIsRefusedForAnErasedSubject(t *testing.T) {
 	f := newFixture(t)
 	f.do(put(one))
 	f.do(command.Command{Kind: command.Erase, Subject: ada, Version: two})
@@ -160,7 +160,7 @@ func TestBindOntoAnErasedSubject(t *testing.T) {
 }
 
 // The result Bound means that nothing changed: not even the command's unused links were stored.
-func TestBoundChangesNothing(t *testing.T) {
+func TestABindWithATokenThatIsTakenChangesNothing(t *testing.T) {
 	for what, taken := range map[string]cloakroom.RecordToken{
 		"another's handle": handleH, "another's secondary pseudonym": secondaryA, "a subject": bob, "a field": mail,
 		"an erased mark": {0xe0}, "a field of its own": name,
@@ -208,7 +208,7 @@ func TestRetriedBindIsReplayedThoughItsLinksAreTaken(t *testing.T) {
 }
 
 // Two nodes create the same new person, and only one of them succeeds.
-func TestTwoBindsOfOneHandleInOneEntry(t *testing.T) {
+func TestOnlyTheFirstOfTwoBindsOfAHandleInOneEntrySucceeds(t *testing.T) {
 	f := newFixture(t)
 	first, second := bind(one, handle(handleH, "to ada")), bind(one, handle(handleH, "to bob"))
 	first.Flags, second.Flags = command.CreateOnly, command.CreateOnly
@@ -221,7 +221,7 @@ func TestTwoBindsOfOneHandleInOneEntry(t *testing.T) {
 	}
 }
 
-func TestSecondaryIsNoSubject(t *testing.T) {
+func TestCommandsOnASecondaryPseudonymAreRefusedAndChangeNothing(t *testing.T) {
 	f := newFixture(t)
 	bindAda(f)
 	before := streamOf(t, f.Machine)
@@ -263,7 +263,7 @@ func TestLinksAreNotOverwritten(t *testing.T) {
 	}
 }
 
-func TestTooManyLinks(t *testing.T) {
+func TestABindBeyondMaxLinksIsRefusedAndChangesNothing(t *testing.T) {
 	f := newFixture(t)
 	for n := range command.MaxLinks / 16 {
 		var links []command.Link
@@ -358,7 +358,7 @@ func TestFullMemoryStopsBeforeABind(t *testing.T) {
 }
 
 // Links survive the growth, splitting and shrinking of the index, and a snapshot with its restore.
-func TestManyLinkedSubjects(t *testing.T) {
+func TestLinksOfManySubjectsSurviveARestoreAndAreErasedWithThem(t *testing.T) {
 	const people = 20_000
 	m, r := newMachine(t), seeded(t)
 	subjects := fillLinked(t, m, people, r)
@@ -420,7 +420,7 @@ func fillLinked(t testing.TB, m *Machine, n int, r *rand.Rand) (subjects []cloak
 	return subjects
 }
 
-func TestAForwardGoesOnlyIfItIsTheSame(t *testing.T) {
+func TestForwardNeedsAFreeHandleAndUnforwardAMatchingValue(t *testing.T) {
 	f := newFixture(t)
 	bindAda(f)
 	free := cloakroom.RecordToken{0x61}

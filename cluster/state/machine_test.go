@@ -97,7 +97,7 @@ func seeded(t testing.TB) *rand.Rand {
 }
 
 // A dump must not show which subjects arrived together, long after their entry.
-func TestAppliedCommandsAreForgotten(t *testing.T) {
+func TestApplyClearsItsDecodedCommandsFromMemory(t *testing.T) {
 	f, r := newFixture(t), seeded(t)
 	puts := make([]command.Command, commandsPerLock+1)
 	for i := range puts {

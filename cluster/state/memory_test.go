@@ -11,9 +11,9 @@ import (
 // maxSubjectBytes is the most memory that a subject with one 25-byte name may take, including all overhead.
 const maxSubjectBytes = 129
 
-// TestMemoryOfASubject counts the chunks a shard has mapped, index and unused
+// TestMemoryPerSubjectStaysWithinItsLimit counts the chunks a shard has mapped, index and unused
 // cells included.
-func TestMemoryOfASubject(t *testing.T) {
+func TestMemoryPerSubjectStaysWithinItsLimit(t *testing.T) {
 	m := newMachine(t)
 	r := seeded(t)
 	most := 300_000
@@ -37,7 +37,7 @@ func TestMemoryOfASubject(t *testing.T) {
 // (15 + 1 or 3 + an encrypted pseudonym of 69) and an index entry.
 const maxLinkedBytes = 360
 
-func TestMemoryOfALinkedSubject(t *testing.T) {
+func TestMemoryPerLinkedSubjectStaysWithinItsLimit(t *testing.T) {
 	m := newMachine(t)
 	r := seeded(t)
 	most := 150_000

@@ -9,7 +9,7 @@ import (
 )
 
 // The index passes through every load factor, so look-ups meet false tag matches and second buckets.
-func TestStagesFindWhatThePlainLookUpFinds(t *testing.T) {
+func TestABatchReadAgreesWithSingleLookups(t *testing.T) {
 	m, r := newMachine(t), seeded(t)
 	for range 20 {
 		tokens := fill(t, m, 500, r)

@@ -198,7 +198,7 @@ type failingWriter struct{ err error }
 func (w failingWriter) Write([]byte) (int, error) { return 0, w.err }
 
 // Restores a large state, and checks that a snapshot is stable while the state keeps changing.
-func TestSnapshotStaysWhileTheStateGoesOn(t *testing.T) {
+func TestASnapshotIsUnchangedWhileTheStateIsWritten(t *testing.T) {
 	r := seeded(t)
 	m := newMachine(t)
 	fill(t, m, 30_000, r)

@@ -220,7 +220,7 @@ func (o *faultRun) holds(fsys *disktest.FS, before, after held) error {
 
 // Each disk operation fails in turn, once or until space is freed. All acknowledged data survives, even a power cut, and the replica
 // keeps its identity. FAULTS=all tries every error at each operation, in both modes, and also signs the folder earlier.
-func TestEveryFaultOfTheDiskPasses(t *testing.T) {
+func TestAcknowledgedDataSurvivesAFaultAtEveryDiskOperation(t *testing.T) {
 	steps, all := history(t), os.Getenv("FAULTS") == "all"
 	signed := func(at int) []step {
 		return slices.Insert(slices.Clone(steps), at, step{"sign", (*Store).Sign, steps[at-1].after})
@@ -266,7 +266,7 @@ func faultsAt(at int, all bool) (faults []fault) {
 
 // On some file systems, removing a file needs free space. A file that could not be removed is removed later, before its successors,
 // because a gap in the log would count as damage.
-func TestAFileThatCannotBeRemovedLeavesALog(t *testing.T) {
+func TestAFailedSegmentRemovalLeavesNoGapInTheLogAndIsRetried(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)
 	stays := func(suffix string) {

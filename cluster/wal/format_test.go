@@ -19,10 +19,10 @@ func compareGolden(t *testing.T, name string, got []byte) {
 }
 
 // The files of format 1 have not changed.
-func TestFormat1(t *testing.T) { compareFiles(t, "") }
+func TestFilesOfFormat1MatchTheGoldenFiles(t *testing.T) { compareFiles(t, "") }
 
 // Format 2 is the signed log of level 1.
-func TestFormat2(t *testing.T) {
+func TestSignedFilesOfFormat2MatchTheGoldenFiles(t *testing.T) {
 	signed(t, func(t *testing.T) { compareFiles(t, "signed-") })
 }
 

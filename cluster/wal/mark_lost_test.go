@@ -9,7 +9,7 @@ import (
 
 // A snapshot is installed over a log that does not connect to it, and the mark's fsync fails while the log is emptied. The store is
 // reopened and empties the log, and then the power fails. The replica must keep its identity, because nothing acknowledged is lost.
-func TestAMarkThatWasNotLoweredOnDiskIsNoDamage(t *testing.T) {
+func TestOpenSucceedsAfterAFailedFsyncWhileEmptyingTheLogAndAPowerCut(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)
 	must(t, s.StoreLogs(entries(1, 40, 1)))

@@ -9,7 +9,7 @@ import (
 )
 
 // Opening a log with outdated keys fails with ErrNoKey. That does not retire its identity, and newer keys open it.
-func TestAMissingKeyIsNoDamage(t *testing.T) {
+func TestOpenWithOutdatedKeysReturnsErrNoKeyAndKeepsTheLog(t *testing.T) {
 	conf := config(newFS(t))
 	s, err := Create(conf)
 	must(t, err)

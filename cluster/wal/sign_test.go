@@ -23,11 +23,11 @@ func signed(t *testing.T, test func(t *testing.T)) {
 }
 
 // The tests of unsigned folders also pass with signed ones.
-func TestSignedFolders(t *testing.T) {
+func TestCorruptionAndFullDiskTestsAlsoPassWithSignedFolders(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"flipped bytes": TestEveryFlippedByteIsFoundOrHarmless, "lost sectors": TestEveryLostSectorIsFoundOrHarmless,
-		"shorter files": TestEveryShorterFileIsFoundOrHarmless, "a full disk": TestAFullDiskDoesNothingAndPasses,
-		"an fsync without room": TestAnFsyncWithoutRoomPasses,
+		"shorter files": TestEveryShorterFileIsFoundOrHarmless, "a full disk": TestAWriteToAFullDiskHasNoEffectAndSucceedsOnceThereIsRoom,
+		"an fsync without room": TestAcknowledgedEntriesSurviveENOSPCFromFsync,
 	} {
 		t.Run(name, func(t *testing.T) { signed(t, test) })
 	}
@@ -35,7 +35,7 @@ func TestSignedFolders(t *testing.T) {
 
 // An attacker without keys replaces an encrypted entry with an older one, and recomputes all checksums. That is detected, whether the
 // files still claim to be signed or not.
-func TestNobodyWithoutKeysChangesAnEntry(t *testing.T) {
+func TestOpenDetectsAnEntryForgedWithoutTheSigningKey(t *testing.T) {
 	signed(t, func(t *testing.T) {
 		fsys := newFS(t)
 		s := made(t, fsys)
@@ -87,7 +87,7 @@ func TestNobodyWithoutKeysChangesAnEntry(t *testing.T) {
 }
 
 // Signing a folder that is in use keeps its content, even with a crash at any moment of the signing.
-func TestAFolderIsSigned(t *testing.T) {
+func TestSigningAFolderKeepsItsContentAfterACrashAtAnyPoint(t *testing.T) {
 	fsys := usedDisk(t)
 	want := whole(t, fsys)
 	conf := config(fsys)

@@ -10,7 +10,7 @@ import (
 )
 
 // An older snapshot that could not be removed is ignored, so damage to it is harmless.
-func TestDamageToAnOlderSnapshotCostsNothing(t *testing.T) {
+func TestOpenIgnoresDamageToAnOlderSnapshot(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)
 	must(t, s.StoreLogs(entries(1, 40, 1)))
@@ -61,7 +61,7 @@ func TestALargeSnapshotIsSyncedInPieces(t *testing.T) {
 	}
 }
 
-func TestASnapshotThatIsReadBackWithAnotherByteReplacesNothing(t *testing.T) {
+func TestASnapshotCorruptedOnWriteDoesNotReplaceThePreviousOne(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)
 	defer s.Close()

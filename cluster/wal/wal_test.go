@@ -12,7 +12,7 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-func TestWhatWasStoredIsThereAgain(t *testing.T) {
+func TestEntriesVoteAndSnapshotSurviveAReopen(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)
 	must(t, s.SetUint64([]byte(keyTerm), 3))
@@ -37,7 +37,7 @@ func TestWhatWasStoredIsThereAgain(t *testing.T) {
 	must(t, s.Close())
 }
 
-func TestALogIsCutBackAndGoesOn(t *testing.T) {
+func TestEntriesAppendedAfterATruncationSurviveAReopen(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)
 	must(t, s.StoreLogs(entries(1, 60, 1)))
@@ -53,7 +53,7 @@ func TestALogIsCutBackAndGoesOn(t *testing.T) {
 	must(t, s.Close())
 }
 
-func TestAnEmptiedLogBeginsAnywhere(t *testing.T) {
+func TestAnEmptiedLogContinuesAfterTheSnapshotIndex(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)
 	must(t, s.StoreLogs(entries(1, 60, 1)))
@@ -139,7 +139,7 @@ func TestTheFolderBelongsToOneReplica(t *testing.T) {
 	must(t, s.Close())
 }
 
-func TestSetAside(t *testing.T) {
+func TestSetAsideMovesTheFolderAwayAndKeepsOnlyTheLatestFew(t *testing.T) {
 	fsys := newFS(t)
 	for boot := uint64(1); boot <= 4; boot++ {
 		s := made(t, fsys)
@@ -173,7 +173,7 @@ func TestConfigNamesEveryFault(t *testing.T) {
 	}
 }
 
-func TestFull(t *testing.T) {
+func TestFullReportsLessThan256MiBOfFreeDisk(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)
 	defer s.Close()
@@ -210,7 +210,7 @@ func writes() map[string]func(*Store) error {
 
 // Some file systems report a full disk only at fsync. Acknowledged data still survives. If the file had no name yet, it is dropped
 // and the call has no effect.
-func TestAnFsyncWithoutRoomPasses(t *testing.T) {
+func TestAcknowledgedEntriesSurviveENOSPCFromFsync(t *testing.T) {
 	for name, act := range writes() {
 		for _, fault := range []error{syscall.ENOSPC, syscall.EDQUOT} {
 			fsys := newFS(t)
@@ -250,7 +250,7 @@ func TestAnFsyncWithoutRoomPasses(t *testing.T) {
 
 // After a failed write or fsync the disk's content is unknown, so the store refuses further writes. Once reopened, it has all
 // acknowledged data and works again.
-func TestADiskThatFailsCostsNoIdentity(t *testing.T) {
+func TestAfterAnIOErrorTheStoreRefusesWritesButReopensIntact(t *testing.T) {
 	for name, act := range writes() {
 		for _, kind := range []disktest.Kind{disktest.Sync, disktest.Write} {
 			fsys := newFS(t)
@@ -306,7 +306,7 @@ func TestARetiredIdentityStaysRetired(t *testing.T) {
 	}
 }
 
-func TestAFullDiskDoesNothingAndPasses(t *testing.T) {
+func TestAWriteToAFullDiskHasNoEffectAndSucceedsOnceThereIsRoom(t *testing.T) {
 	for name, kind := range map[string]disktest.Kind{"no room for a segment": disktest.Truncate, "no room for an entry": disktest.Write} {
 		for _, full := range []error{syscall.ENOSPC, syscall.EDQUOT} {
 			aFullDiskDoesNothing(t, fmt.Sprintf("%s, %v", name, full), kind, full)
@@ -348,7 +348,7 @@ func aFullDiskDoesNothing(t *testing.T, name string, kind disktest.Kind, full er
 	must(t, s.Close())
 }
 
-func TestASnapshotIsRefused(t *testing.T) {
+func TestAnOlderOrInvalidSnapshotIsRefused(t *testing.T) {
 	fsys := newFS(t)
 	s := made(t, fsys)
 	must(t, snap(t, s, 50, 2))

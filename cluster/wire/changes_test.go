@@ -7,7 +7,7 @@ import (
 	"cloakroom"
 )
 
-func TestDecodeRefusesChanges(t *testing.T) {
+func TestDecodeRefusesMalformedChangesMessages(t *testing.T) {
 	reply := func(a ChangesAnswer) []byte {
 		a.Code = OK
 		return (&ChangesReply{Parts: []ChangesAnswer{a}}).Append(nil)

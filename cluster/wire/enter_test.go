@@ -9,7 +9,7 @@ import (
 	"cloakroom"
 )
 
-func TestDecodeRefusesEntry(t *testing.T) {
+func TestDecodeRefusesMalformedEnterRenewAndKeysMessages(t *testing.T) {
 	patch := func(m message, at int, b byte) []byte {
 		e := m.Append(nil)
 		e[at] = b

@@ -243,7 +243,7 @@ func empty(m message) message {
 	return reflect.New(reflect.TypeOf(m).Elem()).Interface().(message)
 }
 
-func TestGolden(t *testing.T) {
+func TestEncodedMessagesMatchTheGoldenFile(t *testing.T) {
 	var text strings.Builder
 	for _, m := range samples() {
 		fmt.Fprintf(&text, "%s %s\n", reflect.TypeOf(m).Elem().Name(), hex.EncodeToString(m.Append(nil)))
@@ -286,7 +286,7 @@ func TestMessagesSurviveEncoding(t *testing.T) {
 }
 
 // Decoding into a message that held something larger leaves none of the old content.
-func TestDecodingIntoAUsedMessage(t *testing.T) {
+func TestDecodingIntoAReusedMessageLeavesNoOldContent(t *testing.T) {
 	used := map[reflect.Type]message{}
 	for i, m := range append(append(samples(), samples()...), reversed()...) {
 		kind := reflect.TypeOf(m)
@@ -336,7 +336,7 @@ func TestEveryCutAndEveryExtraByteIsRefused(t *testing.T) {
 	}
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRefusesMalformedMessages(t *testing.T) {
 	patch := func(m message, at int, b ...byte) []byte {
 		e := m.Append(nil)
 		copy(e[at:], b)
@@ -391,7 +391,7 @@ func TestDecodeRefuses(t *testing.T) {
 }
 
 // Messages at every size limit are still accepted.
-func TestLimitsAreTaken(t *testing.T) {
+func TestDecodeAcceptsMessagesAtTheSizeLimits(t *testing.T) {
 	for _, m := range []message{
 		&ReadRequest{Parts: []ReadPart{{Tokens: make([]cloakroom.RecordToken, MaxReadTokens)}}},
 		&ReadReply{Parts: []ReadAnswer{{Code: OK, Spans: make([]command.Span, MaxReadTokens)}}},
@@ -490,7 +490,7 @@ func TestConfirmRequestsDoNotAllocate(t *testing.T) {
 	}
 }
 
-func TestItemsHaveEnds(t *testing.T) {
+func TestEndsAppendsTheEndOffsetOfEachProposedItem(t *testing.T) {
 	m := ProposeRequest{Count: 3, Items: items(3)}
 	var got ProposeRequest
 	if err := got.Decode(m.Append(nil)); err != nil {
@@ -518,7 +518,7 @@ func TestDecodedBytesAliasTheMessage(t *testing.T) {
 	}
 }
 
-func TestReplyLimit(t *testing.T) {
+func TestLimitTruncatesAReadReplyToMaxReadBytes(t *testing.T) {
 	third := uint32(MaxReadBytes / 3)
 	big := command.Span{Len: third}
 	m := ReadReply{Parts: []ReadAnswer{
@@ -533,7 +533,7 @@ func TestReplyLimit(t *testing.T) {
 	}
 }
 
-func TestCodesAndErrors(t *testing.T) {
+func TestCodesHaveNamesAndRoundTripThroughErrors(t *testing.T) {
 	for c := OK; c <= Refused; c++ {
 		if c.String() == "" || c.String() == "invalid" {
 			t.Errorf("code %d has no name", c)

@@ -41,7 +41,7 @@ func TestAPlainBuildHasTheVersionOfTheFile(t *testing.T) {
 	}
 }
 
-func TestWrongUsage(t *testing.T) {
+func TestWrongArgumentsExitWithAUsageErrorAndAHint(t *testing.T) {
 	u := upuser.New(t)
 	for args, want := range map[string]string{"": "--config FILE", "node run": "--config FILE", "node init": "the program cloakroom", "--listen x": "unknown flag"} {
 		u.Refused(u.Background("cloakroom-node", strings.Fields(args)...), cli.ExitUsage, want)

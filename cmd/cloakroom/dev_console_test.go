@@ -28,7 +28,7 @@ func (d *browserDev) dial(addr string) *client.Client {
 	return c
 }
 
-func TestDevServesOperatorsAcrossAKill(t *testing.T) {
+func TestDevServesTheOperatorAPIAfterANodeIsKilledAndRestarted(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: one of three real nodes dies and comes back")
 	}

@@ -30,7 +30,7 @@ func socketFolder(t *testing.T) string {
 	return folder
 }
 
-func TestControlCommandsWithOneNode(t *testing.T) {
+func TestDevListKillAndRestartSucceedOrExplainWhyNotWithOneNode(t *testing.T) {
 	t.Parallel()
 	url, socket, stop := startControlled(t)
 	defer stop()
@@ -69,7 +69,7 @@ func TestControlCommandsWithOneNode(t *testing.T) {
 }
 
 // dev survives any input on its control socket.
-func TestInvalidControlRequests(t *testing.T) {
+func TestDevRefusesInvalidControlRequestsAndKeepsServing(t *testing.T) {
 	t.Parallel()
 	_, socket, stop := startControlled(t)
 	defer stop()
@@ -93,7 +93,7 @@ func TestInvalidControlRequests(t *testing.T) {
 	}
 }
 
-func TestControlCommandsWithoutADevProcess(t *testing.T) {
+func TestAMissingOrStaleControlSocketIsReportedAndDevReplacesAStaleOne(t *testing.T) {
 	folder := socketFolder(t)
 	t.Setenv("XDG_RUNTIME_DIR", folder)
 	code, _, stderr := runInProcess("", "dev", "kill", "2")

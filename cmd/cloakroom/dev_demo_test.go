@@ -71,7 +71,7 @@ func customers(html string) (ids []string) {
 	return ids
 }
 
-func TestDemoOnOneEmptyNode(t *testing.T) {
+func TestDemoSignsUpSortsSearchesAndErasesOnOneEmptyNode(t *testing.T) {
 	t.Parallel()
 	v := visitDemo(t)
 	page := v.wantGet(v.shop+"/demo", 200)
@@ -144,7 +144,7 @@ func TestDemoRefusesUnauthorizedRequests(t *testing.T) {
 	}
 }
 
-func TestDemoWithAnotherSchema(t *testing.T) {
+func TestDemoNeedsOnlyTheDisplayNameFieldInTheSchema(t *testing.T) {
 	t.Parallel()
 	start := func(field string) visitor {
 		return visitDemo(t, "--schema", upuser.WriteText(t, t.TempDir(), "schema.json",

@@ -21,7 +21,7 @@ func named(name string) client.Subject {
 }
 
 // TestMain has put the program on PATH, where StartNode finds it.
-func TestGoClientOverItsBudget(t *testing.T) {
+func TestGoClientReturnsAPartialPageAndListsIDsOverTheBudget(t *testing.T) {
 	t.Parallel()
 	node := clienttest.StartNode(t, clienttest.NodeConfig{Budgets: []string{"1/1h"}})
 	people, err := node.Client.DepositBatch(t.Context(), []client.Subject{named("Ada"), named("Bo")})
@@ -39,7 +39,7 @@ func TestGoClientOverItsBudget(t *testing.T) {
 	}
 }
 
-func TestGoClientKeepsTheDayOfADateUntilAReset(t *testing.T) {
+func TestGoClientKeepsADatesDayInAnyZoneAndResetDeletesThePerson(t *testing.T) {
 	t.Parallel()
 	node := clienttest.StartNode(t, clienttest.NodeConfig{})
 	for _, born := range []time.Time{

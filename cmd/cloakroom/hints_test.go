@@ -44,7 +44,7 @@ func TestCommandsNameTheNextStep(t *testing.T) {
 }
 
 // A node of an earlier version lacks the route. The error must not blame the port.
-func TestAMissingRouteNamesAnOlderNode(t *testing.T) {
+func TestTheErrorForAMissingRouteSaysThatTheNodeIsOlder(t *testing.T) {
 	t.Parallel()
 	server := clienttest.Start(t)
 	stage := "ready"

@@ -287,7 +287,7 @@ func runInProcess(stdin string, args ...string) (code int, stdout, stderr string
 	return code, out.String(), err.String()
 }
 
-func TestDevWithTLS(t *testing.T) {
+func TestDevWithTLSIsReachableOnlyWithItsCACertificate(t *testing.T) {
 	t.Parallel()
 	ca := filepath.Join(t.TempDir(), "ca.pem")
 	url, stop := startDev(t, "--token", "s3cret-token", "--tls", "--ca-out", ca, "--people", "1")
@@ -302,7 +302,7 @@ func TestDevWithTLS(t *testing.T) {
 	}
 }
 
-func TestDevRefuses(t *testing.T) {
+func TestDevRefusesBadFlagsWithAHint(t *testing.T) {
 	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)

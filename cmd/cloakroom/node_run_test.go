@@ -146,7 +146,7 @@ func (f *testNode) verifyByCA(t *testing.T) {
 	}
 }
 
-func TestNodeRun(t *testing.T) {
+func TestNodeRunServesOperatorsWhoPinItsFingerprintAndStopsCleanly(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	f := initNode(t, "")
 	f.apiExtra = ", tls: internal"
@@ -225,7 +225,7 @@ func TestHangup(t *testing.T) {
 }
 
 // A second process on the same folder fails and changes nothing.
-func TestTwoProcessesOnOneFolder(t *testing.T) {
+func TestASecondNodeOnTheSameFolderIsRefused(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	f := initNode(t, "")
 	f.start(t)
@@ -237,7 +237,7 @@ func TestTwoProcessesOnOneFolder(t *testing.T) {
 }
 
 // A malformed join token is a usage error, and leaves no folder behind.
-func TestAMalformedJoinToken(t *testing.T) {
+func TestAMalformedJoinTokenIsAUsageErrorAndCreatesNoFolder(t *testing.T) {
 	folder := t.TempDir()
 	f := &testNode{config: filepath.Join(folder, "n2.yaml"), operator: "127.0.0.1:1", api: "127.0.0.1:2", cluster: "127.0.0.1:3"}
 	f.rewrite(t, "")

@@ -188,7 +188,7 @@ func TestNoTokenGoesOutInClear(t *testing.T) {
 }
 
 // A server that shows another key at a known address gets no request.
-func TestAnImpostorGetsNothing(t *testing.T) {
+func TestAServerWithAnotherKeyAtAKnownAddressGetsNoRequest(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	asked := false
 	impostor := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { asked = true }))

@@ -8,7 +8,7 @@ import (
 )
 
 // The backups have two shards. Where one is cut short, the copy fails, so the text must have come before it.
-func TestARestoreSaysFirstThatTheNumberOfShardsStays(t *testing.T) {
+func TestARestoreSaysBeforeCopyingThatItKeepsTheBackupsShardCount(t *testing.T) {
 	t.Parallel()
 	const stays, ignored = "keeps the backup's number of shards, which is 2.", "cluster.shards is 8 in the node's file"
 	u := newReleasedUser(t, "0.7.0")

@@ -169,7 +169,7 @@ func TestGoClientSealsEveryWriteAndOpensEveryRead(t *testing.T) {
 	}
 }
 
-func TestGoClientRefusesBeforeSending(t *testing.T) {
+func TestGoClientRefusesMisuseOfSealedFieldsBeforeSending(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { t.Error("sent to", r.URL.Path) }))
 	defer server.Close()
@@ -220,7 +220,7 @@ func TestASealedDepositIsRepeatedWithoutASecondPerson(t *testing.T) {
 	}
 }
 
-func TestABadSealedValueHidesNoOther(t *testing.T) {
+func TestASealedValueThatFailsToOpenLeavesOtherValuesReadable(t *testing.T) {
 	n, ctx := startProtected(t), t.Context()
 	c := n.client(nil)
 	good := got(c.Deposit(ctx, patient("flu"))).ID

@@ -105,7 +105,7 @@ func wantJSONLines(t *testing.T, log string, parts ...string) {
 	wantParts(t, log, parts...)
 }
 
-func TestASealedNodeCountsAsStarted(t *testing.T) {
+func TestASealedNodeNotifiesSystemdThatItIsReady(t *testing.T) {
 	f := initNode(t, "")
 	f.apiExtra = ", tls: internal"
 	f.write(t, "log: { format: json }\n")
@@ -206,7 +206,7 @@ func TestTheUnitRestartsANodeThatCrashes(t *testing.T) {
 	}
 }
 
-func TestInitSaysThatItsArchiveDidNotArrive(t *testing.T) {
+func TestInitFailsWithAdviceIfItsTarOutputIsABrokenPipe(t *testing.T) {
 	t.Parallel()
 	f := initNode(t, "")
 	must(t, os.RemoveAll(filepath.Join(f.folder, "data")))

@@ -6,7 +6,7 @@ import (
 )
 
 // An invalid value is a usage error, and a misspelt name gets a suggestion.
-func TestSettingsSet(t *testing.T) {
+func TestSettingsSetAppliesValidValuesAndExplainsBadNamesAndValues(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	f := initNode(t, "")
 	f.start(t)

@@ -12,7 +12,7 @@ import (
 )
 
 // If some ids are unavailable, resolve prints the others and exits with 3.
-func TestResolveUnavailable(t *testing.T) {
+func TestResolvePrintsTheRestAndExitsWith3IfSomeIDsAreUnavailable(t *testing.T) {
 	t.Parallel()
 	server := clienttest.Start(t)
 	const there, away = "00000000-0000-4000-8000-00000000000a", "00000000-0000-4000-8000-00000000000b"

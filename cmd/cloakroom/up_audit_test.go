@@ -45,7 +45,7 @@ func (u *upUser) wantReaders(id string, losses int, actors ...string) {
 	}
 }
 
-func TestARestoreKnowsWhoHasReadWhom(t *testing.T) {
+func TestAuditQueriesFindEarlierReadsAfterARestore(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t).withTwoShards()
 	u.Shell("echo 'audit: { stdout: true }' >>'my shop/node.yaml'")
@@ -128,7 +128,7 @@ func TestADeletedLogAndAnUnreadableFileAreReported(t *testing.T) {
 	}
 }
 
-func TestWhatARestoreMustNotUndoIsSavedAtOnce(t *testing.T) {
+func TestErasuresAndAccessChangesTriggerADirectoryBackupAtOnce(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	p := u.Up("--backup-to", "backups", "--backup-every", "12h")
 	u.awaitBackup("backups", 0)
@@ -155,7 +155,7 @@ func TestWhatARestoreMustNotUndoIsSavedAtOnce(t *testing.T) {
 	})
 }
 
-func TestALogFromABackupEndsWithAGap(t *testing.T) {
+func TestAnAuditQueryReportsAGapForALogRestoredFromABackup(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	u.Up("--backup-to", "none")
 	ada := u.deposit()
@@ -209,7 +209,7 @@ func TestHealthNamesBackupsThatNothingDeletes(t *testing.T) {
 	u.awaitNothingLeft()
 }
 
-func TestSudoAuditLogsYieldToPeopleOnAFullDisk(t *testing.T) {
+func TestSudoAFullBackupDiskSavesPeopleInPreferenceToAuditLogs(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("mounting a disk needs root")
 	}

@@ -119,7 +119,7 @@ func TestACopyOfTheFolderDoesNotSpoilTheBackups(t *testing.T) {
 	p.End(syscall.SIGTERM)
 }
 
-func TestALostDiskIsNoticedAndRestoredWithoutHomework(t *testing.T) {
+func TestUpNoticesALostDiskAndOneRestoreCommandLeavesNoFollowUpSteps(t *testing.T) {
 	u := longUpUser(t, testing.Short())
 	p := u.Up(append(timedBackups, "--init-once")...)
 	cluster := u.clusterFingerprint()
@@ -166,7 +166,7 @@ func TestALostDiskIsNoticedAndRestoredWithoutHomework(t *testing.T) {
 	p.End(syscall.SIGTERM)
 }
 
-func TestHealthListsWhatARestoreHasLeft(t *testing.T) {
+func TestHealthListsTheStepsThatRemainAfterARestore(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	p := u.Up(timedBackups...)
 	u.deposit()
@@ -261,7 +261,7 @@ func TestHealthSaysWhySavingHasStopped(t *testing.T) {
 	p.End(syscall.SIGTERM)
 }
 
-func TestAFailureAfterTheSaveTakesNoFurtherBackups(t *testing.T) {
+func TestBackupSaveDoesNotSaveAgainIfPruningFails(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	u.Up()
 	u.Shell("mkdir -p nightly/unreadable.tar timed/unreadable.tar")

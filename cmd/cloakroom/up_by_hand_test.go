@@ -22,7 +22,7 @@ func (u *upUser) wantOneBoundedFolder() {
 	}
 }
 
-func TestABackupByHandDoesNotHarmAJob(t *testing.T) {
+func TestAManualSaveWithKeepSparesBackupsWithinTheFoldersMaxAge(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	p := u.Up()
 	const save = "cloakroom backup save" + asOperator + " 2>&1 "

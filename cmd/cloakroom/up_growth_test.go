@@ -32,7 +32,7 @@ func longUpUser(t *testing.T, short bool) *upUser {
 	return newUpUser(t)
 }
 
-func TestUpLeavesOnlyLoopbackWithoutAnUnseal(t *testing.T) {
+func TestUpUnsealsAtANewAddressOnlyIfTheOldOneWasLoopback(t *testing.T) {
 	u := longUpUser(t, testing.Short())
 	p := u.Up()
 	id := u.deposit()
@@ -74,7 +74,7 @@ func TestAShareCommandMustGiveTheShareToAcceptARestore(t *testing.T) {
 	u.Refused(p, cli.ExitFailed, "accepting a restore takes the share")
 }
 
-func TestUpGetsASecondPerson(t *testing.T) {
+func TestAnUpNodeSwitchesToDualControlAsTheManualSays(t *testing.T) {
 	u := longUpUser(t, testing.Short())
 	p := u.Up()
 	id, erased := u.deposit(), u.deposit()
@@ -106,7 +106,7 @@ func TestUpGetsASecondPerson(t *testing.T) {
 	u.Await(p, "ready https")
 }
 
-func TestAScriptRunsTwice(t *testing.T) {
+func TestInitAndJoinTokenCreateAreIdempotentWithIfNotExists(t *testing.T) {
 	u := longUpUser(t, testing.Short())
 	upuser.WriteText(t, u.Home, "n1.yaml", fmt.Sprintf("node: {name: n1, data: n1}\napi: {listen: %s}\noperator: {listen: %s}\ncluster: {listen: %s, shards: 1}\nmemory: {lock: off}\n",
 		u.Addrs[0], u.Addrs[1], u.Addrs[2]))

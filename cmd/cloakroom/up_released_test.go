@@ -230,7 +230,7 @@ func TestTheBackupsOfRelease060KeepTheirHistory(t *testing.T) {
 }
 
 // The release had loaded one of two shards, and waited for a second node. After a restart, a node with enough memory goes on alone.
-func TestASpreadRestoreOfRelease060GoesOn(t *testing.T) {
+func TestAnUnfinishedMultiNodeRestoreOfRelease060CompletesOnOneNode(t *testing.T) {
 	t.Parallel()
 	u := newReleasedUser(t, "0.6.0")
 	u.replaceIn("../spread.yaml", "127.0.0.1:7820", u.Addrs[0], "127.0.0.1:7821", u.Addrs[1], "127.0.0.1:7822", u.Addrs[2])
@@ -305,7 +305,7 @@ func TestUpRestoresTheBackupsOfRelease070(t *testing.T) {
 	u.wantReaders(ada, 2, "staff-1")
 }
 
-func TestAnUpgradedNodeNamesTheLastStep(t *testing.T) {
+func TestAnUpgradedNodeAdvisesTheCommandThatFinishesTheUpgrade(t *testing.T) {
 	t.Parallel()
 	u := newReleasedUser(t, "0.5.0")
 	u.Shell("mv 'my shop' lost")

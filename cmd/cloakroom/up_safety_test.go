@@ -81,7 +81,7 @@ func (u *upUser) followUnsafe(advice, tokens, remedy string) {
 	}
 }
 
-func TestHealthNamesTheTokensThatEscapeSafe(t *testing.T) {
+func TestHealthNamesPrincipalsThatCanDestroyDataDespiteTheSafeFlag(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t)
 	u.Up("--safe", "--backup-to", "none")
@@ -143,7 +143,7 @@ func TestASafeNodeSavesAndIsRestoredFromBeforeAMistake(t *testing.T) {
 	}
 }
 
-func TestTheRecipeEndsAllOlderBackups(t *testing.T) {
+func TestTheManualsCommandsMakeAllOlderBackupsUnreadable(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it rotates the keys")
 	}
@@ -161,7 +161,7 @@ func TestTheRecipeEndsAllOlderBackups(t *testing.T) {
 	u.Shell("test ! -e " + older)
 }
 
-func TestARehearsalRunsBesideTheOriginal(t *testing.T) {
+func TestARestoreRehearsalDoesNotDisturbTheRunningOriginal(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	u.Up("--safe", "--backup-to", "backups", "--backup-every", "12h")
 	u.awaitBackup("backups", 0)
@@ -181,7 +181,7 @@ func TestARehearsalRunsBesideTheOriginal(t *testing.T) {
 	u.Shell("cloakroom health --backups" + asOperator)
 }
 
-func TestARotationThatOutlastsTheWaitIsNotCalledUndone(t *testing.T) {
+func TestKeysRotateSaysHowToFollowARotationThatOutlastsTheWait(t *testing.T) {
 	u := longUpUser(t, testing.Short()).withTwoShards()
 	u.Up()
 	u.Shell("cloakroom backup save first.tar" + asOperator) // the rotation now waits for another

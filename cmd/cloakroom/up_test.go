@@ -193,7 +193,7 @@ func TestUpRunsWithItsShareElsewhere(t *testing.T) {
 	u.resolves(id, "")
 }
 
-func TestUpStaysSealedDespiteItsShare(t *testing.T) {
+func TestUpDoesNotUnsealItselfAfterAnOperatorSealsIt(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t).withTwoShards()
 	p := u.Up()
@@ -313,7 +313,7 @@ func TestUpRestoresABackup(t *testing.T) {
 	u.Shell("if cloakroom get " + erased + "; then exit 1; fi; cloakroom health --wait --token-file 'my shop/operator.token'")
 }
 
-func TestUpNeverFoundsOverMissingData(t *testing.T) {
+func TestUpRefusesToCreateANewClusterIfItsDataFolderIsMissing(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t).withTwoShards()
 	u.Up().End(syscall.SIGTERM)
@@ -324,7 +324,7 @@ func TestUpNeverFoundsOverMissingData(t *testing.T) {
 	}
 }
 
-func TestUpTwiceAtOnce(t *testing.T) {
+func TestOnlyOneOfTwoConcurrentUpsOnAFolderRuns(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t)
 	winner, loser := u.Start(), u.Start()
@@ -337,7 +337,7 @@ func TestUpTwiceAtOnce(t *testing.T) {
 	u.resolves(u.deposit(), "")
 }
 
-func TestUpOnATakenPort(t *testing.T) {
+func TestUpFailsOnATakenPortAndCreatesNothing(t *testing.T) {
 	t.Parallel()
 	u := newUpUser(t)
 	for _, addr := range u.Addrs {
@@ -369,7 +369,7 @@ func TestUpRefusesBadFlagsBeforeItFounds(t *testing.T) {
 	u.isEmpty()
 }
 
-func TestUpKilledWhileItFounds(t *testing.T) {
+func TestUpStartsCleanlyAfterAKillDuringClusterCreation(t *testing.T) {
 	t.Parallel()
 	for _, after := range []string{".cloakroom-founding", "share", "data", "data/keyring.age", "data/shards"} {
 		t.Run(after, func(t *testing.T) {

@@ -57,7 +57,7 @@ func (u *upUser) wantSpared(numbers ...int) {
 	}
 }
 
-func TestChangesAreAddedUpAcrossRestartsAndCountOnce(t *testing.T) {
+func TestOverwritesCountOnceAcrossRestartsTowardsSparingABackup(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it restarts a node twice")
 	}
@@ -84,7 +84,7 @@ func TestChangesAreAddedUpAcrossRestartsAndCountOnce(t *testing.T) {
 	u.wantSpared(1)
 }
 
-func TestScheduledErasuresAndReachedBudgetsSpareABackup(t *testing.T) {
+func TestMassErasuresOrAReachedBudgetProtectThePreviousBackup(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it starts three nodes")
 	}
@@ -114,7 +114,7 @@ func TestScheduledErasuresAndReachedBudgetsSpareABackup(t *testing.T) {
 	}
 }
 
-func TestAnUndoIsSavedSoon(t *testing.T) {
+func TestARevertOrCancelledErasureTriggersABackup(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it waits for several backups")
 	}
@@ -182,7 +182,7 @@ func TestAnOrderlyStopSavesABackup(t *testing.T) {
 	u.wantOutput(verify, " 3 people")
 }
 
-func TestARotationSaysThatItEndsTheUndo(t *testing.T) {
+func TestKeyRotationWarnsThatRevertCannotUseOlderBackups(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it rotates the keys")
 	}

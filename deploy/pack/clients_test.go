@@ -39,7 +39,7 @@ func TestTheWheelInstalls(t *testing.T) {
 		t.TempDir(), d.dir, source), "Cloakroom "+identity{version: d.version}.pythonVersion()+` >=3.10 cryptography>=48; extra == "sealed"`)
 }
 
-func TestTheWheelLeavesOutNoMetadataInSilence(t *testing.T) {
+func TestBuildingTheWheelFailsOnUnsupportedPyprojectMetadata(t *testing.T) {
 	_, _, err := new(release).wheel(fstest.MapFS{"pyproject.toml": {Data: []byte("[project]\ndependencies = ['x']\n")}})
 	contains(t, fmt.Sprint(err), "project.dependencies")
 }

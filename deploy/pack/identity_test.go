@@ -120,7 +120,7 @@ func TestABadVersionFileIsRefusedByName(t *testing.T) {
 }
 
 // The version of a plain build comes from node/version.go, which this test builds without the rest of its package.
-func TestATagNamesAPlainBuild(t *testing.T) {
+func TestAPlainBuildHasTheTagsVersionOnlyInACleanTaggedTree(t *testing.T) {
 	built(t) // needs git
 	tree := treeWithVersion(t, "0.6.0-dev")
 	source, _, _ := strings.Cut(read(t, "../../node/version.go"), "// Level returns")

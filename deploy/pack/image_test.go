@@ -46,7 +46,7 @@ func TestTheImageCanBeReadInBothFormats(t *testing.T) {
 	}
 }
 
-func TestTheImageResolvesReadOnlyAndWithoutRoot(t *testing.T) {
+func TestTheImageRunsANodeAsNonRootOnAReadOnlyFileSystem(t *testing.T) {
 	d := built(t)
 	root, image := d.unpackImage(t, runtime.GOARCH), d.imageConfig(t, runtime.GOARCH).Config
 	sh(t, `cd "$1/etc/cloakroom"; echo "$2" >node.yaml; chmod 644 node.yaml`, root, `

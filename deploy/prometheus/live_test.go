@@ -152,7 +152,7 @@ func (w *watched) lint(n *hosts.Node) {
 	}
 }
 
-func TestPrometheusAndHAProxyFollowAnOutage(t *testing.T) {
+func TestAlertsFireAndHAProxyDropsNodesDuringAnOutage(t *testing.T) {
 	needsPrograms(t)
 	w := watch(t)
 	n1 := w.fleet.Node("n1")

@@ -166,7 +166,7 @@ func TestRulesAndPanelsNameOnlyWhatExists(t *testing.T) {
 	}
 }
 
-func TestWrongNamesAreFound(t *testing.T) {
+func TestTheQueryCheckReportsUnknownMetricsAndLabels(t *testing.T) {
 	got := offered(t).lacks(query{text: "{{route}}",
 		expr: `sum by (shard) (rate(cloakrom_ready[5m]) or go_goroutines{node="n1"} or cloakroom_stage{stage="locked"})`})
 	if want := []string{"cloakrom_ready", `node="n1"`, `stage="locked"`, "shard", "route"}; !slices.Equal(got, want) {
@@ -174,7 +174,7 @@ func TestWrongNamesAreFound(t *testing.T) {
 	}
 }
 
-func TestEveryAlertIsComplete(t *testing.T) {
+func TestEveryAlertHasASeverityASummaryARunbookAndATest(t *testing.T) {
 	tests, page := read(t, ruleTestsFile), read(t, "../../docs/operate/alerts.md")
 	for _, r := range rules(t) {
 		if !strings.Contains(page, "\n## "+r.Alert+"\n") {

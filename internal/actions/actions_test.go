@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestEveryActionHasOneRow(t *testing.T) {
+func TestEveryActionConstantIsInTheTableOnceAndInOrder(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "actions.go", nil, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +28,7 @@ func TestEveryActionHasOneRow(t *testing.T) {
 	}
 }
 
-func TestTraitsGoTogether(t *testing.T) {
+func TestSensitiveActionsNeedASecondPersonAndValueAccessNeedsAPurpose(t *testing.T) {
 	for _, a := range All() {
 		if Has(a, ReadsValues|Duty) && !Has(a, NeedsSecond) {
 			t.Errorf("one person could grant %s", a)
@@ -39,7 +39,7 @@ func TestTraitsGoTogether(t *testing.T) {
 	}
 }
 
-func TestSetHoldsEachActionAlone(t *testing.T) {
+func TestASetOfOneActionContainsNoOtherAction(t *testing.T) {
 	for _, a := range All() {
 		for _, b := range append(All(), "", "rule") {
 			if got := NewSet(a, "rule").Has(b); got != (a == b) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestTheNameOfAPiece(t *testing.T) {
+func TestParsePieceReadsEveryFieldOfTheFileName(t *testing.T) {
 	const name = "n1.eu.1798000000.0123456789abcdef0123456789abcdefz.1.2.100-250.0123456789abcdef.snap"
 	want := Piece{"n1.eu", 1798000000, "0123456789abcdef0123456789abcdefz", 1, 2, 100, 250, "0123456789abcdef"}
 	if got, ok := ParsePiece(name); !ok || got != want {

@@ -40,7 +40,7 @@ func repack(t *testing.T, change func(*tar.Header, []byte) []byte) []byte {
 	return out.Bytes()
 }
 
-func TestFormat1(t *testing.T) {
+func TestAFormat1BackupHasItsPartsInOrderAndIsReadable(t *testing.T) {
 	var names []string
 	again := repack(t, func(file *tar.Header, data []byte) []byte {
 		names = append(names, file.Name)
@@ -96,7 +96,7 @@ func TestATruncatedBackupIsFound(t *testing.T) {
 	}
 }
 
-func TestANewerBackupIsNamedAsSuch(t *testing.T) {
+func TestABackupOfANewerFormatOrLevelReturnsErrNewer(t *testing.T) {
 	for old, newer := range map[string]string{`"format":1`: `"format":2,"shards":"all"`, `"level":2`: `"level":200`} {
 		data := repack(t, func(_ *tar.Header, data []byte) []byte { return bytes.Replace(data, []byte(old), []byte(newer), 1) })
 		if _, err := read(data); !errors.Is(err, ErrNewer) {

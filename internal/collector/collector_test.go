@@ -10,7 +10,7 @@ import (
 )
 
 // Objects that are unreachable when Run is called are collected when it returns, also if concurrent callers share a collection.
-func TestNothingUnreachableIsLeft(t *testing.T) {
+func TestRunCollectsUnreachableObjectsEvenWithConcurrentCallers(t *testing.T) {
 	const callers, times = 8, 20
 	var all sync.WaitGroup
 	for range callers {
@@ -28,7 +28,7 @@ func TestNothingUnreachableIsLeft(t *testing.T) {
 }
 
 // Objects that were dropped before a call of Soon are collected, because its collections begin after the last call.
-func TestWhatIsDroppedGoesSoon(t *testing.T) {
+func TestSoonEventuallyCollectsObjectsDroppedBeforeTheCall(t *testing.T) {
 	for range 5 {
 		gone := make(chan struct{})
 		dropWith(func() { close(gone) })
@@ -49,7 +49,7 @@ func dropWith(end func()) {
 //go:noinline
 func drop() weak.Pointer[[64]byte] { return weak.Make(new([64]byte)) }
 
-func TestReleaseMemoryAddsACycleOnlyAfterOthers(t *testing.T) {
+func TestReleaseMemoryRunsASecondGCCycleOnlyAfterAnUnrelatedGC(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	cycles.Lock() // another test's Soon may be pending
 	defer cycles.Unlock()
@@ -62,7 +62,7 @@ func TestReleaseMemoryAddsACycleOnlyAfterOthers(t *testing.T) {
 	}
 }
 
-func TestCallersOfTidyShareARound(t *testing.T) {
+func TestReleaseMemoryRunsAtMostOncePerPeriod(t *testing.T) {
 	dropped := drop()
 	ReleaseMemory(0)
 	if dropped.Value() != nil {

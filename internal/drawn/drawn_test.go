@@ -8,7 +8,7 @@ import (
 
 var now = time.UnixMilli(1_000_000)
 
-func TestParseTakesTheEarlierTime(t *testing.T) {
+func TestParseReturnsTheEarlierOfTheTimestampAndNowMinusAge(t *testing.T) {
 	for value, want := range map[string]int64{
 		"at=999000, age=1000":  999_000,
 		"at=5000000, age=1000": 999_000, // the client's clock is ahead

@@ -22,7 +22,7 @@ func compare(t *testing.T, text Text) {
 	}
 }
 
-func TestEveryByteAtEveryPlaceIsTreatedAsByTheTwin(t *testing.T) {
+func TestParseAndFormatMatchThePseudonymTypeForEveryByteAtEveryPosition(t *testing.T) {
 	for at := range len(sample) {
 		for c := range 256 {
 			text := Text([]byte(sample))

@@ -21,7 +21,7 @@ func TestPeopleMayTypeAMarkerInEveryFormThatTheySee(t *testing.T) {
 	}
 }
 
-func TestAMistypedMarkerGetsItsCause(t *testing.T) {
+func TestTheErrorForAMistypedMarkerNamesTheCauseWithoutQuotingIt(t *testing.T) {
 	for text, want := range map[string]string{
 		marker[:27]:                       "it has 27 characters",
 		marker + marker:                   "it has 56 characters",
@@ -43,7 +43,7 @@ func TestAMistypedMarkerGetsItsCause(t *testing.T) {
 	}
 }
 
-func TestOnlyAMarkerChangesAsAnActor(t *testing.T) {
+func TestActorConvertsAMarkerToItsPseudonymAndKeepsOtherNames(t *testing.T) {
 	if got := idtext.Actor("@" + marker); got != typedID {
 		t.Errorf("got %s, want %s", got, typedID)
 	}

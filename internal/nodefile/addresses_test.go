@@ -2,7 +2,7 @@ package nodefile
 
 import "testing"
 
-func TestAddressesByNode(t *testing.T) {
+func TestAddressListNeedsUniqueNodeNamesWithDialableAddresses(t *testing.T) {
 	var got map[string]string
 	if err := addresses(&got).set("n1=a:1, n2=[::1]:2"); err != nil || got["n1"] != "a:1" || got["n2"] != "[::1]:2" {
 		t.Errorf("got %v, %v", got, err)

@@ -28,7 +28,7 @@ audit:
 	}
 }
 
-func TestFaultsOfVariablesAndNames(t *testing.T) {
+func TestBadEnvTagsAndAPINamesAreRejectedWithoutQuotingVariables(t *testing.T) {
 	t.Setenv("EMPTY", "")
 	t.Setenv("WRONG", "private")
 	t.Setenv("LONG", strings.Repeat("x", nodefile.MaxBytes))
@@ -52,7 +52,7 @@ func TestFaultsOfVariablesAndNames(t *testing.T) {
 	}
 }
 
-func TestClusterJoinReplacesTheNamesOfTheAPI(t *testing.T) {
+func TestJoinNamesPrefersClusterJoinToAPINames(t *testing.T) {
 	f, err := nodefile.Parse("n.yaml", []byte("node: { name: n1, data: d }\napi: { tls: internal, names: all }\ncluster: { advertise: \"n1:9\", join: \"peers:7\" }\n"))
 	if err != nil {
 		t.Fatal(err)

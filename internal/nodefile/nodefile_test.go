@@ -37,7 +37,7 @@ func lines(err error) []string {
 	return nil
 }
 
-func TestDefaults(t *testing.T) {
+func TestOmittedSettingsGetTheirDefaults(t *testing.T) {
 	f := parse(t, minimal)
 	if f.API.Listen != "127.0.0.1:8200" || f.Operator.Listen != "127.0.0.1:8201" || f.Cluster.Listen != "0.0.0.0:8202" {
 		t.Errorf("listeners: %+v %+v %+v", f.API, f.Operator, f.Cluster)
@@ -56,7 +56,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-func TestEverythingGiven(t *testing.T) {
+func TestExplicitSettingsAreParsedAndRelativePathsResolved(t *testing.T) {
 	f := parse(t, `# all of it
 node:
   name: n-2.a
@@ -95,7 +95,7 @@ log: { level: warn, format: json }
 }
 
 // All faults of a file come together, each with its line.
-func TestAllFaultsAtOnce(t *testing.T) {
+func TestParseReportsAllErrorsTogetherWithTheirLines(t *testing.T) {
 	_, err := nodefile.Parse("n1.yaml", []byte(`node: { name: N1 }
 api:
   listen: nonsense
@@ -142,7 +142,7 @@ memory: { }
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidConfigFilesAreRejectedWithTheReason(t *testing.T) {
 	const rest = "node: { name: n1, data: d }\nrecovery: { mode: none }\ncluster: { advertise: 'n1:8202' }\n"
 	for _, test := range []struct{ text, want string }{
 		{"", "node.name: is missing"},

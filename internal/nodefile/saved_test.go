@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestFileAsEditorsSaveIt(t *testing.T) {
+func TestParseAcceptsBOMAndCRLFAndUTF16ButExplainsTabsAndWindows1252(t *testing.T) {
 	const text = "node:\n  # a comment\n  name: n1\n  data: folder\n  wrong: 1\n"
 	faults := func(text string) string {
 		_, err := Parse("node.yaml", []byte(text))
@@ -27,7 +27,7 @@ func TestFileAsEditorsSaveIt(t *testing.T) {
 	}
 }
 
-func TestHintsForWhatIsTakenLiterally(t *testing.T) {
+func TestNoBreakSpacesAndUnexpandedTildesOrVariablesGetAHint(t *testing.T) {
 	const space, home, variable = "no-break space", "home folder", "only after the tag !env"
 	t.Setenv("DIR", "/srv")
 	for text, want := range map[string]string{

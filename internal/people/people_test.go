@@ -25,8 +25,8 @@ func crowd(t testing.TB, cfg Config) *People {
 	return p
 }
 
-// TestGolden pins the people that a seed generates. Benchmarks of two versions are comparable only if both stored the same people.
-func TestGolden(t *testing.T) {
+// TestGeneratedPeopleMatchTheGoldenFile pins the people that a seed generates. Benchmarks of two versions are comparable only if both stored the same people.
+func TestGeneratedPeopleMatchTheGoldenFile(t *testing.T) {
 	p := crowd(t, Config{Seed: 1})
 	var got bytes.Buffer
 	for i := range uint64(40) {
@@ -127,8 +127,8 @@ func TestMarkedValuesHoldTheInfix(t *testing.T) {
 	}
 }
 
-// TestLengths checks the generated people against the benchmark's description of them.
-func TestLengths(t *testing.T) {
+// TestNamesAverage25BytesAndUseAtLeast12Scripts checks the generated people against the benchmark's description of them.
+func TestNamesAverage25BytesAndUseAtLeast12Scripts(t *testing.T) {
 	const n = 200_000
 	p := crowd(t, Config{Seed: 1})
 	var lengths []int

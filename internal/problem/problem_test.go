@@ -32,7 +32,7 @@ func TestEverySentinelHasARow(t *testing.T) {
 	}
 }
 
-func TestOtherNamesHaveNoSentinel(t *testing.T) {
+func TestSentinelIsNilForProblemNamesOutsideTheTable(t *testing.T) {
 	for _, name := range []string{"", "internal", "no-route", "incomplete-body"} {
 		if err := Sentinel(name); err != nil {
 			t.Errorf("%q stands for %v", name, err)
@@ -40,7 +40,7 @@ func TestOtherNamesHaveNoSentinel(t *testing.T) {
 	}
 }
 
-func TestWhatAnErrorBecomes(t *testing.T) {
+func TestErrorsMapToAStatusPerPortAnOutcomeAndATemporaryFlag(t *testing.T) {
 	for err, want := range map[error]string{ // data port, operator port, outcome, temporary
 		cloakroom.ErrSealed:      "503 503 sealed true",
 		cloakroom.ErrStarting:    "503 503 starting true",
@@ -62,7 +62,7 @@ func TestWhatAnErrorBecomes(t *testing.T) {
 	}
 }
 
-func TestAnUnknownOutcomeWins(t *testing.T) {
+func TestErrOutcomeUnknownTakesPrecedenceOverAnyJoinedError(t *testing.T) {
 	for _, k := range Both.Kinds() {
 		err := errors.Join(k.Err, cloakroom.ErrOutcomeUnknown)
 		if Data.Of(err).Status != 504 || Operator.Of(err).Status != 504 || Outcome(err) != "unknown" || Temporary(err) {

@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// TestMore checks for every length that More adds enough padding to make it safe, and no more than a header can hold.
-func TestMore(t *testing.T) {
+// TestMoreReturnsASmallPaddingThatMakesEveryLengthSafe checks for every length that More adds enough padding to make it safe, and no more than a header can hold.
+func TestMoreReturnsASmallPaddingThatMakesEveryLengthSafe(t *testing.T) {
 	const least = 11
 	longer := 0
 	for n := range 2 * MaxPlaintext {

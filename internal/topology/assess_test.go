@@ -142,7 +142,7 @@ func TestAssess(t *testing.T) {
 	}
 }
 
-func TestWhatToDoWithOneReplica(t *testing.T) {
+func TestAssessNamesTheNextStepBeforeStoppingTheOnlyReplica(t *testing.T) {
 	for nodes, want := range map[string]Action{
 		"a":               JoinAndDrain,
 		"a b:draining":    JoinAndDrain,
@@ -158,7 +158,7 @@ func TestWhatToDoWithOneReplica(t *testing.T) {
 	}
 }
 
-func TestOnlyNodesWithAVoteCount(t *testing.T) {
+func TestVotesAndCoVotersExcludePreparingAndLeavingReplicas(t *testing.T) {
 	c := parse("a b:down c:leaders dead:down drained:draining new joining:joining removed:removed",
 		"a* b c dead:preparing drained:preparing new:preparing", "a* b c new:preparing joining:leaving removed:leaving")
 	var voting []string

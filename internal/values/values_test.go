@@ -11,7 +11,7 @@ func check(t *testing.T, convert Converter, want string, values ...string) {
 	}
 }
 
-func TestPhone(t *testing.T) {
+func TestPhoneNormalizesToE164OrGivesTheReasonForRejection(t *testing.T) {
 	de, us := Phone("DE"), Phone("US")
 	check(t, de, "+494076543210", "040 76543210", "040/7654321-0", "(040) 76 54 32 10", "+49 (0)40 76543210", "(+49) 40 76543210", "0049 40 76543210",
 		"\u202a+49\u00a040\u201176543210\u202c", "'+494076543210", "０４０７６５４３２１０", "tel:+49-40-76543210", "4076543210", "040.76543210")
@@ -27,7 +27,7 @@ func TestPhone(t *testing.T) {
 	check(t, Phone(""), reasonNoRegion, "040 76543210")
 }
 
-func TestDate(t *testing.T) {
+func TestDateNormalizesToISO8601AndRejectsAmbiguousDates(t *testing.T) {
 	date := func(o Order) Converter { return Date(func(string) Order { return o }) }
 	check(t, date(0), "1906-12-09", "1906-12-09", "1906-12-09 00:00:00", "1906-12-09T00:00:00.000Z", "1906-12-09 00:00:00+01", "1906/12/9", "19061209", "9.12.1906", "09-DEC-1906", "December 9, 1906")
 	check(t, date(DayFirst), "1906-12-09", "9/12/1906", "09-12-1906 0:00")
@@ -43,7 +43,7 @@ func TestDate(t *testing.T) {
 	}
 }
 
-func TestText(t *testing.T) {
+func TestTextNormalizesWhitespaceAndRejectsLineBreaksUnlessAllowed(t *testing.T) {
 	check(t, Text(true), "a b\nc", "a\tb\r\nc", "a b\rc", "a b\nc")
 	check(t, Text(false), `has a line break: the field needs "lines": true in the schema`, "a\nb")
 }

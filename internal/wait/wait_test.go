@@ -24,7 +24,7 @@ func TestTheEarlierOfTimeAndContextEndsTheWait(t *testing.T) {
 	})
 }
 
-func TestRepeatedWaitsEnd(t *testing.T) {
+func TestEveryAndUntilStopWhenTheirContextOrTimeoutEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3500*time.Millisecond)
 		defer cancel()

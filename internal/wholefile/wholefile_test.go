@@ -46,7 +46,7 @@ func TestFileAppearsWhenCommitted(t *testing.T) {
 	wantFolder(t, "a:onetwo")
 }
 
-func TestCreateLosesARace(t *testing.T) {
+func TestCommitFailsWithErrExistIfTheFileWasCreatedMeanwhile(t *testing.T) {
 	t.Chdir(t.TempDir())
 	unnamed, named := must(Create("a")), must(CreateVia("a", "a.partial"))
 	if err := Replace("a", 0o644, []byte("first")); err != nil {
@@ -70,7 +70,7 @@ func TestOnlyOverwriteFollowsALink(t *testing.T) {
 	wantFolder(t, "a:new link:own")
 }
 
-func TestPathsThatCannotBeWritten(t *testing.T) {
+func TestCreateRejectsExistingAndInvalidPathsWithTheMatchingError(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := errors.Join(os.Symlink("nowhere", "link"), Replace("a", 0o600, nil)); err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 )
 
 // The condition warns of low space before anything is refused.
-func TestConditionSaysWhatIsLow(t *testing.T) {
+func TestConditionOfFlagsLowDiskSpaceAndLowMemory(t *testing.T) {
 	for _, test := range []struct {
 		state        cluster.State
 		disk, memory bool

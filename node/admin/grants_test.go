@@ -98,7 +98,7 @@ func resultOfUpdate(view *directory.View, p *directory.Principal, change *sysapi
 	return []any{cmd, cmd.Content(p), view.Updated(p, &g), g.Widens(&p.Grant), view.UpdateNeedsSecond(p, &g), named, grants.Changes(was, named)}
 }
 
-func TestRandomUpdatesOfGrantsKeepTheirResults(t *testing.T) {
+func TestRandomGrantUpdatesMatchTheGoldenResults(t *testing.T) {
 	views := []*directory.View{viewWithPurpose(t, "all"), viewWithPurpose(t, "any")}
 	var cases []golden.Case
 	for seed := range uint64(3000) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestOnlyANodeThatServesAndWritesStandsInForAnother(t *testing.T) {
+func TestANodeCountsAsFaultyIfItRefusesRequestsOrItsDiskIsFull(t *testing.T) {
 	for _, tt := range []struct {
 		refusal string
 		free    uint64
@@ -19,7 +19,7 @@ func TestOnlyANodeThatServesAndWritesStandsInForAnother(t *testing.T) {
 	}
 }
 
-func TestOnlyAFailedLookupBlamesTheName(t *testing.T) {
+func TestOnlyDNSNotFoundCountsAsAnUnresolvedName(t *testing.T) {
 	for err, want := range map[error]bool{&net.DNSError{IsNotFound: true}: true, &net.DNSError{IsTimeout: true}: false, net.ErrClosed: false} {
 		if unresolved(fmt.Errorf("dial: %w", err)) != want {
 			t.Errorf("%#v: want %v", err, want)

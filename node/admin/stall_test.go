@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAMovedNodeGivesItsAdviceOnce(t *testing.T) {
+func TestAChangedAddressWarningHasItsAdviceOnlyInTheAction(t *testing.T) {
 	const fact = "this node is registered at a:1 and runs at b:1"
 	got := keptOut(fact+". Put cluster.advertise back, or run this at a node that has the keys (unseal one if none has): cloakroom nodes set-address n2=b:1", "n2")
 	if got.Text != fact || !strings.Contains(got.Action, "`cloakroom nodes set-address n2=b:1` at a node that has the keys") {

@@ -36,7 +36,7 @@ func TestAWrongClockIsLoggedOnceAndSoIsItsRecovery(t *testing.T) {
 	}
 }
 
-func TestAReminderComesOnceADay(t *testing.T) {
+func TestALastingWarningIsLoggedDailyAndItsEndOnce(t *testing.T) {
 	var out strings.Builder
 	log, r := slog.New(slog.NewTextHandler(&out, nil)), reminder{}
 	for hour := range time.Duration(100) {

@@ -9,7 +9,7 @@ import (
 )
 
 // A nearly full disk is logged once, not once for each replica on it.
-func TestANearlyFullDiskIsToldOnce(t *testing.T) {
+func TestANearlyFullDiskIsLoggedOnceAndSoIsItsRecovery(t *testing.T) {
 	var text strings.Builder
 	log, low := slog.New(slog.NewTextHandler(&text, nil)), false
 	for _, free := range []uint64{wal.DefaultFloor, wal.DefaultFloor - 1, 5 << 20, wal.DefaultFloor, wal.DefaultFloor} {

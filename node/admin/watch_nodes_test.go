@@ -6,7 +6,7 @@ import (
 )
 
 // A node that restarts quickly is not reported as absent. One that stays down is reported once.
-func TestAbsentNodesAreMissedOnce(t *testing.T) {
+func TestANodeThatStaysDownIsReportedOnceButAQuickRestartIsNot(t *testing.T) {
 	a := unheard{}
 	for second := range 3 * missedAfter {
 		unreachable := []string{"n3"}

@@ -11,7 +11,7 @@ import (
 	"cloakroom"
 )
 
-func TestALogOfWarningsShowsTheEndOfAnOutage(t *testing.T) {
+func TestTheStartAndEndOfAnOutageAreBothLoggedAtWarnLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		begun := time.Now()

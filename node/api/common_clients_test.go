@@ -65,7 +65,7 @@ func TestConditionsReachTheService(t *testing.T) {
 	}
 }
 
-func TestAConditionalRead(t *testing.T) {
+func TestAReadWithAMatchingIfNoneMatchGets304(t *testing.T) {
 	f := startTLS(t, &fakeService{values: map[string]string{"name": marker}})
 	c := f.dial() // one connection: a stray body would break the next answer
 	r := bufio.NewReader(c)
@@ -85,7 +85,7 @@ func TestAConditionalRead(t *testing.T) {
 	}
 }
 
-func TestQuotedAndBareKeysAreAlike(t *testing.T) {
+func TestQuotedAndUnquotedIdempotencyKeysAreEquivalent(t *testing.T) {
 	f := startServer(t, new(fakeService))
 	long := strings.Repeat("k", cloakroom.MaxIdempotencyKeyBytes)
 	for sent, want := range map[string]string{`k`: `k`, `"k"`: `k`, `"a b"`: `a b`, `"a\"\\"`: `a"\`, `"` + long + `"`: long,
@@ -97,7 +97,7 @@ func TestQuotedAndBareKeysAreAlike(t *testing.T) {
 	}
 }
 
-func TestHeadAndOptionsAreEverywhere(t *testing.T) {
+func TestEveryPathAnswersOptionsAndEveryGetRouteAnswersHead(t *testing.T) {
 	f := startServer(t, &fakeService{values: map[string]string{"name": marker}})
 	for path, item := range loadAPI(t).Paths.Map() {
 		path = strings.Replace(path, "{id}", testID, 1)
@@ -120,7 +120,7 @@ func TestHeadAndOptionsAreEverywhere(t *testing.T) {
 	}
 }
 
-func TestACheckWithOptionsSeesASealedNode(t *testing.T) {
+func TestAnOptionsHealthCheckGets503FromASealedNode(t *testing.T) {
 	for want, err := range map[int]error{200: nil, 503: cloakroom.ErrSealed} {
 		f := startServer(t, &fakeService{err: err})
 		for _, target := range []string{"/", "*", "/readyz"} {
@@ -131,7 +131,7 @@ func TestACheckWithOptionsSeesASealedNode(t *testing.T) {
 	}
 }
 
-func TestChallengesSayWhatIsWrong(t *testing.T) {
+func TestWWWAuthenticateDistinguishesInvalidTokenFromInsufficientScope(t *testing.T) {
 	f := startServer(t, &fakeService{err: cloakroom.ErrDenied})
 	for sent, want := range map[string]string{"": "", " Basic eA==": "", " Bearer x": `, error="invalid_token"`, " Bearer " + testToken: `, error="insufficient_scope"`} {
 		if got := f.do("GET", sub, "", "Authorization:"+sent).header.Get("Www-Authenticate"); got != `Bearer realm="cloakroom"`+want {

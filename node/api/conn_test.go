@@ -164,8 +164,8 @@ func TestConnectionsAreBounded(t *testing.T) {
 	}
 }
 
-// TestConnectionIsKept sends good and refused requests on one connection.
-func TestConnectionIsKept(t *testing.T) {
+// TestAConnectionStaysOpenAfterServedAndRefusedRequests sends good and refused requests on one connection.
+func TestAConnectionStaysOpenAfterServedAndRefusedRequests(t *testing.T) {
 	for _, f := range []*testServer{startServer(t, new(fakeService)), startTLS(t, new(fakeService))} {
 		c := f.dial()
 		r := bufio.NewReader(c)
@@ -187,7 +187,7 @@ func TestConnectionIsKept(t *testing.T) {
 	}
 }
 
-func TestPipelining(t *testing.T) {
+func TestPipelinedRequestsAreAllAnswered(t *testing.T) {
 	for _, f := range []*testServer{startServer(t, new(fakeService)), startTLS(t, new(fakeService))} {
 		c := f.dial()
 		one := request("POST", "/v1/resolve", manyIDs(50))
@@ -201,7 +201,7 @@ func TestPipelining(t *testing.T) {
 	}
 }
 
-func TestExpectContinue(t *testing.T) {
+func TestExpectContinueGets100OrARefusalThatClosesTheConnection(t *testing.T) {
 	f := startServer(t, new(fakeService))
 	c := f.dial()
 	r := bufio.NewReader(c)
@@ -223,7 +223,7 @@ func TestExpectContinue(t *testing.T) {
 	}
 }
 
-func TestOldAndMalformedRequests(t *testing.T) {
+func TestHTTP10IsServedAndMalformedHTTPGetsAnErrorStatus(t *testing.T) {
 	f := startServer(t, new(fakeService))
 	for text, want := range map[string]int{
 		"GET /livez HTTP/1.0\r\n\r\n":                                                            200,
@@ -259,8 +259,8 @@ func TestHeadIsAnswered(t *testing.T) {
 	}
 }
 
-// TestLongHeader answers with a header that does not fit the headroom.
-func TestLongHeader(t *testing.T) {
+// TestAResponseHeaderIsBufferedOnlyIfItFitsTheHeadroom answers with a header that does not fit the headroom.
+func TestAResponseHeaderIsBufferedOnlyIfItFitsTheHeadroom(t *testing.T) {
 	f := startServer(t, new(fakeService))
 	c := &conn{Conn: discardConn{}, server: f.server, hold: true, serving: true}
 	if n, err := c.Write(make([]byte, headroom+1)); n != headroom+1 || err != nil || len(c.held) != 0 {
@@ -281,8 +281,8 @@ type discardConn struct{ net.Conn }
 
 func (discardConn) Write(p []byte) (int, error) { return len(p), nil }
 
-// TestOneWrite checks that header and body of an answer leave together.
-func TestOneWrite(t *testing.T) {
+// TestResponseHeaderAndBodyAreSentInOneWrite checks that header and body of an answer leave together.
+func TestResponseHeaderAndBodyAreSentInOneWrite(t *testing.T) {
 	f := startServer(t, fastService(), func(c *Config) { c.Listener = &countingListener{Listener: c.Listener} })
 	l := f.server.listener.(*countingListener)
 	if a := f.do("POST", "/v1/resolve", manyIDs(100)); a.status != 200 {
@@ -339,7 +339,7 @@ func TestCloseWaitsForRequests(t *testing.T) {
 }
 
 // After Cut, the server sends no responses, and the caller can wait for its handlers.
-func TestCutSendsNoResponse(t *testing.T) {
+func TestAbortClosesConnectionsUnansweredAndQuiesceWaitsForHandlers(t *testing.T) {
 	service := &fakeService{entered: make(chan struct{}), blocked: make(chan struct{})}
 	f := startServer(t, service)
 	fresh, c := f.dial(), f.dial()
@@ -377,9 +377,9 @@ func TestProtocolIsHTTP1(t *testing.T) {
 	}
 }
 
-// TestSocketDeadlines covers deadlines that are armed lazily. An earlier deadline in the poller must
+// TestASocketHonoursOnlyItsMostRecentlySetDeadline covers deadlines that are armed lazily. An earlier deadline in the poller must
 // not end a later wait, and a later one must not delay it.
-func TestSocketDeadlines(t *testing.T) {
+func TestASocketHonoursOnlyItsMostRecentlySetDeadline(t *testing.T) {
 	client, server := tcpPair(t)
 	s := newSocket(server)
 	s.SetReadDeadline(time.Now().Add(10 * time.Millisecond))

@@ -52,7 +52,7 @@ func workFor(d time.Duration) func(*coreTurn) { return func(*coreTurn) { <-time.
 
 const largeBody = pageBodyBytes + 1
 
-func TestWhichReadsWaitForACore(t *testing.T) {
+func TestLargeReadsAndFloodsWaitForACoreButOrdinaryPagesDoNot(t *testing.T) {
 	for name, c := range map[string]struct {
 		length, reads int
 		visitAgo      time.Duration
@@ -93,7 +93,7 @@ func TestPrincipalsTakeTurnsForTheCores(t *testing.T) {
 	})
 }
 
-func TestHowLongAReadKeepsTheNextFromItsCore(t *testing.T) {
+func TestAReadHoldsItsCoreForABoundedTimeAndNotDuringRemoteCalls(t *testing.T) {
 	const long = time.Minute
 	for name, c := range map[string]struct {
 		work func(*coreTurn)

@@ -271,9 +271,9 @@ func FuzzQuote(f *testing.F) {
 	})
 }
 
-// TestNothingIsQuoted puts a marker at every position of an invalid body, and checks that no error
+// TestDecodeErrorsNeverQuoteTheRequestBody puts a marker at every position of an invalid body, and checks that no error
 // contains it.
-func TestNothingIsQuoted(t *testing.T) {
+func TestDecodeErrorsNeverQuoteTheRequestBody(t *testing.T) {
 	for _, c := range bodyCases() {
 		for at := range len(c.body) {
 			if at > 400 {

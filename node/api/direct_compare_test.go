@@ -111,7 +111,7 @@ func assortedRequests() []string {
 	})
 }
 
-func TestBothPathsAnswerAlike(t *testing.T) {
+func TestTheDirectPathAndNetHTTPGiveTheSameResponses(t *testing.T) {
 	both, read := startServerPair(t), request("POST", "/v1/resolve", okIDs)
 	for _, text := range assortedRequests() {
 		both.compare(t, read, text, read)
@@ -134,7 +134,7 @@ func TestBothPathsAnswerAlike(t *testing.T) {
 
 // A request's text inside a body or a header is not taken for a request, even if a packet starts with it and net/http's buffer is
 // empty.
-func TestBothPathsAnswerAlikeAtAnySplit(t *testing.T) {
+func TestTheDirectPathAndNetHTTPAgreeWhereverARequestIsSplit(t *testing.T) {
 	both, get := startServerPair(t), request("GET", sub, "")
 	text := request("POST", "/v1/resolve", okIDs) + "\r\n" + request("POST", "/v1/subjects", get) + "GET /livez HTTP/1.1\r\n" + get
 	for i := range text {

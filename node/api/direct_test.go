@@ -20,21 +20,43 @@ import (
 
 // By themselves, these tests send their reads down the direct path. [startServer] turns it off
 // for the subtests of this one.
-func TestWithoutTheDirectPath(t *testing.T) {
+func TestServerTestsAlsoPassWithTheDirectPathDisabled(t *testing.T) {
 	for _, test := range []func(*testing.T){
-		TestRefused, TestServiceErrors, TestPanicIsInternal, TestRequestReachesService, TestRequestKeepsNothingOfThePreviousOne,
-		TestReplyGrows, TestReadsHaveLessTime, TestNoMemoryIsOverloaded, TestOrdinaryRequestsAreServed, TestAConditionalRead,
-		TestChallengesSayWhatIsWrong, TestIdleConnectionIsClosed, TestStalledBodyIsCutOff, TestSlowReaderIsCutOff, TestFloodIsShed,
-		TestIdleConnectionsOfOnePrincipalMakeWay, TestConnectionsInUseDoNotMakeWay,
-		TestConnectionIsKept, TestPipelining, TestOneWrite, TestCloseWaitsForRequests, TestCutSendsNoResponse, TestStopAnswersAcceptedConnections,
-		TestAStopWaitsForTheRestOfARecord, TestAStopIsNotHeldUpByOneByte, TestUnauthenticatedBodyIsNotAwaited,
-		TestCloseReportsAReadThatItCutOff, TestASlowHeaderAfterAReadIsCutOff, TestATokenIsCheckedAgainAfterAWait,
+		TestInvalidRequestsGetTheirProblemAndNeverReachTheService,
+		TestServiceErrorsMapToProblemsAndUnknownCausesAreOnlyLogged,
+		TestAPanicGets500AndClosesTheConnection,
+		TestRequestReachesService,
+		TestRequestKeepsNothingOfThePreviousOne,
+		TestAReplyKeepsItsContentWhenItOutgrowsItsBuffer,
+		TestReadsHaveLessTime,
+		TestARequestGets503WhenGuardedMemoryIsExhausted,
+		TestOrdinaryRequestsAreServed,
+		TestAReadWithAMatchingIfNoneMatchGets304,
+		TestWWWAuthenticateDistinguishesInvalidTokenFromInsufficientScope,
+		TestIdleConnectionIsClosed,
+		TestStalledBodyIsCutOff,
+		TestSlowReaderIsCutOff,
+		TestFloodIsShed,
+		TestIdleConnectionsOfOnePrincipalMakeWay,
+		TestConnectionsInUseDoNotMakeWay,
+		TestAConnectionStaysOpenAfterServedAndRefusedRequests,
+		TestPipelinedRequestsAreAllAnswered,
+		TestResponseHeaderAndBodyAreSentInOneWrite,
+		TestCloseWaitsForRequests,
+		TestAbortClosesConnectionsUnansweredAndQuiesceWaitsForHandlers,
+		TestStopAnswersAcceptedConnections,
+		TestAStopWaitsForTheRestOfARecord,
+		TestAStopIsNotHeldUpByOneByte,
+		TestUnauthenticatedBodyIsNotAwaited,
+		TestCloseReportsAReadThatItCutOff,
+		TestASlowHeaderAfterAReadIsCutOff,
+		TestATokenIsCheckedAgainAfterAWait,
 	} {
 		t.Run("", test)
 	}
 }
 
-func TestPlainRequestsBetweenOthersAreDirect(t *testing.T) {
+func TestSimpleRequestsUseTheDirectPathEvenAfterNetHTTPServedOthers(t *testing.T) {
 	for _, f := range []*testServer{startServer(t, new(fakeService)), startTLS(t, new(fakeService))} {
 		if f.client != nil {
 			f.client.DynamicRecordSizingDisabled = true // or the longest header would take two records

@@ -115,7 +115,7 @@ func TestStreamDeliversEvents(t *testing.T) {
 }
 
 // Pseudonyms are personal data: none stays in a buffer of net/http or TLS.
-func TestAStreamLeavesNothingBehind(t *testing.T) {
+func TestAnEventStreamLeavesNoPseudonymInConnectionBuffers(t *testing.T) {
 	for name, open := range map[string]func(testing.TB, *fakeService, ...func(*Config)) *testServer{"plain": startServer, "TLS": startTLS} {
 		t.Run(name, func(t *testing.T) {
 			service := streamingService()
@@ -289,7 +289,7 @@ func TestASubscriberThatDoesNotReadIsDropped(t *testing.T) {
 	readEventBlock(t, quick)
 }
 
-func TestAStreamEndsInTime(t *testing.T) {
+func TestAnEventStreamEndsCleanlyAtItsTimeLimit(t *testing.T) {
 	service := streamingService()
 	f := startServer(t, service, withLimits(func(l *Limits) { l.Stream = 50 * time.Millisecond }))
 	_, stream, _ := f.openStream()

@@ -376,7 +376,7 @@ func startServer(t testing.TB, service *fakeService, change ...func(*Config)) *t
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.server.direct = !strings.HasPrefix(t.Name(), "TestWithoutTheDirectPath/")
+	f.server.direct = !strings.HasPrefix(t.Name(), "TestServerTestsAlsoPassWithTheDirectPathDisabled/")
 	f.server.http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		f.handled.Add(1)
 		f.server.ServeHTTP(w, r)

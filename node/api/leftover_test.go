@@ -51,7 +51,7 @@ func (l *bufferListener) contains(text string) bool {
 
 // crypto/tls shares one pool of buffers among all connections, and a TLS 1.2 response adds a buffer of
 // exactly its length. A slightly shorter TLS 1.3 response used to stay in that buffer as plaintext.
-func TestNoReplyIsLeftBehindByOldClients(t *testing.T) {
+func TestTLS12ClientsCauseNoPlaintextToRemainInSharedTLSBuffers(t *testing.T) {
 	l := &bufferListener{buffers: map[*byte][]byte{}}
 	f := startTLS(t, new(fakeService), func(c *Config) {
 		l.Listener, c.Listener = c.Listener, l

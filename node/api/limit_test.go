@@ -9,7 +9,7 @@ import (
 )
 
 // When the limits of a running server are lowered, work in progress continues and new work is refused.
-func TestLimitsChange(t *testing.T) {
+func TestLoweredLimitsKeepOpenConnectionsAndRefuseNewOnes(t *testing.T) {
 	f := startServer(t, &fakeService{})
 	c := f.dial()
 	r := bufio.NewReader(c)

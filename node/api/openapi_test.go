@@ -116,9 +116,9 @@ func TestEveryCallSaysHowItIsCounted(t *testing.T) {
 	}
 }
 
-// TestOpenAPI checks the server against its description: every operation with a good request, every
+// TestEveryOperationConformsToTheOpenAPISpec checks the server against its description: every operation with a good request, every
 // refusal and every problem.
-func TestOpenAPI(t *testing.T) {
+func TestEveryOperationConformsToTheOpenAPISpec(t *testing.T) {
 	doc := loadAPI(t)
 	service := &fakeService{receipt: []byte(fakeReceipt), values: map[string]string{"name": "Ada"}}
 	f := startServer(t, service)
@@ -153,9 +153,9 @@ func TestOpenAPI(t *testing.T) {
 	}
 }
 
-// TestOpenAPIOfRefusals checks the response to every refused request against the description. It
+// TestErrorResponsesConformToTheOpenAPISpec checks the response to every refused request against the description. It
 // cannot check all the requests, because JSON Schema does not see duplicate members.
-func TestOpenAPIOfRefusals(t *testing.T) {
+func TestErrorResponsesConformToTheOpenAPISpec(t *testing.T) {
 	doc := loadAPI(t)
 	f := startServer(t, new(fakeService))
 	for _, c := range append(bodyCases(), headerCases()...) {
@@ -167,9 +167,9 @@ func TestOpenAPIOfRefusals(t *testing.T) {
 	}
 }
 
-// TestOpenAPIRefusesToo checks that the description itself refuses what the
+// TestTheOpenAPISpecRejectsRequestsThatTheServerRejects checks that the description itself refuses what the
 // server refuses, where JSON Schema can tell.
-func TestOpenAPIRefusesToo(t *testing.T) {
+func TestTheOpenAPISpecRejectsRequestsThatTheServerRejects(t *testing.T) {
 	doc := loadAPI(t)
 	f := startServer(t, new(fakeService))
 	can := []string{"a malformed id", "an empty id", "the nil id", "a braced id", "an urn", "a version 1 id", "a version 7 id", "a foreign variant",

@@ -47,7 +47,7 @@ func TestPartialResolveSkipsMalformedIDs(t *testing.T) {
 	}
 }
 
-func TestIDsAreNamedAsAsked(t *testing.T) {
+func TestAPartialResolveReturnsIDsInTheLetterCaseOfTheRequest(t *testing.T) {
 	upper, mixed := strings.ToUpper(quotedID), strings.Replace(quotedID, "b", "B", 1)
 	page := pageOf(upper, quotedID, strings.Replace(mixed, "B", `\u0042`, 1), upper)
 	list := quotedID + "," + mixed + "," + upper

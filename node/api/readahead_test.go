@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// TestReadAhead reads in small pieces what arrived in large ones, and checks that the block is wiped
+// TestReadAheadDeliversAllBytesAndWipesEachConsumedBlock reads in small pieces what arrived in large ones, and checks that the block is wiped
 // and released whenever it is used up.
-func TestReadAhead(t *testing.T) {
+func TestReadAheadDeliversAllBytesAndWipesEachConsumedBlock(t *testing.T) {
 	client, server := tcpPair(t)
 	s := newSocket(server)
 	s.readAhead.attach(server)
@@ -46,7 +46,7 @@ func TestReadAhead(t *testing.T) {
 	}
 }
 
-func TestReadAheadErrors(t *testing.T) {
+func TestReadAheadReturnsStandardErrorsForTimeoutResetAndClose(t *testing.T) {
 	client, server := tcpPair(t)
 	s := newSocket(server)
 	s.readAhead.attach(server)

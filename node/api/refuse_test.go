@@ -270,9 +270,9 @@ func chunked(body string, size int) string {
 	return b.String() + "0\r\n\r\n"
 }
 
-// TestRefused sends everything that must be refused: the right problem comes
+// TestInvalidRequestsGetTheirProblemAndNeverReachTheService sends everything that must be refused: the right problem comes
 // back, nothing of the request does, and the service is not asked.
-func TestRefused(t *testing.T) {
+func TestInvalidRequestsGetTheirProblemAndNeverReachTheService(t *testing.T) {
 	service := new(fakeService)
 	f := startServer(t, service)
 	for _, c := range append(bodyCases(), headerCases()...) {
@@ -300,8 +300,8 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestServiceErrors maps every sentinel error to its problem.
-func TestServiceErrors(t *testing.T) {
+// TestServiceErrorsMapToProblemsAndUnknownCausesAreOnlyLogged maps every sentinel error to its problem.
+func TestServiceErrorsMapToProblemsAndUnknownCausesAreOnlyLogged(t *testing.T) {
 	service := new(fakeService)
 	f := startServer(t, service)
 	for _, p := range problem.Data.Kinds() {
@@ -321,7 +321,7 @@ func TestServiceErrors(t *testing.T) {
 }
 
 // An error may carry both an unknown outcome and its cause. It must not become a 503, which promises that nothing was done.
-func TestAnUnknownOutcomeIsNeverNothingDone(t *testing.T) {
+func TestAnUnknownOutcomeGets504WhateverItsCause(t *testing.T) {
 	for _, why := range problem.Data.Kinds() {
 		if p := problem.Data.Of(fmt.Errorf("propose: %w: %w", cloakroom.ErrOutcomeUnknown, why.Err)); p.Status != 504 {
 			t.Errorf("unknown because of %q: %d %s", why.Err, p.Status, p.Name)
@@ -346,7 +346,7 @@ func TestEverySentinelHasAProblem(t *testing.T) {
 	}
 }
 
-func TestFaultsAreNamed(t *testing.T) {
+func TestASchemaProblemNamesTheItemAndFieldOfEachError(t *testing.T) {
 	service := &fakeService{err: fmt.Errorf("deposit: %w", cloakroom.Faults{
 		{Item: 3, Field: "email", Reason: "not an e-mail address"}, {Item: -1, Reason: "unknown field"}})}
 	f := startServer(t, service)
@@ -356,7 +356,7 @@ func TestFaultsAreNamed(t *testing.T) {
 	}
 }
 
-func TestPanicIsInternal(t *testing.T) {
+func TestAPanicGets500AndClosesTheConnection(t *testing.T) {
 	service := &fakeService{panicNow: true}
 	f := startServer(t, service)
 	a := f.do("POST", "/v1/resolve", okIDs)

@@ -87,8 +87,8 @@ func TestTraceparentIsStrict(t *testing.T) {
 	}
 }
 
-// TestBatchResults checks the order and the two forms of results.
-func TestBatchResults(t *testing.T) {
+// TestABatchReturnsAVersionOrAProblemForEachItemInOrder checks the order and the two forms of results.
+func TestABatchReturnsAVersionOrAProblemForEachItemInOrder(t *testing.T) {
 	f := startServer(t, new(fakeService))
 	a := f.do("POST", "/v1/subjects/batch", `{"subjects":[{"id":"`+testID+`","fields":{}},{"id":"`+testID+`","fields":{}}]}`)
 	want := `{"results":[{"id":"` + testID + `","version":"fe01020304050607"},{"id":"` + testID +
@@ -98,9 +98,9 @@ func TestBatchResults(t *testing.T) {
 	}
 }
 
-// TestReplyGrows writes far more than was reserved, with values in scratch
+// TestAReplyKeepsItsContentWhenItOutgrowsItsBuffer writes far more than was reserved, with values in scratch
 // memory that must survive the move.
-func TestReplyGrows(t *testing.T) {
+func TestAReplyKeepsItsContentWhenItOutgrowsItsBuffer(t *testing.T) {
 	pool := testPool(t)
 	ctx := context.Background()
 	q := &Query{IDs: randomIDs(50), Fields: [][]byte{[]byte("name")}}
@@ -135,8 +135,8 @@ func TestReplyGrows(t *testing.T) {
 	}
 }
 
-// TestReplyTooLarge exceeds the largest buffer, and checks that the error persists.
-func TestReplyTooLarge(t *testing.T) {
+// TestAReplyBeyondTheLargestBufferFailsWithErrTooLarge exceeds the largest buffer, and checks that the error persists.
+func TestAReplyBeyondTheLargestBufferFailsWithErrTooLarge(t *testing.T) {
 	pool := testPool(t)
 	r, err := NewSubjectReply(context.Background(), pool)
 	if err != nil {
@@ -157,7 +157,7 @@ func TestReplyTooLarge(t *testing.T) {
 	}
 }
 
-func TestDeadline(t *testing.T) {
+func TestDeadlineContextOnlyShortensAndEndsWithItsParentOrItsTime(t *testing.T) {
 	parent, cancel := context.WithCancel(context.Background())
 	d := &deadline{parent: parent, at: time.Now().Add(time.Hour)}
 	if at, ok := d.Deadline(); !ok || at != d.at || d.Err() != nil || d.timed != nil {
@@ -207,8 +207,8 @@ func TestReadsHaveLessTime(t *testing.T) {
 	}
 }
 
-// TestNoMemoryIsOverloaded takes all guarded memory away.
-func TestNoMemoryIsOverloaded(t *testing.T) {
+// TestARequestGets503WhenGuardedMemoryIsExhausted takes all guarded memory away.
+func TestARequestGets503WhenGuardedMemoryIsExhausted(t *testing.T) {
 	f := startServer(t, new(fakeService), withLimits(func(l *Limits) { l.Request = 20 * time.Millisecond }))
 	pool := testPool(t)
 	var taken []interface{ Release() }
@@ -243,7 +243,7 @@ func TestNewReportsAllFaults(t *testing.T) {
 	}
 }
 
-func TestFixedAnswers(t *testing.T) {
+func TestAConfiguredFixedResponseBypassesAuthenticationAndTheService(t *testing.T) {
 	service := new(fakeService)
 	f := startServer(t, service, fixedBytes(6700))
 	for _, text := range []string{request("POST", "/v1/resolve", "{not json", "Authorization:"), request("GET", sub, "")} {
@@ -253,9 +253,9 @@ func TestFixedAnswers(t *testing.T) {
 	}
 }
 
-// TestTimesToLive decodes a TTL for all fields, TTLs for single fields, and well-formed TTLs that only
+// TestTTLsForAllFieldsAndPerFieldAreDecodedForTheService decodes a TTL for all fields, TTLs for single fields, and well-formed TTLs that only
 // the schema can refuse.
-func TestTimesToLive(t *testing.T) {
+func TestTTLsForAllFieldsAndPerFieldAreDecodedForTheService(t *testing.T) {
 	service := new(fakeService)
 	f := startServer(t, service)
 	for text, want := range map[string]time.Duration{

@@ -54,7 +54,7 @@ func (f *fakeService) Claim(_ context.Context, req *Request, ids []cloakroom.Pse
 	return Claimed{IDs: ids}, f.called(req)
 }
 
-func TestMalformedCheck(t *testing.T) {
+func TestMalformedSubjectCheckRequestsGet400(t *testing.T) {
 	f := startServer(t, new(fakeService))
 	for i, body := range []string{`{}`, `{"subjects":[{}]}`, `{"subjects":[{"subject":"s"}]}`, `{"subjects":[{"id":"17"}]}`,
 		`{"issuer":"i","subjects":[{"subject":"s","fields":{}}]}`} {
@@ -64,7 +64,7 @@ func TestMalformedCheck(t *testing.T) {
 	}
 }
 
-func TestMalformedCallsAboutRights(t *testing.T) {
+func TestMalformedFlagChangesAndErasuresGet400(t *testing.T) {
 	f := startServer(t, new(fakeService))
 	many := `{"objections":{"p":true`
 	for i := range maxFlagChanges {

@@ -28,9 +28,9 @@ func sourceCases() []refusalCase {
 	}
 }
 
-// TestUpsertReadsItsSource: issuer and subject reach the service as they were
+// TestUpsertPassesIssuerAndSubjectUnescapedToTheService: issuer and subject reach the service as they were
 // meant, in any place of the body, unescaped, up to their limits.
-func TestUpsertReadsItsSource(t *testing.T) {
+func TestUpsertPassesIssuerAndSubjectUnescapedToTheService(t *testing.T) {
 	service := new(fakeService)
 	f := startServer(t, service)
 	long := strings.Repeat("i", 255)

@@ -186,9 +186,9 @@ func TestNoResidue(t *testing.T) {
 	}
 }
 
-// TestResidueWhileIdle inspects the buffers of an idle connection, and checks that the inspection
+// TestNoValueRemainsInTheReadBufferWhileAConnectionIsIdle inspects the buffers of an idle connection, and checks that the inspection
 // finds the marker if wiping is turned off.
-func TestResidueWhileIdle(t *testing.T) {
+func TestNoValueRemainsInTheReadBufferWhileAConnectionIsIdle(t *testing.T) {
 	for _, wiped := range []bool{true, false} {
 		spy := &spyConn{}
 		client, server := tcpPair(t)
@@ -285,8 +285,8 @@ func TestTheLastRecordIsWipedAfterTLSMovedItsBuffer(t *testing.T) {
 	}
 }
 
-// TestWriteClears checks that Write clears net/http's own write buffer.
-func TestWriteClears(t *testing.T) {
+// TestConnWriteZeroesTheCallersBuffer checks that Write clears net/http's own write buffer.
+func TestConnWriteZeroesTheCallersBuffer(t *testing.T) {
 	c := &conn{Conn: discardConn{}, server: new(Server), serving: true}
 	p := []byte(marker)
 	if n, err := c.Write(p); n != len(marker) || err != nil {
@@ -297,8 +297,8 @@ func TestWriteClears(t *testing.T) {
 	}
 }
 
-// TestRequestTLS checks that a handler would see the client's TLS state.
-func TestRequestTLS(t *testing.T) {
+// TestHandlersSeeTheTLSConnectionState checks that a handler would see the client's TLS state.
+func TestHandlersSeeTheTLSConnectionState(t *testing.T) {
 	f := startTLS(t, new(fakeService))
 	var state *tls.ConnectionState
 	f.server.http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -213,7 +213,7 @@ func TestCheckRefusesALineOf2MiB(t *testing.T) {
 }
 
 // A node continued whatever it found in its file, and its next head proved that too.
-func TestAHeadDoesNotProveWhatItsProcessFoundAtItsStart(t *testing.T) {
+func TestAHeadDoesNotProveEntriesFromBeforeTheLastRestart(t *testing.T) {
 	lines, heads := record(t, 5)
 	synctest.Test(t, func(t *testing.T) {
 		f := &faultyFile{free: -1}
@@ -235,7 +235,7 @@ func TestAHeadDoesNotProveWhatItsProcessFoundAtItsStart(t *testing.T) {
 	})
 }
 
-func TestOnlyTheFirstEntryAfterARestartSaysSo(t *testing.T) {
+func TestOnlyTheFirstEntryWrittenAfterARestartHasTheRestartMark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &faultyFile{}
 		log := open(t, f, audit.Config{Sync: audit.SyncEach, After: audit.Head{Seq: 7}})

@@ -11,7 +11,7 @@ import (
 	"cloakroom/node/audit"
 )
 
-func TestAFileHasTheEntriesOfAnotherOnlyIfNoneDiffers(t *testing.T) {
+func TestHasEntriesOfRequiresEverySavedEntryUnchangedAndInOrder(t *testing.T) {
 	reads, log := newReads(t, audit.Config{Now: func() time.Time { return day(0) }})
 	for n := range 4 {
 		if err := reads.Write(t.Context(), &audit.Entry{Principal: "web", Action: "erase", Asked: n}, ids(1)); err != nil {

@@ -11,7 +11,7 @@ import (
 	"cloakroom/node/audit"
 )
 
-func TestTheCopyHasOnlyTheEntriesOfTheFile(t *testing.T) {
+func TestTheCopyWriterGetsNoEntryThatFailedToReachTheFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var copied bytes.Buffer
 		f := &faultyFile{free: -1}

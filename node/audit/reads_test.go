@@ -84,7 +84,7 @@ func wantGap(t *testing.T, gaps []string, want string) {
 	}
 }
 
-func TestAPersonIsNamedOnceAnHourForEachKindOfRead(t *testing.T) {
+func TestAPersonIsLoggedOnceAnHourForEachKindOfRead(t *testing.T) {
 	for counting, lines := range map[bool]int{false: 4, true: 3} {
 		now := time.Date(2026, 1, 31, 23, 30, 0, 0, time.UTC)
 		reads, log := newReads(t, audit.Config{CountRepeats: counting, Now: func() time.Time { return now }})
@@ -190,7 +190,7 @@ func TestARepeatedReadIsDeniedIfASlowDiskHasNotLoggedTheFirst(t *testing.T) {
 	})
 }
 
-func TestPeopleAreNamedAgainAfterAFailedSync(t *testing.T) {
+func TestARepeatedReadLogsItsPeopleAgainAfterAFailedSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &faultyFile{free: -1, syncErr: syscall.EIO}
 		reads, _ := newReads(t, audit.Config{File: f, CountRepeats: true})

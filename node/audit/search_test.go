@@ -148,7 +148,7 @@ func TestAFileThatBeginsUnderAWrongClockIsSearched(t *testing.T) {
 }
 
 // The line must not have "fresh", because release 0.9.0 would take its time for the start of its people.
-func TestADrawnLineKeepsItsFormat(t *testing.T) {
+func TestADepositLineWithTheTimeItsIDWasDrawnMatchesItsGoldenFile(t *testing.T) {
 	const path = "testdata/drawn-1.golden"
 	reads, log := newReads(t, audit.Config{Now: func() time.Time { return day(1) }})
 	deposit := &audit.Entry{Principal: "web", Action: "deposit", Effect: audit.EffectCreated, Drawn: day(0), Outcome: "ok"}
@@ -165,7 +165,7 @@ func TestADrawnLineKeepsItsFormat(t *testing.T) {
 }
 
 // Release 0.9.0 wrote the golden file.
-func TestAFreshLineKeepsItsFormat(t *testing.T) {
+func TestADepositLineWithTheFreshFlagMatchesItsGoldenFile(t *testing.T) {
 	const path = "testdata/fresh-1.golden"
 	reads, log := newReads(t, audit.Config{Now: func() time.Time { return day(0) }})
 	deposit := &audit.Entry{Principal: "web", Action: "deposit", Effect: audit.EffectCreated, Fresh: true, Outcome: "ok"}

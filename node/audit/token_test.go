@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestATokenIsQuotedAsBase64(t *testing.T) {
+func TestAnEncryptedIDIsQuotedAsBase64(t *testing.T) {
 	random := rand.NewChaCha8([32]byte{})
 	for range 10_000 {
 		var token EncryptedID

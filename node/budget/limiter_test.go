@@ -30,7 +30,7 @@ func (w *testCluster) want(want error, node, first, count int) *Exceeded {
 }
 
 // RUNS=100 tries more seeds.
-func TestNoPeriodShowsMorePeopleThanItsBudget(t *testing.T) {
+func TestCallersNeverReadMorePeopleInAPeriodThanTheBudget(t *testing.T) {
 	runs, _ := strconv.Atoi(os.Getenv("RUNS"))
 	for seed := range uint64(cmp.Or(runs, 4)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -235,7 +235,7 @@ func TestALargeSliceIsRefilledBeforeARequestHasToWait(t *testing.T) {
 	})
 }
 
-func TestRefillsShowNoMorePeopleThanTheBudget(t *testing.T) {
+func TestSliceRefillsNeverLetACallerReadMorePeopleThanTheBudget(t *testing.T) {
 	withCluster(t, "50000/24h", func(t *testing.T, w *testCluster) {
 		w.locked(func() { w.lossy = true })
 		shown := 0

@@ -71,7 +71,7 @@ func TestConfigReportsAllFaults(t *testing.T) {
 }
 
 // The memory bound relies on the size of a Change.
-func TestAChangeTakesWhatIsSaid(t *testing.T) {
+func TestAChangeAndARingUseNoMoreMemoryThanDeclared(t *testing.T) {
 	if got := unsafe.Sizeof(Change{}); got != changeBytes {
 		t.Errorf("a change takes %d bytes, want %d", got, changeBytes)
 	}
@@ -84,7 +84,7 @@ func TestAChangeTakesWhatIsSaid(t *testing.T) {
 	}
 }
 
-func TestASubscriberIsToldOfWhatComesLater(t *testing.T) {
+func TestANewSubscriberGetsOnlyLaterChangesAndEachOnce(t *testing.T) {
 	f := newFeed(t, minRing)
 	f.Applied(1, 5, entry(5, 1))
 	s, resumed := f.Subscribe(shards, nil)
@@ -106,7 +106,7 @@ func TestASubscriberIsToldOfWhatComesLater(t *testing.T) {
 	}
 }
 
-func TestOnlyWantedDomainsAreTold(t *testing.T) {
+func TestASubscriberGetsOnlyChangesOfTheDomainsItAsksFor(t *testing.T) {
 	f := newFeed(t, minRing)
 	s, _ := f.Subscribe(shards, nil)
 	defer s.Close()
@@ -122,7 +122,7 @@ func TestOnlyWantedDomainsAreTold(t *testing.T) {
 }
 
 // Resuming from a cursor in the middle of an entry delivers the whole entry again, so that no part of it is skipped.
-func TestAMarkNeverSkipsPartOfAnEntry(t *testing.T) {
+func TestResumingInTheMiddleOfAnEntryDeliversTheWholeEntryAgain(t *testing.T) {
 	f := newFeed(t, minRing)
 	s, _ := f.Subscribe(shards, nil)
 	defer s.Close()
@@ -143,7 +143,7 @@ func TestAMarkNeverSkipsPartOfAnEntry(t *testing.T) {
 	}
 }
 
-func TestAFullRingIsAGapForWhoHasNotRead(t *testing.T) {
+func TestARingOverflowIsAGapOnlyForASubscriberThatLags(t *testing.T) {
 	f := newFeed(t, minRing)
 	slow, _ := f.Subscribe(shards, nil)
 	defer slow.Close()
@@ -187,7 +187,7 @@ func TestAnEntryLargerThanTheRingIsAGap(t *testing.T) {
 }
 
 // A lagging node accepts a cursor from a node that is ahead, and delivers nothing twice.
-func TestACursorOfANodeThatIsAhead(t *testing.T) {
+func TestALaggingNodeAcceptsANewerCursorAndDeliversNothingTwice(t *testing.T) {
 	f := newFeed(t, minRing)
 	f.Applied(0, 1, entry(1, 1))
 	s, resumed := f.Subscribe(shards, []uint64{3, 0, 0})
@@ -207,7 +207,7 @@ func TestACursorOfANodeThatIsAhead(t *testing.T) {
 }
 
 // A restarted replica replays its log or installs a snapshot. The ring's content stays valid as long as that leaves no gap.
-func TestAReplicaThatStartsAnew(t *testing.T) {
+func TestARestoredReplicaCausesAGapOnlyIfItSkipsEntries(t *testing.T) {
 	f := newFeed(t, minRing)
 	s, _ := f.Subscribe(shards, nil)
 	defer s.Close()
@@ -235,7 +235,7 @@ func TestAReplicaThatStartsAnew(t *testing.T) {
 }
 
 // The changes of a shard without a local replica come from another node.
-func TestAShardThatIsElsewhere(t *testing.T) {
+func TestChangesAndGapsOfARemoteShardAreMirroredToLocalSubscribers(t *testing.T) {
 	there, here := newFeed(t, minRing), newFeed(t, minRing)
 	for i := uint64(1); i <= 20; i++ {
 		there.Applied(1, i, entry(i, 3))
@@ -294,7 +294,7 @@ func TestSinceKeepsEntriesWhole(t *testing.T) {
 	}
 }
 
-func TestCompleteIsAsOldAsTheOldestShard(t *testing.T) {
+func TestTheFeedIsCompleteOnlyUpToTheTimeOfItsStalestShard(t *testing.T) {
 	fresh := [shards]bool{true, true, true}
 	f, err := New(Config{Fresh: func(s cloakroom.ShardID) bool { return fresh[s] }})
 	if err != nil {

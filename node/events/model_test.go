@@ -27,7 +27,7 @@ type reader struct {
 
 // The schedules mix writes, lag, snapshots, mirrors, small rings, reconnections to other nodes and gaps at random. A subscriber must
 // receive every change since its last reset.
-func TestNobodyMissesAChangeUnawares(t *testing.T) {
+func TestASubscriberGetsEveryChangeOrIsToldOfAGap(t *testing.T) {
 	seed := rand.Uint64()
 	if testing.Verbose() {
 		t.Logf("seed %d", seed)
@@ -156,7 +156,7 @@ func (w *world) check(r *reader) {
 }
 
 // One goroutine applies without a pause, while many subscribers read and one never does.
-func TestApplyingWaitsForNobody(t *testing.T) {
+func TestASubscriberThatNeverReadsDoesNotBlockApplying(t *testing.T) {
 	f := newFeed(t, 4096)
 	idle, _ := f.Subscribe(shards, nil)
 	defer idle.Close()

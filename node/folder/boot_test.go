@@ -10,7 +10,7 @@ import (
 )
 
 // A start may fail after it wrote its boot number to a log. That log must not refuse the next start.
-func TestAStartIsNotBelowTheLogs(t *testing.T) {
+func TestLatestBootReadsTheBootNumberFromTheShardLogs(t *testing.T) {
 	f, err := Create(disk.OS(), t.TempDir(), Node{Name: "n1", Boot: 9, DirectoryBoot: 4})
 	if err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"cloakroom/cluster/disk"
 )
 
-func TestCheckNoticesWhatOpenFilesHide(t *testing.T) {
+func TestCheckFailsIfTheOpenFolderOrItsKeyringIsDeletedOrReplaced(t *testing.T) {
 	for name, fault := range map[string]func(dir string) error{
 		"folder deleted":  os.RemoveAll,
 		"keyring deleted": func(dir string) error { return os.Remove(filepath.Join(dir, keyringFile)) },

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestOnlyFilesThatStrangersCanReadAreNamed(t *testing.T) {
+func TestExposedListsOnlyFilesThatOtherUsersCanRead(t *testing.T) {
 	dir, mount := t.TempDir(), t.TempDir()
 	key, share, secret := filepath.Join(dir, keyFile), filepath.Join(dir, "share"), filepath.Join(mount, "share")
 	const dated = "..2026_01_02_03_04_05.678"

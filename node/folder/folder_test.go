@@ -31,7 +31,7 @@ func create(t *testing.T, dir string, node Node) *Folder {
 	return f
 }
 
-func TestCreateThenOpen(t *testing.T) {
+func TestOpenReadsWhatCreateAndUpdateWrote(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "deep", "folder")
 	f := create(t, dir, testNode())
 	if err := f.Update(func(n *Node) { n.Boot++ }); err != nil {
@@ -61,7 +61,7 @@ func encoded(t *testing.T, n *Node) []byte {
 	return data
 }
 
-func TestModes(t *testing.T) {
+func TestTheFolderAndItsFilesAreAccessibleOnlyToTheOwner(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "folder")
 	f := create(t, dir, testNode())
 	for _, save := range []func([]byte) error{f.SaveKey, f.SaveCertificate, f.SaveKeyring, f.SaveFounding} {
@@ -90,7 +90,7 @@ func TestModes(t *testing.T) {
 	}
 }
 
-func TestOpenWithoutNode(t *testing.T) {
+func TestAFolderWithoutANodeGivesErrNoneAndIsLeftUnchanged(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := Open(disk.OS(), dir); !errors.Is(err, ErrNone) {
 		t.Errorf("an empty folder: %v, want ErrNone", err)
@@ -116,7 +116,7 @@ func TestOpenWithoutNode(t *testing.T) {
 }
 
 // A folder can be looked at while its node runs.
-func TestLook(t *testing.T) {
+func TestInspectReadsAFolderThatIsInUse(t *testing.T) {
 	dir := t.TempDir()
 	create(t, dir, testNode())
 	if node, err := Inspect(disk.OS(), dir); err != nil || node.Name != "n1" {
@@ -143,7 +143,7 @@ func TestCreateRefusesASecondNode(t *testing.T) {
 }
 
 // Two processes on one folder would both act as the same node.
-func TestSecondIsTurnedAway(t *testing.T) {
+func TestOpenAndCreateRefuseAFolderThatIsInUse(t *testing.T) {
 	dir := t.TempDir()
 	f := create(t, dir, testNode())
 	if _, err := Open(disk.OS(), dir); !errors.Is(err, ErrTaken) {
@@ -211,7 +211,7 @@ func TestLockEndsWithTheProcess(t *testing.T) {
 	f.Close()
 }
 
-func TestFiles(t *testing.T) {
+func TestSavedFilesAreReadBackAndTheKeyCannotBeReplaced(t *testing.T) {
 	f := create(t, t.TempDir(), testNode())
 	for name, file := range map[string]struct {
 		read func() ([]byte, error)
@@ -246,7 +246,7 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-func TestRefusesWhatItCantRead(t *testing.T) {
+func TestOpenRefusesAMalformedOrNewerNodeFile(t *testing.T) {
 	good := testNode()
 	for what, text := range map[string]string{
 		"nothing":        "",
@@ -289,7 +289,7 @@ func TestAFolderOfAHigherLevelSaysWhatToDo(t *testing.T) {
 	}
 }
 
-func TestUpdateRefusesFaults(t *testing.T) {
+func TestUpdateRefusesAnInvalidNodeAndKeepsTheOldOne(t *testing.T) {
 	f := create(t, t.TempDir(), testNode())
 	if err := f.Update(func(n *Node) { n.Name = "" }); err == nil {
 		t.Error("a node without a name was taken")
@@ -299,7 +299,7 @@ func TestUpdateRefusesFaults(t *testing.T) {
 	}
 }
 
-func TestTheFormatFollowsTheLevel(t *testing.T) {
+func TestRaiseLevelRaisesTheFolderFormatAndNeverLowersIt(t *testing.T) {
 	dir := t.TempDir()
 	f, err := Create(disk.OS(), dir, testNode())
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"cloakroom/internal/test/golden"
 )
 
-func TestGolden(t *testing.T) {
+func TestEveryFormatOfTheNodeFileMatchesItsGoldenFile(t *testing.T) {
 	compareGolden(t, 1, "node-1.golden")
 	compareGolden(t, 2, "node-2.golden")
 	compareGolden(t, 3, "node-3.golden")

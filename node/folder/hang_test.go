@@ -19,7 +19,7 @@ func (w watchedFS) Create(name string) (disk.File, error) {
 }
 
 // Each request that needed node.json used to wait for as long as a write of it hung.
-func TestNodeDoesNotWaitForTheDisk(t *testing.T) {
+func TestReadingTheNodeDoesNotBlockDuringAWriteOfItsFile(t *testing.T) {
 	f := create(t, filepath.Join(t.TempDir(), "data"), testNode())
 	defer f.Close()
 	var during string

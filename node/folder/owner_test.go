@@ -9,7 +9,7 @@ import (
 )
 
 // `sudo cp node.json node.json.bak` leaves such a file.
-func TestAnUnreadableCopyDoesNotStopANode(t *testing.T) {
+func TestCheckAccessIgnoresUnreadableFilesThatTheNodeDoesNotUse(t *testing.T) {
 	if os.Geteuid() == 0 {
 		t.Skip("root reads everything")
 	}

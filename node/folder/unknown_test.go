@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestLogsThatWereSetAsideAreTheNodes(t *testing.T) {
+func TestShardLogsThatWereSetAsideCountAsTheNodesOwnFiles(t *testing.T) {
 	log := "r-" + strings.Repeat("0", 32)
 	for name, want := range map[string]bool{
 		"shards/aside":                   true,

@@ -12,9 +12,9 @@ import (
 	"cloakroom/node/operator"
 )
 
-// TestOrdinaryRequests sends what common clients and proxies send. It writes each
+// TestRequestsOfCommonClientsAndProxiesGetStandardHTTPAnswers sends what common clients and proxies send. It writes each
 // request to its end before it reads.
-func TestOrdinaryRequests(t *testing.T) {
+func TestRequestsOfCommonClientsAndProxiesGetStandardHTTPAnswers(t *testing.T) {
 	const token, drain = "Authorization: Bearer operate\n", "POST /v1/sys/nodes/n2/drain"
 	const json, chunked = token + "Content-Type: application/json\n", "Transfer-Encoding: chunked\n"
 	huge := strings.Repeat(" ", 0x1800000)

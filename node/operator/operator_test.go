@@ -193,7 +193,7 @@ func startServer(t *testing.T, f *fakeNode, change func(*operator.Config)) func(
 	}
 }
 
-func TestCalls(t *testing.T) {
+func TestEachRouteCallsTheNodeAndReturnsItsAnswer(t *testing.T) {
 	f := &fakeNode{}
 	call := startServer(t, f, nil)
 	for _, test := range []struct {
@@ -228,7 +228,7 @@ func TestCalls(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestBadRequestsGetAProblemDocumentAndChangeNothing(t *testing.T) {
 	f := &fakeNode{}
 	call := startServer(t, f, nil)
 	for _, test := range []struct {
@@ -282,7 +282,7 @@ func TestRefusals(t *testing.T) {
 
 // Every change is audited before and after it is made, and a refusal once. A change that cannot be
 // audited is not made.
-func TestRecord(t *testing.T) {
+func TestChangesAreAuditedBeforeAndAfterAndRefusedIfAuditingFails(t *testing.T) {
 	f := &fakeNode{}
 	call := startServer(t, f, nil)
 	check := func(want ...string) {
@@ -314,7 +314,7 @@ func TestRecord(t *testing.T) {
 }
 
 // An error may carry both an unknown outcome and its cause. It must not become a 503, which promises that nothing was done.
-func TestAnUnknownOutcomeIsNeverNothingDone(t *testing.T) {
+func TestAnUnknownOutcomeIsAnswered504WhateverItsCause(t *testing.T) {
 	f := &fakeNode{}
 	call := startServer(t, f, nil)
 	for _, why := range []error{cloakroom.ErrUnavailable, cloakroom.ErrStarting, cloakroom.ErrConflict, context.DeadlineExceeded} {
@@ -326,7 +326,7 @@ func TestAnUnknownOutcomeIsNeverNothingDone(t *testing.T) {
 }
 
 // A refusal names the action that the call needs.
-func TestARefusalSaysWhichActionItTakes(t *testing.T) {
+func TestADeniedCallNamesTheActionThatTheCallerLacks(t *testing.T) {
 	call := startServer(t, &fakeNode{}, nil)
 	for path, want := range map[string]string{"/v1/sys/nodes/n2/drain": "the action operate", "/v1/sys/nodes/n2/admit": "the action custody"} {
 		if _, body := call("access", "POST", path, `{}`); !strings.Contains(body, want) {
@@ -347,7 +347,7 @@ func TestInternalErrorsHideTheirCause(t *testing.T) {
 	}
 }
 
-func TestSealed(t *testing.T) {
+func TestASealedNodeReportsThatItIsSealedAndNotReady(t *testing.T) {
 	call := startServer(t, &fakeNode{sealed: true}, nil)
 	if status, body := call("operate", "GET", "/v1/sys/status", ""); status != 200 || !strings.Contains(body, `"sealed":true`) || strings.Contains(body, "subjects") {
 		t.Errorf("%d %s", status, body)

@@ -159,7 +159,7 @@ func TestCheckJSON(t *testing.T) {
 	})
 }
 
-func TestCheckSealedAndUnknown(t *testing.T) {
+func TestCheckRefusesMalformedSealedValuesAndUnknownFieldTypes(t *testing.T) {
 	testCheck(t, fieldtype.Sealed, []checkCase{{strings.Repeat("Az9+/", 17) + "A==", ""}, {"", reasonEmpty}, {"Diabetes", reasonSealed},
 		{strings.Repeat("A", 89), reasonSealed}, {strings.Repeat("A", 85) + "===", reasonSealed}, {strings.Repeat("A-", 44), reasonSealed},
 		{strings.Repeat("A=", 44), reasonSealed}, {strings.Repeat("A@", 44), reasonSealed}, {strings.Repeat("A\xc1", 44), reasonSealed}})
@@ -167,7 +167,7 @@ func TestCheckSealedAndUnknown(t *testing.T) {
 	testCheck(t, "unknown", []checkCase{{"x", reasonType}})
 }
 
-func TestCheckLimits(t *testing.T) {
+func TestCheckRefusesValuesAboveTheMaximumLength(t *testing.T) {
 	value := make([]byte, MaxValueBytes+1)
 	for i := range value {
 		value[i] = 'x'
@@ -192,7 +192,7 @@ func TestCheckLimits(t *testing.T) {
 	}
 }
 
-func TestJSONNames(t *testing.T) {
+func TestCheckRefusesAJSONObjectWithTooManyMembers(t *testing.T) {
 	object := func(n int) []byte {
 		var b strings.Builder
 		for i := range n {

@@ -97,7 +97,7 @@ func unhex(t testing.TB, text string) []byte {
 	return b
 }
 
-func TestCoarseExpiryIsNeverLater(t *testing.T) {
+func TestCoarseExpiryIsRoundedDownToAWholeDay(t *testing.T) {
 	for _, expiry := range []uint32{1, day0 - 1, day0, day0 + 1, day0 + secondsPerDay - 1, day0 + secondsPerDay, 1_800_000_000, 1<<32 - 1} {
 		h := Header{Expiry: expiry}
 		rec := append(h.append(nil), make([]byte, nonceBytes+minPaddedLen+tagBytes)...)
@@ -112,7 +112,7 @@ func TestCoarseExpiryIsNeverLater(t *testing.T) {
 	}
 }
 
-func TestClasses(t *testing.T) {
+func TestValuesArePaddedToFixedSizeClasses(t *testing.T) {
 	for _, c := range []struct{ value, want int }{
 		{0, 16}, {14, 16}, {15, 32}, {30, 32}, {31, 64}, {62, 64}, {63, 128}, {126, 128}, {127, 192}, {MaxValueBytes, 65536},
 	} {
@@ -169,7 +169,7 @@ func TestOpenRefusesEveryChange(t *testing.T) {
 }
 
 // Plaintext that outgrew dst would be moved to the heap.
-func TestOpenNeverMovesDst(t *testing.T) {
+func TestOpenDecryptsIntoDstAndRefusesADstThatIsTooShort(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
 	rec, err := codec.Seal(nil, cloakroom.RecordToken{}, 2, 0, 0, false, []byte("Ada"))
 	if err != nil {
@@ -206,7 +206,7 @@ func TestUnpadAcceptsOnlyCanonicalPadding(t *testing.T) {
 	}
 }
 
-func TestHeaderRefuses(t *testing.T) {
+func TestParseHeaderRefusesAnInvalidFirstByteOrAZeroExpiry(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
 	rec, err := codec.Seal(nil, cloakroom.RecordToken{}, 2, 0, 0, false, []byte("Ada"))
 	if err != nil {
@@ -226,7 +226,7 @@ func TestHeaderRefuses(t *testing.T) {
 	}
 }
 
-func TestBatchOpensOnlyWhereItBelongs(t *testing.T) {
+func TestBatchOpensOnlyForItsOwnGroupAndGeneration(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
 	for _, n := range []int{0, 1, 252, 253, 1000, 70_000, MaxBatchBytes} {
 		batch := bytes.Repeat([]byte{'b'}, n)

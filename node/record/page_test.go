@@ -9,7 +9,7 @@ import (
 	"cloakroom"
 )
 
-func TestAnOpenerMeetsMoreKeysThanItKeeps(t *testing.T) {
+func TestAnOpenerDecryptsRecordsUnderMoreKeysThanItCaches(t *testing.T) {
 	codec, recs := mixedRecords(t, 200, 20)
 	o := codec.Opener(2)
 	numbers := map[cloakroom.SealingNumber]bool{}
@@ -51,7 +51,7 @@ func TestPagesOfEverySizeMatchSingleIDs(t *testing.T) {
 	}
 }
 
-func TestUnpadSeesEveryByteOfPadding(t *testing.T) {
+func TestUnpadRefusesAnyNonZeroByteInThePadding(t *testing.T) {
 	for n := range 200 {
 		plain := make([]byte, paddedLen(n))
 		binary.BigEndian.PutUint16(plain, uint16(n))
@@ -67,7 +67,7 @@ func TestUnpadSeesEveryByteOfPadding(t *testing.T) {
 	}
 }
 
-func TestIsClassMatchesClass(t *testing.T) {
+func TestIsPaddedLenAcceptsExactlyTheLengthsThatPaddedLenReturns(t *testing.T) {
 	for n := -100; n < maxPaddedLen+100; n++ {
 		if want := n <= maxPaddedLen && paddedLen(n-lengthBytes) == n; isPaddedLen(n) != want {
 			t.Fatalf("isClass(%d) is not %v", n, want)

@@ -92,7 +92,7 @@ func TestOneNameTakes69Bytes(t *testing.T) {
 	}
 }
 
-func TestTokens(t *testing.T) {
+func TestRecordTokensAreUniquePerPseudonymAndFieldAndReversible(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
 	ids, toks, _ := benchRecords(t, codec, 300)
 	slots := make([]cloakroom.Slot, len(ids))
@@ -170,7 +170,7 @@ var checked = map[fieldtype.Type][]byte{
 }
 
 // Pads hold a value only while it is sealed.
-func TestPadsAreWiped(t *testing.T) {
+func TestPaddingBuffersAreWipedAfterSeal(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
 	value := bytes.Repeat([]byte("Ada Lovelace"), 200)
 	for _, n := range []int{12, 900, 2400} {
@@ -193,7 +193,7 @@ func TestPadsAreWiped(t *testing.T) {
 	codec.pads.large <- large
 }
 
-func TestManySealAndOpenAtOnce(t *testing.T) {
+func TestConcurrentSealAndOpenRoundTripDuringKeyRotation(t *testing.T) {
 	codec, keys := newTestCodec(t, false)
 	var wg sync.WaitGroup
 	for g := range 8 {

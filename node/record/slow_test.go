@@ -55,7 +55,7 @@ func roundTrip(t *testing.T, codec *Codec, key *SlowKey, value, scratch []byte) 
 	return got
 }
 
-func TestSlowValuesOfEveryLength(t *testing.T) {
+func TestSlowValuesRoundTripAndOversizedOnesAreRefused(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
 	key := newSlowKey(t, codec, cheapArgon2)
 	for _, n := range []int{1, 14, 15, 30, 31, 62, 63, 1000, 32 << 10} {

@@ -14,7 +14,7 @@ import (
 )
 
 // A drawn pseudonym is in the slot, has the only form that the API accepts, and is new each time.
-func TestDrawFallsIntoTheSlot(t *testing.T) {
+func TestDrawReturnsANewPseudonymInTheRequestedSlot(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	rnd := mathrand.New(mathrand.NewPCG(seed, 0))
@@ -71,7 +71,7 @@ func TestDrawReportsRandomnessFailure(t *testing.T) {
 
 // Issuer and subject are length-prefixed, so moving bytes from one to the other changes the handle.
 // Every domain has its own handle.
-func TestHandlesDiffer(t *testing.T) {
+func TestHandlesDifferByIssuerSubjectAndDomain(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
 	seen := make(map[cloakroom.RecordToken]string)
 	add := func(what string, handle cloakroom.RecordToken) {

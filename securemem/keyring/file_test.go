@@ -79,7 +79,7 @@ func TestFileOfARotatedKeyringOpens(t *testing.T) {
 	back.Close()
 }
 
-func TestOpenFileRefuses(t *testing.T) {
+func TestOpenFileRefusesADamagedFileAnotherClusterOrAWrongIdentity(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	file, id := sealFile(t, k)
 	cfg := testConfig(t)
@@ -205,7 +205,7 @@ func FuzzReadFileHeader(f *testing.F) {
 
 // A running node opens its file for a recovery order. Its ciphers lie all over the key
 // memory by then, and leave only short gaps.
-func TestOpenFileFitsBetweenScatteredKeys(t *testing.T) {
+func TestOpenFileSucceedsInFragmentedKeyMemory(t *testing.T) {
 	const gap = 2 << 10
 	cfg := testConfig(t)
 	file, id := sealFile(t, newTestKeyring(t, cfg))

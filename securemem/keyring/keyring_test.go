@@ -184,7 +184,7 @@ func TestTokenCipherIsBuiltOnce(t *testing.T) {
 	}
 }
 
-func TestSealingTakesTheNextNumberWhenUsedUp(t *testing.T) {
+func TestSealingSwitchesToTheNextSubkeyAtTheMessageLimit(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.maxMessages = 10
 	k := newTestKeyring(t, cfg)
@@ -221,7 +221,7 @@ func TestSealingRefusesAReusedNumber(t *testing.T) {
 }
 
 // The directory may have to open its own entries before it can answer.
-func TestOpeningGoesOnWhileANumberIsTaken(t *testing.T) {
+func TestOpeningIsNotBlockedWhileSealingFetchesASubkeyNumber(t *testing.T) {
 	cfg := testConfig(t)
 	var k *Keyring
 	cfg.NextSealingNumber = func() (cloakroom.SealingNumber, error) {
@@ -359,7 +359,7 @@ func leaveRoom(t *testing.T, mem *securemem.Memory, buf int) {
 	reserve.Destroy()
 }
 
-func TestOpeningHitDoesNotAllocate(t *testing.T) {
+func TestOpeningDoesNotAllocateForACachedCipher(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	if _, err := k.Opening(1, 1); err != nil {
 		t.Fatal(err)
@@ -390,7 +390,7 @@ func TestClosedKeyringRefuses(t *testing.T) {
 	}
 }
 
-func TestPrintsAsSecret(t *testing.T) {
+func TestAKeyringIsRedactedInFmtSlogAndJSON(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%x", "%q", "%d"} {
 		if got := fmt.Sprintf(verb, k); got != concealed {
@@ -437,7 +437,7 @@ func TestGoldenBlobs(t *testing.T) {
 	}
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRefusesMalformedKeyringBlobs(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	blob := encoded(t, k)
 	change := func(at int, to byte) []byte {

@@ -77,7 +77,7 @@ func TestMACsAreHMAC(t *testing.T) {
 	}
 }
 
-func TestMACFramesItsParts(t *testing.T) {
+func TestMACDependsOnTheBoundariesBetweenItsParts(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	seen := make(map[[32]byte]int)
 	for i, parts := range [][][]byte{
@@ -92,7 +92,7 @@ func TestMACFramesItsParts(t *testing.T) {
 	}
 }
 
-func TestMACFromManyGoroutines(t *testing.T) {
+func TestMACIsCorrectUnderConcurrentUse(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	want := reference(countedKey(0x60), "context", []byte("part"))
 	var wg sync.WaitGroup
@@ -124,7 +124,7 @@ func TestMACDoesNotAllocate(t *testing.T) {
 }
 
 // After a MAC, its lane holds the state from before the first block, and nothing of the message.
-func TestMACForgetsTheMessage(t *testing.T) {
+func TestMACLeavesNoMessageBytesInItsState(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	marker := []byte("Ada Augusta King-Lovelace")
 	var sum [32]byte

@@ -38,7 +38,7 @@ func TestBlobFormat2(t *testing.T) {
 	}
 }
 
-func TestReplaceKeepsOnlyWhatOldDataNeeds(t *testing.T) {
+func TestReplaceChangesAllKeysExceptThoseThatOldDataNeeds(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.Rand = nil
 	first := newTestKeyring(t, cfg)

@@ -74,7 +74,7 @@ func TestSnapshotIdentityIsCompatibleWithAge(t *testing.T) {
 }
 
 // Each epoch has its own identity, and the older ones still open their snapshots.
-func TestSnapshotIdentitiesFollowEpochs(t *testing.T) {
+func TestEachEpochsSnapshotIdentityOpensOnlyItsOwnSnapshots(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.Rand = nil
 	k := newTestKeyring(t, cfg)
@@ -117,7 +117,7 @@ func TestSnapshotIdentitiesFollowEpochs(t *testing.T) {
 
 // Stanzas of other kinds, and broken ones of ours, do not fit; the right one
 // among them is found.
-func TestForeignStanzasDoNotFit(t *testing.T) {
+func TestSnapshotIdentitySkipsForeignAndMalformedAgeStanzas(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	_, recipient := k.SnapshotRecipient()
 	id, err := k.SnapshotIdentity(1)

@@ -112,7 +112,7 @@ func opened(t *testing.T, file []byte, seed *securemem.Secret) string {
 }
 
 // The cluster id is part of the secret, so shares work only for their cluster.
-func TestTheClusterIsPartOfTheSecret(t *testing.T) {
+func TestSharesAreRefusedUnderAnotherClusterID(t *testing.T) {
 	mem := securememtest.Open(t)
 	public, shares := texts(t, mem, 1, 1)
 	g, err := NewCollector(Config{Memory: mem, Cluster: [16]byte{9}, Public: public})
@@ -125,7 +125,7 @@ func TestTheClusterIsPartOfTheSecret(t *testing.T) {
 	}
 }
 
-func TestOfferRefuses(t *testing.T) {
+func TestOfferRefusesMalformedForeignDuplicateAndForgedShares(t *testing.T) {
 	mem := securememtest.Open(t)
 	public, shares := texts(t, mem, 3, 4)
 	_, foreign := texts(t, mem, 3, 4)

@@ -27,7 +27,7 @@ func (k hardwareKey) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 	return hpke.Open(k.PrivateKey, hpke.HKDFSHA256(), hpke.ChaCha20Poly1305(), []byte("age-encryption.org/p256tag"), append(encapsulated, stanzas[0].Body...))
 }
 
-func TestAShareReachesAHardwareKey(t *testing.T) {
+func TestAShareCanBeEncryptedToAHardwareKeyRecipient(t *testing.T) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -1,4 +1,4 @@
-// Reads and writes until its input ends. TestEveryMachineIsReplaced in internal/test/hosts runs it.
+// Reads and writes until its input ends. TestReplacingEveryMachineFailsNoClientCall in internal/test/hosts runs it.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { argv, stdin } from "node:process";

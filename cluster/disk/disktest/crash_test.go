@@ -95,7 +95,7 @@ func TestASyncThatFailedNeverMakesDurable(t *testing.T) {
 }
 
 // After a crash, an earlier write whose Sync failed does not overwrite a later write that was synced.
-func TestWhatFailedDoesNotComeOverWhatFollowed(t *testing.T) {
+func TestAWriteWhoseSyncFailedDoesNotOverwriteALaterOneAfterACrash(t *testing.T) {
 	f := New()
 	file := put(t, f, "/a", "one")
 	must(t, f.SyncDir("/"))
@@ -120,7 +120,7 @@ func TestWhatFailedDoesNotComeOverWhatFollowed(t *testing.T) {
 	}
 }
 
-func TestSomeTearsWritesAtSectors(t *testing.T) {
+func TestARandomCrashCanKeepAnySubsetOfAWritesSectors(t *testing.T) {
 	f := New()
 	file := put(t, f, "/a", "")
 	must(t, file.Allocate(4*sector))

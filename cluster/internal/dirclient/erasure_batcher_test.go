@@ -38,7 +38,7 @@ func TestABatchTakesTheQueuedErasures(t *testing.T) {
 }
 
 // A batch is not cancelled while any of its callers still waits.
-func TestABatchEndsWithItsLastCaller(t *testing.T) {
+func TestABatchIsCancelledOnlyWhenItsLastCallerGivesUp(t *testing.T) {
 	s := newErasureBatcher()
 	notes := []*pendingErasure{{erasure: directory.Erasure{Index: 1}, done: make(chan struct{})}, {erasure: directory.Erasure{Index: 2}, done: make(chan struct{})},
 		{erasure: directory.Erasure{Index: 3}, done: make(chan struct{})}}

@@ -9,7 +9,7 @@ import (
 
 // A newer leader may put another configuration at an index where one stood. The voters that were
 // cached for the old one must not be used.
-func TestVotersAreNotKnownByTheIndexOfTheirConfiguration(t *testing.T) {
+func TestVotersCachedForAReplacedConfigurationAreNotUsed(t *testing.T) {
 	self := replica.Identity{ID: "own", Addr: "here"}
 	r, err := replica.New(replica.Config{Group: "shard 0", Generation: 1, Identity: self, Bootstrap: true, Machine: idleMachine{},
 		MapLog: func(n int) ([]byte, error) { return make([]byte, n), nil }, UnmapLog: func([]byte) {}})

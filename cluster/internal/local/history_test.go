@@ -16,7 +16,7 @@ func sampleHistory() *History {
 		Stopped:      &wire.Rollback{Witness: "n1", Start: wire.Start{Node: "n2", Incarnation: "c", Boot: 40_003}}}
 }
 
-func TestWhatAHistoryLacks(t *testing.T) {
+func TestLacksReportsANodeStartThatTheHistoryShouldHaveRecorded(t *testing.T) {
 	for what, test := range map[string]struct {
 		incarnation string
 		boot, epoch uint64

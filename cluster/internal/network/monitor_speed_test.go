@@ -7,7 +7,7 @@ import (
 
 // An older node cannot report its speed. It counted as infinitely quick, so the only upgraded node of a cluster whose
 // disks all take 60 ms was called slow.
-func TestBesideAnOlderNodeOnlyWhatIsSlowByItselfCounts(t *testing.T) {
+func TestANodeIsJudgedSlowByAbsoluteLimitsIfItsPeerReportsNoSpeed(t *testing.T) {
 	const ms = time.Millisecond
 	older, quick := speed{unknown: true}, speed{Sync: ms}
 	for _, tt := range []struct {

@@ -12,7 +12,7 @@ import (
 )
 
 // An answer to a gossip ping counts as heard only if it is from the registered incarnation.
-func TestAnswersInTheGossipAreHeard(t *testing.T) {
+func TestAGossipAnswerMarksOnlyTheRegisteredIncarnationAlive(t *testing.T) {
 	lo, err := local.New(local.Config{Node: "n1", Rand: rand.Reader, Uptime: func() time.Duration { return 0 }})
 	if err != nil {
 		t.Fatal(err)

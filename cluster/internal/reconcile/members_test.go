@@ -11,7 +11,7 @@ import (
 
 func anyFits(*directory.ReplicaInfo) (int, bool) { return 0, true }
 
-func TestMovesOneByOne(t *testing.T) {
+func TestPendingMovesReturnsOnlyTheNextMembershipStep(t *testing.T) {
 	r := func(id string, s directory.ReplicaState) directory.ReplicaInfo {
 		return directory.ReplicaInfo{ID: id, Address: "at-" + id, Node: "n-" + id, State: s}
 	}
@@ -47,7 +47,7 @@ func TestMovesOneByOne(t *testing.T) {
 }
 
 // A leader must not report an uncommitted membership change, or the directory would drop a replica that may still vote.
-func TestNothingIsToldOfMembersNotCommitted(t *testing.T) {
+func TestUncommittedMembershipChangesAreNotReportedToTheDirectory(t *testing.T) {
 	known := []directory.ReplicaInfo{{ID: "a", State: directory.Voter}, {ID: "b", State: directory.Preparing},
 		{ID: "c", State: directory.Leaving}, {ID: "d", State: directory.Preparing}}
 	members := []replica.Member{{Identity: replica.Identity{ID: "a"}, Voter: true}, {Identity: replica.Identity{ID: "b"}, Voter: true}}

@@ -8,7 +8,7 @@ import (
 )
 
 // A replica that fails soon after each start is replaced more and more slowly.
-func TestFailuresInARowWait(t *testing.T) {
+func TestBackoffDoublesWithEachQuickFailureAndResetsAfterAStableRun(t *testing.T) {
 	c := &local.Node{}
 	k := &groupReconciler{Reconciler: &Reconciler{local: c}}
 	var waits []int64

@@ -12,7 +12,7 @@ import (
 
 // A lease's index is that of the last entry that a client may know of. An entry with only a time command counts once the next entry
 // is applied. After a snapshot, all applied entries count.
-func TestGrantsLeaveTheLastTimeOut(t *testing.T) {
+func TestTheLeaseIndexExcludesATrailingTimeOnlyEntry(t *testing.T) {
 	var m groups.Member
 	machine := &decryptingMachine{Machine: keepsNothing{}, written: &m.Written, wrote: func() {}, restore: keepsNothing{}.Restore,
 		open: func(dst []byte, _, _ uint32, encrypted []byte) ([]byte, error) { return append(dst, encrypted...), nil }}

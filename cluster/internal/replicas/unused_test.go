@@ -2,7 +2,7 @@ package replicas
 
 import "testing"
 
-func TestALogGoesOnlyWhenItsShardCannotNeedIt(t *testing.T) {
+func TestALogIsRemovedOnlyWhenItsShardCannotNeedIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		facts logFacts
 		want  logAction

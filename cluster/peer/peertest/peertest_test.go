@@ -59,7 +59,7 @@ func TestBytesArriveInOrder(t *testing.T) {
 	})
 }
 
-func TestDeadlines(t *testing.T) {
+func TestBlockedReadsAndWritesFailAtTheirCurrentDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := connect(t, &Network{Window: 10})
 		took := func(want time.Duration, do func() error) {
@@ -122,7 +122,7 @@ func TestCloseWakesBothEnds(t *testing.T) {
 	})
 }
 
-func TestAddresses(t *testing.T) {
+func TestAnAddressHasOneListenerAndIsFreeAgainAfterClose(t *testing.T) {
 	n := &Network{}
 	if _, err := n.Dial(t.Context(), "a:1"); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Error("nobody listens:", err)
@@ -153,7 +153,7 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-func TestCertificatesAreValidWhenever(t *testing.T) {
+func TestNodeCertificatesAreValidFrom2000To2100(t *testing.T) {
 	ca := NewCA(t, [16]byte{1})
 	c := ca.Node("n1")
 	if node, err := cert.NodeOf(c.Leaf, [16]byte{1}); node != "n1" || err != nil {

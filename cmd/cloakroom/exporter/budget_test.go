@@ -13,7 +13,7 @@ import (
 	"cloakroom/client"
 )
 
-func TestAnExportWaitsForAShortBudgetAndStopsAtALongOne(t *testing.T) {
+func TestAnExportOverBudgetWaitsOnlyIfRetryAfterIsWithinMaxWait(t *testing.T) {
 	var ids strings.Builder
 	for i := range 1050 {
 		fmt.Fprintf(&ids, "00000000-0000-4000-8000-%012d\n", i)

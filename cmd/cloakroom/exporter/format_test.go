@@ -9,7 +9,7 @@ import (
 	"cloakroom/cmd/cloakroom/rows"
 )
 
-func TestOddTextImportsAgain(t *testing.T) {
+func TestTextLikeNullOrAFormulaIsEscapedAndImportsUnchanged(t *testing.T) {
 	f := newFormat(&Config{Query: client.Query{Fields: []string{"name"}}}, "")
 	for _, name := range []string{"NULL", "'NULL", "#N/A", `\N`, "1E+10", "＝1+1", "'=1"} {
 		text := f.appendPerson(f.header(), "", cloakroom.Pseudonym{0xab}, client.Fields{"name": client.Text(name)})

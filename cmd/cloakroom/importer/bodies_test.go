@@ -22,7 +22,7 @@ func (w bodyWatcher) DepositBatchJSON(ctx context.Context, key string, body []by
 	return w.Client.DepositBatchJSON(ctx, key, body, n, each)
 }
 
-func TestFourBodiesOfNewPeopleFitIntoANode(t *testing.T) {
+func TestDefaultBatchesOfNewPeopleAreAtMost256KiB(t *testing.T) {
 	const people = 2000
 	b := newFixture(t)
 	b.change = func(cfg *importer.Config) {

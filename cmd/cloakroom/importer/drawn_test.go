@@ -11,7 +11,7 @@ import (
 	"cloakroom/internal/drawn"
 )
 
-func TestAnImportCallsOnlyThePseudonymsOfThisRunNew(t *testing.T) {
+func TestTheDrawnHeaderIsSentOnlyForPseudonymsGeneratedInThisRun(t *testing.T) {
 	b := newFixture(t)
 	want := func(what, file, key string, stated bool) {
 		t.Helper()

@@ -193,7 +193,7 @@ func read(t *testing.T, path string) string {
 }
 
 // After an interruption, the next run gives every row the same pseudonym, so nobody is deposited twice.
-func TestResume(t *testing.T) {
+func TestAResumedImportDepositsNobodyTwice(t *testing.T) {
 	for what, broken := range map[string]func(call int, w http.ResponseWriter) bool{
 		"refused from the third batch on": func(call int, w http.ResponseWriter) bool {
 			if call >= 3 {
@@ -226,7 +226,7 @@ func TestResume(t *testing.T) {
 
 // After a crash between the server's write and the map's, the rows are sent again under the same pseudonyms. A torn row of the map is
 // dropped.
-func TestResumeWithTornMap(t *testing.T) {
+func TestAResumedImportResendsTheTornLastRowOfTheMapWithoutDuplicates(t *testing.T) {
 	b := newFixture(t)
 	b.change = func(cfg *importer.Config) { cfg.Parallel = 1 }
 	calls := 0
@@ -253,7 +253,7 @@ func TestResumeWithTornMap(t *testing.T) {
 	}
 }
 
-func TestInterrupt(t *testing.T) {
+func TestACancelledImportRecordsBatchesInFlightInTheMap(t *testing.T) {
 	b := newFixture(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	b.server.Hook(func(http.ResponseWriter, *http.Request) bool { cancel(); return false })
@@ -266,7 +266,7 @@ func TestInterrupt(t *testing.T) {
 	}
 }
 
-func TestBadRows(t *testing.T) {
+func TestBadRowsAreRejectedByLineAndTheOthersAreImported(t *testing.T) {
 	b := newFixture(t)
 	file := "no,display_name,birth_date\n" +
 		"1,Ada,1815-12-10\n" +
@@ -305,7 +305,7 @@ func TestBadRows(t *testing.T) {
 	}
 }
 
-func TestStrict(t *testing.T) {
+func TestAStrictImportFailsOnABadRowAndSucceedsOnceItIsCorrected(t *testing.T) {
 	b := newFixture(t)
 	b.change = func(cfg *importer.Config) { cfg.Strict = true }
 	summary, err := b.run(t.Context(), people(30)+"C30,Lovelace\n", "key no")
@@ -321,7 +321,7 @@ func TestStrict(t *testing.T) {
 	}
 }
 
-func TestTooLargeIsHalved(t *testing.T) {
+func TestABatchThatIsTooLargeForTheServerIsSplit(t *testing.T) {
 	b := newFixture(t)
 	b.server.LimitBody(400)
 	file := people(40) + "C40," + strings.Repeat("Lovelace", 60) + ",1990-01-01\n"
@@ -350,7 +350,7 @@ func TestTooLargeIsHalved(t *testing.T) {
 }
 
 // Items that failed temporarily are retried under the same key, and count once.
-func TestItemsThatMustWait(t *testing.T) {
+func TestUnavailableItemsAreRetriedUnderTheSameKeyAndCountOnce(t *testing.T) {
 	b := newFixture(t)
 	calls := 0
 	b.server.Hook(func(w http.ResponseWriter, r *http.Request) bool {
@@ -401,7 +401,7 @@ func TestErasedStaysErased(t *testing.T) {
 	}
 }
 
-func TestIDColumn(t *testing.T) {
+func TestAnIDColumnSuppliesPseudonymsAndBadOrRepeatedOnesAreRejected(t *testing.T) {
 	b := newFixture(t)
 	good := "00000000-0000-4000-8000-00000000000a"
 	file := "id,display_name\n" + good + ",Ada\n" + strings.ToUpper(good) + ",Lovelace\nx,Lovelace\n00000000-0000-1000-8000-00000000000a,Lovelace\n"
@@ -438,7 +438,7 @@ func TestServerGeneratesPseudonyms(t *testing.T) {
 	}
 }
 
-func TestJournalRefusals(t *testing.T) {
+func TestOpenJournalRefusesALockedMalformedOrForeignFile(t *testing.T) {
 	folder := t.TempDir()
 	path := filepath.Join(folder, "map.csv")
 	first, err := importer.OpenJournal(path, "no", rand(t))
@@ -476,7 +476,7 @@ func TestJournalRefusals(t *testing.T) {
 }
 
 // An editor may have dropped the last line end of a finished map.
-func TestMapWithoutLastLineEnd(t *testing.T) {
+func TestAMapWithoutAFinalNewlineIsReadAndExtended(t *testing.T) {
 	b := newFixture(t)
 	if _, err := b.run(t.Context(), people(2), "key no"); err != nil {
 		t.Fatal(err)
@@ -491,7 +491,7 @@ func TestMapWithoutLastLineEnd(t *testing.T) {
 	}
 }
 
-func TestConfigFaults(t *testing.T) {
+func TestNewReportsEveryInvalidConfigField(t *testing.T) {
 	_, err := importer.New(importer.Config{BatchRows: 10_001, Parallel: -1})
 	for _, want := range []string{"must be given", "1 to 10000 rows", "1 to 64"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -501,7 +501,7 @@ func TestConfigFaults(t *testing.T) {
 }
 
 // A refusal that names no row must not make the importer resend the batch for ever.
-func TestFaultsWithoutARow(t *testing.T) {
+func TestASchemaErrorThatNamesNoRowEndsTheImport(t *testing.T) {
 	b := newFixture(t)
 	b.server.Hook(func(w http.ResponseWriter, _ *http.Request) bool {
 		clienttest.Problem(w, http.StatusUnprocessableEntity, "schema", map[string]any{"item": 99, "reason": "x"}, map[string]any{"reason": "y"})

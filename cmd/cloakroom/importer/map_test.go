@@ -40,7 +40,7 @@ func TestRepeatedKeyIsReportedInEveryRun(t *testing.T) {
 	}
 }
 
-func TestKeysThatASpreadsheetChanged(t *testing.T) {
+func TestKeysReformattedByASpreadsheetStopTheImport(t *testing.T) {
 	for _, pair := range [][2]string{
 		{"0042", "42"}, {"42", "42.0"}, {"2E3", "2000"}, {"1.50", "1.5"}, {"+4930", "4930"}, {"true", "TRUE"}, {"=2*3", "6"}, {"12345", `"12,345"`},
 		{"5/6", "2026/05/06"}, {"5-6", "06-May"}, {"SEPT2", "2-Sep"}, {"123456789012", "1.23457E+11"}, {"123456789012345678", "123456789012345000"},
@@ -56,7 +56,7 @@ func TestKeysThatASpreadsheetChanged(t *testing.T) {
 	}
 }
 
-func TestNewKeysAreNoChangedKeys(t *testing.T) {
+func TestSimilarNewKeysAreNotMistakenForReformattedOnes(t *testing.T) {
 	for _, pair := range [][2]string{{"41", "42"}, {"ab", "AB"}, {"42", "42,Eve\n042"}, {"2024-9", "2024-10"}, {"123456789012345678", "123456789012345679"}, {"mark", "jan5"}} {
 		b := newFixture(t)
 		b.mustRun(person(pair[0]))
@@ -65,7 +65,7 @@ func TestNewKeysAreNoChangedKeys(t *testing.T) {
 }
 
 // Version 0.1.0 kept spaces and apostrophes in keys.
-func TestMapWithUntrimmedKeys(t *testing.T) {
+func TestUntrimmedKeysInAnOldMapStillMatchTheirRows(t *testing.T) {
 	for _, key := range []string{" k ", "'k"} {
 		b, file := newFixture(t), "no,display_name\n"+key+",'Ada\n"
 		b.mustRun(file)
@@ -127,7 +127,7 @@ func (b *fixture) wantNoOverwrite() {
 	}
 }
 
-func TestRestoreDoesNotRelyOnTheCheck(t *testing.T) {
+func TestRestoreOverwritesNobodyWhoIsWronglyReportedMissing(t *testing.T) {
 	b := newFixture(t)
 	b.mustRun(people(3))
 	b.change = func(cfg *importer.Config) { cfg.Server, cfg.Restore = afterLoss{Server: b.client}, true }
@@ -163,7 +163,7 @@ func TestResumedImportOverwritesNobody(t *testing.T) {
 	b.wantNoOverwrite()
 }
 
-func TestRestoreBeforeTheLossIsAccepted(t *testing.T) {
+func TestLostPeopleAreDepositedAgainOnlyWithRestoreAndAllShardsUp(t *testing.T) {
 	first, b := newFixture(t), newFixture(t)
 	first.mustRun(people(5))
 	b.mapPath = first.mapPath
@@ -191,7 +191,7 @@ func (depositOnly) Resolve(context.Context, []cloakroom.Pseudonym, client.Query)
 	return nil, cloakroom.ErrDenied
 }
 
-func TestSecondRunWithoutResolve(t *testing.T) {
+func TestASecondRunWithoutTheResolveActionSucceedsWithANote(t *testing.T) {
 	b, note := newFixture(t), ""
 	b.change = func(cfg *importer.Config) {
 		cfg.Server, cfg.Note = depositOnly{b.client}, func(text string) { note += text }

@@ -34,7 +34,7 @@ func readAll(t testing.TB, src io.Reader) (all []string) {
 	}
 }
 
-func TestRecords(t *testing.T) {
+func TestCSVSplitsRecordsAndContinuesAfterABadQuote(t *testing.T) {
 	for _, test := range []struct {
 		what, file string
 		want       []string
@@ -72,7 +72,7 @@ func TestUTF16IsRefused(t *testing.T) {
 }
 
 // A record must fit MaxRecord, quoted or not, and the next one is still read.
-func TestRecordTooLong(t *testing.T) {
+func TestAnOverlongRecordIsRefusedAndTheNextIsStillRead(t *testing.T) {
 	long := strings.Repeat("x", MaxRecord)
 	for _, file := range []string{
 		"a,b\n" + long + long + "\nc,d\n",
@@ -90,7 +90,7 @@ func TestRecordTooLong(t *testing.T) {
 	}
 }
 
-func TestReadErrorIsNoEnd(t *testing.T) {
+func TestAReadErrorIsNotMistakenForEOF(t *testing.T) {
 	broken := errors.New("broken disk")
 	for _, file := range []string{"a,b\n", "a,b", "a,\"b"} {
 		c, err := NewCSV(io.MultiReader(strings.NewReader(file), iotest.ErrReader(broken)), ',')
@@ -103,7 +103,7 @@ func TestReadErrorIsNoEnd(t *testing.T) {
 	}
 }
 
-func TestRewind(t *testing.T) {
+func TestRewindContinuesAtTheSecondLineOfTheLastRecord(t *testing.T) {
 	for _, end := range []string{"\n", ""} {
 		file := "\"a\nb,c\nd\"" + end
 		for _, src := range []io.Reader{strings.NewReader(file), iotest.OneByteReader(strings.NewReader(file))} {

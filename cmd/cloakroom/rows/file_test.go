@@ -34,7 +34,7 @@ func zipped(text string) string {
 	return b.String()
 }
 
-func TestOnePersonInManyFiles(t *testing.T) {
+func TestManyFileFormatsYieldTheSameRow(t *testing.T) {
 	const object = `{"no":"07","displayName":"Jörg"}`
 	for _, file := range []string{
 		"No;Display Name\r\n07;J\xf6rg\r\n;\r\n", "NO\tDISPLAY-NAME\r07\tJörg\r", "sep=:\nno:display_name\n07:Jörg",
@@ -49,7 +49,7 @@ func TestOnePersonInManyFiles(t *testing.T) {
 	}
 }
 
-func TestUnclearFiles(t *testing.T) {
+func TestAmbiguousInputIsReadCorrectlyOrRefusedWithAHint(t *testing.T) {
 	const top, tabs = "no,display_name,email\n", "no\tdisplay_name\temail\n"
 	for file, want := range map[string]string{
 		top + "1,'t Hart,":                        "0='t Hart",
@@ -83,7 +83,7 @@ func TestUnclearFiles(t *testing.T) {
 	}
 }
 
-func TestColumns(t *testing.T) {
+func TestColumnMappingsBuildFieldsFromCSVAndNestedJSON(t *testing.T) {
 	cfg := config()
 	cfg.List, cfg.Null = "data.all", []string{"-"}
 	cfg.Columns = map[string]string{"display_name": "{n.last}, {n.first}", "email": "mails.1", "address.name": "n.last", "address.zip": "zip"}
@@ -101,7 +101,7 @@ func TestColumns(t *testing.T) {
 	}
 }
 
-func TestArrayWithLongRecordAndNoEnd(t *testing.T) {
+func TestAJSONArrayIsReadPastAnOverlongRecordAndFailsIfUnclosed(t *testing.T) {
 	file, err := Open(strings.NewReader(`[{"email":"`+strings.Repeat("x", 2*MaxRecord)+`"},{"email":"a@x"},{"email":"b@x"}`), config())
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func TestArrayWithLongRecordAndNoEnd(t *testing.T) {
 	}
 }
 
-func TestLongPipe(t *testing.T) {
+func TestAPipeLongerThanThePreviewIsReadCompletely(t *testing.T) {
 	const size, count = 99_999, PipePreview/99_999 + 5
 	file, err := Open(io.MultiReader(strings.NewReader("email\n"), strings.NewReader(strings.Repeat(strings.Repeat("x", size)+"\n", count))), config())
 	if err != nil {
@@ -140,7 +140,7 @@ func TestWholeNumbersWithAPointAreNoted(t *testing.T) {
 //	6    8                a date, in format 15
 //
 // two-sheets.xlsx has a header in Sheet1 too. faults.xlsx has sixteen digits in row 4, #N/A in row 6, and Ada in row 7.
-func TestWorkbook(t *testing.T) {
+func TestXLSXRowsAreReadFromTheOnlyOrNamedSheetAndBadCellsReported(t *testing.T) {
 	read := func(name, sheet string) string {
 		file, err := os.ReadFile("testdata/" + name)
 		if err != nil {

@@ -29,7 +29,7 @@ func listed(text string) (ids []string, _ error) {
 	}
 }
 
-func TestAListIsReadAsAnImportIs(t *testing.T) {
+func TestAnIDListIsReadInTheSameFormatsAsAnImportFile(t *testing.T) {
 	digits := strings.ReplaceAll(listedID, "-", "")
 	for _, text := range []string{
 		"nr;pseudonym;Total, net\n1;<id>;9,90\n",
@@ -48,7 +48,7 @@ func TestAListIsReadAsAnImportIs(t *testing.T) {
 	}
 }
 
-func TestNoPersonIsSkippedAsATitle(t *testing.T) {
+func TestAnIDAboveTheHeaderIsAnErrorAndNotSkippedAsATitle(t *testing.T) {
 	for _, top := range []string{"<id>", "Title\n<id>", "1;<id>", "<id> <id>", `<id>"`, listedID[:35]} {
 		if got, err := listed(top + "\nid\n<id>\n"); err == nil {
 			t.Errorf("%q: got %v, want an error", top, got)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestJoinedExports(t *testing.T) {
+func TestARepeatedHeaderIsSkippedAndRowsUnderADifferentOneAreRejected(t *testing.T) {
 	const top = "no,display_name,email\n"
 	for file, want := range map[string]string{
 		top + "--,-----,---\n1,Ada,":                   "1: 0=Ada",
@@ -38,7 +38,7 @@ func TestSpreadsheetErrorsAreNoValues(t *testing.T) {
 	}
 }
 
-func TestPartsOfAValue(t *testing.T) {
+func TestMappedColumnsDropEmptyTemplatePartsAndReportBadValues(t *testing.T) {
 	for _, c := range []struct{ field, from, file, want string }{
 		{"display_name", "{a} ({b}) {c}", "no,a,b,c\n1,A,,C\n2,A,B,\n3,,,C\n4,A,B,C", "1: 0=A C; 2: 0=A (B); 3: 0=C; 4: 0=A (B) C"},
 		{"display_name", `{a} "{b}" <{c}>`, "no,a,b,c\n1,A,,C\n2,A,B,", `1: 0=A <C>; 2: 0=A "B"`},

@@ -60,7 +60,7 @@ func take(t testing.TB, src Reader) (all []string) {
 	}
 }
 
-func TestCSVRows(t *testing.T) {
+func TestCSVRowsMapToFieldsAndBadRowsAreReportedByLine(t *testing.T) {
 	keyed := config()
 	keyed.Key = "no"
 	renamed := config()
@@ -105,7 +105,7 @@ func TestCSVRows(t *testing.T) {
 	}
 }
 
-func TestHeaderFaults(t *testing.T) {
+func TestABadHeaderIsRefusedWithoutQuotingPersonalData(t *testing.T) {
 	keyed := config()
 	keyed.Key = "no"
 	renamed := config()
@@ -134,7 +134,7 @@ func TestHeaderFaults(t *testing.T) {
 	}
 }
 
-func TestNDJSONRows(t *testing.T) {
+func TestNDJSONRowsMapToFieldsAndBadRowsAreReportedByLine(t *testing.T) {
 	keyed := config()
 	keyed.Key = "no"
 	loose := config()

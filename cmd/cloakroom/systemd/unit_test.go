@@ -25,7 +25,7 @@ func wantAdvice(t *testing.T, about, got, want string) {
 	}
 }
 
-func TestPathsThatTheUnitForbids(t *testing.T) {
+func TestCheckPathAdvisesAUnitSettingForAForbiddenPath(t *testing.T) {
 	link := filepath.Join(t.TempDir(), "link")
 	if err := os.Symlink("/usr", link); err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestPathsThatTheUnitForbids(t *testing.T) {
 	}
 }
 
-func TestShareCommandsThatTheUnitForbids(t *testing.T) {
+func TestCheckCommandExplainsWhyTheUnitBlocksAShareCommand(t *testing.T) {
 	script := filepath.Join(t.TempDir(), "print-share")
 	if err := os.WriteFile(script, []byte("#!/bin/sh\n# needs no sudo here\nexec tpm2_unseal\n"), 0o700); err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 )
 
 // For a missing folder, the warning is about the disk on which it will be created.
-func TestWarningOfANearlyFullDisk(t *testing.T) {
+func TestLowDiskWarningChecksTheNearestExistingFolderFor256MiB(t *testing.T) {
 	dir := t.TempDir()
 	for _, free := range []uint64{0, 255 << 20, 256 << 20, 1 << 40} {
 		looked := ""

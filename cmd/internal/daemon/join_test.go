@@ -45,7 +45,7 @@ func TestOnlyANodeThatHasJoinedStartsWithoutItsTokenFile(t *testing.T) {
 	}
 }
 
-func TestAnUnreadableJoinTokenNamesChown(t *testing.T) {
+func TestTheErrorForAnUnreadableJoinTokenSuggestsChown(t *testing.T) {
 	path := t.TempDir()
 	wantParts(t, withChown(fs.ErrPermission, path).Error(), "sudo chown ", path)
 }

@@ -15,7 +15,7 @@ import (
 	"cloakroom/internal/ui/connect"
 )
 
-func TestOnlyTheJournalGetsPriorities(t *testing.T) {
+func TestLogLinesHavePriorityPrefixesOnlyForTheSystemdJournal(t *testing.T) {
 	for _, format := range []string{"text", "json"} {
 		stream, err := os.Create(filepath.Join(t.TempDir(), "stream"))
 		must(t, err)

@@ -27,7 +27,7 @@ func operatorDialer(t *testing.T) *connect.Dialer {
 	return dialer
 }
 
-func TestExitCodes(t *testing.T) {
+func TestReportMapsEachErrorToAnExitCodeAndAHint(t *testing.T) {
 	for _, test := range []struct {
 		err  error
 		code int
@@ -67,7 +67,7 @@ func TestNoEscapesReachTheTerminal(t *testing.T) {
 
 // If a node's disk is not mounted and its join token is spent, the hint names the disk before it
 // suggests a new token.
-func TestAUsedJoinTokenNamesTheDisk(t *testing.T) {
+func TestTheHintForAUsedJoinTokenFirstSuggestsMountingTheDisk(t *testing.T) {
 	for _, why := range []error{cloakroom.ErrJoinToken, node.ErrNotJoined} {
 		hint := (&nodeexit.Error{Err: fmt.Errorf("start node: %w", why), Joining: true}).Hint()
 		disk, token := strings.Index(hint, "see that its disk is mounted"), strings.Index(hint, "join-token create")

@@ -158,7 +158,7 @@ func TestOnlyVisibleHTMLIsFilled(t *testing.T) {
 const alternatives = "From: ADA <anything@shop.example>\r\nTo: \"ADA\" <ADA@people.invalid>\r\nSubject: For\r\n ADA\r\nContent-Type: multipart/alternative; boundary=b\r\n\r\n" +
 	"--b\r\n\r\nADA\r\n--b\r\nContent-Type: text/html\r\n\r\n<p>ADA</p>\r\n--b--\r\n"
 
-func TestANameStaysText(t *testing.T) {
+func TestANameCannotInjectHeadersHTMLOrMarkers(t *testing.T) {
 	for name, want := range map[string]string{
 		"Ada\r\nBcc: x@x.example\r\n\r\n.\r\n--b--": "Ada  Bcc: x@x.example    .  --b--",
 		`<img src=x> &amp; "Ada" \ (O'Neil), x:y;`:  "",
@@ -185,7 +185,7 @@ func TestANameStaysText(t *testing.T) {
 
 func isASCII(s string) bool { return !strings.ContainsFunc(s, func(r rune) bool { return r > '~' }) }
 
-func TestHeadersThatLeadBackAreDropped(t *testing.T) {
+func TestHeadersThatCouldLeakTheRecipientToTheSenderAreDropped(t *testing.T) {
 	var source string
 	for _, key := range strings.Fields(`Reply-To Cc Bcc Sender Return-Path Errors-To Disposition-Notification-To Return-Receipt-To X-Confirm-Reading-To Mail-Followup-To
 		Resent-To List-Post X-SMTPAPI X-Mailgun-Variables Content-Location Content-Base DKIM-Signature`) {
@@ -320,7 +320,7 @@ func TestEveryMailFitsASevenBitServer(t *testing.T) {
 	}
 }
 
-func TestALastNameLeavesNoSpaceOrComma(t *testing.T) {
+func TestAPlaceholderLastNameIsRemovedWithItsSpaceOrComma(t *testing.T) {
 	for _, full := range []string{"ADA \u2060", "\u2060 ADA", "\u2060, ADA", "\u2060,\u00a0ADA", "\u2060ADA"} {
 		word := mime.BEncoding.Encode("utf-8", marked(full))
 		for _, kind := range []string{"plain", "html"} {

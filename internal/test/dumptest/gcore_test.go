@@ -205,7 +205,7 @@ func checkAESKeyFind(t *testing.T, core string, key []byte) {
 	}
 }
 
-func TestDumpOfNoProcess(t *testing.T) {
+func TestDumpFailsForANonexistentProcess(t *testing.T) {
 	requireDump(t)
 	if core, err := Dump(t.Context(), 1<<22+1, t.TempDir(), "nobody"); err == nil {
 		t.Errorf("dumped a process that does not exist to %s", core)

@@ -39,7 +39,7 @@ func scanBytes(t testing.TB, p *Patterns, b []byte) map[string]Count {
 	return counts
 }
 
-func TestScanCountsRuns(t *testing.T) {
+func TestScanCountsContiguousMatchesAndReportsTheLongest(t *testing.T) {
 	var p Patterns
 	names := p.Class("names", 8)
 	p.Add(names, []byte("kV93hTzQpL07xWbA"))
@@ -76,9 +76,9 @@ func TestScanHonoursTheMinimum(t *testing.T) {
 	}
 }
 
-// TestScanAcrossChunks puts a pattern at every position around the border of
+// TestScanFindsAPatternOnceAcrossAChunkBoundary puts a pattern at every position around the border of
 // the scan buffer.
-func TestScanAcrossChunks(t *testing.T) {
+func TestScanFindsAPatternOnceAcrossAChunkBoundary(t *testing.T) {
 	var p Patterns
 	pattern := []byte("kV93hTzQpL07xWbA")
 	p.Add(p.Class("names", 8), pattern)
@@ -127,7 +127,7 @@ func TestScanFindsEveryPersonInNoise(t *testing.T) {
 	}
 }
 
-func TestForms(t *testing.T) {
+func TestScanFindsUTF16AndJSONAndHexAndBase64Encodings(t *testing.T) {
 	marker := []byte("kV93hTzQ")
 	var p Patterns
 	AddForms(&p, "names", marker)

@@ -40,7 +40,7 @@ func lease(call, ret time.Duration, state State, index uint64) Operation {
 
 const length = 10
 
-func TestValidHistories(t *testing.T) {
+func TestCheckAcceptsValidHistories(t *testing.T) {
 	for name, ops := range map[string][]Operation{
 		"nothing":                          {},
 		"one after the other":              {write(1, 2, 1, 5), read(3, 4, 1), write(5, 6, 2, 6), read(7, 8, 2)},
@@ -70,7 +70,7 @@ func TestValidHistories(t *testing.T) {
 	}
 }
 
-func TestInvalidHistories(t *testing.T) {
+func TestCheckRejectsInvalidHistoriesAndNamesTheViolatedModel(t *testing.T) {
 	for name, c := range map[string]struct {
 		model Model
 		ops   []Operation
@@ -105,7 +105,7 @@ func TestInvalidHistories(t *testing.T) {
 }
 
 // The two models differ: a read that is valid under a lease can violate linearizability.
-func TestALeaseExcusesNoOtherRead(t *testing.T) {
+func TestAStaleReadIsValidOnlyAsALeaseRead(t *testing.T) {
 	ops := []Operation{write(1, 2, 1, 1), write(3, 4, 2, 2), read(5, 6, 1)}
 	if len(Check(ops, Bounds{Lease: length})) == 0 {
 		t.Error("a linearizable read was taken for one under a lease")
@@ -116,7 +116,7 @@ func TestALeaseExcusesNoOtherRead(t *testing.T) {
 	}
 }
 
-func TestMalformedHistories(t *testing.T) {
+func TestCheckRejectsMalformedHistories(t *testing.T) {
 	for name, ops := range map[string][]Operation{
 		"no verb":                    {{State: 1}},
 		"ended before it began":      {read(3, 2, Absent)},
@@ -132,7 +132,7 @@ func TestMalformedHistories(t *testing.T) {
 	}
 }
 
-func TestAFaultNamesTheRead(t *testing.T) {
+func TestAViolationReportNamesTheOffendingRead(t *testing.T) {
 	ops := []Operation{write(1, 2, 1, 1), write(3, 4, Erased, 2), lease(5, 6, Erased, 0), lease(7, 8, 1, 0)}
 	ops[3].Note, ops[3].Subject = "c3 at n2", 0
 	faults := Check(append(ops, Operation{Subject: 1, Verb: Write, State: 5, Call: 1, Return: 2}), Bounds{Lease: length})
@@ -142,7 +142,7 @@ func TestAFaultNamesTheRead(t *testing.T) {
 }
 
 // Moments are in the order of the calls even while the clock stands still.
-func TestNoTwoMomentsAreEqual(t *testing.T) {
+func TestNowIsStrictlyIncreasingEvenIfTheClockStandsStill(t *testing.T) {
 	h := New(func() time.Duration { return 5 })
 	var seen sync.Map
 	var running sync.WaitGroup
@@ -226,7 +226,7 @@ func checkWithoutShortcuts(steps []porcupine.Operation) bool {
 }
 
 // What shortens the search must not change the verdict.
-func TestShortcutsChangeNothing(t *testing.T) {
+func TestSearchOptimizationsDoNotChangeTheVerdict(t *testing.T) {
 	histories := 5000
 	if testing.Short() {
 		histories = 1000
@@ -283,7 +283,7 @@ func TestLongHistoriesTakeNoTime(t *testing.T) {
 }
 
 // Hundreds of reads that cannot tell absent from erased must not make the search try all their orders.
-func TestManyReadsOfGone(t *testing.T) {
+func TestCheckDecidesHundredsOfAbsentOrErasedReadsWithinItsTimeout(t *testing.T) {
 	var ops []Operation
 	for i := range time.Duration(300) {
 		ops = append(ops, lease(10*i, 10*i+25, Gone, 0), lease(9000+10*i, 9000+10*i+25, Gone, 0))

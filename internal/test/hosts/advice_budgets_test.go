@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestAdviceAtABudget(t *testing.T) {
+func TestAdviceToRaiseABudgetLetsRefusedRequestsSucceed(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
 	n1 := f.startCluster(1, "n1")

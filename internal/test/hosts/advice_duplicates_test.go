@@ -13,7 +13,7 @@ import (
 )
 
 // Every number passes to another person after the backup. Then one of two shards goes back to the backup.
-func TestIntegrationDuplicatesAfterARecovery(t *testing.T) {
+func TestIntegrationDuplicateUniqueValuesAreListedAfterAShardRestore(t *testing.T) {
 	integration(t)
 	t.Parallel()
 	f := newFleet(t, nil)

@@ -146,7 +146,7 @@ func TestAdviceAfterTheRemovalOfNodesThatAShardNeeds(t *testing.T) {
 	served(spare)
 }
 
-func TestAdviceForLinksAndLongAbsences(t *testing.T) {
+func TestAdviceForACutLinkADownNodeAndAnUnfinishedUpgrade(t *testing.T) {
 	t.Parallel()
 	needsAdvice(t)
 	network := NewNetwork(t)
@@ -215,7 +215,7 @@ func TestAdviceForTheOnlyHolderOfAShard(t *testing.T) {
 	})
 }
 
-func TestAdviceForDisks(t *testing.T) {
+func TestAdviceForAFrozenOrFullDiskRestoresHealth(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
 	f.Shards = 1

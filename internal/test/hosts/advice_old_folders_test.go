@@ -59,7 +59,7 @@ func (n *Node) awaitStatus(token, method, path string, codes ...int) {
 	})
 }
 
-func TestAdviceAboutTwoOldFolders(t *testing.T) {
+func TestAdviceRecoversFromTheNewestNodeWhenTwoHaveStaleDataFolders(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
 	token := putBackOldFolders(f, "n2", "n3")
@@ -103,7 +103,7 @@ func TestAdviceAboutTwoOldFolders(t *testing.T) {
 }
 
 // The newer node is unsealed first, and gives the two no keys.
-func TestAdviceAboutTwoSealedOldFolders(t *testing.T) {
+func TestAdviceIsToRecoverWhenTwoSealedNodesHaveStaleDataFolders(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
 	token := putBackOldFolders(f, "n2", "n3")
@@ -117,7 +117,7 @@ func TestAdviceAboutTwoSealedOldFolders(t *testing.T) {
 	n2.awaitStatus(token, "GET", erasedPath, 503)
 }
 
-func TestAdviceAboutOneOldFolder(t *testing.T) {
+func TestAdviceForOneStaleDataFolderIsToStartTheUpToDateNodes(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
 	token := putBackOldFolders(f, "n2")

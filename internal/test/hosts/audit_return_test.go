@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestALostLogReturnsBeforeItsKeyRetires(t *testing.T) {
+func TestADeadNodesAuditLogIsRestoredFromBackupBeforeTheOldKeyRetires(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: loses one of three processes")
 	}

@@ -88,7 +88,7 @@ func (p *backupsPage) find(printed, pattern string) string {
 	return found[len(found)-1]
 }
 
-func TestIntegrationThePageOnBackups(t *testing.T) {
+func TestIntegrationTheBackupGuideWorksAsWritten(t *testing.T) {
 	integration(t, "weed")
 	t.Parallel()
 	f := newFleet(t, nil)
@@ -108,8 +108,8 @@ func TestIntegrationThePageOnBackups(t *testing.T) {
 	p.page.Take(t, "With the Debian package", 1) // TestPackagedProduction runs these three
 	p.page.Take(t, "Restore with the Debian package", 1)
 	p.page.Take(t, "Restore with the Debian package", 2)
-	p.page.Take(t, "End all older backups", 1) // TestTheRecipeEndsAllOlderBackups runs it
-	p.page.Take(t, "Rehearse a restore", 1)    // TestARehearsalRunsBesideTheOriginal runs it
+	p.page.Take(t, "End all older backups", 1) // TestTheManualsCommandsMakeAllOlderBackupsUnreadable runs it
+	p.page.Take(t, "Rehearse a restore", 1)    // TestARestoreRehearsalDoesNotDisturbTheRunningOriginal runs it
 	if !json.Valid([]byte(p.page.Take(t, "Save to S3", 2).Script)) {
 		t.Error("the lifecycle rule is not JSON")
 	}

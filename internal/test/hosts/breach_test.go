@@ -12,7 +12,7 @@ import (
 	"cloakroom/internal/test/upuser"
 )
 
-func TestIntegrationFiveCommandsAnswerABreach(t *testing.T) {
+func TestIntegrationTheBreachGuideListsAffectedPeopleInFiveCommands(t *testing.T) {
 	integration(t)
 	t.Parallel()
 	u, page := upuser.New(t), ReadRunbook(t, "../../../docs/govern/breach.md")

@@ -20,7 +20,7 @@ INSERT INTO orders (user_id, total) SELECT id, 9.99 FROM users ORDER BY id;`
 // quickStartEntries is the number of commands in the first section of browser.md.
 const quickStartEntries = 2
 
-func TestClientsShowANameOnOneMachine(t *testing.T) {
+func TestClientsBrowserGuideQuickStartWorksAsWritten(t *testing.T) {
 	needsClients(t)
 	t.Parallel()
 	addrs, err := ports.Free(5)

@@ -11,7 +11,7 @@ import (
 
 // In a container with little memory, a node detects its limit. It refuses deposits before the kernel kills it, keeps answering, and
 // restarts with all its data.
-func TestASmallContainer(t *testing.T) {
+func TestANodeInASmallContainerRefusesDepositsBeforeItIsOOMKilled(t *testing.T) {
 	t.Parallel()
 	procs := Container(t, 160<<20)
 	f := fleetAsRoot(t, nil)

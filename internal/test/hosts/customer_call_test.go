@@ -11,7 +11,7 @@ import (
 	"cloakroom/internal/test/upuser"
 )
 
-func TestIntegrationOneTokenAnswersACustomersCall(t *testing.T) {
+func TestIntegrationTheGuideToACustomersRightsRequestWorksAsWritten(t *testing.T) {
 	integration(t, "jq")
 	t.Parallel()
 	u, page := upuser.New(t), ReadRunbook(t, "../../../docs/govern/rights.md")

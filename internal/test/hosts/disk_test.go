@@ -11,7 +11,7 @@ import (
 // The disk of the directory's leader freezes, and later fills up, while clients work. Their requests
 // still succeed, because data is in memory, and changes to the directory go to a node that can write
 // them.
-func TestFrozenAndFullDisk(t *testing.T) {
+func TestRequestsSucceedWhileTheDirectoryLeadersDiskIsFrozenOrFull(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	f := fleetAsRoot(t, nil)
 	f.ExtraConfig = "audit: { file: audit-%s.log }" // on another disk, because a request that cannot be audited is denied

@@ -117,7 +117,7 @@ func (n *Node) unseal() {
 }
 
 // Nodes advertise names, and get another IP address at every start, as pods do.
-func TestNodesFollowTheirNames(t *testing.T) {
+func TestNodesReconnectByDNSNameAfterTheirIPAddressesChange(t *testing.T) {
 	t.Parallel()
 	network := NewNetwork(t)
 	f := newFleet(t, network)

@@ -10,7 +10,7 @@ import (
 // A script restarts each node as soon as the previous one's process has started, like a supervisor
 // without readiness checks. With shards in memory only, the node with the last copy keeps running
 // until another has it. HURRIES sets the number of rounds.
-func TestRestartsWithoutReadinessChecks(t *testing.T) {
+func TestRestartsWithoutReadinessChecksLoseNoMemoryOnlyData(t *testing.T) {
 	t.Parallel()
 	for range rounds("HURRIES", 1) {
 		f := newFleet(t, nil)

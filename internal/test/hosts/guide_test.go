@@ -54,7 +54,7 @@ func (n *Node) mustRunDocumented(t *testing.T, g *Guide, command, of string) str
 // Three machines form a cluster as the guide says. Under load, nodes are then killed, cut off,
 // drained, removed and replaced. No acknowledged write is lost, and no operator action fails a
 // request.
-func TestTheGuideToThreeMachines(t *testing.T) {
+func TestAClusterFromTheThreeMachineGuideLosesNoWriteAsNodesFailOrLeave(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	needsLock(t)
 	network := NewNetwork(t)

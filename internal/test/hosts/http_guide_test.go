@@ -125,7 +125,7 @@ func TestTheHTTPGuideBuildsAShop(t *testing.T) {
 	}
 }
 
-func TestThePageOnTheHTTPAPI(t *testing.T) {
+func TestTheHTTPAPIPageWorksAsWritten(t *testing.T) {
 	needsHTTPTools(t)
 	newGuideReader(t, t.TempDir()).follow(t, "use/http-api.md", strings.NewReplacer())
 }

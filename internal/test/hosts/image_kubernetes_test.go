@@ -299,7 +299,7 @@ func TestPackagedKubernetesFollowsItsPage(t *testing.T) {
 	r.finish("kubernetes")
 }
 
-func TestPackagedPodWithLittleLockableMemory(t *testing.T) {
+func TestPackagedPodWithLowMemlockLimitExitsWithAdviceThatWorks(t *testing.T) {
 	t.Parallel()
 	k := newKubelet(t)
 	k.lockable, k.names = 64<<10, k.names[:1]

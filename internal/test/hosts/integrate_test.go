@@ -17,7 +17,7 @@ import (
 )
 
 // The guides are entered as written. Only the ports and the token differ, and the Go guide takes the client from the checkout.
-func TestTheGuidesForGoAndSearch(t *testing.T) {
+func TestTheGoAndSearchGuidesWorkAsWritten(t *testing.T) {
 	if os.Getenv("ROOT_ONLY") != "" {
 		t.Skip("it does not take root")
 	}

@@ -19,7 +19,7 @@ import (
 // All nodes and the operator's command are killed at a random moment of a backup, a rotation, a rekey or a restore.
 // The operator then unseals any one node, and repeats the command. Nobody is lost, and no erased person is back.
 // CUTS sets the number of kills, and SEED the moments.
-func TestIntegrationKillsDuringBackupsAndKeyChanges(t *testing.T) {
+func TestIntegrationKillsDuringBackupsAndKeyChangesLoseNoData(t *testing.T) {
 	integration(t)
 	t.Parallel()
 	f, n := startThreeNodes(t, nil)

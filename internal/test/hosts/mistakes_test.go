@@ -58,7 +58,7 @@ func checkMistakes(t *testing.T, f *Fleet, n1 *Node) {
 // Two of the directory's three voters die together. The other nodes serve their subjects until the
 // directory lease expires. Then permissions cannot be checked, so all requests are refused until a
 // voter returns.
-func TestADirectoryWithoutAMajority(t *testing.T) {
+func TestWithoutADirectoryMajorityNodesServeOnlyUntilTheirViewExpires(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	f, n1 := startThreeNodes(t, nil)
 	f.Join(n1, "n4")

@@ -84,7 +84,7 @@ const (
 )
 
 // The guide is entered as written. Only the ports differ, and the mail server is a Mailpit without TLS.
-func TestClientsMoveAShop(t *testing.T) {
+func TestClientsGuideToMigratingAnExistingShopWorksAsWritten(t *testing.T) {
 	needsClients(t)
 	t.Parallel()
 	addrs, err := ports.Free(8)

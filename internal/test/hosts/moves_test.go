@@ -31,7 +31,7 @@ func startSmallCluster(t *testing.T) (*Fleet, *Node) {
 	return f, n1
 }
 
-func TestSetAddress(t *testing.T) {
+func TestSetAddressReconnectsNodesWhoseClusterAddressChanged(t *testing.T) {
 	t.Parallel()
 	f, n1 := startSmallCluster(t)
 	n2, n3 := f.Node("n2"), f.Node("n3")
@@ -68,7 +68,7 @@ func TestSetAddress(t *testing.T) {
 }
 
 // Callers use a drained node until it refuses their connections.
-func TestRemoveOrStopRightAfterDrain(t *testing.T) {
+func TestRemovingOrStoppingANodeRightAfterADrainFailsNoRequest(t *testing.T) {
 	t.Parallel()
 	f, n1 := startSmallCluster(t)
 	f.Join(n1, "n4", "n5", "n6")

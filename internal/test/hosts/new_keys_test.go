@@ -29,7 +29,7 @@ func (n *Node) replaceKeys() {
 	n.mustRun(`for role in operator access auditor; do age -d -i key.txt new/$role.token.age > $role.token; done`)
 }
 
-func TestIntegrationNewKeys(t *testing.T) {
+func TestIntegrationReplacingKeysKeepsDataAndRejectsOldTokensAndNodes(t *testing.T) {
 	integration(t, "age", "age-keygen")
 	t.Parallel()
 	f, n1 := startThreeNodes(t, nil)

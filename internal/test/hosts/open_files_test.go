@@ -11,7 +11,7 @@ import (
 )
 
 // Connections used to take all open files of the process, so that the node could neither write a file nor accept an operator.
-func TestConnectionsLeaveANodeItsOpenFiles(t *testing.T) {
+func TestConnectionsCannotExhaustANodesFileDescriptors(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts real processes")
 	}

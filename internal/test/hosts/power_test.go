@@ -22,7 +22,7 @@ func TestPowerCutLosesNoSubject(t *testing.T) {
 }
 
 // A killed process leaves its writes in the page cache. Here the nodes also lose whatever they have not synced.
-func TestPowerCutThatDropsThePageCache(t *testing.T) {
+func TestPowerCutThatDropsThePageCacheLosesNoSubject(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("xfs_io"); err != nil {
 		t.Skip(err)

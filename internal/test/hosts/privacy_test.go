@@ -11,7 +11,7 @@ import (
 )
 
 // The page is entered as written. Where it shows no output, only the exit code counts.
-func TestThePageOnPrivacy(t *testing.T) {
+func TestTheCommandsOfTheRightsGuideWorkAsWritten(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, nil)
 	n1 := f.Bootstrap("n1")

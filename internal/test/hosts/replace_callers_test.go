@@ -26,7 +26,7 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// runCaller is the main function of a caller of TestEveryMachineIsReplaced. It needs a process
+// runCaller is the main function of a caller of TestReplacingEveryMachineFailsNoClientCall. It needs a process
 // of its own for the name server of that test.
 func runCaller(kind string) {
 	if err := map[string]func() error{"go": callWithGo, "gateway": callHookway, "pages": timePages}[kind](); err != nil {

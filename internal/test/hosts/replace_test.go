@@ -33,7 +33,7 @@ type replacement struct {
 
 // The script of docs/operate/replace.md runs while the three clients and the gateway read and write.
 // DNS is less exact than the page asks: a record comes before its node starts, and goes after it has ended.
-func TestEveryMachineIsReplaced(t *testing.T) {
+func TestReplacingEveryMachineFailsNoClientCall(t *testing.T) {
 	r := newReplacement(t)
 	callers, consoleNode := r.startCallers(), r.startConsole()
 	page, err := os.ReadFile("../../../docs/operate/replace.md")

@@ -54,7 +54,7 @@ func (n *Node) awaitCount(text string, count int) {
 
 const sealedByOrder = "custodians open it with"
 
-func TestIntegrationSeal(t *testing.T) {
+func TestIntegrationSealReachesEveryNodeAndReportsAnUnresponsiveOne(t *testing.T) {
 	integration(t)
 	t.Parallel()
 	f, n1 := startThreeNodes(t, nil)
@@ -100,7 +100,7 @@ func TestIntegrationSeal(t *testing.T) {
 	unseal(2)
 }
 
-func TestIntegrationSealNamesAnOlderNode(t *testing.T) {
+func TestIntegrationStatusNamesAnOlderNodeThatRefusesToSeal(t *testing.T) {
 	integration(t)
 	t.Parallel()
 	f := newFleet(t, nil)
@@ -192,7 +192,7 @@ func TestIntegrationShareInATPM(t *testing.T) {
 }
 
 // An upgrade replaces the program on disk long before the operator restarts a node.
-func TestIntegrationSealKeepsTheRunningProgram(t *testing.T) {
+func TestIntegrationSealReexecutesTheRunningBinaryNotTheOneOnDisk(t *testing.T) {
 	integration(t)
 	t.Parallel()
 	f := newFleet(t, nil)

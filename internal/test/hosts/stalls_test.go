@@ -99,7 +99,7 @@ func (w *stallWatcher) unexcused(t *testing.T, lines []string) (rest []string) {
 	return rest
 }
 
-func TestAStallExcusesOnlyTheFaultsOfItsMoment(t *testing.T) {
+func TestStallWatcherExcusesOnlyFailuresDuringOrJustAfterAStall(t *testing.T) {
 	noon := time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)
 	w := &stallWatcher{lastProbe: noon}
 	for since := time.Second; since <= time.Minute; since += stallProbeEvery { // the first second is a stall

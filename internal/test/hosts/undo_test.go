@@ -16,7 +16,7 @@ import (
 )
 
 // The page is entered as written. Only the folder of the backups differs.
-func TestThePageOnUndoingAMistake(t *testing.T) {
+func TestTheUndoGuideRevertsAScriptsChangesAndKeepsLaterOnes(t *testing.T) {
 	if _, err := exec.LookPath("curl"); err != nil || testing.Short() || os.Getenv("ROOT_ONLY") != "" {
 		t.Skip("it is long, needs curl, and does not take root")
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // The blocks of docs/start/one-node.md that install the unit and restore its node run under systemd.
-func TestPackagedUnitOfUp(t *testing.T) {
+func TestPackagedSystemdUnitForUpInstallsAndRestoresAsDocumented(t *testing.T) {
 	if os.Getenv("DIST") == "" || os.Geteuid() != 0 {
 		t.Skip("`make packages` runs this as root")
 	}

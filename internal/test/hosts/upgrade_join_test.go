@@ -18,7 +18,7 @@ func (n *Node) wantExit(text string) (log string) {
 }
 
 // The cluster begins at level 7, where 0.9.0 may join and 0.8.0 may not, and is then raised.
-func TestIntegrationJoinsOfProgramsThatAreTooOld(t *testing.T) {
+func TestIntegrationANodeTooOldForTheClusterLevelIsRefusedAtJoin(t *testing.T) {
 	integration(t)
 	t.Parallel()
 	today, ninth, eighth := program(t, ""), buildRelease(t, ninthRelease), buildRelease(t, eighthRelease)

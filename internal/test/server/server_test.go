@@ -25,7 +25,7 @@ func TestStartWaitsForReady(t *testing.T) {
 	}
 }
 
-func TestStartTellsWhyNot(t *testing.T) {
+func TestStartReturnsAnErrorWithTheOutputOfAFailedProcess(t *testing.T) {
 	_, err := shell(t, "echo no such flag >&2; exit 2")
 	if err == nil || !strings.Contains(err.Error(), "no such flag") {
 		t.Errorf("got %v, want what the process said", err)
@@ -42,7 +42,7 @@ func TestStartTellsWhyNot(t *testing.T) {
 }
 
 // A node that waits for its custodians says so first, and is ready later.
-func TestStartWaitsForWhatComesBeforeReady(t *testing.T) {
+func TestStartWithUntilReturnsAtThatLineBeforeTheProcessIsReady(t *testing.T) {
 	r, w, err := os.Pipe()
 	Must(t, err)
 	defer r.Close()

@@ -129,7 +129,7 @@ func TestDelaysFollowTheSeed(t *testing.T) {
 	}
 }
 
-func TestDeadlines(t *testing.T) {
+func TestDeadlinesEndBlockedReadsAndWrites(t *testing.T) {
 	withPair(t, Config{Window: 4}, func(t *testing.T, p *pair) {
 		wantNoData(t, p.ca, time.Hour)
 		p.ca.SetWriteDeadline(time.Now().Add(time.Minute))
@@ -183,7 +183,7 @@ func TestAFullWindowWaitsForTheReader(t *testing.T) {
 	})
 }
 
-func TestOneWayCutHoldsAndReleases(t *testing.T) {
+func TestAOneWayCutDelaysBytesInThatDirectionUntilItIsReopened(t *testing.T) {
 	withPair(t, Config{}, func(t *testing.T, p *pair) {
 		p.SetCut("b", "a", Hold)
 		give(t, p.ca, "question")
@@ -200,7 +200,7 @@ func TestOneWayCutHoldsAndReleases(t *testing.T) {
 	})
 }
 
-func TestSwallowedBytesEndAConnection(t *testing.T) {
+func TestDroppedBytesStallOneDirectionOfAConnectionEvenAfterHeal(t *testing.T) {
 	withPair(t, Config{Window: 8}, func(t *testing.T, p *pair) {
 		p.SetCut("a", "b", Swallow)
 		p.Heal() // no bytes were lost meanwhile
@@ -220,7 +220,7 @@ func TestSwallowedBytesEndAConnection(t *testing.T) {
 	})
 }
 
-func TestCrashWithResets(t *testing.T) {
+func TestCrashWithResetResetsConnectionsAndRefusesDials(t *testing.T) {
 	withPair(t, Config{}, func(t *testing.T, p *pair) {
 		p.b.Crash(Reset)
 		wantReadError(t, p.ca, syscall.ECONNRESET)
@@ -263,7 +263,7 @@ func TestSilentCrashIsNoticedAfterRestart(t *testing.T) {
 	})
 }
 
-func TestPause(t *testing.T) {
+func TestAPausedHostAcceptsDialsButTransfersNoDataUntilResume(t *testing.T) {
 	withPair(t, Config{}, func(t *testing.T, p *pair) {
 		p.Pause("b")
 		give(t, p.ca, "hello")
@@ -279,7 +279,7 @@ func TestPause(t *testing.T) {
 	})
 }
 
-func TestBreakAndLoss(t *testing.T) {
+func TestBreakResetsConnectionsAndLossResetsOrSilencesThem(t *testing.T) {
 	withPair(t, Config{Seed: 3}, func(t *testing.T, p *pair) {
 		p.Break("a", "b")
 		wantReadError(t, p.ca, syscall.ECONNRESET)
@@ -348,7 +348,7 @@ func certificate(t *testing.T) (tls.Certificate, *x509.CertPool) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}, pool
 }
 
-func TestTLSOverIt(t *testing.T) {
+func TestTLSWorksOverTheSimulatedNetworkAndLeaksNoPlaintext(t *testing.T) {
 	withPair(t, Config{Window: 1 << 10, Canary: []byte("plain")}, func(t *testing.T, p *pair) {
 		cert, pool := certificate(t)
 		server := tls.Server(p.cb, &tls.Config{Certificates: []tls.Certificate{cert}})

@@ -16,7 +16,7 @@ import (
 )
 
 // Each kind of breaking change removes a line from the list. A pure addition removes none.
-func TestBreaks(t *testing.T) {
+func TestBreakingChangesRemoveASurfaceLineAndAdditionsDoNot(t *testing.T) {
 	for _, c := range [...]struct {
 		what        string
 		list        func(t *testing.T, text string) []string
@@ -88,7 +88,7 @@ func TestBreaks(t *testing.T) {
 }
 
 // A type that moves and leaves an alias behind stays in the list.
-func TestAnAliasKeepsATypeThere(t *testing.T) {
+func TestMovingATypeBehindAnAliasIsNotABreakingChange(t *testing.T) {
 	moved := strings.NewReplacer(
 		"type Config struct { Addr string; Audit audit.Options }", "type Config = audit.Moved",
 		"type Options", "type Moved struct { Addr string; Audit Options }\ntype Options").Replace(goText)
@@ -98,7 +98,7 @@ func TestAnAliasKeepsATypeThere(t *testing.T) {
 	}
 }
 
-func TestFilesGrow(t *testing.T) {
+func TestAddMergesLinesInSortedOrderAndKeepsTheHeader(t *testing.T) {
 	const before = "# What this is.\nb\nd\n"
 	after := surface.Add(before, []string{"c", "a", "b"})
 	if want := "# What this is.\na\nb\nc\nd\n"; after != want {

@@ -25,8 +25,8 @@ import (
 	_ "cloakroom/node"
 )
 
-// TestProgram lists the program's surface by running it, as a user would.
-func TestProgram(t *testing.T) {
+// TestCommandsAndMetricsMatchTheRecordedSurface lists the program's surface by running it, as a user would.
+func TestCommandsAndMetricsMatchTheRecordedSurface(t *testing.T) {
 	t.Parallel()
 	code := source(t)
 	p := program{folder: t.TempDir()}

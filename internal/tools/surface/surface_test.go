@@ -24,7 +24,7 @@ var public = []string{"cloakroom", "cloakroom/client", "cloakroom/client/sealed"
 var frozen = []string{"cloakroom/securemem", "cloakroom/snapshot", "cloakroom/node", "cloakroom/node/api", "cloakroom/node/audit",
 	"cloakroom/cluster/directory", "cloakroom/cluster/disk", "cloakroom/internal/kdf", "cloakroom/internal/sysapi"}
 
-func TestGoNames(t *testing.T) {
+func TestTheExportedGoAPIMatchesTheRecordedSurface(t *testing.T) {
 	t.Parallel()
 	source(t)
 	load, err := surface.Loader(root)
@@ -42,13 +42,13 @@ func TestGoNames(t *testing.T) {
 	}))
 }
 
-func TestSettings(t *testing.T) {
+func TestNodeSettingsMatchTheRecordedSurface(t *testing.T) {
 	t.Parallel()
 	hold(t, "settings.txt", surface.Settings(string(nodefile.Reference())))
 }
 
 // The servers' own packages check that they match these descriptions.
-func TestHTTP(t *testing.T) {
+func TestHTTPRoutesAndProblemsMatchTheRecordedSurface(t *testing.T) {
 	t.Parallel()
 	var lines []string
 	for _, port := range [...]struct {

@@ -25,7 +25,7 @@ func TestCtrlCEndsAPrompt(t *testing.T) {
 	}
 }
 
-func TestTimesAsPeopleTypeThem(t *testing.T) {
+func TestParseTimeAcceptsCommonFormatsAndRejectsAmbiguousOnes(t *testing.T) {
 	now := time.Date(2026, 3, 10, 12, 0, 0, 0, time.UTC)
 	for text, want := range map[string]string{
 		"2026-3-1": "03-01 00:00 day", "1.3.2026": "03-01 00:00 day", "3/13/2026": "03-13 00:00 day",

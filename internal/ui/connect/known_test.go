@@ -33,7 +33,7 @@ func TestAFingerprintFileThatOthersCanWriteIsIgnored(t *testing.T) {
 	}
 }
 
-func TestTrustedRuntimeFolders(t *testing.T) {
+func TestARuntimeFolderIsTrustedOnlyIfNoOtherUserCanWriteItsPath(t *testing.T) {
 	uid := os.Geteuid() + 1
 	folder := func(uid int, mode fs.FileMode) *fstest.MapFile {
 		return &fstest.MapFile{Mode: fs.ModeDir | mode, Sys: &syscall.Stat_t{Uid: uint32(uid)}}
@@ -73,7 +73,7 @@ func TestAWaitingCommandRereadsTheFingerprintFile(t *testing.T) {
 
 // A known address is pinned to its node. A known cluster is accepted only at addresses that it has
 // certified; otherwise the client passes "" as the cluster.
-func TestKnownServers(t *testing.T) {
+func TestKnownServersPinAnAddressToItsNodeAndTrustCertifiedPeers(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	const at, other = "n1.example.org:8201", "n2.example.org:8201"
 	servers, err := ReadKnown()

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func TestTheWaysToWriteWait(t *testing.T) {
+func TestWaitFlagAcceptsAnOptionalDurationInAnyPosition(t *testing.T) {
 	for args, want := range map[string]string{
 		"n1": "n1 0s", "n1 --wait": "n1 5m0s", "--wait n1": "n1 5m0s", "n1 --wait=false": "n1 0s",
 		"n1 --wait=2m": "n1 2m0s", "n1 --wait 2m": "n1 2m0s", "--wait 2m n1": "n1 2m0s",

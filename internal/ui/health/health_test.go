@@ -61,7 +61,7 @@ func check(t *testing.T, what string, r Report, want string) {
 	}
 }
 
-func TestFindingsOfACluster(t *testing.T) {
+func TestEachClusterStateYieldsItsProblemAndWarningCodes(t *testing.T) {
 	for _, tt := range []struct {
 		what, want string
 		change     func(*Cluster)
@@ -177,7 +177,7 @@ func TestFindingsNameTheRightNextStep(t *testing.T) {
 	}
 }
 
-func TestNothingIsGivenUpWhileAFolderMayHoldTheLastCopy(t *testing.T) {
+func TestNoWipeOrAcceptLossIsAdvisedWhileAFolderMayHoldTheLastCopy(t *testing.T) {
 	for what, change := range map[string]func(*Cluster){
 		"a stopped shard":              func(c *Cluster) { c.Losses = []sysapi.Loss{{Stopped: true}} },
 		"beside one that has a loss":   func(c *Cluster) { c.Losses = []sysapi.Loss{{Stopped: true}, {Shard: 1}} },
@@ -193,7 +193,7 @@ func TestNothingIsGivenUpWhileAFolderMayHoldTheLastCopy(t *testing.T) {
 	}
 }
 
-func TestFindingsOfOneNode(t *testing.T) {
+func TestEachStageOfANodeYieldsItsProblemCode(t *testing.T) {
 	for stage, want := range map[string]string{"joining": "starting/", "pending": "node-waits/", "sealed": "sealed/", "starting": "starting/", "removed": "removed/", "ready": "not-ready/"} {
 		check(t, stage, OfNode(&sysapi.Public{Stage: stage, Sealed: stage == "sealed" || stage == "pending"}, ""), want)
 	}
@@ -248,7 +248,7 @@ func TestAReplicaWithoutAVoteCanBeTheLastCopy(t *testing.T) {
 	}
 }
 
-func TestNoMemoryIsAdvisedDuringCompaction(t *testing.T) {
+func TestLowMemoryAdviceIsToWaitIfCompactionCanReclaimIt(t *testing.T) {
 	c := healthyCluster(3, 3)
 	for i, free := range []int64{0, 2 << 20, 15 << 20} {
 		c.Nodes[i].Condition = sysapi.Condition{MemoryFree: free, MemoryLow: i < 2, MemoryRoom: 100 << 20, MemoryReclaimable: 50 << 20}

@@ -56,7 +56,7 @@ func (c *Cluster) removeDead(nodes ...string) {
 	}
 }
 
-func TestTheFirstAdviceLosesNothing(t *testing.T) {
+func TestBringingNodesBackIsAdvisedBeforeStepsThatLoseData(t *testing.T) {
 	for _, tt := range []struct {
 		what         string
 		change       func(*Cluster)
@@ -130,7 +130,7 @@ func TestARemovalNamesTheShardsThatItStops(t *testing.T) {
 	}
 }
 
-func TestADrainedNodeDoesNotStandInForADeadOne(t *testing.T) {
+func TestSafeToStopDoesNotCountOnADrainedNodeToReplaceADeadOne(t *testing.T) {
 	c := healthyCluster(4, 3)
 	c.Checkup.Nodes[1].Missed, c.List[3].Drain = true, &sysapi.Drain{}
 	if got := c.Obstacle("n1"); !strings.Contains(got, "needs n2") {
@@ -138,7 +138,7 @@ func TestADrainedNodeDoesNotStandInForADeadOne(t *testing.T) {
 	}
 }
 
-func TestLeadersThatStayHaveAReason(t *testing.T) {
+func TestLeadersObstacleExplainsWhyLeadershipHasNotMoved(t *testing.T) {
 	for _, tt := range []struct {
 		change func(*Cluster)
 		want   string
@@ -159,7 +159,7 @@ func TestLeadersThatStayHaveAReason(t *testing.T) {
 	}
 }
 
-func TestALossNamesTheOldLogsBeforeItsAcceptance(t *testing.T) {
+func TestAnUnacceptedLossNamesTheNodesThatStillHaveOldLogs(t *testing.T) {
 	c := fiveNodes()
 	c.Losses, c.Unwiped = []sysapi.Loss{{}}, []string{"n9"}
 	c.Nodes[1].Warnings = []sysapi.Warning{{Kind: healthcode.SetAside.String()}}

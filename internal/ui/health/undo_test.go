@@ -8,7 +8,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-func TestFromWhenAnUndoIsPossible(t *testing.T) {
+func TestTheReportGivesTheEarliestTimeFromWhichChangesCanBeUndone(t *testing.T) {
 	at := func(day int) time.Time { return time.Date(2026, 3, day, 0, 0, 0, 0, time.UTC) }
 	for want, tt := range map[string]struct {
 		change func(*Cluster)

@@ -8,7 +8,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-func TestTheWarningsOfANodeAreShownAndHoldNothingUp(t *testing.T) {
+func TestNodeWarningsAreReportedWithoutMakingTheClusterUnhealthy(t *testing.T) {
 	var c Cluster
 	c.Nodes = []sysapi.NodeStatus{{Name: "n2", Condition: sysapi.Condition{Warnings: []sysapi.Warning{{Kind: healthcode.Certificate.String(), Text: "it ends", Action: "renew it"}}}}}
 	r := newReport("n1")

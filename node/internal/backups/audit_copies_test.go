@@ -21,7 +21,7 @@ func entries(first, last int) string {
 	return text.String()
 }
 
-func TestARestoredFileThatIsNeededKeepsTheEarlierOnes(t *testing.T) {
+func TestARestoreKeepsSavedAuditFilesUpToTheLastOneWithLostEntries(t *testing.T) {
 	for name, test := range map[string]struct{ own, want []string }{
 		"all have survived":     {[]string{entries(1, 2), entries(3, 5)}, nil},
 		"the last is shorter":   {[]string{entries(1, 2), entries(3, 3)}, []string{"a", "b"}},

@@ -57,7 +57,7 @@ func TestOnlyTheHandlerSeesTheToken(t *testing.T) {
 }
 
 // Go keeps strings of one byte in a read-only table.
-func TestAValueOfOneByteIsNotWrittenTo(t *testing.T) {
+func TestWipingAOneByteAuthorizationHeaderDoesNotCrash(t *testing.T) {
 	var g Guard
 	text := []byte("GET / HTTP/1.1\r\nAuthorization: x\r\n\r\n")
 	g.Hide(text)

@@ -28,7 +28,7 @@ func wantClasses(t *testing.T, form func(dst, text []byte) []byte, classes [][]s
 	}
 }
 
-func TestCanonicalTexts(t *testing.T) {
+func TestOnlyEquivalentTextsShareACanonicalForm(t *testing.T) {
 	wantClasses(t, Canonical, [][]string{
 		{"admin", "ADMIN", "ad\u200bmin", "ａｄｍｉｎ", " admin\u00a0", "\ufeffad\u00admin\ufe0f", "admin\u3164", "admin\u2800", "𝐀dmin", "admin\U000e0041"},
 		{"ad min", "ad  min", "ad \u200b\u3000min", "ad\nmin"}, {"ádmin", "a\u200d\u0301dmin"}, {"аdmin"}, {"ad-min"},
@@ -36,7 +36,7 @@ func TestCanonicalTexts(t *testing.T) {
 	})
 }
 
-func TestMailboxes(t *testing.T) {
+func TestOnlyEquivalentEmailAddressesShareAMailboxForm(t *testing.T) {
 	wantClasses(t, Mailbox, [][]string{
 		{"kai@bücher.example", "KAI@BÜCHER.example", "kai@xn--bcher-kva.example", "kai@XN--BCHER-KVA.ｅxample", "ka\u034fi@bu\u0308cher.example"},
 		{"kai@bucher.example"}, {"\u212aai@bucher.example"}, {"ｋai@bucher.example"}, {"k.ai@bucher.example"}, {"kai@xn--bucher-.example"},

@@ -15,7 +15,7 @@ func formOf(form func(dst, text []byte) []byte, text string) string {
 	return string(form(make([]byte, 0, Growth*len(text)), []byte(text)))
 }
 
-func TestForms(t *testing.T) {
+func TestTheExactFormFoldsCaseAndTheLooseFormAlsoAccentsAndWidth(t *testing.T) {
 	for _, c := range []struct{ text, exact, loose string }{
 		{"MÜLLER", "mu\u0308ller", "muller"},
 		{"Straẞe", "strasse", "strasse"},

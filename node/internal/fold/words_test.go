@@ -10,7 +10,7 @@ func matches(value, query string) bool {
 	return Match([]byte(formOf(Value, value)), []byte(formOf(Words, query)))
 }
 
-func TestMatch(t *testing.T) {
+func TestAQueryMatchesANameDespiteDifferentSpacingAndPunctuation(t *testing.T) {
 	for _, c := range []struct {
 		value        string
 		finds, skips []string

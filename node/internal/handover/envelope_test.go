@@ -35,7 +35,7 @@ func sealed(t *testing.T, mem *securemem.Memory, content string) (mine *Request,
 	return mine, encapsulated, encrypted
 }
 
-func TestKeysArrive(t *testing.T) {
+func TestSealedKeysOpenUnchangedForTheirRequester(t *testing.T) {
 	mem := securememtest.Open(t)
 	content := strings.Repeat("keyring ", 300)
 	mine, encapsulated, box := sealed(t, mem, content)
@@ -64,7 +64,7 @@ func TestKeysArrive(t *testing.T) {
 
 // The keys open only for the parties that they were encrypted for. Another cluster, giver, taker, incarnation, connection or key
 // fails.
-func TestKeysOpenForNobodyElse(t *testing.T) {
+func TestSealedKeysDoNotOpenForOtherPartiesOrAfterTampering(t *testing.T) {
 	mem := securememtest.Open(t)
 	mine, encapsulated, box := sealed(t, mem, "keyring")
 	other, err := NewRequest()

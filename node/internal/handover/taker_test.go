@@ -15,7 +15,7 @@ func TestANodeThatJoinedAnewDoesNotUnsealItself(t *testing.T) {
 }
 
 // Members up to 0.9.0 say that a node is unknown while they only lack its registration.
-func TestANewcomerDoubtsThatItIsUnknownUntilAllMembersSaySo(t *testing.T) {
+func TestAnUnknownNodeRefusalIsFinalForANewNodeOnlyIfAllMembersAgree(t *testing.T) {
 	var (
 		unknown  = &membership.Refusal{Verdict: wire.UnknownNode}
 		copied   = &membership.Refusal{Verdict: wire.Copied}

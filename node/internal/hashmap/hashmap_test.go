@@ -43,7 +43,7 @@ func TestAMapAgreesWithGosMap(t *testing.T) {
 	}
 }
 
-func TestMemoryFollowsTheEntries(t *testing.T) {
+func TestMemoryStaysProportionalToTheNumberOfEntries(t *testing.T) {
 	var m Map
 	for n := uint64(1); n <= 300_000; n++ {
 		if m.Swap(hash(n), byte(n)); n%20_000 == 0 && m.bytes() > 14*int(n) {

@@ -7,7 +7,7 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-func TestARoundOfRefusalsEndsAJoinOnlyIfNoMemberCanKnowBetter(t *testing.T) {
+func TestAJoinRefusalIsFinalOnlyIfNoOtherMemberCouldStillAccept(t *testing.T) {
 	var (
 		down        = errors.New("connection refused")
 		unknown     = &Refusal{Verdict: wire.BadToken}

@@ -9,7 +9,7 @@ import (
 	"cloakroom/internal/test/golden"
 )
 
-func TestGoldenMembers(t *testing.T) {
+func TestTheMembersFileMatchesItsGoldenFile(t *testing.T) {
 	const path = "testdata/members-1.golden"
 	got, err := sampleFile()
 	if err != nil {

@@ -26,7 +26,7 @@ func (p Part) finds(number string) bool {
 	return p.Groups != nil && hasAll(stored, p.Words) && (hasAll(stored, p.Groups) || p.International != nil && bytes.Contains(stored, p.International))
 }
 
-func TestWholeNumbers(t *testing.T) {
+func TestCompleteNumbersParseToE164AndOtherInputIsRejected(t *testing.T) {
 	for _, c := range []struct{ region, number, typed string }{
 		{"DE", "+494076543210", "040 76543210|040/7654321-0|(040) 76 54 32 10|+49 (0)40 76543210|(+49) 40 76543210|0049 40/76543210|tel:+49-40-76543210|\u202a+49\u00a040\u201176543210\u202c|０４０７６５４３２１０|٠٤٠٧٦٥٤٣٢١٠"},
 		{"DE", "", "040 765432/1|040 7654 / 7655|040 765432 x1|0800 FLOWERS|-||+|040 76543 040 76544|7654321|33142685300|4930123456|030|00|+999 123456"},
@@ -83,7 +83,7 @@ func TestEveryRegionAgreesWithTheLibrary(t *testing.T) {
 	}
 }
 
-func TestPartsFindTheirNumbers(t *testing.T) {
+func TestAPartlyTypedPhoneNumberMatchesTheFullNumber(t *testing.T) {
 	for _, c := range []struct{ region, number, typed string }{
 		{"DE", "+493012340567", "030 1234|030/12340567|(030) 1234-0567|0049 30 12|+49 (0)30 123|0049 (0) 30|+49 030 12|(0)30 123|0567|567 30|０３０ １２|+ 49 30|+4"},
 		{"", "+493012340567", "0049 30 1234|+49 30 1234-0567|0567|30 1234"},

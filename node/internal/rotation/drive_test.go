@@ -9,7 +9,7 @@ import (
 )
 
 // Nodes of different versions must be able to rotate the data key together, so the report's format is fixed.
-func TestTheGoldenReport(t *testing.T) {
+func TestARotationReportMatchesItsGoldenFile(t *testing.T) {
 	golden, err := os.ReadFile("testdata/report-1.json")
 	if err != nil {
 		t.Fatal(err)

@@ -22,7 +22,7 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-func TestTheGoldenFile(t *testing.T) {
+func TestTheSealFileAndItsSignedBytesKeepTheirFormat(t *testing.T) {
 	data, err := os.ReadFile("testdata/seal-1.json")
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-func TestOwnSharesOutlastAGatheringButNotTheUnseal(t *testing.T) {
+func TestANodesOwnSharesSurviveTheShareTimeoutUntilTheyAreWiped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 1 << 20})
 		if err != nil {

@@ -73,7 +73,7 @@ func TestLocalesAreChecked(t *testing.T) {
 }
 
 // A new version of the library could bring a letter of three characters to another language than Hungarian.
-func TestTwoLettersTellTheFirstWeightInEveryLocale(t *testing.T) {
+func TestFirstWeightIsAPrefixOfTheCollationKeyInEveryLocale(t *testing.T) {
 	const letters = "abcdeghijklnopstuwyz'"
 	for _, locale := range collate.Supported() {
 		if _, err := ParseLocale(locale.String()); err != nil {

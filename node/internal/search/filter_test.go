@@ -21,7 +21,7 @@ func filled(hashOf func(row uint64) uint64) (f filter, set int) {
 	return f, set
 }
 
-func TestAFilterHasEveryHashAndFewOthers(t *testing.T) {
+func TestAFilterHasNoFalseNegativesAndFewFalsePositives(t *testing.T) {
 	f, _ := filled(func(row uint64) uint64 { return row })
 	others := 0
 	for row := range uint64(filterRows) {
@@ -37,7 +37,7 @@ func TestAFilterHasEveryHashAndFewOthers(t *testing.T) {
 	}
 }
 
-func TestAFilterDoesNotShowEqualValues(t *testing.T) {
+func TestAFilterSetsAboutAsManyBitsForEqualValuesAsForDistinctOnes(t *testing.T) {
 	_, different := filled(func(row uint64) uint64 { return row })
 	f, equal := filled(func(uint64) uint64 { return 7 })
 	if !f.mayHave(7) || equal < different*95/100 || equal > different*105/100 {

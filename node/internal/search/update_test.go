@@ -179,7 +179,7 @@ func TestAChangeReadsOnlyTheChangedRecords(t *testing.T) {
 	}
 }
 
-func TestAMergeWithoutMemoryIsRepeated(t *testing.T) {
+func TestAMergeThatRunsOutOfMemoryKeepsTheIndexAndCanBeRetried(t *testing.T) {
 	r := newRig(t, 1)
 	people := numbered(0, 100)
 	r.write(0, people...)

@@ -52,7 +52,7 @@ func randomCommand(t *testing.T, seed uint64) golden.Case {
 	}
 }
 
-func TestRandomFlagsOfGrantsKeepTheirResults(t *testing.T) {
+func TestRandomGrantFlagsGiveTheGoldenResults(t *testing.T) {
 	var cases []golden.Case
 	for seed := range uint64(1000) {
 		cases = append(cases, randomCommand(t, seed))

@@ -41,7 +41,7 @@ func TestACopyOfARunningLogPassesAfterAnUnconfirmedTrim(t *testing.T) {
 	}
 }
 
-func TestACopyWithNewHashesIsAnEdit(t *testing.T) {
+func TestVerifyDetectsAnEditInACopiedLogWithRecomputedHashes(t *testing.T) {
 	for _, firstKept := range []int{2, 8, 10} {
 		h := copiedHistory(t, t.TempDir(), 5, firstKept)
 		entries := h.logs[0].entries

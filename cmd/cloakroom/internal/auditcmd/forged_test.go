@@ -102,7 +102,7 @@ func TestAMissingFileDoesNotHideAnEdit(t *testing.T) {
 	h.wantEdit("cluster", "files")
 }
 
-func TestTheLastLineNamesAnEditBeforeUnreadableLogs(t *testing.T) {
+func TestTheFailureSummaryListsEditedLogsBeforeUnreadableOnes(t *testing.T) {
 	down := client.AuditLog{KeptBy: "n1", Err: errors.New("down")}
 	wrongHash := `{"v":2,"seq":1,"hash":"` + strings.Repeat("0", 64) + `"}`
 	edited := client.AuditLog{Files: []io.Reader{strings.NewReader(wrongHash)}}

@@ -229,7 +229,7 @@ func (h *history) verify() map[string]audit.Report {
 	return reports
 }
 
-func TestVerifyAccusesOnlyEditedLogsInSeededOrders(t *testing.T) {
+func TestVerifyReportsEditsOnlyForEditedLogsInRandomHistories(t *testing.T) {
 	orders, dir := uint64(500), t.TempDir()
 	if testing.Short() {
 		orders = 20

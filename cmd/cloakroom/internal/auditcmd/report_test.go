@@ -35,7 +35,7 @@ func printed(r audit.Report) string {
 }
 
 // An edit before a broken line was accepted as the loss of one entry.
-func TestAnAcceptedLossCoversWhatItsHoleLeavesUnproven(t *testing.T) {
+func TestAnAcceptedLossIncludesUnprovenEntriesButExcusesNoLaterEdit(t *testing.T) {
 	m := twentyEntries(t)
 	places := placesOf(m.folders[""])
 	rewrite(places[4].entry().Head, places[5:16], otherOutcome)
@@ -70,7 +70,7 @@ func (m *clusterModel) confirmTrim(first int) {
 	m.folders[""] = m.folders[""][first/5:]
 }
 
-func TestADeletedFileStandsOutFromAConfirmedTrim(t *testing.T) {
+func TestVerifyDistinguishesADeletedFileFromAConfirmedTrim(t *testing.T) {
 	m := twentyEntries(t)
 	m.confirmTrim(6)
 	honest := printed(m.store(t.TempDir()).verifyCluster())

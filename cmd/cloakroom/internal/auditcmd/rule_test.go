@@ -42,7 +42,7 @@ func TestVerifyProvesOnlyWhatWasWrittenAndNamesTheRest(t *testing.T) {
 	}
 }
 
-func TestAnHonestLogPassesAndOnlyLogrotateIsSuspected(t *testing.T) {
+func TestAnUneditedLogPassesAndOnlyLogrotateCausesUnconfirmedTrims(t *testing.T) {
 	dir := t.TempDir()
 	for seed := range auditSeeds(t, testing.Short()) / 4 {
 		m := runModel(t, seed, 0)

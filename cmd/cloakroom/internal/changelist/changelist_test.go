@@ -21,7 +21,7 @@ var saved = []string{
 	"\xff\xfe" + strings.Join(strings.Split(row+"\n", ""), "\x00") + "\x00",
 }
 
-func TestAListIsReadAsPeopleSaveIt(t *testing.T) {
+func TestParseAcceptsResavedListsButNotRoundedTimesOrCutRows(t *testing.T) {
 	for _, text := range saved {
 		if list, err := Parse([]byte(text)); err != nil || len(list) != 1 || Format(list[0]) != row {
 			t.Errorf("%q: got %v, %v", text, list, err)
@@ -38,7 +38,7 @@ func TestAListIsReadAsPeopleSaveIt(t *testing.T) {
 }
 
 // Release 0.5.0 wrote the list. An approval of a revert covers the list's hash, so that must not change either.
-func TestTheGoldenList(t *testing.T) {
+func TestAListOfRelease050RoundTripsAndKeepsItsHash(t *testing.T) {
 	golden, err := os.ReadFile("testdata/list-1.golden")
 	if err != nil {
 		t.Fatal(err)

@@ -44,7 +44,7 @@ func (d drainingNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-func TestTheExitCodeOfADrainIsTrue(t *testing.T) {
+func TestDrainExitsWithZeroOnlyIfTheRequestedDrainHasFinished(t *testing.T) {
 	const (
 		emptied  = `"alive":true,"drain":{"done":true,"audit":{"state":"done","to":"n2"}}`
 		leading  = `"alive":true,"leads":2,"drain":{"leaders_only":true,"left":2}`

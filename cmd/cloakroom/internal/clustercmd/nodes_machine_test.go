@@ -7,7 +7,7 @@ import (
 	"cloakroom/client"
 )
 
-func TestBackupsOfAnUnknownMachineAreNamedOnce(t *testing.T) {
+func TestJobAdviceListsOnceEachBackupFolderThatNoNodeSavesTo(t *testing.T) {
 	nodes := []client.Node{{}, {Machine: &client.Machine{BackupTo: "/of-up/"}}}
 	folders := []client.BackupStore{{Name: "/of-up/"}, {Name: "/nightly/"}, {Name: "/nightly/"}}
 	got := strings.Join(jobAdvice(nodes, folders), "\n")
@@ -16,7 +16,7 @@ func TestBackupsOfAnUnknownMachineAreNamedOnce(t *testing.T) {
 	}
 }
 
-func TestAShareCommandIsNamed(t *testing.T) {
+func TestMachineAdviceMentionsAConfiguredShareCommand(t *testing.T) {
 	got := machineAdvice(&client.Machine{ShareCommands: 1})
 	if len(got) != 1 || !strings.Contains(got[0], "--share-command") {
 		t.Errorf("got %q, want advice on --share-command", got)

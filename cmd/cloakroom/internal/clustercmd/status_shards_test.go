@@ -7,7 +7,7 @@ import (
 	"cloakroom/client"
 )
 
-func TestShardsListHasAColumnOnlyIfThereAreReadReplicas(t *testing.T) {
+func TestShardsListHasAReadReplicaColumnOnlyIfThereAreAny(t *testing.T) {
 	const voters = `"leader":"a","majority":true,"role":"absent","members":[{"node":"a","state":"voter","alive":true}]`
 	const readers = `,"subjects":7,"read_replicas":[{"node":"e"},{"node":"b","alive":true,"ready":true},` +
 		`{"node":"c","alive":true},{"node":"d","alive":true,"leaving":true}]`

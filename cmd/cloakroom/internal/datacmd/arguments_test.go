@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestListsOfIDs(t *testing.T) {
+func TestParseIDsAcceptsCommonListFormatsAndNamesABadID(t *testing.T) {
 	fill := strings.NewReplacer("<1>", firstID, "<1 upper>", strings.ToUpper(firstID), "<2>", secondID, "<m>", firstMarker).Replace
 	for list, want := range map[string]string{
 		"<1 upper> <2>": "", "<1>, <2>,\n": "", "[\n \"<1>\",\n \"<2>\"\n]": "", "'<1>';{<2>}": "",

@@ -8,7 +8,7 @@ import (
 	"cloakroom/cmd/cloakroom/rows"
 )
 
-func TestADateProvesTheOrderOnlyForItsSeparator(t *testing.T) {
+func TestDayMonthOrderIsInferredOnlyFromDatesWithTheSameSeparator(t *testing.T) {
 	for _, c := range []struct{ proof, date, want string }{
 		{"05/26/1970", "04.05.1970", "1970-05-04"},
 		{"05/26/1970", "04/05/1970", "1970-04-05"},

@@ -126,7 +126,7 @@ func TestRevealGoesOnThroughAnOutage(t *testing.T) {
 	}
 }
 
-func TestRevealTellsAShardThatIsAwayFromAnErasure(t *testing.T) {
+func TestRevealDistinguishesUnavailablePeopleFromErasedOnes(t *testing.T) {
 	r := newRevealRig("Ada")
 	r.resolve = func(ids []cloakroom.Pseudonym) (*client.Resolved, error) {
 		return &client.Resolved{Missing: ids[:1], Unavailable: ids[1:]}, nil
@@ -137,7 +137,7 @@ func TestRevealTellsAShardThatIsAwayFromAnErasure(t *testing.T) {
 	}
 }
 
-func TestRevealKeepsNeitherALongLineNorEverybody(t *testing.T) {
+func TestRevealUsesBoundedMemoryForALongLineWithManyPeople(t *testing.T) {
 	r := newRevealRig("Ada")
 	var line []byte
 	for i := range revealPeople + 10_000 {

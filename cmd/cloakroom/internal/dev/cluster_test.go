@@ -45,7 +45,7 @@ func TestQuorumCountsOnlyRunningIncarnations(t *testing.T) {
 }
 
 // Right after two kills, which no node can have noticed yet, the cluster knows which groups are lost.
-func TestAKillRightAfterAKill(t *testing.T) {
+func TestASecondKillThatLosesTheMajorityIsRefusedUnlessForced(t *testing.T) {
 	c := startCluster(t, 3)
 	if err := c.kill(2, false); err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ func TestSamplePeopleFitSmallRequestBuffers(t *testing.T) {
 }
 
 // A batch is repeated after a leader change. That is safe, because the sample people have fixed ids.
-func TestPeopleAreDepositedAgain(t *testing.T) {
+func TestABatchOfSamplePeopleIsRetriedAfterAnUnknownOutcome(t *testing.T) {
 	server := clienttest.Start(t)
 	var calls atomic.Int64
 	server.Hook(func(w http.ResponseWriter, r *http.Request) bool {

@@ -25,7 +25,7 @@ func TestPseudonymsAreFoundInDumps(t *testing.T) {
 	}
 }
 
-func TestUselessFilesAreRefused(t *testing.T) {
+func TestFindPseudonymsRefusesEmptyBinaryOrOversizedDumps(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "no pseudonym", undashed + undashed: "no pseudonym", strings.ReplaceAll(dashed+" "+undashed, "4e6f", "7e6f"): "no pseudonym",
 		"\x1f\x8b " + dashed: "compressed", "PGDMP " + dashed: "pg_restore", "SQLite format 3\x00" + dashed: ".dump",

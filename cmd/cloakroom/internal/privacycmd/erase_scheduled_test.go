@@ -9,7 +9,7 @@ import (
 
 const firstID, secondID = "00000000-0000-4000-8000-000000000001", "00000000-0000-4000-8000-000000000002"
 
-func TestListsOfErasures(t *testing.T) {
+func TestIDsOfErasuresReadsIDsOrJSONAndNamesAMalformedObject(t *testing.T) {
 	line := func(id, more string) string {
 		return `{"id":"` + id + `","state":"scheduled","taken_from":["00000000-0000-4000-8000-000000000003"]` + more + "}\n"
 	}

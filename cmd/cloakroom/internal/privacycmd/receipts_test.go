@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestSavedDocuments(t *testing.T) {
+func TestSavedDocumentsAreReadFromJSONOrHTTPOutputUpToAnError(t *testing.T) {
 	for file, want := range map[string]string{
 		"{}{\r\n}\r\n\ufeff[{}, {}]": "4 <nil>",
 		"HTTP/1.1 100 Continue\r\n\r\nHTTP/2 200 \r\nA: {\r\n\r\n{}HTTP/1.1 200 OK\r\n\r\n{}": "2 <nil>",

@@ -41,7 +41,7 @@ func mustParse(t *testing.T, text string) *File {
 	return file
 }
 
-func TestEveryWayToSaveAFileGivesTheSameFields(t *testing.T) {
+func TestParseGivesTheSameFieldsForAnyEncodingLineEndOrWhitespace(t *testing.T) {
 	want := mustParse(t, shop).fields
 	for name, text := range map[string]string{
 		"BOM": "\ufeff" + shop, "CRLF": strings.ReplaceAll(shop, "\n", "\r\n"), "JSON with tabs": shown,

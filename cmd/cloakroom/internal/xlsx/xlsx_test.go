@@ -91,7 +91,7 @@ func TestNumberKeepsItsValue(t *testing.T) {
 	checkCell(t, `date1904="1"`, "builtin 14", "n", "<v>0</v>", faultEarly)
 }
 
-func TestOtherCellsIgnoreTheirFormat(t *testing.T) {
+func TestNonNumericCellsIgnoreTheirNumberFormat(t *testing.T) {
 	for _, c := range [][3]string{
 		{"s", "<v>0</v>", "Jo Lind"}, {"s", "<v>1</v>", "田中"}, {"s", "<v>2</v>", "_x0041_😀"}, {"s", "<v>3</v>", faultDamaged},
 		{"inlineStr", "<is><t>007</t></is>", "007"}, {"str", "<f>A1</f><v>a_x000A_b</v>", "a\nb"}, {"n", "<f>A1</f><v/>", faultNoResult},

@@ -30,7 +30,7 @@ func isSample(g *BrowserGrant) bool {
 // Nodes of different versions must be able to open each other's grants.
 const goldenGrant = "ckg1_IXUL4na2ZOPjlpYNchw4le4R7xkhhA66eE9NuRJm2CKbe6-UiuvYJSSqZKOZPkBKOlVaHVLn9Vif5l6k_L_zua_JmTKXVP6LSa--dZYtSdVrqGE8zQAkcFdLijAokocXHNxpotf5zDTc_xRPUWA3irLMQ8u5II57YTHogCs"
 
-func TestTheFormatOfAGrantStays(t *testing.T) {
+func TestTheGoldenBrowserGrantStillDecrypts(t *testing.T) {
 	cipher := grantCipher(t)
 	if !isSample(DecryptBrowserGrant(cipher, []byte(goldenGrant))) || !isSample(DecryptBrowserGrant(cipher, sampleGrant.Encrypt(cipher))) {
 		t.Errorf("the sample is sealed as %s", sampleGrant.Encrypt(cipher))
@@ -41,7 +41,7 @@ func TestTheFormatOfAGrantStays(t *testing.T) {
 	}
 }
 
-func TestTheFormatOfAProvisionalGrantStays(t *testing.T) {
+func TestTheGoldenProvisionalBrowserGrantStillDecrypts(t *testing.T) {
 	const golden = "ckg1_Pdwt2jPP4l9Hz0WDiWaDoseD32yyqXffPuH3uyiZ508Q6oQZ9lZsAIDpIOo6Ze_paZ0w17Jiw8Qdie61nJSz5Xd9gXysYOCrKvMyi7n-57YnKHX0aYLtTrxI-DqwYJCX3_Ar--ShDH5o4y2DMQ3AMrQ5IsRQIfDyMycyzXMABrIs"
 	cipher, want := grantCipher(t), sampleGrant
 	want.Kind, want.Provisional = Create, 86400
@@ -59,7 +59,7 @@ func FuzzOpenGrant(f *testing.F) {
 	})
 }
 
-func TestGrantLimitsForgetInBoundedMemory(t *testing.T) {
+func TestGrantLimiterBoundsItsMemoryButKeepsLimitingAnActiveGrant(t *testing.T) {
 	var l BrowserGrantLimiter
 	for range writeBurst {
 		_ = l.Admit([16]byte{15: 1}, true, time.Hour)

@@ -6,7 +6,7 @@ import (
 	"cloakroom"
 )
 
-func TestAFullAgendaLeavesTheRestToAWalk(t *testing.T) {
+func TestAnExpiryThatOverflowsTheScheduleTriggersAWalkWhenItIsDue(t *testing.T) {
 	var a Schedule
 	a.beginWalk(1000)
 	for i := range scheduleCapacity {

@@ -6,7 +6,7 @@ import (
 )
 
 // The sweep trusts a shard time only after an hour of uptime has passed since it saw that time.
-func TestGrace(t *testing.T) {
+func TestSweepTrustsAShardTimeOnlyAfterAnHourOfUptime(t *testing.T) {
 	const hour = 3600
 	var g grace
 	at := time.Duration(0)

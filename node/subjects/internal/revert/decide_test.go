@@ -81,7 +81,7 @@ func describe(d decision) string {
 	return strings.Join(slices.Sorted(maps.Keys(steps)), " ")
 }
 
-func TestDecide(t *testing.T) {
+func TestDecideUndoesOnlyTheDamageAndReportsWhatItSkips(t *testing.T) {
 	const requested, cancelled = "+", "-" // the keys of erasures in a history
 	var (
 		scheduled = scheduledAt(6)
@@ -141,7 +141,7 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-func TestDecideAboutTwoAccounts(t *testing.T) {
+func TestDecideAllTakesBackFromASuccessorUnlessTheyRequestedErasure(t *testing.T) {
 	for want, ofSecond := range map[string]change{
 		"cancel take-back write; cancel replaced vacate": wrote("email", 5, 6),
 		"cancel clear take-back; cancel replaced":        wrote("email", 7, 6),

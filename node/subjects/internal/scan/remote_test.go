@@ -12,7 +12,7 @@ import (
 )
 
 // Nodes of different versions must be able to search together. A reply consists of the request's parts.
-func TestTheGoldenRequest(t *testing.T) {
+func TestGoldenSearchRequestsDecodeAndEncodeToTheSameBytes(t *testing.T) {
 	for _, name := range []string{"search-1.json", "search-1-sorted.json", "search-1-login.json"} {
 		golden, err := os.ReadFile("testdata/" + name)
 		if err != nil {

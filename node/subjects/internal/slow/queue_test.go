@@ -97,7 +97,7 @@ func TestPrincipalsThatComeBackDoNotStarveAnother(t *testing.T) {
 	})
 }
 
-func TestOnlyTheWorkersRunAtOnce(t *testing.T) {
+func TestConcurrentDerivationsAreLimitedToTheNumberOfWorkers(t *testing.T) {
 	inBubble(t, 2, func(t *testing.T, q *testQueue) {
 		for range 5 {
 			q.start(t.Context(), from("a"), 1)
@@ -140,7 +140,7 @@ func TestWaitingRequestsHoldBoundedMemory(t *testing.T) {
 	})
 }
 
-func TestARequestThatEndsCostsNoDerivation(t *testing.T) {
+func TestATimedOutOrAbandonedRequestRunsNoDerivation(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, q *testQueue) {
 		q.start(t.Context(), from("a"), 16)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

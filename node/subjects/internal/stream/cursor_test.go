@@ -29,7 +29,7 @@ func TestCursorFormat(t *testing.T) {
 }
 
 // The longest cursor fits its header, sealed.
-func TestTheLongestCursorFits(t *testing.T) {
+func TestTheLongestCursorFitsInMaxCursorBytes(t *testing.T) {
 	c := &cursor{marks: make([]mark, cloakroom.MaxShards)}
 	for i := range c.marks {
 		c.marks[i] = mark{1<<32 - 1, 1<<64 - 1}

@@ -23,7 +23,7 @@ func testFeed(t testing.TB) *events.Feed {
 }
 
 // The watcher passes changes, erasures and expiries to the ring. It drops creations, and kinds that only a later version knows.
-func TestTheWatcherTellsKindsApart(t *testing.T) {
+func TestTheWatcherFeedsOnlyChangesErasuresAndExpiries(t *testing.T) {
 	feed := testFeed(t)
 	w := &watcher{schedule: new(expiry.Schedule), queue: new(search.Queue), feed: feed, shard: 3}
 	token := func(n byte) cloakroom.RecordToken { return cloakroom.RecordToken{n} }
@@ -47,7 +47,7 @@ func TestTheWatcherTellsKindsApart(t *testing.T) {
 }
 
 // Another node's answer is accepted completely or not at all.
-func TestAnswersAboutChangesAreChecked(t *testing.T) {
+func TestAPeersChangesAreCompleteOnlyIfFreshAndRefusedIfOfAWrongKind(t *testing.T) {
 	part := cluster.ChangesPart{Reach: 9, Complete: true, Changes: []cluster.LoggedChange{{Index: 9, Kind: uint8(events.Erased)}}}
 	if m, ok := mirrorOf(&part, 5*time.Second); !ok || m.Asked != 5*time.Second || len(m.Changes) != 1 || m.Changes[0].Kind != events.Erased {
 		t.Errorf("got %+v, %v", m, ok)
