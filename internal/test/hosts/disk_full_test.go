@@ -21,6 +21,7 @@ type diskCluster struct {
 	token    string
 	load     *Load
 	stats    LoadStats
+	stalls   *stallWatcher
 }
 
 func newDiskCluster(t *testing.T) *diskCluster {
@@ -34,9 +35,10 @@ func newDiskCluster(t *testing.T) *diskCluster {
 		v.replicas[name] = v.Node(name).replicaIDs(t)
 	}
 	v.token = v.Principal(v.n1, "worker", workerGrant...)
+	v.stalls = watchStalls(t)
 	v.load = v.StartLoad(v.token, 4, 40*time.Millisecond, v.Serving)
 	v.load.awaitRequests(t, 30)
-	v.stats = v.load.checkFailures(t, "at rest", LoadStats{})
+	v.stats = v.stalls.checkFailures(t, v.load, "at rest", LoadStats{})
 	return v
 }
 
@@ -80,7 +82,7 @@ func (v *diskCluster) awaitHealthy(after string) {
 func (v *diskCluster) verify() {
 	v.t.Helper()
 	v.load.awaitRequests(v.t, v.stats.Requests+50)
-	v.load.checkFailures(v.t, "in the end", v.stats)
+	v.stalls.checkFailures(v.t, v.load, "in the end", v.stats)
 	tally := v.load.Stop()
 	report(v.t, "wrong", append(tally.Wrong, v.load.Verify()...))
 }

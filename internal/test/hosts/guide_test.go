@@ -4,31 +4,10 @@ package hosts
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
 )
-
-// checkFailures fails the test if too many requests have failed since before. Because other tests can
-// stall the machine for seconds, it allows one in fifty, and one open request for each of four
-// clients. STRICT=1 allows none, which a quiet machine achieves.
-func (l *Load) checkFailures(t *testing.T, during string, before LoadStats) LoadStats {
-	t.Helper()
-	now := l.Stats()
-	t.Logf("%s: %d requests, %d failed", during, now.Requests-before.Requests, len(now.Failed)-len(before.Failed))
-	failed := now.Failed[len(before.Failed):]
-	if os.Getenv("STRICT") != "" || len(failed) > failureLimit(now.Requests-before.Requests) {
-		report(t, "failed: "+during, failed)
-	}
-	for _, f := range failed {
-		t.Log("  ", f)
-	}
-	return now
-}
-
-// failureLimit returns how many of that many requests may fail in a stall that the test has not seen.
-func failureLimit(requests int) int { return max(4, requests/50) }
 
 // awaitRequests waits until the clients have made n requests.
 func (l *Load) awaitRequests(t *testing.T, n int) {
@@ -75,9 +54,10 @@ func TestAClusterFromTheThreeMachineGuideLosesNoWriteAsNodesFailOrLeave(t *testi
 			t.Errorf("%s does not tell of n3:\n%s", command, out)
 		}
 	}
+	stalls := watchStalls(t)
 	load := f.StartLoad(f.Principal(n1, "worker", workerGrant...), 4, 40*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 30)
-	load.checkFailures(t, "at rest", LoadStats{})
+	stalls.checkFailures(t, load, "at rest", LoadStats{})
 
 	f.Node("n2").Process().Kill()
 	f.Node("n2").Run("")
@@ -99,14 +79,14 @@ func TestAClusterFromTheThreeMachineGuideLosesNoWriteAsNodesFailOrLeave(t *testi
 	f.Join(n1, "n4")
 	n4 := f.Node("n4")
 	Await(t, time.Minute, func() error { return n4.Balanced("n1", "n2", "n3", "n4") })
-	at = load.checkFailures(t, "a fourth node joins", at)
+	at = stalls.checkFailures(t, load, "a fourth node joins", at)
 	n4.mustRunDocumented(t, g, "nodes drain n2", "n1")
 	n1.Exclude()
-	at = load.checkFailures(t, "a node is drained", at)
+	at = stalls.checkFailures(t, load, "a node is drained", at)
 	n4.mustRunDocumented(t, g, "nodes remove n2", "n1")
 	n1.Process().AwaitEnd(t, 30*time.Second)
 	t.Logf("drained and removed: settled after %v", f.AwaitSettled(3, time.Minute))
-	load.checkFailures(t, "a node is removed", at)
+	stalls.checkFailures(t, load, "a node is removed", at)
 
 	f.Node("n3").Process().Kill()
 	n4.mustRunDocumented(t, g, "nodes remove n2 --dead", "n3")

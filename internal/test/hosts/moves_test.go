@@ -72,6 +72,7 @@ func TestRemovingOrStoppingANodeRightAfterADrainFailsNoRequest(t *testing.T) {
 	t.Parallel()
 	f, n1 := startSmallCluster(t)
 	f.Join(n1, "n4", "n5", "n6")
+	stalls := watchStalls(t)
 	load := f.StartLoad(f.Principal(n1, "worker", workerGrant...), 8, 20*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 100)
 	for _, c := range []struct{ name, asked string }{{"n2", "n4"}, {"n1", "n1"}, {"n3", ""}} {
@@ -94,7 +95,7 @@ func TestRemovingOrStoppingANodeRightAfterADrainFailsNoRequest(t *testing.T) {
 			t.Errorf("%s was removed in the middle of its requests", c.name)
 		}
 		load.awaitRequests(t, load.Stats().Requests+200)
-		load.checkFailures(t, c.name+" goes", at)
+		stalls.checkFailures(t, load, c.name+" goes", at)
 	}
 	tally := load.Stop()
 	t.Log("slowest request:", tally.Slowest)

@@ -26,6 +26,7 @@ type site struct {
 	network      *Network
 	servers      map[string]*Server
 	monitor      *Server
+	stalls       *stallWatcher
 	placeholders map[string]string // what the reader puts in for a word in capitals
 }
 
@@ -173,6 +174,7 @@ func (s *site) find(out, pattern string) string {
 func (s *site) startLoad() *Load {
 	f := NewFleet(s.t, "", s.network)
 	token := strings.TrimSpace(s.do("operator", "cat worker.token"))
+	s.stalls = watchStalls(s.t)
 	load := f.StartLoadWithoutBalancer(token, 4, 20*time.Millisecond, []*Node{f.Node("n1"), f.Node("n2"), f.Node("n3")})
 	load.awaitRequests(s.t, 100)
 	return load
@@ -183,7 +185,7 @@ func (s *site) finish(load *Load) {
 	s.t.Helper()
 	tally := load.Stop()
 	s.t.Logf("%d requests about %d people, %d failed, the slowest took %v", tally.Requests, tally.Subjects, len(tally.Failed), tally.Slowest)
-	load.checkFailures(s.t, "in all", LoadStats{})
+	s.stalls.checkFailures(s.t, load, "in all", LoadStats{})
 	report(s.t, "wrong", append(tally.Wrong, load.Verify()...))
 }
 

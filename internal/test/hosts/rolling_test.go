@@ -15,7 +15,7 @@ import (
 // request fails, no node warns, and nothing is lost.
 //
 // A stall of the machine rightly causes failures and warnings, so it excuses those of that moment. A round with any
-// other is repeated, because the test cannot see every stall. The third such round fails. STRICT=1 excuses nothing.
+// other warning is repeated, because the test cannot see every stall. The third such round fails. STRICT=1 excuses nothing.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	next := program(t, "v0.0.0-next")
@@ -27,23 +27,16 @@ func TestRollingUpgrade(t *testing.T) {
 	read := map[*Process]int{}
 	var before LoadStats
 	for round := 1; ; round++ {
-		var faults []string
 		processes := f.rollingRestart(t, n1, func(name string) {
-			now := load.Stats()
-			failed := stalls.unexcused(t, now.Failed[len(before.Failed):])
-			if len(failed) > failureLimit(now.Requests-before.Requests) { // too many for another round
-				report(t, "failed in the restart of "+name, failed)
-			}
-			faults = append(faults, failed...)
-			before = now
+			before = stalls.checkFailures(t, load, "the restart of "+name, before)
 		})
-		faults = append(faults, stalls.unexcused(t, newWarnings(processes, read))...)
-		if len(faults) == 0 {
+		warnings := stalls.unexcused(t, newWarnings(processes, read))
+		if len(warnings) == 0 {
 			break
 		}
-		t.Logf("round %d:\n%s", round, strings.Join(faults, "\n"))
+		t.Logf("round %d:\n%s", round, strings.Join(warnings, "\n"))
 		if os.Getenv("STRICT") != "" || round == 3 {
-			t.Fatalf("%d warnings and failed requests that no stall explains, want none", len(faults))
+			t.Fatalf("%d warnings that no stall explains, want none", len(warnings))
 		}
 	}
 	if out := n1.Do("operator", "status"); !strings.Contains(out, "v0.0.0-next") {

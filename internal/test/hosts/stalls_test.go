@@ -99,6 +99,17 @@ func (w *stallWatcher) unexcused(t *testing.T, lines []string) (rest []string) {
 	return rest
 }
 
+// checkFailures fails the test if a request of the load has failed since before, unless a stall explains that.
+// It returns the load's current outcomes.
+func (w *stallWatcher) checkFailures(t *testing.T, load *Load, during string, before LoadStats) LoadStats {
+	t.Helper()
+	now := load.Stats()
+	failed := now.Failed[len(before.Failed):]
+	t.Logf("%s: %d requests, %d failed", during, now.Requests-before.Requests, len(failed))
+	report(t, "failed: "+during, w.unexcused(t, failed))
+	return now
+}
+
 func TestStallWatcherExcusesOnlyFailuresDuringOrJustAfterAStall(t *testing.T) {
 	noon := time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)
 	w := &stallWatcher{lastProbe: noon}
