@@ -178,7 +178,6 @@ func TestAChangeEventStopsTheCacheFromServingASubjectForTwoLeases(t *testing.T) 
 	}
 }
 
-// An answer is not cached if its subject changed while the request was in flight.
 func TestAnAnswerIsNotReusedIfItsSubjectWasErasedDuringTheRequest(t *testing.T) {
 	withCache(t, CacheConfig{}, func(c *cached) {
 		c.slow = make(chan struct{})

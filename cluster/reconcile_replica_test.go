@@ -36,7 +36,6 @@ func TestNoReplicaStartsTwice(t *testing.T) {
 	})
 }
 
-// A joining node that is refused, or reaches no other node, leaves nothing behind.
 func TestAJoinFailsWithAWrongSeedClusterCAOrGeneration(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 1, 1, nil)

@@ -143,7 +143,7 @@ func TestTheGateEnforcesDenialsAndBudgetsEvenIfAHandlerSkipsThem(t *testing.T) {
 		want("a hit from before", g.Charge(ctx, e, hits[0]), nil)
 		want("more hits than were charged", g.Record(ctx, e, hits, nil), cloakroom.ErrBudgetExceeded)
 		if ok, denied, over := entriesOf(h, "reception", "ok"), entriesOf(h, "reception", "denied"), entriesOf(h, "reception", "budget"); ok != 2 || denied != 2 || over != 3 {
-			t.Errorf("the log has %d answers, %d denials and %d entriesOf by the budget; want 2, 2 and 3", ok, denied, over)
+			t.Errorf("the log has %d answers, %d denials and %d refusals by the budget; want 2, 2 and 3", ok, denied, over)
 		}
 	})
 }

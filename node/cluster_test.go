@@ -348,7 +348,6 @@ func TestEveryDeclaredMetricIsExposed(t *testing.T) {
 	})
 }
 
-// A node whose cluster cannot accept it fails after its timeout, and leaves nothing behind.
 func TestAJoinTimesOutIfTheClusterHasNoMajority(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3)

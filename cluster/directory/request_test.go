@@ -157,7 +157,6 @@ func TestAPendingRequestEndsWhenItExpiresOrIsRevoked(t *testing.T) {
 	}
 }
 
-// A waiting request ends when its principal loses the right to make it.
 func TestARequestCannotBeApprovedWhileItsRequesterIsSuspended(t *testing.T) {
 	l := two(t)
 	l.want(Done, &Command{PutPrincipal: accessor("access-3", 7)})

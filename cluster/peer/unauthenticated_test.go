@@ -191,7 +191,7 @@ func TestConcurrentAnonymousCallsBeyondTheLimitGetErrBusy(t *testing.T) {
 	})
 }
 
-// An anonymous call fails if its answer is too late or too long.
+// The handler's context ends after welcomeTimeout, and an answer that is too long fails the call.
 func TestAnAnonymousCallIsLimitedInDurationAndAnswerSize(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		b := r.start("b", r.withAnonymousHandler(func(ctx context.Context, _ AnonymousCaller, request []byte) []byte {

@@ -185,7 +185,7 @@ func TestCloseReturnsWhileFollowersRefuseAPendingEntry(t *testing.T) {
 	})
 }
 
-// A follower closes immediately, in the middle of whatever its leader sends.
+// The follower closes in the middle of whatever its leader sends, and must release all its memory.
 func TestClosingAFollowerUnderLoadLeavesTheOthersConsistent(t *testing.T) {
 	g := newGroup(t, nil, "a", "b", "c")
 	stop := g.keepWriting(500, 0)

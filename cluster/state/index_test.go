@@ -114,7 +114,7 @@ func (m *indexModel) checkStrays(s *segment) {
 }
 
 // TestALargeIndexStaysCorrectAndDenseAsItGrowsAndShrinks grows to 300,000 tokens, replaces many, and goes down
-// again. From 10,000 on an entry takes at most 6.7 bytes of index.
+// again. From 10,000 on an entry takes at most 8 bytes of index.
 func TestALargeIndexStaysCorrectAndDenseAsItGrowsAndShrinks(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: 300,000 tokens")

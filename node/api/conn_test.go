@@ -338,7 +338,6 @@ func TestCloseWaitsForRequests(t *testing.T) {
 	<-stopped
 }
 
-// After Cut, the server sends no responses, and the caller can wait for its handlers.
 func TestAbortClosesConnectionsUnansweredAndQuiesceWaitsForHandlers(t *testing.T) {
 	service := &fakeService{entered: make(chan struct{}), blocked: make(chan struct{})}
 	f := startServer(t, service)

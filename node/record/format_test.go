@@ -117,12 +117,12 @@ func TestValuesArePaddedToFixedSizeClasses(t *testing.T) {
 		{0, 16}, {14, 16}, {15, 32}, {30, 32}, {31, 64}, {62, 64}, {63, 128}, {126, 128}, {127, 192}, {MaxValueBytes, 65536},
 	} {
 		if got := paddedLen(c.value); got != c.want || !isPaddedLen(got) {
-			t.Errorf("class(%d) = %d, want %d", c.value, got, c.want)
+			t.Errorf("paddedLen(%d) = %d, want %d", c.value, got, c.want)
 		}
 	}
 	for _, n := range []int{-64, 0, 1, 15, 17, 48, 65, 96, maxPaddedLen + 64} {
 		if isPaddedLen(n) {
-			t.Errorf("isClass(%d)", n)
+			t.Errorf("isPaddedLen(%d)", n)
 		}
 	}
 }

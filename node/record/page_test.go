@@ -70,7 +70,7 @@ func TestUnpadRefusesAnyNonZeroByteInThePadding(t *testing.T) {
 func TestIsPaddedLenAcceptsExactlyTheLengthsThatPaddedLenReturns(t *testing.T) {
 	for n := -100; n < maxPaddedLen+100; n++ {
 		if want := n <= maxPaddedLen && paddedLen(n-lengthBytes) == n; isPaddedLen(n) != want {
-			t.Fatalf("isClass(%d) is not %v", n, want)
+			t.Fatalf("isPaddedLen(%d) is not %v", n, want)
 		}
 	}
 }
