@@ -66,7 +66,7 @@ func TestANodeRecoversFromAnyDiskErrorWithoutLosingDeposits(t *testing.T) {
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	kinds := []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EIO}
-	const operations = 130 // about
+	const operations = 250 // the deposits cause a few more
 	for nodes, few := range map[int]int{1: 2, 3: 1} {
 		ats := rng.Perm(operations)
 		if os.Getenv("FAULTS") != "all" {
@@ -98,7 +98,7 @@ func faultPasses(t *testing.T, nodes int, f diskFault) {
 		cancel()
 	}
 	if !met() {
-		t.Logf("the disk has fewer operations")
+		t.Fatal("the disk had too few operations, so the fault never came")
 	}
 	c.disks["n1"].Before(nil)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

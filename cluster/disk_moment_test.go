@@ -28,13 +28,13 @@ func instant(fsys *disktest.FS, n int64, which func(disktest.Op) bool) <-chan st
 	return come
 }
 
-// awaitMoment waits for a channel of instant, or gives up after 30 seconds.
+// awaitMoment waits for a channel of instant, and fails the test after 30 seconds.
 func (h *testCluster) awaitMoment(come <-chan struct{}) {
 	h.t.Helper()
 	select {
 	case <-come:
 	case <-time.After(30 * time.Second): // in the bubble
-		h.t.Log("the moment did not come: there were fewer operations")
+		h.t.Error("the disk had too few operations, so the fault never came")
 	}
 }
 
@@ -103,7 +103,7 @@ func TestAPowerCutDuringASnapshotLosesNobody(t *testing.T) {
 // One of three nodes is killed at some disk operation while the logs move from memory to disk. The others keep all subjects, and the
 // move completes.
 func TestKillingANodeWhileLogsMoveToDiskLosesNoSubject(t *testing.T) {
-	atMoments(t, 40, func(t *testing.T, at int64, _ *rand.Rand) {
+	atMoments(t, 55, func(t *testing.T, at int64, _ *rand.Rand) {
 		c, h := inMemoryFirst(t, 3, 1)
 		said := map[uint64]string{7: "from before"}
 		if err := h.node("n1").depositWithRetry(t.Context(), 0, 7, said[7]); err != nil {
@@ -130,7 +130,7 @@ func TestKillingANodeWhileLogsMoveToDiskLosesNoSubject(t *testing.T) {
 // All nodes lose power at some disk operation while the level is raised. They restart at the old or the new level, and raising it
 // again works.
 func TestTheClusterSurvivesAPowerCutWhileTheLevelIsRaised(t *testing.T) {
-	atMoments(t, 30, func(t *testing.T, at int64, rng *rand.Rand) {
+	atMoments(t, 50, func(t *testing.T, at int64, rng *rand.Rand) {
 		c, h := inMemoryFirst(t, 3, 1)
 		h.node("n1").addDomain(t, "research")
 		come := instant(c.disks["n2"], at, func(disktest.Op) bool { return true })
