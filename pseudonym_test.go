@@ -77,7 +77,7 @@ func TestParsePseudonym(t *testing.T) {
 }
 
 // Applications that store pseudonyms in their own records can encode and decode them as JSON.
-func TestPseudonymInJSON(t *testing.T) {
+func TestPseudonymRoundTripsThroughJSONAsKeyAndValue(t *testing.T) {
 	const text = "0b5c1f3e-8a4d-4e6f-9b2a-7c8d9e0f1a2b"
 	id, err := ParsePseudonym([]byte(text))
 	if err != nil {

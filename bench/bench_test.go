@@ -175,7 +175,7 @@ func mustContain(t *testing.T, file string, texts ...string) []byte {
 	return content
 }
 
-func TestConfigIsChecked(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	for name, spoil := range map[string]func(*Config){
 		"no program":  func(c *Config) { c.Cloakroom = "" },
 		"no people":   func(c *Config) { c.People = 0 },

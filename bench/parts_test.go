@@ -77,7 +77,7 @@ func TestRedisRequestsAreEncodedAsRESPAndRepliesAreChecked(t *testing.T) {
 	}
 }
 
-func TestCheckResolve(t *testing.T) {
+func TestCheckResolveAcceptsOnlyTheRightNameForEveryPseudonym(t *testing.T) {
 	p := &cloakroomProtocol{population: testRun(t).population}
 	subject := func(i uint64, name string) string {
 		return `"` + p.population.ID(i).String() + `":{"display_name":"` + name + `"}`
@@ -104,7 +104,7 @@ func TestCheckResolve(t *testing.T) {
 	}
 }
 
-func TestCheckDeposit(t *testing.T) {
+func TestCheckDepositRejectsMissingOrFailedResults(t *testing.T) {
 	p := &cloakroomProtocol{}
 	two := "HTTP/1.1 200 OK\r\n\r\n" + `{"results":[{"id":"a","version":"1"},{"id":"b","version":"2"}]}`
 	refused := "HTTP/1.1 200 OK\r\n\r\n" + `{"results":[{"id":"a","version":"1"},{"id":"b","problem":{}}]}`
@@ -116,7 +116,7 @@ func TestCheckDeposit(t *testing.T) {
 	}
 }
 
-func TestSpreadAndThousands(t *testing.T) {
+func TestSpreadIsMedianMinMaxAndThousandsGetCommas(t *testing.T) {
 	if got := *spreadOf([]float64{4, 1, 3, 2}); got != (Spread{2.5, 1, 4}) {
 		t.Errorf("got %v", got)
 	}

@@ -205,7 +205,7 @@ func TestGetSendsPurposeIndexAndConsistencyAsHeaders(t *testing.T) {
 }
 
 // The client used to escape the comma between two field names, and nodes refused the request.
-func TestGetSeveralFields(t *testing.T) {
+func TestGetReturnsSeveralFieldsAndDoesNotSendMalformedQueries(t *testing.T) {
 	s, c, _ := start(t)
 	ctx := t.Context()
 	made, err := c.Deposit(ctx, client.Subject{Fields: client.Fields{

@@ -39,7 +39,7 @@ type phase struct {
 // requestsKey is the context key of the counter of a call's requests.
 type requestsKey struct{}
 
-func TestOutageScenarios(t *testing.T) {
+func TestReadsFailFastDuringAnOutageAndResumeWhenItEnds(t *testing.T) {
 	text, err := os.ReadFile("testdata/outages.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -144,7 +144,7 @@ func TestAPinAcceptsOnlyThePinnedNodeOrAValidNodeOfThePinnedCA(t *testing.T) {
 	}
 }
 
-func TestCheckFingerprint(t *testing.T) {
+func TestCheckFingerprintRejectsMalformedFingerprints(t *testing.T) {
 	good := client.Fingerprint(newAuthority(t).cert)
 	if err := client.CheckFingerprint(good); err != nil {
 		t.Errorf("%s: %v", good, err)

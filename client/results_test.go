@@ -10,7 +10,7 @@ import (
 
 const plain = `{"results":[{"id":"00000000-0000-4000-8000-000000000001","version":"00000000000000aa"},{"id":"00000000-0000-4000-8000-000000000002","version":"00000000000000bb"}]}`
 
-func TestPlainResults(t *testing.T) {
+func TestPlainResultsParsesTheIDAndVersionOfEachDeposit(t *testing.T) {
 	var got []string
 	ok := plainResults([]byte(plain), 2, func(i int, d Deposited) { got = append(got, fmt.Sprintf("%d %s %s", i, d.ID, d.Version)) })
 	want := []string{"0 00000000-0000-4000-8000-000000000001 00000000000000aa", "1 00000000-0000-4000-8000-000000000002 00000000000000bb"}

@@ -10,7 +10,7 @@ import (
 	"cloakroom/client"
 )
 
-func TestUpsert(t *testing.T) {
+func TestUpsertCreatesASubjectOnceAndThenReturnsTheSamePseudonym(t *testing.T) {
 	s, c, _ := start(t)
 	source := client.Source{Issuer: "https://login.example.org", Subject: "248289761001"}
 	subject := client.Subject{Domain: "web", Fields: client.Fields{"display_name": client.Text(name)}, IdempotencyKey: "k1"}

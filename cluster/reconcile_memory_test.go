@@ -199,7 +199,7 @@ func TestASnapshotDoesNotTakeTheReserve(t *testing.T) {
 	})
 }
 
-func TestANodeThatCannotGetItsReplicasIsNotCatchingUp(t *testing.T) {
+func TestANodeWithNoRoomForItsReplicasCountsAsCaughtUp(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newMemoryCluster(t, 1, map[string]int64{"n4": 1 << 20}, nil)
 		c.fill(5)

@@ -237,6 +237,7 @@ const busyWait = 2 * time.Millisecond
 
 // staysEmpty reports whether the queue is still empty after the writers that were just answered
 // have had a chance to write again. busy means that several writers shared the last entry.
+// The leader announces a commit only then, because the next write would tell the followers anyway.
 func (q *queue) staysEmpty(busy bool) bool {
 	runtime.Gosched()
 	if !busy || q.size() > 0 {

@@ -134,7 +134,7 @@ func TestComposeFileConfinesEachNode(t *testing.T) {
 	}
 }
 
-func TestGatewaysAreConfined(t *testing.T) {
+func TestGatewayManifestsRunReadOnlyContainersWithoutCapabilities(t *testing.T) {
 	service := at(documents(t, "compose/compose.gateway.yaml")[0], "services gateway")
 	expect(t, service, map[string]any{
 		"read_only": true, "cap_drop": "[ALL]", "memswap_limit": at(service, "mem_limit"), "ulimits core": 0,

@@ -19,7 +19,7 @@ var runBy = map[string]string{
 
 	"debian/cloakroom.service": "TestPackagedProduction",
 	"debian/node.yaml":         "TestPackagedProduction",
-	"debian/postinst":          "TestInstallingStartsNothing",
+	"debian/postinst":          "TestDebPackageInstallsWithoutStartingOrEnablingAService",
 	"debian/prerm":             "TestRemovingStopsTheNodeAndPurgingKeepsItsData",
 	"debian/postrm":            "TestRemovingStopsTheNodeAndPurgingKeepsItsData",
 	"debian/needrestart.conf":  "TestUpgradesAndDowngradesLeaveTheNodeAlone",
@@ -49,12 +49,12 @@ var runBy = map[string]string{
 
 // readBy names the test that checks each shipped file that starts no command.
 var readBy = map[string]string{
-	"grafana/cloakroom.json":               "TestEveryPanelParses",
+	"grafana/cloakroom.json":               "TestPromtoolAcceptsEveryDashboardQuery",
 	"kubernetes/00-namespace.yaml":         "TestKubernetesManifestsHaveMatchingSelectorsProbesAndHardening",
 	"kubernetes/disruption-budget.yaml":    "TestKubernetesManifestsHaveMatchingSelectorsProbesAndHardening",
 	"kubernetes/network-policy.yaml":       "TestKubernetesManifestsHaveMatchingSelectorsProbesAndHardening",
-	"kubernetes/gateway/00-namespace.yaml": "TestGatewaysAreConfined",
-	"kubernetes/gateway/service.yaml":      "TestGatewaysAreConfined",
+	"kubernetes/gateway/00-namespace.yaml": "TestGatewayManifestsRunReadOnlyContainersWithoutCapabilities",
+	"kubernetes/gateway/service.yaml":      "TestGatewayManifestsRunReadOnlyContainersWithoutCapabilities",
 }
 
 func TestEveryShippedFileHasATest(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 	"cloakroom/internal/test/upuser"
 )
 
-func TestGatewaySignIn(t *testing.T) {
+func TestSignInRenewalAndLogoutFlowsSucceedAndBadRequestsAreRefused(t *testing.T) {
 	t.Parallel()
 	g := newGatewayRig(t)
 	g.run("the application gets only markers", signInGivesMarkers)

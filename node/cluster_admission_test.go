@@ -16,7 +16,7 @@ import (
 // shortHandover makes a node need a custodian once it has been down for a second.
 func shortHandover(cfg *node.InitConfig) { cfg.Settings.HandoverSec = 1 }
 
-func TestJoinNeedsAdmission(t *testing.T) {
+func TestJoiningNodeGetsNoKeysUntilACustodianAdmitsItsFingerprint(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		e := newCluster(t, options{disk: "continuous", custodians: true, init: shortHandover})
 		cfg := e.joinerConfig("n2", e.token())
@@ -100,7 +100,7 @@ func TestASecondCustodiansAdmissionDoesNotAdmitALaterStartOfTheNode(t *testing.T
 	})
 }
 
-func TestUnusedAdmissionExpires(t *testing.T) {
+func TestNodeMustBeAdmittedAgainIfItsAdmissionIsUnusedForAnHour(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var wall clock
 		e := newCluster(t, options{disk: "continuous", custodians: true, init: shortHandover, config: withClock(&wall)})

@@ -80,7 +80,7 @@ func TestALossDoesNotLookLikeAnErasure(t *testing.T) {
 
 // The first DELETE reaches the shard only, and the caller repeats it by a further pseudonym.
 // One of the person's pseudonyms is in the backup, and one is not.
-func TestRestoreKeepsErasures(t *testing.T) {
+func TestRestoreFromAnOlderBackupKeepsLaterErasuresInEffect(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})
 		kept, shop := l.deposit(ada), l.upsert(201, upsertBody("s1", "shop", "Ada"), asShop...)

@@ -41,7 +41,7 @@ func leaf(t *testing.T, n *node.Node) *x509.Certificate {
 
 // Certificates that last only seconds are renewed in time and keep their key. No connection or request
 // fails.
-func TestCertificatesAreRenewed(t *testing.T) {
+func TestNodeCertificatesAreRenewedWithTheSameKeyAndNoFailedRequest(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const life = 6 * time.Second
 		short := func(cfg *node.Config) { cfg.CertificateLife = life }

@@ -10,7 +10,7 @@ import (
 )
 
 // A killed node hands over no keys, because its memory may be unmapped.
-func TestKilledNodeHandsOverNoKeys(t *testing.T) {
+func TestJoiningBesideAKilledNodeFailsToCopyItsKeys(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		first := mustStart(t)
 		first.crash()

@@ -16,7 +16,7 @@ func procFiles(groups, mounts string) fstest.MapFS {
 }
 
 // The machine has 64 GiB. All sizes are in GiB, and 0 stands for "max".
-func TestCgroupMemoryLimit(t *testing.T) {
+func TestMemoryBudgetIsDerivedFromOwnAndParentCgroupLimits(t *testing.T) {
 	const machine, own, parent = "this machine", "the control group of this process", "a control group above this process"
 	const v2, v1 = "0::/slice/unit\n", "4:memory:/slice/unit\n0::/elsewhere\n"
 	for _, c := range []struct {

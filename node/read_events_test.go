@@ -252,7 +252,7 @@ func TestAForgedCursorIsRefusedAndAnotherPrincipalOrSchemaResetsTheStream(t *tes
 	})
 }
 
-func TestEventsAreAudited(t *testing.T) {
+func TestEventStreamStartEndAndDenialAreAuditedWithoutPseudonyms(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, allowEvents)
 		d := h.deposit(ada)

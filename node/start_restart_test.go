@@ -267,7 +267,7 @@ func TestClusterSettingsOverrideANodesConfigFileAndTheMismatchIsLogged(t *testin
 }
 
 // A running node learns of its removal and stops serving. Its next start reports the removal.
-func TestRemovedNodeStops(t *testing.T) {
+func TestRemovedNodeStopsServingAndFailsToRestart(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newCluster(t, options{nodes: 3, disk: "continuous"})
 		i := s.nodes["n3"]

@@ -21,8 +21,8 @@ type hidden struct {
 	k  *Block
 }
 
-// TestSecretsNeverPrint prints every secret type every way there is.
-func TestSecretsNeverPrint(t *testing.T) {
+// TestFormattingASecretTypeNeverRevealsItsContent prints every secret type every way there is.
+func TestFormattingASecretTypeNeverRevealsItsContent(t *testing.T) {
 	m := openTest(t, Config{Lock: LockOff, Limit: 1 << 20})
 	secret, err := m.NewSecret(len(marker))
 	if err != nil {

@@ -180,7 +180,7 @@ func TestWaitQueueIsLimited(t *testing.T) {
 	})
 }
 
-func TestCloseFailsWaiters(t *testing.T) {
+func TestClosingThePoolFailsWaitingAndLaterAllocations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testPool()
 		for range 4 {

@@ -122,7 +122,7 @@ func TestFreeWipesAtOnce(t *testing.T) {
 	}
 }
 
-func TestWrongFreesPanic(t *testing.T) {
+func TestSlabPanicsOnDoubleFreeOrInvalidReference(t *testing.T) {
 	s, _ := testSlab(t, 4<<20)
 	ref, _ := mustAlloc(t, s, 50)
 	mustAlloc(t, s, 50)

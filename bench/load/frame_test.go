@@ -2,7 +2,7 @@ package load
 
 import "testing"
 
-func TestFramers(t *testing.T) {
+func TestFramersFindTheEndOfAReplyAndRejectBadReplies(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		frame Framer

@@ -98,7 +98,7 @@ func TestEachReaderOpensAPaddedValue(t *testing.T) {
 	}
 }
 
-func TestSealRefuses(t *testing.T) {
+func TestSealRejectsInvalidArgumentsAndOversizedValues(t *testing.T) {
 	one := []*PublicKey{reader().Public()}
 	for name, c := range map[string]struct {
 		readers               []*PublicKey

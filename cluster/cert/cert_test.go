@@ -59,7 +59,7 @@ func testRequest() Request {
 }
 
 // Ed25519 signatures are deterministic, so every byte is known.
-func TestGoldenCertificates(t *testing.T) {
+func TestRootAndNodeCertificatesMatchGoldenFiles(t *testing.T) {
 	root, signer := testRoot(t)
 	node, err := Issue(root, signer, testRequest())
 	if err != nil {
@@ -165,7 +165,7 @@ func TestACertificateSignedWithANodesKeyIsRejected(t *testing.T) {
 	}
 }
 
-func TestRequestsAreChecked(t *testing.T) {
+func TestIssueAndNewRootRejectInvalidNamesKeysAndLifetimes(t *testing.T) {
 	root, signer := testRoot(t)
 	p384, _ := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
 	small, _ := rsa.GenerateKey(rand.Reader, 2048)
@@ -209,7 +209,7 @@ func TestRequestsAreChecked(t *testing.T) {
 	}
 }
 
-func TestNodeNames(t *testing.T) {
+func TestCheckNodeAcceptsOnlyWellFormedNodeNames(t *testing.T) {
 	for _, good := range []string{"a", "n1", "Node-1.eu_west", "0", strings.Repeat("n", MaxNodeName)} {
 		if err := CheckNode(good); err != nil {
 			t.Errorf("%q: %v", good, err)
@@ -223,7 +223,7 @@ func TestNodeNames(t *testing.T) {
 }
 
 // NodeOf refuses a certificate whose parts do not agree with each other.
-func TestNodeOfRefuses(t *testing.T) {
+func TestNodeOfRejectsCertificatesWithAMalformedOrForeignIdentity(t *testing.T) {
 	good := func() *x509.Certificate {
 		return &x509.Certificate{Subject: pkix.Name{CommonName: "n1"}, URIs: []*url.URL{identity(testCluster, "n1")}}
 	}

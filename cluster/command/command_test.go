@@ -55,7 +55,7 @@ func compareGolden(t *testing.T, name string, got [][]byte) {
 	golden.Check(t, path, []byte(text.String()))
 }
 
-func TestCommandGolden(t *testing.T) {
+func TestCommandAndBatchEncodingsMatchGoldenFiles(t *testing.T) {
 	var lines [][]byte
 	for _, c := range samples() {
 		lines = append(lines, c.Append(nil))
@@ -67,7 +67,7 @@ func TestCommandGolden(t *testing.T) {
 	compareGolden(t, "batch-1.golden", [][]byte{appendBatch(nil, samples()), appendBatch(nil, nil)})
 }
 
-func TestForwardGolden(t *testing.T) {
+func TestForwardCommandAndRecordEncodingsMatchGoldenFile(t *testing.T) {
 	links := []Link{{Kind: Handle, Token: cloakroom.RecordToken{7}, Record: []byte("sealed")}}
 	compareGolden(t, "forward-1.golden", [][]byte{
 		(&Command{Kind: Forward, Links: links}).Append(nil),
@@ -76,7 +76,7 @@ func TestForwardGolden(t *testing.T) {
 	})
 }
 
-func TestLevel2Golden(t *testing.T) {
+func TestEncodingsOfLevel2CommandsMatchGoldenFile(t *testing.T) {
 	reserved := Reservation{token(1), token(2)}
 	var lines [][]byte
 	for _, c := range []Command{
@@ -91,7 +91,7 @@ func TestLevel2Golden(t *testing.T) {
 	compareGolden(t, "command-2.golden", lines)
 }
 
-func TestSubjectGolden(t *testing.T) {
+func TestSubjectRecordAndLinkEncodingsMatchGoldenFile(t *testing.T) {
 	links := samples()[5].Links
 	compareGolden(t, "subject-1.golden", [][]byte{
 		(&SubjectRecord{Version: cloakroom.Version{1, 2, 3, 4, 5, 6, 7, 8}, Domain: 9}).Append(nil),
@@ -160,7 +160,7 @@ func drawLink(t *rapid.T) Link {
 	return l
 }
 
-func TestCommandsSurviveEncoding(t *testing.T) {
+func TestRandomCommandsRoundTripThroughAppendAndDecode(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := drawCommand(t)
 		var got Command
@@ -196,7 +196,7 @@ func equalHeads(a, b Command) bool {
 		a.Expected == b.Expected && a.KeyTag == b.KeyTag && a.Expiry == b.Expiry && a.Value == b.Value
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejectsMalformedCommands(t *testing.T) {
 	valid := samples()[0]
 	encode := func(change func(*Command)) []byte {
 		c := valid
@@ -278,7 +278,7 @@ func TestBatchHandsOutItsItemsInOrder(t *testing.T) {
 	}
 }
 
-func TestOpenBatchRefuses(t *testing.T) {
+func TestOpenBatchRejectsMalformedBatches(t *testing.T) {
 	valid := appendBatch(nil, samples())
 	for name, b := range map[string][]byte{
 		"nothing":      nil,
@@ -321,7 +321,7 @@ func TestKindsAndCodesHaveNamesAndResultsMapToErrors(t *testing.T) {
 	}
 }
 
-func TestRecordsAt(t *testing.T) {
+func TestRecordsAtReturnsEachRecordWithoutSpareCapacity(t *testing.T) {
 	r := Records{Buf: []byte("abcdef"), Spans: []Span{{1, 2}, {}, {3, 3}}, Time: 5}
 	if got := string(r.At(0)) + "|" + string(r.At(2)); got != "bc|def" || r.At(1) != nil {
 		t.Errorf("records = %q, %v, want bc|def, nil", got, r.At(1))

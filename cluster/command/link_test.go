@@ -107,7 +107,7 @@ func TestTheLargestSubjectRecordHasMaxSubjectRecordBytes(t *testing.T) {
 }
 
 // In whatever order and batches links are merged, their record is sorted and decodes to the same links.
-func TestLinksMerge(t *testing.T) {
+func TestLinksMergedInAnyOrderAreSortedAndComplete(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tokens := rapid.SliceOfNDistinct(rapid.Byte(), 1, MaxLinks, rapid.ID).Draw(t, "tokens")
 		var got Links

@@ -114,7 +114,7 @@ func TestAStepOfTheOwnClockMovesNoOther(t *testing.T) {
 	}
 }
 
-func TestMedian(t *testing.T) {
+func TestMedianReturnsATimeOnlyIfAMajorityOfClocksAgree(t *testing.T) {
 	base := time.UnixMilli(1_800_000_000_000)
 	year := 365 * 24 * time.Hour
 	for name, c := range map[string]struct {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestAQuorumConfirms(t *testing.T) {
+func TestLeadershipIsConfirmedAsSoonAsAQuorumAnswers(t *testing.T) {
 	in(t, func(t *testing.T, g *rig) {
 		c := g.confirm(t.Context(), one)
 		b := g.at("b")

@@ -156,7 +156,7 @@ func TestPeopleCountWhenPackedAccountsHaveNoSpaceForHashes(t *testing.T) {
 	}
 }
 
-func TestSnapshotFormat4(t *testing.T) {
+func TestSnapshotFormat4MatchesGoldenFileAndDamageIsNotMisread(t *testing.T) {
 	w := newBudgetFixture(t, 3, Budget{People: 5, Seconds: 60}, Budget{People: 9, Seconds: 3600})
 	w.read("a", 1, 2)
 	w.uptime = 2 * time.Minute

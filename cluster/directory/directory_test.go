@@ -141,7 +141,7 @@ func TestSchemaRoundTripRenameAndRetire(t *testing.T) {
 	}
 }
 
-func TestSchemaRefuses(t *testing.T) {
+func TestInvalidSchemaChangesAreRejected(t *testing.T) {
 	many := make([]Field, cloakroom.MaxFields+1)
 	for i := range many {
 		many[i] = text(fmt.Sprintf("f%d", i))
@@ -297,7 +297,7 @@ func TestPrincipalsAreFoundByCredentialUntilRevoked(t *testing.T) {
 	}
 }
 
-func TestPrincipalRefuses(t *testing.T) {
+func TestPutPrincipalRejectsInvalidPrincipalsAndGrants(t *testing.T) {
 	tests := map[string]func(*Principal){
 		"empty issuer":       func(p *Principal) { p.Grant.Issuers = []string{""} },
 		"long issuer":        func(p *Principal) { p.Grant.Issuers = []string{strings.Repeat("a", MaxIssuerBytes+1)} },
@@ -329,7 +329,7 @@ func TestPrincipalRefuses(t *testing.T) {
 	}
 }
 
-func TestDomainsGetNumbers(t *testing.T) {
+func TestPutDomainAssignsANumberAndRejectsDuplicateOrInvalidNames(t *testing.T) {
 	l := newFeeder(t)
 	if n, ok := l.Load().Domain([]byte("default")); !ok || n != cloakroom.DefaultDomain {
 		t.Errorf("default: got %d, %v", n, ok)

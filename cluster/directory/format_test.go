@@ -123,7 +123,7 @@ func TestEveryCommandHasAGoldenFile(t *testing.T) {
 	}
 }
 
-func TestSnapshotFormat1(t *testing.T) {
+func TestSnapshotFormat1MatchesGoldenFile(t *testing.T) {
 	l := newFeeder(t)
 	history(l)
 	golden.Check(t, "testdata/snapshot-1.golden", image(t, l.Machine))
@@ -147,7 +147,7 @@ func results() map[string]Result {
 	}
 }
 
-func TestResultFormat1(t *testing.T) {
+func TestResultFormat1MatchesGoldenFileAndRoundTrips(t *testing.T) {
 	var all []byte
 	for _, name := range slices.Sorted(maps.Keys(results())) {
 		r := results()[name]
@@ -161,7 +161,7 @@ func TestResultFormat1(t *testing.T) {
 	golden.Check(t, "testdata/result-1.golden", all)
 }
 
-func TestDecodeResultRefuses(t *testing.T) {
+func TestDecodeResultRejectsMalformedResults(t *testing.T) {
 	good := (&Result{Code: Already, Epoch: 9, Detail: "x"}).Append(nil)
 	tests := map[string][]byte{
 		"nothing":      nil,
@@ -181,7 +181,7 @@ func TestDecodeResultRefuses(t *testing.T) {
 	}
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejectsMalformedAndNonCanonicalCommands(t *testing.T) {
 	tests := map[string]string{
 		"nothing":        "",
 		"format only":    "01",

@@ -126,7 +126,7 @@ func TestALockIsExclusiveUntilItIsClosed(t *testing.T) {
 	})
 }
 
-func TestFree(t *testing.T) {
+func TestFreeReportsNonZeroFreeDiskSpace(t *testing.T) {
 	both(t, func(t *testing.T, fsys disk.FS, dir string) {
 		if n, err := fsys.Free(dir); err != nil || n == 0 {
 			t.Errorf("got %d, %v", n, err)

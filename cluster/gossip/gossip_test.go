@@ -367,7 +367,7 @@ func TestIdleSendQueuesAreRemoved(t *testing.T) {
 	})
 }
 
-func TestConfigIsChecked(t *testing.T) {
+func TestNewNamesEveryInvalidConfigFieldInItsError(t *testing.T) {
 	_, err := New(Config{Self: Member{"a/b", "12"}, Probe: -1})
 	for _, want := range []string{"Self", "Members, Dial and Now", "Probe"} {
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -12,7 +12,7 @@ import (
 )
 
 // The header that precedes memberlist's own bytes matches format 1.
-func TestGoldenBytes(t *testing.T) {
+func TestPacketFramingAndMemberNamesMatchGoldenFile(t *testing.T) {
 	const path = "testdata/packets.golden"
 	incarnation := "0102030405060708090a0b0c0d0e0f10"
 	got := hex.Dump(appendPacket(appendPacket([]byte{packets}, []byte("first")), []byte("second"))) +

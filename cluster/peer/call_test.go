@@ -95,7 +95,7 @@ func TestErrorsKeepTheirMeaning(t *testing.T) {
 	})
 }
 
-func TestSizesHaveLimits(t *testing.T) {
+func TestOversizedRequestOrReplyFailsTheCallButKeepsTheConnection(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a := r.start("a")
 		r.start("b", handledBy(func(_ context.Context, _ Peer, method uint8, body []byte) ([]byte, error) {
@@ -182,7 +182,7 @@ func TestACallThatCannotBeSentFailsWithErrUnreachable(t *testing.T) {
 }
 
 // After a failed dial, calls fail without dialling again, but only for a short time.
-func TestDiallingIsPaced(t *testing.T) {
+func TestCallsDoNotRedialForAShortTimeAfterAFailedDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		counting := &countingCarrier{Carrier: &peertest.Network{}}
 		r := newRig(t, counting)

@@ -44,7 +44,7 @@ func TestConfigReportsEveryFault(t *testing.T) {
 }
 
 // Close ends incoming and outgoing calls, handshakes and streams, each with the right error, and leaks nothing.
-func TestCloseEndsEverything(t *testing.T) {
+func TestCloseImmediatelyEndsPendingCallsHandshakesAndStreams(t *testing.T) {
 	for _, hard := range []bool{false, true} {
 		bubbled(t, func(t *testing.T, r *rig) {
 			a, b := r.start("a"), r.start("b", handledBy(func(ctx context.Context, _ Peer, _ uint8, _ []byte) ([]byte, error) {

@@ -71,7 +71,7 @@ func sampleBytes() map[string][]byte {
 }
 
 // The bytes on the wire match format 1, including the numbers of refusals and outcomes.
-func TestGoldenBytes(t *testing.T) {
+func TestWireFormatMatchesGoldenFilesAndRefusalCodesAreStable(t *testing.T) {
 	for name, b := range sampleBytes() {
 		path := filepath.Join("testdata", name+".golden")
 		got := hex.Dump(b)

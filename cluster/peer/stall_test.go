@@ -261,7 +261,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 }
 
 // The bodies of calls in progress take bounded memory. Further bodies are read as earlier calls finish.
-func TestBodiesAreBounded(t *testing.T) {
+func TestBodiesOfCallsInProgressStayWithinTheMemoryLimit(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		r.start("a")
 		_, incarnation, _ := r.resolve("a")

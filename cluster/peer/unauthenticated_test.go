@@ -294,7 +294,7 @@ func TestAnExpiredCertificateAllowsOnlyLateMethodsWithAPinnedKey(t *testing.T) {
 }
 
 // Both sides identify a node by its TLS key, and a change of the pinned key applies immediately.
-func TestKeysArePinned(t *testing.T) {
+func TestPeerWhoseTLSKeyDiffersFromThePinIsRefusedInBothDirections(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		var pinned atomic.Pointer[[32]byte]
 		a := r.start("a", func(cfg *Config) {

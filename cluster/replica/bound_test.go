@@ -52,7 +52,7 @@ func TestDiskLogBoundsScaleWithTheStateUpToTheBudget(t *testing.T) {
 }
 
 // Replicas that share a semaphore write their snapshots one at a time. A replica that is waiting for it can be closed.
-func TestSnapshotsTakeTurns(t *testing.T) {
+func TestReplicasThatShareASemaphoreTakeTurnsWritingSnapshots(t *testing.T) {
 	turn := make(chan struct{}, 1)
 	d := newDurable(t, func(c *Config) { c.LogBudget, c.SnapshotSlots = 256<<10, turn }, "a")
 	a := d.peers["a"]

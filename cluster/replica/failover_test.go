@@ -195,7 +195,7 @@ func TestClosingAFollowerUnderLoadLeavesTheOthersConsistent(t *testing.T) {
 	g.same("a", "c")
 }
 
-func TestTransferLead(t *testing.T) {
+func TestTransferLeadMovesLeadershipWithoutAnElectionTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		g.write(g.peers["a"], 100)

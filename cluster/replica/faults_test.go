@@ -270,7 +270,7 @@ func behind(t *testing.T, change func(*Config)) (*group, *peer) {
 	return g, d
 }
 
-func TestSnapshotsTravelSealed(t *testing.T) {
+func TestLaggingReplicaCatchesUpFromOneEncryptedSnapshot(t *testing.T) {
 	for name, size := range map[string]func(int64) int64{"counted": nil, "computed": func(n int64) int64 { return n + 19 }} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

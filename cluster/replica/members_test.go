@@ -17,7 +17,7 @@ import (
 	"cloakroom"
 )
 
-func TestThreeVotersAgree(t *testing.T) {
+func TestThreeVotersAgreeOnStateMembersAndLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		for range 50 {
@@ -286,7 +286,7 @@ func TestEveryReplicaInTurnCanBeReplacedUnderANewIdentity(t *testing.T) {
 }
 
 // A leader that removes itself steps down and another one follows.
-func TestLeaderRemovesItself(t *testing.T) {
+func TestLeaderThatRemovesItselfStepsDownAndAnotherIsElected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil, "a", "b", "c")
 		g.write(g.peers["a"], 50)

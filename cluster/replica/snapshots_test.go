@@ -104,7 +104,7 @@ func TestReceivedSnapshotReachesTheMachineOnce(t *testing.T) {
 }
 
 // raft panics when a snapshot can't be restored.
-func TestUnreadableSnapshotParks(t *testing.T) {
+func TestRestoringAnUnreadableSnapshotMakesTheReplicaUnavailable(t *testing.T) {
 	r, _, _ := open(t, nil)
 	mustApply(t, r, []byte{1})
 	if err := r.Restore(bytes.NewReader([]byte("short")), 1000, 5); !errors.Is(err, cloakroom.ErrUnavailable) {

@@ -78,7 +78,7 @@ func TestReadDoesNotAllocate(t *testing.T) {
 
 // Apply allocates nothing per command; the slab's tables and the index grow a
 // little now and then.
-func TestApplyHardlyAllocates(t *testing.T) {
+func TestApplyDoesNotAllocatePerCommand(t *testing.T) {
 	m := newMachine(t)
 	r := seeded(t)
 	names := fill(t, m, 20_000, r)

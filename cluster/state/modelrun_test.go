@@ -110,9 +110,9 @@ func drawCommand(t *rapid.T, now uint32) command.Command {
 	return c
 }
 
-// TestMachineEqualsModel compares the machine with the model: results, reads, sweeps, notifications, and snapshots and restores at
+// TestStateMachineMatchesAReferenceModelUnderRandomOperations compares the machine with the model: results, reads, sweeps, notifications, and snapshots and restores at
 // any moment. rapid prints the seed.
-func TestMachineEqualsModel(t *testing.T) {
+func TestStateMachineMatchesAReferenceModelUnderRandomOperations(t *testing.T) {
 	slab := newSlab(t, 0)
 	rapid.Check(t, func(rt *rapid.T) {
 		var watch recorder

@@ -8,7 +8,7 @@ import (
 )
 
 // A view writes any tokens in order: random ones, ones that differ only in their last bytes, and ones with a common prefix.
-func TestSorterSorts(t *testing.T) {
+func TestSorterOrdersTokensEvenWithCommonPrefixes(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 1))

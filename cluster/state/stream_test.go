@@ -51,7 +51,7 @@ func streamOf(t testing.TB, m *Machine) []byte {
 	return out.Bytes()
 }
 
-func TestStreamGolden(t *testing.T) {
+func TestSnapshotStreamMatchesGoldenFile(t *testing.T) {
 	path := filepath.Join("testdata", "stream-2.golden")
 	got := []byte(hex.EncodeToString(sampleStream(t)) + "\n")
 	golden.Check(t, path, got)

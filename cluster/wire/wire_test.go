@@ -271,7 +271,7 @@ func writeSeeds(t *testing.T) {
 	}
 }
 
-func TestMessagesSurviveEncoding(t *testing.T) {
+func TestSampleMessagesDecodeAndReencodeToTheSameBytes(t *testing.T) {
 	for i, m := range samples() {
 		b := append([]byte("before"), m.Append(nil)...)
 		got := empty(m)
@@ -568,7 +568,7 @@ func TestCodesHaveNamesAndRoundTripThroughErrors(t *testing.T) {
 	}
 }
 
-func TestReadsSurviveEncoding(t *testing.T) {
+func TestRandomReadRepliesRoundTripThroughAppendAndDecode(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var m ReadReply
 		m.Buf = rapid.SliceOfN(rapid.Byte(), 0, 200).Draw(t, "buf")

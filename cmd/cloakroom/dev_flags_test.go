@@ -89,7 +89,7 @@ func TestDevDeclaresOnlyTheFieldsOfItsSchema(t *testing.T) {
 	}
 }
 
-func TestNodesNeedLinux(t *testing.T) {
+func TestNodeCommandsRequireLinuxButDevAlsoRunsOnMacOS(t *testing.T) {
 	t.Parallel()
 	root := newRoot(new(cli.Env), new(connect.Dialer))
 	for _, test := range []struct {

@@ -95,8 +95,8 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// TestOfflineScripts runs the scripts that need no server.
-func TestOfflineScripts(t *testing.T) {
+// TestCLIScriptsPassWithoutAServer runs the scripts that need no server.
+func TestCLIScriptsPassWithoutAServer(t *testing.T) {
 	t.Parallel()
 	runScripts(t, "testdata/offline", func(*testscript.Env, string) error { return nil })
 }

@@ -23,9 +23,9 @@ import (
 	"cloakroom/node/operator"
 )
 
-// TestOperatorScripts runs scripts against the operator listener of a fake node. $OPERATOR is its
+// TestCLIScriptsPassAgainstAFakeOperatorListener runs scripts against the operator listener of a fake node. $OPERATOR is its
 // address, $SOCKET its unix socket, $FINGERPRINT its fingerprint, and $OTHER another fingerprint.
-func TestOperatorScripts(t *testing.T) {
+func TestCLIScriptsPassAgainstAFakeOperatorListener(t *testing.T) {
 	t.Parallel()
 	runScripts(t, "testdata/operator", func(env *testscript.Env, _ string) error {
 		cert := testCertificate(t)

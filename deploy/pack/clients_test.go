@@ -27,7 +27,7 @@ func TestTheNpmPackageInstalls(t *testing.T) {
 		t.TempDir(), d.dir, source, d.version), "function\nfunction")
 }
 
-func TestTheWheelInstalls(t *testing.T) {
+func TestPythonWheelInstallsWithTheRightSourcesAndMetadata(t *testing.T) {
 	d := built(t)
 	source, err := filepath.Abs("../../client/python/src/cloakroom")
 	check(t, err)

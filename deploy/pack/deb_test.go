@@ -25,7 +25,7 @@ const (
 	config = `cat /etc/cloakroom/node.yaml`
 )
 
-func TestInstallingStartsNothing(t *testing.T) {
+func TestDebPackageInstallsWithoutStartingOrEnablingAService(t *testing.T) {
 	d := built(t)
 	root := machine(t, d)
 	contains(t, root(`umask 077; dpkg -i /new.deb`), "not started")

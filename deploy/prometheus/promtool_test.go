@@ -40,7 +40,7 @@ func TestTheRulesPassTheirTests(t *testing.T) {
 	promtool(t, "", "test", "rules", ruleTestsFile)
 }
 
-func TestEveryPanelParses(t *testing.T) {
+func TestPromtoolAcceptsEveryDashboardQuery(t *testing.T) {
 	needsPrograms(t)
 	text := "groups:\n- name: panels\n  rules:\n"
 	for i, q := range dashboardQueries(t) {

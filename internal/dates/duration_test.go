@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestParse(t *testing.T) {
+func TestParseDurationAcceptsDaysWeeksAndYearsAndRejectsBadInput(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"0": 0, "6m": 6 * time.Minute, "8760h0m0s": Year, "1y": Year, "10 years": 10 * Year, "2w3d": 17 * Day,
 		"30 days": 30 * Day, "1d12h": 36 * time.Hour, "1.5d": 36 * time.Hour, "-7d": -Week, "0d": 0, "292y": 292 * Year,

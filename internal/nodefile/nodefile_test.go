@@ -186,7 +186,7 @@ func TestInvalidConfigFilesAreRejectedWithTheReason(t *testing.T) {
 	}
 }
 
-func TestCompare(t *testing.T) {
+func TestCompareSplitsChangedSettingsIntoReloadableAndRestartOnly(t *testing.T) {
 	now := parse(t, minimal)
 	next := parse(t, minimal+"log: { level: debug, format: json }\nmemory: { limit: 1GiB }\n")
 	taken, restart := now.Compare(next)
@@ -198,7 +198,7 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-func TestRead(t *testing.T) {
+func TestReadResolvesPathsBesideTheFileAndRejectsMissingOrHugeFiles(t *testing.T) {
 	folder := t.TempDir()
 	path := filepath.Join(folder, "n1.yaml")
 	if _, err := nodefile.Read(path); !errors.Is(err, os.ErrNotExist) {

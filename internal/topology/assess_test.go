@@ -88,7 +88,7 @@ func describe(a Assessment) string {
 	return strings.Join(parts, " ")
 }
 
-func TestAssess(t *testing.T) {
+func TestAssessReportsGroupHealthWhatBlocksANodeStopAndTheNextStep(t *testing.T) {
 	for _, tt := range []struct {
 		what, nodes, directory, shard string
 		want                          string // about the node a

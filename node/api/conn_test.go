@@ -112,7 +112,7 @@ func TestSlowReaderIsCutOff(t *testing.T) {
 	waitFor(t, "the connection to be closed", func() bool { return f.server.Stats().Connections == 0 })
 }
 
-func TestFloodIsShed(t *testing.T) {
+func TestExcessRequestsGet503WithoutTakingGuardedMemory(t *testing.T) {
 	service := &fakeService{entered: make(chan struct{}), blocked: make(chan struct{})}
 	f := startServer(t, service, withLimits(func(l *Limits) { l.Requests = 2 }))
 	var waiting []net.Conn
@@ -145,7 +145,7 @@ func TestFloodIsShed(t *testing.T) {
 	}
 }
 
-func TestConnectionsAreBounded(t *testing.T) {
+func TestConnectionOverTheLimitGets503AndIsClosed(t *testing.T) {
 	f := startServer(t, new(fakeService), withLimits(func(l *Limits) { l.Connections = 1 }))
 	first := f.dial()
 	io.WriteString(first, request("GET", sub, ""))
@@ -244,7 +244,7 @@ func TestHTTP10IsServedAndMalformedHTTPGetsAnErrorStatus(t *testing.T) {
 
 // Health checks often use HEAD. They get the allowed methods without a body, and the connection stays
 // open.
-func TestHeadIsAnswered(t *testing.T) {
+func TestHEADOnAPostRouteGets405WithoutABodyAndKeepsTheConnection(t *testing.T) {
 	f := startServer(t, new(fakeService))
 	c := f.dial()
 	if _, err := io.WriteString(c, request("HEAD", "/v1/resolve", "")+request("GET", "/livez", "")); err != nil {

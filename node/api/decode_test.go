@@ -293,7 +293,7 @@ func TestDecodeErrorsNeverQuoteTheRequestBody(t *testing.T) {
 	}
 }
 
-func TestDistinctKeepsOrder(t *testing.T) {
+func TestDistinctDropsDuplicateIDsAndKeepsTheirOrder(t *testing.T) {
 	ids := randomIDs(1000)
 	twice := append(append(ids[:500:500], ids[:500]...), ids[500:]...)[:1000]
 	d := testDecoder()

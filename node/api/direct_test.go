@@ -25,7 +25,7 @@ func TestServerTestsAlsoPassWithTheDirectPathDisabled(t *testing.T) {
 		TestInvalidRequestsGetTheirProblemAndNeverReachTheService,
 		TestServiceErrorsMapToProblemsAndUnknownCausesAreOnlyLogged,
 		TestAPanicGets500AndClosesTheConnection,
-		TestRequestReachesService,
+		TestDepositHeadersAndFieldsReachTheServiceIntact,
 		TestRequestKeepsNothingOfThePreviousOne,
 		TestAReplyKeepsItsContentWhenItOutgrowsItsBuffer,
 		TestReadsHaveLessTime,
@@ -36,7 +36,7 @@ func TestServerTestsAlsoPassWithTheDirectPathDisabled(t *testing.T) {
 		TestIdleConnectionIsClosed,
 		TestStalledBodyIsCutOff,
 		TestSlowReaderIsCutOff,
-		TestFloodIsShed,
+		TestExcessRequestsGet503WithoutTakingGuardedMemory,
 		TestIdleConnectionsOfOnePrincipalMakeWay,
 		TestConnectionsInUseDoNotMakeWay,
 		TestAConnectionStaysOpenAfterServedAndRefusedRequests,
@@ -181,7 +181,7 @@ func TestATokenIsCheckedAgainAfterAWait(t *testing.T) {
 	checkProblem(t, readTestResponse(t, bufio.NewReader(c), "POST"), 401, "unauthenticated")
 }
 
-func TestDateHeaderAdvances(t *testing.T) {
+func TestDateHeaderIsReformattedWhenTheSecondChanges(t *testing.T) {
 	var d date
 	d.of(time.Unix(0, 0))
 	if got, want := string(d.of(time.Unix(1, 0))), "Thu, 01 Jan 1970 00:00:01 GMT"; got != want {

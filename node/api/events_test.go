@@ -67,7 +67,7 @@ func (f *testServer) eventWith(n int, at time.Duration) eventFunc {
 	}
 }
 
-func TestStreamDeliversEvents(t *testing.T) {
+func TestEventStreamSendsEachKindOfEventInServerSentEventsFormat(t *testing.T) {
 	for name, open := range map[string]func(testing.TB, *fakeService, ...func(*Config)) *testServer{"plain": startServer, "TLS": startTLS} {
 		t.Run(name, func(t *testing.T) {
 			service := streamingService()
@@ -208,7 +208,7 @@ func TestRefusedStreamGetsAnErrorResponse(t *testing.T) {
 	}
 }
 
-func TestStreamsAreBounded(t *testing.T) {
+func TestEventStreamsOverThePrincipalOrTotalLimitGet429Or503(t *testing.T) {
 	service := streamingService()
 	service.others = make(chan eventFunc)
 	f := startServer(t, service, withLimits(func(l *Limits) { l.Streams, l.StreamsEach, l.Requests = 3, 2, 1 }))
@@ -299,7 +299,7 @@ func TestAnEventStreamEndsCleanlyAtItsTimeLimit(t *testing.T) {
 }
 
 // Close does not wait for streams, even if a write to one is blocked.
-func TestClosingEndsStreams(t *testing.T) {
+func TestCloseAndAbortEndEventStreamsEvenIfAWriteIsBlocked(t *testing.T) {
 	for name, end := range map[string]func(*Server) error{
 		"close": func(s *Server) error {
 			ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)

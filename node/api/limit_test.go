@@ -45,7 +45,7 @@ func TestLoweredLimitsKeepOpenConnectionsAndRefuseNewOnes(t *testing.T) {
 }
 
 // After DisableKeepAlives, every response closes its connection. New connections are still served.
-func TestDisableKeepAlives(t *testing.T) {
+func TestResponsesCloseTheirConnectionAfterDisableKeepAlives(t *testing.T) {
 	f := startServer(t, &fakeService{})
 	if a := f.raw(request("GET", "/livez", "")); a.close {
 		t.Fatal("closed before")

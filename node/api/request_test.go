@@ -11,8 +11,8 @@ import (
 	"cloakroom"
 )
 
-// TestRequestReachesService checks that everything a request carries arrives.
-func TestRequestReachesService(t *testing.T) {
+// TestDepositHeadersAndFieldsReachTheServiceIntact checks that everything a request carries arrives.
+func TestDepositHeadersAndFieldsReachTheServiceIntact(t *testing.T) {
 	service := new(fakeService)
 	f := startServer(t, service)
 	const body = `{"fields":{"na\u006de":"Ada \ud83d\ude00 \"L\"\n","address":{"a" : [1]},"n":-1.5,"yes":true},"domain":"hr","ttl":"1h30m"}`
@@ -74,7 +74,7 @@ func TestRequestKeepsNothingOfThePreviousOne(t *testing.T) {
 	}
 }
 
-func TestTraceparentIsStrict(t *testing.T) {
+func TestMalformedTraceparentHeadersAreNotParsed(t *testing.T) {
 	const good = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	if _, ok := parseTrace(good); !ok {
 		t.Fatalf("%q is refused", good)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestSelfTest(t *testing.T) {
+func TestSelfTestPassesWithOrWithoutTLSAndFailsIfTLSIsBroken(t *testing.T) {
 	secure, _ := testTLS(t)
 	for name, conf := range map[string]*tls.Config{
 		"plain":               nil,

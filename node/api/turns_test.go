@@ -44,7 +44,7 @@ func (q *turnTest) request(name string, own *turn, hold time.Duration) {
 	synctest.Wait()
 }
 
-func TestPrincipalsTakeTurns(t *testing.T) {
+func TestQueuedRequestsOfDifferentPrincipalsTakeTurnsRoundRobin(t *testing.T) {
 	withTurns(t, func(t *testing.T, q *turnTest) {
 		for _, name := range strings.Split("aaaabbc", "") {
 			q.request(name, &turn{bytes: q.capacity}, time.Millisecond)

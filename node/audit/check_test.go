@@ -57,7 +57,7 @@ func TestAWholeLogIsProvenUpToItsLastHead(t *testing.T) {
 	}
 }
 
-func TestTamperingIsDetected(t *testing.T) {
+func TestCheckDetectsChangedRemovedReorderedOrRepeatedEntries(t *testing.T) {
 	lines, heads := record(t, 9)
 	clone := func() [][]byte {
 		other := make([][]byte, len(lines))

@@ -358,7 +358,7 @@ func TestASealedNodeReportsThatItIsSealedAndNotReady(t *testing.T) {
 }
 
 // What net/http and crypto/tls read of a share is wiped before it is used.
-func TestSharesAreWiped(t *testing.T) {
+func TestUnsealWipesTheShareFromRequestBuffers(t *testing.T) {
 	f := &fakeNode{}
 	var accepted recordingListener
 	call := startServer(t, f, func(cfg *operator.Config) {

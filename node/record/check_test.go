@@ -31,7 +31,7 @@ func testCheck(t *testing.T, typ fieldtype.Type, cases []checkCase) {
 	}
 }
 
-func TestCheckText(t *testing.T) {
+func TestTextValuesMustBeNonEmptyBoundedUTF8WithoutControlCharacters(t *testing.T) {
 	testCheck(t, fieldtype.Text, []checkCase{
 		{"Ada Lovelace", ""},
 		{"Ἀριστοτέλης 李清照 👩‍🚀", ""},
@@ -50,7 +50,7 @@ func TestCheckText(t *testing.T) {
 	})
 }
 
-func TestCheckEmail(t *testing.T) {
+func TestEmailValuesMustBeBareAddressesWithAValidDomain(t *testing.T) {
 	testCheck(t, fieldtype.Email, []checkCase{
 		{"ada@example.org", ""},
 		{"ada.o'neil+list@sub-domain.example.co.uk", ""},
@@ -84,7 +84,7 @@ func TestCheckEmail(t *testing.T) {
 	})
 }
 
-func TestCheckPhone(t *testing.T) {
+func TestPhoneValuesMustBeInE164Format(t *testing.T) {
 	testCheck(t, fieldtype.Phone, []checkCase{
 		{"+14155550123", ""},
 		{"+12", ""},
@@ -99,7 +99,7 @@ func TestCheckPhone(t *testing.T) {
 	})
 }
 
-func TestCheckDate(t *testing.T) {
+func TestDateValuesMustBeRealDatesInISOFormat(t *testing.T) {
 	testCheck(t, fieldtype.Date, []checkCase{
 		{"1815-12-10", ""},
 		{"2000-02-29", ""},
@@ -116,7 +116,7 @@ func TestCheckDate(t *testing.T) {
 	})
 }
 
-func TestCheckJSON(t *testing.T) {
+func TestJSONValuesMustBeValidNonNullShallowAndWithoutDuplicateKeys(t *testing.T) {
 	testCheck(t, fieldtype.JSON, []checkCase{
 		{`{"street":"1 High St","lines":[1,-2.5e+3,true,null]}`, ""},
 		{" [ ] \n", ""},
@@ -238,7 +238,7 @@ func TestParseTypeAcceptsOnlyTheNamesOfASchema(t *testing.T) {
 	}
 }
 
-func TestMask(t *testing.T) {
+func TestMaskHidesAllButAFewCharactersDependingOnTheFieldType(t *testing.T) {
 	for _, c := range []struct {
 		t           fieldtype.Type
 		value, want string

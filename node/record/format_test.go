@@ -36,8 +36,8 @@ const (
 	goldenBatch   = "testdata/batch-1.golden"
 )
 
-// TestGoldenRecords pins format 1: the same input seals to the same bytes, and old records still open.
-func TestGoldenRecords(t *testing.T) {
+// TestEncryptedRecordsMatchGoldenFileAndDecrypt pins format 1: the same input seals to the same bytes, and old records still open.
+func TestEncryptedRecordsMatchGoldenFileAndDecrypt(t *testing.T) {
 	codec, _ := newTestCodec(t, true)
 	var got strings.Builder
 	for _, c := range goldenCases {
@@ -66,7 +66,7 @@ func TestGoldenRecords(t *testing.T) {
 	}
 }
 
-func TestGoldenBatch(t *testing.T) {
+func TestEncryptedBatchMatchesGoldenFileAndDecrypts(t *testing.T) {
 	codec, _ := newTestCodec(t, true)
 	batch := []byte("\x01\x00\x00\x00\x00 stands for a batch of commands")
 	encrypted, err := codec.SealBatch(nil, 3, 9, batch)
@@ -82,7 +82,7 @@ func TestGoldenBatch(t *testing.T) {
 }
 
 // Nodes of two versions must reserve a unique value under one token, charge one actor, and show one version.
-func TestGoldenHashes(t *testing.T) {
+func TestValueTokenActorHashAndDomainVersionMatchGoldenFile(t *testing.T) {
 	codec, _ := newTestCodec(t, true)
 	token, version := codec.ValueToken(3, []byte("ada@example.org")), codec.DomainVersion(513, cloakroom.Version{1})
 	golden.Check(t, "testdata/hashes-1.golden", fmt.Appendf(nil, "unique %x\nactor %x\nversion %x\n", token[:], codec.ActorHash([]byte("staff-7")), version[:]))
@@ -268,7 +268,7 @@ func TestBatchOpensOnlyForItsOwnGroupAndGeneration(t *testing.T) {
 }
 
 // Two seals of one value share nothing but their header.
-func TestNoncesDiffer(t *testing.T) {
+func TestSealingTheSameValueNeverRepeatsANonce(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
 	seen := make(map[string]bool)
 	for range 1000 {

@@ -60,7 +60,7 @@ func newCodecIn(t testing.TB, mem *securemem.Memory, golden bool) (*Codec, *keyr
 	return codec, keys
 }
 
-func TestSealThenOpen(t *testing.T) {
+func TestSealAndOpenRoundTripValuesUpToTheMaximumSize(t *testing.T) {
 	codec, _ := newTestCodec(t, false)
 	tok := cloakroom.RecordToken{1, 2, 3}
 	for _, n := range []int{0, 1, 13, 14, 15, 29, 30, 31, 62, 63, 1021, 1022, 1023, MaxValueBytes} {

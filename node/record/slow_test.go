@@ -69,7 +69,7 @@ func TestSlowValuesRoundTripAndOversizedOnesAreRefused(t *testing.T) {
 	}
 }
 
-func TestGoldenSlowRecords(t *testing.T) {
+func TestSlowRecordsMatchGoldenFileAndOpenOnlyAfterKeyDerivation(t *testing.T) {
 	codec, _ := newTestCodec(t, true)
 	var got strings.Builder
 	for _, cost := range []kdf.Cost{cheapArgon2, cheapScrypt} {

@@ -44,7 +44,7 @@ func TestCASignsPlainEd25519(t *testing.T) {
 }
 
 // x509 accepts the signer, and the certificates that it issues verify.
-func TestCAIssuesCertificates(t *testing.T) {
+func TestCertificatesSignedByTheKeyringCAPassX509Verification(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	now := time.Unix(1_800_000_000, 0)
 	root := &x509.Certificate{

@@ -90,7 +90,7 @@ func TestConfigReportsEveryFault(t *testing.T) {
 
 // The first key is 00…1f, the index key. The second is 20…3f, the data key of epoch 1. The test
 // derives the other keys from them with the standard library.
-func TestDerivationsAreHKDF(t *testing.T) {
+func TestDerivedKeysMatchTheStandardLibrarysHKDF(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	index, data := make([]byte, 32), make([]byte, 32)
 	for i := range index {
@@ -369,7 +369,7 @@ func TestOpeningDoesNotAllocateForACachedCipher(t *testing.T) {
 	}
 }
 
-func TestClosedKeyringRefuses(t *testing.T) {
+func TestClosedKeyringReturnsErrClosed(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	k.Close()
 	k.Close()
@@ -409,7 +409,7 @@ func TestAKeyringIsRedactedInFmtSlogAndJSON(t *testing.T) {
 
 // The golden file holds two versions: the initial one, and one after a rotation. Format 1 must stay
 // readable.
-func TestGoldenBlobs(t *testing.T) {
+func TestKeyringEncodingMatchesGoldenFilesBeforeAndAfterRotation(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	got := [][]byte{encoded(t, k)}
 	if err := k.Rotate(); err != nil {

@@ -19,7 +19,7 @@ func replaced(t *testing.T, old *Keyring) *Keyring {
 	return k
 }
 
-func TestBlobFormat2(t *testing.T) {
+func TestKeyringEncodingFormat2MatchesGoldenFileAndRoundTrips(t *testing.T) {
 	const path = "testdata/keyring-2.hex"
 	cfg := testConfig(t)
 	blob := encoded(t, replaced(t, newTestKeyring(t, cfg)))

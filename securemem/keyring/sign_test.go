@@ -21,7 +21,7 @@ func unhex(t *testing.T, text string) []byte {
 }
 
 // RFC 8032, section 7.1, tests 2 and 3.
-func TestSignKnownAnswers(t *testing.T) {
+func TestEd25519SignaturesMatchRFC8032TestVectors(t *testing.T) {
 	for _, c := range []struct{ seed, public, message, sig string }{
 		{
 			"4ccd089b28ff96da9db6c346ec114e0f5b8a319f35aba624da8cf6ed4fb8a6fb",
@@ -70,7 +70,7 @@ func TestSignsLikeTheStandardLibrary(t *testing.T) {
 	}
 }
 
-func TestSignThenVerify(t *testing.T) {
+func TestSignatureVerifiesOnlyWithTheSameKeyContextAndMessage(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	message := []byte("a receipt")
 	sig := k.Sign("receipt", message)

@@ -182,7 +182,7 @@ func forged(public Public, index, threshold byte) string {
 
 // Shares are forgotten a quarter of an hour after the first, however many came
 // in between.
-func TestSharesExpire(t *testing.T) {
+func TestCollectorDiscardsSharesFifteenMinutesAfterTheFirst(t *testing.T) {
 	mem := securememtest.Open(t)
 	public, shares := texts(t, mem, 3, 3)
 	synctest.Test(t, func(t *testing.T) {
@@ -248,7 +248,7 @@ func TestInvalidThresholdsAndConfigsAreRefused(t *testing.T) {
 }
 
 // This share has the right form, but its value belongs to no secret.
-func TestShareFormat1(t *testing.T) {
+func TestShareFormat1MatchesGoldenFileAndRoundTrips(t *testing.T) {
 	value := bytes.Repeat([]byte{0x0a}, valueBytes)
 	s := share{fingerprint: fingerprint{1, 2, 3, 4, 5, 6, 7, 8}, threshold: 2, index: 3, value: value}
 	text := make([]byte, TextBytes)

@@ -63,7 +63,7 @@ func TestUncommittedMembershipChangesAreNotReportedToTheDirectory(t *testing.T) 
 }
 
 // Whatever happens to nodes, the moves end with three voters on three live nodes, and no group ever has more than three voters.
-func TestMovesConverge(t *testing.T) {
+func TestMembershipChangesEndWithThreeVotersAfterRandomFailures(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 1))

@@ -383,7 +383,7 @@ func TestUnavailableItemsAreRetriedUnderTheSameKeyAndCountOnce(t *testing.T) {
 	}
 }
 
-func TestErasedStaysErased(t *testing.T) {
+func TestImportRejectsTheRowOfAnErasedSubject(t *testing.T) {
 	b := newFixture(t)
 	var id cloakroom.Pseudonym
 	id.SetRandomForm()
@@ -420,7 +420,7 @@ func TestAnIDColumnSuppliesPseudonymsAndBadOrRepeatedOnesAreRejected(t *testing.
 	}
 }
 
-func TestServerGeneratesPseudonyms(t *testing.T) {
+func TestImportWithoutIDsOutputsTheServersPseudonymForEachLine(t *testing.T) {
 	b := newFixture(t)
 	b.change = func(cfg *importer.Config) { cfg.Domain, cfg.TTL = "web", "1h0m0s" }
 	if _, err := b.run(t.Context(), "display_name\nAda\n\"B\"\"o\\b\n\x01\"\n", ""); err != nil {

@@ -207,7 +207,7 @@ func TestLongHeadersThatPythonEncodesAreDecoded(t *testing.T) {
 	equal(t, "the headers", []string{got.header.Get("List-Unsubscribe"), got.header.Get("List-Unsubscribe-Post")}, "[<https://shop.example/stop?token=1> List-Unsubscribe=One-Click]")
 }
 
-func TestAttachmentsPassUnchanged(t *testing.T) {
+func TestMarkersInAttachmentsAreNotReplaced(t *testing.T) {
 	attachments := []string{
 		"Content-Disposition: attachment\r\n\r\n ADA \r\n",
 		"Content-Type: text/html; name=\"ADA.html\"\r\n\r\n ADA ",

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestExpandKey checks the key schedule against the examples of FIPS 197, appendix A.
-func TestExpandKey(t *testing.T) {
+// TestExpandKeyMatchesTheAESKeySchedulesOfFIPS197 checks the key schedule against the examples of FIPS 197, appendix A.
+func TestExpandKeyMatchesTheAESKeySchedulesOfFIPS197(t *testing.T) {
 	for _, tc := range []struct{ key, last string }{
 		{"2b7e151628aed2a6abf7158809cf4f3c", "d014f9a8c9ee2589e13f0cc8b6630ca6"},
 		{"603deb1015ca71be2b73aef0857d77811f352c073b6108d72d9810a30914dff4", "fe4890d1e6188d0b046df344706c631e"},

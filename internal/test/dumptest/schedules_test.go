@@ -20,7 +20,7 @@ func writeTestCore(t *testing.T, segments ...segment) string {
 	return path
 }
 
-func TestFindSchedules(t *testing.T) {
+func TestFindSchedulesReturnsEachAESKeyWithAFullScheduleInACoreDump(t *testing.T) {
 	key128, key256 := noise(t, 16), noise(t, 32)
 	enc128, _ := expandKey(key128)
 	enc256, dec256 := expandKey(key256)

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestShrinkLosesNothing searches a core before and after.
-func TestShrinkLosesNothing(t *testing.T) {
+// TestShrinkingACoreDumpKeepsEveryPatternMatch searches a core before and after.
+func TestShrinkingACoreDumpKeepsEveryPatternMatch(t *testing.T) {
 	const secret = "kV93hTzQpL07xWbA"
 	var p Patterns
 	p.Add(p.Class("names", Window), []byte(secret))

@@ -109,7 +109,7 @@ func TestAdviceForNodesThatLeave(t *testing.T) {
 	n1.awaitHealthy()
 }
 
-func TestAdviceWithoutReplication(t *testing.T) {
+func TestAdviceToDrainFirstLetsAnUnreplicatedNodeStopWithoutLoss(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)
 	f.Shards = 2

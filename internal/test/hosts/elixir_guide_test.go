@@ -17,7 +17,7 @@ import (
 )
 
 // The checks are in testdata/elixir_guide.exs.
-func TestIntegrationElixirGuide(t *testing.T) {
+func TestIntegrationElixirGuideCodeRunsAgainstARealNode(t *testing.T) {
 	integration(t, "elixir")
 	t.Parallel()
 	addrs, err := ports.Free(4)

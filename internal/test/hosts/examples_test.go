@@ -35,7 +35,7 @@ type exampleShop struct {
 	process         *Process
 }
 
-func TestClientsExampleShops(t *testing.T) {
+func TestClientsExampleShopsWorkEndToEndAndStoreNoPersonalData(t *testing.T) {
 	needsClients(t)
 	t.Parallel()
 	checkout, err := filepath.Abs("../../..")

@@ -44,7 +44,7 @@ func TestTheReadmeShowsAPageOfNames(t *testing.T) {
 }
 
 // `make cluster` starts three nodes that work, lets a fourth join and leave, and leaves nothing behind.
-func TestMakeCluster(t *testing.T) {
+func TestMakeClusterStartsNodesThatRunTheReadmeCommandsAndCleansUp(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	needsLock(t)
 	network, folder := NewNetwork(t), t.TempDir()

@@ -16,7 +16,7 @@ import (
 //
 // A stall of the machine rightly causes failures and warnings, so it excuses those of that moment. A round with any
 // other warning is repeated, because the test cannot see every stall. The third such round fails. STRICT=1 excuses nothing.
-func TestRollingUpgrade(t *testing.T) {
+func TestRollingUpgradeUnderLoadFailsNoRequestAndLosesNoData(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	next := program(t, "v0.0.0-next")
 	stalls := watchStalls(t)

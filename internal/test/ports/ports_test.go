@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestFree(t *testing.T) {
+func TestFreeReturnsConsecutiveUnusedPorts(t *testing.T) {
 	addrs, err := Free(3)
 	if err != nil {
 		t.Fatal(err)

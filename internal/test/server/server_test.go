@@ -66,7 +66,7 @@ func TestStartWithUntilReturnsAtThatLineBeforeTheProcessIsReady(t *testing.T) {
 	}
 }
 
-func TestFilesAreInherited(t *testing.T) {
+func TestServerProcessInheritsExtraFileDescriptors(t *testing.T) {
 	r, w, err := os.Pipe()
 	Must(t, err)
 	defer r.Close()

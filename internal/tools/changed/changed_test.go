@@ -20,7 +20,7 @@ var house = []goPackage{
 	{ImportPath: "m/far", Dir: "far", Names: []string{"../aside", "run"}},
 }
 
-func TestFind(t *testing.T) {
+func TestFindMapsChangedFilesToTheirPackagesAndDependents(t *testing.T) {
 	for _, tt := range []struct{ name, files, changed, reached string }{
 		{"nothing", "", "", ""},
 		{"a package", "below/b.go", "m/below", "m/above m/below m/outside"},
@@ -46,8 +46,8 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// TestRun asks the real git and go about a small module with a branch.
-func TestRun(t *testing.T) {
+// TestRunPrintsPackagesChangedSinceTheGitBaseAndTheirDependents asks the real git and go about a small module with a branch.
+func TestRunPrintsPackagesChangedSinceTheGitBaseAndTheirDependents(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write := func(name, text string) {
 		t.Helper()

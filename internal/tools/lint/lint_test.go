@@ -22,9 +22,9 @@ func TestTheTreeKeepsTheRules(t *testing.T) {
 	}
 }
 
-// TestEveryRuleFires checks the bad trees under testdata. The comment of each
+// TestEveryLintRuleReportsExactlyTheViolationsInItsSamples checks the bad trees under testdata. The comment of each
 // archive lists what must be found in it, and nothing else may be.
-func TestEveryRuleFires(t *testing.T) {
+func TestEveryLintRuleReportsExactlyTheViolationsInItsSamples(t *testing.T) {
 	archives, err := filepath.Glob("testdata/*.txtar")
 	if err != nil || len(archives) == 0 {
 		t.Fatal("no archives", err)

@@ -12,7 +12,7 @@ import (
 )
 
 // The hint for an unreachable server names the kind of port that the command needs.
-func TestUnreachableHints(t *testing.T) {
+func TestHintForAnUnreachableServerNamesThePortTheCommandNeeds(t *testing.T) {
 	nobody := &net.OpError{Op: "dial", Err: errors.New("connection refused")}
 	for _, test := range []struct {
 		to         portKind

@@ -103,7 +103,7 @@ func TestATokenIsNotPrinted(t *testing.T) {
 	}
 }
 
-func TestDifferentTicketsHaveDifferentDigests(t *testing.T) {
+func TestTheDigestOfAJoinTokenDependsOnItsTicketBytes(t *testing.T) {
 	a, b := [JoinSecretBytes]byte{1}, [JoinSecretBytes]byte{2}
 	if JoinDigest(&a) == JoinDigest(&b) {
 		t.Error("not a digest")

@@ -59,7 +59,7 @@ func TestTheOrderIsThatOfIntlCollator(t *testing.T) {
 	}
 }
 
-func TestLocalesAreChecked(t *testing.T) {
+func TestInvalidLocalesAreRejectedAndValidOnesSetTheSortOrder(t *testing.T) {
 	for _, tag := range []string{"xx", "swedish", "sv_SE", "sv-", "x-a", "de-u-co-foo", "sv-u-co-phonebk", "en-u-kn", "en-US-posix", "\xff"} {
 		if _, err := ParseLocale(tag); err == nil {
 			t.Errorf("%q is accepted", tag)

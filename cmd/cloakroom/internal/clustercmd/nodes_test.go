@@ -16,7 +16,7 @@ import (
 	"cloakroom/internal/ui/cli"
 )
 
-func TestParseAddresses(t *testing.T) {
+func TestParseAddressesWantsOneHostAndPortPerNodeName(t *testing.T) {
 	for args, want := range map[string]string{
 		"n2=a:1 n3=[fd00::3]:8202": "map[n2:a:1 n3:[fd00::3]:8202]",
 		"n2 a:1":                   "map[n2:a:1]",

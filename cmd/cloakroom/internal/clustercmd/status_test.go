@@ -9,7 +9,7 @@ import (
 	"cloakroom/client"
 )
 
-func TestOverviewShowsFailures(t *testing.T) {
+func TestStatusOverviewShowsNodeShardDiskAndClockProblems(t *testing.T) {
 	rows, err := overview([]byte(`{"ready":true,"subjects":3,"node":"n1",
 		"nodes":[{"name":"n1","alive":true,"disk_free":5368709120},{"name":"n2","alive":false},{"name":"n3","alive":true,"disk_free":104857600,"disk_low":true,"memory_low":true}],
 		"arena":{"limit":6291456,"deposits":5242880},"clock_skew":true,"directory":{"leader":"n2","majority":true,"tolerates":1},

@@ -1,4 +1,4 @@
-# Checks examples/elixir and the blocks of docs/use/elixir.md, which TestIntegrationElixirGuide has saved in the current folder.
+# Checks examples/elixir and the blocks of docs/use/elixir.md, which TestIntegrationElixirGuideCodeRunsAgainstARealNode has saved in the current folder.
 {:ok, _} = Application.ensure_all_started([:inets, :ssl])
 Application.put_all_env(Config.Reader.read!("config/runtime.exs"))
 {_, []} = Code.with_diagnostics(fn -> Code.compile_file("cloakroom.ex") end)

@@ -11,7 +11,7 @@ import (
 )
 
 // The plaintext of an index, as drawn in index.go.
-func TestIndexFormat(t *testing.T) {
+func TestIndexEncodingMatchesGoldenFileAndRoundTrips(t *testing.T) {
 	golden, err := os.ReadFile("testdata/index-1.hex")
 	if err != nil {
 		t.Fatal(err)

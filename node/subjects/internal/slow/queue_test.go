@@ -68,7 +68,7 @@ func inBubble(t *testing.T, workers int, test func(t *testing.T, q *testQueue)) 
 	})
 }
 
-func TestPrincipalsTakeTurns(t *testing.T) {
+func TestQueueServesPrincipalsRoundRobin(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, q *testQueue) {
 		for _, name := range []string{"a", "a", "a", "b", "c"} {
 			q.start(t.Context(), from(name), 2)

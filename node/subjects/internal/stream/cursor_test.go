@@ -13,7 +13,7 @@ import (
 )
 
 // The plaintext of a cursor, as drawn in events_cursor.go.
-func TestCursorFormat(t *testing.T) {
+func TestCursorEncodingMatchesGoldenFileAndRoundTrips(t *testing.T) {
 	golden, err := os.ReadFile("testdata/cursor-1.hex")
 	if err != nil {
 		t.Fatal(err)
