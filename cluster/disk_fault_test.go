@@ -66,7 +66,7 @@ func TestANodeRecoversFromAnyDiskErrorWithoutLosingDeposits(t *testing.T) {
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	kinds := []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EIO}
-	const operations = 250 // the deposits cause a few more
+	const operations = 280 // about as many as 60 deposits cause
 	for nodes, few := range map[int]int{1: 2, 3: 1} {
 		ats := rng.Perm(operations)
 		if os.Getenv("FAULTS") != "all" {
@@ -89,16 +89,16 @@ func faultPasses(t *testing.T, nodes int, f diskFault) {
 	before := n1.identities()
 	met := f.inject(c.disks["n1"])
 	said := map[uint64]string{}
-	for serial := range uint64(60) {
+	for serial := uint64(0); serial < 60 || !met(); serial++ {
+		if serial == 200 {
+			t.Fatal("the disk had too few operations, so the fault never came")
+		}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		value := fmt.Sprint(serial, strings.Repeat("x", 16<<10))
 		if n1.deposit(ctx, 0, serial, value) == nil {
 			said[serial] = value
 		}
 		cancel()
-	}
-	if !met() {
-		t.Fatal("the disk had too few operations, so the fault never came")
 	}
 	c.disks["n1"].Before(nil)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
