@@ -33,7 +33,11 @@ func TestTheDefaultLimitFollowsTheRecoveryModeAndTheHeap(t *testing.T) {
 	}
 	await(t, "logs on disk need none", func() bool { return arena().Limit == budget.Records })
 
-	flags := make([]byte, 4*gib) // never touched, so it takes no memory
+	// Go clears an allocation that overlaps memory which it has used before. Most of these parts do not, and so take no memory.
+	flags := make([][]byte, 256)
+	for i := range flags {
+		flags[i] = make([]byte, 4*gib/len(flags))
+	}
 	runtime.GC()
 	await(t, "deposits give way to the heap", func() bool { return arena().Deposits < 56*gib })
 	if got := arena().Limit; got != budget.Records {
