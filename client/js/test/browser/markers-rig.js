@@ -4,7 +4,7 @@ import { after } from "node:test";
 import { toMarker } from "cloakroom-client";
 import puppeteer from "puppeteer-core";
 import { signIn, startGateway } from "./gateway-rig.js";
-import { findProgram, serve, until } from "./rig.js";
+import { ADDRESS_BAR_FEATURES, findProgram, serve, until } from "./rig.js";
 import { installClock } from "./shop.js";
 
 // Neither browser can resolve another name, so their background services reach nobody.
@@ -14,6 +14,7 @@ export const launches = {
     args: [
       "--no-sandbox",
       "--no-proxy-server",
+      `--disable-features=${ADDRESS_BAR_FEATURES.join()}`, // Puppeteer adds these to its own
       "--host-resolver-rules=MAP *.localhost 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
     ],
   },

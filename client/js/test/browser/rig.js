@@ -23,10 +23,36 @@ export function findProgram(name) {
   return path;
 }
 
+// Chromium draws the pop-ups of its address bar as web pages, which costs a second for each new context.
+export const ADDRESS_BAR_FEATURES = ["WebUIOmniboxPopup", "WebUIOmniboxAimPopup"];
+
+// Chromium reads only the last --disable-features, so ours must repeat what Playwright turns off.
+const PLAYWRIGHT_FEATURES = [
+  "AimEnabled",
+  "AvoidCorsURLLoaderRestartOnRedirect",
+  "AvoidUnnecessaryBeforeUnloadCheckSync",
+  "DestroyProfileOnBrowserClose",
+  "HttpsFirstBalancedModeAutoEnable",
+  "HttpsUpgrades",
+  "LensOverlay",
+  "MediaRouter",
+  "NetworkTimeServiceQuerying",
+  "OptimizationHints",
+  "PaintHolding",
+  "PreconnectToSearch",
+  "SuppressFullscreenFromUnfocusedView",
+  "ThirdPartyStoragePartitioning",
+];
+
 /** Starts Chromium from PATH, and returns Playwright's Browser. */
-export async function startBrowser(t, options) {
+export async function startBrowser(t, { args = [], ...options } = {}) {
+  const disabled = [...PLAYWRIGHT_FEATURES, ...ADDRESS_BAR_FEATURES];
   // Playwright turns the sandbox off, which would need user namespaces and refuses root.
-  const browser = await chromium.launch({ executablePath: findProgram("chromium"), ...options });
+  const browser = await chromium.launch({
+    executablePath: findProgram("chromium"),
+    args: [`--disable-features=${disabled.join()}`, ...args],
+    ...options,
+  });
   t.after(() => browser.close());
   return browser;
 }
@@ -64,12 +90,14 @@ export function shown(page, selector = "cloak-name") {
 
 /** Waits until `get` returns `want`. */
 export async function until(get, want = true) {
-  for (const deadline = Date.now() + TIMEOUT; ; await setTimeout(10)) {
+  const deadline = Date.now() + TIMEOUT;
+  for (let pause = 10; ; pause = Math.min(pause * 1.25, 100)) {
     try {
       return assert.deepEqual(await get(), want);
     } catch (error) {
       if (Date.now() > deadline) throw error;
     }
+    await setTimeout(pause);
   }
 }
 
