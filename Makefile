@@ -37,7 +37,7 @@ export GOFLAGS     := $(strip -trimpath -buildvcs=false -gcflags=all=-dwarf=fals
 
 # Compilers, checkers and tests collect garbage less often: a sixth of the time for
 # some memory. What `make run` and `make cluster` start keeps Go's own setting.
-build install dist released-deb packages test test-all test-long race race-compile generated clients check steady lint vuln bin/gotestsum: export GOGC := $(or $(GOGC),400)
+build install dist released-deb packages test test-all test-long test-simulated race race-compile generated clients check steady lint vuln bin/gotestsum: export GOGC := $(or $(GOGC),400)
 
 # These packages differ in a build that erases nothing. The tag reuses what
 # is compiled already; a plain build would compile the standard library anew.
@@ -54,7 +54,7 @@ tagged = GOFLAGS='$(GOFLAGS) -tags=$(1)'
 GOTEST = GO='$(GO)' '$(CURDIR)/.ci/gotest'
 
 .DEFAULT_GOAL := help
-.PHONY: help build install dist packages released-deb run cluster test test-all test-long clients root check steady race chaos histories fuzz lint vuln bench clean
+.PHONY: help build install dist packages released-deb run cluster test test-all test-long test-simulated clients root check steady race chaos histories fuzz lint vuln bench clean
 
 help: ## list these targets
 	@echo 'usage: make [target]'
@@ -139,15 +139,19 @@ test-all: ## run the long tests too, and some tests once more in a build that er
 # For CI: fills the build cache for `make race`, without linking or running a test.
 .PHONY: race-compile
 race-compile:
-	CGO_ENABLED=1 $(GO) list -race -export -test -deps ./securemem $(RACED) >/dev/null
+	CGO_ENABLED=1 $(GO) list -race -export -test -deps ./securemem ./cmd/cloakroom $(RACED) >/dev/null
 
-# For CI: the part of test-all that `make test` has left. With ALL=1 and an empty cache, the tests of hosts compile
+# For CI: these two are the part of test-all that `make test` has left. With ALL=1 and an empty cache, the tests of hosts compile
 # the program ten times: each release, and two other builds. On two slow cores, that alone takes over 25 minutes.
 test-long:
 	$(TEST) ./securemem
-	.ci/long $(TEST) -timeout 50m ./internal/test/hosts ./cmd/cloakroom ./node ./cluster
+	.ci/long others $(TEST) -timeout 50m ./node ./internal/test/hosts ./cmd/cloakroom
 	cd bench && $(TEST) ./...
 	$(TEST) -tags noerasure $(ERASING)
+
+# CI gives these tests only the processor time that other steps leave, so they can take as long as the whole run.
+test-simulated:
+	.ci/long simulated $(TEST) -timeout 180m
 
 clients: bin/gotestsum ## lint, install and test client/js, client/python and the examples (needs Node.js, Python, Chromium, Firefox and micromamba)
 	GO='$(GO)' .ci/clients/run $(ARGS)
@@ -201,16 +205,16 @@ steady: ## run the quick tests RUNS=20 times in random order, half of them besid
 	@TEST='$(TEST) $(if $(ALL),,-short)' LOAD='$(LOAD)' .ci/steady $(RUNS) $(SEED)
 
 # These tests run `dev --nodes 3`. Under the race detector, its TLS handshakes take so much processor time that they
-# miss their deadlines on a busy machine, so the tests run alone.
+# miss their deadlines on a busy machine, so the tests run alone. A race in `dev` must end that process, or no test would see it.
 DEV_CLUSTERS = ^Test(ClusterScripts|LockingScripts|NoAcknowledgedDeposit|GoClientReadsItsOwnWritesAtAnotherNode|ThePrintedKillCommand)
 
 # The race detector of Go 1.26 can crash when two timers of a synctest bubble fire at once.
 # Without atexit_sleep_ms=0, every process waits a second before it exits.
 race: export GORACE := atexit_sleep_ms=0
-race: ## run the quick tests under the race detector; ALL=1 adds the long tests (needs Go 1.27 and a C compiler)
+race: ## run the quick tests and those of `dev --nodes 3` under the race detector; ALL=1 adds the long tests (needs Go 1.27 and a C compiler)
 	$(RACE) -skip '^TestASignalAfter' ./securemem
 	$(RACE) -skip '$(DEV_CLUSTERS)' $(RACED)
-	$(if $(filter ./cmd/cloakroom,$(RACED)),$(RACE) -parallel 1 -run '$(DEV_CLUSTERS)' ./cmd/cloakroom)
+	GORACE='$(GORACE) halt_on_error=1' CGO_ENABLED=1 $(TEST) -race -parallel 1 -run '$(DEV_CLUSTERS)' ./cmd/cloakroom
 	cd bench && $(RACE) $(QUICK_BENCH)
 
 chaos: ## simulate the cluster under SEEDS=1000 schedules of faults, FROM=1 on, then trouble real processes (needs root); TIME=30m at most, each
