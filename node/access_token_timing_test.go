@@ -25,9 +25,9 @@ type secretCheck struct {
 	accepts func(sent []byte) bool
 }
 
-// TestMeasureWrongTokensAreRejectedInConstantTime compares the time of refusing secrets that are wrong in their first and in their last byte,
+// TestMeasureTokenTiming compares the time of refusing secrets that are wrong in their first and in their last byte,
 // as in Reparaz et al., "Dude, is my code constant time?", 2017. It then adds a comparison that stops early, and must see it.
-func TestMeasureWrongTokensAreRejectedInConstantTime(t *testing.T) {
+func TestMeasureTokenTiming(t *testing.T) {
 	if os.Getenv("MEASURE") == "" {
 		t.Skip("a measurement: set MEASURE=1, on a quiet machine")
 	}
