@@ -112,9 +112,9 @@ func (w *simWorld) readmit(n *simNode) {
 	w.tell("%s taken in again: %v", n.name, err)
 }
 
-// TestSimulationOfNodeReplacementAndDrainLosesNoWrites runs operator procedures on clusters of four under load: a node dies, is replaced and returns; another is
-// drained, removed, refused and readmitted. A drain never reduces a group's voters, no acknowledged write is lost, and the cluster
-// ends up balanced.
+// TestSimulationOfNodeReplacementAndDrainLosesNoWrites runs operator procedures on clusters of four under load: a node dies, is
+// replaced and returns; another is drained, removed, refused and readmitted. A drain never reduces a group's voters, no acknowledged
+// write is lost, and the cluster ends up balanced.
 func TestSimulationOfNodeReplacementAndDrainLosesNoWrites(t *testing.T) {
 	seeds := simNumber(t, "SIM_SEEDS", 6)
 	if testing.Short() || raceEnabled {

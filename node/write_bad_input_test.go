@@ -15,8 +15,8 @@ import (
 // secretMark is part of every value in a bad request. It must appear in no response and no log line.
 const secretMark = "Zq7Marker"
 
-// TestInvalidOrUnauthorizedRequestsAreRefusedAndChangeNothing sends requests that the node must refuse, and checks that nothing changed. Package api
-// tests the requests that the HTTP server refuses by itself.
+// TestInvalidOrUnauthorizedRequestsAreRefusedAndChangeNothing sends requests that the node must refuse, and checks that nothing
+// changed. Package api tests the requests that the HTTP server refuses by itself.
 func TestInvalidOrUnauthorizedRequestsAreRefusedAndChangeNothing(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) {

@@ -104,7 +104,8 @@ func (s *agingShard) compactFully() {
 	}
 }
 
-// TestCompactionKeepsAllRecordsAmidWritesSnapshotsAndRestores puts, erases, takes snapshots and restores, also between any two steps of a compaction.
+// TestCompactionKeepsAllRecordsAmidWritesSnapshotsAndRestores puts, erases, takes snapshots and restores, also between any two steps
+// of a compaction.
 func TestCompactionKeepsAllRecordsAmidWritesSnapshotsAndRestores(t *testing.T) {
 	rounds := 20
 	if testing.Short() {

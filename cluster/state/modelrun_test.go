@@ -110,8 +110,8 @@ func drawCommand(t *rapid.T, now uint32) command.Command {
 	return c
 }
 
-// TestStateMachineMatchesAReferenceModelUnderRandomOperations compares the machine with the model: results, reads, sweeps, notifications, and snapshots and restores at
-// any moment. rapid prints the seed.
+// TestStateMachineMatchesAReferenceModelUnderRandomOperations compares the machine with the model: results, reads, sweeps,
+// notifications, and snapshots and restores at any moment. rapid prints the seed.
 func TestStateMachineMatchesAReferenceModelUnderRandomOperations(t *testing.T) {
 	slab := newSlab(t, 0)
 	rapid.Check(t, func(rt *rapid.T) {

@@ -28,8 +28,9 @@ const daySchema = `fields:
 
 var dayFields = []string{"name", "email", "city"}
 
-// TestRevertOfAFaultyScriptMatchesTheModelInRandomHistories lets a faulty script and customers write at random, undoes the script's work with three commands, and
-// compares the result with the model in revert_model_test.go. DAYS sets the number of days. Each subtest is named after its seed.
+// TestRevertOfAFaultyScriptMatchesTheModelInRandomHistories lets a faulty script and customers write at random, undoes the script's
+// work with three commands, and compares the result with the model in revert_model_test.go. DAYS sets the number of days. Each subtest
+// is named after its seed.
 func TestRevertOfAFaultyScriptMatchesTheModelInRandomHistories(t *testing.T) {
 	t.Parallel()
 	days := 4

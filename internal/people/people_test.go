@@ -25,7 +25,8 @@ func crowd(t testing.TB, cfg Config) *People {
 	return p
 }
 
-// TestGeneratedPeopleMatchTheGoldenFile pins the people that a seed generates. Benchmarks of two versions are comparable only if both stored the same people.
+// TestGeneratedPeopleMatchTheGoldenFile pins the people that a seed generates. Benchmarks of two versions are comparable only if both
+// stored the same people.
 func TestGeneratedPeopleMatchTheGoldenFile(t *testing.T) {
 	p := crowd(t, Config{Seed: 1})
 	var got bytes.Buffer

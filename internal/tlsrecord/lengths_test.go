@@ -16,7 +16,8 @@ import (
 	"time"
 )
 
-// TestMoreReturnsASmallPaddingThatMakesEveryLengthSafe checks for every length that More adds enough padding to make it safe, and no more than a header can hold.
+// TestMoreReturnsASmallPaddingThatMakesEveryLengthSafe checks for every length that More adds enough padding to make it safe, and no
+// more than a header can hold.
 func TestMoreReturnsASmallPaddingThatMakesEveryLengthSafe(t *testing.T) {
 	const least = 11
 	longer := 0

@@ -16,7 +16,8 @@ func status(syscall int64, stack, register uint64) note {
 	return note{"CORE", ntPrstatus, desc}
 }
 
-// TestLeftBehindIgnoresOnlyRecordsThatARunningThreadPointsTo checks that a name is excused only while a thread works on the record that holds it.
+// TestLeftBehindIgnoresOnlyRecordsThatARunningThreadPointsTo checks that a name is excused only while a thread works on the record
+// that holds it.
 func TestLeftBehindIgnoresOnlyRecordsThatARunningThreadPointsTo(t *testing.T) {
 	const heap, stack, secret = 0x500000, 0x900000, "kV93hTzQpL07xWbA"
 	var p Patterns

@@ -78,7 +78,8 @@ func (s *Sealer) otherMembers() []directory.NodeInfo {
 	return slices.DeleteFunc(slices.Clone(s.cfg.Members.Known()), func(n directory.NodeInfo) bool { return n.Name == s.node.Name || !n.Joined() })
 }
 
-// call exchanges the seal's epoch and order with a member, at its registered address or at the one it may have moved to.
+// call exchanges the seal's epoch and order with a member, at its registered address or at the one
+// it may have moved to.
 func (s *Sealer) call(ctx context.Context, to *directory.NodeInfo) (state, error) {
 	for _, addr := range slices.Compact([]string{to.Address, s.cfg.Book.FoundAt(to.Name)}) {
 		if addr == "" {

@@ -17,7 +17,8 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// TestTheBackupFolderStopsGrowingDuringASimulatedYear saves to one folder for 400 days, with the calendar of the year in package node. SEED chooses another year.
+// TestTheBackupFolderStopsGrowingDuringASimulatedYear saves to one folder for 400 days, with the calendar of the year in package node.
+// SEED chooses another year.
 func TestTheBackupFolderStopsGrowingDuringASimulatedYear(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: it writes thousands of files")
