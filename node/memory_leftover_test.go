@@ -46,6 +46,7 @@ func TestCallsLeaveNoListOfPseudonymsOnTheHeap(t *testing.T) {
 			}
 		}
 		<-time.After(time.Second) // for the collections that follow the start
+		runtime.GC()              // under the race detector, newID leaves its binary pseudonyms on the heap
 		defer debug.SetGCPercent(debug.SetGCPercent(-1))
 		for i, c := range calls {
 			c.call(h, lists[i])
