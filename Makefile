@@ -141,8 +141,9 @@ test-all: ## run the long tests too, and some tests once more in a build that er
 race-compile:
 	CGO_ENABLED=1 $(GO) list -race -export -test -deps ./securemem ./cmd/cloakroom $(RACED) >/dev/null
 
-# For CI: these two are the part of test-all that `make test` has left. With ALL=1 and an empty cache, the tests of hosts compile
-# the program ten times: each release, and two other builds. On two slow cores, that alone takes over 25 minutes.
+# For CI: test-long and test-simulated run the part of test-all that `make test` has left.
+# With ALL=1 and an empty cache, the tests of hosts compile the program ten times: each release, and two other builds.
+# On two slow cores, that alone takes over 25 minutes.
 test-long:
 	$(TEST) ./securemem
 	.ci/long others $(TEST) -timeout 50m ./node ./internal/test/hosts ./cmd/cloakroom
