@@ -141,11 +141,10 @@ test-all: ## run the long tests too, and some tests once more in a build that er
 race-compile:
 	CGO_ENABLED=1 $(GO) list -race -export -test -deps ./securemem ./cmd/cloakroom $(RACED) >/dev/null
 
-# For CI: test-long and test-simulated run the part of test-all that `make test` has left.
+# For CI: test-long and test-simulated run the part of test-all that `make test` and `make dumps` have left.
 # With ALL=1 and an empty cache, the tests of hosts compile the program ten times: each release, and two other builds.
 # On two slow cores, that alone takes over 25 minutes.
 test-long:
-	$(TEST) ./securemem
 	.ci/long others $(TEST) -timeout 50m ./node ./internal/test/hosts ./cmd/cloakroom
 	cd bench && $(TEST) ./...
 	$(TEST) -tags noerasure $(ERASING)
@@ -254,13 +253,13 @@ lint: ## golangci-lint in each build mode, a build for arm64, and the project's 
 bin/gotestsum: tools.mod
 	$(GO) build -modfile=tools.mod -o bin/ gotest.tools/gotestsum
 
+# The full scan type-checks every dependency before it asks the database. So a scan of the modules first finds out whether that answers.
 vuln: ## look for known vulnerabilities; skipped where the database cannot be reached
 	$(GO) build -modfile=tools.mod -o bin/ golang.org/x/vuln/cmd/govulncheck
-	@out=$$(bin/govulncheck ./... 2>&1 && bin/govulncheck -C bench ./... 2>&1) && rc=0 || rc=$$?; \
-	case "$$out" in \
+	@case "$$(bin/govulncheck -scan=module 2>&1)" in \
 	*'fetching vulnerabilities'*) echo 'vuln: skipped, the vulnerability database cannot be reached'; \
 		[ -z "$$TEST_RESULTS" ] || echo '{"Action":"skip","Test":"govulncheck"}' >"$$TEST_RESULTS/vuln" ;; \
-	*) printf '%s\n' "$$out"; exit $$rc ;; \
+	*) bin/govulncheck ./... && bin/govulncheck -C bench ./... ;; \
 	esac
 
 bench: build ## measure beside Valkey, tables in bench/out; ARGS="-quick" or "-only reads,memory"
