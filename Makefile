@@ -145,6 +145,7 @@ race-compile:
 # With ALL=1 and an empty cache, the tests of hosts compile the program ten times: each release, and two other builds.
 # On two slow cores, that alone takes over 25 minutes.
 test-long:
+	$(TEST) ./securemem
 	.ci/long others $(TEST) -timeout 50m ./node ./internal/test/hosts ./cmd/cloakroom
 	cd bench && $(TEST) ./...
 	$(TEST) -tags noerasure $(ERASING)
