@@ -254,7 +254,7 @@ lint: ## golangci-lint in each build mode, a build for arm64, and the project's 
 bin/gotestsum: tools.mod
 	$(GO) build -modfile=tools.mod -o bin/ gotest.tools/gotestsum
 
-# The full scan type-checks every dependency before it asks the database. So a scan of the modules first finds out whether that answers.
+# The full scan type-checks every dependency before it asks the database. So a quick scan first checks that it can be reached.
 vuln: ## look for known vulnerabilities; skipped where the database cannot be reached
 	$(GO) build -modfile=tools.mod -o bin/ golang.org/x/vuln/cmd/govulncheck
 	@case "$$(bin/govulncheck -scan=module 2>&1)" in \
