@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -136,9 +135,15 @@ func (w *simWorld) shrink() {
 	w.sketched, w.shards, w.clients, w.within = true, 1, simClients/3, simFaultTime/2
 }
 
-// simBubble runs a world in a bubble of its own and returns what went wrong.
+// simTimeout is the time after which a seed is checked for a hang.
+const simTimeout = 4 * time.Minute
+
+// simBubble runs a world in a bubble of its own and returns what went wrong. It ends the process if the bubble hangs.
 func simBubble(t *testing.T, seed uint64, run func(t *testing.T) *simWorld) (w *simWorld, broken []string) {
-	defer simWatch(seed)()
+	defer watchForHang(simTimeout, func(stacks bubbleStacks) {
+		fmt.Fprintf(os.Stderr, "seed %d hangs. %v\n", seed, stacks)
+		os.Exit(3)
+	})()
 	synctest.Test(t, func(t *testing.T) {
 		w = run(t)
 		w.took = time.Since(w.truth.begin)
@@ -148,31 +153,6 @@ func simBubble(t *testing.T, seed uint64, run func(t *testing.T) *simWorld) (w *
 		broken = w.history.explain()
 	}
 	return w, broken
-}
-
-// simPatience is the real time that a seed may take. A goroutine that waits for a mutex whose holder sleeps stops the bubble's clock
-// for ever.
-const simPatience = 4 * time.Minute
-
-// simWatch ends the process when a bubble hangs, and prints the stacks of the goroutines that block its clock.
-func simWatch(seed uint64) (stop func() bool) {
-	return time.AfterFunc(simPatience, func() {
-		stacks := make([]byte, 32<<20)
-		stacks = stacks[:runtime.Stack(stacks, true)]
-		var guilty, others []string
-		for _, stack := range strings.Split(string(stacks), "\n\n") {
-			switch head, _, _ := strings.Cut(stack, "\n"); {
-			case !strings.Contains(head, "synctest bubble"):
-			case strings.Contains(head, "(durable)"):
-				others = append(others, stack)
-			default:
-				guilty = append(guilty, stack)
-			}
-		}
-		fmt.Fprintf(os.Stderr, "seed %d stands still. Not blocked durably:\n\n%s\n\nAll others:\n\n%s\n",
-			seed, strings.Join(guilty, "\n\n"), strings.Join(others, "\n\n"))
-		os.Exit(3)
-	}).Stop
 }
 
 const (
