@@ -107,6 +107,15 @@ func TestOperatorsCommandsNameTheOperatorTokenInTheShellOfUp(t *testing.T) {
 	u.wantOutput("cloakroom status 2>&1 || true", "principals create")
 }
 
+func TestAnotherUserIsToldToGiveTheFingerprintThatUpPrinted(t *testing.T) {
+	t.Parallel()
+	u := newUpUser(t)
+	printed := regexp.MustCompile(`sha256:\S+`).FindString(u.Up().Out.String())
+	status := "XDG_CONFIG_HOME=$PWD/other RUNTIME_DIRECTORY= cloakroom status" + asOperator
+	u.fails(status, "give --fingerprint with the cluster's fingerprint, which its first run printed")
+	u.wantOutput(status+" --fingerprint "+printed, "n1 (this one)")
+}
+
 func TestUpExplainsTheShareBeforeItUsesTheWord(t *testing.T) {
 	t.Parallel()
 	banner := newUpUser(t).Up().Out.String()
