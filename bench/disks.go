@@ -194,7 +194,7 @@ func (s *site) drawPage() *roster {
 func (p *Part) diskTable(b *bytes.Buffer) {
 	if len(p.Disks) > 0 {
 		head(b, "delay of each fsync", "nodes", "pages", "that lack names", "over 250 ms",
-			"failed deposits", "seconds for the longest", "seconds until `health` warns")
+			"failed deposits", "seconds for the longest deposit", "seconds until `health` warns")
 	}
 	for _, row := range p.Disks {
 		warned := "–"

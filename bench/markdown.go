@@ -200,6 +200,9 @@ func ratio(a, b float64) string {
 	if a == 0 || b == 0 {
 		return "–"
 	}
+	if a/b < 0.01 {
+		return "< 0.01"
+	}
 	return fmt.Sprintf("%.2f", a/b)
 }
 

@@ -130,6 +130,12 @@ func TestSpreadIsMedianMinMaxAndThousandsGetCommas(t *testing.T) {
 	}
 }
 
+func TestASmallRatioIsNotPrintedAsZero(t *testing.T) {
+	if got := ratio(1.41, 747); got != "< 0.01" {
+		t.Errorf("got %q, want < 0.01", got)
+	}
+}
+
 func TestEachOnceRequestsEveryPersonExactlyOnceInShuffledOrder(t *testing.T) {
 	var shown []uint32
 	w := eachOnce(testRun(t).shuffled(everybody(250)))
