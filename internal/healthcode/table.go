@@ -47,7 +47,8 @@ var table = [count]row{
 		"Two nodes run, but one cannot connect to the cluster port of the other.",
 		"[Open that port](../operate/routine.md#a-closed-cluster-port) in the firewalls between them, or correct `cluster.advertise`."},
 	DiskSlow: {"disk-slow", warning, noAnswer,
-		"An fsync takes over 100 ms on a node, or four times as long as on most others. Writes may be slow, and reads go on.",
+		"An fsync takes over 100 ms on a node, or four times as long as on most others. Writes may be slow. " +
+			"Reads go on, but some [wait for their budget](../govern/budgets.md#which-requests-wait).",
 		"Give the disk more IOPS, or [replace the node](../operate/routine.md#a-slow-node)."},
 	NodeStalling: {"node-stalling", warning, noAnswer,
 		"A node's process, disk or network has stood still several times within 90 seconds.",
