@@ -25,9 +25,9 @@ type Arrangement struct {
 	Order    Order  // "" keeps the given order
 	Locale   string // the reader's language for Order, such as "sv-SE"
 
-	Purpose string // "": [Config.Purpose]
-	After   string // the Index of a write that the call must see
-	Level   cloakroom.Consistency
+	Purpose string                // "": [Config.Purpose]
+	After   string                // the Index of a write that the call must see
+	Level   cloakroom.Consistency // how fresh the answer must be; zero is [cloakroom.Lease]
 }
 
 // String hides the filter, which is personal data.

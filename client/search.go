@@ -32,13 +32,13 @@ type Search struct {
 	OrderBy []string // up to 4 fields to sort by; nil: the searched field
 	Locale  string   // the reader's language for Order, such as "sv-SE"
 
-	Limit   int      // hits on one page, at most 1,000; 0: 20
-	Cursor  string   // of the previous page
-	Fields  []string // values to return with each hit
-	Domain  string   // whose pseudonyms to return; "" is the default one
-	Purpose string   // "": [Config.Purpose]
-	After   string   // the Index of a write that the search must see
-	Level   cloakroom.Consistency
+	Limit   int                   // hits on one page, at most 1,000; 0: 20
+	Cursor  string                // of the previous page
+	Fields  []string              // values to return with each hit
+	Domain  string                // whose pseudonyms to return; "" is the default one
+	Purpose string                // "": [Config.Purpose]
+	After   string                // the Index of a write that the search must see
+	Level   cloakroom.Consistency // how fresh the answer must be; zero is [cloakroom.Lease]
 
 	// IncludeHidden also finds people who have objected, are restricted or await erasure. It needs Equals and the action
 	// "rights", and returns no values. Without a Domain, it covers all domains of the grant.

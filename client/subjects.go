@@ -68,10 +68,10 @@ type Deposited struct {
 // Query says what to read and why.
 type Query struct {
 	Fields  []string
-	Form    string // "masked", or "" for the fullest that is granted; only for Resolve
-	Purpose string // "": [Config.Purpose]
-	After   string // the Index of another client's write that the answer must include
-	Level   cloakroom.Consistency
+	Form    string                // "plain", "masked", or "" for the fullest that is granted; only for Resolve
+	Purpose string                // "": [Config.Purpose]
+	After   string                // the Index of another client's write that the answer must include
+	Level   cloakroom.Consistency // how fresh the answer must be; zero is [cloakroom.Lease]
 
 	// SealContext returns the [Subject.SealContext] of a person. nil and "" mean the pseudonym.
 	SealContext func(cloakroom.Pseudonym) string

@@ -31,6 +31,8 @@ _Batch = tuple[list[Iterable[str | None]], list[contextvars.Context], asyncio.Ta
 class AsyncCloakroom:
     """Makes a client's calls awaitable. Reads in one turn of an event loop share a request, if they have one token.
 
+    An instance also has the client's other calls, such as `deposit`, `get` and `erase`. `Cloakroom` describes them.
+
     Up to `threads` requests run at the same time, and others wait. Cancelling a call does not stop its request.
     """
 
