@@ -1,7 +1,8 @@
 // Package cloakroom defines the project's basic types, sentinel errors and limits. Every other package
 // may import it. Its only logic parses and prints these types.
 //
-// An application needs [Pseudonym], which identifies a subject, and the errors. It can also choose the [Consistency] of a read.
+// An application needs [Pseudonym], which identifies a subject, and the errors. It can also choose the
+// [Consistency] of a read.
 //
 // Inside a cluster, a [RecordToken] is the key under which one record of a subject is stored. A [Slot] is derived
 // from the pseudonym too, and decides which shard owns the subject.

@@ -65,9 +65,10 @@ func (d *Dialer) FingerprintHint(e *client.FingerprintError) string {
 		return d.port.portHint(e.Host)
 	}
 	if e.Want == "" {
-		return "Nothing was sent. If `up` runs the node, give --fingerprint with the cluster's fingerprint, which its first run printed. " +
-			"Otherwise compare the one above with the one that `node init` or `backup restore` printed, or that the node's log shows. " +
-			"If they are the same, give it once: --fingerprint " + e.Node
+		return "Nothing was sent. " +
+			"If `up` runs the node, give --fingerprint with the cluster's fingerprint, which its first run printed. " +
+			"Otherwise compare the fingerprint above with the one that `node init` or `backup restore` printed, " +
+			"or that the node's log shows. If they are the same, give it once: --fingerprint " + e.Node
 	}
 	if nodeAddresses(e.Host) != nil && (d.sendsShare || d.Fingerprint != "") {
 		return "Nothing was sent. The name has several nodes, and none that answers has that fingerprint. " +
