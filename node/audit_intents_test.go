@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,17 +18,37 @@ import (
 	"cloakroom/node/policy"
 )
 
-// wantOutcomes fails the test for each intent in the node's audit log that no outcome follows.
+// wantOutcomes fails the test for each intent in the node's audit log that no outcome follows. It waits only for the steps of a
+// key rotation, which run in the background.
 func (h *testNode) wantOutcomes() {
 	h.t.Helper()
-	log := h.node.AuditLines()
-	if h.cfg.AuditFile != "" {
-		log = string(must[[]byte](h.t)(os.ReadFile(h.cfg.AuditFile)))
-	}
+	isRotationStep := func(line string) bool { return strings.Contains(line, `"action":"rotation-step"`) }
+	var log string
+	await(h.t, "each step of the key rotation has its outcome", func() bool {
+		log = h.completeAuditLines()
+		return !slices.ContainsFunc(openIntents(h.t, log), isRotationStep)
+	})
 	wantOutcomesIn(h.t, log)
 }
 
+// completeAuditLines returns the node's audit log, without a line that is still being written.
+func (h *testNode) completeAuditLines() string {
+	if h.cfg.AuditFile == "" {
+		return h.node.AuditLines()
+	}
+	log := string(must[[]byte](h.t)(os.ReadFile(h.cfg.AuditFile)))
+	return log[:strings.LastIndexByte(log, '\n')+1]
+}
+
 func wantOutcomesIn(t *testing.T, log string) {
+	t.Helper()
+	for _, line := range openIntents(t, log) {
+		t.Errorf("no outcome follows %s", line)
+	}
+}
+
+// openIntents returns the lines of the intents that no outcome follows.
+func openIntents(t *testing.T, log string) []string {
 	t.Helper()
 	open := map[[3]string]string{}
 	for line := range strings.Lines(log) {
@@ -44,9 +66,7 @@ func wantOutcomesIn(t *testing.T, log string) {
 			open[key] = line
 		}
 	}
-	for _, line := range open {
-		t.Errorf("no outcome follows %s", line)
-	}
+	return slices.Collect(maps.Values(open))
 }
 
 // afterAudit is called after each audit entry of a request.
