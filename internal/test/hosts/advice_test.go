@@ -109,9 +109,25 @@ func (n *Node) wantNoFinding(texts ...string) {
 	_, printed := n.findings()
 	printed += n.Do("operator", "status")
 	for _, text := range texts {
-		if strings.Contains(printed, text) {
+		if containsOutsideFingerprints(printed, text) {
 			n.fleet.t.Errorf("%s says %q:\n%s", n.Name, text, printed)
 		}
+	}
+}
+
+// containsOutsideFingerprints ignores fingerprints, because they are random, and can contain a short text such as a node's name.
+func containsOutsideFingerprints(printed, text string) bool {
+	rest := regexp.MustCompile(printedHash).ReplaceAllString(printed, "")
+	return strings.Contains(rest, text)
+}
+
+func TestANodeNameInsideAFingerprintIsNoFinding(t *testing.T) {
+	const line = "cluster's fingerprint    sha256:b4RcNduQx1FCjX6FlUItan6kZq87Zg-mBPDKswMSWUI\n"
+	if containsOutsideFingerprints(line, "n6") {
+		t.Error("n6 was found in the fingerprint")
+	}
+	if !containsOutsideFingerprints(line+"n6 has not started\n", "n6") {
+		t.Error("n6 was not found after the fingerprint")
 	}
 }
 
