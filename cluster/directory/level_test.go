@@ -24,6 +24,7 @@ func TestHistoriesOfEarlierReleasesReplayToTheSameState(t *testing.T) {
 	t.Run("b2196e02", func(t *testing.T) { replay(t, "history-5.golden.gz") })
 	t.Run("d6e24556", func(t *testing.T) { replay(t, "history-6.golden.gz") })
 	t.Run("96e21171", func(t *testing.T) { replay(t, "history-7.golden.gz") })
+	t.Run("e4f86baa", func(t *testing.T) { replay(t, "history-8.golden.gz") })
 }
 
 func replay(t *testing.T, name string) {
