@@ -1,9 +1,12 @@
 package drawn
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"cloakroom/internal/test/golden"
 )
 
 var now = time.UnixMilli(1_000_000)
@@ -31,6 +34,20 @@ func TestFormatGivesTheAgeOfEachAttempt(t *testing.T) {
 		<-time.After(time.Second)
 		if got, want := Format(at), "at=946684800000, age=1000"; got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
+// Release 0.10.0 wrote the golden file.
+func TestTheHeaderKeepsItsFormat(t *testing.T) {
+	const path = "testdata/header-1.golden"
+	synctest.Test(t, func(t *testing.T) {
+		at := time.Now()
+		<-time.After(time.Second)
+		golden.Check(t, path, []byte(Header+": "+Format(at)))
+		_, value, _ := strings.Cut(string(golden.Read(t, path)), ": ")
+		if got := Parse(value, time.Now()); !got.Equal(at) {
+			t.Errorf("got %v, want %v", got, at)
 		}
 	})
 }

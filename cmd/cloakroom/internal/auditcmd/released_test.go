@@ -64,3 +64,21 @@ func TestTheRemovedLogsOfRelease090Pass(t *testing.T) {
 		}
 	}
 }
+
+// A node of release 0.10.0 wrote these files. Entries 5 and 6 were deleted, and the auditor accepted that loss. It
+// covers the entries that the hole leaves unproven too.
+func TestTheAcceptedLossOfRelease0100CoversItsRange(t *testing.T) {
+	const dir = "testdata/0.10.0/"
+	env := new(cli.Env)
+	heads, err := loadHeads(t.Context(), env, nil, dir+"heads.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	report, err := verifyLog(env, []string{dir + "audit.log.1", dir + "audit.log"}, "n1", heads)
+	if err != nil || verdict(report) != nil || len(report.Accepted) != 1 {
+		t.Fatalf("got %+v, %v, want one accepted loss", report, err)
+	}
+	if loss := report.Accepted[0].Loss; loss.First != 1 || loss.Last != 7 {
+		t.Errorf("got %v, want the entries 1 to 7", loss)
+	}
+}

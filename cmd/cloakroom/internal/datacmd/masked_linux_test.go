@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/internal/test/golden"
 	"cloakroom/internal/ui/cli"
 )
 
@@ -83,4 +85,24 @@ func TestALongMaskedExportIsRecordedBeforeItEnds(t *testing.T) {
 	if !isRecorded(io.Discard, openPoints(t, bytes.NewReader(out.Bytes()), "pseudonym")) {
 		t.Error("an import at the other end of a pipe finds no record")
 	}
+}
+
+// Release 0.10.0 wrote the golden file. It lists the records of a short export, and of one that is hashed only in part.
+func TestTheRecordsOfMaskedExportsKeepTheirNames(t *testing.T) {
+	config := t.TempDir()
+	t.Setenv("XDG_CONFIG_HOME", config)
+	for _, people := range []int{1, 500_000} {
+		export := "pseudonym,points\n" + strings.Repeat("00000000-0000-4000-8000-000000000001,0\n", people)
+		recorder := newMaskRecorder(io.Discard, &formSigns{mask: true, zeros: true}, t.Output())
+		fmt.Fprint(recorder, export)
+		recorder.record()
+		if !isRecorded(io.Discard, openPoints(t, strings.NewReader(export), "pseudonym")) {
+			t.Errorf("the export of %d people has no record", people)
+		}
+	}
+	records, err := fs.Glob(os.DirFS(config), "*/*/*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	golden.Check(t, "testdata/masked-exports-1.golden", []byte(strings.Join(records, "\n")+"\n"))
 }

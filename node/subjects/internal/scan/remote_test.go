@@ -13,7 +13,8 @@ import (
 
 // Nodes of different versions must be able to search together. A reply consists of the request's parts.
 func TestGoldenSearchRequestsDecodeAndEncodeToTheSameBytes(t *testing.T) {
-	for _, name := range []string{"search-1.json", "search-1-sorted.json", "search-1-login.json"} {
+	names := []string{"search-1.json", "search-1-sorted.json", "search-1-login.json", "search-1-forwarded.json"}
+	for _, name := range names {
 		golden, err := os.ReadFile("testdata/" + name)
 		if err != nil {
 			t.Fatal(err)
