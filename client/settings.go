@@ -15,7 +15,8 @@ func (c *Client) Settings(ctx context.Context) ([]Setting, error) {
 	return list.Settings, err
 }
 
-// ChangeSetting changes one cluster-wide setting.
+// ChangeSetting changes one cluster-wide setting. Setting "level" below the level at which the cluster was founded
+// succeeds, and changes nothing.
 func (c *Client) ChangeSetting(ctx context.Context, name, value string) error {
 	return invokeOnly(ctx, c, sysapi.SettingsChange.For(name), sysapi.ChangeSetting{Value: value})
 }

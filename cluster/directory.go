@@ -55,7 +55,7 @@ func (c *Cluster) RecordErasure(ctx context.Context, e directory.Erasure) error 
 
 // RaiseLevel raises the cluster level. Every active node must answer and know that level.
 // RaiseLevel asks all nodes first, and only if all agree does it prepare their folders, which
-// older programs then refuse.
+// older programs then refuse. It does nothing if the cluster is at that level, or was founded above it.
 func (c *Cluster) RaiseLevel(ctx context.Context, level uint32) error {
 	return c.dirClient.RaiseLevel(ctx, level)
 }

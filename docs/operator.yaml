@@ -1125,7 +1125,8 @@ paths:
       tags: [nodes]
       summary: "Change a setting on all nodes"
       description: |
-        Needs the action `operate`.
+        Needs the action `operate`. A `level` below the one at which the cluster was founded changes nothing, and the
+        answer has the present level. Any other lower level gets 409.
       parameters:
         - { $ref: "#/components/parameters/Name" }
       requestBody:

@@ -222,7 +222,7 @@ func operatorCalls(t *testing.T, share string) []operatorCall {
 		{"operator", "POST", "/v1/sys/settings/cluster.dead_after", `{"value":"90s"}`, 200},
 		{"operator", "POST", "/v1/sys/settings/cluster.shards", `{"value":"8"}`, 409},
 		{"operator", "POST", "/v1/sys/settings/recovery.mode", `{"value":"none"}`, 409},
-		{"operator", "POST", "/v1/sys/settings/level", `{"value":"0"}`, 409},
+		{"operator", "POST", "/v1/sys/settings/level", `{"value":"0"}`, 200},
 		{"access", "POST", "/v1/sys/principals", renderer, 200},
 		{"access", "POST", "/v1/sys/principals/renderer/rotate", `{"token_hash":"` + none + `","overlap":"1h","wrap":"1h"}`, 200},
 		{"access", "GET", "/v1/sys/principals", "", 200},

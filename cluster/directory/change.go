@@ -163,6 +163,9 @@ func initialise(next *View, cmd *Init) Result {
 	if next.Features().ExpiredSlots() {
 		next.ExpiredSlots = make([]byte, slotSetBytes)
 	}
+	if next.Features().StoredFounding() {
+		next.FoundingLevel = next.Settings.Level
+	}
 	next.indexed()
 	return Result{}
 }

@@ -28,7 +28,7 @@ func moveReader(state ReplicaState) *Command {
 // withReader returns a directory whose shard has a voter on n1, and a read replica on n2.
 func withReader(t *testing.T) *feeder {
 	l := foundedAt(t, 8)
-	l.want(Done, &Command{PutNode: &PutNode{Node: node("n2", 1), Level: Level}})
+	l.want(Done, &Command{PutNode: &PutNode{Node: node("n2", 1), Level: 8}})
 	l.want(Conflict, l.addReader(1, "reader", "n2"))
 	l.want(Done, l.switchReadReplicas(true))
 	l.want(Done, l.addReader(1, "reader", "n2"))

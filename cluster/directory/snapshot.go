@@ -221,6 +221,9 @@ func (v *View) fault() string {
 	if v.ExpiredSlots != nil && len(v.ExpiredSlots) != slotSetBytes {
 		return "malformed set of slots"
 	}
+	if v.FoundingLevel > v.Settings.Level {
+		return "founded above the present level"
+	}
 	if len(v.Canaries) > MaxCanaries || slices.Contains(v.Canaries, nil) {
 		return "malformed list of canaries"
 	}

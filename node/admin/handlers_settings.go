@@ -20,7 +20,10 @@ func handleSettings(mux *operator.Mux, service func() *Service) {
 		}
 		err := service().ChangeSetting(ctx, call.Caller, call.Target, req.Value)
 		call.NoteValue(req.Value, err)
-		return sysapi.Setting{Name: call.Target, Value: req.Value}, err
+		if err != nil {
+			return sysapi.Setting{}, err
+		}
+		return service().settingAfter(call.Target, req.Value), nil
 	})
 	operator.Handle(mux, sysapi.DomainsList, func(ctx context.Context, _ *operator.Call, _ none) (sysapi.DomainList, error) {
 		list, err := service().Domains(ctx)

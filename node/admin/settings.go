@@ -35,7 +35,7 @@ const levelSetting = "level"
 // clusterSettings lists the settings in the order of a node's configuration file.
 func clusterSettings() []clusterSetting {
 	return []clusterSetting{
-		{name: levelSetting, text: func(v *directory.View) string { return strconv.Itoa(int(v.Settings.Level)) }, final: newestLevel},
+		{name: levelSetting, text: levelText, final: newestLevel},
 		{name: "cluster.replication", text: func(v *directory.View) string { return strconv.Itoa(v.Settings.Replication) },
 			fixed: "it is fixed when the cluster is founded"},
 		{name: "cluster.shards", text: func(v *directory.View) string { return strconv.Itoa(len(v.Shards)) },
@@ -51,6 +51,8 @@ func clusterSettings() []clusterSetting {
 		{name: "access.dual_control", text: func(v *directory.View) string { return strconv.FormatBool(v.Settings.DualControl) }, change: setDualControl, final: onePerson},
 	}
 }
+
+func levelText(v *directory.View) string { return strconv.Itoa(int(v.Settings.Level)) }
 
 func newestLevel(v *directory.View) string {
 	if v.Settings.Level < directory.Level {
@@ -292,6 +294,17 @@ func (s *Service) ChangeSetting(ctx context.Context, caller, name, value string)
 		return nil
 	}
 	return malformedf("there is no setting called %s; 'cloakroom settings show' lists them", name)
+}
+
+// settingAfter returns a setting that was successfully set to value. The level stays higher in a cluster that was
+// founded above that value.
+func (s *Service) settingAfter(name, value string) sysapi.Setting {
+	view := s.cluster.Directory()
+	level, err := strconv.ParseUint(value, 10, 32)
+	if name == levelSetting && err == nil && view.FoundedAbove(uint32(level)) {
+		value = levelText(view)
+	}
+	return sysapi.Setting{Name: name, Value: value}
 }
 
 // endSinglePerson commits settings that end single-person mode. It waits until no node gives the operator a

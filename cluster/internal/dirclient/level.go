@@ -52,17 +52,17 @@ func (dc *Client) PrepareLevel(level uint32) error {
 }
 
 // RaiseLevel asks all active nodes whether they know level, has them prepare their folders, and
-// then raises the cluster level.
+// then raises the cluster level. It does nothing if the cluster is at that level, or was founded above it.
 func (dc *Client) RaiseLevel(ctx context.Context, level uint32) error {
-	switch now := dc.local.Directory().Settings.Level; {
-	case level == now:
+	view := dc.local.Directory()
+	switch now := view.Settings.Level; {
+	case level == now, view.FoundedAbove(level):
 		return nil
 	case level < now:
 		return cloakroom.Because(cloakroom.ErrConflict, fmt.Sprintf("the cluster is at level %d, and there is no way back", now))
 	case level > directory.Level:
 		return cloakroom.Because(cloakroom.ErrMalformed, fmt.Sprintf("this program knows levels up to %d", directory.Level))
 	}
-	view := dc.local.Directory()
 	for _, prepare := range []uint32{0, level} {
 		if err := dc.askLevels(ctx, view, level, prepare); err != nil {
 			return err

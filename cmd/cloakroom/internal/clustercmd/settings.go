@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -62,6 +63,7 @@ func settingsSetCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 
 "settings set level N" turns on the features of a newer version. Every node must
 run that version. You cannot undo this: the cluster then refuses older programs.
+In a cluster that was founded at a higher level, it changes nothing, and exits with 0.
 
 "settings set recovery.mode continuous" moves the logs of all shards to disk while
 the cluster keeps serving. "settings show" shows the progress. Until it is done,
@@ -108,7 +110,8 @@ func setSetting(ctx context.Context, env *cli.Env, server *client.Client, to cli
 	for i, s := range list {
 		names[i] = s.Name
 	}
-	if !slices.Contains(names, to.Name) {
+	at := slices.Index(names, to.Name)
+	if at < 0 {
 		meant := nodefile.Meant(strings.ToLower(to.Name), names)
 		return cli.Usagef("there is no setting called %q%s", to.Name, cmp.Or(meant, ": `cloakroom settings show` lists them"))
 	}
@@ -128,9 +131,20 @@ func setSetting(ctx context.Context, env *cli.Env, server *client.Client, to cli
 	if before.SinglePerson {
 		fmt.Fprintln(env.Err, "Note: single-person mode has ended for good, but all shares and tokens still work. `cloakroom status` and docs/govern/access.md say what is left to do.")
 	}
+	if was := list[at]; lowersLevel(was, to) {
+		fmt.Fprintln(env.Err, "Note: nothing changed, because the cluster was founded at a higher level.")
+		to.Value = was.Value
+	}
 	if env.JSON {
 		return cli.PrintJSON(env.Out, to)
 	}
 	_, err = fmt.Fprintf(env.Out, "%s is %s\n", cli.Printable(to.Name), cli.Printable(to.Value))
 	return err
+}
+
+// lowersLevel reports whether a change asks for a level below the present one.
+func lowersLevel(was, to client.Setting) bool {
+	present, _ := strconv.Atoi(was.Value)
+	asked, _ := strconv.Atoi(to.Value) // the node refuses a level that is no number
+	return to.Name == "level" && asked < present
 }
