@@ -1718,7 +1718,7 @@ components:
         anyOf:
           - { type: string, pattern: '^"[0-9a-fA-F]{16}"$' }
           - { type: string, pattern: '^(W/)?"[0-9a-fA-F]{16}(-gzip|-br|-zstd)?"$', description: "The ETag as a compressing proxy rewrites it." }
-          - { type: string, pattern: '^(W/)?"[0-9a-fA-F]{16}-redacted(-gzip|-br|-zstd)?"$', description: "The ETag of an answer with masked or withheld values." }
+          - { type: string, pattern: '^(W/)?"[0-9a-fA-F]{16}-redacted(-gzip|-br|-zstd)?"$', description: "The ETag that a node of 0.10.0 gives an answer with masked or withheld values." }
           - { type: string, pattern: '^\*$', description: "Any version. Only for PATCH and DELETE." }
     IfAbsent:
       name: If-None-Match
@@ -1734,12 +1734,7 @@ components:
       schema: { type: string }
   headers:
     Cache-Control: { description: "The answer must not be cached.", required: true, schema: { type: string, const: no-store } }
-    ETag:
-      description: >-
-        The quoted version. From cluster level 8 on, `-redacted` follows the version if the answer has masked values
-        or the header Cloakroom-Withheld. If-Match takes both forms.
-      required: true
-      schema: { type: string, pattern: '^"[0-9a-f]{16}(-redacted)?"$' }
+    ETag: { description: "The quoted version.", required: true, schema: { type: string, pattern: '^"[0-9a-f]{16}"$' } }
     Cloakroom-Index: { description: "Opaque; give it to readers that must see this write.", schema: { type: string, minLength: 1, maxLength: 1536 } }
     Cloakroom-Withheld:
       description: >-

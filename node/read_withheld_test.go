@@ -62,7 +62,7 @@ func withMaskedReader(cfg *node.Config) {
 		Domains: node.DomainNumbers(0), Fields: []cloakroom.FieldNumber{cloakroom.FirstField}, Form: directory.FormMasked}})
 }
 
-func TestARedactedAnswerAndAFullOneDoNotShareTheirETag(t *testing.T) {
+func TestTheETagOfARedactedAnswerIsTheVersionAndTheTagOf0100StillWorks(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withMaskedReader)
 		for _, test := range []struct {
@@ -77,7 +77,11 @@ func TestARedactedAnswerAndAFullOneDoNotShareTheirETag(t *testing.T) {
 			subject := "/v1/subjects/" + person.ID
 			path := subject + test.query
 			full := h.call("GET", path, "").want(t, 200, "").header.Get("Etag")
-			redacted := h.call("GET", path, "", test.headers...).want(t, 200, "").header.Get("Etag")
+			narrow := h.call("GET", path, "", test.headers...).want(t, 200, "").header.Get("Etag")
+			if want := `"` + person.Version + `"`; full != want || narrow != want {
+				t.Errorf("got the ETags %s and %s, want %s", full, narrow, want)
+			}
+			redacted := `"` + person.Version + `-redacted"`
 			compressed := "W/" + strings.TrimSuffix(redacted, `"`) + `-gzip"`
 
 			h.call("GET", path, "", "If-None-Match", full).want(t, 304, "")
@@ -93,18 +97,6 @@ func TestARedactedAnswerAndAFullOneDoNotShareTheirETag(t *testing.T) {
 			h.call("PATCH", subject, withName("Joan"), "If-Match", redacted).want(t, 412, "version")
 			current := h.call("GET", path, "", test.headers...).header.Get("Etag")
 			h.call("DELETE", subject, "", "If-Match", current).want(t, 200, "")
-		}
-	})
-}
-
-// A node of 0.9.0 would answer the longer tag in If-Match with 400.
-func TestARedactedAnswerHasTheBareVersionBelowLevel8(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		s := newCluster(t, options{disk: "none", level: new(7)})
-		person := s.deposit(ada)
-		read := s.call("GET", "/v1/subjects/"+person.ID+"?fields=display_name,email", "", "Cloakroom-Purpose", "display").want(t, 200, "")
-		if got := read.header.Get("Etag"); got != `"`+person.Version+`"` || read.header.Get("Cloakroom-Withheld") == "" {
-			t.Errorf("got the headers %v, want the bare version and a withheld field", read.header)
 		}
 	})
 }

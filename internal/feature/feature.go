@@ -85,6 +85,5 @@ func (l Level) LargeGroups() bool  { return l >= 8 }             // a group can 
 func (l Level) LargeLogs() bool    { return l >= 8 }             // a shard's log on disk grows with its state
 func (l Level) JoinLevels() bool   { return l >= 8 }             // a program must state its level before it is registered, and before it gets the keys
 func (l Level) ReadReplicas() bool { return l >= 8 }             // the setting cluster.read_replicas
-func (l Level) RedactedTags() bool { return l >= 8 }             // an answer with masked or withheld values has its own ETag
 
 func (l Level) StoredFounding() bool { return l >= 9 } // a new cluster stores the level at which it was founded

@@ -9,7 +9,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// redactedSuffix follows the version in the ETag of an answer with masked or withheld values.
+// redactedSuffix follows the version in the ETag that a node of 0.10.0 gives an answer with masked or withheld values.
+// Callers may still send such a tag.
 const redactedSuffix = "-redacted"
 
 // readConditions fills x.req from the preconditions of a write (RFC 9110, 13.1). It refuses a precondition that
@@ -77,9 +78,6 @@ func (x *exchange) unchanged(reply *SubjectReply) bool {
 // created, if any.
 func (x *exchange) setTag(v cloakroom.Version, created *cloakroom.Pseudonym) {
 	text := appendVersion(append(x.tagText[:0], '"'), v)
-	if x.req.Redacted {
-		text = append(text, redactedSuffix...)
-	}
 	text = append(text, '"')
 	n, h := len(text), x.header()
 	if created != nil {

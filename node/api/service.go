@@ -162,9 +162,6 @@ type Request struct {
 	Withheld uint64
 	// Narrowed is set by the same calls. It says that values are masked, or that a field is withheld, named or not.
 	Narrowed bool
-	// Redacted is set by the same calls. It gives the answer its own ETag, because values are masked or Withheld names a
-	// field. It stays false while the cluster may have a node that refuses such a tag in If-Match.
-	Redacted bool
 
 	// Canonical makes Duplicates compare values as if every unique field had "compare: canonical" in the schema.
 	Canonical bool

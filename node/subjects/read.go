@@ -241,8 +241,6 @@ func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action pol
 			}
 		}
 	}
-	redacted := decision.Form == policy.Masked || req.Withheld != 0
-	req.Redacted = redacted && c.Rules.View.Features().RedactedTags()
 	r.selectFields(s.records, decision.Fields)
 	r.entry.Fields = r.names
 	r.entry.Form = r.form.String()
