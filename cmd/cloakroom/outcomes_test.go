@@ -28,18 +28,26 @@ func refusingServer(t *testing.T, statuses map[string]int) string {
 	return server.URL
 }
 
-func TestAnUnknownOutcomeOutranksATemporaryFailure(t *testing.T) {
+func TestTheFirstFailureGivesTheExitCodeAndEveryUnknownOutcomeIsNamed(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it waits for the client's retries")
 	}
 	t.Parallel()
 	addr := refusingServer(t, map[string]int{firstID: http.StatusServiceUnavailable, secondID: http.StatusGatewayTimeout})
-	for _, args := range [][]string{{"erase", firstID, secondID}, {"erase", secondID, firstID}, {"hold", firstID, secondID}} {
-		t.Run(strings.Join(args, " "), func(t *testing.T) {
+	for _, test := range []struct {
+		args []string
+		want int
+	}{
+		{[]string{"erase", firstID, secondID}, cli.ExitNotNow},
+		{[]string{"hold", firstID, secondID}, cli.ExitNotNow},
+		{[]string{"erase", secondID, firstID}, cli.ExitFailed},
+	} {
+		t.Run(strings.Join(test.args, " "), func(t *testing.T) {
 			t.Parallel()
-			code, _, stderr := runInProcess("token", append(args, "--addr", addr, "--token-file", "-")...)
-			if code != cli.ExitFailed || !strings.Contains(stderr, "It may or may not have been done") {
-				t.Errorf("got exit code %d, want 1 and an unknown outcome:\n%s", code, stderr)
+			code, _, stderr := runInProcess("token", append(test.args, "--addr", addr, "--token-file", "-")...)
+			named := strings.Contains(stderr, "outcome unknown: "+secondID)
+			if code != test.want || !named || strings.Contains(stderr, "Nothing was done") {
+				t.Errorf("got exit code %d, want %d and an unknown outcome:\n%s", code, test.want, stderr)
 			}
 		})
 	}

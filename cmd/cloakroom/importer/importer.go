@@ -282,7 +282,8 @@ func (imp *Importer) noteOutcome(err error) {
 
 // Run imports the file. When ctx ends it sends nothing new, and waits for the batches in flight.
 // It returns ErrRejected or ErrStrict for bad rows, ErrUntied for refused sources, the cause of
-// ctx if that ended, or the error that stopped the import.
+// ctx if that ended, or the error that stopped the import. Without Config.Key an import is not safe to repeat, so
+// there a temporary error also has the unknown outcome of any row.
 //
 // Run closes the journal, if any. It removes the seed if the import is complete, or if the seed is
 // new and nothing was sent.
@@ -299,7 +300,8 @@ func (imp *Importer) Run(ctx context.Context) (Summary, error) {
 	if imp.cfg.Update != nil {
 		summary.Updated, summary.Deposited = summary.Deposited, 0
 	}
-	if summary.Unknown > 0 && imp.uncertain != nil && problem.Temporary(err) {
+	repeatDuplicates := imp.cfg.Key == "" && summary.Unknown > 0
+	if repeatDuplicates && imp.uncertain != nil && problem.Temporary(err) {
 		err = fmt.Errorf("%w; for some rows: %w", err, imp.uncertain)
 	}
 	complete := err == nil

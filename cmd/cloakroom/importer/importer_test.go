@@ -22,6 +22,7 @@ import (
 	"cloakroom/client/clienttest"
 	"cloakroom/cmd/cloakroom/importer"
 	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/internal/problem"
 )
 
 // secret is part of the values of bad rows, and must appear in no message.
@@ -528,5 +529,16 @@ func TestALaterItemDoesNotHideAnUnknownOutcome(t *testing.T) {
 	b.change = func(cfg *importer.Config) { cfg.Server = uncertainBatches{cfg.Server} }
 	if _, err := b.run(t.Context(), people(2), ""); !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 		t.Errorf("got %v, want an unknown outcome", err)
+	}
+}
+
+func TestAnImportThatIsSafeToRepeatCanBeTriedAgainAfterAnUnknownOutcome(t *testing.T) {
+	const file = "id,display_name\n00000000-0000-4000-8000-000000000001,Ada\n00000000-0000-4000-8000-000000000002,Grace\n"
+	for _, key := range []string{"key id", "id id"} {
+		b := newFixture(t)
+		b.change = func(cfg *importer.Config) { cfg.Server = uncertainBatches{cfg.Server} }
+		if summary, err := b.run(t.Context(), file, key); !problem.Temporary(err) || summary.Unknown == 0 {
+			t.Errorf("--%s: got %+v, %v, want unknown rows and a temporary error", key, summary, err)
+		}
 	}
 }

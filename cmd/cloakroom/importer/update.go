@@ -21,7 +21,6 @@ func (s *sender) update(ctx context.Context, b *batch, entry *item, attempt int)
 		return s.refuse(entry, "ttl", "is not a positive duration with a unit, such as 24h, 30d or 1y")
 	}
 	_, err := s.imp.cfg.Update(ctx, entry.id, change)
-	s.imp.noteOutcome(err)
 	temporary := transient(err) && !errors.Is(err, cloakroom.ErrBudgetExceeded) || errors.As(err, new(*client.UnreachableError))
 	switch p, refused := errors.AsType[*client.Problem](err); {
 	case err == nil:

@@ -2,7 +2,6 @@ package importer
 
 import (
 	"context"
-	"errors"
 	"io"
 	"maps"
 	"net/http"
@@ -13,6 +12,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/internal/problem"
 )
 
 func TestAnUpdateSendsItsTTLAndOutlastsAShortOutage(t *testing.T) {
@@ -56,7 +56,7 @@ func TestAnUpdateSendsItsTTLAndOutlastsAShortOutage(t *testing.T) {
 	}
 }
 
-func TestATemporaryFailureDoesNotHideAnUnknownOutcome(t *testing.T) {
+func TestAnUpdateCanBeTriedAgainAfterAnUnknownOutcome(t *testing.T) {
 	for _, next := range []error{&client.Problem{Status: http.StatusGatewayTimeout}, &client.UnreachableError{Err: io.ErrUnexpectedEOF}} {
 		file, err := rows.Open(strings.NewReader("id,city\n00000000-0000-4000-8000-000000000001,Kiel\n"),
 			rows.Config{Fields: []string{"city"}, JSON: []bool{false}, Key: "id"})
@@ -75,8 +75,8 @@ func TestATemporaryFailureDoesNotHideAnUnknownOutcome(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := imp.Run(t.Context()); !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
-			t.Errorf("got %v, want an unknown outcome", err)
+		if summary, err := imp.Run(t.Context()); !problem.Temporary(err) || summary.Unknown != 1 {
+			t.Errorf("got %+v, %v, want one unknown row and a temporary error", summary, err)
 		}
 	}
 }

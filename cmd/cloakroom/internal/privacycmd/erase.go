@@ -155,9 +155,8 @@ type outputError struct{ error }
 func (e outputError) Unwrap() error { return e.error }
 
 // forEachID calls call for each id, and continues after a failure. With several ids, it prints
-// each id that did not succeed, and the counts. It returns the first unknown outcome, or else the
-// first failure, so that the exit code never hides an unknown outcome. done is the word for a success,
-// such as "erased".
+// each id that did not succeed, and the counts. It returns the first failure, even if a later outcome is
+// unknown, because every call is safe to repeat. done is the word for a success, such as "erased".
 func forEachID(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym, done string, call func(cloakroom.Pseudonym) error) error {
 	var first, stop error
 	var succeeded, failed, unknown, untried int
@@ -189,8 +188,7 @@ func forEachID(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym, don
 			state = "not " + done
 			failed++
 		}
-		firstUnknown := unknown == 1 && connect.MayBeDone(err)
-		if first == nil || firstUnknown {
+		if first == nil {
 			first = fmt.Errorf("id number %d: %w", i+1, err)
 		}
 		if len(ids) > 1 {
