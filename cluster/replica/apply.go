@@ -21,7 +21,7 @@ func (r *Replica) AwaitSpace(ctx context.Context) error {
 		if err := r.stopped(); err != nil {
 			return err
 		}
-		if used, _ := r.log.size(); used < r.log.budget() {
+		if r.log.pressure() < writersWait {
 			return nil
 		}
 		// Wait for two snapshots: the first may have begun before this call, and so free too little.

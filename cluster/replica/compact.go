@@ -21,7 +21,7 @@ func (r *Replica) compactLoop() {
 		done := false
 		select {
 		case <-r.log.due():
-			if !r.log.snapshotDue() { // the previous snapshot has freed enough in the meantime
+			if r.log.pressure() < snapshotDue { // the previous snapshot has freed enough in the meantime
 				r.snapshot.Notify()
 				continue
 			}

@@ -138,9 +138,7 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	}
 	if err := f.machine.Restore(source); err != nil {
 		f.markFailed(fmt.Errorf("restore: %w", err))
-		return nil
 	}
-	f.noteSnapshot()
 	return nil
 }
 
@@ -151,10 +149,11 @@ func (f *fsm) noteSnapshot() {
 	}
 }
 
-// restored records the index, term and configuration of a snapshot that was just restored.
+// restored records the index, term, configuration and size of a snapshot that the machine now holds.
 func (f *fsm) restored(meta *raft.SnapshotMeta) {
 	f.applyMu.lock()
 	defer f.applyMu.unlock()
+	f.noteSnapshot()
 	f.proposals.skip(meta.Index)
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -167,10 +167,9 @@ func (l *memLog) budget() int { return l.bounds.budget }
 
 func (l *memLog) due() chan struct{} { return l.full }
 
-func (l *memLog) snapshotDue() bool {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.used >= l.bounds.full
+func (l *memLog) pressure() pressure {
+	used, _ := l.size()
+	return logUsage{fixed: l.bounds, used: used}.pressure()
 }
 
 func (l *memLog) retained() uint64 { return l.trailing(l.bounds.retained) }

@@ -9,7 +9,7 @@ import (
 
 // signal asks for a snapshot if one is due.
 func (l *diskLog) signal() {
-	if l.snapshotDue() {
+	if l.pressure() >= snapshotDue {
 		select {
 		case l.full <- struct{}{}:
 		default:
@@ -19,33 +19,22 @@ func (l *diskLog) signal() {
 
 func (l *diskLog) due() chan struct{} { return l.full }
 
-func (l *diskLog) snapshotDue() bool {
+func (l *diskLog) pressure() pressure {
 	applied := l.owner.fsm.lastApplied()
 	snapshot := l.snapshot()
-	fixed, b := l.bounds(snapshot)
+	u := logUsage{grows: l.owner.cfg.GrowLog()}
+	u.fixed, u.grown = l.bounds(snapshot)
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	sinceSnapshot := l.bytesFrom(snapshot.Index+1) - l.bytesFrom(applied+1)
-	idle := l.idleTicks >= idleAfter && sinceSnapshot >= b.idle && !l.owner.Full()
-	return l.isFull(fixed, b, applied) || idle || l.unreadable > snapshot.Index
-}
-
-// isFull reports whether the log is so long that a snapshot is due. The caller holds mu.
-func (l *diskLog) isFull(fixed, b bounds, applied uint64) bool {
-	// Entries that are not applied yet have not added to the state's size, so they do not count against bounds that
-	// depend on it.
-	used := l.bytesFrom(l.first)
-	done := used - l.bytesFrom(applied+1)
-	switch {
-	case !l.owner.cfg.GrowLog():
-		return done >= fixed.full || used >= maxThreshold(fixed.budget)
-	case done < fixed.full:
-		return false
-	case l.lowDisk:
-		return true
-	}
-	entries := int(applied + 1 - l.first)
-	return done+entries*entryCost >= b.full
+	unapplied := l.bytesFrom(applied + 1)
+	u.used = l.bytesFrom(l.first)
+	u.applied = u.used - unapplied
+	u.entries = int(applied + 1 - l.first)
+	u.lowDisk = l.lowDisk
+	sinceSnapshot := l.bytesFrom(snapshot.Index+1) - unapplied
+	idle := l.idleTicks >= idleAfter && sinceSnapshot >= u.grown.idle && !l.owner.Full()
+	u.early = idle || l.unreadable > snapshot.Index
+	return u.pressure()
 }
 
 // tick is called once a second. It frees what the log has kept for followers, and notices when a burst of writes has

@@ -217,3 +217,50 @@ func TestAFollowerCatchesUpAfterALongSnapshotUnderWrites(t *testing.T) {
 		}
 	})
 }
+
+// seeded restarts the only replica on an empty disk, from its state, as a restore does.
+func (d *durable) seeded(name string) *peer {
+	d.t.Helper()
+	old := d.peers[name]
+	index := old.AppliedIndex()
+	d.kill(name)
+	delete(d.disks, name)
+	return d.start(name, func(c *Config) {
+		c.Machine.(*ledger).ids = old.ledger.all()
+		c.Seed = index
+		if err := WriteSeed(*c); err != nil {
+			d.t.Fatal(err)
+		}
+	})
+}
+
+func TestARestoredReplicaTakesSnapshotsBeforeItsWritersWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := growing(t, 120, "a")
+		d.fill(120, growingEntry)
+		a := d.seeded("a")
+		d.await("it leads", a.Leads)
+		state := int(a.cfg.StateSize())
+		for range 300 {
+			d.fill(1, growingEntry)
+			if used := a.Status().LogBytes; used > state/3 {
+				t.Fatalf("a log of %d bytes for a state of %d", used, state)
+			}
+		}
+	})
+}
+
+// Here the replica takes the whole state for new records, so it expects no snapshot before the log is much longer.
+func TestWritersGetASnapshotEvenIfTheGrowthOfTheStateIsMisjudged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := growing(t, 120, "a")
+		d.fill(120, growingEntry)
+		a := d.seeded("a")
+		d.await("it leads", a.Leads)
+		a.fsm.snapshotState.Store(-a.cfg.StateSize())
+		d.fill(300, growingEntry)
+		if a.Status().Compactions == 0 {
+			t.Error("no snapshot was taken")
+		}
+	})
+}

@@ -52,8 +52,9 @@ type entryLog interface {
 	size() (used, memory int)
 	// budget returns the size at which writers have to wait.
 	budget() int
-	// snapshotDue reports whether a snapshot is due. The channel that due returns is signalled then.
-	snapshotDue() bool
+	// pressure says whether a snapshot is due, and whether writers wait for it. The channel that due returns is
+	// signalled when one is due.
+	pressure() pressure
 	due() chan struct{}
 	// retained returns how many of the newest entries are kept after a snapshot.
 	retained() uint64
