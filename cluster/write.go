@@ -76,7 +76,9 @@ func (c *Cluster) Propose(ctx context.Context, shard cloakroom.ShardID,
 	}
 	p := c.writer.newProposal(commands)
 	defer c.writer.putProposal(p)
-	if err := c.net.Router.SendToLeader(ctx, s.Group, &proposeRequest{c.writer, s, p}); err != nil {
+	err = c.net.Router.SendToLeader(ctx, s.Group, &proposeRequest{c.writer, s, p})
+	c.writer.batchers[shard].noteOutcome(err, c.local.Ticks())
+	if err != nil {
 		c.net.Tracker.NoteRefusal(err)
 		// All replicas apply the same erasures, so the full node compacts when this one does.
 		if errors.Is(err, cloakroom.ErrMemoryFull) && c.local.Config.Reclaimable() > 0 && !c.net.Tracker.DisksFull(s) {
@@ -190,7 +192,11 @@ func (w *writer) servePropose(ctx context.Context, body []byte) ([]byte, error) 
 		p := w.getProposal()
 		defer w.putProposal(p)
 		p.setItems(req.Items, req.Ends(p.ends))
-		if err = w.proposeLocal(ctx, s, p); err == nil {
+		err = w.proposeLocal(ctx, s, p)
+		if m := s.Member(); m != nil && m.Replica.Leads() { // a follower only sends the other node on
+			w.batchers[s.ShardID].noteOutcome(err, w.local.Ticks())
+		}
+		if err == nil {
 			reply.Index = p.index
 			reply.Results = p.results
 		} else {

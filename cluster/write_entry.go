@@ -29,6 +29,8 @@ type batcher struct {
 	lastTimeIndex atomic.Uint64 // index of the last time command; 0 if a write came with it or after it
 	pace          pace          // detects jumps of the clock between proposed shard times
 	overrun       overrun
+
+	refusals atomic.Pointer[refusals] // nil after a write has succeeded
 }
 
 // propose queues p and waits for its results. Either propose or the batcher releases p's reserved memory.

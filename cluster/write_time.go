@@ -164,9 +164,11 @@ func (w *writer) proposeTime(b *batcher, target, moment time.Time) {
 	p := w.newProposal([]command.Command{{Kind: command.Time, Value: uint64(ms)}})
 	p.onDone = func() {
 		b.lastTimeIndex.Store(p.index)
+		b.noteOutcome(p.err, w.local.Ticks())
 		b.timePending.Store(false)
 	}
 	if err := b.queue.push(p); err != nil {
+		p.err = err
 		p.finish() // refused: the next tick tries again
 	}
 }

@@ -28,6 +28,7 @@ const (
 	CatchingUp
 	ReplicasMissing
 	ReplicaStopped
+	WritesRefused
 	NoRedundancy
 	ZoneMajority
 	MemoryOnly

@@ -97,6 +97,10 @@ var table = [count]row{
 	ReplicaStopped: {"replica-stopped", problem, members,
 		"A node has taken one of its replicas out of service, usually because its memory or its disk is full.",
 		"Remove the cause that the finding names, and the node starts the replica again within about a minute. For more memory, raise `memory.limit` and restart the node."},
+	WritesRefused: {"writes-refused", problem, members,
+		"A shard has refused all writes for a minute, and no other finding explains that. The finding has the last error.",
+		"Remove the cause that the error or the log of the shard's leader names, such as snapshots that cannot be written. " +
+			"Meanwhile, `nodes drain NAME --leaders-only` lets another node lead."},
 	NoRedundancy: {"no-redundancy", warning, members,
 		"The cluster cannot lose a node, because it has fewer than three, or `cluster.replication` is 1. With one node or one replica, this is a note.",
 		"[Join nodes](../operate/routine.md#add-a-node) until there are three. With one replica, drain a node before you stop it."},

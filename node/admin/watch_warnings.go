@@ -30,8 +30,26 @@ func (m *Monitor) OwnWarnings() (list []cluster.Warning) {
 	for _, w := range m.cfg.Memory.Warnings() {
 		list = append(list, cluster.Warning{Kind: healthcode.MemoryProtection.String(), Text: "on " + m.cfg.Name + ", " + w.Text, Action: w.Action})
 	}
-	return slices.Concat(list, m.fileWarnings(), m.historyWarnings(), m.manyFlags(), m.memoryWarnings(), m.writeWarnings(),
-		m.budgetWarnings(), m.stuckRotation(), m.unsafeTokens(), m.busyPrincipal(), m.setAsideLogs(), m.stalledIndex())
+	return slices.Concat(list, m.refusingShards(), m.fileWarnings(), m.historyWarnings(), m.manyFlags(), m.memoryWarnings(),
+		m.writeWarnings(), m.budgetWarnings(), m.stuckRotation(), m.unsafeTokens(), m.busyPrincipal(), m.setAsideLogs(), m.stalledIndex())
+}
+
+// refusingShards reports the shards that have refused all writes for a minute.
+func (m *Monitor) refusingShards() []cluster.Warning {
+	if m.cfg.Stage.Get() != stage.Ready {
+		return nil
+	}
+	shards, reason := m.cfg.Cluster.RefusingShards()
+	if len(shards) == 0 {
+		return nil
+	}
+	which := fmt.Sprintf("shard %d", shards[len(shards)-1])
+	if len(shards) > 1 {
+		which += fmt.Sprintf(" and %d more", len(shards)-1)
+	}
+	return []cluster.Warning{{Kind: healthcode.WritesRefused.String(),
+		Text:   fmt.Sprintf("at %s, all writes to %s have failed for over a minute (%v)", m.cfg.Name, which, reason),
+		Action: "read the log of the leader that `cloakroom shards list` shows, and remove the cause"}}
 }
 
 // busyPrincipal names the principal whose large requests have recently waited or been refused most.

@@ -41,6 +41,7 @@ func (c *Cluster) Judge() Report {
 	}
 	c.judgeCapacity(&r)
 	c.judgeRefusedWrites(&r)
+	c.judgeRefusingShards(&r)
 	c.warnOfShortage(&r)
 	c.warnOfZones(&r)
 	c.addWarnings(&r)

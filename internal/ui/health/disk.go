@@ -26,7 +26,8 @@ func (c *Cluster) judgeDisks(r *Report) {
 		}
 		last := c.assess(n.Name).LastCopy
 		follows := func(f Finding) bool {
-			ofWholeCluster := f.Is(healthcode.NoMajority, healthcode.CutOff, healthcode.MemoryFull, healthcode.NoRedundancy)
+			ofWholeCluster := f.Is(healthcode.NoMajority, healthcode.CutOff, healthcode.MemoryFull, healthcode.NoRedundancy,
+				healthcode.WritesRefused)
 			return f.Node == n.Name || (last && ofWholeCluster)
 		}
 		r.Problems, r.Warnings = slices.DeleteFunc(r.Problems, follows), slices.DeleteFunc(r.Warnings, follows)

@@ -53,6 +53,22 @@ func (c *Cluster) judgeGroups(r *Report) {
 	}
 }
 
+// judgeRefusingShards reports shards that have refused writes for a minute, unless the report has a problem that
+// stops writes. Its advice then comes first.
+func (c *Cluster) judgeRefusingShards(r *Report) {
+	causes := []healthcode.Code{healthcode.NoMajority, healthcode.CutOff, healthcode.ShardStopped, healthcode.DiskFull}
+	if slices.ContainsFunc(causes, r.HasProblem) {
+		return
+	}
+	for _, n := range c.Nodes {
+		for _, w := range n.Warnings {
+			if w.Is(healthcode.WritesRefused) {
+				r.addFinding(healthcode.WritesRefused, n.Name, w.Text, w.Action)
+			}
+		}
+	}
+}
+
 // judgeRebalancing reports a cluster that is between two moves of replicas, and has no other problem.
 func (c *Cluster) judgeRebalancing(r *Report) {
 	if r.Well && c.Checkup != nil && c.Checkup.Rebalancing {

@@ -74,7 +74,7 @@ func (c *Cluster) isReportedAsProblem(r *Report, node string, w sysapi.Warning) 
 	case w.Is(healthcode.Audit):
 		return c.checkup(node).Refusal == "audit-unavailable"
 	}
-	return w.Is(healthcode.MemoryFull, healthcode.ReplicaStopped)
+	return w.Is(healthcode.MemoryFull, healthcode.ReplicaStopped, healthcode.WritesRefused)
 }
 
 // UnclaimedText says how many people wait for a claim.
