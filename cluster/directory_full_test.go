@@ -41,6 +41,9 @@ func TestOnANearlyFullDiskTheDirectoryAcceptsOnlyUrgentCommands(t *testing.T) {
 		h, fsys := newLimitedCluster(t, 1, 2)
 		n1 := h.node("n1")
 		n1.addDomain(t, "before")
+		if err := n1.RaiseLevel(t.Context(), directory.Level); err != nil {
+			t.Fatal(err)
+		}
 		fsys.free.Store(100 << 20)
 		h.await("the disk is full", func() (bool, string) {
 			return n1.groups.Dir.Member().Replica.Full(), "it has room"
@@ -53,6 +56,9 @@ func TestOnANearlyFullDiskTheDirectoryAcceptsOnlyUrgentCommands(t *testing.T) {
 		}
 		if err := n1.RecordErasure(ctx, directory.Erasure{Subject: cloakroom.RecordToken{1}, Shard: 1, Generation: 1, Index: 7}); err != nil {
 			t.Errorf("an erasure: %v", err)
+		}
+		if err := n1.Order(ctx, &directory.Command{NoteExpiry: &directory.NoteExpiry{Slots: []cloakroom.Slot{7}}}); err != nil {
+			t.Errorf("the sweep must note a slot before it wipes: %v", err)
 		}
 		if _, err := n1.NextSealingNumber(ctx); err != nil {
 			t.Errorf("a node that comes back needs a subkey number: %v", err)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"sync"
 	"testing"
 	"time"
 
@@ -89,6 +90,54 @@ func TestTheDirectoryOutlivesAStalledDisk(t *testing.T) {
 					t.Fatalf("change at %s: %v", name, err)
 				}
 			}
+		}
+	})
+}
+
+// A node with a frozen disk applies no change of the directory, but it still reaches the leader.
+func TestViewBarriersWaitForAFrozenDiskOnlyOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		f := newFolders(t)
+		disks, change := stalling(f)
+		h := newTestCluster(t, 3, 1, change)
+		f.settle(h)
+		leader := h.node(h.directoryLeader())
+		frozen := "n1"
+		if leader == h.node(frozen) {
+			frozen = "n2"
+		}
+		barrier := func() time.Duration {
+			t.Helper()
+			result, err := leader.ProposeDirectory(t.Context(), &directory.Command{NextSealing: &directory.NextSealing{}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			began := time.Now()
+			if err := leader.SettleView(t.Context(), result.Epoch); err != nil {
+				t.Fatal(err)
+			}
+			return time.Since(began)
+		}
+		isStale := func() bool { return h.node(frozen).Stale(h.node(frozen).LeasedView(), 0) }
+
+		thaw := sync.OnceFunc(blockSyncs(disks[frozen]))
+		defer thaw()
+		var waited time.Duration
+		for range 5 {
+			waited += barrier()
+			if !isStale() {
+				t.Fatal("after a barrier, the frozen node still uses its view")
+			}
+		}
+		if lease := leader.ViewLease(); waited > lease+lease/4 {
+			t.Errorf("five barriers took %v, and a lease lasts %v", waited, lease)
+		}
+
+		thaw()
+		began := time.Now()
+		h.await("the node has a lease again", func() (bool, string) { return !isStale(), "its view is stale" })
+		if took := time.Since(began); took > 5*time.Second {
+			t.Errorf("the lease came %v after the disk", took)
 		}
 	})
 }

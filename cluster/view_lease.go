@@ -28,6 +28,10 @@ type viewLeases struct {
 	barrier  barrier
 	renewNow notify.Notifier // notified when a request finds the view's lease expired
 	failed   atomic.Uint64   // failed lease requests
+
+	// behindAt is the epoch that the view had when it last failed to reach the epoch of a grant. It is nil if that never
+	// happened.
+	behindAt atomic.Pointer[uint64]
 }
 
 func newViewLeases(c *Cluster) *viewLeases {
@@ -92,14 +96,25 @@ func (vl *viewLeases) renewViewLoop() {
 
 // requestViewLease requests one view lease, and waits until the view has reached the lease's epoch.
 // It reports whether it succeeded.
+//
+// A view that has missed a grant must move before the node asks again. Barriers wait for every grant, so a node whose
+// disk is frozen would otherwise delay each of them by a whole lease that it cannot use.
 func (vl *viewLeases) requestViewLease() bool {
 	ctx, cancel := context.WithTimeout(vl.local.Ctx, max(min(vl.local.ViewLength()/renewalsPerViewLease, local.AttemptTimeout), time.Millisecond))
 	defer cancel()
+	behindAt := vl.behindAt.Load()
+	hasMoved := func(v *directory.View) bool { return behindAt == nil || v.Epoch != *behindAt }
+	if vl.local.Views.Await(ctx, hasMoved) != nil {
+		return false
+	}
 	e := &viewLeaseRequest{leases: vl}
 	if err := vl.router.SendToLeader(ctx, vl.groups.Dir, e); err != nil {
 		return false
 	}
 	if vl.local.Views.Await(ctx, func(v *directory.View) bool { return v.Epoch >= e.reply.Epoch }) != nil {
+		if epoch := vl.local.Directory().Epoch; epoch < e.reply.Epoch {
+			vl.behindAt.Store(&epoch)
+		}
 		return false
 	}
 	vl.local.Views.Extend(e.reply.Epoch, e.start+lease.Usable(e.reply.Length))

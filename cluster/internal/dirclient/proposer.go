@@ -155,7 +155,7 @@ func (c *change) takeResult(ctx context.Context, m *groups.Member, outcome repli
 }
 
 // isUrgent reports whether a command is applied even on a nearly full disk. The remaining space
-// is for erasures, revocations, repairs, and for letting a node return or be drained.
+// is for erasures, expiries, revocations, repairs, and for letting a node return or be drained.
 func isUrgent(data []byte) bool {
 	var cmd directory.Command
 	if directory.Decode(data, &cmd) != nil {
@@ -165,7 +165,7 @@ func isUrgent(data []byte) bool {
 	case cmd.RecordErasures != nil, cmd.SetFlags != nil, cmd.RevokePrincipal != nil, cmd.SuspendPrincipal != nil, cmd.EndOldTokens != nil, cmd.PutPrincipal != nil,
 		cmd.PutNode != nil, cmd.AdmitNode != nil, cmd.NextSealing != nil, cmd.DrainNode != nil, cmd.RemoveNode != nil,
 		cmd.AddReplica != nil, cmd.SetReplica != nil, cmd.DropReplica != nil, cmd.RefoundGroup != nil,
-		cmd.ReviveGroup != nil, cmd.Seeded != nil, cmd.AcceptLoss != nil:
+		cmd.ReviveGroup != nil, cmd.Seeded != nil, cmd.AcceptLoss != nil, cmd.NoteExpiry != nil:
 		return true
 	case cmd.Debit != nil: // reads need budget, so debits must keep working
 		return cmd.Debit.Principal != ""

@@ -54,6 +54,7 @@ type Sweeper struct {
 	grace   grace
 	scrub   scrub
 	linkDue [cloakroom.MaxShards]atomic.Int64 // uptime of the next [Sweeper.LinkShard]
+	settled atomic.Pointer[directory.View]    // has only the ExpiredSlots that every node knows; nil at first
 
 	subjects, values atomic.Uint64 // numbers of subjects and values wiped
 }
@@ -120,7 +121,7 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 	if err != nil || len(tokens) == 0 {
 		return cloakroom.RecordToken{}, err
 	}
-	if err := s.noteSlots(ctx, tokens); err != nil {
+	if err := s.noteSlots(ctx, shard, tokens, before); err != nil {
 		return after, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, store.BatchTimeout)
@@ -164,33 +165,6 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 		return after, err
 	}
 	return tokens[len(tokens)-1], nil
-}
-
-// noteSlots records the slots of expired subjects in the directory, and waits until every node knows them. A write
-// that creates one of these subjects again then does not call it new.
-func (s *Sweeper) noteSlots(ctx context.Context, subjects []cloakroom.RecordToken) error {
-	view := s.Cluster.Directory()
-	if view.ExpiredSlots == nil {
-		return nil
-	}
-	var slots []cloakroom.Slot
-	for _, token := range subjects {
-		id, err := s.Records.IDOf(cloakroom.SubjectField, token)
-		if err != nil {
-			return err
-		}
-		if slot := s.Records.Slot(id); !view.MayHaveExpired(slot) {
-			slots = append(slots, slot)
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, s.Cluster.ViewLease()+store.BatchTimeout)
-	defer cancel()
-	if len(slots) > 0 {
-		if err := s.Cluster.Order(ctx, &directory.Command{NoteExpiry: &directory.NoteExpiry{Slots: slots}}); err != nil {
-			return err
-		}
-	}
-	return s.Cluster.SettleView(ctx, s.Cluster.Directory().Epoch) // an earlier sweep may have ended before this step
 }
 
 // linkEvery is how often a shard's leader looks for flagged people whose secondary pseudonyms the directory
