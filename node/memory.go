@@ -160,7 +160,3 @@ func (cfg *Config) workerMemory(fields []directory.Field, deposits int64) int64 
 	}
 	return min(each*int64(cfg.slowWorkers), deposits/2)
 }
-
-// readersBytes bounds the memory in which the audit log, and each budget, remembers the subjects read.
-// A subject takes a tenth as much there as in the records, so most subjects of a full node fit.
-func (cfg *Config) readersBytes() int { return int(max(cfg.Memory.Limit/16, 16<<20)) }

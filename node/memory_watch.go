@@ -10,20 +10,31 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// fitEvery is how often a node without a configured limit divides its memory anew.
+// fitEvery is how often a node divides its memory anew.
 const fitEvery = time.Second
 
-// watchMemory keeps the limits on records and on the heap within the node's budget, until ctx ends.
-// It does nothing if the operator has configured a limit.
+// watchMemory keeps the records and the heap within the node's budget, until ctx ends. If the operator has configured a
+// limit, the node does not know how much there is beside it. It then only bounds what reads add to the heap.
 func (n *Node) watchMemory(ctx context.Context) {
 	if n.cfg.budget == nil {
+		wait.Every(ctx, fitEvery, func() {
+			free, _ := n.memory.Arena().Free()
+			room := roomBesideLimit(int(free), n.cfg.readersBytes())
+			n.fitReaders(room)
+			n.spare.Store(int64(room))
+		})
 		return
 	}
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	var use heapUse
 	wait.Every(ctx, fitEvery, func() {
-		metrics.Read(live)
-		heap := n.fitMemory(int64(live[0].Value.Uint64()))
+		metrics.Read(sample)
+		live := int64(sample[0].Value.Uint64())
+		heap := n.fitMemory(live)
 		debug.SetMemoryLimit(heap)
+		use.update(int(live), n.readersUse())
+		n.fitReaders(use.roomWithin(int(heap)))
+		n.spare.Store(heap - live)
 	})
 }
 

@@ -90,6 +90,7 @@ type Node struct {
 	// Run builds these.
 	founding *foundingSpec // nil unless this start founds the cluster
 	deposits atomic.Int64  // the bytes of record memory that deposits may use, unless a limit is configured
+	spare    atomic.Int64  // the bytes by which the heap may still grow
 	feed     *subjects.Feed
 	cluster  *cluster.Cluster
 	unsealed atomic.Pointer[unsealed] // nil until the node has its keys

@@ -69,6 +69,8 @@ func newUnsealed(n *Node) (_ *unsealed, err error) {
 		Now:     n.cluster.Now,
 		Uptime:  cfg.Uptime,
 		Random:  cfg.Random,
+
+		SpareHeap: n.spareHeap,
 	})
 	if err != nil {
 		u.cancel()

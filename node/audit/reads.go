@@ -37,6 +37,21 @@ type Reads struct {
 	lost    Entry             // counts unrecorded reads for the next actionGap line
 }
 
+// Bytes returns the memory in which r remembers whom it has named.
+func (r *Reads) Bytes() int {
+	if n := r.named.Load(); n != nil {
+		return n.marks.Bytes()
+	}
+	return 0
+}
+
+// Fit keeps that memory within maxBytes, until the next call or the next hour. People who no longer fit are named again.
+func (r *Reads) Fit(maxBytes int) {
+	if n := r.named.Load(); n != nil {
+		n.marks.SetMaxBytes(maxBytes, &n.mu)
+	}
+}
+
 // newPeople holds the people of one read whom the log does not name yet.
 type newPeople struct {
 	at     time.Time

@@ -168,6 +168,12 @@ func (t *Trail) suspended(principal string) bool {
 	return p != nil && p.Suspended
 }
 
+// Bytes returns the memory in which the trail remembers whom it has named.
+func (t *Trail) Bytes() int { return t.reads.Bytes() }
+
+// Fit keeps that memory within maxBytes. See [audit.Reads.Fit].
+func (t *Trail) Fit(maxBytes int) { t.reads.Fit(maxBytes) }
+
 // WriteCounts writes the counted reads once a minute, until ctx ends.
 func (t *Trail) WriteCounts(ctx context.Context) { wait.Every(ctx, time.Minute, t.reads.Flush) }
 

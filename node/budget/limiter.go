@@ -39,7 +39,7 @@ type Directory interface {
 // Limiter charges people to budgets. A node has one. It is safe for concurrent use.
 type Limiter struct {
 	// MaxBytes bounds the memory in which the node remembers the people of one budget. Beyond
-	// it, a repeated read may count again. Set it before the first call.
+	// it, a repeated read may count again. Set it before the first call. [Limiter.Fit] bounds all budgets together.
 	MaxBytes int
 	// Logger receives a warning when a principal reaches a budget. Set it before the first call.
 	Logger *slog.Logger

@@ -57,6 +57,9 @@ type Config struct {
 	Reads   *wait.Reads
 	Alone   bool // the node has no cluster port, so its reads are never stale
 
+	// SpareHeap returns how many bytes of the heap a count of duplicates may take now. It may be nil, for no bound.
+	SpareHeap func() int
+
 	Logger *slog.Logger
 	Now    func() time.Time
 	Uptime func() time.Duration
@@ -134,7 +137,7 @@ func New(cfg Config) (_ *Service, err error) {
 		Random:   cfg.Random,
 	}
 	s.schema = &schema.Manager{Cluster: cfg.Cluster, Keys: cfg.Keys, Access: s.access, Gate: s.gate,
-		Store: s.store, Searcher: s.searcher, Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime}
+		Store: s.store, Searcher: s.searcher, Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime, SpareHeap: cfg.SpareHeap}
 	s.duplicates = schema.NewDuplicateCounter(s.schema)
 	s.events = &stream.Server{
 		Cluster: cfg.Cluster,

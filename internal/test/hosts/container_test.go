@@ -3,15 +3,17 @@
 package hosts
 
 import (
+	"fmt"
+	"net/http"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
 )
 
-// In a container with little memory, a node detects its limit. It refuses deposits before the kernel kills it, keeps answering, and
-// restarts with all its data.
-func TestANodeInASmallContainerRefusesDepositsBeforeItIsOOMKilled(t *testing.T) {
+// In a container with little memory, a node detects its limit. It refuses deposits before the kernel kills it, keeps answering
+// however many people its callers read, and restarts with all its data.
+func TestANodeInASmallContainerIsNotOOMKilledByDepositsOrReads(t *testing.T) {
 	t.Parallel()
 	procs := Container(t, 160<<20)
 	f := fleetAsRoot(t, nil)
@@ -53,8 +55,32 @@ func TestANodeInASmallContainerRefusesDepositsBeforeItIsOOMKilled(t *testing.T) 
 	if stored < 50_000 {
 		t.Error("that is not much")
 	}
+	for job := range 3 { // the sets of these twelve budgets would take about 160 MiB
+		name := fmt.Sprint("job", job)
+		grant := []string{"--action", "resolve", "--all-fields"}
+		for _, window := range []string{"1h", "6h", "1d", "7d"} {
+			grant = append(grant, "--budget", "20000000/"+window)
+		}
+		resolveUnknownPeople(t, n, client, f.Principal(n, name, grant...), 1_200_000)
+	}
 	inside()
 	if err := n.Settled(1); err != nil {
 		t.Error(err)
+	}
+}
+
+// resolveUnknownPeople asks for that many different pseudonyms. They count against a budget although nobody has them.
+func resolveUnknownPeople(t *testing.T, n *Node, client *http.Client, token string, count int) {
+	t.Helper()
+	var ids []string
+	for i := range 1000 {
+		ids = append(ids, fmt.Sprintf(`"PAGENUMB-0000-4000-8000-%012x"`, i))
+	}
+	page := `{"fields":["display_name"],"ids":[` + strings.Join(ids, ",") + `]}`
+	for i := range count / len(ids) {
+		a := n.send(client, token, "POST", "/v1/resolve", strings.ReplaceAll(page, "PAGENUMB", fmt.Sprintf("%08x", i)))
+		if a.err != nil || a.code != 200 {
+			t.Fatalf("page %d: %v\n%s", i, a, n.Process().Log())
+		}
 	}
 }

@@ -6,6 +6,8 @@
 package hashmap
 
 import (
+	"math"
+	"sync"
 	"sync/atomic"
 
 	"cloakroom/internal/prefetch"
@@ -14,17 +16,24 @@ import (
 // Tables is the number of a map's tables. The top byte of a key chooses one.
 const Tables = 256
 
-const bucketSlots = 8 // one cache line
+const (
+	bucketSlots = 8 // one cache line
+	bucketBytes = 8 * bucketSlots
+)
 
-// Map is a map from hashes to bytes. The zero Map is empty. Get and Prefetch are safe for
+// MinBytes is the memory that a map may take however low its bound is.
+const MinBytes = Tables * bucketBytes
+
+// Map is a map from hashes to bytes. The zero Map is empty. Get, Prefetch and Bytes are safe for
 // concurrent use with any method. The caller must serialize the other methods.
 type Map struct {
 	// MaxBytes bounds the memory of the tables; 0 means no bound. In a full map, a new entry
-	// replaces an old one.
+	// replaces an old one. Once the map is in use, change it with SetMaxBytes.
 	MaxBytes int
 
 	tables [Tables]atomic.Pointer[table]
 	used   [Tables]int
+	bytes  atomic.Int64 // of all tables
 }
 
 // A table's buckets fill from the front, and overflow into the next. A slot holds the low
@@ -42,6 +51,58 @@ func (m *Map) Len() (n int) {
 		n += used
 	}
 	return n
+}
+
+// Bytes returns the memory of the tables.
+func (m *Map) Bytes() int { return int(m.bytes.Load()) }
+
+// SetMaxBytes changes the bound, and drops the entries that no longer fit. mu is the lock with which the caller
+// serializes changes. SetMaxBytes takes it for one table at a time, so that no other change waits long.
+func (m *Map) SetMaxBytes(maxBytes int, mu sync.Locker) {
+	mu.Lock()
+	lowered := m.MaxBytes == 0 || maxBytes < m.MaxBytes
+	m.MaxBytes = maxBytes
+	mu.Unlock()
+	if !lowered {
+		return
+	}
+	for i := range Tables {
+		mu.Lock()
+		m.shrink(i)
+		mu.Unlock()
+	}
+}
+
+// maxBuckets returns the size of a table at the bound.
+func (m *Map) maxBuckets() int {
+	if m.MaxBytes <= 0 {
+		return math.MaxInt
+	}
+	return max(m.MaxBytes/MinBytes, 1)
+}
+
+// capacity returns how many entries a table of that size takes.
+func capacity(buckets int) int { return (buckets*bucketSlots*4 + 4) / 5 }
+
+// shrink brings table i within the bound. It drops entries at even distances, because the rest of a table whose end
+// was cut off would crowd into the front of the new one.
+func (m *Map) shrink(i int) {
+	t := m.tables[i].Load()
+	buckets := m.maxBuckets()
+	if t == nil || len(*t) <= buckets {
+		return
+	}
+	all := m.used[i]
+	keep := min(all, capacity(buckets))
+	credit := 0
+	m.rebuild(i, buckets, func(byte) bool {
+		credit += keep
+		if credit < all {
+			return true
+		}
+		credit -= all
+		return false
+	})
 }
 
 // Prefetch prepares calls of Get or Swap for these keys, so that their cache misses overlap.
@@ -100,14 +161,11 @@ func (m *Map) grow(i int) (t *table, full bool) {
 	if t = m.tables[i].Load(); t != nil {
 		buckets = len(*t)
 	}
-	if m.used[i]*5 < buckets*bucketSlots*4 {
+	if m.used[i] < capacity(buckets) {
 		return t, false
 	}
 	// Tables fill evenly. Each grows by a factor of its own, so they do not all grow at once.
-	larger := buckets + buckets/4 + buckets*i/(2*Tables) + 1
-	if m.MaxBytes > 0 {
-		larger = min(larger, max(m.MaxBytes/Tables/(8*bucketSlots), 1))
-	}
+	larger := min(buckets+buckets/4+buckets*i/(2*Tables)+1, m.maxBuckets())
 	if larger <= buckets {
 		return t, true
 	}
@@ -130,6 +188,7 @@ func (m *Map) DeleteFunc(i int, del func(value byte) bool) {
 	switch {
 	case kept == 0:
 		m.tables[i].Store(nil)
+		m.bytes.Add(-int64(len(*t)) * bucketBytes)
 		m.used[i] = 0
 	case kept < m.used[i]:
 		m.rebuild(i, min(len(*t), 2*kept/bucketSlots+1), del)
@@ -141,7 +200,9 @@ func (m *Map) rebuild(i, buckets int, del func(value byte) bool) *table {
 	t := make(table, buckets)
 	clear(t) // touch the pages by writing: a fresh page that is read first faults again on the first write
 	m.used[i] = 0
+	m.bytes.Add(int64(buckets) * bucketBytes)
 	if old := m.tables[i].Load(); old != nil {
+		m.bytes.Add(-int64(len(*old)) * bucketBytes)
 		for b := range *old {
 			for _, entry := range &(*old)[b] {
 				if entry != 0 && !del(byte(entry)) {

@@ -10,10 +10,10 @@ import (
 
 func hash(n uint64) uint64 { return rand.NewPCG(n, n).Uint64() }
 
-func (m *Map) bytes() (n int) {
+func (m *Map) tableBytes() (n int) {
 	for i := range m.tables {
 		if t := m.tables[i].Load(); t != nil {
-			n += len(*t) * 8 * bucketSlots
+			n += len(*t) * bucketBytes
 		}
 	}
 	return n
@@ -38,6 +38,9 @@ func TestAMapAgreesWithGosMap(t *testing.T) {
 				for i := range Tables {
 					m.DeleteFunc(i, func(v byte) bool { return v <= value })
 				}
+				if m.Bytes() != m.tableBytes() {
+					t.Fatalf("the map counts %d bytes, and has %d", m.Bytes(), m.tableBytes())
+				}
 			}
 		}
 	}
@@ -46,15 +49,15 @@ func TestAMapAgreesWithGosMap(t *testing.T) {
 func TestMemoryStaysProportionalToTheNumberOfEntries(t *testing.T) {
 	var m Map
 	for n := uint64(1); n <= 300_000; n++ {
-		if m.Swap(hash(n), byte(n)); n%20_000 == 0 && m.bytes() > 14*int(n) {
-			t.Fatalf("%d entries take %d bytes", n, m.bytes())
+		if m.Swap(hash(n), byte(n)); n%20_000 == 0 && m.tableBytes() > 14*int(n) {
+			t.Fatalf("%d entries take %d bytes", n, m.tableBytes())
 		}
 	}
 	for i := range Tables {
 		m.DeleteFunc(i, func(v byte) bool { return v > 25 })
 	}
-	if m.bytes() > 18*m.Len() {
-		t.Errorf("%d remaining entries take %d bytes", m.Len(), m.bytes())
+	if m.tableBytes() > 18*m.Len() {
+		t.Errorf("%d remaining entries take %d bytes", m.Len(), m.tableBytes())
 	}
 }
 
@@ -72,8 +75,8 @@ func TestAFullMapReplacesOldEntries(t *testing.T) {
 				kept++
 			}
 		}
-		if m.bytes() > max(bound, 16<<10) || kept != m.Len() || kept < bound/10 {
-			t.Errorf("bound %d: found %d of %d entries in %d bytes", bound, kept, m.Len(), m.bytes())
+		if m.tableBytes() > max(bound, 16<<10) || kept != m.Len() || kept < bound/10 {
+			t.Errorf("bound %d: found %d of %d entries in %d bytes", bound, kept, m.Len(), m.tableBytes())
 		}
 	}
 }
@@ -97,4 +100,36 @@ func TestReadersMissNoEntryWhileTheMapGrows(t *testing.T) {
 		added.Add(1)
 	}
 	reader.Wait()
+}
+
+func TestALowerBoundFreesMemoryAndKeepsAsManyEntriesAsFit(t *testing.T) {
+	const entries = 200_000
+	var m Map
+	var mu sync.Mutex
+	for n := range uint64(entries) {
+		m.Swap(hash(n), byte(n))
+	}
+	for _, bound := range []int{8 << 20, 1 << 20, 7 << 17, MinBytes} {
+		m.SetMaxBytes(bound, &mu)
+		kept := 0
+		for n := range uint64(entries) {
+			value, found := m.Get(hash(n))
+			if found && value != byte(n) {
+				t.Fatalf("entry %d has the value %d", n, value)
+			}
+			if found {
+				kept++
+			}
+		}
+		if m.Bytes() > bound || m.Bytes() != m.tableBytes() || kept != m.Len() || kept < min(entries, bound/11) {
+			t.Errorf("with a bound of %d: found %d of %d entries, in %d bytes", bound, kept, m.Len(), m.Bytes())
+		}
+	}
+	m.SetMaxBytes(8<<20, &mu)
+	for n := range uint64(entries) {
+		m.Swap(hash(n), 0)
+	}
+	if m.Len() != entries {
+		t.Errorf("after the bound has risen: got %d entries, want %d", m.Len(), entries)
+	}
 }

@@ -29,21 +29,20 @@ func (s *Manager) Sharers(ctx context.Context, f *access.Field) ([][]cloakroom.R
 		return nil, err
 	}
 	defer query.Close()
-	var hashes []uint64
-	if err := s.eachHash(ctx, f, query, func(_ cloakroom.RecordToken, hash uint64) { hashes = append(hashes, hash) }); err != nil {
+	repeated, err := repeatedHashes(s.SpareHeap, func(add func(hash uint64)) error {
+		return s.eachHash(ctx, f, query, func(_ cloakroom.RecordToken, hash uint64) { add(hash) })
+	})
+	if err != nil {
 		return nil, err
 	}
-	slices.Sort(hashes)
 	shared := map[uint64][]cloakroom.RecordToken{}
-	for i := 1; i < len(hashes); i++ {
-		if hashes[i] == hashes[i-1] {
-			shared[hashes[i]] = nil
-		}
+	for _, hash := range repeated {
+		shared[hash] = nil
 	}
 	if len(shared) == 0 {
 		return nil, nil
 	}
-	// The second pass saves the memory for everybody's token, and drops a value that only moved during the first.
+	// A further pass saves the memory for everybody's token, and drops a value that only moved during an earlier one.
 	err = s.eachHash(ctx, f, query, func(subject cloakroom.RecordToken, hash uint64) {
 		if list, is := shared[hash]; is {
 			shared[hash] = append(list, subject)

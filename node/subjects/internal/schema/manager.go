@@ -43,6 +43,8 @@ type Manager struct {
 	Now      func() time.Time
 	Uptime   func() time.Duration
 
+	SpareHeap func() int // the bytes that [Manager.Sharers] may take now; nil for no bound
+
 	progress atomic.Pointer[sysapi.Progress]
 }
 
