@@ -2,6 +2,7 @@ package importer
 
 import (
 	"context"
+	"errors"
 	"io"
 	"maps"
 	"net/http"
@@ -78,5 +79,13 @@ func TestAnUpdateCanBeTriedAgainAfterAnUnknownOutcome(t *testing.T) {
 		if summary, err := imp.Run(t.Context()); !problem.Temporary(err) || summary.Unknown != 1 {
 			t.Errorf("got %+v, %v, want one unknown row and a temporary error", summary, err)
 		}
+	}
+}
+
+func TestAnUnansweredRequestCountsAsAnUnknownOutcome(t *testing.T) {
+	var imp Importer
+	imp.noteOutcome(&client.UnreachableError{Err: io.ErrUnexpectedEOF})
+	if !errors.Is(imp.uncertain, cloakroom.ErrOutcomeUnknown) {
+		t.Errorf("got %v, want an unknown outcome", imp.uncertain)
 	}
 }
