@@ -27,7 +27,8 @@ func (c *Client) KeysStatus(ctx context.Context) (KeysStatus, error) {
 	return invoke(ctx, c, sysapi.KeysShow, none)
 }
 
-// RotateKeys starts a rotation of the data key, and does not wait for its end.
+// RotateKeys starts a rotation of the data key, and does not wait for its end. Check RemovedDisks in
+// [Client.KeysStatus] first, because the rotation does not wait for those.
 func (c *Client) RotateKeys(ctx context.Context) (KeysStatus, error) {
 	return invoke(ctx, c, sysapi.KeysRotate, none)
 }

@@ -217,7 +217,7 @@ func TestASecondRecoveryUsesTheLogsThatWereSetAside(t *testing.T) {
 	})
 }
 
-func TestAKeyRotationWaitsForLogsThatARecoveryLacks(t *testing.T) {
+func TestAKeyRotationWaitsForLogsThatWereSetAsideButNotForRemovedNodes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: it simulates minutes of five nodes")
 	}
@@ -237,9 +237,15 @@ func TestAKeyRotationWaitsForLogsThatARecoveryLacks(t *testing.T) {
 				return strings.Contains(reason, want), reason
 			})
 		}
-		waitsFor(w.spare, "may hold writes that shard 0 has lost")
+		waitsFor(w.spare, "<nil>")
+		if got, want := w.node(w.spare).Epochs().RemovedDisks(), slices.Sorted(slices.Values(dark)); !slices.Equal(got, want) {
+			t.Errorf("got the removed disks %v, want %v", got, want)
+		}
 		w.join(w.spare, dark...)
 		waitsFor(dark[0], "/shards/aside holds old logs")
+		if got := w.node(w.spare).Epochs().RemovedDisks(); len(got) > 0 {
+			t.Errorf("got the removed disks %v, although all have joined", got)
+		}
 		w.acceptLoss(w.spare)
 		waitsFor(dark[0], "<nil>")
 	})

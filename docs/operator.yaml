@@ -156,6 +156,7 @@ paths:
       summary: "Start a rotation of the data key"
       description: |
         Needs the action `operate`. 409 means that a rotation is under way, or that the level is too low.
+        The rotation does not wait for the `removed_disks` that `GET /v1/sys/keys` names.
       responses:
         "200":
           description: "The answer."
@@ -1430,6 +1431,12 @@ components:
         stuck: { type: boolean }
         records_left: { type: integer }
         waits_for: { type: array, items: { type: string }, description: "What the current phase is waiting for, in human-readable form." }
+        removed_disks:
+          type: array
+          items: { type: string }
+          description: >-
+            The removed nodes whose disks may hold writes that a shard has lost. After a rotation, the cluster's keys no
+            longer open their logs. `keys.rotate_every` starts no rotation meanwhile.
         shares: { $ref: "#/components/schemas/ShareSet" }
         new_shares: { $ref: "#/components/schemas/ShareSet" }
     ShareSet:

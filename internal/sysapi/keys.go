@@ -40,6 +40,9 @@ type KeysStatus struct {
 	// Records and Waits are only in the answer of [KeysShow], which asks all nodes.
 	Records int      `json:"records_left,omitempty"` // records that are not rewrapped yet
 	Waits   []string `json:"waits_for,omitempty"`    // what holds the phase back
+	// RemovedDisks names the removed nodes whose disks may hold writes that a shard has lost. After a rotation, the
+	// cluster's keys no longer open their logs. The schedule starts no rotation meanwhile.
+	RemovedDisks []string `json:"removed_disks,omitempty"`
 
 	Shares    *ShareSet `json:"shares,omitempty"`
 	NewShares *ShareSet `json:"new_shares,omitempty"` // the next set, until its custodians have confirmed their shares

@@ -74,6 +74,7 @@ func (rc *Recoverer) Plan(ctx context.Context, order Order) (*Plan, error) {
 	}
 	if !p.Alone {
 		rc.warnOfRejoin(p)
+		warnOfRotation(p)
 	}
 	return p, nil
 }
@@ -83,6 +84,15 @@ func (rc *Recoverer) warnOfRejoin(p *Plan) {
 	if nodes := topology.Assess(rc.net.Monitor.Topology(p.view), "").Rejoin; len(nodes) > 0 {
 		p.Warnings = append(p.Warnings, "if the folders of "+strings.Join(nodes, ", ")+" still exist, "+
 			"join those nodes again instead, which loses no write; after this recovery that no longer helps")
+	}
+}
+
+// warnOfRotation warns of a key rotation that the stopped shards hold up. It began before the recovery, so nobody was
+// told of the disks that the recovery leaves out.
+func warnOfRotation(p *Plan) {
+	if p.view.Keys.Phase != directory.Idle {
+		p.Warnings = append(p.Warnings, "a key rotation is under way, and goes on after this recovery: "+
+			"once it has ended, the cluster's keys no longer open the logs of removed nodes, which may hold lost writes")
 	}
 }
 

@@ -84,28 +84,28 @@ func (e *Epochs) Forget(ctx context.Context, view *directory.View, epoch cloakro
 	if pending > 0 {
 		return fmt.Errorf("%d of its replicas have yet to replace their logs", pending)
 	}
-	if err := e.checkRemovedNodes(view); err != nil {
-		return err
-	}
 	return e.checkFolders(running)
 }
 
-// checkRemovedNodes returns an error while the disk of a removed node may have writes that a shard has lost. If that
-// node joins again, it gets the present keys in place of its own, so these must still open its logs. A node from before
-// a recovery of the directory cannot join with its folder.
-func (e *Epochs) checkRemovedNodes(view *directory.View) error {
-	for _, h := range e.Groups.DirState().Holdings() {
+// RemovedDisks returns the sorted names of the removed nodes whose disks may have writes that a shard has lost. Such a
+// node gets the present keys in place of its own if it joins again, so a rotation makes its logs unreadable there. A
+// node from before a recovery of the directory cannot join with its folder.
+func (e *Epochs) RemovedDisks() (nodes []string) {
+	dirState := e.Groups.DirState()
+	holdings := dirState.Holdings()
+	view := dirState.Load()
+	for _, h := range holdings {
 		s := &view.Shards[h.Shard]
 		n, known := view.Node(h.Node)
 		leftOut := n.State == directory.Removed && n.Removed <= view.Lineage.Epoch
 		mayRejoin := known && !n.Active() && !leftOut
 		mayHoldLostWrites := h.OnDisk && s.Loss != nil && h.Generation != s.Generation
 		if mayRejoin && mayHoldLostWrites {
-			return fmt.Errorf("the disk of %s may hold writes that shard %d has lost, until that loss is accepted",
-				h.Node, h.Shard)
+			nodes = append(nodes, h.Node)
 		}
 	}
-	return nil
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
 }
 
 // forget reports whether m has replaced its log, and otherwise takes a step towards that.

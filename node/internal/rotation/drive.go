@@ -150,14 +150,23 @@ func (r *Rotator) nextVersion(view *directory.View, phase directory.Phase) (dire
 // has left in the keyring, but not in the directory.
 func (r *Rotator) beginIfDue(ctx context.Context, view *directory.View) error {
 	ring := r.keys.Keyring()
-	_, next := r.schedule(view)
-	if view.Keys.Due || ring.Hash() != view.KeyringHash || !next.IsZero() && !r.node.Cluster.Now().Before(next) {
+	if view.Keys.Due || ring.Hash() != view.KeyringHash || r.scheduledNow(view) {
 		return r.step(ctx, view, directory.StepRotation{To: directory.Stage})
 	}
 	if lowest, highest := ring.Epochs(); lowest < highest {
 		return r.step(ctx, view, directory.StepRotation{To: directory.Switch})
 	}
 	return nil
+}
+
+// scheduledNow reports whether the schedule starts a rotation now. Nobody has asked for that one, so it waits while
+// it could make the last copy of lost writes unreadable.
+func (r *Rotator) scheduledNow(view *directory.View) bool {
+	_, next := r.schedule(view)
+	if next.IsZero() || r.node.Cluster.Now().Before(next) {
+		return false
+	}
+	return len(r.node.Cluster.Epochs().RemovedDisks()) == 0
 }
 
 // step commits the rotation's move from the phase in view to step.To. A refused step is retried several times a

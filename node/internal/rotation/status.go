@@ -18,7 +18,8 @@ const (
 	stuckAfterBackup = 48 * time.Hour
 )
 
-// Rotate starts a rotation. It returns [cloakroom.ErrState] if one is under way.
+// Rotate starts a rotation. It returns [cloakroom.ErrState] if one is under way. The rotation does not wait
+// for [sysapi.KeysStatus.RemovedDisks].
 func (r *Rotator) Rotate(ctx context.Context) (sysapi.KeysStatus, error) {
 	view := r.node.Cluster.Directory()
 	if err := r.node.Stage.Get().Err(); err != nil {
@@ -60,6 +61,7 @@ func (r *Rotator) status(view *directory.View) sysapi.KeysStatus {
 	s := sysapi.KeysStatus{Version: ring.Version(), Epoch: int(r.activeEpoch()), LowestEpoch: int(lowest), Phase: phaseName(view.Keys.Phase)}
 	s.Rotated, s.Next = r.schedule(view)
 	s.Shares, s.NewShares = ShareSets(view)
+	s.RemovedDisks = r.node.Cluster.Epochs().RemovedDisks()
 	if view.Keys.Phase != directory.Idle {
 		limit := stuckAfter
 		if view.AwaitsBackup() {

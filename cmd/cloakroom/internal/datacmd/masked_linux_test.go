@@ -9,36 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"cloakroom/cmd/cloakroom/rows"
 	"cloakroom/internal/test/golden"
+	"cloakroom/internal/test/terminal"
 	"cloakroom/internal/ui/cli"
 )
-
-// terminalWith returns a terminal at which the user has typed a line.
-func terminalWith(t *testing.T, line string) *os.File {
-	t.Helper()
-	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Skip("this machine has no terminals:", err)
-	}
-	t.Cleanup(func() { keyboard.Close() })
-	if err := unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
-	number, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	terminal, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { terminal.Close() })
-	fmt.Fprintln(keyboard, line)
-	return terminal
-}
 
 func openPoints(t *testing.T, in io.Reader, idColumn string) *rows.File {
 	t.Helper()
@@ -64,9 +39,9 @@ func TestImportAsksOnlyIfAFileMayBeAMaskedExport(t *testing.T) {
 		{"id", "id,points\na,0\n", "no", true},
 		{"", "points\n0\n", "no", true},
 	} {
-		terminal := terminalWith(t, test.answer)
+		tty := terminal.WithLine(t, test.answer)
 		file := openPoints(t, strings.NewReader(test.text), test.idColumn)
-		err := confirmZeros(&cli.Env{In: terminal, Err: terminal}, test.idColumn, file, func() bool { return false })
+		err := confirmZeros(&cli.Env{In: tty, Err: tty}, test.idColumn, file, func() bool { return false })
 		if (err == nil) != test.goesOn {
 			t.Errorf("%q, answered with %s: got %v", test.text, test.answer, err)
 		}

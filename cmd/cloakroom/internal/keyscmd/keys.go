@@ -49,11 +49,19 @@ backups of the old key. It cannot be cancelled, so undo any mistake first.
 The cluster does this by itself, also across restarts. It needs every node, and waits
 for one that is down. If the cluster makes backups, it keeps the old key until the next
 backup. --wait follows the rotation, and exits with 3 if the time runs out first.
-"settings set keys.rotate_every 90d" rotates the key every 90 days.`,
+"settings set keys.rotate_every 90d" rotates the key every 90 days.
+
+After a recovery, the disks of removed nodes may hold writes that a shard has lost.
+The new key does not open their logs. Rotate names those nodes, and at a terminal it
+asks before it begins. It does not wait for them, but it does wait for old logs that a
+member has set aside.`,
 	}
 	return env.JSONFlag(connect.AddWaitFlag(dialer, c, 0, "keys rotate takes no arguments", func(ctx context.Context, w *connect.WaitFlag, _ []string) error {
 		return dialer.WithOperator(ctx, func(server *client.Client) error {
 			fmt.Fprintln(env.Err, "Note:", cli.EndsUndo)
+			if err := confirmRotation(ctx, env, server); err != nil {
+				return err
+			}
 			s, err := server.RotateKeys(ctx)
 			switch {
 			case err != nil:
@@ -67,6 +75,31 @@ backup. --wait follows the rotation, and exits with 3 if the time runs out first
 			return err
 		})
 	}))
+}
+
+// warnOfRemovedDisks names the removed nodes whose logs a rotation makes unreadable, and reports whether there are any.
+func warnOfRemovedDisks(ctx context.Context, env *cli.Env, server *client.Client) (bool, error) {
+	s, err := server.KeysStatus(ctx)
+	if errors.Is(err, cloakroom.ErrDenied) {
+		return false, nil // the next call is refused too, and names the action that it needs
+	}
+	if err != nil || len(s.RemovedDisks) == 0 {
+		return false, err
+	}
+	fmt.Fprintf(env.Err, "warning: the disks of removed nodes may hold writes that a shard has lost: %s. "+
+		"After the rotation, the cluster's keys no longer open their logs. "+
+		"To get those people back first, see \"Get people back from old logs\" in docs/operate/recovery.md.\n",
+		cli.Printable(strings.Join(s.RemovedDisks, ", ")))
+	return true, nil
+}
+
+// confirmRotation warns of the disks of removed nodes. At a terminal it then asks whether to go on.
+func confirmRotation(ctx context.Context, env *cli.Env, server *client.Client) error {
+	warned, err := warnOfRemovedDisks(ctx, env, server)
+	if warned && env.Interactive() && !env.Confirm("Rotate the key anyway?") {
+		return errors.New("no rotation was started")
+	}
+	return err
 }
 
 const followRotation = "`cloakroom keys show --wait` follows the rotation."
@@ -138,6 +171,10 @@ func keysRows(s *client.KeysStatus) [][]string {
 	}
 	if !s.Next.IsZero() {
 		add("next rotation", "%s", moment(s.Next))
+	}
+	if len(s.RemovedDisks) > 0 {
+		add("removed disks", "%s may hold lost writes, so the schedule starts no rotation until the loss is accepted",
+			strings.Join(s.RemovedDisks, ", "))
 	}
 	if set := s.Shares; set != nil {
 		add("shares", "%d of %d, fingerprint %s", set.Threshold, set.Count, set.Fingerprint)

@@ -64,6 +64,9 @@ steps:
 				return cancelRekey(c.Context(), env, server)
 			}
 			fmt.Fprintln(env.Err, "Note: new shares start a rotation, and", cli.EndsUndo)
+			if _, err := warnOfRemovedDisks(c.Context(), env, server); err != nil {
+				return err
+			}
 			if f.replace {
 				return replaceShareFile(c.Context(), env, server, f.shareFile)
 			}
