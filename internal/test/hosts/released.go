@@ -22,6 +22,7 @@ const (
 	seventhRelease = "d6e24556" // cluster level 6
 	eighthRelease  = "7b6084f1" // cluster level 6
 	ninthRelease   = "96e21171" // cluster level 7
+	tenthRelease   = "e4f86baa" // cluster level 8
 )
 
 // buildRelease returns the path of a release's program. The source is COMMIT.tar in the folder that RELEASES

@@ -82,6 +82,12 @@ func TestIntegrationUpgradeFromTheNinthRelease(t *testing.T) {
 	upgrade(t, buildRelease(t, ninthRelease), 7)
 }
 
+func TestIntegrationUpgradeFromTheTenthRelease(t *testing.T) {
+	integration(t)
+	t.Parallel()
+	upgrade(t, buildRelease(t, tenthRelease), 8)
+}
+
 // upgrade begins with the program old, whose highest level is from.
 func upgrade(t *testing.T, old string, from int) {
 	today, level := program(t, ""), fmt.Sprint(directory.Level)
