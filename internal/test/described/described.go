@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -21,6 +22,7 @@ import (
 // Document is a parsed OpenAPI description.
 type Document struct {
 	*openapi3.T
+	name   string // of the file, without its folder
 	router routers.Router
 }
 
@@ -41,8 +43,25 @@ var registerFormats = sync.OnceFunc(func() {
 // Load reads a description and the files that it refers to.
 func Load(t testing.TB, file string) *Document {
 	t.Helper()
-	registerFormats()
+	return load(t, file, openapi3.NewLoader())
+}
+
+// LoadReleased is like Load, but permits members that the description does not know.
+func LoadReleased(t testing.TB, file string) *Document {
+	t.Helper()
+	// An object can then match several alternatives of a oneOf.
+	permit := strings.NewReplacer("additionalProperties: false", "additionalProperties: true", "oneOf:", "anyOf:")
 	loader := openapi3.NewLoader()
+	loader.ReadFromURIFunc = func(loader *openapi3.Loader, location *url.URL) ([]byte, error) {
+		text, err := openapi3.ReadFromFile(loader, location)
+		return []byte(permit.Replace(string(text))), err
+	}
+	return load(t, file, loader)
+}
+
+func load(t testing.TB, file string, loader *openapi3.Loader) *Document {
+	t.Helper()
+	registerFormats()
 	loader.IsExternalRefsAllowed = true
 	doc, err := loader.LoadFromFile(file)
 	if err != nil {
@@ -55,7 +74,7 @@ func Load(t testing.TB, file string) *Document {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Document{doc, router}
+	return &Document{doc, filepath.Base(file), router}
 }
 
 // Exchange is a request and its answer.
@@ -98,7 +117,28 @@ func (d *Document) CheckAnswer(t testing.TB, e *Exchange) {
 	}
 }
 
+// Mismatch returns the described path that e matches, and what is wrong with its answer. The path of an undescribed route is "".
+func (d *Document) Mismatch(t testing.TB, e *Exchange) (path string, err error) {
+	t.Helper()
+	input := d.route(t, e)
+	if input == nil {
+		return "", nil
+	}
+	return input.Route.Path, validateAnswer(e, input)
+}
+
+// find is route, but fails the test if an undescribed route has answered.
 func (d *Document) find(t testing.TB, e *Exchange) *openapi3filter.RequestValidationInput {
+	t.Helper()
+	input := d.route(t, e)
+	if input == nil && e.Status != http.StatusNotFound && e.Status != http.StatusMethodNotAllowed {
+		t.Errorf("%s %s is not described, and answers %d", e.Method, e.Target, e.Status)
+	}
+	return input
+}
+
+// route returns nil for an undescribed route.
+func (d *Document) route(t testing.TB, e *Exchange) *openapi3filter.RequestValidationInput {
 	t.Helper()
 	target, err := url.Parse(e.Target)
 	if err != nil {
@@ -113,9 +153,6 @@ func (d *Document) find(t testing.TB, e *Exchange) *openapi3filter.RequestValida
 	}
 	route, params, err := d.router.FindRoute(req)
 	if err != nil {
-		if e.Status != http.StatusNotFound && e.Status != http.StatusMethodNotAllowed {
-			t.Errorf("%s %s is not described, and answers %d", e.Method, e.Target, e.Status)
-		}
 		return nil
 	}
 	return &openapi3filter.RequestValidationInput{Request: req, PathParams: params, Route: route, QueryParams: target.Query(),
@@ -124,9 +161,14 @@ func (d *Document) find(t testing.TB, e *Exchange) *openapi3filter.RequestValida
 
 func (d *Document) answer(t testing.TB, e *Exchange, input *openapi3filter.RequestValidationInput) {
 	t.Helper()
-	out := &openapi3filter.ResponseValidationInput{RequestValidationInput: input, Status: e.Status, Header: e.AnswerHeader,
-		Body: io.NopCloser(strings.NewReader(e.Answer)), Options: input.Options}
-	if err := openapi3filter.ValidateResponse(context.Background(), out); err != nil {
+	d.record(t, e)
+	if err := validateAnswer(e, input); err != nil {
 		t.Errorf("%s %s answers %d: %v\n%s", e.Method, e.Target, e.Status, err, e.Answer)
 	}
+}
+
+func validateAnswer(e *Exchange, input *openapi3filter.RequestValidationInput) error {
+	out := &openapi3filter.ResponseValidationInput{RequestValidationInput: input, Status: e.Status, Header: e.AnswerHeader,
+		Body: io.NopCloser(strings.NewReader(e.Answer)), Options: input.Options}
+	return openapi3filter.ValidateResponse(context.Background(), out)
 }
