@@ -37,7 +37,7 @@ export GOFLAGS     := $(strip -trimpath -buildvcs=false -gcflags=all=-dwarf=fals
 
 # Compilers, checkers and tests collect garbage less often: a sixth of the time for
 # some memory. What `make run` and `make cluster` start keeps Go's own setting.
-build install dist released-deb packages test test-all test-long test-simulated race race-compile generated clients check steady lint vuln bin/gotestsum: export GOGC := $(or $(GOGC),400)
+build install dist released-deb packages test test-all test-long test-simulated race race-compile generated clients released check steady lint vuln bin/gotestsum: export GOGC := $(or $(GOGC),400)
 
 # These packages differ in a build that erases nothing. The tag reuses what
 # is compiled already; a plain build would compile the standard library anew.
@@ -156,6 +156,10 @@ test-simulated:
 
 clients: bin/gotestsum ## lint, install and test client/js, client/python and the examples (needs Node.js, Python, Chromium, Firefox and micromamba)
 	GO='$(GO)' .ci/clients/run $(ARGS)
+
+.PHONY: released
+released: bin/gotestsum ## run the last two releases' own tests of commands, clients and answers against this code (needs Node.js, jq and micromamba)
+	.ci/released/run $(ARGS)
 
 .PHONY: elements
 elements: ## generate the scripts that the node and the gateway serve from client/js/browser (needs Node.js)

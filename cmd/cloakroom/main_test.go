@@ -139,6 +139,8 @@ func TestLockingScripts(t *testing.T) {
 func runScripts(t *testing.T, folder string, setup func(env *testscript.Env, token string) error) {
 	testscript.Run(t, testscript.Params{
 		Dir: folder,
+		// `make released` expects some lines of old scripts to fail, and checks the lines after them too.
+		ContinueOnError: os.Getenv("RELEASED") != "",
 		Setup: func(env *testscript.Env) error {
 			token := filepath.Join(env.WorkDir, "token")
 			if err := os.WriteFile(token, []byte("script-token\n"), 0o600); err != nil {

@@ -25,9 +25,9 @@ const (
 	tenthRelease   = "e4f86baa" // cluster level 8
 )
 
-// buildRelease returns the path of a release's program. The source is COMMIT.tar in the folder that RELEASES
+// releaseArchive returns the path of a tar file with a release's source. That is COMMIT.tar in the folder that RELEASES
 // names, or else comes from the history of this repository. Where there is neither, the test is skipped.
-func buildRelease(t testing.TB, commit string) string {
+func releaseArchive(t testing.TB, commit string) string {
 	t.Helper()
 	archive := filepath.Join(os.Getenv("RELEASES"), commit+".tar")
 	if _, err := os.Stat(archive); err != nil {
@@ -36,6 +36,13 @@ func buildRelease(t testing.TB, commit string) string {
 			t.Skipf("the source of %s is not here: %v: %s", commit, err, out)
 		}
 	}
+	return archive
+}
+
+// buildRelease returns the path of a release's program.
+func buildRelease(t testing.TB, commit string) string {
+	t.Helper()
+	archive := releaseArchive(t, commit)
 	toolchain := regexp.MustCompile(`^go1\.26\.\d+`).FindString(runtime.Version())
 	if toolchain == "" {
 		toolchain = "go1.26.8" // the releases up to 0.4.0 work only with Go 1.26

@@ -1,0 +1,167 @@
+//go:build linux
+
+package hosts
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"text/tabwriter"
+)
+
+// A release is a version of the project, with its source in a folder.
+type release struct{ version, tree string }
+
+// An oldSuite is some tests of a release that run together. The suites of one part are counted together.
+type oldSuite struct {
+	part, file string
+	run        func(t *testing.T) suiteResult // nil if the file is left out
+	text       string                         // of a file that tests the current client, and so need not run for both releases
+}
+
+// suiteResult is what a run of an [oldSuite] has found.
+type suiteResult struct {
+	passed, skipped, leftOut int
+	failed                   []string // names of tests
+	onlyAtFirst              []string // the surprises that a second run did not repeat
+	output                   string
+}
+
+// TestReleased runs the black-box tests of the last two releases against the current code. CONTRIBUTING.md says which.
+// They run in processes whose results only this test reads, so they cannot count for a current test of the same name.
+func TestReleased(t *testing.T) {
+	work := os.Getenv("RELEASED")
+	if work == "" {
+		t.Skip("make released runs it")
+	}
+	expected, err := parseDifferences(readText(t, sourceTree+"/"+differencesFile))
+	must(t, err)
+	today := newCurrentCode(t, work)
+	counts := &suiteCounts{byPart: map[string]*partCounts{}}
+	t.Cleanup(func() { must(t, os.WriteFile(filepath.Join(work, "counts"), []byte(counts.String()), 0o600)) })
+
+	seen := map[string]bool{} // texts of suites
+	for _, r := range lastTwoReleases(t, work) {
+		for _, suite := range slices.Concat(today.programSuites(r), today.clientSuites(t, r)) {
+			part := r.version + "/" + suite.part
+			name := part + "/" + suite.file
+			if suite.run == nil {
+				t.Log("left out:", name)
+				counts.update(part, func(c *partCounts) { c.filesLeftOut++ })
+				continue
+			}
+			if suite.text != "" && seen[suite.text] {
+				counts.update(part, func(c *partCounts) { c.filesRepeated++ })
+				continue
+			}
+			seen[suite.text] = true
+			listed := expected[name]
+			delete(expected, name)
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				result := suite.check(t, name, listed)
+				counts.update(part, func(c *partCounts) { c.add(result) })
+			})
+		}
+	}
+	for name := range expected {
+		t.Errorf("%s names %s, which does not run: remove it", differencesFile, name)
+	}
+}
+
+// check fails the test unless exactly the listed tests of the suite fail. It gives the suite a second run, because nobody
+// can mend a released test that fails now and then on a busy machine.
+func (s oldSuite) check(t *testing.T, name string, listed []string) suiteResult {
+	result := s.run(t)
+	first := compareFailures(name, result.failed, listed)
+	if len(first) == 0 {
+		return result
+	}
+	result = s.run(t)
+	if second := compareFailures(name, result.failed, listed); len(second) > 0 {
+		t.Errorf("%s\n%s", result.output, strings.Join(second, "\n"))
+	} else {
+		result.onlyAtFirst = first
+	}
+	return result
+}
+
+// lastTwoReleases unpacks the newest two releases of CHANGELOG.md in the folder work.
+func lastTwoReleases(t *testing.T, work string) (releases []release) {
+	heading := regexp.MustCompile(`(?m)^## ([0-9.]+) \(.*, ([0-9a-f]+)\)$`)
+	for _, match := range heading.FindAllStringSubmatch(readText(t, sourceTree+"/CHANGELOG.md"), 2) {
+		r := release{version: match[1], tree: filepath.Join(work, match[1])}
+		must(t, os.Mkdir(r.tree, 0o700))
+		mustRun(t, exec.Command("tar", "-xf", releaseArchive(t, match[2]), "-C", r.tree))
+		releases = append(releases, r)
+	}
+	if len(releases) != 2 {
+		t.Fatalf("CHANGELOG.md has the headings of %d releases, want two", len(releases))
+	}
+	return releases
+}
+
+// glob returns the files of the release that match a pattern. There must be some.
+func (r release) glob(t *testing.T, pattern string) []string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(r.tree, pattern))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("%s has no file %s: %v", r.version, pattern, err)
+	}
+	return files
+}
+
+// suiteCounts adds up the results of each part. It is safe for concurrent use.
+type suiteCounts struct {
+	mu     sync.Mutex
+	byPart map[string]*partCounts
+}
+
+type partCounts struct {
+	passed, failed, skipped, testsLeftOut int
+	filesLeftOut, filesRepeated           int
+	onlyAtFirst                           []string
+}
+
+func (c *partCounts) add(r suiteResult) {
+	c.passed += r.passed
+	c.failed += len(r.failed)
+	c.skipped += r.skipped
+	c.testsLeftOut += r.leftOut
+	c.onlyAtFirst = append(c.onlyAtFirst, r.onlyAtFirst...)
+}
+
+func (s *suiteCounts) update(part string, change func(*partCounts)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byPart[part] == nil {
+		s.byPart[part] = new(partCounts)
+	}
+	change(s.byPart[part])
+}
+
+func (s *suiteCounts) String() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var text strings.Builder
+	var onlyAtFirst []string
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "part\tpassed\tdiffer\tskipped\ttests left out\tfiles left out\tfiles as in the newer")
+	for _, part := range slices.Sorted(maps.Keys(s.byPart)) {
+		c := s.byPart[part]
+		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\t%d\t%d\n", part, c.passed, c.failed, c.skipped, c.testsLeftOut, c.filesLeftOut, c.filesRepeated)
+		onlyAtFirst = append(onlyAtFirst, c.onlyAtFirst...)
+	}
+	table.Flush()
+	for _, surprise := range onlyAtFirst {
+		fmt.Fprintln(&text, "only in the first of two runs:", surprise)
+	}
+	return text.String()
+}
