@@ -16,8 +16,9 @@ type admission int
 
 const (
 	sendAsUsual admission = iota
-	sendAsTrial           // ask each node once
-	sendBriefly           // the same, within briefTime, and stop at a partial refusal
+	sendAsTrial           // ask all nodes at once, in the background
+	sendBriefly           // ask each node once, within briefTime, and stop at a partial refusal
+	awaitTrial            // wait as long as the page of the first trial does, and ask the breaker again
 	sendNothing
 )
 
@@ -31,32 +32,39 @@ type breaker struct {
 
 // failures describes the reads that have failed since the last answer. The zero value means that none has.
 type failures struct {
-	since      time.Time
-	updated    time.Time // when a read last began or failed
-	open       bool
-	hang       bool          // the last read waited in vain
-	limit      time.Duration // the most time that one of the reads had
-	trial      time.Time     // the next trial is due trialEvery after this
-	trialLimit time.Duration // the time that the last trial had
+	since   time.Time
+	updated time.Time // when a read last began or failed
+	open    bool
+	hang    bool          // the last read waited in vain
+	limit   time.Duration // the most time that one of the reads had
+	trial   *trial        // the latest; nil after a quiet time
 }
 
-// admit decides about a read that begins now and may take limit.
-func (b *breaker) admit(now time.Time, limit time.Duration, hasFallback bool) admission {
+// admit decides about a read that begins now and may take limit. With sendAsTrial and awaitTrial, it returns the trial.
+func (b *breaker) admit(now time.Time, limit time.Duration, hasFallback bool) (admission, *trial) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f := &b.failures
 	f.forget(now)
 	switch {
 	case !f.open, !hasFallback, exceeds(limit, f.limit):
-		return sendAsUsual
-	case now.Sub(f.trial) >= trialEvery, exceeds(limit, f.trialLimit):
-		f.trial = now
-		f.trialLimit = limit
-		return sendAsTrial
-	case f.hang:
-		return sendNothing
+		return sendAsUsual, nil
+	case f.trial == nil, now.Sub(f.trial.begun) >= trialEvery:
+		f.trial = &trial{begun: now, limit: max(limit, f.limit), first: f.trial == nil, inHang: f.hang, waitOver: make(chan struct{})}
+		return sendAsTrial, f.trial
+	case !f.hang:
+		return sendBriefly, nil
+	case f.trial.first && !f.trial.isWaitOver():
+		return awaitTrial, f.trial
 	}
-	return sendBriefly
+	return sendNothing, nil
+}
+
+// isOpen reports whether the outage goes on.
+func (b *breaker) isOpen() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.failures.open
 }
 
 // exceeds reports whether limit is clearly more than other. Callers with the same timeout differ a little.
@@ -71,7 +79,7 @@ func (f *failures) forget(now time.Time) {
 	age := max(now.Sub(f.updated), wallAge)
 	f.updated = now
 	if age > trialEvery {
-		f.hang = false
+		f.trial = nil
 	}
 	if age > forgetOutageAfter {
 		*f = failures{}
@@ -98,24 +106,25 @@ func (b *breaker) failed(begun time.Time, limit time.Duration, hang bool) {
 	if f.since.Before(b.lastAnswer) {
 		f.since = b.lastAnswer
 	}
+	f.note(limit, hang)
+	f.open = now.Sub(f.since) >= openAfter
+	f.updated = now
+}
+
+// trialFailed notes a trial that no node has served, unless its outage is over.
+func (b *breaker) trialFailed(t *trial, hang bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.failures.open && !t.begun.Before(b.lastAnswer) {
+		b.failures.note(t.limit, hang)
+	}
+}
+
+// note records how a read has failed.
+func (f *failures) note(limit time.Duration, hang bool) {
 	if hang != f.hang {
 		f.limit = 0 // a patient caller's quick failure does not show that it would wait in vain
 	}
 	f.limit = max(f.limit, limit)
 	f.hang = hang
-	f.open = now.Sub(f.since) >= openAfter
-	f.updated = now
-	isLatestTrial := !f.trial.IsZero() && !begun.Before(f.trial)
-	if isLatestTrial && now.Sub(f.trial) >= trialEvery {
-		f.trial = now
-	}
-}
-
-// cancelled notes that the caller of a trial has left. The trial then stands only for the time that it ran.
-func (b *breaker) cancelled(begun time.Time) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.failures.trial.Equal(begun) {
-		b.failures.trialLimit = time.Since(begun)
-	}
 }

@@ -74,7 +74,9 @@ func TestAFailedTrialWithAShortDeadlineDoesNotBlockOneWithALongDeadline(t *testi
 	withCluster(t, Config{}, allNodes(vanished), func(t *testing.T, c *Client, f *fakeCluster) {
 		renderPage(t.Context(), c, 6*time.Second)
 		f.set(allNodes(fakeNode{delay: 100 * ms}))
-		renderUntilNotSent(t, c, 50*ms)
+		if err := renderPage(t.Context(), c, 50*ms); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the trial: got %v", err)
+		}
 		if err := renderPage(t.Context(), c, 6*time.Second); err != nil {
 			t.Error(err)
 		}
@@ -92,8 +94,8 @@ func TestCancelledPagesNeitherOpenTheBreakerNorUseUpTheTrial(t *testing.T) {
 		if _, notSent := renderTogether(t.Context(), c, 10, 6*time.Second); notSent != 0 {
 			t.Errorf("after a cancelled page: %d were not sent", notSent)
 		}
+		f.set(allNodes(fakeNode{delay: 100 * ms}))
 		renderPage(cancelAfter(ms), c, 6*time.Second)
-		f.set([3]fakeNode{})
 		if err := renderPage(t.Context(), c, 6*time.Second); err != nil {
 			t.Errorf("after a cancelled trial: %v", err)
 		}

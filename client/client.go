@@ -41,6 +41,8 @@ type Client struct {
 	writes     ownWrites
 	breaker    breaker
 	latency    latency
+	closing    context.Context // ends the trials whose pages have left
+	endTrials  context.CancelFunc
 
 	refreshed              atomic.Pointer[time.Time] // when route last began a refresh; nil before the first call
 	lookingUp, rebalancing task
@@ -60,6 +62,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, fmt.Errorf("configure client: %w", err)
 	}
 	c := &Client{cfg: cfg, ownTimeout: ownTimeout, nodes: make([]endpoint, len(bases)), token: token}
+	c.closing, c.endTrials = context.WithCancel(context.Background())
 	if !ownTransport {
 		c.transport, _ = cfg.Transport.(*http.Transport)
 	}
@@ -82,8 +85,9 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// Close drops the cache and the idle connections.
+// Close drops the cache and the idle connections, and cancels the requests that go on in the background.
 func (c *Client) Close() {
+	c.endTrials()
 	if c.cache != nil {
 		c.cache.close()
 	}
@@ -113,13 +117,14 @@ type call struct {
 	aboutAll bool                  // a read must see all of this client's writes
 	changes  *cloakroom.Pseudonym  // the person whom a write names
 
-	begun time.Time // set by do
-	actor string    // set by do
+	begun  time.Time       // set by do
+	actor  string          // set by do
+	failed *failedAttempts // set by do
 
-	slowWait time.Duration   // set by sendRead: how long to wait for a slow node before asking another
-	oneRound bool            // set by sendRead: no node is asked twice
-	brief    bool            // set by sendRead: a partial refusal is final
-	failed   *failedAttempts // set by sendRead, unless the read tells the breaker nothing
+	slowWait time.Duration // set by sendRead: how long to wait for a slow node before asking another
+	oneRound bool          // set by sendRead: no node is asked twice
+	brief    bool          // set by sendRead: a partial refusal is final
+	trial    *trial        // set by sendRead: the call is this trial
 }
 
 func (c *call) isRead() bool { return c.page || len(c.about) > 0 || c.aboutAll }
@@ -226,7 +231,7 @@ func (e *endpoint) roundTrip(req *http.Request) (*http.Response, error) {
 	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn }}
 	resp, err := e.transport.RoundTrip(req.WithContext(httptrace.WithClientTrace(req.Context(), trace)))
 	if err != nil {
-		if errors.Is(req.Context().Err(), context.DeadlineExceeded) {
+		if timedOut(req.Context()) {
 			e.closeIdle() // if the machine is unreachable, each idle connection would make another call time out
 		}
 		return nil, err
@@ -240,6 +245,11 @@ func (e *endpoint) roundTrip(req *http.Request) (*http.Response, error) {
 		return nil, errWrongAnswer
 	}
 	return resp, nil
+}
+
+// timedOut reports whether ctx has reached a deadline, or was cancelled because a time ran out.
+func timedOut(ctx context.Context) bool {
+	return errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(context.Cause(ctx), context.DeadlineExceeded)
 }
 
 func (c *Client) request(ctx context.Context, to *endpoint, call *call, token Token, inUse *sync.WaitGroup) (*http.Request, error) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"slices"
@@ -175,6 +176,26 @@ func TestASlowClusterGetsNoExtraLoadForLong(t *testing.T) {
 			if asked := f.requests(); err != nil || i > 5 && asked != "a" {
 				t.Errorf("page %d: asked %s, %v", i, asked, err)
 			}
+		}
+	})
+}
+
+func TestUnevenlySlowNodesGetFewSecondAttempts(t *testing.T) {
+	withCluster(t, Config{}, [3]fakeNode{}, func(t *testing.T, c *Client, f *fakeCluster) {
+		const pages = 400
+		random := rand.New(rand.NewPCG(1, 1))
+		for range pages {
+			var nodes [3]fakeNode
+			for i := range nodes {
+				nodes[i].delay = time.Duration(50+random.IntN(1150)) * ms
+			}
+			f.set(nodes)
+			if err := resolveOf(1)(t.Context(), c); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if each := float64(len(f.requests())) / pages; each > 1.1 {
+			t.Errorf("got %.2f requests for a page, want at most 1.1", each)
 		}
 	})
 }

@@ -44,6 +44,9 @@ func (c *Client) hedge(ctx context.Context, call call, nodes ring, first *endpoi
 		}
 	}()
 	h.start(ctx, first, 0)
+	for call.trial != nil && len(h.busy) < len(nodes) {
+		h.start(ctx, nodes.after(h.latest), 0)
+	}
 	var err error
 	for len(h.busy) > 0 {
 		select {
@@ -51,7 +54,7 @@ func (c *Client) hedge(ctx context.Context, call call, nodes ring, first *endpoi
 			roundIsOver := call.oneRound && h.attempts >= len(h.nodes)
 			if !roundIsOver && h.attempts <= c.retries(len(h.nodes)) && ctx.Err() == nil && c.hasTime(&h.call, 1) {
 				c.moveOn(h.latest)
-				h.nodes = c.reroute(ctx, h.nodes, h.latest, h.attempts)
+				h.nodes = c.reroute(ctx, &h.call, h.nodes, h.latest, h.attempts)
 				h.start(ctx, h.nodes.after(h.latest), 0)
 			}
 		case o := <-h.outcomes:
@@ -123,7 +126,7 @@ func (h *hedged) settle(ctx context.Context, o outcome) (done bool) {
 	h.stay = h.stay || isSlowQueueFull(o.err)
 	if o.from == h.latest && nodeFailed(ctx, o.err, o.took) { // the client moved on from earlier nodes when they were overdue
 		c.moveOn(o.from)
-		h.nodes = c.reroute(ctx, h.nodes, h.latest, h.attempts)
+		h.nodes = c.reroute(ctx, &h.call, h.nodes, h.latest, h.attempts)
 	}
 	if ctx.Err() != nil || isFinal(o.err) || !c.ownTimeout && o.took >= c.cfg.Timeout {
 		return true

@@ -1,37 +1,51 @@
 package client
 
 import (
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const (
 	forgetLatencyAfter = 30 * time.Second
 	usualWaitEvery     = 40 // reads; with five slow nodes, they add a tenth to the requests
+	recentReads        = 8
 )
 
-// latency remembers how long the last small read took, so that slow nodes get few second attempts.
+// latency remembers how long the last small reads took, so that slow nodes get few second attempts.
 type latency struct {
+	reads atomic.Int64
+
 	mu       sync.Mutex
-	reads    int
-	last     time.Duration
+	recent   [recentReads]time.Duration // newest first
 	measured time.Time
 }
 
 // wait counts a read, and returns how long it should wait for one node before it asks another. 0 means the usual time.
 func (l *latency) wait() time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.reads++
-	if l.reads%usualWaitEvery == 0 || time.Since(l.measured) > forgetLatencyAfter {
+	if l.reads.Add(1)%usualWaitEvery == 0 {
 		return 0
 	}
-	return 2 * l.last
+	return l.slowWait()
+}
+
+// slowWait returns twice the time of the last read, or of the second slowest if that is more.
+func (l *latency) slowWait() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if time.Since(l.measured) > forgetLatencyAfter {
+		clear(l.recent[:])
+	}
+	sorted := l.recent
+	slices.Sort(sorted[:])
+	return 2 * max(l.recent[0], sorted[recentReads-2])
 }
 
 func (l *latency) measure(took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.last = took
+	copy(l.recent[1:], l.recent[:])
+	l.recent[0] = took
 	l.measured = time.Now()
 }

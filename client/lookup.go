@@ -46,9 +46,9 @@ func (c *Client) route(ctx context.Context, now time.Time) (ring, *endpoint) {
 
 // reroute repeats the DNS lookups for a call whose attempts have brought no answer. It returns nodes with any new addresses
 // inserted after latest, so that they are asked next.
-func (c *Client) reroute(ctx context.Context, nodes ring, latest *endpoint, attempts int) ring {
+func (c *Client) reroute(ctx context.Context, call *call, nodes ring, latest *endpoint, attempts int) ring {
 	switch {
-	case attempts > maxReroutes:
+	case attempts > maxReroutes, call.trial != nil: // a trial begins with a lookup
 		return nodes
 	case attempts < len(nodes):
 		c.lookUp(ctx, shortLookupWait)

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	briefTime   = time.Second // for the pages between two trials
+	briefTime   = time.Second // the longest wait of a page while the breaker is open
 	slowAttempt = time.Second // an attempt that fails in less time has not made its caller wait
 	frozenAfter = time.Second // a process that notices a deadline so late was not running
 )
@@ -26,27 +26,29 @@ var (
 // sendRead sends a read as far as the breaker allows, and tells the breaker if it fails.
 func (c *Client) sendRead(ctx context.Context, call *call) (*reply, error) {
 	limit := c.timeLeft(ctx, call)
-	admitted := c.breaker.admit(call.begun, limit, fallback.Has(ctx))
-	call.oneRound = admitted != sendAsUsual
+	admitted, t := c.breaker.admit(call.begun, limit, fallback.Has(ctx))
 	switch admitted {
 	case sendNothing:
 		return nil, c.unreachable(errNotSent)
+	case sendAsTrial:
+		return c.sendTrial(ctx, call, t)
+	case awaitTrial:
+		if err := t.await(ctx); err != nil {
+			return nil, err
+		}
+		return c.sendRead(ctx, call)
 	case sendBriefly:
+		call.oneRound = true
 		call.brief = true
-		ctx, cancel := context.WithTimeoutCause(ctx, briefTime, c.unreachable(errCutShort))
+		ctx, cancel := context.WithDeadlineCause(ctx, call.begun.Add(briefTime), c.unreachable(errCutShort))
 		defer cancel()
 		return c.seeOwnWrites(ctx, call)
 	case sendAsUsual:
-		call.slowWait = c.latency.wait()
-	case sendAsTrial:
 	}
-	call.failed = &failedAttempts{}
+	call.slowWait = c.latency.wait()
 	answer, err := c.seeOwnWrites(ctx, call)
-	switch {
-	case isAnswer(err), call.failed.frozen.Load():
-	case errors.Is(ctx.Err(), context.Canceled):
-		c.breaker.cancelled(call.begun)
-	default:
+	cancelled := errors.Is(ctx.Err(), context.Canceled)
+	if !isAnswer(err) && !cancelled && !call.failed.frozen.Load() {
 		c.breaker.failed(call.begun, limit, call.failed.waitedInVain())
 	}
 	return answer, err
@@ -71,11 +73,13 @@ func isPartialRefusal(err error) bool {
 	return ok && slices.Contains([]string{"unavailable", "budget-unavailable", "overloaded", "directory-stale"}, p.Name())
 }
 
-// failedAttempts collects how the attempts of one read have failed. They may run at the same time.
+// failedAttempts collects how the attempts of one call have failed. They may run at the same time.
 type failedAttempts struct {
 	waited  atomic.Bool // one was slow, or ran out of time
 	partial atomic.Bool // one got a partial refusal
 	frozen  atomic.Bool // one ended long after its deadline
+
+	refusal atomic.Pointer[Problem] // the latest answer of a node
 }
 
 // add notes an attempt that could take limit.
@@ -89,6 +93,30 @@ func (f *failedAttempts) add(err error, took, limit time.Duration) {
 	if isPartialRefusal(err) {
 		f.partial.Store(true)
 	}
+	if p := nodeProblem(err); p != nil && !isFinal(p) {
+		f.refusal.Store(p)
+	}
 }
 
 func (f *failedAttempts) waitedInVain() bool { return f.waited.Load() && !f.partial.Load() }
+
+// withRefusal adds a node's answer to the error of a call, if that is only about a silent address or a proxy.
+// The error of a write does not match the answer, which would deny that another node may have applied the write.
+func (f *failedAttempts) withRefusal(err error, isRead bool) error {
+	refusal := f.refusal.Load()
+	if refusal == nil || nodeProblem(err) != nil || errors.Is(err, context.Canceled) {
+		return err
+	}
+	if isRead {
+		return fmt.Errorf("%w; another attempt: %w", refusal, err)
+	}
+	return fmt.Errorf("%s; another attempt: %w", refusal.Error(), err)
+}
+
+// nodeProblem returns the problem in err if a node has sent it, and not a proxy.
+func nodeProblem(err error) *Problem {
+	if p, ok := errors.AsType[*Problem](err); ok && p.Type != "" {
+		return p
+	}
+	return nil
+}

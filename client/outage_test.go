@@ -50,6 +50,34 @@ func TestReadsFailFastDuringAnOutageAndResumeWhenItEnds(t *testing.T) {
 	}
 }
 
+func TestAFailedCallReportsANodesRefusalAndNotALaterDeadAddress(t *testing.T) {
+	for _, other := range []string{"down", "proxy", "loses"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := parseScenario("nodes 0 sealed " + other + "\nnodes 1 " + other + " " + other)
+			s.start = time.Now()
+			c, err := New(Config{Addr: "a,b", Transport: s, Total: 6 * time.Second})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			ctx := context.WithValue(t.Context(), requestsKey{}, new(atomic.Int64))
+			_, err = c.Resolve(ctx, []cloakroom.Pseudonym{parse(t, adaID)}, nameQuery)
+			if p := nodeProblem(err); p == nil || p.Name() != "sealed" {
+				t.Errorf("a read beside %s: got %v", other, err)
+			}
+			s.start = time.Now()
+			c.current.Store(&c.nodes[0])
+			_, err = c.Deposit(ctx, Subject{})
+			if err == nil || !strings.Contains(err.Error(), "503") {
+				t.Errorf("a write beside %s: got %v", other, err)
+			}
+			if other == "loses" && nodeProblem(err) != nil {
+				t.Errorf("the refusal hides that the write may have been applied: %v", err)
+			}
+		})
+	}
+}
+
 func parseScenario(text string) *scenario {
 	s := &scenario{timeout: 6 * time.Second}
 	for line := range strings.Lines(strings.TrimSpace(text)) {
@@ -151,10 +179,11 @@ func (s *scenario) RoundTrip(req *http.Request) (*http.Response, error) {
 	case <-time.After(at - time.Since(s.start)):
 	case <-req.Context().Done():
 	}
+	err := req.Context().Err() // only the nodes' side can be frozen here, so the client's timers go on
 	if now := time.Since(s.start); s.frozenFrom < now && now < s.frozenUntil {
 		<-time.After(s.frozenUntil - now)
 	}
-	if err := req.Context().Err(); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	resp := &http.Response{Header: http.Header{}, ContentLength: -1}

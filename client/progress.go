@@ -24,6 +24,9 @@ const progressEvery = 2 * time.Second
 func (c *Client) attemptContext(
 	ctx context.Context, to *endpoint, call *call, limit time.Duration,
 ) (context.Context, context.CancelFunc) {
+	if call.trial != nil {
+		return withRunningTimeout(ctx, limit)
+	}
 	if !c.reportsProgress(call) {
 		return context.WithTimeout(ctx, limit)
 	}

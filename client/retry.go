@@ -23,6 +23,7 @@ func (c *Client) do(ctx context.Context, call *call) (answer *reply, err error) 
 		defer time.AfterFunc(slowCall, c.cfg.Slow).Stop()
 	}
 	call.begun = time.Now()
+	call.failed = &failedAttempts{}
 	call.actor, err = c.actor(ctx)
 	if err == nil && call.isRead() {
 		answer, err = c.sendRead(ctx, call)
@@ -33,7 +34,7 @@ func (c *Client) do(ctx context.Context, call *call) (answer *reply, err error) 
 		c.breaker.answered()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", call.verb, err)
+		return nil, fmt.Errorf("%s: %w", call.verb, call.failed.withRefusal(err, call.isRead()))
 	}
 	return answer, nil
 }
@@ -68,13 +69,16 @@ func (c *Client) sendSequentially(ctx context.Context, call *call, nodes ring, t
 			if attempt > 0 && !isSlowQueueFull(failure) {
 				c.current.Store(to)
 			}
+			if call.isSmall() {
+				c.latency.measure(time.Since(started))
+			}
 			return answer, nil
 		}
 		failure = moreTelling(failure, err)
 		took := time.Since(started)
 		if nodeFailed(ctx, err, took) {
 			c.moveOn(to)
-			nodes = c.reroute(ctx, nodes, to, attempt+1)
+			nodes = c.reroute(ctx, call, nodes, to, attempt+1)
 		}
 		pause, ok := c.backoff(err, call, attempt, len(nodes))
 		if c.cfg.Retries < 0 || unsent {
@@ -132,6 +136,9 @@ func (c *Client) sendIfConnected(ctx context.Context, to *endpoint, call *call, 
 
 // limit returns how long an attempt that begins now may take.
 func (c *Client) limit(call *call) time.Duration {
+	if call.trial != nil {
+		return call.trial.limit
+	}
 	if c.cfg.Total == 0 {
 		return c.cfg.Timeout
 	}

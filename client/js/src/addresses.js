@@ -1,5 +1,5 @@
 // lookup.go in the Go client and _addresses.py in the Python client follow the same rules.
-const { Abort } = require("./attempts.js");
+const { Abort, firstWithin } = require("./attempts.js");
 const { dns } = require("./builtins.js");
 const { Node } = require("./node.js");
 
@@ -88,12 +88,7 @@ class Addresses {
   async lookUp(timeout, limit = 1000) {
     this.#lookup ??= { begun: performance.now(), done: this.#update() };
     const { done, begun } = this.#lookup;
-    let timer;
-    await new Promise((resolve) => {
-      timer = setTimeout(resolve, Math.max(Math.min(begun + limit - performance.now(), timeout / 2), 1));
-      done.then(resolve);
-    });
-    clearTimeout(timer);
+    await firstWithin([done], Math.min(begun + limit - performance.now(), timeout / 2));
   }
 
   /** A name without an answer keeps its addresses. A dropped node finishes its calls, and its sockets time out. */

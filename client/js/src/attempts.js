@@ -43,15 +43,10 @@ class Attempts {
   /**
    * Returns the next outcome, or undefined after the timeout.
    * @param {number} timeout
+   * @param {boolean} inBackground
    */
-  async next(timeout) {
-    let timer;
-    /** @type {Promise<undefined>} */
-    const expired = new Promise((resolve) => {
-      timer = setTimeout(() => resolve(undefined), Math.max(timeout, 1));
-    });
-    const outcome = await Promise.race([...this.running.values(), expired]);
-    clearTimeout(timer);
+  async next(timeout, inBackground) {
+    const outcome = await firstWithin([...this.running.values()], timeout, inBackground);
     if (outcome) {
       this.running.delete(outcome.node);
       this.#lostAnswer ||= "error" in outcome && outcome.error.outcomeUnknown;
@@ -64,4 +59,25 @@ class Attempts {
   }
 }
 
-module.exports = { Abort, Attempts };
+/**
+ * Returns the first result, or undefined after the timeout.
+ * @template T
+ * @param {Promise<T>[]} promises
+ * @param {number} timeout
+ * @param {boolean} [inBackground] The wait does not keep the process alive.
+ * @returns {Promise<T | undefined>}
+ */
+function firstWithin(promises, timeout, inBackground) {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, Math.max(timeout, 1), undefined);
+    if (inBackground) timer.unref();
+    for (const promise of promises) {
+      promise.then((result) => {
+        clearTimeout(timer);
+        resolve(result);
+      });
+    }
+  });
+}
+
+module.exports = { Abort, Attempts, firstWithin };

@@ -1,16 +1,18 @@
 /** @import { Answer, Call } from "./node.js" */
 const { Addresses } = require("./addresses.js");
-const { Attempts } = require("./attempts.js");
+const { Attempts, firstWithin } = require("./attempts.js");
 const { Breaker } = require("./breaker.js");
-const { CloakroomError, isOutage } = require("./errors.js");
+const { CloakroomError, isNodeRefusal, isOutage } = require("./errors.js");
 const { Latency } = require("./latency.js");
 const { checkAtLeast, parseAddresses } = require("./options.js");
 const { Token } = require("./token.js");
 
 /** At an address of a name while others are untried. TCP resends after 1 s. */
 const CONNECT_TIMEOUT = 1500;
-/** For the pages between two trials. */
+/** The longest wait of a page while the breaker is open. */
 const BRIEF_TIME = 1000;
+/** A trial counts its time in such steps, so that a freeze of the process uses up only one. */
+const TRIAL_STEP = 250;
 /** A process that notices a deadline so late was not running. */
 const FROZEN_AFTER = 1000;
 /** An attempt that fails in less time has not made its caller wait. */
@@ -20,12 +22,22 @@ const PARTIAL_REFUSALS = ["unavailable", "budget-unavailable", "overloaded", "di
 const PAGE_IDS = 200;
 
 const closed = () => new CloakroomError("closed", "the client is closed");
+const noAnswer = (/** @type {number} */ time) =>
+  new CloakroomError("unreachable", `no answer within ${Math.round(time)} ms`);
+
+/**
+ * @typedef {object} Trial
+ * @property {number} wait How long its page waits.
+ * @property {CloakroomError} [failure] The error so far.
+ */
 
 /** Chooses the nodes for a call, and retries it. */
 class Cluster {
   #closed = false;
   #latency = new Latency();
   breaker = new Breaker();
+  /** @type {Promise<unknown> | undefined} Ends when the page of the latest trial stops waiting. */
+  #trialWait;
 
   /** @param {import("../index.js").Options} options */
   constructor(options) {
@@ -40,23 +52,65 @@ class Cluster {
     this.addresses = new Addresses(urls, this.token, options);
   }
 
+  /** @param {Call} call */
+  send(call) {
+    const begun = performance.now();
+    if (this.breaker.admit(call.hasLabels)) return this.#sendTrial(call, begun);
+    return call.hasLabels && this.breaker.open ? this.#sendBetweenTrials(call, begun) : this.#send(call, begun);
+  }
+
+  /**
+   * Waits briefly for requests that then go on in the background.
+   * @param {Call} call
+   * @param {number} begun
+   */
+  async #sendTrial(call, begun) {
+    const { breaker } = this;
+    const { readTimeout } = this.limits;
+    const patience = this.#patience(call, readTimeout, this.#latency.slowWait(), readTimeout);
+    /** @type {Trial} */
+    const trial = { wait: Math.min(breaker.hang ? patience : BRIEF_TIME, BRIEF_TIME, readTimeout) };
+    const dialTimeout = breaker.trials > 1 ? BRIEF_TIME : trial.wait; // later trials must reach distant nodes too
+    const answer = this.#send({ ...call, dialTimeout }, begun, false, trial);
+    const ended = Promise.allSettled([answer]).then(() => true); // the client must not keep the values
+    this.#trialWait = firstWithin([ended], trial.wait);
+    if (await this.#trialWait) return answer;
+    if (breaker.open) throw trial.failure ?? noAnswer(trial.wait);
+    return this.#send(call, begun);
+  }
+
+  /**
+   * @param {Call} call
+   * @param {number} begun
+   */
+  async #sendBetweenTrials(call, begun) {
+    const { breaker } = this;
+    if (breaker.hang && breaker.trials === 1) await this.#trialWait;
+    if (breaker.open && breaker.hang) {
+      throw new CloakroomError("unreachable", "no node has answered since a read timed out");
+    }
+    return this.#send(call, begun, breaker.open);
+  }
+
   /**
    * Asks the next node when one fails or is silent. The silent one may only be slow, so its answer still counts.
    * @param {Call} call
+   * @param {number} begun
+   * @param {boolean} [brief] It is a page between two trials.
+   * @param {Trial} [trial] It asks all nodes at once.
    * @returns {Promise<Answer>}
    */
-  async send(call) {
+  async #send(call, begun, brief, trial) {
     const { addresses } = this;
-    const admitted = this.breaker.admit(call.hasLabels);
-    const brief = admitted === "brief";
     const wholeTime = call.reads ? this.limits.readTimeout : this.limits.writeTimeout;
     const timeout = brief ? Math.min(wholeTime, BRIEF_TIME) : wholeTime;
-    const begun = performance.now();
-    const deadline = begun + timeout;
+    let deadline = begun + timeout;
     const lookup = addresses.refresh(timeout);
     if (lookup) await lookup;
-    const slowWait = call.reads && admitted === "usual" ? this.#latency.wait() : 0;
-    const maxRetries = admitted === "usual" ? this.limits.retries : 0;
+    if (trial && addresses.hasNames) await addresses.lookUp(trial.wait);
+    const usual = !brief && !trial;
+    const slowWait = call.reads && usual ? this.#latency.wait() : 0;
+    const maxRetries = usual ? this.limits.retries : 0;
     const nodes = addresses.inOrder;
     const queue = nodes.map((node) => ({ node, due: 0 }));
     const attempts = new Attempts();
@@ -83,15 +137,17 @@ class Cluster {
         const next = wait <= 0 && performance.now() < deadline && queue.shift();
         if (next) {
           addresses.avoid(attempts.running.keys());
-          const patience = this.#patience(call, timeout, slowWait, deadline - performance.now());
+          const patience = trial ? 0 : this.#patience(call, timeout, slowWait, deadline - performance.now());
           const hurry = next.node.ip && attempts.count + 1 < nodes.length && patience > CONNECT_TIMEOUT;
           if (hurry) hurried.add(next.node);
           attempts.start(next.node, call, hurry ? CONNECT_TIMEOUT : call.once ? patience : 0);
           nextStart = call.once ? deadline : performance.now() + patience;
-          lookUpNext = addresses.hasNames;
+          lookUpNext = addresses.hasNames && !trial;
           continue;
         }
-        const outcome = await attempts.next(wait);
+        const stepEnd = performance.now() + TRIAL_STEP;
+        const outcome = await attempts.next(trial ? Math.min(wait, TRIAL_STEP) : wait, !!trial);
+        if (trial) deadline += Math.max(performance.now() - stepEnd, 0);
         if (!outcome) continue;
         if ("answer" in outcome) {
           if (attempts.count > 1) addresses.preferred = outcome.node;
@@ -99,29 +155,36 @@ class Cluster {
           this.breaker.answered();
           return outcome.answer;
         }
-        failure = this.#closed ? closed() : outcome.error;
-        if (!anotherNodeMayHelp(failure)) {
-          if (failure.status) this.breaker.answered();
-          throw failure;
+        const error = this.#closed ? closed() : outcome.error;
+        if (!anotherNodeMayHelp(error)) {
+          if (error.status) this.breaker.answered();
+          throw error;
+        }
+        if (isNodeRefusal(error) || !isNodeRefusal(failure)) failure = error;
+        if (trial) {
+          error.outcomeUnknown = false; // it is a read
+          trial.failure = failure;
         }
         waited ||= performance.now() - outcome.begun >= SLOW_ATTEMPT;
-        refusedInPart ||= PARTIAL_REFUSALS.includes(failure.code);
+        refusedInPart ||= PARTIAL_REFUSALS.includes(error.code);
         if (brief && refusedInPart) {
           addresses.preferred = outcome.node; // the others may hang
-          throw failure;
+          throw error;
         }
         addresses.avoid([outcome.node]);
-        if (call.once && failure.outcomeUnknown) throw failure;
+        if (call.once && error.outcomeUnknown) throw error;
         nextStart = 0;
-        const again = hurried.delete(outcome.node) && failure.code === "unreachable";
-        const due = performance.now() + (again ? 0 : pause(failure, retries));
+        const again = hurried.delete(outcome.node) && error.code === "unreachable";
+        const due = performance.now() + (again ? 0 : pause(error, retries));
         if (due < deadline && retries++ < maxRetries) queue.push({ node: outcome.node, due });
       }
       addresses.avoid(attempts.running.keys());
       waited ||= attempts.running.size > 0;
       const wasFrozen = performance.now() - deadline > FROZEN_AFTER;
-      if (call.reads && !brief && !wasFrozen) this.breaker.failed(begun, waited && !refusedInPart);
-      throw failure ?? new CloakroomError("unreachable", `no answer within ${timeout} ms`);
+      const hang = waited && !refusedInPart;
+      if (trial) this.breaker.trialFailed(begun, hang);
+      if (call.reads && usual && !wasFrozen) this.breaker.failed(begun, hang);
+      throw failure ?? noAnswer(timeout);
     } catch (error) {
       if (error instanceof CloakroomError) error.outcomeUnknown = !call.reads && attempts.mayHaveArrived;
       throw error;

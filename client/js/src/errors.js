@@ -87,6 +87,14 @@ function isOutage({ code, status }) {
   return code === "unreachable" || status > 501 || (status >= 200 && status < 300);
 }
 
+/**
+ * Tells a node's own answer in an outage from a proxy's page, and from no answer.
+ * @param {CloakroomError} [error]
+ */
+function isNodeRefusal(error) {
+  return !!error && error.status > 501 && error.code !== "bad-answer";
+}
+
 /** Returns the default `onError`, which warns of each code once a minute. */
 function warner() {
   const quietUntil = new Map();
@@ -101,4 +109,4 @@ function warner() {
 /** What a trace says of a request that the client has ended. */
 const GIVEN_UP = "no answer in time";
 
-module.exports = { badAnswer, CloakroomError, GIVEN_UP, isOutage, problem, retryAfter, warner };
+module.exports = { badAnswer, CloakroomError, GIVEN_UP, isNodeRefusal, isOutage, problem, retryAfter, warner };

@@ -2,23 +2,36 @@
 const FORGET_AFTER = 30_000;
 /** With five slow nodes, these reads add a tenth to the requests. */
 const USUAL_WAIT_EVERY = 40;
+const RECENT_READS = 8;
 
-/** Remembers how long the last small read took, so that slow nodes get few second attempts. */
+/** Remembers how long the last small reads took, so that slow nodes get few second attempts. */
 class Latency {
   #reads = 0;
-  #last = 0;
+  /** @type {number[]} Newest first. */
+  #recent = [];
   #measured = 0;
 
   /** Counts a read, and returns how long it should wait for one node before it asks another. 0 means the usual time. */
   wait() {
     this.#reads++;
-    const forgotten = performance.now() - this.#measured > FORGET_AFTER;
-    return forgotten || this.#reads % USUAL_WAIT_EVERY === 0 ? 0 : 2 * this.#last;
+    return this.#reads % USUAL_WAIT_EVERY === 0 ? 0 : this.slowWait();
+  }
+
+  /** Returns twice the time of the last read, or of the second slowest if that is more. */
+  slowWait() {
+    if (performance.now() - this.#measured > FORGET_AFTER) this.#recent = [];
+    let slowest = 0;
+    let second = 0;
+    for (const took of this.#recent) {
+      second = Math.max(second, Math.min(slowest, took));
+      slowest = Math.max(slowest, took);
+    }
+    return 2 * Math.max(this.#recent[0] ?? 0, second);
   }
 
   /** @param {number} took */
   measure(took) {
-    this.#last = took;
+    if (this.#recent.unshift(took) > RECENT_READS) this.#recent.pop();
     this.#measured = performance.now();
   }
 }

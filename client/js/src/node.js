@@ -18,6 +18,8 @@ const { UndiciPool } = require("./undici.js");
  * @property {number} [reads] How many people it reads. A write has none.
  * @property {boolean} [once] It is not safe to repeat.
  * @property {boolean} [hasLabels] Its caller can show labels, so the breaker may cut it short.
+ * @property {number} [dialTimeout] It is a trial, which must not keep the process alive. A TCP connection that is not
+ *   yet made does so, and gets only this time.
  * @property {number} [silence] It is a background stream, which ends after so long without data.
  * @property {{ monotonic: number, wall: number }} [drawn] When the client drew the key at random. The person whom the
  *   call creates cannot have existed earlier.
@@ -121,7 +123,7 @@ class Node {
    * @returns {Promise<IncomingMessage | Whole>}
    */
   async #request(call, token, abort, connectTimeout) {
-    const { method, path, headers = {}, body, actor, once, silence, drawn } = call;
+    const { method, path, headers = {}, body, actor, once, silence, drawn, dialTimeout } = call;
     const id = crypto.randomUUID();
     /** @type {Record<string, string>} */
     const all = { [REQUEST_ID]: id };
@@ -132,7 +134,8 @@ class Node {
     for (const name in headers) if (headers[name]) all[name] = headers[name];
     if (abort.fired) throw new CloakroomError("closed", "the call has ended");
     // Other calls would gain little, and undici shows a request's body, with its values, to the diagnostics channels.
-    if (this.#pool && path === "/v1/resolve") {
+    // A request through undici always keeps the process alive.
+    if (this.#pool && path === "/v1/resolve" && !dialTimeout) {
       const request = { method, path: this.#prefix + path, headers: all, body };
       const response = await this.#pool.request(request, abort, connectTimeout, this.#unreachable);
       if ((response.headers[REQUEST_ID] ?? id) === id) return response;
@@ -164,6 +167,11 @@ class Node {
       };
       request.on("socket", (socket) => {
         if (silence) socket.unref().on("timeout", drop);
+        if (dialTimeout) {
+          if (socket.connecting) socket.once("connect", socket.unref);
+          else socket.unref();
+          setTimeout(() => socket.connecting && drop(), dialTimeout).unref();
+        }
         if (request.reusedSocket) connected();
         else socket.once(this.#http === https ? "secureConnect" : "connect", connected);
       });

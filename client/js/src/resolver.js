@@ -61,7 +61,7 @@ class Resolver {
    * @returns {Promise<Known<Id>>}
    */
   async read(given, query, hasLabels) {
-    const { token, limits, breaker } = this.#cluster;
+    const { token, limits } = this.#cluster;
     let error;
     try {
       if (token.varies) query = { ...query, token: token.recent ?? (await token.within(limits.readTimeout)) };
@@ -72,7 +72,6 @@ class Resolver {
     const ids = given.map(canonical);
     const cached = this.#cacheFor(query, query.token)?.get(ids, key, query.withheld) ?? [];
     const wanted = /** @type {string[]} */ (ids.filter((id, i) => id && !cached[i]));
-    if (wanted.length && hasLabels) error ??= breaker.refusal(); // here, or it might join a resolve that waits
     const unshared = !this.#cache && ids.every((id, i) => !id || id === given[i]); // no person has two spellings
     /** @type {Fetched | undefined} */
     let fetched = error && { people: new Map(), overBudget: new Map(), error };
@@ -100,7 +99,8 @@ class Resolver {
    * @param {boolean} [hasLabels]
    */
   async #join(wanted, query, key, unshared, hasLabels) {
-    const batchKey = query.token ? key + query.token : key;
+    let batchKey = query.token ? key + query.token : key;
+    if (hasLabels && this.#cluster.breaker.open) batchKey += " page"; // it must not join a resolve that waits
     let batch = this.#batches.get(batchKey);
     if (!batch) {
       /** @type {string[][]} */

@@ -1,9 +1,13 @@
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
+import { createServer } from "node:net";
+import { text } from "node:stream/consumers";
 import { describe, test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import { promisify } from "node:util";
 import { label } from "cloakroom-client";
+import { Cluster } from "../src/cluster.js";
 import { connect, everyoneIsAda, fake, ID, silent, stored, transport, until } from "./fakes.js";
 
 /** Returns a client, and a function that reads a name and reports whether that sent nothing. */
@@ -11,6 +15,29 @@ function impatient(t, nodes) {
   let message;
   const client = connect(t, nodes, { readTimeout: 200, attemptTimeout: 1, onError: (e) => (message = e.message) });
   return [client, async () => (await client.name(ID)) === label(ID) && /since a read timed out/.test(message)];
+}
+
+const PAGE = { method: "POST", path: "/v1/resolve", body: '{"ids":[]}', expect: "subjects", reads: 1, hasLabels: true };
+
+/** Returns the arguments of a program whose first trial has failed its page, and which then runs `rest`. */
+function afterATrial(url, readTimeout, rest = "") {
+  const program = `import { Cluster } from "./src/cluster.js";
+    const undici = ${!!transport.undici} && (await import("undici"));
+    const cluster = new Cluster({ addresses: "${url}", token: "t", readTimeout: ${readTimeout}, undici });
+    cluster.breaker.admit();
+    Object.assign(cluster.breaker, { open: true, hang: true });
+    await cluster.send(${JSON.stringify(PAGE)}).catch((error) => console.log(error.code));
+    ${rest}`;
+  return ["--input-type=module", "--eval", program];
+}
+
+/** Starts a server that accepts no connection once its backlog is full, and returns its port. */
+async function stoppedServer(t) {
+  const listen = `require("node:net").createServer().listen({ host: "127.0.0.1", backlog: 1, port: 0 }, function () {
+    require("node:fs").writeSync(1, String(this.address().port)); Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60000); })`;
+  const stopped = spawn(process.execPath, ["--eval", listen]);
+  t.after(() => stopped.kill("SIGKILL"));
+  return String((await once(stopped.stdout, "data"))[0]);
 }
 
 describe("nodes that hang", { concurrency: true }, () => {
@@ -49,14 +76,51 @@ describe("nodes that hang", { concurrency: true }, () => {
   });
 
   test("the process exits, although its reads get no connection", async (t) => {
-    const listen = `require("node:net").createServer().listen({ host: "127.0.0.1", backlog: 1, port: 0 }, function () {
-      require("node:fs").writeSync(1, String(this.address().port)); Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60000); })`;
-    const stopped = spawn(process.execPath, ["--eval", listen]);
-    t.after(() => stopped.kill("SIGKILL"));
-    const [port] = await once(stopped.stdout, "data");
+    const port = await stoppedServer(t);
     const program = `const { Cloakroom } = require("cloakroom-client"), undici = ${!!transport.undici} && require("undici");
       const client = new Cloakroom({ addresses: "http://127.0.0.1:${port}", token: "t", readTimeout: 100, undici, onError() {} });
       for (const purpose of "abcd") client.name("${ID}", { purpose }); // they fill the backlog`;
     await promisify(execFile)(process.execPath, ["--input-type=commonjs", "--eval", program], { timeout: 30_000 });
+  });
+
+  test("a trial does not delay the exit, whether it waits for an answer, for TLS or for a connection", async (t) => {
+    const mute = createServer((socket) => socket.resume().on("error", () => {}));
+    await once(mute.listen(0, "127.0.0.1"), "listening");
+    t.after(() => mute.close());
+    const { port } = mute.address();
+    const full = Array(4).fill(`http://127.0.0.1:${await stoppedServer(t)}`); // they fill the backlog
+    for (const url of [`http://localhost:${port}`, `https://127.0.0.1:${port}`, full]) {
+      const { stdout } = await promisify(execFile)(process.execPath, afterATrial(url, 600_000), { timeout: 30_000 });
+      assert.equal(stdout, "unreachable\n");
+    }
+  });
+
+  test("close ends a trial whose page has left", async (t) => {
+    let dropped = false;
+    const node = await fake(t, (response) => response.on("close", () => (dropped = true)));
+    const cluster = new Cluster({ addresses: node.url, token: "t", readTimeout: 600_000, ...transport });
+    cluster.breaker.admit();
+    Object.assign(cluster.breaker, { open: true, hang: true });
+    await assert.rejects(cluster.send(PAGE), { message: "no answer within 300 ms" });
+    await until(() => node.requests.length);
+    cluster.close();
+    await until(() => dropped);
+  });
+
+  test("a trial's answer counts in a process that was frozen beyond the trial's time", async (t) => {
+    let held;
+    const node = await fake(t, (response) => (held = response));
+    const rest = `while (cluster.breaker.open) await new Promise((resolve) => setTimeout(resolve, 10));
+      console.log("closed");`;
+    const child = spawn(process.execPath, afterATrial(node.url, 3000, rest), { timeout: 30_000 });
+    t.after(() => child.kill("SIGKILL"));
+    await once(child.stdout, "data");
+    const output = text(child.stdout);
+    await until(() => held);
+    child.kill("SIGSTOP");
+    await setTimeout(3000); // the freeze itself
+    everyoneIsAda(held, { ids: [] });
+    child.kill("SIGCONT");
+    assert.equal(await output, "closed\n");
   });
 });

@@ -20,7 +20,7 @@ class Clock {
     t.mock.method(globalThis, "clearTimeout", (timer) => this.#timers.delete(timer));
     t.mock.method(globalThis, "setTimeout", (run, delay) => {
       const due = this.now + delay;
-      const timer = { run, at: frozenFrom < due && due < frozenUntil ? frozenUntil : due };
+      const timer = { run, at: frozenFrom < due && due < frozenUntil ? frozenUntil : due, unref() {} };
       this.#timers.add(timer);
       return timer;
     });
@@ -129,7 +129,7 @@ for (const [name, jump, page] of [
   ["a clock that is set back does not delay the next trial", -60_000, "page 7000 none 0 0\npage 11100 names 0 1"],
 ]) {
   test(name, async (t) => {
-    const text = `nodes 0 loses\nnodes 6200 ok\npage 0 none 6000 1\npage 6100 none 6000 1\n${page}`;
+    const text = `nodes 0 loses\nnodes 6200 ok\npage 0 none 6000 1\npage 6100 none 300 1\n${page}`;
     const setClock = (clock) => setTimeout(() => (clock.jump = jump), 6500);
     assert.deepEqual(await runScenario(t, text, setClock), []);
   });

@@ -292,3 +292,12 @@ test("a page keeps each name with its id, among repeated ids, other spellings an
     assert.deepEqual(node.requests.at(-1).body.ids, [ID, other]);
   }
 });
+
+test("a failed call reports a node's refusal, and not a later dead address or proxy", async (t) => {
+  for (const later of [hangUp, json(502, "")]) {
+    const nodes = [await fake(t, problem(503, "sealed")), await fake(t, later)];
+    const client = () => connect(t, nodes, { retries: 0 });
+    await assert.rejects(client().get(ID), { code: "sealed", outcomeUnknown: false });
+    await assert.rejects(client().deposit({}), { code: "sealed", outcomeUnknown: true });
+  }
+});

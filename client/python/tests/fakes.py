@@ -46,6 +46,11 @@ def hang_up(handler):
     handler.close_connection = True
 
 
+def open_breaker(client):
+    """Make the next page the first trial in a hang."""
+    client._session._cluster.breaker.failed(time.monotonic() - 3, hang=True)
+
+
 def until(condition):
     deadline = time.monotonic() + 60
     while not (result := condition()):

@@ -9,7 +9,7 @@ import threading
 from http.server import ThreadingHTTPServer
 from unittest.mock import patch
 
-from fakes import ID, Case, Handler, answer, problem, stored, until
+from fakes import ID, Case, Handler, answer, open_breaker, problem, stored, until
 
 NAME = "cloakroom.test"
 A, B, SEALED, HANGS, REFUSES = (f"127.0.0.{n}" for n in range(2, 7))
@@ -60,6 +60,17 @@ class Names(Case):
 
     def named(self, **options):
         return self.connect(addresses=f"https://{NAME}:{self.port}", ca_file=self.ca, **options)
+
+    def test_a_trial_checks_the_certificate_and_reaches_a_node_beside_one_that_hangs(self):
+        self.ips, errors = [SEALED], []
+        stranger = self.connect(addresses=f"https://{NAME}:{self.port}", on_error=errors.append)
+        open_breaker(stranger)
+        until(lambda: stranger.name(ID) and "CERTIFICATE_VERIFY_FAILED" in errors[-1].message)
+        self.assertEqual(self.requests, [])
+        self.ips = [HANGS, SEALED]
+        client = self.named(on_error=errors.append)
+        open_breaker(client)
+        until(lambda: client.name(ID) and errors[-1].code == "sealed")
 
     def test_a_call_passes_over_the_bad_addresses_of_a_name(self):
         self.ips = [HANGS, REFUSES, SEALED, A]

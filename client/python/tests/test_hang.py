@@ -1,12 +1,28 @@
 """Nodes that accept requests and never answer."""
 
 import asyncio
+import signal
+import socket
+import subprocess
+import sys
+import textwrap
+import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
-from fakes import ID, everyone_is_ada, silent, stored, until
+from fakes import ID, everyone_is_ada, open_breaker, problem, silent, stored, until
 from test_forks import MAKE, Program
 
 from cloakroom import AsyncCloakroom, label
+
+TRIAL = """
+    import time
+    client = Cloakroom(sys.argv[1], "secret", read_timeout=TIMEOUT, on_error=lambda e: print(e.code, flush=True))
+    breaker = client._session._cluster.breaker
+    breaker.failed(time.monotonic() - 3, hang=True)
+    client.name(ID)
+"""
 
 
 class Hang(Program):
@@ -58,3 +74,57 @@ class Hang(Program):
         child, parent = self.run_program([self.fake(silent)], MAKE, program)
         self.assertRegex(child, "^no answer (within 0.1 s|from .*: timed out)$")
         self.assertEqual(parent, "no node has answered since a read timed out")
+
+
+class Trials(Program):
+    def test_a_trial_delays_neither_a_fork_nor_the_exit(self):
+        mute = socket.create_server(("127.0.0.1", 0))
+        full = socket.create_server(("127.0.0.1", 0), backlog=0)
+        for one in mute, full, socket.create_connection(full.getsockname()):
+            self.addCleanup(one.close)
+        program = """
+            from cloakroom._process import _fork_locks
+            while any(one.lock.locked() for one in list(_fork_locks.values())):
+                time.sleep(0.01)
+            os.wait() if os.fork() else sys.exit()
+        """
+        for start, server in ("http://localhost", mute), ("https://127.0.0.1", mute), ("http://127.0.0.1", full):
+            node = SimpleNamespace(url=f"{start}:{server.getsockname()[1]}")
+            self.assertEqual(self.run_program([node], MAKE, "TIMEOUT = 600", TRIAL, program), ["unreachable"])
+
+    def test_close_ends_a_trial_whose_page_has_left(self):
+        dropped = threading.Event()
+        node = self.fake(lambda handler: handler.rfile.read() or dropped.set())
+        client = self.connect(node, read_timeout=600, attempt_timeout=0.001, on_error=id)
+        open_breaker(client)
+        self.assertEqual(asyncio.run(AsyncCloakroom(client).name(ID)), label(ID))
+        until(lambda: node.requests)
+        client.close()
+        until(dropped.is_set)
+
+    def test_an_answer_counts_in_a_process_that_was_frozen_beyond_the_time_of_the_trial(self):
+        frozen = threading.Event()
+        node = self.fake(lambda handler: frozen.wait(60) and everyone_is_ada(handler))
+        program = """
+            while breaker.is_open():
+                time.sleep(0.01)
+        """
+        code = "\n".join(map(textwrap.dedent, (MAKE, "TIMEOUT = 3", TRIAL, program)))
+        with subprocess.Popen([sys.executable, "-c", code, node.url], stdout=subprocess.PIPE) as child:
+            try:
+                child.stdout.readline()
+                until(lambda: node.requests)
+                child.send_signal(signal.SIGSTOP)
+                frozen.set()
+                time.sleep(3)  # the freeze itself
+                child.send_signal(signal.SIGCONT)
+                self.assertEqual(child.wait(30), 0)
+            finally:
+                child.kill()
+
+    def test_the_page_of_a_trial_reports_the_refusal_so_far(self):
+        errors = []
+        client = self.connect(self.fake(silent), self.fake(problem(503, "sealed")), on_error=errors.append)
+        open_breaker(client)
+        client.name(ID)
+        self.assertEqual([error.code for error in errors], ["sealed"])

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import patch
 
 from fakes import ID
@@ -47,9 +48,22 @@ class Clock:
 
         self._schedule(at, threading.Thread(target=run).start)
 
-    def sleep_until(self, at: float) -> None:
+    def start_thread(self, _: str, function: Callable[[], object]) -> bool:
+        self.start(self.now, function)
+        return True
+
+    def sleep_until(self, at: float, wakers: list[Callable[[], object]] | None = None) -> None:
+        """Add a function to `wakers` that ends the sleep early."""
         woken = threading.Event()
-        self._schedule(at, woken.set)
+
+        def wake() -> None:
+            if woken.is_set():
+                self._asleep.release()
+            woken.set()
+
+        self._schedule(at, wake)
+        if wakers is not None:
+            wakers.append(lambda: self._schedule(self.now, wake))
         self._asleep.release()
         woken.wait()
 
@@ -63,6 +77,27 @@ class Clock:
         if self._frozen_from < at < self._frozen_until:
             at = self._frozen_until
         heapq.heappush(self._timers, (at, next(self._numbers), wake))
+
+
+class Event:
+    """Stands in for `threading.Event`."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._is_set = False
+        self._wakers: list[Callable[[], object]] = []
+
+    def is_set(self) -> bool:
+        return self._is_set
+
+    def set(self) -> None:
+        self._is_set = True
+        while self._wakers:
+            self._wakers.pop(0)()
+
+    def wait(self, timeout: float) -> None:
+        if not self._is_set:
+            self._clock.sleep_until(self._clock.now + 1000 * timeout, self._wakers)
 
 
 def parse_range(text: str) -> tuple[int, int]:
@@ -111,7 +146,9 @@ class Scenario:
         with client, ExitStack() as patches:
             for module in "_breaker", "_cluster", "_latency":
                 patches.enter_context(patch(f"cloakroom.{module}.time", self.clock))
-            patches.enter_context(patch("cloakroom._cluster.Attempts", lambda: Attempts(self)))
+            patches.enter_context(patch("cloakroom._cluster.Attempts", lambda **_: Attempts(self)))
+            patches.enter_context(patch("cloakroom._trial.start_thread", self.clock.start_thread))
+            patches.enter_context(patch("cloakroom._trial.threading", SimpleNamespace(Event=lambda: Event(self.clock))))
             self.clock.run()
         assert self._checked == calls, "a call has raised an exception"
         return self._faults
@@ -184,7 +221,7 @@ class Outages(unittest.TestCase):
                 self.assertEqual(Scenario(lines).run(), [])
 
     def faults_after_a_jump(self, jump: int, pages: str) -> list[str]:
-        scenario = Scenario(f"nodes 0 loses\nnodes 6200 ok\npage 0 none 6000 1\npage 6100 none 6000 1\n{pages}")
+        scenario = Scenario(f"nodes 0 loses\nnodes 6200 ok\npage 0 none 6000 1\npage 6100 none 300 1\n{pages}")
         scenario.clock.start(6500, lambda: setattr(scenario.clock, "jump", jump))
         return scenario.run()
 

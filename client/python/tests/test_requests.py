@@ -144,6 +144,14 @@ class Writes(Case):
         self.assertEqual(len(nodes[1].requests), 0)
         self.connect(*nodes).update(ID, {}, version="01")
 
+    def test_a_failed_call_reports_a_nodes_refusal_and_not_a_later_dead_address_or_proxy(self):
+        for later in hang_up, answer(502, ""):
+            nodes = self.fake(problem(503, "sealed")), self.fake(later)
+            error = self.failure(self.connect(*nodes, retries=0).get, ID)
+            self.assertEqual((error.code, error.outcome_unknown), ("sealed", False))
+            error = self.failure(self.connect(*nodes, retries=0).deposit, {})
+            self.assertEqual((error.code, error.outcome_unknown), ("sealed", True))
+
     def test_retries_end_and_a_later_503_does_not_hide_an_unknown_outcome(self):
         node = self.fake(hang_up, problem(503, "overloaded", "Retry-After: 1\r\n"))
         error = self.failure(self.connect(node, retries=1).deposit, {})

@@ -2,6 +2,7 @@
 
 import contextvars
 import queue
+from functools import partial
 
 from ._abort import Abort
 from ._call import Answer, Call
@@ -14,7 +15,8 @@ from ._process import start_thread
 class Attempts:
     """Runs each request in a thread, so the caller's deadline also covers a hanging name lookup."""
 
-    def __init__(self) -> None:
+    def __init__(self, in_background: bool = False) -> None:
+        self._in_background = in_background
         self.running: list[Node] = []
         self.count = 0
         self._outcomes: queue.Queue[tuple[Node, Answer | Exception]] = queue.Queue()
@@ -44,7 +46,8 @@ class Attempts:
         self.count += 1
         context = contextvars.copy_context()  # for the token function
         # Abort or a timeout ends the thread. The call may return, and its caller fork, while it still connects.
-        if not start_thread("cloakroom-request", lambda: context.run(run), fork_waits=True):
+        work = partial(context.run, run)
+        if not start_thread("cloakroom-request", work, fork_waits=True, in_background=self._in_background):
             run(min(connect_timeout, share), share)
 
     def next(self, timeout: float) -> tuple[Node, Answer | CloakroomError] | None:

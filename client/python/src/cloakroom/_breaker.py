@@ -7,12 +7,13 @@ from dataclasses import dataclass
 from typing import Literal
 
 from ._errors import CloakroomError
+from ._trial import Trial
 
 _OPEN_AFTER = 3  # longer than an election
 _TRIAL_EVERY = 5
 _FORGET_OUTAGE_AFTER = 30
 
-Admission = Literal["usual", "trial", "brief", "nothing"]
+Admission = Literal["usual", "trial", "brief", "wait", "nothing"]
 
 
 @dataclass
@@ -23,8 +24,8 @@ class _Failures:
     open: bool = False
     hang: bool = False
     """The last one waited in vain."""
-    trial: float | None = None
-    """The next trial is due `_TRIAL_EVERY` after this."""
+    trial: Trial | None = None
+    """The latest, or None after a quiet time."""
 
 
 class Breaker:
@@ -40,15 +41,25 @@ class Breaker:
         with self._lock:
             return self._decide()
 
-    def admit(self, has_fallback: bool) -> Admission:
-        """Decide how a read is sent."""
+    def admit(self, has_fallback: bool) -> Admission | Trial:
+        """Decide how a read is sent. Return a trial if the read must make it."""
         with self._lock:
             decision = self._decide()
             if not has_fallback:
                 return "usual"
-            if self._failures and decision == "trial":
-                self._failures.trial = time.monotonic()
+            if (failures := self._failures) and decision == "trial":
+                failures.trial = Trial(time.monotonic(), first=not failures.trial, in_hang=failures.hang)
+                return failures.trial
             return decision
+
+    def is_open(self) -> bool:
+        failures = self._failures
+        return failures is not None and failures.open
+
+    def wait_for_trial(self, timeout: float) -> None:
+        """Wait as long as the page of the latest trial does."""
+        if (failures := self._failures) and (trial := failures.trial):
+            trial.wait_over.wait(timeout)
 
     def answered(self) -> None:
         """Close the breaker."""
@@ -63,12 +74,14 @@ class Breaker:
             failures = self._failures or _Failures(max(begun, self._last_answer))
             failures.hang = hang
             failures.open = now - failures.since >= _OPEN_AFTER
-            trial = math.inf if failures.trial is None else failures.trial
-            is_latest_trial = begun >= trial
-            if is_latest_trial and now - trial >= _TRIAL_EVERY:
-                failures.trial = now
             self._failures = failures
             self._update()
+
+    def trial_failed(self, trial: Trial, hang: bool) -> None:
+        """Note a trial that no node has served, unless its outage is over."""
+        with self._lock:
+            if self._failures and trial.begun > self._last_answer:
+                self._failures.hang = hang
 
     def _decide(self) -> Admission:
         """Forget what is too old, and return what a page would send now."""
@@ -78,14 +91,17 @@ class Breaker:
         age = max(now - self._updated, time.time() - self._updated_wall)
         self._update()
         if age > _TRIAL_EVERY:
-            failures.hang = False
+            failures.trial = None
         if age > _FORGET_OUTAGE_AFTER:
             self._failures = None
         if not self._failures or not failures.open:
             return "usual"
-        if failures.trial is None or now - failures.trial >= _TRIAL_EVERY:
+        trial = failures.trial
+        if not trial or now - trial.begun >= _TRIAL_EVERY:
             return "trial"
-        return "nothing" if failures.hang else "brief"
+        if not failures.hang:
+            return "brief"
+        return "wait" if trial.first and not trial.wait_over.is_set() else "nothing"
 
     def _update(self) -> None:
         self._updated = time.monotonic()

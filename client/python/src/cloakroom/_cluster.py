@@ -9,16 +9,18 @@ from typing import NamedTuple
 
 from ._addresses import Addresses
 from ._attempts import Attempts
-from ._breaker import Breaker, not_sent
+from ._breaker import Admission, Breaker, not_sent
 from ._call import Answer, Call
-from ._errors import CloakroomError, is_outage
+from ._errors import CloakroomError, is_node_refusal, is_outage
 from ._exchange import Exchange
 from ._fallback import has_fallback
 from ._latency import Latency
 from ._node import Node
+from ._trial import Trial
 
 _CONNECT_TIMEOUT = 1.5  # at an address of a name while others are untried; TCP resends after 1 s
-_BRIEF_TIME = 1  # for the pages between two trials
+_BRIEF_TIME = 1  # the longest wait of a page while the breaker is open
+_TRIAL_STEP = 0.25  # a trial counts its time in such steps, so that a freeze of the process uses up only one
 _SLOW_ATTEMPT = 1  # an attempt that fails in less time has not made its caller wait
 _FROZEN_AFTER = 1  # a process that notices a deadline so late was not running
 # They may concern only one shard, budget or actor. A node without a majority later changes to the last.
@@ -43,6 +45,8 @@ class _Plan(NamedTuple):
     slow_wait: float = 0
     brief: bool = False
     """It is a page between two trials."""
+    trial: Trial | None = None
+    """It asks all nodes at once."""
 
 
 class Cluster:
@@ -58,7 +62,64 @@ class Cluster:
         return self._addresses.in_order()
 
     def send(self, call: Call) -> Answer:
-        plan = self._plan(call)
+        limits = self._limits
+        if not call.reads:
+            return self._follow(call, _Plan(time.monotonic(), limits.write_timeout, limits.retries))
+        admitted = self.breaker.admit(has_fallback.get())
+        if admitted != "usual":
+            return self._send_in_outage(call, admitted)
+        return self._follow(call, _Plan(time.monotonic(), limits.read_timeout, limits.retries, self._latency.wait()))
+
+    def close(self) -> None:
+        self._closed = True
+        self.breaker.answered()  # so that pages report that the client is closed
+        self._addresses.close()
+
+    def _send_in_outage(self, call: Call, admitted: Admission | Trial) -> Answer:
+        begun = time.monotonic()
+        if isinstance(admitted, Trial):
+            if answer := self._make_trial(call, admitted):
+                return answer
+            admitted = "usual"
+        elif admitted == "wait":
+            self.breaker.wait_for_trial(_BRIEF_TIME)
+            admitted = self.breaker.peek()
+        now = time.monotonic()
+        time_left = max(round(begun + self._limits.read_timeout - now, 3), 0.001)
+        if admitted == "usual":
+            return self._follow(call, _Plan(now, time_left, self._limits.retries, self._latency.wait()))
+        if admitted == "brief":
+            return self._follow(call, _Plan(now, min(time_left, _BRIEF_TIME), retries=0, brief=True))
+        raise not_sent()
+
+    def _make_trial(self, call: Call, trial: Trial) -> Answer | None:
+        """Wait briefly for requests that then go on. Return None if another call has closed the breaker meanwhile."""
+        plan = _Plan(trial.begun, self._limits.read_timeout, retries=0, slow_wait=self._latency.slow_wait())
+        patience = self._patience(call, plan, trial.begun) if trial.in_hang else _BRIEF_TIME
+        wait = min(patience, _BRIEF_TIME, plan.timeout)
+
+        def send(timeout: float = plan.timeout) -> Answer:
+            self._addresses.refresh(trial.begun, wait)
+            self._addresses.look_up(wait)
+            attempts = Attempts(in_background=True)
+            try:
+                return self._send(call, attempts, plan._replace(timeout=timeout, trial=trial), self._nodes, None)
+            finally:
+                attempts.abort()
+
+        try:
+            if not trial.start(send):
+                return send(min(plan.timeout, _BRIEF_TIME))
+            trial.wait_over.wait(wait)
+        finally:
+            trial.wait_over.set()
+        if isinstance(trial.outcome, Exception):
+            raise trial.outcome
+        if trial.outcome or not self.breaker.is_open():
+            return trial.outcome
+        raise trial.failure or CloakroomError("unreachable", f"no answer within {wait:.3g} s")
+
+    def _follow(self, call: Call, plan: _Plan) -> Answer:
         self._addresses.refresh(plan.started, plan.timeout)
         nodes = self._nodes
         patience = self._patience(call, plan, plan.started)
@@ -75,15 +136,11 @@ class Cluster:
         finally:
             attempts.abort()
 
-    def close(self) -> None:
-        self._closed = True
-        self.breaker.answered()  # so that pages report that the client is closed
-        self._addresses.close()
-
     def _send(self, call: Call, attempts: Attempts, plan: _Plan, nodes: list[Node], begun: Exchange | None) -> Answer:
         """Ask the next node when one fails or is silent. The silent one may only be slow, so its answer counts."""
         started = plan.started
         timeout = plan.timeout
+        trial = plan.trial
         asked_at = {nodes[0]: started}
         next_start, deadline = started, started + timeout
         queue = deque((next_start, node) for node in nodes)  # with the earliest time to ask each
@@ -108,9 +165,9 @@ class Cluster:
                 nodes += added
                 queue.extendleft((now, node) for node in reversed(added))
             elif is_due:
-                look_up_next = self._addresses.has_names
+                look_up_next = self._addresses.has_names and not trial
                 self._addresses.avoid(*attempts.running)
-                patience = self._patience(call, plan, now)
+                patience = 0 if trial else self._patience(call, plan, now)
                 share = (deadline - now) / (1 if call.once else len(queue))
                 node, connect_timeout = queue.popleft()[1], patience if call.once else timeout
                 if node.ip and attempts.count + 1 < len(nodes) and patience > _CONNECT_TIMEOUT:
@@ -119,58 +176,58 @@ class Cluster:
                 asked_at[node] = now
                 attempts.start(node, call, connect_timeout, timeout, share, None)
                 next_start = deadline if call.once else now + patience
-            elif ended := attempts.next(max(min(start, deadline) - now, 0)):
+            else:
+                wait = max(min(start, deadline) - now, 0)
+                ended = attempts.next(min(wait, _TRIAL_STEP) if trial else wait)
+                if trial:
+                    deadline += max(time.monotonic() - now - _TRIAL_STEP, 0)
+                if not ended:
+                    continue
                 node, outcome = ended
                 if isinstance(outcome, Answer):
                     if attempts.count > 1:
                         self._addresses.preferred = node
                     self._note_answer(call, asked_at[node])
                     return outcome
-                failure = outcome
-                if not _another_node_may_help(failure):
-                    if failure.status:
+                if trial:
+                    outcome.outcome_unknown = False  # it is a read
+                if not _another_node_may_help(outcome):
+                    if outcome.status:
                         self.breaker.answered()
-                    raise failure
-                refused_in_part |= failure.code in _PARTIAL_REFUSALS
+                    raise outcome
+                if is_node_refusal(outcome) or not is_node_refusal(failure):
+                    failure = outcome
+                if trial:
+                    trial.failure = failure
+                refused_in_part |= outcome.code in _PARTIAL_REFUSALS
                 if plan.brief and refused_in_part:
                     self._addresses.preferred = node  # the others may hang
-                    raise failure
+                    raise outcome
                 self._addresses.avoid(node)
-                if call.once and failure.outcome_unknown:
-                    raise failure
+                if call.once and outcome.outcome_unknown:
+                    raise outcome
                 next_start = time.monotonic()
                 waited |= next_start - asked_at[node] >= _SLOW_ATTEMPT
-                again = node in hurried and failure.code == "unreachable"
+                again = node in hurried and outcome.code == "unreachable"
                 hurried.discard(node)
-                due = next_start + (0 if again else _pause(failure, retries))
+                due = next_start + (0 if again else _pause(outcome, retries))
                 if due < deadline and retries < plan.retries:
                     retries += 1
                     queue.append((due, node))
         self._addresses.avoid(*attempts.running)
         overdue = time.monotonic() - deadline
         waited |= overdue >= 0  # the socket's own timeout may have ended the attempt first
-        if call.reads and not plan.brief and overdue <= _FROZEN_AFTER:
-            self.breaker.failed(started, hang=waited and not refused_in_part)
+        hang = waited and not refused_in_part
+        if trial:
+            self.breaker.trial_failed(trial, hang)
+        elif call.reads and not plan.brief and overdue <= _FROZEN_AFTER:
+            self.breaker.failed(started, hang)
         raise failure or CloakroomError("unreachable", f"no answer within {timeout} s")
 
     def _note_answer(self, call: Call, asked_at: float) -> None:
         self.breaker.answered()
         if 0 < call.reads <= _PAGE_IDS:
             self._latency.measure(time.monotonic() - asked_at)
-
-    def _plan(self, call: Call) -> _Plan:
-        """Ask the breaker, and raise an error if the call is not sent."""
-        limits = self._limits
-        if not call.reads:
-            return _Plan(time.monotonic(), limits.write_timeout, limits.retries)
-        admitted = self.breaker.admit(has_fallback.get())
-        if admitted == "nothing":
-            raise not_sent()
-        if admitted == "brief":
-            return _Plan(time.monotonic(), min(limits.read_timeout, _BRIEF_TIME), retries=0, brief=True)
-        if admitted == "trial":
-            return _Plan(time.monotonic(), limits.read_timeout, retries=0)
-        return _Plan(time.monotonic(), limits.read_timeout, limits.retries, self._latency.wait())
 
     def _patience(self, call: Call, plan: _Plan, now: float) -> float:
         """Return how long one node may be silent. A slow one gets longer, but a fifth of the time stays for others."""

@@ -104,6 +104,11 @@ def is_outage(error: CloakroomError) -> bool:
     return error.code == "unreachable" or error.status > 501 or 200 <= error.status < 300
 
 
+def is_node_refusal(error: CloakroomError | None) -> bool:
+    """Tell a node's own answer in an outage from a proxy's page, and from no answer."""
+    return error is not None and error.status > 501 and error.code != "bad-answer"
+
+
 def warner() -> OnError:
     """Return the default `on_error`, which logs each code once a minute."""
     quiet_until: dict[str, float] = {}

@@ -1,9 +1,10 @@
-"""Remembers how long the last small read took, so that slow nodes get few second attempts."""
+"""Remembers how long the last small reads took, so that slow nodes get few second attempts."""
 
 import time
 
 _FORGET_AFTER = 30
 _USUAL_WAIT_EVERY = 40  # reads; with five slow nodes, they add a tenth to the requests
+_NO_READS = (0.0,) * 8
 
 
 class Latency:
@@ -11,15 +12,21 @@ class Latency:
 
     def __init__(self) -> None:
         self._reads = 0
-        self._last = 0.0
+        self._recent: tuple[float, ...] = _NO_READS  # newest first
         self._measured = 0.0
 
     def wait(self) -> float:
         """Count a read, and return how long it should wait for one node before it asks another. 0 means as usual."""
         self._reads += 1
-        forgotten = time.monotonic() - self._measured > _FORGET_AFTER
-        return 0 if forgotten or self._reads % _USUAL_WAIT_EVERY == 0 else 2 * self._last
+        return 0 if self._reads % _USUAL_WAIT_EVERY == 0 else self.slow_wait()
+
+    def slow_wait(self) -> float:
+        """Return twice the time of the last read, or of the second slowest if that is more."""
+        if time.monotonic() - self._measured > _FORGET_AFTER:
+            self._recent = _NO_READS
+        recent = self._recent
+        return 2 * max(recent[0], sorted(recent)[-2])
 
     def measure(self, took: float) -> None:
-        self._last = took
+        self._recent = (took, *self._recent[:-1])
         self._measured = time.monotonic()

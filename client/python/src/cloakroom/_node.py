@@ -16,8 +16,10 @@ from urllib.parse import SplitResult
 
 from ._abort import Abort
 from ._call import Answer, Call, read_answer
+from ._dial import dial, shake_hands
 from ._errors import CloakroomError
 from ._exchange import Exchange
+from ._process import is_in_background
 from ._response import OwnResponse
 from ._tls import Trust
 from ._token import Token
@@ -169,13 +171,24 @@ class Node:
         return connection
 
     def _connect(self, connection: HTTPConnection) -> None:
-        if self.name and self._trust:  # a name always has https
+        if is_in_background():
+            self._connect_in_background(connection)
+        elif self.name and self._trust:  # a name always has https
             connection.sock = plain = socket.create_connection((self.ip or self.name, self.port), connection.timeout)
             plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             # A final dot is for DNS. RFC 6066 forbids it in TLS.
             connection.sock = self._trust.context().wrap_socket(plain, server_hostname=self.name.removesuffix("."))
         else:
             connection.connect()
+
+    def _connect_in_background(self, connection: HTTPConnection) -> None:
+        connection.sock = plain = dial(self.ip or connection.host, connection.port, connection.timeout)
+        plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if self._trust and self._url.scheme == "https":
+            name = connection.host.removesuffix(".")
+            secure = self._trust.context().wrap_socket(plain, server_hostname=name, do_handshake_on_connect=False)
+            connection.sock = secure
+            shake_hands(secure)
 
     def _take(self) -> HTTPConnection | None:
         with self._lock:

@@ -9,8 +9,8 @@ import sys
 import threading
 import time
 import weakref
-from collections.abc import Callable
-from contextlib import nullcontext
+from collections.abc import Callable, Generator
+from contextlib import contextmanager, nullcontext
 from typing import Any, Generic, TypeVar
 
 _T = TypeVar("_T")
@@ -112,10 +112,31 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(before=_before_fork, after_in_parent=_release_fork_locks, after_in_child=_after_fork)
 
 
-def start_thread(name: str, run: Callable[[], object], fork_waits: bool = False) -> bool:
+_background = threading.local()  # `no_fork` is the ForkLock of a thread that releases it while it waits
+
+
+def is_in_background() -> bool:
+    """Report whether this thread must wait for the network only inside `forks_allowed`."""
+    return hasattr(_background, "no_fork")
+
+
+@contextmanager
+def forks_allowed() -> Generator[None, None, None]:
+    """Mark a wait outside OpenSSL and the resolver, during which a thread in the background delays no fork."""
+    if not is_in_background():
+        yield
+        return
+    _background.no_fork.lock.release()
+    try:
+        yield
+    finally:
+        _background.no_fork.lock.acquire()
+
+
+def start_thread(name: str, run: Callable[[], object], fork_waits: bool = False, in_background: bool = False) -> bool:
     """Start a thread that does not keep the process alive. Return False if there can be none now.
 
-    With `fork_waits`, the thread holds a ForkLock while it runs.
+    With `fork_waits`, the thread holds a ForkLock while it runs. With `in_background` too, `forks_allowed` releases it.
     """
     if not threads_are_safe():
         return False
@@ -126,6 +147,8 @@ def start_thread(name: str, run: Callable[[], object], fork_waits: bool = False)
             run()
             return
         no_fork = ForkLock()
+        if in_background:
+            _background.no_fork = no_fork
         try:
             with no_fork.lock if fork_waits else nullcontext():
                 run()

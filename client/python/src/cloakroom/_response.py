@@ -8,6 +8,8 @@ import socket
 from http.client import HTTPResponse
 from typing import Any
 
+from ._process import forks_allowed
+
 
 class OwnResponse(HTTPResponse):
     """Greenlets survive a fork. In the child, one that waits here would take the parent's answer or events."""
@@ -47,7 +49,9 @@ class _Reader(io.RawIOBase):
     def readinto(self, buffer: Any) -> int | None:
         if count := self._received.readinto(buffer):
             return count
-        if not wait_for_data(self._sock, self._sock.gettimeout(), self._pid):
+        with forks_allowed():
+            ready = wait_for_data(self._sock, self._sock.gettimeout(), self._pid)
+        if not ready:
             raise TimeoutError("timed out")
         return self._raw.readinto(buffer)
 
