@@ -25,9 +25,10 @@ const (
 // breaker is the circuit breaker that keeps pages from waiting in an outage. DESIGN.md has its rules, which
 // breaker.js and _breaker.py follow too.
 type breaker struct {
-	mu         sync.Mutex
-	lastAnswer time.Time
-	failures   failures
+	mu             sync.Mutex
+	lastAnswer     time.Time
+	lastEarlyTrial time.Time
+	failures       failures
 }
 
 // failures describes the reads that have failed since the last answer. The zero value means that none has.
@@ -58,6 +59,17 @@ func (b *breaker) admit(now time.Time, limit time.Duration, hasFallback bool) (a
 		return awaitTrial, f.trial
 	}
 	return sendNothing, nil
+}
+
+// admitEarlyTrial reports whether a read that is overdue may start a trial before the breaker opens.
+func (b *breaker) admitEarlyTrial() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.failures.open || time.Since(b.lastEarlyTrial) < trialEvery {
+		return false
+	}
+	b.lastEarlyTrial = time.Now()
+	return true
 }
 
 // isOpen reports whether the outage goes on.

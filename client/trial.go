@@ -50,14 +50,7 @@ func (c *Client) sendTrial(ctx context.Context, page *call, t *trial) (*reply, e
 	// The trial's time ends it, or Close. Close does not wait, because the caller's token function may hang.
 	go func() {
 		defer cancel()
-		c.lookUp(background, wait/2)
-		answer, err := c.seeOwnWrites(background, call)
-		if isAnswer(err) {
-			c.breaker.answered()
-		} else {
-			c.breaker.trialFailed(t, call.failed.waitedInVain())
-		}
-		ended <- outcome{answer: answer, err: err}
+		ended <- c.runTrial(background, call, wait/2)
 		endWait()
 	}()
 	err := t.await(ctx)
@@ -76,6 +69,41 @@ func (c *Client) sendTrial(ctx context.Context, page *call, t *trial) (*reply, e
 	}
 	page.failed = &failedAttempts{}
 	return c.sendRead(ctx, page)
+}
+
+// planEarlyTrial starts a trial if a read of slow nodes becomes overdue. No page could wait for their answer to a later one.
+// It returns the timer for that, or nil if the nodes are quick.
+func (c *Client) planEarlyTrial(ctx context.Context, read *call, limit time.Duration) *time.Timer {
+	slowWait := c.latency.slowWait()
+	if slowWait <= briefTime || !read.isSmall() || c.cfg.Retries < 0 {
+		return nil
+	}
+	call := read.asTrial(&trial{limit: limit})
+	call.failed = &failedAttempts{}
+	// The trial's time ends it, or Close.
+	return time.AfterFunc(max(limit-openAfter, slowWait/4*3), func() {
+		if !c.breaker.admitEarlyTrial() {
+			return
+		}
+		background, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		defer cancel()
+		defer context.AfterFunc(c.closing, cancel)()
+		call.begun = time.Now()
+		call.trial.begun = call.begun
+		c.runTrial(background, call, briefTime/2)
+	})
+}
+
+// runTrial sends the call of a trial after a DNS lookup of at most lookupTime, and tells the breaker how it ends.
+func (c *Client) runTrial(ctx context.Context, call *call, lookupTime time.Duration) outcome {
+	c.lookUp(ctx, lookupTime)
+	answer, err := c.seeOwnWrites(ctx, call)
+	if isAnswer(err) {
+		c.breaker.answered()
+	} else {
+		c.breaker.trialFailed(call.trial, call.failed.waitedInVain())
+	}
+	return outcome{answer: answer, err: err}
 }
 
 // trialWait returns how long the page of t waits. In a hang, that is as long as a read waits before its second attempt.

@@ -15,7 +15,7 @@ class Breaker {
   hang = false;
   /** How many trials have begun since the breaker opened, or since a quiet time. */
   trials = 0;
-  #lastTrial = 0;
+  #lastTrial = -Infinity;
   /** When a read last began or failed. */
   #updated = 0;
   /** The same by the wall clock, because the monotonic one stops while a machine is suspended. */
@@ -35,6 +35,14 @@ class Breaker {
     if (!this.open || !hasLabels || !isDue) return false;
     this.#lastTrial = now;
     this.trials++;
+    return true;
+  }
+
+  /** Reports whether a read that is overdue may start a trial before the breaker opens. */
+  admitEarlyTrial() {
+    const now = performance.now();
+    if (this.open || now - this.#lastTrial < TRIAL_EVERY) return false;
+    this.#lastTrial = now;
     return true;
   }
 
@@ -77,4 +85,4 @@ class Breaker {
   }
 }
 
-module.exports = { Breaker };
+module.exports = { Breaker, OPEN_AFTER };

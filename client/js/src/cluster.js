@@ -1,7 +1,7 @@
 /** @import { Answer, Call } from "./node.js" */
 const { Addresses } = require("./addresses.js");
 const { Attempts, firstWithin } = require("./attempts.js");
-const { Breaker } = require("./breaker.js");
+const { Breaker, OPEN_AFTER } = require("./breaker.js");
 const { CloakroomError, isNodeRefusal, isOutage } = require("./errors.js");
 const { Latency } = require("./latency.js");
 const { checkAtLeast, parseAddresses } = require("./options.js");
@@ -93,6 +93,21 @@ class Cluster {
   }
 
   /**
+   * Starts a trial if a read of slow nodes becomes overdue. No page could wait for their answer to a later one.
+   * @param {Call} call
+   * @returns {NodeJS.Timeout | undefined}
+   */
+  #planEarlyTrial(call) {
+    const slowWait = this.#latency.slowWait();
+    if (slowWait <= BRIEF_TIME) return undefined;
+    const start = () => {
+      if (!this.breaker.admitEarlyTrial()) return;
+      this.#send({ ...call, dialTimeout: BRIEF_TIME }, performance.now(), false, { wait: BRIEF_TIME }).catch(() => {});
+    };
+    return setTimeout(start, Math.max(this.limits.readTimeout - OPEN_AFTER, 0.75 * slowWait));
+  }
+
+  /**
    * Asks the next node when one fails or is silent. The silent one may only be slow, so its answer still counts.
    * @param {Call} call
    * @param {number} begun
@@ -121,6 +136,8 @@ class Cluster {
     let failure;
     let waited = false;
     let refusedInPart = false;
+    const isSmallRead = call.reads && call.reads <= PAGE_IDS;
+    const earlyTrial = isSmallRead && usual ? this.#planEarlyTrial(call) : undefined;
     try {
       while ((queue.length || attempts.running.size || lookUpNext) && performance.now() < deadline) {
         if (this.#closed) throw closed();
@@ -151,7 +168,7 @@ class Cluster {
         if (!outcome) continue;
         if ("answer" in outcome) {
           if (attempts.count > 1) addresses.preferred = outcome.node;
-          if (call.reads && call.reads <= PAGE_IDS) this.#latency.measure(performance.now() - outcome.begun);
+          if (isSmallRead) this.#latency.measure(performance.now() - outcome.begun);
           this.breaker.answered();
           return outcome.answer;
         }
@@ -190,6 +207,7 @@ class Cluster {
       throw error;
     } finally {
       attempts.abort();
+      clearTimeout(earlyTrial);
     }
   }
 

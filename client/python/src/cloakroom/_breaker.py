@@ -9,7 +9,7 @@ from typing import Literal
 from ._errors import CloakroomError
 from ._trial import Trial
 
-_OPEN_AFTER = 3  # longer than an election
+OPEN_AFTER = 3  # longer than an election
 _TRIAL_EVERY = 5
 _FORGET_OUTAGE_AFTER = 30
 
@@ -32,6 +32,7 @@ class Breaker:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._last_answer = -math.inf
+        self._last_early_trial = -math.inf
         self._failures: _Failures | None = None
         self._updated = 0.0  # when a read last began or failed
         self._updated_wall = 0.0  # the monotonic clock stops while a machine is suspended
@@ -51,6 +52,15 @@ class Breaker:
                 failures.trial = Trial(time.monotonic(), first=not failures.trial, in_hang=failures.hang)
                 return failures.trial
             return decision
+
+    def admit_early_trial(self) -> Trial | None:
+        """Return a trial if a read that is overdue may start one before the breaker opens."""
+        with self._lock:
+            now = time.monotonic()
+            if self.is_open() or now - self._last_early_trial < _TRIAL_EVERY:
+                return None
+            self._last_early_trial = now
+            return Trial(now, first=False, in_hang=False)
 
     def is_open(self) -> bool:
         failures = self._failures
@@ -73,7 +83,7 @@ class Breaker:
             now = time.monotonic()
             failures = self._failures or _Failures(max(begun, self._last_answer))
             failures.hang = hang
-            failures.open = now - failures.since >= _OPEN_AFTER
+            failures.open = now - failures.since >= OPEN_AFTER
             self._failures = failures
             self._update()
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from ._addresses import Addresses
 from ._attempts import Attempts
-from ._breaker import Admission, Breaker, not_sent
+from ._breaker import OPEN_AFTER, Admission, Breaker, not_sent
 from ._call import Answer, Call
 from ._errors import CloakroomError, is_node_refusal, is_outage
 from ._exchange import Exchange
@@ -97,19 +97,9 @@ class Cluster:
         plan = _Plan(trial.begun, self._limits.read_timeout, retries=0, slow_wait=self._latency.slow_wait())
         patience = self._patience(call, plan, trial.begun) if trial.in_hang else _BRIEF_TIME
         wait = min(patience, _BRIEF_TIME, plan.timeout)
-
-        def send(timeout: float = plan.timeout) -> Answer:
-            self._addresses.refresh(trial.begun, wait)
-            self._addresses.look_up(wait)
-            attempts = Attempts(in_background=True)
-            try:
-                return self._send(call, attempts, plan._replace(timeout=timeout, trial=trial), self._nodes, None)
-            finally:
-                attempts.abort()
-
         try:
-            if not trial.start(send):
-                return send(min(plan.timeout, _BRIEF_TIME))
+            if not trial.start(lambda: self._send_trial(call, trial, plan.timeout, wait)):
+                return self._send_trial(call, trial, min(plan.timeout, _BRIEF_TIME), wait)
             trial.wait_over.wait(wait)
         finally:
             trial.wait_over.set()
@@ -118,6 +108,27 @@ class Cluster:
         if trial.outcome or not self.breaker.is_open():
             return trial.outcome
         raise trial.failure or CloakroomError("unreachable", f"no answer within {wait:.3g} s")
+
+    def _send_trial(self, call: Call, trial: Trial, timeout: float, wait: float) -> Answer:
+        """The DNS lookup takes at most half of `wait`."""
+        self._addresses.refresh(trial.begun, wait)
+        self._addresses.look_up(wait)
+        attempts = Attempts(in_background=True)
+        try:
+            return self._send(call, attempts, _Plan(trial.begun, timeout, retries=0, trial=trial), self._nodes, None)
+        finally:
+            attempts.abort()
+
+    def _early_trial_due(self, call: Call, plan: _Plan) -> float:
+        """Return when a read of slow nodes is overdue, and starts a trial. No page could wait for a later one."""
+        slow_wait = self._latency.slow_wait()
+        if slow_wait <= _BRIEF_TIME or plan.brief or plan.trial or not 0 < call.reads <= _PAGE_IDS:
+            return math.inf
+        return plan.started + max(plan.timeout - OPEN_AFTER, 0.75 * slow_wait)
+
+    def _start_early_trial(self, call: Call) -> None:
+        if trial := self.breaker.admit_early_trial():
+            trial.start(lambda: self._send_trial(call, trial, self._limits.read_timeout, _BRIEF_TIME))
 
     def _follow(self, call: Call, plan: _Plan) -> Answer:
         self._addresses.refresh(plan.started, plan.timeout)
@@ -150,12 +161,16 @@ class Cluster:
         retries = 0
         hurried: set[Node] = set()  # they may only be slow to connect, so they get another turn
         failure = None
+        early_trial_due = self._early_trial_due(call, plan)
         waited = False
         refused_in_part = False
         look_up_next = bool(begun) and self._addresses.has_names  # when the latest attempt fails or is silent
         while (queue or attempts.running or look_up_next) and (now := time.monotonic()) < deadline:
             if self._closed:
                 raise CloakroomError("closed", "the client is closed")
+            if now >= early_trial_due:
+                early_trial_due = math.inf
+                self._start_early_trial(call)
             start = next_start if look_up_next else max(next_start, queue[0][0] if queue else deadline)
             is_due = start <= now and not attempts.has_outcome
             if is_due and look_up_next:
@@ -177,7 +192,7 @@ class Cluster:
                 attempts.start(node, call, connect_timeout, timeout, share, None)
                 next_start = deadline if call.once else now + patience
             else:
-                wait = max(min(start, deadline) - now, 0)
+                wait = max(min(start, deadline, early_trial_due) - now, 0)
                 ended = attempts.next(min(wait, _TRIAL_STEP) if trial else wait)
                 if trial:
                     deadline += max(time.monotonic() - now - _TRIAL_STEP, 0)
