@@ -51,7 +51,13 @@ func (b *breaker) admit(now time.Time, limit time.Duration, hasFallback bool) (a
 	case !f.open, !hasFallback, exceeds(limit, f.limit):
 		return sendAsUsual, nil
 	case f.trial == nil, now.Sub(f.trial.begun) >= trialEvery:
-		f.trial = &trial{begun: now, limit: max(limit, f.limit), first: f.trial == nil, inHang: f.hang, waitOver: make(chan struct{})}
+		f.trial = &trial{
+			begun:    now,
+			limit:    max(limit, f.limit),
+			first:    f.trial == nil,
+			inHang:   f.hang,
+			waitOver: make(chan struct{}),
+		}
 		return sendAsTrial, f.trial
 	case !f.hang:
 		return sendBriefly, nil

@@ -68,9 +68,9 @@ func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page,
 // Names returns what [Page.Name] would give for each id, in the order of ids. It reads only field, whatever q.Fields
 // says. It is faster than [Client.ResolveText], because it builds no map for each person.
 //
-// Even with an error, the list has a name or a [Label] for every id. Once all nodes are known to hang, a call waits for at
-// most a second, and most return labels and an [UnreachableError] at once. One call in five seconds leaves its requests
-// running, so [Config.TokenFunc] and [Config.Transport] may be in use after it has returned.
+// Even with an error, the list has a name or a [Label] for every id. Once all nodes are known to hang, a call
+// waits for at most a second, and most return labels and an [UnreachableError] at once. One call in five seconds
+// leaves its requests running, so [Config.TokenFunc] and [Config.Transport] may be in use after it has returned.
 func (c *Client) Names(ctx context.Context, ids []string, field, noun string, q Query) ([]string, error) {
 	q.Fields = []string{field}
 	parsed, names := parseIDs(ids), make([]string, len(ids))

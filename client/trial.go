@@ -71,8 +71,8 @@ func (c *Client) sendTrial(ctx context.Context, page *call, t *trial) (*reply, e
 	return c.sendRead(ctx, page)
 }
 
-// planEarlyTrial starts a trial if a read of slow nodes becomes overdue. No page could wait for their answer to a later one.
-// It returns the timer for that, or nil if the nodes are quick.
+// planEarlyTrial starts a trial if a read of slow nodes becomes overdue. No page could wait for their answer
+// to a later one. It returns the timer for that, or nil if the nodes are quick.
 func (c *Client) planEarlyTrial(ctx context.Context, read *call, limit time.Duration) *time.Timer {
 	slowWait := c.latency.slowWait()
 	if slowWait <= briefTime || !read.isSmall() || c.cfg.Retries < 0 {
