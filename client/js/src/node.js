@@ -170,7 +170,8 @@ class Node {
         if (dialTimeout) {
           if (socket.connecting) socket.once("connect", socket.unref);
           else socket.unref();
-          setTimeout(() => socket.connecting && drop(), dialTimeout).unref();
+          // After a blocked event loop, timers run before the news that the connection was made.
+          setTimeout(() => setImmediate(() => socket.connecting && drop()), dialTimeout).unref();
         }
         if (request.reusedSocket) connected();
         else socket.once(this.#http === https ? "secureConnect" : "connect", connected);

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { text } from "node:stream/consumers";
 import { describe, test } from "node:test";
-import { setTimeout } from "node:timers/promises";
+import { setImmediate, setTimeout } from "node:timers/promises";
 import { promisify } from "node:util";
 import { label } from "cloakroom-client";
 import { Cluster } from "../src/cluster.js";
@@ -101,7 +101,10 @@ describe("nodes that hang", { concurrency: true }, () => {
     const cluster = new Cluster({ addresses: node.url, token: "t", readTimeout: 600_000, ...transport });
     cluster.breaker.admit();
     Object.assign(cluster.breaker, { open: true, hang: true });
-    await assert.rejects(cluster.send(PAGE), { message: "no answer within 300 ms" });
+    const page = assert.rejects(cluster.send(PAGE), { message: "no answer within 300 ms" });
+    await setImmediate();
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400); // a blocked event loop must not lose the trial
+    await page;
     await until(() => node.requests.length);
     cluster.close();
     await until(() => dropped);

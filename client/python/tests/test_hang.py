@@ -124,7 +124,8 @@ class Trials(Program):
 
     def test_the_page_of_a_trial_reports_the_refusal_so_far(self):
         errors = []
-        client = self.connect(self.fake(silent), self.fake(problem(503, "sealed")), on_error=errors.append)
+        nodes = self.fake(silent), self.fake(problem(503, "sealed"))
+        client = self.connect(*nodes, read_timeout=600, on_error=errors.append)
         open_breaker(client)
-        client.name(ID)
-        self.assertEqual([error.code for error in errors], ["sealed"])
+        until(lambda: client.name(ID) and errors[-1].code == "sealed")
+        self.assertFalse(errors[-1].outcome_unknown)
