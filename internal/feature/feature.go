@@ -7,7 +7,7 @@ const (
 	Newest        = 9 // the newest that this program supports; to open the next level, add one
 	Recovered     = 1 // the lowest of a cluster after a recovery
 	FirstOfShards = 2 // the lowest that a shard stores
-	FirstOfExpiry = 8 // the lowest at which a new cluster records the slots of expired subjects
+	FirstOfExpiry = 8 // the lowest with [Level.ExpiredSlots]
 )
 
 // Level is the level of a cluster, or the newest that a program supports. Each method reports whether it has one feature.
@@ -80,10 +80,10 @@ func (l Level) HashedErasurePages() bool { return l >= 6 } // the pages of the l
 
 func (l Level) AuditChains() bool { return l >= 7 } // the directory says which audit entries must exist
 
-func (l Level) ExpiredSlots() bool { return l >= FirstOfExpiry } // a new cluster records in which slots a subject has expired
-func (l Level) LargeGroups() bool  { return l >= 8 }             // a group can have a replica on each of 64 nodes
-func (l Level) LargeLogs() bool    { return l >= 8 }             // a shard's log on disk grows with its state
-func (l Level) JoinLevels() bool   { return l >= 8 }             // a program must state its level before it is registered, and before it gets the keys
-func (l Level) ReadReplicas() bool { return l >= 8 }             // the setting cluster.read_replicas
+func (l Level) ExpiredSlots() bool { return l >= 8 } // a new cluster records in which slots a subject has expired
+func (l Level) LargeGroups() bool  { return l >= 8 } // a group can have a replica on each of 64 nodes
+func (l Level) LargeLogs() bool    { return l >= 8 } // a shard's log on disk grows with its state
+func (l Level) JoinLevels() bool   { return l >= 8 } // a program must state its level before it is registered, and before it gets the keys
+func (l Level) ReadReplicas() bool { return l >= 8 } // the setting cluster.read_replicas
 
 func (l Level) StoredFounding() bool { return l >= 9 } // a new cluster stores the level at which it was founded

@@ -92,7 +92,8 @@ func (rc *Recoverer) warnOfRejoin(p *Plan) {
 func warnOfRotation(p *Plan) {
 	if p.view.Keys.Phase != directory.Idle {
 		p.Warnings = append(p.Warnings, "a key rotation is under way, and goes on after this recovery: "+
-			"once it has ended, the cluster's keys no longer open the logs of removed nodes, which may hold lost writes")
+			"once it has ended, the cluster's keys no longer open the logs of removed nodes, "+
+			"which may hold lost writes")
 	}
 }
 
