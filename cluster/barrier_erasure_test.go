@@ -163,6 +163,32 @@ func TestTheBarrierWaitsUntilALaggingReplicasLeaseExpires(t *testing.T) {
 	})
 }
 
+// A replica on a frozen disk applies nothing, but still reaches its leader.
+func TestAReplicaThatAppliesNothingDelaysOnlyTheFirstErasures(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newBarrierCluster(t, leaseSecond, hazards{})
+		s.followers()
+		s.awaitLeases()
+		leader, _ := s.leaderOf(0)
+		release := s.hold()
+		began := time.Now()
+		for serial := range uint64(20) {
+			if err := s.node(leader).Settle(t.Context(), s.erase(serial+1)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if took := time.Since(began); took > 3*leaseSecond {
+			t.Errorf("20 erasures took %v, and a lease lasts %v", took, leaseSecond)
+		}
+		release()
+		began = time.Now()
+		s.awaitLeases()
+		if took := time.Since(began); took > leaseSecond {
+			t.Errorf("the replica had a lease %v after it went on", took)
+		}
+	})
+}
+
 // The same script runs with one rule disabled at a time. n3 must then return the erased value.
 func TestDisablingAnyBarrierRuleLetsAReplicaServeAnErasedValue(t *testing.T) {
 	for name, rules := range map[string]hazards{

@@ -104,6 +104,9 @@ func (rl *readLeases) dueLeaseCalls(latest map[string]*leaseCall, every time.Dur
 		if m.Replica.AppliedIndex() == 0 && rl.groups.IsReadReplica(s.Group, m) {
 			continue // it is still waiting for its state, and erasures would wait for its lease
 		}
+		if at := m.BehindAt.Load(); at != nil && *at == m.Replica.AppliedIndex() {
+			continue // it has applied nothing since it missed a grant, and erasures would wait for the next one too
+		}
 		node := rl.local.Name
 		if !m.Replica.Leads() {
 			node = rl.router.KnownLeader(s.Group)
@@ -180,6 +183,8 @@ func (rl *readLeases) acceptLease(m *groups.Member, index uint64, start, length 
 		defer cancel()
 		if m.Replica.AwaitApplied(ctx, index) == nil {
 			m.Lease.Extend(until)
+		} else if applied := m.Replica.AppliedIndex(); applied < index {
+			m.BehindAt.Store(&applied)
 		}
 	})
 }

@@ -29,8 +29,7 @@ type viewLeases struct {
 	renewNow notify.Notifier // notified when a request finds the view's lease expired
 	failed   atomic.Uint64   // failed lease requests
 
-	// behindAt is the epoch that the view had when it last failed to reach the epoch of a grant. It is nil if that never
-	// happened.
+	// behindAt is the epoch that the view had when it last failed to reach the epoch of a grant, or nil.
 	behindAt atomic.Pointer[uint64]
 }
 

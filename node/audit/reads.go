@@ -45,7 +45,8 @@ func (r *Reads) Bytes() int {
 	return 0
 }
 
-// Fit keeps that memory within maxBytes, until the next call or the next hour. People who no longer fit are named again.
+// Fit keeps that memory within maxBytes, until the next call or the next hour. People who no longer fit are named
+// again.
 func (r *Reads) Fit(maxBytes int) {
 	if n := r.named.Load(); n != nil {
 		n.marks.SetMaxBytes(maxBytes, &n.mu)

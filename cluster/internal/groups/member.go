@@ -43,6 +43,8 @@ type Member struct {
 	Granted       lease.Table  // leases that it granted as the leader
 	Lease         lease.Holder // the replica's own read lease
 	PendingLeases atomic.Int32 // leases that it was granted, but cannot use until it has applied their index
+	// BehindAt is the applied index at which one of those leases last expired unused, or nil.
+	BehindAt atomic.Pointer[uint64]
 	// The node that was last asked for this replica's lease, and the uptime then. Only the goroutine
 	// that renews leases uses them.
 	LeaseLeader  string

@@ -10,12 +10,14 @@ import (
 	"cloakroom/node/subjects/internal/store"
 )
 
-// noteSlots returns once every node knows that subjects have expired in the slots of a batch. A write that creates one of
-// these subjects again then does not call it new.
+// noteSlots returns once every node knows that subjects have expired in the slots of a batch. A write that creates
+// one of these subjects again then does not call it new.
 //
 // That waits for the slowest node. So it also covers the shard's later batches, whose expiry is at most before, and is
 // not repeated for slots that an earlier call has covered.
-func (s *Sweeper) noteSlots(ctx context.Context, shard cloakroom.ShardID, batch []cloakroom.RecordToken, before uint32) error {
+func (s *Sweeper) noteSlots(
+	ctx context.Context, shard cloakroom.ShardID, batch []cloakroom.RecordToken, before uint32,
+) error {
 	view := s.Cluster.Directory()
 	if view.ExpiredSlots == nil {
 		return nil
@@ -40,12 +42,14 @@ func (s *Sweeper) noteSlots(ctx context.Context, shard cloakroom.ShardID, batch 
 	ctx, cancel := context.WithTimeout(ctx, s.Cluster.ViewLease()+store.BatchTimeout)
 	defer cancel()
 	if missing := missingSlots(view, slots); len(missing) > 0 {
-		if err := s.Cluster.Order(ctx, &directory.Command{NoteExpiry: &directory.NoteExpiry{Slots: missing}}); err != nil {
+		note := &directory.Command{NoteExpiry: &directory.NoteExpiry{Slots: missing}}
+		if err := s.Cluster.Order(ctx, note); err != nil {
 			return err
 		}
 	}
+	// Even if no slot was missing, an earlier sweep may have ended before this step.
 	view = s.Cluster.Directory()
-	if err := s.Cluster.SettleView(ctx, view.Epoch); err != nil { // also without an order: an earlier sweep may have ended before this step
+	if err := s.Cluster.SettleView(ctx, view.Epoch); err != nil {
 		return err
 	}
 	s.settled.Store(&directory.View{ExpiredSlots: view.ExpiredSlots})
