@@ -40,7 +40,19 @@ const (
 // FindBudget divides the memory that this process may use. The node takes the whole limit of its own
 // control group, but only half of the machine or of an ancestor group, which may run other programs.
 func FindBudget() (Budget, error) {
-	own, shared := cgroupLimits(os.DirFS("/"))
+	machine, own, shared := findLimits()
+	if min(machine, own, shared) == noLimit {
+		return Budget{}, errors.New("how much memory there is cannot be found out: say memory.limit")
+	}
+	b := budgetWithin(machine, own, shared)
+	b.keepLockable(securemem.LockableRecords())
+	return b, nil
+}
+
+// findLimits returns the memory of the machine, and the limits of the process's own control group and of those above it.
+// Each is noLimit if it is unknown.
+func findLimits() (machine, own, shared uint64) {
+	own, shared = cgroupLimits(os.DirFS("/"))
 	if lowest, err := memlimit.FromCgroup(); err == nil {
 		shared = min(shared, lowest) // in cgroup v1 this also covers the groups above a container
 	}
@@ -48,12 +60,7 @@ func FindBudget() (Budget, error) {
 	if err != nil {
 		machine = noLimit
 	}
-	if min(machine, own, shared) == noLimit {
-		return Budget{}, errors.New("how much memory there is cannot be found out: say memory.limit")
-	}
-	b := budgetWithin(machine, own, shared)
-	b.keepLockable(securemem.LockableRecords())
-	return b, nil
+	return machine, own, shared
 }
 
 // budgetWithin divides the lowest of three limits.

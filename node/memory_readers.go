@@ -14,9 +14,11 @@ func (cfg *Config) readersBytes() int { return int(max(cfg.Memory.Limit/16, minR
 // some small ones. each is the bound of one set, here and below.
 func leastForBudgets(each int) int { return each + each/8 }
 
-// roomBesideLimit returns the room for all sets on a node with a configured limit, of which records leave that many
-// bytes free. The garbage collector lets such a node's heap grow to twice its content.
-func roomBesideLimit(free, each int) int { return each + max(free/2, leastForBudgets(each)) }
+// heapBesideRecords returns how much the heap may hold on a node with a configured limit, given the memory that is
+// there and what the records take. The garbage collector lets such a node's heap grow to twice its content.
+func heapBesideRecords(there, records int64) int64 {
+	return max((there-programBytes-records)/2, minHeap)
+}
 
 // heapUse tells the sets from the rest of the live heap.
 type heapUse struct {

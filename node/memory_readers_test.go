@@ -47,3 +47,26 @@ func TestTheSetsOfReadersGiveWayToTheRestOfTheHeap(t *testing.T) {
 		}
 	}
 }
+
+func TestWithAConfiguredLimitTheSetsOfReadersGetWhatTheMachineHasLeft(t *testing.T) {
+	const mib = 1 << 20
+	for _, c := range []struct {
+		what                  string
+		there, limit          int64
+		leastSets, mostToHeap int
+	}{
+		{"a small node on a large machine", 24 << 30, 160 * mib, 100, 12 << 30},
+		{"a node that fills its control group", 2048 * mib, 1536 * mib, 1, 384 * mib / 2},
+	} {
+		cfg := Config{}
+		cfg.Memory.Limit = c.limit
+		each := cfg.readersBytes()
+		use := heapUse{rest: 20 * mib}
+		room := use.roomWithin(int(heapBesideRecords(c.there, placement.Room(c.limit, defaultShards))))
+		budgets := roomForBudgets(room, each)
+		heap := use.rest + budgets + roomForAudit(room, each, budgets)
+		if budgets < c.leastSets*each || heap > c.mostToHeap {
+			t.Errorf("%s: the budgets get %d MiB, and the heap holds %d", c.what, budgets/mib, heap/mib)
+		}
+	}
+}

@@ -14,24 +14,22 @@ import (
 const fitEvery = time.Second
 
 // watchMemory keeps the records and the heap within the node's budget, until ctx ends. If the operator has configured a
-// limit, the node does not know how much there is beside it. It then only bounds what reads add to the heap.
+// limit, it only bounds what reads add to the heap.
 func (n *Node) watchMemory(ctx context.Context) {
-	if n.cfg.budget == nil {
-		wait.Every(ctx, fitEvery, func() {
-			free, _ := n.memory.Arena().Free()
-			room := roomBesideLimit(int(free), n.cfg.readersBytes())
-			n.fitReaders(room)
-			n.spare.Store(int64(room))
-		})
-		return
-	}
+	there := budgetWithin(findLimits()).There
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	var use heapUse
 	wait.Every(ctx, fitEvery, func() {
 		metrics.Read(sample)
 		live := int64(sample[0].Value.Uint64())
-		heap := n.fitMemory(live)
-		debug.SetMemoryLimit(heap)
+		var heap int64
+		if n.cfg.budget == nil {
+			free, limit := n.memory.Arena().Free()
+			heap = heapBesideRecords(there, limit-free)
+		} else {
+			heap = n.fitMemory(live)
+			debug.SetMemoryLimit(heap)
+		}
 		use.update(int(live), n.readersUse())
 		n.fitReaders(use.roomWithin(int(heap)))
 		n.spare.Store(heap - live)
