@@ -11,6 +11,7 @@ const (
 	forgetLatencyAfter = 30 * time.Second
 	usualWaitEvery     = 40 // reads; with five slow nodes, they add a tenth to the requests
 	recentReads        = 8
+	quickRead          = pageShare / 2
 )
 
 // latency remembers how long the last small reads took, so that slow nodes get few second attempts.
@@ -42,9 +43,13 @@ func (l *latency) slowWait() time.Duration {
 	return 2 * max(l.recent[0], sorted[recentReads-2])
 }
 
+// measure notes the time of a read. Two quick ones in a row show that the nodes are no longer slow.
 func (l *latency) measure(took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if max(took, l.recent[0]) < quickRead {
+		clear(l.recent[:])
+	}
 	copy(l.recent[1:], l.recent[:])
 	l.recent[0] = took
 	l.measured = time.Now()

@@ -3,6 +3,8 @@ const FORGET_AFTER = 30_000;
 /** With five slow nodes, these reads add a tenth to the requests. */
 const USUAL_WAIT_EVERY = 40;
 const RECENT_READS = 8;
+/** Half of the usual wait. */
+const QUICK_READ = 150;
 
 /** Remembers how long the last small reads took, so that slow nodes get few second attempts. */
 class Latency {
@@ -29,8 +31,12 @@ class Latency {
     return 2 * Math.max(this.#recent[0] ?? 0, second);
   }
 
-  /** @param {number} took */
+  /**
+   * Notes the time of a read. Two quick ones in a row show that the nodes are no longer slow.
+   * @param {number} took
+   */
   measure(took) {
+    if (Math.max(took, this.#recent[0] ?? 0) < QUICK_READ) this.#recent = [];
     if (this.#recent.unshift(took) > RECENT_READS) this.#recent.pop();
     this.#measured = performance.now();
   }

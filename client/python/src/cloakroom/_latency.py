@@ -5,6 +5,7 @@ import time
 _FORGET_AFTER = 30
 _USUAL_WAIT_EVERY = 40  # reads; with five slow nodes, they add a tenth to the requests
 _NO_READS = (0.0,) * 8
+_QUICK_READ = 0.15  # half of the usual wait
 
 
 class Latency:
@@ -28,5 +29,8 @@ class Latency:
         return 2 * max(recent[0], sorted(recent)[-2])
 
     def measure(self, took: float) -> None:
+        """Note the time of a read. Two quick ones in a row show that the nodes are no longer slow."""
+        if max(took, self._recent[0]) < _QUICK_READ:
+            self._recent = _NO_READS
         self._recent = (took, *self._recent[:-1])
         self._measured = time.monotonic()
