@@ -22,12 +22,7 @@ class Latency {
   /** Returns twice the time of the last read, or of the second slowest if that is more. */
   slowWait() {
     if (performance.now() - this.#measured > FORGET_AFTER) this.#recent = [];
-    let slowest = 0;
-    let second = 0;
-    for (const took of this.#recent) {
-      second = Math.max(second, Math.min(slowest, took));
-      slowest = Math.max(slowest, took);
-    }
+    const second = [...this.#recent].sort((a, b) => b - a)[1] ?? 0;
     return 2 * Math.max(this.#recent[0] ?? 0, second);
   }
 
