@@ -18,7 +18,7 @@ const (
 	sendAsUsual admission = iota
 	sendAsTrial           // ask all nodes at once, in the background
 	sendBriefly           // ask each node once, within briefTime, and stop at a partial refusal
-	awaitTrial            // wait as long as the page of the first trial does, and ask the breaker again
+	awaitTrial            // wait for the trial, within briefTime, and ask the breaker again
 	sendNothing
 )
 
@@ -39,6 +39,7 @@ type failures struct {
 	hang    bool          // the last read waited in vain
 	limit   time.Duration // the most time that one of the reads had
 	trial   *trial        // the latest; nil after a quiet time
+	tried   bool          // a trial has begun
 }
 
 // admit decides about a read that begins now and may take limit. With sendAsTrial and awaitTrial, it returns the trial.
@@ -54,14 +55,16 @@ func (b *breaker) admit(now time.Time, limit time.Duration, hasFallback bool) (a
 		f.trial = &trial{
 			begun:    now,
 			limit:    max(limit, f.limit),
-			first:    f.trial == nil,
+			first:    !f.tried,
+			awaited:  f.trial == nil,
 			inHang:   f.hang,
 			waitOver: make(chan struct{}),
 		}
+		f.tried = true
 		return sendAsTrial, f.trial
 	case !f.hang:
 		return sendBriefly, nil
-	case f.trial.first && !f.trial.isWaitOver():
+	case f.trial.awaited && !f.trial.isWaitOver():
 		return awaitTrial, f.trial
 	}
 	return sendNothing, nil

@@ -36,6 +36,9 @@ func (c *Client) sendRead(ctx context.Context, call *call) (*reply, error) {
 		if err := t.await(ctx); err != nil {
 			return nil, err
 		}
+		if !t.isWaitOver() && c.breaker.isOpen() {
+			return nil, c.unreachable(errNotSent)
+		}
 		return c.sendRead(ctx, call)
 	case sendBriefly:
 		call.oneRound = true

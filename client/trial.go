@@ -8,16 +8,19 @@ import (
 	"time"
 )
 
-// trialStep is the step in which a trial counts its time, so that a freeze of the process uses up only one.
-const trialStep = 250 * time.Millisecond
+const (
+	trialStep      = 250 * time.Millisecond // a trial counts its time in such steps, so that a freeze uses up only one
+	firstTrialWait = 2 * time.Second        // no page waits for the first trial when it is older
+)
 
 // trial is a read that finds out whether an outage is over. Its page waits briefly, and its requests go on.
 type trial struct {
 	begun    time.Time
 	limit    time.Duration // the time of its requests, whatever time its page has
-	first    bool          // other pages wait for it too
+	first    bool          // since the breaker opened
+	awaited  bool          // other pages wait for it too
 	inHang   bool
-	waitOver chan struct{} // closed when the trial has ended, or has run for as long as a page waits
+	waitOver chan struct{} // closed when the trial has ended, or pages no longer wait for it
 }
 
 func (t *trial) isWaitOver() bool {
@@ -29,10 +32,12 @@ func (t *trial) isWaitOver() bool {
 	}
 }
 
-// await waits as long as the trial's page does. It returns an error if ctx ends first.
+// await waits for the trial, at most for briefTime. It returns an error if ctx ends first.
 func (t *trial) await(ctx context.Context) error {
 	select {
 	case <-t.waitOver:
+		return nil
+	case <-time.After(briefTime):
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -43,7 +48,11 @@ func (t *trial) await(ctx context.Context) error {
 func (c *Client) sendTrial(ctx context.Context, page *call, t *trial) (*reply, error) {
 	wait := c.trialWait(*page, t)
 	endWait := sync.OnceFunc(func() { close(t.waitOver) })
-	time.AfterFunc(wait, endWait)
+	if t.first {
+		time.AfterFunc(firstTrialWait, endWait)
+	} else {
+		time.AfterFunc(wait, endWait)
+	}
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	call := page.asTrial(t)
 	ended := make(chan outcome, 1)
@@ -106,9 +115,10 @@ func (c *Client) runTrial(ctx context.Context, call *call, lookupTime time.Durat
 	return outcome{answer: answer, err: err}
 }
 
-// trialWait returns how long the page of t waits. In a hang, that is as long as a read waits before its second attempt.
+// trialWait returns how long the page of t waits.
+// In a hang that a trial has confirmed, that is as long as a read waits before its second attempt.
 func (c *Client) trialWait(page call, t *trial) time.Duration {
-	if !t.inHang {
+	if t.first || !t.inHang {
 		return briefTime
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), t.begun.Add(t.limit))

@@ -15,6 +15,8 @@ class Breaker {
   hang = false;
   /** How many trials have begun since the breaker opened, or since a quiet time. */
   trials = 0;
+  /** A trial has begun since the breaker opened. */
+  tried = false;
   #lastTrial = -Infinity;
   /** When a read last began or failed. */
   #updated = 0;
@@ -76,6 +78,7 @@ class Breaker {
   #forget() {
     this.#since = undefined;
     this.trials = 0;
+    this.tried = false;
     this.open = false;
   }
 

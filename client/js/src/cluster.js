@@ -11,6 +11,8 @@ const { Token } = require("./token.js");
 const CONNECT_TIMEOUT = 1500;
 /** The longest wait of a page while the breaker is open. */
 const BRIEF_TIME = 1000;
+/** No page waits for the first trial when it is older. */
+const FIRST_TRIAL_WAIT = 2000;
 /** A trial counts its time in such steps, so that a freeze of the process uses up only one. */
 const TRIAL_STEP = 250;
 /** A process that notices a deadline so late was not running. */
@@ -36,8 +38,8 @@ class Cluster {
   #closed = false;
   #latency = new Latency();
   breaker = new Breaker();
-  /** @type {Promise<unknown> | undefined} Ends when the page of the latest trial stops waiting. */
-  #trialWait;
+  /** @type {Promise<unknown>} Ends when pages no longer wait for the latest trial. */
+  #trialWait = Promise.resolve();
 
   /** @param {import("../index.js").Options} options */
   constructor(options) {
@@ -68,13 +70,15 @@ class Cluster {
     const { breaker } = this;
     const { readTimeout } = this.limits;
     const patience = this.#patience(call, readTimeout, this.#latency.slowWait(), readTimeout);
+    const isFirst = !breaker.tried;
+    breaker.tried = true;
     /** @type {Trial} */
-    const trial = { wait: Math.min(breaker.hang ? patience : BRIEF_TIME, BRIEF_TIME, readTimeout) };
-    const dialTimeout = breaker.trials > 1 ? BRIEF_TIME : trial.wait; // later trials must reach distant nodes too
+    const trial = { wait: Math.min(breaker.hang && !isFirst ? patience : BRIEF_TIME, BRIEF_TIME, readTimeout) };
+    const dialTimeout = isFirst ? trial.wait : readTimeout; // later trials must find nodes that are slow to connect
     const answer = this.#send({ ...call, dialTimeout }, begun, false, trial);
     const ended = Promise.allSettled([answer]).then(() => true); // the client must not keep the values
-    this.#trialWait = firstWithin([ended], trial.wait);
-    if (await this.#trialWait) return answer;
+    this.#trialWait = firstWithin([ended], isFirst ? FIRST_TRIAL_WAIT : trial.wait, true);
+    if (await firstWithin([ended], trial.wait)) return answer;
     if (breaker.open) throw trial.failure ?? noAnswer(trial.wait);
     return this.#send(call, begun);
   }
@@ -85,7 +89,7 @@ class Cluster {
    */
   async #sendBetweenTrials(call, begun) {
     const { breaker } = this;
-    if (breaker.hang && breaker.trials === 1) await this.#trialWait;
+    if (breaker.hang && breaker.trials === 1) await firstWithin([this.#trialWait], BRIEF_TIME);
     if (breaker.open && breaker.hang) {
       throw new CloakroomError("unreachable", "no node has answered since a read timed out");
     }

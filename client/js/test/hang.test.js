@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { createServer } from "node:net";
+import { createConnection, createServer } from "node:net";
 import { text } from "node:stream/consumers";
 import { describe, test } from "node:test";
 import { setImmediate, setTimeout } from "node:timers/promises";
@@ -95,15 +95,42 @@ describe("nodes that hang", { concurrency: true }, () => {
     }
   });
 
+  test("a later trial finds a node whose connections take over a second", async (t) => {
+    const listen = `const fs = require("node:fs");
+      const server = require("node:http").createServer((_, response) => response.end('{"subjects":{}}'));
+      server.listen({ host: "127.0.0.1", backlog: 1, port: 0 }, () => {
+        fs.writeSync(1, String(server.address().port));
+        fs.readFileSync(0);
+      });`;
+    const node = spawn(process.execPath, ["--eval", listen]);
+    t.after(() => node.kill("SIGKILL"));
+    const port = Number((await once(node.stdout, "data"))[0]);
+    for (let i = 0; i < 2; i++) {
+      const filler = createConnection(port, "127.0.0.1"); // two fill the backlog
+      t.after(() => filler.destroy());
+      await once(filler, "connect");
+      filler.on("error", () => {});
+    }
+    const addresses = `http://127.0.0.1:${port}`;
+    const cluster = new Cluster({ addresses, token: "t", readTimeout: 600_000, ...transport });
+    t.after(() => cluster.close());
+    cluster.breaker.admit();
+    Object.assign(cluster.breaker, { open: true, hang: true, tried: true });
+    await assert.rejects(cluster.send(PAGE), { message: "no answer within 300 ms" });
+    await setTimeout(1000); // the time in which the node drops packets
+    node.stdin.end();
+    await until(() => !cluster.breaker.open);
+  });
+
   test("close ends a trial whose page has left", async (t) => {
     let dropped = false;
     const node = await fake(t, (response) => response.on("close", () => (dropped = true)));
     const cluster = new Cluster({ addresses: node.url, token: "t", readTimeout: 600_000, ...transport });
     cluster.breaker.admit();
     Object.assign(cluster.breaker, { open: true, hang: true });
-    const page = assert.rejects(cluster.send(PAGE), { message: "no answer within 300 ms" });
+    const page = assert.rejects(cluster.send(PAGE), { message: "no answer within 1000 ms" });
     await setImmediate();
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400); // a blocked event loop must not lose the trial
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100); // a blocked event loop must not lose the trial
     await page;
     await until(() => node.requests.length);
     cluster.close();

@@ -221,12 +221,12 @@ class Outages(unittest.TestCase):
                 self.assertEqual(Scenario(lines).run(), [])
 
     def faults_after_a_jump(self, jump: int, pages: str) -> list[str]:
-        scenario = Scenario(f"nodes 0 loses\nnodes 6200 ok\npage 0 none 6000 1\npage 6100 none 300 1\n{pages}")
-        scenario.clock.start(6500, lambda: setattr(scenario.clock, "jump", jump))
+        scenario = Scenario(f"nodes 0 loses\nnodes 6200 ok\npage 0 none 6000 1\npage 6100 none 1000 1\n{pages}")
+        scenario.clock.start(8500, lambda: setattr(scenario.clock, "jump", jump))
         return scenario.run()
 
     def test_a_machine_that_was_suspended_forgets_a_hang(self) -> None:
-        self.assertEqual(self.faults_after_a_jump(60_000, "page 7000 names 0 1"), [])
+        self.assertEqual(self.faults_after_a_jump(60_000, "page 9000 names 0 1"), [])
 
     def test_a_clock_that_is_set_back_does_not_delay_the_next_trial(self) -> None:
-        self.assertEqual(self.faults_after_a_jump(-60_000, "page 7000 none 0 0\npage 11100 names 0 1"), [])
+        self.assertEqual(self.faults_after_a_jump(-60_000, "page 9000 none 0 0\npage 11100 names 0 1"), [])

@@ -11,6 +11,7 @@ from ._trial import Trial
 
 OPEN_AFTER = 3  # longer than an election
 _TRIAL_EVERY = 5
+_FIRST_TRIAL_WAIT = 2  # no page waits for the first trial when it is older
 _FORGET_OUTAGE_AFTER = 30
 
 Admission = Literal["usual", "trial", "brief", "wait", "nothing"]
@@ -26,6 +27,8 @@ class _Failures:
     """The last one waited in vain."""
     trial: Trial | None = None
     """The latest, or None after a quiet time."""
+    tried: bool = False
+    """A trial has begun."""
 
 
 class Breaker:
@@ -49,7 +52,10 @@ class Breaker:
             if not has_fallback:
                 return "usual"
             if (failures := self._failures) and decision == "trial":
-                failures.trial = Trial(time.monotonic(), first=not failures.trial, in_hang=failures.hang)
+                failures.trial = Trial(
+                    time.monotonic(), first=not failures.tried, awaited=not failures.trial, in_hang=failures.hang
+                )
+                failures.tried = True
                 return failures.trial
             return decision
 
@@ -60,16 +66,16 @@ class Breaker:
             if self.is_open() or now - self._last_early_trial < _TRIAL_EVERY:
                 return None
             self._last_early_trial = now
-            return Trial(now, first=False, in_hang=False)
+            return Trial(now, first=False, awaited=False, in_hang=False)
 
     def is_open(self) -> bool:
         failures = self._failures
         return failures is not None and failures.open
 
     def wait_for_trial(self, timeout: float) -> None:
-        """Wait as long as the page of the latest trial does."""
+        """Wait for the latest trial, as long as pages do."""
         if (failures := self._failures) and (trial := failures.trial):
-            trial.wait_over.wait(timeout)
+            trial.wait_over.wait(min(timeout, trial.begun + _FIRST_TRIAL_WAIT - time.monotonic()))
 
     def answered(self) -> None:
         """Close the breaker."""
@@ -111,7 +117,8 @@ class Breaker:
             return "trial"
         if not failures.hang:
             return "brief"
-        return "wait" if trial.first and not trial.wait_over.is_set() else "nothing"
+        wait_is_over = trial.wait_over.is_set() or now - trial.begun >= _FIRST_TRIAL_WAIT
+        return "wait" if trial.awaited and not wait_is_over else "nothing"
 
     def _update(self) -> None:
         self._updated = time.monotonic()

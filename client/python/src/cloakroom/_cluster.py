@@ -89,20 +89,23 @@ class Cluster:
         if admitted == "usual":
             return self._follow(call, _Plan(now, time_left, self._limits.retries, self._latency.wait()))
         if admitted == "brief":
-            return self._follow(call, _Plan(now, min(time_left, _BRIEF_TIME), retries=0, brief=True))
+            return self._follow(call, _Plan(begun, min(self._limits.read_timeout, _BRIEF_TIME), retries=0, brief=True))
         raise not_sent()
 
     def _make_trial(self, call: Call, trial: Trial) -> Answer | None:
         """Wait briefly for requests that then go on. Return None if another call has closed the breaker meanwhile."""
         plan = _Plan(trial.begun, self._limits.read_timeout, retries=0, slow_wait=self._latency.slow_wait())
-        patience = self._patience(call, plan, trial.begun) if trial.in_hang else _BRIEF_TIME
+        patience = self._patience(call, plan, trial.begun) if trial.in_hang and not trial.first else _BRIEF_TIME
         wait = min(patience, _BRIEF_TIME, plan.timeout)
+        in_background = False
         try:
-            if not trial.start(lambda: self._send_trial(call, trial, plan.timeout, wait)):
+            in_background = trial.start(lambda: self._send_trial(call, trial, plan.timeout, wait))
+            if not in_background:
                 return self._send_trial(call, trial, min(plan.timeout, _BRIEF_TIME), wait)
             trial.wait_over.wait(wait)
         finally:
-            trial.wait_over.set()
+            if not (trial.first and in_background):  # other pages still wait for that one
+                trial.wait_over.set()
         if isinstance(trial.outcome, Exception):
             raise trial.outcome
         if trial.outcome or not self.breaker.is_open():

@@ -10,11 +10,12 @@ from ._process import start_thread
 
 
 class Trial:
-    def __init__(self, begun: float, first: bool, in_hang: bool) -> None:
+    def __init__(self, begun: float, first: bool, awaited: bool, in_hang: bool) -> None:
         self.begun = begun
-        self.first = first  # other pages wait for it too
+        self.first = first  # since the breaker opened
+        self.awaited = awaited  # other pages wait for it too
         self.in_hang = in_hang
-        self.wait_over = threading.Event()  # set when the trial has ended, or its page has stopped waiting
+        self.wait_over = threading.Event()  # set when the trial has ended, or a later one's page has stopped waiting
         self.failure: CloakroomError | None = None  # the error so far
         self.outcome: Answer | Exception | None = None
 
