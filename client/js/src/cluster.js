@@ -38,8 +38,8 @@ class Cluster {
   #closed = false;
   #latency = new Latency();
   breaker = new Breaker();
-  /** @type {Promise<unknown>} Ends when pages no longer wait for the latest trial. */
-  #trialWait = Promise.resolve();
+  /** @type {Promise<unknown> | undefined} Ends when other pages no longer wait for a trial. */
+  #trialWait;
 
   /** @param {import("../index.js").Options} options */
   constructor(options) {
@@ -77,7 +77,7 @@ class Cluster {
     const dialTimeout = isFirst ? trial.wait : readTimeout; // later trials must find nodes that are slow to connect
     const answer = this.#send({ ...call, dialTimeout }, begun, false, trial);
     const ended = Promise.allSettled([answer]).then(() => true); // the client must not keep the values
-    this.#trialWait = firstWithin([ended], isFirst ? FIRST_TRIAL_WAIT : trial.wait, true);
+    if (breaker.trials === 1) this.#trialWait = firstWithin([ended], isFirst ? FIRST_TRIAL_WAIT : trial.wait, true);
     if (await firstWithin([ended], trial.wait)) return answer;
     if (breaker.open) throw trial.failure ?? noAnswer(trial.wait);
     return this.#send(call, begun);
@@ -89,7 +89,7 @@ class Cluster {
    */
   async #sendBetweenTrials(call, begun) {
     const { breaker } = this;
-    if (breaker.hang && breaker.trials === 1) await firstWithin([this.#trialWait], BRIEF_TIME);
+    if (breaker.hang && this.#trialWait) await firstWithin([this.#trialWait], BRIEF_TIME);
     if (breaker.open && breaker.hang) {
       throw new CloakroomError("unreachable", "no node has answered since a read timed out");
     }

@@ -31,8 +31,8 @@ class Latency {
    * @param {number} took
    */
   measure(took) {
-    if (Math.max(took, this.#recent[0] ?? 0) < QUICK_READ) this.#recent = [];
-    if (this.#recent.unshift(took) > RECENT_READS) this.#recent.pop();
+    if (took < QUICK_READ && this.#recent[0] < QUICK_READ) this.#recent = [];
+    this.#recent = [took, ...this.#recent].slice(0, RECENT_READS);
     this.#measured = performance.now();
   }
 }
