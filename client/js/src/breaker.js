@@ -19,7 +19,7 @@ class Breaker {
   tried = false;
   #lastTrial = -Infinity;
   /** When a read last began or failed. */
-  #updated = 0;
+  updated = 0;
   /** The same by the wall clock, because the monotonic one stops while a machine is suspended. */
   #updatedWall = 0;
 
@@ -29,7 +29,7 @@ class Breaker {
    */
   admit(hasLabels) {
     const now = performance.now();
-    const age = Math.max(now - this.#updated, Date.now() - this.#updatedWall);
+    const age = Math.max(now - this.updated, Date.now() - this.#updatedWall);
     this.#update();
     if (age > TRIAL_EVERY) this.trials = 0;
     if (age > FORGET_OUTAGE_AFTER) this.#forget();
@@ -83,7 +83,7 @@ class Breaker {
   }
 
   #update() {
-    this.#updated = performance.now();
+    this.updated = performance.now();
     this.#updatedWall = Date.now();
   }
 }

@@ -74,8 +74,9 @@ class Cluster {
     breaker.tried = true;
     /** @type {Trial} */
     const trial = { wait: Math.min(breaker.hang && !isFirst ? patience : BRIEF_TIME, BRIEF_TIME, readTimeout) };
-    const dialTimeout = isFirst ? trial.wait : readTimeout; // later trials must find nodes that are slow to connect
-    const answer = this.#send({ ...call, dialTimeout }, begun, false, trial);
+    // Later trials must find nodes that are slow to connect. While calls keep coming, the process is not about to exit.
+    const dialUntil = () => (isFirst ? begun + trial.wait : breaker.updated + CONNECT_TIMEOUT);
+    const answer = this.#send({ ...call, dialUntil }, begun, false, trial);
     const ended = Promise.allSettled([answer]).then(() => true); // the client must not keep the values
     if (breaker.trials === 1) this.#trialWait = firstWithin([ended], isFirst ? FIRST_TRIAL_WAIT : trial.wait, true);
     if (await firstWithin([ended], trial.wait)) return answer;
@@ -106,7 +107,8 @@ class Cluster {
     if (slowWait <= BRIEF_TIME) return undefined;
     const start = () => {
       if (!this.breaker.admitEarlyTrial()) return;
-      this.#send({ ...call, dialTimeout: BRIEF_TIME }, performance.now(), false, { wait: BRIEF_TIME }).catch(() => {});
+      const begun = performance.now();
+      this.#send({ ...call, dialUntil: () => begun + BRIEF_TIME }, begun, false, { wait: BRIEF_TIME }).catch(() => {});
     };
     return setTimeout(start, Math.max(this.limits.readTimeout - OPEN_AFTER, 0.75 * slowWait));
   }

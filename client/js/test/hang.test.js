@@ -95,6 +95,15 @@ describe("nodes that hang", { concurrency: true }, () => {
     }
   });
 
+  test("a later trial that gets no connection does not keep the process alive", async (t) => {
+    const full = Array(4).fill(`http://127.0.0.1:${await stoppedServer(t)}`); // they fill the backlog
+    const laterTrial = `cluster.breaker.trials = 0;
+      await cluster.send(${JSON.stringify(PAGE)}).catch((error) => console.log(error.message));`;
+    const program = afterATrial(full, 600_000, laterTrial);
+    const { stdout } = await promisify(execFile)(process.execPath, program, { timeout: 30_000 });
+    assert.equal(stdout, "unreachable\nno answer within 300 ms\n");
+  });
+
   test("a later trial finds a node whose connections take over a second", async (t) => {
     const listen = `const fs = require("node:fs");
       const server = require("node:http").createServer((_, response) => response.end('{"subjects":{}}'));
@@ -116,6 +125,8 @@ describe("nodes that hang", { concurrency: true }, () => {
     t.after(() => cluster.close());
     cluster.breaker.admit();
     Object.assign(cluster.breaker, { open: true, hang: true, tried: true });
+    const calls = setInterval(() => cluster.breaker.admit(), 100); // they begin no further trial
+    t.after(() => clearInterval(calls));
     await assert.rejects(cluster.send(PAGE), { message: "no answer within 300 ms" });
     await setTimeout(1000); // the time in which the node drops packets
     node.stdin.end();
