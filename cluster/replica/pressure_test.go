@@ -20,7 +20,9 @@ func TestWritersWaitOnlyForASnapshotThatIsDueAndMakesRoom(t *testing.T) {
 			return fixed, grownBounds(fixed, state, snapshot, added)
 		}
 		u := logUsage{grows: random.IntN(2) == 0, lowDisk: random.IntN(4) == 0, applied: int(randomSize(random))}
-		u.fixed, u.grown = boundsFor(randomSize(random), randomSize(random)-randomSize(random))
+		stateAtSnapshot := randomSize(random)
+		added := randomSize(random) - stateAtSnapshot
+		u.fixed, u.grown = boundsFor(randomSize(random), added)
 		u.used = u.applied // a leader has applied its log before it takes the next write
 		u.entries = random.IntN(u.applied/recordOverhead + 1)
 		inForce := u.fixed

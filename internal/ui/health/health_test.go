@@ -80,13 +80,6 @@ func TestEachClusterStateYieldsItsProblemAndWarningCodes(t *testing.T) {
 		{"a replica that fails in a loop", "replica-stopped/", func(c *Cluster) {
 			c.Checkup.Nodes[2].Behind, c.Nodes[2].Warnings = 1, []sysapi.Warning{{Kind: healthcode.ReplicaStopped.String(), Action: "repair"}}
 		}},
-		{"a shard that refuses writes", "writes-refused/", func(c *Cluster) {
-			c.Nodes[1].Warnings = []sysapi.Warning{{Kind: healthcode.WritesRefused.String(), Action: "read the log"}}
-		}},
-		{"refused writes for lack of a majority", "no-majority/", func(c *Cluster) {
-			c.Nodes[1].Warnings = []sysapi.Warning{{Kind: healthcode.WritesRefused.String(), Action: "read the log"}}
-			c.Shards[0].Majority = false
-		}},
 		{"no election can succeed", "node-down replica-stopped/", func(c *Cluster) {
 			c.Checkup.Nodes[1].Answers, c.Nodes[2].Warnings = false, []sysapi.Warning{{Kind: healthcode.ReplicaStopped.String(), Action: "repair"}}
 			c.Shards[0].Leader = ""
@@ -267,4 +260,12 @@ func TestLowMemoryAdviceIsToWaitIfCompactionCanReclaimIt(t *testing.T) {
 			t.Error(f)
 		}
 	}
+}
+
+func TestAShardThatRefusesWritesIsAProblemUnlessAnotherExplainsThat(t *testing.T) {
+	c := healthyCluster(3, 3)
+	c.Nodes[1].Warnings = []sysapi.Warning{{Kind: healthcode.WritesRefused.String(), Action: "read the log"}}
+	check(t, "with a majority", c.Judge(), "writes-refused/")
+	c.Shards[0].Majority = false
+	check(t, "without one", c.Judge(), "no-majority/")
 }
