@@ -25,8 +25,10 @@ func TestHistoriesOfEarlierReleasesReplayToTheSameState(t *testing.T) {
 	t.Run("d6e24556", func(t *testing.T) { replay(t, "history-6.golden.gz") })
 	t.Run("96e21171", func(t *testing.T) { replay(t, "history-7.golden.gz") })
 	t.Run("e4f86baa", func(t *testing.T) { replay(t, "history-8.golden.gz") })
+	t.Run("95b5d737", func(t *testing.T) { replay(t, "history-9.golden.gz") })
 }
 
+// replay reads four histories. A line is a command in hexadecimal, the state at that point after "~ ", or the last state after "= ".
 func replay(t *testing.T, name string) {
 	file, err := os.Open(filepath.Join("testdata", name))
 	if err != nil {
@@ -41,17 +43,19 @@ func replay(t *testing.T, name string) {
 	lines := bufio.NewScanner(unpacked)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
-		if want, end := strings.CutPrefix(lines.Text(), "= "); end {
+		if mark, want, isState := strings.Cut(lines.Text(), " "); isState {
 			var image bytes.Buffer
 			if _, err := m.Snapshot().WriteTo(&image); err != nil {
 				t.Fatal(err)
 			}
 			index, hash := m.Applied()
 			if got := fmt.Sprintf("%d %x %x", index, hash, sha256.Sum256(image.Bytes())); got != want {
-				t.Errorf("history %d: got %s, want %s", histories, got, want)
+				t.Fatalf("history %d: got %s, want %s", histories, got, want)
 			}
-			m, fed = New(), 0
-			histories++
+			if mark == "=" {
+				m, fed = New(), 0
+				histories++
+			}
 			continue
 		}
 		data, err := hex.DecodeString(lines.Text())
