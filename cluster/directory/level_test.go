@@ -143,7 +143,7 @@ func TestRaiseBootIncreasesTheBootNumberButNotTheCountOfStarts(t *testing.T) {
 }
 
 func TestTheFirstLevelIsKnownFromLevel8OnAndSurvivesARaiseAndASnapshot(t *testing.T) {
-	for first, known := range map[uint32]uint32{0: 0, 7: 0, 8: 8, 9: 9} {
+	for first, known := range map[uint32]uint32{0: 0, 7: 0, 8: 8, 9: 9, 10: 10} {
 		l := foundedAt(t, first)
 		l.do(&Command{RaiseLevel: &RaiseLevel{Level: Level, Incarnations: l.Load().ActiveIncarnations()}})
 		restored := New()

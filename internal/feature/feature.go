@@ -4,10 +4,10 @@ package feature
 
 // The levels that code needs as numbers.
 const (
-	Newest        = 9 // the newest that this program supports; to open the next level, add one
-	Recovered     = 1 // the lowest of a cluster after a recovery
-	FirstOfShards = 2 // the lowest that a shard stores
-	FirstOfExpiry = 8 // the lowest with [Level.ExpiredSlots]
+	Newest        = 10 // the newest that this program supports; to open the next level, add one
+	Recovered     = 1  // the lowest of a cluster after a recovery
+	FirstOfShards = 2  // the lowest that a shard stores
+	FirstOfExpiry = 8  // the lowest with [Level.ExpiredSlots]
 )
 
 // Level is the level of a cluster, or the newest that a program supports. Each method reports whether it has one feature.

@@ -19,6 +19,7 @@ func TestEveryFormatOfTheNodeFileMatchesItsGoldenFile(t *testing.T) {
 	compareGolden(t, 8, "node-8.golden")
 	compareGolden(t, 9, "node-9.golden")
 	compareGolden(t, 10, "node-10.golden")
+	compareGolden(t, 11, "node-11.golden")
 }
 
 func compareGolden(t *testing.T, format int, name string) {
