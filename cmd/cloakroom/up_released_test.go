@@ -305,6 +305,31 @@ func TestUpRestoresTheBackupsOfRelease070(t *testing.T) {
 	u.wantReaders(ada, 2, "staff-1")
 }
 
+// The release was stopped in order. Only complete_backup in up.json says that the newest backup has every write.
+func TestUpLoadsTheMemoryOnlyNodeOfRelease0110(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it starts a node twice")
+	}
+	t.Parallel()
+	u := newReleasedUser(t, "0.11.0")
+	u.replaceIn("up.json", "/tmp/up-0.11.0", u.Home)
+	u.replaceIn("node.yaml", "127.0.0.1:24360", u.Addrs[0], "127.0.0.1:24361", u.Addrs[1], "127.0.0.1:24362", u.Addrs[2])
+	p := u.Start()
+	u.unsealMoved(p, "my shop/share")
+	u.Ready(p)
+	u.Await(p, "which has 2")
+	u.resolves(u.Shell("cat ada.id"), "")
+	u.Shell(`echo '{"email":"cem@example.org"}' | cloakroom deposit`) // after a loss, a new unique value would get 503
+	u.Shell(fmt.Sprint("cloakroom settings set level ", directory.Level, asOperator))
+	p.End(syscall.SIGTERM)
+
+	p = u.Start()
+	u.Ready(p)
+	u.Await(p, "which has 3")
+	u.Shell("cloakroom health --wait" + asOperator)
+	u.Shell("test ! -e 'my shop/data/shards'")
+}
+
 func TestAnUpgradedNodeAdvisesTheCommandThatFinishesTheUpgrade(t *testing.T) {
 	t.Parallel()
 	u := newReleasedUser(t, "0.5.0")
