@@ -13,16 +13,17 @@ import (
 
 // The commits of the releases that run beside the current program in upgrade tests.
 const (
-	firstRelease   = "ddb4a28"  // cluster level 0
-	secondRelease  = "e43c20e"  // cluster level 1
-	thirdRelease   = "00dea4a8" // cluster level 2
-	fourthRelease  = "891a5037" // cluster level 3
-	fifthRelease   = "f42c6efb" // cluster level 4
-	sixthRelease   = "b2196e02" // cluster level 5
-	seventhRelease = "d6e24556" // cluster level 6
-	eighthRelease  = "7b6084f1" // cluster level 6
-	ninthRelease   = "96e21171" // cluster level 7
-	tenthRelease   = "e4f86baa" // cluster level 8
+	firstRelease    = "ddb4a28"  // cluster level 0
+	secondRelease   = "e43c20e"  // cluster level 1
+	thirdRelease    = "00dea4a8" // cluster level 2
+	fourthRelease   = "891a5037" // cluster level 3
+	fifthRelease    = "f42c6efb" // cluster level 4
+	sixthRelease    = "b2196e02" // cluster level 5
+	seventhRelease  = "d6e24556" // cluster level 6
+	eighthRelease   = "7b6084f1" // cluster level 6
+	ninthRelease    = "96e21171" // cluster level 7
+	tenthRelease    = "e4f86baa" // cluster level 8
+	eleventhRelease = "95b5d737" // cluster level 9
 )
 
 // releaseArchive returns the path of a tar file with a release's source. That is COMMIT.tar in the folder that RELEASES

@@ -88,6 +88,12 @@ func TestIntegrationUpgradeFromTheTenthRelease(t *testing.T) {
 	upgrade(t, buildRelease(t, tenthRelease), 8)
 }
 
+func TestIntegrationUpgradeFromTheEleventhRelease(t *testing.T) {
+	integration(t)
+	t.Parallel()
+	upgrade(t, buildRelease(t, eleventhRelease), 9)
+}
+
 // upgrade begins with the program old, whose highest level is from.
 func upgrade(t *testing.T, old string, from int) {
 	today, level := program(t, ""), fmt.Sprint(directory.Level)
@@ -115,6 +121,9 @@ func upgrade(t *testing.T, old string, from int) {
 	}
 	if from >= 5 {
 		check, revert = storeAtLevel5(t, f, check, revert)
+	}
+	if from >= 9 {
+		check = bindWorker(t, f, check)
 	}
 	load := f.StartLoad(worker, 4, 40*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 30)
