@@ -36,6 +36,10 @@ type Approval struct {
 	At          int64  `json:"at"`          // unix seconds
 	Expires     int64  `json:"expires"`     // unix seconds
 	ApprovedBy  string `json:"approved_by,omitempty"`
+
+	// Since cluster level 10. The hash covers neither.
+	Target Target `json:"target,omitzero"`
+	Seen   Digest `json:"seen,omitzero"` // the [View.DependencyHash] in the view from which Description was made
 }
 
 // DecideApproval gives an approval, or rejects it.
@@ -79,6 +83,7 @@ func (v *View) mayCall(name string, at int64) bool {
 	return p != nil && p.Live() && (p.Grant.Expires == 0 || at < p.Grant.Expires)
 }
 
+// askApproval files a request. If an earlier one for that action has ended early, the result's Detail says why.
 func askApproval(next *View, ask *Approval) Result {
 	switch {
 	case !cloakroom.ValidName(ask.Kind) || ask.ApprovedBy != "" || ask.Description == "" || len(ask.Description) > MaxDescriptionBytes:
@@ -89,6 +94,10 @@ func askApproval(next *View, ask *Approval) Result {
 		return denied("the asker is not a live principal")
 	case next.ApprovalLike(ask) != nil:
 		return already()
+	case ask.Seen != Digest{} && ask.Seen != next.DependencyHash(ask):
+		return conflict("somebody has just changed what this is about: repeat the command")
+	case ask.Seen == Digest{} && next.Features().ApprovalTargets(): // the node did not know the level yet
+		ask = next.withTarget(ask)
 	}
 	next.dropApprovals(func(a *Approval) bool { return !next.ApprovalValid(a, ask.At) })
 	own := 0
@@ -101,11 +110,22 @@ func askApproval(next *View, ask *Approval) Result {
 		return Result{Code: Exhausted, Detail: fmt.Sprintf("a principal can have %d approvals and a cluster %d: remove some with 'cloakroom approvals reject'", MaxApprovalsEach, MaxApprovals)}
 	}
 	next.Approvals = append(next.Approvals, ask)
-	return Result{}
+	return Result{Detail: next.takeEnded(ask.key(), ask.At)}
+}
+
+// approvalAt returns the index of the approval with that hash, or -1.
+func (v *View) approvalAt(hash Digest) int {
+	return slices.IndexFunc(v.Approvals, func(a *Approval) bool { return v.ApprovalHash(a) == hash })
 }
 
 func decideApproval(next *View, cmd *DecideApproval) Result {
-	at := slices.IndexFunc(next.Approvals, func(a *Approval) bool { return next.ApprovalHash(a) == cmd.Hash })
+	at := next.approvalAt(cmd.Hash)
+	if reason := next.whyEnded(cmd.Hash); at < 0 && reason != "" {
+		if cmd.Reject {
+			return already()
+		}
+		return notFound("the request has ended, because " + reason + ". Its requester can repeat the command, which prints a new hash")
+	}
 	if at < 0 || !cmd.Reject && !next.ApprovalValid(next.Approvals[at], cmd.At) {
 		return notFound("nothing with that hash waits; 'cloakroom approvals list' shows what does")
 	}

@@ -49,6 +49,8 @@ func change(next *View, cmd *Command) Result {
 		return updateGrant(next, cmd.UpdateGrant)
 	case cmd.DecideApproval != nil:
 		return decideApproval(next, cmd.DecideApproval)
+	case cmd.SpendApproval != nil:
+		return spendApproval(next, cmd.SpendApproval)
 	case cmd.PutPlatform != nil:
 		return putPlatform(next, cmd.PutPlatform)
 	case cmd.RemovePlatform != nil:
@@ -211,7 +213,7 @@ func setSchema(next *View, cmd *SetSchema) Result {
 	if needs, content := next.schemaNeedsSecond(cmd); needs && !next.consumeApproval(KindSchema, content) {
 		return denied("this change of the schema needs a second person: repeat the call")
 	}
-	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindSchema }) // they were requested for the old schema
+	next.dropBelowLevel10(func(a *Approval) bool { return a.Kind == KindSchema }) // they were requested for the old schema
 	next.carryRetention(schema, cmd)
 	next.carryRestore(schema, cmd)
 	next.Minting.note(next, schema.showsMore(next.Schema), next.Schema.showsMore(schema))

@@ -57,6 +57,7 @@ type Command struct {
 	SuspendPrincipal *SuspendPrincipal `json:"suspend_principal,omitempty"`
 	AskApproval      *Approval         `json:"ask_approval,omitempty"`
 	DecideApproval   *DecideApproval   `json:"decide_approval,omitempty"`
+	SpendApproval    *SpendApproval    `json:"spend_approval,omitempty"`
 	ConfirmPrincipal *ConfirmPrincipal `json:"confirm_principal,omitempty"`
 	UpdateGrant      *UpdateGrant      `json:"update_grant,omitempty"`
 
@@ -199,7 +200,7 @@ func (c *Command) members() int {
 	for _, set := range []bool{c.Init != nil, c.SetSchema != nil, c.PutPrincipal != nil,
 		c.RevokePrincipal != nil, c.SuspendPrincipal != nil, c.RequestPrincipal != nil,
 		c.ApprovePrincipal != nil, c.PutDomain != nil, c.SetSettings != nil, c.SetFlags != nil,
-		c.AskApproval != nil, c.DecideApproval != nil, c.ConfirmPrincipal != nil, c.UpdateGrant != nil,
+		c.AskApproval != nil, c.DecideApproval != nil, c.SpendApproval != nil, c.ConfirmPrincipal != nil, c.UpdateGrant != nil,
 		c.Debit != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
 		c.PutCanary != nil, c.DropCanary != nil, c.NoteBackup != nil, c.PutBackupStore != nil, c.AcceptRestore != nil,
 		c.NoteAuditSaved != nil, c.NoteAuditTime != nil, c.AcceptAuditLoss != nil,

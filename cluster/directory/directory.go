@@ -129,6 +129,7 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	if result.Code != Done {
 		return result.withEpochs(old)
 	}
+	next.endOutdated(old)
 	if cmd.SetBudgets != nil {
 		m.spending.applyBudgetChange(&next, cmd.SetBudgets)
 	} else if u := cmd.UpdateGrant; u != nil {

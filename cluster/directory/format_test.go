@@ -90,6 +90,10 @@ func samples() map[string]*Command {
 		"exchange-code":  {ExchangeCode: &ExchangeCode{Code: Digest{8}, Credential: Digest{9}, At: asked}},
 		"put-audit-head": putHead(headOf("n1", 1, 7)),
 
+		"spend-approval": {SpendApproval: &SpendApproval{Hash: Digest{5}}},
+		"ask-approval-target": {AskApproval: &Approval{Kind: KindToken, Description: "something", Content: Digest{1}, By: "access-1", At: asked,
+			Expires: asked + 60, Seen: Digest{2}, Target: Target{Principal: "web", Platform: "k8s", Fields: []cloakroom.FieldNumber{2, 3}, Logins: []Digest{{4}}}}},
+
 		"put-audit-head-kept": putTrimmedHead(),
 		"note-audit-saved":    noteSaved(6),
 		"note-audit-time":     {NoteAuditTime: &NoteAuditTime{Epoch: 3, At: 5, Until: 7}},

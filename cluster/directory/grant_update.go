@@ -132,10 +132,10 @@ func updateGrant(next *View, cmd *UpdateGrant) Result {
 			return denied("a wider grant needs a second person: repeat the command")
 		}
 		// An approval of a new bearer token was given for the old grant. Such approvals name no principal, so all are dropped.
-		next.dropApprovals(func(a *Approval) bool { return a.Kind == KindToken })
+		next.dropBelowLevel10(func(a *Approval) bool { return a.Kind == KindToken })
 	}
 	// Drop approvals whose descriptions showed the old grant.
-	next.dropApprovals(func(a *Approval) bool {
+	next.dropBelowLevel10(func(a *Approval) bool {
 		return (a.Kind == KindResume || a.Kind == KindConfirm) && a.Content == PrincipalContent(cmd.Name)
 	})
 	next.replacePrincipal(at, p)

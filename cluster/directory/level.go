@@ -93,7 +93,11 @@ func raiseLevel(next *View, cmd *RaiseLevel) Result {
 	case !slices.Equal(cmd.Incarnations, next.ActiveIncarnations()):
 		return conflict("another node has come since the nodes were asked")
 	}
+	hadTargets := next.Features().ApprovalTargets()
 	next.Settings.Level = cmd.Level
+	if !hadTargets && next.Features().ApprovalTargets() {
+		next.addTargets()
+	}
 	return Result{}
 }
 

@@ -77,7 +77,9 @@ func (m *Machine) aloneView(s *Survivor) (*View, error) {
 	}
 	next.Settings.Level = max(next.Settings.Level, feature.Recovered)
 	next.SealingNumber += min(subkeyGap, math.MaxUint32-next.SealingNumber)
-	next.JoinTokens, next.Requests = nil, nil // lost commands may have used or withdrawn them
+	// Lost commands may have used or withdrawn any join token, request or approval.
+	next.JoinTokens = nil
+	next.endApprovals(func(*Approval) string { return "the cluster was restored or recovered" })
 	own := s.Node
 	for _, n := range slices.Clone(next.Nodes) {
 		if n.Active() && n.Address != own.Address && !slices.Contains(next.Lineage.Left, n.Address) {

@@ -60,11 +60,8 @@ func (p *Platform) Hash() Digest { return hashOf(p) }
 // nobody can keep an approval until the platform has more rights.
 func (cmd *PutPlatform) Content(v *View) Digest {
 	var old Platform
-	if p := v.Platform(cmd.Platform.Name); p != nil {
-		old = *p
-	}
-	if old.KeysURL != "" {
-		old.Keys = nil // the nodes change them at any time
+	if v.Platform(cmd.Platform.Name) != nil {
+		old = v.approvedEntry(cmd.Platform.Name)
 	}
 	return hashOf([]any{cmd, old, v.BoundTo(cmd.Platform.Name, 0)})
 }
@@ -169,7 +166,7 @@ func removePlatform(next *View, cmd *RemovePlatform) Result {
 	next.Platforms = slices.Delete(slices.Clone(next.Platforms), at, at+1)
 	next.noteTrust(cmd.Name, false)
 	// With an approved change, one person could bring the platform back. Approvals do not name theirs, so all are dropped.
-	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindPlatform })
+	next.dropBelowLevel10(func(a *Approval) bool { return a.Kind == KindPlatform })
 	return Result{}
 }
 

@@ -159,6 +159,7 @@ func requestPrincipal(next *View, ask *Request) Result {
 		return Result{Code: Exhausted, Detail: fmt.Sprintf("more than %d requests wait", MaxRequests)}
 	}
 	next.Requests = slices.Insert(waiting, at, &r)
+	next.takeEnded(requestKey(r.Name), r.At)
 	return Result{}
 }
 
@@ -201,6 +202,9 @@ func approvePrincipal(next *View, cmd *ApprovePrincipal) Result {
 		return already() // a repeat succeeds for any caller
 	}
 	at, there := next.requestAt(cmd.Name)
+	if reason := next.whyEnded(cmd.Hash); !there && reason != "" {
+		return notFound("the request has ended, because " + reason + ". Its requester can repeat 'cloakroom principals create', which prints a new hash")
+	}
 	if !there || next.Requests[at].Expires <= cmd.At {
 		return notFound("no request of that name waits")
 	}
@@ -244,7 +248,7 @@ func suspendPrincipal(next *View, cmd *SuspendPrincipal) Result {
 	case !cmd.Suspended && next.Settings.Strict && next.RegrantNeedsSecond(next.Principals[at]) && !next.consumeApproval(KindResume, PrincipalContent(cmd.Name)):
 		return denied("resuming this principal needs a second person: repeat the command")
 	}
-	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindResume && a.Content == PrincipalContent(cmd.Name) })
+	next.dropBelowLevel10(func(a *Approval) bool { return a.Kind == KindResume && a.Content == PrincipalContent(cmd.Name) })
 	p := *next.Principals[at]
 	p.Suspended = cmd.Suspended
 	next.replacePrincipal(at, &p)
@@ -260,6 +264,9 @@ func revokePrincipal(next *View, cmd *RevokePrincipal) Result {
 	if !there {
 		if at, there = next.requestAt(cmd.Name); there {
 			next.Requests = slices.Delete(slices.Clone(next.Requests), at, at+1)
+			return Result{}
+		}
+		if next.takeEnded(requestKey(cmd.Name), 0) != "" {
 			return Result{}
 		}
 		return notFound("no such principal")

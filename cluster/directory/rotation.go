@@ -96,12 +96,12 @@ func rotateToken(next *View, cmd *RotateToken) Result {
 		return denied("a new token for this grant needs a second person")
 	}
 	// An approval to confirm or resume the principal was meant for the holder of the old token.
-	next.dropApprovals(func(a *Approval) bool { return a.Content == PrincipalContent(p.Name) })
+	next.dropBelowLevel10(func(a *Approval) bool { return a.Content == PrincipalContent(p.Name) })
 	var ends int64
 	if cmd.OverlapSec > 0 {
 		ends = cmd.At + cmd.OverlapSec
 	} else { // the old token may be stolen, and the thief's approvals would count again after a resume
-		next.dropApprovals(func(a *Approval) bool { return a.By == p.Name || a.ApprovedBy == p.Name })
+		next.dropBelowLevel10(func(a *Approval) bool { return a.By == p.Name || a.ApprovedBy == p.Name })
 	}
 	replaced := OldToken{Credential: p.Credential, Ends: ends, Workload: p.Workload}
 	if p.Wrapped() {

@@ -173,7 +173,7 @@ func (v *View) readersOf(f *Field) string {
 	const most = 20
 	var names []string
 	for _, p := range v.Principals {
-		if g := &p.Grant; !p.Revoked && g.ReadsValues() && (g.AllFields || slices.Contains(g.Fields, f.Number)) &&
+		if g := &p.Grant; !p.Revoked && g.readsField(f.Number) &&
 			(len(g.Purposes) == 0 || slices.ContainsFunc(f.Purposes, func(p string) bool { return slices.Contains(g.Purposes, p) })) {
 			names = append(names, p.Name)
 		}

@@ -22,6 +22,7 @@ type View struct {
 	Principals []*Principal `json:"principals"`          // sorted by name, revoked ones included
 	Requests   []*Request   `json:"requests,omitempty"`  // requests for new principals, sorted by name; some may have expired
 	Approvals  []*Approval  `json:"approvals,omitempty"` // approvals of actions, oldest first; some may have expired
+	Ended      []Ended      `json:"ended,omitempty"`     // why requests and approvals have ended early, oldest first; since level 10
 	Platforms  []Platform   `json:"platforms,omitempty"` // sorted by name
 
 	Nodes     []NodeInfo                          `json:"nodes"`     // sorted by name

@@ -88,3 +88,5 @@ func (l Level) ReadReplicas() bool { return l >= 8 } // the setting cluster.read
 
 func (l Level) StoredFounding() bool { return l >= 9 } // a new cluster stores the level at which it was founded
 func (l Level) Workloads() bool      { return l >= 9 } // a principal can be bound to the JWTs of a trusted platform
+
+func (l Level) ApprovalTargets() bool { return l >= 10 } // an approval names what it is about, and ends when that changes
