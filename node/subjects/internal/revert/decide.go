@@ -77,7 +77,7 @@ func decide(f *facts, others relations, order *sysapi.RevertOrder) (d decision) 
 	if f.erasure != nil && f.erasure.First != (directory.ID{}) {
 		return decision{replaced: true, vacate: others.damaged}
 	}
-	cancel, reason := decideErasure(f)
+	cancel, reason := decideErasure(f, order)
 	d.cancel = cancel && !others.successorLeft
 	if others.givesBack {
 		return decision{replaced: true, vacate: others.damaged, cancel: d.cancel}
@@ -116,7 +116,7 @@ func decide(f *facts, others relations, order *sysapi.RevertOrder) (d decision) 
 }
 
 // decideErasure keeps a scheduled erasure that was also requested outside the damage. It repeats an interrupted cancellation.
-func decideErasure(f *facts) (cancel bool, reason string) {
+func decideErasure(f *facts, order *sysapi.RevertOrder) (cancel bool, reason string) {
 	requests, wanted := f.history.erasure()
 	damage := append(requests.damage, f.first())[0]
 	switch {
@@ -124,7 +124,12 @@ func decideErasure(f *facts) (cancel bool, reason string) {
 		return false, ""
 	case f.erasure == nil && wanted:
 		return false, sysapi.SkipErasureLost
-	case f.erasure != nil && (wanted || dates.FromUnix(f.erasure.Since).Before(damage.Truncate(time.Second))):
+	case f.erasure == nil:
+		return true, ""
+	}
+	since := dates.FromUnix(f.erasure.Since)
+	hiddenByGap := order.AcceptGaps && since.After(f.end) // the audit logs may lack this later request
+	if wanted || hiddenByGap || since.Before(damage.Truncate(time.Second)) {
 		return false, sysapi.SkipErasureStands
 	}
 	return true, ""

@@ -59,7 +59,7 @@ func takeBack(p *person, o *sysapi.RevertOrder) {
 // damagedPerson has an address in a backup of 4 o'clock, which a script has overwritten at 6.
 func damagedPerson(order *sysapi.RevertOrder, changes ...change) *person {
 	stored := command.SubjectRecord{Version: cloakroom.Version{1}}
-	p := &person{facts: facts{head: stored, old: stored,
+	p := &person{facts: facts{head: stored, old: stored, end: at(8),
 		rows:    []sysapi.Damage{{Fields: []string{"email"}, First: at(6), Last: at(6)}},
 		fields:  []field{{Value: store.Value{Field: email, Encrypted: []byte{1}}, saved: at(4)}},
 		history: history{Writes: map[string]audittrail.Writes{"email": written(0, 6)}}}}
@@ -122,6 +122,7 @@ func TestDecideUndoesOnlyTheDamageAndReportsWhatItSkips(t *testing.T) {
 		{"scheduled by the damage", "cancel write", []change{scheduled}},
 		{"scheduled before", "erasure-stands write", []change{scheduledAt(2)}},
 		{"requested since", "erasure-stands write", []change{scheduled, takeBack, wrote(requested, 7, 6)}},
+		{"requested after the revert, in a gap", "erasure-stands write", []change{scheduledAt(9), func(_ *person, o *sysapi.RevertOrder) { o.AcceptGaps = true }}},
 		{"a withdrawn request", "cancel write", []change{scheduled, wrote(requested, 4, 6), wrote(cancelled, 5)}},
 		{"cancelled already", "write", []change{scheduled, lifted}},
 		{"an interrupted cancellation", "cancel write", []change{scheduled, lifted, unfinished(cancelErase)}},

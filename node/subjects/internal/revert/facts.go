@@ -22,6 +22,7 @@ const (
 // facts is what the list, the backups, the cluster and the audit logs say about one person.
 type facts struct {
 	rows      []sysapi.Damage
+	end       time.Time             // when the revert was asked for; no row goes beyond it
 	head, old command.SubjectRecord // now and in a usable backup; zero if there is none
 	held      bool
 	fields    []field // those that the rows ask for

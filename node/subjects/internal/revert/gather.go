@@ -28,6 +28,7 @@ type gatherer struct {
 	from     map[cloakroom.RecordToken]int    // the number of the backup from which each of the people's records comes
 	old      map[cloakroom.RecordToken][]byte // those records
 	searched time.Time                        // when readHistory began
+	end      time.Time                        // no later change is undone
 }
 
 func (c *call) gather(ctx context.Context, backups io.Reader) (*gatherer, error) {
@@ -36,7 +37,7 @@ func (c *call) gather(ctx context.Context, backups io.Reader) (*gatherer, error)
 		return nil, err
 	}
 	read := func(context.Context) error { return g.read(backups) }
-	return g, runSteps(ctx, g.find, g.choose, read, g.compare, g.readHistory, g.readLedger, g.readFlags)
+	return g, runSteps(ctx, g.find, g.choose, read, g.limitPeriod, g.compare, g.readHistory, g.readLedger, g.readFlags)
 }
 
 func (g *gatherer) find(ctx context.Context) error {
