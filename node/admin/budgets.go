@@ -32,7 +32,14 @@ func (s *Service) SetBudgets(ctx context.Context, caller, name string, change sy
 	}
 	cmd := &directory.SetBudgets{Name: name, Budgets: budgets, Unblock: change.Unblock, By: caller}
 	if old := p.Grant.Budgets; cmd.Loosens(old) && !p.Revoked {
-		action := approval.Action{Kind: directory.KindBudget, By: caller, Content: cmd.Content(old), Description: describeBudgets(cmd, old)}
+		action := approval.Action{
+			Kind:        directory.KindBudget,
+			By:          caller,
+			Content:     cmd.Content(old),
+			Description: describeBudgets(cmd, old),
+			Target:      view.PrincipalTarget(name, &p.Grant),
+			View:        view,
+		}
 		if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
 			return err
 		}

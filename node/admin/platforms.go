@@ -39,11 +39,18 @@ func (s *Service) SetPlatform(ctx context.Context, caller string, want *sysapi.P
 	checked := view.CheckPlatform(cmd)
 	err = refusalOf(checked)
 	if checked.Code == directory.Done {
-		what := describePlatform(want, view.BoundTo(p.Name, s.cluster.Now().Unix()))
+		what := describePlatform(view, want, s.cluster.Now().Unix())
 		if view.KeepsKeys(cmd) {
 			what += "\nIts present keys stay valid until that address has answered."
 		}
-		action := approval.Action{Kind: directory.KindPlatform, By: caller, Content: cmd.Content(view), Description: what}
+		action := approval.Action{
+			Kind:        directory.KindPlatform,
+			By:          caller,
+			Content:     cmd.Content(view),
+			Description: what,
+			Target:      directory.Target{Platform: p.Name},
+			View:        view,
+		}
 		err = approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action)
 	}
 	if err == nil {
@@ -106,14 +113,40 @@ func keySource(p *sysapi.Platform) string {
 	return "the keys at " + p.KeysURL + ", verified by the CA in the file " + hashOf(p.CA)
 }
 
-func describePlatform(p *sysapi.Platform, bound []string) string {
-	const maxNamed = 100
+// describePlatform tells an approver who can act through a platform. now is in Unix seconds.
+func describePlatform(view *directory.View, p *sysapi.Platform, now int64) string {
 	what := fmt.Sprintf("Trust the platform %s: JWTs with the iss %+q and %s.\n", p.Name, p.Iss, keySource(p)) +
 		"Confirm that with the platform's owner, who can act as every principal that is bound to it."
-	if len(bound) > 0 {
-		what += fmt.Sprintf("\nPrincipals that are bound to it (%d): %s", len(bound), strings.Join(bound[:min(len(bound), maxNamed)], ", "))
+	// One person can bind any number of harmless principals, which must not push the others out of the text.
+	var approved, madeAlone []string
+	for _, name := range view.BoundTo(p.Name, now) {
+		if view.MadeAlone(view.PrincipalNamed(name)) {
+			madeAlone = append(madeAlone, name)
+		} else {
+			approved = append(approved, name)
+		}
 	}
-	return what
+	var requested []string
+	for _, r := range view.Requests {
+		if r.Workload.Platform == p.Name && now < r.Expires {
+			requested = append(requested, r.Name)
+		}
+	}
+	what += namesLine("Principals that are bound to it", append(approved, madeAlone...), "platforms list")
+	return what + namesLine("Waiting requests that name it", requested, "principals requests")
+}
+
+// namesLine returns a further line of a description, or "" without names. command lists all of them.
+func namesLine(label string, names []string, command string) string {
+	const maxNamed = 100
+	if len(names) == 0 {
+		return ""
+	}
+	line := fmt.Sprintf("\n%s (%d): %s", label, len(names), strings.Join(names[:min(len(names), maxNamed)], ", "))
+	if len(names) > maxNamed {
+		line += fmt.Sprintf(", and %d more, which 'cloakroom %s' shows", len(names)-maxNamed, command)
+	}
+	return line
 }
 
 // RemovePlatform returns when no node accepts the JWTs of a platform.

@@ -223,7 +223,7 @@ func setDualControl(s *directory.Settings, value string) error {
 // approveSettings requires a second person's approval for a change that loosens the settings. It also
 // refuses to turn on dual control with fewer than two approvers.
 func (s *Service) approveSettings(ctx context.Context, caller string, view *directory.View, next *directory.Settings) error {
-	action := approval.Action{By: caller}
+	action := approval.Action{By: caller, View: view}
 	switch old := &view.Settings; {
 	case old.Strict && !next.Strict:
 		action.Kind, action.Description = directory.KindLenient,

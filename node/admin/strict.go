@@ -49,7 +49,14 @@ func (s *Service) actionOn(view *directory.View, p *directory.Principal, g *dire
 	if !view.Features().BrowserGrantEpochs() && (kind == directory.KindResume || kind == directory.KindGrant) && slices.Contains(g.Actions, actions.Delegate) {
 		what += "\nBelow level 3, its browser grants of the last ten minutes get back the rights that this gives back."
 	}
-	return approval.Action{Kind: kind, By: caller, Content: directory.PrincipalContent(p.Name), Description: what + "\nIts grant: " + string(grant)}
+	return approval.Action{
+		Kind:        kind,
+		By:          caller,
+		Content:     directory.PrincipalContent(p.Name),
+		Description: what + "\nIts grant: " + string(grant),
+		Target:      view.PrincipalTarget(p.Name, g),
+		View:        view,
+	}
 }
 
 // accessStatus reports the grants that deserve a review at now, in unix seconds. Suspended principals

@@ -43,6 +43,7 @@ func (s *Service) Rotate(ctx context.Context, caller, name string, want sysapi.R
 	if p := view.PrincipalNamed(name); checked.Code == directory.Done && view.TokenNeedsSecond(p) {
 		action := s.actionOn(view, p, &p.Grant, directory.KindToken, caller, describeRotation(view, p, cmd, want.TokenHash))
 		action.Content = cmd.Content()
+		action.Target.Platform = cmd.Workload.Platform
 		err = approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action)
 	}
 	if err == nil {

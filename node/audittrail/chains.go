@@ -170,6 +170,12 @@ func (t *Trail) AcceptLoss(ctx context.Context, caller string, req sysapi.AuditL
 		cmd.Losses = append(cmd.Losses, loss)
 		what += "\n" + l.String()
 	}
+	isNew := func(l directory.AuditLoss) bool {
+		return !slices.ContainsFunc(t.cluster.AuditState().Accepted, l.SameEntries)
+	}
+	if !slices.ContainsFunc(cmd.Losses, isNew) {
+		return nil // a repeat, whose approval is used up
+	}
 	content := sha256.Sum256(fmt.Appendf(nil, "%#v", req)) // not secret: numbers and hashes of entries
 	action := approval.Action{Kind: "audit-loss", By: caller, Content: content, Description: what}
 	if err := approval.Require(ctx, t.cluster, now, action); err != nil {
@@ -178,6 +184,7 @@ func (t *Trail) AcceptLoss(ctx context.Context, caller string, req sysapi.AuditL
 	if err := t.cluster.Order(ctx, &directory.Command{AcceptAuditLoss: &cmd}); err != nil {
 		return err
 	}
+	_ = approval.Spend(ctx, t.cluster, now, action) // if it stays, it can only accept the same loss again
 	// The command changes no view, so Order has not waited for this node. The loss is accepted even if the wait fails.
 	last := cmd.Losses[len(cmd.Losses)-1]
 	applied := func() bool { return slices.ContainsFunc(t.cluster.AuditState().Accepted, last.SameEntries) }

@@ -7,6 +7,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/node/api"
+	"cloakroom/node/approval"
 	"cloakroom/node/subjects/internal/flags"
 	"cloakroom/node/subjects/internal/store"
 )
@@ -21,8 +22,9 @@ func (r Rights) CancelErasure(ctx context.Context, req *api.Request, id cloakroo
 		return nil, err
 	}
 	p, err := r.s.flags.Find(ctx, c, id)
+	var approved approval.Action
 	if err == nil && req.TakeBack {
-		err = r.s.allowTakeBack(ctx, c, &p)
+		approved, err = r.s.allowTakeBack(ctx, c, &p)
 	}
 	if err != nil {
 		return nil, r.s.access.Refuse(entry, err)
@@ -42,7 +44,7 @@ func (r Rights) CancelErasure(ctx context.Context, req *api.Request, id cloakroo
 		status.State = "cancelled"
 	}
 	if req.TakeBack {
-		if err := r.s.takeBack(ctx, c, entry.Entry, &p, &status); err != nil {
+		if err := r.s.takeBack(ctx, c, entry.Entry, &p, approved, &status); err != nil {
 			return nil, flags.Unconfirmed(err)
 		}
 	}

@@ -47,60 +47,71 @@ func (s *Service) checkNoSourceTaken(p *flags.Person) error {
 }
 
 // allowTakeBack checks that c may take the sources of a person back, as for replacing a source. It requires an
-// approval and charges the erasure of the successors, but changes no person.
-func (s *Service) allowTakeBack(ctx context.Context, c *access.Caller, p *flags.Person) error {
+// approval and charges the erasure of the successors, but changes no person. It returns the approved action, which is
+// zero if the call repeats one that has succeeded.
+func (s *Service) allowTakeBack(ctx context.Context, c *access.Caller, p *flags.Person) (action approval.Action, _ error) {
 	if !s.cluster.Directory().Features().TakeBack() {
-		return errTakeBackLevel
+		return action, errTakeBackLevel
 	}
 	if err := s.flags.CatchUp(ctx); err != nil {
-		return err
+		return action, err
 	}
 	plan, err := s.mover().Plan(ctx, p.ID)
 	switch {
 	case err != nil:
-		return err
+		return action, err
 	case p.Record.Erased:
-		return errTooLate
+		return action, errTooLate
 	case len(plan.Sources) == 0:
-		return s.checkNoSourceTaken(p)
+		return action, s.checkNoSourceTaken(p)
 	}
-	content := sha256.New() // not secret: pseudonyms and keyed hashes
-	content.Write(p.ID[:])
 	for _, source := range plan.Sources {
 		isIssuer := func(issuer string) bool { return s.records.IssuerTag(p.ID, []byte(issuer)) == source.Issuer }
 		if !c.CoversIssuer(isIssuer) {
-			return errIssuerNotGranted
+			return action, errIssuerNotGranted
 		}
-		content.Write(source.Handle[:])
 	}
 	if slices.ContainsFunc(plan.Successors, func(other flags.Person) bool { return !other.VisibleTo(c) }) {
-		return takeback.ErrOtherPerson
+		return action, takeback.ErrOtherPerson
 	}
 	if err := s.mover().Err(&plan); err != nil {
-		return err
+		return action, err
 	}
-	sum := [sha256.Size]byte(content.Sum(nil))
-	description := fmt.Sprintf("With --take-back: take one person's login from the person whom it has created since, "+
-		"and schedule the erasure of that person. The fingerprint of person and login is %.8x.", sum)
-	action := approval.Action{Kind: "take-back", By: c.Principal, Content: sum, Description: description}
+	action = takeBackAction(c.Principal, p.ID, plan.Sources)
 	if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
-		return err
+		return action, err
 	}
 	for _, other := range plan.Successors {
 		if err := s.writer.ChargeErasure(ctx, c, other.ID, &other.Subject); err != nil {
-			return err
+			return action, err
 		}
 	}
-	return nil
+	return action, nil
+}
+
+// takeBackAction returns what a second person approves: that the person id gets these sources back.
+func takeBackAction(by string, id cloakroom.Pseudonym, sources []takeback.LostSource) approval.Action {
+	action := approval.Action{Kind: "take-back", By: by}
+	content := sha256.New() // not secret: pseudonyms and keyed hashes
+	content.Write(id[:])
+	for _, source := range sources {
+		content.Write(source.Handle[:])
+		action.Target.Logins = append(action.Target.Logins, loginDigest(id, source.Issuer))
+	}
+	action.Content = directory.Digest(content.Sum(nil))
+	action.Description = fmt.Sprintf("With --take-back: take one person's login from the person whom it has created since, "+
+		"and schedule the erasure of that person. The fingerprint of person and login is %x.", action.Content[:8])
+	return action
 }
 
 // takeBack gives p, whose erasure was just cancelled, the sources (logins) that other people have got meanwhile, and
-// updates the status.
+// updates the status. It uses up the approval of the action.
 func (s *Service) takeBack(ctx context.Context, c *access.Caller, entry audit.Entry, p *flags.Person,
-	status *erasureStatus) error {
+	action approval.Action, status *erasureStatus) error {
 	if err := s.mover().Run(ctx, entry, p.ID, c.EraseDelay()); err != nil {
 		return err
 	}
+	s.spendApproval(ctx, action)
 	now, err := s.store.Find(ctx, c.Rules, nil, p.ID)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
 	"cloakroom/node/approval"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
@@ -33,9 +34,13 @@ func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 		return err
 	}
 	now, err := s.store.Follow(ctx, store.Linearizable, t.handle)
-	switch {
-	case err != nil, now.Known && now.ID == person.ID:
+	if err != nil {
 		return err
+	}
+	t.action = s.replacement(t, person.ID, now.Handle)
+	switch {
+	case now.Known && now.ID == person.ID:
+		return nil
 	case s.store.MayBeLost(&now):
 		return store.ErrMayBeLost
 	case person.Record.Held:
@@ -55,10 +60,7 @@ func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 	if err != nil {
 		return err
 	}
-	// The handle is a keyed hash, so the digest lets nobody test guesses at the source.
-	content := securemem.SHA256(slices.Concat(person.ID[:], now.Handle[:]))
-	if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), approval.Action{Kind: "replace-source", By: t.entry.Principal, Content: content,
-		Description: fmt.Sprintf("Give one person's accounts to another login. The fingerprint of person and login is %.8x.", content)}); err != nil {
+	if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), t.action); err != nil {
 		return err
 	}
 	if other != nil {
@@ -83,6 +85,22 @@ func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 	t.bound = true
 	t.kept = append(t.kept, kept...)
 	return nil
+}
+
+// replacement returns what a second person approves: that the source with that handle leads to the person id.
+func (s *Service) replacement(t *tie, id cloakroom.Pseudonym, handle cloakroom.RecordToken) approval.Action {
+	var issuer record.IssuerTag
+	securemem.Do(func() { issuer = s.records.IssuerTag(id, t.source.Issuer) })
+	// The handle is a keyed hash, so the digest lets nobody test guesses at the source.
+	content := securemem.SHA256(slices.Concat(id[:], handle[:]))
+	return approval.Action{
+		Kind:    "replace-source",
+		By:      t.entry.Principal,
+		Content: content,
+		Description: fmt.Sprintf("Give one person's accounts to another login. The fingerprint of person and login is %.8x.\n"+
+			"If that login has a second person by then, --take-from can take it from them.", content),
+		Target: directory.Target{Logins: []directory.Digest{loginDigest(id, issuer)}},
+	}
 }
 
 // holderOf returns the person who has the source now, or nil. That must be the person named in TakeFrom, with no other source.

@@ -10,6 +10,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/internal/problem"
 	"cloakroom/node/api"
+	"cloakroom/node/approval"
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
@@ -38,6 +39,7 @@ type tie struct {
 	bound   bool              // this call has changed the person
 	at      []cloakroom.Index
 	kept    []store.SourceReference // sources of other issuers, which a replacement has released and must bind again
+	action  approval.Action         // of a replacement
 }
 
 // Tie makes a source lead to an existing person. It writes to two shards: first a
@@ -70,6 +72,9 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	}
 	if err != nil && t.bound && (store.Retryable(err) || ctx.Err() != nil || problem.Temporary(err)) {
 		err = fmt.Errorf("%w: the tie is half done: %v", cloakroom.ErrOutcomeUnknown, err)
+	}
+	if err == nil && req.ReplaceSource {
+		s.spendApproval(ctx, t.action)
 	}
 	s.opaque.SetReplyIndex(req, t.at)
 	return api.Deposited{ID: id, Version: t.version}, s.gate.Finish(&entry, err)

@@ -255,7 +255,13 @@ func (s *Manager) approveSchema(ctx context.Context, c *access.Caller, change *d
 		return nil
 	}
 	return approval.Require(ctx, s.Cluster, s.Cluster.LatestNow(), approval.Action{
-		Kind: directory.KindSchema, By: c.Principal, Content: content, Description: strings.Join(append(lines, s.describeReach(ctx, change)...), "\n")})
+		Kind:        directory.KindSchema,
+		By:          c.Principal,
+		Content:     content,
+		Description: strings.Join(append(lines, s.describeReach(ctx, change)...), "\n"),
+		Target:      view.SchemaTarget(change),
+		View:        view,
+	})
 }
 
 // Warm derives the ciphers of all declared fields in advance, so that no request has to wait for that.
