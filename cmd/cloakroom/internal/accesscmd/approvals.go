@@ -21,7 +21,8 @@ func approvalsCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Long: `Some actions need two people, such as applying a schema that allows more than before.
 The first attempt changes nothing and prints a hash. Another person with the action
 "access" reads the request and approves that hash. The first person then repeats the
-same command within 24 hours.
+same command within 24 hours. The approval ends earlier if what it is about changes,
+such as the grant or the tokens of its principal.
 
 New principals have their own commands: principals requests and principals approve.`,
 	}
