@@ -21,7 +21,8 @@ func (c *Client) Duplicates(ctx context.Context) (list DuplicateList, err error)
 	return c.duplicates(ctx, "")
 }
 
-// CanonicalDuplicates is [Client.Duplicates] as if every unique field had compare: canonical.
+// CanonicalDuplicates is [Client.Duplicates] as if every unique field had compare: canonical. It needs a grant with the
+// form plain.
 func (c *Client) CanonicalDuplicates(ctx context.Context) (list DuplicateList, err error) {
 	return c.duplicates(ctx, "compare=canonical")
 }

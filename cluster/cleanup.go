@@ -46,6 +46,15 @@ func (c *Cluster) ErasedWithLinks(shard cloakroom.ShardID, subject cloakroom.Rec
 	return e.Version != cloakroom.Version{}
 }
 
+// FieldErased is [directory.Machine.FieldErased] for this node's copy of the ledger.
+func (c *Cluster) FieldErased(shard cloakroom.ShardID, subject cloakroom.RecordToken) (generation uint32, erased bool) {
+	m := c.groups.Dir.Member()
+	if m == nil {
+		return 0, false
+	}
+	return m.DirState.FieldErased(shard, subject)
+}
+
 // Unwiped returns the removed nodes whose disks may still hold files of shards, in order.
 func (c *Cluster) Unwiped() (nodes []string) {
 	m := c.groups.Dir.Member()

@@ -931,7 +931,7 @@ paths:
       parameters:
         - name: compare
           in: query
-          description: "List the duplicates that the unique fields would have with `compare: canonical`."
+          description: "List the duplicates that the unique fields would have with `compare: canonical`. Needs a grant with the form `plain`."
           schema: { type: string, enum: [canonical] }
         - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/ActorEncoded" }
@@ -1700,6 +1700,10 @@ components:
         Identifies this write. A repetition does nothing and gets the same answer, even after another write. Of the
         PUTs and PATCHes that other writes have followed, a shard remembers the latest 4,096. An older one is
         applied again if you repeat it without If-Match. The key may be enclosed in double quotes, which are not part of it.
+
+        A repetition with another body gets 422 `idempotency`. It counts as one person against the read budget, unless it has
+        sealed values, so it can get 429. After an erasure of one of the person's fields with a receipt, any body gets the first
+        answer and writes nothing.
       schema: { type: string, pattern: '^[!-~]{1,255}$' }
     Drawn:
       name: Cloakroom-Drawn
@@ -2529,8 +2533,8 @@ components:
           type: boolean
           description: |
             A write of a value that another person has gets 409 `value-taken`. It is for text, email and phone, implies
-            an exact search. If duplicates exist, turning it on gets 422 with their number. Leaving it
-            out turns it off.
+            an exact search. If duplicates exist, turning it on gets 422, with their number if the caller may search the field or
+            may not write it. Leaving it out turns it off.
         compare:
           type: string
           enum: [canonical]

@@ -74,6 +74,9 @@ func (b requestBuilder) oneIn(n int) bool { return b.random.IntN(n) == 0 }
 
 // anybody returns a person, who is hidden about every second time.
 func (b requestBuilder) anybody() *person {
+	if b.round != nil {
+		return pick(b.random, []*person{b.round.hidden, b.round.hidden, b.round.known})
+	}
 	people := b.clusterPair.people
 	if b.oneIn(3) {
 		people = people[visiblePeople:][:hiddenPeople]
@@ -97,6 +100,9 @@ func (b requestBuilder) ids() (list []string) {
 }
 
 func (b requestBuilder) email() string {
+	if b.round != nil {
+		return b.round.value("email", "free")
+	}
 	if b.oneIn(3) {
 		return fmt.Sprint("visible", b.random.IntN(2*visiblePeople), "@example.org")
 	}
@@ -170,7 +176,7 @@ func (b requestBuilder) read() {
 // conditions adds an idempotency key, so that both clusters draw the same ids. Some requests repeat a key.
 func (b requestBuilder) conditions(more ...[]string) {
 	key := fmt.Sprint("key-", b.random.Int())
-	if b.oneIn(5) {
+	if b.oneIn(5) && b.round == nil {
 		key = "repeated"
 	}
 	b.headers = append([]string{"Idempotency-Key", key}, pick(b.random, append(more, nil, nil, nil))...)

@@ -28,11 +28,14 @@ type exception struct {
 }
 
 // exceptions lists what an answer may reveal about people whom the caller may not see. SECURITY.md has the same
-// list. The test sends no request to which one applies. Those without a function are masked, or need other actions.
+// list. The test sends no request to which one applies, and leaves those to
+// TestAnAnswerAboutAHiddenPersonIsInTheirHistory. Those without a function are masked, or need other actions.
 var exceptions = []exception{
 	{"Taken values", func(p *clusterPair, r *request) bool {
 		return slices.ContainsFunc(r.emails, func(email string) bool { return p.sides[0].taken[email] != p.sides[1].taken[email] })
 	}},
+	{"Repeated keys", nil},
+	{"Duplicates", nil},
 	{"Used ids", func(p *clusterPair, r *request) bool {
 		return r.creates && slices.ContainsFunc(r.people, func(who *person) bool { return who.states[0].usesID() != who.states[1].usesID() })
 	}},
@@ -130,6 +133,9 @@ const (
 	expired
 	scheduled
 	restricted
+	provisional
+	held
+	valuesExpired // the unique values have expired, and the person has not
 	inClinic
 	erasedInClinic
 	heldInClinic
@@ -148,7 +154,7 @@ type person struct {
 func (p *person) hidden() bool { return p.states[0] != visible }
 
 func (p *person) hiddenInDomain() bool {
-	return p != nil && slices.ContainsFunc(p.states[:], func(s personState) bool { return s >= stored && s <= restricted })
+	return p != nil && slices.ContainsFunc(p.states[:], func(s personState) bool { return s >= stored && s < inClinic })
 }
 
 // clusterPair is two clusters of one node, and the callers that both have.
@@ -166,6 +172,8 @@ type clusterPair struct {
 	callers []string
 
 	lastErased *person
+
+	round *round // if set, requests concern only its people
 }
 
 // side is one cluster of a pair.
@@ -211,9 +219,7 @@ func (p *clusterPair) start(t *testing.T, seed uint64) {
 		s.fill(p)
 		if slices.Contains(p.states, expired) {
 			c.advance(2 * time.Hour)
-			for shard := range cloakroom.ShardID(shards) {
-				await(t, "the shard has the time", func() bool { return c.now().Sub(s.node.ShardTime(shard)) < time.Minute })
-			}
+			s.awaitShardTimes(&c)
 		}
 		s.searchAll(contains("an"))
 		s.searchAll(hasEmail("nobody@example.org"))
@@ -238,8 +244,10 @@ func (p *clusterPair) newID() string {
 	return id.String()
 }
 
-func asCaller(name string) []string {
-	return []string{"Authorization", "Bearer token-" + name, "Cloakroom-Actor", "staff-1"}
+// asCaller returns the headers of a caller, which is a principal's name or "principal/actor".
+func asCaller(caller string) []string {
+	name, actor, _ := strings.Cut(caller, "/")
+	return []string{"Authorization", "Bearer token-" + name, "Cloakroom-Actor", cmp.Or(actor, "staff-1")}
 }
 
 // configure adds callers whose budgets run out at different moments.

@@ -94,3 +94,14 @@ func TestReplacingASourceNeedsLevel4(t *testing.T) {
 		}
 	})
 }
+
+func TestARefusedReplacementIsInTheHistoryOfTheSourcesOwner(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t)
+		owner := h.post("", 201, upsertBody("s1", "", "Bea"))
+		h.replace(h.deposit(ada), "s1").want(t, 409, "conflict")
+		if got := h.callsOf(owner, "source-check"); got != 1 {
+			t.Errorf("the history has %d checks, want one", got)
+		}
+	})
+}

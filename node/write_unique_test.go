@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -8,7 +9,9 @@ import (
 	"sync"
 	"testing"
 
+	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
@@ -298,6 +301,66 @@ func TestRacingWritersOnFiveNodesGetAValueOnce(t *testing.T) {
 			})
 			if got[len(got)-1] > 201 || len(nodes[0].searchAll(hasEmail(login), linearizable...)) != 1 {
 				t.Errorf("first logins of one person: %v", got)
+			}
+		}
+	})
+}
+
+func TestARefusalNamesTheValueThatSomebodyKeepsAndCostsOnePerson(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withSearch, withUniqueEmail, withWritingReception(2), func(cfg *node.Config) { cfg.Schema[4].Unique = true })
+		both := func(email, id string) string {
+			return `{"fields":{"email":"` + email + `","national_id":"` + id + `"}}`
+		}
+		h.deposit(both("ada@example.org", "1"))
+		h.deposit(both("bea@example.org", "2"))
+		h.deposit(`{"provisional":true,` + withEmail("own@example.org")[1:])
+		h.callWithRetry("POST", "/v1/subjects", both("ada@example.org", "1"), asReception...).want(t, 409, "value-taken").wantText(t, "email")
+		h.callWithRetry("POST", "/v1/subjects", both("own@example.org", "2"), asReception...).want(t, 409, "value-taken").wantText(t, "national_id")
+		h.callWithRetry("POST", "/v1/subjects", both("own@example.org", "1"), asReception...).want(t, 429, "budget")
+	})
+}
+
+func TestTakingOverACanarysValueRaisesItsAlarm(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withSearch, withUniqueEmail)
+		canary := h.deposit(ada)
+		h.addCanary(canary.ID, sysapi.Canary{Name: "ward-7"})
+		h.scheduleErasure(canary)
+		h.deposit(ada)
+		await(t, "the alarm", func() bool { return h.node.Trail().Alarms() == 1 })
+	})
+}
+
+func TestARefusedSchemaChangeCountsDuplicatesOnlyForACallerWhoCannotGuessByThem(t *testing.T) {
+	type actionList = []directory.Action
+	callers := map[string]struct {
+		grant  directory.Grant
+		counts bool
+	}{
+		"owner":        {directory.Grant{AllFields: true}, true},
+		"other-fields": {directory.Grant{Actions: actionList{directory.Deposit}, Fields: []cloakroom.FieldNumber{3}}, true},
+		"searcher":     {directory.Grant{Actions: actionList{directory.Deposit, actions.Search}, AllFields: true}, true},
+		"masked":       {directory.Grant{Actions: actionList{directory.Deposit, actions.Search}, AllFields: true, Form: directory.FormMasked}, false},
+		"depositor":    {directory.Grant{Actions: actionList{directory.Deposit, directory.Resolve}, AllFields: true}, false},
+		"updater":      {directory.Grant{Actions: actionList{directory.Update}, AllFields: true}, false},
+	}
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, func(cfg *node.Config) {
+			for name, c := range callers {
+				c.grant.Actions = append(c.grant.Actions, actions.SchemaWrite)
+				c.grant.Form = cmp.Or(c.grant.Form, directory.FormPlain)
+				c.grant.AllDomains = true
+				cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: c.grant})
+			}
+		})
+		h.depositAll([]string{withName("Bea"), withName("Bea")})
+		epoch, fields := h.getSchema()
+		schema := fmt.Sprintf(`{"epoch":%d,"fields":%s}`, epoch, strings.Replace(fields, "{", `{"unique":true,`, 1))
+		for name, c := range callers {
+			a := h.callWithRetry("PUT", "/v1/schema", schema, asCaller(name)...).want(t, 422, "schema")
+			if !strings.Contains(a.body, "has duplicates") || strings.Contains(a.body, "shared values: 1") != c.counts {
+				t.Errorf("%s gets %s", name, a.body)
 			}
 		}
 	})

@@ -77,7 +77,8 @@ func (c Code) String() string {
 }
 
 // Result answers one command. Version, Expiry and Domain are those of the
-// subject after the command, zero if there is none.
+// subject after the command, zero if there is none. With Replayed and TagConflict, Version
+// is that of the first write with the command's idempotency key.
 type Result struct {
 	Code    Code
 	Version cloakroom.Version

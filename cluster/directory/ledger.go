@@ -361,3 +361,21 @@ func (m *Machine) Erased(shard cloakroom.ShardID, subject cloakroom.RecordToken)
 	}
 	return Erasure{}, false
 }
+
+// FieldErased reports whether the ledger has a row for a single field of a subject, and returns the latest generation
+// with one. Every erasure with a receipt has such a row. It is safe for concurrent use.
+func (m *Machine) FieldErased(shard cloakroom.ShardID, subject cloakroom.RecordToken) (generation uint32, erased bool) {
+	fields := m.Load().Schema.Fields
+	l := &m.ledger
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, generation := range slices.Backward(l.generations) {
+		e := Erasure{Subject: subject, Shard: shard, Generation: generation}
+		for i := range fields {
+			if r := e.row(fields[i].Number); l.find(r.key()) >= 0 {
+				return generation, true
+			}
+		}
+	}
+	return 0, false
+}

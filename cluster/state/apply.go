@@ -185,6 +185,9 @@ func (m *Machine) applyToSubject(c *command.Command) (command.Result, error) {
 		if d.code == command.Replayed {
 			r.Version = c.Version // the version of the first attempt, even after later writes
 		}
+		if d.code == command.TagConflict && !sameKey(c, &b.subject) {
+			r.Version = b.first
+		}
 		return r, nil
 	}
 	last := supersededWrite{supersededKey{c.Subject, b.subject.KeyTag}, b.subject.Version}

@@ -87,6 +87,9 @@ func (m *model) command(c *command.Command) command.Result {
 	if code == command.Replayed {
 		after.Version = c.Version
 	}
+	if code == command.TagConflict && c.KeyTag != before.KeyTag {
+		after.Version = *m.passedBy(c)
+	}
 	return command.Result{Code: code, Version: after.Version, Expiry: after.Expiry, Domain: after.Domain}
 }
 

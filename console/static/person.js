@@ -150,6 +150,8 @@ const LOOKUPS = {
   flags: "looked at restrictions",
   receipt: "asked if erased",
   "query-readers": "asked who has read",
+  "repeat-check": "repeated a write with other values",
+  "source-check": "tried to give their login to somebody else",
   "unique-check": "tried to give their value to somebody else",
 };
 

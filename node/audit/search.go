@@ -42,7 +42,8 @@ type Anchor struct {
 }
 
 // Query selects the lines that name one of People. Without People, it selects all lines of Principal
-// and Actor that name any person. An empty Principal or Actor matches any.
+// and Actor that name any person. An empty Principal or Actor matches any. A list of reads includes the calls
+// that confirm a value without returning it.
 type Query struct {
 	Span
 	People    []cloakroom.Pseudonym

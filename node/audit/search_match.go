@@ -29,7 +29,7 @@ func (s *Search) match(covered []byte) error {
 		}
 	}
 	names := read
-	if !read && s.History {
+	if !read && (s.History || s.Lists() && isReadWithoutValues(covered)) {
 		front, people, names = bytes.Cut(covered, []byte(subjectsKey))
 	}
 	if !names {

@@ -33,11 +33,22 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 	if err == nil {
 		err = r.checkIDs(ctx, req, check, states)
 	}
+	told := make([]cloakroom.Pseudonym, 0, len(states)) // the people whose state the answer tells
+	defer clear(told[:cap(told)])
+	for i, state := range states {
+		if state != cloakroom.StateAbsent {
+			told = append(told, check.People[i].ID)
+		}
+	}
 	if err == nil {
-		err = r.checkSources(ctx, how, check, states)
+		told, err = r.checkSources(ctx, how, check, states, told)
 	}
 	if err != nil {
 		return nil, r.s.access.Refuse(entry, err)
+	}
+	if len(told) > 0 {
+		entry.Subjects = told
+		entry.Found = len(told)
 	}
 	return states, r.s.gate.Record(ctx, &entry, nil, nil)
 }
@@ -96,8 +107,10 @@ func (r Rights) detailOf(req *api.Request, id cloakroom.Pseudonym, token cloakro
 	return cloakroom.StateStored
 }
 
-// checkSources sets the states of the absent people who have a source.
-func (r Rights) checkSources(ctx context.Context, how store.ReadOptions, check *api.Check, states []cloakroom.State) error {
+// checkSources sets the states of the absent people who have a source. It appends to told the people whose state
+// that tells.
+func (r Rights) checkSources(ctx context.Context, how store.ReadOptions, check *api.Check, states []cloakroom.State,
+	told []cloakroom.Pseudonym) ([]cloakroom.Pseudonym, error) {
 	var items []int
 	var handles []cloakroom.RecordToken
 	for i, handle := range r.s.store.HandlesOf(check.Issuer, check.People) {
@@ -106,7 +119,7 @@ func (r Rights) checkSources(ctx context.Context, how store.ReadOptions, check *
 		}
 	}
 	if len(items) == 0 {
-		return nil
+		return told, nil
 	}
 	paths, err := r.s.store.FollowAll(ctx, how, handles)
 	defer clear(paths)
@@ -115,8 +128,11 @@ func (r Rights) checkSources(ctx context.Context, how store.ReadOptions, check *
 		if check.Known && paths[k].Known && states[items[k]] == cloakroom.StateAbsent {
 			states[items[k]] = "known"
 		}
+		if states[items[k]] != cloakroom.StateAbsent {
+			told = appendOwner(told, &paths[k])
+		}
 	}
-	return err
+	return told, err
 }
 
 // checkSource reports whether the source is blocked, or leads to a restricted person. It returns

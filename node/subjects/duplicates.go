@@ -9,6 +9,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/api"
+	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/access"
 )
@@ -27,7 +28,10 @@ func (s *Service) Progress() *sysapi.Progress { return s.schema.Progress() }
 // maxListed is the number of people after which a list of duplicates ends.
 const maxListed = 1000
 
-var errSeesTooFew = cloakroom.Because(cloakroom.ErrDenied, "listing duplicates takes a grant for all domains and all unique fields")
+var (
+	errSeesTooFew = cloakroom.Because(cloakroom.ErrDenied, "listing duplicates takes a grant for all domains and all unique fields")
+	errNeedsPlain = cloakroom.Because(cloakroom.ErrDenied, "listing canonical duplicates takes a grant with the form plain, as a search does")
+)
 
 // Duplicates lists the people who share the value of a unique field, by their first pseudonyms. The list includes restricted
 // people and those of every domain, so the caller's grant needs the action "rights" and all domains.
@@ -41,6 +45,9 @@ func (r Rights) Duplicates(ctx context.Context, req *api.Request) ([]byte, error
 	if !c.CoversAllDomains() || slices.ContainsFunc(c.Rules.Unique, func(f *access.Field) bool { return !c.Grant.Fields.Has(f.Number) }) {
 		return nil, r.s.access.Refuse(entry, errSeesTooFew)
 	}
+	if req.Canonical && c.Grant.Form != policy.Plain { // a writer can store a guess in another spelling
+		return nil, r.s.access.Refuse(entry, errNeedsPlain)
+	}
 	ctx = context.WithoutCancel(ctx) // a count may outlast the request's time, so each step has its own limit
 	list := sysapi.DuplicateList{Duplicates: []sysapi.Duplicate{}}
 	defer func() { clear(entry.Subjects) }()
@@ -49,9 +56,12 @@ func (r Rights) Duplicates(ctx context.Context, req *api.Request) ([]byte, error
 		if req.Canonical {
 			compared.Compare = directory.Canonical // phone numbers are the same in both forms
 		}
-		groups, err := r.sharers(ctx, &compared)
+		groups, err := r.sharers(ctx, &entry, &compared)
 		if err != nil {
 			return nil, r.s.access.Refuse(entry, err)
+		}
+		if len(groups) > 0 {
+			entry.Fields = append(entry.Fields, f.Name)
 		}
 		for _, ids := range groups {
 			if len(entry.Subjects) >= maxListed {
@@ -75,7 +85,8 @@ func (r Rights) Duplicates(ctx context.Context, req *api.Request) ([]byte, error
 }
 
 // sharers returns, for each value of f that several people have, their pseudonyms. The order says nothing about the values.
-func (r Rights) sharers(ctx context.Context, f *access.Field) ([][]cloakroom.Pseudonym, error) {
+// It raises the alarm for the canaries among them.
+func (r Rights) sharers(ctx context.Context, entry *gate.Entry, f *access.Field) ([][]cloakroom.Pseudonym, error) {
 	tokens, err := r.s.schema.Sharers(ctx, f)
 	if err != nil {
 		return nil, err
@@ -88,6 +99,7 @@ func (r Rights) sharers(ctx context.Context, f *access.Field) ([][]cloakroom.Pse
 			if err != nil {
 				return nil, err
 			}
+			r.s.gate.Trail.ReportCanary(&entry.Entry, token)
 			groups[i] = append(groups[i], id)
 		}
 		slices.SortFunc(groups[i], compare)

@@ -44,6 +44,8 @@ func (r Rights) BlockSource(ctx context.Context, req *api.Request, source *api.S
 	t, err := r.s.store.Follow(ctx, store.Linearizable, handle)
 	if t.Known {
 		err = errSourceInUse
+		entry.Subjects = []cloakroom.Pseudonym{t.ID}
+		defer clear(entry.Subjects)
 	}
 	if err == nil {
 		err = r.s.flags.Commit(ctx, directory.SetFlags{Place: list})

@@ -37,6 +37,7 @@ func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 	if err != nil {
 		return err
 	}
+	t.noteOwner(&now, person.ID)
 	t.action = s.replacement(t, person.ID, now.Handle)
 	switch {
 	case now.Known && now.ID == person.ID:

@@ -40,6 +40,7 @@ type tie struct {
 	at      []cloakroom.Index
 	kept    []store.SourceReference // sources of other issuers, which a replacement has released and must bind again
 	action  approval.Action         // of a replacement
+	owners  []cloakroom.Pseudonym   // the other person to whom the source leads, if any
 }
 
 // Tie makes a source lead to an existing person. It writes to two shards: first a
@@ -76,6 +77,12 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	if err == nil && req.ReplaceSource {
 		s.spendApproval(ctx, t.action)
 	}
+	defer clear(t.owners)
+	if err != nil {
+		if auditErr := s.auditSourceOwners(entry, t.owners); auditErr != nil && !t.bound {
+			err = auditErr
+		}
+	}
 	s.opaque.SetReplyIndex(req, t.at)
 	return api.Deposited{ID: id, Version: t.version}, s.gate.Finish(&entry, err)
 }
@@ -98,6 +105,7 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 	}
 	t.version = s.store.VersionIn(person.Domain, person.Record.Version)
 	now, err := s.store.Follow(ctx, store.Linearizable, t.handle)
+	t.noteOwner(&now, person.ID)
 	if err == nil {
 		err = s.flags.CheckNotBlocked(&now)
 	}

@@ -8,6 +8,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/internal/dates"
 	"cloakroom/node/api"
+	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
@@ -45,7 +46,7 @@ func (r Rights) TieBatch(ctx context.Context, req *api.Request, batch *api.Check
 		return nil, err
 	}
 	tied := make([]bool, len(batch.People))
-	ties, err := s.planTies(ctx, req.Caller.(*access.Caller), batch, tied)
+	ties, err := s.planTies(ctx, req.Caller.(*access.Caller), &entry, batch, tied)
 	if err == nil {
 		s.proposeTies(ctx, ties, tied)
 	}
@@ -61,8 +62,10 @@ func (r Rights) TieBatch(ctx context.Context, req *api.Request, batch *api.Check
 	return tied, s.gate.Finish(&entry, err)
 }
 
-// planTies marks the ties that hold already, and returns those that can be made.
-func (s *Service) planTies(ctx context.Context, c *access.Caller, batch *api.Check, tied []bool) (ties []firstTie, err error) {
+// planTies marks the ties that hold already, and returns those that can be made. It audits the sources that
+// lead to somebody else.
+func (s *Service) planTies(ctx context.Context, c *access.Caller, entry *gate.Entry, batch *api.Check,
+	tied []bool) (ties []firstTie, err error) {
 	view, at := c.Rules.View, make([]store.Position, len(batch.People))
 	for i, p := range batch.People {
 		at[i].Shard = view.ShardOf(s.records.Slot(p.ID))
@@ -81,8 +84,12 @@ func (s *Service) planTies(ctx context.Context, c *access.Caller, batch *api.Che
 	}
 	ties = make([]firstTie, 0, len(at))
 	taken := make(map[cloakroom.RecordToken]bool, len(at))
+	owners := make([]cloakroom.Pseudonym, 0, len(at))
 	for i, p := range batch.People {
 		t := &paths[i]
+		if t.ID != p.ID {
+			owners = appendOwner(owners, t)
+		}
 		switch head, err := command.DecodeSubject(heads.At(i)); {
 		case err != nil || head.Erased || head.Secondary || dates.Passed(head.Expiry, heads.Time) || !c.Grant.Domains.Has(head.Domain):
 		case t.AwaitsErasure, s.store.AwaitsErasure(p.ID):
@@ -99,6 +106,9 @@ func (s *Service) planTies(ctx context.Context, c *access.Caller, batch *api.Che
 				forward:     command.Command{Kind: command.Forward},
 			})
 		}
+	}
+	if err := s.auditSourceOwners(*entry, owners); err != nil {
+		return nil, err
 	}
 	return ties, s.encryptTies(ties, batch, paths)
 }

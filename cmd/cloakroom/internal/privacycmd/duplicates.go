@@ -20,9 +20,9 @@ func duplicatesCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 Duplicates prints one line for each such value: the field, and the first pseudonym
 of each person. It shows no value. Change or erase the field of all but one.
 
-You need the action rights, and a grant for all domains and all unique fields. The audit
-log records whom you saw. Unless you give --timeout, the command waits for as long as
-the node works on it.`,
+You need the action rights, and a grant for all domains and all unique fields. For
+--canonical, its form must be plain. The audit log records whom you saw. Unless you give
+--timeout, the command waits for as long as the node works on it.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return dialer.WithAPI(func(server *client.Client) error {

@@ -75,7 +75,7 @@ func (s *Manager) Set(ctx context.Context, req *api.Request, body []byte) ([]byt
 	var compared []cloakroom.FieldNumber
 	if err == nil && slices.ContainsFunc(change.Fields, isUnique) {
 		ctx = context.WithoutCancel(ctx) // a count may outlast the request's time, so each step has its own limit
-		compared, err = s.refuseDuplicates(ctx, change)
+		compared, err = s.refuseDuplicates(ctx, c, change)
 	}
 	if err != nil {
 		return nil, s.Access.Refuse(entry, err)
@@ -89,10 +89,10 @@ func (s *Manager) Set(ctx context.Context, req *api.Request, body []byte) ([]byt
 		return nil, s.Gate.Finish(&entry, err)
 	}
 	if err = s.applySchema(ctx, change); err == nil && slices.ContainsFunc(change.Fields, isUnchecked) {
-		err = s.confirmUnique(ctx)
+		err = s.confirmUnique(ctx, c)
 	}
 	if err == nil {
-		err = s.reportDuplicates(ctx, compared)
+		err = s.reportDuplicates(ctx, c, compared)
 	}
 	if err := s.Gate.Finish(&entry, err); err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/node/internal/search"
+	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/store"
 	"cloakroom/securemem"
@@ -19,7 +20,7 @@ import (
 
 // refuseDuplicates marks the fields that a change makes unique as unchecked, and returns faults for those that have duplicates.
 // It also checks the already unique fields whose Compare setting changes, and returns their field numbers.
-func (s *Manager) refuseDuplicates(ctx context.Context, change *directory.SetSchema) (compared []cloakroom.FieldNumber, _ error) {
+func (s *Manager) refuseDuplicates(ctx context.Context, c *access.Caller, change *directory.SetSchema) (compared []cloakroom.FieldNumber, _ error) {
 	s.Access.AwaitEpoch(ctx, change.ExpectedEpoch)
 	rules := s.Access.Rules()
 	if change.ExpectedEpoch != rules.View.Schema.Epoch {
@@ -45,7 +46,7 @@ func (s *Manager) refuseDuplicates(ctx context.Context, change *directory.SetSch
 		if !f.Unchecked && f.Compare != "" {
 			reason = "cannot get compare: canonical, because it would have duplicates (%s): 'cloakroom duplicates --canonical' lists them"
 		}
-		if count, err := s.duplicates(ctx, &next); err != nil {
+		if count, err := s.duplicates(ctx, c, &next); err != nil {
 			return nil, err
 		} else if count != "" {
 			faults = append(faults, cloakroom.Fault{Item: i, Field: old.Name, Reason: fmt.Sprintf(reason, count)})
@@ -61,11 +62,11 @@ const reasonDuplicates = "cannot be unique, because it has duplicates (%s)"
 
 // reportDuplicates counts duplicates again in the fields whose Compare setting has changed. Until every shard knew of the change,
 // two writers could reserve equal values in different forms. The fields stay unique, as after a restore.
-func (s *Manager) reportDuplicates(ctx context.Context, fields []cloakroom.FieldNumber) error {
+func (s *Manager) reportDuplicates(ctx context.Context, c *access.Caller, fields []cloakroom.FieldNumber) error {
 	var faults cloakroom.Faults
 	for _, number := range fields {
 		f := s.Access.Rules().ByNumber[number]
-		if count, err := s.duplicates(ctx, f); err != nil {
+		if count, err := s.duplicates(ctx, c, f); err != nil {
 			return cloakroom.Because(cloakroom.ErrOutcomeUnknown, "the schema is in force, but a unique field is not checked for duplicates: run 'cloakroom duplicates'")
 		} else if count != "" {
 			reason := "got duplicates during the change (" + count + "), which is in force: 'cloakroom duplicates' lists them"
@@ -83,7 +84,7 @@ func isUnchecked(f directory.Field) bool { return f.Unchecked }
 
 // confirmUnique counts the duplicates of the unchecked fields again. It clears their Unchecked flag, and also Unique if there are
 // duplicates. Call it after every shard knows the schema.
-func (s *Manager) confirmUnique(ctx context.Context) error {
+func (s *Manager) confirmUnique(ctx context.Context, c *access.Caller) error {
 	rules := s.Access.Rules()
 	change := &directory.SetSchema{ExpectedEpoch: rules.View.Schema.Epoch, Fields: slices.Clone(rules.View.Schema.Fields)}
 	var faults cloakroom.Faults
@@ -92,7 +93,7 @@ func (s *Manager) confirmUnique(ctx context.Context) error {
 		if !f.Unchecked {
 			continue
 		}
-		count, err := s.duplicates(ctx, rules.ByNumber[f.Number])
+		count, err := s.duplicates(ctx, c, rules.ByNumber[f.Number])
 		if err != nil {
 			return cloakroom.Because(cloakroom.ErrOutcomeUnknown, "the schema is in force, but a unique field is not checked for duplicates: send the schema again")
 		}
@@ -107,13 +108,27 @@ func (s *Manager) confirmUnique(ctx context.Context) error {
 	return faults
 }
 
-// duplicates describes how many unexpired values of a field are not unique, or returns "".
-func (s *Manager) duplicates(ctx context.Context, f *access.Field) (string, error) {
+// duplicates describes for c how many unexpired values of a field are not unique, or returns "".
+func (s *Manager) duplicates(ctx context.Context, c *access.Caller, f *access.Field) (string, error) {
 	sharers, err := s.Sharers(ctx, f)
 	if err != nil || len(sharers) == 0 {
 		return "", err
 	}
+	if !mayCount(&c.Grant, f) {
+		return "their number takes a grant that may search the field, or may not write it", nil
+	}
 	return fmt.Sprintf("shared values: %d, people who have them: %d", len(sharers), countPeople(sharers)), nil
+}
+
+// mayCount reports whether a grant may learn the number of duplicates in a field. A writer could store a guess, and see
+// in that number how many people have the value.
+func mayCount(g *policy.Grant, f *access.Field) bool {
+	if !g.Fields.Has(f.Number) {
+		return true
+	}
+	searches := g.Actions.Has(policy.Search) && g.Form == policy.Plain
+	writes := g.Actions.Has(policy.Deposit) || g.Actions.Has(policy.Update)
+	return searches || !writes
 }
 
 // eachHash passes the hash of each living value of a field to visit, with the record token of its subject.

@@ -89,6 +89,7 @@ func (s *Store) PseudonymIn(ctx context.Context, how ReadOptions, t *SourcePath,
 type PersonState struct {
 	Lives   bool // neither erased nor expired
 	Version cloakroom.Version
+	KeyTag  command.KeyTag // of the last write
 	Expiry  uint32
 	Has     policy.Fields    // the requested fields for which the person has a value
 	Records *command.Records // the subject's, then those of these fields
@@ -111,6 +112,7 @@ func (s *Store) StateOf(ctx context.Context, how ReadOptions, t *SourcePath, fie
 		return now, err
 	}
 	now.Lives, now.Version, now.Expiry = true, subject.Version, subject.Expiry
+	now.KeyTag = subject.KeyTag
 	if subject.Held {
 		now.Has = policy.AllFields() // a login then adds no value, so the legal hold does not make it fail
 	}

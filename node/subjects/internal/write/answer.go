@@ -18,6 +18,9 @@ import (
 // answer completes a write whose last attempt returned err. It audits the outcome, and returns the error for
 // the caller.
 func (w *write) answer(ctx context.Context, err error) error {
+	if err != nil && w.loaded {
+		w.nameRefused()
+	}
 	switch {
 	case !w.audited:
 		return w.Access.Refuse(w.entry, err)
@@ -27,7 +30,7 @@ func (w *write) answer(ctx context.Context, err error) error {
 		w.refuseRest(err)
 		err = nil
 	}
-	if err == nil && w.Action == policy.Update {
+	if err == nil && w.Action == policy.Update && !w.drafts[0].ignored {
 		err = w.confirmRemovals(ctx)
 	}
 	if err == nil {
@@ -56,6 +59,30 @@ func (w *write) answer(ctx context.Context, err error) error {
 	return w.auditSuccess()
 }
 
+// nameRefused makes the audit entry of a failed write name the stored people whose state the failure may tell.
+func (w *write) nameRefused() {
+	if p := w.person; p != nil && (p.Known || p.AwaitsErasure) {
+		clear(w.entry.Subjects)
+		w.entry.Subjects = []cloakroom.Pseudonym{p.ID}
+		if p.idStored {
+			w.entry.Subjects[0] = p.callerID
+		}
+		return
+	}
+	if w.audited { // the entry names every item
+		return
+	}
+	for i := range w.items {
+		if !w.items[i].HasID {
+			continue
+		}
+		if w.entry.Subjects == nil {
+			w.entry.Subjects = make([]cloakroom.Pseudonym, 0, len(w.items)) // growing would leave copies that nothing wipes
+		}
+		w.entry.Subjects = append(w.entry.Subjects, w.items[i].ID)
+	}
+}
+
 // writtenDrafts sets in each draft what the audit log says about it, and returns the drafts that succeeded.
 func (w *write) writtenDrafts() []*draft {
 	p := w.person
@@ -69,7 +96,7 @@ func (w *write) writtenDrafts() []*draft {
 			d.cleared = policy.Fields{}
 		}
 		switch {
-		case unchangedLogin:
+		case unchangedLogin, d.ignored:
 			d.effect = audit.EffectNone
 		case d.command.Provisional, result.Created && !knownPerson:
 			d.effect = audit.EffectCreated

@@ -51,22 +51,23 @@ func (w *write) charge(ctx context.Context) error {
 
 // changes reports whether item i would change the person with this subject record, which was read at the shard time
 // now. It is false for a person whom the caller cannot see or replace, so that the charge does not reveal that they
-// exist.
-func (w *write) changes(i int, record []byte, now uint64) bool {
+// exist. It is false for a repeat with any body, which the shard refuses, or the charge would confirm a guess.
+func (w *write) changes(i int, head *command.SubjectRecord, now uint64) bool {
 	d := &w.drafts[i]
-	if w.Action == policy.Update {
-		return !w.base.IsProvisional() && w.base.Version != d.command.Version // the same version marks a replay
-	}
-	if record == nil || w.caller.AddsOnly || w.items[i].Provisional != 0 || w.Store.AwaitsErasure(d.id) {
+	if d.wroteLast || head.IsProvisional() {
 		return false
 	}
-	head, err := command.DecodeSubject(record)
-	if err != nil || head.Erased || head.Secondary || head.IsProvisional() || dates.Passed(head.Expiry, now) {
+	if w.Action == policy.Update {
+		return true
+	}
+	if w.caller.AddsOnly || w.items[i].Provisional != 0 || w.Store.AwaitsErasure(d.id) {
+		return false
+	}
+	if head.Erased || head.Secondary || dates.Passed(head.Expiry, now) {
 		return false // for a secondary pseudonym, the next attempt reads its target
 	}
 	_, bySecondary := w.targets[i]
-	mayReplace := head.Domain == d.domain || bySecondary || w.person != nil
-	return mayReplace && head.Version != d.command.Version
+	return head.Domain == d.domain || bySecondary || w.person != nil
 }
 
 // spend charges ids to the budgets of one kind that c has. A refusal does not tell a browser the principal's name.

@@ -33,6 +33,9 @@ func (w *write) load(ctx context.Context) (err error) {
 	if err := w.identify(); err != nil {
 		return err
 	}
+	if w.person != nil {
+		w.drafts[0].wroteLast = w.wroteLast(w.person.now.KeyTag)
+	}
 	w.space.takeIDs()
 	if err := w.readOldHeaders(ctx); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/command"
+	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/store"
 )
 
@@ -62,7 +63,7 @@ func (w *write) readOldHeaders(ctx context.Context) error {
 	}
 	for i := range w.drafts {
 		if d := &w.drafts[i]; w.replaces(i) {
-			d.changes = w.changes(i, m.records.At(next[d.shard]), m.records.Time)
+			w.noteHead(i, m.records.At(next[d.shard]), m.records.Time)
 			next[d.shard]++
 			for j := range d.values {
 				v := &d.values[j]
@@ -72,6 +73,23 @@ func (w *write) readOldHeaders(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// noteHead notes what the subject record of item i says about the write. The record was read at the shard time now.
+func (w *write) noteHead(i int, record []byte, now uint64) {
+	head := w.base
+	if w.Action != policy.Update {
+		var err error
+		if record == nil {
+			return
+		}
+		if head, err = command.DecodeSubject(record); err != nil {
+			return
+		}
+	}
+	d := &w.drafts[i]
+	d.wroteLast = w.wroteLast(head.KeyTag)
+	d.changes = w.changes(i, &head, now)
 }
 
 // ask lays out the record tokens of all subjects and values that may be replaced, shard by shard.

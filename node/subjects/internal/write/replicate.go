@@ -157,17 +157,19 @@ func (w *write) proposeGroup(ctx context.Context, group []int, commands []comman
 func (w *write) setResult(pos int, c *command.Command, result command.Result) {
 	d := &w.drafts[pos]
 	createOnly := c.Flags&command.CreateOnly != 0
-	replayedCreate := createOnly && result.Code == command.Replayed
+	d.repeat = repeatOf(result.Code)
+	repeatedCreate := createOnly && d.repeat != noRepeat
 	d.foundNoRecord = createOnly && result.Code == command.Created
 	out := api.Deposited{
 		ID:      d.callerID,
 		Version: result.Version,
-		Created: result.Code == command.Created || replayedCreate,
+		Created: result.Code == command.Created || repeatedCreate,
 		Err:     result.Err(c.Kind),
 	}
 	if result.Code == command.Exists && w.key.given && createOnly && !w.items[pos].HasID {
 		// The id derives from the idempotency key, so this is the caller's own earlier deposit, which has
 		// changed since. Repeat its answer without writing again.
+		d.repeat = unknownBody
 		out.Version = c.Version
 		out.Created = true
 		out.Err = nil
@@ -189,6 +191,9 @@ func (w *write) setResult(pos int, c *command.Command, result command.Result) {
 		out.Err = store.ErrChanged
 	case w.person != nil:
 		w.person.setResult(c, result, &out)
+		if c.Kind == command.Bind { // the first write has stored its pseudonym, so its body would need no bind
+			d.repeat = noRepeat
+		}
 	case w.req.IfAbsent && w.items[pos].HasID && idTaken:
 		out.Err = cloakroom.ErrVersion
 	case result.Code == command.IsSecondary, result.Code == command.NotFound && c.Flags&command.ReplaceOnly != 0:

@@ -35,6 +35,7 @@ type write struct {
 	items   []api.Deposit
 	results []api.Deposited
 
+	loaded   bool  // an attempt has reached the load stage, so a refusal may depend on stored people
 	audited  bool  // an attempt has reached the audit stage
 	auditErr error // error of the audit stage
 	retry    bool  // an earlier attempt was proposed; see [write.pending]
@@ -118,6 +119,11 @@ type draft struct {
 	cleared     policy.Fields // the fields that the command removes
 
 	foundNoRecord bool // the shard had no record under the pseudonym, not even an expired one
+
+	// For idempotency keys.
+	wroteLast bool // the load stage has found that the person's last write had this key
+	repeat    repeat
+	ignored   bool // the item gets the first write's answer, although its body is another
 
 	// For unique fields.
 	refusal       error // why this attempt could not reserve the item's values; see [draft.refuse]

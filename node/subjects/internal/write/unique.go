@@ -32,6 +32,8 @@ type reserver struct {
 	claims  map[cloakroom.RecordToken]*claim
 	holders map[cloakroom.RecordToken][]holder // keyed by the token of the value
 
+	lapsed guesses // the people who had one of the values until it expired
+
 	readOnly bool // the holders are only looked up, and no write follows
 }
 
@@ -65,6 +67,7 @@ func (w *write) withReservations(ctx context.Context, propose func() error) erro
 	err = propose()
 	x.takeOver(ctx)
 	x.reportTaken(ctx)
+	x.reportLapsed(ctx)
 	if !w.Batch {
 		return w.results[0].Err
 	}

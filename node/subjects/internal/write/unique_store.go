@@ -199,6 +199,10 @@ func (x *reserver) noteHolders(ctx context.Context, f *access.Field, query *sear
 	if err != nil || x.readOnly {
 		return err
 	}
+	for _, i := range lapsed {
+		x.lapsed.fields.Add(f.Number)
+		x.lapsed.addOwner(hits[i].Token, hits[i].Token)
+	}
 	return x.newVersions(ctx, hits, lapsed, &records)
 }
 

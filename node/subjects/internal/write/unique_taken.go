@@ -3,101 +3,49 @@ package write
 import (
 	"context"
 	"crypto/subtle"
-	"maps"
-	"slices"
 
 	"cloakroom"
 	"cloakroom/internal/problem"
-	"cloakroom/node/policy"
+	"cloakroom/node/audit"
 )
 
-// reportTaken charges and audits the items that were refused only because another person has their value. Such a
-// refusal reveals that somebody other than the item's person has the value. So each distinct question, a value together
-// with the existing person who wants it, counts as one person against the read budget.
+// outcomeExpired is the outcome of a check that has found an expired value.
+const outcomeExpired = "expired"
+
+// reportTaken records the items that were refused only because another person keeps one of their values. The refusal
+// reveals that somebody other than the item's person has the value that it names. So its question is that value,
+// together with the existing person who wants it.
 func (x *reserver) reportTaken(ctx context.Context) {
 	w := x.w
-	entry := w.entry
-	var items []int
-	var counted []cloakroom.Pseudonym
-	var fields policy.Fields
-	holders := map[cloakroom.RecordToken]bool{}
+	g := guesses{action: audit.ActionUniqueCheck, outcome: problem.Outcome(cloakroom.ErrValueTaken)}
 	for k := range x.values {
 		v := &x.values[k]
-		if w.results[v.item].Err != (takenError{v}) {
+		refusal, refused := w.results[v.item].Err.(takenError)
+		if !refused || !x.kept(v) {
+			continue
+		}
+		g.fields.Add(v.field.Number)
+		for _, h := range x.holders[v.token] {
+			g.addOwner(h.Token, h.Token)
+		}
+		if refusal.uniqueValue != v {
 			continue
 		}
 		question := v.token
 		if d := &w.drafts[v.item]; d.existing {
 			subtle.XORBytes(question[:], question[:], d.command.Subject[:])
 		}
-		items = append(items, v.item)
-		counted = append(counted, cloakroom.Pseudonym(question))
-		fields.Add(v.field.Number)
-		for _, h := range x.holders[v.token] {
-			holders[h.Token] = true
-		}
+		g.addQuestion(v.item, cloakroom.Pseudonym(question))
 	}
-	if len(items) == 0 {
-		return
-	}
-	for token := range holders {
-		w.Gate.Trail.ReportCanary(&entry.Entry, token)
-	}
-	entry.Action = "unique-check"
-	entry.Fields = w.rules.Names(fields)
-	entry.Cleared = nil
-	entry.Asked = len(items)
-	entry.Found = len(holders)
-	entry.Subjects = make([]cloakroom.Pseudonym, len(holders))
-	defer clear(entry.Subjects)
-	err := w.Records.IDsOf(cloakroom.SubjectField, slices.Collect(maps.Keys(holders)), entry.Subjects)
-	if err == nil {
-		err = w.Gate.Write(context.Background(), &entry, problem.Outcome(cloakroom.ErrValueTaken))
-	}
-	if err == nil {
-		err = w.chargeTaken(ctx, items, counted)
-	}
-	if err != nil {
-		for _, item := range items {
-			w.results[item].Err = err
-		}
-	}
+	w.recordGuesses(ctx, &g)
 }
 
-// chargeTaken charges one id for each of the items, in their order, as single writes would. The items that do not fit
-// get the budget's refusal.
-func (w *write) chargeTaken(ctx context.Context, items []int, ids []cloakroom.Pseudonym) error {
-	if !w.Batch {
-		return w.Gate.Charge(ctx, &w.entry, ids...)
-	}
-	var distinct []cloakroom.Pseudonym
-	unpaid := map[cloakroom.Pseudonym]bool{}
-	for _, id := range ids {
-		if !unpaid[id] {
-			distinct = append(distinct, id)
-			unpaid[id] = true
-		}
-	}
-	paid, over, err := w.Gate.ChargeSome(ctx, &w.entry, distinct)
-	if err != nil || over == nil {
-		return err
-	}
-	for _, id := range distinct[:paid] {
-		delete(unpaid, id)
-	}
-	refusal := *over
-	refusal.Oversized = false // a smaller batch would not fit either
-	entry := w.entry
-	entry.Asked = 0
-	entry.Subjects = nil
-	entry.Cleared = nil
-	for i, item := range items {
-		if unpaid[ids[i]] {
-			w.results[item].Err = &refusal
-			entry.Asked++
-		}
-	}
-	return w.Gate.Write(context.Background(), &entry, problem.Outcome(&refusal))
+// reportLapsed records the people whom [reserver.newVersions] has changed, because their new version shows that they had
+// the value. It charges nothing: the answer is that for a free value, and a charge would tell the two apart.
+func (x *reserver) reportLapsed(ctx context.Context) {
+	x.lapsed.action = audit.ActionUniqueCheck
+	x.lapsed.outcome = outcomeExpired
+	x.w.recordGuesses(ctx, &x.lapsed)
 }
 
 // takenError refuses a value of a unique field. It names the field, so a form can mark its input.

@@ -13,7 +13,7 @@ import (
 )
 
 // takeOver frees the values of each item that was refused only because of people who are provisional or await
-// erasure, and lets the item try again.
+// erasure, and lets the item try again. The refusal of any other item names the first value that somebody keeps.
 // It runs after the shard's answer, so a write that is repeated, or refused anyway, takes nothing.
 func (x *reserver) takeOver(ctx context.Context) {
 	for from, to := 0, 0; from < len(x.values); from = to {
@@ -24,18 +24,23 @@ func (x *reserver) takeOver(ctx context.Context) {
 		if _, refused := x.w.results[item].Err.(takenError); !refused {
 			continue
 		}
-		taken := slices.DeleteFunc(slices.Clone(x.values[from:to]), func(v uniqueValue) bool { return !x.taken(&v) })
-		keeps := func(h holder) bool { return x.keepsValue(h, item) }
-		isKept := func(v uniqueValue) bool { return slices.ContainsFunc(x.holders[v.token], keeps) }
-		if slices.ContainsFunc(taken, isKept) {
+		values := x.values[from:to]
+		if k := slices.IndexFunc(values, func(v uniqueValue) bool { return x.kept(&v) }); k >= 0 {
+			x.w.results[item].Err = takenError{&values[k]}
 			continue
 		}
+		taken := slices.DeleteFunc(slices.Clone(values), func(v uniqueValue) bool { return !x.taken(&v) })
 		if err := x.free(ctx, taken); err != nil {
 			x.w.results[item].Err = unwritten(err)
 		} else {
 			x.w.results[item].Err = unique.ErrContended // makes the item try again
 		}
 	}
+}
+
+// kept reports whether v is taken, and cannot be taken over.
+func (x *reserver) kept(v *uniqueValue) bool {
+	return x.taken(v) && slices.ContainsFunc(x.holders[v.token], func(h holder) bool { return x.keepsValue(h, v.item) })
 }
 
 // keepsValue reports whether h keeps a unique value that an item wants. Only a person without a legal hold loses it,
@@ -60,6 +65,7 @@ func (x *reserver) free(ctx context.Context, values []uniqueValue) error {
 			if err != nil {
 				return err
 			}
+			x.w.Gate.Trail.ReportCanary(&entry.Entry, h.Token)
 			entry.Action = "unique-takeover"
 			entry.Fields = []string{v.field.Name}
 			entry.Cleared = []string{v.field.Name}

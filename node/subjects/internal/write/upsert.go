@@ -90,8 +90,9 @@ func (w *write) drawPerson(ctx context.Context) (err error) {
 	return err
 }
 
-// answerKnown reports whether the write is an upsert that has nothing to change, and then sets its result. A retry that
-// finds its own version stored reports the person as created again.
+// answerKnown reports whether the write is an upsert that has nothing to change, and then sets its result. If the
+// person's last write had the same idempotency key, it reports the person as created again. A login does so for any body,
+// so that it confirms no guess.
 func (w *write) answerKnown() bool {
 	p := w.person
 	if p == nil || !p.now.Lives || !p.idStored {
@@ -102,10 +103,14 @@ func (w *write) answerKnown() bool {
 			return false
 		}
 	}
-	repeated := w.key.given && p.now.Version == w.drafts[0].command.Version
-	w.results[0] = api.Deposited{ID: p.callerID, Version: p.now.Version, Created: repeated}
-	if w.req.IfAbsent && !repeated {
+	d := &w.drafts[0]
+	w.results[0] = api.Deposited{ID: p.callerID, Version: p.now.Version, Created: d.wroteLast}
+	identical := d.wroteLast && p.now.Version == d.command.Version
+	if w.req.IfAbsent && !identical {
 		w.results[0].Err = cloakroom.ErrVersion
+		if d.wroteLast {
+			d.repeat = otherBody
+		}
 	}
 	return true
 }

@@ -12,7 +12,8 @@
 //	answer     record the outcome
 //
 // If a shard refuses a command because the schema or the subject has changed, one loop repeats the stages up to
-// replicate. upsert.go and unique*.go hold what logins and unique fields add to the stages. claim.go ends the
+// replicate. upsert.go and unique*.go hold what logins and unique fields add to the stages, and repeat.go what a
+// repeated idempotency key adds. guess.go records the outcomes that depend on a stored value. claim.go ends the
 // provisional state of a subject, and move.go moves values from a provisional subject.
 package write
 
@@ -86,6 +87,7 @@ func (wr *Writer) Write(ctx context.Context, req *api.Request, op *Operation, it
 			err = w.attempt(ctx)
 		}
 	}
+	err = w.settleRepeats(ctx, err)
 	if err := w.answer(ctx, err); err != nil {
 		return err
 	}
@@ -106,6 +108,7 @@ func (w *write) attempt(ctx context.Context) error {
 		return err
 	}
 	w.yield()
+	w.loaded = true
 	if err := w.load(ctx); err != nil {
 		return err
 	}
