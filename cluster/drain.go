@@ -9,9 +9,12 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/placement"
 	"cloakroom/cluster/wire"
+	"cloakroom/internal/feature"
 	"cloakroom/internal/topology"
+	"cloakroom/internal/wait"
 )
 
 // DrainStatus is the progress of a node's drain, as this node sees it.
@@ -58,6 +61,9 @@ func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 		}
 		return fmt.Errorf("remove %s: %w", node, cloakroom.Because(cloakroom.ErrConflict, "it lives at "+info.Address+": "+advice))
 	case !dead:
+		if err := c.checkEmpty(ctx, node); err != nil {
+			return fmt.Errorf("remove %s: %w", node, err)
+		}
 		if err := c.Retire(ctx, node); err != nil {
 			return fmt.Errorf("remove %s: %w", node, err)
 		}
@@ -73,6 +79,29 @@ func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 		return fmt.Errorf("remove %s: %w", node, cloakroom.Because(cloakroom.ErrConflict, c.whyNotEmpty(ctx, node)))
 	}
 	return err
+}
+
+// catchUpTimeout is how long a removal waits for this node's view. That of a drained node stands still for some seconds, while
+// its replica of the directory is replaced.
+const catchUpTimeout = 10 * time.Second
+
+// checkEmpty refuses the removal of a running node that holds replicas, once this node's view is up to date. Otherwise the
+// directory could be ahead of the view, and remove a node that [Cluster.Retire] has skipped.
+func (c *Cluster) checkEmpty(ctx context.Context, node string) error {
+	isEmpty := func() bool { return c.Directory().Holds(node) == 0 }
+	if !c.Alive(node) || isEmpty() {
+		return nil
+	}
+	if err := c.checkMajority(); err != nil {
+		return err
+	}
+	if !wait.Until(ctx, catchUpTimeout, func() bool { return isEmpty() || c.CatchUp() }) {
+		return cloakroom.Because(cloakroom.ErrUnavailable, "this node is behind the directory: ask another node")
+	}
+	if isEmpty() {
+		return nil
+	}
+	return cloakroom.Because(cloakroom.ErrConflict, c.whyNotEmpty(ctx, node))
 }
 
 // whyNotEmpty says what to do about a node that cannot be removed, because it holds replicas.
@@ -112,11 +141,15 @@ func (c *Cluster) removeSelf(ctx context.Context, cmd *directory.Command) error 
 // retireTimeout is how long a removal waits for a node to finish its requests. It fits into the 30 s of an operator's call.
 const retireTimeout = 20 * time.Second
 
-// Retire waits until a drained node has finished its callers' requests. It ignores most
+// Retire waits until an empty node has finished its callers' requests, and has handed its audit log over. It ignores most
 // errors: a stopped node has no callers, and the first release does not know the RPC. It does nothing
-// for a node that is not drained.
+// for a node that holds replicas.
 func (c *Cluster) Retire(ctx context.Context, node string) (err error) {
-	if info, _ := c.Directory().Node(node); c.local.Alone() || !info.Active() || !info.Emptying() || c.Directory().Holds(node) > 0 {
+	info, _ := c.Directory().Node(node)
+	if c.local.Alone() || !info.Active() || c.Directory().Holds(node) > 0 {
+		return nil
+	}
+	if !info.Emptying() && !c.retiresUndrained(ctx, node) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, retireTimeout)
@@ -130,6 +163,18 @@ func (c *Cluster) Retire(ctx context.Context, node string) (err error) {
 		return cloakroom.Because(cloakroom.ErrOutcomeUnknown, "it is still sending its callers elsewhere (api.linger), and then leaves the cluster by itself")
 	}
 	return nil
+}
+
+// retiresUndrained reports whether Retire concerns a node that is empty without a drain. An older program would make
+// the removal wait for its callers, and would exit if it got a replica meanwhile.
+func (c *Cluster) retiresUndrained(ctx context.Context, node string) bool {
+	if !c.Alive(node) || c.checkMajority() != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
+	defer cancel()
+	state, ok := c.net.Monitor.State(ctx, node)
+	return ok && feature.Level(state.Level).UndrainedRetirement()
 }
 
 // serveRetire returns [cloakroom.ErrOverloaded] if this node still has callers when ctx ends.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"time"
 
 	"cloakroom"
@@ -446,4 +447,15 @@ func (n *Node) LeasedReadReplicas() (count int) {
 		}
 	}
 	return count
+}
+
+// Retire is the step of a removal in which the other node ends its audit log.
+func (n *Node) Retire(ctx context.Context, name string) error { return n.cluster.Retire(ctx, name) }
+
+// FillAuditLog writes entries of about that many bytes.
+func (n *Node) FillAuditLog(bytes int) {
+	entry := audit.Entry{Action: "resolve", Outcome: "ok", Value: strings.Repeat("x", 256<<10)}
+	for range bytes / len(entry.Value) {
+		n.audit.Note(&entry)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/placement"
 	"cloakroom/internal/problem"
+	"cloakroom/node/audit"
 )
 
 // Health holds the facts that a program needs to stop and start several nodes safely.
@@ -86,6 +87,9 @@ func (n *Node) CheckReady() error {
 			return err
 		}
 		return cloakroom.ErrStarting // the node is shutting down
+	}
+	if n.audit.Ended() {
+		return audit.ErrEnded
 	}
 	if n.audit.Denies() {
 		return cloakroom.ErrAuditUnavailable

@@ -33,7 +33,7 @@ func Open(_ context.Context, cfg Config) (*Node, error) {
 		return nil, fmt.Errorf("configure node: %w", err)
 	}
 	n := &Node{cfg: cfg, gone: make(chan struct{})}
-	n.retirement.asked, n.retirement.done = make(chan struct{}), make(chan struct{})
+	n.retirement.asked = make(chan chan struct{}, 1)
 	n.openFiles = openFiles(openFileLimit() / max(cfg.Memory.Share, 1)) // the nodes of one process share the limit
 	n.ending.sealed = make(chan struct{})
 	n.ctx, n.cancel = context.WithCancel(context.Background())

@@ -23,6 +23,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 		Authorizer:    n.authorizer,
 		Health:        n.monitor,
 		Mux:           n.operatorCalls(),
+		Node:          n.cfg.Name,
 		Level:         directory.Level,
 		CaughtUp:      n.monitor.CaughtUp,
 		Reads:         &n.local.Reads,

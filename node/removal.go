@@ -12,12 +12,32 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// retirement coordinates how a drained node stops serving before it is removed. After the removal the
-// other nodes refuse its calls, so a request still in flight would fail.
+// retirement coordinates how an empty node stops serving before it is removed. After the removal the
+// other nodes refuse its calls, so a request still in flight would fail, and its audit log would be out of reach.
 type retirement struct {
-	once        sync.Once
-	asked, done chan struct{}
-	refused     error // why the removal failed; set before Node.gone is closed
+	asked   chan chan struct{} // capacity 1; passes done to watchMembership
+	refused error              // why the removal failed; set before Node.gone is closed
+
+	mu   sync.Mutex
+	done chan struct{} // closed when the node may be removed; nil until somebody asks
+}
+
+// ask begins the retirement, unless it has begun. It returns a channel that is closed when the node may be removed.
+func (r *retirement) ask() <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.done == nil {
+		r.done = make(chan struct{})
+		r.asked <- r.done
+	}
+	return r.done
+}
+
+// reset lets the next call of ask begin another retirement.
+func (r *retirement) reset() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.done = nil
 }
 
 // Gone returns a channel that is closed when the running node finds that the cluster has removed it.
@@ -40,16 +60,14 @@ func (n *Node) WhyGone() error {
 func (n *Node) watchMembership(ctx context.Context) {
 	look := time.NewTicker(time.Second)
 	defer look.Stop()
-	level := slog.LevelError
-	for retired := false; !retired && !n.cluster.Removed(); {
+	retired := false
+	for !retired && !n.cluster.Removed() {
 		select {
-		case <-n.retirement.asked:
-			level = slog.LevelInfo
-			n.retirement.refused = n.retire(ctx)
+		case done := <-n.retirement.asked:
+			retired = n.retire(ctx, done)
 			if ctx.Err() != nil {
 				return
 			}
-			retired = true
 		case <-n.cluster.ViewChanged():
 		case <-look.C:
 		case <-ctx.Done():
@@ -59,6 +77,10 @@ func (n *Node) watchMembership(ctx context.Context) {
 	n.ready.Store(false)
 	n.stage.Set(Removed)
 	if n.retirement.refused == nil {
+		level := slog.LevelError
+		if retired {
+			level = slog.LevelInfo
+		}
 		n.unsealer.NoteRemoval()
 		n.cfg.Logger.Log(ctx, level, "this node was removed from the cluster, and ends", "node", n.cfg.Name)
 	}
@@ -73,10 +95,8 @@ func (n *Node) awaitRetirement(ctx context.Context) error {
 	if n.folder == nil || n.Stage() != Ready {
 		return nil
 	}
-	r := &n.retirement
-	r.once.Do(func() { close(r.asked) })
 	select {
-	case <-r.done:
+	case <-n.retirement.ask():
 	case <-n.gone:
 	case <-n.ctx.Done():
 	case <-ctx.Done():
@@ -85,12 +105,40 @@ func (n *Node) awaitRetirement(ctx context.Context) error {
 	return nil
 }
 
-// removalTimeout is how long a retired node waits for its removal before it proposes the removal itself.
-const removalTimeout = 5 * time.Second
+const (
+	// removalTimeout is how long a retired node waits for its removal before it proposes the removal itself.
+	removalTimeout = 5 * time.Second
+	// lastCallsTimeout is how long the end of the audit log waits for the operators' calls in flight.
+	lastCallsTimeout = 2 * time.Second
+)
 
-// retire sends callers elsewhere, finishes their requests, and returns when this node is removed.
-// It proposes the removal itself if necessary, because the requesting node may have stopped or given up.
-func (n *Node) retire(ctx context.Context) error {
+// retire ends the audit log and hands it over, closes done, and waits for this node's removal. It reports whether
+// the node must exit.
+//
+// A drained node first sends its callers elsewhere and closes its API, so it exits even if the removal is refused.
+// Any other node can get a replica at any moment. It keeps its ports open, and serves again after a refusal.
+func (n *Node) retire(ctx context.Context, done chan<- struct{}) (exits bool) {
+	self, _ := n.cluster.Directory().Node(n.cfg.Name)
+	drained := self.Emptying()
+	if drained {
+		n.closeAPIForRemoval(ctx)
+	}
+	n.endAuditLog(ctx)
+	handedOver := n.unsealed.Load().trail.HandOverEnded(ctx)
+	close(done)
+	err := n.awaitRemoval(ctx, handedOver)
+	if err != nil && !drained {
+		n.cfg.Logger.Info("this node was not removed, and serves again", "reason", err)
+		n.retirement.reset()
+		n.resumeAuditLog()
+		return false
+	}
+	n.retirement.refused = err
+	return true
+}
+
+// closeAPIForRemoval sends callers elsewhere, and finishes their requests.
+func (n *Node) closeAPIForRemoval(ctx context.Context) {
 	n.cfg.Logger.Info("this node is about to be removed: callers are sent elsewhere, requests end")
 	began := time.Now()
 	n.Leave(n.cfg.Linger)
@@ -98,9 +146,31 @@ func (n *Node) retire(ctx context.Context) error {
 	if err := n.Shut(); err != nil {
 		n.cfg.Logger.Warn("not all requests ended in time", "error", err)
 	}
-	n.unsealed.Load().trail.Finish()
-	close(n.retirement.done)
+}
+
+// endAuditLog ends the audit log, after which the node refuses every call that needs an entry.
+func (n *Node) endAuditLog(ctx context.Context) {
+	if n.operatorServer != nil {
+		n.operatorServer.RefuseAudited(ctx, lastCallsTimeout)
+	}
+	n.unsealed.Load().trail.End()
+}
+
+// resumeAuditLog undoes endAuditLog.
+func (n *Node) resumeAuditLog() {
+	n.audit.Resume()
+	if n.operatorServer != nil {
+		n.operatorServer.AcceptAudited()
+	}
+}
+
+// awaitRemoval returns when this node is removed or ctx ends, or with the reason why the removal is refused. It proposes
+// the removal itself if necessary, because the requesting node may have stopped or given up.
+func (n *Node) awaitRemoval(ctx context.Context, handedOver bool) error {
 	for !wait.Until(ctx, removalTimeout, n.cluster.Removed) && ctx.Err() == nil {
+		if !handedOver { // the other nodes may have been out of reach
+			handedOver = n.unsealed.Load().trail.HandOverEnded(ctx)
+		}
 		soon, cancel := context.WithTimeout(ctx, time.Second)
 		err := n.cluster.Remove(soon, n.cfg.Name, false)
 		cancel()

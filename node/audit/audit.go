@@ -153,6 +153,7 @@ type Log struct {
 // health is the state of a Log's file. It is guarded by Log.mu.
 type health struct {
 	closed        bool
+	ended         bool      // see [Log.End]
 	stalled       bool      // a request timed out, and the writer has not returned yet
 	syncFailed    bool      // the latest fsync failed
 	dirtySince    time.Time // when the oldest line not yet fsynced was written; zero: none
@@ -232,14 +233,15 @@ func (l *Log) writeAt(ctx context.Context, now time.Time, e *Entry) bool {
 	if l.cfg.File == nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if !l.state.closed {
-			l.writeToRing(now, e)
+		if l.state.closed || l.refuses(e) {
+			return false
 		}
-		return !l.state.closed
+		l.writeToRing(now, e)
+		return true
 	}
 	w := l.waiterFor(now, e)
 	l.mu.Lock()
-	if !l.ready(now) {
+	if !l.ready(now) || l.refuses(e) {
 		l.mu.Unlock()
 		l.waiters.Put(w)
 		return false
@@ -271,18 +273,21 @@ func (l *Log) ready(now time.Time) bool {
 	return !s.stalled && !s.syncFailed && !late && l.stats.PendingBytes < l.cfg.MaxPending
 }
 
-// healthy reports whether the log is ready and its file is not failing.
+// healthy reports whether the log is ready, has not ended, and its file is not failing.
 func (l *Log) healthy(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.ready(now) && !l.state.failing
+	return l.ready(now) && !l.state.ended && !l.state.failing
 }
 
 // failed counts a request that could not be recorded, and returns the error for it, which is nil
-// under Count. A closed Log denies in either mode.
+// under Count. A Log that is closed or has ended denies in either mode.
 func (l *Log) failed() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.state.ended {
+		return ErrEnded
+	}
 	if l.cfg.OnFailure == Count && !l.state.closed {
 		l.stats.Lost++
 		return nil

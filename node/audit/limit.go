@@ -31,6 +31,9 @@ type lineLimit struct {
 // alone reports whether the entry got its own line; only then should the caller log it elsewhere too.
 // The number of the other entries is written within five minutes, or when the Log is closed.
 func (l *Log) WriteBounded(ctx context.Context, by string, e *Entry) (alone bool, err error) {
+	if l.Ended() {
+		return false, ErrEnded
+	}
 	if !l.allowLine(limitKey{by, e.Action, e.Outcome}) {
 		return false, nil
 	}

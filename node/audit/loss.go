@@ -12,7 +12,7 @@ import (
 // one before it, so that it sorts before the log of a new node with the same name.
 const actionLost = "audit-lost"
 
-// ActionEnd is the action of the last entry of a drained node. Without it, the trimmed log of a later node with
+// ActionEnd is the action of the last entry of a node that leaves. Without it, the trimmed log of a later node with
 // the same name would look like the same log with entries taken out.
 const ActionEnd = "audit-end"
 

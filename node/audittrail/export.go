@@ -214,6 +214,7 @@ func (t *Trail) piece(ctx context.Context, req *request) *response {
 		p.OnlyInBackups = t.cfg.OnlyInBackups()
 		a.Removed = t.removedLogs()
 	default:
+		t.lastExport.Store(exportPosition{req.Removed, want.File, want.Offset})
 		p.Data, err = files.Piece(ctx, want.File, want.Offset, pieceBytes)
 		p.More = len(p.Data) == pieceBytes
 	}

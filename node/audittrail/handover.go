@@ -19,9 +19,50 @@ import (
 	"cloakroom/node/audit"
 )
 
-// HandOver makes a remaining node copy the audit log of a leaving node, and the logs of removed nodes that
+// HandOver makes another node copy the audit log of a leaving node, and the logs of removed nodes that
 // the leaving node keeps. It copies for about the given time, and the next call continues.
 func (t *Trail) HandOver(ctx context.Context, leaving string, within time.Duration) sysapi.AuditHandOver {
+	staying, draining := t.receivers(leaving)
+	result := t.handOverTo(ctx, staying, leaving, within)
+	if isTaken(result) {
+		return result
+	}
+	// A draining node passes the log on when it leaves. If it cannot take the log either, the first reason counts.
+	if fallback := t.handOverTo(ctx, draining, leaving, within); isTaken(fallback) {
+		return fallback
+	}
+	return result
+}
+
+// isTaken reports whether a node has the log, or is copying it.
+func isTaken(result sysapi.AuditHandOver) bool {
+	return result.State == sysapi.HandOverDone || result.State == sysapi.HandOverCopying
+}
+
+// receivers returns the running nodes that may take the log of a leaving one. The order is fixed, so that all calls
+// pick the same node, and reversed because the last name is usually the newest machine. Drained nodes come last, because
+// they leave first.
+func (t *Trail) receivers(leaving string) (staying, draining []string) {
+	view := t.cluster.Directory()
+	var drained []string
+	for _, n := range slices.Backward(view.Nodes) {
+		switch {
+		case n.Name == leaving || !t.cluster.Alive(n.Name):
+		case !n.Emptying():
+			staying = append(staying, n.Name)
+		case view.Holds(n.Name) > 0:
+			draining = append(draining, n.Name)
+		default:
+			drained = append(drained, n.Name)
+		}
+	}
+	return staying, append(draining, drained...)
+}
+
+// handOverTo is [Trail.HandOver] to the first of the receivers that can take the log.
+func (t *Trail) handOverTo(
+	ctx context.Context, receivers []string, leaving string, within time.Duration,
+) sysapi.AuditHandOver {
 	result := sysapi.AuditHandOver{
 		State:  sysapi.HandOverSkipped,
 		Reason: "no other node has both an audit file and a program that can take it",
@@ -31,14 +72,9 @@ func (t *Trail) HandOver(ctx context.Context, leaving string, within time.Durati
 		result.Reason = leaving + " does not answer"
 		within /= 10 // an older node would spend that time calling it
 	}
-	// The order is fixed, so that all calls pick the same node, and reversed because the last name is usually the
-	// newest machine.
-	for _, n := range slices.Backward(t.cluster.Directory().Nodes) {
-		if n.Name == leaving || n.Emptying() || !t.cluster.Alive(n.Name) {
-			continue
-		}
+	for _, receiver := range receivers {
 		soon, cancel := context.WithTimeout(ctx, within+time.Second)
-		a, err := t.ask(soon, n.Name, &request{Collect: leaving, Within: within})
+		a, err := t.ask(soon, receiver, &request{Collect: leaving, Within: within})
 		cancel()
 		hasWholeLog := err == nil && a.HandOver.State == sysapi.HandOverDone
 		if down && !hasWholeLog {
@@ -50,7 +86,7 @@ func (t *Trail) HandOver(ctx context.Context, leaving string, within time.Durati
 		}
 		switch {
 		case err != nil:
-			result = sysapi.AuditHandOver{State: sysapi.HandOverCopying, To: n.Name}
+			result = sysapi.AuditHandOver{State: sysapi.HandOverCopying, To: receiver}
 		case a.HandOver.State == sysapi.HandOverFailed:
 			result = a.HandOver
 		default:
@@ -65,11 +101,24 @@ func isUnknownCall(err error) bool {
 	return errors.Is(err, cloakroom.ErrMalformed) || errors.Is(err, cloakroom.ErrDenied)
 }
 
-// collect is the receiving side of [Trail.HandOver].
+// collect is the receiving side of [Trail.HandOver]. A node whose own log has ended refuses, even if it has copied
+// everything by then, because it may have passed on the logs that it keeps already.
 func (t *Trail) collect(ctx context.Context, from string) *response {
 	if !t.hasFile() {
 		return &response{Refusal: noPath}
 	}
+	var a *response
+	if !t.cfg.Log.Ended() {
+		a = t.copyLogs(ctx, from)
+	}
+	if a == nil || t.cfg.Log.Ended() {
+		return &response{Refusal: audit.ErrEnded.Error()}
+	}
+	return a
+}
+
+// copyLogs copies the log of a node, and the logs that it keeps.
+func (t *Trail) copyLogs(ctx context.Context, from string) *response {
 	a := &response{HandOver: sysapi.AuditHandOver{State: sysapi.HandOverCopying, To: t.cfg.Node}}
 	if t.cluster.DiskFault() != nil {
 		// A copy would create a deleted folder again, on a node that is about to be replaced.

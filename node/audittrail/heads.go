@@ -1,14 +1,11 @@
 package audittrail
 
 import (
-	"cmp"
 	"context"
 	"time"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
-	"cloakroom/node/audit"
 )
 
 const (
@@ -42,7 +39,7 @@ func (t *Trail) ReportHeads(ctx context.Context) {
 		case <-ticker.C:
 		case <-t.cfg.Log.Trimmed():
 		}
-		if t.finished.Load() {
+		if t.cfg.Log.Ended() {
 			continue // the log was handed over, and that copy would lack any entry reported now
 		}
 		var err error
@@ -83,28 +80,6 @@ func (t *Trail) reportHead(ctx context.Context, stored directory.PutAuditHead) (
 		return stored, err
 	}
 	return report, nil
-}
-
-// Finish ends the log for the cluster. It reports the last head and, if this node is drained, hands the rest
-// of the log over. Call it after the last request has finished.
-func (t *Trail) Finish() {
-	view := t.cluster.Directory()
-	if self, _ := view.Node(t.cfg.Node); !self.Emptying() || view.Holds(self.Name) > 0 {
-		t.ReportLastHead()
-		return
-	}
-	again := t.finished.Swap(true)
-	t.reads.Flush()
-	if !again {
-		t.cfg.Log.Note(&audit.Entry{Action: audit.ActionEnd, Outcome: "ok"})
-	}
-	t.ReportLastHead()
-	got := t.HandOver(t.ctx, t.cfg.Node, lastCopyTimeout)
-	if got.State == sysapi.HandOverCopying || got.State == sysapi.HandOverFailed {
-		t.cfg.Logger.Error(
-			"the end of this node's audit log was not handed over: save the log before you wipe the disk",
-			"reason", cmp.Or(got.Reason, "timeout"))
-	}
 }
 
 // ReportLastHead reports the final head of the audit log once all entries are on disk.

@@ -77,7 +77,7 @@ type Trail struct {
 
 	collecting chan struct{} // holds an element while this node copies the log of another
 	indexing   chan struct{} // holds an element while the index is kept up to date
-	finished   atomic.Bool   // Finish was called
+	lastExport atomic.Value  // the exportPosition of the last piece, which shows whether a copy advances
 
 	cluster *cluster.Cluster
 	records *record.Codec

@@ -17,6 +17,8 @@ type Config struct {
 	Authorizer Authorizer
 	Health     Health
 	Mux        Mux // every call but those of Health
+	// Node is the name of this node.
+	Node string
 	// CaughtUp returns an error while this node is ready but its replicas are not yet up-to-date voters. It may be nil.
 	CaughtUp func(context.Context) error
 	// Reads says whether the node is answering reads, which the caller of a backup then learns. It may be nil.

@@ -29,6 +29,8 @@ type exchange struct {
 	ctx    context.Context
 	call   Call
 	intent bool // the intent is in the audit log
+
+	counted bool // among the server's audited calls in flight
 }
 
 // ServeHTTP serves one request.
@@ -76,6 +78,7 @@ func (x *exchange) run(found *route, name string) {
 	x.call.Name, x.call.Any, x.call.Target, x.call.RawQuery = found.Name, found.Needs, name, x.r.URL.RawQuery
 	x.call.Address, _, _ = net.SplitHostPort(x.r.RemoteAddr)
 	x.route = found
+	defer x.uncount()
 	answer, err := x.serve(found)
 	if page := x.publicMetrics(err); page != nil {
 		answer, err = page, nil
@@ -83,6 +86,7 @@ func (x *exchange) run(found *route, name string) {
 	if x.intent || err != nil && found.needsToken() {
 		err = x.record(err)
 	}
+	x.uncount() // an archive may stream for long
 	if err != nil {
 		x.fail(err)
 		return
@@ -105,7 +109,11 @@ func (x *exchange) serve(found *route) (any, error) {
 		return nil, err
 	}
 	if found.Audited {
-		if err := x.server.cfg.Authorizer.Record(x.ctx, &x.call, "intent"); err != nil {
+		x.count()
+		if err := x.checkLogOpen(); err != nil {
+			return nil, err
+		}
+		if err := x.writeEntry(x.ctx, "intent"); err != nil {
 			return nil, err
 		}
 		x.intent = true
@@ -141,6 +149,14 @@ func (x *exchange) authorize(found *route) error {
 		return cloakroom.Because(err, "this takes the token of a principal with "+wanted(found.Needs))
 	}
 	return err
+}
+
+// recheck repeats the checks whose result may have changed while the body arrived.
+func (x *exchange) recheck() error {
+	if err := x.authorize(x.route); err != nil {
+		return err
+	}
+	return x.checkLogOpen()
 }
 
 // wanted describes, for an error message, the actions of which the caller needs one.
@@ -205,7 +221,7 @@ func (x *exchange) record(err error) error {
 	if err != nil {
 		outcome = problem.Operator.Of(err).Name
 	}
-	failed := x.server.cfg.Authorizer.Record(context.WithoutCancel(x.ctx), &x.call, outcome)
+	failed := x.writeEntry(context.WithoutCancel(x.ctx), outcome)
 	switch {
 	case failed == nil:
 		return err
@@ -226,7 +242,7 @@ func (x *exchange) decode(into any) error {
 	if len(body) > maxBody {
 		return cloakroom.ErrTooLarge
 	}
-	if err := x.authorize(x.route); err != nil {
+	if err := x.recheck(); err != nil {
 		return err
 	}
 	if err := strict.Unmarshal(httpspec.TrimBOM(body), into, strict.RejectUnknownMembers(true)); err != nil {

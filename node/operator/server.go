@@ -25,6 +25,7 @@ type Server struct {
 	ctx     context.Context // parent of all requests; canceled when Close stops waiting
 	cancel  context.CancelFunc
 	running sync.WaitGroup // requests in flight
+	audited auditedCalls
 	started atomic.Bool
 	closing sync.Once
 }

@@ -36,7 +36,7 @@ func (x *exchange) withShare(share *sysapi.Share, use func() (any, error)) (any,
 	if err != nil {
 		return nil, problem.Malformed("the body is incomplete")
 	}
-	if err := x.authorize(x.route); err != nil {
+	if err := x.recheck(); err != nil {
 		return nil, err
 	}
 	if *share, err = shareIn(httpspec.TrimBOM(body)); err != nil {
