@@ -93,6 +93,7 @@ var ways = []way{
 	{"before you wipe, copy its audit log into …", nil},
 
 	// Exit messages.
+	{"Correct what this message names, then start the node again. The log above says how far it got.", startAfterRefusedRemoval},
 	{"Make a token on a node of the cluster with `cloakroom join-token create`, and start this one again with --join-token-file.", startItWithToken},
 	{"Repeat the erasures and revocations that only this node has seen. Move its folder away, and keep it until `cloakroom health` … says to wipe it. " +
 		"Then make a token with `cloakroom join-token create`, and start this node with --join-token-file.", moveAwayAndJoin},
@@ -210,6 +211,10 @@ func finishDrain(o *obedientOperator, m message) func() {
 		return removeDrained(o, m)
 	}
 	return when(strings.Contains(m.Text, "keeps replicas"), func() { o.cancelDrain(o.it(m), m.from) })
+}
+
+func startAfterRefusedRemoval(o *obedientOperator, m message) func() {
+	return when(strings.Contains(m.Text, "is still a member: start it again"), func() { o.startNode(o.it(m)) })
 }
 
 // recoverIfGone is open if some members are gone for good, and all others have been running for a while.

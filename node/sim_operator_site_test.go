@@ -32,10 +32,12 @@ const (
 	siteNodes  = 5
 	siteShards = 4
 	siteFolder = "/data" // node.data on every machine
+
+	siteRemovalDelay = 2 * time.Second
 )
 
 // site is a set of machines, each with its own address and a disk that loses unsynced writes in a power cut.
-// Disks and network are in memory. Only the test's goroutine changes a site.
+// Disks and network are in memory, apart from the audit logs. Only the test's goroutine changes a site.
 type site struct {
 	t        *testing.T
 	seed     uint64
@@ -68,6 +70,9 @@ type siteMachine struct {
 	run       *siteRun  // the latest since the power came; may be nil
 	resume    func()    // ends a stall; nil without one
 	probe     *probe.Probe
+	api       *client.Client
+	auditFile string      // a real file, which goes with the node's folder
+	starts    []time.Time // of all its runs
 }
 
 // siteRun is the process of a node.
@@ -182,7 +187,8 @@ func (s *site) addMachine() *siteMachine {
 	if known := s.apis.Load(); known != nil {
 		apis = slices.Clone(*known)
 	}
-	apis = append(apis, connect(":8200", token))
+	m.api = connect(":8200", token)
+	apis = append(apis, m.api)
 	s.apis.Store(&apis)
 	s.machines = append(s.machines, m)
 	return m
@@ -220,6 +226,12 @@ func (m *siteMachine) runs() bool {
 func (s *site) start(m *siteMachine) {
 	cfg := folderConfig(s.t, m.name, siteFolder)
 	cfg.Network.Listen, cfg.FS, cfg.JoinToken = m.ip+":8202", m.disk, slices.Clone(m.token)
+	if !m.hasJoined() {
+		m.auditFile = filepath.Join(s.t.TempDir(), "audit.log")
+	}
+	m.starts = append(m.starts, time.Now())
+	cfg.AuditFile = m.auditFile
+	cfg.RemovalDelay = siteRemovalDelay
 	cfg.Uptime = func() time.Duration { return time.Hour + time.Since(s.began) }
 	cfg.Logger = slog.New(slog.NewTextHandler(&s.logs, nil)).With("on", m.name)
 	ctx, kill := context.WithCancel(context.Background())

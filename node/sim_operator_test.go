@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// This test breaks a cluster of five nodes, and lets an operator do whatever the messages advise first.
+// This test breaks a cluster of five nodes, and lets an operator do whatever the messages advise first. Then the operator
+// removes running nodes in ways that could lose their audit logs.
 //
 //	sim_operator_site_test.go      the machines, their disks and their network
 //	sim_operator_faults_test.go    what happens to them
@@ -18,6 +19,8 @@ import (
 //	sim_operator_commands_test.go  the operator's commands
 //	sim_operator_people_test.go    the application, which deposits, erases and reads
 //	sim_operator_checks_test.go    which losses are allowed
+//	sim_operator_removals_test.go  the removals of running nodes
+//	sim_operator_record_test.go    which calls the audit logs must have
 //
 // A seed fixes the faults and the operator's habits. Keys, election timeouts and the order of goroutines differ
 // from run to run, so repeat a seed with -count. With -v, each run prints its steps, and -artifacts keeps the
@@ -67,10 +70,17 @@ func breakAndRepair(t *testing.T, seed uint64) *obedientOperator {
 	checks := &lossChecks{site: s, app: app}
 	o := newObedientOperator(s, app, checks)
 	o.formCluster()
+	record := startRecordChecks(s)
 	for _, outage := range planOutages(o) {
 		outage()
 		o.repair()
 	}
 	checks.checkPeople()
+	record.checkAfterFaults()
+	for _, remove := range planRemovals(o, record) {
+		remove()
+		o.repair()
+		record.checkNothingIsLost()
+	}
 	return o
 }

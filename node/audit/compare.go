@@ -62,6 +62,7 @@ func compare(want Expected, logs []extent, read Report) Report {
 	for i := range c.outlines {
 		c.judgeSplit(&c.outlines[i])
 		c.judgeKept(&c.outlines[i])
+		c.judgeUnclosed(&c.outlines[i])
 	}
 	for _, h := range want.Anchors {
 		c.judgeHead(h)
@@ -179,6 +180,20 @@ func (c *comparison) judgeEnd(log extent) {
 	}
 	if log.unproven.Line > 0 && !c.listLoss(log.lossAtEnd(Head{})) {
 		c.report.addFault(FaultUnprovenEnd, log.unproven.Line, log.unproven.Text)
+	}
+}
+
+// judgeUnclosed notes a hash chain that has ended for the directory, and of which there are only copies without an end.
+func (c *comparison) judgeUnclosed(r *outline) {
+	var last uint64
+	for _, log := range c.logsOf(r) {
+		if log.closed || !log.copied {
+			return
+		}
+		last = max(last, log.last)
+	}
+	if last > 0 && !r.IsOpen() {
+		c.report.Unclosed = appendNew(slices.Clip(c.report.Unclosed), last)
 	}
 }
 

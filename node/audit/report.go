@@ -34,6 +34,10 @@ type Report struct {
 	Unknown int      // number of faults of the kind [FaultUnprovenEnd]
 	Trimmed []uint64 // the first entry of each later log whose oldest entries are gone
 
+	// Unclosed has the last entry of each removed node's log that neither an [ActionEnd] nor a [Loss] ends. The node may have
+	// answered later calls. That is no fault, because nothing shows that it has.
+	Unclosed []uint64
+
 	// Changed has the absent heads that the files contradict, and Missing those whose files were not there.
 	// A restore has lost the other absent heads.
 	Changed, Missing []Head

@@ -61,6 +61,9 @@ func printAuditReportText(w io.Writer, r audit.Report) {
 	for _, loss := range r.Lost {
 		fmt.Fprintf(w, "gap: %s\n", loss)
 	}
+	for _, last := range r.Unclosed {
+		fmt.Fprintf(w, "no end: calls after entry %d may be missing, because the node left without handing over the end of its log\n", last)
+	}
 	if r.Begun > len(r.Lost) {
 		fmt.Fprintf(w, "the log began anew %d times: its file was not there when the node started\n",
 			r.Begun-len(r.Lost))

@@ -17,6 +17,7 @@ type auditReportJSON struct {
 	Lost    []audit.Loss     `json:"lost,omitempty"`
 	Trimmed []uint64         `json:"trimmed,omitempty"`
 
+	Unclosed   []uint64                   `json:"unclosed,omitempty"` // the last entries of removed nodes' logs that have no end
 	Accepted   []client.AcceptedAuditLoss `json:"accepted,omitempty"`
 	Unaccepted []client.AuditLoss         `json:"unaccepted,omitempty"`
 	Unproven   []auditRangeJSON           `json:"unproven,omitempty"`
@@ -57,6 +58,7 @@ func reportJSON(r audit.Report) auditReportJSON {
 		Torn:       r.Torn,
 		Lost:       r.Lost,
 		Trimmed:    r.Trimmed,
+		Unclosed:   r.Unclosed,
 		Accepted:   r.Accepted,
 		Unaccepted: r.Unaccepted,
 		Absent:     []uint64{},
