@@ -20,6 +20,9 @@ type RecoveryProgress = sysapi.RecoveryProgress
 // RecoveryPlan is what a recovery does once it is confirmed.
 type RecoveryPlan = sysapi.RecoveryPlan
 
+// EarlierRestore says that a backup is of a cluster that was itself restored.
+type EarlierRestore = sysapi.EarlierRestore
+
 // ShardPlan names the copy from which one shard recovers.
 type ShardPlan = sysapi.ShardPlan
 

@@ -1407,6 +1407,7 @@ components:
           properties: { kind: { type: string }, text: { type: string }, action: { type: string } }
         seal: { $ref: "#/components/schemas/Seal" }
         unknown_since: { type: string, format: date-time, description: "The cluster was restored, and custodians have not accepted that erasures from this time on are unknown. A sealed node may not know it." }
+        earlier_restore: { $ref: "#/components/schemas/EarlierRestore" }
         share_commands: { type: string, description: "Why the share commands of a sealed node did not return a share." }
         single_person: { type: boolean, description: "One person alone can read everything." }
     Shards:
@@ -1449,6 +1450,13 @@ components:
         given: { type: integer, minimum: 0, description: "The number of shares given in this round." }
         needed: { type: integer, minimum: 0, description: "The number of shares needed, or 0 if that is unknown." }
         lapses_s: { type: integer, description: "Seconds until the submitted shares are discarded." }
+    EarlierRestore:
+      type: object
+      description: "The restored backup is of a cluster that was itself restored. If that was a rehearsal, it lacks the original's later erasures."
+      additionalProperties: false
+      properties:
+        unknown_since: { type: string, format: date-time, description: "The earliest time from which one of those restores lacked erasures, if the node knows it." }
+        incomplete: { type: boolean, description: "There may have been a restore whose time the node does not know." }
     RecoveryShares:
       type: object
       additionalProperties: false
@@ -1459,6 +1467,7 @@ components:
         lapses_s: { type: integer, description: "Seconds until the submitted shares are discarded." }
         anew: { type: boolean, description: "Shares given with a different query were dropped." }
         unknown_since: { type: string, format: date-time, description: "With `accept`: erasures, revocations and flags are unknown from then on." }
+        earlier_restore: { $ref: "#/components/schemas/EarlierRestore" }
         accepted: { type: boolean, description: "With `accept`: the restore was accepted before, and the share was not needed." }
         ticket: { type: string, description: "Identifies the recovery. It comes with the last share." }
     Keys:
@@ -1555,6 +1564,7 @@ components:
             newest: { type: string, format: date-time, description: "The time of that copy. Later erasures and revocations may be missing." }
             wait_s: { type: integer, description: "Seconds until the leases of the missing nodes end." }
             unloaded: { type: integer, description: "How many shards an accepted restore has yet to load." }
+            earlier_restore: { $ref: "#/components/schemas/EarlierRestore" }
             new_keys:
               type: object
               description: "The keys that become active when the plan is confirmed."

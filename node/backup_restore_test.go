@@ -1,9 +1,12 @@
 package node_test
 
 import (
+	"reflect"
 	"strings"
 	"testing"
+	"time"
 
+	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
 
@@ -45,6 +48,64 @@ func TestASecondRestoreKeepsTheUnknownSinceDateOfAnUnacceptedRestore(t *testing.
 		_, err := verifyAll([]saved{accepted, other}, l.share(0), l.share(1))
 		wantError(t, err, "different recoveries or restores")
 	})
+}
+
+// A restore named only the time of a rehearsal's backup, although the rehearsal lacked earlier erasures.
+func TestARestoreFromARestoredClusterTellsTheCustodiansTheEarliestTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("three restores")
+	}
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous"})
+		first := takeBackup(t, l.node, full)
+		r := l.restore(first)
+		r.wantEarlierRestore(nil)
+		want := &sysapi.EarlierRestore{UnknownSince: time.UnixMilli(first.Created).UTC()}
+		for range 2 {
+			b := takeBackup(t, r.accept().node, full)
+			made := must[*node.PreparedRestore](t)(node.PrepareRestore(restoreConfig(t.TempDir(), b)))
+			if !reflect.DeepEqual(made.EarlierRestore, want) {
+				t.Errorf("the operator is told %+v, want %+v", made.EarlierRestore, want)
+			}
+			r = l.prepareRestore(b)
+			r.startSealed()
+			r.wantEarlierRestore(want)
+			r.giveShares(r.testNode).waitReady()
+			r.powerCut(r.first)
+			r.wantEarlierRestore(want)
+		}
+	})
+}
+
+func TestARestoreBelowLevel10SaysThatItHasNotKeptAnEarlierTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("three restores")
+	}
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "continuous", level: new(9)})
+		first := takeBackup(t, l.node, full)
+		second := takeBackup(t, l.restore(first).accept().node, full)
+		r := l.restore(second)
+		r.wantEarlierRestore(&sysapi.EarlierRestore{UnknownSince: time.UnixMilli(first.Created).UTC()})
+		if got := r.node.DirectoryView().Restore.Earlier; got != nil {
+			t.Errorf("the directory has a member of level 10: %+v", got)
+		}
+		r.powerCut(r.first)
+		r.wantEarlierRestore(&sysapi.EarlierRestore{Incomplete: true})
+		r = l.restore(takeBackup(t, r.accept().node, full))
+		r.wantEarlierRestore(&sysapi.EarlierRestore{UnknownSince: time.UnixMilli(second.Created).UTC(), Incomplete: true})
+	})
+}
+
+// wantEarlierRestore checks what the status says, and the answer to a custodian's first share.
+func (l *testCluster) wantEarlierRestore(want *sysapi.EarlierRestore) {
+	l.t.Helper()
+	order := sysapi.RecoveryOrder{AcceptUnknownErasures: true}
+	given := must[sysapi.RecoveryShares](l.t)(l.node.Operators().OrderRecovery(l.t.Context(), order, l.share(2)))
+	status := l.node.Operators().Public()
+	if !reflect.DeepEqual(given.EarlierRestore, want) || !reflect.DeepEqual(status.EarlierRestore, want) {
+		l.t.Errorf("the custodian is told %+v, and the status has %+v; want %+v", given.EarlierRestore, status.EarlierRestore, want)
+	}
 }
 
 func TestARepeatedErasureSaysThatItFoundNobody(t *testing.T) {

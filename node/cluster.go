@@ -93,6 +93,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 	if n.restoring != nil {
 		cfg.Disk.Restore = n.restoring.Restore(n.restoreCommands, n.amendRestore)
 		cfg.Disk.Restore.Spread = n.spreadRestore
+		cfg.Disk.Restore.Read = n.noteBackupDirectory
 	}
 	if n.cluster, err = cluster.Assemble(cfg); err != nil {
 		return err

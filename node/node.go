@@ -40,6 +40,7 @@ import (
 	"sync/atomic"
 
 	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
 	"cloakroom/node/admin"
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
@@ -100,6 +101,8 @@ type Node struct {
 	cluster  *cluster.Cluster
 	unsealed atomic.Pointer[unsealed]     // nil until the node has its keys
 	reloaded atomic.Pointer[StoredBackup] // nil unless this start loads the shards from a backup
+
+	backupRestores atomic.Pointer[directory.RestoreHistory] // nil until this start has read the directory of the backup that it restores
 
 	apiService     apiService
 	service        api.Service // &apiService; the dump test wraps it

@@ -14,6 +14,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 	"cloakroom/internal/backup"
+	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/admin"
 	"cloakroom/node/folder"
@@ -93,6 +94,8 @@ type PreparedRestore struct {
 	Files        []string  `json:"files"`  // the newest first
 	Warnings     []string  `json:"warnings,omitempty"`
 
+	EarlierRestore *sysapi.EarlierRestore `json:"earlier_restore,omitempty"` // set if the backup is of a restored cluster
+
 	Setup map[string]string `json:"-"` // [Config.Setup] of the node that took the newest backup
 }
 
@@ -118,6 +121,7 @@ func PrepareRestore(cfg RestoreConfig) (*PreparedRestore, error) {
 	made := &PreparedRestore{Cluster: set.People.Fingerprint(), Subjects: set.People.Subjects, Threshold: shares.Threshold, Shares: shares.Fingerprint(),
 		ShardsTime: time.UnixMilli(set.People.Created).UTC(), UnknownSince: time.UnixMilli(set.Known()).UTC(), Warnings: set.Warnings, Setup: set.Files[0].Setup,
 		ErasedLater: set.Newest.ErasedSince(set.People), Memory: set.People.Memory(), Nodes: cfg.nodesFor(set.People, set.People.Memory())}
+	made.EarlierRestore = describeRestores(set.EarlierRestores())
 	for _, file := range set.Files {
 		made.Files = append(made.Files, file.Name)
 	}
@@ -255,6 +259,9 @@ func (n *Node) finishRestore(ctx context.Context) error {
 		}
 		log.Warn("the cluster is restored, and does not know later erasures",
 			"unknown_since", time.UnixMilli(view.Restore.Known).UTC(), "scheduled_erasures", view.Flags.Count(directory.ScheduledErasure))
+		if earlier := n.earlierRestore(); earlier != nil {
+			n.cfg.Logger.Warn("the backup is of a restored cluster", "hint", earlier.String())
+		}
 	}
 	return n.folder.EndRestore()
 }

@@ -64,6 +64,8 @@ type Restore struct {
 	// Known is the time of the newest backup. Later erasures, revocations and flags are unknown.
 	Known    int64 `json:"known_ms"`
 	Accepted bool  `json:"accepted,omitempty"` // custodians have accepted that these are unknown
+	// Earlier is the history of the cluster whose backup was restored. It needs level 10.
+	Earlier *RestoreHistory `json:"earlier,omitempty"`
 }
 
 // Restarts counts how often any shard has begun a new generation. It grows with each loss, recovery and restore.
@@ -110,7 +112,9 @@ func acceptRestore(next *View, cmd *AcceptRestore) Result {
 	case next.Restore.Accepted:
 		return already()
 	}
-	next.Restore = &Restore{At: cmd.At, Known: next.Restore.Known, Accepted: true}
+	accepted := *next.Restore
+	accepted.Accepted = true
+	next.Restore = &accepted
 	return Result{}
 }
 
@@ -125,6 +129,9 @@ func (m *Machine) RestoreAlone(s *Survivor, known int64) error {
 		known = min(known, next.Restore.Known)
 	}
 	next.Lineage.Left, next.Restore = nil, &Restore{At: s.At, Known: known}
+	if next.Features().RestoreHistory() {
+		next.Restore.Earlier = new(m.Load().Restores())
+	}
 	next.Keys.restart(next.Epoch) // the restored shards may hold records from before the last key rotation
 	next.BackupStores = slices.Clone(next.BackupStores)
 	for i, s := range next.BackupStores { // nothing saves to these folders or deletes from them, until they are reported again

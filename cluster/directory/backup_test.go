@@ -1,6 +1,9 @@
 package directory
 
-import "testing"
+import (
+	"bytes"
+	"testing"
+)
 
 func TestOnlyTheLatestBackupOfEachKindIsRecorded(t *testing.T) {
 	l := atLevel(t, 2, false)
@@ -39,5 +42,27 @@ func TestARestoreOfAnUnacceptedRestoreKeepsTheEarlierTime(t *testing.T) {
 	l.want(Already, &Command{AcceptRestore: &AcceptRestore{At: 40}})
 	if got := restore(60, 50); got.Known != 50 || got.Accepted {
 		t.Errorf("got %+v", got)
+	}
+}
+
+func TestAChainOfRestoresKeepsItsEarliestTimeFromLevel10On(t *testing.T) {
+	for level, want := range map[uint32]RestoreHistory{9: {Known: 50, Incomplete: true}, 10: {Known: 10}} {
+		l := atLevel(t, level, false)
+		for _, known := range []int64{10, 30, 50} {
+			n := l.Load().Nodes[0]
+			voter := ReplicaInfo{ID: "r", Address: "a", Node: n.Name, Incarnation: n.Incarnation, State: Voter}
+			if err := l.RestoreAlone(&Survivor{Node: n, Replica: voter, ID: ID{byte(known)}, At: known + 1}, known); err != nil {
+				t.Fatal(err)
+			}
+			l.want(Done, &Command{AcceptRestore: &AcceptRestore{At: known + 1}})
+		}
+		snapshot := image(t, l.Machine)
+		if err := l.Restore(bytes.NewReader(snapshot)); err != nil {
+			t.Fatal(err)
+		}
+		hasMember := bytes.Contains(snapshot, []byte(`"earlier":{"known_ms":10}`))
+		if got := l.Load().Restores(); got != want || hasMember != (level == 10) {
+			t.Errorf("level %d: got %+v, want %+v; the snapshot has the earlier time: %v", level, got, want, hasMember)
+		}
 	}
 }

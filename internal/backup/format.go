@@ -104,6 +104,8 @@ type Manifest struct {
 	// Starts and RestoredFrom place the backup in the history of its cluster. 0.5.0 neither writes nor reads them.
 	Starts       directory.Starts  `json:"starts,omitempty"`
 	RestoredFrom *directory.Origin `json:"restored_from,omitempty"`
+	// Restores is [directory.View.Restores]. 0.11.0 neither writes nor reads it.
+	Restores directory.RestoreHistory `json:"restores,omitzero"`
 	// Setup has the settings of a node that `cloakroom up` runs. 0.6.0 neither writes nor reads it.
 	Setup map[string]string `json:"setup,omitempty"`
 

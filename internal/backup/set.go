@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"cloakroom/cluster/directory"
 )
 
 // Compare orders two backups of one cluster by the age of their directories, the older first.
@@ -204,6 +206,19 @@ func (s *Set) olderKeys() []*Archive {
 
 // Known returns the time up to which the backups know all erasures, in Unix milliseconds.
 func (s *Set) Known() int64 { return cmp.Or(s.Files[0].UnknownSince, s.Files[0].Created) }
+
+// EarlierRestores returns the restores that the cluster had gone through when the newest backup was taken. The manifests of 0.11.0 and
+// older say at most that there was one, and have its time only until it was accepted.
+func (s *Set) EarlierRestores() directory.RestoreHistory {
+	switch newest := s.Files[0]; {
+	case newest.Restores != directory.RestoreHistory{}:
+		return newest.Restores
+	case newest.UnknownSince != 0:
+		return directory.RestoreHistory{Known: newest.UnknownSince, Incomplete: newest.Recoveries > 1}
+	default:
+		return directory.RestoreHistory{Incomplete: newest.RestoredFrom != nil}
+	}
+}
 
 // CheckCluster returns an error unless the cluster with that fingerprint has signed a. "" accepts any.
 func (a *Archive) CheckCluster(fingerprint string) error {

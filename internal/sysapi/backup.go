@@ -180,5 +180,29 @@ type Restore struct {
 	Accepted     bool      `json:"accepted"` // until custodians accept that gap, no value is shown or stored
 }
 
+// EarlierRestore says that a backup is of a cluster that was itself restored. Nothing in the backup shows whether that
+// cluster had replaced the original, or was a rehearsal that lacks the original's later erasures.
+type EarlierRestore struct {
+	// UnknownSince is the earliest [Restore.UnknownSince] of those restores. It is zero if the node does not know it.
+	UnknownSince time.Time `json:"unknown_since,omitzero"`
+	// Incomplete says that there may have been a restore whose time the node does not know.
+	Incomplete bool `json:"incomplete,omitempty"`
+}
+
+// String returns the warning for custodians and operators.
+func (e *EarlierRestore) String() string {
+	const consequence = "If that was a rehearsal, or the original went on serving, " +
+		"erasures, revocations, restrictions, holds and blocks are unknown from "
+	if e.UnknownSince.IsZero() {
+		return "the backup is of a cluster that was itself restored or recovered. " + consequence +
+			"an earlier time on. The node that restores the backup logs that time once it has its keys."
+	}
+	text := "the backup is of a cluster that was itself restored. " + consequence + e.UnknownSince.UTC().Format(time.RFC3339) + " on."
+	if e.Incomplete {
+		text += " It may have been restored before that too, at a time that it has not kept."
+	}
+	return text
+}
+
 // BackupBusyTrailer is "true" if the node was answering reads when a backup ended.
 const BackupBusyTrailer = "Cloakroom-Busy"

@@ -54,6 +54,8 @@ type Public struct {
 	Seal *Seal `json:"seal,omitempty"`
 	// UnknownSince is [Restore.UnknownSince], until custodians accept the restore. A sealed node may not know it.
 	UnknownSince time.Time `json:"unknown_since,omitzero"`
+	// EarlierRestore is set with UnknownSince if the backup is of a restored cluster.
+	EarlierRestore *EarlierRestore `json:"earlier_restore,omitempty"`
 	// ShareCommands says why share commands of a sealed node have given no share.
 	ShareCommands string `json:"share_commands,omitempty"`
 	// SinglePerson says that one person alone can read everything.

@@ -43,6 +43,8 @@ type RecoveryShares struct {
 	Ticket    string `json:"ticket,omitempty"` // identifies the recovery; set in the answer to the last share
 	// UnknownSince is the [Restore.UnknownSince] that an order with AcceptUnknownErasures accepts. A sealed node may not know it.
 	UnknownSince time.Time `json:"unknown_since,omitzero"`
+	// EarlierRestore is set with UnknownSince if the backup is of a restored cluster.
+	EarlierRestore *EarlierRestore `json:"earlier_restore,omitempty"`
 	// Accepted says that the restore was accepted before, so that the share was not needed.
 	Accepted bool `json:"accepted,omitempty"`
 }
@@ -73,6 +75,8 @@ type RecoveryPlan struct {
 	Warnings []string    `json:"warnings,omitempty"`
 	NewKeys  *NewKeys    `json:"new_keys,omitempty"`
 	Unloaded int         `json:"unloaded,omitempty"` // shards that an accepted restore has yet to load
+	// EarlierRestore is set if the backup of an accepted restore is of a restored cluster.
+	EarlierRestore *EarlierRestore `json:"earlier_restore,omitempty"`
 }
 
 // ShardPlan names the copy from which one shard recovers.

@@ -67,6 +67,8 @@ type Config struct {
 	Ready func() error
 	// Unaccepted returns the time after which a restored cluster may lack erasures, or zero once the restore is accepted.
 	Unaccepted func() time.Time
+	// EarlierRestore returns nil unless the backup from which the cluster was restored is of a restored cluster.
+	EarlierRestore func() *sysapi.EarlierRestore
 	// Backups returns what takes the backups, and knows their folders. Call it only on an unsealed node.
 	Backups func() *backups.Saver
 	// StageNewKeys prepares a recovery with new keys in the node's folder, and closes old.

@@ -57,6 +57,7 @@ func (r *Recoverer) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder,
 	told := sysapi.RecoveryShares{Given: status.Given, Needed: status.Needed, LapsesSec: status.LapsesSec}
 	if order.AcceptUnknownErasures {
 		told.UnknownSince = r.cfg.Unaccepted()
+		told.EarlierRestore = r.cfg.EarlierRestore()
 	}
 	if r.collector != nil && r.collector != collector {
 		told.Anew = r.collector.Progress().Have > 0

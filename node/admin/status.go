@@ -64,6 +64,9 @@ func (m *Monitor) Public() sysapi.Public {
 	if at > stage.Joining && (at != stage.Starting || m.cfg.Restoring || m.registered(m.cfg.Cluster.Directory())) {
 		p.UnknownSince = m.cfg.Unaccepted()
 	}
+	if !p.UnknownSince.IsZero() {
+		p.EarlierRestore = m.cfg.EarlierRestore()
+	}
 	if m.cfg.Stage.Unsealed() == nil {
 		view := m.cfg.Cluster.Directory()
 		p.DiskFailed = m.cfg.Cluster.DiskFault() != nil

@@ -28,6 +28,9 @@ func (rc *Recoverer) Restore(r *local.Restore) error {
 		return err
 	}
 	newest := state.Load()
+	if r.Read != nil {
+		r.Read(newest)
+	}
 	if err := rc.planRestore(p, r.Shards, directory.RestoredGeneration(s.At)); err != nil {
 		return err
 	}

@@ -27,6 +27,8 @@ type Restore struct {
 
 	// Spread is called if the restore needs further nodes. From then on, a start must keep the logs, and not restore again.
 	Spread func() error
+	// Read, if set, gets the directory as the first file has it.
+	Read func(*directory.View)
 	// Commands returns commands to apply to the restored directory, before it belongs to a group.
 	Commands func(*directory.View) []directory.Command
 	// Amend, if set, then makes the changes for which there is no command.

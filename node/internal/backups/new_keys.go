@@ -36,7 +36,7 @@ func writeCopies(ctx context.Context, dst io.Writer, copies *cluster.Copies, man
 	if err != nil {
 		return err
 	}
-	m := backup.Manifest{KeyringVersion: ring.Version()}
+	m := backup.Manifest{KeyringVersion: ring.Version(), Restores: view.Restores()}
 	m.Oldest, m.Highest = ring.Epochs()
 	err = copies.Walk(m.Oldest, func(g directory.GroupID, at cluster.SnapshotInfo) error {
 		part, err := w.CreateSnapshot(g, snapshot.Size(at.Payload))

@@ -104,6 +104,7 @@ func (s *Saver) newManifest(view *directory.View) backup.Manifest {
 		Incarnation:    s.Node.Cluster.Incarnation(),
 		Starts:         view.Starts,
 		RestoredFrom:   view.RestoredFrom(),
+		Restores:       view.Restores(),
 		Setup:          s.Setup,
 	}
 	for _, a := range s.Node.Cluster.Activity() {

@@ -207,6 +207,9 @@ func PrintRestore(w io.Writer, made *node.PreparedRestore, file *nodefile.File) 
 	}
 	fmt.Fprintf(w, "Erasures, revocations, restrictions, holds and blocks are unknown from %s on.\n",
 		made.UnknownSince.Format(time.RFC3339))
+	if made.EarlierRestore != nil {
+		fmt.Fprintf(w, "warning: %s\n", made.EarlierRestore)
+	}
 	if made.AuditTime.IsZero() {
 		fmt.Fprintln(w, "No backup has audit logs, so audit queries will report a gap.")
 	} else {

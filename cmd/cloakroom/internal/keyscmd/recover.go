@@ -123,6 +123,9 @@ func requestRecovery(ctx context.Context, env *cli.Env, server *client.Client, f
 	if !given.UnknownSince.IsZero() && !env.JSON {
 		fmt.Fprintf(env.Out, "This share accepts that erasures, revocations, restrictions, holds and blocks from %s on are unknown.\n", moment(given.UnknownSince))
 	}
+	if given.Ticket == "" { // after the last share, printAccepted may know more
+		warnOfEarlierRestore(env, given.EarlierRestore)
+	}
 	if given.Ticket == "" && env.JSON {
 		return cli.PrintJSON(env.Out, given)
 	}
@@ -159,7 +162,15 @@ func requestRecovery(ctx context.Context, env *cli.Env, server *client.Client, f
 	return err
 }
 
+// warnOfEarlierRestore tells a custodian that the backup is of a restored cluster, unless earlier is nil.
+func warnOfEarlierRestore(env *cli.Env, earlier *client.EarlierRestore) {
+	if earlier != nil && !env.JSON {
+		fmt.Fprintf(env.Out, "warning: %s\n", earlier)
+	}
+}
+
 func printAccepted(env *cli.Env, p client.RecoveryProgress) error {
+	warnOfEarlierRestore(env, p.Plan.EarlierRestore)
 	if env.JSON {
 		return cli.PrintJSON(env.Out, p)
 	}

@@ -47,6 +47,7 @@ It needs no token, because a sealed node cannot check one.`,
 				}
 				if public, err := server.PublicStatus(c.Context()); err == nil && !public.UnknownSince.IsZero() && !env.JSON {
 					fmt.Fprintf(env.Out, "The cluster was restored, and erasures from %s on are unknown. It shows no value until `cloakroom recover --accept-unknown-erasures`.\n", moment(public.UnknownSince))
+					warnOfEarlierRestore(env, public.EarlierRestore)
 				}
 				return printUnseal(env, status)
 			})
