@@ -6,9 +6,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"cloakroom"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/operator"
 )
 
 // sendAll makes the next reverts send these backups, for the list as it is now.
@@ -155,6 +157,36 @@ func TestOneApprovalCoversAllListsAndBackupsOfARevertButNoOthers(t *testing.T) {
 			t.Errorf("got %v, want a request that names --take-back", err)
 		}
 	})
+}
+
+func TestBackupsThatArriveAfterTheRequestNeedNoFurtherApproval(t *testing.T) {
+	for asked := 1; asked <= 2; asked++ {
+		runBubble(t, fmt.Sprint(asked, " backups at the request"), func(t *testing.T) {
+			b := &revertCluster{testCluster: newCluster(t, options{disk: "continuous", custodians: true, config: withAuditFile(t)})}
+			as := b.createWithApprovals(2, operator.Grant{Name: "script", Actions: []string{"deposit", "update"}, AllFields: true})
+			d := b.deposit(withName("Ada"), as...)
+			var backups []saved
+			save := func() { b.save(); backups = append(backups, b.backup) }
+			save()
+			from := b.tick()
+			b.callSubject("PATCH", d, "", withName("undefined"), as...).want(t, 200, "")
+			save()
+			save()
+			b.order.People = []sysapi.Damage{{ID: d.ID, First: from, Last: from.Add(time.Hour)}}
+			b.order.Parts = []string{sysapi.DamageHash(b.order.People)}
+			b.sendAll(backups[:asked]...)
+			if asked == 1 {
+				b.order.Backups = nil // as the command line sends it
+			}
+			_, refusal := b.revert(b.backup.data)
+			b.approveRefused(fmt.Sprint(refusal))
+			<-time.After(2 * time.Second)
+			backups = backups[:asked+1] // the last one was still on its way to the folder
+			save()
+			b.sendAll(backups...)
+			b.wantResults(map[deposited]string{d: "display_name"})
+		})
+	}
 }
 
 func TestALaterLoginDoesNotBlockTheRevertOfAFieldThatItDidNotWrite(t *testing.T) {

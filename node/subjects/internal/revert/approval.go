@@ -3,15 +3,15 @@ package revert
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"cloakroom"
-	"cloakroom/internal/problem"
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/approval"
 )
@@ -22,66 +22,50 @@ const (
 	maxShownPrincipals = 20
 )
 
-var hexDigest = regexp.MustCompile(`^[0-9a-f]{64}$`)
-
-// checkParts finds this call's part among those of the whole list, and sets the hash of the list.
-func (g *gatherer) checkParts() error {
-	own := sysapi.DamageHash(g.order.People)
-	if len(g.order.Backups) == 0 {
-		if !slices.Contains(g.order.Parts, own) {
-			g.order.Parts = []string{own}
-		}
-		g.sent, g.answer.List = make([]sysapi.RevertBackup, 1), fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", g.order.Parts))) // not secret: the order has no values
-		return nil
-	}
-	sum := sha256.New() // not secret: the order has no values
-	g.order.Parts = nil
-	for _, b := range g.order.Backups {
-		if !hexDigest.MatchString(b.Part) || !hexDigest.MatchString(b.Hash) {
-			return problem.Malformed("each of the backups needs the hashes of its part and of its manifest")
-		}
-		if b.Part == own {
-			g.sent = append(g.sent, b)
-		}
-		g.order.Parts = append(g.order.Parts, b.Part)
-		fmt.Fprintln(sum, b.Part, b.Hash, b.Completed.UnixMilli())
-	}
-	if len(g.sent) == 0 || !slices.IsSortedFunc(g.sent, func(a, b sysapi.RevertBackup) int { return a.Completed.Compare(b.Completed) }) {
-		return problem.Malformed("the backups must name this part of the list, with the oldest backup first")
-	}
-	g.order.Parts, g.answer.List = slices.Compact(slices.Sorted(slices.Values(g.order.Parts))), fmt.Sprintf("%x", sum.Sum(nil))
-	return nil
-}
+const approvalKind = "revert"
 
 // action returns what a second person approves, without the lines of [gatherer.describeReach]. One approval covers
 // every part of the list. It needs the backups.
 func (g *gatherer) action() approval.Action {
-	count := len(g.order.People)
-	if len(g.order.Parts) > 1 {
-		count = len(g.order.Parts) * sysapi.MaxReverted
+	var only sysapi.RevertBackup
+	if len(g.order.Backups) == 0 {
+		only = sysapi.RevertBackup{Hash: hex.EncodeToString(g.backups[0].Hash[:]), Completed: g.backups[0].Completed()}
 	}
-	what := fmt.Sprintf("Give up to %d people their values from these backups, and cancel their scheduled erasures.\nList: %s", count, g.answer.List)
-	if a := g.backups[0]; len(g.order.Backups) == 0 {
-		what = fmt.Sprintf("Give up to %d people their values of %s back, and cancel their scheduled erasures.\nList: %s\nBackup: %x",
-			count, a.Completed().Format(time.RFC3339), g.answer.List, a.Hash[:])
+	what := describeOrder(&g.order, only)
+	return approval.Action{Kind: approvalKind, By: g.entry.Principal, Content: contentOf(what), Description: what}
+}
+
+func contentOf(description string) directory.Digest {
+	return sha256.Sum256([]byte(description)) // not secret: the order has no values
+}
+
+// describeOrder returns the text whose hash identifies an order. only is the backup of an order without Backups.
+func describeOrder(order *sysapi.RevertOrder, only sysapi.RevertBackup) string {
+	count := len(order.People)
+	if parts := countParts(order); parts > 1 {
+		count = parts * sysapi.MaxReverted
 	}
-	if g.order.Overwrite {
+	what := fmt.Sprintf("Give up to %d people their values from these backups, and cancel their scheduled erasures.\nList: %s", count, listHash(order))
+	if len(order.Backups) == 0 {
+		what = fmt.Sprintf("Give up to %d people their values of %s back, and cancel their scheduled erasures.\nList: %s\nBackup: %s",
+			count, only.Completed.UTC().Format(time.RFC3339), listHash(order), only.Hash)
+	}
+	if order.Overwrite {
 		what += "\nOverwrite what others have written since."
 	}
-	if g.order.AcceptGaps {
+	if order.AcceptGaps {
 		what += "\nAccept gaps in the audit logs, which may hide what others have written since."
 	}
-	if g.order.TakeBack {
+	if order.TakeBack {
 		what += "\nWith --take-back: take their logins from the people whom those have created since, and schedule the erasure of these people."
 	}
-	for _, b := range g.order.Backups[:min(len(g.order.Backups), maxShownPairs)] {
+	for _, b := range order.Backups[:min(len(order.Backups), maxShownPairs)] {
 		what += fmt.Sprintf("\nPart %.12s with the backup %s of %s", b.Part, b.Hash, b.Completed.UTC().Format(time.RFC3339))
 	}
-	if more := len(g.order.Backups) - maxShownPairs; more > 0 {
+	if more := len(order.Backups) - maxShownPairs; more > 0 {
 		what += fmt.Sprintf("\nand %d further pairs", more)
 	}
-	content := sha256.Sum256([]byte(what)) // not secret: the order has no values
-	return approval.Action{Kind: "revert", By: g.entry.Principal, Content: content, Description: what}
+	return what
 }
 
 // periodEnd returns where the period of a revert ends that was asked for at a time in Unix seconds.
@@ -134,7 +118,6 @@ func (g *gatherer) requireApproval(ctx context.Context) error {
 // end is the end of a period that is asked for now.
 func (g *gatherer) describeReach(end time.Time) string {
 	first := slices.MinFunc(g.order.People, func(a, b sysapi.Damage) int { return a.First.Compare(b.First) }).First
-	last := slices.MaxFunc(g.order.People, func(a, b sysapi.Damage) int { return a.Last.Compare(b.Last) }).Last
 	var reverted, cancelled, takenBack int
 	for _, p := range g.people {
 		if p.changes() {
@@ -148,10 +131,10 @@ func (g *gatherer) describeReach(end time.Time) string {
 		}
 	}
 	text := fmt.Sprintf("It undoes changes by %s from %s to %s.\n", g.describePrincipals(),
-		earlier(first, end).UTC().Format(time.RFC3339), earlier(last, end).UTC().Format(time.RFC3339))
+		earlier(first, end).UTC().Format(time.RFC3339), earlier(g.lastListed(), end).UTC().Format(time.RFC3339))
 	text += fmt.Sprintf("Dry run at this request: %d listed, %d reverted, %d erasures cancelled, %d logins taken back. The revert itself can differ.\n",
 		len(g.people), reverted, cancelled, takenBack)
-	if parts := len(g.order.Parts); parts > 1 {
+	if parts := countParts(&g.order); parts > 1 {
 		return text + fmt.Sprintf("These two lines cover only the part %.12s, one of %d. The other parts can undo changes by any principal until %s.",
 			sysapi.DamageHash(g.order.People), parts, end.UTC().Format(time.RFC3339))
 	}

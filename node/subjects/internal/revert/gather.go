@@ -36,7 +36,15 @@ func (c *call) gather(ctx context.Context, backups io.Reader) (*gatherer, error)
 	if err := g.checkParts(); err != nil {
 		return nil, err
 	}
-	read := func(context.Context) error { return g.read(backups) }
+	dropped := g.dropLaterBackups()
+	g.answer.List = listHash(&g.order)
+	read := func(context.Context) error {
+		if err := g.read(backups); err != nil {
+			return err
+		}
+		_, _ = io.CopyN(io.Discard, backups, dropped) // the caller sends them before it reads the answer
+		return nil
+	}
 	return g, runSteps(ctx, g.find, g.choose, read, g.limitPeriod, g.compare, g.readHistory, g.readLedger, g.readFlags)
 }
 
