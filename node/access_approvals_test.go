@@ -72,6 +72,31 @@ func TestApprovalsOfOneServiceEndWithItsChangeAndThoseOfAnotherStay(t *testing.T
 	}
 }
 
+func TestRepeatingARotationWithoutOverlapEndsTheOldToken(t *testing.T) {
+	for _, level := range []int{9, 10} {
+		runBubble(t, fmt.Sprint("level ", level), func(t *testing.T) {
+			h := newCluster(t, options{disk: "continuous", custodians: true, level: new(level)})
+			stolen := h.createWithApprovals(2, operator.Grant{Name: "web", Actions: []string{"schema-read", "resolve"}, AllFields: true})
+			h.withApproval(h.rotateTo("web", "second"))
+			h.call("GET", "/v1/schema", "", stolen...).want(t, 200, "")
+			again := sysapi.Rotation{TokenHash: fmt.Sprintf("sha256:%x", sha256.Sum256([]byte("second"))), Overlap: "0"}
+			must[sysapi.Tokens](t)(h.node.Operators().Rotate(t.Context(), "access-1", "web", again))
+			h.call("GET", "/v1/schema", "", stolen...).want(t, 401, "unauthenticated")
+			h.call("GET", "/v1/schema", "", "Authorization", "Bearer second").want(t, 200, "")
+		})
+	}
+}
+
+func TestARotationKeepsTheWarningOfATokenThatOnePersonKnows(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withOperators)
+		h.createWithApprovals(1, operator.Grant{Name: "web", Actions: []string{"deposit"}, AllFields: true})
+		h.withApproval(func() error { return h.node.Operators().Confirm(t.Context(), "access-1", "web") })
+		h.withApproval(h.rotateTo("web", "honest"))
+		h.wantRequest(h.updateGrant("web", sysapi.GrantChange{Add: true, Actions: []string{"resolve"}}), "One person may know such a token")
+	})
+}
+
 func TestBindingsEndWithTheirPlatformAndItsApproverSeesTheRequests(t *testing.T) {
 	for _, level := range []int{9, 10} {
 		runBubble(t, fmt.Sprint("asked at level ", level), func(t *testing.T) {

@@ -9,9 +9,10 @@ import (
 // approval ends when that state changes. See DESIGN.md.
 type dependencies struct {
 	Principal   *Principal
-	Users       []*Principal // those who gain by the action: the principals of its platform, or the readers of its fields
+	Users       []*Principal // those who gain by the action: the principals of its platform, or the new readers of its fields
 	Platforms   []Platform   // of the target, the principal and the users; see [View.approvedEntry]
-	Fields      []Field      // likewise; only their numbers, names and retirement
+	Grants      []*Grant     // likewise
+	Fields      []Field      // those that the grants cover
 	SchemaEpoch uint32
 	Strict      bool
 	DualControl bool
@@ -25,7 +26,7 @@ func (v *View) dependenciesOf(a *Approval) (d dependencies) {
 	case KindPlatform:
 		d.Users = v.principalsWhere(func(p *Principal) bool { return p.UsesPlatform(t.Platform, a.At) })
 	case KindSchema:
-		d.Users = v.principalsWhere(func(p *Principal) bool { return slices.ContainsFunc(t.Fields, p.Grant.readsField) })
+		d.Users = v.principalsWhere(func(p *Principal) bool { return v.opensTo(&p.Grant, t.Fields) })
 		d.SchemaEpoch = v.Schema.Epoch
 		d.Strict = v.Settings.Strict
 	case KindGrant: // with strict access, an approved update also confirms the principal
@@ -39,7 +40,11 @@ func (v *View) dependenciesOf(a *Approval) (d dependencies) {
 		concerned = []*Principal{d.Principal}
 	}
 	platforms := []string{t.Platform}
+	if t.Grant != nil {
+		d.Grants = append(d.Grants, t.Grant)
+	}
 	for _, p := range concerned {
+		d.Grants = append(d.Grants, &p.Grant)
 		for _, w := range p.Workloads(a.At) {
 			platforms = append(platforms, w.Platform)
 		}
@@ -48,12 +53,19 @@ func (v *View) dependenciesOf(a *Approval) (d dependencies) {
 		d.Platforms = append(d.Platforms, v.approvedEntry(name))
 	}
 	for _, f := range v.Schema.Fields {
-		reads := func(p *Principal) bool { return p.Grant.readsField(f.Number) }
-		if slices.Contains(t.Fields, f.Number) || slices.ContainsFunc(concerned, reads) {
-			d.Fields = append(d.Fields, Field{Number: f.Number, Name: f.Name, Retired: f.Retired})
+		if slices.ContainsFunc(d.Grants, func(g *Grant) bool { return g.covers(&f) }) {
+			d.Fields = append(d.Fields, f)
 		}
 	}
 	return d
+}
+
+// opensTo reports whether one of the fields, as a change would leave them, lets g read what it cannot read in v.
+func (v *View) opensTo(g *Grant, fields []Field) bool {
+	return slices.ContainsFunc(fields, func(f Field) bool {
+		old := v.Schema.Number(f.Number)
+		return old != nil && g.reads(&f) && !g.reads(old)
+	})
 }
 
 // DependencyHash returns the [Approval.Seen] of a request that was described from v.
@@ -86,7 +98,7 @@ func (v *View) principalsWhere(match func(*Principal) bool) (list []*Principal) 
 func (v *View) outdatedBy(old *View, a *Approval) string {
 	for _, name := range []string{a.By, a.ApprovedBy} {
 		if v.replacedAsStolen(old, name) {
-			return "the token of " + name + " was replaced"
+			return tokenReplaced(name)
 		}
 	}
 	dualControlBegins := v.Settings.DualControl && !old.Settings.DualControl
@@ -105,8 +117,8 @@ func (v *View) outdatedBy(old *View, a *Approval) string {
 	}
 	for _, f := range before.Fields {
 		now := v.Schema.Number(f.Number) // fields are never removed
-		if f.Retired && !now.Retired {
-			return "the field " + f.Name + " was restored"
+		if slices.ContainsFunc(before.Grants, func(g *Grant) bool { return g.reads(now) && !g.reads(&f) }) {
+			return "the field " + f.Name + " was restored, or has got a further purpose"
 		}
 		if f.Name != now.Name {
 			return "the field " + f.Name + " was renamed"
@@ -142,6 +154,8 @@ func (v *View) replacedAsStolen(old *View, name string) bool {
 	}
 	return before.OldEnds() != 0 && v.isLastAccessor(after)
 }
+
+func tokenReplaced(name string) string { return "the token of " + name + " was replaced" }
 
 // principalChange says how a principal has changed, or returns "".
 func principalChange(before, after *Principal) string {

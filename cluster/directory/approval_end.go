@@ -36,9 +36,8 @@ func (a *Approval) key() Digest {
 func requestKey(name string) Digest { return hashOf(name) }
 
 // asApproval returns r in the form from which its dependencies follow.
-func (v *View) asApproval(r *Request) *Approval {
-	fields := v.PrincipalTarget(r.Name, &r.Grant).Fields
-	return &Approval{By: r.By, At: r.At, Target: Target{Platform: r.Workload.Platform, Fields: fields}}
+func (r *Request) asApproval() *Approval {
+	return &Approval{By: r.By, At: r.At, Target: Target{Platform: r.Workload.Platform, Grant: &r.Grant}}
 }
 
 // endOutdated ends the approvals and requests whose dependencies a command has changed. old is the view before that command.
@@ -60,7 +59,7 @@ func (v *View) endApprovals(reasonFor func(*Approval) string) {
 		return reason != ""
 	})
 	v.Requests = slices.DeleteFunc(slices.Clone(v.Requests), func(r *Request) bool {
-		reason := reasonFor(v.asApproval(r))
+		reason := reasonFor(r.asApproval())
 		if reason != "" {
 			ended = append(ended, Ended{Hash: v.RequestHash(r), Key: requestKey(r.Name), Reason: reason, Expires: r.Expires})
 		}

@@ -68,10 +68,18 @@ func TestAnApprovalEndsOnlyWhenWhatItDependsOnChanges(t *testing.T) {
 		platform = func(owner string) func(*game) step {
 			return func(g *game) step { return g.setPlatform(owner, true) }
 		}
-		bind    = func(g *game) step { return g.rotate("web", Digest{9}, Workload{"k8s", "web"}, 0) }
-		budget  = func(g *game) step { return g.setBudgets("web", nil) }
-		tighten = func(g *game) step { return g.setBudgets("job", []Budget{{People: 1, Seconds: 60}}) }
-		restore = func(g *game) step { return g.toggleField(1) }
+		bind       = func(g *game) step { return g.rotate("web", Digest{9}, Workload{"k8s", "web"}, 0) }
+		budget     = func(g *game) step { return g.setBudgets("web", nil) }
+		tighten    = func(g *game) step { return g.setBudgets("job", []Budget{{People: 1, Seconds: 60}}) }
+		restore    = func(g *game) step { return g.toggleField(1) }
+		stats      = func(g *game) step { return g.setPurposes(0, "stats") }
+		forPurpose = func(purpose string) func(*game) step {
+			return func(g *game) step {
+				grant := reader(2, 3)
+				grant.Purposes = []string{purpose}
+				return g.update("web", grant)
+			}
+		}
 		dualOff = func(g *game) step { return g.setDualControl(false) }
 		dualOn  = func(g *game) step { return g.setDualControl(true) }
 		canary  = (*game).canary
@@ -101,6 +109,9 @@ func TestAnApprovalEndsOnlyWhenWhatItDependsOnChanges(t *testing.T) {
 		"the platform of such a reader":     {steps{widen("job")}, restore, steps{platform(his)}, "the platform k8s"},
 		"a field of the wider grant":        {nil, widen("web"), steps{restore}, "the field email was restored"},
 		"a field of a platform's principal": {steps{widen("job")}, platform(his), steps{restore}, "the field email was restored"},
+		"a purpose of the wider grant":      {nil, forPurpose("stats"), steps{stats}, "the field name was restored, or has got a further purpose"},
+		"a reader of a new purpose":         {nil, stats, steps{forPurpose("stats")}, "reach web"},
+		"a rotation that is cut short":      {nil, widen("web"), steps{rotate("access-2", 3600), rotate("access-2", 0)}, "the token of access-2"},
 		"a setting that has changed back":   {nil, canary, steps{dualOff, dualOn}, "access.dual_control"},
 		"the requester's stolen token":      {nil, restore, steps{rotate("dev", 0)}, "the token of dev"},
 		"the approver's stolen token":       {nil, widen("web"), steps{rotate("access-2", 0)}, "the token of access-2"},
@@ -112,6 +123,8 @@ func TestAnApprovalEndsOnlyWhenWhatItDependsOnChanges(t *testing.T) {
 		"a principal that gets less":    {nil, platform(his), steps{tighten, widen("web")}, ""},
 		"a reader of other fields":      {nil, restore, steps{budget, rotate("web", 0), platform(his)}, ""},
 		"a field that it does not read": {nil, rotate("web", 0), steps{restore}, ""},
+		"a purpose that it lacks":       {nil, forPurpose("display"), steps{stats}, ""},
+		"a reader of other purposes":    {nil, stats, steps{forPurpose("display"), widen("job")}, ""},
 		"an unrelated setting":          {nil, widen("web"), steps{dualOff}, ""},
 		"the approver's routine token":  {nil, widen("web"), steps{rotate("access-2", 3600), endOld}, ""},
 	} {

@@ -85,7 +85,7 @@ const (
 func emptyGame(t *testing.T, level uint32, seed uint64) *game {
 	g := &game{feeder: foundedAt(t, level), random: rand.New(rand.NewPCG(seed, 0)), now: asked, gains: map[string]int{},
 		tokens: map[string][]Digest{}, grants: map[string][]Grant{}, shown: map[Digest]map[read]bool{}, consented: map[Digest]int64{}}
-	g.want(Done, schema(0, text("name"), text("email")))
+	g.want(Done, schema(0, Field{Name: "name", Type: Text, Purposes: []string{"display"}}, Field{Name: "email", Type: Text, Purposes: []string{"display"}}))
 	staff := map[string]Action{"access-1": Access, "access-2": Access, "operator": Operate, "dev": SchemaWrite}
 	for _, name := range slices.Sorted(maps.Keys(staff)) {
 		g.want(Done, &Command{PutPrincipal: &Principal{Name: name, Credential: credentialOf(name), Grant: Grant{Actions: []Action{staff[name]}, Form: FormMasked}}})
@@ -134,7 +134,8 @@ func (g *game) reads(v *View) map[read]bool {
 				for _, people := range []int{10, 1000, 100_000} {
 					covered := p.Grant.AllFields || slices.Contains(p.Grant.Fields, f.Number)
 					affordable := len(p.Grant.Budgets) == 0 || people <= p.Grant.Budgets[0].People
-					if covered && affordable && !f.Retired {
+					forPurpose := len(p.Grant.Purposes) == 0 || slices.Contains(f.Purposes, p.Grant.Purposes[0])
+					if covered && affordable && forPurpose && !f.Retired {
 						all[read{p.Name, through, f.Number, people}] = true
 					}
 				}
@@ -199,6 +200,7 @@ func (g *game) grant() Grant {
 	grant.Fields = oneOf(g, []cloakroom.FieldNumber{2}, []cloakroom.FieldNumber{3}, nil)
 	grant.AllFields = grant.Fields == nil
 	grant.Budgets = g.budgets()
+	grant.Purposes = oneOf(g, nil, []string{"display"}, []string{"stats"})
 	return grant
 }
 
@@ -214,7 +216,7 @@ func (g *game) newStep() step {
 	}
 	overlap := oneOf[int64](g, 0, MaxOverlapSeconds)
 	g.grants[name] = append(g.grants[name], p.Grant)
-	switch g.random.IntN(20) {
+	switch g.random.IntN(22) {
 	case 0, 1, 2:
 		return g.update(name, g.grant())
 	case 3:
@@ -233,6 +235,8 @@ func (g *game) newStep() step {
 		return g.setPlatform(oneOf(g, his, theirs), g.chance(30))
 	case 14, 15, 16:
 		return g.toggleField(g.random.IntN(2))
+	case 19, 20:
+		return g.setPurposes(g.random.IntN(2), oneOf(g, nil, []string{"stats"}, []string{"stats"})...)
 	case 17:
 		return oneOf(g, g.confirm(name), g.canary(), g.setDualControl(g.chance(50)), g.setStrict(g.chance(70)))
 	case 18:
@@ -441,11 +445,15 @@ func (g *game) stealToken() string {
 		g.want(Done, &Command{PutPrincipal: &reinstated})
 		return ""
 	}
-	cmd := &RotateToken{Name: "access-2", Credential: credential, By: "access-2", At: g.now}
+	cmd := &RotateToken{Name: "access-2", Credential: credential, OverlapSec: oneOf[int64](g, 0, 3600), By: "access-2", At: g.now}
 	a := g.approvalIf(true, g.Load(), KindToken, "access-2", cmd.Content(), Target{Principal: "access-2"})
 	g.want(Done, &Command{AskApproval: a})
 	g.want(Done, &Command{DecideApproval: &DecideApproval{Hash: g.Load().ApprovalHash(a), By: "access-1", At: g.now}})
 	g.want(Done, &Command{RotateToken: cmd})
+	if cmd.OverlapSec > 0 { // the theft is noticed only now
+		cmd.OverlapSec = 0
+		g.want(Done, &Command{RotateToken: cmd})
+	}
 	return ""
 }
 

@@ -39,17 +39,16 @@ func about(name, what string, build func(*View, *Principal) (*Command, *Approval
 }
 
 func (g *game) update(name string, grant Grant) step {
-	return about(name, fmt.Sprint("grant ", grant.Actions, grant.Fields, grant.Budgets), func(v *View, p *Principal) (*Command, *Approval) {
+	return about(name, fmt.Sprint("grant ", grant.Actions, grant.Fields, grant.Purposes, grant.Budgets), func(v *View, p *Principal) (*Command, *Approval) {
 		cmd := &UpdateGrant{Name: name, Was: p.Grant.Hash(), Grant: grant, By: "access-1"}
-		return &Command{UpdateGrant: cmd}, g.approvalIf(v.UpdateNeedsSecond(p, &grant), v, KindGrant, cmd.By, cmd.Content(p), v.PrincipalTarget(name, &grant))
+		return &Command{UpdateGrant: cmd}, g.approvalIf(v.UpdateNeedsSecond(p, &grant), v, KindGrant, cmd.By, cmd.Content(p), Target{Principal: name, Grant: &grant})
 	})
 }
 
 func (g *game) rotate(name string, credential Digest, w Workload, overlap int64) step {
 	return about(name, fmt.Sprintf("token %x %v with overlap %d", credential[:3], w, overlap), func(v *View, p *Principal) (*Command, *Approval) {
 		cmd := &RotateToken{Name: name, Credential: credential, Workload: w, OverlapSec: overlap, By: "access-1", At: g.now}
-		target := v.PrincipalTarget(name, &p.Grant)
-		target.Platform = w.Platform
+		target := Target{Principal: name, Platform: w.Platform}
 		needed := v.CheckRotation(cmd).Code == Done && v.TokenNeedsSecond(p)
 		return &Command{RotateToken: cmd}, g.approvalIf(needed, v, KindToken, cmd.By, cmd.Content(), target)
 	})
@@ -59,21 +58,21 @@ func (g *game) setBudgets(name string, budgets []Budget) step {
 	return about(name, fmt.Sprint("budgets ", budgets), func(v *View, p *Principal) (*Command, *Approval) {
 		cmd := &SetBudgets{Name: name, Budgets: budgets, By: "access-1"}
 		old := p.Grant.Budgets
-		return &Command{SetBudgets: cmd}, g.approvalIf(cmd.Loosens(old), v, KindBudget, cmd.By, cmd.Content(old), v.PrincipalTarget(name, &p.Grant))
+		return &Command{SetBudgets: cmd}, g.approvalIf(cmd.Loosens(old), v, KindBudget, cmd.By, cmd.Content(old), Target{Principal: name})
 	})
 }
 
 func (g *game) suspend(name string, suspended bool) step {
 	return about(name, fmt.Sprint("suspension ", suspended), func(v *View, p *Principal) (*Command, *Approval) {
 		needed := !suspended && p.Suspended && v.Settings.Strict && v.RegrantNeedsSecond(p)
-		return suspend(name, "access-1", suspended), g.approvalIf(needed, v, KindResume, "access-1", PrincipalContent(name), v.PrincipalTarget(name, &p.Grant))
+		return suspend(name, "access-1", suspended), g.approvalIf(needed, v, KindResume, "access-1", PrincipalContent(name), Target{Principal: name})
 	})
 }
 
 func (g *game) confirm(name string) step {
 	return about(name, "confirmation", func(v *View, p *Principal) (*Command, *Approval) {
 		cmd := &Command{ConfirmPrincipal: &ConfirmPrincipal{Name: name}}
-		return cmd, g.approvalIf(v.MadeAlone(p), v, KindConfirm, "access-1", PrincipalContent(name), v.PrincipalTarget(name, &p.Grant))
+		return cmd, g.approvalIf(v.MadeAlone(p), v, KindConfirm, "access-1", PrincipalContent(name), Target{Principal: name})
 	})
 }
 
@@ -90,9 +89,18 @@ func (g *game) setPlatform(owner string, fetched bool) step {
 // toggleField retires a live field, or restores a retired one.
 func (g *game) toggleField(i int) step {
 	retired := !g.Load().Schema.Fields[i].Retired
-	return step{fmt.Sprint("field ", i+2, " retired ", retired), func(v *View) (*Command, *Approval) {
+	return g.editField(i, fmt.Sprint("retired ", retired), func(f *Field) { f.Retired = retired })
+}
+
+// setPurposes gives a field the purpose display, and the others.
+func (g *game) setPurposes(i int, others ...string) step {
+	return g.editField(i, fmt.Sprint("purposes ", others), func(f *Field) { f.Purposes = append([]string{"display"}, others...) })
+}
+
+func (g *game) editField(i int, what string, edit func(*Field)) step {
+	return step{fmt.Sprint("field ", i+2, " ", what), func(v *View) (*Command, *Approval) {
 		cmd := &SetSchema{ExpectedEpoch: v.Schema.Epoch, Fields: slices.Clone(v.Schema.Fields), At: uint32(g.now)}
-		cmd.Fields[i].Retired = retired
+		edit(&cmd.Fields[i])
 		lines, content := v.Review(cmd)
 		return &Command{SetSchema: cmd}, g.approvalIf(len(lines) > 0, v, KindSchema, "dev", content, v.SchemaTarget(cmd))
 	}}

@@ -4,8 +4,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"cloakroom"
 )
 
 // Target names what an approval is about, so that the directory can end the approval when that changes.
@@ -14,41 +12,44 @@ type Target struct {
 	Principal string `json:"principal,omitempty"`
 	// Platform is the platform that is set, or to which the principal is bound anew.
 	Platform string `json:"platform,omitempty"`
-	// Fields are those that the principal reads after the action, or that a change of the schema restores.
-	Fields []cloakroom.FieldNumber `json:"fields,omitempty"`
+	// Grant is the principal's grant after the action, if that is another.
+	Grant *Grant `json:"grant,omitempty"`
+	// Fields are those that a change of the schema restores or gives further purposes, as they are afterwards.
+	Fields []Field `json:"fields,omitempty"`
 	// Logins has a keyed hash of the person and the issuer, for each login that the action moves.
 	Logins []Digest `json:"logins,omitempty"`
 }
 
 // IsZero reports whether t names nothing.
 func (t Target) IsZero() bool {
-	return t.Principal == "" && t.Platform == "" && len(t.Fields) == 0 && len(t.Logins) == 0
-}
-
-// PrincipalTarget returns the target of an action after which the named principal has the grant g.
-func (v *View) PrincipalTarget(name string, g *Grant) Target {
-	t := Target{Principal: name}
-	for _, f := range v.Schema.Fields {
-		if g.readsField(f.Number) {
-			t.Fields = append(t.Fields, f.Number)
-		}
-	}
-	return t
+	return t.Principal == "" && t.Platform == "" && t.Grant == nil && len(t.Fields) == 0 && len(t.Logins) == 0
 }
 
 // SchemaTarget returns the target of a change of the schema.
 func (v *View) SchemaTarget(change *SetSchema) (t Target) {
-	for _, f := range change.Fields {
-		if old := v.Schema.Number(f.Number); old != nil && old.Retired && !f.Retired {
-			t.Fields = append(t.Fields, f.Number)
+	after, faults := v.Schema.evolve(change.Fields)
+	if len(faults) > 0 {
+		return t
+	}
+	for i, old := range v.Schema.Fields {
+		f := after.Fields[i]
+		if !f.Retired && (old.Retired || !slices.Equal(old.Purposes, f.Purposes)) {
+			t.Fields = append(t.Fields, Field{Number: f.Number, Name: f.Name, Purposes: f.Purposes})
 		}
 	}
 	return t
 }
 
-// readsField reports whether g shows the values of a field for some purpose, if that field is live.
-func (g *Grant) readsField(number cloakroom.FieldNumber) bool {
-	return g.ReadsValues() && (g.AllFields || slices.Contains(g.Fields, number))
+// covers reports whether g reads values and has the field, whatever its purposes are.
+func (g *Grant) covers(f *Field) bool {
+	return g.ReadsValues() && (g.AllFields || slices.Contains(g.Fields, f.Number))
+}
+
+// reads reports whether g shows the values of f.
+func (g *Grant) reads(f *Field) bool {
+	anyPurpose := len(g.Purposes) == 0 || len(f.Purposes) == 0
+	shared := slices.ContainsFunc(f.Purposes, func(p string) bool { return slices.Contains(g.Purposes, p) })
+	return g.covers(f) && !f.Retired && (anyPurpose || shared)
 }
 
 // These match the descriptions that every release has written below level 10.
@@ -65,15 +66,15 @@ func (v *View) withTarget(old *Approval) *Approval {
 	case KindGrant, KindToken, KindBudget, KindResume, KindConfirm:
 		a.Target.Principal = firstGroup(describedName, a.Description)
 		a.Target.Platform = firstGroup(describedPlatform, a.Description)
-		for _, f := range v.Schema.Fields {
-			a.Target.Fields = append(a.Target.Fields, f.Number)
+		if a.Kind == KindGrant {
+			a.Target.Grant = &Grant{Actions: []Action{Resolve}, AllFields: true}
 		}
 	case KindPlatform:
 		a.Target.Platform = firstGroup(describedName, a.Description)
 	case KindSchema:
 		for _, f := range v.Schema.Fields {
 			if f.Retired && strings.Contains(a.Description, "is restored") {
-				a.Target.Fields = append(a.Target.Fields, f.Number)
+				a.Target.Fields = append(a.Target.Fields, Field{Number: f.Number, Name: f.Name})
 			}
 		}
 	}

@@ -92,7 +92,8 @@ func samples() map[string]*Command {
 
 		"spend-approval": {SpendApproval: &SpendApproval{Hash: Digest{5}}},
 		"ask-approval-target": {AskApproval: &Approval{Kind: KindToken, Description: "something", Content: Digest{1}, By: "access-1", At: asked,
-			Expires: asked + 60, Seen: Digest{2}, Target: Target{Principal: "web", Platform: "k8s", Fields: []cloakroom.FieldNumber{2, 3}, Logins: []Digest{{4}}}}},
+			Expires: asked + 60, Seen: Digest{2}, Target: Target{Principal: "web", Platform: "k8s", Grant: &p.Grant,
+				Fields: []Field{{Number: 2, Name: "email", Purposes: []string{"mail"}}}, Logins: []Digest{{4}}}}},
 
 		"put-audit-head-kept": putTrimmedHead(),
 		"note-audit-saved":    noteSaved(6),

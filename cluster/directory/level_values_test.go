@@ -89,7 +89,7 @@ var carriers = map[string]func(v *View, value string) []*Command{
 
 // unenumerated lists the strings and integers, of levels above 4, whose values the machine does not choose from a list.
 var unenumerated = []string{"NoteExpiry.Slots",
-	"Approval.Seen", "SpendApproval.Hash", "Target.Principal", "Target.Platform", "Target.Fields", "Target.Logins",
+	"Approval.Seen", "SpendApproval.Hash", "Target.Principal", "Target.Platform", "Target.Logins",
 	"Platform.Name", "Platform.Iss", "Platform.KeysURL", "Platform.CA", "PlatformKey.ID", "PlatformKey.PKIX", "PutPlatform.By",
 	"RemovePlatform.Name", "RemovePlatform.By", "SetPlatformKeys.Name", "SetPlatformKeys.Was", "Workload.Platform", "Workload.Sub",
 	"Flag.Issuer", "BackupStore.Saved", "BackupStore.By", "BackupStore.Failure", "BackupStore.Earlier", "BackupStore.Diverged", "BackupStore.Predecessor",

@@ -26,6 +26,8 @@ type OldToken struct {
 	Ends int64 `json:"ends,omitempty"`
 
 	Workload Workload `json:"workload,omitzero"`
+	// Known means that one person, who is not its holder, may know the token. Since cluster level 10.
+	Known bool `json:"known,omitempty"`
 }
 
 // RotateToken gives a principal a new bearer token. It needs a second person if the
@@ -88,7 +90,11 @@ func (v *View) CheckRotation(cmd *RotateToken) Result {
 }
 
 func rotateToken(next *View, cmd *RotateToken) Result {
-	if result := next.CheckRotation(cmd); result.Code != Done {
+	result := next.CheckRotation(cmd)
+	if result.Code == Already && next.Features().ApprovalTargets() && cmd.EndsOverlap(next) {
+		return endStolenTokens(next, cmd)
+	}
+	if result.Code != Done {
 		return result
 	}
 	p := *next.PrincipalNamed(cmd.Name)
@@ -104,6 +110,9 @@ func rotateToken(next *View, cmd *RotateToken) Result {
 		next.dropBelowLevel10(func(a *Approval) bool { return a.By == p.Name || a.ApprovedBy == p.Name })
 	}
 	replaced := OldToken{Credential: p.Credential, Ends: ends, Workload: p.Workload}
+	if next.Features().ApprovalTargets() {
+		replaced.Known = next.MadeAlone(&p) || p.TokenKnown || p.Wrap != Wrap{}
+	}
 	if p.Wrapped() {
 		replaced.Ends = 0 // a code never works as a token
 	}
@@ -113,6 +122,22 @@ func rotateToken(next *View, cmd *RotateToken) Result {
 	p.Workload = cmd.Workload
 	next.updatePrincipal(&p)
 	return Result{}
+}
+
+// EndsOverlap reports whether a rotation that is made already is repeated without its overlap, as after a theft.
+func (r *RotateToken) EndsOverlap(v *View) bool {
+	return r.OverlapSec == 0 && v.PrincipalNamed(r.Name).OldEnds() != 0
+}
+
+// endStolenTokens ends the old tokens, and every approval and request that a thief may have made or given with one.
+func endStolenTokens(next *View, cmd *RotateToken) Result {
+	next.endApprovals(func(a *Approval) string {
+		if a.By == cmd.Name || a.ApprovedBy == cmd.Name {
+			return tokenReplaced(cmd.Name)
+		}
+		return ""
+	})
+	return endOldTokens(next, &EndOldTokens{Name: cmd.Name, By: cmd.By})
 }
 
 func endOldTokens(next *View, cmd *EndOldTokens) Result {

@@ -173,8 +173,7 @@ func (v *View) readersOf(f *Field) string {
 	const most = 20
 	var names []string
 	for _, p := range v.Principals {
-		if g := &p.Grant; !p.Revoked && g.readsField(f.Number) &&
-			(len(g.Purposes) == 0 || slices.ContainsFunc(f.Purposes, func(p string) bool { return slices.Contains(g.Purposes, p) })) {
+		if !p.Revoked && p.Grant.reads(f) {
 			names = append(names, p.Name)
 		}
 	}

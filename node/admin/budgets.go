@@ -37,7 +37,7 @@ func (s *Service) SetBudgets(ctx context.Context, caller, name string, change sy
 			By:          caller,
 			Content:     cmd.Content(old),
 			Description: describeBudgets(cmd, old),
-			Target:      view.PrincipalTarget(name, &p.Grant),
+			Target:      directory.Target{Principal: name},
 			View:        view,
 		}
 		if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {

@@ -56,6 +56,7 @@ func (s *Service) UpdateGrant(ctx context.Context, caller, name string, change s
 		}
 		action := s.actionOn(view, p, &cmd.Grant, directory.KindGrant, caller, what)
 		action.Content = cmd.Content(p)
+		action.Target.Grant = &cmd.Grant
 		if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
 			return update, err
 		}

@@ -46,6 +46,9 @@ func (s *Service) actionOn(view *directory.View, p *directory.Principal, g *dire
 	if ends := p.OldEnds(); ends > s.cluster.Now().Unix() {
 		what += "\nEarlier tokens of it work until " + formatUnix(ends) + "."
 	}
+	if slices.ContainsFunc(p.Old, func(old directory.OldToken) bool { return old.Known && old.Ends > s.cluster.Now().Unix() }) {
+		what += "\nOne person may know such a token: end them first with 'cloakroom principals end-old-tokens'."
+	}
 	if !view.Features().BrowserGrantEpochs() && (kind == directory.KindResume || kind == directory.KindGrant) && slices.Contains(g.Actions, actions.Delegate) {
 		what += "\nBelow level 3, its browser grants of the last ten minutes get back the rights that this gives back."
 	}
@@ -54,7 +57,7 @@ func (s *Service) actionOn(view *directory.View, p *directory.Principal, g *dire
 		By:          caller,
 		Content:     directory.PrincipalContent(p.Name),
 		Description: what + "\nIts grant: " + string(grant),
-		Target:      view.PrincipalTarget(p.Name, g),
+		Target:      directory.Target{Principal: p.Name},
 		View:        view,
 	}
 }

@@ -46,8 +46,12 @@ func (s *Service) Rotate(ctx context.Context, caller, name string, want sysapi.R
 		action.Target.Platform = cmd.Workload.Platform
 		err = approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action)
 	}
+	change := &directory.Command{RotateToken: cmd}
+	if checked.Code == directory.Already && cmd.EndsOverlap(view) && !view.Features().ApprovalTargets() {
+		change = &directory.Command{EndOldTokens: &directory.EndOldTokens{Name: name, By: caller}} // the directory would ignore the repeat
+	}
 	if err == nil {
-		err = s.proposeAndWait(ctx, &directory.Command{RotateToken: cmd})
+		err = s.proposeAndWait(ctx, change)
 	}
 	return tokensOf(s.cluster.Directory().PrincipalNamed(name), cmd.At), err
 }
