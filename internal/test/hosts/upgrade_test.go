@@ -109,22 +109,7 @@ func upgrade(t *testing.T, old string, from int) {
 	withoutSecretPages(t)
 	n1 := f.BootstrapThree()
 	worker := f.Principal(n1, "worker", workerGrant...)
-	check, revert, restore := func() {}, func() {}, func() {}
-	if from >= 2 {
-		check, restore = storeAtLevel2(t, f, worker, browsers)
-	}
-	if from >= 3 {
-		check = storeAtLevel3(t, f, worker, check)
-	}
-	if from >= 4 {
-		check, revert = storeAtLevel4(t, f, worker, check)
-	}
-	if from >= 5 {
-		check, revert = storeAtLevel5(t, f, check, revert)
-	}
-	if from >= 9 {
-		check = bindWorker(t, f, check)
-	}
+	check, revert, restore := storeAtLevel(t, f, worker, browsers, from)
 	load := f.StartLoad(worker, 4, 40*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 30)
 	replace := func(name, by string) { replaceProgram(t, f.Node(name), by, today) }
@@ -186,6 +171,27 @@ func upgrade(t *testing.T, old string, from int) {
 		check()
 	}
 	restore()
+}
+
+// storeAtLevel uses the features of each level up to from. It returns the steps that show later that they still work.
+func storeAtLevel(t *testing.T, f *Fleet, worker string, browsers []string, from int) (check, revert, restore func()) {
+	check, revert, restore = func() {}, func() {}, func() {}
+	if from >= 2 {
+		check, restore = storeAtLevel2(t, f, worker, browsers)
+	}
+	if from >= 3 {
+		check = storeAtLevel3(t, f, worker, check)
+	}
+	if from >= 4 {
+		check, revert = storeAtLevel4(t, f, worker, check)
+	}
+	if from >= 5 {
+		check, revert = storeAtLevel5(t, f, check, revert)
+	}
+	if from >= 9 {
+		check = bindWorker(t, f, check)
+	}
+	return check, revert, restore
 }
 
 // replaceProgram restarts a node with the program by, as soon as that is safe. Afterwards, commands use the program today.
