@@ -83,7 +83,7 @@ func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 
 // catchUpTimeout is how long a removal waits for this node's view. That of a drained node stands still for some seconds, while
 // its replica of the directory is replaced.
-const catchUpTimeout = 10 * time.Second
+const catchUpTimeout = 25 * time.Second
 
 // checkEmpty refuses the removal of a running node that holds replicas, once this node's view is up to date. Otherwise the
 // directory could be ahead of the view, and remove a node that [Cluster.Retire] has skipped.

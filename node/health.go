@@ -6,7 +6,6 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/placement"
 	"cloakroom/internal/problem"
-	"cloakroom/node/audit"
 )
 
 // Health holds the facts that a program needs to stop and start several nodes safely.
@@ -89,7 +88,7 @@ func (n *Node) CheckReady() error {
 		return cloakroom.ErrStarting // the node is shutting down
 	}
 	if n.audit.Ended() {
-		return audit.ErrEnded
+		return cloakroom.ErrStarting // the node is leaving
 	}
 	if n.audit.Denies() {
 		return cloakroom.ErrAuditUnavailable

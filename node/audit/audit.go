@@ -273,11 +273,11 @@ func (l *Log) ready(now time.Time) bool {
 	return !s.stalled && !s.syncFailed && !late && l.stats.PendingBytes < l.cfg.MaxPending
 }
 
-// healthy reports whether the log is ready, has not ended, and its file is not failing.
+// healthy reports whether the log is ready and its file is not failing.
 func (l *Log) healthy(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.ready(now) && !l.state.ended && !l.state.failing
+	return l.ready(now) && !l.state.failing
 }
 
 // failed counts a request that could not be recorded, and returns the error for it, which is nil

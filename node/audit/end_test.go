@@ -26,6 +26,9 @@ func TestALogThatHasEndedDeniesEveryRequestUntilItResumes(t *testing.T) {
 	if err := bounded(); !errors.Is(err, audit.ErrEnded) {
 		t.Errorf("WriteBounded = %v", err)
 	}
+	if trouble := log.Trouble(); trouble != "" || log.Denies() {
+		t.Errorf("the end counts as a failure of the file: %q", trouble)
+	}
 	log.Resume()
 	write(t, log, nil)
 	closeLog(t, log)

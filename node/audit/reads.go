@@ -198,7 +198,7 @@ func (r *Reads) kindOf(e *Entry) uint64 {
 func (r *Reads) countRepeat(kind uint64, e *Entry, at time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.log.healthy(at) && r.count(kind, e, at, 1)
+	return r.log.healthy(at) && !r.log.Ended() && r.count(kind, e, at, 1)
 }
 
 // count adds reads to the counter of their kind. It reports false if that would need more than
