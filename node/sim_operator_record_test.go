@@ -35,14 +35,15 @@ type auditedCall struct {
 // loggedEntry is what the checks need of a line in an audit log.
 type loggedEntry struct {
 	Time            time.Time
+	Seq             uint64
 	Action, Outcome string
 }
 
 // heldLogs is what the cluster has of the logs of one name.
 type heldLogs struct {
-	entries  []loggedEntry
-	heads    []time.Time // when they were reported
-	namesGap bool        // `audit verify` says that entries are missing
+	entries []loggedEntry
+	heads   []time.Time // when they were reported
+	gaps    []time.Time // of the heads that `audit verify` misses, and of the last entries of logs without an end
 }
 
 func startRecordChecks(s *site) *recordChecks {
@@ -102,7 +103,9 @@ func (c *recordChecks) attempt(m *siteMachine, action string, call func(context.
 // checkAfterFaults requires each call to be in a log, or in a gap that `audit verify` names. As SECURITY.md says, that
 // command says nothing about a node that died before its first head.
 func (c *recordChecks) checkAfterFaults() {
-	c.check(func(call auditedCall, logs heldLogs) bool { return logs.namesGap || !call.runHasHead(logs) })
+	c.check(func(call auditedCall, logs heldLogs) bool {
+		return call.inRunOf(logs.gaps) || !call.inRunOf(logs.heads)
+	})
 }
 
 // checkNothingIsLost requires each call to be in a log, unless an earlier check has excused it.
@@ -132,7 +135,7 @@ func (c *recordChecks) check(excused func(auditedCall, heldLogs) bool) {
 	c.note("the logs have %d of %d calls", len(found), len(calls))
 	for name, list := range lost {
 		c.t.Errorf("%d calls at %s succeeded and are in no log, first %s at %s; audit verify names a gap: %v",
-			len(list), name, list[0].action, list[0].began.Format("15:04:05.000"), logs[name].namesGap)
+			len(list), name, list[0].action, list[0].began.Format("15:04:05.000"), list[0].inRunOf(logs[name].gaps))
 	}
 
 	c.mu.Lock()
@@ -145,11 +148,11 @@ func (call auditedCall) matches(e loggedEntry) bool {
 	return during && e.Action == call.action && e.Outcome == "ok"
 }
 
-// runHasHead reports whether the cluster has a head from the run that answered the call.
-func (call auditedCall) runHasHead(logs heldLogs) bool {
+// inRunOf reports whether one of the times lies in the run of the node that answered the call.
+func (call auditedCall) inRunOf(times []time.Time) bool {
 	starts := append(slices.Clone(call.machine.starts), time.Now())
 	next := slices.IndexFunc(starts, call.ended.Before)
-	return slices.ContainsFunc(logs.heads, func(at time.Time) bool { return at.After(starts[next-1]) && at.Before(starts[next]) })
+	return slices.ContainsFunc(times, func(at time.Time) bool { return at.After(starts[next-1]) && at.Before(starts[next]) })
 }
 
 // readLogs does what `audit verify` does, and returns the logs by the names of their nodes.
@@ -167,17 +170,29 @@ func (c *recordChecks) readLogs() map[string]heldLogs {
 				logs.entries = append(logs.entries, c.readFolder(check, folder)...)
 			}
 		}
-		for _, anchor := range expected.Anchors {
-			logs.heads = append(logs.heads, anchor.At)
-		}
 		report := check.Compare(expected)
-		logs.namesGap = len(report.Absent)+len(report.Unaccepted)+len(report.Unclosed) > 0
+		logs.addVerdict(expected, report)
 		if report.Edited() {
 			c.t.Errorf("audit verify says that the log of %s was changed: %+v", m, report)
 		}
 		all[m.name] = logs
 	}
 	return all
+}
+
+// addVerdict notes the heads, and the gaps that a report names.
+func (logs *heldLogs) addVerdict(expected audit.Expected, report audit.Report) {
+	for _, anchor := range expected.Anchors {
+		logs.heads = append(logs.heads, anchor.At)
+		if slices.Contains(report.Absent, anchor.Head) {
+			logs.gaps = append(logs.gaps, anchor.At)
+		}
+	}
+	for _, entry := range logs.entries {
+		if slices.Contains(report.Unclosed, entry.Seq) {
+			logs.gaps = append(logs.gaps, entry.Time)
+		}
+	}
 }
 
 // readFolder passes the files of a log to check, and returns their entries.

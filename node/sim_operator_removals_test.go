@@ -31,6 +31,7 @@ func planRemovals(o *obedientOperator, record *recordChecks) (list []func()) {
 		r.removeAtItself,
 		r.refillDuringRemoval,
 		r.removeAfterPowerCut,
+		r.removeUndrainedForGood,
 	}
 	for _, number := range []uint64{r.seed - 1, r.seed - 1 + obedientSeeds} {
 		list = append(list, func() { r.run(ways[number%uint64(len(ways))]) })
@@ -101,10 +102,18 @@ func (r *removals) removeWithTimeout(leaving, at *siteMachine) {
 	r.must(err)
 }
 
-// removeAtItself asks the leaving node, whose view may still show its replicas.
-func (r *removals) removeAtItself(leaving, _ *siteMachine) {
-	if !r.operator.remove(leaving, leaving, false) {
-		r.t.Errorf("%s has not finished its own removal", leaving)
+// removeAtItself asks the leaving node right after a second drain, while its view still shows its replicas.
+func (r *removals) removeAtItself(leaving, at *siteMachine) {
+	r.operator.cancelDrain(leaving, at)
+	r.pass(10 * time.Second)
+	for _, m := range r.others(leaving) {
+		defer r.delay(m, leaving, 200*time.Millisecond)()
+	}
+	r.empty(leaving, at)
+	err := r.call(time.Minute, func(ctx context.Context) error { return leaving.probe.Operator.RemoveNode(ctx, leaving.name, false) })
+	r.note("$ nodes remove %s at itself: %v", leaving, err)
+	if err != nil {
+		r.t.Errorf("%s has not finished its own removal: %v", leaving, err)
 	}
 }
 
@@ -130,17 +139,30 @@ func (r *removals) refillDuringRemoval(leaving, at *siteMachine) {
 	r.operator.cancelDrain(leaving, at)
 }
 
-// removeAfterCancelledDrain removes a node that is empty, but not drained. A slow network leaves time for calls between
-// the last copy of the log and the removal.
+// removeAfterCancelledDrain removes a node that is empty, but not drained. A slow network leaves time for calls after the
+// last copy of the log. It also leaves time for the node to get a vote in the directory, so that its removal is refused.
 func (r *removals) removeAfterCancelledDrain(leaving, at *siteMachine) {
 	leaving.disk.SetFree(scarceSpace)
 	r.pass(15 * time.Second)
 	r.operator.cancelDrain(leaving, at)
 	for _, m := range r.others(at) {
-		r.net.SetDelay(at.ip, m.ip, simnet.Delay{Base: 60 * time.Millisecond})
-		defer r.net.SetDelay(at.ip, m.ip, simnet.Delay{Base: 100 * time.Microsecond, Jitter: 200 * time.Microsecond})
+		defer r.delay(at, m, 120*time.Millisecond)()
 	}
 	r.operator.remove(leaving, at, false)
+}
+
+// removeUndrainedForGood drains a second node first. The directory then needs no further voter.
+func (r *removals) removeUndrainedForGood(leaving, at *siteMachine) {
+	r.empty(r.others(leaving, at)[0], at)
+	r.removeAfterCancelledDrain(leaving, at)
+}
+
+// delay slows the link from one machine to another down, until undo.
+func (r *removals) delay(from, to *siteMachine, by time.Duration) (undo func()) {
+	r.net.SetDelay(from.ip, to.ip, simnet.Delay{Base: by})
+	return func() {
+		r.net.SetDelay(from.ip, to.ip, simnet.Delay{Base: 100 * time.Microsecond, Jitter: 200 * time.Microsecond})
+	}
 }
 
 // cutOffDuringRemoval keeps a node from the others while it ends its log. It reaches them again before it removes itself.
