@@ -155,7 +155,7 @@ func (r *round) guessBody() {
 		return
 	}
 	r.check = func() {
-		r.wantGuess(r.sides[0], true)
+		r.wantGuess(r.sides[0], route != "POST "+bySource) // a login costs no budget
 		r.wantNamed(r.sides[1])
 		if r.counted(r.sides[1]) {
 			r.t.Fatalf("the budget has counted the identical retry of %s", r.what)

@@ -79,6 +79,21 @@ func TestARepeatWithSealedValuesIsRecordedAndCostsNoBudget(t *testing.T) {
 	})
 }
 
+func TestALoginThatReusesAKeyGetsItsReleasedStatusAndIsRecorded(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t)
+		login := func(name string) response {
+			return h.callWithRetry("POST", bySource, upsertBody("ada", "", name), "Idempotency-Key", "login-ada")
+		}
+		d := firstPerson(login("Ada").want(t, 201, ""))
+		login("Ada").want(t, 201, "")
+		login("Ada King").want(t, 200, "")
+		if got := h.callsOf(d, "repeat-check"); got != 1 {
+			t.Errorf("the history has %d checks, want 1", got)
+		}
+	})
+}
+
 func TestARepeatedPatchAfterAnErasureOfAFieldChangesNothingAtAnyNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3, withWritingReception(1))
@@ -122,6 +137,13 @@ func TestTheVersionOfAForgottenDepositConfirmsNoErasedValue(t *testing.T) {
 		h := mustStart(t, withWritingReception(1), withShards(1))
 		d := firstPerson(h.repeatAsReception("POST", "/v1/subjects", withBirthDate(1)))
 		h.callSubject("DELETE", d, "/fields?fields=birth_date", "").want(t, 200, "")
+		inBatch, other := deposited{ID: newID()}, newID()
+		batch := func(day int) string {
+			items := `{"id":"` + inBatch.ID + `",` + withBirthDate(day)[1:] + `,{"id":"` + other + `",` + withName("Bob")[1:]
+			return h.repeatAsReception("POST", "/v1/subjects/batch", `{"if_absent":true,"subjects":[`+items+`]}`).want(t, 200, "").body
+		}
+		batch(1)
+		h.callSubject("DELETE", inBatch, "/fields?fields=birth_date", "").want(t, 200, "")
 		var items []string
 		for range 900 {
 			items = append(items, `{"id":"`+newID()+`",`+withName("Bea")[1:])
@@ -133,6 +155,9 @@ func TestTheVersionOfAForgottenDepositConfirmsNoErasedValue(t *testing.T) {
 		wrong := h.repeatAsReception("POST", "/v1/subjects", withBirthDate(2)).want(t, 201, "")
 		if right.body != wrong.body || firstPerson(right).ID != d.ID {
 			t.Errorf("the right guess gets %s, and a wrong one %s", right.body, wrong.body)
+		}
+		if right, wrong := batch(1), batch(2); right != wrong {
+			t.Errorf("in a batch, the right guess gets %s, and a wrong one %s", right, wrong)
 		}
 	})
 }

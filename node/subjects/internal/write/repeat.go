@@ -21,7 +21,7 @@ type repeat uint8
 const (
 	noRepeat repeat = iota
 	sameBody
-	otherBody   // the item's result is the first answer, but with an error
+	otherBody   // the item's result is the first answer, but with an error unless it is a login
 	unknownBody // the shard has forgotten the first write's version
 )
 
@@ -67,19 +67,17 @@ func (w *write) hasRepeats() bool {
 }
 
 // repeatsErasedValues reports whether the first write may have had a value that was erased since. One such person
-// decides for a whole batch, because the version of each item is a hash of the whole body.
+// decides for a whole batch, even if their shard has forgotten the key, because the version of each item is a hash of
+// the whole body.
 func (w *write) repeatsErasedValues() bool {
 	for i := range w.drafts {
 		d := &w.drafts[i]
 		if errors.Is(w.results[i].Err, cloakroom.ErrErased) {
 			return true
 		}
-		if d.repeat == noRepeat {
-			continue
-		}
 		generation, erased := w.Cluster.FieldErased(d.shard, d.command.Subject)
-		// An erasure is a write, but a restore repeats it without one.
-		erasedEarlier := d.wroteLast && generation == w.Cluster.Directory().Shards[d.shard].Generation
+		// An erasure is a write, but a restore repeats it without one. A batch's item may have been applied a second time.
+		erasedEarlier := !w.Batch && d.wroteLast && generation == w.Cluster.Directory().Shards[d.shard].Generation
 		if erased && !erasedEarlier {
 			return true
 		}
@@ -102,7 +100,7 @@ func (w *write) giveFirstAnswers() {
 }
 
 // reportOtherBody records the items whose first write had another body. The whole body is one question. It is free if
-// it has sealed values, because a client encrypts those anew for each call.
+// it has sealed values, because a client encrypts those anew for each call, and for a login that stores nothing.
 func (w *write) reportOtherBody(ctx context.Context) {
 	g := guesses{action: audit.ActionRepeatCheck, outcome: problem.Outcome(cloakroom.ErrIdempotency), fields: w.named}
 	version := w.drafts[0].command.Version
@@ -118,7 +116,9 @@ func (w *write) reportOtherBody(ctx context.Context) {
 			named = d.command.Subject
 		}
 		g.addOwner(d.command.Subject, named)
-		if !free {
+		if w.results[i].Err == nil { // a login, which only its status tells that the body is another
+			w.results[i].Created = false
+		} else if !free {
 			g.addQuestion(i, question)
 		}
 	}

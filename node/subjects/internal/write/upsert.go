@@ -91,8 +91,8 @@ func (w *write) drawPerson(ctx context.Context) (err error) {
 }
 
 // answerKnown reports whether the write is an upsert that has nothing to change, and then sets its result. If the
-// person's last write had the same idempotency key, it reports the person as created again. A login does so for any body,
-// so that it confirms no guess.
+// person's last write had the same idempotency key, it reports the person as created again, which [write.settleRepeats]
+// corrects for another body.
 func (w *write) answerKnown() bool {
 	p := w.person
 	if p == nil || !p.now.Lives || !p.idStored {
@@ -108,9 +108,9 @@ func (w *write) answerKnown() bool {
 	identical := d.wroteLast && p.now.Version == d.command.Version
 	if w.req.IfAbsent && !identical {
 		w.results[0].Err = cloakroom.ErrVersion
-		if d.wroteLast {
-			d.repeat = otherBody
-		}
+	}
+	if d.wroteLast && !identical {
+		d.repeat = otherBody
 	}
 	return true
 }
