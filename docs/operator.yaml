@@ -399,6 +399,7 @@ paths:
                 required: [people, list]
                 properties:
                   list: { type: string, description: "The hash of the list, as an approver sees it." }
+                  period_end: { type: string, format: date-time, description: "Set if the list reaches beyond the request for approval. No later change is undone." }
                   gaps: { type: array, items: { $ref: "#/components/schemas/AuditGap" } }
                   people:
                     type: array

@@ -231,6 +231,9 @@ func TestARevertShowsItsReachAndUndoesNothingAfterItsRequest(t *testing.T) {
 			b.callSubject("PATCH", damaged, "", withName("corrected"), as...).want(t, 200, "")
 			b.scheduleErasure(scheduled, as...)
 			b.wantResults(map[deposited]string{damaged: "changed-since", scheduled: "erasure-stands", leaver: "erasure-stands"})
+			if done := must[sysapi.Reverted](t)(b.revert(b.backup.data)); done.PeriodEnd.Unix() != end {
+				t.Errorf("the operator is told the end %v, want %v", done.PeriodEnd, time.Unix(end, 0))
+			}
 
 			b.order.Parts = []string{sysapi.DamageHash(b.order.People), strings.Repeat("a", 64)}
 			b.wantRefusal(b.backup.data, "cover only the part "+b.order.Parts[0][:12]+", one of 2")

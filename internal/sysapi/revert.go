@@ -70,6 +70,8 @@ type Reverted struct {
 	People []RevertedPerson `json:"people"` // in the order of the request
 	List   string           `json:"list"`   // the hash of the whole list, as an approver sees it
 	Gaps   []AuditGap       `json:"gaps,omitempty"`
+	// PeriodEnd is set if the list reaches beyond the request for approval. No later change is undone.
+	PeriodEnd time.Time `json:"period_end,omitzero"`
 }
 
 // RevertedPerson is the result for one [Damage].

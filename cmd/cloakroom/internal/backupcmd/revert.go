@@ -279,7 +279,9 @@ func (r *reverter) send(ctx context.Context, server *client.Client, p part, bar 
 	r.order.People = p.people
 	done, err := server.Revert(ctx, r.order, io.TeeReader(io.MultiReader(files...), bar))
 	if err == nil {
-		r.done = client.Reverted{People: append(r.done.People, done.People...), List: done.List, Gaps: done.Gaps}
+		done.People = append(r.done.People, done.People...)
+		done.PeriodEnd = cmp.Or(done.PeriodEnd, r.done.PeriodEnd)
+		r.done = done
 	}
 	return err
 }

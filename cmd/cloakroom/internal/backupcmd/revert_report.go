@@ -98,6 +98,10 @@ func (r *reverter) print() (err error) {
 		fmt.Fprintf(r.env.Err, "warning: other writes may be unknown: %s: %s\n",
 			cmp.Or(gap.Node, "cluster"), gap.Detail)
 	}
+	if !r.done.PeriodEnd.IsZero() {
+		fmt.Fprintf(r.env.Err, "warning: the period ends at %s, when you asked for approval, and later changes are not undone. "+
+			"To include them, ask again with another --to or a new list.\n", r.done.PeriodEnd.Format(time.RFC3339))
+	}
 	r.printTotals()
 	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
 		fmt.Fprintf(r.env.Err, "%7d %s: %s\n", skipped[reason], reason, skipReasons[reason])

@@ -78,6 +78,9 @@ func (g *gatherer) limitPeriod(context.Context) error {
 	g.end = periodEnd(now.Unix())
 	if a := approval.Find(g.Cluster, now, g.action()); a != nil {
 		g.end = periodEnd(a.At)
+		if g.lastListed().After(g.end) {
+			g.answer.PeriodEnd = g.end.UTC()
+		}
 	}
 	for _, p := range g.people {
 		p.end = g.end
