@@ -2740,6 +2740,12 @@ components:
             time: { type: string, format: date-time }
             unknown_since: { type: string, format: date-time, description: "Later erasures, revocations and flags are unknown." }
             accepted: { type: boolean, description: "Whether custodians have accepted those unknown changes. Until they do, no value is shown or stored." }
+            earlier_restore:
+              type: object
+              description: "Until then: the backup is of a cluster that was itself restored. If that was a rehearsal, it lacks the original's later erasures."
+              properties:
+                unknown_since: { type: string, format: date-time, description: "The earliest time from which one of those restores lacked erasures, if the node knows it." }
+                incomplete: { type: boolean, description: "There may have been a restore whose time the node does not know." }
     LastBackup:
       type: object
       description: "The last backup of its kind that was read back; absent if there was none."

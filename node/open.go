@@ -188,7 +188,7 @@ func (n *Node) openAdmin() error {
 		Rotator:        n.rotator,
 		Ready:          n.CheckReady,
 		Unaccepted:     n.UnacceptedRestore,
-		EarlierRestore: n.earlierRestore,
+		EarlierRestore: n.EarlierRestore,
 		Backups:        func() *backups.Saver { return n.unsealed.Load().backups },
 		StageNewKeys:   n.stageNewKeys,
 		Restart:        n.restartForNewKeys,

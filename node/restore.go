@@ -259,7 +259,7 @@ func (n *Node) finishRestore(ctx context.Context) error {
 		}
 		log.Warn("the cluster is restored, and does not know later erasures",
 			"unknown_since", time.UnixMilli(view.Restore.Known).UTC(), "scheduled_erasures", view.Flags.Count(directory.ScheduledErasure))
-		if earlier := n.earlierRestore(); earlier != nil {
+		if earlier := n.EarlierRestore(); earlier != nil && n.cfg.Setup == nil { // `up` prints it with its advice
 			n.cfg.Logger.Warn("the backup is of a restored cluster", "hint", earlier.String())
 		}
 	}

@@ -13,9 +13,9 @@ func (n *Node) noteBackupDirectory(view *directory.View) {
 	n.backupRestores.Store(&history)
 }
 
-// earlierRestore says whether the backup of this cluster's restore is of a restored cluster. It returns nil if not, or if this
+// EarlierRestore says whether the backup of this cluster's restore is of a restored cluster. It returns nil if not, or if this
 // node cannot know. The directory in the backup is the best source, because older releases leave the time out of the manifest.
-func (n *Node) earlierRestore() *sysapi.EarlierRestore {
+func (n *Node) EarlierRestore() *sysapi.EarlierRestore {
 	if history := n.backupRestores.Load(); history != nil {
 		return describeRestores(*history)
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -465,4 +466,34 @@ func TestUpOffersNoReplacedToken(t *testing.T) {
 	if out := p.Out.String(); strings.Contains(out, "warning") {
 		t.Errorf("the files have the new tokens, but got:\n%s", out)
 	}
+}
+
+func TestUpNamesTheEarlierTimeUntilItHasAcceptedARehearsalsBackup(t *testing.T) {
+	t.Parallel()
+	const warning = "the backup is of a cluster that was itself restored"
+	u := newUpUser(t).withTwoShards()
+	replaceByBackup := func(p *upuser.Program, file string) {
+		u.Shell("cloakroom backup save " + file + asOperator)
+		p.End(syscall.SIGTERM)
+		u.Shell("rm -r 'my shop'")
+	}
+	wantWarnings := func(want int, flags ...string) {
+		t.Helper()
+		p := u.Up(append(flags, "--share-file", "share")...)
+		if !slices.Contains(flags, "--accept-unknown-erasures") {
+			u.wantOutput("cloakroom health"+asOperator+" || true", warning)
+		}
+		p.End(syscall.SIGTERM)
+		if text := p.Out.String(); strings.Count(text, warning) != want {
+			t.Errorf("with %v, want the warning %d times:\n%s", flags, want, text)
+		}
+	}
+	u.Shell("cp 'my shop/share' share")
+	replaceByBackup(u.Up(), "original.tar")
+	replaceByBackup(u.Up("--restore", "original.tar", "--share-file", "share", "--accept-unknown-erasures"), "rehearsal.tar")
+
+	wantWarnings(1, "--restore", "rehearsal.tar")
+	wantWarnings(1)
+	wantWarnings(1, "--accept-unknown-erasures")
+	wantWarnings(0, "--accept-unknown-erasures")
 }

@@ -178,6 +178,8 @@ type Restore struct {
 	// UnknownSince is the time after which the backups lack all erasures, revocations, restrictions, holds and blocks.
 	UnknownSince time.Time `json:"unknown_since"`
 	Accepted     bool      `json:"accepted"` // until custodians accept that gap, no value is shown or stored
+	// EarlierRestore is set until then, if the backup is of a restored cluster.
+	EarlierRestore *EarlierRestore `json:"earlier_restore,omitempty"`
 }
 
 // EarlierRestore says that a backup is of a cluster that was itself restored. Nothing in the backup shows whether that

@@ -212,6 +212,9 @@ func (m *Monitor) status() status {
 		BackupStatus: backupStatus(view),
 		SearchStatus: m.cfg.Service().subjects.SearchStatus(),
 	}
+	if view.AwaitsAcceptance() {
+		s.Restore.EarlierRestore = m.cfg.EarlierRestore()
+	}
 	s.OldestBackup = m.cfg.Backups().OldestUsable()
 	s.AuditFrom = m.auditFrom.Get(m.cfg.Audit.CompleteFrom)
 	if at := time.UnixMilli(view.Lineage.At).UTC(); view.Lineage.Serial > 0 && at.After(s.AuditFrom) {

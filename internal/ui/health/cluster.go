@@ -27,7 +27,7 @@ func (c *Cluster) Judge() Report {
 	r := newReport(c.Node)
 	r.Undo = c.undo()
 	if c.Restore != nil && !c.Restore.Accepted {
-		r.addRestored(c.Restore.UnknownSince)
+		r.addRestored(c.Restore.UnknownSince, c.Restore.EarlierRestore)
 	}
 	c.judgeNodes(&r)
 	if !c.Ready && r.Well && !c.refusesForLoss(c.Refusal) {

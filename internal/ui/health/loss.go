@@ -15,9 +15,12 @@ import (
 // Wiping a disk and accepting a loss cannot be undone. The functions here advise neither while
 // a folder may hold the last copy of a shard. `cloakroom status` prints the same advice.
 
-func (r *Report) addRestored(since time.Time) {
-	r.addFinding(healthcode.Restored, "",
-		"the cluster was restored, and shows no value because erasures from "+since.Format(time.RFC3339)+" on are unknown",
+func (r *Report) addRestored(since time.Time, earlier *sysapi.EarlierRestore) {
+	text := "the cluster was restored, and shows no value because erasures from " + since.Format(time.RFC3339) + " on are unknown"
+	if earlier != nil {
+		text += "; " + strings.TrimSuffix(earlier.String(), ".")
+	}
+	r.addFinding(healthcode.Restored, "", text,
 		"repeat the later erasures, revocations and flags, then let custodians run `cloakroom recover --accept-unknown-erasures`, or restart `up` with that flag")
 }
 

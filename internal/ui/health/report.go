@@ -104,7 +104,7 @@ func Unreachable(addr, cause string) Report {
 func OfNode(p *sysapi.Public, refusal string) Report {
 	r, name := newReport(p.Node), p.Node
 	if !p.Ready && !p.UnknownSince.IsZero() {
-		r.addRestored(p.UnknownSince)
+		r.addRestored(p.UnknownSince, p.EarlierRestore)
 	}
 	if !p.Ready && p.Seal != nil && p.OldFolders == nil {
 		r.addFinding(healthcode.Sealed, name, "the cluster was sealed by order",

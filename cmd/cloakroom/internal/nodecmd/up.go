@@ -188,12 +188,9 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 		return f.adjust(env, file)
 	}
 	run.Ready = func(ctx context.Context, s *daemon.Running) error {
-		if f.accept {
-			if err := s.Node.AcceptRestore(ctx); err != nil {
-				return err
-			}
+		if err := checkRestore(ctx, s.Node, f.accept, &banner); err != nil {
+			return err
 		}
-		banner.UnknownSince = s.Node.UnacceptedRestore()
 		safety.start(ctx, env, s, &children)
 		return finishUp(ctx, env, dialer, s, banner, schema)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cloakroom/internal/fieldtype"
+	"cloakroom/internal/sysapi"
 )
 
 // banner is the text that `cloakroom up` prints when its node is ready. The first line is for programs
@@ -34,6 +35,8 @@ type banner struct {
 	RevokedOld   bool      // and has ended the old tokens
 	LostDisk     string    // a warning that this new cluster may stand in for a lost disk
 
+	EarlierRestore *sysapi.EarlierRestore // nil once an earlier run has accepted the restore
+
 	Memory *memoryNotice // nil unless the node has --memory-only
 }
 
@@ -58,7 +61,7 @@ func (b *banner) Text() string {
 
 	if b.Joined {
 		say("ready %s\noperator %s\n\nThis folder has no tokens. Those of the cluster work at every node.", b.API, b.Operator)
-		return text.String() + b.tokenWarnings()
+		return text.String() + b.tokenWarnings() + b.restoreAdvice()
 	}
 	say("ready %s\n%s\n%s", b.API, b.appToken(), b.tokenWarnings())
 	if b.Example != nil {
@@ -87,10 +90,7 @@ func (b *banner) Text() string {
 		say("The cluster's fingerprint is %s", b.Fingerprint)
 		say("Keep it with your copy of the share, so that a restore can refuse a forged backup.\n")
 	}
-	if !b.UnknownSince.IsZero() {
-		say("This node was restored, and shows no value yet. Repeat the erasures, revocations, restrictions, holds and blocks")
-		say("from %s on. Then start it again with --accept-unknown-erasures.\n", b.UnknownSince.Format(time.RFC3339))
-	}
+	text.WriteString(b.restoreAdvice())
 	if b.RevokedOld {
 		say("The lost folder's tokens no longer work, but those that you created do.")
 		if b.offersApp() {
@@ -130,6 +130,21 @@ func (b *banner) Text() string {
 		say("\nWARNING: THIS IS A NEW CLUSTER WITHOUT PEOPLE.\n%s\nStop this node first. With --init-once, it would not have started.", b.LostDisk)
 	}
 	return text.String()
+}
+
+// restoreAdvice says from when a restored node lacks erasures, and what to do about it.
+func (b *banner) restoreAdvice() (lines string) {
+	if !b.UnknownSince.IsZero() {
+		lines += "This node was restored, and shows no value yet. Repeat the erasures, revocations, restrictions, holds and blocks\n" +
+			"from " + b.UnknownSince.Format(time.RFC3339) + " on. Then start it again with --accept-unknown-erasures.\n"
+	}
+	if b.EarlierRestore != nil {
+		lines += "warning: " + b.EarlierRestore.String() + "\n"
+	}
+	if lines == "" {
+		return ""
+	}
+	return lines + "\n"
 }
 
 func (b *banner) offersApp() bool { return !b.NoApp && b.Stale["app"] == "" }

@@ -34,6 +34,7 @@ func restoreStandalone(ctx context.Context, env *cli.Env, s *safety, config []by
 	} else if err != nil {
 		return err
 	}
+	made.EarlierRestore = nil // the banner has this warning
 	backupcmd.PrintRestore(env.Err, made, &nodefile.File{})
 	if f.share != "" {
 		fmt.Fprintln(env.Err, "The new folder has no share, so later starts need --share-file too.")
@@ -42,6 +43,21 @@ func restoreStandalone(ctx context.Context, env *cli.Env, s *safety, config []by
 		s.expireOld = made.Cluster
 	}
 	return s.continueSetup(env, made.Setup)
+}
+
+// checkRestore accepts a restore if accept is set, and gives the banner the times from which erasures are unknown.
+func checkRestore(ctx context.Context, n *node.Node, accept bool, b *banner) error {
+	if n.UnacceptedRestore().IsZero() {
+		return nil
+	}
+	b.EarlierRestore = n.EarlierRestore()
+	if accept {
+		if err := n.AcceptRestore(ctx); err != nil {
+			return err
+		}
+	}
+	b.UnknownSince = n.UnacceptedRestore()
+	return nil
 }
 
 // expireOldBackups marks the backups from before the restore. It waits until the share has opened them, and comes before the
