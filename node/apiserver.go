@@ -90,7 +90,7 @@ type apiService struct {
 
 // Authenticate implements api.Service.
 func (s *apiService) Authenticate(token []byte, from string) (api.Caller, error) {
-	if err := s.node.Stage().Err(); err != nil {
+	if err := s.node.checkServing(); err != nil {
 		return nil, err
 	}
 	return s.Service.Authenticate(token, from)

@@ -8,13 +8,16 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/disk"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node"
+	"cloakroom/node/audit"
 	"cloakroom/node/audittrail"
 )
 
@@ -198,6 +201,7 @@ func TestAnUndrainedNodeServesAgainIfItsRemovalIsRefused(t *testing.T) {
 		c.leaving.waitLog("serves again")
 		c.must(c.node.Operators().Drain(t.Context(), "dev", "n1", false, true))
 		await(t, "n2 is ready", func() bool { return c.leaving.node.CheckReady() == nil })
+		c.wantHeadAfterEnd()
 		c.leaving.call("GET", "/v1/subjects/"+person.ID, "").want(t, 200, "")
 		if got := <-c.changeSettingAfter(0); got != 200 {
 			t.Errorf("a change gets %d", got)
@@ -206,5 +210,56 @@ func TestAnUndrainedNodeServesAgainIfItsRemovalIsRefused(t *testing.T) {
 		c.drain()
 		c.must(c.node.Operators().Remove(t.Context(), "dev", "n2", false))
 		c.wantWholeCopy()
+	})
+}
+
+// The other nodes refuse a removed node, so a read that reached them waited for seconds, and delayed the exit.
+func TestANodeWhoseLogHasEndedRefusesAReadWithoutAskingOtherNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("two nodes on disk")
+	}
+	bubble(t, func(t *testing.T) {
+		c := newLeavingCluster(t, "continuous")
+		person := c.deposit(ada)
+		c.awaitEmpty()
+		c.retire()
+		c.crash()
+		began := time.Now()
+		c.leaving.call("GET", "/v1/subjects/"+person.ID, "").want(t, 503, "unavailable")
+		if took := time.Since(began); took > 100*time.Millisecond {
+			t.Errorf("the refusal took %v", took)
+		}
+	})
+}
+
+// wantHeadAfterEnd checks that the directory has a head of n2 that follows the end of its log. Without one, a copy with that
+// end passes for the whole log.
+func (c *leavingCluster) wantHeadAfterEnd() {
+	c.t.Helper()
+	log := string(must[[]byte](c.t)(os.ReadFile(c.leaving.cfg.AuditFile)))
+	before, _, ended := strings.Cut(log, audit.ActionEnd)
+	end := uint64(strings.Count(before, "\n") + 1)
+	heads := must[[]sysapi.AuditHead](c.t)(c.node.Operators().AuditHeads(c.t.Context()))
+	follows := func(h sysapi.AuditHead) bool { return h.Node == "n2" && h.Seq > end }
+	if !ended || !slices.ContainsFunc(heads, follows) {
+		c.t.Errorf("no head follows the end, which is entry %d: %+v", end, heads)
+	}
+}
+
+func TestANodeThatStartsAfterTheEndOfItsLogReportsAHeadBeforeItServes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("two nodes on disk")
+	}
+	bubble(t, func(t *testing.T) {
+		c := newLeavingCluster(t, "continuous")
+		c.drain()
+		await(t, "n2 knows of its drain", func() bool {
+			self, _ := c.leaving.node.DirectoryView().Node("n2")
+			return self.Emptying()
+		})
+		c.leaving.close()
+		c.leaving = c.start("n2")
+		c.leaving.waitReady()
+		c.wantHeadAfterEnd()
 	})
 }

@@ -45,7 +45,7 @@ func (n *Node) ServeBrowsers(listener net.Listener, b Browser) error {
 
 // OpenGrant implements api.Grants.
 func (f *apiService) OpenGrant(grant, origin []byte) (api.Holder, error) {
-	if err := f.node.Stage().Err(); err != nil {
+	if err := f.node.checkServing(); err != nil {
 		return api.Holder{}, err
 	}
 	return f.Service.OpenGrant(grant, origin)

@@ -87,7 +87,7 @@ func (n *Node) CheckReady() error {
 		}
 		return cloakroom.ErrStarting // the node is shutting down
 	}
-	if n.audit.Ended() {
+	if n.retirement.ended.Load() || n.audit.Ended() {
 		return cloakroom.ErrStarting // the node is leaving
 	}
 	if n.audit.Denies() {

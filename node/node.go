@@ -119,6 +119,8 @@ type Node struct {
 	shut       atomic.Bool
 	retirement retirement
 	ending     ending
+
+	auditHadEnded bool // the audit log had ended when the node opened it
 }
 
 // Stage returns how far the node has come.

@@ -111,6 +111,8 @@ func (n *Node) openAudit() (err error) {
 			}
 			return fmt.Errorf("open audit log: %w", err)
 		}
+		files := audit.FileSet{Dir: filepath.Dir(path), Live: filepath.Base(path)}
+		n.auditHadEnded = cfg.After.Seq > 0 && files.End() == cfg.After
 	}
 	n.audit, err = audit.New(cfg)
 	return err

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cloakroom"
 	"cloakroom/internal/wait"
+	"cloakroom/node/audit"
 )
 
 // retirement coordinates how an empty node stops serving before it is removed. After the removal the
@@ -17,6 +19,7 @@ import (
 type retirement struct {
 	asked   chan chan struct{} // capacity 1; passes done to watchMembership
 	refused error              // why the removal failed; set before Node.gone is closed
+	ended   atomic.Bool        // the audit log has ended, so the API refuses every caller
 
 	mu   sync.Mutex
 	done chan struct{} // closed when the node may be removed; nil until somebody asks
@@ -153,12 +156,27 @@ func (n *Node) endAuditLog(ctx context.Context) {
 	if n.operatorServer != nil {
 		n.operatorServer.RefuseAudited(ctx, lastCallsTimeout)
 	}
+	n.retirement.ended.Store(true)
 	n.unsealed.Load().trail.End()
+}
+
+// checkServing returns the error with which the API refuses every caller, or nil. A read asks other nodes before it writes
+// its audit entry, and would wait for seconds once they refuse this node. So the end of the log is checked here too.
+func (n *Node) checkServing() error {
+	if err := n.Stage().Err(); err != nil {
+		return err
+	}
+	if n.retirement.ended.Load() {
+		return audit.ErrEnded
+	}
+	return nil
 }
 
 // resumeAuditLog undoes endAuditLog.
 func (n *Node) resumeAuditLog() {
 	n.audit.Resume()
+	n.unsealed.Load().trail.ReportResumed()
+	n.retirement.ended.Store(false)
 	if n.operatorServer != nil {
 		n.operatorServer.AcceptAudited()
 	}

@@ -121,6 +121,9 @@ func (n *Node) finish(context.Context) error {
 	if err := n.harden(); err != nil {
 		return err
 	}
+	if n.auditHadEnded {
+		u.trail.ReportResumed()
+	}
 	collector.Run() // wipes copies of the keys that start-up left on the heap
 	n.ready.Store(true)
 	n.stage.Set(Ready)

@@ -16,6 +16,9 @@ const actionLost = "audit-lost"
 // the same name would look like the same log with entries taken out.
 const ActionEnd = "audit-end"
 
+// ActionResume is the action of the entry with which a node continues its log after an [ActionEnd].
+const ActionResume = "audit-resume"
+
 // hasAction reports whether a line belongs to no request, and has that action.
 func hasAction(line []byte, action string) bool {
 	return bytes.Contains(line[:min(len(line), 96)], []byte(`"request":"","action":"`+action+`"`))

@@ -6,6 +6,7 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/wait"
+	"cloakroom/node/audit"
 )
 
 const (
@@ -80,6 +81,13 @@ func (t *Trail) reportHead(ctx context.Context, stored directory.PutAuditHead) (
 		return stored, err
 	}
 	return report, nil
+}
+
+// ReportResumed writes the entry [audit.ActionResume], and reports its head. Call it before a node serves again whose log
+// had ended. Otherwise a copy with that end would pass for the whole log until the next report.
+func (t *Trail) ReportResumed() {
+	t.cfg.Log.Note(&audit.Entry{Action: audit.ActionResume, Outcome: "ok"})
+	t.ReportLastHead()
 }
 
 // ReportLastHead reports the final head of the audit log once all entries are on disk.
