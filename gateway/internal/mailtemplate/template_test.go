@@ -267,8 +267,7 @@ func FuzzWrite(f *testing.F) {
 		f.Add("Content-Type: text/html\r\n\r\n" + body)
 	}
 	f.Fuzz(func(t *testing.T, source string) {
-		const name = "Quillfeather"
-		got, err := fill(source, name)
+		got, err := fill(source, secretName)
 		if _, refused := errors.AsType[Refusal](err); refused || strings.Contains(strings.ToLower(source), "quill") || got.header == nil {
 			return
 		}
@@ -276,22 +275,15 @@ func FuzzWrite(f *testing.F) {
 			t.Error("a line does not fit SMTP")
 		}
 		for key, values := range got.header {
-			if strings.Contains(fmt.Sprint(values), name) && key != "From" && key != "To" && key != "Subject" {
+			if strings.Contains(fmt.Sprint(values), secretName) && key != "From" && key != "To" && key != "Subject" {
 				t.Errorf("the name is in %s", key)
 			}
 		}
 		if !strings.HasPrefix(got.header.Get("Content-Type"), "text/html") || len(got.parts) == 0 {
 			return
 		}
-		tree, err := html.Parse(strings.NewReader(got.parts[0]))
-		if err != nil { // nested too deeply
-			return
-		}
-		for n := range tree.Descendants() {
-			visible := n.Type == html.TextNode && n.Parent.Data != "style" && n.Parent.Data != "script" && n.Parent.Data != "textarea"
-			if strings.Contains(fmt.Sprint(n.Attr), name) || !visible && strings.Contains(n.Data, name) {
-				t.Errorf("the name is in %s %v", n.Parent.Data, n.Attr)
-			}
+		if place := misplacedName(got.parts[0]); place != "" {
+			t.Errorf("the name is in %s", place)
 		}
 	})
 }
@@ -328,6 +320,15 @@ func TestAPlaceholderLastNameIsRemovedWithItsSpaceOrComma(t *testing.T) {
 				"\r\nContent-Type: text/"+kind+"; charset=utf-8\r\n\r\nBy "+full+", "+full+" "+full+".", "Ada King")
 			equal(t, fmt.Sprintf("%+q in %s", full, kind), []string{got.address("From"), got.address("To"), got.subject(), got.parts[0]},
 				[]string{"Ada King at shop@shop.example", "Ada King at ada@example.org", "Ada King", "By Ada King, Ada King Ada King."})
+		}
+	}
+}
+
+func TestRemovingAPlaceholderLastNameJoinsNoNameToAURL(t *testing.T) {
+	for _, source := range []string{"https://x.example/?\u2060 ADA", "x.example/(\u2060, ADA", "x.example\u2060 ADA", "ADA \u2060.x.example", "ADA \u2060@x.example"} {
+		for _, kind := range []string{"plain", "html"} {
+			got := mustFill(t, "Content-Type: text/"+kind+"\r\n\r\n"+source, "Zoe")
+			equal(t, kind, got.parts[0], strings.ReplaceAll(source, "ADA", "Zoe"))
 		}
 	}
 }

@@ -20,6 +20,8 @@ type marker struct {
 	at        int // in bytes
 	id        cloakroom.Pseudonym
 	onlyLabel bool
+	// keepBefore and keepAfter keep a FamilyName beside the marker, without which the name would be part of a URL or a tag.
+	keepBefore, keepAfter bool
 }
 
 // FamilyName is every person's last name in an application. It is the word joiner, which is invisible but is not white space,
@@ -44,12 +46,14 @@ var (
 // A host name without a scheme or a path also ends at a no-break space, and where Chinese or Japanese text begins.
 func parseText(s string) text {
 	t := text{source: s}
-	var inURL, inHost, afterHost, inBrackets bool
+	var inURL, inHost, afterHost, inBrackets, familyNameJoins bool
 	var last [3]rune // the characters before this one, newest first
 	for i, r := range s {
 		switch {
 		case r == boundary:
 			continue
+		case strings.HasPrefix(s[i:], FamilyName):
+			familyNameJoins = inURL || afterHost || i > 0 && (s[i-1] == '<' || joinsMarker(s[i-1]))
 		case r == '<' || r == '>' || r == '\n':
 			inBrackets, inURL, inHost, afterHost = r == '<', inURL && r != '\n', inHost && r != '\n', afterHost && r != '\n'
 		case r == ' ' || r == '\t' || r == '\r':
@@ -63,13 +67,19 @@ func parseText(s string) text {
 		case (r == 'c' || r == 'C') && !inURL && !inHost && i+1 < len(s) && (s[i+1] == 'k' || s[i+1] == 'K') && (i == 0 || !joinsMarker(s[i-1])):
 			end := min(i+cloakroom.MarkerLen, len(s))
 			rest := s[end:min(end+256, len(s))]
-			if id, err := cloakroom.ParseMarker(strings.ToLower(s[i:end])); err == nil && !continued.MatchString(rest) && (!afterHost || !laterLabel.MatchString(rest)) {
-				t.markers = append(t.markers, marker{at: i, id: id})
+			if id, err := cloakroom.ParseMarker(strings.ToLower(s[i:end])); err == nil && !continues(rest, afterHost) {
+				afterName, hasFamilyName := strings.CutPrefix(rest, " "+FamilyName)
+				t.markers = append(t.markers, marker{at: i, id: id, keepBefore: familyNameJoins, keepAfter: hasFamilyName && continues(afterName, afterHost)})
 			}
 		}
 		last = [3]rune{r, last[0], last[1]}
 	}
 	return t
+}
+
+// continues reports whether the text after a marker makes it part of a longer word, an address or a host name.
+func continues(rest string, afterHost bool) bool {
+	return continued.MatchString(rest) || afterHost && laterLabel.MatchString(rest)
 }
 
 // joinsMarker reports whether a marker after c is part of a longer word, a path or a query.
@@ -88,9 +98,9 @@ func (t text) write(w io.Writer, c Copy, escape func(string) string) error {
 		value, end := clean(name), m.at+cloakroom.MarkerLen
 		// The name replaces the last name beside the marker too, which would leave a space or a comma.
 		before := t.source[from:m.at]
-		if i := strings.LastIndex(before, FamilyName); i >= 0 && afterFamilyName.MatchString(before[i+len(FamilyName):]) {
+		if i := strings.LastIndex(before, FamilyName); i >= 0 && !m.keepBefore && afterFamilyName.MatchString(before[i+len(FamilyName):]) {
 			before = before[:i]
-		} else if strings.HasPrefix(t.source[end:], " "+FamilyName) {
+		} else if !m.keepAfter && strings.HasPrefix(t.source[end:], " "+FamilyName) {
 			end += len(" " + FamilyName)
 		}
 		if urlLike.MatchString(value) && end < len(t.source) && t.source[end] > ' ' {
