@@ -143,13 +143,7 @@ func (s *Server) signIn(w http.ResponseWriter, r *http.Request) {
 	app := s.cfg.application(cmp.Or(q.Get("application"), s.cfg.signInApplications()[0].ID))
 	a := &attempt{}
 	if q.Has("return_to") {
-		page, err := url.Parse(q.Get("return_to"))
-		if app = nil; err == nil && page.User == nil {
-			app, a.ReturnTo = s.cfg.applicationAt(originOf(page)), page.String()
-		}
-		if app != nil && len(a.ReturnTo) > maxCookie/4 {
-			a.ReturnTo = originOf(page)
-		}
+		app, a.ReturnTo = s.cfg.returnAddress(q.Get("return_to"))
 	}
 	if app == nil || app.Provider == "" {
 		s.reject(w, r, http.StatusBadRequest, "The address to return to is not that of an application.")
@@ -160,6 +154,21 @@ func (s *Server) signIn(w http.ResponseWriter, r *http.Request) {
 		a.Prompt, a.MaxAge = "login", "0"
 	}
 	s.toProvider(w, r, a)
+}
+
+// returnAddress returns the application that a page belongs to, or nil, and the page's address with the origin as it is registered.
+func (c *Config) returnAddress(text string) (*Application, string) {
+	page, err := url.Parse(text)
+	if err != nil || page.User != nil {
+		return nil, ""
+	}
+	origin := originOf(page)
+	page.Host = strings.TrimPrefix(origin, page.Scheme+"://")
+	address := page.String()
+	if len(address) > maxCookie/4 {
+		address = origin
+	}
+	return c.applicationAt(origin), address
 }
 
 // toProvider stores the attempt in the browser, and sends the visitor to the provider.

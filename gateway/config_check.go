@@ -207,7 +207,17 @@ func parseURL(text string) *url.URL {
 // originOf returns the origin as a browser sends it.
 func originOf(u *url.URL) string {
 	defaultPort := map[string]string{"http": ":80", "https": ":443"}[u.Scheme]
-	return u.Scheme + "://" + strings.TrimSuffix(strings.ToLower(u.Host), defaultPort)
+	return u.Scheme + "://" + strings.TrimSuffix(lowerASCII(u.Host), defaultPort)
+}
+
+// lowerASCII changes only A to Z. strings.ToLower would turn U+0130 into i, and so one domain into another.
+func lowerASCII(s string) string {
+	return strings.Map(func(r rune) rune {
+		if 'A' <= r && r <= 'Z' {
+			return r + 'a' - 'A'
+		}
+		return r
+	}, s)
 }
 
 // siteOf returns the scheme and the registrable domain, which browsers compare for SameSite.
