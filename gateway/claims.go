@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"cloakroom/client"
 	"cloakroom/internal/fieldtype"
@@ -66,12 +67,17 @@ func (c claims) withUserinfo(info claims) claims {
 	maps.Copy(all, c)
 	for flag := range info {
 		name, isFlag := strings.CutSuffix(flag, "_verified")
-		differs := c[name] != nil && info[name] != nil && !strings.EqualFold(c.text(name), info.text(name))
+		differs := c[name] != nil && info[name] != nil && !differsOnlyInCase(c.text(name), info.text(name))
 		if isFlag && (info.denies(flag) || differs && c[flag] == nil) {
 			all[flag] = false
 		}
 	}
 	return all
+}
+
+// differsOnlyInCase is like strings.EqualFold, but takes no other character for an ASCII letter, such as the Kelvin sign for k.
+func differsOnlyInCase(a, b string) bool {
+	return strings.EqualFold(a, b) && slices.EqualFunc([]rune(a), []rune(b), func(x, y rune) bool { return (x < utf8.RuneSelf) == (y < utf8.RuneSelf) })
 }
 
 // emailUnmarked reports whether there is an address, and no claim that says whether it is verified.
@@ -113,6 +119,13 @@ func (p *provider) warnAbout(c claims) {
 	}
 	if c.get(p.GroupsClaim) == nil && c.get("_claim_names."+p.GroupsClaim) != nil {
 		p.log.Warn("a person has too many groups for the ID token, and counts as having none: let the provider send fewer")
+	}
+}
+
+// warnAboutName logs once that a field for names gets an e-mail address, which only the claims for names are checked for.
+func (p *provider) warnAboutName(values client.Fields, field string) {
+	if emailInText.MatchString(values[field].Text()) && !p.warnedName.Swap(true) {
+		p.log.Warn("the gateway stores an e-mail address as the name, so every reader of names sees it: use the claim name in fields", "field", field, "claim", p.Fields[field])
 	}
 }
 

@@ -88,6 +88,9 @@ var quirksOfProviders = []providerQuirk{
 	{name: "a copy of an unverified address", settings: admitAll + ", subject_claim: preferred_username",
 		token: object{"preferred_username": habitEmail, "email": habitEmail, "email_verified": false}, want: "access_denied"},
 	{name: "userinfo verifies another address", settings: admitByEmail, token: object{"email": habitEmail}, userinfo: object{"email": "b@other.example", "email_verified": true}, want: "access_denied"},
+	{name: "userinfo verifies an address with the Kelvin sign for a k", settings: "admit: { claim: email, values: [kim@habits.example] }", token: object{"email": "kim@habits.example"},
+		userinfo: object{"email": "\u212aim@habits.example", "email_verified": true}, want: "access_denied"},
+	{name: "userinfo verifies the address in capitals", token: object{"email": "jörg@habits.example"}, userinfo: object{"email": "JÖRG@habits.example", "email_verified": true}, want: "jörg@habits.example []"},
 	{name: "userinfo never works", settings: admitAll + ", userinfo: false", token: object{"name": "Ada @ home"}, userinfoStatus: 401, want: "Ada @ home []"},
 }
 

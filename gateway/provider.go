@@ -37,6 +37,7 @@ type provider struct {
 	discovered  atomic.Pointer[discovered]
 
 	warnedUnmarked atomic.Bool
+	warnedName     atomic.Bool
 }
 
 // discovered holds the endpoints and settings from a provider's discovery document.
