@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -48,6 +49,7 @@ type mailRig struct {
 	*gatewayRig
 	relay    *upuser.Program
 	address  string
+	url      string // if the gateway also signs people in
 	upstream *testUpstream
 	answers  *upuser.Buffer // all that the relay has answered
 }
@@ -70,7 +72,7 @@ func (m *mailRig) restart() {
 	}
 	relay := m.Background("cloakroom", "gateway", "run", "--config", "gateway.yaml")
 	m.relay = relay
-	m.Await(relay, "ready smtp://"+m.address)
+	m.Await(relay, "ready "+cmp.Or(m.url, "smtp://"+m.address))
 	m.Cleanup(func() {
 		told := relay.Out.String() + relay.Log.String() + m.answers.String()
 		if lower := strings.ToLower(told); strings.Contains(lower, "quillfeather") || strings.Contains(told, shopSecret) {

@@ -181,6 +181,9 @@ func (s *mailSession) readOthers(template *mailtemplate.Template, recipient cloa
 	if len(people) == 0 {
 		return nil
 	}
+	if shutOut, refusal := s.isShutOut(recipient); shutOut || refusal != nil {
+		return refusal
+	}
 	result, refusal := s.resolve(mailRole(s.app.ID), recipient.String(), people[:min(len(people), maxOtherPeople)], client.Query{Fields: []string{field}})
 	if refusal != nil {
 		return refusal
@@ -194,6 +197,20 @@ func (s *mailSession) readOthers(template *mailtemplate.Template, recipient cloa
 		}
 	}
 	return nil
+}
+
+// isShutOut reports whether a person may not sign in, as after a restriction for that purpose.
+// If the gateway signs nobody in to the application's domain, it has no token to ask with.
+func (s *mailSession) isShutOut(person cloakroom.Pseudonym) (bool, *smtp.SMTPError) {
+	if s.relay.cluster(roleSession, s.app) == nil {
+		return false, nil
+	}
+	_, err := s.relay.readSignOuts(context.Background(), s.app, person)
+	if err != nil && !errors.Is(err, cloakroom.ErrNotFound) {
+		s.relay.clusterFailed("mail", err)
+		return false, errNoCluster
+	}
+	return err != nil, nil
 }
 
 // resolve defers the mail unless every shard has answered, because a mail with a wrong label cannot be corrected.
