@@ -16,7 +16,8 @@ export function watchInputs() {
 
 /** @param {Event} event */
 function route(event) {
-  if (!event.isTrusted || returning) return;
+  // Chromium does not mark its own compositionend as trusted.
+  if (!event.isTrusted && event.type !== "compositionend") return;
   const [target] = event.composedPath();
   const { type, key = "", isComposing, inputType, data } = /** @type {KeyboardEvent & InputEvent} */ (event);
   const typing = TYPING.includes(type);
@@ -26,7 +27,7 @@ function route(event) {
     if (target === overlay?.picker && type === "keydown" && !isComposing && done) return close(true);
     if (typing) target.handleEvent(event);
     if (target === overlay?.picker && type === "keydown" && key === "Escape" && !event.cancelBubble) close(true);
-  } else if (wantsPicker(target) && !/^(Tab|Enter|Escape|Shift|Arrow)/.test(key)) {
+  } else if (!returning && wantsPicker(target) && !/^(Tab|Enter|Escape|Shift|Arrow)/.test(key)) {
     if (typing) event.stopImmediatePropagation();
     if (type === "keyup" || type === "textInput" || inputType === "insertLineBreak") return;
     open(target);

@@ -266,6 +266,11 @@ export function detach(view) {
   if (others?.delete(view) && !others.size) unobserve(view.element);
 }
 
+/** Paints all views of names again. */
+export function repaint() {
+  for (const view of readerOf(FIELD).views) view.paint();
+}
+
 /** Lets the people of an element be asked for. @param {Element} element */
 function reveal(element) {
   for (const view of far.get(element) ?? []) readers.get(view.field)?.near.add(view);

@@ -1,4 +1,5 @@
 // The entry of the classic script that a gateway serves as /cloakroom.js.
+import { followHtmx } from "./htmx.js";
 import { watchInputs } from "./inputs.js";
 import { Name } from "./name.js";
 import { Picker } from "./picker.js";
@@ -16,6 +17,7 @@ if (!customElements.get("cloak-marker")) {
   customElements.define("cloak-picker", Picker);
   watch();
   watchInputs();
+  followHtmx();
   document.addEventListener("readystatechange", () => tick());
   document.addEventListener("visibilitychange", () => tick());
   document.addEventListener("focusin", () => tick());

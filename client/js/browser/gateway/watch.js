@@ -2,7 +2,7 @@
 /** @import { View } from "./reader.js" */
 import { split } from "./marker.js";
 import { Name } from "./name.js";
-import { attach, detach, FIELD, labelOf, textOf } from "./reader.js";
+import { attach, detach, FIELD, labelOf, repaint, textOf } from "./reader.js";
 import { restoreSelection, saveSelection } from "./selection.js";
 import { people, sortLater } from "./sort.js";
 
@@ -32,8 +32,10 @@ const wrapped = new WeakMap();
 const overwritten = new WeakMap();
 /** @type {WeakMap<Element, { size: number }>} How many markers the wrappers in an element hold. */
 const crowds = new WeakMap();
-/** @type {WeakSet<Element>} The options whose label follows their text. */
-const labelled = new WeakSet();
+/** @type {WeakMap<Element, string>} The options whose label follows their text, with the text that it last got. */
+const labelled = new WeakMap();
+/** @type {WeakMap<Node, string>} What attributes and text held after their markers were put back. */
+const restored = new WeakMap();
 /** @type {Map<string, string>} What was written for a marker and a name, */
 const stamps = new Map();
 /** @type {Map<string, [string, string]>} and by its isolate, the marker and what was written before the isolate. */
@@ -48,6 +50,8 @@ WRAPPER.style.pointerEvents = "none";
 
 const observer = new MutationObserver(follow);
 let parsing = document.readyState === "loading";
+/** Attributes and text hold their markers for a moment, while a library saves the page. */
+let namesHidden = false;
 
 /** @param {MutationRecord[]} records */
 function follow(records) {
@@ -66,7 +70,8 @@ function follow(records) {
     const { target, attributeName } = record;
     // A write to an emptied node replaces the text.
     if (!attributeName && !record.oldValue) rewritten.add(target);
-    if (attributeName?.startsWith("data-")) takeBack(/** @type {Element} */ (target), attributeName);
+    // A tooltip library moves a title into an attribute of its own. With the marker there, the tooltip is text like any other.
+    if (attributeName?.startsWith("data-")) takeBack(/** @type {Element} */ (target).getAttributeNode(attributeName));
     if (attributeName && INHERITED.includes(attributeName)) collect(target, nodes);
   }
   for (const { target } of records) nodes.add(target);
@@ -106,6 +111,14 @@ export function watch() {
     follow(observer.takeRecords());
     parsing = false;
   });
+}
+
+/** Puts the markers, or the names again, into all attributes and text that hold names. @param {boolean} hidden */
+export function hideNames(hidden) {
+  follow(observer.takeRecords());
+  if (namesHidden === hidden) return;
+  namesHidden = hidden;
+  repaint();
 }
 
 /**
@@ -216,9 +229,11 @@ function unwrap(node) {
 function label(option) {
   const text = option.text || (option.closest("datalist") ? option.value : "");
   const attribute = option.getAttributeNode("label");
-  if (attribute && (!labelled.has(option) || withMarkers(attribute.value) === text)) return;
+  if (attribute && !labelled.has(option)) return;
+  // The label cannot tell whether the text has changed, because a user's text can look like a name that the script wrote.
+  if (attribute?.value && labelled.get(option) === text) return;
   if (split(text, option)[0].length && fillable(option)) {
-    labelled.add(option);
+    labelled.set(option, text);
     option.label = text;
   } else if (labelled.delete(option)) {
     option.removeAttribute("label");
@@ -238,12 +253,9 @@ function overwrite(node, owner) {
   overwritten.delete(node);
   const option = owner instanceof HTMLOptionElement && node.nodeName === "label" ? owner : undefined;
   if (option) people.delete(option);
-  const original = withMarkers(value);
+  const original = originalOf(node);
   const [pieces, rest] = owner ? split(original, owner) : [[], ""];
-  if (!pieces.length || !fillable(owner)) {
-    if (original !== value) node.nodeValue = original;
-    return;
-  }
+  if (!pieces.length || !fillable(owner)) return takeBack(node);
   // Options and titles have no box of their own.
   const list = owner.closest("select,datalist");
   const shownBy = list ?? (owner.matches("title,desc") ? owner.parentElement : owner);
@@ -261,8 +273,9 @@ function overwrite(node, owner) {
       if (node instanceof Attr && !node.ownerElement) return detach(view);
       // The page may have written since, and the observer has yet to hear of it.
       if (node.nodeValue !== view.written) return;
-      view.written =
-        pieces.map(({ before, marker, id }, i) => before + stamp(marker, id, i ? "" : mark)).join("") + rest;
+      view.written = namesHidden
+        ? original
+        : pieces.map(({ before, marker, id }, i) => before + stamp(marker, id, i ? "" : mark)).join("") + rest;
       if (node.nodeValue === view.written) return;
       node.nodeValue = view.written;
       if (option) sortLater(option);
@@ -284,20 +297,29 @@ function stamp(marker, id, mark) {
   const text = (textOf(id, FIELD) || labelOf(id)) + mark;
   let written = stamps.get(marker + text);
   if (!written) {
-    const [outside, inside] = mark ? [text, ""] : ["", text];
+    const [outside, inside] = mark ? [collapse(text), ""] : ["", collapse(text)];
     let isolate = `\u2068${inside}\u2069`;
     for (let n = markers.size; markers.has(isolate); n++) {
       isolate = `\u2068${inside}${n.toString(4).replace(/./g, (digit) => "\u2060\u2061\u2062\u2063"[+digit])}\u2069`;
     }
     written = outside + isolate;
     stamps.set(marker + text, written);
-    markers.set(isolate, [marker, outside]);
+    markers.set(isolate, [collapse(marker), outside]);
   }
   return written;
 }
 
+/**
+ * Collapses white space. `document.title` does that to a name, which withMarkers must still find. And a marker with a last name
+ * may contain any amount, which withMarkers would repeat for each isolate in a user's text.
+ * @param {string} text
+ */
+function collapse(text) {
+  return text.replace(/\s\s+|[\t-\r]/g, " ");
+}
+
 /** Puts the markers back into text that the page has copied from an attribute or a title. @param {string} text */
-function withMarkers(text) {
+export function withMarkers(text) {
   if (!markers.size || !text.includes("\u2068")) return text;
   const parts = text.split(/(\u2068[^\u2068\u2069]*\u2069)/);
   for (let i = 1; i < parts.length; i += 2) {
@@ -310,11 +332,20 @@ function withMarkers(text) {
 }
 
 /**
- * A tooltip library moves a title into an attribute of its own. With the marker there, the tooltip is text like any other.
- * @param {Element} element
- * @param {string} name
+ * Returns a node's value with markers. It converts a value only once: a name can itself be a marker, and each level of nested
+ * isolates would then cost another round of the observer.
+ * @param {Attr | Text} node
  */
-function takeBack(element, name) {
-  const value = element.getAttribute(name) ?? "";
-  if (withMarkers(value) !== value) element.setAttribute(name, withMarkers(value));
+function originalOf(node) {
+  const value = node.nodeValue ?? "";
+  return restored.get(node) === value ? value : withMarkers(value);
+}
+
+/** Replaces the names in a node with their markers. @param {Attr | Text | null} node */
+function takeBack(node) {
+  if (!node) return;
+  const original = originalOf(node);
+  if (original === node.nodeValue) return;
+  restored.set(node, original);
+  node.nodeValue = original;
 }

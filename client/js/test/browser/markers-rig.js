@@ -124,7 +124,7 @@ function installProbes() {
   globalThis.sent = [];
   const { fetch } = globalThis;
   globalThis.fetch = (url, init) => {
-    sent.push({ path: new URL(url).pathname, ...JSON.parse(init.body ?? "{}") });
+    sent.push({ path: new URL(url, location).pathname, ...JSON.parse(init.body ?? "{}") });
     return fetch(url, init);
   };
   globalThis.faults = [];

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { after, afterEach, before, describe, test } from "node:test";
 import axe from "axe-core";
+import { findRestlessText, limitObservers } from "./any-text.js";
 import { logIn } from "./gateway-rig.js";
 import { invent, launches, person, startSite } from "./markers-rig.js";
 import { until } from "./rig.js";
@@ -229,6 +230,24 @@ for (const program in launches) {
       await settle();
       await gives(`$("p").title`, `\u2068<img src=x>$&\u2069 \u2068Eve\u2069 \u2068${bob}\u2069`);
       assert.ok(!idsOf(await sent()).has(bob.id));
+    });
+
+    test("the script comes to rest on any text", async () => {
+      const named = await add("Soon its own marker");
+      await call("PUT", `subjects/${named.id}`, { fields: { display_name: named.marker } });
+      const people = [ada, named, ...invent(1)].map(String);
+      const body = people.map((one) => `<b title="${one}">${one}</b><select><option>${one}</select>`).join("");
+      await open(body, `<title>Shop</title><script>(${limitObservers})()</script>${tag()}`);
+      await gives(attribute("b", "title"), "Ada");
+      assert.equal(await page.evaluate(findRestlessText, people, Number(process.env.SEED ?? 1), 200), null);
+    });
+
+    test("a text cannot make the script repeat a long marker", async () => {
+      const [one] = invent(1);
+      const text = `\u2068${one.label}\u2069 `.repeat(100);
+      await open(`<b title="\u2060,${"\u00a0".repeat(1000)}${one}">x</b><p>${text}</p>`);
+      await shows(`${one.label} `.repeat(100), "p");
+      assert.ok(await page.evaluate(`$("p").textContent.length < 4000`));
     });
 
     test("copies of a title follow their own person, and a tooltip gets the marker", async () => {

@@ -1,7 +1,7 @@
 // The picker, and pages that a library patches, in Chromium and Firefox. PICTURES=DIR saves screenshots.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { after, afterEach, describe, test } from "node:test";
+import { after, afterEach, before, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import axe from "axe-core";
 import { invent, launches, startSite } from "./markers-rig.js";
@@ -209,6 +209,63 @@ for (const tab of tabs) {
     });
   });
 }
+
+// Only Chromium's driver has an input method.
+describe("text that is composed with an input method", () => {
+  const tab = tabs.find(({ program }) => program === "chromium");
+  const { page, open, gives } = tab;
+  async function compose(...steps) {
+    const session = await page.createCDPSession();
+    for (const text of steps) {
+      await session.send("Input.imeSetComposition", { text, selectionStart: text.length, selectionEnd: text.length });
+    }
+    await session.detach();
+  }
+  async function openCovered() {
+    await open(`<input class="user"> <input id="next">`, tag('data-picker=".user"'));
+    await page.evaluate(LISTEN);
+    await page.click(".user");
+  }
+  before(() => tab.signInAnew());
+
+  test("stays in the picker", async () => {
+    await ask(tab, "");
+    await compose("l", "lov");
+    await page.keyboard.sendCharacter("love");
+    await gives(`[${TEXT}, ${STATUS}]`, ["love", "People found: 1"]);
+    await compose("l");
+    await page.focus("button");
+    assert.equal(await page.evaluate("heard"), "");
+  });
+
+  test("stays in a picker that closes before the text is complete", async () => {
+    await openCovered();
+    await compose("l", "love");
+    await gives(STATUS, "People found: 1");
+    await page.evaluate(`$(".user").style = "width: 0; padding: 0; border: 0"`);
+    await gives(`[$("cloak-picker"), document.activeElement.className]`, [null, "user"]);
+    assert.deepEqual(await page.evaluate(`[heard, $(".user").value]`), ["", ""]);
+  });
+
+  test("goes to a new picker if the page's input has the focus", async () => {
+    await openCovered();
+    await page.keyboard.press("Escape");
+    await gives("document.activeElement.className", "user");
+    await compose("l", "lov");
+    await page.keyboard.sendCharacter("love");
+    await gives(STATUS, "People found: 1");
+    assert.deepEqual(await page.evaluate(`[heard, $(".user").value, ${TEXT}]`), ["", "", "love"]);
+  });
+
+  test("reaches the page from its other inputs", async () => {
+    await openCovered();
+    await page.click("#next");
+    await page.evaluate(`addEventListener("compositionend", ({ data }) => globalThis.composed = data)`);
+    await compose("l");
+    await page.keyboard.sendCharacter("love");
+    await gives("globalThis.composed", "love");
+  });
+});
 
 test("while the cluster is sealed, the picker says that it cannot search", async () => {
   const [tab] = tabs;
