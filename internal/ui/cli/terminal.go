@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"unicode"
+	"unicode/utf16"
 	"unicode/utf8"
 
 	"golang.org/x/term"
@@ -36,6 +37,22 @@ func Printable(text string) string {
 		}
 		return r
 	}, text)
+}
+
+// EscapeInvisible writes format and control characters as JSON does, as in \u202e, so that an approver sees all of a
+// text, in its order. It keeps tabs and newlines.
+func EscapeInvisible(text string) string {
+	var safe strings.Builder
+	for _, r := range text {
+		if r == '\t' || r == '\n' || !isControl(r) && !unicode.Is(unicode.Cf, r) {
+			safe.WriteRune(r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			fmt.Fprintf(&safe, `\u%04x`, unit)
+		}
+	}
+	return safe.String()
 }
 
 // terminalWriter escapes control characters, as in \u001b, except tabs and newlines. Inside a PrintJSON

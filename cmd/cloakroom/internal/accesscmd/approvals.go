@@ -58,7 +58,7 @@ func printApproval(env *cli.Env, q *client.Approval) {
 		state, next = "approved by "+q.ApprovedBy, "reject"
 	}
 	fmt.Fprintln(env.Out, cli.Printable(fmt.Sprintf("%s: asked for by %s, %s until %s", q.Kind, q.By, state, q.Expires)))
-	for line := range strings.SplitSeq(q.Description, "\n") {
+	for line := range strings.SplitSeq(cli.EscapeInvisible(q.Description), "\n") {
 		fmt.Fprintln(env.Out, "  "+cli.Printable(line))
 	}
 	fmt.Fprintf(env.Out, "\n  cloakroom approvals %s %s\n\n", next, cli.Printable(q.Hash))

@@ -214,7 +214,7 @@ func printRequests(env *cli.Env, list []client.Request) error {
 		rows := [][]string{{q.Principal.Name, "asked for by " + q.By + ", waits until " + q.Expires}}
 		for j, cell := range append(grants.Cells(q.Principal), tokenCell(&q.Principal)) {
 			if cell != "" {
-				rows = append(rows, []string{"  " + requestLabels[j], cell})
+				rows = append(rows, []string{"  " + requestLabels[j], cli.EscapeInvisible(cell)})
 			}
 		}
 		if err := cli.PrintTable(env.Out, rows); err != nil {
