@@ -3,7 +3,7 @@
 /** @import { Approval, Content, Grant, Holder, Loaded, Principal, PrincipalRequest, View } from "./types.js" */
 import { call } from "./api.js";
 import { confirm, typeToConfirm } from "./dialog.js";
-import { html } from "./lit-html.js";
+import { html } from "./markup.js";
 import { ago, badge, button, capital, card, count, listOf, number, problem, table, time, whoseJob } from "./parts.js";
 import { holder, holders, isReady, load, redraw, state } from "./state.js";
 

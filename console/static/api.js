@@ -31,12 +31,31 @@ async function post(path, secret, body) {
   return answer;
 }
 
-/** Exchanges the code in the address, if it has one, for the secret. The secret lasts as long as the tab. */
+/** Removes the service workers of this origin, and reports whether it had one. The console itself has none. */
+async function removeWorkers() {
+  // A browser may lack service workers, or deny them to this site.
+  const registrations = (await navigator.serviceWorker?.getRegistrations().catch(() => [])) ?? [];
+  await Promise.allSettled(registrations.map((registration) => registration.unregister()));
+  // A removed worker controls its open pages until they close.
+  return registrations.length > 0 || Boolean(navigator.serviceWorker?.controller);
+}
+
+/**
+ * Exchanges the code in the address, if it has one, for the secret. The secret lasts as long as the tab.
+ * Under a service worker, which would see both, the page is signed out.
+ */
 export async function signIn() {
   const code = location.hash.match(/^#code=(\w+)/)?.[1];
-  if (!code) return;
-  history.replaceState(null, "", "/");
-  sessionStorage.setItem(SECRET, await post("/sign-in", code, {}));
+  if (code) history.replaceState(null, "", "/");
+  if (await removeWorkers()) {
+    sessionStorage.removeItem(SECRET);
+    throw new CallError({
+      kind: "signed-out",
+      text: "Another program that used this port has left a service worker in your browser. This page has removed it.",
+      hint: "The worker may have seen the code in the address. Stop the command, close this tab, and start the console on another port.",
+    });
+  }
+  if (code) sessionStorage.setItem(SECRET, await post("/sign-in", code, {}));
 }
 
 /**

@@ -1,7 +1,7 @@
 // The view "Cluster": whether it is well, its figures, and where its shards are.
 
 /** @import { Content, Finding, Group, NodeStatus, Snapshot, Status, View } from "./types.js" */
-import { html, svg } from "./lit-html.js";
+import { html, svg } from "./markup.js";
 import { ago, badge, bytes, capital, card, count, number, prose, table, time, whoseJob } from "./parts.js";
 import { CHART_SPAN, holder, isOld, isReady, state } from "./state.js";
 

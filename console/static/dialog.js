@@ -2,7 +2,8 @@
 
 /** @import { Action, Inputs } from "./types.js" */
 import { CallError, kindOf } from "./api.js";
-import { html, render } from "./lit-html.js";
+import { render } from "./lit-html.js";
+import { html } from "./markup.js";
 import { command, inputsOf, problem, submit } from "./parts.js";
 import { notify, redraw, refreshNow, state } from "./state.js";
 

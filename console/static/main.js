@@ -2,9 +2,10 @@
 
 /** @import { View } from "./types.js" */
 import { access } from "./access.js";
-import { call, kindOf, signIn } from "./api.js";
+import { CallError, call, kindOf, signIn } from "./api.js";
 import { cluster } from "./cluster.js";
-import { html, render } from "./lit-html.js";
+import { render } from "./lit-html.js";
+import { html } from "./markup.js";
 import { nodes } from "./nodes.js";
 import { ago, badge, capital, problem, prose } from "./parts.js";
 import { privacy } from "./privacy.js";
@@ -78,9 +79,11 @@ function banners() {
 
 function page() {
   if (signedOut()) {
+    const { error } = state.snapshot;
+    const advised = error instanceof CallError && error.hint;
     return html`<main class="signed-out"><img src="icon.svg" alt="" width="48" height="48"><h1>Not signed in</h1>
-      ${problem(state.snapshot.error)}
-      <p>${prose("Open the last address that `cloakroom ui` has printed. Each address signs in one page.")}</p></main>`;
+      ${problem(error)}
+      ${advised ? "" : html`<p>${prose("Open the last address that `cloakroom ui` has printed. Each address signs in one page.")}</p>`}</main>`;
   }
   return html`${header()}<main>
     ${banners()}

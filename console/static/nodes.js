@@ -4,7 +4,7 @@
 import { call } from "./api.js";
 import { isUp } from "./cluster.js";
 import { confirm, typeToConfirm } from "./dialog.js";
-import { html } from "./lit-html.js";
+import { html } from "./markup.js";
 import { badge, button, card, download, prose, table, whoseJob } from "./parts.js";
 import { holder, isOld, redraw, state } from "./state.js";
 

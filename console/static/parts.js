@@ -2,7 +2,7 @@
 
 /** @import { Content, Holder, Inputs } from "./types.js" */
 import { CallError } from "./api.js";
-import { html } from "./lit-html.js";
+import { html } from "./markup.js";
 import { notify, state } from "./state.js";
 
 /** @param {number} n */

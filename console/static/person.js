@@ -3,7 +3,7 @@
 /** @import { AuditedCall, Cancellation, Content, Coverage, Flags, Holder, Loaded, Readers } from "./types.js" */
 import { CallError, call, kindOf } from "./api.js";
 import { confirm, typeToConfirm } from "./dialog.js";
-import { html } from "./lit-html.js";
+import { html } from "./markup.js";
 import {
   badge,
   button,

@@ -1,7 +1,7 @@
 // The view "Privacy": finding a person, whom a principal has read, receipts, and the schema.
 
 /** @import { Field, Found, Inputs, Loaded, Verified, View } from "./types.js" */
-import { html } from "./lit-html.js";
+import { html } from "./markup.js";
 import {
   badge,
   button,

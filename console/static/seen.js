@@ -1,7 +1,7 @@
 // The card "Whom has a principal read?".
 
 /** @import { Coverage, Holder, Inputs, Loaded, Principal, Seen } from "./types.js" */
-import { html } from "./lit-html.js";
+import { html } from "./markup.js";
 import { button, bytes, command, count, download, number, problem, submit, table, time, whoseJob } from "./parts.js";
 import { gapsOf, openPerson } from "./person.js";
 import { holder, load, redraw } from "./state.js";

@@ -1,9 +1,21 @@
 // The console against recorded answers, for what real nodes cannot give: 48 of them, markup in every text,
 // and an answer that gets lost. The last test has the development cluster.
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
 import { after, test } from "node:test";
 import { gzipSync } from "node:zlib";
-import { checkLooks, complaints, openConsole, press, saved, sees, type, workplace } from "./console-rig.js";
+import {
+  checkLooks,
+  complaints,
+  freeAddress,
+  openConsole,
+  press,
+  saved,
+  sees,
+  type,
+  workplace,
+} from "./console-rig.js";
 import { openPage, serve, startBrowser, startCluster, until } from "./rig.js";
 
 const browser = await startBrowser({ after });
@@ -210,6 +222,78 @@ test("markup in any text stays text", async (t) => {
   await check("restricted for display");
   assert.deepEqual(complaints(page), []);
 });
+
+test("format characters in any text are shown escaped, and turn no approval around", async (t) => {
+  const HIDDEN = "\u202e\u2067\u200f\u061c\u200b\u00ad\u2029\u0085\u{e0041}";
+  const SHOWN = String.raw`\u202e\u2067\u200f\u061c\u200b\u00ad\u2029\u0085\udb40\udc41`;
+  const page = await openOn(t, answersOf({ nodes: 3, shards: 4, principals: 2, text: (usual) => usual + HIDDEN }));
+  const check = async (text) => {
+    await sees(page, text);
+    assert.doesNotMatch(await page.content(), /[\p{Cf}\u2029\u0085]/u);
+    await sees(page, text + SHOWN);
+  };
+  await check("set it");
+  await press(page, "Nodes", "link");
+  await check("10.0.0.1:8202");
+  await press(page, "Access", "link");
+  await check("List people.");
+  await press(page, `Approve the request of auditor${SHOWN}`);
+  assert.equal(await page.locator("dialog blockquote").textContent(), `List people.${SHOWN}`);
+  await check("Let auditor");
+  await press(page, "Cancel");
+  await press(page, "Privacy", "link");
+  await type(page, "E-mail address, pseudonym or marker", ID);
+  await press(page, "Find");
+  await check("kim");
+  assert.deepEqual(complaints(page), []);
+});
+
+for (const scope of ["/", "/elsewhere/"]) {
+  test(`the page removes an earlier server's service worker for ${scope}, and does not sign in`, async (t) => {
+    const address = await freeAddress();
+    const earlier = createServer((request, response) => {
+      const isWorker = request.url === "/worker.js";
+      response.setHeader("Content-Type", isWorker ? "text/javascript" : "text/html");
+      response.end(isWorker ? "onfetch = (event) => event.respondWith(fetch(event.request))" : "");
+    });
+    t.after(() => earlier.close().closeAllConnections());
+    await once(earlier.listen(address.split(":")[1], "127.0.0.1"), "listening");
+    const page = await openPage(t, browser);
+    await page.goto(`http://${address}/earlier`);
+    await page.evaluate(async (scope) => {
+      globalThis.registration = await navigator.serviceWorker.register("/worker.js", { scope });
+      sessionStorage.setItem("secret", "of an earlier page");
+    }, scope);
+    await until(() => page.evaluate("registration.active?.state"), "activated");
+    earlier.close().closeAllConnections();
+
+    const node = await serve(t);
+    const place = workplace(t);
+    place.write("token", "a-token");
+    const ui = place.start(`ui --addr ${node.origin} --token-file token --listen ${address}`);
+    const url = await ui.printed(/console (\S+)/);
+    const posts = [];
+    page.on("request", (request) => request.method() === "POST" && posts.push(request.url()));
+    await page.goto(url);
+    await page.getByRole("heading").first().waitFor();
+    assert.deepEqual(posts, []);
+    await sees(page, "has left a service worker in your browser");
+    await sees(page, "start the console on another port");
+    assert.deepEqual(await page.evaluate("navigator.serviceWorker.getRegistrations()"), []);
+    assert.equal(await page.evaluate("sessionStorage.length"), 0);
+    if (scope === "/") {
+      // The address differs only in its fragment, so this is the same page, which the worker still controls.
+      await page.goto(url);
+      await until(() => page.evaluate("location.hash"), "");
+      await sees(page, "has left a service worker in your browser");
+      assert.deepEqual(posts, []);
+    }
+
+    await page.goto("about:blank");
+    await page.goto(url);
+    await page.getByRole("navigation").waitFor();
+  });
+}
 
 test("a change whose answer is lost is sent once, and the page says that the outcome is unknown", async (t) => {
   const path = "/v1/sys/principals/service-0/suspend";
