@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/budgetkey"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/drawn"
 	"cloakroom/internal/httpspec"
@@ -273,7 +274,9 @@ func (c *Client) request(ctx context.Context, to *endpoint, call *call, token To
 	if !token.IsZero() {
 		req.Header.Set("Authorization", "Bearer "+token.text)
 	}
-	if call.actor != "" {
+	if key := budgetkey.From(ctx); key != "" && call.actor != "" {
+		req.Header.Set("Cloakroom-Actor-Encoded", url.QueryEscape(call.actor)+budgetkey.Separator+key)
+	} else if call.actor != "" {
 		req.Header.Set("Cloakroom-Actor", call.actor)
 	}
 	if c.cfg.Purpose != "" && call.path != "/v1/resolve" { // a resolve has the purpose in its body

@@ -225,3 +225,22 @@ func TestAnEncodedActorIsTheSameActor(t *testing.T) {
 		read(append(encoded("mallory"), "Cloakroom-Actor", "anna")...).want(t, 400, "malformed")
 	})
 }
+
+func TestActorsWithOneBudgetKeyShareABudget(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withActorBudget(1, 9))
+		read := func(encoded string, more ...string) response {
+			headers := append([]string{"Authorization", "Bearer token-ward", "Cloakroom-Actor-Encoded", encoded}, more...)
+			return h.callWithRetry("GET", "/v1/subjects/"+newID(), "", headers...)
+		}
+		read("anna%%first-key").want(t, 404, "not-found")
+		read("bert%%first-key").want(t, 429, "budget")
+		read("bert%%second-key").want(t, 404, "not-found")
+		read("anna%%").want(t, 400, "malformed")
+		read("%%third-key").want(t, 400, "malformed")
+		read("anna%%third-key", "Cloakroom-Actor", "anna").want(t, 400, "malformed") // a proxy's user cannot choose a budget
+		if strings.Contains(h.node.AuditLines()+h.logs.String(), "first-key") {
+			t.Error("a log has the budget key")
+		}
+	})
+}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"cloakroom"
+	"cloakroom/internal/budgetkey"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 	"cloakroom/securemem"
@@ -60,7 +61,7 @@ func readHeaders(h http.Header, req *Request) error {
 	if len(req.Purpose) > 0 && !isWord(req.Purpose) {
 		return problem.Malformed("header Cloakroom-Purpose is malformed")
 	}
-	if req.Actor, err = actorOf(h); err != nil {
+	if req.Actor, req.BudgetKey, err = actorOf(h); err != nil {
 		return err
 	}
 	if req.Index, err = bounded(h, "Cloakroom-Index", MaxIndexBytes); err != nil {
@@ -73,30 +74,33 @@ func readHeaders(h http.Header, req *Request) error {
 }
 
 // actorOf returns the actor of the header Cloakroom-Actor or Cloakroom-Actor-Encoded, or nil. They must not disagree, because a
-// proxy that sets the first may pass on the second.
-func actorOf(h http.Header) ([]byte, error) {
+// proxy that sets the first may pass on the second. For that reason, only the second alone can have a [budgetkey].
+func actorOf(h http.Header) (actor, budgetKey []byte, _ error) {
 	value, there, err := single(h, "Cloakroom-Actor")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if there && !httpspec.ValidActor(value) {
-		return nil, problem.Malformed("header Cloakroom-Actor: " + httpspec.BadActor)
+		return nil, nil, problem.Malformed("header Cloakroom-Actor: " + httpspec.BadActor)
 	}
 	encoded, err := bounded(h, "Cloakroom-Actor-Encoded", 3*256)
 	switch {
 	case err != nil || encoded == nil && !there:
-		return nil, err
+		return nil, nil, err
 	case encoded == nil:
-		return bytesOf(value), nil
+		return bytesOf(value), nil, nil
+	}
+	if name, key, _ := bytes.Cut(encoded, []byte(budgetkey.Separator)); !there && isWord(key) {
+		encoded, budgetKey = name, key
 	}
 	decoded, err := url.QueryUnescape(string(encoded))
 	switch {
 	case err != nil || !httpspec.ValidActor(decoded) || bytes.ContainsRune(encoded, '?'): // a library's replacement for a letter
-		return nil, problem.Malformed("header Cloakroom-Actor-Encoded: encode the actor like a parameter of a URL; " + httpspec.BadActor)
+		return nil, nil, problem.Malformed("header Cloakroom-Actor-Encoded: encode the actor like a parameter of a URL; " + httpspec.BadActor)
 	case there && decoded != value:
-		return nil, problem.Malformed("the headers Cloakroom-Actor and Cloakroom-Actor-Encoded differ: send only one")
+		return nil, nil, problem.Malformed("the headers Cloakroom-Actor and Cloakroom-Actor-Encoded differ: send only one")
 	}
-	return bytesOf(decoded), nil
+	return bytesOf(decoded), budgetKey, nil
 }
 
 // bounded returns a header of visible ASCII, or nil.

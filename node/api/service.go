@@ -126,6 +126,8 @@ type Request struct {
 	Purpose []byte
 	// Actor is the Cloakroom-Actor header: on whose behalf the caller says that it calls.
 	Actor []byte
+	// BudgetKey, unless it is nil, names the actor's budgets in place of Actor. No log gets it.
+	BudgetKey []byte
 	// Level is the Cloakroom-Consistency header.
 	Level cloakroom.Consistency
 	// Index is the Cloakroom-Index header: opaque, at most MaxIndexBytes,

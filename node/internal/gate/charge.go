@@ -84,7 +84,7 @@ func (g *Gate) spend(
 	var actor uint64
 	steps := []step{chargePrincipal}
 	if len(e.ActorBudgets) > 0 {
-		actor = g.Records.ActorHash(e.ActorText)
+		actor = g.actorHash(e)
 		steps = []step{chargeActor, chargePrincipal}
 		if g.Budgets.UsedUp(e.Principal, e.budgets) {
 			steps = []step{checkActor, chargePrincipal, chargeActor}
@@ -122,6 +122,14 @@ func (g *Gate) spend(
 		}
 	}
 	return len(people), over, nil
+}
+
+// actorHash returns the keyed hash under which the actor's budgets count.
+func (g *Gate) actorHash(e *Entry) uint64 {
+	if e.BudgetKey != nil {
+		return g.Records.ActorHash(e.BudgetKey)
+	}
+	return g.Records.ActorHash(e.ActorText)
 }
 
 // fitting marks, in addition to the people who already count against a budget, the first new people that fit it.

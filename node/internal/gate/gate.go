@@ -38,6 +38,7 @@ type Entry struct {
 
 	// ActorText is the header Cloakroom-Actor. The log gets it only in encrypted form.
 	ActorText    []byte
+	BudgetKey    []byte // see package budgetkey
 	ActorBudgets []directory.Budget
 	// Subjects are the people whom a call is about, if it shows none of their values.
 	Subjects []cloakroom.Pseudonym

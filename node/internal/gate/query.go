@@ -96,7 +96,7 @@ func (g *Gate) uncounted(e *Entry, ids []cloakroom.Pseudonym) ([]bool, error) {
 		return nil, err
 	}
 	fresh := slices.Repeat([]bool{true}, len(ids))
-	actor := g.Records.ActorHash(e.ActorText)
+	actor := g.actorHash(e)
 	for i, b := range slices.Concat(e.budgets, e.ActorBudgets) {
 		which := &budget.Exceeded{Budget: b, Actor: i >= len(e.budgets)} // only names the budget for Counted
 		for k, counted := range g.Budgets.Counted(e.Principal, actor, which, h.people) {
@@ -108,5 +108,5 @@ func (g *Gate) uncounted(e *Entry, ids []cloakroom.Pseudonym) ([]bool, error) {
 
 // hasRoom reports whether all budgets of a call have room for a new person, as far as this node knows.
 func (g *Gate) hasRoom(e *Entry) bool {
-	return g.Budgets.HasRoom(e.Principal, e.budgets, g.Records.ActorHash(e.ActorText), e.ActorBudgets)
+	return g.Budgets.HasRoom(e.Principal, e.budgets, g.actorHash(e), e.ActorBudgets)
 }

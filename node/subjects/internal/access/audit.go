@@ -19,7 +19,7 @@ const targetBrowser = "browser"
 // names from the schema, because a caller may have sent a personal value in their place.
 func NewEntry(req *api.Request, name string) gate.Entry {
 	req.Recorded = true // the caller of NewEntry writes the entry before it answers
-	entry := gate.Entry{Entry: audit.Entry{RequestID: req.ID, Trace: req.Trace, Action: name}, ActorText: req.Actor}
+	entry := gate.Entry{Entry: audit.Entry{RequestID: req.ID, Trace: req.Trace, Action: name}, ActorText: req.Actor, BudgetKey: req.BudgetKey}
 	entry.Core = req.Core
 	if c, known := req.Caller.(*Caller); known {
 		entry.Principal = c.Principal
