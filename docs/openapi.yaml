@@ -510,7 +510,8 @@ paths:
       tags: [subjects]
       summary: "Create or replace a subject under the caller's own UUID"
       description: |
-        Fields that the grant covers and the body leaves out are removed. That is an ordinary write, so a node may
+        Fields that the grant covers and the body leaves out are removed, except a field `sign_in` whose only purpose
+        is `sign-in`. That is an ordinary write, so a node may
         serve the old state until its read lease ends. To erase a value, PATCH it with null.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
@@ -1664,7 +1665,7 @@ components:
     ActorEncoded:
       name: Cloakroom-Actor-Encoded
       in: header
-      description: "The actor in ASCII, encoded like a parameter of a URL: `j%C3%BCrgen`, with `+` for a space. It must not differ from Cloakroom-Actor. Nodes up to version 0.5.0 ignore it."
+      description: "The actor in ASCII, encoded like a parameter of a URL: `j%C3%BCrgen`, with `+` for a space. It must not differ from Cloakroom-Actor. Nodes up to version 0.5.0 ignore it. `%%` is reserved for the gateway, which adds the name under which the actor's budgets count."
       schema: { type: string, minLength: 1, maxLength: 768 }
     Index:
       name: Cloakroom-Index

@@ -28,7 +28,8 @@ type Rules struct {
 	Retired   []*Field
 	Indexed   []search.Field // the live fields that have a search index
 	Unique    []*Field
-	MaxBytes  int // size limit of the values of all live fields together
+	KeptByPut policy.Fields // the fields that a put leaves alone unless it names them
+	MaxBytes  int           // size limit of the values of all live fields together
 }
 
 // compile builds the rules of view.
@@ -60,6 +61,9 @@ func compile(view *directory.View) *Rules {
 		r.Live, r.MaxBytes = append(r.Live, f.Number), r.MaxBytes+f.StoredSize(f.MaxBytes)
 		if f.Search != "" {
 			r.Indexed = append(r.Indexed, f.SearchField(f.Search == directory.Partial))
+		}
+		if f.Name == "sign_in" && slices.Equal(f.Purposes, []string{"sign-in"}) { // it lists the gateway's ended sessions
+			r.KeptByPut.Add(f.Number)
 		}
 		if f.Unique {
 			r.Unique = append(r.Unique, f)

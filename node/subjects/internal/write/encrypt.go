@@ -264,8 +264,8 @@ func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
 		c.Fields = append(c.Fields, command.Field{Token: token, Record: memory[from:len(memory):len(memory)]})
 	}
 	if d.replacesAll && !adds {
-		for _, number := range w.rules.Declared { // a put replaces only the fields that its grant covers
-			if written.Has(number) || !w.caller.Grant.Fields.Has(number) {
+		for _, number := range w.rules.Declared {
+			if written.Has(number) || !w.putClears(number) {
 				continue
 			}
 			token, err := tokenOf(number)
@@ -283,6 +283,11 @@ func (w *write) encryptItem(i int, memory []byte) ([]byte, error) {
 	}
 	c.SortFields()
 	return memory, nil
+}
+
+// putClears reports whether a put removes the value of a field that it does not name.
+func (w *write) putClears(number cloakroom.FieldNumber) bool {
+	return w.caller.Grant.Fields.Has(number) && !w.rules.KeptByPut.Has(number)
 }
 
 // draftSecondary adapts the put of item i if its id is a secondary pseudonym. The records stay in the target's domain.

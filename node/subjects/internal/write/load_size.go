@@ -70,7 +70,7 @@ func (w *write) effect(i int) (kept policy.Fields, added int) {
 		if named.Has(number) {
 			continue
 		}
-		if adds || w.Action == policy.Update || !w.caller.Grant.Fields.Has(number) {
+		if adds || w.Action == policy.Update || !w.putClears(number) {
 			kept.Add(number)
 		}
 	}
