@@ -133,8 +133,8 @@ func (s *Server) admit(ctx context.Context, app *Application, a *attempt, c clai
 var errOtherPerson = errors.New("the source is not that of the expected person")
 
 // findPerson finds or creates the person of a source. A silent renewal (prompt=none), or a request that names somebody, creates
-// nobody: an open tab would otherwise store an erased person again.
-func (s *Server) findPerson(ctx context.Context, app *Application, a *attempt, source client.Source) (client.Deposited, error) {
+// nobody: an open tab would otherwise store an erased person again. first is what a new person gets.
+func (s *Server) findPerson(ctx context.Context, app *Application, a *attempt, source client.Source, first signInValue) (client.Deposited, error) {
 	writer := s.cluster(roleSignIn, app)
 	if a.Subject != "" || a.prompts("none") {
 		known, err := writer.LookUp(ctx, source, app.Domain)
@@ -144,23 +144,26 @@ func (s *Server) findPerson(ctx context.Context, app *Application, a *attempt, s
 		return known, err
 	}
 	// A separate call stores the claims, because this call never updates a person, and would fail if one claim were invalid.
-	return writer.FindOrCreate(ctx, source, client.Subject{Domain: app.Domain, Fields: client.Fields{signInField: client.Text(noSignOuts)}})
+	return writer.FindOrCreate(ctx, source, client.Subject{Domain: app.Domain, Fields: client.Fields{signInField: first.value()}})
 }
 
 // store finds or creates a person, and updates those of their values that the cluster accepts. It returns
 // [cloakroom.ErrNotFound] for somebody who is restricted for the purpose sign-in.
 func (s *Server) store(ctx context.Context, app *Application, a *attempt, source client.Source, values client.Fields) (cloakroom.Pseudonym, error) {
 	writer := s.cluster(roleSignIn, app)
-	person, err := s.findPerson(ctx, app, a, source)
+	first := signInValue{budgetKey: s.keys.budgetKey(source)}
+	person, err := s.findPerson(ctx, app, a, source, first)
 	if err != nil {
 		return person.ID, err
 	}
-	stored, err := s.readSignOuts(ctx, app, person.ID)
+	stored, err := s.readSignIn(ctx, app, person.ID)
 	if err != nil {
 		return person.ID, err
 	}
 	if _, has := stored.Fields[signInField]; !has { // an imported person lacks this field until the first sign-in
-		values[signInField] = client.Text(noSignOuts)
+		values[signInField] = first.value()
+	} else if parseSignIn(stored).budgetKey == "" {
+		s.addBudgetKey(ctx, app, person.ID, first.budgetKey)
 	}
 	if len(values) == 0 {
 		return person.ID, nil

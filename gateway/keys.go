@@ -34,6 +34,16 @@ type key struct {
 	From    time.Time       `json:"from"`
 	Secret  []byte          `json:"secret"`  // 32 bytes, from which the key of each use is derived
 	Signing jose.JSONWebKey `json:"signing"` // RSA, for ID tokens; its id names the generation
+	// Budget is the budgetSecret of the key before it, so that a rotation gives nobody a new budget. 0.11.0 drops it.
+	Budget []byte `json:"budget,omitempty"`
+}
+
+// budgetSecret returns the key of [keyring.budgetKey].
+func (k *key) budgetSecret() []byte {
+	if len(k.Budget) > 0 {
+		return k.Budget
+	}
+	return k.derive(useBudget)
 }
 
 // KeysPath returns the path of the file with the keys.
@@ -52,8 +62,11 @@ func (c *Config) AddKey(from time.Time, revoke bool) error {
 	if err != nil {
 		return fmt.Errorf("generate key: %w", err)
 	}
-	k := &key{from.UTC(), make([]byte, 32), jose.JSONWebKey{Key: private, KeyID: rand.Text()[:8], Algorithm: string(jose.RS256), Use: "sig"}}
+	k := &key{From: from.UTC(), Secret: make([]byte, 32), Signing: jose.JSONWebKey{Key: private, KeyID: rand.Text()[:8], Algorithm: string(jose.RS256), Use: "sig"}}
 	rand.Read(k.Secret)
+	if len(kept) > 0 {
+		k.Budget = kept[0].budgetSecret()
+	}
 	text, err := json.Marshal(keyFile{1, append(kept, k)})
 	if err != nil {
 		return fmt.Errorf("encode keys: %w", err)
@@ -144,6 +157,7 @@ const (
 	useSession = "session"
 	useHint    = "provider hint"
 	useLogout  = "logout"
+	useBudget  = "budget key"
 )
 
 func (k *key) derive(use string) []byte {

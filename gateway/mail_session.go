@@ -156,7 +156,7 @@ func (s *mailSession) send(template *mailtemplate.Template, id cloakroom.Pseudon
 func (s *mailSession) lookUp(id cloakroom.Pseudonym) (to mail.Address, _ *smtp.SMTPError) {
 	cfg := s.relay.cfg.Mail
 	query := client.Query{Fields: []string{cfg.AddressField, cfg.NameField}, Form: "plain", Level: cloakroom.Linearizable}
-	result, refusal := s.resolve(s.sender.role(), s.app.ID, []cloakroom.Pseudonym{id}, query)
+	result, refusal := s.resolve(s.sender.role(), s.app.ID, "", []cloakroom.Pseudonym{id}, query)
 	if refusal != nil {
 		return to, refusal
 	} else if len(result.OverBudget) > 0 {
@@ -181,10 +181,11 @@ func (s *mailSession) readOthers(template *mailtemplate.Template, recipient cloa
 	if len(people) == 0 {
 		return nil
 	}
-	if shutOut, refusal := s.isShutOut(recipient); shutOut || refusal != nil {
+	budgetKey, shutOut, refusal := s.checkRecipient(recipient)
+	if shutOut || refusal != nil {
 		return refusal
 	}
-	result, refusal := s.resolve(mailRole(s.app.ID), recipient.String(), people[:min(len(people), maxOtherPeople)], client.Query{Fields: []string{field}})
+	result, refusal := s.resolve(mailRole(s.app.ID), recipient.String(), budgetKey, people[:min(len(people), maxOtherPeople)], client.Query{Fields: []string{field}})
 	if refusal != nil {
 		return refusal
 	}
@@ -199,23 +200,27 @@ func (s *mailSession) readOthers(template *mailtemplate.Template, recipient cloa
 	return nil
 }
 
-// isShutOut reports whether a person may not sign in, as after a restriction for that purpose.
+// checkRecipient returns a person's budget key, and whether they may not sign in, as after a restriction for that purpose.
 // If the gateway signs nobody in to the application's domain, it has no token to ask with.
-func (s *mailSession) isShutOut(person cloakroom.Pseudonym) (bool, *smtp.SMTPError) {
+func (s *mailSession) checkRecipient(person cloakroom.Pseudonym) (budgetKey string, shutOut bool, _ *smtp.SMTPError) {
 	if s.relay.cluster(roleSession, s.app) == nil {
-		return false, nil
+		return "", false, nil
 	}
-	_, err := s.relay.readSignOuts(context.Background(), s.app, person)
+	stored, err := s.relay.readSignIn(context.Background(), s.app, person)
 	if err != nil && !errors.Is(err, cloakroom.ErrNotFound) {
 		s.relay.clusterFailed("mail", err)
-		return false, errNoCluster
+		return "", false, errNoCluster
 	}
-	return err != nil, nil
+	return parseSignIn(stored).budgetKey, err != nil, nil
 }
 
 // resolve defers the mail unless every shard has answered, because a mail with a wrong label cannot be corrected.
-func (s *mailSession) resolve(role, actor string, ids []cloakroom.Pseudonym, query client.Query) (*client.Resolved, *smtp.SMTPError) {
-	result, err := s.relay.cluster(role, s.app).Resolve(client.WithActor(context.Background(), actor), ids, query)
+func (s *mailSession) resolve(role, actor, budgetKey string, ids []cloakroom.Pseudonym, query client.Query) (*client.Resolved, *smtp.SMTPError) {
+	var result *client.Resolved
+	err := s.relay.readers.do(context.Background(), actor, budgetKey, func(ctx context.Context) (err error) {
+		result, err = s.relay.cluster(role, s.app).Resolve(ctx, ids, query)
+		return err
+	})
 	if err == nil && len(result.Unavailable) > 0 {
 		err = cloakroom.ErrUnavailable
 	} else if address := s.relay.cfg.Mail.AddressField; err == nil && slices.Contains(result.Withheld, address) {

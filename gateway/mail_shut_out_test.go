@@ -37,6 +37,16 @@ func TestSomebodyWhoIsShutOutGetsNoNamesByMail(t *testing.T) {
 	m.equal("Ada's mail", gets("shop", ada, bob), "shop ada Ada Quillfeather, Bob Quillfeather")
 	m.equal("Bob's mail", gets("forum", bob, ada), "forum bob Bob Quillfeather, Ada Quillfeather")
 
+	eve, many := m.visitor("Eve"), "\r\n"
+	eve.claims["email"] = "eve@quillfeather.example"
+	for _, id := range invented(5) {
+		many += id.Marker() + " "
+	}
+	m.equal("a mail that uses up Eve's budget", m.connect("shop").send("shop", many, eve.signInAnew().id), accepted)
+	m.upstream.take()
+	eve.eraseSelf()
+	m.equal("to Eve after a new sign-up", gets("shop", eve.signIn().id, bob), "shop eve Eve Quillfeather, "+label(bob))
+
 	m.as("officer", "restrict --purpose sign-in "+ada.String())
 	m.equal("to Ada, who is shut out", gets("shop", ada, bob), "shop ada Ada Quillfeather, "+label(bob))
 	m.equal("from an application without sign-in", gets("forum", ada, bob), "forum ada Ada Quillfeather, "+label(bob))

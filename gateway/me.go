@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	_ "embed" // for the page
 	"encoding/base64"
 	"errors"
@@ -147,20 +148,14 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	session := s.readSession(r, app)
-	valid := session != nil && !s.pending.has(session.key()) && s.isFresh(session) && session.Person.Marker() == r.PostFormValue("confirm") // another tab may have changed the person
-	var err error
-	if valid {
-		var stored client.Found
-		stored, err = s.readSignOuts(r.Context(), app, session.Person)
-		valid = !slices.Contains(signOuts(stored), session.ID)
+	var receipt []byte
+	err := errNoSession
+	if session != nil && s.isFresh(session) && session.Person.Marker() == r.PostFormValue("confirm") { // another tab may have changed the person
+		receipt, err = s.eraseOwnPerson(r.Context(), app, session)
 	}
-	if !valid {
+	if errors.Is(err, errNoSession) {
 		s.reject(w, r, http.StatusForbidden, "Nothing was erased. Sign in again, and confirm within five minutes.")
 		return
-	}
-	var receipt []byte
-	if err == nil || errors.Is(err, cloakroom.ErrNotFound) {
-		receipt, err = s.cluster(roleErase, app).Erase(client.WithActor(r.Context(), session.Person.String()), session.Person)
 	}
 	if err != nil { // a legal hold must look like any other failure
 		if !errors.Is(err, cloakroom.ErrHeld) {
@@ -170,4 +165,31 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.render(w, http.StatusOK, page{Receipt: string(receipt), ReceiptURL: template.URL("data:application/json;base64," + base64.StdEncoding.EncodeToString(receipt))})
+}
+
+// eraseOwnPerson returns the receipt for a session's person. It erases them only if the session is live, and returns
+// errNoSession for any other unless they are erased already. A person who is not found may only be restricted.
+func (s *Server) eraseOwnPerson(ctx context.Context, app *Application, session *session) (receipt []byte, _ error) {
+	if s.pending.has(session.key()) {
+		return nil, errNoSession
+	}
+	stored, err := s.readSignIn(ctx, app, session.Person)
+	eraser := s.cluster(roleErase, app)
+	ctx = client.WithActor(ctx, session.Person.String())
+	switch {
+	case err == nil && slices.Contains(parseSignIn(stored).signOuts, session.ID):
+		return nil, errNoSession
+	case err == nil:
+		return eraser.Erase(ctx, session.Person)
+	case !errors.Is(err, cloakroom.ErrNotFound):
+		return nil, err
+	}
+	status, err := eraser.ErasureStatus(ctx, session.Person, "")
+	if err != nil && !errors.Is(err, cloakroom.ErrNotFound) {
+		return nil, err
+	}
+	if len(status.Receipt) == 0 {
+		return nil, errNoSession
+	}
+	return status.Receipt, nil
 }

@@ -26,6 +26,11 @@ func TestGatewayResolvesNamesOnlyAsSessionsRulesAndBudgetsAllow(t *testing.T) {
 	g.run("domains", readersDomains)
 	g.run("signing out", signingOut)
 	g.run("erasing oneself", erasingOneself)
+	g.run("erasing oneself gives no new budget", budgetOutlastsErasure)
+	g.run("a restricted session erases nobody", restrictedSessionErasesNobody)
+	g.run("a put keeps the sign-outs", putKeepsSignOuts)
+	g.run("an older node", readersAtAnOlderNode)
+	g.run("a changed session_ttl", changedSessionTTL)
 	g.run("a canary", canaryMarker)
 	g.run("a sealed cluster", gatewayAndSealedCluster)
 }

@@ -157,7 +157,6 @@ func (c *Config) rules(session *session) (rules []*Reader) {
 
 // read resolves each field under the first rule that allows it and has budget left. The reader is the actor.
 func (s *Server) read(ctx context.Context, session *session, people *readings, req resolveRequest) (retryAfter time.Duration, _ error) {
-	ctx = client.WithActor(ctx, session.Person.String())
 	query := client.Query{Form: req.Form}
 	if s.now().Unix()-session.Started <= staleSeconds {
 		query.Level = cloakroom.Linearizable // so that the first page shows the name that this sign-in has just stored
@@ -183,7 +182,11 @@ func (s *Server) read(ctx context.Context, session *session, people *readings, r
 		if len(ids) == 0 {
 			continue
 		}
-		result, err := s.cluster(rule.Name+suffix, s.cfg.application(session.App)).Resolve(ctx, ids, query)
+		var result *client.Resolved
+		err := s.readers.do(ctx, session.Person.String(), session.budgetKey, func(ctx context.Context) (err error) {
+			result, err = s.cluster(rule.Name+suffix, s.cfg.application(session.App)).Resolve(ctx, ids, query)
+			return err
+		})
 		if p, ok := errors.AsType[*client.Problem](err); ok && errors.Is(err, cloakroom.ErrBudgetExceeded) {
 			result, err = &client.Resolved{OverBudget: ids, RetryAfter: p.RetryAfter}, nil
 		} else if err != nil {

@@ -76,14 +76,7 @@ func newGatewayRigWith(t *testing.T, schema, file string) *gatewayRig {
 	g.as("access", "gateway init --config gateway.yaml")
 	g.as("access", "principals create officer --action rights,erase,resolve,read,deposit,update --all-fields --all-domains --all-issuers --purpose any --out 'my shop/officer.token'")
 	for i := range g.proxyTo {
-		cfg, err := gateway.ReadConfig(filepath.Join(g.Home, "gateway.yaml"))
-		must(t, err)
-		server, err := gateway.New(cfg, slog.New(slog.NewTextHandler(g.log, nil)), g.now)
-		must(t, err)
-		listener := httptest.NewServer(server.Handler())
-		g.proxyTo[i], g.metrics = listener.Listener.Addr().String(), cmp.Or(g.metrics, server.MetricsHandler())
-		t.Cleanup(server.Close)
-		t.Cleanup(listener.Close)
+		g.start(i, g.config("gateway.yaml"))
 	}
 	t.Cleanup(func() {
 		for _, secret := range []string{"Quillfeather", "quillfeather", "subject-", "provider-code-", "eyJ", providerSecret, shopSecret} {
@@ -93,6 +86,22 @@ func newGatewayRigWith(t *testing.T, schema, file string) *gatewayRig {
 		}
 	})
 	return g
+}
+
+func (g *gatewayRig) config(name string) *gateway.Config {
+	cfg, err := gateway.ReadConfig(filepath.Join(g.Home, name))
+	must(g.T, err)
+	return cfg
+}
+
+// start puts a new gateway behind the proxy, as its first or second.
+func (g *gatewayRig) start(i int, cfg *gateway.Config) {
+	server, err := gateway.New(cfg, slog.New(slog.NewTextHandler(g.log, nil)), g.now)
+	must(g.T, err)
+	listener := httptest.NewServer(server.Handler())
+	g.proxyTo[i], g.metrics = listener.Listener.Addr().String(), cmp.Or(g.metrics, server.MetricsHandler())
+	g.Cleanup(server.Close)
+	g.Cleanup(listener.Close)
 }
 
 func (g *gatewayRig) now() time.Time { return time.Now().Add(time.Duration(g.ahead.Load())) }

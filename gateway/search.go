@@ -71,11 +71,12 @@ func (s *Server) search(w http.ResponseWriter, r *http.Request, app *Application
 	if len(rules) == 0 {
 		return nil, cloakroom.Because(cloakroom.ErrDenied, "no rule of the gateway lets this reader search")
 	}
-	ctx, answer := client.WithActor(r.Context(), session.Person.String()), &searchAnswer{People: []*hit{}}
+	answer := &searchAnswer{People: []*hit{}}
 	var failure error
 	for _, rule := range rules {
 		query := client.Search{In: rule.searched(), Contains: q.Contains, Fields: union(rule.Fields), Domain: app.Domain, Limit: maxHits}
-		if err := answer.collect(ctx, s.cluster(rule.Name, app), query); err != nil {
+		collect := func(ctx context.Context) error { return answer.collect(ctx, s.cluster(rule.Name, app), query) }
+		if err := s.readers.do(r.Context(), session.Person.String(), session.budgetKey, collect); err != nil {
 			answer.More, failure = true, s.searchFailed(w, rule, err)
 		}
 	}

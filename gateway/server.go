@@ -39,8 +39,11 @@ type Server struct {
 	providers map[string]*provider
 	metrics   *metrics
 	pending   pendingSignOuts
+	readers   readerCalls
 	stop      context.CancelFunc
 	retrying  sync.WaitGroup
+
+	startedAfter int64 // from sessions.json
 }
 
 // New reads the secrets, keys and tokens that cfg names. It calls neither the cluster nor a provider.
@@ -53,6 +56,11 @@ func New(cfg *Config, log *slog.Logger, now func() time.Time) (*Server, error) {
 	if err := cfg.ReadSecrets(); err != nil {
 		return nil, err
 	}
+	sessions, err := cfg.readSessionsFile()
+	if err != nil {
+		return nil, err
+	}
+	s.startedAfter = sessions.StartedAfter
 	for _, p := range cfg.Principals() {
 		options := cfg.ClientConfig()
 		options.TokenFile = p.TokenFile

@@ -6,20 +6,14 @@ import (
 	"errors"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"cloakroom"
-	"cloakroom/client"
 )
 
 const (
 	sessionCookie = "session-" // followed by the application's id
 	sessionIDLen  = 10
-
-	// signInField holds noSignOuts, and then the ids of the last maxSignOuts sessions that were signed out.
-	noSignOuts  = "signed out:"
-	maxSignOuts = 20
 )
 
 // session is a person who has signed in to one application. It is in a cookie.
@@ -31,6 +25,8 @@ type session struct {
 	Groups   []string            `json:"groups,omitempty"` // only those that rules name
 	Started  int64               `json:"started"`
 	AuthTime int64               `json:"auth_time,omitempty"` // when the person authenticated at the provider, if it has said so
+
+	budgetKey string // checkSession sets it
 }
 
 var (
@@ -60,7 +56,7 @@ func (s *Server) readCookie(r *http.Request, name, use string, claims any) bool 
 // replaceSession sets the cookie of a new session. If the browser has one of the same person, the new one takes its id,
 // so that one sign-out ends both cookies. A session of another person ends now.
 func (s *Server) replaceSession(w http.ResponseWriter, r *http.Request, app *Application, session *session) error {
-	earlier := s.readSession(r, app)
+	earlier := s.readSessionCookie(r, app)
 	if earlier != nil && earlier.Person != session.Person {
 		s.endSession(r.Context(), earlier)
 	} else if err := s.checkSession(r.Context(), earlier); err == nil {
@@ -74,6 +70,16 @@ func (s *Server) replaceSession(w http.ResponseWriter, r *http.Request, app *App
 
 // readSession returns the session in an application's cookie, or nil. Only checkSession knows whether it has ended.
 func (s *Server) readSession(r *http.Request, app *Application) *session {
+	session := s.readSessionCookie(r, app)
+	if session == nil || s.hasExpired(session) {
+		return nil
+	}
+	return session
+}
+
+// readSessionCookie is readSession for the cookie's own lifetime. A sign-out must also reach a session that only a
+// shorter session_ttl has ended, because its access tokens still work.
+func (s *Server) readSessionCookie(r *http.Request, app *Application) *session {
 	cookie, err := r.Cookie(s.cookieName(sessionCookie + app.ID))
 	if err != nil {
 		return nil
@@ -94,33 +100,26 @@ func (s *Server) checkSession(ctx context.Context, session *session) error {
 	if app == nil || app.Provider != session.Provider || s.pending.has(session.key()) {
 		return errNoSession
 	}
-	stored, err := s.readSignOuts(ctx, app, session.Person)
-	if errors.Is(err, cloakroom.ErrNotFound) || err == nil && slices.Contains(signOuts(stored), session.ID) {
+	stored, err := s.readSignIn(ctx, app, session.Person)
+	if errors.Is(err, cloakroom.ErrNotFound) {
 		return errNoSession
-	} else if err != nil {
+	}
+	if err != nil {
 		s.clusterFailed("session", err)
 		return errClusterAway // never the cluster's own 401, which is about the gateway's token
 	}
-	return nil
-}
-
-// readSignOuts reads signInField, linearizably because another gateway may have just created the person or signed them out.
-func (s *Server) readSignOuts(ctx context.Context, app *Application, person cloakroom.Pseudonym) (client.Found, error) {
-	stored, err := s.cluster(roleSession, app).Get(ctx, person, client.Query{Fields: []string{signInField}, Level: cloakroom.Linearizable})
-	if strings.HasSuffix(stored.Fields[signInField].Text(), "***") { // Get cannot ask for the form plain
-		err = errors.New("the grant masks the field sign_in: give it the form plain")
+	v := parseSignIn(stored)
+	if slices.Contains(v.signOuts, session.ID) {
+		return errNoSession
 	}
-	return stored, err
-}
-
-func signOuts(stored client.Found) []string {
-	return strings.Fields(strings.TrimPrefix(stored.Fields[signInField].Text(), noSignOuts))
+	session.budgetKey = v.budgetKey
+	return nil
 }
 
 // endSessions deletes the browser's session cookies, and tries to record the sign-outs in the cluster, so copied cookies fail.
 func (s *Server) endSessions(w http.ResponseWriter, r *http.Request, apps ...*Application) {
 	for _, app := range apps {
-		if session := s.readSession(r, app); session != nil {
+		if session := s.readSessionCookie(r, app); session != nil {
 			http.SetCookie(w, s.cookie(sessionCookie+app.ID, "", 0))
 			s.endSession(r.Context(), session)
 		}
@@ -134,22 +133,6 @@ func (s *Server) endSession(ctx context.Context, session *session) {
 	}
 	if err != nil && !errors.Is(err, cloakroom.ErrNotFound) && !errors.Is(err, cloakroom.ErrHeld) {
 		s.clusterFailed("sign-out", err)
-	}
-}
-
-func (s *Server) revoke(ctx context.Context, key sessionKey) error {
-	app := s.cfg.application(key.app)
-	for tries := 1; ; tries++ {
-		stored, err := s.readSignOuts(ctx, app, key.person)
-		ids := signOuts(stored)
-		if err != nil || slices.Contains(ids, key.id) {
-			return err
-		}
-		ids = append(ids[max(0, len(ids)+1-maxSignOuts):], key.id)
-		_, err = s.cluster(roleSession, app).Patch(ctx, key.person, stored.Version, client.Fields{signInField: client.Text(noSignOuts + " " + strings.Join(ids, " "))})
-		if !errors.Is(err, cloakroom.ErrVersion) || tries == maxSignOuts {
-			return err
-		}
 	}
 }
 

@@ -109,7 +109,7 @@ func (s *setup) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// makeFiles makes the folder, the keys and the applications' secrets, unless they exist.
+// makeFiles makes the folder, the keys and the applications' secrets, unless they exist. It also records session_ttl.
 func (s *setup) makeFiles() error {
 	for _, app := range s.cfg.Applications {
 		if isMissing(app.SecretFile) {
@@ -126,6 +126,9 @@ func (s *setup) makeFiles() error {
 		if err := errors.Join(os.MkdirAll(s.cfg.Data, 0o700), cli.WriteNew(filepath.Join(s.cfg.Data, ".gitignore"), []byte("*\n"))); err != nil {
 			return fmt.Errorf("make the gateway's folder: %w", err)
 		}
+	}
+	if err := s.cfg.SaveSessionTTL(time.Now()); err != nil {
+		return err
 	}
 	if !isMissing(s.cfg.KeysPath()) {
 		return nil

@@ -1,0 +1,135 @@
+package gateway_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"cloakroom/internal/test/upuser"
+)
+
+// signInAnew signs in as the page /me asks for before an erasure.
+func (v *browserUser) signInAnew() *browserUser {
+	v.claims["auth_time"] = v.now().Unix()
+	return v.signIn()
+}
+
+func (v *browserUser) eraseSelf() reply {
+	return v.call("/me/erase", "application=shop&confirm="+v.id.Marker(), "Origin", gatewayURL)
+}
+
+// write sends a request about a person to the node, as another service would.
+func (g *gatewayRig) write(method string, person *browserUser, body string) {
+	g.Helper()
+	r, _ := http.NewRequest(method, fmt.Sprintf("http://%s/v1/subjects/%s", g.Addrs[0], person.id), strings.NewReader(body))
+	r.Header.Set("Authorization", "Bearer "+g.readFile("my shop/officer.token"))
+	r.Header.Set("Content-Type", "application/json")
+	if method == "PATCH" {
+		r.Header.Set("If-Match", "*")
+	}
+	answer, err := g.proxy.RoundTrip(r)
+	must(g.T, err)
+	defer answer.Body.Close()
+	g.equal(method, answer.StatusCode, 200)
+}
+
+func budgetOutlastsErasure(g *gatewayRig) {
+	ada, bob, eve := g.visitor("Ada").signIn(), g.visitor("Bob").signIn(), g.visitor("Eve").signIn()
+	g.write("PATCH", eve, `{"fields":{"sign_in":"signed out:"}}`) // as 0.11.0 has stored her
+	eve.signInAnew().resolve("display_name", append(invented(4), ada.id)...)
+	first := eve.id
+	g.equal("the erasure", eve.eraseSelf().status, 200)
+
+	g.Shell("cloakroom gateway rotate-keys --config gateway.yaml")
+	g.ahead.Store(int64(13 * time.Hour)) // only the new keys are left
+	eve.at = 1
+	eve.signInAnew()
+	g.equal("a new person", eve.id != first, true)
+	g.equal("somebody new, somebody who counts, and herself",
+		[]string{eve.sees(bob.id, "display_name"), eve.sees(ada.id, "display_name"), eve.sees(eve.id, "display_name")}, "[over_budget Ada Quillfeather Eve Quillfeather]")
+	g.equal("another login", g.visitor("Sam").signIn().sees(bob.id, "display_name"), "Bob Quillfeather")
+
+	history := g.as("auditor", "audit query --json --subject "+ada.id.String())
+	g.contains("the reader before", history, first.String())
+	g.contains("the reader afterwards", history, eve.id.String())
+}
+
+func restrictedSessionErasesNobody(g *gatewayRig) {
+	thief, bob := g.visitor("Ada").signInAnew(), g.visitor("Bob").signIn()
+	signedOut := g.visitor("")
+	signedOut.claims = thief.claims
+	copied := signedOut.signInAnew().copy()
+	signedOut.call("/sign-out", " ", "Origin", shopOrigin)
+
+	g.as("officer", "restrict --purpose sign-in "+thief.id.String())
+	g.equal("restricted, and also signed out", []int{thief.eraseSelf().status, copied.eraseSelf().status}, "[403 403]")
+	g.equal("the person", bob.sees(thief.id, "display_name"), "Ada Quillfeather")
+	g.as("officer", "restrict --lift --purpose sign-in "+thief.id.String())
+	g.equal("signed out, and no longer restricted", []int{copied.eraseSelf().status, thief.eraseSelf().status}, "[403 200]")
+}
+
+func putKeepsSignOuts(g *gatewayRig) {
+	ada, bob := g.visitor("Ada").signIn(), g.visitor("Bob").signIn()
+	stolen := ada.copy()
+	ada.call("/sign-out", " ", "Origin", shopOrigin)
+	g.write("PUT", ada, `{"fields":{"display_name":"Ada King"}}`)
+	g.equal("a copy of the cookie", stolen.sees(bob.id, "display_name"), 401)
+	g.equal("the other fields", g.visitor("Sam", "support").signIn().sees(ada.id, "display_name email"), "Ada King")
+
+	g.write("PATCH", bob, `{"fields":{"sign_in":null}}`)
+	g.equal("a person without the field", bob.sees(ada.id, "display_name"), "Ada King")
+}
+
+// The proxy refuses a budget key as 0.11.0 does.
+func readersAtAnOlderNode(g *gatewayRig) {
+	var refused atomic.Int32
+	node := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: g.Addrs[0]})
+	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, err := url.QueryUnescape(r.Header.Get("Cloakroom-Actor-Encoded")); err != nil {
+			refused.Add(1)
+			r.Header.Set("Cloakroom-Actor-Encoded", "%")
+		}
+		node.ServeHTTP(w, r)
+	}))
+	g.Cleanup(older.Close)
+	cfg := g.config("gateway.yaml")
+	cfg.Cloakroom.Addresses = []string{older.URL}
+	g.start(0, cfg)
+
+	ada, bob, eve := g.visitor("Ada").signIn(), g.visitor("Bob").signIn(), g.visitor("Eve").signIn()
+	g.equal("a name", eve.sees(ada.id, "display_name"), "Ada Quillfeather")
+	g.equal("the first call had a key", refused.Swap(0) > 0, true)
+	eve.resolve("display_name", invented(4)...)
+	g.equal("the budget, and further refusals", []any{eve.sees(bob.id, "display_name"), refused.Load()}, "[over_budget 0]")
+}
+
+func changedSessionTTL(g *gatewayRig) {
+	change := func(ttl string) {
+		upuser.WriteText(g.T, g.Home, "changed.yaml", g.readFile("gateway.yaml")+"\nsession_ttl: "+ttl)
+		g.as("access", "gateway init --config changed.yaml")
+		g.start(0, g.config("changed.yaml"))
+	}
+	g.ahead.Store(int64(-10 * time.Minute))
+	early := g.visitor("Ada").signIn()
+	g.ahead.Store(0)
+	recent := g.visitor("Bob").signIn()
+	sessions := func() []string {
+		return []string{early.sees(recent.id, "display_name"), recent.sees(early.id, "display_name")}
+	}
+
+	change("5m")
+	short := g.visitor("Eve").signIn()
+	g.equal("under a shorter setting", sessions(), "[401 Ada Quillfeather]")
+	g.equal("the access token", early.userinfo().status, 200)
+
+	change("12h")
+	g.ahead.Store(int64(10 * time.Minute))
+	g.equal("under a longer setting again", sessions(), "[401 Ada Quillfeather]")
+	g.equal("a cookie of the shorter setting", short.sees(early.id, "display_name"), 401)
+	g.equal("a new sign-in", early.copy().signIn().sees(recent.id, "display_name"), "Bob Quillfeather")
+}
