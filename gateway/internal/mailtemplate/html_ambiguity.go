@@ -13,13 +13,20 @@ const maxMarkupDepth = 3
 // ambiguity follows the tokens of a document, and finds the first after which text may be something else for a mail program.
 // Its rules come from the tree construction in the HTML Standard, section 13.2.6.
 type ambiguity struct {
-	foreign   bool // SVG or MathML has begun. Only a parser knows where it ends, because it may ignore the end tag.
+	svgs      int  // at least as many as are open
 	templates int  // at least as many as are open
+	foreign   bool // SVG or MathML has begun in a way after which a parser may ignore its end tag
+	inTitle   bool // a program that reads <title/> as HTML is still in that title
 }
 
 // begins reports whether the ambiguity begins at t. depth counts the conditional comments and noscripts around t.
 func (a *ambiguity) begins(t token, depth int) bool {
 	switch {
+	case a.inTitle && t.kind == html.EndTagToken && t.element == atom.Title: // all programs agree again
+		a.inTitle = false
+		return false
+	case a.inTitle && strings.Contains(strings.ToLower(t.source), "</title"):
+		return true
 	case t.isTag():
 		return a.beginsAtTag(t, depth)
 	case t.kind == html.CommentToken: // Outlook reads the markup in conditional comments, and SVG has CDATA
@@ -29,7 +36,7 @@ func (a *ambiguity) begins(t token, depth int) bool {
 		return false
 	case t.element == atom.Noscript: // it holds markup if scripts are off
 		return a.beginsIn(t.source, depth+1)
-	case a.foreign || a.templates > 0: // SVG and MathML have no raw elements, and a template ignores their tags after a col
+	case a.foreign || a.svgs > 0 || a.templates > 0: // SVG and MathML have no raw elements, and a template ignores their tags after a col
 		return t.element == atom.Title && markerLike.MatchString(t.source) || !isFreeOfTags(t.source)
 	}
 	return !isClosed(t.source, false)
@@ -42,18 +49,31 @@ func (a *ambiguity) beginsAtTag(t token, depth int) bool {
 		return true
 	case atom.Frameset: // it ignores the tags of raw elements
 		return opens
-	case atom.Svg, atom.Math:
+	case atom.Title:
+		a.inTitle = a.inTitle || t.isEmptyTitle()
+	case atom.Math:
 		a.foreign = true
+	case atom.Foreignobject, atom.Desc: // an HTML element that stays open in them makes a parser ignore </svg>
+		a.foreign = a.foreign || a.svgs > 0 && t.kind == html.StartTagToken
+	case atom.Svg:
+		if t.kind == html.StartTagToken {
+			a.svgs++
+		} else if !opens && a.allSeeEndTag(depth) && a.svgs > 0 {
+			a.svgs--
+		}
 	case atom.Template:
 		if opens {
 			a.templates++
-		} else if depth == 0 && a.templates > 0 {
+		} else if a.allSeeEndTag(depth) && a.templates > 0 {
 			a.templates--
 		}
 		return opens && depth > 0
 	}
 	return false
 }
+
+// allSeeEndTag reports whether every program takes an end tag at this place for one.
+func (a *ambiguity) allSeeEndTag(depth int) bool { return depth == 0 && !a.inTitle }
 
 // beginsIn is like begins, for a text that only some programs read as markup.
 func (a *ambiguity) beginsIn(markup string, depth int) bool {
@@ -88,6 +108,9 @@ func isClosed(s string, allowCDATA bool) bool {
 	const probe = "<x-end>"
 	var last token
 	for t := range tokenize(s+probe, allowCDATA) {
+		if t.isEmptyTitle() {
+			return false
+		}
 		last = t
 	}
 	return last.kind == html.StartTagToken && last.start == len(s)

@@ -58,7 +58,7 @@ var (
 		script textarea xmp iframe noembed noframes plaintext option datalist frameset table td div p b a`)
 	generatedWrappers = [][2]string{{"<!--", "-->"}, {"<!--[if mso]>", "<![endif]-->"}, {"<![CDATA[", "]]>"}, {`<img src="x? `, `">`}, {`<frame src='x? `, `'>`},
 		{"<\u2060BOB src=\"x? ", `">`}, {"<BOB>", ""}, {"<?", ">"}, {`<annotation-xml encoding="text/html">`, "</annotation-xml>"}}
-	generatedTexts = []string{" ADA ", " ADA ", " ADA ", "<col>", "<br>", "<", ">", "\u2060ADA "}
+	generatedTexts = []string{" ADA ", " ADA ", " ADA ", "<col>", "<br>", "<title/>", "</svg>", "<", ">", "\u2060ADA "}
 )
 
 // generateHTML nests elements, and leaves out or misplaces some of their tags.
@@ -113,6 +113,12 @@ func TestMarkupThatATokenizerTakesForTextGetsNoName(t *testing.T) {
 	for _, source := range []string{
 		`<svg><title><img src="x? ADA "></title></svg>`,
 		`<svg><title><!-- ADA --></title></svg>`,
+		`<title/><img alt="</title><img src='x? "> ADA '>`,
+		`<template><title/></template></title> ADA`,
+		`<svg><svg></svg><title><img src="x? ADA "></title>`,
+		`<svg><desc><p></svg></p></desc><title><img src="x? ADA "></title>`,
+		`<svg><foreignObject><p></svg></p></foreignObject><title><img src="x? ADA "></title>`,
+		`<svg><!--[if mso]></svg><![endif]--><title><img src="x? ADA "></title>`,
 		`<math><title><img src="x? ADA "></title></math>`,
 		`<svg><style><foreignObject><div></style></div></foreignObject>@import url("x? ADA ");</style></svg>`,
 		`<svg><style><![CDATA[ > </style> ADA ]]></style></svg>`,
@@ -158,6 +164,8 @@ func TestOrdinaryHTMLKeepsItsNames(t *testing.T) {
 		logo + `<!--[if mso]><table><tr><td><v:rect><![endif]--> ADA <!--[if mso]></v:rect></td></tr></table><![endif]-->`,
 		`<!--[if !mso]><!-->` + logo + `<!--<![endif]--><![if !mso]> ADA <![endif]>`,
 		`<template><p>Later</p></template>`,
+		`<svg><title/><path d="M0 0"/></svg><p>Dear ADA,</p><svg><title/></svg>` + logo,
+		logo + `<script type="application/ld+json">{"from":"Shop <shop@shop.example>"}</script><style>/* for <table> */</style>`,
 	} {
 		source += "<p>Hello ADA</p>"
 		equal(t, source, fillHTML(source, "Bob"), strings.ReplaceAll(source, "ADA", secretName))

@@ -24,7 +24,12 @@ func (t token) isTag() bool {
 	return t.kind == html.StartTagToken || t.kind == html.SelfClosingTagToken || t.kind == html.EndTagToken
 }
 
-// tokenize returns the tokens of s, without a tag that is cut off at its end.
+// isEmptyTitle reports whether t is <title/>, which is common in SVG icons. HTML would take it for a start tag.
+func (t token) isEmptyTitle() bool {
+	return t.kind == html.SelfClosingTagToken && t.element == atom.Title
+}
+
+// tokenize returns the tokens of s, without a tag that is cut off at its end. It reads <title/> as SVG does.
 func tokenize(s string, allowCDATA bool) iter.Seq[token] {
 	return func(yield func(token) bool) {
 		tokens := html.NewTokenizer(strings.NewReader(s))
@@ -36,8 +41,11 @@ func tokenize(s string, allowCDATA bool) iter.Seq[token] {
 			if next.isTag() {
 				name, _ := tokens.TagName()
 				next.element = atom.Lookup(name)
-			} else if last.isTag() && last.kind != html.EndTagToken && slices.Contains(rawElements, last.element) {
+			} else if last.isTag() && last.kind != html.EndTagToken && !last.isEmptyTitle() && slices.Contains(rawElements, last.element) {
 				next.element = last.element
+			}
+			if next.isEmptyTitle() {
+				tokens.NextIsNotRawText()
 			}
 			if !yield(next) {
 				return

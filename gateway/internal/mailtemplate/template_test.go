@@ -324,8 +324,13 @@ func TestAPlaceholderLastNameIsRemovedWithItsSpaceOrComma(t *testing.T) {
 	}
 }
 
+func TestAPlaceholderLastNameIsRemovedBeforeAnEnding(t *testing.T) {
+	got := mustFill(t, "Content-Type: text/plain\r\n\r\nADA \u2060s Auftrag", "Zoe")
+	equal(t, "a genitive", got.parts[0], "Zoes Auftrag")
+}
+
 func TestRemovingAPlaceholderLastNameJoinsNoNameToAURL(t *testing.T) {
-	for _, source := range []string{"https://x.example/?\u2060 ADA", "x.example/(\u2060, ADA", "x.example\u2060 ADA", "ADA \u2060.x.example", "ADA \u2060@x.example"} {
+	for _, source := range []string{"https://x.example/?\u2060 ADA", "x.example/(\u2060, ADA", "x.example\u2060 ADA", "ADA \u2060.x.example", "ADA \u2060s.x.example", "ADA \u2060@x.example"} {
 		for _, kind := range []string{"plain", "html"} {
 			got := mustFill(t, "Content-Type: text/"+kind+"\r\n\r\n"+source, "Zoe")
 			equal(t, kind, got.parts[0], strings.ReplaceAll(source, "ADA", "Zoe"))

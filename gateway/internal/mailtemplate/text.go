@@ -69,6 +69,7 @@ func parseText(s string) text {
 			rest := s[end:min(end+256, len(s))]
 			if id, err := cloakroom.ParseMarker(strings.ToLower(s[i:end])); err == nil && !continues(rest, afterHost) {
 				afterName, hasFamilyName := strings.CutPrefix(rest, " "+FamilyName)
+				afterName = strings.TrimLeftFunc(afterName, unicode.IsLetter) // an ending, as of a genitive, makes no address
 				t.markers = append(t.markers, marker{at: i, id: id, keepBefore: familyNameJoins, keepAfter: hasFamilyName && continues(afterName, afterHost)})
 			}
 		}
