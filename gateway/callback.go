@@ -151,7 +151,7 @@ func (s *Server) findPerson(ctx context.Context, app *Application, a *attempt, s
 // [cloakroom.ErrNotFound] for somebody who is restricted for the purpose sign-in.
 func (s *Server) store(ctx context.Context, app *Application, a *attempt, source client.Source, values client.Fields) (cloakroom.Pseudonym, error) {
 	writer := s.cluster(roleSignIn, app)
-	first := signInValue{budgetKey: s.keys.budgetKey(source)}
+	first := signInValue{budget: s.keys.encryptedBudgetKey(source)}
 	person, err := s.findPerson(ctx, app, a, source, first)
 	if err != nil {
 		return person.ID, err
@@ -162,8 +162,8 @@ func (s *Server) store(ctx context.Context, app *Application, a *attempt, source
 	}
 	if _, has := stored.Fields[signInField]; !has { // an imported person lacks this field until the first sign-in
 		values[signInField] = first.value()
-	} else if parseSignIn(stored).budgetKey == "" {
-		s.addBudgetKey(ctx, app, person.ID, first.budgetKey)
+	} else if s.keys.budgetKey(parseSignIn(stored)) == "" {
+		s.addBudgetKey(ctx, app, person.ID, first.budget)
 	}
 	if len(values) == 0 {
 		return person.ID, nil

@@ -38,7 +38,7 @@ type key struct {
 	Budget []byte `json:"budget,omitempty"`
 }
 
-// budgetSecret returns the key of [keyring.budgetKey].
+// budgetSecret returns the secret that makes and encrypts budget keys.
 func (k *key) budgetSecret() []byte {
 	if len(k.Budget) > 0 {
 		return k.Budget

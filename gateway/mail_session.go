@@ -211,7 +211,7 @@ func (s *mailSession) checkRecipient(person cloakroom.Pseudonym) (budgetKey stri
 		s.relay.clusterFailed("mail", err)
 		return "", false, errNoCluster
 	}
-	return parseSignIn(stored).budgetKey, err != nil, nil
+	return s.relay.keys.budgetKey(parseSignIn(stored)), err != nil, nil
 }
 
 // resolve defers the mail unless every shard has answered, because a mail with a wrong label cannot be corrected.

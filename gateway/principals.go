@@ -8,14 +8,15 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/internal/fieldtype"
+	"cloakroom/internal/signin"
 )
 
 const (
 	defaultDomain = "default"
 
 	// signInField is the gateway's own field. Each sign-in renews its retention, and it lists the sessions that were signed out.
-	signInField   = "sign_in"
-	signInPurpose = "sign-in"
+	signInField   = signin.Field
+	signInPurpose = signin.Purpose
 )
 
 // The roles of the gateway's own principals. Each rule in the section `readers` is a further role, under the rule's name.

@@ -2,8 +2,12 @@ package gateway
 
 import (
 	"context"
+	"crypto/cipher"
+	"crypto/hkdf"
 	"crypto/hmac"
+	"crypto/rand"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -11,17 +15,43 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/crypto/chacha20poly1305"
+
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/budgetkey"
 )
 
-// budgetKey returns the keyed hash of a login under which its reader's budgets count.
-func (r *keyring) budgetKey(source client.Source) string {
+// encryptedBudgetKey returns the keyed hash of a login under which its reader's budgets count. It is encrypted anew
+// each time, so that those who can read signInField cannot link a new person to an erased one.
+func (r *keyring) encryptedBudgetKey(source client.Source) string {
 	keys, _ := r.live()
-	mac := hmac.New(sha256.New, keys[0].budgetSecret())
+	secret := keys[0].budgetSecret()
+	mac := hmac.New(sha256.New, secret)
 	fmt.Fprintf(mac, "%q %q", source.Issuer, source.Subject)
-	return hex.EncodeToString(mac.Sum(nil)[:16])
+	nonce := make([]byte, chacha20poly1305.NonceSizeX)
+	rand.Read(nonce)
+	return base64.RawURLEncoding.EncodeToString(budgetCipher(secret).Seal(nonce, nonce, mac.Sum(nil)[:16], nil))
+}
+
+// budgetKey returns a person's budget key. It is "" if they have none, or one from before the keys were revoked.
+func (r *keyring) budgetKey(v signInValue) string {
+	encrypted, err := base64.RawURLEncoding.DecodeString(v.budget)
+	if err != nil || len(encrypted) < chacha20poly1305.NonceSizeX {
+		return ""
+	}
+	keys, _ := r.live()
+	nonce, encrypted := encrypted[:chacha20poly1305.NonceSizeX], encrypted[chacha20poly1305.NonceSizeX:]
+	key, err := budgetCipher(keys[0].budgetSecret()).Open(nil, nonce, encrypted, nil)
+	if err != nil {
+		return ""
+	}
+	return hex.EncodeToString(key)
+}
+
+func budgetCipher(secret []byte) cipher.AEAD {
+	key := must(hkdf.Key(sha256.New, secret, nil, "cloakroom gateway 1 stored budget key", chacha20poly1305.KeySize))
+	return must(chacha20poly1305.NewX(key))
 }
 
 // olderNodePause is how long the gateway sends no budget keys after a node has refused one.

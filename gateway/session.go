@@ -112,7 +112,7 @@ func (s *Server) checkSession(ctx context.Context, session *session) error {
 	if slices.Contains(v.signOuts, session.ID) {
 		return errNoSession
 	}
-	session.budgetKey = v.budgetKey
+	session.budgetKey = s.keys.budgetKey(v)
 	return nil
 }
 

@@ -38,12 +38,14 @@ func (c *Config) readSessionsFile() (file sessionsFile, _ error) {
 }
 
 // SaveSessionTTL records a changed session_ttl. If it has grown, it also records which sessions have ended by now.
-func (c *Config) SaveSessionTTL(now time.Time) error {
+// It reports whether the setting has shrunk.
+func (c *Config) SaveSessionTTL(now time.Time) (shorter bool, _ error) {
 	file, err := c.readSessionsFile()
 	ttl := int64(c.sessionTTL / time.Second)
 	if err != nil || file.TTL == ttl {
-		return err
+		return false, err
 	}
+	shorter = ttl < file.TTL
 	if file.TTL != 0 && ttl > file.TTL {
 		file.StartedAfter = max(file.StartedAfter, now.Unix()-file.TTL)
 	}
@@ -51,9 +53,9 @@ func (c *Config) SaveSessionTTL(now time.Time) error {
 	file.TTL = ttl
 	text, err := json.Marshal(file)
 	if err != nil {
-		return fmt.Errorf("encode session_ttl: %w", err)
+		return false, fmt.Errorf("encode session_ttl: %w", err)
 	}
-	return wholefile.Replace(c.sessionsPath(), 0o644, text)
+	return shorter, wholefile.Replace(c.sessionsPath(), 0o644, text)
 }
 
 // hasExpired reports whether the present session_ttl, or a shorter one before it, has ended a session.

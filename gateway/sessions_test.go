@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -21,6 +22,11 @@ func (v *browserUser) signInAnew() *browserUser {
 
 func (v *browserUser) eraseSelf() reply {
 	return v.call("/me/erase", "application=shop&confirm="+v.id.Marker(), "Origin", gatewayURL)
+}
+
+// storedSignIn returns the field sign_in, as another service can read it.
+func (v *browserUser) storedSignIn() string {
+	return regexp.MustCompile(`budget:[\w-]+`).FindString(v.as("officer", "report --json "+v.id.String()))
 }
 
 // write sends a request about a person to the node, as another service would.
@@ -42,14 +48,14 @@ func budgetOutlastsErasure(g *gatewayRig) {
 	ada, bob, eve := g.visitor("Ada").signIn(), g.visitor("Bob").signIn(), g.visitor("Eve").signIn()
 	g.write("PATCH", eve, `{"fields":{"sign_in":"signed out:"}}`) // as 0.11.0 has stored her
 	eve.signInAnew().resolve("display_name", append(invented(4), ada.id)...)
-	first := eve.id
+	first, firstField := eve.id, eve.storedSignIn()
 	g.equal("the erasure", eve.eraseSelf().status, 200)
 
 	g.Shell("cloakroom gateway rotate-keys --config gateway.yaml")
 	g.ahead.Store(int64(13 * time.Hour)) // only the new keys are left
 	eve.at = 1
 	eve.signInAnew()
-	g.equal("a new person", eve.id != first, true)
+	g.equal("a new person, whose field tells nothing of the first", []bool{eve.id != first, eve.storedSignIn() != firstField}, "[true true]")
 	g.equal("somebody new, somebody who counts, and herself",
 		[]string{eve.sees(bob.id, "display_name"), eve.sees(ada.id, "display_name"), eve.sees(eve.id, "display_name")}, "[over_budget Ada Quillfeather Eve Quillfeather]")
 	g.equal("another login", g.visitor("Sam").signIn().sees(bob.id, "display_name"), "Bob Quillfeather")
@@ -81,6 +87,10 @@ func putKeepsSignOuts(g *gatewayRig) {
 	g.equal("a copy of the cookie", stolen.sees(bob.id, "display_name"), 401)
 	g.equal("the other fields", g.visitor("Sam", "support").signIn().sees(ada.id, "display_name email"), "Ada King")
 
+	upuser.WriteText(g.T, g.Home, "people.csv", fmt.Sprintf("id,display_name\n%s,Ada King\n", ada.id))
+	g.contains("an import's warning", g.as("app", "import people.csv --id id 2>&1"), "no values for email. ")
+	g.equal("the copy after an import", stolen.sees(bob.id, "display_name"), 401)
+
 	g.write("PATCH", bob, `{"fields":{"sign_in":null}}`)
 	g.equal("a person without the field", bob.sees(ada.id, "display_name"), "Ada King")
 }
@@ -109,10 +119,11 @@ func readersAtAnOlderNode(g *gatewayRig) {
 }
 
 func changedSessionTTL(g *gatewayRig) {
-	change := func(ttl string) {
+	change := func(ttl string) string {
 		upuser.WriteText(g.T, g.Home, "changed.yaml", g.readFile("gateway.yaml")+"\nsession_ttl: "+ttl)
-		g.as("access", "gateway init --config changed.yaml")
+		said := g.as("access", "gateway init --config changed.yaml")
 		g.start(0, g.config("changed.yaml"))
+		return said
 	}
 	g.ahead.Store(int64(-10 * time.Minute))
 	early := g.visitor("Ada").signIn()
@@ -122,7 +133,7 @@ func changedSessionTTL(g *gatewayRig) {
 		return []string{early.sees(recent.id, "display_name"), recent.sees(early.id, "display_name")}
 	}
 
-	change("5m")
+	g.contains("init", change("5m"), "sessions older than 5m")
 	short := g.visitor("Eve").signIn()
 	g.equal("under a shorter setting", sessions(), "[401 Ada Quillfeather]")
 	g.equal("the access token", early.userinfo().status, 200)

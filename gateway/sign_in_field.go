@@ -20,14 +20,14 @@ const (
 
 // signInValue is a person's value of signInField.
 type signInValue struct {
-	signOuts  []string
-	budgetKey string // "" if the person has not signed in since 0.11.0
+	signOuts []string
+	budget   string // the encrypted budget key, or "" if the person has not signed in since 0.11.0
 }
 
 func parseSignIn(stored client.Found) (v signInValue) {
 	for word := range strings.FieldsSeq(strings.TrimPrefix(stored.Fields[signInField].Text(), noSignOuts)) {
 		if key, isKey := strings.CutPrefix(word, budgetPrefix); isKey {
-			v.budgetKey = key
+			v.budget = key
 		} else {
 			v.signOuts = append(v.signOuts, word)
 		}
@@ -37,8 +37,8 @@ func parseSignIn(stored client.Found) (v signInValue) {
 
 func (v signInValue) value() client.Value {
 	words := append([]string{noSignOuts}, v.signOuts[max(0, len(v.signOuts)-maxSignOuts):]...)
-	if v.budgetKey != "" {
-		words = append(words, budgetPrefix+v.budgetKey)
+	if v.budget != "" {
+		words = append(words, budgetPrefix+v.budget)
 	}
 	return client.Text(strings.Join(words, " "))
 }
@@ -79,12 +79,12 @@ func (s *Server) revoke(ctx context.Context, key sessionKey) error {
 }
 
 // addBudgetKey gives a person who lacks one a budget key. After a failure, their budget stays with their pseudonym.
-func (s *Server) addBudgetKey(ctx context.Context, app *Application, person cloakroom.Pseudonym, key string) {
+func (s *Server) addBudgetKey(ctx context.Context, app *Application, person cloakroom.Pseudonym, encrypted string) {
 	err := s.editSignIn(ctx, app, person, func(v *signInValue) bool {
-		if v.budgetKey != "" {
+		if s.keys.budgetKey(*v) != "" {
 			return false
 		}
-		v.budgetKey = key
+		v.budget = encrypted
 		return true
 	})
 	if err != nil && !errors.Is(err, cloakroom.ErrHeld) { // a legal hold is never revealed, not even in the log

@@ -20,6 +20,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/cmd/cloakroom/rows"
 	"cloakroom/internal/fieldtype"
+	"cloakroom/internal/signin"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/values"
@@ -177,7 +178,7 @@ func warnOfAbsentFields(w io.Writer, file *rows.File, schema []client.SchemaFiel
 	})
 	var absent []string
 	for i, field := range schema {
-		if !filled[i] {
+		if !filled[i] && !signin.IsField(field.Name, field.Purposes) {
 			absent = append(absent, field.Name)
 		}
 	}

@@ -127,8 +127,12 @@ func (s *setup) makeFiles() error {
 			return fmt.Errorf("make the gateway's folder: %w", err)
 		}
 	}
-	if err := s.cfg.SaveSessionTTL(time.Now()); err != nil {
+	shorter, err := s.cfg.SaveSessionTTL(time.Now())
+	if err != nil {
 		return err
+	}
+	if shorter {
+		s.say("session_ttl is shorter: sessions older than %s end at the gateway's next start, even if you raise it again", s.cfg.SessionTTL)
 	}
 	if !isMissing(s.cfg.KeysPath()) {
 		return nil

@@ -7,6 +7,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/signin"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/policy"
@@ -62,7 +63,7 @@ func compile(view *directory.View) *Rules {
 		if f.Search != "" {
 			r.Indexed = append(r.Indexed, f.SearchField(f.Search == directory.Partial))
 		}
-		if f.Name == "sign_in" && slices.Equal(f.Purposes, []string{"sign-in"}) { // it lists the gateway's ended sessions
+		if signin.IsField(f.Name, f.Purposes) {
 			r.KeptByPut.Add(f.Number)
 		}
 		if f.Unique {

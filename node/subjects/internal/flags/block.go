@@ -6,6 +6,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/signin"
 	"cloakroom/node/subjects/internal/store"
 )
 
@@ -51,13 +52,10 @@ func (m *Manager) BlocksOwned(ctx context.Context, p *Person) (owned []directory
 	return owned, err
 }
 
-// signInPurpose is the purpose under which the gateway signs people in.
-const signInPurpose = "sign-in"
-
 // RefusesLogin reports whether a person's flags keep their sources from creating another person during the delay of an erasure.
 // purpose is that of the call, or "". Unlike [Restricts], it lets somebody who objects to a newsletter sign up again.
 func RefusesLogin(list []directory.Flag, purpose string) bool {
 	return slices.ContainsFunc(list, func(f directory.Flag) bool {
-		return f.Purpose != "" && (f.Purpose == purpose || f.Purpose == signInPurpose || f.Purpose == directory.AnyPurpose)
+		return f.Purpose != "" && (f.Purpose == purpose || f.Purpose == signin.Purpose || f.Purpose == directory.AnyPurpose)
 	})
 }

@@ -1,0 +1,16 @@
+// Package signin names the gateway's field and purpose, which nodes and commands treat specially.
+package signin
+
+import "slices"
+
+const (
+	// Field holds a person's sign-outs.
+	Field = "sign_in"
+	// Purpose is the one under which the gateway signs people in.
+	Purpose = "sign-in"
+)
+
+// IsField reports whether a field of the schema is the gateway's. A write that replaces a person leaves it.
+func IsField(name string, purposes []string) bool {
+	return name == Field && slices.Equal(purposes, []string{Purpose})
+}
