@@ -53,6 +53,35 @@ func (g *game) repeat(s step) string {
 	return result.Detail
 }
 
+// endCase keeps an approval while other steps happen. want is part of the reason why it has ended, or "" if it holds.
+type endCase struct {
+	before  []func(*game) step
+	kept    func(*game) step
+	between []func(*game) step
+	want    string
+}
+
+func (c endCase) run(t *testing.T) {
+	g := withServices(t, Level)
+	for _, s := range c.before {
+		g.agree(s(g))
+	}
+	kept := c.kept(g)
+	hash := g.keep(kept)
+	for _, s := range c.between {
+		g.now++
+		g.agree(s(g))
+	}
+	if reason := g.Load().whyEnded(hash); !strings.Contains(reason, c.want) || (reason == "") != (c.want == "") {
+		t.Fatalf("got the reason %q, want %q", reason, c.want)
+	}
+	if g.Load().liveAccessor("access-1") && g.Load().Settings.DualControl {
+		if got := g.repeat(kept); !strings.Contains(got, c.want) {
+			t.Errorf("the requester is told %q, want %q", got, c.want)
+		}
+	}
+}
+
 func TestAnApprovalEndsOnlyWhenWhatItDependsOnChanges(t *testing.T) {
 	type steps = []func(*game) step
 	var (
@@ -94,12 +123,7 @@ func TestAnApprovalEndsOnlyWhenWhatItDependsOnChanges(t *testing.T) {
 			return alone("end", &Command{EndOldTokens: &EndOldTokens{Name: "access-2", By: "access-2"}})
 		}
 	)
-	for name, c := range map[string]struct {
-		before  steps
-		kept    func(*game) step
-		between steps
-		want    string
-	}{
+	for name, c := range map[string]endCase{
 		"a grant that has changed back":     {nil, rotate("web", 0), steps{widen("web"), narrow("web")}, "the grant or a budget of web"},
 		"a new token":                       {nil, budget, steps{rotate("web", 60)}, "the tokens of web"},
 		"a platform that has changed back":  {steps{platform(theirs)}, bind, steps{platform(his), platform(theirs)}, "the platform k8s"},
@@ -128,26 +152,7 @@ func TestAnApprovalEndsOnlyWhenWhatItDependsOnChanges(t *testing.T) {
 		"an unrelated setting":          {nil, widen("web"), steps{dualOff}, ""},
 		"the approver's routine token":  {nil, widen("web"), steps{rotate("access-2", 3600), endOld}, ""},
 	} {
-		t.Run(name, func(t *testing.T) {
-			g := withServices(t, Level)
-			for _, s := range c.before {
-				g.agree(s(g))
-			}
-			kept := c.kept(g)
-			hash := g.keep(kept)
-			for _, s := range c.between {
-				g.now++
-				g.agree(s(g))
-			}
-			if reason := g.Load().whyEnded(hash); !strings.Contains(reason, c.want) || (reason == "") != (c.want == "") {
-				t.Fatalf("got the reason %q, want %q", reason, c.want)
-			}
-			if g.Load().liveAccessor("access-1") && g.Load().Settings.DualControl {
-				if got := g.repeat(kept); !strings.Contains(got, c.want) {
-					t.Errorf("the requester is told %q, want %q", got, c.want)
-				}
-			}
-		})
+		t.Run(name, c.run)
 	}
 }
 
