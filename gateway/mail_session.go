@@ -207,11 +207,14 @@ func (s *mailSession) checkRecipient(person cloakroom.Pseudonym) (budgetKey stri
 		return "", false, nil
 	}
 	stored, err := s.relay.readSignIn(context.Background(), s.app, person)
-	if err != nil && !errors.Is(err, cloakroom.ErrNotFound) {
-		s.relay.clusterFailed("mail", err)
-		return "", false, errNoCluster
+	if err == nil || errors.Is(err, cloakroom.ErrNotFound) {
+		return s.relay.keys.budgetKey(parseSignIn(stored)), err != nil, nil
 	}
-	return s.relay.keys.budgetKey(parseSignIn(stored)), err != nil, nil
+	s.relay.clusterFailed("mail", err)
+	if errors.Is(err, cloakroom.ErrUnauthenticated) || errors.Is(err, cloakroom.ErrDenied) { // then nobody can sign in, but mail must go on
+		return "", true, nil
+	}
+	return "", false, errNoCluster
 }
 
 // resolve defers the mail unless every shard has answered, because a mail with a wrong label cannot be corrected.

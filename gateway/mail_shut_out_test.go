@@ -55,6 +55,7 @@ func TestSomebodyWhoIsShutOutGetsNoNamesByMail(t *testing.T) {
 	m.equal("to Bob, who is shut out", gets("shop", bob, ada), "shop bob Bob Quillfeather, "+label(ada))
 
 	m.as("access", "principals update gateway-session --action update")
-	m.equal("when the check fails", gets("shop", bob, ada), 451)
+	m.equal("when the check is refused", gets("forum", eve.id, ada), "forum eve Eve Quillfeather, "+label(ada))
+	m.contains("the log", m.relay.Log.String(), "status 403")
 	m.equal("a mail that names nobody else needs no check", gets("shop", bob, bob), "shop bob Bob Quillfeather, Bob Quillfeather")
 }
