@@ -74,6 +74,12 @@ func (s *Service) cancelErasures(ctx context.Context, ids []cloakroom.Pseudonym)
 			done[i].Err = errTooLate
 			continue
 		}
+		if done[i].Err, err = s.sharedErasure(ctx, view, &p); err != nil {
+			return nil, err
+		}
+		if done[i].Err != nil {
+			continue
+		}
 		if flag := s.store.ScheduledErasure(view, p.ID); flag != nil {
 			blocks, err := s.flags.BlocksOwned(ctx, &p)
 			if err != nil {

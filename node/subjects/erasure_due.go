@@ -22,6 +22,7 @@ func (s *Service) eraseDue(ctx context.Context, shard cloakroom.ShardID,
 	if view.Flags.Count(directory.ScheduledErasure) == 0 {
 		return nil
 	}
+	var ready, replaced []directory.Flag
 	for slot := range cloakroom.Slot(cloakroom.Slots) {
 		if view.ShardOf(slot) != shard || !s.cluster.Leads(shard) {
 			continue
@@ -31,14 +32,29 @@ func (s *Service) eraseDue(ctx context.Context, shard cloakroom.ShardID,
 				continue
 			}
 			delay := time.Duration(f.Due-f.Since) * time.Second
-			if !due(view.EraseAt(&f), delay) {
-				continue
+			if due(view.EraseAt(&f), delay) {
+				ready = append(ready, f)
+			} else if f.First != (directory.ID{}) {
+				replaced = append(replaced, f)
 			}
-			err := s.eraseFlagged(ctx, f)
-			heldOrChanged := errors.Is(err, cloakroom.ErrHeld) || errors.Is(err, cloakroom.ErrVersion)
-			if err != nil && !heldOrChanged {
-				return err
-			}
+		}
+	}
+	if err := s.eraseAll(ctx, shard, ready); err != nil {
+		return err
+	}
+	return s.eraseAll(ctx, shard, s.withErasedReplacer(ctx, view, replaced))
+}
+
+// eraseAll carries out scheduled erasures, for as long as this node leads their shard.
+func (s *Service) eraseAll(ctx context.Context, shard cloakroom.ShardID, list []directory.Flag) error {
+	for _, f := range list {
+		if !s.cluster.Leads(shard) {
+			break
+		}
+		err := s.eraseFlagged(ctx, f)
+		heldOrChanged := errors.Is(err, cloakroom.ErrHeld) || errors.Is(err, cloakroom.ErrVersion)
+		if err != nil && !heldOrChanged {
+			return err
 		}
 	}
 	return nil
@@ -68,7 +84,7 @@ func (s *Service) eraseFlagged(ctx context.Context, flag directory.Flag) error {
 		if current := s.store.ScheduledErasure(rules.View, id); current == nil || *current != flag {
 			return cloakroom.ErrVersion
 		}
-		if !p.Record.Erased && s.flags.Held(&p) {
+		if !p.Record.Erased && s.flags.HeldOrSharesHold(&p) {
 			return cloakroom.ErrHeld
 		}
 		references, _ := s.store.ReferencesOf(ctx, &p.Subject) // if this fails, the sweeper removes the forwards later

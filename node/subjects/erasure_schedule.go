@@ -179,7 +179,7 @@ func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakr
 	} else if flag := s.store.ScheduledErasure(view, p.ID); flag != nil {
 		status.State = "scheduled"
 		status.EraseAt = dates.FromUnix(view.EraseAt(flag))
-		status.Held = p.Record.Held
+		status.Held = p.Record.Held || s.flags.SharedHold(&p) != nil
 		status.Replaced = flag.First != directory.ID{}
 		if seesOnlyDays(c, &p) {
 			status.EraseAt = status.EraseAt.Truncate(dates.Day)

@@ -22,6 +22,14 @@ func (m *Manager) Held(p *Person) bool {
 	return m.Cluster.Directory().Flags.Has(p.Slot, p.Token, directory.LegalHold)
 }
 
+// SharedHold returns the hold that a replaced person shares, or nil. Only the directory has it.
+func (m *Manager) SharedHold(p *Person) *directory.Flag {
+	return m.Store.SharedHold(m.Cluster.Directory(), p.Slot, p.Token)
+}
+
+// HeldOrSharesHold reports whether a hold in the directory protects a person.
+func (m *Manager) HeldOrSharesHold(p *Person) bool { return m.Held(p) || m.SharedHold(p) != nil }
+
 // CopyHold copies the person's hold from the directory to the shard. It then checks the directory again,
 // because a concurrent call may have changed the hold.
 func (m *Manager) CopyHold(ctx context.Context, p *Person) (command.Result, error) {

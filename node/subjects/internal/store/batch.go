@@ -28,6 +28,7 @@ type Batch struct {
 	Tokens  []cloakroom.RecordToken // for each subject: its own record token, then one for each declared field
 	slots   []cloakroom.Slot        // the slot of each subject
 	Records command.Records
+	store   *Store
 }
 
 // Read fills the batch with the given subjects. A subject's record is read no later than its fields, so a
@@ -36,6 +37,7 @@ func (k *Batch) Read(ctx context.Context, s *Store, shard cloakroom.ShardID, con
 	ids := make([]cloakroom.Pseudonym, len(subjects))
 	column := make([]cloakroom.RecordToken, len(subjects))
 	defer clear(ids)
+	k.store = s
 	k.Tokens = slices.Grow(k.Tokens[:0], k.Row(len(subjects)))[:k.Row(len(subjects))]
 	for i, token := range subjects {
 		k.Tokens[k.Row(i)] = token
@@ -70,9 +72,10 @@ func (k *Batch) Subject(i int) (command.SubjectRecord, bool) {
 }
 
 // Held reports whether subject i is under a legal hold. It also checks the directory, because a call that
-// failed halfway may have left the hold only there.
+// failed halfway may have left the hold only there, and a shared hold is nowhere else.
 func (k *Batch) Held(i int, head *command.SubjectRecord) bool {
-	return head.Held || k.Rules.View.Flags.Has(k.slots[i], k.Tokens[k.Row(i)], directory.LegalHold)
+	view, slot, token := k.Rules.View, k.slots[i], k.Tokens[k.Row(i)]
+	return head.Held || view.Flags.Has(slot, token, directory.LegalHold) || k.store.SharedHold(view, slot, token) != nil
 }
 
 // Value is one value in a Batch.
