@@ -26,6 +26,7 @@ type ErasureStatus struct {
 	ValueTaken   bool `json:"value_taken,omitempty"`
 	SourcesTaken bool `json:"sources_taken,omitempty"`
 	// SecondErased says after a cancellation that the person's login has created a second person, who is erased or awaits erasure.
+	// It is also set if somebody who has taken the person's unique value is erased. That may have been another customer.
 	SecondErased bool `json:"second_erased,omitempty"`
 	// ValueHolders has the people who have taken over a unique value, and TakenFrom those from whom [Client.TakeBack] has
 	// taken a login. Both have only pseudonyms in the domain of ID.

@@ -55,6 +55,15 @@ func (c *Cluster) FieldErased(shard cloakroom.ShardID, subject cloakroom.RecordT
 	return m.DirState.FieldErased(shard, subject)
 }
 
+// FieldErasures is [directory.Machine.FieldErasures] for this node's copy of the ledger.
+func (c *Cluster) FieldErasures(shard cloakroom.ShardID, subject cloakroom.RecordToken) map[cloakroom.FieldNumber]int64 {
+	m := c.groups.Dir.Member()
+	if m == nil {
+		return nil
+	}
+	return m.DirState.FieldErasures(shard, subject)
+}
+
 // Unwiped returns the removed nodes whose disks may still hold files of shards, in order.
 func (c *Cluster) Unwiped() (nodes []string) {
 	m := c.groups.Dir.Member()

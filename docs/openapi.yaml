@@ -418,7 +418,7 @@ paths:
       parameters:
         - name: take_from
           in: query
-          description: "With `replace`, names the person from whom the source is taken. It must be that person's only source."
+          description: "With `replace`, names the person from whom the source is taken. It must be that person's only source. Their restrictions and objections are copied."
           schema: { $ref: "#/components/schemas/Pseudonym" }
         - name: replace
           in: query
@@ -2086,6 +2086,7 @@ components:
       properties:
         id: { $ref: "#/components/schemas/Pseudonym" }
         version: { $ref: "#/components/schemas/Version" }
+        second_erased: { type: boolean, description: "After a tie with `take_from`: that subject is erased or awaits erasure. The erasure does not pass to this subject." }
     BatchResults:
       type: object
       additionalProperties: false
@@ -2393,7 +2394,7 @@ components:
         receipt: { $ref: "#/components/schemas/Receipt" }
         value_taken: { type: boolean, description: "After a cancellation: the subject lacks a unique value, which another subject has taken over." }
         sources_taken: { type: boolean, description: "After a cancellation: the subject has no source, because another subject has taken one over." }
-        second_erased: { type: boolean, description: "After a cancellation: a source of the subject has created another subject, which is erased or awaits erasure." }
+        second_erased: { type: boolean, description: "After a cancellation: a source of the subject has created another subject, which is erased or awaits erasure. Or a subject that has taken a unique value during the delay is erased, and may have been another customer." }
         value_holders: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "With `value_taken`: who has taken the value, if they have a pseudonym in the domain of `id`." }
         former_holders: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Only with the action `rights`: the subjects whose `value_holders` would name this one. It omits those whose shard does not answer." }
         taken_from: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "After `take_back`: the subjects that now await erasure instead, in the domain of `id`." }

@@ -379,3 +379,24 @@ func (m *Machine) FieldErased(shard cloakroom.ShardID, subject cloakroom.RecordT
 	}
 	return 0, false
 }
+
+// FieldErasures returns when each field of a subject was last erased, in unix milliseconds. Like [Machine.FieldErased], it
+// counts only the rows of single fields. It is safe for concurrent use.
+func (m *Machine) FieldErasures(shard cloakroom.ShardID, subject cloakroom.RecordToken) map[cloakroom.FieldNumber]int64 {
+	fields := m.Load().Schema.Fields
+	times := map[cloakroom.FieldNumber]int64{}
+	l := &m.ledger
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, generation := range l.generations {
+		e := Erasure{Subject: subject, Shard: shard, Generation: generation}
+		for i := range fields {
+			number := fields[i].Number
+			r := e.row(number)
+			if at := l.find(r.key()); at >= 0 {
+				times[number] = max(times[number], l.at(at).erasure().At)
+			}
+		}
+	}
+	return times
+}

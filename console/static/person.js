@@ -92,7 +92,7 @@ function lossesOf({ taken_from, second_erased, sources_taken, value_taken, value
     taken_from &&
       html`The login is taken back from a second person, who now awaits erasure:${codes(taken_from)}. Give both pseudonyms to the application's team, so that they can move the second person's rows to this one.`,
     second_erased
-      ? "This person has logged in again, and that second person is erased or awaits erasure. If the customer has asked for that, schedule this erasure again."
+      ? "A second person has taken this person's login or unique value, and that second person is erased or awaits erasure. Whoever took a value may have been another customer. If the customer has asked for that, schedule this erasure again."
       : sources_taken && "This person has no login, because it has gone to a second person. You can take it back.",
     value_taken &&
       html`This person lacks a unique value, which somebody else has taken over${value_holders && [":", codes(value_holders)]}.`,

@@ -247,6 +247,8 @@ type Deposited struct {
 	Version cloakroom.Version
 	Created bool  // false: replaced, merged or replayed
 	Err     error // why this item of a batch failed, or nil
+
+	SecondErased bool // after a tie: the person in Request.TakeFrom is erased or awaits erasure
 }
 
 // Query says which fields of which subjects are asked for.

@@ -107,7 +107,9 @@ func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Call
 	if p.Record.Erased {
 		return cloakroom.ErrErased
 	}
+	var change directory.SetFlags
 	if !s.store.AwaitsErasure(p.ID) {
+		change = s.flags.CloseTakeovers(&p)
 		if p.Record.Held || s.flags.Held(&p) {
 			return cloakroom.ErrHeld
 		}
@@ -126,7 +128,8 @@ func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Call
 		}
 		place = append(place, blocks...)
 	}
-	return s.flags.Apply(ctx, &p, directory.SetFlags{Place: place})
+	change.Place = append(change.Place, place...)
+	return s.flags.Apply(ctx, &p, change)
 }
 
 // findVisible returns a person of the caller's domains, even an erased or expired one.

@@ -122,17 +122,21 @@ func (s *Service) takeBack(ctx context.Context, c *access.Caller, entry audit.En
 	return err
 }
 
-// describeLosses adds to status who has taken p's unique values, and whether a successor has left too
-// ([flags.Manager.HasLeft]). A successor is a person whom p's login created while p awaited erasure. It names only
+// describeLosses adds to status who has taken p's unique values, and whether one of them is erased, or a successor
+// has left. A successor is a person whom p's login created while p awaited erasure. It names only
 // pseudonyms of the domain that the caller has asked in. The cancellation is done, so it leaves out what it cannot
 // read.
 func (s *Service) describeLosses(ctx context.Context, c *access.Caller, p *flags.Person, status *erasureStatus) {
 	ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)
 	defer cancel()
 	plan, err := s.mover().Plan(ctx, p.ID)
-	status.SecondErased = slices.ContainsFunc(plan.Successors, func(other flags.Person) bool {
-		return other.VisibleTo(c) && s.flags.HasLeft(&other.Subject)
-	})
+	visible := func(other *flags.Person) bool { return other.VisibleTo(c) }
+	others := takeback.Others{Successors: slices.DeleteFunc(slices.Clone(plan.Successors), func(other flags.Person) bool { return !visible(&other) })}
+	if status.ValueTaken || status.State == "cancelled" {
+		others.Takers, _ = s.flags.Takers(ctx, p, visible)
+	}
+	found := s.mover().Consult(p, others)
+	status.SecondErased = found.SecondErased()
 	if err != nil || !status.ValueTaken {
 		return
 	}

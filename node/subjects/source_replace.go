@@ -11,7 +11,9 @@ import (
 	"cloakroom/node/approval"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/flags"
 	"cloakroom/node/subjects/internal/store"
+	"cloakroom/node/subjects/internal/takeback"
 	"cloakroom/securemem"
 )
 
@@ -65,6 +67,9 @@ func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 		return err
 	}
 	if other != nil {
+		if err := s.carryFlags(ctx, t, &person, other); err != nil {
+			return err
+		}
 		entry := *t.entry
 		entry.Action, entry.Subjects = "source-takeover", []cloakroom.Pseudonym{other.ID}
 		defer clear(entry.Subjects)
@@ -86,6 +91,48 @@ func (s *Service) clearForTie(ctx context.Context, t *tie) error {
 	t.bound = true
 	t.kept = append(t.kept, kept...)
 	return nil
+}
+
+// carryFlags gives the person the restrictions and objections of the other, who is about to lose the source. It comes before
+// that loss, because a repeated call no longer finds the other by the source.
+func (s *Service) carryFlags(ctx context.Context, t *tie, person, other *store.Subject) error {
+	first, err := s.flags.Locate(*person)
+	if err != nil {
+		return err
+	}
+	second, err := s.flags.Locate(*other)
+	if err != nil {
+		return err
+	}
+	found := s.mover().Consult(&first, takeback.Others{Successors: []flags.Person{second}})
+	t.secondErased = found.SecondErased()
+	for some := range slices.Chunk(found.Carry[second.Token], directory.MaxFlagChanges) {
+		t.bound = true
+		if err := s.flags.Apply(ctx, &first, directory.SetFlags{Place: some}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// secondErased reports, after a replacement, whether the person in TakeFrom is erased or awaits erasure. If the call repeats
+// an earlier one, it reads that person, and leaves the warning out if it cannot.
+func (s *Service) secondErased(ctx context.Context, t *tie) bool {
+	if t.secondErased || t.req.TakeFrom == (cloakroom.Pseudonym{}) {
+		return t.secondErased
+	}
+	ctx, cancel := context.WithTimeout(ctx, store.CleanupTimeout)
+	defer cancel()
+	second, err := s.flags.ByID(ctx, t.req.TakeFrom)
+	if err != nil || !second.VisibleTo(t.req.Caller.(*access.Caller)) {
+		return false
+	}
+	first, err := s.flags.ByID(ctx, t.id)
+	if err != nil {
+		return false
+	}
+	found := s.mover().Consult(&first, takeback.Others{Successors: []flags.Person{second}})
+	return found.SecondErased()
 }
 
 // replacement returns what a second person approves: that the source with that handle leads to the person id.

@@ -41,6 +41,8 @@ type tie struct {
 	kept    []store.SourceReference // sources of other issuers, which a replacement has released and must bind again
 	action  approval.Action         // of a replacement
 	owners  []cloakroom.Pseudonym   // the other person to whom the source leads, if any
+
+	secondErased bool // the person who has lost the source awaits erasure
 }
 
 // Tie makes a source lead to an existing person. It writes to two shards: first a
@@ -76,6 +78,7 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	}
 	if err == nil && req.ReplaceSource {
 		s.spendApproval(ctx, t.action)
+		t.secondErased = s.secondErased(ctx, t)
 	}
 	defer clear(t.owners)
 	if err != nil {
@@ -84,7 +87,7 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 		}
 	}
 	s.opaque.SetReplyIndex(req, t.at)
-	return api.Deposited{ID: id, Version: t.version}, s.gate.Finish(&entry, err)
+	return api.Deposited{ID: id, Version: t.version, SecondErased: t.secondErased && err == nil}, s.gate.Finish(&entry, err)
 }
 
 // tieHandle makes one attempt to tie a source, given by its handle and the tag of its issuer. It neither authorizes nor audits.

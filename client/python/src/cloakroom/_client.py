@@ -492,7 +492,7 @@ class Cloakroom:
 
         "value_taken" and "sources_taken" say that a unique value or a login has gone to somebody else meanwhile.
         "value_holders" lists who has the value. "second_erased" says that the login has created a second person, who is
-        erased or awaits erasure.
+        erased or awaits erasure, or that whoever took the value is erased. That may have been another customer.
 
         With `take_back`, the person also gets their login and unique values back from the second people, whose erasure
         is scheduled, and whom "taken_from" lists. That needs a grant for the issuer, and an approval unless one person

@@ -32,8 +32,8 @@ var skipReasons = map[string]string{
 		"which is not copied and will be erased",
 	sysapi.SkipNotInBackup: "no usable backup from before their first change has them, so they keep their values",
 	sysapi.SkipProvisional: "they are provisional, or were so in the backup",
-	sysapi.SkipSecondErased: "their login has created a second person, whose erasure was requested, " +
-		"so theirs stays scheduled",
+	sysapi.SkipSecondErased: "a second person has taken their login or unique value, and was erased or has asked for it, " +
+		"so their erasure stays scheduled. If that was a mistake or another customer, run 'cloakroom erase --cancel'",
 	sysapi.SkipValueTaken: "another person has their unique value, or took it while they awaited erasure",
 }
 

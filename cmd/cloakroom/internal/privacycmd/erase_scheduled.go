@@ -28,7 +28,10 @@ func printErasures(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym,
 		for _, first := range status.FormerHolders {
 			fmt.Fprintf(env.Err, "Note: %s has taken over a unique value from %s, which may be another account of the same customer.\n", id, first)
 		}
-		if status.SecondErased {
+		if status.SecondErased && (status.ValueTaken || !status.SourcesTaken) {
+			fmt.Fprintf(env.Err, "warning: a second person has taken a unique value or a login from %s, and is erased or awaits erasure. "+
+				"Whoever took a value may have been another customer. If this customer has asked to be erased, schedule this erasure again\n", id)
+		} else if status.SecondErased {
 			fmt.Fprintf(env.Err, "warning: %s has logged in again, and that second person is erased or awaits erasure. If the customer has asked for that, schedule this erasure again\n", id)
 		} else if status.SourcesTaken {
 			fmt.Fprintf(env.Err, "warning: %s has no login any more, because it has gone to a new person meanwhile; add --take-back to give it back\n", id)

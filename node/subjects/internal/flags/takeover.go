@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
 	"cloakroom/node/subjects/internal/store"
 )
 
@@ -37,8 +38,13 @@ func (m *Manager) CatchUp(ctx context.Context) error {
 	return nil
 }
 
-// ForgetTakeover lifts the records of the sources that a person has lost.
-func (m *Manager) ForgetTakeover(ctx context.Context, p *Person) error {
+// ForgetTakeover lifts the records of the sources that a person has lost, and closes those of the values that the successors have taken.
+func (m *Manager) ForgetTakeover(ctx context.Context, p *Person, successors []Person) error {
+	if change := m.CloseTakeovers(p, successors...); len(successors) > 0 && len(change.Place) > 0 {
+		if _, err := m.propose(ctx, change); err != nil {
+			return err
+		}
+	}
 	_, err := m.Lift(ctx, m.WithFormerOwners(m.OfKind(p, directory.Successor, directory.TakenSource)))
 	return err
 }
@@ -90,7 +96,8 @@ func (m *Manager) Record(ctx context.Context, person cloakroom.RecordToken, kind
 	f := m.New(&p, kind)
 	f.First = directory.ID(other)
 	if own := m.Of(&p); len(own) > 0 && !slices.Contains(own, f) { // without a flag, the person was erased meanwhile
-		_, err = m.propose(ctx, directory.SetFlags{Place: []directory.Flag{f}})
+		list := []directory.Flag{f}
+		_, err = m.propose(ctx, directory.SetFlags{Lift: list, Place: list}) // in place of a closed one
 	}
 	return err
 }
@@ -113,4 +120,50 @@ func (m *Manager) Named(ctx context.Context, p *Person, kind directory.FlagKind)
 func (m *Manager) HasLeft(p *store.Subject) bool {
 	flag := m.Store.ScheduledErasure(m.Cluster.Directory(), p.ID)
 	return p.Record.Erased || flag != nil && flag.First == directory.ID{}
+}
+
+// A ValueHolder flag outlives a cancellation, which names the holder. It is open until it gets a time in Since, which says that it
+// has nothing to do with the person's last scheduled erasure.
+
+// CloseTakeovers returns the change that closes the open ValueHolder flags of a person. If holders are given, it closes only
+// the flags that name them.
+func (m *Manager) CloseTakeovers(p *Person, holders ...Person) (change directory.SetFlags) {
+	for _, f := range m.OfKind(p, directory.ValueHolder) {
+		named := slices.ContainsFunc(holders, func(h Person) bool { return directory.ID(h.Token) == f.First })
+		if f.Since != 0 || len(holders) > 0 && !named || len(change.Lift) == directory.MaxFlagChanges/4 {
+			continue
+		}
+		change.Lift = append(change.Lift, f)
+		f.Since = dates.UnixAfter(m.Now(), 0)
+		change.Place = append(change.Place, f)
+	}
+	return change
+}
+
+// Takers returns the people who have taken a unique value from p during p's last scheduled erasure, also erased ones. If one of
+// them awaits erasure, it adds those who have taken a value from that one. It leaves out whom include refuses, and does not
+// look beyond them. With an error, it still returns the people whom it could read.
+func (m *Manager) Takers(ctx context.Context, p *Person, include func(*Person) bool) (takers []Person, failed error) {
+	seen := map[directory.ID]bool{directory.ID(p.Token): true}
+	open := m.OfKind(p, directory.ValueHolder)
+	for i := 0; i < len(open); i++ { // open grows as the chain is followed
+		f := open[i]
+		if f.Since != 0 || seen[f.First] {
+			continue
+		}
+		seen[f.First] = true
+		taker, err := m.ByToken(ctx, cloakroom.RecordToken(f.First))
+		if err != nil {
+			failed = err
+			continue
+		}
+		if taker.Record.IsZero() || !include(&taker) {
+			continue
+		}
+		takers = append(takers, taker)
+		if m.Store.AwaitsErasure(taker.ID) {
+			open = append(open, m.OfKind(&taker, directory.ValueHolder)...)
+		}
+	}
+	return takers, failed
 }

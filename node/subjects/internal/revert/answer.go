@@ -24,6 +24,7 @@ func (c *call) fillAnswer(ctx context.Context, people []*person) error {
 	c.answer.People = make([]sysapi.RevertedPerson, len(c.order.People))
 	for _, p := range people {
 		p.noteLosses()
+		c.noteOutdated(p)
 		if err := c.noteNotCopied(ctx, p, replaced[p.Token], listed); err != nil {
 			return err
 		}
@@ -56,6 +57,15 @@ func (p *person) noteLosses() {
 	restored := slices.ContainsFunc(p.values, func(v store.Value) bool { return v.Field.Unique && v.Encrypted != nil })
 	if p.head.SignUp&command.ValueTaken != 0 && !restored && (!p.takesBack || len(p.gets) == 0) {
 		p.note(sysapi.SkipValueTaken)
+	}
+}
+
+// noteOutdated names the fields that p has lost with the take-back, because they were erased on a successor.
+func (c *call) noteOutdated(p *person) {
+	for _, name := range c.rules.Names(p.logins.outdated) {
+		if p.takesBack && !slices.Contains(p.skipped[sysapi.SkipErased], name) {
+			p.note(sysapi.SkipErased, name)
+		}
 	}
 }
 

@@ -45,7 +45,7 @@ func decideAll(people []*person, order *sysapi.RevertOrder) {
 		if p.replaced || p.staysHidden() {
 			continue
 		}
-		p.successorLeft = slices.ContainsFunc(p.logins.successors, left)
+		p.successorLeft = p.takerErased || slices.ContainsFunc(p.logins.successors, left)
 		if p.takesBack && !p.successorLeft {
 			for _, s := range p.logins.successors {
 				p.takeFrom(s)
@@ -103,6 +103,10 @@ func decide(f *facts, others relations, order *sysapi.RevertOrder) (d decision) 
 			continue
 		}
 		gets := slices.Contains(others.gets, v.Field)
+		if d.takesBack && v.erasedElsewhere && !gets {
+			d.note(sysapi.SkipErased, v.Field.Name)
+			continue
+		}
 		if gets { // the successor's value is newer than the backup's, and fills the cleared field
 			v.Encrypted = nil
 		}

@@ -30,6 +30,8 @@ type facts struct {
 	history   history
 	erasure   *directory.Flag // the scheduled erasure, or nil
 	logins    logins
+
+	takerErased bool // somebody has taken a unique value during that erasure, and is erased
 }
 
 // field is a value in a backup. Encrypted is nil if the field was empty.
@@ -38,6 +40,8 @@ type field struct {
 	saved   time.Time // when the backup began; zero if there is no usable one
 	equal   bool      // the person has this value now
 	expired bool
+
+	erasedElsewhere bool // the field was erased on a successor after the backup
 }
 
 // erasures is what the erasure ledger lists of a person, and the backups lack.
@@ -54,6 +58,7 @@ func (e erasures) has(v store.Value) bool {
 type logins struct {
 	lost, canReturn bool
 	successors      []successor
+	outdated        policy.Fields // the fields that taking the sources back erases
 }
 
 // successor is somebody whom a lost source has created.

@@ -15,6 +15,8 @@ import (
 	"cloakroom/internal/dates"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/subjects/internal/access"
+	"cloakroom/node/subjects/internal/flags"
 	"cloakroom/node/subjects/internal/store"
 	"cloakroom/node/subjects/internal/takeback"
 )
@@ -187,31 +189,96 @@ func (g *gatherer) readLedger(ctx context.Context) error {
 	return nil
 }
 
-// readFlags finds the scheduled erasures, and the people whom lost sources have created.
+// readFlags finds the scheduled erasures, and consults the other records of each customer. It must run after readLedger, which
+// waits for the ledger.
 func (g *gatherer) readFlags(ctx context.Context) error {
 	listed := byToken(g.people)
 	for _, p := range g.people {
 		p.erasure = g.Store.ScheduledErasure(g.rules.View, p.id)
-		if !p.listsLoss() || !g.rules.View.Flags.Has(g.Records.Slot(p.id), p.Token, directory.TakenSource) {
-			continue
-		}
-		plan, err := g.Plan(ctx, p.id)
-		if err != nil {
-			return err
-		}
-		p.logins.lost = len(plan.Sources) > 0
-		p.logins.canReturn = p.logins.lost && (plan.Refusal == nil || errors.Is(plan.Refusal, takeback.ErrExpired)) // the revert restores them first
-		for _, found := range plan.Successors {
-			s := successor{Person: found, left: g.Flags.HasLeft(&found.Subject), listed: listed[found.Token]}
-			for i := 0; i < len(g.rules.Unique) && g.order.TakeBack && p.logins.canReturn && !found.Record.Erased; i++ {
-				if _, v, err := g.ReadValue(ctx, &found, g.rules.Unique[i]); err != nil {
-					return err
-				} else if v.Encrypted != nil {
-					s.unique = append(s.unique, v)
-				}
+		slot := g.Records.Slot(p.id)
+		lostSource := g.rules.View.Flags.Has(slot, p.Token, directory.TakenSource)
+		lostValue := p.erasure != nil && g.rules.View.Flags.Has(slot, p.Token, directory.ValueHolder)
+		if p.listsLoss() && (lostSource || lostValue) {
+			if err := g.consult(ctx, p, listed); err != nil {
+				return err
 			}
-			p.logins.successors = append(p.logins.successors, s)
 		}
 	}
 	return nil
+}
+
+// consult adds to p's facts what has become of the people who have taken p's sources and unique values.
+func (g *gatherer) consult(ctx context.Context, p *person, listed map[cloakroom.RecordToken]*person) error {
+	plan, err := g.Plan(ctx, p.id)
+	if err != nil {
+		return err
+	}
+	others := takeback.Others{Successors: plan.Successors}
+	if p.erasure != nil {
+		if others.Takers, err = g.Flags.Takers(ctx, &plan.Person, func(*flags.Person) bool { return true }); err != nil {
+			return err
+		}
+	}
+	found := g.Consult(&plan.Person, others)
+	p.takerErased = found.TakerErased
+	p.logins.lost = len(plan.Sources) > 0
+	p.logins.canReturn = p.logins.lost && (plan.Refusal == nil || errors.Is(plan.Refusal, takeback.ErrExpired)) // the revert restores them first
+	moves := g.order.TakeBack && p.logins.canReturn
+	for _, other := range plan.Successors {
+		s := successor{Person: other, left: slices.Contains(found.Left, other.Token), listed: listed[other.Token]}
+		if moves && !other.Record.Erased {
+			if s.unique, err = g.uniqueValues(ctx, &found, &other); err != nil {
+				return err
+			}
+		}
+		p.logins.successors = append(p.logins.successors, s)
+	}
+	if !moves {
+		return nil
+	}
+	return g.findOutdated(ctx, &found, p, &plan.Person)
+}
+
+// uniqueValues returns the unique values that a successor can give back.
+func (g *gatherer) uniqueValues(ctx context.Context, found *takeback.Findings, s *flags.Person) (values []store.Value, _ error) {
+	for _, f := range g.rules.Unique {
+		v, outdated, err := g.readDated(ctx, found, s, f)
+		if err != nil {
+			return nil, err
+		}
+		if v.Encrypted != nil && !outdated {
+			values = append(values, v)
+		}
+	}
+	return values, nil
+}
+
+// findOutdated marks p's values, in the cluster and in the backups, that are older than an erasure of their field on a successor.
+func (g *gatherer) findOutdated(ctx context.Context, found *takeback.Findings, p *person, now *flags.Person) error {
+	for i := range p.fields {
+		v := &p.fields[i]
+		v.erasedElsewhere = v.Encrypted != nil && v.saved.Before(found.ErasedElsewhere(p.Token, v.Field.Number))
+	}
+	for _, number := range g.rules.Declared {
+		if found.ErasedElsewhere(p.Token, number).IsZero() {
+			continue
+		}
+		_, outdated, err := g.readDated(ctx, found, now, g.rules.ByNumber[number])
+		if err != nil {
+			return err
+		}
+		if outdated {
+			p.logins.outdated.Add(number)
+		}
+	}
+	return nil
+}
+
+// readDated returns a person's value, and whether it is older than an erasure of its field on another record.
+func (g *gatherer) readDated(ctx context.Context, found *takeback.Findings, p *flags.Person, f *access.Field) (v store.Value, outdated bool, err error) {
+	if _, v, err = g.ReadValue(ctx, p, f); err != nil {
+		return v, false, err
+	}
+	outdated, err = g.Outdated(ctx, found, p, &v)
+	return v, outdated, err
 }

@@ -133,7 +133,7 @@ func (m Mover) check(ctx context.Context, p *Plan) error {
 
 // Err returns the reason why the plan cannot run, or nil.
 func (m Mover) Err(p *Plan) error {
-	if slices.ContainsFunc(p.Successors, func(s flags.Person) bool { return m.Flags.HasLeft(&s.Subject) }) {
+	if found := m.Consult(&p.Person, Others{Successors: p.Successors}); len(found.Left) > 0 {
 		return ErrLeft
 	}
 	return p.Refusal

@@ -29,6 +29,7 @@ type move struct {
 	entry audit.Entry
 	delay time.Duration
 	plan  Plan
+	found Findings
 }
 
 // Run takes the sources of a person back, whose own erasure must have been cancelled. The successors are erased after delay.
@@ -56,13 +57,20 @@ func (m Mover) Run(ctx context.Context, entry audit.Entry, id cloakroom.Pseudony
 // attempt moves the sources last, because the person then has nothing left to take back.
 func (m *move) attempt(ctx context.Context) error {
 	p := &m.plan
+	m.found = m.Consult(&p.Person, Others{Successors: p.Successors})
 	for i := range p.Successors {
-		s := &p.Successors[i]
-		if err := m.schedule(ctx, s); err != nil {
+		if err := m.schedule(ctx, &p.Successors[i]); err != nil {
 			return err
 		}
+	}
+	// Scheduling has waited for the directory, so this node's ledger is complete now. A hidden successor gets no further receipt.
+	m.found = m.Consult(&p.Person, Others{Successors: p.Successors})
+	if err := m.repeatErasures(ctx); err != nil {
+		return err
+	}
+	for i := range p.Successors {
 		for _, f := range m.Access.Rules().Unique {
-			if err := m.moveValue(ctx, s, f); err != nil {
+			if err := m.moveValue(ctx, &p.Successors[i], f); err != nil {
 				return err
 			}
 		}
@@ -77,27 +85,25 @@ func (m *move) attempt(ctx context.Context) error {
 			return err
 		}
 	}
-	return m.Flags.ForgetTakeover(ctx, &p.Person)
+	return m.Flags.ForgetTakeover(ctx, &p.Person, p.Successors)
 }
 
 // schedule hides a successor. The person gets the successor's restrictions and objections, because the two are one customer.
 func (m *move) schedule(ctx context.Context, s *flags.Person) error {
 	erasure := m.Flags.NewErasure(s, m.delay)
 	erasure.First = directory.ID(m.plan.Token)
-	list := []directory.Flag{erasure}
-	for _, f := range m.Flags.OfKind(s, directory.Restriction, directory.Objection) {
-		own := m.Flags.New(&m.plan.Person, f.Kind)
-		own.Since, own.Purpose = f.Since, f.Purpose
-		list = append(list, own)
-	}
+	list := append([]directory.Flag{erasure}, m.found.Carry[s.Token]...)
 	return m.audited("schedule-erase", s.ID, nil, func() error { return m.Flags.Apply(ctx, s, directory.SetFlags{Place: list}) })
 }
 
-// moveValue gives the person a successor's unique value, unless they have another. The successor loses it afterwards, so that an
-// interruption cannot lose the value.
+// moveValue gives the person a successor's unique value, unless they have another, or it is outdated. The successor loses it
+// afterwards, so that an interruption cannot lose the value.
 func (m *move) moveValue(ctx context.Context, s *flags.Person, f *access.Field) error {
 	_, theirs, err := m.ReadValue(ctx, s, f)
 	if err != nil || theirs.Encrypted == nil {
+		return err
+	}
+	if outdated, err := m.Outdated(ctx, &m.found, s, &theirs); err != nil || outdated {
 		return err
 	}
 	to, own, err := m.ReadValue(ctx, &m.plan.Person, f)

@@ -176,7 +176,9 @@ func (w *write) confirmRemovals(ctx context.Context) error {
 	if w.caller.OnlySchedules() { // no ledger row, so that a backup can still undo this caller's removals
 		return w.Store.ConfirmErasure(ctx, w.at[0])
 	}
-	erasure := directory.Erasure{Subject: w.drafts[0].command.Subject, At: int64(w.baseTime)}
+	// The shard's time lags, and a take-back compares this time with the writes of another person.
+	at := max(int64(w.baseTime), w.Now().UnixMilli())
+	erasure := directory.Erasure{Subject: w.drafts[0].command.Subject, At: at}
 	for _, number := range w.rules.Declared {
 		if removed.Has(number) {
 			erasure.Fields = append(erasure.Fields, number)

@@ -1,0 +1,153 @@
+package node_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom/internal/sysapi"
+)
+
+func (b *revertCluster) eraseFields(d deposited, fields string) {
+	b.t.Helper()
+	b.tick()
+	b.callSubject("DELETE", d, "/fields?fields="+fields, "").want(b.t, 200, "")
+	b.tick()
+}
+
+func TestARevertPassesOverAPersonWhoseAddressWasTakenBySomebodyErased(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := startRevertCluster(t, 1)
+		erased, chain, earlier, again := b.person("e"), b.person("c"), b.person("o"), b.person("a")
+		b.scheduleErasure(earlier)
+		b.callSubject("DELETE", b.person("o"), "", "").want(t, 200, "")
+		b.cancelErasure(earlier)
+		b.scheduleErasure(again)
+		taker := b.person("a")
+		b.cancelErasure(again)
+		b.patch(again, withEmail("a2@example.org"))
+		b.save()
+		b.damage("delayed", func() {
+			for _, d := range only(erased, chain, earlier, again) {
+				b.scheduleErasure(d, asDelayed...)
+			}
+		})
+		b.scheduleErasure(b.person("c"))
+		b.patch(taker, withEmail("a2@example.org"))
+		for _, d := range only(b.person("e"), b.person("c"), taker) {
+			b.callSubject("DELETE", d, "", "").want(t, 200, "")
+		}
+		want := map[deposited]string{erased: "second-erased", chain: "second-erased", again: "second-erased", earlier: "value-taken cancelled"}
+		b.wantResults(want)
+
+		for range 2 {
+			if got := b.callErasure("POST", "/cancel", "", erased); !got.SecondErased {
+				t.Errorf("the cancellation does not warn: %+v", got)
+			}
+		}
+		want[erased] = "email"
+		want[earlier] = "value-taken"
+		b.wantResults(want)
+	})
+}
+
+func TestACancellationTellsOfAnErasedTakerOnlyInTheGrantsDomains(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t, withUniqueEmail, withTwoShops, withOfficer("officer"))
+		for _, domain := range []string{"shop", "clinic"} {
+			email := withEmail(domain + "@example.org")[1:]
+			first := h.deposit(`{"domain":"shop",` + email)
+			h.scheduleErasure(first)
+			h.callSubject("DELETE", h.deposit(`{"domain":"`+domain+`",`+email), "", "").want(t, 200, "")
+			if got := h.callErasure("POST", "/cancel", "cancelled", first, asCaller("officer")...); got.SecondErased != (domain == "shop") {
+				t.Errorf("%s: got %+v", domain, got)
+			}
+		}
+	})
+}
+
+func TestTakeBackReturnsNoValueFromBeforeAReceipt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := startRevertCluster(t, 1)
+		plain, second := b.comeBack("plain")
+		b.eraseFields(second, "display_name")
+
+		later, second := b.comeBack("later")
+		b.eraseFields(second, "display_name,email")
+		b.patch(second, withEmail("new@example.org"))
+		b.cancelErasure(later)
+		b.wantValues(map[deposited]string{later: "Ada <nil>"}) // a plain cancellation erases nothing
+		b.patch(later, withName("Later"))
+
+		own, _ := b.comeBack("own")
+		b.cancelErasure(own)
+		b.eraseFields(own, "email")
+
+		chain, second := b.comeBack("chain")
+		b.eraseFields(second, "display_name")
+		b.scheduleErasure(second)
+		b.logIn(201, "chain")
+		b.cancelErasure(second)
+
+		for range 2 {
+			for _, d := range only(plain, later, own, chain) {
+				b.takeBack(d).want(t, 200, "")
+			}
+			b.wantValues(map[deposited]string{plain: "<nil> plain", later: "Later new", own: "Ada <nil>", chain: "<nil> chain"})
+		}
+	})
+}
+
+func TestARevertThatTakesALoginBackReturnsNoValueFromBeforeAReceipt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := startRevertCluster(t, 1)
+		direct, twice := b.logIn(201, "d"), b.logIn(201, "t")
+		b.save()
+		hide := func(d deposited, who string) {
+			b.order = sysapi.RevertOrder{}
+			b.damage("delayed", func() { b.scheduleErasure(d, asDelayed...) })
+			<-time.After(time.Second)
+			b.eraseFields(b.logIn(201, who), "display_name,email")
+		}
+		hide(direct, "d")
+		b.order.TakeBack = true
+		b.wantResults(map[deposited]string{direct: "erased value-taken cancelled"})
+
+		t.Log("without the login, a revert restores the address, as the remedy for value-taken needs")
+		hide(twice, "t")
+		b.wantResults(map[deposited]string{twice: "email links-lost cancelled"})
+		b.order.TakeBack = true
+		b.wantResults(map[deposited]string{twice: "erased"})
+
+		t.Log("the ledger keeps a later revert from filling the fields")
+		b.order.People[0].Fields = []string{"display_name", "email"}
+		b.order.Overwrite = true
+		b.wantResults(map[deposited]string{twice: "erased"})
+		b.wantValues(map[deposited]string{direct: "<nil> <nil>", twice: "<nil> <nil>"})
+	})
+}
+
+func TestReplacingASourceCarriesRestrictionsAndObjectionsButNoErasure(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := mustStart(t)
+		for _, kind := range []string{"objections", "restrictions"} {
+			first, second := h.logIn(201, "old-"+kind), h.logIn(201, kind)
+			h.setFlags(second, `{"`+kind+`":{"display":true}}`)
+			leaves := kind == "restrictions"
+			if leaves {
+				h.scheduleErasure(second)
+			}
+			for range 2 {
+				got := h.takeSource(first, second, kind).want(t, 200, "")
+				if strings.Contains(string(got.body), `"second_erased":true`) != leaves {
+					t.Errorf("%s: got %s", kind, got.body)
+				}
+			}
+			h.callSubject("GET", first, "/flags", "").wantText(t, "display")
+			h.wantErasure("none", first)
+			if leaves {
+				h.wantErasure("scheduled", second)
+			}
+		}
+	})
+}
