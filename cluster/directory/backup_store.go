@@ -68,9 +68,16 @@ func hasNoRoom(stores []BackupStore, withMaxAge bool) bool {
 	return len(slices.DeleteFunc(slices.Clone(stores), func(s BackupStore) bool { return s.MaxAgeSec > 0 != withMaxAge })) >= maxBackupStores
 }
 
-// InBackups reports whether a [BackupStore] has a backup from before an erasure. until is the time by which the
-// maximum age should have deleted those backups. It is zero if there is no such time.
+// InBackups is [View.InBackupsAt] the time of the erasure.
+//
+// Deprecated: it misses a job that has stopped since. Use [View.InBackupsAt].
 func (v *View) InBackups(e *Erasure) (held bool, until time.Time) {
+	return v.InBackupsAt(e, time.UnixMilli(e.At))
+}
+
+// InBackupsAt reports whether a [BackupStore] has a backup from before an erasure. until is the time by which the
+// maximum age should have deleted those backups. It is zero if there is no such time, or if a job has stopped by now.
+func (v *View) InBackupsAt(e *Erasure, now time.Time) (held bool, until time.Time) {
 	if hasNoRoom(v.BackupStores, true) || hasNoRoom(v.BackupStores, false) { // further folders may have been refused
 		return true, time.Time{}
 	}
@@ -79,8 +86,7 @@ func (v *View) InBackups(e *Erasure) (held bool, until time.Time) {
 		if int(e.Shard) < len(s.Oldest) && slices.Compare(s.Oldest[e.Shard][:], []uint64{uint64(e.Generation), e.Index}) >= 0 {
 			continue
 		}
-		stopped := s.Failure != "" || s.Saved > 0 && max(e.At, cmp.Or(v.Backup, &Backup{}).At)-s.Saved > SaverSilence.Milliseconds()
-		if s.Unbounded || s.MaxAgeSec == 0 || stopped {
+		if s.Unbounded || s.MaxAgeSec == 0 || v.jobStopped(&s, max(e.At, now.UnixMilli())) {
 			return true, time.Time{}
 		}
 		longest = max(longest, s.MaxAgeSec)
@@ -90,4 +96,21 @@ func (v *View) InBackups(e *Erasure) (held bool, until time.Time) {
 	}
 	// Old backups are deleted only when a new one is taken, which may be up to a day later.
 	return true, time.UnixMilli(e.At).Add(time.Duration(longest)*time.Second + 24*time.Hour)
+}
+
+// jobStopped reports whether the job that saves to s has failed, may no longer save, or has been silent for too long.
+// now is in Unix milliseconds.
+func (v *View) jobStopped(s *BackupStore, now int64) bool {
+	if s.Failure != "" {
+		return true
+	}
+	if p := v.PrincipalNamed(s.By); p != nil {
+		expired := p.Grant.Expires != 0 && p.Grant.Expires <= now/1000
+		if expired || !p.Live() {
+			return true
+		}
+	}
+	lastAnywhere := cmp.Or(v.Backup, &Backup{}).At
+	saved := cmp.Or(s.Saved, lastAnywhere) // a report below level 5 has no time
+	return saved > 0 && max(now, lastAnywhere)-saved > SaverSilence.Milliseconds()
 }

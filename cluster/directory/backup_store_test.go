@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"testing"
+	"time"
 
 	"cloakroom/internal/test/golden"
 )
@@ -49,7 +50,7 @@ func TestInBackupsConsidersEveryBackupFolderThatMayHoldAnErasedPerson(t *testing
 	put := func(code Code, s BackupStore, wantHeld, wantDate bool) {
 		t.Helper()
 		l.want(code, &Command{PutBackupStore: &s})
-		if held, until := l.Load().InBackups(erasure); held != wantHeld || until.IsZero() == wantDate {
+		if held, until := l.Load().InBackupsAt(erasure, time.UnixMilli(0)); held != wantHeld || until.IsZero() == wantDate {
 			t.Errorf("after %+v: got %v until %v", s, held, until)
 		}
 	}
@@ -64,6 +65,35 @@ func TestInBackupsConsidersEveryBackupFolderThatMayHoldAnErasedPerson(t *testing
 	}
 	put(Conflict, BackupStore{ID: "-", Name: "/more/"}, true, false)
 	put(Done, BackupStore{ID: "b", Name: "/timed/", MaxAgeSec: 1}, true, false)
+}
+
+func TestOnlyARunningBackupJobGivesADate(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	recently := now.Add(-SaverSilence).UnixMilli()
+	erasure := &Erasure{Generation: 1, Index: 5, At: recently}
+	for name, c := range map[string]struct {
+		saved, anywhere int64
+		by              Principal
+		wantDate        bool
+	}{
+		"running":                {saved: recently, wantDate: true},
+		"silent":                 {saved: recently - 1},
+		"running, below level 5": {anywhere: recently, wantDate: true},
+		"silent, below level 5":  {anywhere: recently - 1},
+		"revoked":                {saved: recently, by: Principal{Revoked: true}},
+		"suspended":              {saved: recently, by: Principal{Suspended: true}},
+		"expired":                {saved: recently, by: Principal{Grant: Grant{Expires: now.Unix()}}},
+	} {
+		c.by.Name = "job"
+		v := View{
+			Principals:   []*Principal{&c.by},
+			Backup:       &Backup{At: c.anywhere},
+			BackupStores: []BackupStore{{ID: "a", Name: "/a/", MaxAgeSec: 86400, Saved: c.saved, By: "job"}},
+		}
+		if held, until := v.InBackupsAt(erasure, now); !held || until.IsZero() == c.wantDate {
+			t.Errorf("%s: got %v until %v", name, held, until)
+		}
+	}
 }
 
 func TestDivergenceIsStillDetectedAfterTheListOfStartsIsTrimmed(t *testing.T) {
