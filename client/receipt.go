@@ -17,6 +17,9 @@ type Receipt struct {
 	Statement      string    `json:"statement"`
 	Fields         []string  `json:"fields,omitempty"` // none: the whole person
 	BlockedSources int       `json:"blocked_sources,omitempty"`
+	// RetiredNotErased names the retired fields that had the name of an erased field, but that the grant does not cover.
+	// They may still have values.
+	RetiredNotErased []string `json:"retired_not_erased,omitempty"`
 	// Unknown means that the cluster did not know the id, after a loss or a restore. The person may still have another pseudonym.
 	Unknown bool `json:"unknown,omitempty"`
 	// Backups is the statement of a [Client.FilesReceipt] about backups with a maximum age, if the cluster knows of

@@ -571,7 +571,8 @@ paths:
         takes the same body, but a field that is an object gets 415, because the server does not merge members.
 
         A null erases the field. As with DELETE, the answer comes when no node serves the value and the ledger holds
-        the erasure. A ttl applies to the named fields. No field outlives its subject.
+        the erasure. For a provisional person, the answer does not wait for the ledger. A ttl applies to the named
+        fields. No field outlives its subject.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -2335,7 +2336,7 @@ components:
             statement: { type: string, const: gone from the files of the cluster }
             stated: { type: string, format: date-time, description: "The time of this request, by the node's clock." }
             backups: { type: string, enum: [gone from the reported backups, may be in a reported backup], description: "Covers the folders of `backup save --max-age`, as that command has reported them. Absent if there is none." }
-            backups_until: { type: string, format: date-time, description: "The backups from before the erasure are due to be deleted by then. Absent if they are gone, overdue, or kept beyond the maximum age." }
+            backups_until: { type: string, format: date-time, description: "The backups from before the erasure are due to be deleted by then. Absent if they are gone, overdue, or kept beyond the maximum age, or if their job has stopped." }
         signed: { type: string, contentEncoding: base64 }
         signature: { type: string, contentEncoding: base64 }
         key: { $ref: "#/components/schemas/KeyID" }
@@ -2357,6 +2358,7 @@ components:
             version: { $ref: "#/components/schemas/Version" }
             statement: { type: string, const: fields no longer served }
             fields: { type: array, items: { type: string } }
+            retired_not_erased: { type: array, items: { type: string }, description: "The retired fields that had a requested name, but that the grant does not cover. They are listed whether or not they have a value." }
         signed: { type: string, contentEncoding: base64 }
         signature: { type: string, contentEncoding: base64 }
         key: { $ref: "#/components/schemas/KeyID" }

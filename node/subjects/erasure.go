@@ -276,7 +276,7 @@ func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Era
 }
 
 // EraseFields erases fields as a PATCH with null does, and returns a signed receipt. For each of names, it also
-// erases the retired fields that once had that name.
+// erases the retired fields that once had that name. The receipt names those of them that the grant does not cover.
 func (r Rights) EraseFields(ctx context.Context, req *api.Request, id cloakroom.Pseudonym,
 	names [][]byte) ([]byte, error) {
 	if req.Caller.(*access.Caller).OnlySchedules() {
@@ -296,5 +296,6 @@ func (r Rights) EraseFields(ctx context.Context, req *api.Request, id cloakroom.
 	body := r.s.receiptOf(id, uint32(r.s.now().Unix()), result.Version)
 	body.Statement = "fields no longer served"
 	body.Fields = op.FieldNames
+	body.RetiredNotErased = op.LastRules.RetiredExcept(names, op.FieldNames)
 	return r.s.sign(contextFields, body), nil
 }

@@ -33,6 +33,9 @@ type receiptBody struct {
 	BlockedSources *int     `json:"blocked_sources,omitempty"`
 	Unknown        bool     `json:"unknown,omitempty"` // the id led to nobody, in a shard that may have lost it
 
+	// Only the receipt about fields has this: the retired fields of a requested name that the call has left alone.
+	RetiredNotErased []string `json:"retired_not_erased,omitempty"`
+
 	// Only the receipt about files has these, and only if a folder of backups with a maximum age was reported.
 	Backups      string `json:"backups,omitempty"`
 	BackupsUntil string `json:"backups_until,omitempty"` // RFC 3339
@@ -79,15 +82,17 @@ func (s *Service) filesReceipt(ctx context.Context, c *access.Caller, id cloakro
 		return nil, missing, err
 	}
 	body := s.receiptOf(id, mark.Record.Expiry, s.store.VersionIn(mark.Domain, mark.Record.Version))
-	body.Statement, body.Stated = "gone from the files of the cluster", s.now().UTC().Format(time.RFC3339)
+	now := s.now()
+	body.Statement = "gone from the files of the cluster"
+	body.Stated = now.UTC().Format(time.RFC3339)
 	body.Unknown = mark.Record.Version == unknownVersion
 	if e, ok := s.cluster.Erasure(c.Rules.View.ShardOf(s.records.Slot(id)), token); ok && len(c.Rules.View.BackupStores) > 0 {
-		held, until := c.Rules.View.InBackups(&e)
+		held, until := c.Rules.View.InBackupsAt(&e, now)
 		body.Backups = "gone from the reported backups"
 		if held {
 			body.Backups = "may be in a reported backup"
 		}
-		if until.After(s.now()) {
+		if until.After(now) {
 			body.BackupsUntil = until.UTC().Format(time.RFC3339)
 		}
 	}

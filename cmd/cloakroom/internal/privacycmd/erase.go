@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -138,15 +139,28 @@ func runErase(ctx context.Context, env *cli.Env, server *client.Client, ids []cl
 		if err != nil {
 			return err
 		}
-		if signed := (struct{ Receipt client.Receipt }{}); json.Unmarshal(receipt, &signed) == nil && signed.Receipt.Unknown {
-			fmt.Fprintf(env.Err, "warning: found nobody under %s, which a restore or a loss may have dropped. The id is now marked as erased, "+
-				"but the person may remain under other pseudonyms: erase those too, or find the person with `cloakroom search`\n", id)
-		}
+		warnOfRemains(env, id, receipt)
 		if _, err := fmt.Fprintf(env.Out, "%s\n", bytes.TrimSpace(receipt)); err != nil {
 			return outputError{fmt.Errorf("the erasure is done, but its receipt is not written; erase again to get one: %w", err)}
 		}
 		return nil
 	})
+}
+
+// warnOfRemains warns if a receipt says that values may remain.
+func warnOfRemains(env *cli.Env, id cloakroom.Pseudonym, receipt []byte) {
+	var signed struct{ Receipt client.Receipt }
+	if json.Unmarshal(receipt, &signed) != nil {
+		return
+	}
+	if signed.Receipt.Unknown {
+		fmt.Fprintf(env.Err, "warning: found nobody under %s, which a restore or a loss may have dropped. The id is now marked as erased, "+
+			"but the person may remain under other pseudonyms: erase those too, or find the person with `cloakroom search`\n", id)
+	}
+	if retired := signed.Receipt.RetiredNotErased; len(retired) > 0 {
+		fmt.Fprintf(env.Err, "warning: %s may still have a value in a retired field that your grant does not cover (%s): "+
+			"erase again with a grant for all fields\n", id, cli.Printable(strings.Join(retired, ", ")))
+	}
 }
 
 // outputError means that a change was made, but its result could not be printed.

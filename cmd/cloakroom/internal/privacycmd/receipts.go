@@ -178,6 +178,9 @@ func statementOf(r client.Receipt) string {
 	if len(r.Fields) > 0 {
 		text += " (" + strings.Join(r.Fields, ", ") + ")"
 	}
+	if len(r.RetiredNotErased) > 0 {
+		text += "; retired and not erased: " + strings.Join(r.RetiredNotErased, ", ")
+	}
 	if r.Backups != "" {
 		text += "; " + r.Backups
 	}

@@ -45,3 +45,15 @@ func (c *Caller) WithRetired(names [][]byte) (all []string) {
 	slices.Sort(all)
 	return slices.Compact(all)
 }
+
+// RetiredExcept returns the retired fields that once had one of names, except those that are listed in erased.
+func (r *Rules) RetiredExcept(names [][]byte, erased []string) (others []string) {
+	for _, f := range r.Retired {
+		declared := r.View.Schema.Number(f.Number).Name
+		named := slices.ContainsFunc(names, func(name []byte) bool { return string(name) == declared })
+		if named && !slices.Contains(erased, f.Name) {
+			others = append(others, f.Name)
+		}
+	}
+	return others
+}

@@ -48,6 +48,7 @@ func (w *write) answer(ctx context.Context, err error) error {
 			w.entry.Found++
 		}
 	}
+	w.LastRules = w.rules
 	w.FieldNames = w.entry.Fields
 	if w.retry {
 		w.FieldNames = w.rules.Names(w.named)

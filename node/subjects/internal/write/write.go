@@ -73,6 +73,8 @@ type Operation struct {
 
 	// FieldNames is set by a successful write to the fields that its items name.
 	FieldNames []string
+	// LastRules is set by a successful write to the rules of its last attempt, from which FieldNames come.
+	LastRules *access.Rules
 }
 
 // Write stores the items and fills results, which must have the same length. The items point into the guarded
