@@ -53,6 +53,10 @@ func (c *Cluster) RecordErasure(ctx context.Context, e directory.Erasure) error 
 	return c.dirClient.RecordErasure(ctx, e)
 }
 
+// OfferErasure adds e to the directory's ledger in the background, as soon as the directory has a leader. It drops e
+// if the ledger is half full, if too many offers are queued, or if the node stops first.
+func (c *Cluster) OfferErasure(e directory.Erasure) { c.dirClient.OfferErasure(e) }
+
 // RaiseLevel raises the cluster level. Every active node must answer and know that level.
 // RaiseLevel asks all nodes first, and only if all agree does it prepare their folders, which
 // older programs then refuse. It does nothing if the cluster is at that level, or was founded above it.

@@ -162,6 +162,27 @@ func TestManyErasuresTakeFewEntries(t *testing.T) {
 	})
 }
 
+func TestAnOfferedErasureWaitsForAMajorityInTheBackground(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		h, net := newClusterOfHosts(t)
+		n := h.node("n1")
+		for _, name := range except(h.names(), "n1") {
+			net.Pause(name)
+		}
+		n.OfferErasure(erased(1))
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		if err := n.RecordErasure(ctx, erased(2)); err == nil {
+			t.Fatal("the directory has a majority")
+		}
+		net.Heal()
+		h.await("the ledger has the erasure", func() (bool, string) {
+			found := ledgerOf(n.Cluster)
+			return found[1] == 1, fmt.Sprint(found)
+		})
+	})
+}
+
 // Without a majority of the directory, nothing is recorded and callers return by their deadline. With a majority, the same erasure
 // succeeds.
 func TestErasuresWaitForAMajority(t *testing.T) {

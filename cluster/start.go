@@ -43,6 +43,7 @@ func (c *Cluster) enterDirectory(ctx context.Context) error {
 		return err
 	}
 	c.running.Go(c.dirClient.RecordErasuresLoop) // stopped by shutdown
+	c.running.Go(c.dirClient.RecordOffersLoop)   // stopped by shutdown
 	if c.local.Config.Disk != nil {
 		c.bootstrap.Comparer.MarkLoaded()
 		c.running.Go(func() { c.bootstrap.Comparer.Run(c.bootstrap.Joiner.PeerAddrs) }) // stopped by shutdown

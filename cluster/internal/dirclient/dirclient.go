@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -25,6 +26,9 @@ type Client struct {
 
 	proposer *proposer       // applies changes while this node leads the directory
 	erasures *erasureBatcher // erasures that wait to be recorded in the ledger
+
+	offered       *erasureBatcher // erasures for which no caller waits
+	droppedOffers atomic.Int64    // since the last warning
 }
 
 // Config configures a [Client].
@@ -36,7 +40,7 @@ type Config struct {
 
 // New returns a client, and starts its proposer. The caller must call Close.
 func New(cfg Config) *Client {
-	dc := &Client{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, erasures: newErasureBatcher()}
+	dc := &Client{local: cfg.Local, groups: cfg.Groups, net: cfg.Net, erasures: newErasureBatcher(), offered: newErasureBatcher()}
 	dc.proposer = newProposer(cfg.Groups.Dir, cfg.Local.Uptime, dc.stampAndEncrypt)
 	return dc
 }

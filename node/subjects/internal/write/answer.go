@@ -185,7 +185,7 @@ func (w *write) confirmRemovals(ctx context.Context) error {
 			erasure.Fields = append(erasure.Fields, number)
 		}
 	}
-	return w.Store.ConfirmErasure(ctx, w.at[0], w.ledgerEntries(ctx, erasure)...)
+	return w.confirmErasure(ctx, erasure)
 }
 
 // renewHolds copies legal holds from the directory to the shard, for people whom this write may have recreated after

@@ -8,18 +8,25 @@ import (
 	"cloakroom/node/subjects/internal/store"
 )
 
-// ledgerEntries returns what the directory's ledger of erasures must record for a patch that has removed the fields of
-// e, so that no restore brings them back. A row is one entry of that ledger.
-func (w *write) ledgerEntries(ctx context.Context, e directory.Erasure) []directory.Erasure {
-	switch {
-	case w.Receipt: // a field with a receipt gets its own row, which has the exact index of the erasure
-		return []directory.Erasure{e}
-	case w.base.IsProvisional(): // no row needed: in every older copy the person is provisional too, and expires
-		return nil
-	case w.rules.View.Features().SharedLedgerRows():
+// confirmErasure confirms that a patch has removed the fields of e. The directory's ledger of erasures records that, so
+// that no restore brings them back. A row is one entry of that ledger.
+func (w *write) confirmErasure(ctx context.Context, e directory.Erasure) error {
+	at := w.at[0]
+	if w.Receipt { // a field with a receipt gets its own row, which has the exact index of the erasure
+		return w.Store.ConfirmErasure(ctx, at, e)
+	}
+	if w.rules.View.Features().SharedLedgerRows() {
 		e.Empty = directory.FieldSetOf(e.Fields...) | w.emptyFields(ctx)
 	}
-	return []directory.Erasure{e}
+	if !w.base.IsProvisional() {
+		return w.Store.ConfirmErasure(ctx, at, e)
+	}
+	// Anybody can sign up, so this row must not fill the ledger, and the patch must not depend on it.
+	e.Shard = at.Shard
+	e.Generation = at.Generation
+	e.Index = at.Index
+	w.Cluster.OfferErasure(e)
+	return w.Store.ConfirmErasure(ctx, at)
 }
 
 // emptyFields returns the fields that have no record after the patch, which lets the ledger of erasures merge a
