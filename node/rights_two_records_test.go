@@ -151,3 +151,26 @@ func TestReplacingASourceCarriesRestrictionsAndObjectionsButNoErasure(t *testing
 		}
 	})
 }
+
+func TestTakeBackErasesNoLaterValueWhileTheNodeThatRecordedItIsDown(t *testing.T) {
+	if testing.Short() {
+		t.Skip("three nodes on disk take long")
+	}
+	bubble(t, func(t *testing.T) {
+		b := startRevertCluster(t, 3)
+		first, second := b.comeBack("s")
+		unaffected, _ := b.comeBack("other")
+		b.eraseFields(second, "display_name")
+		b.cancelErasure(first)
+		b.nodes["n3"].callSubject("PATCH", first, "", withName("Later")).want(t, 200, "")
+		b.kill("n3")
+		b.takeBack(unaffected).want(t, 200, "")
+		await(t, "the call names the cause", func() bool {
+			return strings.Contains(b.callSubject("POST", first, "/erasure"+takeBackPath, "").body, "only its audit log can tell")
+		})
+		b.wantValues(map[deposited]string{first: "Later <nil>"})
+		b.start("n3")
+		b.takeBack(first).want(t, 200, "")
+		b.wantValues(map[deposited]string{first: "Later s"})
+	})
+}

@@ -3,6 +3,7 @@ package audittrail
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"cloakroom"
@@ -108,11 +109,16 @@ func (c *coverage) addUnanswered(node string, view *directory.View) {
 	c.absent = slices.DeleteFunc(c.absent, func(a audit.Anchor) bool { return a.Node == node })
 }
 
+const didNotAnswer = "the node did not answer"
+
+// IsUnanswered reports whether a gap is that of a node that did not answer, so that it may be gone at the next try.
+func IsUnanswered(gap sysapi.AuditGap) bool { return strings.HasPrefix(gap.Detail, didNotAnswer) }
+
 func noAnswer(view *directory.View) string {
 	if !view.Features().AuditQueries() {
-		return "the node did not answer; the cluster is at level 0, so it may run an older program"
+		return didNotAnswer + "; the cluster is at level 0, so it may run an older program"
 	}
-	return "the node did not answer"
+	return didNotAnswer
 }
 
 // allowForOlder adds a gap for each part of req that an older node has ignored, and drops the rows of the response

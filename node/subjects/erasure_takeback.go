@@ -77,6 +77,9 @@ func (s *Service) allowTakeBack(ctx context.Context, c *access.Caller, p *flags.
 	if err := s.mover().Err(&plan); err != nil {
 		return action, err
 	}
+	if err := s.mover().CheckAges(ctx, &plan); err != nil {
+		return action, err
+	}
 	action = takeBackAction(c.Principal, p.ID, plan.Sources)
 	if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
 		return action, err

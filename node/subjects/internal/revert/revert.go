@@ -77,6 +77,7 @@ func (c *call) run(ctx context.Context, body io.Reader) error {
 	if err := c.readOrder(lines); err != nil {
 		return err
 	}
+	c.AcceptGaps = c.order.AcceptGaps
 	defer collector.Run() // opening the backup and searching the audit log leave copies of keys on the heap
 	g, err := c.gather(ctx, io.MultiReader(lines, body))
 	if err != nil {

@@ -13,8 +13,9 @@ import (
 	"cloakroom/node/subjects/internal/store"
 )
 
-// searchTimeout limits a search of the audit logs, so that a node that is down leaves time for the other steps.
-const searchTimeout = 3 * time.Second
+var errLogMissing = cloakroom.Because(cloakroom.ErrUnavailable,
+	"a node does not answer, and only its audit log can tell whether a value is newer than the erasure of its field: "+
+		"start or remove that node, and repeat this call")
 
 // Others are the further records that may belong to the same customer as a first person.
 type Others struct {
@@ -81,6 +82,7 @@ func (f *Findings) ErasedElsewhere(person cloakroom.RecordToken, field cloakroom
 
 // Outdated reports whether a person's value was written before its field was erased on another record. A record has only the
 // day of its write, so on the day of the erasure the audit logs decide. A write in a gap of those logs counts as earlier.
+// An erasure cannot be undone, so Outdated fails if a node does not answer, unless m.AcceptGaps is set.
 func (m Mover) Outdated(ctx context.Context, found *Findings, p *flags.Person, v *store.Value) (bool, error) {
 	erased := found.ErasedElsewhere(p.Token, v.Field.Number)
 	if erased.IsZero() || v.Encrypted == nil {
@@ -98,13 +100,37 @@ func (m Mover) Outdated(ctx context.Context, found *Findings, p *flags.Person, v
 		}
 		pseudonyms = append(pseudonyms, audittrail.Damage{ID: id})
 	}
-	search, cancel := context.WithTimeout(ctx, searchTimeout)
-	defer cancel()
-	histories, _ := m.Gate.Trail.Histories(search, erased, pseudonyms)
+	histories, gaps := m.Gate.Trail.Histories(ctx, erased, pseudonyms)
 	for _, h := range histories {
 		if time.UnixMicro(h.Field(v.Field.Name).Began).UnixMilli() > erased.UnixMilli() {
 			return false, nil
 		}
 	}
+	if !m.AcceptGaps && slices.ContainsFunc(gaps, audittrail.IsUnanswered) {
+		return false, errLogMissing
+	}
 	return true, ctx.Err()
+}
+
+// CheckAges returns the error with which [Mover.Outdated] would stop a plan halfway.
+func (m Mover) CheckAges(ctx context.Context, plan *Plan) error {
+	found := m.Consult(&plan.Person, Others{Successors: plan.Successors})
+	rules := m.Access.Rules()
+	for _, p := range append([]flags.Person{plan.Person}, plan.Successors...) {
+		for _, number := range rules.Declared {
+			f := rules.ByNumber[number]
+			stays := p.Token == plan.Token || f.Unique // a successor gives only unique values
+			if !stays || found.ErasedElsewhere(p.Token, number).IsZero() {
+				continue
+			}
+			_, v, err := m.ReadValue(ctx, &p, f)
+			if err != nil {
+				return err
+			}
+			if _, err := m.Outdated(ctx, &found, &p, &v); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -36,6 +36,8 @@ type Mover struct {
 	*write.Writer
 	// Tie makes one attempt to tie the source with that handle to a person.
 	Tie func(ctx context.Context, id cloakroom.Pseudonym, handle cloakroom.RecordToken, issuer record.IssuerTag) error
+	// AcceptGaps is set if an operator has accepted the gaps in the audit logs.
+	AcceptGaps bool
 }
 
 // LostSource is a source that a person has lost.
