@@ -41,8 +41,8 @@ func (r *keyring) budgetKey(v signInValue) string {
 		return ""
 	}
 	keys, _ := r.live()
-	nonce, encrypted := encrypted[:chacha20poly1305.NonceSizeX], encrypted[chacha20poly1305.NonceSizeX:]
-	key, err := budgetCipher(keys[0].budgetSecret()).Open(nil, nonce, encrypted, nil)
+	nonce := encrypted[:chacha20poly1305.NonceSizeX]
+	key, err := budgetCipher(keys[0].budgetSecret()).Open(nil, nonce, encrypted[len(nonce):], nil)
 	if err != nil {
 		return ""
 	}

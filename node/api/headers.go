@@ -91,7 +91,8 @@ func actorOf(h http.Header) (actor, budgetKey []byte, _ error) {
 		return bytesOf(value), nil, nil
 	}
 	if name, key, _ := bytes.Cut(encoded, []byte(budgetkey.Separator)); !there && isWord(key) {
-		encoded, budgetKey = name, key
+		encoded = name
+		budgetKey = key
 	}
 	decoded, err := url.QueryUnescape(string(encoded))
 	switch {

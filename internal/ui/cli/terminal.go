@@ -44,7 +44,8 @@ func Printable(text string) string {
 func EscapeInvisible(text string) string {
 	var safe strings.Builder
 	for _, r := range text {
-		if r == '\t' || r == '\n' || !isControl(r) && !unicode.Is(unicode.Cf, r) {
+		visible := !isControl(r) && !unicode.Is(unicode.Cf, r)
+		if visible || r == '\t' || r == '\n' {
 			safe.WriteRune(r)
 			continue
 		}

@@ -129,8 +129,8 @@ func (m *Manager) HasLeft(p *store.Subject) bool {
 // the flags that name them.
 func (m *Manager) CloseTakeovers(p *Person, holders ...Person) (change directory.SetFlags) {
 	for _, f := range m.OfKind(p, directory.ValueHolder) {
-		named := slices.ContainsFunc(holders, func(h Person) bool { return directory.ID(h.Token) == f.First })
-		if f.Since != 0 || len(holders) > 0 && !named || len(change.Lift) == directory.MaxFlagChanges/4 {
+		named := len(holders) == 0 || slices.ContainsFunc(holders, func(h Person) bool { return directory.ID(h.Token) == f.First })
+		if f.Since != 0 || !named || len(change.Lift) == directory.MaxFlagChanges/4 {
 			continue
 		}
 		change.Lift = append(change.Lift, f)

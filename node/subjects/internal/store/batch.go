@@ -74,8 +74,9 @@ func (k *Batch) Subject(i int) (command.SubjectRecord, bool) {
 // Held reports whether subject i is under a legal hold. It also checks the directory, because a call that
 // failed halfway may have left the hold only there, and a shared hold is nowhere else.
 func (k *Batch) Held(i int, head *command.SubjectRecord) bool {
-	view, slot, token := k.Rules.View, k.slots[i], k.Tokens[k.Row(i)]
-	return head.Held || view.Flags.Has(slot, token, directory.LegalHold) || k.store.SharedHold(view, slot, token) != nil
+	view := k.Rules.View
+	token := k.Tokens[k.Row(i)]
+	return head.Held || view.Flags.Has(k.slots[i], token, directory.LegalHold) || k.store.SharedHold(view, k.slots[i], token) != nil
 }
 
 // Value is one value in a Batch.

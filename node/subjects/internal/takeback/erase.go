@@ -36,8 +36,11 @@ func (m *move) repeatErasure(ctx context.Context, rules *access.Rules, f *access
 		return store.ErrChanged
 	}
 	outdated, err := m.Outdated(ctx, &m.found, &m.plan.Person, &own)
-	if err != nil || own.Encrypted != nil && !outdated {
+	if err != nil {
 		return err
+	}
+	if own.Encrypted != nil && !outdated {
+		return nil
 	}
 	c := command.Command{Kind: command.Merge, Flags: command.HasExpected, Expected: now.Version, Subject: m.plan.Token,
 		SchemaEpoch: rules.View.Schema.Epoch, Fields: []command.Field{{Token: own.Token}}}
