@@ -20,6 +20,7 @@ import (
 )
 
 // TestAYearOfAShop runs three nodes through 400 days, and compares them with a model each month. SEED chooses another year.
+// A [season] of customers with two records follows. It comes last, because its calls would push a month out of the audit logs.
 //
 // Each night, the wall clock and the uptime jump by a day, and Go's timers run for five seconds. So whatever compares those
 // clocks ages: expiry, erasures, certificates, tokens, budgets and audit keys. Timers see only an hour in all:
@@ -30,9 +31,9 @@ func TestAYearOfAShop(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes over a minute")
 	}
-	seed := must[uint64](t)(strconv.ParseUint(cmp.Or(os.Getenv("SEED"), "1"), 10, 64))
+	seed := yearSeed(t)
 	sequentialBubble(t, func(t *testing.T) { // other tests would count in the heap and the goroutines
-		y := newYear(t, seed)
+		y := newYear(t, seed, 3)
 		defer func() { t.Logf("SEED=%d ended on day %d", seed, y.day) }()
 		sizes := map[int]yearSizes{}
 		for y.day < 400 && !t.Failed() {
@@ -52,8 +53,13 @@ func TestAYearOfAShop(t *testing.T) {
 		if !t.Failed() {
 			y.checkGrowth(sizes[6], sizes[12])
 			y.same("some month had an audit index to check", y.indexed, true)
+			y.runSeasons(1, 8)
 		}
 	})
+}
+
+func yearSeed(t *testing.T) uint64 {
+	return must[uint64](t)(strconv.ParseUint(cmp.Or(os.Getenv("SEED"), "1"), 10, 64))
 }
 
 const yearAuditKeep = 6 // about two months
@@ -81,10 +87,10 @@ type yearCaller struct {
 	token string
 }
 
-func newYear(t *testing.T, seed uint64) *year {
+func newYear(t *testing.T, seed uint64, nodes int) *year {
 	y := &year{random: rand.New(rand.NewPCG(seed, 0)), appToken: "app-0",
 		operators: map[*testNode]*client.Client{}, callers: map[yearCaller]*client.Client{}}
-	y.testCluster = newCluster(t, options{nodes: 3, shards: 2, disk: "continuous", config: y.configure})
+	y.testCluster = newCluster(t, options{nodes: nodes, shards: 2, disk: "continuous", config: y.configure})
 	y.must(y.node.SetForgetSeconds(t.Context(), 60))
 	y.must(y.operator().ChangeSetting(t.Context(), "cluster.handover_window", "1m"))
 	y.setFields("display_name", "email", "phone", "note", "fax")
