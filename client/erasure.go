@@ -28,6 +28,8 @@ type ErasureStatus struct {
 	// SecondErased says after a cancellation that the person's login has created a second person, who is erased or awaits erasure.
 	// It is also set if somebody who has taken the person's unique value is erased. That may have been another customer.
 	SecondErased bool `json:"second_erased,omitempty"`
+	// ErasedFields names the fields whose values [Client.TakeBack] has erased or not moved, because they are older than a receipt.
+	ErasedFields []string `json:"erased_fields,omitempty"`
 	// ValueHolders has the people who have taken over a unique value, and TakenFrom those from whom [Client.TakeBack] has
 	// taken a login. Both have only pseudonyms in the domain of ID.
 	ValueHolders []cloakroom.Pseudonym `json:"value_holders,omitempty"`

@@ -2399,6 +2399,7 @@ components:
         second_erased: { type: boolean, description: "After a cancellation: a source of the subject has created another subject, which is erased or awaits erasure. Or a subject that has taken a unique value during the delay is erased, and may have been another customer." }
         value_holders: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "With `value_taken`: who has taken the value, if they have a pseudonym in the domain of `id`." }
         former_holders: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Only with the action `rights`: the subjects whose `value_holders` would name this one. It omits those whose shard does not answer." }
+        erased_fields: { type: array, items: { type: string }, description: "After `take_back`: the fields of the grant whose values were erased or not moved, because the field was erased with a receipt on the other subject." }
         taken_from: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "After `take_back`: the subjects that now await erasure instead, in the domain of `id`." }
         blocked_sources: { type: integer, description: "After `block_source`: how many sources are blocked." }
         scheduled_at: { type: string, format: date-time, description: "Only in the list of scheduled erasures." }

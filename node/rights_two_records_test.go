@@ -174,3 +174,26 @@ func TestTakeBackErasesNoLaterValueWhileTheNodeThatRecordedItIsDown(t *testing.T
 		b.wantValues(map[deposited]string{first: "Later s"})
 	})
 }
+
+func TestTakeBackTellsAReceiptFromAnOrdinaryEdit(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		b := startRevertCluster(t, 1)
+		edit := func(d deposited) {
+			b.tick()
+			b.patch(d, `{"fields":{"display_name":null}}`)
+			b.patch(d, withName("Ada"))
+			b.patch(d, `{"fields":{"phone":null}}`) // the name now gets a row of its own in the ledger
+		}
+		edited, second := b.comeBack("edited")
+		edit(second)
+		erased, second := b.comeBack("erased")
+		b.eraseFields(second, "display_name")
+		b.patch(second, `{"fields":{"phone":null}}`)
+		for d, want := range map[deposited]string{edited: "", erased: "display_name"} {
+			if got := b.callErasure("POST", takeBackPath, "", d).ErasedFields; strings.Join(got, " ") != want {
+				t.Errorf("got the erased fields %q, want %q", got, want)
+			}
+		}
+		b.wantValues(map[deposited]string{edited: "Ada edited", erased: "<nil> erased"})
+	})
+}

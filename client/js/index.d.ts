@@ -319,6 +319,7 @@ export interface ErasureStatus {
   former_holders?: string[];
   /** After `takeBack`: the second people, who now await erasure, in the domain of `id`. Move their rows to `id`. */
   taken_from?: string[];
+  erased_fields?: string[];
   /** `takeBack` has scheduled this erasure, and the customer is still stored as the first person. */
   replaced?: boolean;
   /** After `blockSource`: how many logins are blocked. */

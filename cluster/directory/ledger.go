@@ -380,8 +380,11 @@ func (m *Machine) FieldErased(shard cloakroom.ShardID, subject cloakroom.RecordT
 	return 0, false
 }
 
-// FieldErasures returns when each field of a subject was last erased, in unix milliseconds. Like [Machine.FieldErased], it
-// counts only the rows of single fields. It is safe for concurrent use.
+// ReceiptVersion is the [Erasure.Version] of fields that were erased with a receipt. Releases up to 0.11.0 store it, but do not set it.
+var ReceiptVersion = cloakroom.Version([]byte("receipt\x00"))
+
+// FieldErasures returns when each field of a subject was last erased with a receipt, in unix milliseconds. A field's row
+// without [ReceiptVersion] counts only if no later shared row can have split it off. It is safe for concurrent use.
 func (m *Machine) FieldErasures(shard cloakroom.ShardID, subject cloakroom.RecordToken) map[cloakroom.FieldNumber]int64 {
 	fields := m.Load().Schema.Fields
 	times := map[cloakroom.FieldNumber]int64{}
@@ -390,11 +393,20 @@ func (m *Machine) FieldErasures(shard cloakroom.ShardID, subject cloakroom.Recor
 	defer l.mu.Unlock()
 	for _, generation := range l.generations {
 		e := Erasure{Subject: subject, Shard: shard, Generation: generation}
+		var sharedIndex uint64
+		shared := e.row(sharedRow)
+		if at := l.find(shared.key()); at >= 0 {
+			sharedIndex = l.at(at).index()
+		}
 		for i := range fields {
 			number := fields[i].Number
 			r := e.row(number)
-			if at := l.find(r.key()); at >= 0 {
-				times[number] = max(times[number], l.at(at).erasure().At)
+			at := l.find(r.key())
+			if at < 0 {
+				continue
+			}
+			if own := l.at(at).erasure(); own.Version == ReceiptVersion || own.Index > sharedIndex {
+				times[number] = max(times[number], own.At)
 			}
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/node/api"
-	"cloakroom/node/approval"
 	"cloakroom/node/subjects/internal/flags"
 	"cloakroom/node/subjects/internal/store"
 )
@@ -22,7 +21,7 @@ func (r Rights) CancelErasure(ctx context.Context, req *api.Request, id cloakroo
 		return nil, err
 	}
 	p, err := r.s.flags.Find(ctx, c, id)
-	var approved approval.Action
+	var approved allowedTakeBack
 	if err == nil && req.TakeBack {
 		approved, err = r.s.allowTakeBack(ctx, c, &p)
 	}

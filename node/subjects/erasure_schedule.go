@@ -47,6 +47,7 @@ type erasureStatus struct {
 	BlockedSources *int                  `json:"blocked_sources,omitempty"`
 	SecondErased   bool                  `json:"second_erased,omitempty"`
 	TakenFrom      []cloakroom.Pseudonym `json:"taken_from,omitempty"`
+	ErasedFields   []string              `json:"erased_fields,omitempty"`
 	ValueHolders   []cloakroom.Pseudonym `json:"value_holders,omitempty"`
 	FormerHolders  []cloakroom.Pseudonym `json:"former_holders,omitempty"`
 }

@@ -46,50 +46,62 @@ func (s *Service) checkNoSourceTaken(p *flags.Person) error {
 	return nil
 }
 
+// allowedTakeBack is a take-back that has passed its checks.
+type allowedTakeBack struct {
+	action approval.Action
+	erases []string // the fields of the caller's grant whose values are older than a receipt on the other record
+}
+
 // allowTakeBack checks that c may take the sources of a person back, as for replacing a source. It requires an
-// approval and charges the erasure of the successors, but changes no person. It returns the approved action, which is
+// approval and charges the erasure of the successors, but changes no person. The result is
 // zero if the call repeats one that has succeeded.
-func (s *Service) allowTakeBack(ctx context.Context, c *access.Caller, p *flags.Person) (action approval.Action, _ error) {
+func (s *Service) allowTakeBack(ctx context.Context, c *access.Caller, p *flags.Person) (allowed allowedTakeBack, _ error) {
 	if !s.cluster.Directory().Features().TakeBack() {
-		return action, errTakeBackLevel
+		return allowed, errTakeBackLevel
 	}
 	if err := s.flags.CatchUp(ctx); err != nil {
-		return action, err
+		return allowed, err
 	}
 	plan, err := s.mover().Plan(ctx, p.ID)
 	switch {
 	case err != nil:
-		return action, err
+		return allowed, err
 	case p.Record.Erased:
-		return action, errTooLate
+		return allowed, errTooLate
 	case len(plan.Sources) == 0:
-		return action, s.checkNoSourceTaken(p)
+		return allowed, s.checkNoSourceTaken(p)
 	}
 	for _, source := range plan.Sources {
 		isIssuer := func(issuer string) bool { return s.records.IssuerTag(p.ID, []byte(issuer)) == source.Issuer }
 		if !c.CoversIssuer(isIssuer) {
-			return action, errIssuerNotGranted
+			return allowed, errIssuerNotGranted
 		}
 	}
 	if slices.ContainsFunc(plan.Successors, func(other flags.Person) bool { return !other.VisibleTo(c) }) {
-		return action, takeback.ErrOtherPerson
+		return allowed, takeback.ErrOtherPerson
 	}
 	if err := s.mover().Err(&plan); err != nil {
-		return action, err
+		return allowed, err
 	}
-	if err := s.mover().CheckAges(ctx, &plan); err != nil {
-		return action, err
+	outdated, err := s.mover().OutdatedFields(ctx, &plan)
+	if err != nil {
+		return allowed, err
 	}
-	action = takeBackAction(c.Principal, p.ID, plan.Sources)
-	if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
-		return action, err
+	for _, number := range c.Rules.Declared {
+		if outdated.Has(number) && c.Grant.Fields.Has(number) {
+			allowed.erases = append(allowed.erases, c.Rules.ByNumber[number].Name)
+		}
+	}
+	allowed.action = takeBackAction(c.Principal, p.ID, plan.Sources)
+	if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), allowed.action); err != nil {
+		return allowed, err
 	}
 	for _, other := range plan.Successors {
 		if err := s.writer.ChargeErasure(ctx, c, other.ID, &other.Subject); err != nil {
-			return action, err
+			return allowed, err
 		}
 	}
-	return action, nil
+	return allowed, nil
 }
 
 // takeBackAction returns what a second person approves: that the person id gets these sources back.
@@ -110,11 +122,12 @@ func takeBackAction(by string, id cloakroom.Pseudonym, sources []takeback.LostSo
 // takeBack gives p, whose erasure was just cancelled, the sources (logins) that other people have got meanwhile, and
 // updates the status. It uses up the approval of the action.
 func (s *Service) takeBack(ctx context.Context, c *access.Caller, entry audit.Entry, p *flags.Person,
-	action approval.Action, status *erasureStatus) error {
+	allowed allowedTakeBack, status *erasureStatus) error {
 	if err := s.mover().Run(ctx, entry, p.ID, c.EraseDelay()); err != nil {
 		return err
 	}
-	s.spendApproval(ctx, action)
+	s.spendApproval(ctx, allowed.action)
+	status.ErasedFields = allowed.erases
 	now, err := s.store.Find(ctx, c.Rules, nil, p.ID)
 	if err != nil {
 		return err

@@ -28,7 +28,7 @@ func printErasures(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym,
 		for _, first := range status.FormerHolders {
 			fmt.Fprintf(env.Err, "Note: %s has taken over a unique value from %s, which may be another account of the same customer.\n", id, first)
 		}
-		if status.SecondErased && (status.ValueTaken || !status.SourcesTaken) {
+		if status.SecondErased && (len(status.ValueHolders) > 0 || !status.SourcesTaken) {
 			fmt.Fprintf(env.Err, "warning: a second person has taken a unique value or a login from %s, and is erased or awaits erasure. "+
 				"Whoever took a value may have been another customer. If this customer has asked to be erased, schedule this erasure again\n", id)
 		} else if status.SecondErased {
@@ -38,6 +38,10 @@ func printErasures(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym,
 		}
 		if status.BlockedSources != nil && *status.BlockedSources == 0 {
 			fmt.Fprintf(env.Err, "warning: %s has no login, so none was blocked. If they have logged in since their erasure was scheduled, block that new person\n", id)
+		}
+		if len(status.ErasedFields) > 0 {
+			fmt.Fprintf(env.Err, "warning: %s does not get these fields back, because one of the two accounts has a later receipt for them: %s. "+
+				"Ask the customer for values that they have entered since\n", id, cli.Printable(strings.Join(status.ErasedFields, ", ")))
 		}
 		if len(status.TakenFrom) > 0 {
 			fmt.Fprintf(env.Err, "Note: %s gets only the unique values of the second person. What else the customer has entered there is not copied.\n", id)

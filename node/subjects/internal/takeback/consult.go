@@ -9,6 +9,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
 	"cloakroom/node/audittrail"
+	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/flags"
 	"cloakroom/node/subjects/internal/store"
 )
@@ -112,8 +113,9 @@ func (m Mover) Outdated(ctx context.Context, found *Findings, p *flags.Person, v
 	return true, ctx.Err()
 }
 
-// CheckAges returns the error with which [Mover.Outdated] would stop a plan halfway.
-func (m Mover) CheckAges(ctx context.Context, plan *Plan) error {
+// OutdatedFields returns the fields whose values a plan would erase from its person, or not move to them. It fails where
+// [Mover.Outdated] would stop the plan halfway.
+func (m Mover) OutdatedFields(ctx context.Context, plan *Plan) (fields policy.Fields, _ error) {
 	found := m.Consult(&plan.Person, Others{Successors: plan.Successors})
 	rules := m.Access.Rules()
 	for _, p := range append([]flags.Person{plan.Person}, plan.Successors...) {
@@ -125,12 +127,16 @@ func (m Mover) CheckAges(ctx context.Context, plan *Plan) error {
 			}
 			_, v, err := m.ReadValue(ctx, &p, f)
 			if err != nil {
-				return err
+				return fields, err
 			}
-			if _, err := m.Outdated(ctx, &found, &p, &v); err != nil {
-				return err
+			outdated, err := m.Outdated(ctx, &found, &p, &v)
+			if err != nil {
+				return fields, err
+			}
+			if outdated {
+				fields.Add(number)
 			}
 		}
 	}
-	return nil
+	return fields, nil
 }

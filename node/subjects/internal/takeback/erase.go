@@ -46,7 +46,7 @@ func (m *move) repeatErasure(ctx context.Context, rules *access.Rules, f *access
 		SchemaEpoch: rules.View.Schema.Epoch, Fields: []command.Field{{Token: own.Token}}}
 	_, _ = rand.Read(c.Version[:]) // never fails
 	// The row has the time of the receipt. With the present time, a repeated call would take a successor's later value for outdated.
-	row := directory.Erasure{Subject: m.plan.Token, Fields: []cloakroom.FieldNumber{f.Number},
+	row := directory.Erasure{Subject: m.plan.Token, Fields: []cloakroom.FieldNumber{f.Number}, Version: directory.ReceiptVersion,
 		At: m.found.ErasedElsewhere(m.plan.Token, f.Number).UnixMilli()}
 	return m.audited(audittrail.ActionTakeBack, m.plan.ID, f, func() error {
 		result, at, err := m.Store.ProposeOne(ctx, m.plan.Slot, c)

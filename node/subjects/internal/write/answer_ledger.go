@@ -13,6 +13,7 @@ import (
 func (w *write) confirmErasure(ctx context.Context, e directory.Erasure) error {
 	at := w.at[0]
 	if w.Receipt { // a field with a receipt gets its own row, which has the exact index of the erasure
+		e.Version = directory.ReceiptVersion
 		return w.Store.ConfirmErasure(ctx, at, e)
 	}
 	if w.rules.View.Features().SharedLedgerRows() {
