@@ -35,6 +35,8 @@ type Config struct {
 	Moved map[string]string
 	// Linger is the timeout that the node passes to [Node.Leave] before it is removed from its cluster.
 	Linger time.Duration
+	// KeepConnections stops the API from ending a busy connection because of its age.
+	KeepConnections bool
 	// RemovalDelay is how long the node keeps answering at least, between failing its readiness probe and its removal.
 	RemovalDelay time.Duration
 	// Folder holds the node's logs, keyring file and identity. If it is empty, nothing is on disk, and

@@ -13,7 +13,7 @@ import (
 // so its caller stays, unless the operator has turned read replicas on to spread the reads.
 func (n *Node) mayRebalance(caller api.Caller) bool {
 	view := n.cluster.Directory()
-	if view.JoinedNodes() < 2 {
+	if n.cfg.KeepConnections || view.JoinedNodes() < 2 {
 		return false
 	}
 	if view.Settings.ReadReplicas {

@@ -38,6 +38,8 @@ type File struct {
 		Cert, Key string   // PEM files
 		Names     []string // additional hosts in the internal certificate
 		Linger    time.Duration
+
+		KeepConnections bool
 	}
 	Browser struct {
 		Listen    string // host:port; "": off

@@ -47,6 +47,8 @@ func endpointSettings(f *File) []setting {
 
 		{key: "api.linger", value: timeSpan(&f.API.Linger, 0, time.Minute), defaultText: "2s",
 			doc: "How long a stopping node keeps answering after `/readyz` begins to fail, so that callers and load balancers can move elsewhere. It stops sooner if nobody has been connected for half a second."},
+		{key: "api.keep_connections", value: boolean(&f.API.KeepConnections), defaultText: "false",
+			doc: "With `true`, the node does not end busy connections after 30 to 60 seconds. Set it on every node for a caller that pipelines its requests, or that has a large budget behind a [load balancer](../operate/monitoring.md#load-balancers). A new or restarted node then gets only new connections."},
 
 		{key: "browser.listen", value: optional(hostPort(&f.Browser.Listen)),
 			doc: "Where [browsers](../use/browser.md) send their grants. Default: the listener is off. Beyond the loopback interface it needs `browser.tls` or `api.tls`."},

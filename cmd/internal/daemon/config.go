@@ -26,6 +26,7 @@ func (s *server) config() (node.Config, error) {
 		JoinNames: f.JoinNames(), MayLeaveLoopback: s.flags.Advertised, OwnRestore: s.flags.Restored, Setup: s.flags.Setup,
 	}
 	cfg.Network.ZoneUnknown = f.ZoneUnknown
+	cfg.KeepConnections = f.API.KeepConnections
 	if inPod() && s.flags.wait {
 		cfg.RemovalDelay = podRemovalDelay
 	}
