@@ -68,8 +68,9 @@ token on its first run:
 
 Later runs need no token, and the file may be gone. With --wait, as in a
 container, a node with an empty folder waits until you run node init or node join, or
-until a token appears in --join-token-file. A node that was removed then waits for
-another token too, and so does a Kubernetes pod whose token is refused.
+until a token appears in --join-token-file. A node that was removed before its start
+waits for another token too. A running node exits when it is removed, but a Kubernetes
+pod waits then, and also if its token is refused.
 
 With enough shares in --share-file, a node unseals itself after a power cut, without any
 custodian. Anybody who gets those files and the node's folder can read all its data.
@@ -112,7 +113,7 @@ type server struct {
 	running nodefile.File // the configuration in force; only reload uses it after the start
 }
 
-// Run runs a node until ctx ends, or the node is removed. With --wait, a removed node waits to be joined again.
+// Run runs a node until ctx ends, or the node is removed. With --wait, a node that is in no cluster waits to be joined.
 func Run(ctx context.Context, env *cli.Env, flags Options) error {
 	cli.SurviveBrokenPipes()
 	hangup, stop := NotifyHangup()
@@ -238,7 +239,7 @@ func (s *server) serve(ctx context.Context, hangup <-chan os.Signal, fingerprint
 	case <-s.node.Gone():
 		why := s.node.WhyGone() // ErrConflict means that the removal was refused
 		removed := !errors.Is(why, cloakroom.ErrConflict)
-		if s.flags.wait && removed && !errors.Is(why, node.ErrSuperseded) {
+		if s.flags.wait && inPod() && removed && !errors.Is(why, node.ErrSuperseded) {
 			s.noteRemoval()
 		}
 		return &nodeexit.Error{Err: why, Removed: removed}

@@ -22,7 +22,7 @@ const removedAdvice = "this node was removed from the cluster, and waits: join i
 // errNewToken ends a start that another join token may help.
 var errNewToken = errors.New("the join token has changed")
 
-// removedVariable tells the next process that the node was removed while it served. It holds the hash of the join token
+// removedVariable tells the next process that the pod was removed while it served. It holds the hash of the join token
 // that the node had then, which must not undo the removal.
 const removedVariable = "CLOAKROOM_INTERNAL_REMOVED"
 
@@ -91,8 +91,11 @@ func (s *server) startNode(ctx context.Context) error {
 }
 
 // needsToken reports whether a node has ended with err because it is in no cluster, and has no token that works.
-// Outside a pod, a refused token ends the process, because a script may wait for that.
+// Outside a pod, a refused token or the removal of a running node ends the process, because a script may wait for that.
 func (s *server) needsToken(err error) bool {
+	if s.wasReady && !inPod() {
+		return false
+	}
 	if exit, ok := errors.AsType[*nodeexit.Error](err); ok {
 		return exit.Removed || s.needsToken(exit.Err)
 	}

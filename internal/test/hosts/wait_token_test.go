@@ -10,8 +10,7 @@ import (
 	"testing"
 )
 
-// One process goes through all that a pod meets, and never exits.
-func TestANodeThatWaitsJoinsWithEachNewTokenAndOutlivesItsRemoval(t *testing.T) {
+func TestANodeThatWaitsJoinsWithEachNewTokenAndOnlyAPodOutlivesItsRemoval(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, nil)
 	n1 := f.BootstrapThree()
@@ -22,7 +21,9 @@ func TestANodeThatWaitsJoinsWithEachNewTokenAndOutlivesItsRemoval(t *testing.T) 
 		must(t, os.WriteFile(path+".new", []byte(token), 0o600))
 		must(t, os.Rename(path+".new", path))
 	}
-	p := n4.startWith("--wait", "--join-token-file", path)
+	pod := n4.Place.Command(t.Context(), f.Program, "node", "run", "--config", n4.Config(), "--wait", "--join-token-file", path)
+	pod.Env = append(pod.Environ(), "KUBERNETES_SERVICE_HOST=kubernetes")
+	p := n4.start(pod)
 	awaitLog := func(text string, count int) {
 		t.Helper()
 		Await(t, defaultTimeout, func() error {
@@ -42,27 +43,47 @@ func TestANodeThatWaitsJoinsWithEachNewTokenAndOutlivesItsRemoval(t *testing.T) 
 	mount(unreachable)
 	p.AwaitLine(t, "was not let in", defaultTimeout)
 
-	for i, join := range []func(){
-		func() { mount(n1.Do("operator", "join-token", "create")) },
-		func() { mount(n1.Do("operator", "join-token", "create")) },
-		func() { f.Do("node", "join", "--config", n4.Config(), "--join-token-file", f.JoinToken(n1, "n4")) },
-	} {
-		join()
-		awaitLog("node ready", i+1)
+	removeWhenReady := func(count int) {
+		t.Helper()
+		awaitLog("node ready", count)
 		n1.Do("operator", "health", "--wait", "--nodes", "4")
 		served(n4)
-		if i == 0 {
-			mount(n1.Do("operator", "join-token", "create")) // it must not undo the removal
-		}
 		n1.Do("operator", "nodes", "drain", "n4")
 		n1.Do("operator", "nodes", "remove", "n4")
-		awaitLog("by lowering replicas", i+1)
+	}
+	awaitWaiting := func() {
+		t.Helper()
+		awaitLog("by lowering replicas", 1)
 		if out, _, code := f.Try(append([]string{"health", "--node"}, n4.At("operator")[:2]...)...); code != 3 || !strings.Contains(out, "was removed") {
 			t.Errorf("health at the removed node: exit code %d: %s", code, out)
 		}
 	}
+	mount(n1.Do("operator", "join-token", "create"))
+	awaitLog("node ready", 1)
+	mount(n1.Do("operator", "join-token", "create")) // it must not undo the removal
+	removeWhenReady(1)
+	awaitWaiting()
+	mount(n1.Do("operator", "join-token", "create"))
+	awaitLog("node ready", 2)
+
+	// Outside a pod, a removal ends the process, and only the next start waits.
 	n4.stop()
-	n4.startWith("--wait", "--join-token-file", path).AwaitLine(t, "by lowering replicas", defaultTimeout)
+	p = n4.startWith("--wait", "--join-token-file", path)
+	for _, join := range []func(){
+		func() { mount(n1.Do("operator", "join-token", "create")) },
+		func() { f.Do("node", "join", "--config", n4.Config(), "--join-token-file", f.JoinToken(n1, "n4")) },
+		nil,
+	} {
+		removeWhenReady(1)
+		if code := p.AwaitEnd(t, defaultTimeout); code != 1 {
+			t.Errorf("a removed node outside a pod: exit code %d, want 1", code)
+		}
+		p = n4.startWith("--wait", "--join-token-file", path)
+		awaitWaiting()
+		if join != nil {
+			join()
+		}
+	}
 	n4.stop()
 	if code := n4.Start(path).AwaitEnd(t, defaultTimeout); code != 1 {
 		t.Errorf("without --wait: exit code %d, want 1", code)
