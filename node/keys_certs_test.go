@@ -1,9 +1,11 @@
 package node_test
 
 import (
+	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"fmt"
@@ -210,4 +212,16 @@ func TestJoinerGetsNoCertificateForOtherHosts(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAMemberShowsItsSavedCertificateBeforeItRuns(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newCluster(t, options{nodes: 1, disk: "continuous"}).list()[0]
+		want := leaf(t, h.node)
+		h.close()
+		shown := must[*tls.Certificate](t)(openNode(t, h.cfg).node.Membership().TLS().GetCertificate(&tls.ClientHelloInfo{}))
+		if !bytes.Equal(shown.Certificate[0], want.Raw) {
+			t.Error("the operator port shows another certificate than the saved one")
+		}
+	})
 }

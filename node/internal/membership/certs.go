@@ -31,6 +31,7 @@ type Certificates struct {
 	installMu sync.Mutex            // held while a certificate is replaced, because a start and Run may both renew
 	own       atomic.Pointer[chain] // nil until the node has a certificate
 	api       atomic.Pointer[chain] // certificate for the same key under the P-256 root; the cluster port never uses it
+	saved     *chain                // node.crt as the start found it; callers get it until own is set
 
 	unsaved     atomic.Bool // own could not be saved to the folder
 	renewFailed atomic.Bool
@@ -67,6 +68,13 @@ func (m *Certificates) load() error {
 		return errNoCertificate
 	}
 	return m.signOwn()
+}
+
+// loadSaved reads node.crt, so that callers can verify a member before [Certificates.Open], which reports a faulty file.
+func (m *Certificates) loadSaved() {
+	if text, err := m.node.Folder.Certificate(); err == nil {
+		m.saved, _ = parseChain(m.key, text)
+	}
 }
 
 // SigningRequest returns a certificate request, in DER, which proves that this node has its TLS key, and

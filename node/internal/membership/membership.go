@@ -68,6 +68,7 @@ func New(cfg Config) (c Components, err error) {
 		return Components{}, err
 	}
 	if cfg.Node.Folder != nil {
+		c.Certs.loadSaved()
 		c.Certs.loadAPICertificate()
 	}
 	return c, nil

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -20,7 +21,7 @@ import (
 // Certificate returns the node's newest certificate, followed by the cluster's root. It can be used as
 // tls.Config.GetCertificate.
 func (m *Certificates) Certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-	own := m.own.Load()
+	own := cmp.Or(m.own.Load(), m.saved)
 	if own == nil {
 		return nil, errNoCertificate
 	}
