@@ -185,6 +185,7 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 		if f.share == "" && !banner.HasShareCommand && f.joinToken == "" {
 			fmt.Fprintf(env.Err, "The folder has no share. To start with your copy, add --share-file. Unless other nodes have the keys, this one waits for: cloakroom unseal --addr %s\n", connect.LocalAddress(file.Operator.Listen))
 		}
+		f.warnOfOpenPorts(env, file)
 		return f.adjust(env, file)
 	}
 	run.Ready = func(ctx context.Context, s *daemon.Running) error {

@@ -101,6 +101,16 @@ func (f upFlags) openPorts(file *nodefile.File) map[string]string {
 	return values
 }
 
+// warnOfOpenPorts says that --advertise has opened the ports on all interfaces, if its loopback address suggests otherwise.
+func (f upFlags) warnOfOpenPorts(env *cli.Env, file *nodefile.File) {
+	advertisesLoopback := connect.IsLoopback(net.JoinHostPort(f.advertise, "0"))
+	listensEverywhere := connect.LocalAddress(file.Cluster.Listen) != file.Cluster.Listen
+	if advertisesLoopback && listensEverywhere && f.listen == "" {
+		fmt.Fprintf(env.Err, "Warning: --advertise opens the node's three ports on all interfaces, although %s is a loopback address. "+
+			"To close them to other machines, put that address into each `listen` in %s, and restart.\n", f.advertise, file.Path)
+	}
+}
+
 // saveAddresses applies --advertise and --api-name to the file of an existing node. It saves nothing that the
 // node cannot start with.
 func (f upFlags) saveAddresses(env *cli.Env, path string) error {
