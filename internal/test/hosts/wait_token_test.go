@@ -21,9 +21,8 @@ func TestANodeThatWaitsJoinsWithEachNewTokenAndOnlyAPodOutlivesItsRemoval(t *tes
 		must(t, os.WriteFile(path+".new", []byte(token), 0o600))
 		must(t, os.Rename(path+".new", path))
 	}
-	pod := n4.Place.Command(t.Context(), f.Program, "node", "run", "--config", n4.Config(), "--wait", "--join-token-file", path)
-	pod.Env = append(pod.Environ(), "KUBERNETES_SERVICE_HOST=kubernetes")
-	p := n4.start(pod)
+	p := n4.start(n4.Place.Command(t.Context(), "env", "KUBERNETES_SERVICE_HOST=kubernetes",
+		f.Program, "node", "run", "--config", n4.Config(), "--wait", "--join-token-file", path))
 	awaitLog := func(text string, count int) {
 		t.Helper()
 		Await(t, defaultTimeout, func() error {
