@@ -45,7 +45,8 @@ const warned = new Set();
 
 /**
  * Warns once of each option that the call does not know, and returns the options to use. An unknown option that looks
- * like a consistency makes a read linearizable. It does not throw, because released programs pass such options.
+ * like a consistency makes a read linearizable, unless it names the lease read or the caller has set `linearizable`.
+ * It does not throw, because released programs pass such options.
  * @template T
  * @param {keyof typeof KNOWN} call
  * @param {T} options
@@ -56,13 +57,16 @@ function checkOptions(call, options) {
   const known = KNOWN[call];
   if (typeof options === "string") warnOnce(`${call} ignores a string in place of its options`);
   if (!options || typeof options !== "object") return options;
+  const given = /** @type {Record<string, unknown>} */ (options);
+  const mayGuess = known.includes("linearizable") && given.linearizable === undefined;
   let used = options;
   for (const name of Object.keys(options)) {
     if (known.includes(name)) continue;
-    const value = /** @type {Record<string, unknown>} */ (options)[name];
+    const value = given[name];
     if (value === undefined) continue;
     const unknown = `${call} has no option ${LIKE_OPTION.test(name) ? `"${name}"` : "of such a name"}`;
-    if (value && LIKE_CONSISTENCY.test(name) && known.includes("linearizable")) {
+    const isLease = typeof value === "string" && value.toLowerCase() === "lease";
+    if (mayGuess && value && !isLease && LIKE_CONSISTENCY.test(name)) {
       warnOnce(`${unknown}, and takes it for "linearizable"`);
       used = { ...options, linearizable: true };
     } else {

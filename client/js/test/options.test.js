@@ -53,6 +53,24 @@ test("a misspelt consistency warns, and gets the stricter read", async (t) => {
   assert.equal(warned()[0], 'names has no option "linearisable", and takes it for "linearizable"');
 });
 
+test("the consistency `lease` warns once, and no guess overrides `linearizable`", async (t) => {
+  const warned = warnings(t);
+  const node = await fake(t, everyoneIsAda);
+  const client = connect(t, [node]);
+  for (const [options, want] of [
+    [{ consistency: "lease" }, undefined],
+    [{ consistency: "Lease" }, undefined],
+    [{ consistency: "lease", linearizable: false }, undefined],
+    [{ consistency: "lease", linearizable: true }, "linearizable"],
+    [{ consistency: "strong", linearizable: false }, undefined],
+  ]) {
+    assert.equal(await client.name(ID, options), "Ada");
+    assert.equal(node.requests.at(-1).headers["cloakroom-consistency"], want, JSON.stringify(options));
+  }
+  assert.equal(warned().length, 1);
+  assert.match(warned()[0], /^names has no option "consistency", and ignores it/);
+});
+
 test("every call warns of an unknown option, and quotes no data", async (t) => {
   const warned = warnings(t);
   const client = connect(t, [await fake(t, problem(403, "denied"))]);
