@@ -3,7 +3,8 @@
 import os
 import random
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any
 from unittest import mock
 
@@ -51,6 +52,41 @@ def search(model: Any, fields: Sequence[str], text: str) -> tuple[set[int], list
 def create(people: Sequence[dict[str, Any]]) -> None:
     for model in PlainContact, PersonContact:
         model.objects.bulk_create(model(pk=pk, **values) for pk, values in enumerate(people, 1))
+
+
+@contextmanager
+def counted_people() -> Iterator[set[str]]:
+    """Yield the set of the people who count against the budget."""
+
+    def send(cluster: Cluster, call: Any) -> Any:
+        answer = original(cluster, call)
+        counted.update(answer.body.get("ids", ()), answer.body.get("subjects", ()))
+        return answer
+
+    original = Cluster.send
+    counted: set[str] = set()
+    with mock.patch.object(Cluster, "send", send):
+        yield counted
+
+
+class Namesakes(TestCase):
+    def test_a_full_name_costs_its_hits_and_the_firms_of_that_name(self) -> None:
+        choose = random.Random(SEED).choice
+        firsts = [a + b for a in ("Bex", "Dov", "Fyn", "Gus", "Pyx") for b in ("ka", "lu", "mo", "pe", "wy")]
+        lasts = [a + b for a in ("Holt", "Wick", "Zumb", "Jurt") for b in ("by", "ux", "itz", "ock", "yth")]
+        people = [{"first_name": first, "last_name": last, "company": ""} for first in firsts for last in lasts]
+        firms = [choose(people) for _ in range(30)]
+        for firm in firms:
+            firm["company"] = f"{choose(lasts)} Ltd"
+        create(people)
+        for fields in ("first_name", "last_name", "company"), ("first_name", "last_name", "=email", "company"):
+            for firm in firms[:10]:
+                last = firm["company"].removesuffix(" Ltd")
+                text = f"{firm['first_name']} {last}"
+                want = search(PlainContact, fields, text)
+                with counted_people() as counted:
+                    self.assertEqual(search(PersonContact, fields, text), want, text)
+                self.assertLessEqual(len(counted), 1 + PlainContact.objects.filter(company__contains=last).count())
 
 
 class RandomSearches(TestCase):
@@ -168,15 +204,8 @@ class Searches(TestCase):
         self.assertEqual(self.found("Ida Larch", fields), set())
 
     def test_a_common_word_does_not_use_up_the_budget(self) -> None:
-        def send(cluster: Cluster, call: Any) -> Any:
-            answer = original(cluster, call)
-            counted.update(answer.body.get("ids", ()), answer.body.get("subjects", ()))
-            return answer
-
-        original = Cluster.send
         for text, want in ("example.org Birch", 2), ("Nagel example.org Birch", 1), ("Oak Ltd", 300), ("Ida Oak", 0):
-            counted: set[str] = set()
-            with mock.patch.object(Cluster, "send", send):
+            with counted_people() as counted:
                 self.assertEqual(len(self.found(text)), want, text)
             self.assertLessEqual(len(counted), 10, text)
 
@@ -210,6 +239,13 @@ class Searches(TestCase):
         row.last_name = "Fenn"
         row.save()
         self.assertEqual([self.found("Fenn Birch"), self.found("Nagel Birch")], [{1}, set()])
+
+    def test_a_pending_value_is_found_with_a_stored_one(self) -> None:
+        PersonContact.objects.filter(pk=3).update(company="Fenn Ltd")
+        row = PersonContact.objects.get(pk=1)
+        row.last_name = "Fenn"
+        row.save()
+        self.assertEqual(self.found("Ida Fenn"), {1})
 
     def test_a_restricted_person_is_found_only_by_columns(self) -> None:
         row = PersonContact.objects.create(pk=1000, last_name="Quell", company="Elm")

@@ -6,6 +6,9 @@ that answers most searches. What remains are the rows whose words are spread ove
 A complete search for each word would find them, but "Nagel gmail.com" would count half of the people against the
 budget. So each word is searched with a growing limit, until few enough rows remain. Only their values are read, and
 compared here with all words, which also serves the words that are too short for a node.
+
+If one request covers the personal fields, only the rows with a word in a column remain. So those are read instead, as
+soon as they cost no more than the next round of searches.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -19,7 +22,7 @@ from .. import CloakroomError
 from . import _connection
 from ._admin_sources import Source, is_number
 from ._connection import BadInputError, batched, check_count
-from ._pending import read_current
+from ._pending import UPDATE, PendingWrite, read_current
 
 _FIRST_LIMIT = 4
 _GROWTH = 4
@@ -43,6 +46,7 @@ class Search:
         self, queryset: Any, sources: Sequence[Source], text: str, condition: Callable[[str], Condition]
     ) -> None:
         self.warnings: dict[Source | None, str] = {}
+        self.over_budget: CloakroomError | None = None
         self._db = queryset.db
         self._text = text
         self._sources = sources
@@ -73,8 +77,13 @@ class Search:
         except CloakroomError as error:
             if error.code not in ("too-many", "too-short", "budget"):
                 raise
+            self._note_budget(error)
             self.warnings[None] = f"Rows that have the words in different fields may be missing: {error}"
         return found
+
+    def _note_budget(self, error: CloakroomError) -> None:
+        if error.code == "budget":
+            self.over_budget = error
 
     def _find_whole_text(self, source: Source) -> None:
         if source.indexed and source.lookup in ("startswith", "endswith"):
@@ -82,22 +91,33 @@ class Search:
         try:
             self._whole[source] = set(source.find(self._db, self._text))
         except CloakroomError as error:
-            if error.code not in _REFUSALS:
+            if error.code not in (*_REFUSALS, "budget"):
                 raise
+            self._note_budget(error)
             self.warnings[source] = f"{', '.join(source.fields)} was not searched: {error}"
             self._too_many |= error.code == "too-many"
 
     def _may_find_more(self) -> bool:
         """Report whether a row can match without having the whole text in its columns or in one source."""
-        if self._too_many or self._is_one_phone_number():
+        if self._too_many or self.over_budget or self._is_one_phone_number():
             return False
-        if any(source.lookup in ("startswith", "endswith") for source in self._indexed):
+        if self._compares_ends():
             return True
         has_exact_source = any(source.lookup == "exact" for source in self._indexed)
         text = self._text if has_exact_source else self._text.strip()
         if not self._indexed or self._words == [text]:
             return False
-        if self._rows.filter(Q(*self._columns.values(), _connector=Q.OR)).exists():
+        return self._with_a_word_in_a_column().exists() or self._needs_single_words()
+
+    def _compares_ends(self) -> bool:
+        return any(source.lookup in ("startswith", "endswith") for source in self._indexed)
+
+    def _with_a_word_in_a_column(self) -> Any:
+        return self._rows.filter(Q(*self._columns.values(), _connector=Q.OR))
+
+    def _needs_single_words(self) -> bool:
+        """Report whether the search for the whole text can miss a row that has all words in personal fields."""
+        if self._compares_ends():
             return True
         holders = self._indexed if len(self._indexed) == 1 else list(filter(self._may_have_a_word, self._indexed))
         return len(holders) > 1 or not all(map(self._whole_text_suffices, holders))
@@ -109,7 +129,8 @@ class Search:
         return has_groups and is_number(self._text) and searches_phones
 
     def _may_have_a_word(self, source: Source) -> bool:
-        if len(self._words) > _MAX_SEARCHED_WORDS:
+        has_whole_text = source.lookup == "contains" and bool(self._whole.get(source))
+        if has_whole_text or len(self._words) > _MAX_SEARCHED_WORDS:
             return True
         return any(self._find_word(source, word, _FIRST_LIMIT) != [] for word in self._words)
 
@@ -146,8 +167,14 @@ class Search:
         """Return few rows, among which are all that need a personal value to match."""
         in_columns = self._rows.filter(*self._columns.values()).values("pk")
         words = self._words[:_MAX_SEARCHED_WORDS]
-        keys = dict.fromkeys(source.key for source in self._indexed)
+        only_initials = all(len(word) == 1 and word.isascii() for word in words)  # they get the warning below
+        remaining = None
+        if not only_initials and not self._needs_single_words():
+            remaining = self._beyond_whole_text().exclude(pk__in=in_columns)
         for limit in _limits():
+            cost_of_searches = min((limit + 1) * len(words), _connection.MAX_PEOPLE)
+            if remaining is not None and self._has_at_most(remaining, cost_of_searches):
+                return remaining
             complete: list[str] = []
             for word in words:
                 if not all(self._find_word(source, word, limit) is not None for source in self._indexed):
@@ -157,11 +184,22 @@ class Search:
                     complete.pop()
                     continue
                 candidates = self._having(complete, self._hits).exclude(pk__in=in_columns)
-                if candidates.values_list(*keys).distinct()[: limit + 1].count() <= limit:
+                if self._has_at_most(candidates, limit):
                     return candidates
         if {word for _, word in self._refused} == set(words):
             raise BadInputError("too-short", "no word can be searched alone: type a longer one")
         raise BadInputError("too-many", f"more than {_connection.MAX_PEOPLE} people match: narrow the query")
+
+    def _beyond_whole_text(self) -> Any:
+        """Return the rows with a word in a column, or with a pending value, which a node keeps apart from the rest."""
+        fields = [name for source in self._indexed for name in source.fields]
+        pending = PendingWrite.objects.using(self._db).filter(action=UPDATE, field__in=fields).values("person")
+        changed = [Q(**{f"{source.key}__in": pending}) for source in self._indexed]
+        return self._rows.filter(Q(*self._columns.values(), *changed, _connector=Q.OR))
+
+    def _has_at_most(self, rows: Any, people: int) -> bool:
+        keys = dict.fromkeys(source.key for source in self._indexed)
+        return rows.values_list(*keys).distinct()[: people + 1].count() <= people
 
     def _hits_of(self, words: Sequence[str]) -> list[list[UUID]]:
         return [self._hits[source, word] for source in self._indexed for word in words]

@@ -8,6 +8,7 @@ from django.contrib.admin.utils import lookup_spawns_duplicates
 from django.db.models import Q
 
 from .._errors import hides_variables
+from ._admin_budget import explain_refusals, is_autocomplete
 from ._admin_search import Condition, Search
 from ._admin_sources import personal_field, split_fields
 from .forms import PersonChoiceField, PersonMultipleChoiceField
@@ -16,6 +17,11 @@ from .models import PersonModel
 
 class PersonAdmin(admin.ModelAdmin):
     """For a PersonModel, and for a model that refers to one."""
+
+    def __init__(self, model: Any, admin_site: Any) -> None:
+        super().__init__(model, admin_site)
+        if isinstance(admin_site, admin.AdminSite):
+            explain_refusals(admin_site)
 
     def get_list_display(self, request: Any) -> Any:
         columns = super().get_list_display(request)
@@ -44,6 +50,8 @@ class PersonAdmin(admin.ModelAdmin):
         plain.get_search_fields = lambda request: columns
         search = Search(queryset, sources, search_term, lambda word: _condition(plain, request, queryset, word))
         found = search.run()
+        if search.over_budget and is_autocomplete(request):  # a warning would appear only on the next page
+            raise search.over_budget
         if columns:
             rows, _ = super(PersonAdmin, plain).get_search_results(request, queryset, search_term)
             found |= Q(pk__in=rows.values("pk"))
