@@ -69,6 +69,18 @@ test("a name is inserted once, as it is", async () => {
   assert.deepEqual(await revealMarkers(client, [withAda("%,%")], [ada], { format }), [`${link},${link}`]);
 });
 
+test("a name with a direction is isolated, after the format has got it unchanged", async () => {
+  for (const [name, inside] of vectors.isolatedNames) {
+    const id = await add(name);
+    const texts = [`@${toMarker(id)}s 3`];
+    assert.deepEqual(await revealMarkers(client, texts, [id]), [`@\u2068${inside}\u2069s 3`]);
+    const format = (given) => `<b>${given === name}</b>`;
+    assert.deepEqual(await revealMarkers(client, texts, [id], { format }), ["@\u2068<b>true</b>\u2069s 3"]);
+  }
+  const other = await add("Zoë 森川 😀");
+  assert.deepEqual(await revealMarkers(client, [toMarker(other)], [other]), ["Zoë 森川 😀"]);
+});
+
 test("a refusal or an outage gives labels", async (t) => {
   for (const answer of [problem(429, "budget"), hangUp]) {
     const errors = [];
@@ -107,7 +119,8 @@ test("a mistake in the people or the format has a message", async (t) => {
 });
 
 test("a long text of tags that never close is left as it is", async () => {
-  const texts = ["<a ", '<a "', `<a"'`, `<a"<a'`, '""'].map((piece) => withAda(`% <a ${piece.repeat(200_000)}`));
+  const pieces = ["<a ", '<a "', `<a"'`, `<a"<a'`, '""', '<a x="', " ", "/", "x-", "a@b"];
+  const texts = pieces.map((piece) => withAda(`% <a ${piece.repeat(200_000)}, %`));
   const got = await revealMarkers(client, texts, [ada]);
-  assert.ok(got.every((text, i) => text === texts[i].replace(toMarker(ada), "Ada")));
+  assert.ok(got.every((text, i) => text === texts[i].replaceAll(toMarker(ada), "Ada")));
 });

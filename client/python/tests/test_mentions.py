@@ -76,8 +76,8 @@ class Mentions(Case):
         self.assertEqual(got, [label(self.ada, "Guest")])
 
     def test_a_long_text_of_tags_that_never_close_is_left_as_it_is(self):
-        for piece in "<a ", '<a "', "<a\"'", "<a\"<a'", '""':
-            text = "% <a " + piece * 200_000
+        for piece in "<a ", '<a "', "<a\"'", "<a\"<a'", '""', '<a x="', " ", "/", "x-", "a@b":
+            text = "% <a " + piece * 200_000 + ", %"
             got = self.client.reveal_markers([self.with_ada(text)], [self.ada])
             self.assertTrue(got == [text.replace("%", "Ada")], piece)
 
@@ -91,6 +91,16 @@ class Mentions(Case):
 
         got = self.client.reveal_markers([self.with_ada("%,%")], [self.ada], format=link)
         self.assertEqual(got, [f"{link('Ada', self.ada)},{link('Ada', self.ada)}"])
+
+    def test_a_name_with_a_direction_is_isolated_after_the_format_has_got_it_unchanged(self):
+        for name, inside in VECTORS["isolatedNames"]:
+            id = self.add(name)
+            texts = [f"@{to_marker(id)}s 3"]
+            self.assertEqual(self.client.reveal_markers(texts, [id]), [f"@\u2068{inside}\u2069s 3"])
+            got = self.client.reveal_markers(texts, [id], format=lambda given, _, name=name: f"<b>{given == name}</b>")
+            self.assertEqual(got, ["@\u2068<b>True</b>\u2069s 3"])
+        other = self.add("Zoë 森川 😀")
+        self.assertEqual(self.client.reveal_markers([to_marker(other)], [other]), ["Zoë 森川 😀"])
 
     def test_a_refusal_or_an_outage_gives_labels(self):
         for answer in problem(429, "budget"), hang_up:

@@ -2,17 +2,27 @@
 
 import re
 import warnings
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import chain
 
+from ._html_tags import tag_ranges
 from ._ids import canonical, from_marker, label
 
-_HTML_TAG = r"""<[a-z][^<>"']*(?:(?:"[^"]*"|'[^']*')[^<>"']*)*>"""
 _URL_REST = r"(?:://|\bwww\.)[!-;=?-~]*"  # it ends at a space, at an angle bracket, or with the ASCII
+_WORD = r"(?<![a-z0-9])ck[a-z2-7]{26}(?![a-z0-9])"
+# After an @ it can have an ending, as in the German "@Adas", unless it begins the host of an e-mail address.
+_MENTION = r"(?<=@)(?!(?<=[a-z0-9]@)[a-z0-9-]*\.[a-z])ck[a-z2-7]{26}"
 # With an @ and a host after it, a marker is an e-mail alias.
-_MARKER = r"(?<![a-z0-9])(ck[a-z2-7]{26})(?![a-z0-9]|@[a-z0-9-]{1,63}\.[a-z])"
-# Tags and URLs match too, so that the markers in them are passed over. A name there could reach another server.
-_TOKEN = re.compile("|".join([_HTML_TAG, _URL_REST, _MARKER]), re.ASCII | re.IGNORECASE)
+_NO_ALIAS = r"(?![a-z0-9]*@[a-z0-9-]{1,63}\.[a-z])"
+# URLs match too, so that the markers in them are passed over. A name there could reach another server.
+_TOKEN = re.compile(f"{_URL_REST}|({_WORD}|{_MENTION}){_NO_ALIAS}", re.ASCII | re.IGNORECASE)
+# The blocks of the right-to-left scripts, and the direction marks.
+_RIGHT_TO_LEFT = re.compile(
+    r"[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\U00010800-\U00010fff\U0001e800-\U0001efff\u200e\u200f]"
+)
+# Embeddings, overrides and isolates. They can end an isolate early, or keep it open.
+_BIDI_CONTROLS = re.compile(r"[\u202a-\u202e\u2066-\u2069]")
+_PARAGRAPH_ENDS = re.compile(r"[\n\r\x1c-\x1e\x85\u2029]")  # each of them ends an isolate
 _MAX_PEOPLE_IN_TEXT = 100  # so one text can neither use up a budget nor overflow the caller's query
 
 Format = Callable[[str, str], str]
@@ -39,13 +49,12 @@ class MarkedTexts:
         return [id for id in self._mentioned if id in allowed]
 
     def replace(self, names: Mapping[str, str], noun: str, format: Format | None) -> list[str]:
-        def shown(token: re.Match[str]) -> str:
-            if not (id := _pseudonym(token)):
-                return token[0]
+        def show(id: str) -> str:
             name = names.get(id) or label(id, noun)
-            return format(name, id) if format else name
+            shown = format(name, id) if format else name
+            return _isolate(shown) if _has_direction(name) else shown
 
-        return [text and _TOKEN.sub(shown, text) for text in self.texts]
+        return [text and _replace_markers(text, show) for text in self.texts]
 
 
 def check_people(people: object) -> None:
@@ -61,11 +70,42 @@ def _pseudonym(token: re.Match[str]) -> str | None:
         return None
 
 
+def _markers_in(text: str) -> Iterator[tuple[str, int, int]]:
+    """Yield the pseudonym, start and end of each marker that is outside of tags, URLs and e-mail addresses."""
+    tags = tag_ranges(text)
+    tag: tuple[int, int] | None = (0, 0)
+    for token in _TOKEN.finditer(text):
+        if not (id := _pseudonym(token)):
+            continue
+        while tag and tag[1] <= token.start():
+            tag = next(tags, None)
+        if not tag or token.start() < tag[0]:
+            yield id, token.start(), token.end()
+
+
+def _replace_markers(text: str, show: Callable[[str], str]) -> str:
+    parts: list[str] = []
+    done = 0
+    for id, start, end in _markers_in(text):
+        parts += text[done:start], show(id)
+        done = end
+    return "".join([*parts, text[done:]])
+
+
+def _has_direction(name: str) -> bool:
+    return bool(_RIGHT_TO_LEFT.search(name) or _BIDI_CONTROLS.search(name))
+
+
+def _isolate(shown: str) -> str:
+    """Keep a name from reordering the text around it."""
+    inside = _PARAGRAPH_ENDS.sub(" ", _BIDI_CONTROLS.sub("", shown))
+    return f"\u2068{inside}\u2069"
+
+
 def _first_people(text: str) -> Iterable[str]:
     ids: dict[str, None] = {}
-    for token in _TOKEN.finditer(text):
-        if id := _pseudonym(token):
-            ids[id] = None
+    for id, _, _ in _markers_in(text):
+        ids[id] = None
         if len(ids) == _MAX_PEOPLE_IN_TEXT:
             break
     return ids

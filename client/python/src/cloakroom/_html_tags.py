@@ -1,0 +1,45 @@
+"""Finds the parts of a text where a name would land in an HTML attribute.
+
+It splits tags as a browser does, and reads the text once, whatever is left unclosed. html-tags.js in the Node.js client
+follows the same rules.
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+
+_TAG_START = re.compile(r"</?(?P<name>[a-zA-Z][^\t\n\f\r />]*)")
+_ATTRIBUTE = re.compile(
+    r"[\t\n\f\r /]*(?P<name>[^\t\n\f\r />][^\t\n\f\r />=]*)"
+    r"""(?:[\t\n\f\r ]*=[\t\n\f\r ]*(?P<value>(?P<quoted>"[^"]*"|'[^']*')|[^\t\n\f\r >]*))?"""
+)
+_TAG_END = re.compile(r"[\t\n\f\r /]*>")
+_USUAL_NAME = re.compile(r"[@:]?[a-z_](?:[\w:.-]*\w)?", re.ASCII | re.IGNORECASE)
+
+
+def tag_ranges(text: str) -> Iterator[tuple[int, int]]:
+    """Yield the start and end of each tag, in order.
+
+    Of prose such as "a<b, so x -> y", yield only the attribute values that a browser would see.
+    """
+    end = 0
+    while start := _TAG_START.search(text, end):
+        end = start.end()
+        attributes: list[re.Match[str]] = []
+        while attribute := _ATTRIBUTE.match(text, end):
+            attributes.append(attribute)
+            end = attribute.end()
+        closed = _TAG_END.match(text, end)
+        if closed and _is_tag(start["name"], attributes):
+            yield start.start(), end
+        else:
+            yield from (one.span("value") for one in attributes if one["value"] and (closed or one["quoted"]))
+
+
+def _is_tag(name: str, attributes: Sequence[re.Match[str]]) -> bool:
+    """A tag is well-formed, or begins as `<a href=x` does."""
+    # A quote with a > in it may have begun in an HTML comment, and so hide the start of a real tag.
+    if any(">" in (one["value"] or "") for one in attributes):
+        return True
+    well_formed = [bool(_USUAL_NAME.fullmatch(one["name"])) and one["value"] != "" for one in attributes]
+    begins_with_value = bool(attributes and well_formed[0] and attributes[0]["value"])
+    return bool(_USUAL_NAME.fullmatch(name)) and (begins_with_value or all(well_formed))
