@@ -41,6 +41,7 @@ type Client struct {
 	token      *tokenSource
 	writes     ownWrites
 	breaker    breaker
+	background backgroundReads
 	latency    latency
 	closing    context.Context // ends the trials whose pages have left
 	endTrials  context.CancelFunc

@@ -29,6 +29,7 @@ type scenario struct {
 	frozenUntil time.Duration
 	calls       [][]string
 	start       time.Time
+	open        atomic.Int64 // requests that are under way
 }
 
 type phase struct {
@@ -137,6 +138,12 @@ func (s *scenario) run(t *testing.T) {
 // check makes the call of a line at its time.
 func (s *scenario) check(t *testing.T, c *Client, at time.Duration, words []string) {
 	<-time.After(at)
+	if words[0] == "open" {
+		if open := s.open.Load(); !inRange(time.Duration(open)*ms, words[2]) {
+			t.Errorf("%s at %v: got %d", words, at, open)
+		}
+		return
+	}
 	var requests atomic.Int64
 	ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), requestsKey{}, &requests), s.timeout)
 	defer cancel()
@@ -173,6 +180,8 @@ func (s *scenario) behaviour(node int, now time.Duration) (kind string, at time.
 
 func (s *scenario) RoundTrip(req *http.Request) (*http.Response, error) {
 	req.Body.Close()
+	s.open.Add(1)
+	defer s.open.Add(-1)
 	req.Context().Value(requestsKey{}).(*atomic.Int64).Add(1)
 	kind, at := s.behaviour(int(req.URL.Host[0]-'a'), time.Since(s.start))
 	select {

@@ -69,8 +69,10 @@ func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page,
 // says. It is faster than [Client.ResolveText], because it builds no map for each person.
 //
 // Even with an error, the list has a name or a [Label] for every id. Once all nodes are known to hang, a call
-// waits for at most a second, and most return labels and an [UnreachableError] at once. One call in five seconds
-// leaves its requests running, so [Config.TokenFunc] and [Config.Transport] may be in use after it has returned.
+// waits for at most a second, and most return labels and an [UnreachableError] at once. In an outage, the client
+// continues or repeats a call's read in the background, with the values of ctx. So [Config.TokenFunc] and
+// [Config.Transport] may be in use after the call has returned.
+// [Client.Close] cancels those reads, but does not wait for them.
 func (c *Client) Names(ctx context.Context, ids []string, field, noun string, q Query) ([]string, error) {
 	q.Fields = []string{field}
 	parsed, names := parseIDs(ids), make([]string, len(ids))

@@ -46,11 +46,14 @@ func (c *Client) repeatProbe() {
 	}
 }
 
-// sendProbe returns when the time of the probe is over, or at Close. It uses only the values of ctx.
+// sendProbe returns when the time of the probe is over, when newer reads need its place, or at Close.
+// It uses only the values of ctx.
 func (c *Client) sendProbe(ctx context.Context, probe call) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(c.closing, cancel)()
+	done := c.background.add(cancel, true)
+	defer done()
 	probe.begun = time.Now()
 	probe.failed = &failedAttempts{}
 	c.lookUp(ctx, briefTime/2)

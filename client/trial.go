@@ -56,8 +56,11 @@ func (c *Client) sendTrial(ctx context.Context, page *call, t *trial) (*reply, e
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	call := page.asTrial(t)
 	ended := make(chan outcome, 1)
-	// The trial's time ends it, or Close. Close does not wait, because the caller's token function may hang.
+	done := c.background.add(cancel, false)
+	// The trial's time ends it, or newer reads, or Close.
+	// Close does not wait, because the caller's token function may hang.
 	go func() {
+		defer done()
 		defer cancel()
 		ended <- c.runTrial(background, call, wait/2)
 		endWait()
@@ -87,7 +90,7 @@ func (c *Client) runTrial(ctx context.Context, call *call, lookupTime time.Durat
 	answer, err := c.seeOwnWrites(ctx, call)
 	if isAnswer(err) {
 		c.breaker.answered()
-	} else {
+	} else if ctx.Err() == nil { // a cancelled trial does not know whether the nodes hang
 		c.breaker.trialFailed(call.trial, call.failed.waitedInVain())
 	}
 	return outcome{answer: answer, err: err}

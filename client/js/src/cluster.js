@@ -1,6 +1,7 @@
 /** @import { Answer, Call } from "./node.js" */
 const { Addresses } = require("./addresses.js");
 const { Attempts, firstWithin } = require("./attempts.js");
+const { BackgroundReads } = require("./background.js");
 const { Breaker, OPEN_AFTER } = require("./breaker.js");
 const { CloakroomError, isNodeRefusal, isOutage } = require("./errors.js");
 const { Latency } = require("./latency.js");
@@ -33,6 +34,7 @@ const closed = () => new CloakroomError("closed", "the client is closed");
  * @typedef {object} Trial
  * @property {number} wait How long its page waits.
  * @property {boolean} [isProbe] It has no page.
+ * @property {boolean} [isCancelled] Newer reads need its place, so it ends at its next step.
  * @property {CloakroomError} [failure] The error so far.
  */
 
@@ -40,6 +42,7 @@ const closed = () => new CloakroomError("closed", "the client is closed");
 class Cluster {
   #closed = false;
   #latency = new Latency();
+  #background = new BackgroundReads();
   breaker = new Breaker();
   /** @type {Promise<unknown> | undefined} Ends when other pages no longer wait for a trial. */
   #trialWait;
@@ -173,9 +176,11 @@ class Cluster {
     let refusedInPart = false;
     const isSmallRead = call.reads && call.reads <= PAGE_IDS;
     let probeDue = isSmallRead && usual ? this.#earlyProbeDue(call) : Infinity;
+    if (trial) this.#background.add(trial);
     try {
       while ((queue.length || attempts.running.size || lookUpNext) && performance.now() < deadline) {
         if (this.#closed) throw closed();
+        if (trial?.isCancelled) throw this.#noAnswer(timeout);
         if (performance.now() >= probeDue) {
           probeDue = Infinity;
           if (this.breaker.admitEarlyProbe()) this.#sendProbe(call);
@@ -248,6 +253,7 @@ class Cluster {
       throw error;
     } finally {
       attempts.abort();
+      if (trial) this.#background.delete(trial);
     }
   }
 

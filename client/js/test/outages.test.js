@@ -85,11 +85,16 @@ async function runScenario(t, text, prepare = () => {}) {
   const client = new Cloakroom({ addresses, token: "secret", keepOrder: true, readTimeout, onError() {} });
   const requests = [];
   const nodes = []; // in the order of their first request, which is that of the addresses
-  t.mock.method(Node.prototype, "ask", async function ({ body }) {
+  const open = new Set();
+  t.mock.method(Node.prototype, "ask", async function ({ body }, abort) {
     requests.push(JSON.parse(body).purpose);
     if (!nodes.includes(this)) nodes.push(this);
     const { kind, at } = behaviour(phases, nodes.indexOf(this), clock.now);
+    const request = {};
+    open.add(request);
+    abort.listeners.add(() => open.delete(request));
     await clock.sleep(at - clock.now);
+    open.delete(request);
     return respond(kind);
   });
   const ask = {
@@ -100,6 +105,10 @@ async function runScenario(t, text, prepare = () => {}) {
   async function check(at, words) {
     const [call, , wantResult, wantTime, wantRequests] = words;
     await clock.sleep(at);
+    if (call === "open") {
+      if (!inRange(open.size, words[2])) faults.push(`${words.join(" ")} at ${at}: got ${open.size}`);
+      return;
+    }
     const purpose = `${call}-${at}`;
     const result = (await ask[call]({ purpose })) ? "names" : "none";
     const took = clock.now - at;
@@ -108,7 +117,7 @@ async function runScenario(t, text, prepare = () => {}) {
     if (!asExpected) faults.push(`${words.join(" ")} at ${at}: got ${result} after ${took} ms and ${count} requests`);
   }
   const calls = [];
-  for (const words of lines.filter(([first]) => first in ask)) {
+  for (const words of lines.filter(([first]) => first in ask || first === "open")) {
     const [times, step = 1] = words[1].split("/");
     const [first, last] = parseRange(times);
     for (let at = first; at <= last; at += Number(step)) calls.push(check(at, words));

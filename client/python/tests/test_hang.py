@@ -102,6 +102,25 @@ class Trials(Program):
         client.close()
         until(dropped.is_set)
 
+    def test_a_trial_that_ends_gives_up_its_connection_and_its_handshake(self):
+        mute = socket.create_server(("127.0.0.1", 0))
+        full = socket.create_server(("127.0.0.1", 0), backlog=0)
+        for one in mute, full, socket.create_connection(full.getsockname()):
+            self.addCleanup(one.close)
+        others = set(threading.enumerate())
+
+        def requests():
+            return [one for one in set(threading.enumerate()) - others if one.name == "cloakroom-request"]
+
+        for server in mute, full:
+            node = SimpleNamespace(url=f"https://127.0.0.1:{server.getsockname()[1]}")
+            client = self.connect(node, read_timeout=600, on_error=id)
+            open_breaker(client)
+            self.assertEqual(client.name(ID), label(ID))
+            until(requests)
+            client.close()
+            until(lambda: not requests())
+
     def test_an_answer_counts_in_a_process_that_was_frozen_beyond_the_time_of_the_trial(self):
         frozen = threading.Event()
         node = self.fake(lambda handler: frozen.wait(60) and everyone_is_ada(handler))

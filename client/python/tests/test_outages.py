@@ -132,6 +132,7 @@ class Scenario:
         self._requests = Counter[str]()
         self._faults: list[str] = []
         self._checked = 0
+        self.attempts: list[Attempts] = []
 
     def run(self) -> list[str]:
         """Return a line for each call that did not go as expected."""
@@ -140,11 +141,12 @@ class Scenario:
         client = Cloakroom(addresses, "secret", read_timeout=timeout / 1000, keep_order=True, on_error=lambda _: None)
         calls = 0
         for words in self._lines:
-            if words[0] in ("page", "resolve"):
+            if words[0] in ("page", "resolve", "open"):
                 times, _, step = words[1].partition("/")
                 first, last = parse_range(times)
+                check = self._check_open if words[0] == "open" else partial(self._check, client)
                 for at in range(first, last + 1, int(step or 1)):
-                    self.clock.start(at, partial(self._check, client, at, words))
+                    self.clock.start(at, partial(check, at, words))
                     calls += 1
         with client, ExitStack() as patches:
             for module in "_breaker", "_cluster", "_latency", "_trial":
@@ -169,6 +171,12 @@ class Scenario:
 
     def _lines_of(self, word: str) -> list[list[str]]:
         return [words[1:] for words in self._lines if words[0] == word]
+
+    def _check_open(self, at: int, words: list[str]) -> None:
+        count = sum(len(attempts.running) for attempts in self.attempts)
+        if not in_range(count, words[2]):
+            self._faults.append(f"{' '.join(words)} at {at}: got {count}")
+        self._checked += 1
 
     def _check(self, client: Cloakroom, at: int, words: list[str]) -> None:
         call, _, want_result, want_time, want_requests = words
@@ -198,6 +206,7 @@ class Attempts:
         self._scenario = scenario
         self.running: dict[Node, tuple[float, str]] = {}
         self.count = 0
+        scenario.attempts.append(self)
 
     def start(self, node: Node, call: Call, *_: object) -> None:
         self.running[node] = self._scenario.receive(node, call)
@@ -213,7 +222,7 @@ class Attempts:
         return None
 
     def abort(self) -> None:
-        pass
+        self.running.clear()
 
 
 class Outages(unittest.TestCase):

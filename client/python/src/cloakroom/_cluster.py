@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from ._addresses import Addresses
 from ._attempts import Attempts
+from ._background import BackgroundReads
 from ._breaker import OPEN_AFTER, Admission, Breaker, not_sent
 from ._call import Answer, Call
 from ._errors import CloakroomError, is_node_refusal, is_outage
@@ -56,6 +57,7 @@ class Cluster:
         self._limits = limits
         self._closed = False
         self._latency = Latency()
+        self._background = BackgroundReads()
         self.breaker = Breaker()
 
     @property
@@ -119,8 +121,10 @@ class Cluster:
         self._addresses.refresh(trial.begun, wait)
         self._addresses.look_up(wait)
         attempts = Attempts(in_background=True)
+        plan = _Plan(trial.begun, timeout, retries=0, trial=trial)
         try:
-            return self._send(call, attempts, _Plan(trial.begun, timeout, retries=0, trial=trial), self._nodes, None)
+            with self._background.hold(trial):
+                return self._send(call, attempts, plan, self._nodes, None)
         finally:
             attempts.abort()
 
@@ -179,6 +183,8 @@ class Cluster:
         while (queue or attempts.running or look_up_next) and (now := time.monotonic()) < deadline:
             if self._closed:
                 raise CloakroomError("closed", "the client is closed")
+            if trial and trial.is_cancelled:
+                raise self._no_answer(now - started)
             if now >= early_probe_due:
                 early_probe_due = math.inf
                 if self.breaker.admit_early_probe():

@@ -5,17 +5,32 @@ import socket
 import ssl
 from contextlib import suppress
 
+from ._abort import Abort
 from ._process import forks_allowed
 
 
-def dial(host: str, port: int, timeout: float | None) -> socket.socket:
+def dial(host: str, port: int, timeout: float | None, abort: Abort) -> socket.socket:
     """Try each address of the host in turn."""
     *others, last = [str(one[4][0]) for one in socket.getaddrinfo(host, port, 0, socket.SOCK_STREAM)]
     with forks_allowed():
         for ip in others:
             with suppress(OSError):
-                return socket.create_connection((ip, port), timeout)
-        return socket.create_connection((last, port), timeout)
+                return _connect(ip, port, timeout, abort)
+        return _connect(last, port, timeout, abort)
+
+
+def _connect(ip: str, port: int, timeout: float | None, abort: Abort) -> socket.socket:
+    """Like `socket.create_connection`, but `abort` ends the wait."""
+    family, kind, protocol, _, address = socket.getaddrinfo(ip, port, 0, socket.SOCK_STREAM)[0]
+    sock = socket.socket(family, kind, protocol)
+    try:
+        sock.settimeout(timeout)
+        with abort.watch(sock):
+            sock.connect(address)
+    except BaseException:
+        sock.close()
+        raise
+    return sock
 
 
 def shake_hands(sock: ssl.SSLSocket) -> None:

@@ -130,7 +130,7 @@ class Node:
         sent = reusable = False
         try:
             if not connection.sock:
-                self._connect(connection)
+                self._connect(connection, abort)
             connection.sock.settimeout(timeout)
             with abort.watch(connection.sock):
                 if os.getpid() != self._pid:
@@ -171,9 +171,9 @@ class Node:
         connection.response_class = OwnResponse
         return connection
 
-    def _connect(self, connection: HTTPConnection) -> None:
+    def _connect(self, connection: HTTPConnection, abort: Abort) -> None:
         if is_in_background():
-            self._connect_in_background(connection)
+            self._connect_in_background(connection, abort)
         elif self.name and self._trust:  # a name always has https
             connection.sock = plain = socket.create_connection((self.ip or self.name, self.port), connection.timeout)
             plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -182,14 +182,15 @@ class Node:
         else:
             connection.connect()
 
-    def _connect_in_background(self, connection: HTTPConnection) -> None:
-        connection.sock = plain = dial(self.ip or connection.host, connection.port, connection.timeout)
+    def _connect_in_background(self, connection: HTTPConnection, abort: Abort) -> None:
+        connection.sock = plain = dial(self.ip or connection.host, connection.port, connection.timeout, abort)
         plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if self._trust and self._url.scheme == "https":
             name = connection.host.removesuffix(".")
             secure = self._trust.context().wrap_socket(plain, server_hostname=name, do_handshake_on_connect=False)
             connection.sock = secure
-            shake_hands(secure)
+            with abort.watch(secure):
+                shake_hands(secure)
 
     def _take(self) -> HTTPConnection | None:
         with self._lock:

@@ -21,6 +21,7 @@ class Trial:
         self.awaited = awaited  # other pages wait for it too
         self.in_hang = in_hang
         self.is_probe = is_probe  # it has no page
+        self.is_cancelled = False  # newer reads need its place, so it ends at its next step
         self.wait_over = threading.Event()  # set when the trial has ended, or a later one's page has stopped waiting
         self.failure: CloakroomError | None = None  # the error so far
         self.outcome: Answer | Exception | None = None
@@ -36,7 +37,7 @@ class Trial:
             self.wait_over.set()
 
         context = contextvars.copy_context()  # for the token function
-        return start_thread("cloakroom-trial", lambda: context.run(run))  # close or the trial's time ends it
+        return start_thread("cloakroom-trial", lambda: context.run(run))  # close, its time or newer reads end it
 
 
 def start_probes(next_probe: Callable[[], Callable[[], None] | None]) -> bool:
