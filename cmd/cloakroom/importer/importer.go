@@ -132,6 +132,8 @@ type Summary struct {
 	Linked   int64 `json:"linked,omitempty"`   // deposited rows whose source led to a stored person
 	Tied     int64 `json:"tied,omitempty"`
 	Untied   int64 `json:"untied,omitempty"` // the server refused their source
+
+	LeftOutRows int64 `json:"left_out_rows,omitempty"` // totals and notices, which Read does not count
 }
 
 // ErrRejected means that the import is complete except for rejected rows.
@@ -145,15 +147,16 @@ var ErrUnmapped = errors.New("some stored rows are missing from the map")
 
 // Importer is one import.
 type Importer struct {
-	cfg        Config
-	started    time.Time
-	names      [][]byte // `"display_name":` for every field
-	hasher     hasher
-	seen       digestSet                           // keys of the rows so far
-	subjects   digestSet                           // sources of the rows so far
-	keysInMap  int                                 // how many of the keys in seen are in the map
-	mapped     func() map[cloakroom.Pseudonym]bool // the people of the map, built at the first call
-	slowFields uint64                              // a bit for each position in Config.Fields
+	cfg         Config
+	started     time.Time
+	names       [][]byte // `"display_name":` for every field
+	hasher      hasher
+	seen        digestSet                           // keys of the rows so far
+	subjects    digestSet                           // sources of the rows so far
+	keysInMap   int                                 // how many of the keys in seen are in the map
+	mapped      func() map[cloakroom.Pseudonym]bool // the people of the map, built at the first call
+	leftOutRows int                                 // totals and notices so far
+	slowFields  uint64                              // a bit for each position in Config.Fields
 
 	fileHasMask  func() bool // reads the file at the first call
 	warnedOfMask []int       // positions in Config.Fields
@@ -296,6 +299,7 @@ func (imp *Importer) Run(ctx context.Context) (Summary, error) {
 		Read: imp.read.Load(), Deposited: imp.deposited.Load(), Skipped: imp.skipped.Load(), Rejected: imp.rejected.Load(),
 		Restored: imp.restored.Load(), Erased: imp.erased.Load(), LeftOut: imp.leftOut.Load(), Tied: imp.tied.Load(), Untied: imp.untied.Load(),
 	}
+	summary.LeftOutRows = int64(imp.leftOutRows)
 	summary.Unknown, summary.Linked = imp.inFlight.Load(), imp.linked.Load()
 	if imp.cfg.Update != nil {
 		summary.Updated, summary.Deposited = summary.Deposited, 0
@@ -459,6 +463,7 @@ func (imp *Importer) readAll(ctx context.Context, source rows.Reader, free, work
 // the batch as it is.
 func (imp *Importer) next(source rows.Reader, row *rows.Row, b *batch) error {
 	err := source.Next(row)
+	imp.leftOutRows = rows.LeftOut(source)
 	fault, bad := err.(*rows.Fault)
 	if err != nil && !bad {
 		return err

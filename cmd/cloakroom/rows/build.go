@@ -2,6 +2,7 @@ package rows
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -24,6 +25,28 @@ func (m *mapping) setText(s *slot, text []byte) {
 	if !utf8.Valid(text) || m.cfg.Encoding != nil && bytes.Contains(text, []byte("\ufffd")) {
 		s.bad = reasonNotUTF8
 	}
+	if string(s.value) == "null" && (!s.json || s.member) && !slices.Contains(m.cfg.Null, "") {
+		m.warn(s, warnNull)
+	}
+	if isJoined(s.value) {
+		m.warn(s, warnJoined)
+	}
+}
+
+const (
+	warnNull = "has a program's word for a missing value, in lower case, which is read as text: " +
+		"if it means no value, import with --null null, and correct the people who are stored already"
+	warnJoined = "has several values joined by ' ::: ', which are read as one: " +
+		"keep one value in each cell, and correct the people who are stored already"
+)
+
+// isJoined reports whether a trimmed text has the separator of Google Contacts. The first or last value can be empty.
+func isJoined(text []byte) bool {
+	if bytes.IndexByte(text, ':') < 0 {
+		return false
+	}
+	before, after, found := bytes.Cut(text, []byte(":::"))
+	return found && (len(before) == 0 || before[len(before)-1] == ' ') && (len(after) == 0 || after[0] == ' ')
 }
 
 // trim cuts visible and invisible space from both ends.

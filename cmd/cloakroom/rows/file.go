@@ -86,9 +86,26 @@ func Open(src io.Reader, cfg Config) (*File, error) {
 		err = f.examineDelimited()
 	}
 	if err != nil {
-		return nil, err
+		return nil, f.explain(err)
 	}
 	return f, nil
+}
+
+var (
+	vCardStart = regexp.MustCompile(`^\s*(?i:BEGIN:VCARD)`)
+	// ldifStart matches the first entry, after comments, their continued lines and the version.
+	ldifStart = regexp.MustCompile(`^(([# ].*|version: *1\s*|\r)?\n)*(?i:dn):`)
+)
+
+// explain replaces the reason for refusing a file if that has a known format which is not read.
+func (f *File) explain(refusal error) error {
+	switch top := head(f.text(f.in.preview()), 64<<10); {
+	case vCardStart.Match(top):
+		return errors.New("the file is a vCard file, which cannot be imported: export the contacts as CSV")
+	case ldifStart.Match(top):
+		return errors.New("the file is LDIF, which cannot be imported: export the entries as CSV or JSON")
+	}
+	return refusal
 }
 
 // newFile detects the compression of a file, whether it is a workbook, and the encoding of a text.

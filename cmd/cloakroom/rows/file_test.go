@@ -170,6 +170,7 @@ func TestXLSXRowsAreReadFromTheOnlyOrNamedSheetAndBadCellsReported(t *testing.T)
 // FuzzFile checks that no file makes a reader panic or run for ever.
 func FuzzFile(f *testing.F) {
 	f.Add(`{"users":[{"no":{"$date":{"a":"1"}},"a":{"b":[1]}}]}`)
+	f.Add(`{"meta":{"total":3},"oldUsers":[{"email":1}],"users":[{"no":"null","a":{"b":"a ::: b"}}],"count":"2"}`)
 	f.Add("sep=;\nno;a.b\n'1;=\"2\"\n")
 	f.Fuzz(func(t *testing.T, text string) {
 		cfg := config()

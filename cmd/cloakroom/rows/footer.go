@@ -28,6 +28,7 @@ type footer struct {
 	queue     []tableRecord // read ahead, and to be returned
 	rows      int           // how many records were returned or queued
 	doubts    int           // how many lines were doubtful
+	leftOut   int           // how many totals and notices were left out
 	subtotals bool          // one was left out
 }
 
@@ -65,38 +66,74 @@ func (t *table) readAhead(first *tableRecord) []tableRecord {
 	}
 }
 
-// dropFooter returns the last records of a file without their footer.
-func (t *table) dropFooter(held []tableRecord) []tableRecord {
-	start := footerStart(held)
-	kept := t.dropSubtotals(held[:start])
-	lines := held[start:]
-	if t.checkCount(lines, t.footer.rows+len(kept)) {
-		return append(kept, t.dropSubtotals(lines)...)
+// LeftOut returns how many totals and notices a reader of [File.Rows] has left out so far.
+func LeftOut(source Reader) int {
+	if t, ok := source.(*table); ok {
+		return t.footer.leftOut
 	}
-	switch len(lines) {
-	case 0:
-	case 1:
-		t.cfg.Note(fmt.Sprintf("Line %d is a total or a notice below the table, and is left out. %s",
-			lines[0].line, ifPerson))
-	default:
-		t.cfg.Note(fmt.Sprintf("Lines %d to %d are totals or notices below the table, and are left out. %s",
-			lines[0].line, lines[len(lines)-1].line, ifPerson))
+	return 0
+}
+
+// dropFooter returns the last records of a file without their footer.
+func (t *table) dropFooter(held []tableRecord) (kept []tableRecord) {
+	inFooter := findFooter(held)
+	var lines []tableRecord
+	rows := t.footer.rows
+	for i, r := range held {
+		if inFooter[i] {
+			lines = append(lines, r)
+		} else if r.shape != subtotal {
+			rows++
+		}
+	}
+	if t.checkCount(lines, rows) {
+		return t.dropSubtotals(held)
+	}
+	for start := 0; start < len(held); {
+		end := start + 1
+		for end < len(held) && inFooter[end] == inFooter[start] {
+			end++
+		}
+		if inFooter[start] {
+			t.leaveOut(held[start:end])
+		} else {
+			kept = append(kept, t.dropSubtotals(held[start:end])...)
+		}
+		start = end
 	}
 	return kept
 }
 
-const ifPerson = "If a person is there, move that row up."
-
-// footerStart returns the position at which the footer begins among the last records of a file, or their number.
-func footerStart(held []tableRecord) int {
-	start := frameStart(held)
-	for start > 0 && isTotalOrNotice(held[start-1].shape) {
-		start--
+// leaveOut counts and names adjacent lines of the footer.
+func (t *table) leaveOut(lines []tableRecord) {
+	const ifPerson = "If a person is there, move that row up."
+	t.footer.leftOut += len(lines)
+	if len(lines) == 1 {
+		t.cfg.Note(fmt.Sprintf("Line %d is a total or a notice below the table, and is left out. %s",
+			lines[0].line, ifPerson))
+		return
 	}
-	return start
+	t.cfg.Note(fmt.Sprintf("Lines %d to %d are totals or notices below the table, and are left out. %s",
+		lines[0].line, lines[len(lines)-1].line, ifPerson))
 }
 
-func isTotalOrNotice(s shape) bool { return s == total || s == subtotal || s == notice }
+// findFooter reports for each of the last records of a file whether it is plainly no person.
+func findFooter(held []tableRecord) []bool {
+	frame := frameStart(held)
+	start := frame
+	for start > 0 && held[start-1].shape != loneText {
+		start--
+	}
+	inFooter := make([]bool, len(held))
+	afterGap := false // no row is imported between an empty row and this one
+	for i := start; i < len(held); i++ {
+		s := held[i].shape
+		afterGap = afterGap || held[i].afterGap
+		inFooter[i] = i >= frame || s == total || s == subtotal || s == count || s == notice && afterGap
+		afterGap = afterGap && inFooter[i]
+	}
+	return inFooter
+}
 
 // frameStart returns the position of the last paragraph if it is a footer like Salesforce's, and else len(held).
 // That has several notices, with the report's name above them and the company's name below them.
@@ -112,7 +149,7 @@ func frameStart(held []tableRecord) int {
 	for i := start; i < len(held); i++ {
 		isOutermost := i == start || i == len(held)-1
 		switch {
-		case held[i].shape == notice:
+		case held[i].shape == notice, held[i].shape == count:
 			notices++
 		case held[i].shape != loneText, !isOutermost:
 			return len(held)
@@ -157,6 +194,7 @@ func statedRows(cells [][]byte) (rows int, ok bool) {
 func (t *table) dropSubtotals(held []tableRecord) (kept []tableRecord) {
 	for _, r := range held {
 		if r.shape == subtotal {
+			t.footer.leftOut++
 			t.noteSubtotal(r.line)
 			continue
 		}

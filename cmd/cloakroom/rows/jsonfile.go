@@ -12,7 +12,7 @@ import (
 )
 
 func (f *File) jsonSplitter(raw io.Reader) *jsonSplitter {
-	return &jsonSplitter{buf: newBuffer(f.text(raw)), line: 1}
+	return &jsonSplitter{buf: newBuffer(f.text(raw)), line: 1, note: f.cfg.Note}
 }
 
 // examineJSON finds out where the people are in a JSON file.
@@ -63,12 +63,8 @@ func (f *File) findList() string {
 			return ""
 		}
 		person = person || wanted.useOf([]byte(name)).any()
-		if c.peek() == '[' {
-			for len(c.buf.data) < 1<<10 && c.buf.fill() {
-			}
-			if bytes.HasPrefix(bytes.TrimSpace(c.buf.data[1:]), []byte("{")) {
-				lists = append(lists, Fold(name))
-			}
+		if c.firstObject() != nil {
+			lists = append(lists, Fold(name))
 		}
 		if _, err := c.value(); err != nil {
 			break

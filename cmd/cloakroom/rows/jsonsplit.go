@@ -102,6 +102,9 @@ type jsonSplitter struct {
 	depth  int      // how many objects are open
 	inList bool
 	found  bool // the list was found in the current document
+
+	document document
+	note     func(text string)
 }
 
 func (c *jsonSplitter) consume(n int) {
@@ -184,11 +187,15 @@ func (c *jsonSplitter) nextValue() (text []byte, line int, err error) {
 	for err == nil {
 		switch b := c.peek(); {
 		case b == 0 && !c.inList && c.depth == 0:
+			if c.buf.err == io.EOF {
+				c.checkCount()
+			}
 			return nil, c.line, c.buf.err
 		case b == ']' && c.inList, b == '[' && !c.inList && c.path == nil:
 			c.inList = !c.inList
 			c.consume(1)
 		case c.inList || c.path == nil:
+			c.document.records++
 			c.last = max(c.line, c.last+1)
 			if text, err = c.value(); err == nil && text == nil {
 				err = &Fault{Line: c.last, Reason: reasonTooLong}
@@ -220,8 +227,7 @@ func (c *jsonSplitter) stepToList(next byte) error {
 		case onPath && c.depth < len(c.path) && c.peek() == '{':
 			c.depth++
 		default:
-			_, err := c.value()
-			return err
+			return c.skipMember(name)
 		}
 	}
 	c.consume(1)

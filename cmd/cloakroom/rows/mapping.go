@@ -28,10 +28,11 @@ type mapping struct {
 
 // slot is one use of a column or member, with its value in the current record.
 type slot struct {
-	name  string // as the configuration has it
-	field string // "" for key, subject and context
-	named bool   // the user asked for it, so the file must have it
-	json  bool   // it takes any JSON value
+	name   string // as the configuration has it
+	field  string // "" for key, subject and context
+	named  bool   // the user asked for it, so the file must have it
+	json   bool   // it takes any JSON value
+	member bool   // it fills a member of a json field
 
 	folded string         // the name after [Fold]
 	typ    fieldtype.Type // of the field, or ""
@@ -123,6 +124,7 @@ func newMapping(cfg *Config, header []string) *mapping {
 				t.from = append(t.from, m.parse(cfg.Columns[name], i, header))
 				if member != "" {
 					t.members = append(t.members, member)
+					t.from[len(t.from)-1].slots[0].member = true
 				}
 			}
 		}

@@ -51,3 +51,40 @@ func TestIgnoredMembersAreNamedInOneNote(t *testing.T) {
 	note := "Members on line 2 that fill no field: phones, age."
 	reading{"members", file, "1 : 0=Ada; 2 : 0=Bo 1=b@x; 3 : 0=Cy 1=c@x", []string{note}}.check(t, cfg)
 }
+
+func TestValuesThatAreStoredInDoubtCauseOneWarningForTheirColumn(t *testing.T) {
+	null := []string{"warning: line 2, column display_name: " + warnNull}
+	joined := []string{"warning: line 2, column display_name: " + warnJoined}
+	for _, r := range []reading{
+		{"null", "display_name\nnull\nnull\n", "2 : 0=null; 3 : 0=null", null},
+		{"a name", "display_name\nNull\n", "2 : 0=Null", nil},
+		{"JSON's null", "display_name,address\nAda,null\n", "2 : 0=Ada", nil},
+		{"joined", "display_name\nLovelace ::: Eve\nA ::: B\n", "2 : 0=Lovelace ::: Eve; 3 : 0=A ::: B", joined},
+		{"empty first", "display_name\n ::: Eve\n", "2 : 0=::: Eve", joined},
+		{"in JSON", "\n" + `{"display_name":"A ::: B"}`, "2 : 0=A ::: B", joined},
+		{"other colons", "display_name\nA:::B\n", "2 : 0=A:::B", nil},
+	} {
+		r.check(t, config())
+	}
+	cfg := config()
+	cfg.Columns = map[string]string{"address.city": "city"}
+	reading{"member", "city\nnull\n", `2 : 2={"city":"null"}`, []string{warnNull}}.check(t, cfg)
+	cfg.Null = []string{"null"}
+	reading{"no value", "city\nnull\n", "2 :", nil}.check(t, cfg)
+	cfg.Null = []string{""}
+	reading{"kept", "city\nnull\n", `2 : 2={"city":"null"}`, nil}.check(t, cfg)
+}
+
+func TestVCardAndLDIFAreRefusedByName(t *testing.T) {
+	for file, want := range map[string]string{
+		"\ufeffBEGIN:VCARD\r\nVERSION:3.0\r\nFN:Lovelace\r\nEND:VCARD\r\n":     "vCard",
+		"dn: cn=Lovelace,dc=x\ncn: Lovelace\n":                                 "LDIF",
+		"# a long\r\n  comment\r\n\r\nversion: 1\r\n\r\ndn:: TG92ZWxhY2U=\r\n": "LDIF",
+		"dn,cn\nLovelace,Lovelace\n":                                           "no column of the header",
+	} {
+		_, err := Open(strings.NewReader(file), config())
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret) {
+			t.Errorf("got %v, want %q in it, and no value", err, want)
+		}
+	}
+}

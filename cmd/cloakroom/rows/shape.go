@@ -2,7 +2,6 @@ package rows
 
 import (
 	"bytes"
-	"regexp"
 	"slices"
 	"unicode"
 )
@@ -11,48 +10,21 @@ import (
 type shape uint8
 
 const (
-	person        shape = iota
-	total               // a label such as Total, and figures
-	subtotal            // the same with a label that no person has
-	possibleTotal       // a label such as Total or Sum in a row that can also be a person
-	notice              // the wording of a report's notices
-	loneText            // one cell apart from the table, or a sentence or a heading, which can also be a person
-)
-
-// afterLabel is what can follow the label of a total in its cell, as in "Total: 2" and "Grand Totals (2 records)".
-const afterLabel = `\s*:?\s*(\(?\d[\d.,]*( \pL+)?\)?)?:?$`
-
-var (
-	totalLabel = regexp.MustCompile(`^(?i:(grand )?total(s|e|es|t| général| general| records| rows| count)?|totaal|` +
-		`gesamt(summe|ergebnis)?|insgesamt|summe|sum:|count:)` + afterLabel)
-	subtotalLabel = regexp.MustCompile(`^(?i:sub[- ]?total(s|e)?|sous-total|zwischensumme|` +
-		`total for .+)` + afterLabel)
-	possibleTotalLabel = regexp.MustCompile(`^(?i:sum|summa|suma|somme|count|total .*:|.* total)` + afterLabel)
-
-	// amount and calculation match what stands beside the label of a total.
-	amount      = regexp.MustCompile(`^\pL{0,3}[^\pL+]+(\pL{1,3}\.?| (?i:records?|rows?))?$`)
-	calculation = regexp.MustCompile(`^(?i:count|sum|avg|average|min|max|anzahl|summe):?$`)
-
-	// groupHeading matches the end of a heading such as "Belgium (2)".
-	groupHeading = regexp.MustCompile(` \(\d+\)$`)
-
-	// noticeStart matches lines that are notices even directly below the table.
-	noticeStart = regexp.MustCompile(`^(?i:©|\(c\) |copyright\b|(strictly )?confidential\b|vertraulich\b|` +
-		`(for )?internal use|end of report|` +
-		`(report )?(generated|exported|printed|created|prepared|erstellt|exportiert|gedruckt)` +
-		`(:| (by|on|at|from|am|von)\b)|` +
-		`(page|seite) \d|\(?\d+ (rows?|records?)\b)`)
-	// noticeText matches lines that are notices if they stand apart from the table. It lists the labels before
-	// a colon, because a line such as "ERROR: …" shows that the export is incomplete.
-	noticeText = regexp.MustCompile(`(?i)©|\b(copyright|rights reserved|confiden[tc]i[ae]l|vertraulich|` +
-		`internal use|do not distribute)\b|` +
-		`^(author|date|source|filters?|completion time|elapsed|datum|quelle|stand):|` +
-		`^(mon|tues|wednes|thurs|fri|satur|sun)day, .*\d:\d\d|^p[aá]gina \d|^sql> |^[-=_]{3,}$`)
+	person   shape = iota
+	total          // a bare label such as Total, and figures that are not imported
+	subtotal       // the same with a label that no person has
+	count          // a number of rows, such as "(2 rows)"
+	notice         // the wording of a report's notices
+	doubtful       // the wording of one of those in a row that can also be a person
+	loneText       // one cell apart from the table, or a sentence or a heading, which can also be a person
 )
 
 // classify sets and returns the shape of a record. apart says that it follows an empty row or a possible footer.
 func (t *table) classify(r *tableRecord, apart bool) shape {
 	r.shape = t.shapeOf(r, apart)
+	if r.shape != person && t.hasKeyAndValue(r.cells) {
+		r.shape = doubtful
+	}
 	return r.shape
 }
 
@@ -63,7 +35,7 @@ func (t *table) shapeOf(r *tableRecord, apart bool) shape {
 	}
 	first := trim(r.cells[column])
 	rest := r.cells[column+1:]
-	if mayBeLabel(first) {
+	if anyLabel.match(first) || bytes.HasSuffix(first, []byte(" Total")) {
 		if s := t.shapeOfTotal(r.cells, column); s != person {
 			return s
 		}
@@ -87,9 +59,14 @@ func (t *table) shapeOfCell(r *tableRecord, column int, apart bool) shape {
 	isSentence := bytes.Count(cell, []byte(" ")) > mostSpacesInName
 	isHeading := cell[len(cell)-1] == ')' && groupHeading.Match(cell)
 	standsOut := apart || isSentence || isHeading
+	hasCount := beginsWithCount(cell)
 	switch {
+	case hasCount && countLine.Match(cell):
+		return count
 	case isNotice(cell, apart):
 		return notice
+	case hasCount:
+		return doubtful
 	case len(t.header.names) == 1, !standsOut, isIdentifier(cell):
 		return person
 	case r.err != nil && bytes.ContainsAny(cell, ";\t|"): // a row with another separator
@@ -99,44 +76,24 @@ func (t *table) shapeOfCell(r *tableRecord, column int, apart bool) shape {
 }
 
 func isNotice(cell []byte, apart bool) bool {
-	hasStart := mayStartNotice(cell) && noticeStart.Match(cell)
+	hasSign := bytes.HasPrefix(cell, []byte("©")) || bytes.HasPrefix(cell, []byte("(c) ")) || bytes.HasPrefix(cell, []byte("(C) "))
 	hasText := apart && noticeText.Match(cell)
-	return (hasStart || hasText) && !isIdentifier(cell)
+	return (hasSign || hasText || noticeStart.match(cell)) && !isIdentifier(cell)
 }
 
-// mayStartNotice rules out most cells for noticeStart. Without it, a file of only names is read eight times slower.
-func mayStartNotice(cell []byte) bool {
-	start := lowerStart(cell)
-	switch string(start[:]) {
-	case "cop", "str", "con", "ver", "for", "int", "end", "rep", "gen",
-		"exp", "pri", "cre", "pre", "ers", "ged", "pag", "sei":
-		return true
+// beginsWithCount reports whether a cell begins like "(2 rows)" or "12 Row Lane".
+func beginsWithCount(cell []byte) bool {
+	number := bytes.TrimPrefix(cell, []byte("("))
+	if len(number) == 0 || !isDigit(number[0]) {
+		return false
 	}
-	isCount := isDigit(cell[0]) && bytes.IndexByte(cell, ' ') >= 0
-	return isCount || cell[0] == '(' || bytes.HasPrefix(cell, []byte("©"))
-}
-
-// lowerStart returns the first bytes of a cell, with ASCII letters in lower case.
-func lowerStart(cell []byte) [3]byte {
-	if len(cell) < 3 {
-		return [3]byte{}
-	}
-	return [3]byte{cell[0] | 0x20, cell[1] | 0x20, cell[2] | 0x20}
+	_, words, _ := bytes.Cut(number, []byte(" "))
+	return rowWord.match(words)
 }
 
 func hasAddress(cell []byte) bool { return bytes.IndexByte(cell, '@') >= 0 }
 
 func isFilled(cell []byte) bool { return len(trim(cell)) > 0 }
-
-// mayBeLabel rules out most cells as the label of a total, faster than the regular expressions can.
-func mayBeLabel(cell []byte) bool {
-	start := lowerStart(cell)
-	switch string(start[:]) {
-	case "tot", "gra", "ges", "ins", "sum", "som", "cou", "sub", "sou", "zwi":
-		return true
-	}
-	return bytes.HasSuffix(cell, []byte(" Total"))
-}
 
 // shapeOfTotal returns the shape of a record whose first filled cell, in column, may be the label of a total.
 func (t *table) shapeOfTotal(cells [][]byte, column int) shape {
@@ -145,29 +102,36 @@ func (t *table) shapeOfTotal(cells [][]byte, column int) shape {
 	if slices.ContainsFunc(rest, hasAddress) {
 		return person
 	}
-	isSubtotal := subtotalLabel.Match(label)
-	if !isSubtotal && !totalLabel.Match(label) {
-		if possibleTotalLabel.Match(label) && onlyFigures(rest) {
-			return possibleTotal
-		}
-		return person
-	}
-	// A figure that the import would use can be a person's key, phone number or postcode.
-	mayBeValue := t.usesCellAfter(cells, column) && !slices.ContainsFunc(rest, isCalculation)
+	isSubtotal := subtotalLabel.match(label)
+	isBare := isSubtotal || totalLabel.match(label)
+	mayBeValue := t.usesValueAfter(cells, column) && !slices.ContainsFunc(rest, isWordCount)
 	switch {
-	case mayBeValue, !onlyFigures(rest), !slices.ContainsFunc(cells, hasDigit):
-		return possibleTotal
+	case !isBare, mayBeValue, !onlyFigures(rest), !slices.ContainsFunc(cells, hasDigit):
+		return doubtful
 	case isSubtotal:
 		return subtotal
 	}
 	return total
 }
 
-// usesCellAfter reports whether the import uses a filled cell to the right of column.
-func (t *table) usesCellAfter(cells [][]byte, column int) bool {
+// usesValueAfter reports whether the import uses a filled cell to the right of column, other than a word such as Sum.
+// A figure there can be a person's key, phone number or postcode.
+func (t *table) usesValueAfter(cells [][]byte, column int) bool {
 	return slices.ContainsFunc(t.columns, func(used int) bool {
-		return column < used && used < len(cells) && isFilled(cells[used])
+		return column < used && isFilledAt(cells, used) && !isCalculation(cells[used])
 	})
+}
+
+// hasKeyAndValue reports whether the import takes a key from a record, and a value from another of its cells.
+func (t *table) hasKeyAndValue(cells [][]byte) bool {
+	if t.key == nil || !isFilledAt(cells, t.columns[0]) {
+		return false
+	}
+	return slices.ContainsFunc(t.columns, func(used int) bool { return used != t.columns[0] && isFilledAt(cells, used) })
+}
+
+func isFilledAt(cells [][]byte, column int) bool {
+	return column < len(cells) && isFilled(cells[column])
 }
 
 func onlyFigures(cells [][]byte) bool {
@@ -177,6 +141,9 @@ func onlyFigures(cells [][]byte) bool {
 }
 
 func isCalculation(cell []byte) bool { return calculation.Match(trim(cell)) }
+
+// isWordCount finds Salesforce's count of rows, which has the cells Total, Count and a number.
+func isWordCount(cell []byte) bool { return string(trim(cell)) == "Count" }
 
 func hasDigit(cell []byte) bool { return slices.ContainsFunc(cell, isDigit) }
 

@@ -35,6 +35,7 @@ func printImported(w io.Writer, s importer.Summary, took time.Duration, update b
 	}{
 		{s.Restored, "restored under the pseudonyms of the map"},
 		{s.Erased, "erased, and so not restored"},
+		{s.LeftOutRows, "rows left out as totals or notices"},
 		{s.LeftOut, "bad values left out"},
 		{s.Linked, "linked to people who were stored already, and who keep their values"},
 		{s.Tied, "sources tied"},
