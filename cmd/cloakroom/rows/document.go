@@ -14,7 +14,8 @@ import (
 // These match the names of members, after [Fold].
 var (
 	peopleName = regexp.MustCompile(`(users|people|persons|members|customers|contacts|accounts|employees|subscribers)$`)
-	countName  = regexp.MustCompile(`^((@odata\.|user)?count|total(count|results|size|items|elements|entries|records|users)?)$`)
+	countName  = regexp.MustCompile(`^((@odata\.|user)?count|` +
+		`total(count|results|size|items|elements|entries|records|users)?)$`)
 	pagingName = regexp.MustCompile(`^(meta(data)?|pagination|paging|page(info)?|resultinfo)$`)
 )
 
@@ -61,7 +62,8 @@ func (c *jsonSplitter) firstObject() []byte {
 	return text[:n]
 }
 
-// warnOfList warns of another list of people. It quotes only a name that says so, because any other can be personal data.
+// warnOfList warns of another list of people. It quotes only a name that says so, because any other
+// can be personal data.
 func (c *jsonSplitter) warnOfList(line int, name string, isNamed bool) {
 	c.document.otherLists++
 	if c.document.otherLists > maxDoubts {

@@ -129,7 +129,8 @@ func findFooter(held []tableRecord) []bool {
 	for i := start; i < len(held); i++ {
 		s := held[i].shape
 		afterGap = afterGap || held[i].afterGap
-		inFooter[i] = i >= frame || s == total || s == subtotal || s == count || s == notice && afterGap
+		isNoticeApart := s == notice && afterGap
+		inFooter[i] = i >= frame || s == total || s == subtotal || s == count || isNoticeApart
 		afterGap = afterGap && inFooter[i]
 	}
 	return inFooter

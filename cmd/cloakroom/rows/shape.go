@@ -76,7 +76,8 @@ func (t *table) shapeOfCell(r *tableRecord, column int, apart bool) shape {
 }
 
 func isNotice(cell []byte, apart bool) bool {
-	hasSign := bytes.HasPrefix(cell, []byte("©")) || bytes.HasPrefix(cell, []byte("(c) ")) || bytes.HasPrefix(cell, []byte("(C) "))
+	hasSign := bytes.HasPrefix(cell, []byte("©")) ||
+		bytes.HasPrefix(cell, []byte("(c) ")) || bytes.HasPrefix(cell, []byte("(C) "))
 	hasText := apart && noticeText.Match(cell)
 	return (hasSign || hasText || noticeStart.match(cell)) && !isIdentifier(cell)
 }
@@ -127,7 +128,9 @@ func (t *table) hasKeyAndValue(cells [][]byte) bool {
 	if t.key == nil || !isFilledAt(cells, t.columns[0]) {
 		return false
 	}
-	return slices.ContainsFunc(t.columns, func(used int) bool { return used != t.columns[0] && isFilledAt(cells, used) })
+	return slices.ContainsFunc(t.columns, func(used int) bool {
+		return used != t.columns[0] && isFilledAt(cells, used)
+	})
 }
 
 func isFilledAt(cells [][]byte, column int) bool {
