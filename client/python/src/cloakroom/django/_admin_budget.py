@@ -20,14 +20,32 @@ def explain_refusals(site: Any) -> None:
     """Wrap all views of a site, because any page can read a name, if only for its greeting."""
     if getattr(site, "_cloakroom_explains_refusals", False):
         return
-    admin_view = site.admin_view
+    admin_view = _late_bound(site, "admin_view")
+    get_urls = _late_bound(site, "get_urls")
 
     def wrap(view: _View, *args: Any, **kwargs: Any) -> _View:
         return admin_view(_explaining(site, view), *args, **kwargs)
 
+    def wrap_login() -> Any:
+        patterns = get_urls()
+        for pattern in patterns:
+            if getattr(pattern, "name", None) == "login":  # the only view that `admin_view` does not get
+                pattern.callback = _explaining(site, pattern.callback)
+        return patterns
+
     site.admin_view = wrap
-    site.login = _explaining(site, site.login)
+    site.get_urls = wrap_login
     site._cloakroom_explains_refusals = True
+
+
+def _late_bound(site: Any, name: str) -> Callable[..., Any]:
+    """Return a method that follows later changes of the site's class, which is how packages add a second factor."""
+    method = getattr(site, name)
+    is_of_class = getattr(method, "__func__", None) is getattr(site.__class__, name)
+    if not is_of_class:  # the project has set it on the instance
+        return method
+    owner = method.__self__  # `site` can be a lazy proxy
+    return lambda *args, **kwargs: getattr(type(owner), name)(owner, *args, **kwargs)
 
 
 def is_autocomplete(request: Any) -> bool:
