@@ -86,7 +86,19 @@ class Namesakes(TestCase):
                 want = search(PlainContact, fields, text)
                 with counted_people() as counted:
                     self.assertEqual(search(PersonContact, fields, text), want, text)
-                self.assertLessEqual(len(counted), 1 + PlainContact.objects.filter(company__contains=last).count())
+                rows = PlainContact.objects.filter(company__contains=last).count()
+                namesakes = 2 * (rows + 1) if rows > 1 else 0  # they show that the rows are fewer
+                self.assertLessEqual(len(counted), 1 + rows + namesakes)
+
+    def test_a_rare_name_with_a_firm_does_not_cost_the_colleagues(self) -> None:
+        colleagues = [{"first_name": "Wim", "last_name": "Oxley"}] * 13
+        people = [{"first_name": "Ysolde", "last_name": "Quarrie"}, *colleagues]
+        create([{**one, "company": "Ash Hornbeams"} for one in people])
+        for firm in "Ash", "Hornbeams":
+            with counted_people() as counted:
+                found = search(PersonContact, ("first_name", "last_name", "company"), f"Ysolde Quarrie {firm}")
+            self.assertEqual(found, ({1}, []))
+            self.assertEqual(len(counted), 1)
 
 
 class RandomSearches(TestCase):
@@ -259,6 +271,19 @@ class Searches(TestCase):
         query = {"app_label": "features", "model_name": "order", "field_name": "customer", "term": "voss 77"}
         results = self.client.get("/admin/autocomplete/", query).json()["results"]
         self.assertEqual([one["id"] for one in results], [str(bob.pk)])
+
+    def test_autocomplete_keeps_its_hits_if_the_budget_ends_after_the_whole_text(self) -> None:
+        self.client.force_login(customer("root", is_staff=True, is_superuser=True))
+        bob = customer("bob", "Voss", "Bob77")
+        customer("eve", "Voss", "Eve", points=77)
+        refusal = CloakroomError("budget", "the budget is used up", 429)
+        query = {"app_label": "features", "model_name": "order", "field_name": "customer"}
+        with mock.patch("cloakroom.django._admin_search.read_current", side_effect=refusal) as read:
+            for term, want in ("voss 77", str(bob.pk)), ("eve 77", ""):
+                read.reset_mock()
+                results = self.client.get("/admin/autocomplete/", {**query, "term": term}).json()["results"]
+                self.assertEqual([one["id"] for one in results], [want])
+                read.assert_called()
 
     def test_the_list_shows_a_row_once(self) -> None:
         self.client.force_login(customer("root", is_staff=True, is_superuser=True))

@@ -7,8 +7,8 @@ A complete search for each word would find them, but "Nagel gmail.com" would cou
 budget. So each word is searched with a growing limit, until few enough rows remain. Only their values are read, and
 compared here with all words, which also serves the words that are too short for a node.
 
-If one request covers the personal fields, only the rows with a word in a column remain. So those are read instead, as
-soon as they cost no more than the next round of searches.
+If one request covers the personal fields, only the rows with a word in a column remain. So the limit grows no further
+than their number, and they are read instead if each word has more hits than that.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -47,6 +47,7 @@ class Search:
     ) -> None:
         self.warnings: dict[Source | None, str] = {}
         self.over_budget: CloakroomError | None = None
+        self.searched_whole_text = False  # true if the budget has sufficed for that
         self._db = queryset.db
         self._text = text
         self._sources = sources
@@ -68,6 +69,7 @@ class Search:
         """Return the condition for the rows that were found. Add a warning for what could not be searched."""
         for source in self._sources:
             self._find_whole_text(source)
+        self.searched_whole_text = self.over_budget is None
         found = Q(pk__in=[])
         for source, people in self._whole.items():
             found |= _among(source, list(people))
@@ -169,12 +171,16 @@ class Search:
         words = self._words[:_MAX_SEARCHED_WORDS]
         only_initials = all(len(word) == 1 and word.isascii() for word in words)  # they get the warning below
         remaining = None
+        highest_limit = _connection.MAX_PEOPLE
         if not only_initials and not self._needs_single_words():
-            remaining = self._beyond_whole_text().exclude(pk__in=in_columns)
-        for limit in _limits():
-            cost_of_searches = min((limit + 1) * len(words), _connection.MAX_PEOPLE)
-            if remaining is not None and self._has_at_most(remaining, cost_of_searches):
-                return remaining
+            rows = self._beyond_whole_text().exclude(pk__in=in_columns)
+            people = self._count_people(rows, highest_limit)
+            if people <= 1:  # no search costs less
+                return rows
+            if people <= highest_limit:
+                remaining = rows
+                highest_limit = people
+        for limit in _limits(highest_limit):
             complete: list[str] = []
             for word in words:
                 if not all(self._find_word(source, word, limit) is not None for source in self._indexed):
@@ -184,8 +190,10 @@ class Search:
                     complete.pop()
                     continue
                 candidates = self._having(complete, self._hits).exclude(pk__in=in_columns)
-                if self._has_at_most(candidates, limit):
+                if self._count_people(candidates, limit) <= limit:
                     return candidates
+        if remaining is not None:
+            return remaining
         if {word for _, word in self._refused} == set(words):
             raise BadInputError("too-short", "no word can be searched alone: type a longer one")
         raise BadInputError("too-many", f"more than {_connection.MAX_PEOPLE} people match: narrow the query")
@@ -197,9 +205,10 @@ class Search:
         changed = [Q(**{f"{source.key}__in": pending}) for source in self._indexed]
         return self._rows.filter(Q(*self._columns.values(), *changed, _connector=Q.OR))
 
-    def _has_at_most(self, rows: Any, people: int) -> bool:
+    def _count_people(self, rows: Any, limit: int) -> int:
+        """Stop counting at one more than the limit."""
         keys = dict.fromkeys(source.key for source in self._indexed)
-        return rows.values_list(*keys).distinct()[: people + 1].count() <= people
+        return rows.values_list(*keys).distinct()[: limit + 1].count()
 
     def _hits_of(self, words: Sequence[str]) -> list[list[UUID]]:
         return [self._hits[source, word] for source in self._indexed for word in words]
@@ -229,12 +238,12 @@ class Search:
         return self._rows.filter(*tests)
 
 
-def _limits() -> Iterator[int]:
+def _limits(highest: int) -> Iterator[int]:
     limit = _FIRST_LIMIT
-    while limit < _connection.MAX_PEOPLE:
+    while limit < highest:
         yield limit
         limit *= _GROWTH
-    yield _connection.MAX_PEOPLE
+    yield highest
 
 
 def _among(source: Source, people: list[UUID]) -> Q:

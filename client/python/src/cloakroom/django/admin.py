@@ -50,14 +50,17 @@ class PersonAdmin(admin.ModelAdmin):
         plain.get_search_fields = lambda request: columns
         search = Search(queryset, sources, search_term, lambda word: _condition(plain, request, queryset, word))
         found = search.run()
-        if search.over_budget and is_autocomplete(request):  # a warning would appear only on the next page
-            raise search.over_budget
         if columns:
             rows, _ = super(PersonAdmin, plain).get_search_results(request, queryset, search_term)
             found |= Q(pk__in=rows.values("pk"))
-        for warning in search.warnings.values():
-            self.message_user(request, warning, messages.WARNING)
-        return queryset.filter(found), any(lookup_spawns_duplicates(self.opts, source.key) for source in sources)
+        hits = queryset.filter(found)
+        if search.over_budget and is_autocomplete(request):  # a warning would appear only on the next page
+            if not search.searched_whole_text or not hits.exists():
+                raise search.over_budget
+        else:
+            for warning in search.warnings.values():
+                self.message_user(request, warning, messages.WARNING)
+        return hits, any(lookup_spawns_duplicates(self.opts, source.key) for source in sources)
 
     def formfield_for_foreignkey(self, db_field: Any, request: Any, **kwargs: Any) -> Any:
         if issubclass(db_field.related_model, PersonModel):
