@@ -13,21 +13,55 @@ import (
 
 // These match the names of members, after [Fold].
 var (
-	peopleName = regexp.MustCompile(`(users|people|persons|members|customers|contacts|accounts|employees|subscribers)$`)
+	peopleName = regexp.MustCompile(`(users|people|persons|members|customers|contacts|employees|subscribers)$`)
 	countName  = regexp.MustCompile(`^((@odata\.|user)?count|` +
 		`total(count|results|size|items|elements|entries|records|users)?)$`)
 	pagingName = regexp.MustCompile(`^(meta(data)?|pagination|paging|page(info)?|resultinfo)$`)
+	offsetName = regexp.MustCompile(`^(offset|limit|start|page|next)`)
+	groupName  = regexp.MustCompile(`(groups|teams|organi[sz]ations|companies)$`) // they have addresses too
 )
 
 // personMember matches a member that hardly any object but a person has.
-var personMember = regexp.MustCompile(`(?i)"(e_?mail|user_?name)"\s*:`)
+var personMember = regexp.MustCompile(`(?i)"(e_?mail|(user|first|last)_?name)"\s*:`)
 
 // document is what a [jsonSplitter] has seen around the list that it reads.
 type document struct {
-	records    int // in the list, or in all lists of a file with several pages
-	stated     int // the largest count beside a list
-	statedLine int
-	otherLists int // of people
+	records     int       // in the list, or in all lists of a file with several pages
+	total       statement // the largest member named just "total", which can also be an amount
+	count       statement // the largest other count beside a list
+	hasCurrency bool
+	hasOffset   bool // or another sign of paging
+	otherLists  int  // of people
+}
+
+// statement is a member that states a number of people.
+type statement struct {
+	people int
+	name   string
+	line   int
+}
+
+// observe records what a member beside the list says about its length.
+func (d *document) observe(name string, line int, value []byte) {
+	folded := Fold(name)
+	d.hasCurrency = d.hasCurrency || strings.HasPrefix(folded, "currency")
+	d.hasOffset = d.hasOffset || offsetName.MatchString(folded)
+	largest := &d.count
+	if folded == "total" {
+		largest = &d.total
+	}
+	if people := statedCount(name, value); people > largest.people {
+		*largest = statement{people, name, line}
+	}
+}
+
+// stated returns the largest count that probably means people.
+func (d *document) stated() statement {
+	isComplete := d.count.people == d.records && !d.hasOffset
+	if d.hasCurrency || isComplete || d.count.people > d.total.people {
+		return d.count
+	}
+	return d.total
 }
 
 // skipMember reads the value of a member that does not lead to the list, and warns if that holds people.
@@ -35,14 +69,12 @@ func (c *jsonSplitter) skipMember(name string) error {
 	first := c.firstObject()
 	line := c.line
 	isNamed := peopleName.MatchString(Fold(name))
-	if first != nil && (isNamed || personMember.Match(first)) {
+	hasPerson := personMember.Match(first) && !groupName.MatchString(Fold(name))
+	if first != nil && (isNamed || hasPerson) {
 		c.warnOfList(line, name, isNamed)
 	}
 	value, err := c.value()
-	if count := statedCount(name, value); count > c.document.stated {
-		c.document.stated = count
-		c.document.statedLine = line
-	}
+	c.document.observe(name, line, value)
 	return err
 }
 
@@ -62,14 +94,18 @@ func (c *jsonSplitter) firstObject() []byte {
 	return text[:n]
 }
 
-// warnOfList warns of another list of people. It quotes only a name that says so, because any other
-// can be personal data.
+// warnOfList warns of another list of people. It quotes only a name that says so or that looks like a column's,
+// because any other can be personal data.
 func (c *jsonSplitter) warnOfList(line int, name string, isNamed bool) {
 	c.document.otherLists++
 	if c.document.otherLists > maxDoubts {
 		return
 	}
-	if !isNamed || !columnLike.MatchString(strings.ToLower(name)) {
+	compared := name
+	if isNamed {
+		compared = strings.ToLower(name)
+	}
+	if !columnLike.MatchString(compared) {
 		name = "NAME"
 	}
 	path := strings.Join(append(slices.Clone(c.path[:c.depth-1]), name), ".")
@@ -96,8 +132,9 @@ func statedCount(name string, value []byte) int {
 
 // checkCount warns at the end of the file if that states more people than it has.
 func (c *jsonSplitter) checkCount() {
-	if d := c.document; d.stated > d.records {
-		c.note(fmt.Sprintf("warning: line %d counts %d people, but the list has %d: "+
-			"if the file is one page of an export, import the other pages too", d.statedLine, d.stated, d.records))
+	records := c.document.records
+	if s := c.document.stated(); s.people > records {
+		c.note(fmt.Sprintf("warning: line %d counts %d people in %q, but the list has %d: "+
+			"if the file is one page of an export, import the other pages too", s.line, s.people, s.name, records))
 	}
 }

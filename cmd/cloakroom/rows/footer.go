@@ -29,6 +29,7 @@ type footer struct {
 	rows      int           // how many records were returned or queued
 	doubts    int           // how many lines were doubtful
 	leftOut   int           // how many totals and notices were left out
+	lastLine  int           // of the file's last record, once the end is read
 	subtotals bool          // one was left out
 }
 
@@ -54,6 +55,7 @@ func (t *table) readAhead(first *tableRecord) []tableRecord {
 	for {
 		r := t.read()
 		if r.err == io.EOF {
+			t.footer.lastLine = held[len(held)-1].line
 			return append(t.dropFooter(held), *r)
 		}
 		if t.classify(r, true) == person {
@@ -199,8 +201,8 @@ func (t *table) dropSubtotals(held []tableRecord) (kept []tableRecord) {
 			t.noteSubtotal(r.line)
 			continue
 		}
-		if r.err == nil && !t.lacksKey(r.cells) { // the others are rejected
-			t.doubt(r.line)
+		if r.err == nil && !t.lacksKey(r.cells) && t.hasValue(r.cells) { // the others are rejected
+			t.doubt(&r)
 		}
 		kept = append(kept, r)
 	}
@@ -209,6 +211,16 @@ func (t *table) dropSubtotals(held []tableRecord) (kept []tableRecord) {
 
 func (t *table) lacksKey(cells [][]byte) bool { return t.key != nil && !isFilled(cells[t.columns[0]]) }
 
+// hasValue reports whether a record has something to store.
+func (t *table) hasValue(cells [][]byte) bool {
+	for i, s := range t.slots {
+		if s.field != "" && isFilled(cells[t.columns[i]]) {
+			return true
+		}
+	}
+	return false
+}
+
 func (t *table) noteSubtotal(line int) {
 	if !t.footer.subtotals {
 		t.footer.subtotals = true
@@ -216,15 +228,21 @@ func (t *table) noteSubtotal(line int) {
 	}
 }
 
-// doubt warns of a line that is read as a person.
-func (t *table) doubt(line int) {
+// doubt warns of a line that is read as a person. Its values can still be rejected.
+func (t *table) doubt(r *tableRecord) {
+	below := ""
+	label := trim(r.cells[slices.IndexFunc(r.cells, isFilled)])
+	if mayLabelTotal(label) && r.line != t.footer.lastLine {
+		below = "; check the lines below it too"
+	}
 	t.footer.doubts++
 	switch {
 	case t.footer.doubts <= maxDoubts:
-		t.cfg.Note(fmt.Sprintf("warning: line %d may be a total, a heading or a notice, but is read as a person: "+
-			"if it is none, look up the line's key or number in the map, and run 'cloakroom erase PSEUDONYM'", line))
+		t.cfg.Note(fmt.Sprintf("warning: line %d may be a total, a heading or a notice: "+
+			"if it is stored but is no person, look up the line's key or number in the map, "+
+			"and run 'cloakroom erase PSEUDONYM'%s", r.line, below))
 	case t.footer.doubts == maxDoubts+1:
-		t.cfg.Note(fmt.Sprintf("warning: so may line %d, and later lines, which are not listed", line))
+		t.cfg.Note(fmt.Sprintf("warning: so may line %d, and later lines, which are not listed", r.line))
 	}
 }
 

@@ -35,7 +35,7 @@ func (t *table) shapeOf(r *tableRecord, apart bool) shape {
 	}
 	first := trim(r.cells[column])
 	rest := r.cells[column+1:]
-	if anyLabel.match(first) || bytes.HasSuffix(first, []byte(" Total")) {
+	if mayLabelTotal(first) {
 		if s := t.shapeOfTotal(r.cells, column); s != person {
 			return s
 		}
@@ -50,6 +50,10 @@ func (t *table) shapeOf(r *tableRecord, apart bool) shape {
 		return notice
 	}
 	return person
+}
+
+func mayLabelTotal(cell []byte) bool {
+	return anyLabel.match(cell) || bytes.HasSuffix(cell, []byte(" Total"))
 }
 
 // shapeOfCell returns the shape of a record with only one filled cell.
@@ -106,13 +110,18 @@ func (t *table) shapeOfTotal(cells [][]byte, column int) shape {
 	isSubtotal := subtotalLabel.match(label)
 	isBare := isSubtotal || totalLabel.match(label)
 	mayBeValue := t.usesValueAfter(cells, column) && !slices.ContainsFunc(rest, isWordCount)
+	isPlain := isBare && !mayBeValue
 	switch {
-	case !isBare, mayBeValue, !onlyFigures(rest), !slices.ContainsFunc(cells, hasDigit):
+	case !onlyFigures(rest), !slices.ContainsFunc(cells, hasDigit):
 		return doubtful
-	case isSubtotal:
+	case isPlain && isSubtotal:
 		return subtotal
+	case isPlain:
+		return total
+	case bytes.Contains(label, []byte(":")): // as in "Total records: 2"
+		return notice
 	}
-	return total
+	return doubtful
 }
 
 // usesValueAfter reports whether the import uses a filled cell to the right of column, other than a word such as Sum.

@@ -203,8 +203,7 @@ func (t *table) readCells() (cells [][]byte, line int, err error) {
 		case t.later.other && len(cells) == len(t.header.names):
 			return nil, line, &Fault{Line: line, Reason: reasonOtherHeader}
 		case len(cells) != len(t.header.names):
-			reason := fmt.Sprintf("%d cells where the header has %d", len(cells), len(t.header.names))
-			ragged := &Fault{Line: line, Reason: reason}
+			ragged := &Fault{Line: line, Reason: reasonRagged(len(cells), len(t.header.names))}
 			if text, ok := t.src.(*CSV); ok && text.rewind > 0 {
 				text.Rewind()
 				return nil, line, ragged
@@ -216,8 +215,15 @@ func (t *table) readCells() (cells [][]byte, line int, err error) {
 	}
 }
 
-// isUnderline reports whether cells are the dashes that sqlcmd and SQL*Plus write below the header.
+func reasonRagged(cells, want int) string {
+	if cells == 1 {
+		return fmt.Sprintf("1 cell where the header has %d", want)
+	}
+	return fmt.Sprintf("%d cells where the header has %d", cells, want)
+}
+
+// isUnderline reports whether cells are the dashes that psql, sqlcmd and SQL*Plus write below the header.
 func isUnderline(cells [][]byte) bool {
-	text := bytes.Join(cells, nil)
+	text := bytes.ReplaceAll(bytes.Join(cells, nil), []byte("-+-"), []byte("---"))
 	return len(text) > len(cells) && len(bytes.Trim(text, "- ")) == 0
 }

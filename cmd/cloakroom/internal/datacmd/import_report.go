@@ -29,13 +29,17 @@ func printImported(w io.Writer, s importer.Summary, took time.Duration, update b
 	rate := float64(done) / max(took.Seconds(), 1e-9)
 	fmt.Fprintf(w, "%d rows: %d %s, %d skipped (%s), %d rejected, in %v (%.0f/s)\n",
 		s.Read, done, verb, s.Skipped, skipped, s.Rejected, took.Round(time.Millisecond), rate)
+	leftOutRows := "rows left out as totals or notices"
+	if s.LeftOutRows == 1 {
+		leftOutRows = "row left out as a total or a notice"
+	}
 	for _, more := range []struct {
 		count int64
 		text  string
 	}{
 		{s.Restored, "restored under the pseudonyms of the map"},
 		{s.Erased, "erased, and so not restored"},
-		{s.LeftOutRows, "rows left out as totals or notices"},
+		{s.LeftOutRows, leftOutRows},
 		{s.LeftOut, "bad values left out"},
 		{s.Linked, "linked to people who were stored already, and who keep their values"},
 		{s.Tied, "sources tied"},
