@@ -181,7 +181,9 @@ func checkSafeToStop(ctx context.Context, env *cli.Env, server *client.Client, n
 // errNoDrainTarget means that a drain has moved the leaders, but no node can take the replicas.
 var errNoDrainTarget = cli.WithHint(
 	cli.WithCode(cli.ExitNotNow, errors.New("there is no other node for the replicas: only its leaders were moved")),
-	"Add a node and drain again, or move only the leaders with --leaders-only; `nodes drain NAME --cancel` ends it.")
+	"A drain takes four running nodes, including this one, or two if cluster.replication is 1. "+
+		"Add a node and drain again, or move only the leaders with --leaders-only; "+
+		"`nodes drain NAME --cancel` ends it.")
 
 // printDrained prints the result of a full drain that has moved all it can. It returns an error unless the node is empty.
 func printDrained(ctx context.Context, env *cli.Env, server *client.Client, n client.Node) error {
