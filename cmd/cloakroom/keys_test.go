@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"cloakroom/cmd/cloakroom/internal/nodecmd"
+	"cloakroom/cmd/cloakroom/internal/upcmd"
 	"cloakroom/internal/test/upuser"
 )
 
@@ -83,7 +83,7 @@ func TestUpGetsNewKeysAsTheManualSays(t *testing.T) {
 	u.Shell(blocks[3][1])
 	u.resolves(id, "--token-file 'my shop/app.token'") // `up` could not advertise it yet
 	u.Shell("cloakroom health --wait --token-file 'my shop/operator.token'")
-	if list := u.Shell("cloakroom principals list --token-file 'my shop/access.token' | grep app-2"); !strings.Contains(list, nodecmd.AppBudget) || u.Shell("cat share.old") != old {
+	if list := u.Shell("cloakroom principals list --token-file 'my shop/access.token' | grep app-2"); !strings.Contains(list, upcmd.AppBudget) || u.Shell("cat share.old") != old {
 		t.Errorf("the budget or the old share is lost: %s", list)
 	}
 }

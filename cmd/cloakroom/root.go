@@ -20,6 +20,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/privacycmd"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/cmd/cloakroom/internal/uicmd"
+	"cloakroom/cmd/cloakroom/internal/upcmd"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
 	"cloakroom/node"
@@ -70,8 +71,8 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 		auditcmd.Commands(env, dialer),
 		clustercmd.Commands(env, dialer),
 		keyscmd.Commands(env, dialer),
-		nodecmd.Commands(env, dialer),
 	)...)
+	root.AddCommand(nodecmd.Command(env, dialer), upcmd.Command(env, dialer))
 	groupCommands(root)
 	cli.AcceptDays(root)
 	root.SetFlagErrorFunc(cli.ExplainFlagError)

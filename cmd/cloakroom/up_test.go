@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"cloakroom/cmd/cloakroom/internal/nodecmd"
+	"cloakroom/cmd/cloakroom/internal/upcmd"
 	"cloakroom/internal/test/ports"
 	"cloakroom/internal/test/upuser"
 	"cloakroom/internal/ui/cli"
@@ -41,7 +41,7 @@ log: { level: warn }
 
 // withTwoShards fills the folder as the first run of up would, but with 2 shards instead of 16. Each shard adds to
 // the cost of every start, backup and rotation. Tests of the first run itself do without this.
-func (u *upUser) withTwoShards() *upUser { return u.withAppBudgets(nodecmd.AppBudget) }
+func (u *upUser) withTwoShards() *upUser { return u.withAppBudgets(upcmd.AppBudget) }
 
 // withAppBudgets is withTwoShards with other budgets. Without any, the cluster has no principal app.
 func (u *upUser) withAppBudgets(budgets ...string) *upUser {

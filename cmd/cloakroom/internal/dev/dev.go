@@ -25,6 +25,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/nodecmd"
+	"cloakroom/cmd/cloakroom/internal/upcmd"
 	"cloakroom/cmd/internal/daemon"
 	"cloakroom/internal/people"
 	"cloakroom/internal/ui/cli"
@@ -321,7 +322,7 @@ func nodeConfig(env *cli.Env, opts *options, token []byte) (node.Config, error) 
 		faults = append(faults, fmt.Errorf("--budget: %w", err))
 	}
 	if opts.safe {
-		faults = append(faults, nodecmd.LimitLikeSafe(&cfg.Principals[0]))
+		faults = append(faults, upcmd.LimitLikeSafe(&cfg.Principals[0]))
 	}
 	if opts.tls && opts.noTLS {
 		faults = append(faults, errors.New("--tls and --no-tls: choose one"))

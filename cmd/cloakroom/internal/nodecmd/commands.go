@@ -1,4 +1,4 @@
-// Package nodecmd has the commands that set up a node on this machine: `node init` and `up`. It also groups them
+// Package nodecmd has the command that founds a cluster on this machine, `node init`. It also groups it
 // with those of package daemon, which runs the node.
 package nodecmd
 
@@ -10,13 +10,8 @@ import (
 	"cloakroom/internal/ui/connect"
 )
 
-// Commands returns the commands `node` and `up`.
-func Commands(env *cli.Env, dialer *connect.Dialer) []*cobra.Command {
-	return []*cobra.Command{nodeCommand(env, dialer), upCommand(env, dialer)}
-}
-
-// nodeCommand returns the commands that set up and run a node on this machine.
-func nodeCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+// Command returns the commands that set up and run a node on this machine.
+func Command(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	parent := &cobra.Command{
 		Use:   "node",
 		Short: "Make and run a node on this machine",

@@ -176,6 +176,11 @@ func deliver(env *cli.Env, f *initFlags, files []node.Delivery) error {
 	return writeDeliveries(f.out, files)
 }
 
+// InitConfig returns the configuration with which the node in file founds a cluster. The caller stores the secrets.
+func InitConfig(env *cli.Env, file *nodefile.File) (node.InitConfig, error) {
+	return initConfig(env, &initFlags{printing: true}, file)
+}
+
 // initConfig builds the configuration of `node init` from the flags. The error lists every invalid flag.
 func initConfig(env *cli.Env, f *initFlags, file *nodefile.File) (node.InitConfig, error) {
 	cfg := node.InitConfig{

@@ -1,4 +1,5 @@
-package nodecmd
+// Package upcmd has the command `up`, which founds, joins or restores a node in one folder, and runs it with its backup job.
+package upcmd
 
 import (
 	"cmp"
@@ -17,6 +18,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
+	"cloakroom/cmd/cloakroom/internal/nodecmd"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
 	"cloakroom/cmd/internal/daemon"
 	"cloakroom/internal/nodefile"
@@ -43,7 +45,8 @@ type upFlags struct {
 	safety safety
 }
 
-func upCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
+// Command returns the command `up`.
+func Command(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	var f upFlags
 	c := &cobra.Command{
 		Use:   "up DIR",
@@ -132,7 +135,7 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	if f.safety.MemoryOnly {
 		config = append(config, memoryOnlyConfig...)
 	}
-	schema, err := ReadSchema(env, f.schema)
+	schema, err := nodecmd.ReadSchema(env, f.schema)
 	if err != nil {
 		return err
 	}
@@ -239,7 +242,7 @@ func (f upFlags) check() error {
 
 // prepareUpFolder makes a node with the configuration file config, or saves the addresses of an existing one.
 // If it founds a cluster, it returns a field for the banner's example.
-func prepareUpFolder(ctx context.Context, env *cli.Env, safety *safety, config []byte, schema *Schema, f upFlags) (*bannerField, error) {
+func prepareUpFolder(ctx context.Context, env *cli.Env, safety *safety, config []byte, schema *nodecmd.Schema, f upFlags) (*bannerField, error) {
 	folder := safety.folder
 	founded, err := folder.Founded()
 	if err == nil && founded && f.safety.MemoryOnly {
@@ -295,7 +298,7 @@ func standaloneConfig(env *cli.Env, folder *upFolder, config []byte) (cfg node.I
 	if err != nil {
 		return cfg, err
 	}
-	if cfg, err = initConfig(env, &initFlags{printing: true}, file); err != nil {
+	if cfg, err = nodecmd.InitConfig(env, file); err != nil {
 		return cfg, err
 	}
 	if err := cfg.Memory.CheckLock(); err != nil {
@@ -324,7 +327,7 @@ func joinStandalone(ctx context.Context, env *cli.Env, folder *upFolder, config 
 }
 
 // foundStandalone founds the cluster, and returns its first field for the banner's example.
-func foundStandalone(env *cli.Env, folder *upFolder, config []byte, schema *Schema) (*bannerField, error) {
+func foundStandalone(env *cli.Env, folder *upFolder, config []byte, schema *nodecmd.Schema) (*bannerField, error) {
 	cfg, err := standaloneConfig(env, folder, config)
 	if err != nil {
 		return nil, err
@@ -341,7 +344,7 @@ func foundStandalone(env *cli.Env, folder *upFolder, config []byte, schema *Sche
 }
 
 // finishUp applies the schema when the node is ready, and then prints the banner.
-func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *daemon.Running, banner banner, schema *Schema) error {
+func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *daemon.Running, banner banner, schema *nodecmd.Schema) error {
 	if s.File.API.TLS == "internal" {
 		pem, err := s.Node.Authority()
 		if err != nil {
