@@ -23,14 +23,29 @@ import (
 	"cloakroom/internal/wholefile"
 )
 
-// startBackups starts the child process that saves the backups. dialer has the token for principals.
-func (s *safety) startBackups(ctx context.Context, env *cli.Env, node *daemon.Running, dialer *connect.Dialer, children *sync.WaitGroup) {
-	warn := backupcmd.Warner(env)
-	if s.expireOld != "" {
-		s.expireOldBackups(ctx, env)
+const firstBackupTimeout = 20 * time.Second
+
+// backupJob runs the child process that saves the backups.
+type backupJob struct {
+	settings  *settings
+	first     bool   // this run has founded or restored the cluster
+	expireOld string // the fingerprint of the restored cluster, if its old backups may expire
+
+	children sync.WaitGroup
+	saveOnce func() // saves a backup while the node stops; nil unless the backups have been started
+}
+
+func (j *backupJob) isSaving() bool { return j.saveOnce != nil }
+
+// start starts the child process, once the node is ready. dialer has the token for principals.
+func (j *backupJob) start(ctx context.Context, env *cli.Env, node *daemon.Running, dialer *connect.Dialer) {
+	s := j.settings
+	if !s.savesBackups() && len(s.Left) == 0 {
+		return
 	}
-	if s.loaded != nil {
-		s.expireReloaded(ctx, env)
+	warn := backupcmd.Warner(env)
+	if j.expireOld != "" {
+		s.expireOldBackups(ctx, env, j.expireOld)
 	}
 	token := s.folder.Token("backup")
 	if !exists(token) {
@@ -48,7 +63,6 @@ func (s *safety) startBackups(ctx context.Context, env *cli.Env, node *daemon.Ru
 			warn("no backups are taken until the cluster says how often to take them and how long to keep them. " +
 				"The node keeps asking, with the token in " + token + ": " + cli.ErrorText(err))
 		}
-		s.saving = s.hasSchedule()
 	}
 	if len(s.Left) > 0 {
 		if err := dialer.WithOperator(ctx, func(c *client.Client) error { return s.reportLeft(ctx, c) }); err != nil {
@@ -61,20 +75,20 @@ func (s *safety) startBackups(ctx context.Context, env *cli.Env, node *daemon.Ru
 	}
 	began := time.Now().Truncate(time.Second)
 	// The goroutine gets a copy, because the banner reads s meanwhile.
-	job := *s
-	children.Go(func() { job.runBackups(ctx, env, node, dialer) }) // ends with ctx
-	if s.saving {
+	own := *s
+	j.children.Go(func() { own.runBackups(ctx, env, node, dialer) }) // ends with ctx
+	if s.hasSchedule() {
 		args := s.childArgs(dialer)
-		s.saveOnce = func() { _ = runChild(ctx, env, args) } // ctx has ended by then; the child prints its own failure
+		j.saveOnce = func() { _ = runChild(ctx, env, args) } // ctx has ended by then; the child prints its own failure
 	}
-	if s.saving && s.first && node.Node.UnacceptedRestore().IsZero() && feature.Level(node.Node.Level()).BackupWarnings() {
+	if j.isSaving() && j.first && node.Node.UnacceptedRestore().IsZero() && feature.Level(node.Node.Level()).BackupWarnings() {
 		s.awaitBackup(ctx, env, dialer, began)
 	}
 }
 
 // runBackups keeps the child process running until ctx ends. It first waits for the schedule, because the child would
 // delete backups by a guessed age.
-func (s *safety) runBackups(ctx context.Context, env *cli.Env, node *daemon.Running, dialer *connect.Dialer) {
+func (s *settings) runBackups(ctx context.Context, env *cli.Env, node *daemon.Running, dialer *connect.Dialer) {
 	const maxPause = 30 * time.Second
 	for pause := time.Second; !s.hasSchedule(); pause = min(2*pause, maxPause) {
 		if wait.For(ctx, pause) != nil {
@@ -97,13 +111,13 @@ func (s *safety) runBackups(ctx context.Context, env *cli.Env, node *daemon.Runn
 	}
 }
 
-func (s *safety) childArgs(dialer *connect.Dialer) []string {
+func (s *settings) childArgs(dialer *connect.Dialer) []string {
 	return []string{"backup", "save", s.BackupTo, "--child", "--incremental-audit", "--every", s.Every, "--max-age", s.MaxAge,
 		"--addr", dialer.Addr, "--fingerprint", dialer.Fingerprint, "--token-file", dialer.TokenFile}
 }
 
 // awaitBackup waits until the first backup is saved or has failed, because until then `health` says that nothing saves.
-func (s *safety) awaitBackup(ctx context.Context, env *cli.Env, dialer *connect.Dialer, began time.Time) {
+func (s *settings) awaitBackup(ctx context.Context, env *cli.Env, dialer *connect.Dialer, began time.Time) {
 	reported := func(b client.BackupStore) bool {
 		return b.Name == s.BackupTo && (b.Failure != "" || b.By != "" && !b.Saved.Before(began))
 	}

@@ -15,7 +15,8 @@ import (
 // that wait for it. Each indented line is a command that the user can paste.
 type banner struct {
 	Folder          *upFolder
-	Safety          *safety
+	Settings        *settings
+	Saving          bool         // the backups have been started
 	Program         string       // the program's name, as in os.Args[0]
 	API, Operator   string       // addresses
 	Browser         string       // the URL for browsers, or ""
@@ -67,7 +68,7 @@ func (b *banner) Text() string {
 	if b.Example != nil {
 		say("The token does all that an application needs. Its budget of people to read is %s.\n", AppBudget)
 	}
-	if s := b.Safety; s.saving {
+	if s := b.Settings; b.Saving {
 		say("Changes are backed up every %s to %s, and kept for %s. The audit log is saved there too. Only backups on another disk survive the loss of this one.\n", s.Every, s.BackupTo, s.MaxAge)
 	}
 	if b.Browser != "" {
@@ -112,7 +113,7 @@ func (b *banner) Text() string {
 	if f := b.Example; f != nil {
 		say(`  id=$(echo '{"%s":%s}' | %s deposit)`, f.Name, f.sample(), program)
 		erase := "erase"
-		if b.Safety.AppLimited {
+		if b.Settings.AppLimited {
 			erase += " --schedule"
 		}
 		say("  %s resolve $id --field %s\n  %[1]s %[3]s $id", program, f.Name, erase)
@@ -124,7 +125,7 @@ func (b *banner) Text() string {
 	say("\nIn the same folder, %s.", b.otherTokens())
 	if b.Memory != nil && b.UnknownSince.IsZero() {
 		accept := fmt.Sprintf("%s shards accept-loss --addr %s --token-file %s", program, quote(b.Operator), token("operator"))
-		text.WriteString("\n" + b.Memory.text(b.Safety, accept))
+		text.WriteString("\n" + b.Memory.text(b.Settings, accept))
 	}
 	if b.LostDisk != "" { // last, so that it stays on the screen
 		say("\nWARNING: THIS IS A NEW CLUSTER WITHOUT PEOPLE.\n%s\nStop this node first. With --init-once, it would not have started.", b.LostDisk)

@@ -101,6 +101,12 @@ func (f *upFolder) Founded() (bool, error) {
 	return false, fmt.Errorf("%s holds other files, such as %s: name a new or empty folder", f.dir, names[0])
 }
 
+// HasJoined reports whether the folder has a node that has no tokens and no share of its own.
+func (f *upFolder) HasJoined() bool {
+	own := []string{f.Token("app"), f.Token("access"), f.Token("operator"), f.Share()}
+	return exists(f.Config()) && !slices.ContainsFunc(own, exists)
+}
+
 // Found founds a single-person cluster. [upFolder.Founded] must have reported false. config is the
 // text of the configuration file, and cfg names the node and its first schema.
 func (f *upFolder) Found(config []byte, cfg node.InitConfig) error {
@@ -158,7 +164,7 @@ func (f *upFolder) Restore(config []byte, cfg node.RestoreConfig) (*node.Prepare
 
 // discard removes the files of a refused restore. If that fails, the next attempt overwrites them.
 func (f *upFolder) discard(tokens []string) {
-	for _, path := range append(tokens, f.Config(), f.path(".gitignore"), f.path(safetyFile)) {
+	for _, path := range append(tokens, f.Config(), f.path(".gitignore"), f.path(settingsFile)) {
 		_ = os.Remove(path)
 	}
 	_ = f.resetFounding()

@@ -32,8 +32,16 @@ func checkMemoryOnly(folder *upFolder) error {
 		"found another in a new folder, and move the people with `export` and `import`", folder.dir)
 }
 
-// findBackup implements [node.Config.FindBackup].
-func (s *safety) findBackup(ctx context.Context, q node.BackupQuery) (*node.StoredBackup, error) {
+// backupLoader finds the backup with which a node of --memory-only starts.
+type backupLoader struct {
+	settings    *settings
+	savedBefore bool               // the previous run had not turned backups off
+	loaded      *backupstore.Found // the backup with which this run has started
+}
+
+// find implements [node.Config.FindBackup].
+func (l *backupLoader) find(ctx context.Context, q node.BackupQuery) (*node.StoredBackup, error) {
+	s := l.settings
 	newest, err := backupstore.NewestWithPeople(ctx, s.BackupTo, q.Fingerprint)
 	if err == nil || errors.Is(err, backupstore.ErrNoBackup) {
 		for _, name := range s.Left { // this start may be the first with another --backup-to
@@ -43,10 +51,10 @@ func (s *safety) findBackup(ctx context.Context, q node.BackupQuery) (*node.Stor
 			}
 		}
 	}
-	expected := q.Saved && s.savedBefore
+	expected := q.Saved && l.savedBefore
 	switch {
 	case newest != nil:
-		s.loaded = newest
+		l.loaded = newest
 		open := func() (io.ReadSeekCloser, error) { return newest.Open(context.WithoutCancel(ctx)) }
 		return &node.StoredBackup{Name: newest.String(), Open: open}, nil
 	case !expected && errors.Is(err, backupstore.ErrNoBackup):
@@ -58,28 +66,32 @@ func (s *safety) findBackup(ctx context.Context, q node.BackupQuery) (*node.Stor
 
 // expireReloaded lets the backups from before this start be deleted at their maximum age. Otherwise they would
 // stay for good, like those from before any loss.
-func (s *safety) expireReloaded(ctx context.Context, env *cli.Env) {
-	if err := s.loaded.ExpireHistory(ctx); err != nil {
+func (l *backupLoader) expireReloaded(ctx context.Context, env *cli.Env) {
+	if l.loaded == nil {
+		return
+	}
+	if err := l.loaded.ExpireHistory(ctx); err != nil {
 		backupcmd.Warner(env)("the backups from before this start will not be deleted: " + cli.ErrorText(err))
 	}
 }
 
 // stop ends the backups at an orderly stop. The only node of a memory-only cluster refuses callers first, and
 // notes if its last backup has every write. The next start then has no loss.
-func (s *safety) stop(awaitChild func()) error {
-	if !s.MemoryOnly || s.saveOnce == nil || !s.node.MemoryOnly() || !s.node.OnlyMember() {
-		awaitChild()
+func (j *backupJob) stop(n *node.Node) error {
+	s := j.settings
+	if !s.MemoryOnly || !j.isSaving() || !n.MemoryOnly() || !n.OnlyMember() {
+		j.children.Wait()
 		return nil
 	}
-	err := s.node.Shut()
-	awaitChild()
-	if s.node.CurrentBackup() == "" { // a write was in progress when the child got the signal
-		s.saveOnce()
+	err := n.Shut()
+	j.children.Wait()
+	if n.CurrentBackup() == "" { // a write was in progress when the child got the signal
+		j.saveOnce()
 	}
 	if err != nil {
 		return err
 	}
-	s.CompleteBackup = s.node.CurrentBackup()
+	s.CompleteBackup = n.CurrentBackup()
 	if s.CompleteBackup == "" {
 		return errors.New("the writes since the last backup are lost, because this node kept them only in memory")
 	}
@@ -90,13 +102,14 @@ func (s *safety) stop(awaitChild func()) error {
 // memoryNotice says what the stop of a memory-only node loses, or what the last one has lost.
 type memoryNotice struct {
 	New, OnlyMember, Loss bool
+	Loaded                *backupstore.Found // nil unless this run has started with a backup
 }
 
 // text returns the paragraphs for the banner.
-func (m *memoryNotice) text(s *safety, acceptCommand string) (text string) {
+func (m *memoryNotice) text(s *settings, acceptCommand string) (text string) {
 	switch {
-	case s.loaded != nil:
-		a := s.loaded.Archive
+	case m.Loaded != nil:
+		a := m.Loaded.Archive
 		text = fmt.Sprintf("The people were loaded from the backup of %s, which has %d. Those erased since then stay erased.\n",
 			time.UnixMilli(a.Created).UTC().Format(time.RFC3339), a.Subjects)
 	case m.Loss && m.OnlyMember && !m.New:

@@ -15,7 +15,8 @@ import (
 )
 
 // restoreStandalone fills the folder from backups.
-func restoreStandalone(ctx context.Context, env *cli.Env, s *safety, config []byte, f upFlags) error {
+func restoreStandalone(ctx context.Context, env *cli.Env, job *backupJob, config []byte, f upFlags) error {
+	s := job.settings
 	if f.share == "" && len(f.shareCommands) == 0 {
 		return cli.Usagef("--restore: a backup opens only with the share of its cluster: name it with --share-file or --share-command")
 	}
@@ -40,7 +41,7 @@ func restoreStandalone(ctx context.Context, env *cli.Env, s *safety, config []by
 		fmt.Fprintln(env.Err, "The new folder has no share, so later starts need --share-file too.")
 	}
 	if f.expireOld {
-		s.expireOld = made.Cluster
+		job.expireOld = made.Cluster
 	}
 	return s.continueSetup(env, made.Setup)
 }
@@ -62,10 +63,10 @@ func checkRestore(ctx context.Context, n *node.Node, accept bool, b *banner) err
 
 // expireOldBackups marks the backups from before the restore. It waits until the share has opened them, and comes before the
 // first new backup. If it fails or is interrupted, `health` names the command that does the same.
-func (s *safety) expireOldBackups(ctx context.Context, env *cli.Env) {
+func (s *settings) expireOldBackups(ctx context.Context, env *cli.Env, cluster string) {
 	to, err := backupstore.ParseFolder(s.BackupTo)
 	if err == nil {
-		_, err = to.ExpireOld(ctx, s.expireOld, nil)
+		_, err = to.ExpireOld(ctx, cluster, nil)
 	}
 	if err != nil {
 		backupcmd.Warner(env)("--expire-old-backups: " + cli.ErrorText(err))
@@ -73,7 +74,7 @@ func (s *safety) expireOldBackups(ctx context.Context, env *cli.Env) {
 }
 
 // checkLostDisk returns a warning if this run creates a cluster beside the backups of another. With --init-once, that is an error.
-func (s *safety) checkLostDisk(ctx context.Context, f upFlags) (warning string, _ error) {
+func (s *settings) checkLostDisk(ctx context.Context, f upFlags) (warning string, _ error) {
 	if founded, err := s.folder.Founded(); founded || err != nil || len(f.restore) > 0 || f.joinToken != "" || !s.savesBackups() {
 		return "", nil // a later step reports err
 	}
@@ -102,7 +103,7 @@ func (s *safety) checkLostDisk(ctx context.Context, f upFlags) (warning string, 
 
 // restoreCommand returns an indented command that restores the lost cluster, with the flags of this run. It leaves the
 // fingerprint to the user, because a forged backup would pass a check against its own.
-func (s *safety) restoreCommand(f upFlags) string {
+func (s *settings) restoreCommand(f upFlags) string {
 	dir := s.folder.dir
 	if !f.initOnce { // this run fills that folder
 		dir += "-restored"

@@ -2,7 +2,6 @@ package upcmd
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,13 +9,11 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/internal/charset"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/ui/cli"
-	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wholefile"
 )
 
@@ -24,7 +21,7 @@ import (
 const maxSetupValue = 256
 
 // setup returns the saved flags and the keys of the configuration file, for the backups.
-func (s *safety) setup() map[string]string {
+func (s *settings) setup() map[string]string {
 	setup := map[string]string{"--safe": fmt.Sprint(s.Safe), "--backup-to": s.BackupTo, "--backup-every": s.Every, "--backup-max-age": s.MaxAge}
 	if s.MemoryOnly {
 		setup["--memory-only"] = "true"
@@ -42,7 +39,7 @@ func (s *safety) setup() map[string]string {
 }
 
 // machine returns what an operator must move before this machine is given up.
-func (s *safety) machine() (m sysapi.Machine) {
+func (s *settings) machine() (m sysapi.Machine) {
 	if exists(s.folder.Share()) {
 		m.ShareFiles = []string{s.folder.Share()}
 	}
@@ -60,7 +57,7 @@ func (s *safety) machine() (m sysapi.Machine) {
 
 // continueSetup gives a restored node the lost node's settings for keeping backups and audit logs, unless a flag overrides them.
 // It only names the other differences, because addresses, paths and sizes belong to a machine.
-func (s *safety) continueSetup(env *cli.Env, lost map[string]string) error {
+func (s *settings) continueSetup(env *cli.Env, lost map[string]string) error {
 	warn := backupcmd.Warner(env)
 	if len(lost) == 0 {
 		warn("the backup does not record how the lost node was set up: give its flags again, and repeat your changes to its " + configFile)
@@ -93,71 +90,4 @@ func (s *safety) continueSetup(env *cli.Env, lost map[string]string) error {
 		warn("this node is set up differently from the lost one. To change that, give the flag at the next start, or edit " + s.folder.Config() + ":\n  " + strings.Join(differences, "\n  "))
 	}
 	return err
-}
-
-// reportLeft tells the cluster of the folders that this node has left.
-func (s *safety) reportLeft(ctx context.Context, c *client.Client) error {
-	known, err := c.BackupStores(ctx)
-	for _, store := range known.Stores {
-		if slices.Contains(s.Left, store.Name) && store.Name != s.BackupTo {
-			store.EverySec = 0
-			store.Unbounded = true
-			store.Failure = sysapi.FailureAbandoned + ": `cloakroom up` no longer saves there"
-			// Go on after a failure: the other folders still need their reports.
-			reportErr := c.ReportBackupStore(ctx, store)
-			if err == nil {
-				err = reportErr
-			}
-		}
-	}
-	if err == nil {
-		s.Left = nil
-	}
-	return err
-}
-
-func (s *safety) hasSchedule() bool { return s.Every != "" && s.MaxAge != "" }
-
-// completeSchedule fills in what no flag and no saved setting has given, so that backups are taken and kept as before. The cluster
-// knows that even after a restore from a backup of 0.6.0. The defaults apply only if the cluster has answered, and knows nothing.
-func (s *safety) completeSchedule(ctx context.Context, dialer *connect.Dialer) error {
-	if s.hasSchedule() {
-		return nil
-	}
-	return dialer.WithOperator(ctx, func(c *client.Client) error {
-		known, err := c.BackupStores(ctx)
-		if err != nil {
-			return err
-		}
-		var every, maxAge uint32
-		for _, store := range known.Stores {
-			restored := store.Unbounded && store.By == ""
-			own := store.Name == s.BackupTo
-			if restored || own {
-				maxAge = max(maxAge, store.MaxAgeSec)
-			}
-			if own {
-				every = max(every, store.EverySec)
-			}
-		}
-		s.Every = cmp.Or(s.Every, formatSeconds(every), defaultBackupEvery)
-		s.MaxAge = cmp.Or(s.MaxAge, formatSeconds(maxAge), backupcmd.DefaultMaxAge)
-		return nil
-	})
-}
-
-// formatSeconds returns a duration in the largest unit that divides it, or "" for 0.
-func formatSeconds(seconds uint32) string {
-	const minute, hour, day = 60, 60 * 60, 24 * 60 * 60
-	switch {
-	case seconds == 0:
-		return ""
-	case seconds%day == 0:
-		return fmt.Sprint(seconds/day, "d")
-	case seconds%hour == 0:
-		return fmt.Sprint(seconds/hour, "h")
-	case seconds%minute == 0:
-		return fmt.Sprint(seconds/minute, "m")
-	}
-	return fmt.Sprint(seconds, "s")
 }

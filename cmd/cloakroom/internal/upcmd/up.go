@@ -12,7 +12,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -42,7 +41,7 @@ type upFlags struct {
 	revokeOld, oldWiped, expireOld bool
 	initOnce                       bool
 
-	safety safety
+	settings settings
 }
 
 // Command returns the command `up`.
@@ -110,11 +109,11 @@ docs/start/one-node.md shows a backup and a restore.`,
 	c.Flags().BoolVar(&f.oldWiped, "old-disks-wiped", false, "with --restore: "+backupcmd.OldDisksUsage)
 	c.Flags().BoolVar(&f.expireOld, "expire-old-backups", false, "with --restore: let the backups in --backup-to from before the restore be deleted at their maximum age")
 	c.Flags().BoolVar(&f.initOnce, "init-once", false, "refuse to create a cluster if --backup-to has backups with people, as after the loss of a disk")
-	c.Flags().BoolVar(&f.safety.Safe, "safe", false, "delay erasures by app.token, limit its erasures and changes, and limit the audit log's size; needs --backup-to; saved for later runs")
-	c.Flags().BoolVar(&f.safety.MemoryOnly, "memory-only", false, "found a node that writes no person to its folder, and loads the newest backup at each start; saved for later runs")
-	c.Flags().StringVar(&f.safety.BackupTo, "backup-to", "", "folder on another disk, or s3://BUCKET/PREFIX/, for backups; none turns backups off; saved for later runs")
-	c.Flags().StringVar(&f.safety.Every, "backup-every", "", "how often to look for changes to back up; saved for later runs (default "+defaultBackupEvery+")")
-	c.Flags().StringVar(&f.safety.MaxAge, "backup-max-age", "", "how long backups are kept; saved for later runs (default "+backupcmd.DefaultMaxAge+")")
+	c.Flags().BoolVar(&f.settings.Safe, "safe", false, "delay erasures by app.token, limit its erasures and changes, and limit the audit log's size; needs --backup-to; saved for later runs")
+	c.Flags().BoolVar(&f.settings.MemoryOnly, "memory-only", false, "found a node that writes no person to its folder, and loads the newest backup at each start; saved for later runs")
+	c.Flags().StringVar(&f.settings.BackupTo, "backup-to", "", "folder on another disk, or s3://BUCKET/PREFIX/, for backups; none turns backups off; saved for later runs")
+	c.Flags().StringVar(&f.settings.Every, "backup-every", "", "how often to look for changes to back up; saved for later runs (default "+defaultBackupEvery+")")
+	c.Flags().StringVar(&f.settings.MaxAge, "backup-max-age", "", "how long backups are kept; saved for later runs (default "+backupcmd.DefaultMaxAge+")")
 	return c
 }
 
@@ -132,7 +131,7 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	if err != nil {
 		return cli.UsageError(err)
 	}
-	if f.safety.MemoryOnly {
+	if f.settings.MemoryOnly {
 		config = append(config, memoryOnlyConfig...)
 	}
 	schema, err := nodecmd.ReadSchema(env, f.schema)
@@ -144,66 +143,17 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 		return err
 	}
 	defer folder.Close()
-	safety, err := folder.readSafety(ctx, f)
+	saved, err := folder.readSettings()
 	if err != nil {
 		return err
 	}
-	defer safety.removeUnused()
-	banner := banner{Folder: folder, Program: os.Args[0], Safety: safety, Restored: len(f.restore) > 0, RevokedOld: f.revokeOld,
-		HasShareCopy: f.share != "" && !sameFile(f.share, folder.Share())}
-	if banner.LostDisk, err = safety.checkLostDisk(ctx, f); err != nil {
+	r := &runner{env: env, dialer: dialer, flags: f, schema: schema, settings: saved, joined: f.joinToken != "" || folder.HasJoined()}
+	r.job.settings = &r.settings
+	r.loader = backupLoader{settings: &r.settings, savedBefore: saved.BackupTo != noBackups}
+	if err := r.prepare(ctx, config); err != nil {
 		return err
 	}
-	if banner.Example, err = prepareUpFolder(ctx, env, safety, config, schema, f); err != nil {
-		return err
-	}
-	safety.unused, safety.first = nil, banner.Restored || banner.Example != nil
-	if err := safety.prepare(env); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	var children sync.WaitGroup
-	defer children.Wait()
-	defer cancel(errNodeEnded)
-	run := daemon.Options{Config: folder.Config(), ShareCommands: f.shareCommands, Advertised: f.advertise != "", Restored: len(f.restore) > 0, Setup: safety.setup()}
-	run.Machine = safety.machine()
-	if safety.MemoryOnly && safety.savesBackups() {
-		run.FindBackup = safety.findBackup
-		run.CompleteBackup = safety.CompleteBackup
-	}
-	if !cli.IsPipe(f.joinToken) { // a pipe can be read only once
-		run.JoinToken = f.joinToken
-	}
-	banner.HasShare, banner.HasShareCommand = exists(folder.Share()), len(f.shareCommands) > 0
-	if banner.HasShare && !banner.HasShareCommand {
-		f.share = cmp.Or(f.share, folder.Share())
-	}
-	if f.share != "" {
-		run.Shares = []string{f.share}
-		if _, err := os.Stat(f.share + cli.NewShareSuffix); err == nil { // `keys rekey --replace` was interrupted
-			run.Shares = append(run.Shares, f.share+cli.NewShareSuffix)
-		}
-	}
-	run.Adjust = func(file *nodefile.File) error {
-		if f.share == "" && !banner.HasShareCommand && f.joinToken == "" {
-			fmt.Fprintf(env.Err, "The folder has no share. To start with your copy, add --share-file. Unless other nodes have the keys, this one waits for: cloakroom unseal --addr %s\n", connect.LocalAddress(file.Operator.Listen))
-		}
-		f.warnOfOpenPorts(env, file)
-		return f.adjust(env, file)
-	}
-	run.Ready = func(ctx context.Context, s *daemon.Running) error {
-		if err := checkRestore(ctx, s.Node, f.accept, &banner); err != nil {
-			return err
-		}
-		safety.start(ctx, env, s, &children)
-		return finishUp(ctx, env, dialer, s, banner, schema)
-	}
-	var lostWrites error
-	run.Stopping = func() { lostWrites = safety.stop(children.Wait) } // ctx has ended, so the child saves a last backup
-	if err := daemon.Run(ctx, env, run); err != nil {
-		return err
-	}
-	return lostWrites
+	return r.run(ctx)
 }
 
 // exists reports whether there may be a file at path.
@@ -227,9 +177,9 @@ func (f upFlags) check() error {
 		return cli.Usagef("--before: name the backups with --restore")
 	case (f.revokeOld || f.oldWiped || f.expireOld) && len(f.restore) == 0:
 		return cli.Usagef("--revoke-old-tokens, --old-disks-wiped and --expire-old-backups belong to --restore; after a restore, `cloakroom health` names a command for each")
-	case (f.initOnce || f.expireOld) && (f.safety.BackupTo == "" || f.safety.BackupTo == noBackups):
+	case (f.initOnce || f.expireOld) && (f.settings.BackupTo == "" || f.settings.BackupTo == noBackups):
 		return cli.Usagef("--init-once and --expire-old-backups: name the folder of the backups with --backup-to")
-	case f.safety.MemoryOnly && len(f.restore) > 0:
+	case f.settings.MemoryOnly && len(f.restore) > 0:
 		return cli.Usagef("--memory-only and --restore: a restored node keeps the mode of its backup, so leave out the first; " +
 			"a node that still has its folder loads the newest backup without the second")
 	case f.share != "" && len(f.shareCommands) > 0:
@@ -242,10 +192,10 @@ func (f upFlags) check() error {
 
 // prepareUpFolder makes a node with the configuration file config, or saves the addresses of an existing one.
 // If it founds a cluster, it returns a field for the banner's example.
-func prepareUpFolder(ctx context.Context, env *cli.Env, safety *safety, config []byte, schema *nodecmd.Schema, f upFlags) (*bannerField, error) {
-	folder := safety.folder
+func prepareUpFolder(ctx context.Context, env *cli.Env, job *backupJob, config []byte, schema *nodecmd.Schema, f upFlags) (*bannerField, error) {
+	folder := job.settings.folder
 	founded, err := folder.Founded()
-	if err == nil && founded && f.safety.MemoryOnly {
+	if err == nil && founded && f.settings.MemoryOnly {
 		err = checkMemoryOnly(folder)
 	}
 	if err == nil {
@@ -255,7 +205,7 @@ func prepareUpFolder(ctx context.Context, env *cli.Env, safety *safety, config [
 	case err != nil:
 		return nil, cli.UsageError(err)
 	case len(f.restore) > 0:
-		return nil, restoreStandalone(ctx, env, safety, config, f)
+		return nil, restoreStandalone(ctx, env, job, config, f)
 	case founded:
 		return nil, f.saveAddresses(env, folder.Config())
 	case f.accept || f.cluster != "":
@@ -363,9 +313,6 @@ func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *daem
 	banner.Stale = banner.Folder.staleTokens(s.Node)
 	banner.Joined = s.File.Cluster.Advertise != "" && banner.NoApp && !exists(banner.Folder.Token("access")) && !banner.HasShare && banner.UnknownSince.IsZero()
 	banner.Browser, banner.Fingerprint = s.BrowserURL, s.Node.ClusterFingerprint()
-	if banner.Safety.MemoryOnly && s.Node.MemoryOnly() {
-		banner.Memory = &memoryNotice{New: banner.Safety.first, OnlyMember: s.Node.OnlyMember(), Loss: s.Node.HasLoss()}
-	}
 	if schema != nil {
 		dialer.Addr, dialer.TokenFile, dialer.Fingerprint = banner.API, banner.Folder.Token("auditor"), ""
 		server, err := dialer.API()

@@ -1,0 +1,135 @@
+package upcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"time"
+
+	"cloakroom/cmd/cloakroom/internal/backupcmd"
+	"cloakroom/cmd/cloakroom/internal/nodecmd"
+	"cloakroom/cmd/internal/daemon"
+	"cloakroom/internal/feature"
+	"cloakroom/internal/nodefile"
+	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/connect"
+	"cloakroom/node"
+)
+
+// runner is one run of up.
+type runner struct {
+	env    *cli.Env
+	dialer *connect.Dialer
+	flags  upFlags
+	schema *nodecmd.Schema
+	joined bool // the folder has no tokens of its own
+
+	settings settings
+	job      backupJob
+	loader   backupLoader
+	banner   banner
+	node     *node.Node // nil until the node is ready
+}
+
+// prepare applies the flags to the saved settings, and makes the folder hold a node. config is the text of a new node's
+// configuration file.
+func (r *runner) prepare(ctx context.Context, config []byte) error {
+	f, s := r.flags, &r.settings
+	created, err := s.apply(ctx, f.settings, r.joined)
+	if err != nil {
+		return err
+	}
+	r.banner = banner{Folder: s.folder, Program: os.Args[0], Settings: s, Restored: len(f.restore) > 0, RevokedOld: f.revokeOld,
+		HasShareCopy: f.share != "" && !sameFile(f.share, s.folder.Share())}
+	r.banner.LostDisk, err = s.checkLostDisk(ctx, f)
+	if err == nil {
+		r.banner.Example, err = prepareUpFolder(ctx, r.env, &r.job, config, r.schema, f)
+	}
+	if err != nil {
+		created.remove()
+		return err
+	}
+	r.job.first = r.banner.Restored || r.banner.Example != nil
+	r.banner.HasShare = exists(s.folder.Share())
+	r.banner.HasShareCommand = len(f.shareCommands) > 0
+	return s.prepare(r.env)
+}
+
+// run runs the node and its backup job until ctx ends.
+func (r *runner) run(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer r.job.children.Wait()
+	defer cancel(errNodeEnded)
+	options := r.options()
+	var lostWrites error
+	options.Stopping = func() { lostWrites = r.job.stop(r.node) } // ctx has ended, so the child saves a last backup
+	if err := daemon.Run(ctx, r.env, options); err != nil {
+		return err
+	}
+	return lostWrites
+}
+
+// options translates the flags and the saved settings.
+func (r *runner) options() daemon.Options {
+	f, s := r.flags, &r.settings
+	o := daemon.Options{Config: s.folder.Config(), Shares: r.shareFiles(), ShareCommands: f.shareCommands, Ready: r.ready,
+		Advertised: f.advertise != "", Restored: len(f.restore) > 0, Setup: s.setup(), Machine: s.machine()}
+	if s.MemoryOnly && s.savesBackups() {
+		o.FindBackup = r.loader.find
+		o.CompleteBackup = s.CompleteBackup
+	}
+	if !cli.IsPipe(f.joinToken) { // a pipe can be read only once
+		o.JoinToken = f.joinToken
+	}
+	hasNoShare := len(o.Shares) == 0 && len(f.shareCommands) == 0
+	o.Adjust = func(file *nodefile.File) error {
+		if hasNoShare && f.joinToken == "" {
+			fmt.Fprintf(r.env.Err, "The folder has no share. To start with your copy, add --share-file. Unless other nodes have the keys, this one waits for: cloakroom unseal --addr %s\n", connect.LocalAddress(file.Operator.Listen))
+		}
+		f.warnOfOpenPorts(r.env, file)
+		return f.adjust(r.env, file)
+	}
+	return o
+}
+
+// shareFiles returns the files with which the node unseals itself.
+func (r *runner) shareFiles() []string {
+	share := r.flags.share
+	if r.banner.HasShare && !r.banner.HasShareCommand {
+		share = cmp.Or(share, r.settings.folder.Share())
+	}
+	if share == "" {
+		return nil
+	}
+	if _, err := os.Stat(share + cli.NewShareSuffix); err == nil { // `keys rekey --replace` was interrupted
+		return []string{share, share + cli.NewShareSuffix}
+	}
+	return []string{share}
+}
+
+// ready does what needs a running node, and prints the banner.
+func (r *runner) ready(ctx context.Context, running *daemon.Running) error {
+	n, s := running.Node, &r.settings
+	if err := checkRestore(ctx, n, r.flags.accept, &r.banner); err != nil {
+		return err
+	}
+	r.node = n
+	dialer := connect.NewDialer(r.env)
+	dialer.Addr = connect.LocalAddress(running.File.Operator.Listen)
+	dialer.Fingerprint = n.Fingerprint()
+	dialer.TokenFile = s.folder.Token("access")
+	dialer.Timeout = time.Minute
+	if level := n.Level(); level < uint32(feature.Newest) && running.File.Cluster.Advertise == "" { // of several nodes, only `health` knows the versions
+		backupcmd.Warner(r.env)(fmt.Sprintf("the upgrade is not finished: the cluster is at level %d, so it lacks the newer fixes and features. Once you will not go back to an older release, run `cloakroom settings set level %d --addr %s --token-file %s`",
+			level, feature.Newest, quote(dialer.Addr), quote(s.folder.Token("operator"))))
+	}
+	s.applySafe(ctx, r.env, running, dialer, r.joined)
+	r.loader.expireReloaded(ctx, r.env)
+	r.job.start(ctx, r.env, running, dialer)
+	r.banner.Saving = r.job.isSaving()
+	if s.MemoryOnly && n.MemoryOnly() {
+		r.banner.Memory = &memoryNotice{New: r.job.first, OnlyMember: n.OnlyMember(), Loss: n.HasLoss(), Loaded: r.loader.loaded}
+	}
+	return finishUp(ctx, r.env, r.dialer, running, r.banner, r.schema)
+}
