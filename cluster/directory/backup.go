@@ -24,10 +24,15 @@ type Backup struct {
 
 // BackedUp returns the log index up to which the last backup has every entry of g, or 0.
 func (v *View) BackedUp(g GroupID) uint64 {
-	if v.Backup == nil || int(g) >= len(v.Backup.Indexes) {
+	return v.Backup.Index(g)
+}
+
+// Index returns the log index up to which b has every entry of g, or 0. b may be nil.
+func (b *Backup) Index(g GroupID) uint64 {
+	if b == nil || int(g) >= len(b.Indexes) {
 		return 0
 	}
-	return v.Backup.Indexes[g]
+	return b.Indexes[g]
 }
 
 // NoteBackup sets [View.Backup] or [View.DirectoryBackup], unless a later backup is recorded. It can also mark the
@@ -102,7 +107,8 @@ func (v *View) Unloaded() (n int) {
 
 // Restoring reports whether a restore has yet to load some shards. Unlike a later recovery of single shards, it has given every shard a loss.
 func (v *View) Restoring() bool {
-	return v.Restore != nil && v.Unloaded() > 0 && !slices.ContainsFunc(v.Shards, func(s ShardInfo) bool { return s.Loss == nil })
+	notOfRestore := func(s ShardInfo) bool { return s.Loss == nil || s.Loss.InMemory() }
+	return v.Restore != nil && v.Unloaded() > 0 && !slices.ContainsFunc(v.Shards, notOfRestore)
 }
 
 func acceptRestore(next *View, cmd *AcceptRestore) Result {
@@ -132,6 +138,7 @@ func (m *Machine) RestoreAlone(s *Survivor, known int64) error {
 	if next.Features().RestoreHistory() {
 		next.Restore.Earlier = new(m.Load().Restores())
 	}
+	next.Loader = nil             // the restored node has a configuration of its own
 	next.Keys.restart(next.Epoch) // the restored shards may hold records from before the last key rotation
 	next.BackupStores = slices.Clone(next.BackupStores)
 	for i, s := range next.BackupStores { // nothing saves to these folders or deletes from them, until they are reported again

@@ -73,6 +73,8 @@ func change(next *View, cmd *Command) Result {
 		return noteBackup(next, cmd.NoteBackup)
 	case cmd.PutBackupStore != nil:
 		return putBackupStore(next, cmd.PutBackupStore)
+	case cmd.SetLoader != nil:
+		return setLoader(next, cmd.SetLoader)
 	case cmd.NoteExpiry != nil:
 		return noteExpiry(next, cmd.NoteExpiry)
 	case cmd.SetSlots != nil:

@@ -82,6 +82,7 @@ type Command struct {
 
 	NoteBackup     *NoteBackup    `json:"note_backup,omitempty"`
 	PutBackupStore *BackupStore   `json:"put_backup_store,omitempty"`
+	SetLoader      *SetLoader     `json:"set_loader,omitempty"`
 	AcceptRestore  *AcceptRestore `json:"accept_restore,omitempty"`
 
 	NoteAuditSaved  *NoteAuditSaved  `json:"note_audit_saved,omitempty"`
@@ -202,7 +203,7 @@ func (c *Command) members() int {
 		c.ApprovePrincipal != nil, c.PutDomain != nil, c.SetSettings != nil, c.SetFlags != nil,
 		c.AskApproval != nil, c.DecideApproval != nil, c.SpendApproval != nil, c.ConfirmPrincipal != nil, c.UpdateGrant != nil,
 		c.Debit != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
-		c.PutCanary != nil, c.DropCanary != nil, c.NoteBackup != nil, c.PutBackupStore != nil, c.AcceptRestore != nil,
+		c.PutCanary != nil, c.DropCanary != nil, c.NoteBackup != nil, c.PutBackupStore != nil, c.SetLoader != nil, c.AcceptRestore != nil,
 		c.NoteAuditSaved != nil, c.NoteAuditTime != nil, c.AcceptAuditLoss != nil,
 		c.NoteExpiry != nil, c.StepRotation != nil, c.BeginRekey != nil, c.ConfirmShare != nil,
 		c.RotateToken != nil, c.EndOldTokens != nil, c.ExchangeCode != nil,

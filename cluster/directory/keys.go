@@ -102,9 +102,10 @@ func (v *View) Lists(g GroupID, node string) bool {
 }
 
 // AwaitsBackup reports whether the rotation must keep the old key epochs until a new backup is taken, because the cluster's last
-// backup may have records that are encrypted under them.
+// backup, or the one that it would load, may have records that are encrypted under them.
 func (v *View) AwaitsBackup() bool {
-	return v.Keys.Phase == Forget && v.Backup != nil && v.Backup.Began < v.Keys.Step
+	isOld := func(b *Backup) bool { return b != nil && b.Began < v.Keys.Step }
+	return v.Keys.Phase == Forget && (isOld(v.Backup) || v.LoadsBackups() && isOld(v.Loader.Backup))
 }
 
 // Rekey is a new set of shares. It replaces [View.Recovery] once each of its custodians has confirmed.

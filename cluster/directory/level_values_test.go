@@ -89,6 +89,7 @@ var carriers = map[string]func(v *View, value string) []*Command{
 
 // unenumerated lists the strings and integers, of levels above 4, whose values the machine does not choose from a list.
 var unenumerated = []string{"NoteExpiry.Slots",
+	"Loader.Node", "Loader.Folder", "Loader.Complete", "Loader.Failure", "SetLoader.Incarnation", "Loss.From", "Loss.Until",
 	"Approval.Seen", "SpendApproval.Hash", "Target.Principal", "Target.Platform", "Target.Logins",
 	"Platform.Name", "Platform.Iss", "Platform.KeysURL", "Platform.CA", "PlatformKey.ID", "PlatformKey.PKIX", "PutPlatform.By",
 	"RemovePlatform.Name", "RemovePlatform.By", "SetPlatformKeys.Name", "SetPlatformKeys.Was", "Workload.Platform", "Workload.Sub",

@@ -80,6 +80,11 @@ func (m *Machine) aloneView(s *Survivor) (*View, error) {
 	// Lost commands may have used or withdrawn any join token, request or approval.
 	next.JoinTokens = nil
 	next.endApprovals(func(*Approval) string { return "the cluster was restored or recovered" })
+	if next.Loader != nil { // the cluster may have run again after this copy was made
+		loader := *next.Loader
+		loader.Complete = Digest{}
+		next.Loader = &loader
+	}
 	own := s.Node
 	for _, n := range slices.Clone(next.Nodes) {
 		if n.Active() && n.Address != own.Address && !slices.Contains(next.Lineage.Left, n.Address) {

@@ -18,7 +18,14 @@ type Seed struct {
 type Loss struct {
 	Had  int `json:"had"`  // number of subjects at the last report
 	Kept int `json:"kept"` // number of subjects in the copy that the shard recovered from
+	// From and Until bound the writes that may be missing, in Unix milliseconds. From is 0 if it is unknown, or the shard
+	// has lost everything. From level 10 on, they are set for a shard that was lost in memory, and not by a recovery or a restore.
+	From  int64 `json:"from_ms,omitempty"`
+	Until int64 `json:"until_ms,omitempty"`
 }
+
+// InMemory reports whether the shard was lost because all its nodes had stopped. It cannot tell below level 10.
+func (l *Loss) InMemory() bool { return l.Until != 0 }
 
 // ReviveGroup restarts a shard in a new generation with one voter. The proposer must first make sure
 // that the old generation cannot continue.

@@ -51,6 +51,7 @@ type View struct {
 
 	BackupStores []BackupStore `json:"backup_stores,omitempty"` // since cluster level 4
 	Starts       Starts        `json:"starts,omitempty"`        // since cluster level 5
+	Loader       *Loader       `json:"loader,omitempty"`        // since cluster level 10
 
 	// ExpiredSlots has a bit for each slot in which a subject has expired. It is nil, for unknown, unless the cluster
 	// was founded at level 8 or above.
