@@ -109,3 +109,8 @@ func (c *Cluster) SourceNode(id cloakroom.ShardID) string {
 func (c *Cluster) ReplicaNode(id cloakroom.ShardID, try int) string {
 	return c.NodeFor(id, Attempt{Try: try, OnlyShard: true})
 }
+
+// Deprecated: Use [Cluster.ReloadLostShards].
+func (c *Cluster) Reload(ctx context.Context, file string, complete bool) error {
+	return c.ReloadLostShards(ctx, Reload{File: file, Complete: complete})
+}

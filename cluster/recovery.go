@@ -61,10 +61,23 @@ func (c *Cluster) Recover(ctx context.Context, said *Plan) error {
 // LostHere reports whether every shard had replicas only in the memory of an earlier incarnation of this node.
 func (c *Cluster) LostHere() bool { return c.bootstrap.Recoverer.LostHere() }
 
-// Reload restarts every shard from a backup file, to which the directory's erasures are applied. Each gets a loss,
-// unless the file is complete. It needs Config.MayReload and [Cluster.LostHere], and comes before [Cluster.Start].
-func (c *Cluster) Reload(ctx context.Context, file string, complete bool) error {
-	return c.bootstrap.Recoverer.Reload(ctx, file, complete)
+// LostShards lists the shards that were only in memory, and of which no node has a copy any more.
+func (c *Cluster) LostShards(ctx context.Context) []cloakroom.ShardID {
+	return c.bootstrap.Recoverer.LostShards(ctx)
+}
+
+// Reload describes the backup from which lost shards restart.
+type Reload = bootstrap.Reload
+
+// ReloadLostShards restarts the [Cluster.LostShards] on this node from a backup, to which the directory's erasures are applied.
+// Unless [directory.View.LoadsBackups] holds, it needs Config.MayReload and [Cluster.LostHere], and comes before [Cluster.Start].
+func (c *Cluster) ReloadLostShards(ctx context.Context, from Reload) error {
+	return c.bootstrap.Recoverer.Reload(ctx, from)
+}
+
+// RestartLostShards restarts the shards that wait for a backup empty, because there is none.
+func (c *Cluster) RestartLostShards(ctx context.Context) error {
+	return c.bootstrap.Recoverer.RestartEmpty(ctx)
 }
 
 // Losses lists the shards that wait for an operator, as far as this node can tell without

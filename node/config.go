@@ -65,10 +65,17 @@ type Config struct {
 	MayLeaveLoopback bool
 	// OwnRestore says that this process has called [PrepareRestore] for Folder, so that it trusts the new tokens there.
 	OwnRestore bool
-	// FindBackup is for a node with a folder. It is called at a start if the node alone had all shards, and only in memory.
-	// The shards then begin with the backup that it returns. If it or its result is nil, they begin empty.
+	// FindBackup is for a node with a folder. Shards that were only in memory, and are lost, begin again with the backup that
+	// it returns. If it or its result is nil, they begin empty. Below level 10, the node alone must have had all shards.
 	FindBackup func(context.Context, BackupQuery) (*StoredBackup, error)
-	// CompleteBackup is the result of [Node.CurrentBackup] at the last stop. Loading that backup is no loss.
+	// BackupFolder names the place where FindBackup looks. Without it, lost shards do not wait for this node.
+	BackupFolder string
+	// StoreBackup, if set, adds a file to that place.
+	StoreBackup func(ctx context.Context, name string, write func(io.Writer) error) error
+	// BackupsWereOff says that the last run has saved no backups, so FindBackup need not find one.
+	BackupsWereOff bool
+	// CompleteBackup is the result of [Node.CurrentBackup] at the last stop. Loading that backup is no loss. From level 10 on,
+	// the directory knows it.
 	CompleteBackup string
 	// CertificateLife is the lifetime of the certificates that this node signs; default 90 days.
 	// A certificate is renewed after two thirds of its lifetime.

@@ -37,6 +37,10 @@ func (n *Node) stageNewKeys(ctx context.Context, from cluster.Recovery, to *sysa
 	if !view.Features().KeyRotation() {
 		return nil, nil, errors.New("new keys need cluster level 2: unseal the cluster, remove the compromised node, upgrade the others and run 'cloakroom settings set level 2'")
 	}
+	if view.LoadsBackups() && n.cfg.StoreBackup == nil {
+		return nil, nil, fmt.Errorf("the people are only in memory, and no backup has the new keys, so this node's next stop would lose them: "+
+			"name a folder for backups in its recovery.backups, and restart it, or give %s the new keys", view.Loader.Node)
+	}
 	made := new(sysapi.NewKeys)
 	p, err := n.newSecrets(view, to, made)
 	if err != nil {

@@ -99,8 +99,8 @@ type Node struct {
 	spare    atomic.Int64  // the bytes by which the heap may still grow
 	feed     *subjects.Feed
 	cluster  *cluster.Cluster
-	unsealed atomic.Pointer[unsealed]     // nil until the node has its keys
-	reloaded atomic.Pointer[StoredBackup] // nil unless this start loads the shards from a backup
+	unsealed atomic.Pointer[unsealed] // nil until the node has its keys
+	loader   backupLoader
 
 	backupRestores atomic.Pointer[directory.RestoreHistory] // nil until this start has read the directory of the backup that it restores
 

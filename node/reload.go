@@ -7,26 +7,50 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
 
+	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/backup"
 	"cloakroom/internal/problem"
 	"cloakroom/node/admin"
 )
 
-// With recovery.mode none, a cluster's only node starts without people. Config.FindBackup lets it load them from
-// a backup. Unlike a restore, that keeps the folder's directory, so all its erasures, flags and revocations apply.
+// With recovery.mode none, a shard is lost when all its nodes have stopped. A node with Config.FindBackup then loads it from
+// a backup. Unlike a restore, that keeps the directory, so all its erasures, flags and revocations apply.
+// "Loading from backups" in cluster/RECOVERY.md has the rules.
 
 // StoredBackup is a backup that can be read several times.
 type StoredBackup struct {
 	Name string
 	Open func() (io.ReadSeekCloser, error)
+	// Expire, if set, lets the backups up to this one be deleted at their maximum age. Those from before a loss stay otherwise.
+	Expire func(context.Context) error
 }
 
 // BackupQuery describes the cluster for which [Config.FindBackup] looks.
 type BackupQuery struct {
 	Fingerprint string
-	Saved       bool // the directory has recorded a backup with people
+	Saved       bool // there must be a backup, so none is an error
+	Loading     bool // shards are lost; otherwise the node only checks what its next start would find
+}
+
+// backupLoader is the state of a node that loads lost shards.
+type backupLoader struct {
+	mu       sync.Mutex // held from a look at the folder until the directory has the result
+	failure  string     // the last one that was logged
+	complete string     // see [Node.CurrentBackup]
+
+	loaded         atomic.Pointer[loadedBackup] // nil until this run has loaded a shard
+	storedOnlyCopy atomic.Bool
+}
+
+// loadedBackup is a backup that the node has read whole.
+type loadedBackup struct {
+	*StoredBackup
+	archive *backup.Archive
 }
 
 // MemoryOnly reports whether the cluster's recovery.mode is none.
@@ -42,66 +66,149 @@ func (n *Node) OnlyMember() bool {
 	})
 }
 
-// CurrentBackup returns the hash of the last backup if no shard has changed since, or else "". Call [Node.Shut] first.
-func (n *Node) CurrentBackup() string {
-	view := n.cluster.Directory()
-	if view.Backup == nil {
-		return ""
+// LoadedBackup describes the backup from which this run has last loaded shards. The time is zero if there is none.
+func (n *Node) LoadedBackup() (began time.Time, people uint64) {
+	if l := n.loader.loaded.Load(); l != nil {
+		return time.UnixMilli(l.archive.Created).UTC(), l.archive.Subjects
 	}
-	activity := n.cluster.Activity()
-	for _, s := range view.Shards {
-		if g := directory.ShardGroup(s.ID); activity[g].Changed > view.BackedUp(g) {
-			return ""
-		}
-	}
-	return hex.EncodeToString(view.Backup.Hash[:])
+	return time.Time{}, 0
 }
 
-// reload gives the lost shards the states in the backup that Config.FindBackup returns.
-func (n *Node) reload(ctx context.Context) error {
-	if n.cfg.FindBackup == nil || n.restoring != nil || n.folder.RestoreIsSpread() || !n.cluster.LostHere() {
+// isLoader reports whether this node loads the shards that the cluster loses.
+func (n *Node) isLoader(view *directory.View) bool {
+	if n.cfg.FindBackup == nil || !view.KeepsShardsInMemory() {
+		return false
+	}
+	if view.Features().BackupLoader() {
+		return view.MayBeLoader(n.cfg.Name)
+	}
+	return n.OnlyMember()
+}
+
+// startLoader loads the shards if this node alone had them, before any caller can see them empty. It then starts the loop
+// for shards that are lost later, or together with other nodes.
+func (n *Node) startLoader(ctx context.Context) error {
+	if n.folder == nil {
 		return nil
 	}
 	view := n.cluster.Directory()
-	stored, err := n.cfg.FindBackup(ctx, BackupQuery{Fingerprint: n.ClusterFingerprint(), Saved: view.Backup != nil})
-	if err != nil || stored == nil {
-		return err
+	if n.cfg.FindBackup == nil {
+		return n.resignAsLoader(ctx, view)
+	}
+	restores := n.restoring != nil || n.folder.RestoreIsSpread()
+	if !restores && n.cluster.LostHere() && view.MayBeLoader(n.cfg.Name) {
+		err := n.reload(ctx)
+		triesAgain := view.Features().BackupLoader() && !n.OnlyMember() // the directory may need this node's vote
+		if err != nil && !triesAgain {
+			return err
+		}
+	}
+	n.unsealed.Load().background(n.watchBackups)
+	return nil
+}
+
+// reload gives the lost shards the states in the backup that Config.FindBackup returns, or else restarts them empty.
+func (n *Node) reload(ctx context.Context) error {
+	view := n.cluster.Directory()
+	saved := n.hasFoundBackup(view) || view.Backup != nil && !n.cfg.BackupsWereOff
+	stored, err := n.cfg.FindBackup(ctx, BackupQuery{Fingerprint: n.ClusterFingerprint(), Saved: saved, Loading: true})
+	if err != nil {
+		return fmt.Errorf("load the people: %w", err)
+	}
+	if stored == nil {
+		return n.cluster.RestartLostShards(ctx)
 	}
 	a, err := n.checkStored(stored, view)
 	if err != nil {
 		return fmt.Errorf("load the people: %w; to use an older backup, move this one out of its folder", err)
 	}
-	// Each start raises Restarts before it accepts a write.
-	hash := hex.EncodeToString(a.Hash[:])
-	complete := hash == n.cfg.CompleteBackup && a.Restarts == view.Restarts()
-	n.reloaded.Store(stored)
-	if err := n.local.RecordOwn("recover", "backup "+hash, "intent"); err != nil {
+	n.loader.loaded.Store(&loadedBackup{stored, a})
+	target := fmt.Sprintf("backup %x", a.Hash[:])
+	if err := n.local.RecordOwn("recover", target, "intent"); err != nil {
 		return err
 	}
-	err = n.cluster.Reload(ctx, stored.Name, complete)
-	return errors.Join(err, n.local.RecordOwn("recover", "backup "+hash, problem.Outcome(err)))
+	err = n.cluster.ReloadLostShards(ctx, cluster.Reload{File: stored.Name, Began: a.Created, Complete: n.isComplete(a, view)})
+	if err == nil && stored.Expire != nil {
+		if err := stored.Expire(ctx); err != nil {
+			n.cfg.Logger.Warn("the backups from before this load will not be deleted", "error", err)
+		}
+	}
+	return errors.Join(err, n.local.RecordOwn("recover", target, problem.Outcome(err)))
 }
 
-// checkStored reads a whole backup. It returns an error unless this folder's ledger has all erasures since then.
+// hasFoundBackup reports whether the directory knows that this node's folder has had a backup.
+func (n *Node) hasFoundBackup(view *directory.View) bool {
+	return view.IsLoader(n.cfg.Name) && view.Loader.Backup != nil
+}
+
+// isComplete reports whether the node has noted at its last stop that a has every write.
+func (n *Node) isComplete(a *backup.Archive, view *directory.View) bool {
+	if view.IsLoader(n.cfg.Name) && view.Loader.Complete == a.Hash {
+		return true
+	}
+	// Each start raises Restarts before it accepts a write.
+	return hex.EncodeToString(a.Hash[:]) == n.cfg.CompleteBackup && a.Restarts == view.Restarts()
+}
+
+// checkStored reads a whole backup. It returns an error unless the directory's ledger has all erasures since then.
 func (n *Node) checkStored(stored *StoredBackup, view *directory.View) (*backup.Archive, error) {
+	a, err := readStored(stored, func(file io.ReadSeeker) (*backup.Archive, error) { return backup.Read(file, nil) })
+	if err != nil {
+		return nil, err
+	}
+	return a, n.checkHistory(a, view)
+}
+
+func readStored(stored *StoredBackup, read func(io.ReadSeeker) (*backup.Archive, error)) (*backup.Archive, error) {
 	file, err := stored.Open()
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	a, err := backup.Read(file, nil)
+	a, err := read(file)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", stored.Name, err)
 	}
 	a.Name = stored.Name
+	return a, nil
+}
+
+// checkHistory returns an error unless the cluster has the keys for a, and a is from its own past.
+func (n *Node) checkHistory(a *backup.Archive, view *directory.View) error {
 	if err := admin.CheckBackupKeys(a, view.ClusterID, n.keys.Keyring()); err != nil {
-		return nil, err
+		return err
 	}
 	ofOtherLineage := !view.Lineage.Follows(&directory.Lineage{ID: a.Lineage})
 	ofOtherCopy := a.Began >= view.Epoch || a.Starts.Diverge(view.Starts, a.Began)
 	if ofOtherLineage || ofOtherCopy {
-		return nil, fmt.Errorf("%s was saved by another copy of this node, so this folder may lack erasures: "+
+		return fmt.Errorf("%s was saved by another copy of this node, so this folder may lack erasures: "+
 			"if the folder is an old copy, restore the backups into a new one with --restore", a.Name)
 	}
-	return a, nil
+	return nil
 }
+
+// storeOnlyCopy saves the backup that `recover --new-keys` has staged where the next start looks for one. The end of the
+// restore deletes it from the node's folder, and no other backup has the new keys.
+func (n *Node) storeOnlyCopy(ctx context.Context) error {
+	if n.cfg.StoreBackup == nil || !n.MemoryOnly() || !n.folder.RestoreHasOnlyCopy() {
+		return nil
+	}
+	a := n.restoring.People
+	err := n.cfg.StoreBackup(ctx, backup.FileName(a.Header), func(w io.Writer) error {
+		file, err := n.folder.FS().Open(a.Name)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		_, err = io.Copy(w, io.NewSectionReader(file, 0, a.Size))
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("save the only backup under the new keys to %s: %w; mount that disk, and start the node again", n.cfg.BackupFolder, err)
+	}
+	n.loader.storedOnlyCopy.Store(true)
+	return nil
+}
+
+// StoredOnlyCopy reports whether this run of a memory-only node has begun with new keys.
+func (n *Node) StoredOnlyCopy() bool { return n.loader.storedOnlyCopy.Load() }

@@ -224,7 +224,7 @@ func (n *Node) olderKeyrings() [][]byte {
 
 // openBackup implements cluster.Config.OpenBackup.
 func (n *Node) openBackup(path string, g directory.GroupID) (*cluster.BackupPart, error) {
-	if r := n.reloaded.Load(); r != nil && r.Name == path {
+	if r := n.loader.loaded.Load(); r != nil && r.Name == path {
 		return backups.OpenPartWith(r.Open, n.local.ClusterID, g, n.keys.Keyring())
 	}
 	return backups.OpenPart(n.folder.FS(), path, n.local.ClusterID, g, n.keys.Keyring())
@@ -243,6 +243,9 @@ func (n *Node) finishRestore(ctx context.Context) error {
 		}
 		if !wait.Until(ctx, math.MaxInt64, loaded) {
 			return ctx.Err()
+		}
+		if err := n.storeOnlyCopy(ctx); err != nil {
+			return err
 		}
 		if err := n.recordRestore(); err != nil {
 			return err
@@ -295,8 +298,24 @@ func (n *Node) AcceptRestore(ctx context.Context) error {
 			return fmt.Errorf("accepting a restore takes the share: %w", err)
 		}
 	}
-	if _, err := n.cluster.AcceptLoss(ctx, nil, true); err != nil {
-		return err
+	if shards := n.lossesOfRestore(); len(shards) > 0 {
+		if _, err := n.cluster.AcceptLoss(ctx, shards, true); err != nil {
+			return err
+		}
 	}
 	return n.recoverer.AcceptRestore(ctx)
+}
+
+// lossesOfRestore lists the shards that have the loss which a restore gives them. A shard that was lost in memory since then
+// may lack more, which the operator has not seen. Below level 10, only the run in which it restarted empty can tell.
+func (n *Node) lossesOfRestore() (shards []cloakroom.ShardID) {
+	if n.cluster.Refounded() > 0 {
+		return nil
+	}
+	for _, l := range n.cluster.Losses() {
+		if !l.InMemory() {
+			shards = append(shards, l.Shard)
+		}
+	}
+	return shards
 }

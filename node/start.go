@@ -36,7 +36,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.folder != nil {
 		n.running.Go(func() { n.monitor.WatchStart(ctx) }) // ends when Run returns
 	}
-	for _, step := range append(n.firstSteps(), n.startShards, n.finishRestore, n.finish) {
+	for _, step := range append(n.firstSteps(), n.startShards, n.finishRestore, n.registerAsLoader, n.finish) {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("start node: %w", err)
 		}
@@ -99,7 +99,7 @@ func (n *Node) startShards(ctx context.Context) error {
 		return err
 	}
 	n.keys.Confirm() // an earlier step has compared the keys with the directory
-	if err := n.reload(ctx); err != nil {
+	if err := n.startLoader(ctx); err != nil {
 		return err
 	}
 	if err := n.cluster.Start(ctx); err != nil || n.founding == nil {

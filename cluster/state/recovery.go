@@ -61,7 +61,8 @@ func (m *Machine) Rebase(index uint64, schema uint32, now uint64) {
 	defer m.applyMu.Unlock()
 	m.mu.Lock()
 	m.applied, m.schema, m.time, m.level = index, schema, max(m.time, now), 0
-	m.lowest = 0 // a snapshot stores the lowest key epoch only together with a level
+	m.wrote = false // each restart from the same copy makes the same unlogged changes
+	m.lowest = 0    // a snapshot stores the lowest key epoch only together with a level
 	m.mu.Unlock()
 	if m.watch != nil {
 		m.watch.Restored(index)

@@ -32,7 +32,7 @@ func main() {
 	if len(args) >= 2 && slices.Equal(args[:2], []string{"node", "run"}) {
 		args = args[2:] // an operator's patch of the StatefulSet may still give the arguments of cloakroom
 	}
-	c, parsed := daemon.RunCommand(env, dialer), false
+	c, parsed := daemon.RunCommand(env, dialer, nil), false
 	c.Use, c.Long, c.SilenceErrors, c.SilenceUsage = "cloakroom-node", help, true, true
 	c.Version = node.Version() + " (" + runtime.Version() + ")"
 	c.Args = cli.WantArgs(0, "cloakroom-node only runs a node, and takes no command: the program cloakroom has all commands")

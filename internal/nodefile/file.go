@@ -13,6 +13,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"cloakroom/internal/charset"
@@ -60,7 +61,8 @@ type File struct {
 		ReadReplicas      bool
 	}
 	Recovery struct {
-		Mode string
+		Mode    string
+		Backups string // folder, or s3://BUCKET/PREFIX/
 	}
 	Memory struct {
 		Lock  string
@@ -169,5 +171,8 @@ func (f *File) resolvePaths() error {
 	resolve("api.tls", &f.API.Cert, &f.API.Key)
 	resolve("browser.tls", &f.Browser.Cert, &f.Browser.Key)
 	resolve("audit.file", &f.Audit.File)
+	if !strings.Contains(f.Recovery.Backups, "://") {
+		resolve("recovery.backups", &f.Recovery.Backups)
+	}
 	return nil
 }

@@ -1,6 +1,10 @@
 package topology
 
-import "cloakroom/cluster/directory"
+import (
+	"slices"
+
+	"cloakroom/cluster/directory"
+)
 
 // Quorum counts the votes of one group.
 type Quorum struct {
@@ -57,4 +61,24 @@ func (g *Group) serves() bool { return g.Quorum().Serves(g.Leader != "") }
 func (g *Group) couldElect(runs func(*Node) bool) bool {
 	votes := count(g.Replicas, func(r Replica) bool { return r.mayVote() && runs(r.Node) })
 	return votes >= g.Quorum().Needed()
+}
+
+// AllServe reports whether every group has a majority on the nodes for which counts returns true. A replica that is behind
+// counts, because it catches up.
+func (c *Cluster) AllServe(counts func(*Node) bool) bool {
+	for _, g := range c.Groups {
+		var q Quorum
+		for _, r := range g.Replicas {
+			q.Add(r.State, !r.Lost && counts(r.Node))
+		}
+		if !q.Serves(g.Leader != "") {
+			return false
+		}
+	}
+	return true
+}
+
+// HasCopy reports whether a node for which counts returns true has the state of a group, as a voter.
+func (c *Cluster) HasCopy(id directory.GroupID, counts func(*Node) bool) bool {
+	return slices.ContainsFunc(c.Groups[id].Replicas, func(r Replica) bool { return r.mayVote() && counts(r.Node) })
 }

@@ -21,6 +21,9 @@ func hasOnlyCopy(fsys disk.FS, dir string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
+// RestoreHasOnlyCopy reports whether the unfinished restore is that of `recover --new-keys`.
+func (f *Folder) RestoreHasOnlyCopy() bool { return hasOnlyCopy(f.fs, f.dir) }
+
 // StageNewKeys prepares a restore under new keys, without effect until [Folder.CommitNewKeys]. fill writes the
 // backup into the folder that it is given.
 func (f *Folder) StageNewKeys(tlsKey []byte, fill func(dir string) error) error {

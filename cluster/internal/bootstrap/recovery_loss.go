@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -86,6 +87,10 @@ func (rc *Recoverer) checkNoCopyLeft(ctx context.Context, view *directory.View, 
 	if !view.Features().ShardRecovery() {
 		return ErrLevelFirst
 	}
+	waitsForBackup := view.LoadsBackups() && view.Shards[l.Shard].OnlyInMemory()
+	if waitsForBackup && view.Lost(directory.ShardGroup(l.Shard)) {
+		return awaitsBackupError(view, l.Shard)
+	}
 	switch f, err := rc.survey(ctx, l.Shard, activeNodesExcept(view, nil), rc.groups.DirState()); {
 	case err != nil:
 		return err
@@ -95,14 +100,35 @@ func (rc *Recoverer) checkNoCopyLeft(ctx context.Context, view *directory.View, 
 		return stateError("%s has a copy of shard %d with %d subjects: go on from it with 'cloakroom recover'", f.Node, l.Shard, f.Copy.Subjects)
 	case len(f.Faults) > 0:
 		return stateError("a damaged copy of shard %d would be deleted: move its folder away first: %s", l.Shard, strings.Join(f.Faults, "; "))
+	case waitsForBackup:
+		return awaitsBackupError(view, l.Shard)
 	}
-	if left := rc.local.Views.LastEnd() + rc.local.ViewLength() - rc.local.Uptime(); left > 0 && slices.ContainsFunc(view.Shards[l.Shard].Replicas, func(r directory.ReplicaInfo) bool {
-		n, _ := view.Node(r.Node)
-		return !n.Active() && n.Removed != view.Lineage.Epoch // a recovery has already waited out the leases of the nodes that it removed
-	}) {
+	if left := rc.removedLeaseLeft(view, &view.Shards[l.Shard]); left > 0 {
 		return cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("a node that was removed may still answer for shard %d, for %.0f s more", l.Shard, left.Seconds()+1))
 	}
 	return nil
+}
+
+// removedLeaseLeft returns how much longer a removed node may answer for s, if it is only cut off.
+func (rc *Recoverer) removedLeaseLeft(view *directory.View, s *directory.ShardInfo) time.Duration {
+	onRemovedNode := func(r directory.ReplicaInfo) bool {
+		n, _ := view.Node(r.Node)
+		return !n.Active() && n.Removed != view.Lineage.Epoch // a recovery has already waited out the leases of the nodes that it removed
+	}
+	if !slices.ContainsFunc(s.Replicas, onRemovedNode) {
+		return 0
+	}
+	return rc.local.Views.LastEnd() + rc.local.ViewLength() - rc.local.Uptime()
+}
+
+// awaitsBackupError says why a shard that waits for a backup must not restart empty.
+func awaitsBackupError(view *directory.View, shard cloakroom.ShardID) error {
+	l := view.Loader
+	if view.LoaderIsMember() {
+		return stateError("shard %d waits until %s has loaded it from the backups in %s: 'cloakroom health' says what that needs", shard, l.Node, l.Folder)
+	}
+	return stateError("shard %d waits for the backups in %s: name them in recovery.backups of another node, and restart it; "+
+		"if they are lost for good, run 'cloakroom backup forget' for each folder of backups", shard, l.Folder)
 }
 
 func (rc *Recoverer) accept(ctx context.Context, view *directory.View, l Loss) error {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/local"
 )
 
 // LostHere reports whether every shard had replicas only in the memory of an earlier incarnation of this node.
@@ -18,17 +20,64 @@ func (rc *Recoverer) LostHere() bool {
 	})
 }
 
-// Reload restarts every shard from a backup file. [Recoverer.LostHere] must hold. Each shard gets a loss, unless
-// the caller knows that the file is complete.
-func (rc *Recoverer) Reload(ctx context.Context, file string, complete bool) error {
+// LostShards lists the shards of which no node has a copy, and for which none can answer any more.
+func (rc *Recoverer) LostShards(ctx context.Context) []cloakroom.ShardID {
+	return rc.lostShards(ctx, rc.local.Directory())
+}
+
+func (rc *Recoverer) lostShards(ctx context.Context, view *directory.View) (lost []cloakroom.ShardID) {
+	ctx, cancel := context.WithTimeout(ctx, local.ProbeTimeout)
+	defer cancel()
+	for i := range view.Shards {
+		s := &view.Shards[i]
+		if isLostInMemory(view, s) && rc.removedLeaseLeft(view, s) <= 0 && !rc.mayHaveCopy(ctx, view, directory.ShardGroup(s.ID)) {
+			lost = append(lost, s.ID)
+		}
+	}
+	return lost
+}
+
+// isLostInMemory reports whether all voters of s were in memory and have ended, and no read replica has the shard.
+func isLostInMemory(view *directory.View, s *directory.ShardInfo) bool {
+	readOnly := func(r directory.ReplicaInfo) bool { return r.State == directory.ReadOnly }
+	return s.OnlyInMemory() && !slices.ContainsFunc(s.ReadReplicas, readOnly) && view.Lost(directory.ShardGroup(s.ID))
+}
+
+// Reload describes the backup from which lost shards restart.
+type Reload struct {
+	File     string
+	Began    int64 // in Unix milliseconds; the backup has every earlier write
+	Complete bool  // it has every write
+}
+
+// Reload restarts the [Recoverer.LostShards] from a backup, on this node. Each gets a loss, unless the backup is complete.
+func (rc *Recoverer) Reload(ctx context.Context, from Reload) error {
+	view := rc.local.Directory() // the directory refuses to restart a shard that has changed since this view
+	lost := rc.lostShards(ctx, view)
 	p := &Plan{dirState: rc.groups.DirState()}
-	if err := rc.planRestore(p, file, 0); err != nil {
+	if err := rc.planRestore(p, from.File, 0); err != nil {
 		return err
 	}
-	return rc.reviveAll(p, rc.local.Directory(), func(cmd *directory.Command) error {
-		if complete {
-			cmd.ReviveGroup.Loss = nil // an earlier loss stays
+	p.Shards = slices.DeleteFunc(p.Shards, func(f Finding) bool { return !slices.Contains(lost, f.Shard) })
+	return rc.reviveAll(p, view, func(cmd *directory.Command) error {
+		r := cmd.ReviveGroup
+		shard, _ := r.Group.Shard()
+		rc.setPeriod(r.Loss, view, &view.Shards[shard], from.Began)
+		if from.Complete {
+			r.Loss = nil // an earlier loss stays
 		}
 		return rc.dirClient.OrderWithTimeout(ctx, cmd)
 	})
+}
+
+// setPeriod records that a shard may lack the writes from a time until now, and those of its earlier loss.
+func (rc *Recoverer) setPeriod(loss *directory.Loss, view *directory.View, s *directory.ShardInfo, from int64) {
+	if !view.Features().BackupLoader() {
+		return
+	}
+	if s.Loss != nil {
+		from = min(from, s.Loss.From)
+	}
+	loss.From = from
+	loss.Until = rc.local.Config.Clock.Now().UnixMilli()
 }

@@ -28,30 +28,43 @@ func (rc *Recoverer) RestartLostShards(ctx context.Context) bool {
 	}
 	view := rc.local.Directory()
 	rc.recoverStuckRemovals(ctx, view)
-	if view.Restoring() {
-		return false // the backup still has these shards
+	if view.Restoring() || view.LoadsBackups() {
+		return false // a backup has these shards
 	}
 	asking, cancel := context.WithTimeout(ctx, local.ProbeTimeout) // for all shards together, since this blocks the directory's loop
 	defer cancel()
 	for i := range view.Shards {
 		g := directory.ShardGroup(view.Shards[i].ID)
-		onDisk := slices.ContainsFunc(view.Shards[i].Replicas, func(r directory.ReplicaInfo) bool { return r.Durable })
-		readOnly := func(r directory.ReplicaInfo) bool { return r.State == directory.ReadOnly }
-		hasCopy := onDisk || slices.ContainsFunc(view.Shards[i].ReadReplicas, readOnly)
-		if hasCopy || !view.Lost(g) || rc.MayServe(m, term, view, g) || rc.mayHaveCopy(asking, view, g) {
+		if !isLostInMemory(view, &view.Shards[i]) || rc.MayServe(m, term, view, g) || rc.mayHaveCopy(asking, view, g) {
 			continue
 		}
 		node, ok := rc.leastLoaded(view)
 		if !ok {
 			return false
 		}
-		if err := rc.restartShardOn(ctx, m, view, &view.Shards[i], node); err != nil {
+		if err := rc.restartShardOn(ctx, view, &view.Shards[i], node); err != nil {
 			rc.groups.LogFailure(rc.groups.Dir, "cannot restart a lost shard as an empty one", err)
 			return false
 		}
 		return true
 	}
 	return false
+}
+
+// RestartEmpty restarts the [Recoverer.LostShards] empty on this node, which has found that no backup was ever saved. It does
+// nothing unless they wait for a backup, because the directory's leader restarts them otherwise.
+func (rc *Recoverer) RestartEmpty(ctx context.Context) error {
+	view := rc.local.Directory()
+	if !view.LoadsBackups() {
+		return nil
+	}
+	self, _ := view.Node(rc.local.Name)
+	for _, shard := range rc.lostShards(ctx, view) {
+		if err := rc.restartShardOn(ctx, view, &view.Shards[shard], &self); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // MayServe reports whether a node that was removed as dead could still answer for the lost group g. If it is only cut off, it can
@@ -73,8 +86,10 @@ func (rc *Recoverer) MayServe(m *groups.Member, term uint64, view *directory.Vie
 func (rc *Recoverer) Refounded() uint64 { return rc.refounded.Load() }
 
 // restartShardOn restarts a shard empty, with its only voter on node.
-func (rc *Recoverer) restartShardOn(ctx context.Context, m *groups.Member, view *directory.View, s *directory.ShardInfo, node *directory.NodeInfo) error {
-	cmd, err := rc.reviveCommand(view, &Finding{Shard: s.ID, Node: node.Name}, &directory.Loss{Had: subjectsBeforeLoss(m.DirState, s)})
+func (rc *Recoverer) restartShardOn(ctx context.Context, view *directory.View, s *directory.ShardInfo, node *directory.NodeInfo) error {
+	loss := &directory.Loss{Had: subjectsBeforeLoss(rc.groups.DirState(), s)}
+	rc.setPeriod(loss, view, s, 0)
+	cmd, err := rc.reviveCommand(view, &Finding{Shard: s.ID, Node: node.Name}, loss)
 	if err != nil {
 		return err
 	}

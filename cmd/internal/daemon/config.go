@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -10,9 +11,11 @@ import (
 	"syscall"
 	"time"
 
+	"cloakroom/cmd/internal/backupload"
 	"cloakroom/cmd/internal/failure"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
 )
 
@@ -52,8 +55,9 @@ func (s *server) config() (node.Config, error) {
 	cfg.ShareFiles, cfg.SecretFiles = s.flags.Shares, []string{f.API.Key, f.Browser.Key, s.flags.JoinToken}
 	cfg.ShareCommands = s.flags.ShareCommands
 	cfg.Machine = s.flags.machine()
-	cfg.FindBackup = s.flags.FindBackup
-	cfg.CompleteBackup = s.flags.CompleteBackup
+	if err := s.configureBackups(&cfg); err != nil {
+		return cfg, err
+	}
 	cfg.Installs = f.Cluster.Installs
 	if err := cfg.LimitMemory(f.Memory.Lock, f.Memory.Limit); err != nil {
 		return cfg, err
@@ -88,6 +92,34 @@ func (s *server) config() (node.Config, error) {
 		cfg.Audit.Copy = s.env.Out
 	}
 	return cfg, cfg.RecordIn(f.Audit.File, f.Audit.OnFailure)
+}
+
+// configureBackups tells the node where it loads its people from.
+func (s *server) configureBackups(cfg *node.Config) error {
+	cfg.BackupsWereOff = s.flags.BackupsWereOff
+	cfg.CompleteBackup = s.flags.CompleteBackup
+	source := s.flags.Backups
+	if place := s.file.Recovery.Backups; source == nil && place != "" {
+		folder, err := s.openBackups(place)
+		if err != nil {
+			return cli.Usagef("recovery.backups: %v", err) // not wrapped: the hints for a failed request do not fit
+		}
+		source = &backupload.Source{Folder: folder, GiveUp: "start once without recovery.backups"}
+	}
+	if source != nil {
+		source.Configure(cfg)
+	}
+	return nil
+}
+
+func (s *server) openBackups(place string) (backupload.Folder, error) {
+	switch {
+	case !strings.Contains(place, "://"):
+		return backupload.Dir(strings.TrimSuffix(place, "/") + "/"), nil
+	case s.flags.OpenBucket == nil:
+		return nil, errors.New("cloakroom-node loads only from a folder: name one, or start the node with `cloakroom node run`")
+	}
+	return s.flags.OpenBucket(place)
 }
 
 // loadCertificates reads the certificate of a listener. It returns nil if there are no files.

@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"cloakroom"
-	"cloakroom/cmd/cloakroom/systemd"
+	"cloakroom/cmd/internal/backupload"
 	"cloakroom/internal/nodeexit"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/sysapi"
@@ -28,6 +26,9 @@ type Options struct {
 	Shares, ShareCommands []string
 	quiet, wait           bool
 
+	// OpenBucket opens the S3 prefix in recovery.backups. It is nil in cloakroom-node.
+	OpenBucket func(url string) (backupload.Folder, error)
+
 	// Only up sets these.
 	Adjust               func(*nodefile.File) error            // overrides settings of the configuration file
 	Ready                func(context.Context, *Running) error // is called instead of printing "ready"
@@ -36,8 +37,10 @@ type Options struct {
 	Setup                map[string]string                     // see [node.Config]
 	Machine              sysapi.Machine                        // without Shares and ShareCommands
 
+	Backups    *backupload.Source    // overrides recovery.backups
+	SaveBackup func(context.Context) // see [node.Node.AwaitBackup]
 	// See [node.Config].
-	FindBackup     func(context.Context, node.BackupQuery) (*node.StoredBackup, error)
+	BackupsWereOff bool
 	CompleteBackup string
 }
 
@@ -50,9 +53,9 @@ type Running struct {
 	APIURL, BrowserURL string
 }
 
-// RunCommand returns the command `node run`, which is also all of the program cloakroom-node.
-func RunCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
-	var f Options
+// RunCommand returns the command `node run`, which is also all of the program cloakroom-node. See [Options] for openBucket.
+func RunCommand(env *cli.Env, dialer *connect.Dialer, openBucket func(url string) (backupload.Folder, error)) *cobra.Command {
+	f := Options{OpenBucket: openBucket}
 	c := &cobra.Command{
 		Use:   "run",
 		Short: "Run the node that a configuration file describes",
@@ -177,10 +180,12 @@ func (s *server) run(ctx context.Context, cfg node.Config, hangup <-chan os.Sign
 	}
 	fingerprints := s.newFingerprintFile()
 	defer fingerprints.remove() // removed last, so that commands reach a stopping node
-	if err := s.serve(ctx, hangup, fingerprints); err != nil {
+	err = s.serve(ctx, hangup, fingerprints)
+	hasPeopleToSave := s.node.Stage() == node.Ready && s.node.MemoryOnly() && !errors.As(err, new(*nodeexit.Error))
+	if err != nil && !hasPeopleToSave {
 		return errors.Join(err, s.node.Close())
 	}
-	return s.shutdown()
+	return errors.Join(err, s.shutdown())
 }
 
 // serve opens the ports, starts the node, and blocks until ctx ends or the node is removed.
@@ -244,31 +249,6 @@ func (s *server) serve(ctx context.Context, hangup <-chan os.Signal, fingerprint
 		}
 		return &nodeexit.Error{Err: why, Removed: removed}
 	}
-}
-
-// shutdown stops the node gracefully.
-func (s *server) shutdown() error {
-	s.notify("STOPPING=1", "EXTEND_TIMEOUT_USEC=150000000", systemd.Status("Stopping: hands its work to other nodes"))
-	if s.flags.Stopping != nil {
-		s.flags.Stopping()
-	}
-	waiting := time.AfterFunc(time.Second, func() {
-		s.log.Info("node delays its shutdown: other nodes are down, or are still copying data that only this node has; a second signal ends it immediately")
-	})
-	lost := s.node.AwaitOthers(context.Background())
-	waiting.Stop()
-	standsAlone := s.flags.Ready != nil && connect.IsLoopback(s.file.Cluster.Listen) // no warning for the only node of `up`
-	if len(lost) > 0 && !standsAlone {
-		s.log.Warn("node stops though it is needed", "reasons", strings.Join(lost, "; "))
-	}
-	s.log.Info("node stopping: leads are handed over, requests end")
-	s.node.Leave(s.file.API.Linger)
-	err := s.node.Close()
-	if err == nil {
-		s.log.Info("node stopped")
-		s.notify(systemd.Status("Stopped"))
-	}
-	return err
 }
 
 func (s *server) apiURL() string { return s.scheme() + s.file.API.Advertise }

@@ -186,6 +186,9 @@ func (s *Saver) Compare(saved sysapi.SavedBackup) (sysapi.BackupComparison, erro
 		return sysapi.BackupComparison{Changed: true}, err
 	}
 	changed := m.Lineage != c.Directory().Lineage.ID || c.ChangedSince(m.Indexes)
+	if c.Directory().LoadsBackups() && c.UndoneSince(m.Indexes) {
+		changed = true // a stopping node may wait for a new backup, because it lacks some shards and cannot judge them
+	}
 	return sysapi.BackupComparison{
 		Changed:     changed,
 		Undone:      changed && c.UndoneSince(m.Indexes),

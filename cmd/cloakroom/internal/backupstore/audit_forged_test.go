@@ -77,7 +77,7 @@ func (h *markerHistory) forge() {
 		h.folder.others = append(h.folder.others, "n1."+f.Handle+formerSuffix)
 	case 1, 2:
 		since := h.now.Add(time.Duration(10-h.IntN(100)) * day)
-		h.folder.others = append(h.folder.others, "n1."+f.Handle+".1"+missingInfix+since.Format(nameTime))
+		h.folder.others = append(h.folder.others, "n1."+f.Handle+".1"+missingInfix+since.Format(backup.NameTime))
 		f.backdated = true
 	case 3:
 		if h.hasOutlines { // without an outline, only its marker protects a lost log

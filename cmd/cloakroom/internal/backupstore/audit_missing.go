@@ -60,9 +60,9 @@ func (s *AuditLogs) planMissing(r *AuditRound, now time.Time) missingPlan {
 		}
 
 		marker := s.markerOf(key, files[key])
-		since, err := time.Parse(nameTime, markers[marker])
+		since, err := time.Parse(backup.NameTime, markers[marker])
 		if err != nil {
-			plan.newMissing = append(plan.newMissing, marker+missingInfix+now.UTC().Format(nameTime))
+			plan.newMissing = append(plan.newMissing, marker+missingInfix+now.UTC().Format(backup.NameTime))
 		} else if now.Sub(since) > max(keepMissingFor, r.MaxAge) {
 			plan.expired[key] = missing
 		}

@@ -34,7 +34,7 @@ func describePlan(plan missingPlan) string {
 func TestSavedAuditFilesExpireOnlyIfALiveLogHasLackedThemFor30Days(t *testing.T) {
 	now := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	marker := func(versions int, age time.Duration) string {
-		return fmt.Sprint("n1.f.", versions, missingInfix, now.Add(-age).Format(nameTime))
+		return fmt.Sprint("n1.f.", versions, missingInfix, now.Add(-age).Format(backup.NameTime))
 	}
 	const former = "n1.f.former"
 	old := marker(2, 31*day)

@@ -60,7 +60,7 @@ func (l Location) AllBefore(ctx context.Context, t time.Time, warn func(string))
 	set := backup.Choose(early)
 	if slices.ContainsFunc(early, func(a *backup.Archive) bool { return conflicts(a, set.Newest) }) {
 		return nil, fmt.Errorf("%s holds backups of several clusters or rehearsals, or of copies of a node: "+
-			"name the file, or see `cloakroom health`. The newest of each are:%s", l, choices(set.Files))
+			"name the file, or see `cloakroom health`. The newest of each are:%s", l, backup.Choices(set.Files))
 	}
 	for _, a := range slices.SortedFunc(slices.Values(early), backup.NewestFirst) {
 		if len(files) == 0 || a.Completed().Before(files[len(files)-1].Archive.Completed()) {

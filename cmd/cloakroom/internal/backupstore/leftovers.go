@@ -12,6 +12,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"cloakroom/internal/backup"
 	"cloakroom/internal/wholefile"
 )
 
@@ -64,7 +65,7 @@ func isRepacked(name string) bool {
 	if ending == "" || isMarker(name) || checksumFiles.MatchString(ending) {
 		return false
 	}
-	return names.MatchString(stem+".tar") && hasPeople(stem+".tar")
+	return backup.IsFileName(stem+".tar") && hasPeople(stem+".tar")
 }
 
 // leftovers finds the files that have a hidden name until they are complete, as on NFS.
@@ -96,7 +97,7 @@ func (b *bucket) leftovers(ctx context.Context, all []string) (list []leftover, 
 	}
 	for _, upload := range uploads {
 		if upload.Initiated.Unix() <= 0 { // SeaweedFS lists no time
-			upload.Initiated, _ = time.Parse(nameTime, strings.Split(upload.Key, "-")[1])
+			upload.Initiated, _ = time.Parse(backup.NameTime, strings.Split(upload.Key, "-")[1])
 		}
 		list = append(list, leftover{
 			abandoned: time.Since(upload.Initiated) > day,
@@ -116,7 +117,7 @@ func (b *bucket) uploads(ctx context.Context, start string) (list []minio.Object
 				return upload.Err
 			}
 			upload.Key = strings.TrimPrefix(upload.Key, prefix)
-			if names.MatchString(withoutUrgent(upload.Key)) {
+			if backup.IsFileName(withoutUrgent(upload.Key)) {
 				list = append(list, upload)
 			}
 		}
@@ -133,7 +134,7 @@ func uploadMarker(name string) string { return uploadPrefix + strings.TrimSuffix
 // markIfUnlisted writes a marker with [uploadPrefix] if the server does not list an upload that has just begun. With
 // it, a later command can find and abort the upload if this one is killed.
 func (b *bucket) markIfUnlisted(ctx context.Context, name string) (marked bool, _ error) {
-	if !names.MatchString(withoutUrgent(name)) {
+	if !backup.IsFileName(withoutUrgent(name)) {
 		return false, nil
 	}
 	uploads, err := b.uploads(ctx, "cloakroom-")

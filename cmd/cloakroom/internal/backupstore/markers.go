@@ -22,9 +22,6 @@ const (
 	sharedPrefix = "shared-"
 	// sparedSuffix follows a backup's name in the name of a file that exempts it from thinning.
 	sparedSuffix = ".spared"
-	// expiresSuffix follows a backup's name in the name of a file that lets it be deleted in its turn,
-	// although it is of an earlier or another history.
-	expiresSuffix = ".expires"
 
 	// NoID stands for the ID of a folder that has no such file. A folder that was reported under it keeps it
 	// when it gets the file, because a report under a new ID would not replace the first.
@@ -35,7 +32,7 @@ const (
 
 // markedBackup returns the backup that a marker is about, or "".
 func markedBackup(name string) string {
-	for _, suffix := range []string{sparedSuffix, expiresSuffix} {
+	for _, suffix := range []string{sparedSuffix, backup.ExpiresSuffix} {
 		if of, ok := strings.CutSuffix(name, ".tar"+suffix); ok && strings.HasPrefix(of, "cloakroom-") {
 			return of + ".tar"
 		}
@@ -145,6 +142,5 @@ func (l Location) ExpireOld(ctx context.Context, cluster string, own *backup.Arc
 }
 
 func (e *entry) expire(ctx context.Context) error {
-	const text = "This backup is of an earlier or another history. This file lets it be deleted in its turn."
-	return e.note(ctx, e.name+expiresSuffix, text)
+	return e.note(ctx, e.name+backup.ExpiresSuffix, backup.ExpiresText)
 }

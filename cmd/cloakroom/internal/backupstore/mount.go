@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"cloakroom/internal/backup"
 	"cloakroom/internal/osfile"
 )
 
@@ -19,7 +20,7 @@ var ErrNotMounted = errors.New("the folder has lost its files, so its disk may n
 // isEmpty reports whether l is a local folder, and its listing has neither an ID nor a backup.
 func (l Location) isEmpty(listing []string) bool {
 	_, local := l.store.(folder)
-	isIDOrBackup := func(name string) bool { return strings.HasPrefix(name, idPrefix) || names.MatchString(name) }
+	isIDOrBackup := func(name string) bool { return strings.HasPrefix(name, idPrefix) || backup.IsFileName(name) }
 	return local && !slices.ContainsFunc(listing, isIDOrBackup)
 }
 

@@ -34,7 +34,7 @@ func (l Location) Newest(ctx context.Context, warn func(string)) (found []Locati
 		return nil, fmt.Errorf("%s holds backups of several clusters, or of several histories of one, "+
 			"as after a copy of a node, a rehearsal or a recovery: "+
 			"name the files, or give --cluster the fingerprint that you noted. "+
-			"The newest of each are:%s", l, choices(set.Files))
+			"The newest of each are:%s", l, backup.Choices(set.Files))
 	}
 	if newest := set.Newest; newest != nil { // a restored cluster has the erasures of the backups from before
 		whole = slices.DeleteFunc(whole, func(a *backup.Archive) bool { return a.Recoveries < newest.Recoveries })
@@ -49,7 +49,7 @@ func (l Location) Newest(ctx context.Context, warn func(string)) (found []Locati
 	if set.People != set.Newest {
 		return nil, fmt.Errorf("the newest backup in %s was taken after a loss, and lacks people: name the files. "+
 			"If you name a newer one too, the older gives the people, "+
-			"and the newer adds its erasures:%s", l, choices(set.Files))
+			"and the newer adds its erasures:%s", l, backup.Choices(set.Files))
 	}
 	for _, text := range set.Warnings {
 		warn(text)
@@ -79,25 +79,4 @@ func readableArchives(list []entry, warn func(string)) (whole []*backup.Archive,
 		warn("an older backup cannot be used: " + e.fault.Error())
 	}
 	return whole, nil
-}
-
-// choices lists backups for the user to choose from, one on a line.
-// Of those with the same history and kind, it lists the first.
-func choices(files []*backup.Archive) (text string) {
-	for i, a := range files {
-		alike := func(b *backup.Archive) bool { return a.SameHistory(b) && !a.Diverged(b) && a.Shards == b.Shards }
-		if slices.ContainsFunc(files[:i], alike) {
-			continue
-		}
-		holds := fmt.Sprintf("people: %d", a.Subjects)
-		if a.Shards == 0 {
-			holds = "only the directory"
-		}
-		if slices.ContainsFunc(files, func(b *backup.Archive) bool { return a.Fingerprint() != b.Fingerprint() }) {
-			// This is too short for --cluster, which must not come from the file that it checks.
-			holds += fmt.Sprintf("; signed by %.15s…", a.Fingerprint())
-		}
-		text += fmt.Sprintf("\n  %s (%s; recoveries and restores before it: %d)", a.Name, holds, a.Recoveries)
-	}
-	return text
 }

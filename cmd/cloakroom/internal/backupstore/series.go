@@ -117,7 +117,7 @@ func (s *Series) MakeRoom(ctx context.Context, h backup.Header) (deleted []strin
 // IsFull reports whether a write has failed because a disk or its quota is full.
 func IsFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
-func hasPeople(usualName string) bool { return names.FindStringSubmatch(usualName)[1] == "" }
+func hasPeople(usualName string) bool { return !backup.IsDirectoryName(usualName) }
 
 // thinAt is [Series.Thin] with the ages counted from now.
 func (s *Series) thinAt(ctx context.Context, own *backup.Archive, now time.Time) (t Thinned, err error) {

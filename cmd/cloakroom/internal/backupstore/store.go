@@ -11,11 +11,10 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"time"
 
+	"cloakroom/cmd/internal/backupload"
 	"cloakroom/internal/backup"
 	"cloakroom/internal/wholefile"
 )
@@ -81,21 +80,10 @@ func (l Location) Open(ctx context.Context) (io.ReadSeekCloser, error) {
 // Remove deletes the backup.
 func (l Location) Remove(ctx context.Context) error { return l.store.remove(ctx, l.name) }
 
-// names matches the name of a backup in a folder: its time, the start of the IDs of the cluster and of its lineage,
-// and its kind.
-var names = regexp.MustCompile(`^cloakroom-\d{8}T\d{6}\.\d{3}Z-[0-9a-f]{8}-[0-9a-f]{8}(\.directory)?\.tar$`)
-
-const nameTime = "20060102T150405.000Z"
-
 // For returns the location of a new backup: l itself, or a new name in the folder l.
 func (l Location) For(h backup.Header) Location {
 	if l.IsFolder() {
-		kind := ""
-		if h.Shards == 0 {
-			kind = ".directory"
-		}
-		created := time.UnixMilli(h.Created).UTC().Format(nameTime)
-		l.name = fmt.Sprintf("cloakroom-%s-%x-%x%s.tar", created, h.Cluster[:4], h.Lineage[:4], kind)
+		l.name = backup.FileName(h)
 	}
 	return l
 }
@@ -120,7 +108,7 @@ type entry struct {
 	usual   string          // the name that [Location.For] gives it, which sorts by time
 	archive *backup.Archive // from [backup.Skim]
 	fault   error           // why there is no archive
-	expires bool            // it has a file with expiresSuffix
+	expires bool            // it has a file with backup.ExpiresSuffix
 }
 
 // entries reads the backups in l's folder with [backup.Skim], the latest first. wanted selects them by the name that
@@ -142,9 +130,9 @@ func (l Location) entriesOf(
 	_, local := l.store.(folder)
 	for _, name := range all {
 		e := entry{Location: Location{store: l.store, folder: l.folder, name: name}}
-		_, e.expires = slices.BinarySearch(all, name+expiresSuffix)
+		_, e.expires = slices.BinarySearch(all, name+backup.ExpiresSuffix)
 		switch {
-		case !renamed || names.MatchString(name):
+		case !renamed || backup.IsFileName(name):
 			e.usual = name
 		case strings.HasSuffix(name, urgentSuffix):
 			e.usual = withoutUrgent(name)
@@ -162,7 +150,7 @@ func (l Location) entriesOf(
 		default:
 			continue
 		}
-		if !names.MatchString(e.usual) || !wanted(e.usual) {
+		if !backup.IsFileName(e.usual) || !wanted(e.usual) {
 			continue
 		}
 		e.archive = known[e.usual]
@@ -230,38 +218,15 @@ func (l Location) usualName(ctx context.Context) (string, error) {
 // folder is a store in the file system. It is empty or ends with a separator.
 type folder string
 
-func (f folder) create(_ context.Context, name string, write func(io.Writer) error) error {
-	file, err := wholefile.Create(string(f) + name)
-	if err != nil {
-		return err
-	}
-	defer file.Discard()
-	if file.IsStream() {
-		return fmt.Errorf("%s cannot be read back: name a file or a folder", string(f)+name)
-	}
-	if err := write(file); err != nil {
-		return err
-	}
-	return file.Commit()
+func (f folder) create(ctx context.Context, name string, write func(io.Writer) error) error {
+	return backupload.Dir(f).Create(ctx, name, write)
 }
 
 func (f folder) open(ctx context.Context, name string) (io.ReadSeekCloser, error) {
-	file, err := os.Open(string(f) + name)
-	if err == nil {
-		context.AfterFunc(ctx, func() { file.Close() }) // ends the work after Ctrl-C
-	}
-	return file, err
+	return backupload.Dir(f).Open(ctx, name)
 }
 
-func (f folder) list(context.Context) (names []string, err error) {
-	entries, err := os.ReadDir(string(f) + ".")
-	for _, e := range entries {
-		if e.Type().IsRegular() || strings.HasSuffix(e.Name(), ".tar") { // opening a pipe would block
-			names = append(names, e.Name())
-		}
-	}
-	return names, err
-}
+func (f folder) list(ctx context.Context) ([]string, error) { return backupload.Dir(f).List(ctx) }
 
 func (f folder) sizes(ctx context.Context) (map[string]int64, error) {
 	names, err := f.list(ctx)

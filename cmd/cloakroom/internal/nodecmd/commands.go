@@ -5,6 +5,7 @@ package nodecmd
 import (
 	"github.com/spf13/cobra"
 
+	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/internal/daemon"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
@@ -22,7 +23,7 @@ To list, add or remove the nodes of a cluster, see 'cloakroom nodes --help'.`,
 	group := cli.Group(parent,
 		initCommand(env),
 		daemon.JoinCommand(env, dialer),
-		daemon.RunCommand(env, dialer),
+		daemon.RunCommand(env, dialer, backupstore.OpenForLoading),
 		daemon.CheckConfigCommand(env),
 	)
 	return cli.HintUnknown(group, map[string]string{

@@ -31,11 +31,29 @@ type backupJob struct {
 	first     bool   // this run has founded or restored the cluster
 	expireOld string // the fingerprint of the restored cluster, if its old backups may expire
 
-	children sync.WaitGroup
-	saveOnce func() // saves a backup while the node stops; nil unless the backups have been started
+	children   sync.WaitGroup
+	args       []string // of the child; nil unless the backups have been started
+	lastOutput string   // of saveOnce
 }
 
-func (j *backupJob) isSaving() bool { return j.saveOnce != nil }
+func (j *backupJob) isSaving() bool { return j.args != nil }
+
+// saveOnce tries to save a backup while the node stops. It prints nothing if that goes as it did the last time.
+func (j *backupJob) saveOnce(ctx context.Context, env *cli.Env) {
+	if !j.isSaving() {
+		return
+	}
+	stopping, stop := context.WithCancel(context.Background())
+	stop()
+	var output strings.Builder
+	_ = runChild(stopping, childCommand(ctx, j.args, &output)) // the child prints its own failure
+	if output.String() == j.lastOutput {
+		_ = wait.For(ctx, time.Second)
+		return
+	}
+	j.lastOutput = output.String()
+	fmt.Fprint(env.Err, j.lastOutput)
+}
 
 // start starts the child process, once the node is ready. dialer has the token for principals.
 func (j *backupJob) start(ctx context.Context, env *cli.Env, node *daemon.Running, dialer *connect.Dialer) {
@@ -48,6 +66,9 @@ func (j *backupJob) start(ctx context.Context, env *cli.Env, node *daemon.Runnin
 		s.expireOldBackups(ctx, env, j.expireOld)
 	}
 	token := s.folder.Token("backup")
+	if node.Node.StoredOnlyCopy() {
+		_ = os.Remove(token) // new keys have ended it; if it stays, the banner warns of it
+	}
 	if !exists(token) {
 		if err := dialer.WithOperator(ctx, func(c *client.Client) error { return createBackupToken(ctx, c, token) }); err != nil {
 			warn("no backups are taken until you put a token with the action backup into " + token + ", and start the node again: " + cli.ErrorText(err))
@@ -78,8 +99,7 @@ func (j *backupJob) start(ctx context.Context, env *cli.Env, node *daemon.Runnin
 	own := *s
 	j.children.Go(func() { own.runBackups(ctx, env, node, dialer) }) // ends with ctx
 	if s.hasSchedule() {
-		args := s.childArgs(dialer)
-		j.saveOnce = func() { _ = runChild(ctx, env, args) } // ctx has ended by then; the child prints its own failure
+		j.args = s.childArgs(dialer)
 	}
 	if j.isSaving() && j.first && node.Node.UnacceptedRestore().IsZero() && feature.Level(node.Node.Level()).BackupWarnings() {
 		s.awaitBackup(ctx, env, dialer, began)
@@ -101,7 +121,7 @@ func (s *settings) runBackups(ctx context.Context, env *cli.Env, node *daemon.Ru
 	}
 	args := s.childArgs(dialer)
 	for pause := time.Second; ; pause = min(2*pause, maxPause) {
-		err := runChild(ctx, env, args)
+		err := runChild(ctx, childCommand(context.WithoutCancel(ctx), args, env.Err))
 		if ctx.Err() != nil {
 			return
 		}
@@ -145,15 +165,21 @@ func createBackupToken(ctx context.Context, c *client.Client, path string) error
 // errNodeEnded ends the backups without a last one, because the node no longer serves.
 var errNodeEnded = errors.New("the node has ended")
 
-// runChild runs this program until it ends, or ctx does. The child gets only the variables that S3 needs. Its standard
-// input is a pipe, which closes however this process ends. At an orderly stop, a byte in the pipe asks for a last backup.
-func runChild(ctx context.Context, env *cli.Env, args []string) error {
-	child := exec.Command("/proc/self/exe", args...)                       // the running program, even after an upgrade
-	child.Args[0], child.Stderr = os.Args[0], struct{ io.Writer }{env.Err} // no terminal, so it draws no progress bar
+// childCommand returns this program with only the variables that S3 needs. It is killed when ctx ends.
+func childCommand(ctx context.Context, args []string, stderr io.Writer) *exec.Cmd {
+	child := exec.CommandContext(ctx, "/proc/self/exe", args...) // the running program, even after an upgrade
+	child.Args[0] = os.Args[0]
+	child.Stderr = struct{ io.Writer }{stderr} // no terminal, so it draws no progress bar
 	child.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
 		name, _, _ := strings.Cut(strings.ToUpper(v), "=")
 		return !strings.HasPrefix(name, "AWS_") && !strings.HasPrefix(name, "SSL_CERT_") && !strings.HasSuffix(name, "_PROXY")
 	})
+	return child
+}
+
+// runChild runs child until it ends, or ctx does. Its standard input is a pipe, which closes however this process ends.
+// At an orderly stop, a byte in the pipe asks for a last backup.
+func runChild(ctx context.Context, child *exec.Cmd) error {
 	in, err := child.StdinPipe()
 	if err != nil {
 		return err

@@ -62,6 +62,9 @@ func (b *banner) Text() string {
 
 	if b.Joined {
 		say("ready %s\noperator %s\n\nThis folder has no tokens. Those of the cluster work at every node.", b.API, b.Operator)
+		if b.Memory != nil {
+			text.WriteString("\n" + b.Memory.text(b.Settings, program+" shards accept-loss"))
+		}
 		return text.String() + b.tokenWarnings() + b.restoreAdvice()
 	}
 	say("ready %s\n%s\n%s", b.API, b.appToken(), b.tokenWarnings())

@@ -12,17 +12,24 @@ import (
 	"cloakroom/internal/charset"
 )
 
-// editConfig returns the text of a valid configuration file with new values for keys such as "api.listen". It keeps
-// all other keys, and the comments. It does not check the values.
+// editConfig returns the text of a valid configuration file with new values for keys such as "api.listen". An empty
+// value removes its key. It keeps all other keys, and the comments. It does not check the values.
 func editConfig(text []byte, values map[string]string) ([]byte, error) {
 	var document yaml.Node
 	if yaml.Unmarshal(charset.Decode(text), &document) != nil || len(document.Content) != 1 {
 		return nil, errors.New("the configuration file cannot be edited automatically: change it by hand")
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
+		var section *yaml.Node
 		node := document.Content[0]
 		for name := range strings.SplitSeq(key, ".") {
-			node = child(node, name)
+			section = node
+			node = child(section, name)
+		}
+		if values[key] == "" {
+			at := slices.Index(section.Content, node)
+			section.Content = slices.Delete(section.Content, at-1, at+1)
+			continue
 		}
 		node.Style = yaml.DoubleQuotedStyle
 		node.SetString(values[key])

@@ -3,6 +3,7 @@ package upcmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"time"
@@ -25,9 +26,11 @@ type runner struct {
 	schema *nodecmd.Schema
 	joined bool // the folder has no tokens of its own
 
+	backupsWereOff bool // in the previous run
+	hasLoaderLevel bool // see [feature.Level.BackupLoader]
+
 	settings settings
 	job      backupJob
-	loader   backupLoader
 	banner   banner
 	node     *node.Node // nil until the node is ready
 }
@@ -53,32 +56,71 @@ func (r *runner) prepare(ctx context.Context, config []byte) error {
 	r.job.first = r.banner.Restored || r.banner.Example != nil
 	r.banner.HasShare = exists(s.folder.Share())
 	r.banner.HasShareCommand = len(f.shareCommands) > 0
-	return s.prepare(r.env)
+	if err := s.prepare(r.env); err != nil {
+		return err
+	}
+	isNewCluster := r.banner.Example != nil // so it has the highest level
+	return s.saveBackupsKey(isNewCluster)
 }
 
 // run runs the node and its backup job until ctx ends.
-func (r *runner) run(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer r.job.children.Wait()
-	defer cancel(errNodeEnded)
+func (r *runner) run(ctx context.Context) (err error) {
 	options := r.options()
-	var lostWrites error
-	options.Stopping = func() { lostWrites = r.job.stop(r.node) } // ctx has ended, so the child saves a last backup
-	if err := daemon.Run(ctx, r.env, options); err != nil {
+	if options.Backups, err = r.settings.backupSource(); err != nil {
 		return err
 	}
-	return lostWrites
+	jobCtx, endJob := context.WithCancelCause(ctx)
+	defer r.job.children.Wait()
+	defer endJob(errNodeEnded)
+	options.Ready = func(_ context.Context, running *daemon.Running) error { return r.ready(jobCtx, running) }
+	options.SaveBackup = func(ctx context.Context) { r.job.saveOnce(ctx, r.env) }
+	var shutErr error
+	options.Stopping = func() {
+		shutErr = r.prepareStop()
+		endJob(nil) // the child saves a last backup
+		r.job.children.Wait()
+	}
+	err = daemon.Run(ctx, r.env, options)
+	r.saveCompleteBackup()
+	return errors.Join(err, shutErr)
+}
+
+// prepareStop makes the only node of a memory-only cluster refuse its callers, so that its last backup has every write.
+func (r *runner) prepareStop() error {
+	if r.node == nil || !r.settings.loadsBackups() {
+		return nil
+	}
+	r.addBackupsKey() // the level may have been raised since the start
+	if !r.node.MemoryOnly() || !r.node.OnlyMember() {
+		return nil
+	}
+	return r.node.Shut()
+}
+
+// addBackupsKey writes recovery.backups, once the cluster's level allows that.
+func (r *runner) addBackupsKey() {
+	r.hasLoaderLevel = feature.Level(r.node.Level()).BackupLoader()
+	if err := r.settings.saveBackupsKey(r.hasLoaderLevel); err != nil {
+		backupcmd.Warner(r.env)(backupsKey + " cannot be saved, so only `up` loads the backups: " + cli.ErrorText(err))
+	}
+}
+
+// saveCompleteBackup notes that the last backup has every write, unless the directory knows it.
+func (r *runner) saveCompleteBackup() {
+	if r.node == nil || r.hasLoaderLevel || r.node.CurrentBackup() == "" {
+		return
+	}
+	r.settings.CompleteBackup = r.node.CurrentBackup()
+	_ = r.settings.save() // without the note, the next start reports a loss
 }
 
 // options translates the flags and the saved settings.
 func (r *runner) options() daemon.Options {
 	f, s := r.flags, &r.settings
-	o := daemon.Options{Config: s.folder.Config(), Shares: r.shareFiles(), ShareCommands: f.shareCommands, Ready: r.ready,
+	o := daemon.Options{Config: s.folder.Config(), Shares: r.shareFiles(), ShareCommands: f.shareCommands,
 		Advertised: f.advertise != "", Restored: len(f.restore) > 0, Setup: s.setup(), Machine: s.machine()}
-	if s.MemoryOnly && s.savesBackups() {
-		o.FindBackup = r.loader.find
-		o.CompleteBackup = s.CompleteBackup
-	}
+	o.BackupsWereOff = r.backupsWereOff
+	o.CompleteBackup = s.CompleteBackup
 	if !cli.IsPipe(f.joinToken) { // a pipe can be read only once
 		o.JoinToken = f.joinToken
 	}
@@ -125,11 +167,11 @@ func (r *runner) ready(ctx context.Context, running *daemon.Running) error {
 			level, feature.Newest, quote(dialer.Addr), quote(s.folder.Token("operator"))))
 	}
 	s.applySafe(ctx, r.env, running, dialer, r.joined)
-	r.loader.expireReloaded(ctx, r.env)
+	r.addBackupsKey()
 	r.job.start(ctx, r.env, running, dialer)
 	r.banner.Saving = r.job.isSaving()
-	if s.MemoryOnly && n.MemoryOnly() {
-		r.banner.Memory = &memoryNotice{New: r.job.first, OnlyMember: n.OnlyMember(), Loss: n.HasLoss(), Loaded: r.loader.loaded}
+	if s.MemoryOnly {
+		r.banner.Memory = newMemoryNotice(n, r.job.first)
 	}
 	return finishUp(ctx, r.env, r.dialer, running, r.banner, r.schema)
 }

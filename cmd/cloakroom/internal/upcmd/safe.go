@@ -15,7 +15,6 @@ import (
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/cmd/internal/daemon"
 	"cloakroom/internal/feature"
-	"cloakroom/internal/nodefile"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wholefile"
@@ -30,11 +29,7 @@ const (
 
 // limitAuditLog gives the audit log a quarter of the free disk, unless the operator has set its size or moved it.
 func limitAuditLog(env *cli.Env, f *upFolder) error {
-	text, err := nodefile.ReadText(f.Config())
-	if err != nil {
-		return err
-	}
-	file, err := nodefile.Parse(f.Config(), text)
+	file, text, err := f.readConfig()
 	if err != nil || file.Audit.MaxSize > 0 || !strings.HasPrefix(file.Audit.File, file.Node.Data+"/") {
 		return err
 	}

@@ -34,6 +34,7 @@ func (s *settings) setup() map[string]string {
 			setup[section+"."+key] = fmt.Sprint(value)
 		}
 	}
+	delete(setup, backupsKey) // it follows from --backup-to
 	maps.DeleteFunc(setup, func(_, value string) bool { return value == "" || len(value) > maxSetupValue })
 	return setup
 }

@@ -78,7 +78,8 @@ run and a restore wait up to 20 seconds for their first backup before they print
 
 --memory-only founds a node that writes no person to its folder, as recovery.mode: none.
 Each start then loads the people from the newest backup in --backup-to, and starts empty
-if there are no backups. docs/start/memory-only.md says what a stop loses.
+if there are no backups. If further nodes have joined, this one loads the people for all.
+docs/start/memory-only.md says what a stop loses.
 
 --advertise opens the node's three ports to other machines, all under TLS. A further
 node then needs only its own host name and a token from 'join-token create':
@@ -147,9 +148,17 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	if err != nil {
 		return err
 	}
-	r := &runner{env: env, dialer: dialer, flags: f, schema: schema, settings: saved, joined: f.joinToken != "" || folder.HasJoined()}
+	if err := saved.replaceMissing(env, f.settings); err != nil {
+		return err
+	}
+	if founded, _ := folder.Founded(); founded && f.settings.MemoryOnly && !saved.MemoryOnly { // a later step reports an error
+		if err := checkMemoryOnly(folder); err != nil {
+			return cli.UsageError(err)
+		}
+	}
+	r := &runner{env: env, dialer: dialer, flags: f, schema: schema, settings: saved, backupsWereOff: saved.BackupTo == noBackups,
+		joined: f.joinToken != "" || folder.HasJoined()}
 	r.job.settings = &r.settings
-	r.loader = backupLoader{settings: &r.settings, savedBefore: saved.BackupTo != noBackups}
 	if err := r.prepare(ctx, config); err != nil {
 		return err
 	}
@@ -195,9 +204,6 @@ func (f upFlags) check() error {
 func prepareUpFolder(ctx context.Context, env *cli.Env, job *backupJob, config []byte, schema *nodecmd.Schema, f upFlags) (*bannerField, error) {
 	folder := job.settings.folder
 	founded, err := folder.Founded()
-	if err == nil && founded && f.settings.MemoryOnly {
-		err = checkMemoryOnly(folder)
-	}
 	if err == nil {
 		config, err = f.withAddresses(folder.Config(), config)
 	}

@@ -1,0 +1,55 @@
+package upcmd
+
+import (
+	"fmt"
+	"time"
+
+	"cloakroom/internal/feature"
+	"cloakroom/node"
+)
+
+// memoryNotice says what the stop of a memory-only node loses, or what the last one has lost.
+type memoryNotice struct {
+	New, OnlyMember, Loss bool
+	OnDisk                bool // recovery.mode is continuous
+	LoadsForOthers        bool // the cluster's level lets one of several nodes load a backup
+
+	Loaded       time.Time // when the backup began from which this run has loaded shards; zero if there is none
+	LoadedPeople uint64
+}
+
+func newMemoryNotice(n *node.Node, isNew bool) *memoryNotice {
+	m := &memoryNotice{New: isNew, OnlyMember: n.OnlyMember(), Loss: n.HasLoss(), OnDisk: !n.MemoryOnly(),
+		LoadsForOthers: feature.Level(n.Level()).BackupLoader()}
+	m.Loaded, m.LoadedPeople = n.LoadedBackup()
+	return m
+}
+
+// text returns the paragraphs for the banner.
+func (m *memoryNotice) text(s *settings, acceptCommand string) (text string) {
+	switch {
+	case m.OnDisk:
+		return "THIS NODE KEEPS PEOPLE ON ITS DISK despite --memory-only, because its cluster's recovery.mode is continuous.\n" +
+			"They are encrypted there. That cannot be undone.\n"
+	case !m.Loaded.IsZero():
+		text = fmt.Sprintf("The people were loaded from the backup of %s, which has %d. Those erased since then stay erased.\n",
+			m.Loaded.Format(time.RFC3339), m.LoadedPeople)
+	case m.Loss && m.OnlyMember && !m.New:
+		text = "THIS NODE HAS STARTED WITHOUT PEOPLE, because it keeps them only in memory.\n"
+	case s.savesBackups() && m.OnlyMember:
+		text = "People are only in memory, and in the backups. The next start loads the newest backup, so a crash\n" +
+			"or a power cut loses the writes since then. Ctrl-C and SIGTERM save a last backup first.\n"
+	case s.savesBackups() && m.LoadsForOthers:
+		text = "People are only in memory, and in the backups. If all nodes stop, their next start loads the newest backup,\n" +
+			"so a power cut loses the writes since then. To lose nothing, stop your applications first, and this node last.\n"
+	case !m.OnlyMember:
+		text = "People are only in memory. If all nodes stop, everybody is lost until you restore a backup from before that.\n"
+	default:
+		text = "People are only in memory, so ANY STOP LOSES EVERYBODY. With --backup-to, a start loads the newest backup.\n"
+	}
+	if m.Loss {
+		text += "WRITES MAY BE LOST. Until you accept that, `health` fails, and unknown pseudonyms, unknown logins and new\n" +
+			"unique values get 503. docs/start/memory-only.md says what to do first. Then run:\n\n    " + acceptCommand + "\n"
+	}
+	return text
+}
