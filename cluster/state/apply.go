@@ -119,7 +119,9 @@ func clearCommands(commands []command.Command) {
 
 // applyCommand applies one command. The caller holds applyMu and mu.
 func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
-	if c.Kind != command.Time {
+	switch c.Kind {
+	case command.Time, command.Level, command.RaiseEpoch: // a leader sends them again after the shard's restart from a backup
+	default:
 		m.wrote = true
 	}
 	switch c.Kind {
