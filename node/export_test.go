@@ -69,6 +69,9 @@ func (n *Node) Operators() Operators {
 	return all
 }
 
+// LossesOfRestore lists the shards whose loss [Node.AcceptRestore] would accept.
+func (n *Node) LossesOfRestore() []cloakroom.ShardID { return n.lossesOfRestore() }
+
 // Membership combines the parts that get a node into its cluster.
 type Membership struct {
 	*membership.Certificates

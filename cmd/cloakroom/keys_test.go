@@ -61,12 +61,18 @@ func TestUpGetsNewKeysAsTheManualSays(t *testing.T) {
 		t.Skip("age is not installed")
 	}
 	t.Parallel()
+	t.Run("on disk", func(t *testing.T) { replaceKeysOfUp(t) })
+	t.Run("memory only", func(t *testing.T) { replaceKeysOfUp(t, "--memory-only", "--backup-to", "backups") })
+}
+
+func replaceKeysOfUp(t *testing.T, flags ...string) {
+	t.Parallel()
 	page, err := os.ReadFile("../../docs/operate/keys.md")
 	must(t, err)
 	_, section, _ := strings.Cut(strings.ReplaceAll(string(page), "cloakroom-data", "'my shop'"), "### New keys for one node")
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, 4)
 	u := newUpUser(t)
-	p := u.Up()
+	p := u.Up(flags...)
 	id, old := u.deposit(), u.Shell("cat 'my shop/share'")
 	start := func(block string) *upuser.Program {
 		p.End(syscall.SIGTERM)
@@ -78,7 +84,11 @@ func TestUpGetsNewKeysAsTheManualSays(t *testing.T) {
 	upuser.Until(t, "the node is sealed", func() bool {
 		return strings.Contains(u.Shell(`CLOAKROOM_TOKEN_FILE= cloakroom status --addr "$CLOAKROOM_OPERATOR_ADDR" 2>&1 || true`), "shares given")
 	})
-	u.Shell(blocks[1][1])
+	replace := blocks[1][1]
+	if len(flags) > 0 {
+		replace = strings.Replace(replace, "--new-keys", `--new-keys --from "$PWD/`+u.Shell(newestBackup)+`"`, 1)
+	}
+	u.Shell(replace)
 	u.Ready(start(blocks[2][1]))
 	u.Shell(blocks[3][1])
 	u.resolves(id, "--token-file 'my shop/app.token'") // `up` could not advertise it yet

@@ -147,6 +147,8 @@ func TestAMemoryOnlyNodeDoesNotStartWithoutItsBackups(t *testing.T) {
 	u.Shell("mv third gone")
 	u.deposit()
 	must(t, p.Process.Signal(syscall.SIGTERM))
+	u.Await(p, "waits for a backup")
+	<-p.Ended // after 50 seconds
 	u.Refused(p, 1, "the writes since the last backup are lost")
 }
 
@@ -156,11 +158,36 @@ func TestAMemoryOnlyNodeDoesNotTakeAnEmptyBackupForItsNewest(t *testing.T) {
 	u.deposit()
 	p.End(syscall.SIGTERM)
 
-	u.Shell("rm 'my shop/up.json'") // it now starts as the released nodes with recovery.mode none do
+	u.Shell("rm 'my shop/up.json'")
+	u.upWith("", "which has 1").End(syscall.SIGTERM)
+	u.Shell(`rm 'my shop/up.json'; sed -i -E 's/, backups: "[^"]*"//' 'my shop/node.yaml'`) // as below level 10
+	u.Refused(u.Start(), 2, "give --memory-only and --backup-to again")
+
+	u.Shell("rm 'my shop/backup.token'") // it now starts as the released nodes with recovery.mode none do
 	p = u.Up("--backup-to", "backups")
 	u.fails("cloakroom health"+asOperator, "may have lost")
 	p.End(syscall.SIGTERM)
 	u.Refused(u.Start("--memory-only"), 1, "lacks people")
+}
+
+func TestTheStopOfAMemoryOnlyNodeWaitsForTheFolderThatItLoads(t *testing.T) {
+	u := longUpUser(t, testing.Short())
+	p := u.Up("--memory-only", "--backup-to", "backups")
+	ada := u.deposit()
+	u.Shell("mv backups away; cloakroom backup save elsewhere.tar" + asOperator)
+	must(t, p.Process.Signal(syscall.SIGTERM))
+	u.Await(p, "waits for a backup")
+	u.Shell("mv away backups")
+	u.Refused(p, 0, "waits for a backup")
+
+	wrongType := upuser.WriteText(t, u.Home, "schema.yaml", "fields:\n  - {name: email, type: date, purposes: [login], max_retention: 2y}\n")
+	refused := u.Start("--schema", wrongType)
+	if <-refused.Ended; refused.ProcessState.Success() {
+		t.Fatal("the schema was taken")
+	}
+	u.upWith("", "which has 1")
+	u.resolves(ada, "")
+	u.Shell("cloakroom health" + asOperator)
 }
 
 func TestMemoryOnlyIsRefusedForANodeWithLogsOnDisk(t *testing.T) {
