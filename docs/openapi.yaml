@@ -2396,6 +2396,7 @@ components:
         receipt: { $ref: "#/components/schemas/Receipt" }
         value_taken: { type: boolean, description: "After a cancellation: the subject lacks a unique value, which another subject has taken over." }
         sources_taken: { type: boolean, description: "After a cancellation: the subject has no source, because another subject has taken one over." }
+        unknown: { type: boolean, description: "The erasure is scheduled, but nobody is stored under the pseudonym. A cluster of `up --memory-only` may have lost them." }
         second_erased: { type: boolean, description: "After a cancellation: a source of the subject has created another subject, which is erased or awaits erasure. Or a subject that has taken a unique value during the delay is erased, and may have been another customer." }
         value_holders: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "With `value_taken`: who has taken the value, if they have a pseudonym in the domain of `id`." }
         former_holders: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Only with the action `rights`: the subjects whose `value_holders` would name this one. It omits those whose shard does not answer." }

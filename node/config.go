@@ -65,6 +65,9 @@ type Config struct {
 	MayLeaveLoopback bool
 	// OwnRestore says that this process has called [PrepareRestore] for Folder, so that it trusts the new tokens there.
 	OwnRestore bool
+	// MemoryOnly is the flag --memory-only of `up`. Once a cluster with recovery.mode none has lost people, it then
+	// remembers the erasure of an unknown pseudonym. From level 10 on, all its nodes do.
+	MemoryOnly bool
 	// FindBackup is for a node with a folder. Shards that were only in memory, and are lost, begin again with the backup that
 	// it returns. If it or its result is nil, they begin empty. Below level 10, the node alone must have had all shards.
 	FindBackup func(context.Context, BackupQuery) (*StoredBackup, error)

@@ -99,6 +99,9 @@ func (n *Node) startShards(ctx context.Context) error {
 		return err
 	}
 	n.keys.Confirm() // an earlier step has compared the keys with the directory
+	if n.cfg.MemoryOnly {
+		n.unsealed.Load().background(n.noteMemoryOnly)
+	}
 	if err := n.startLoader(ctx); err != nil {
 		return err
 	}

@@ -72,6 +72,9 @@ func newUnsealed(n *Node) (_ *unsealed, err error) {
 
 		SpareHeap: n.spareHeap,
 		Verifier:  n.verifier,
+
+		MemoryOnly:   cfg.MemoryOnly,
+		LoadsBackups: cfg.FindBackup != nil,
 	})
 	if err != nil {
 		u.cancel()

@@ -313,6 +313,8 @@ export interface ErasureStatus {
   sources_taken?: boolean;
   /** After a cancellation: the login has created a second person, who is erased or awaits erasure. */
   second_erased?: boolean;
+  /** The erasure is scheduled, but nobody is stored under the pseudonym: a memory-only cluster may have lost them. */
+  unknown?: boolean;
   /** With `value_taken`: who has taken the value, if they have a pseudonym in the domain of `id`. */
   value_holders?: string[];
   /** The reverse of `value_holders`, such as a returning customer's first account. It needs the action `rights`. */

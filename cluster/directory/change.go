@@ -77,6 +77,8 @@ func change(next *View, cmd *Command) Result {
 		return setLoader(next, cmd.SetLoader)
 	case cmd.NoteExpiry != nil:
 		return noteExpiry(next, cmd.NoteExpiry)
+	case cmd.NoteMemoryOnly != nil:
+		return noteMemoryOnly(next)
 	case cmd.SetSlots != nil:
 		return setSlots(next, cmd.SetSlots)
 	case cmd.SetKeyring != nil:

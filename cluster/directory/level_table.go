@@ -26,7 +26,7 @@ var memberLevels = map[string]byLevel{
 		7:  "NoteAuditSaved NoteAuditTime AcceptAuditLoss",
 		8:  "NoteExpiry",
 		9:  "PutPlatform RemovePlatform SetPlatformKeys",
-		10: "SetLoader SpendApproval",
+		10: "NoteMemoryOnly SetLoader SpendApproval",
 	},
 	"AcceptAuditLoss":  {7: "Losses"},
 	"AcceptLoss":       {1: "Shard Generation"},

@@ -116,5 +116,6 @@ func acceptLoss(next *View, cmd *AcceptLoss) Result {
 	}
 	next.Shards = slices.Clone(next.Shards)
 	next.Shards[cmd.Shard].Loss = nil
+	next.LossAccepted = next.MemoryOnly
 	return Result{}
 }

@@ -53,6 +53,11 @@ type View struct {
 	Starts       Starts        `json:"starts,omitempty"`        // since cluster level 5
 	Loader       *Loader       `json:"loader,omitempty"`        // since cluster level 10
 
+	// MemoryOnly says that a node has run with `up --memory-only`, and LossAccepted that an operator has accepted a loss
+	// since then. Both need cluster level 10, and are never cleared.
+	MemoryOnly   bool `json:"memory_only,omitempty"`
+	LossAccepted bool `json:"loss_accepted,omitempty"`
+
 	// ExpiredSlots has a bit for each slot in which a subject has expired. It is nil, for unknown, unless the cluster
 	// was founded at level 8 or above.
 	ExpiredSlots []byte `json:"expired_slots,omitempty"`

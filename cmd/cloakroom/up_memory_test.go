@@ -231,6 +231,10 @@ func TestAMemoryOnlyNodeIsRefilledAtSignIn(t *testing.T) {
 		u.Shell("cloakroom health --wait" + asOperator)
 		if restart == 0 {
 			bash(put + "\n" + page[5])
+			u.Shell("cloakroom principals create rights --action rights --all-fields --out rights.token --token-file 'my shop/access.token'")
+			u.Shell("cloakroom hold --token-file rights.token " + grace)
+			u.fails("cloakroom erase --schedule --yes "+grace, "hold")
+			u.Shell("cloakroom hold --lift --token-file rights.token " + grace + "; cloakroom erase --schedule --yes " + grace)
 		}
 		wantSignIn(grace, "409")
 	}

@@ -152,11 +152,11 @@ func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) 
 	}
 	if !base.VisibleTo(c) {
 		// A subject that may be lost can still be erased, so that no import brings it back.
-		notFound := s.store.NotFoundError(e.id)
-		mayBeLost := errors.Is(notFound, store.ErrMayBeLost) && base.Record.IsZero()
+		refusal := s.checkErasesUnknown(e.req, c, e.id, &base)
 		domain, hasDomain := c.Grant.Domains.First()
-		if !mayBeLost || !hasDomain || e.req.HasIfMatch {
-			return erased{}, notFound
+		mayBeLost := errors.Is(refusal, store.ErrMayBeLost) && base.Record.IsZero() && hasDomain && !e.req.HasIfMatch
+		if refusal != nil && !mayBeLost {
+			return erased{}, refusal
 		}
 		base.Domain = domain
 	}
@@ -223,7 +223,11 @@ func (s *Service) applyErase(ctx context.Context, rules *access.Rules, base *fla
 		s.access.AwaitSchema(ctx, rules)
 	}
 	if base.Record.IsZero() && result.Code != command.Erased {
-		return erased{}, store.ErrMayBeLost // a concurrent write created the id, maybe in another domain
+		// A concurrent write created the id, maybe in another domain.
+		if s.awaitsLostPeople() {
+			return erased{}, errKeepsChanging
+		}
+		return erased{}, store.ErrMayBeLost
 	}
 	return erased{Result: result, subject: c.Subject, at: at}, result.Err(command.Erase)
 }

@@ -37,6 +37,7 @@ type erasureStatus struct {
 	State   string              `json:"state"` // "none", "scheduled", "cancelled" or "erased"
 	EraseAt time.Time           `json:"erase_at,omitzero"`
 	Held    bool                `json:"held,omitempty"`
+	Unknown bool                `json:"unknown,omitempty"` // scheduled, but nobody is stored under the pseudonym
 	Receipt json.RawMessage     `json:"receipt,omitempty"`
 
 	ValueTaken   bool `json:"value_taken,omitempty"`
@@ -101,7 +102,7 @@ func checkCanSchedule(c *access.Caller, blockSource bool) error {
 // schedule places the flag of a scheduled erasure, and the blocks that req asks for. If the person already awaits
 // erasure, it places them again without a charge, because the earlier call may not have finished.
 func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Caller, id cloakroom.Pseudonym) error {
-	p, err := s.findVisible(ctx, c, id)
+	p, err := s.findToSchedule(ctx, req, c, id)
 	if err != nil {
 		return err
 	}
@@ -130,16 +131,24 @@ func (s *Service) schedule(ctx context.Context, req *api.Request, c *access.Call
 		place = append(place, blocks...)
 	}
 	change.Place = append(change.Place, place...)
+	if p.Record.IsZero() {
+		return s.scheduleUnknown(ctx, p.ID, change)
+	}
 	return s.flags.Apply(ctx, &p, change)
 }
 
-// findVisible returns a person of the caller's domains, even an erased or expired one.
-func (s *Service) findVisible(ctx context.Context, c *access.Caller, id cloakroom.Pseudonym) (flags.Person, error) {
-	p, err := s.flags.Find(ctx, c, id)
-	if err == nil && !p.VisibleTo(c) {
-		err = s.store.NotFoundError(id)
+// findToSchedule returns a person of the caller's domains, even an erased or expired one. The person has no record if
+// [Service.checkErasesUnknown] allows that.
+func (s *Service) findToSchedule(ctx context.Context, req *api.Request, c *access.Caller,
+	id cloakroom.Pseudonym) (flags.Person, error) {
+	found, err := s.store.Find(ctx, c.Rules, nil, id)
+	if err == nil && !found.VisibleTo(c) {
+		err = s.checkErasesUnknown(req, c, id, &found)
 	}
-	return p, err
+	if err != nil {
+		return flags.Person{}, err
+	}
+	return s.flags.Locate(found)
 }
 
 // ErasureStatus says whether a person's erasure is scheduled, or returns its receipt.
@@ -184,6 +193,7 @@ func (s *Service) erasureStatus(ctx context.Context, c *access.Caller, id cloakr
 		status.State = "scheduled"
 		status.EraseAt = dates.FromUnix(view.EraseAt(flag))
 		status.Held = p.Record.Held || s.flags.SharedHold(&p) != nil
+		status.Unknown = p.Record.IsZero() && s.awaitsLostPeople()
 		status.Replaced = flag.First != directory.ID{}
 		if seesOnlyDays(c, &p) {
 			status.EraseAt = status.EraseAt.Truncate(dates.Day)

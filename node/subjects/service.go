@@ -58,6 +58,9 @@ type Config struct {
 	Reads   *wait.Reads
 	Alone   bool // the node has no cluster port, so its reads are never stale
 
+	MemoryOnly   bool // the node runs with `up --memory-only`
+	LoadsBackups bool // the node loads lost shards from backups
+
 	// SpareHeap returns how many bytes of the heap a count of duplicates may take now. It may be nil, for no bound.
 	SpareHeap func() int
 	// Verifier checks JWTs. It may be nil if the cluster never has a platform.
@@ -94,6 +97,8 @@ type Service struct {
 	duplicates *schema.DuplicateCounter
 	expiring   *expiry.Counter
 
+	memoryOnly, loadsBackups bool // see [Config]
+
 	reads       reads
 	grantLimits access.BrowserGrantLimiter
 	closing     sync.Once
@@ -122,6 +127,8 @@ func New(cfg Config) (_ *Service, err error) {
 		s.access.Close()
 		return nil, err
 	}
+	s.memoryOnly = cfg.MemoryOnly
+	s.loadsBackups = cfg.LoadsBackups
 	s.store = &store.Store{Cluster: cfg.Cluster, Records: cfg.Records, Access: s.access, Logger: cfg.Logger}
 	s.flags = &flags.Manager{Cluster: cfg.Cluster, Records: cfg.Records, Access: s.access, Store: s.store, Now: cfg.Now}
 	s.writer = &write.Writer{

@@ -76,6 +76,9 @@ func sourcesBlocked(mark cloakroom.Version) *int {
 func (s *Service) checkStillBlocked(done *erased, rows []directory.Erasure) error {
 	const sameErasure = 600 // seconds
 	blocked := sourcesBlocked(done.Version)
+	if done.Version == unknownVersion {
+		return errUnknownSources
+	}
 	if blocked == nil {
 		return errSourcesGone
 	}
@@ -107,9 +110,9 @@ func (s *Service) ownBlocks(ctx context.Context, p *flags.Person) ([]directory.F
 // cannot miss a concurrent tie.
 func (s *Service) eraseAndBlock(ctx context.Context, e *erasure) (done erased, err error) {
 	switch {
-	case e.person.Record.IsZero():
+	case e.person.Record.IsZero() && !s.awaitsLostPeople():
 		return done, store.ErrMayBeLost
-	case e.person.Record.Erased:
+	case e.person.Record.IsZero(), e.person.Record.Erased:
 		return s.eraseOnce(ctx, e)
 	case e.req.HasIfMatch && e.req.IfMatch != s.store.VersionIn(e.person.Domain, e.person.Record.Version):
 		return done, cloakroom.ErrVersion

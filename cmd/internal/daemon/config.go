@@ -96,6 +96,7 @@ func (s *server) config() (node.Config, error) {
 
 // configureBackups tells the node where it loads its people from.
 func (s *server) configureBackups(cfg *node.Config) error {
+	cfg.MemoryOnly = s.flags.MemoryOnly
 	cfg.BackupsWereOff = s.flags.BackupsWereOff
 	cfg.CompleteBackup = s.flags.CompleteBackup
 	source := s.flags.Backups

@@ -41,6 +41,9 @@ type Options struct {
 	SaveBackup func(context.Context) // see [node.Node.AwaitBackup]
 	// See [node.Config].
 	BackupsWereOff bool
+
+	MemoryOnly bool // see [node.Config]
+
 	CompleteBackup string
 }
 

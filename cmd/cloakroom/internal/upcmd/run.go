@@ -119,6 +119,7 @@ func (r *runner) options() daemon.Options {
 	f, s := r.flags, &r.settings
 	o := daemon.Options{Config: s.folder.Config(), Shares: r.shareFiles(), ShareCommands: f.shareCommands,
 		Advertised: f.advertise != "", Restored: len(f.restore) > 0, Setup: s.setup(), Machine: s.machine()}
+	o.MemoryOnly = s.MemoryOnly
 	o.BackupsWereOff = r.backupsWereOff
 	o.CompleteBackup = s.CompleteBackup
 	if !cli.IsPipe(f.joinToken) { // a pipe can be read only once
