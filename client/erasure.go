@@ -25,7 +25,8 @@ type ErasureStatus struct {
 	// The person is back without that value, or without any source.
 	ValueTaken   bool `json:"value_taken,omitempty"`
 	SourcesTaken bool `json:"sources_taken,omitempty"`
-	// Unknown says that the erasure is scheduled, but nobody is stored under the pseudonym: a memory-only cluster may have lost them.
+	// Unknown says that the erasure is scheduled, but nobody is stored under the pseudonym.
+	// A memory-only cluster may have lost them.
 	Unknown bool `json:"unknown,omitempty"`
 	// SecondErased says after a cancellation that the person's login has created a second person, who is erased or awaits erasure.
 	// It is also set if somebody who has taken the person's unique value is erased. That may have been another customer.

@@ -18,7 +18,8 @@ func (n *Node) noteMemoryOnly(ctx context.Context) {
 		}
 		var retry <-chan time.Time
 		if view.Features().MemoryOnlyMark() {
-			if err := n.cluster.Order(ctx, &directory.Command{NoteMemoryOnly: &directory.NoteMemoryOnly{}}); err == nil {
+			cmd := &directory.Command{NoteMemoryOnly: &directory.NoteMemoryOnly{}}
+			if err := n.cluster.Order(ctx, cmd); err == nil {
 				return
 			}
 			retry = time.After(time.Second)

@@ -53,8 +53,8 @@ type View struct {
 	Starts       Starts        `json:"starts,omitempty"`        // since cluster level 5
 	Loader       *Loader       `json:"loader,omitempty"`        // since cluster level 10
 
-	// MemoryOnly says that a node has run with `up --memory-only`, and LossAccepted that an operator has accepted a loss
-	// since then. Both need cluster level 10, and are never cleared.
+	// MemoryOnly says that a node has run with `up --memory-only`, and LossAccepted that an operator has
+	// accepted a loss since then. Both need cluster level 10, and are never cleared.
 	MemoryOnly   bool `json:"memory_only,omitempty"`
 	LossAccepted bool `json:"loss_accepted,omitempty"`
 

@@ -125,8 +125,8 @@ func setSetting(ctx context.Context, env *cli.Env, server *client.Client, to cli
 		fmt.Fprintln(env.Err, "Note:", cli.EndsUndo)
 	}
 	if to.Name == "recovery.mode" && to.Value == "continuous" && list[at].Value == "none" {
-		fmt.Fprintln(env.Err, "warning: this cluster keeps people only in memory. With recovery.mode continuous, every node writes them to its disk,",
-			"encrypted. That cannot be undone.")
+		fmt.Fprintln(env.Err, "warning: this cluster keeps people only in memory.",
+			"With recovery.mode continuous, every node writes them to its disk, encrypted. That cannot be undone.")
 		if env.Interactive() && !env.Confirm("Put the people on disk for good?") {
 			return errors.New("nothing was changed")
 		}

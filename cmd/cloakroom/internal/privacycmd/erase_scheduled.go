@@ -23,7 +23,8 @@ func printErasures(ctx context.Context, env *cli.Env, ids []cloakroom.Pseudonym,
 			return err
 		}
 		if status.Unknown {
-			fmt.Fprintf(env.Err, "warning: found nobody under %s, so check the id. The cluster may have lost the person, and no sign-in can store them again\n", id)
+			fmt.Fprintf(env.Err, "warning: found nobody under %s, so check the id. "+
+				"The cluster may have lost the person, and no sign-in can store them again\n", id)
 		}
 		if status.ValueTaken {
 			fmt.Fprintf(env.Err, "warning: %s lacks a unique value, which somebody else has taken over meanwhile\n", id)
