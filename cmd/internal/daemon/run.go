@@ -41,9 +41,7 @@ type Options struct {
 	SaveBackup func(context.Context) // see [node.Node.AwaitBackup]
 	// See [node.Config].
 	BackupsWereOff bool
-
-	MemoryOnly bool // see [node.Config]
-
+	MemoryOnly     bool
 	CompleteBackup string
 }
 

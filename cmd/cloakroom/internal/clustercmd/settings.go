@@ -68,8 +68,7 @@ In a cluster that was founded at a higher level, it changes nothing, and exits w
 "settings set recovery.mode continuous" moves the logs of all shards to disk while
 the cluster keeps serving. "settings show" shows the progress. Until it is done,
 stopping all nodes still loses all subjects. You cannot undo this either, so a
-cluster that should keep people only in memory must not do it. At a terminal, the
-command asks first.
+cluster that should keep people only in memory must not do it.
 
 "settings set access.strict true" requires a second person's approval for changes that
 cannot be undone. First run "status", which lists the principals that would lose rights.
@@ -127,9 +126,6 @@ func setSetting(ctx context.Context, env *cli.Env, server *client.Client, to cli
 	if to.Name == "recovery.mode" && to.Value == "continuous" && list[at].Value == "none" {
 		fmt.Fprintln(env.Err, "warning: this cluster keeps people only in memory.",
 			"With recovery.mode continuous, every node writes them to its disk, encrypted. That cannot be undone.")
-		if env.Interactive() && !env.Confirm("Put the people on disk for good?") {
-			return errors.New("nothing was changed")
-		}
 	}
 	if err := server.ChangeSetting(ctx, to.Name, to.Value); err != nil {
 		if errors.Is(err, cloakroom.ErrMalformed) {
