@@ -260,12 +260,24 @@ func (c *Cluster) awaitShards(ctx context.Context, shards []*groups.Shard) error
 		}) {
 			continue
 		}
-		for _, s := range silent {
-			c.local.Logger.Error("shard without a majority: this node answers for the others, and for this one once it has a leader",
-				"group", s.ID.String(), "copies on", strings.Join(c.liveVoterNodes(s.ID), ", "))
-		}
+		c.logSilentShards(silent)
 		return nil
 	}
+}
+
+// logSilentShards logs one line about the shards without which this node starts.
+func (c *Cluster) logSilentShards(silent []*groups.Shard) {
+	if len(silent) == 0 {
+		return
+	}
+	var shards, nodes []string
+	for _, s := range silent {
+		shards = append(shards, fmt.Sprint(s.ShardID))
+		nodes = append(nodes, c.liveVoterNodes(s.ID)...)
+	}
+	slices.Sort(nodes)
+	c.local.Logger.Error("shards without a majority: this node answers for the others, and for these once they have a leader",
+		"shards", strings.Join(shards, ","), "copies on", strings.Join(slices.Compact(nodes), ", "))
 }
 
 // liveVoterNodes returns the nodes that were heard recently and hold a voter of g.

@@ -2454,6 +2454,8 @@ components:
         had: { type: integer, description: "The number of subjects last reported to the directory." }
         kept: { type: integer, description: "The number of subjects in the copy that the shard recovered from." }
         stopped: { type: boolean, description: "The shard has permanently lost its majority and serves nothing." }
+        from: { type: string, format: date-time, description: "With `until`: earlier writes are not missing. Absent if any write may be." }
+        until: { type: string, format: date-time, description: "Later writes are not missing. Only for a shard that was lost in memory, from level 10 on." }
     SchemaPreview:
       type: object
       required: [fields, estimated]
@@ -2736,6 +2738,19 @@ components:
         ledger: { type: integer, description: "Erasures of subjects and fields in this node's replica of the directory; 0 without such a replica." }
         backup: { $ref: "#/components/schemas/LastBackup" }
         directory_backup: { $ref: "#/components/schemas/LastBackup" }
+        loader:
+          type: object
+          description: "The node that loads lost shards from backups, in a cluster that keeps them only in memory."
+          additionalProperties: false
+          required: [node, folder]
+          properties:
+            node: { type: string }
+            folder: { type: string, description: "The path or URL of the backups, as that node names it." }
+            removed: { type: boolean, description: "The node was removed, so lost shards wait for another one." }
+            backup: { type: string, format: date-time, description: "When the backup began that it would load." }
+            failure: { type: string, description: "Why it cannot load a backup now." }
+            waiting: { type: array, items: { type: integer }, description: "The stopped shards of which no running node has a copy." }
+            absent: { type: array, items: { type: string }, description: "Nodes that are down, and must restart or be removed before those shards are loaded." }
         oldest_backup: { type: string, format: date-time, description: "The oldest backup that a revert can use, if `backup save --max-age` has reported one to this node since its start." }
         audit_from: { type: string, format: date-time, description: "This node's audit log is complete from then on; absent unless it has deleted old files, or the directory was recovered or restored." }
         restore:

@@ -15,6 +15,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/backup"
 	"cloakroom/internal/problem"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/admin"
 )
 
@@ -56,8 +57,8 @@ type loadedBackup struct {
 // MemoryOnly reports whether the cluster's recovery.mode is none.
 func (n *Node) MemoryOnly() bool { return n.cluster.Directory().Settings.RecoveryMode == "none" }
 
-// HasLoss reports whether a shard has a loss that nobody has accepted.
-func (n *Node) HasLoss() bool { return len(n.cluster.Losses()) > 0 }
+// Losses lists the shards that are stopped, or have a loss that nobody has accepted.
+func (n *Node) Losses() []sysapi.Loss { return n.monitor.Losses() }
 
 // OnlyMember reports whether the cluster has no other node.
 func (n *Node) OnlyMember() bool {

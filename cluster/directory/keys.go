@@ -104,8 +104,16 @@ func (v *View) Lists(g GroupID, node string) bool {
 // AwaitsBackup reports whether the rotation must keep the old key epochs until a new backup is taken, because the cluster's last
 // backup, or the one that it would load, may have records that are encrypted under them.
 func (v *View) AwaitsBackup() bool {
-	isOld := func(b *Backup) bool { return b != nil && b.Began < v.Keys.Step }
-	return v.Keys.Phase == Forget && (isOld(v.Backup) || v.LoadsBackups() && isOld(v.Loader.Backup))
+	return v.needsOldKey(v.Backup) || v.LoadedBackupNeedsOldKey()
+}
+
+// LoadedBackupNeedsOldKey reports whether the rotation waits for a new backup in the folder of [View.Loader].
+func (v *View) LoadedBackupNeedsOldKey() bool {
+	return v.LoadsBackups() && v.needsOldKey(v.Loader.Backup)
+}
+
+func (v *View) needsOldKey(b *Backup) bool {
+	return v.Keys.Phase == Forget && b != nil && b.Began < v.Keys.Step
 }
 
 // Rekey is a new set of shares. It replaces [View.Recovery] once each of its custodians has confirmed.

@@ -65,6 +65,19 @@ func (u *upUser) wantNoRecords(text string, size int) {
 	}
 }
 
+// wantWrittenDuringLoss runs the command for the audit log that accept-loss shows, and fails unless it lists the person.
+func (u *upUser) wantWrittenDuringLoss(id string) {
+	u.Helper()
+	said := u.Shell("cloakroom shards accept-loss" + asOperator + " 2>&1 || true")
+	command := regexp.MustCompile("cloakroom audit query .*").FindString(said)
+	if command == "" || strings.Contains(said, "subjects it had") {
+		u.Fatalf("want one paragraph with a command, got:\n%s", said)
+	}
+	if got := u.Shell(strings.Replace(command, "NAME", "app", 1) + asAuditor); !strings.Contains(got, id) {
+		u.Errorf("%s does not list the lost person:\n%s", command, got)
+	}
+}
+
 func TestAMemoryOnlyNodeComesBackFromItsBackups(t *testing.T) {
 	u, page := longUpUser(t, testing.Short()), memoryPage(t)
 	p := u.upWith(page[0], "a power cut loses the writes since then")
@@ -99,6 +112,7 @@ func TestAMemoryOnlyNodeComesBackFromItsBackups(t *testing.T) {
 		p.End(syscall.SIGTERM)
 	}
 	p = u.upWith(page[0], "WRITES MAY BE LOST")
+	u.wantWrittenDuringLoss(lost)
 	u.Shell(page[1])
 	if got := u.Shell("cloakroom resolve --field email " + strings.Join([]string{erased, leaving, cleared, lost}, " ") + " || true"); strings.Contains(got, "ada@") {
 		t.Errorf("an erased value is back:\n%s", got)

@@ -45,6 +45,7 @@ const (
 
 	DiskFailed
 	ShardStopped
+	AwaitsBackup
 	FileDamaged
 	Loss
 	SetAside
@@ -58,6 +59,8 @@ const (
 	BackupFailed
 	BackupMixed
 	BackupLeft
+	LoaderFailed
+	NoLoader
 	OldTokens
 
 	DiskFull

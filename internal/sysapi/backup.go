@@ -160,10 +160,24 @@ type BackupStatus struct {
 	Backup          *LastBackup `json:"backup,omitempty"`
 	DirectoryBackup *LastBackup `json:"directory_backup,omitempty"`
 	Restore         *Restore    `json:"restore,omitempty"`
+	Loader          *Loader     `json:"loader,omitempty"`
 	// OldestBackup is the time of the oldest backup that was reported to this node since its start, and whose key is not retired.
 	OldestBackup time.Time `json:"oldest_backup,omitzero"`
 	// AuditFrom is the time from which this node's audit log is complete, after a deletion of old files or a recovery.
 	AuditFrom time.Time `json:"audit_from,omitzero"`
+}
+
+// Loader is the node that loads lost shards from backups, in a cluster that keeps them only in memory.
+type Loader struct {
+	Node    string    `json:"node"`
+	Folder  string    `json:"folder"`            // path or URL, as that node names it
+	Removed bool      `json:"removed,omitempty"` // the node is no member any more, so lost shards wait for another one
+	Backup  time.Time `json:"backup,omitzero"`   // when the backup began that it would load
+	Failure string    `json:"failure,omitempty"` // why it cannot load a backup now
+	Waiting []int     `json:"waiting,omitempty"` // the stopped shards of which no running node has a copy
+	// Absent names the nodes that are down, and may still have one of those shards in memory. That shard is loaded only once
+	// they have restarted, or were removed.
+	Absent []string `json:"absent,omitempty"`
 }
 
 // LastBackup identifies the latest backup of one kind.

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster"
@@ -12,10 +13,11 @@ import (
 // report lost subjects as not found.
 func (r *Recoverer) AcceptLoss(ctx context.Context, caller string, shards []cloakroom.ShardID, confirm bool) ([]sysapi.Loss, error) {
 	losses, err := r.cfg.Cluster.AcceptLoss(ctx, shards, confirm)
-	for i := 0; confirm && i < len(losses); i++ {
-		r.cfg.Logger.Warn("the loss of a shard was accepted", "shard", losses[i].Shard, "had", losses[i].Had, "kept", losses[i].Kept, "by", caller)
+	list := lossesOf(losses)
+	if confirm && len(list) > 0 {
+		r.cfg.Logger.With(lossAttrs(list)...).Warn("the loss of a shard was accepted", "by", caller)
 	}
-	return lossesOf(losses), err
+	return list, err
 }
 
 // Wiped records an operator's statement that the disk of a removed node has been wiped.
@@ -26,7 +28,15 @@ func (r *Recoverer) Wiped(ctx context.Context, name string) error {
 func lossesOf(losses []cluster.Loss) []sysapi.Loss {
 	list := make([]sysapi.Loss, len(losses))
 	for i, l := range losses {
-		list[i] = sysapi.Loss{Shard: int(l.Shard), Had: l.Had, Kept: l.Kept, Stopped: l.Stopped}
+		list[i] = sysapi.Loss{Shard: int(l.Shard), Had: l.Had, Kept: l.Kept, Stopped: l.Stopped, From: timeOrZero(l.From), Until: timeOrZero(l.Until)}
 	}
 	return list
+}
+
+// timeOrZero converts Unix milliseconds, where 0 means no time.
+func timeOrZero(ms int64) time.Time {
+	if ms == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(ms).UTC()
 }

@@ -26,14 +26,27 @@ const (
 	unusedFolder = 35 * 24 * time.Hour
 )
 
+// backupAge measures how long a backup has lacked a change.
+type backupAge struct {
+	hash    directory.Digest
+	savedAt time.Duration // the last uptime at which that backup was new, or had every change
+}
+
+// isOverdue updates age, and reports whether b has lacked a change for too long. every is the interval of the backups, or 0.
+func (m *Monitor) isOverdue(age *backupAge, view *directory.View, b *directory.Backup, every time.Duration) bool {
+	c, last := m.cfg.Cluster, cmp.Or(b, &directory.Backup{})
+	empty := b == nil && !slices.ContainsFunc(c.Status().Shards, func(s cluster.ShardStatus) bool { return s.Subjects > 0 })
+	if age.savedAt == 0 || age.hash != last.Hash || empty || view.Recovery == nil || !c.ChangedSince(last.Indexes) {
+		age.hash, age.savedAt = last.Hash, m.cfg.Uptime()
+	}
+	isDue := every > 0 || m.cfg.Now().Sub(time.UnixMilli(last.At)) >= nightlyBackup
+	return isDue && m.cfg.Uptime()-age.savedAt > cmp.Or(3*every, backupGrace)
+}
+
 // checkOverdue notes if a change has stayed without a backup for too long. every is the shortest reported backup interval, or 0.
 func (m *Monitor) checkOverdue(ctx context.Context, view *directory.View, every time.Duration) {
 	h, c, last := &m.history, m.cfg.Cluster, *cmp.Or(view.Backup, &directory.Backup{})
-	empty := view.Backup == nil && !slices.ContainsFunc(c.Status().Shards, func(s cluster.ShardStatus) bool { return s.Subjects > 0 })
-	if h.savedAt == 0 || h.last != last.Hash || empty || view.Recovery == nil || !c.ChangedSince(last.Indexes) {
-		h.last, h.savedAt = last.Hash, m.cfg.Uptime()
-	}
-	if m.cfg.Uptime()-h.savedAt <= cmp.Or(3*every, backupGrace) || every == 0 && m.cfg.Now().Sub(time.UnixMilli(last.At)) < nightlyBackup {
+	if !m.isOverdue(&h.last, view, view.Backup, every) {
 		h.overdue.Store(nil)
 		return
 	}
@@ -51,6 +64,7 @@ func (m *Monitor) backupWarnings() (list []cluster.Warning) {
 	view, stores := m.cfg.Cluster.Directory(), m.cfg.Backups().Stores().Stores
 	for i := range stores {
 		for _, w := range slices.Concat(stoppedWarning(view, stores, stores[i], m.cfg.Now()), contentWarnings(&stores[i])) {
+			w.Action += onlyCopyCaution(view, w.Action)
 			if !slices.Contains(list, w) { // several folders can have the same path
 				list = append(list, w)
 			}
@@ -65,6 +79,7 @@ func (m *Monitor) backupWarnings() (list []cluster.Warning) {
 		list = append(list, cluster.Warning{Kind: healthcode.BackupOld.String(), Text: text,
 			Action: "take one with `cloakroom backup save`; if `up` or a timer should have, its log says why it has not"})
 	}
+	list = append(list, m.loadOverdueWarning(view)...)
 	if names := backups.OldTokens(view, stores); len(names) > 0 {
 		list = append(list, cluster.Warning{Kind: healthcode.OldTokens.String(),
 			Text:   "these tokens from before the restore still work: " + strings.Join(names, ", "),

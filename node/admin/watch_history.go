@@ -17,9 +17,10 @@ type history struct {
 	overdue atomic.Pointer[directory.Digest] // the hash of the last backup, once the next is late
 	audit   atomic.Pointer[cluster.Warning]
 
-	// Only checkHistory uses these.
-	last    directory.Digest // hash of the last backup
-	savedAt time.Duration    // the last uptime at which that backup was new, or had every change
+	// loadOverdue is overdue for the backup that the cluster would load.
+	loadOverdue atomic.Pointer[directory.Digest]
+
+	last, loadable backupAge // only checkHistory uses these
 }
 
 func (m *Monitor) historyWarnings() (list []cluster.Warning) {
@@ -49,6 +50,7 @@ func (m *Monitor) checkHistory(ctx context.Context, free uint64) {
 		}
 	}
 	m.checkOverdue(ctx, view, every)
+	m.checkLoadOverdue(view, every)
 	var w *cluster.Warning
 	if text := m.cfg.Audit.NearLimit(free, maxAge); text != "" {
 		w = &cluster.Warning{Kind: healthcode.AuditLimit.String(), Text: "the audit log of " + m.cfg.Name + " " + text,

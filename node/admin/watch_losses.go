@@ -2,12 +2,14 @@ package admin
 
 import (
 	"context"
-	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"cloakroom/cluster"
 	"cloakroom/internal/healthcode"
+	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/stage"
 )
@@ -16,25 +18,62 @@ import (
 // it, because a shard that is about to start over also stops for a moment.
 const lossInterval = 2 * time.Second
 
-// WatchLosses logs each loss once, until ctx ends.
+// Losses lists the shards that are stopped, or have a loss that nobody has accepted.
+func (m *Monitor) Losses() []sysapi.Loss { return lossesOf(m.cfg.Cluster.Losses()) }
+
+// WatchLosses logs each loss once, until ctx ends. Shards that are lost together share a line.
 func (m *Monitor) WatchLosses(ctx context.Context) {
 	var before, told []cluster.Loss
 	wait.Every(ctx, lossInterval, func() {
 		now := m.cfg.Cluster.Losses()
-		lasting := slices.DeleteFunc(before, func(l cluster.Loss) bool { return !slices.Contains(now, l) })
-		for _, l := range lasting {
-			switch {
-			case slices.Contains(told, l):
-			case l.Stopped:
-				m.cfg.Logger.Error("a shard has lost its majority, and answers nothing", "shard", l.Shard, "had", l.Had,
-					"next", "keep all folders and backups; 'cloakroom health' says whether a node can come back, or 'cloakroom recover' is needed")
-			default:
-				m.cfg.Logger.Error("a shard may have lost subjects: ids and sources that it does not know are unavailable", "shard", l.Shard, "had", l.Had, "kept", l.Kept,
-					"next", fmt.Sprintf("deposit them again under their ids if you can, then say 'cloakroom shards accept-loss %d'", l.Shard))
-			}
+		isNew := func(l cluster.Loss) bool { return !slices.Contains(before, l) }
+		if !slices.ContainsFunc(now, isNew) { // otherwise more shards may follow
+			untold := slices.DeleteFunc(slices.Clone(now), func(l cluster.Loss) bool { return slices.Contains(told, l) })
+			m.logLosses(lossesOf(untold))
+			told = now
 		}
-		before, told = now, lasting
+		before = now
 	})
+}
+
+// logLosses logs one line for the stopped shards, and one for those that serve again.
+func (m *Monitor) logLosses(losses []sysapi.Loss) {
+	var stopped, serving []sysapi.Loss
+	for _, l := range losses {
+		if l.Stopped {
+			stopped = append(stopped, l)
+		} else {
+			serving = append(serving, l)
+		}
+	}
+	if len(stopped) > 0 {
+		next := "keep all folders and backups; 'cloakroom health' says whether a node can come back, or 'cloakroom recover' is needed"
+		if view := m.cfg.Cluster.Directory(); view.LoadsBackups() {
+			next = "keep the backups in " + view.Loader.Folder + "; 'cloakroom health' says what the shards wait for"
+		}
+		m.cfg.Logger.With(lossAttrs(stopped)...).Error("at least one shard has lost its majority, and answers nothing", "next", next)
+	}
+	if len(serving) == 0 {
+		return
+	}
+	log := m.cfg.Logger.With(lossAttrs(serving)...)
+	if sum := sysapi.SummarizeLosses(serving); sum.HasPeriod() {
+		log = log.With("missing", sum.Period(), "list", sum.AuditCommand())
+	}
+	log.Error("at least one shard may have lost subjects: ids and sources that it does not know are unavailable",
+		"next", "deposit them again under their ids if you can, then run 'cloakroom shards accept-loss'")
+}
+
+// lossAttrs returns the attributes of a log line about several losses.
+func lossAttrs(losses []sysapi.Loss) []any {
+	var shards []string
+	var had, kept int
+	for _, l := range losses {
+		shards = append(shards, strconv.Itoa(l.Shard))
+		had += l.Had
+		kept += l.Kept
+	}
+	return []any{"shards", strings.Join(shards, ","), "had", had, "kept", kept}
 }
 
 // setAsideLogs names the folder in which this node has set logs of shards aside.

@@ -76,6 +76,7 @@ func (rc *Recoverer) Plan(ctx context.Context, order Order) (*Plan, error) {
 		rc.warnOfRejoin(p)
 		warnOfRotation(p)
 	}
+	warnOfLoader(p)
 	return p, nil
 }
 
@@ -84,6 +85,22 @@ func (rc *Recoverer) warnOfRejoin(p *Plan) {
 	if nodes := topology.Assess(rc.net.Monitor.Topology(p.view), "").Rejoin; len(nodes) > 0 {
 		p.Warnings = append(p.Warnings, "if the folders of "+strings.Join(nodes, ", ")+" still exist, "+
 			"join those nodes again instead, which loses no write; after this recovery that no longer helps")
+	}
+}
+
+// warnOfLoader says that shards without a copy will be loaded from backups, and warns if the recovery removes the node that does so.
+func warnOfLoader(p *Plan) {
+	if !p.view.LoadsBackups() || !p.view.KeepsShardsInMemory() {
+		return
+	}
+	l := p.view.Loader
+	switch {
+	case !p.view.LoaderIsMember() || slices.Contains(p.order.Gone, l.Node):
+		p.Warnings = append(p.Warnings, l.Node+" has loaded lost shards from the backups in "+l.Folder+", and no node will after this recovery: "+
+			"keep those backups, and 'cloakroom health' says how another node takes over")
+	case slices.ContainsFunc(p.Shards, func(f Finding) bool { return f.Node == "" }):
+		p.Warnings = append(p.Warnings, "a shard without a copy waits until "+l.Node+" has loaded it from the backups in "+l.Folder+": "+
+			"keep those backups, and 'cloakroom health' says what that needs")
 	}
 }
 

@@ -2,6 +2,7 @@ package bootstrap
 
 import (
 	"context"
+	"log/slog"
 	"math"
 	"slices"
 
@@ -100,7 +101,11 @@ func (rc *Recoverer) restartShardOn(ctx context.Context, view *directory.View, s
 		return err
 	}
 	rc.refounded.Add(1)
-	rc.local.Logger.Error("all voters of a shard are gone, and what it held with them: it begins anew, empty",
+	level := slog.LevelError
+	if view.Features().ShardRecovery() {
+		level = slog.LevelDebug // the directory has the loss, and each node logs all losses in one line
+	}
+	rc.local.Logger.Log(ctx, level, "all voters of a shard are gone, and what it held with them: it begins anew, empty",
 		"group", directory.ShardGroup(s.ID).String(), "generation", s.Generation+1, "node", node.Name)
 	if rc.local.Config.Refounded != nil {
 		rc.local.Config.Refounded(s.ID, s.Generation+1)

@@ -79,7 +79,7 @@ func TestAdviceForOneNode(t *testing.T) {
 	f.Mode = "none"
 	n1 := f.startCluster(1, "n1")
 	served := f.depositPeople(n1, 3)
-	n1.follow("if you did not choose that, see docs/operate/upgrade.md", func(string) {
+	n1.follow("only if people may be stored on disks, see docs/operate/upgrade.md", func(string) {
 		n1.Do("operator", "settings", "set", "recovery.mode", "continuous")
 		n1.awaitOutput("there is no way back from logs on disk", "settings", "show")
 		f.Mode = "continuous"

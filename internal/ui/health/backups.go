@@ -8,7 +8,7 @@ import (
 
 // endangersRestore reports whether a finding means that the backups may not bring the cluster back.
 func endangersRestore(f Finding) bool {
-	return f.Is(healthcode.BackupOld, healthcode.BackupFailed, healthcode.BackupMixed)
+	return f.Is(healthcode.BackupOld, healthcode.BackupFailed, healthcode.BackupMixed, healthcode.LoaderFailed)
 }
 
 // WarnsOfBackups reports whether a warning says that saving has stopped, or that a restore could not choose a backup.

@@ -35,6 +35,7 @@ func (c *Cluster) Judge() Report {
 	}
 	c.judgeSize(&r)
 	if c.Unloaded() == 0 { // otherwise the nodes say what the restore waits for
+		c.judgeLoader(&r)
 		c.judgeLosses(&r)
 		c.judgeDuplicates(&r)
 		c.judgeGroups(&r)

@@ -52,9 +52,11 @@ func (c *Cluster) Counting() bool {
 func (c *Cluster) judgeLosses(r *Report) {
 	var stopped, lost groups
 	for _, l := range c.Losses {
-		if l.Stopped {
+		switch {
+		case c.waitsForBackup(l.Shard): // judgeLoader reports it
+		case l.Stopped:
 			stopped.add(l.Shard)
-		} else {
+		default:
 			lost.add(l.Shard)
 		}
 	}
@@ -63,10 +65,14 @@ func (c *Cluster) judgeLosses(r *Report) {
 		if a := c.assess(""); len(a.Start)+len(a.Rejoin) > 0 {
 			text = "the majority of " + stopped.String() + " is lost without " + joinNames(slices.Concat(a.Start, a.Rejoin))
 		}
-		r.addFinding(healthcode.ShardStopped, "", text+c.damagedFiles(), c.StoppedShardsAdvice())
+		r.addFinding(healthcode.ShardStopped, "", text+c.damagedFiles(), c.recoveryAdvice())
 	}
 	if lost.some() {
-		r.addFinding(healthcode.Loss, "", lost.String()+" may have lost subjects"+c.oldCopies()+refusedMeanwhile, LossAdvice(c.Losses))
+		what := "subjects"
+		if sum := sysapi.SummarizeLosses(c.Losses); sum.HasPeriod() {
+			what = sum.Period()
+		}
+		r.addFinding(healthcode.Loss, "", lost.String()+" may have lost "+what+c.oldCopies()+refusedMeanwhile, LossAdvice(c.Losses))
 	}
 }
 
@@ -108,6 +114,14 @@ func (c *Cluster) refusesForLoss(refusal string) bool {
 
 // StoppedShardsAdvice says what to do about the stopped shards. The ways that lose nothing come first.
 func (c *Cluster) StoppedShardsAdvice() string {
+	if c.Loader != nil && len(c.Loader.Waiting) > 0 {
+		return c.waitingAdvice()
+	}
+	return c.recoveryAdvice()
+}
+
+// recoveryAdvice is for stopped shards that do not wait for a backup.
+func (c *Cluster) recoveryAdvice() string {
 	a := c.assess("")
 	if len(a.MayElect) > 0 && c.damagedFiles() == "" {
 		return "if a node has just joined again with its folder, wait a minute; otherwise " + c.returnAdvice(&a)
@@ -145,6 +159,10 @@ func StoppedShardAdvice(unwiped []string) string {
 func LossAdvice(losses []sysapi.Loss) string {
 	if anyStopped(losses) {
 		return "see to the stopped shards first" // accept-loss would give them up too
+	}
+	if sum := sysapi.SummarizeLosses(losses); sum.HasPeriod() {
+		return "an auditor lists the people who were written then with `" + sum.AuditCommand() + "`, for each principal that writes; " +
+			"repeat those writes if you can, then run `cloakroom shards accept-loss`"
 	}
 	return "restore what you can (docs/operate/recovery.md), then run `cloakroom shards accept-loss`"
 }

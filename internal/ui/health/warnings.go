@@ -27,10 +27,7 @@ func (c *Cluster) addWarnings(r *Report) {
 	case members < 3:
 		r.addFinding(healthcode.NoRedundancy, "", "the cluster is too small to lose a node", "join nodes until there are three")
 	}
-	if c.Recovery == "none" && c.Stage != "" {
-		r.addFinding(healthcode.MemoryOnly, "", "recovery.mode is none, so a stop of all nodes loses every subject that no backup has",
-			"if you did not choose that, see docs/operate/upgrade.md")
-	}
+	c.noteMemoryOnly(r)
 	if c.LedgerLimit > 0 && c.Ledger > c.LedgerLimit/5*4 {
 		r.addFinding(healthcode.Ledger, "", "the ledger of erasures is more than 80% full", "see CloakroomLedgerNearlyFull in docs/operate/alerts.md")
 	}

@@ -98,9 +98,18 @@ func (r *Rotator) survey(ctx context.Context, view *directory.View) progress {
 		}
 	}
 	if view.AwaitsBackup() {
-		p.waits = append(p.waits, "the last backup needs the old key: run `cloakroom backup save`")
+		p.waits = append(p.waits, awaitedBackup(view))
 	}
 	return p
+}
+
+// awaitedBackup says which backup a rotation waits for.
+func awaitedBackup(view *directory.View) string {
+	if view.LoadedBackupNeedsOldKey() {
+		l := view.Loader
+		return "the backup that " + l.Node + " would load needs the old key: run `cloakroom backup save` into " + l.Folder
+	}
+	return "the last backup needs the old key: run `cloakroom backup save`"
 }
 
 // drive starts the next phase if it is time. This node leads the directory.

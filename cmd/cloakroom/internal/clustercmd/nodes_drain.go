@@ -69,6 +69,9 @@ The drain continues if you interrupt this command; --cancel ends it.`,
 // of the drain unless opts.noWait is set.
 func runDrain(ctx context.Context, env *cli.Env, server *client.Client, name string, opts drainOptions) error {
 	endsFullDrain := opts.leadersOnly && isEmptying(ctx, server, name)
+	if !opts.leadersOnly && !opts.cancel {
+		warnOfLoader(ctx, env, server, name)
+	}
 	if err := server.DrainNode(ctx, name, opts.leadersOnly, opts.cancel); err != nil {
 		if opts.ifNotRemoved && isRemoved(ctx, server, name) {
 			fmt.Fprintf(env.Out, "%s was removed already\n", name)

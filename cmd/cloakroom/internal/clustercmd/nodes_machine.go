@@ -8,6 +8,7 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/internal/ui/cli"
+	"cloakroom/internal/ui/probe"
 )
 
 // inspectLeaving returns a node that is to leave the cluster, and what the operator must move off its machine.
@@ -19,6 +20,17 @@ func inspectLeaving(ctx context.Context, server *client.Client, name string) (n 
 	}
 	folders, _ := server.BackupStores(ctx)
 	return n, slices.Concat(machineAdvice(n.Machine), jobAdvice(nodes, folders.Stores))
+}
+
+// warnOfLoader warns if a node that is to leave the cluster loads its backups. A failed call must not stop a drain or a removal.
+func warnOfLoader(ctx context.Context, env *cli.Env, server *client.Client, name string) {
+	cluster, err := probe.ReadCluster(ctx, server)
+	if err != nil {
+		return
+	}
+	if warning := cluster.LoaderWarning(name); warning != "" {
+		fmt.Fprintf(env.Err, "warning: %s\n", cli.Printable(warning))
+	}
 }
 
 // machineAdvice says what to do with each thing that a node has reported. m is nil if it has reported nothing.

@@ -32,6 +32,7 @@ advises a removal only if no shard needs the node.`,
 	c.RunE = dialer.OperatorRunE(func(ctx context.Context, server *client.Client, args []string) error {
 		name := args[0]
 		before, advice := inspectLeaving(ctx, server, name)
+		warnOfLoader(ctx, env, server, name)
 		var stopped string
 		if *dead {
 			stopped = stoppedByRemoval(ctx, server, name)

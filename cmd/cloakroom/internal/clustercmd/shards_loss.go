@@ -30,7 +30,7 @@ pseudonym. A stopped shard with no copy on any node starts again empty, and you
 cannot restore a backup into it afterwards.
 
 Without a number, the command applies to every shard that has a loss. It shows how
-many subjects each had and asks for confirmation. Scripts must pass --yes.`,
+many subjects they had and asks for confirmation. Scripts must pass --yes.`,
 	}
 	yes := c.Flags().Bool("yes", false, "do not ask")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -94,6 +94,9 @@ func printLosses(env *cli.Env, losses []client.Loss) error {
 		_, err := fmt.Fprintln(env.Out, "No shard has a loss to accept.")
 		return err
 	}
+	if sum := sysapi.SummarizeLosses(losses); sum.HasPeriod() && sum.Shards == len(losses) {
+		return printLossInMemory(env, sum)
+	}
 	rows := [][]string{{"shard", "subjects it had", "kept", ""}}
 	for _, l := range losses {
 		then := ""
@@ -106,6 +109,19 @@ func printLosses(env *cli.Env, losses []client.Loss) error {
 		return err
 	}
 	_, err := fmt.Fprintln(env.Out, "\n"+uncounted)
+	return err
+}
+
+// printLossInMemory prints one paragraph about shards that were lost together with their nodes' memory.
+func printLossInMemory(env *cli.Env, sum sysapi.LossSummary) error {
+	shards := fmt.Sprintf("%d shards", sum.Shards)
+	if sum.Shards == 1 {
+		shards = "One shard"
+	}
+	_, err := fmt.Fprintf(env.Out, "%s may have lost %s.\n"+
+		"Of %d subjects at the last count, %d were kept, but that count may lack the latest writes.\n"+
+		"An auditor lists the people who were written then with this command, for each principal that writes:\n\n    %s\n\n",
+		shards, sum.Period(), sum.Had, sum.Kept, sum.AuditCommand())
 	return err
 }
 
