@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -87,7 +88,9 @@ func (s *testCluster) cutPowerAndStart(names ...string) *testNode {
 // wantWaiting fails if health advises anything that overlooks the backup.
 func (h *testNode) wantWaiting() {
 	h.t.Helper()
-	said := h.problems()
+	c := h.clusterHealth()
+	c.Refusal = "unavailable" // the answer of /readyz
+	said := fmt.Sprint(c.Judge().Problems)
 	if !strings.Contains(said, "must be loaded from the backups in /backups") || strings.Contains(said, "accept-loss") || strings.Contains(said, "cloakroom recover") {
 		h.t.Errorf("got %s", said)
 	}
@@ -101,7 +104,8 @@ func (h *testNode) awaitKept(people int) {
 		sum = sysapi.SummarizeLosses(h.node.Losses())
 		return sum.Shards == 2
 	})
-	if said := h.problems(); sum.Kept != people || !sum.HasPeriod() || !strings.Contains(said, sum.Period()) {
+	c := h.clusterHealth()
+	if said := fmt.Sprint(c.Judge().Problems); sum.Kept != people || !sum.HasPeriod() || !strings.Contains(said, sum.Period()) {
 		h.t.Errorf("got %+v and %s, want %d people", sum, said, people)
 	}
 }
@@ -111,6 +115,9 @@ func (h *testNode) removeDead(name string) {
 }
 
 func TestAdviceOnShardsThatWaitForAnotherNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it waits out the start of shards without a majority")
+	}
 	bubble(t, func(t *testing.T) {
 		s, _ := newLoadingCluster(t, 3)
 		n1 := s.cutPowerAndStart("n1", "n2")
@@ -133,6 +140,9 @@ func TestAdviceOnShardsThatWaitForAnotherNode(t *testing.T) {
 }
 
 func TestAdviceOnShardsThatWaitForTheLoader(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it waits out the start of shards without a majority")
+	}
 	bubble(t, func(t *testing.T) {
 		s, d := newLoadingCluster(t, 3)
 		n2 := s.cutPowerAndStart("n2", "n3")
@@ -151,7 +161,7 @@ func TestAdviceOnShardsThatWaitForTheLoader(t *testing.T) {
 
 func TestAdviceOnBackupsThatAreLostForGood(t *testing.T) {
 	if testing.Short() {
-		t.Skip("long: it cuts the power of two clusters")
+		t.Skip("long: it restarts three nodes twice")
 	}
 	bubble(t, func(t *testing.T) {
 		s, d := newLoadingCluster(t, 3)
@@ -162,6 +172,12 @@ func TestAdviceOnBackupsThatAreLostForGood(t *testing.T) {
 		})
 		n2.awaitKept(0)
 	})
+}
+
+func TestAdviceOnBackupsThatAreLostWithTheirLoader(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it waits out the start of shards without a majority")
+	}
 	bubble(t, func(t *testing.T) {
 		s, _ := newLoadingCluster(t, 3)
 		n2 := s.cutPowerAndStart("n2", "n3")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/audit"
@@ -43,6 +44,7 @@ type changeFinder struct {
 	found      *merger
 	damage     map[cloakroom.Pseudonym][]Damage
 	unfinished map[[2]string]*intent // keyed by request and action
+	lost       *audit.Span           // if set, the people who were created in it count as changed
 }
 
 type intent struct {
@@ -51,11 +53,27 @@ type intent struct {
 }
 
 func newChangeFinder(found *merger) *changeFinder {
-	f := &changeFinder{found, map[cloakroom.Pseudonym][]Damage{}, map[[2]string]*intent{}}
+	f := &changeFinder{found: found, damage: map[cloakroom.Pseudonym][]Damage{}, unfinished: map[[2]string]*intent{}}
 	for _, d := range found.q.Besides {
 		f.damage[d.ID] = append(f.damage[d.ID], d)
 	}
 	return f
+}
+
+// lostSpan returns the time whose writes may be missing from shards that were lost in memory, in whole seconds. It returns
+// nil if no such loss waits for an operator.
+func lostSpan(view *directory.View) *audit.Span {
+	var losses []sysapi.Loss
+	for i := range view.Shards {
+		if l := view.Shards[i].Loss; l != nil && l.InMemory() {
+			losses = append(losses, sysapi.Loss{From: time.UnixMilli(l.From), Until: time.UnixMilli(l.Until)})
+		}
+	}
+	if len(losses) == 0 {
+		return nil
+	}
+	sum := sysapi.SummarizeLosses(losses)
+	return &audit.Span{From: sum.From, To: sum.Until}
 }
 
 // attach sends the lines of s to f, and widens the span of s so that it has both the intent and the outcome of each
@@ -125,7 +143,8 @@ func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
 	if l.Effect == audit.EffectNone {
 		return
 	}
-	if l.Effect == audit.EffectCreated && !onlyDamaged { // a creation is no change
+	mayBeLost := f.lost != nil && f.lost.Overlaps(began, l.Time)
+	if l.Effect == audit.EffectCreated && !onlyDamaged && !mayBeLost { // a creation is no change
 		return
 	}
 	at := began.UnixMicro()

@@ -25,6 +25,9 @@ func (t *Trail) files() audit.FileSet {
 func (t *Trail) search(ctx context.Context, req *request) *response {
 	found := newMerger(req)
 	changes := newChangeFinder(found)
+	if req.Query.Changes && !req.Timed { // a revert does not undo creations
+		changes.lost = lostSpan(t.cluster.Directory())
+	}
 	writes := anyChange{unfinished: map[[2]string]bool{}}
 	of := func(node string) *audit.Search {
 		anchors := slices.DeleteFunc(slices.Clone(req.Anchors), func(a audit.Anchor) bool { return a.Node != node })
