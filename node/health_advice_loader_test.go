@@ -153,6 +153,10 @@ func TestAdviceOnShardsThatWaitForTheLoader(t *testing.T) {
 		})
 		follow(t, n2.node, "tries again by itself; only if the backups are lost", func() {
 			n2.wantWaiting()
+			s.waitReady()
+			if p := s.recover(""); p.Plan == nil || !strings.Contains(strings.Join(p.Plan.Warnings, " "), "waits until n1 has loaded it") {
+				t.Errorf("a recovery does not mention the backups: %+v", p)
+			}
 			d.unmounted.Store(false)
 		})
 		n2.awaitKept(1)
