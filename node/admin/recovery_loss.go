@@ -28,7 +28,9 @@ func (r *Recoverer) Wiped(ctx context.Context, name string) error {
 func lossesOf(losses []cluster.Loss) []sysapi.Loss {
 	list := make([]sysapi.Loss, len(losses))
 	for i, l := range losses {
-		list[i] = sysapi.Loss{Shard: int(l.Shard), Had: l.Had, Kept: l.Kept, Stopped: l.Stopped, From: timeOrZero(l.From), Until: timeOrZero(l.Until)}
+		list[i] = sysapi.Loss{Shard: int(l.Shard), Had: l.Had, Kept: l.Kept, Stopped: l.Stopped}
+		list[i].From = timeOrZero(l.From)
+		list[i].Until = timeOrZero(l.Until)
 	}
 	return list
 }

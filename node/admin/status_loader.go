@@ -12,7 +12,12 @@ func loaderStatus(view *directory.View, losses []sysapi.Loss, nodes []sysapi.Nod
 	if !view.LoadsBackups() || !view.KeepsShardsInMemory() {
 		return nil
 	}
-	l := &sysapi.Loader{Node: view.Loader.Node, Folder: view.Loader.Folder, Removed: !view.LoaderIsMember(), Failure: view.Loader.Failure}
+	l := &sysapi.Loader{
+		Node:    view.Loader.Node,
+		Folder:  view.Loader.Folder,
+		Removed: !view.LoaderIsMember(),
+		Failure: view.Loader.Failure,
+	}
 	if b := view.Loader.Backup; b != nil {
 		l.Backup = timeOrZero(b.At)
 	}

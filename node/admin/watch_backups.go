@@ -34,10 +34,11 @@ type backupAge struct {
 
 // isOverdue updates age, and reports whether b has lacked a change for too long. every is the interval of the backups, or 0.
 func (m *Monitor) isOverdue(age *backupAge, view *directory.View, b *directory.Backup, every time.Duration) bool {
-	c, last := m.cfg.Cluster, cmp.Or(b, &directory.Backup{})
+	c := m.cfg.Cluster
+	last := cmp.Or(b, &directory.Backup{})
 	empty := b == nil && !slices.ContainsFunc(c.Status().Shards, func(s cluster.ShardStatus) bool { return s.Subjects > 0 })
 	if age.savedAt == 0 || age.hash != last.Hash || empty || view.Recovery == nil || !c.ChangedSince(last.Indexes) {
-		age.hash, age.savedAt = last.Hash, m.cfg.Uptime()
+		*age = backupAge{hash: last.Hash, savedAt: m.cfg.Uptime()}
 	}
 	isDue := every > 0 || m.cfg.Now().Sub(time.UnixMilli(last.At)) >= nightlyBackup
 	return isDue && m.cfg.Uptime()-age.savedAt > cmp.Or(3*every, backupGrace)

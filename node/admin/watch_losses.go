@@ -61,19 +61,25 @@ func (m *Monitor) logLosses(losses []sysapi.Loss) {
 		log = log.With("missing", sum.Period(), "list", sum.AuditCommand())
 	}
 	log.Error("at least one shard may have lost subjects: ids and sources that it does not know are unavailable",
-		"next", "deposit them again under their ids if you can, then run 'cloakroom shards accept-loss'")
+		"next", "deposit them again under their ids if you can, then run 'cloakroom shards accept-loss "+shardNumbers(serving)+"'")
 }
 
 // lossAttrs returns the attributes of a log line about several losses.
 func lossAttrs(losses []sysapi.Loss) []any {
-	var shards []string
 	var had, kept int
 	for _, l := range losses {
-		shards = append(shards, strconv.Itoa(l.Shard))
 		had += l.Had
 		kept += l.Kept
 	}
-	return []any{"shards", strings.Join(shards, ","), "had", had, "kept", kept}
+	return []any{"shards", shardNumbers(losses), "had", had, "kept", kept}
+}
+
+func shardNumbers(losses []sysapi.Loss) string {
+	var shards []string
+	for _, l := range losses {
+		shards = append(shards, strconv.Itoa(l.Shard))
+	}
+	return strings.Join(shards, " ")
 }
 
 // setAsideLogs names the folder in which this node has set logs of shards aside.

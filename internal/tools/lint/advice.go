@@ -13,7 +13,7 @@ var notFollowed = map[string]string{
 	"wait while … loads them and hands them to the other nodes":                                                   "it passes before a test can be sure to see it",
 	"run `cloakroom health` at …, which has the backup":                                                           "it is for the first second after a node has joined",
 	"correct cluster.advertise if the change is a mistake, or else run `cloakroom …` at a node that has the keys": "it repeats the node's own advice, which a test of set-address follows",
-	"wait while … loads them; if this lasts, read its log":                                                        "it passes before a test can be sure to see it",
+	"wait while … loads them; after a removal, that can take a minute longer; if this lasts, read its log":        "it passes before a test can be sure to see it",
 	"docs/start/memory-only.md says how to stop the cluster without a loss":                                       "it is a note, which stays",
 	"wait for the election":                    "it passes before a test can be sure to see it",
 	"wait; `cloakroom shards list` shows them": "it passes before a test can be sure to see it",

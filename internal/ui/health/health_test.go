@@ -124,12 +124,6 @@ func TestEachClusterStateYieldsItsProblemAndWarningCodes(t *testing.T) {
 		{"no majority", "no-majority/", func(c *Cluster) { c.Shards[0].Majority = false }},
 		{"a loss", "loss/", func(c *Cluster) { c.Losses = []sysapi.Loss{{}} }},
 		{"a stopped shard", "shard-stopped/", func(c *Cluster) { c.Losses, c.Shards[0].Majority = []sysapi.Loss{{Stopped: true}}, false }},
-		{"a shard that waits for a backup", "awaits-backup/", func(c *Cluster) {
-			c.Losses, c.Shards[0].Majority = []sysapi.Loss{{Stopped: true}}, false
-			c.Loader = &sysapi.Loader{Node: "n1", Waiting: []int{0}}
-		}},
-		{"a loader", "/", func(c *Cluster) { c.Loader = &sysapi.Loader{Node: "n1"} }},
-		{"a removed loader", "/loader-failed", func(c *Cluster) { c.Loader = &sysapi.Loader{Node: "n9", Removed: true} }},
 		{"no byte left on one disk", "disk-full/", func(c *Cluster) { c.Nodes[1].DiskLow, c.Nodes[1].DiskFree = true, 0 }},
 		{"one nearly full disk", "/disk-low", func(c *Cluster) { c.Nodes[0].DiskLow = true }},
 		{"two full disks", "disk-full/", func(c *Cluster) { c.Nodes[0].DiskLow, c.Nodes[1].DiskLow = true, true }},

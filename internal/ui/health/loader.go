@@ -12,9 +12,9 @@ import (
 // The findings here are about clusters that keep people only in memory, so a backup may be their only copy. Advice that
 // ends the wait for a backup comes last, and says what it gives up.
 
-// MoveLoader says how another node comes to load the backups.
-const MoveLoader = "give another node the backups or a copy, and restart it with that folder in recovery.backups " +
-	"(for `up`, with backup.token in its folder and --memory-only --backup-to FOLDER)"
+// moveLoader says how another node comes to load the backups.
+const moveLoader = "give another node the backups or a copy, and restart it with that folder in recovery.backups " +
+	"(for `up`, with --memory-only --backup-to FOLDER)"
 
 // waitsForBackup reports whether a shard stays stopped until a backup is loaded.
 func (c *Cluster) waitsForBackup(shard int) bool {
@@ -94,16 +94,16 @@ func (c *Cluster) waitingAdvice() string {
 		return "mount that folder or remove the cause, and " + l.Node + " tries again by itself; only if the backups are lost for good, " +
 			"restart it without recovery.backups (for `up`, with --backup-to none), which gives up everybody in these shards"
 	}
-	return "wait while " + c.Loader.Node + " loads them; if this lasts, read its log"
+	return "wait while " + c.Loader.Node + " loads them; after a removal, that can take a minute longer; if this lasts, read its log"
 }
 
 // loaderAdvice says how to mend a [Cluster.loaderFault].
 func (c *Cluster) loaderAdvice() string {
 	switch l := c.Loader; {
 	case l.Removed:
-		return MoveLoader
+		return moveLoader
 	case c.loaderIsDown():
-		return "start " + l.Node + ", and unseal it if it asks; if it is gone for good, " + MoveLoader +
+		return "start " + l.Node + ", and unseal it if it asks; if it is gone for good, " + moveLoader +
 			", and run `cloakroom nodes remove " + l.Node + " --dead`"
 	}
 	return "keep the nodes running; mount that folder or remove the cause, and save a backup there"
@@ -137,5 +137,5 @@ func (c *Cluster) LoaderWarning(name string) string {
 		return ""
 	}
 	return name + " loads the people from the backups in " + c.Loader.Folder + " after all nodes have stopped, so keep those backups. " +
-		"To move that task, " + MoveLoader + ". That node takes over once " + name + " is removed."
+		"To move that task, " + moveLoader + ". That node takes over once " + name + " is removed."
 }
