@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/internal/backupload"
@@ -35,8 +36,10 @@ func checkMemoryOnly(folder *upFolder) error {
 	if err != nil || file.Recovery.Mode == "none" {
 		return err
 	}
-	if _, given := file.Given("recovery.mode"); !given && folder.HasJoined() {
-		return nil // it has the mode of its cluster, which the banner names
+	_, namesMode := file.Given("recovery.mode")
+	logs, _ := os.ReadDir(filepath.Join(file.Node.Data, "shards"))
+	if !namesMode && file.Cluster.Advertise != "" && len(logs) == 0 {
+		return nil // it has joined, and has the mode of its cluster, which the banner names
 	}
 	return cli.Usagef("--memory-only: the node in %s keeps people on its disk, and that cannot be changed: "+
 		"found another in a new folder, and move the people with `export` and `import`", folder.dir)
@@ -52,7 +55,7 @@ func (s *settings) replaceMissing(env *cli.Env, asked settings) error {
 		return nil // the folder is new, or a later step reports the fault
 	}
 	hasSavedBackups := file.Recovery.Mode == "none" && exists(s.folder.Token("backup"))
-	namesBackups := asked.MemoryOnly && asked.BackupTo != "" || asked.BackupTo == noBackups
+	namesBackups := asked.loadsBackups() || asked.BackupTo == noBackups
 	switch {
 	case file.Recovery.Backups != "":
 		to, err := backupstore.ParseFolder(file.Recovery.Backups)
@@ -103,7 +106,8 @@ func (s *settings) saveBackupsKey(mayAdd bool) error {
 	if s.savesBackups() {
 		want = s.BackupTo
 	}
-	if file.Recovery.Backups == want || file.Recovery.Backups == "" && !mayAdd {
+	mayWrite := mayAdd || file.Recovery.Backups != ""
+	if file.Recovery.Backups == want || !mayWrite {
 		return nil
 	}
 	if text, err = editConfig(text, map[string]string{backupsKey: want}); err != nil {
