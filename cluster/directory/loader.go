@@ -59,7 +59,10 @@ func (v *View) LoaderIsMember() bool {
 // LoadsBackups reports whether lost shards wait for a backup. After the loader's removal, they wait for another loader
 // until the cluster has forgotten every folder of backups.
 func (v *View) LoadsBackups() bool {
-	return v.LoaderIsMember() || v.Loader != nil && len(v.BackupStores) > 0
+	if v.Loader == nil {
+		return false
+	}
+	return v.LoaderIsMember() || len(v.BackupStores) > 0
 }
 
 // KeepsShardsInMemory reports whether the cluster has a shard that no disk has.

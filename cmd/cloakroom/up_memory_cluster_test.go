@@ -120,7 +120,7 @@ func TestAnotherNodeLoadsTheBackupsOfAMachineThatIsGone(t *testing.T) {
 	m.cutAllPower()
 
 	second := m.users["n2"]
-	m.Shell("cp 'my shop/backup.token' '" + second.Dir + "'")
+	m.Shell("cp 'my shop/backup.token' 'my shop/operator.token' '" + second.Dir + "'")
 	m.enter(m.upCommand("n3"))
 	m.enter(m.upCommand("n2"), "--share-file", filepath.Join(m.Dir, "share"), "--memory-only", "--backup-to", m.backups)
 	second.Await(m.nodes["n2"], "ready https")
