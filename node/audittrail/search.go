@@ -25,8 +25,10 @@ func (t *Trail) files() audit.FileSet {
 func (t *Trail) search(ctx context.Context, req *request) *response {
 	found := newMerger(req)
 	changes := newChangeFinder(found)
-	if req.Query.Changes && !req.Timed { // a revert does not undo creations
-		changes.lost = lostSpan(t.cluster.Directory())
+	// Only the query that health gives for a loss lists new people. Any other list may be for a revert, which would then
+	// look for a backup from before their creation.
+	if lost := lostSpan(t.cluster.Directory()); lost != nil && lost.To.Equal(req.Query.To) && !req.Timed {
+		changes.lost = lost
 	}
 	writes := anyChange{unfinished: map[[2]string]bool{}}
 	of := func(node string) *audit.Search {

@@ -44,8 +44,8 @@ may be more. --address lists only the calls from one, and needs no further appro
 With --changes, they instead list the people whom the principal or actor has written,
 erased or scheduled for erasure, as CSV that 'backup revert' reads. An action marked
 with "?" began, but the log shows no outcome, so it may have taken effect. --to is
-optional with --changes. New people are listed only if memory-only nodes may have lost
-them, and only until that loss is accepted.
+optional with --changes. New people are listed only by the query that 'health' gives
+after a loss in memory, and only until that loss is accepted.
 
 An actor is the person on whose behalf a service says that it calls. Cloakroom cannot
 check that. --actor must match exactly. A marker in --actor is converted to its
