@@ -160,11 +160,16 @@ func LossAdvice(losses []sysapi.Loss) string {
 	if anyStopped(losses) {
 		return "see to the stopped shards first" // accept-loss would give them up too
 	}
-	if sum := sysapi.SummarizeLosses(losses); sum.HasPeriod() {
-		return "an auditor lists the people who were written then with `" + sum.AuditCommand() + "`, for each principal that writes; " +
-			"repeat those writes if you can, then run `cloakroom shards accept-loss`"
+	const restore = "restore what you can (docs/operate/recovery.md), then run `cloakroom shards accept-loss`"
+	sum := sysapi.SummarizeLosses(losses)
+	if !sum.HasPeriod() {
+		return restore
 	}
-	return "restore what you can (docs/operate/recovery.md), then run `cloakroom shards accept-loss`"
+	list := "an auditor lists the people who were written then with `" + sum.AuditCommand() + "`, for each principal that writes; "
+	if sum.From.IsZero() { // no backup was loaded, but one may exist
+		return list + restore
+	}
+	return list + "repeat those writes if you can, then run `cloakroom shards accept-loss`"
 }
 
 // WhyKeepOldDisks describes the needed data that a removed node's disk may still hold. It returns ""
