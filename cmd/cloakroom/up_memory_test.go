@@ -76,6 +76,10 @@ func (u *upUser) wantWrittenDuringLoss(id string) {
 	if got := u.Shell(strings.Replace(command, "NAME", "app", 1) + asAuditor); !strings.Contains(got, id) {
 		u.Errorf("%s does not list the lost person:\n%s", command, got)
 	}
+	forRevert, _, _ := strings.Cut(strings.Replace(command, "NAME", "app", 1), " --to ")
+	if got := u.Shell(forRevert + asAuditor); strings.Contains(got, id) {
+		u.Errorf("%s takes a creation for a change:\n%s", forRevert, got)
+	}
 }
 
 func TestAMemoryOnlyNodeComesBackFromItsBackups(t *testing.T) {
@@ -173,9 +177,10 @@ func TestAMemoryOnlyNodeDoesNotTakeAnEmptyBackupForItsNewest(t *testing.T) {
 	p.End(syscall.SIGTERM)
 
 	u.Shell("rm 'my shop/up.json'")
-	u.upWith("", "which has 1").End(syscall.SIGTERM)
+	u.Refused(u.Start(), 2, "/backups/ again")
+	u.upWith("--backup-to backups", "which has 1").End(syscall.SIGTERM)
 	u.Shell(`rm 'my shop/up.json'; sed -i -E 's/, backups: "[^"]*"//' 'my shop/node.yaml'`) // as below level 10
-	u.Refused(u.Start(), 2, "give --memory-only and --backup-to again")
+	u.Refused(u.Start(), 2, "give --memory-only and --backup-to FOLDER again")
 
 	u.Shell("rm 'my shop/backup.token'") // it now starts as the released nodes with recovery.mode none do
 	p = u.Up("--backup-to", "backups")
@@ -202,6 +207,21 @@ func TestTheStopOfAMemoryOnlyNodeWaitsForTheFolderThatItLoads(t *testing.T) {
 	u.upWith("", "which has 1")
 	u.resolves(ada, "")
 	u.Shell("cloakroom health" + asOperator)
+}
+
+func TestUpLeavesALinkedConfigurationAloneAndFollowsItsFlags(t *testing.T) {
+	u := longUpUser(t, testing.Short())
+	p := u.Up("--memory-only", "--backup-to", "backups")
+	u.deposit()
+	p.End(syscall.SIGTERM)
+	u.Shell(`mv 'my shop/node.yaml' 'my shop/managed.yaml'; ln -s managed.yaml 'my shop/node.yaml'`)
+
+	p = u.upWith("--backup-to second", "which has 1")
+	u.Await(p, "is a link")
+	p.End(syscall.SIGTERM)
+	u.upWith("--backup-to none", "STARTED WITHOUT PEOPLE")
+	u.Shell("test -L 'my shop/node.yaml'")
+	u.fails("cloakroom health"+asOperator, "restore what you can")
 }
 
 func TestMemoryOnlyIsRefusedForANodeWithLogsOnDisk(t *testing.T) {

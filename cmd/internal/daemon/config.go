@@ -181,6 +181,9 @@ func (s *server) reload() bool {
 		s.log.Error("the new configuration was not applied: correct it and send SIGHUP again", "error", err)
 		return false
 	}
+	if s.flags.MemoryOnly {
+		next.Recovery.Backups = s.running.Recovery.Backups // up writes that key, and does not use it
+	}
 	applied := true
 	taken, restart := s.running.Compare(next)
 	if s.certs != nil && next.TLSFiles() {

@@ -1,6 +1,7 @@
 package upcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -37,16 +38,16 @@ func checkMemoryOnly(folder *upFolder) error {
 		return err
 	}
 	_, namesMode := file.Given("recovery.mode")
-	logs, _ := os.ReadDir(filepath.Join(file.Node.Data, "shards"))
-	if !namesMode && file.Cluster.Advertise != "" && len(logs) == 0 {
+	if !namesMode && file.Cluster.Advertise != "" && !hasShardLogs(file) {
 		return nil // it has joined, and has the mode of its cluster, which the banner names
 	}
 	return cli.Usagef("--memory-only: the node in %s keeps people on its disk, and that cannot be changed: "+
 		"found another in a new folder, and move the people with `export` and `import`", folder.dir)
 }
 
-// replaceMissing stands in for a missing settingsFile, without which a memory-only node would start empty beside its backups.
-func (s *settings) replaceMissing(env *cli.Env, asked settings) error {
+// checkMissing refuses to start a memory-only node that has lost its settingsFile, unless the flags name its backups. The
+// node would start empty beside them, or save no more. It does not guess the folder, because this may be a copy of the node.
+func (s *settings) checkMissing(asked settings) error {
 	if _, err := os.Stat(s.folder.path(settingsFile)); !errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -54,23 +55,28 @@ func (s *settings) replaceMissing(env *cli.Env, asked settings) error {
 	if err != nil {
 		return nil // the folder is new, or a later step reports the fault
 	}
-	hasSavedBackups := file.Recovery.Mode == "none" && exists(s.folder.Token("backup"))
-	namesBackups := asked.loadsBackups() || asked.BackupTo == noBackups
-	switch {
-	case file.Recovery.Backups != "":
-		to, err := backupstore.ParseFolder(file.Recovery.Backups)
-		if err != nil {
-			return cli.Usagef("%s: %v", backupsKey, err)
-		}
-		s.MemoryOnly = true
-		s.BackupTo = to.String()
-		fmt.Fprintf(env.Err, "The folder has no %s, so --memory-only and --backup-to follow from %s in %s.\n", settingsFile, backupsKey, configFile)
-	case hasSavedBackups && !namesBackups:
-		return cli.Usagef("%s is missing, so this node would start without the people in its backups: give --memory-only and --backup-to again, as before",
-			s.folder.path(settingsFile))
+	hasKey := file.Recovery.Backups != ""
+	inMemory := (hasKey || file.Recovery.Mode == "none") && !hasShardLogs(file)
+	if !inMemory || !exists(s.folder.Token("backup")) {
+		return nil
 	}
-	return nil
+	s.MemoryOnly = hasKey
+	saysMode := hasKey || asked.MemoryOnly || asked.BackupTo == noBackups
+	if saysMode && asked.BackupTo != "" {
+		return nil
+	}
+	return cli.Usagef("%s is missing, and this node keeps people only in memory and in its backups: give --memory-only and --backup-to %s again",
+		s.folder.path(settingsFile), quote(cmp.Or(file.Recovery.Backups, "FOLDER")))
 }
+
+// hasShardLogs reports whether the node has put people on its disk.
+func hasShardLogs(file *nodefile.File) bool {
+	logs, _ := os.ReadDir(filepath.Join(file.Node.Data, "shards"))
+	return len(logs) > 0
+}
+
+// decidesBackups reports whether --backup-to, even as none, overrides recovery.backups.
+func (s *settings) decidesBackups() bool { return s.MemoryOnly && s.BackupTo != "" }
 
 func (s *settings) loadsBackups() bool { return s.MemoryOnly && s.savesBackups() }
 
@@ -95,7 +101,7 @@ func (s *settings) backupSource() (*backupload.Source, error) {
 // saveBackupsKey makes the configuration file of a memory-only node name the folder of --backup-to, so that `node run` loads
 // it too. It adds the key only if mayAdd is set, because a program that knows only level 9 would refuse the file.
 func (s *settings) saveBackupsKey(mayAdd bool) error {
-	if !s.MemoryOnly {
+	if !s.decidesBackups() {
 		return nil
 	}
 	file, text, err := s.folder.readConfig()
@@ -109,6 +115,9 @@ func (s *settings) saveBackupsKey(mayAdd bool) error {
 	mayWrite := mayAdd || file.Recovery.Backups != ""
 	if file.Recovery.Backups == want || !mayWrite {
 		return nil
+	}
+	if info, err := os.Lstat(s.folder.Config()); err == nil && (!info.Mode().IsRegular() || info.Mode()&0o200 == 0) {
+		return fmt.Errorf("%s is a link, or read-only", s.folder.Config())
 	}
 	if text, err = editConfig(text, map[string]string{backupsKey: want}); err != nil {
 		return err

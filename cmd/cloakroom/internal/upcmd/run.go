@@ -56,11 +56,7 @@ func (r *runner) prepare(ctx context.Context, config []byte) error {
 	r.job.first = r.banner.Restored || r.banner.Example != nil
 	r.banner.HasShare = exists(s.folder.Share())
 	r.banner.HasShareCommand = len(f.shareCommands) > 0
-	if err := s.prepare(r.env); err != nil {
-		return err
-	}
-	isNewCluster := r.banner.Example != nil // so it has the highest level
-	return s.saveBackupsKey(isNewCluster)
+	return s.prepare(r.env)
 }
 
 // run runs the node and its backup job until ctx ends.
@@ -90,7 +86,9 @@ func (r *runner) prepareStop() error {
 	if r.node == nil || !r.settings.loadsBackups() {
 		return nil
 	}
-	r.addBackupsKey() // the level may have been raised since the start
+	if !r.hasLoaderLevel { // it may have been raised since the start
+		r.addBackupsKey()
+	}
 	if !r.node.MemoryOnly() || !r.node.OnlyMember() {
 		return nil
 	}
@@ -101,7 +99,7 @@ func (r *runner) prepareStop() error {
 func (r *runner) addBackupsKey() {
 	r.hasLoaderLevel = feature.Level(r.node.Level()).BackupLoader()
 	if err := r.settings.saveBackupsKey(r.hasLoaderLevel); err != nil {
-		backupcmd.Warner(r.env)(backupsKey + " cannot be saved, so only `up` loads the backups: " + cli.ErrorText(err))
+		backupcmd.Warner(r.env)(backupsKey + " was not changed to follow --backup-to, which matters only if you start this node with `node run`: " + cli.ErrorText(err))
 	}
 }
 
@@ -129,6 +127,9 @@ func (r *runner) options() daemon.Options {
 	o.Adjust = func(file *nodefile.File) error {
 		if hasNoShare && f.joinToken == "" {
 			fmt.Fprintf(r.env.Err, "The folder has no share. To start with your copy, add --share-file. Unless other nodes have the keys, this one waits for: cloakroom unseal --addr %s\n", connect.LocalAddress(file.Operator.Listen))
+		}
+		if s.decidesBackups() {
+			file.Recovery.Backups = ""
 		}
 		f.warnOfOpenPorts(r.env, file)
 		return f.adjust(r.env, file)

@@ -148,7 +148,7 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	if err != nil {
 		return err
 	}
-	if err := saved.replaceMissing(env, f.settings); err != nil {
+	if err := saved.checkMissing(f.settings); err != nil {
 		return err
 	}
 	if founded, _ := folder.Founded(); founded && f.settings.MemoryOnly && !saved.MemoryOnly { // a later step reports an error
