@@ -237,9 +237,10 @@ const shardStartTimeout = 20 * time.Second
 const shardProbeTimeout = 4 * time.Second
 
 // waitsForOperator reports whether a shard on disk has lost the logs of too many voters to elect a leader, so that an operator
-// must recover it. A shard in memory needs no operator, since it may still restart empty by itself.
+// must recover it. A shard in memory needs one only if its backups cannot be loaded. Otherwise it restarts by itself.
 func (c *Cluster) waitsForOperator(view *directory.View, s *groups.Shard) bool {
-	return view.StoresOnDisk(s.ID) && c.bootstrap.Recoverer.CannotElect(view, &view.Shards[s.ShardID])
+	cannotLoad := view.LoadsBackups() && (view.Loader.Failure != "" || !view.LoaderIsMember())
+	return (view.StoresOnDisk(s.ID) || cannotLoad) && c.bootstrap.Recoverer.CannotElect(view, &view.Shards[s.ShardID])
 }
 
 // awaitShards returns when every shard either has a leader that answers, or has lost too many

@@ -1,20 +1,27 @@
 package node_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"filippo.io/age"
+
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node"
+	"cloakroom/node/operator"
 )
 
 // memoryCluster keeps its people only in memory. n1 loads them from disk.
@@ -138,6 +145,68 @@ func TestLostShardsWaitForTheirBackupsAndForAnotherLoader(t *testing.T) {
 		wantWaiting(s.nodes["n2"], "recovery.backups of another node")
 		s.disk.setAway(false)
 		s.wantPeople(s.restart(s.nodes["n2"], s.disk.loadAt("n2")), len(s.people))
+	})
+}
+
+func TestSeveralNodesLoadNoOldCopyOfTheirBackupsUnlessTold(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it restarts three nodes")
+	}
+	bubble(t, func(t *testing.T) {
+		s := newMemoryCluster(t, 3, 1)
+		s.add(s.testNode, 2)
+		s.save()
+		s.powerCut("n1", func() error {
+			s.disk.backups = s.disk.backups[:1]
+			return nil
+		})
+		s.pause(30 * time.Second)
+		if l := s.node.DirectoryView().Loader; !strings.Contains(l.Failure, "cloakroom backup forget /backups/") {
+			t.Fatalf("got %+v, want a failure with the way on", l)
+		}
+		s.must(s.node.Backups().ReportStore(t.Context(), sysapi.BackupStore{Name: "/backups/"}))
+		s.wantPeople(s.testNode, len(s.people)-2)
+	})
+}
+
+func TestNewKeysLeaveAMemoryOnlyNodeABackupThatItCanLoad(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newMemoryCluster(t, 1, 1)
+		s.add(s.testNode, 1)
+		s.save()
+		s.kill("n1")
+		stopped := make(chan []byte, 1)
+		s.reconfigure("n1", func(cfg *node.Config) { cfg.Restart = func(order []byte) { stopped <- order } })
+		s.startSealed()
+		identity := must[*age.X25519Identity](t)(age.GenerateX25519Identity())
+		plan := func(from saved) (string, operator.RecoveryProgress) {
+			path := filepath.Join(t.TempDir(), "from.tar")
+			s.must(os.WriteFile(path, from.data, 0o600))
+			return s.planRecovery(operator.RecoveryOrder{From: path, NewKeys: &sysapi.Recipients{Custodians: []string{identity.Recipient().String()}}})
+		}
+		if _, p := plan(s.disk.backups[0]); !strings.Contains(p.Error, "is newer than") {
+			t.Fatalf("new keys from an older backup: got %+v", p)
+		}
+		ticket, p := plan(s.disk.backups[1])
+		must[operator.RecoveryProgress](t)(s.node.Operators().FollowRecovery(ticket, true))
+		<-stopped
+		at := slices.IndexFunc(p.Plan.NewKeys.Files, func(f sysapi.Delivery) bool { return f.Name == "custodian-1.share.age" })
+		share := must[[]byte](t)(io.ReadAll(must[io.Reader](t)(age.Decrypt(bytes.NewReader(p.Plan.NewKeys.Files[at].Data), identity))))
+		for range 2 {
+			s.kill("n1")
+			s.startSealed()
+			_, err := s.node.Membership().Unseal(t.Context(), share)
+			s.must(err)
+			s.waitReady()
+			if s.node.DirectoryView().Backup == nil {
+				t.Fatal("the rotation need not keep the key of the only backup")
+			}
+			s.pause(time.Minute) // for that rotation
+			s.must(s.prepareStop(nil))
+		}
+		if got := s.node.Subjects(); got != len(s.people) {
+			t.Errorf("got %d people, want %d", got, len(s.people))
+		}
 	})
 }
 
@@ -276,7 +345,7 @@ func TestALoneStartThatTookNoWriteIsNoCrash(t *testing.T) {
 
 		for range 2 { // no job saves the loaded shards again
 			s.powerCut("n1")
-			if s.node.HasLoss() {
+			if len(s.node.Losses()) > 0 {
 				t.Fatal("the start reports a loss")
 			}
 			s.pause(5 * time.Second) // the leaders set their shards' level and time
@@ -284,7 +353,7 @@ func TestALoneStartThatTookNoWriteIsNoCrash(t *testing.T) {
 		}
 		s.powerCut("n1")
 		s.powerCut("n1")
-		if !s.node.HasLoss() {
+		if len(s.node.Losses()) == 0 {
 			t.Error("the crash of a ready node is no loss")
 		}
 	})

@@ -5,3 +5,6 @@ const LeastRoom = MinFreeSpace
 
 // Deprecated: use [Node.CheckReady].
 func (n *Node) Able() error { return n.CheckReady() }
+
+// Deprecated: use [Node.Losses].
+func (n *Node) HasLoss() bool { return len(n.Losses()) > 0 }

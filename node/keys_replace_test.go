@@ -30,8 +30,13 @@ import (
 // planNewKeys gives the old shares for new keys, and returns the ticket and the outcome of the planning.
 func (l *testCluster) planNewKeys(to *sysapi.Recipients) (ticket string, p operator.RecoveryProgress) {
 	l.t.Helper()
+	return l.planRecovery(operator.RecoveryOrder{NewKeys: to})
+}
+
+func (l *testCluster) planRecovery(order operator.RecoveryOrder) (ticket string, p operator.RecoveryProgress) {
+	l.t.Helper()
 	for k := range 2 {
-		given, err := l.node.Operators().OrderRecovery(l.t.Context(), operator.RecoveryOrder{NewKeys: to}, l.share(k))
+		given, err := l.node.Operators().OrderRecovery(l.t.Context(), order, l.share(k))
 		l.must(err)
 		ticket = given.Ticket
 	}

@@ -29,6 +29,9 @@ func (n *Node) stageNewKeys(ctx context.Context, from cluster.Recovery, to *sysa
 	if err := before.Install(old, false); err != nil {
 		return nil, nil, err
 	}
+	if err := n.checkNewestIsUsed(ctx, from); err != nil {
+		return nil, nil, err
+	}
 	copies, err := n.readCopies(ctx, from, before)
 	if err != nil {
 		return nil, nil, err

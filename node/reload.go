@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -111,7 +112,8 @@ func (n *Node) startLoader(ctx context.Context) error {
 // reload gives the lost shards the states in the backup that Config.FindBackup returns, or else restarts them empty.
 func (n *Node) reload(ctx context.Context) error {
 	view := n.cluster.Directory()
-	saved := n.hasFoundBackup(view) || view.Backup != nil && !n.cfg.BackupsWereOff
+	savedAnywhere := view.Backup != nil && !n.cfg.BackupsWereOff
+	saved := hasFoundBackup(view) || savedAnywhere
 	stored, err := n.cfg.FindBackup(ctx, BackupQuery{Fingerprint: n.ClusterFingerprint(), Saved: saved, Loading: true})
 	if err != nil {
 		return fmt.Errorf("load the people: %w", err)
@@ -122,6 +124,9 @@ func (n *Node) reload(ctx context.Context) error {
 	a, err := n.checkStored(stored, view)
 	if err != nil {
 		return fmt.Errorf("load the people: %w; to use an older backup, move this one out of its folder", err)
+	}
+	if err := n.checkNoneIsNewer(a, view); err != nil {
+		return fmt.Errorf("load the people: %w", err)
 	}
 	n.loader.loaded.Store(&loadedBackup{stored, a})
 	target := fmt.Sprintf("backup %x", a.Hash[:])
@@ -137,9 +142,26 @@ func (n *Node) reload(ctx context.Context) error {
 	return errors.Join(err, n.local.RecordOwn("recover", target, problem.Outcome(err)))
 }
 
-// hasFoundBackup reports whether the directory knows that this node's folder has had a backup.
-func (n *Node) hasFoundBackup(view *directory.View) bool {
-	return view.IsLoader(n.cfg.Name) && view.Loader.Backup != nil
+// checkNoneIsNewer returns an error if the loader has seen a newer backup than a, as when an old copy of the folder is
+// mounted. Several nodes report a loss after every stop, so nobody would notice. A cluster's only node reports one only then.
+func (n *Node) checkNoneIsNewer(a *backup.Archive, view *directory.View) error {
+	l := view.Loader
+	if n.OnlyMember() || l == nil || l.Backup == nil {
+		return nil
+	}
+	if cmp.Or(cmp.Compare(a.Began, l.Backup.Began), cmp.Compare(a.Created, l.Backup.At)) >= 0 {
+		return nil
+	}
+	return fmt.Errorf("%s lacks the backup of %s, and has only older ones: mount the disk that has it, or copy it there; "+
+		"only if it is lost or damaged, run `cloakroom backup forget %s`, which gives up the writes after %s",
+		n.cfg.BackupFolder, formatMillis(l.Backup.At), l.Folder, formatMillis(a.Created))
+}
+
+func formatMillis(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
+
+// hasFoundBackup reports whether the directory knows that a loader's folder has had a backup.
+func hasFoundBackup(view *directory.View) bool {
+	return view.Loader != nil && view.Loader.Backup != nil
 }
 
 // isComplete reports whether the node has noted at its last stop that a has every write.
@@ -187,29 +209,3 @@ func (n *Node) checkHistory(a *backup.Archive, view *directory.View) error {
 	}
 	return nil
 }
-
-// storeOnlyCopy saves the backup that `recover --new-keys` has staged where the next start looks for one. The end of the
-// restore deletes it from the node's folder, and no other backup has the new keys.
-func (n *Node) storeOnlyCopy(ctx context.Context) error {
-	if n.cfg.StoreBackup == nil || !n.MemoryOnly() || !n.folder.RestoreHasOnlyCopy() {
-		return nil
-	}
-	a := n.restoring.People
-	err := n.cfg.StoreBackup(ctx, backup.FileName(a.Header), func(w io.Writer) error {
-		file, err := n.folder.FS().Open(a.Name)
-		if err != nil {
-			return err
-		}
-		defer file.Close()
-		_, err = io.Copy(w, io.NewSectionReader(file, 0, a.Size))
-		return err
-	})
-	if err != nil {
-		return fmt.Errorf("save the only backup under the new keys to %s: %w; mount that disk, and start the node again", n.cfg.BackupFolder, err)
-	}
-	n.loader.storedOnlyCopy.Store(true)
-	return nil
-}
-
-// StoredOnlyCopy reports whether this run of a memory-only node has begun with new keys.
-func (n *Node) StoredOnlyCopy() bool { return n.loader.storedOnlyCopy.Load() }

@@ -40,6 +40,8 @@ func (n *Node) AwaitBackup(ctx context.Context, save func(context.Context)) erro
 		return unsavedError(saved, len(effect.LastCopy), len(n.cluster.Directory().Shards))
 	case len(effect.Unsaved) > 0 && effect.TakesMajority:
 		n.cfg.Logger.Warn("no backup has the latest writes: keep the other nodes running, and start this one again")
+	case len(effect.Unsaved) == 0 && saved.At != 0 && !effect.CanBackUp:
+		n.cfg.Logger.Warn("no further backup can be taken, and none is needed: the last one has every write of this node")
 	case len(effect.Unsaved) == 0 && saved.At != 0 && n.OnlyMember():
 		n.noteComplete(context.WithoutCancel(ctx), saved.Hash)
 	}
@@ -53,6 +55,9 @@ func (n *Node) waitForBackup(ctx context.Context, save func(context.Context)) (d
 	for {
 		saved := n.nextLoad(context.WithoutCancel(ctx))
 		effect := n.cluster.StopEffect(context.WithoutCancel(ctx), saved.Indexes)
+		if len(saved.Indexes) > 0 && n.cluster.Directory().AwaitsAcceptance() {
+			effect.Unsaved, effect.LastCopy = nil, nil // such a cluster stores no value, and only rewraps its records
+		}
 		answered := requested > 0 && saved.Began >= requested
 		hasAll := len(effect.Unsaved) == 0 && (effect.HoldsAll || answered)
 		newWritesGoOn := answered && effect.OthersStay // so no backup would ever have all
@@ -86,7 +91,8 @@ func (n *Node) shouldWait(effect cluster.StopEffect, hasOwnJob bool) bool {
 	}
 	// Without the loader, no node learns of a further backup. Its own job has saved a last one already.
 	hasJob := slices.ContainsFunc(view.BackupStores, func(s directory.BackupStore) bool { return s.EverySec > 0 })
-	return effect.CanBackUp && (effect.TakesMajority || hasJob && !hasOwnJob)
+	awaitsOtherJob := hasJob && !hasOwnJob
+	return effect.CanBackUp && (effect.TakesMajority || awaitsOtherJob)
 }
 
 // nextLoad returns the backup that the next start would load, or the zero value.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -32,7 +33,8 @@ func (n *Node) watchBackups(ctx context.Context) {
 	pause := lostCheckInterval
 	for {
 		changed := n.cluster.ViewChanged()
-		view, now := n.cluster.Directory(), n.cfg.Uptime()
+		view := n.cluster.Directory()
+		now := n.cfg.Uptime()
 		var err error
 		switch {
 		case !view.Features().BackupLoader() || view.Restoring() || now < nextLoad:
@@ -88,7 +90,7 @@ func (n *Node) checkBackups(ctx context.Context, mustExist bool) (*directory.Bac
 
 // findLoadable describes the backup that this node would load now. It reads only the backup's beginning and end.
 func (n *Node) findLoadable(ctx context.Context, mustExist bool) (*directory.Backup, error) {
-	saved := mustExist || n.hasFoundBackup(n.cluster.Directory())
+	saved := mustExist || hasFoundBackup(n.cluster.Directory())
 	stored, err := n.cfg.FindBackup(ctx, BackupQuery{Fingerprint: n.ClusterFingerprint(), Saved: saved})
 	if err != nil || stored == nil {
 		return nil, err
@@ -98,10 +100,10 @@ func (n *Node) findLoadable(ctx context.Context, mustExist bool) (*directory.Bac
 		return nil, err
 	}
 	view := n.cluster.Directory()
-	if err := n.checkHistory(a, view); err != nil {
+	if err := cmp.Or(n.checkHistory(a, view), n.checkNoneIsNewer(a, view)); err != nil {
 		return nil, err
 	}
-	found := &directory.Backup{At: a.Created, Began: a.Began, Hash: a.Hash, KeyringVersion: a.KeyringVersion, Epoch: a.Highest}
+	found := new(describeBackup(a))
 	if n.isOfPresentHistory(a, view) {
 		found.Indexes = []uint64{a.Index}
 		for _, position := range a.Positions() {
@@ -112,6 +114,10 @@ func (n *Node) findLoadable(ctx context.Context, mustExist bool) (*directory.Bac
 		return found, fmt.Errorf("%s has more people than fit into the memory of %s, which must load all shards: raise its memory.limit", a.Name, n.cfg.Name)
 	}
 	return found, nil
+}
+
+func describeBackup(a *backup.Archive) directory.Backup {
+	return directory.Backup{At: a.Created, Began: a.Began, Hash: a.Hash, KeyringVersion: a.KeyringVersion, Epoch: a.Highest}
 }
 
 // isOfPresentHistory reports whether the log indexes in a can be compared with those of the shards.
@@ -147,11 +153,14 @@ func (n *Node) reportBackups(ctx context.Context, found *directory.Backup, failu
 	return n.setLoader(ctx, report)
 }
 
-// loaderRecord returns this node's record in the directory, or a new one.
+// loaderRecord returns this node's record in the directory, or a new one that keeps the last loader's backup.
 func (n *Node) loaderRecord() directory.Loader {
 	record := directory.Loader{Node: n.cfg.Name}
-	if view := n.cluster.Directory(); view.IsLoader(n.cfg.Name) {
+	switch view := n.cluster.Directory(); {
+	case view.IsLoader(n.cfg.Name):
 		record = *view.Loader
+	case view.Loader != nil:
+		record.Backup = view.Loader.Backup
 	}
 	record.Folder = n.cfg.BackupFolder
 	return record

@@ -52,6 +52,7 @@ func putBackupStore(next *View, s *BackupStore) Result {
 		len(s.Failure) > MaxFailureBytes || len(s.By) > 128 || len(s.Predecessor) > 128:
 		return invalid("the report on the backups lacks a name or a maximum age, or is too long")
 	case s.ID == "":
+		next.forgetLoaderBackup(s.Name)
 	case slices.ContainsFunc(next.BackupStores, func(o BackupStore) bool { return reflect.DeepEqual(o, *s) }):
 		return already()
 	case hasNoRoom(others, s.MaxAgeSec > 0):

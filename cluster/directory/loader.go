@@ -41,6 +41,15 @@ func setLoader(next *View, cmd *SetLoader) Result {
 	return Result{}
 }
 
+// forgetLoaderBackup lets the loader take an older backup than the one that it has last found in that folder.
+func (v *View) forgetLoaderBackup(folder string) {
+	if v.Loader != nil && v.Loader.Folder == folder {
+		loader := *v.Loader
+		loader.Backup = nil
+		v.Loader = &loader
+	}
+}
+
 // IsLoader reports whether [View.Loader] names the node.
 func (v *View) IsLoader(node string) bool { return v.Loader != nil && v.Loader.Node == node }
 

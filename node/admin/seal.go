@@ -31,7 +31,7 @@ func (s Seals) Seal(ctx context.Context, caller string, destroyData bool) (*sysa
 	case s.cfg.Folder == nil:
 		return nil, cloakroom.Because(cloakroom.ErrState, "this node keeps nothing on disk, so nobody could unseal it: stop it instead")
 	case s.cfg.Cluster.Known().Settings.RecoveryMode != directory.Continuous && !destroyData:
-		return nil, cloakroom.Because(cloakroom.ErrState, "recovery.mode is none, so a seal destroys all stored data. If you want that, add --destroy-data")
+		return nil, cloakroom.Because(cloakroom.ErrState, "recovery.mode is none, so a seal destroys all stored data that no backup has. If you want that, add --destroy-data")
 	}
 	return s.cfg.Sealer.Seal(ctx, caller)
 }

@@ -19,6 +19,9 @@ func (s *Saver) ReportStore(ctx context.Context, report sysapi.BackupStore) erro
 	for _, known := range view.BackupStores {
 		names = append(names, known.Name)
 	}
+	if l := view.Loader; l != nil && l.Backup != nil && !slices.Contains(names, l.Folder) { // a job may know it by another path
+		names = append(names, l.Folder)
+	}
 	switch {
 	case !view.Features().BackupReports():
 		return cloakroom.Because(cloakroom.ErrState,
