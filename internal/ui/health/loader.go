@@ -102,6 +102,8 @@ func (c *Cluster) loaderAdvice() string {
 	switch l := c.Loader; {
 	case l.Removed:
 		return moveLoader
+	case c.loaderIsDown() && len(l.Waiting) == 0 && slices.Contains(c.assess("").Start, l.Node):
+		return "start " + l.Node + ", and unseal it if it asks" // a shard needs it for its majority
 	case c.loaderIsDown():
 		return "start " + l.Node + ", and unseal it if it asks; if it is gone for good, " + moveLoader +
 			", and run `cloakroom nodes remove " + l.Node + " --dead`"

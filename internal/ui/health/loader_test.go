@@ -1,6 +1,8 @@
 package health
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"cloakroom/internal/sysapi"
@@ -22,4 +24,16 @@ func TestALoaderThatCannotLoadIsAProblemOnceShardsWait(t *testing.T) {
 	c.Shards[0].Majority = false
 	c.Loader.Waiting = []int{0}
 	check(t, "a shard that waits", c.Judge(), "awaits-backup/")
+}
+
+func TestNoAdviceRemovesALoaderThatAShardNeedsForItsMajority(t *testing.T) {
+	c := fiveNodes()
+	c.Loader = &sysapi.Loader{Node: "n4"}
+	c.cutPower("n4", "n5")
+	r := c.Judge()
+	for _, f := range slices.Concat(r.Problems, r.Warnings) {
+		if strings.Contains(f.Action, "--dead") {
+			t.Errorf("got %s", f)
+		}
+	}
 }
