@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -109,6 +110,7 @@ func (d *backupDisk) store(_ context.Context, _ string, write func(io.Writer) er
 		return errDiskAway
 	}
 	d.backups = append(d.backups, saved{a, file.Bytes()})
+	slices.SortStableFunc(d.backups, func(a, b saved) int { return cmp.Compare(a.Created, b.Created) })
 	return nil
 }
 

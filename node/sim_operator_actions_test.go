@@ -31,6 +31,8 @@ type obedientOperator struct {
 	lossSeen time.Time           // when health first advised accepting the present loss
 	rejoined time.Time           // when a node last got a token for its old folder
 	lastSaid string
+
+	whenWell func(at *siteMachine) // called after each report without a problem; may be nil
 }
 
 // message is a finding of health, or an exit message.
@@ -59,9 +61,9 @@ func newObedientOperator(s *site, app *application, checks *lossChecks) *obedien
 	return o
 }
 
-// formCluster joins nodes until there are five.
+// formCluster joins nodes until the cluster has its size.
 func (o *obedientOperator) formCluster() {
-	for len(o.machines) < siteNodes {
+	for len(o.machines) < o.size {
 		m := o.addMachine()
 		o.startWithToken(m)
 		await(o.t, m.name+" is ready", m.ready)
@@ -89,7 +91,7 @@ func (o *obedientOperator) step() (well bool) {
 	}
 	findings := o.askHealth(0)
 	if len(findings) == 0 {
-		findings = o.askHealth(siteNodes)
+		findings = o.askHealth(uint(o.size))
 	}
 	exits := o.exitMessages()
 	if o.followFirst(findings) || o.followFirst(exits) {
@@ -181,6 +183,9 @@ func (o *obedientOperator) healthAt(m *siteMachine, nodes uint) (messages []mess
 	if result.Cluster != nil && result.Cluster.Directory.Majority {
 		o.checks.checkAdvice(result.Cluster, result.Report)
 		o.readNodeList(result.Cluster.List)
+	}
+	if len(result.Report.Problems) == 0 && o.whenWell != nil {
+		o.whenWell(m)
 	}
 	return messagesOf(m, result.Report), result.Cluster != nil
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"cloakroom/node"
 )
 
 // way is one part of a piece of advice. Its function returns what the operator does, or nil if that way is not open now.
@@ -38,6 +40,7 @@ var ways = []way{
 	// Nodes that wait.
 	{"custodians must run `cloakroom unseal`", unsealIt},
 	{"running nodes give it the keys", nil},
+	{"run `cloakroom nodes admit … FINGERPRINT` at another node, with the fingerprint from the log of …", admitIt},
 	{"if most nodes have stopped, run `cloakroom unseal`", nil},
 	{"it needs an unseal only if all other nodes are stopped or sealed", unsealIfNobodyHasKeys},
 	{"if `cloakroom nodes list` at a running node shows … as removed, stop it, or start it with a new join token", stopIfRemoved},
@@ -65,6 +68,7 @@ var ways = []way{
 	{"run `cloakroom backup save FILE` with its own --addr …", nil},
 	{"synchronize them", nil}, // for a moment after a recovery, a lone node doubts its clock
 	{"repair that", nil},
+	{"make room in the node.data of …, or repair that disk", nil},
 	{"the node then starts the replica again within about a minute", nil},
 
 	// Drains.
@@ -104,13 +108,14 @@ var ways = []way{
 // understand splits the advice of a message into its ways, in their order. It fails the test if one is unknown.
 func (o *obedientOperator) understand(m message) (found []way) {
 	action := strings.ReplaceAll(m.Action, "can come back, ", "can come back; ") // that condition governs all that follows
+	known := slices.Concat(ways, memoryWays)
 	for part := range strings.SplitSeq(action, "; ") {
 		part = strings.TrimPrefix(part, "otherwise ")
-		i := slices.IndexFunc(ways, func(w way) bool { return w.matches(part) })
+		i := slices.IndexFunc(known, func(w way) bool { return w.matches(part) })
 		if i < 0 {
 			o.t.Fatalf("the operator does not understand %q, where %s says: %s", part, m.from, m.String())
 		}
-		found = append(found, way{part, ways[i].follow})
+		found = append(found, way{part, known[i].follow})
 	}
 	return found
 }
@@ -178,7 +183,7 @@ func joinOneMore(o *obedientOperator, _ message) func() {
 		return start
 	}
 	unread := slices.ContainsFunc(o.machines, (*siteMachine).exited)
-	return when(len(o.members()) < siteNodes && !unread, func() {
+	return when(len(o.members()) < o.size && !unread, func() {
 		if len(spare) == 0 {
 			spare = append(spare, o.addMachine())
 			o.removed[spare[0].name] = true
@@ -189,17 +194,18 @@ func joinOneMore(o *obedientOperator, _ message) func() {
 
 func unsealIt(o *obedientOperator, m message) func() { return func() { o.unseal(o.it(m)) } }
 
+func admitIt(o *obedientOperator, m message) func() {
+	withKeys := slices.DeleteFunc(o.members(), func(other *siteMachine) bool { return !other.runs() || other.run.node.Stage() < node.Starting })
+	return when(o.it(m).runs() && len(withKeys) > 0, func() { o.admit(o.it(m), withKeys[o.rand.IntN(len(withKeys))]) })
+}
+
 func unsealIfNobodyHasKeys(o *obedientOperator, m message) func() {
 	unsealed := slices.ContainsFunc(o.members(), func(other *siteMachine) bool { return other.runs() && !o.isSealed(other) })
 	return when(!unsealed && !o.removed[m.from.name], unsealIt(o, m))
 }
 
 func removeIfGone(o *obedientOperator, m message) func() {
-	return when(o.isGone(o.it(m)), func() {
-		if o.remove(o.it(m), m.from, true) {
-			o.followed[didRemove]++
-		}
-	})
+	return when(o.isGone(o.it(m)), func() { o.removeDead(o.it(m), m.from) })
 }
 
 func removeDrained(o *obedientOperator, m message) func() {

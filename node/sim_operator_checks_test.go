@@ -11,6 +11,7 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cluster/disk/disktest"
+	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/ui/health"
 	"cloakroom/node"
@@ -39,7 +40,7 @@ type destruction struct {
 type acceptance struct {
 	at      time.Time
 	disks   diskImages
-	shards  []int
+	losses  []client.Loss
 	report  health.Report
 	givenUp map[string]bool // the machines for which the operator had stopped waiting
 }
@@ -59,15 +60,15 @@ func (c *lossChecks) beforeDestruction(m *siteMachine) {
 	c.destructions = append(c.destructions, destruction{c.images(), m.name})
 }
 
-func (c *lossChecks) beforeAcceptance(shards []int, report health.Report, givenUp map[string]bool) {
-	c.acceptances = append(c.acceptances, acceptance{time.Now(), c.images(), shards, report, maps.Clone(givenUp)})
+func (c *lossChecks) beforeAcceptance(losses []client.Loss, report health.Report, givenUp map[string]bool) {
+	c.acceptances = append(c.acceptances, acceptance{time.Now(), c.images(), losses, report, maps.Clone(givenUp)})
 }
 
 // checkAdvice compares a report with the status from which it was made. No finding may advise removing a node that has a vote
-// in a shard without a majority, or wiping a disk while a shard lacks voters.
+// in a shard without a majority, or wiping a disk while a shard lacks voters. Only shards that wait for a backup need such a removal.
 func (c *lossChecks) checkAdvice(status *health.Cluster, report health.Report) {
 	for _, f := range slices.Concat(report.Problems, report.Warnings) {
-		removes := strings.Contains(f.Action, "nodes remove "+f.Node+" --dead")
+		removes := strings.Contains(f.Action, "nodes remove "+f.Node+" --dead") && !f.Is(healthcode.AwaitsBackup)
 		wipes := f.Code == "unwiped" && !strings.HasPrefix(f.Action, "keep it")
 		for _, shard := range status.Shards {
 			voters := votingMembers(status, shard)
@@ -140,7 +141,7 @@ func (c *lossChecks) checkPeople() {
 // judgeLoss says why a person must not be missing, or returns "".
 func (c *lossChecks) judgeLoss(reader *node.Node, person *ackedPerson) string {
 	shard := int(reader.ShardOf(person.id.String()))
-	first := slices.IndexFunc(c.acceptances, func(a acceptance) bool { return a.at.After(person.seen) && slices.Contains(a.shards, shard) })
+	first := slices.IndexFunc(c.acceptances, func(a acceptance) bool { return a.at.After(person.seen) && a.lossOf(shard) != nil })
 	if first < 0 {
 		return fmt.Sprintf("nobody has accepted a loss of shard %d since they were last seen", shard)
 	}
@@ -182,6 +183,15 @@ func (images diskImages) copiesOf(reader *node.Node, person *ackedPerson) (copie
 		}
 	}
 	return copies
+}
+
+// lossOf returns the accepted loss of a shard, or nil.
+func (a acceptance) lossOf(shard int) *client.Loss {
+	i := slices.IndexFunc(a.losses, func(l client.Loss) bool { return l.Shard == shard })
+	if i < 0 {
+		return nil
+	}
+	return &a.losses[i]
 }
 
 // names reports whether health told the operator to keep these files.

@@ -92,6 +92,13 @@ func (o *obedientOperator) unseal(m *siteMachine) {
 	o.followed[didUnseal]++
 }
 
+func (o *obedientOperator) admit(m, at *siteMachine) {
+	fingerprint := m.run.node.Fingerprint()
+	o.command(fmt.Sprintf("nodes admit %s at %s", m, at), func(ctx context.Context) error {
+		return at.probe.Operator.AdmitNode(ctx, m.name, fingerprint)
+	})
+}
+
 func (o *obedientOperator) drain(m, at *siteMachine) {
 	o.command("nodes drain "+m.name, func(ctx context.Context) error { return at.probe.Operator.DrainNode(ctx, m.name, false, false) })
 }
@@ -107,6 +114,12 @@ func (o *obedientOperator) remove(m, at *siteMachine, dead bool) bool {
 		o.removed[m.name] = true
 	}
 	return removed
+}
+
+func (o *obedientOperator) removeDead(m, at *siteMachine) {
+	if o.remove(m, at, true) {
+		o.followed[didRemove]++
+	}
 }
 
 // removeSilent is a clean-up job that follows no advice.
@@ -170,8 +183,9 @@ func (m *siteMachine) movedFolders() (dirs []string) {
 // acceptLoss does what `shards accept-loss --yes` does.
 func (o *obedientOperator) acceptLoss(m message) {
 	var shards []int
-	o.command("shards accept-loss at "+m.from.name, func(ctx context.Context) error {
-		losses, err := m.from.probe.Operator.Losses(ctx)
+	var losses []client.Loss
+	o.command("shards accept-loss at "+m.from.name, func(ctx context.Context) (err error) {
+		losses, err = m.from.probe.Operator.Losses(ctx)
 		for _, loss := range losses {
 			shards = append(shards, loss.Shard)
 		}
@@ -183,7 +197,7 @@ func (o *obedientOperator) acceptLoss(m message) {
 	if slices.ContainsFunc(m.report.Warnings, func(f health.Finding) bool { return f.Code == "set-aside" }) {
 		o.followed[didSetAside]++
 	}
-	o.checks.beforeAcceptance(shards, m.report, o.givenUp)
+	o.checks.beforeAcceptance(losses, m.report, o.givenUp)
 	accepted := o.command(fmt.Sprint("yes, for the shards ", shards), func(ctx context.Context) error {
 		_, err := m.from.probe.Operator.AcceptLoss(ctx, shards...)
 		return err

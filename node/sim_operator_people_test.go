@@ -27,11 +27,15 @@ type application struct {
 
 // ackedPerson is a person whose deposit was acknowledged.
 type ackedPerson struct {
-	id      cloakroom.Pseudonym
-	seen    time.Time // the start of the latest call that stored or showed the person
-	leaving bool      // the application has asked for the erasure
-	erased  time.Time // when that was acknowledged
+	id          cloakroom.Pseudonym
+	sent, acked time.Time // when the deposit began and ended
+	seen        time.Time // the start of the latest call that stored or showed the person
+	leaving     bool      // the application has asked for the erasure
+	erased      time.Time // when that was acknowledged
 }
+
+// siteName is everybody's name. It is too long to appear in a file by chance.
+const siteName = "Ada Lovelace"
 
 var nameQuery = client.Query{Fields: []string{"display_name"}, Level: cloakroom.Linearizable}
 
@@ -86,13 +90,13 @@ func (a *application) send(call func(context.Context, *client.Client)) {
 
 func (a *application) deposit(ctx context.Context, api *client.Client) {
 	began := time.Now()
-	d, err := api.Deposit(ctx, client.Subject{Fields: client.Fields{"display_name": client.Text("Ada")}})
+	d, err := api.Deposit(ctx, client.Subject{Fields: client.Fields{"display_name": client.Text(siteName)}})
 	if err != nil {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.people = append(a.people, &ackedPerson{id: d.ID, seen: began})
+	a.people = append(a.people, &ackedPerson{id: d.ID, sent: began, acked: time.Now(), seen: began})
 }
 
 // chooseLeaver returns a person whose erasure is to be repeated or, while few of those wait, a random one.
@@ -133,6 +137,20 @@ func (a *application) everybody() []*ackedPerson {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.Clone(a.people)
+}
+
+// lookAt returns a copy of a person, which calls do not change.
+func (a *application) lookAt(person *ackedPerson) ackedPerson {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return *person
+}
+
+// forget drops a person who is lost.
+func (a *application) forget(person *ackedPerson) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.people = slices.DeleteFunc(a.people, func(c *ackedPerson) bool { return c == person })
 }
 
 // read resolves everybody, and fails the test if an erased person is among the answers.

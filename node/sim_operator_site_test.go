@@ -41,6 +41,8 @@ const (
 type site struct {
 	t        *testing.T
 	seed     uint64
+	size     int          // the number of nodes that the cluster should have
+	backups  *siteBackups // nil unless the cluster keeps people only in memory
 	began    time.Time
 	net      *simnet.Net
 	office   *http.Transport // from the machine of the operator and the application
@@ -66,6 +68,7 @@ type siteMachine struct {
 	disk      *disktest.FS
 	offSince  time.Time // zero while it has power
 	neverBack bool      // it has lost its power for good, which the operator cannot know
+	loads     bool      // its configuration has recovery.backups
 	token     []byte    // the join token file
 	run       *siteRun  // the latest since the power came; may be nil
 	resume    func()    // ends a stall; nil without one
@@ -79,17 +82,22 @@ type siteMachine struct {
 type siteRun struct {
 	newMember bool // it was started to join under a name that no member has
 
-	node  *node.Node // nil if it could not be opened
-	began time.Time
-	host  *simnet.Host
-	kill  context.CancelFunc
-	ended chan struct{}
+	node   *node.Node // nil if it could not be opened
+	began  time.Time
+	host   *simnet.Host
+	kill   context.CancelFunc
+	signal context.CancelFunc // begins a stop in order
+	ended  chan struct{}
 
 	why, hint string // the exit message; set before ended is closed
+	signaled  bool
+	unsaved   error // what a stop in order has reported; set before ended is closed
 }
 
-func newSite(t *testing.T, seed uint64) *site {
-	s := &site{t: t, seed: seed, began: time.Now(), net: must[*simnet.Net](t)(simnet.New(simnet.Config{Seed: seed}))}
+// newSite starts the first node. With backups, the cluster keeps people only in memory, and that node loads them.
+func newSite(t *testing.T, seed uint64, size int, backups *siteBackups) *site {
+	s := &site{t: t, seed: seed, size: size, backups: backups, began: time.Now()}
+	s.net = must[*simnet.Net](t)(simnet.New(simnet.Config{Seed: seed}))
 	s.logFile = filepath.Join(t.ArtifactDir(), "nodes.log")
 	office := must[*simnet.Host](t)(s.net.Start("127.0.1.1"))
 	s.office = &http.Transport{DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return office.Dial(ctx, address) }}
@@ -104,6 +112,10 @@ func newSite(t *testing.T, seed uint64) *site {
 	cfg := initConfig(t)
 	cfg.Folder, cfg.FS, cfg.Shards = siteFolder, first.disk, siteShards
 	cfg.Settings.RecoveryMode, cfg.Settings.DeadAfterSec = "continuous", 10
+	if backups != nil {
+		cfg.Settings.RecoveryMode = "none"
+		first.loads = true
+	}
 	s.made = mustInit(t, cfg)
 	s.start(first)
 	await(t, "the first node is ready", first.ready)
@@ -208,7 +220,7 @@ func (s *site) named(text string) []*siteMachine {
 func (m *siteMachine) String() string { return m.name }
 func (m *siteMachine) powered() bool  { return m.offSince.IsZero() }
 func (m *siteMachine) ready() bool    { return m.runs() && m.run.node.Stage() == node.Ready }
-func (m *siteMachine) exited() bool   { return m.run != nil && !m.runs() }
+func (m *siteMachine) exited() bool   { return m.run != nil && !m.runs() && !m.run.signaled }
 
 func (m *siteMachine) runs() bool {
 	if m.run == nil {
@@ -234,8 +246,12 @@ func (s *site) start(m *siteMachine) {
 	cfg.RemovalDelay = siteRemovalDelay
 	cfg.Uptime = func() time.Duration { return time.Hour + time.Since(s.began) }
 	cfg.Logger = slog.New(slog.NewTextHandler(&s.logs, nil)).With("on", m.name)
+	if m.loads {
+		s.backups.configure(&cfg)
+	}
 	ctx, kill := context.WithCancel(context.Background())
-	r := &siteRun{began: time.Now(), host: must[*simnet.Host](s.t)(s.net.Start(m.ip)), kill: kill, ended: make(chan struct{})}
+	serving, signal := context.WithCancel(ctx)
+	r := &siteRun{began: time.Now(), host: must[*simnet.Host](s.t)(s.net.Start(m.ip)), kill: kill, signal: signal, ended: make(chan struct{})}
 	cfg.SetCarrier(r.host)
 	m.run = r
 
@@ -251,16 +267,25 @@ func (s *site) start(m *siteMachine) {
 	}
 	s.must(r.node.ServeOperators(socketListener{must[net.Listener](s.t)(r.host.Listen(":8201"))}))
 	s.must(r.node.Serve(must[net.Listener](s.t)(r.host.Listen(":8200"))))
+	job := s.startJob(ctx, m)
 	s.running.Go(func() { // ends with kill, or when the node exits
 		defer close(r.ended)
 		defer r.host.Crash(simnet.Reset)
-		exit := serveUntilExit(ctx, r.node)
-		if ctx.Err() != nil {
+		defer job.end()
+		exit := serveUntilExit(serving, r.node)
+		if serving.Err() != nil && ctx.Err() == nil {
+			r.unsaved = prepareStopInOrder(ctx, r.node, job)
+		}
+		switch {
+		case ctx.Err() != nil:
 			_ = r.node.Kill() // its network and its disk may be gone
 			return
+		case serving.Err() != nil:
+			s.note("%s stops in order: %v", m, r.unsaved)
+		default:
+			r.why, r.hint = exit.Error(), exit.Hint()
+			s.note("%s exits: %s", m, r.why)
 		}
-		r.why, r.hint = exit.Error(), exit.Hint()
-		s.note("%s exits: %s", m, r.why)
 		_ = r.node.Close() // the power may fail meanwhile
 	})
 }
@@ -276,6 +301,36 @@ func serveUntilExit(ctx context.Context, n *node.Node) *nodeexit.Error {
 	case <-n.Gone():
 		return &nodeexit.Error{Err: n.WhyGone(), Removed: !errors.Is(n.WhyGone(), cloakroom.ErrConflict)}
 	}
+}
+
+// prepareStopInOrder does what a node does between SIGTERM and its close. ctx ends if it is killed meanwhile.
+func prepareStopInOrder(ctx context.Context, n *node.Node, job *backupJob) error {
+	save := job.beforeStop(ctx)
+	n.AwaitOthers(ctx)
+	n.Leave(0)
+	ctx, cancel := context.WithTimeout(ctx, 50*time.Second)
+	defer cancel()
+	return n.AwaitBackup(ctx, save)
+}
+
+// terminate sends SIGTERM to a node that runs. The event then happens once it has ended, unless it was killed.
+func (s *site) terminate(m *siteMachine, then func()) {
+	r := m.run
+	s.note("%s gets SIGTERM", m)
+	r.signaled = true
+	r.signal()
+	var poll func()
+	poll = func() {
+		switch {
+		case m.run != r:
+		case m.runs():
+			s.after(100*time.Millisecond, poll)
+		default:
+			m.run = nil
+			then()
+		}
+	}
+	poll()
 }
 
 // socketListener passes for a unix socket, on which the operator port needs no TLS.

@@ -35,16 +35,21 @@ func TestFollowingTheAdviceRepairsABrokenClusterWithoutAvoidableLoss(t *testing.
 	if testing.Short() {
 		t.Skip("long: breaks and repairs a cluster of five for each seed")
 	}
+	runSeeds(t, obedientSeeds, importantAdvice, breakAndRepair)
+}
+
+// runSeeds runs each seed in a bubble. The default seeds must make the operator follow all the important advice.
+func runSeeds(t *testing.T, defaultSeeds int, important []string, run func(*testing.T, uint64) *obedientOperator) {
 	first := must[uint64](t)(strconv.ParseUint(cmp.Or(os.Getenv("OPERATOR_FROM"), "1"), 10, 64))
-	count := must[uint64](t)(strconv.ParseUint(cmp.Or(os.Getenv("OPERATOR_SEEDS"), fmt.Sprint(obedientSeeds)), 10, 64))
+	count := must[uint64](t)(strconv.ParseUint(cmp.Or(os.Getenv("OPERATOR_SEEDS"), fmt.Sprint(defaultSeeds)), 10, 64))
 
 	var mu sync.Mutex
 	followed := map[string]int{}
 	finished := 0
 	t.Cleanup(func() { // runs after the subtests
 		t.Logf("advice that was followed: %v", followed)
-		ranDefaultSeeds := first == 1 && finished >= obedientSeeds
-		for _, kind := range importantAdvice {
+		ranDefaultSeeds := first == 1 && finished >= defaultSeeds
+		for _, kind := range important {
 			if ranDefaultSeeds && followed[kind] == 0 {
 				t.Errorf("no seed has led to this advice: %s", kind)
 			}
@@ -52,7 +57,7 @@ func TestFollowingTheAdviceRepairsABrokenClusterWithoutAvoidableLoss(t *testing.
 	})
 	for seed := first; seed < first+count; seed++ {
 		runBubble(t, fmt.Sprint("seed=", seed), func(t *testing.T) {
-			o := breakAndRepair(t, seed)
+			o := run(t, seed)
 			mu.Lock()
 			defer mu.Unlock()
 			finished++
@@ -65,7 +70,7 @@ func TestFollowingTheAdviceRepairsABrokenClusterWithoutAvoidableLoss(t *testing.
 
 // breakAndRepair runs one seed, and returns its operator.
 func breakAndRepair(t *testing.T, seed uint64) *obedientOperator {
-	s := newSite(t, seed)
+	s := newSite(t, seed, siteNodes, nil)
 	app := startApplication(s)
 	checks := &lossChecks{site: s, app: app}
 	o := newObedientOperator(s, app, checks)
