@@ -16,6 +16,9 @@ import (
 const moveLoader = "give another node the backups or a copy, and restart it with that folder in recovery.backups " +
 	"(for `up`, with --memory-only --backup-to FOLDER)"
 
+// restartSafely follows the advice to restart a node that may have the only copy of the latest writes.
+const restartSafely = "restart it only while `cloakroom nodes safe-to-stop` agrees, or after a new backup there"
+
 // waitsForBackup reports whether a shard stays stopped until a backup is loaded.
 func (c *Cluster) waitsForBackup(shard int) bool {
 	return c.Loader != nil && slices.Contains(c.Loader.Waiting, shard)
@@ -100,6 +103,8 @@ func (c *Cluster) waitingAdvice() string {
 // loaderAdvice says how to mend a [Cluster.loaderFault].
 func (c *Cluster) loaderAdvice() string {
 	switch l := c.Loader; {
+	case l.Removed && len(l.Waiting) == 0:
+		return moveLoader + "; " + restartSafely
 	case l.Removed:
 		return moveLoader
 	case c.loaderIsDown() && len(l.Waiting) == 0 && slices.Contains(c.assess("").Start, l.Node):
@@ -115,8 +120,7 @@ func (c *Cluster) loaderAdvice() string {
 func (c *Cluster) warnOfNoLoader(r *Report) {
 	if c.Recovery == "none" && c.Restore != nil && c.Restore.Accepted && feature.Level(c.Level).BackupLoader() {
 		r.addFinding(healthcode.NoLoader, "", "no node loads the backups since the restore, so the cluster starts without people if all nodes stop",
-			"name their folder in recovery.backups of one node (for `up`, with --memory-only --backup-to FOLDER); "+
-				"restart it only while `cloakroom nodes safe-to-stop` agrees, or after a new backup there")
+			"name their folder in recovery.backups of one node (for `up`, with --memory-only --backup-to FOLDER); "+restartSafely)
 	}
 }
 

@@ -37,3 +37,11 @@ func TestNoAdviceRemovesALoaderThatAShardNeedsForItsMajority(t *testing.T) {
 		}
 	}
 }
+
+func TestTheAdviceToRestartANodeAsTheLoaderSaysWhenThatIsSafe(t *testing.T) {
+	c := healthyCluster(3, 3)
+	c.Loader = &sysapi.Loader{Node: "n9", Removed: true}
+	if advice := c.Judge().Warnings[0].Action; !strings.Contains(advice, "safe-to-stop") {
+		t.Errorf("got %q", advice)
+	}
+}
