@@ -66,6 +66,11 @@ func (c *Cluster) LostShards(ctx context.Context) []cloakroom.ShardID {
 	return c.bootstrap.Recoverer.LostShards(ctx)
 }
 
+// CopiesWithoutVote lists the shards whose only copies are running replicas that had no vote yet. They need a recovery.
+func (c *Cluster) CopiesWithoutVote(ctx context.Context) []cloakroom.ShardID {
+	return c.bootstrap.Recoverer.CopiesWithoutVote(ctx)
+}
+
 // Reload describes the backup from which lost shards restart.
 type Reload = bootstrap.Reload
 

@@ -215,7 +215,7 @@ func (m *Monitor) status() status {
 	if view.AwaitsAcceptance() {
 		s.Restore.EarlierRestore = m.cfg.EarlierRestore()
 	}
-	s.Loader = loaderStatus(view, s.Losses, s.Nodes)
+	s.Loader = loaderStatus(view, s.Losses, s.Nodes, m.cfg.Cluster.CopiesWithoutVote(m.cfg.Context))
 	s.OldestBackup = m.cfg.Backups().OldestUsable()
 	s.AuditFrom = m.auditFrom.Get(m.cfg.Audit.CompleteFrom)
 	if at := time.UnixMilli(view.Lineage.At).UTC(); view.Lineage.Serial > 0 && at.After(s.AuditFrom) {

@@ -3,12 +3,14 @@ package admin
 import (
 	"slices"
 
+	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 )
 
 // loaderStatus describes the node that loads lost shards, and what waits for it. It returns nil if lost shards restart empty.
-func loaderStatus(view *directory.View, losses []sysapi.Loss, nodes []sysapi.NodeStatus) *sysapi.Loader {
+// The shards in copied have a copy without a vote, so the loader leaves them to a recovery.
+func loaderStatus(view *directory.View, losses []sysapi.Loss, nodes []sysapi.NodeStatus, copied []cloakroom.ShardID) *sysapi.Loader {
 	if !view.LoadsBackups() || !view.KeepsShardsInMemory() {
 		return nil
 	}
@@ -27,7 +29,8 @@ func loaderStatus(view *directory.View, losses []sysapi.Loss, nodes []sysapi.Nod
 	for _, loss := range losses {
 		shard := &view.Shards[loss.Shard]
 		holders := possibleHolders(view, shard)
-		if loss.Stopped && shard.OnlyInMemory() && !slices.ContainsFunc(holders, runs) {
+		hasCopy := slices.ContainsFunc(holders, runs) || slices.Contains(copied, shard.ID)
+		if loss.Stopped && shard.OnlyInMemory() && !hasCopy {
 			l.Waiting = append(l.Waiting, loss.Shard)
 			l.Absent = append(l.Absent, holders...)
 		}

@@ -37,6 +37,28 @@ func (rc *Recoverer) lostShards(ctx context.Context, view *directory.View) (lost
 	return lost
 }
 
+// CopiesWithoutVote lists the shards whose voters are all lost, but of which a running node has a copy. It had no vote yet.
+// Such a shard is not among the [Recoverer.LostShards], because that copy may be newer than any backup.
+func (rc *Recoverer) CopiesWithoutVote(ctx context.Context) (shards []cloakroom.ShardID) {
+	ctx, cancel := context.WithTimeout(ctx, local.ProbeTimeout)
+	defer cancel()
+	view := rc.local.Directory()
+	for _, s := range view.Shards {
+		g := directory.ShardGroup(s.ID)
+		hasData := func(r directory.ReplicaInfo) bool {
+			if !view.LogSurvives(&r) {
+				return false
+			}
+			reply, err := rc.progressOf(ctx, view, g, &r)
+			return err == nil && (reply.Voter || reply.Applied > 0)
+		}
+		if view.Lost(g) && slices.ContainsFunc(s.Replicas, hasData) {
+			shards = append(shards, s.ID)
+		}
+	}
+	return shards
+}
+
 // isLostInMemory reports whether all voters of s were in memory and have ended, and no read replica has the shard.
 func isLostInMemory(view *directory.View, s *directory.ShardInfo) bool {
 	readOnly := func(r directory.ReplicaInfo) bool { return r.State == directory.ReadOnly }
