@@ -78,6 +78,9 @@ func (o *obedientOperator) formCluster() {
 func (o *obedientOperator) repair() {
 	for end := time.Now().Add(repairLimit); !o.step() || len(o.events) > 0; o.pass(operatorPause) {
 		if time.Now().After(end) {
+			for _, m := range o.where((*siteMachine).ready) {
+				o.note("%s sees the shards %+v", m, m.run.node.DirectoryView().Shards)
+			}
 			o.t.Fatalf("the cluster is not well after %v", repairLimit)
 		}
 	}

@@ -97,7 +97,7 @@ var ways = []way{
 	{"before you wipe, copy its audit log into …", nil},
 
 	// Exit messages.
-	{"Correct what this message names, then start the node again. The log above says how far it got.", startAfterRefusedRemoval},
+	{"Correct what this message names, then start the node again. The log above says how far it got.", correctAndStart},
 	{"Make a token on a node of the cluster with `cloakroom join-token create`, and start this one again with --join-token-file.", startItWithToken},
 	{"Repeat the erasures and revocations that only this node has seen. Move its folder away, and keep it until `cloakroom health` … says to wipe it. " +
 		"Then make a token with `cloakroom join-token create`, and start this node with --join-token-file.", moveAwayAndJoin},
@@ -219,7 +219,14 @@ func finishDrain(o *obedientOperator, m message) func() {
 	return when(strings.Contains(m.Text, "keeps replicas"), func() { o.cancelDrain(o.it(m), m.from) })
 }
 
-func startAfterRefusedRemoval(o *obedientOperator, m message) func() {
+// correctAndStart knows two causes: a removal that was refused, and a disk of backups that is away.
+func correctAndStart(o *obedientOperator, m message) func() {
+	if strings.Contains(m.Text, errDiskAway.Error()) {
+		if o.backups.isAway() {
+			return mountBackups(o, m)
+		}
+		return func() { o.startNode(o.it(m)) }
+	}
 	return when(strings.Contains(m.Text, "is still a member: start it again"), func() { o.startNode(o.it(m)) })
 }
 

@@ -65,14 +65,18 @@ func (c *lossChecks) beforeAcceptance(losses []client.Loss, report health.Report
 }
 
 // checkAdvice compares a report with the status from which it was made. No finding may advise removing a node that has a vote
-// in a shard without a majority, or wiping a disk while a shard lacks voters. Only shards that wait for a backup need such a removal.
+// in a shard without a majority, or wiping a disk while a shard lacks voters.
+//
+// In memory, no return gives a stopped shard its majority back, and shards that wait for a backup may need the removal.
 func (c *lossChecks) checkAdvice(status *health.Cluster, report health.Report) {
 	for _, f := range slices.Concat(report.Problems, report.Warnings) {
-		removes := strings.Contains(f.Action, "nodes remove "+f.Node+" --dead") && !f.Is(healthcode.AwaitsBackup)
+		removes := strings.Contains(f.Action, "nodes remove "+f.Node+" --dead")
 		wipes := f.Code == "unwiped" && !strings.HasPrefix(f.Action, "keep it")
 		for _, shard := range status.Shards {
 			voters := votingMembers(status, shard)
-			if removes && !shard.Majority && slices.Contains(voters, f.Node) {
+			stopped := slices.ContainsFunc(status.Losses, func(l sysapi.Loss) bool { return l.Stopped && l.Shard == shard.Shard })
+			exempt := c.backups != nil && stopped || f.Is(healthcode.AwaitsBackup)
+			if removes && !shard.Majority && !exempt && slices.Contains(voters, f.Node) {
 				c.failOnce("shard %d needs %s, and health says: %s", shard.Shard, f.Node, f)
 			}
 			if wipes && len(status.Nodes) >= 3 && len(voters) < 3 {

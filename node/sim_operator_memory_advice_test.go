@@ -3,6 +3,7 @@ package node_test
 import (
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -28,6 +29,7 @@ var memoryWays = []way{
 	{"only if all backups are lost for good, …", nil},
 
 	{"give another node the backups or a copy, and restart it with …", moveLoader},
+	{"restart it only while `cloakroom nodes safe-to-stop` agrees, or after a new backup there", nil}, // see moveLoader
 	{"if it is gone for good, give another node the backups or a copy, and restart it with …, and run `cloakroom nodes remove … --dead`", replaceGoneLoader},
 
 	{"an auditor lists the people who were written then with …", nil},
@@ -58,8 +60,11 @@ func mountBackups(o *obedientOperator, _ message) func() {
 }
 
 // moveLoader restarts a node with recovery.backups, unless a member has that setting already.
-func moveLoader(o *obedientOperator, _ message) func() {
+func moveLoader(o *obedientOperator, m message) func() {
 	members := o.members()
+	if strings.Contains(m.Action, "safe-to-stop") && len(members) < 3 {
+		return nil
+	}
 	moved := slices.ContainsFunc(members, func(m *siteMachine) bool { return m.loads && !o.isGone(m) })
 	i := slices.IndexFunc(members, func(m *siteMachine) bool { return m.ready() && !m.run.signaled })
 	return when(!moved && i >= 0, func() {
