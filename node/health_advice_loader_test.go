@@ -1,58 +1,17 @@
 package node_test
 
 import (
-	"bytes"
-	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
 
-// backupDisk is the folder from which a node loads.
-type backupDisk struct {
-	newest    atomic.Pointer[saved]
-	unmounted atomic.Bool
-}
-
-type openBackup struct{ *bytes.Reader }
-
-func (openBackup) Close() error { return nil }
-
 // mountAt makes a node load from d.
-func (d *backupDisk) mountAt(cfg *node.Config) {
-	cfg.BackupFolder = "/backups"
-	cfg.FindBackup = func(context.Context, node.BackupQuery) (*node.StoredBackup, error) {
-		b := d.newest.Load()
-		if d.unmounted.Load() {
-			return nil, errors.New("the disk is not mounted")
-		}
-		if b == nil {
-			return nil, nil
-		}
-		return &node.StoredBackup{Name: "a.tar", Open: func() (io.ReadSeekCloser, error) { return openBackup{bytes.NewReader(b.data)}, nil }}, nil
-	}
-}
-
-// save puts a new backup on d.
-func (d *backupDisk) save(t *testing.T, n *node.Node) {
-	var file bytes.Buffer
-	await(t, "a backup is written", func() bool {
-		file.Reset()
-		return n.Backups().WriteBackup(t.Context(), &file, full) == nil
-	})
-	b := readBackup(t, file.Bytes())
-	d.newest.Store(&b)
-	retryCommand(t, func() error {
-		return n.Backups().NoteBackup(t.Context(), sysapi.SavedBackup{Manifest: b.ManifestText, Signature: b.Signature})
-	})
-}
+func (d *backupDisk) mountAt(cfg *node.Config) { d.loadAt(cfg.Name)(cfg) }
 
 // newLoadingCluster returns memory-only nodes with one person, who is in a backup that n1 would load.
 func newLoadingCluster(t *testing.T, nodes int) (*testCluster, *backupDisk) {
@@ -63,8 +22,8 @@ func newLoadingCluster(t *testing.T, nodes int) (*testCluster, *backupDisk) {
 		}
 	}})
 	s.deposit(ada)
-	d.save(t, s.node)
-	s.reportStore(*d.newest.Load(), false)
+	d.save(s.testNode)
+	s.reportStore(d.backups[len(d.backups)-1], false)
 	for _, h := range s.nodes {
 		await(t, "the loader has found the backup", func() bool {
 			l := h.node.DirectoryView().Loader
@@ -148,7 +107,7 @@ func TestAdviceOnShardsThatWaitForTheLoader(t *testing.T) {
 		n2 := s.cutPowerAndStart("n2", "n3")
 		follow(t, n2.node, "and unseal it if it asks", func() {
 			n2.wantWaiting()
-			d.unmounted.Store(true)
+			d.setAway(true)
 			s.start("n1")
 		})
 		follow(t, n2.node, "tries again by itself; only if the backups are lost", func() {
@@ -157,7 +116,7 @@ func TestAdviceOnShardsThatWaitForTheLoader(t *testing.T) {
 			if p := s.recover(""); p.Plan == nil || !strings.Contains(strings.Join(p.Plan.Warnings, " "), "waits until n1 has loaded it") {
 				t.Errorf("a recovery does not mention the backups: %+v", p)
 			}
-			d.unmounted.Store(false)
+			d.setAway(false)
 		})
 		n2.awaitKept(1)
 	})
@@ -169,7 +128,7 @@ func TestAdviceOnBackupsThatAreLostForGood(t *testing.T) {
 	}
 	bubble(t, func(t *testing.T) {
 		s, d := newLoadingCluster(t, 3)
-		d.unmounted.Store(true)
+		d.setAway(true)
 		n2 := s.cutPowerAndStart("n2", "n1", "n3")
 		follow(t, n2.node, "restart it without recovery.backups", func() {
 			s.restart(s.nodes["n1"], func(cfg *node.Config) { cfg.FindBackup, cfg.BackupFolder = nil, "" })
@@ -215,20 +174,20 @@ func TestAdviceOnALoaderThatIsGoneForGood(t *testing.T) {
 func TestAdviceOnBackupsThatAServingClusterCouldNotLoad(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s, d := newLoadingCluster(t, 1)
-		d.unmounted.Store(true)
+		d.setAway(true)
 		takeBackup(t, s.node, full)
 		follow(t, s.node, "mount that folder or remove the cause, and save a backup there", func() {
-			d.unmounted.Store(false)
-			d.save(t, s.node)
+			d.setAway(false)
+			d.save(s.testNode)
 		})
 
 		s.deposit(withName("Grace"))
 		takeBackup(t, s.node, full) // to another folder
-		follow(t, s.node, "save one where that node looks", func() { d.save(t, s.node) })
+		follow(t, s.node, "save one where that node looks", func() { d.save(s.testNode) })
 
 		rotate(t, s.node)
 		awaitSlowly(t, "the rotation names the folder", func() bool { return waitsFor(t, s.node, "forget", "`cloakroom backup save` into /backups") })
-		d.save(t, s.node)
+		d.save(s.testNode)
 		s.awaitEpoch(2)
 
 		s.must(s.node.Backups().ReportStore(t.Context(), sysapi.BackupStore{ID: "a", Name: "/backups/", Failure: "no room"}))
@@ -245,9 +204,9 @@ func TestAdviceOnARestoredClusterWithoutALoader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s, d := newLoadingCluster(t, 1)
 		s.kill("n1")
-		r := s.restore(*d.newest.Load()).accept()
+		r := s.restore(d.backups[len(d.backups)-1]).accept()
 		followStanding(t, r.node, "name their folder in recovery.backups of one node", func() {
-			d.save(t, r.node)
+			d.save(r.testNode)
 			r.unseal(r.restart(r.testNode, d.mountAt)).waitReady()
 		})
 		if c := r.clusterHealth(); c.Subjects != 1 || advises(t, r.node, "name their folder") {
