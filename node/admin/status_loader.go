@@ -10,7 +10,9 @@ import (
 
 // loaderStatus describes the node that loads lost shards, and what waits for it. It returns nil if lost shards restart empty.
 // The shards in copied have a copy without a vote, so the loader leaves them to a recovery.
-func loaderStatus(view *directory.View, losses []sysapi.Loss, nodes []sysapi.NodeStatus, copied []cloakroom.ShardID) *sysapi.Loader {
+func loaderStatus(
+	view *directory.View, losses []sysapi.Loss, nodes []sysapi.NodeStatus, copied []cloakroom.ShardID,
+) *sysapi.Loader {
 	if !view.LoadsBackups() || !view.KeepsShardsInMemory() {
 		return nil
 	}

@@ -37,8 +37,8 @@ func (rc *Recoverer) lostShards(ctx context.Context, view *directory.View) (lost
 	return lost
 }
 
-// CopiesWithoutVote lists the shards whose voters are all lost, but of which a running node has a copy. It had no vote yet.
-// Such a shard is not among the [Recoverer.LostShards], because that copy may be newer than any backup.
+// CopiesWithoutVote lists the shards whose only copies are running replicas that had no vote yet.
+// They are not among the [Recoverer.LostShards], because such a copy may be newer than any backup.
 func (rc *Recoverer) CopiesWithoutVote(ctx context.Context) (shards []cloakroom.ShardID) {
 	ctx, cancel := context.WithTimeout(ctx, local.ProbeTimeout)
 	defer cancel()

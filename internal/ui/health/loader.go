@@ -120,7 +120,8 @@ func (c *Cluster) loaderAdvice() string {
 func (c *Cluster) warnOfNoLoader(r *Report) {
 	if c.Recovery == "none" && c.Restore != nil && c.Restore.Accepted && feature.Level(c.Level).BackupLoader() {
 		r.addFinding(healthcode.NoLoader, "", "no node loads the backups since the restore, so the cluster starts without people if all nodes stop",
-			"name their folder in recovery.backups of one node (for `up`, with --memory-only --backup-to FOLDER); "+restartSafely)
+			"name their folder in recovery.backups of one node (for `up`, with --memory-only --backup-to FOLDER); "+
+				restartSafely)
 	}
 }
 
