@@ -55,14 +55,14 @@ func Parse(text []byte) (keys []Key, _ error) {
 		return nil, errors.New(`it is not a JSON Web Key Set in UTF-8, such as {"keys": […]}`)
 	}
 	for _, member := range set.Keys {
-		var about description
-		if json.Unmarshal(member, &about) != nil {
+		var e entry
+		if json.Unmarshal(member, &e) != nil {
 			continue
 		}
-		if about.Private != nil || about.Symmetric != nil {
+		if e.has("d") || e.has("k") {
 			return nil, errors.New("it holds a private or symmetric key, and must have only public ones")
 		}
-		if key, usable := parseKey(member); usable && about.verifies() {
+		if key, usable := parseKey(e); usable && e.verifies() {
 			keys = append(keys, key)
 		}
 	}
@@ -73,22 +73,52 @@ func Parse(text []byte) (keys []Key, _ error) {
 	return slices.Compact(keys), nil
 }
 
-// description has the members that say what a key is for.
-type description struct {
-	Use        string         `json:"use"`
-	Operations []string       `json:"key_ops"`
-	Private    jsontext.Value `json:"d"`
-	Symmetric  jsontext.Value `json:"k"`
+// entry has the members of one key in a set.
+type entry map[string]jsontext.Value
+
+// has reports whether a member holds something. Some libraries write every member, with null, "" or [] in the unused ones.
+func (e entry) has(name string) bool {
+	value := e[name].Clone()
+	return value.Compact() == nil && !slices.Contains([]string{"null", `""`, "[]"}, string(value))
 }
 
-func (d *description) verifies() bool {
-	forSignatures := d.Use == "" || d.Use == "sig" || d.Use == "jwt-svid" // the last is SPIFFE's
-	return forSignatures && (d.Operations == nil || slices.Contains(d.Operations, "verify"))
+// text returns a member's string, or "".
+func (e entry) text(name string) (text string) {
+	_ = json.Unmarshal(e[name], &text) // leaves it empty
+	return text
 }
 
-func parseKey(text []byte) (_ Key, usable bool) {
+// verifies reports whether the entry allows its key to verify signatures.
+func (e entry) verifies() bool {
+	if e.has("use") && e.text("use") != "sig" && e.text("use") != "jwt-svid" { // the last is SPIFFE's
+		return false
+	}
+	var operations []string
+	return !e.has("key_ops") || json.Unmarshal(e["key_ops"], &operations) == nil && slices.Contains(operations, "verify")
+}
+
+// keyMembers lists, by kty, the members of which a public key consists (RFC 7518, 6).
+var keyMembers = map[string][]string{"RSA": {"n", "e"}, "EC": {"crv", "x", "y"}}
+
+// bare returns the entry without the members that a node does not use. go-jose would refuse a good key for a fault
+// in them, such as a certificate that Go cannot parse, or a thumbprint in another encoding.
+func (e entry) bare() ([]byte, error) {
+	members := map[string]any{}
+	for _, name := range []string{"kty", "kid", "alg"} {
+		if e.has(name) {
+			members[name] = e[name]
+		}
+	}
+	for _, name := range keyMembers[e.text("kty")] {
+		members[name] = strings.TrimRight(e.text(name), "=") // some platforms pad their base64url
+	}
+	return json.Marshal(members)
+}
+
+func parseKey(e entry) (_ Key, usable bool) {
 	var key jose.JSONWebKey
-	if key.UnmarshalJSON(text) != nil || len(key.KeyID) > maxIDBytes {
+	text, err := e.bare()
+	if err != nil || key.UnmarshalJSON(text) != nil || len(key.KeyID) > maxIDBytes {
 		return Key{}, false
 	}
 	algorithm := algorithmOf(key.Key)

@@ -1,6 +1,7 @@
 package jwks
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,6 +40,29 @@ func TestParseKeepsTheKeysThatVerifyAndNamesEachFault(t *testing.T) {
 		}
 		if !strings.Contains(got+".", want) || strings.Contains(got, "secret") {
 			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestAGoodKeyIsKeptWhateverElseItsEntryHolds(t *testing.T) {
+	for _, key := range []*jwttest.Key{jwttest.NewKey("a"), jwttest.NewRSAKey("a", 2048)} {
+		set := jwttest.Set(key)
+		want, err := Parse([]byte(set))
+		if err != nil {
+			t.Fatal(err)
+		}
+		texts := []string{strings.Replace(set, `"}]}`, `="}]}`, 1)}
+		for _, members := range []string{
+			`"x5c":["bm8gY2VydGlmaWNhdGU="]`, `"x5c":"text"`, `"x5u":"::"`, `"x5t":"AB:CD"`, `"x5t":"AAAA"`, `"x5t#S256":"a+b/="`,
+			`"d":null,"k":null,"p":null,"use":null,"alg":null,"key_ops":null`, `"d":"","use":"","alg":"","key_ops":[ ],"x5c":[]`,
+			`"issuer":{"a":1},"exp":1e999,"qi":7`,
+		} {
+			texts = append(texts, strings.Replace(set, `"kid":"a"`, `"kid":"a",`+members, 1))
+		}
+		for _, text := range texts {
+			if got, err := Parse([]byte(text)); !slices.Equal(got, want) {
+				t.Errorf("%s: got %v and %v", text, got, err)
+			}
 		}
 	}
 }
