@@ -32,6 +32,7 @@ require (
 	go.uber.org/goleak v1.3.0 // tests fail when a goroutine is left behind
 	go.yaml.in/yaml/v3 v3.0.5 // the file of a gateway, and edits to that of a node; goccy/go-yaml misreads { addresses: [http://host:8200] }
 	golang.org/x/crypto v0.58.0 // XChaCha20-Poly1305, for the log of the directory; Argon2id and scrypt, for slow fields
+	golang.org/x/crypto/x509roots/fallback v0.0.0-20261222204925-9fdfd382df7f // public CAs, with which a node fetches the keys of a platform if its machine has none
 	golang.org/x/mod v0.41.0 // tests hold the tree to the rules by which the go command fetches modules
 	golang.org/x/net v0.62.0 // public suffixes, by which browsers send the gateway's cookie; HTML and Unicode domains in mail
 	golang.org/x/oauth2 v0.38.0 // the gateway exchanges codes with providers

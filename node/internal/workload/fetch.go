@@ -3,7 +3,6 @@ package workload
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"io"
 	"net"
@@ -81,14 +80,10 @@ func download(ctx context.Context, p *directory.Platform, carrier cluster.Carrie
 // newTransport returns a transport for one request. It uses no proxy.
 func newTransport(ca string, carrier cluster.Carrier) *http.Transport {
 	t := &http.Transport{
-		TLSClientConfig:        &tls.Config{MinVersion: tls.VersionTLS12},
+		TLSClientConfig:        &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: rootsFor(ca)},
 		DisableKeepAlives:      true,
 		DisableCompression:     true,
 		MaxResponseHeaderBytes: maxHeaderBytes,
-	}
-	if ca != "" {
-		t.TLSClientConfig.RootCAs = x509.NewCertPool()
-		t.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(ca))
 	}
 	if carrier != nil {
 		t.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) { return carrier.Dial(ctx, addr) }
