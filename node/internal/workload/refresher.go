@@ -37,8 +37,12 @@ type fetchState struct {
 	url, ca string
 
 	wanted   []string // unknown kids that wait for a fetch
-	sought   []string // the latest kids for which a fetch has been made, which cause no other
+	sought   []string // the latest kids for which a fetch has been made
 	fetching bool     // for wanted, or the pause after that fetch is not over
+
+	// A kid in sought causes further fetches. They have a pause of their own, so that an old JWT delays no new key.
+	retryWanted bool
+	retrying    bool // or the pause after that fetch is not over
 
 	failure     string // of the last fetch
 	failedSince time.Duration
@@ -59,10 +63,16 @@ func (r *Refresher) Run(ctx context.Context) {
 		r.mu.Lock()
 		for _, p := range r.node.Cluster.Directory().Platforms {
 			s := r.stateOf(&p)
-			if len(s.wanted) > 0 && !s.fetching {
+			switch {
+			case len(s.wanted) > 0 && !s.fetching:
 				s.fetching = true
+				s.retryWanted = false
 				fetches.Go(func() { r.refreshForUnknownKey(ctx, p.Name, s) }) // ends with ctx
-			} else if due {
+			case s.retryWanted && !s.retrying && !s.fetching:
+				s.retrying = true
+				s.retryWanted = false
+				fetches.Go(func() { r.refreshForMissedKey(ctx, p.Name, s) }) // ends with ctx
+			case due:
 				fetches.Go(func() { _ = r.Refresh(ctx, p.Name) }) // ends with ctx; the state keeps the error
 			}
 		}
@@ -98,6 +108,10 @@ func (r *Refresher) RefreshSoon(platform, kid string) bool {
 	}
 	s := r.stateOf(p)
 	if slices.Contains(s.sought, kid) {
+		if !s.retryWanted {
+			s.retryWanted = true
+			r.wakeUp()
+		}
 		return false
 	}
 	if len(s.wanted) < maxKids && !slices.Contains(s.wanted, kid) {
@@ -128,10 +142,20 @@ func (r *Refresher) refreshForUnknownKey(ctx context.Context, platform string, s
 	}
 	s.wanted = s.wanted[count:]
 	r.mu.Unlock()
+	r.pause(ctx, &s.fetching)
+}
 
+// refreshForMissedKey fetches the keys for a kid that an earlier fetch has not found, and then pauses.
+func (r *Refresher) refreshForMissedKey(ctx context.Context, platform string, s *fetchState) {
+	_ = r.Refresh(ctx, platform) // the state keeps the error
+	r.pause(ctx, &s.retrying)
+}
+
+// pause waits until the next fetch is allowed, and then clears busy, which r.mu guards.
+func (r *Refresher) pause(ctx context.Context, busy *bool) {
 	_ = wait.For(ctx, unknownKeyPause) // Run ends with ctx too
 	r.mu.Lock()
-	s.fetching = false
+	*busy = false
 	r.mu.Unlock()
 	r.wakeUp()
 }
