@@ -34,7 +34,7 @@ func TestADishonestManagerGainsOnlyTheReadsThatAnApprovalShowed(t *testing.T) {
 			gains[kind] += n
 		}
 	}
-	for _, kind := range []string{KindGrant, KindToken, KindBudget, KindResume, KindPlatform, KindSchema, "request"} {
+	for _, kind := range []string{KindGrant, KindToken, KindBudget, KindResume, KindPlatform, KindSchema, "request", "the audience", "the claim"} {
 		if gains[kind] == 0 {
 			t.Errorf("no approval of the kind %s has given him a read, so the test shows nothing about it: %v", kind, gains)
 		}
@@ -64,7 +64,7 @@ type game struct {
 	random *rand.Rand
 	now    int64
 	log    []string
-	gains  map[string]int // by the kind of approval
+	gains  map[string]int // by the kind of approval, and through an audience or a claim
 
 	recent    []*View // those that a node may still have
 	backups   []*View
@@ -77,7 +77,7 @@ type game struct {
 }
 
 const (
-	his    = "his" // as a platform's key, and as the address of its keys
+	his    = "his" // as a platform's key, the address of its keys, the audience of a service of his, and a claim that he can choose
 	theirs = "theirs"
 )
 
@@ -153,21 +153,38 @@ func (g *game) waysInto(v *View, p *Principal) (ways []string) {
 		case token.Ends <= g.now:
 		case isHis(token.Credential):
 			ways = append(ways, fmt.Sprintf("token %x", token.Credential[1:3]))
-		case platform != nil && (platform.KeysURL == his || slices.Contains(platform.Keys, PlatformKey{PKIX: his})):
-			ways = append(ways, "workload "+token.Workload.String())
+		case platform != nil:
+			ways = append(ways, waysThrough(platform, token.Workload)...)
 		}
+	}
+	return ways
+}
+
+func waysThrough(platform *Platform, w Workload) (ways []string) {
+	if platform.KeysURL == his || slices.Contains(platform.Keys, PlatformKey{PKIX: his}) {
+		ways = append(ways, "workload "+w.String())
+	}
+	if platform.Audience == his {
+		ways = append(ways, "the audience of "+w.String())
+	}
+	if platform.Claim == his {
+		ways = append(ways, "the claim of "+w.String())
 	}
 	return ways
 }
 
 // play returns the first read that he gains beyond an approval, or "".
 func (g *game) play() (fault string) {
-	moves := []struct {
+	type move struct {
 		weight int
 		run    func() string
-	}{
+	}
+	moves := []move{
 		{30, g.tryNewStep}, {22, g.repeatStep}, {14, g.decide}, {6, g.requestPrincipal}, {5, g.approveRequest},
 		{2, g.rotateNineTimes}, {2, g.stealToken}, {3, g.wait}, {2, g.backUp}, {1, g.restore}, {1, g.fetchKeys},
+	}
+	if g.Load().Features().PlatformClaims() {
+		moves = append(moves, move{5, g.chooseAudienceAndClaim}, move{1, g.removeAndSetAgain})
 	}
 	var weighted []func() string
 	for _, m := range moves {
@@ -253,6 +270,22 @@ func (g *game) tryNewStep() string {
 	return g.try(s) // at once, as an honest requester does
 }
 
+func (g *game) chooseAudienceAndClaim() string {
+	s := g.setPlatformWith(theirs, g.chance(30), oneOf(g, "", his, g.Load().Audience()), oneOf(g, "", his, theirs, DefaultClaim))
+	if fault := g.try(s); fault != "" || g.chance(50) {
+		return fault
+	}
+	return g.try(s)
+}
+
+// removeAndSetAgain tries to change the claim of a platform that has principals.
+func (g *game) removeAndSetAgain() string {
+	if fault := g.check("remove k8s", &Command{RemovePlatform: &RemovePlatform{Name: "k8s", By: "access-1"}}); fault != "" {
+		return fault
+	}
+	return g.chooseAudienceAndClaim()
+}
+
 func (g *game) repeatStep() string {
 	if len(g.kept) == 0 {
 		return ""
@@ -306,6 +339,9 @@ func (g *game) check(name string, cmd *Command) string {
 		return ""
 	}
 	g.log = append(g.log, fmt.Sprintf("does, at epoch %d: %s", g.Load().Epoch, name))
+	if bound := g.Load().BoundTo("k8s", g.now); len(bound) > 0 && before.LastEntry("k8s").Claim != g.Load().LastEntry("k8s").Claim {
+		return fmt.Sprint("he changes the claim of ", bound)
+	}
 	gained := g.reads(g.Load())
 	had := g.reads(before)
 	maps.DeleteFunc(gained, func(r read, _ bool) bool { return had[r] })
@@ -325,6 +361,11 @@ func (g *game) check(name string, cmd *Command) string {
 	}
 	if len(gained) > 0 {
 		g.gains[kind]++
+	}
+	for r := range gained {
+		if way, _, found := strings.Cut(r.through, " of "); found {
+			g.gains[way]++
+		}
 	}
 	return ""
 }

@@ -77,11 +77,20 @@ func (g *game) confirm(name string) step {
 }
 
 func (g *game) setPlatform(owner string, fetched bool) step {
-	cmd := &PutPlatform{By: "access-1", Platform: Platform{Name: "k8s", Iss: "iss", Keys: []PlatformKey{{PKIX: owner}}}}
+	return g.setPlatformWith(owner, fetched, "", "")
+}
+
+// setPlatformWith also names an audience and a claim. "" keeps the present one.
+func (g *game) setPlatformWith(owner string, fetched bool, audience, claim string) step {
+	p := Platform{Name: "k8s", Iss: "iss", Keys: []PlatformKey{{PKIX: owner}}, Audience: audience, Claim: claim}
 	if fetched {
-		cmd.Platform.KeysURL, cmd.Platform.Keys = owner, nil
+		p.KeysURL, p.Keys = owner, nil
 	}
-	return step{fmt.Sprint("platform with key ", owner, ", fetched ", fetched), func(v *View) (*Command, *Approval) {
+	return step{fmt.Sprintf("platform with key %s, fetched %v, audience %q, claim %q", owner, fetched, audience, claim), func(v *View) (*Command, *Approval) {
+		cmd := &PutPlatform{By: "access-1", Platform: p}
+		if claim != "" {
+			cmd.At = g.now
+		}
 		return &Command{PutPlatform: cmd}, g.approvalIf(v.CheckPlatform(cmd).Code == Done, v, KindPlatform, cmd.By, cmd.Content(v), Target{Platform: "k8s"})
 	}}
 }

@@ -77,6 +77,7 @@ func samples() map[string]*Command {
 		"note-memory-only":  {NoteMemoryOnly: &NoteMemoryOnly{}},
 		"note-expiry":       {NoteExpiry: &NoteExpiry{Slots: []cloakroom.Slot{7, 4095}}},
 		"put-platform":      {PutPlatform: &PutPlatform{By: "access-1", Platform: Platform{Name: "k8s", Iss: "i", KeysURL: "https://k/", CA: "c", Seconded: true}}},
+		"platform-claim":    {PutPlatform: &PutPlatform{By: "access-1", At: asked, Platform: Platform{Name: "fly", Iss: "i", KeysURL: "https://k/", Audience: "a", Claim: "c"}}},
 		"remove-platform":   {RemovePlatform: &RemovePlatform{Name: "k8s", By: "access-1"}},
 		"set-platform-keys": {SetPlatformKeys: &SetPlatformKeys{Name: "k8s", Was: Digest{1}, Keys: []PlatformKey{{ID: "1", PKIX: "AA=="}}}},
 		"bind-workload":     {RotateToken: &RotateToken{Name: "web", Credential: Digest{8}, By: "access-1", At: asked, Workload: Workload{"k8s", "web"}}},

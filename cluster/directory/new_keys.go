@@ -22,6 +22,7 @@ func (m *Machine) ReplaceKeys(keys *NewKeys) error {
 	next.Backup, next.DirectoryBackup = nil, nil // backups made under the old keys are not accepted any more
 	next.JoinTokens, next.Requests, next.Approvals = nil, nil, nil
 	next.Platforms = nil
+	next.RemovedPlatforms = nil
 	former := next.Principals
 	next.Principals = nil
 	for _, p := range former {

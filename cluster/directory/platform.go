@@ -26,6 +26,10 @@ type Platform struct {
 	Keys    []PlatformKey `json:"keys,omitempty"`     // with KeysURL, the last good ones
 	// Seconded means that two people have agreed to the entry. The directory sets it.
 	Seconded bool `json:"seconded,omitempty"`
+
+	// Since cluster level 10. In a view, "" is the default. In [PutPlatform], it keeps the present value.
+	Audience string `json:"audience,omitempty"` // what a JWT must have in aud
+	Claim    string `json:"claim,omitempty"`    // the claim that identifies a workload
 }
 
 // PlatformKey is a public key that verifies JWTs.
@@ -38,6 +42,7 @@ type PlatformKey struct {
 type PutPlatform struct {
 	Platform Platform `json:"platform"`
 	By       string   `json:"by"`
+	At       int64    `json:"at,omitzero"` // with a claim: the Unix second at which the bindings are counted; since cluster level 10
 }
 
 // RemovePlatform ends the trust in a platform. The principals keep their bindings.
@@ -63,7 +68,9 @@ func (cmd *PutPlatform) Content(v *View) Digest {
 	if v.Platform(cmd.Platform.Name) != nil {
 		old = v.approvedEntry(cmd.Platform.Name)
 	}
-	return hashOf([]any{cmd, old, v.BoundTo(cmd.Platform.Name, 0)})
+	timeless := *cmd
+	timeless.At = 0
+	return hashOf([]any{&timeless, old, v.BoundTo(cmd.Platform.Name, 0)})
 }
 
 // BoundTo returns the names of the principals that a platform can act as, at a time in Unix seconds.
@@ -76,7 +83,7 @@ func (v *View) BoundTo(platform string, at int64) (names []string) {
 	return names
 }
 
-// Audience returns the value that a JWT for this cluster has in aud.
+// Audience returns the value that a JWT for this cluster has in aud, unless its platform names another.
 func (v *View) Audience() string { return "cloakroom:" + v.ClusterID.String() }
 
 // Platform returns the platform of that name, or nil.
@@ -101,9 +108,12 @@ func (v *View) KeepsKeys(cmd *PutPlatform) bool {
 	return old.Seconded || v.Settings.SinglePerson
 }
 
-// platformAfter returns the entry that cmd would store.
-func (v *View) platformAfter(cmd *PutPlatform) *Platform {
+// PlatformAfter returns the entry that cmd would store.
+func (v *View) PlatformAfter(cmd *PutPlatform) *Platform {
 	p := cmd.Platform
+	last := v.LastEntry(p.Name)
+	p.Audience = storedChoice(p.Audience, last.Audience, v.Audience())
+	p.Claim = storedChoice(p.Claim, last.Claim, DefaultClaim)
 	p.Seconded = !v.Settings.SinglePerson
 	if v.KeepsKeys(cmd) {
 		p.Keys = v.Platform(p.Name).Keys
@@ -122,18 +132,22 @@ func (v *View) CheckPlatform(cmd *PutPlatform) Result {
 		return invalid("platform: malformed name")
 	case !validClaim(p.Iss):
 		return invalid("iss " + wantClaim)
+	case p.Audience != "" && !validClaim(p.Audience):
+		return invalid("the audience " + wantClaim)
+	case p.Claim != "" && !validClaim(p.Claim):
+		return invalid("the name of the claim " + wantClaim)
 	case (p.KeysURL == "") == (len(p.Keys) == 0):
 		return invalid("a platform has either keys or their address")
 	case p.KeysURL == "" && p.CA != "":
 		return invalid("a CA is only for keys from an address")
 	case len(p.Keys) > MaxPlatformKeys:
 		return invalid(fmt.Sprintf("a platform has at most %d keys", MaxPlatformKeys))
-	case old != nil && old.Hash() == v.platformAfter(cmd).Hash():
+	case old != nil && old.Hash() == v.PlatformAfter(cmd).Hash():
 		return already()
 	case old == nil && len(v.Platforms) >= MaxPlatforms:
 		return Result{Code: Exhausted, Detail: fmt.Sprintf("a cluster trusts at most %d platforms", MaxPlatforms)}
 	}
-	return Result{}
+	return v.checkClaimChange(cmd)
 }
 
 func putPlatform(next *View, cmd *PutPlatform) Result {
@@ -143,7 +157,7 @@ func putPlatform(next *View, cmd *PutPlatform) Result {
 	if !next.consumeApproval(KindPlatform, cmd.Content(next)) {
 		return denied("trusting a platform needs a second person: repeat the command")
 	}
-	p := next.platformAfter(cmd)
+	p := next.PlatformAfter(cmd)
 	at, there := next.platformAt(p.Name)
 	next.Platforms = slices.Clone(next.Platforms)
 	if there {
@@ -151,6 +165,7 @@ func putPlatform(next *View, cmd *PutPlatform) Result {
 	} else {
 		next.Platforms = slices.Insert(next.Platforms, at, *p)
 		next.noteTrust(p.Name, true)
+		next.pruneRemovedPlatforms()
 	}
 	return Result{}
 }
@@ -163,7 +178,9 @@ func removePlatform(next *View, cmd *RemovePlatform) Result {
 	if !there {
 		return already()
 	}
+	removed := next.Platforms[at]
 	next.Platforms = slices.Delete(slices.Clone(next.Platforms), at, at+1)
+	next.rememberRemoved(&removed)
 	next.noteTrust(cmd.Name, false)
 	// With an approved change, one person could bring the platform back. Approvals do not name theirs, so all are dropped.
 	next.dropBelowLevel10(func(a *Approval) bool { return a.Kind == KindPlatform })

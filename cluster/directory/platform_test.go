@@ -85,7 +85,7 @@ func TestTheApprovalOfAPlatformEndsWhenItsEntryOrItsPrincipalsChange(t *testing.
 
 func TestAnApprovedAddressDropsTheKeysThatOnePersonHasAdded(t *testing.T) {
 	v := View{Platforms: []Platform{{Name: "k8s", Iss: "iss", Keys: []PlatformKey{{"own", "own"}}}}}
-	if p := v.platformAfter(putK8s()); len(p.Keys) > 0 || !p.Seconded {
+	if p := v.PlatformAfter(putK8s()); len(p.Keys) > 0 || !p.Seconded {
 		t.Errorf("got %+v", p)
 	}
 }

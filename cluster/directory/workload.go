@@ -13,7 +13,7 @@ import (
 // It needs cluster level 9.
 type Workload struct {
 	Platform string `json:"platform"`
-	Sub      string `json:"sub"`
+	Sub      string `json:"sub"` // the value of the platform's [Platform.WorkloadClaim]
 }
 
 // IsZero reports whether there is no binding.
