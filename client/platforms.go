@@ -29,7 +29,12 @@ func (c *Client) Platforms(ctx context.Context) (PlatformList, error) {
 
 // SetPlatform adds or changes a platform. It returns [cloakroom.ErrApproval] until a second person has agreed.
 func (c *Client) SetPlatform(ctx context.Context, p Platform) (PlatformResult, error) {
-	return invoke(ctx, c, sysapi.PlatformsSet, p)
+	result, err := invoke(ctx, c, sysapi.PlatformsSet, p)
+	if (p.Audience != "" || p.Claim != "") && isUnknownMember(err) { // nodes up to 0.11.0
+		err = errors.New("the node that was asked runs an older program, and a platform's audience and claim need level 10: " +
+			"update every node, then run 'cloakroom settings set level 10'")
+	}
+	return result, err
 }
 
 // RemovePlatform returns when no node accepts the JWTs of a platform.

@@ -1834,7 +1834,9 @@ components:
         iss: { type: string, description: "The exact value of that claim." }
         keys: { type: string, writeOnly: true, description: "The text of a JSON Web Key Set. Give this or keys_url." }
         keys_url: { type: string, description: "The https URL of a JSON Web Key Set." }
-        ca: { type: string, description: "PEM certificates for keys_url. The default is the CAs of each node's machine." }
+        ca: { type: string, description: "PEM certificates for keys_url. The default is the CAs of each node's machine, or public ones if it has none." }
+        audience: { type: string, description: "What a JWT must have in aud. Needs level 10. A request without it keeps the present one, and an answer leaves out the cluster's own." }
+        claim: { type: string, description: "The claim that identifies a workload. Needs level 10, and cannot change while principals are bound. A request without it keeps the present one, and an answer leaves out sub." }
         key_ids: { type: array, readOnly: true, items: { type: string } }
         principals: { type: array, readOnly: true, items: { type: string } }
         warnings: { type: array, readOnly: true, items: { type: string } }
@@ -1843,14 +1845,14 @@ components:
       additionalProperties: false
       required: [audience]
       properties:
-        audience: { type: string, description: "What a JWT must have in aud." }
+        audience: { type: string, description: "What a JWT of this platform must have in aud." }
         fetch_error: { type: string, description: "Why the node could not fetch the keys. The platform is stored all the same." }
     Platforms:
       type: object
       additionalProperties: false
       required: [audience, platforms]
       properties:
-        audience: { type: string, description: "What a JWT must have in aud." }
+        audience: { type: string, description: "What a JWT must have in aud, unless its platform names another." }
         platforms: { type: array, items: { $ref: "#/components/schemas/Platform" } }
         refusals:
           type: array

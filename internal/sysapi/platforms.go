@@ -18,18 +18,22 @@ type Platform struct {
 	Iss     string `json:"iss"`
 	Keys    string `json:"keys,omitempty"` // the text of a JSON Web Key Set; only in a request
 	KeysURL string `json:"keys_url,omitempty"`
-	CA      string `json:"ca,omitempty"` // PEM certificates for KeysURL; default: those of each node's machine
+	CA      string `json:"ca,omitempty"` // PEM certificates for KeysURL; default: those of each node's machine, or else public ones
+
+	// These need level 10. A request that leaves one out keeps its present value, and an answer leaves out a default.
+	Audience string `json:"audience,omitempty"` // what a JWT must have in aud; default: [PlatformList.Audience]
+	Claim    string `json:"claim,omitempty"`    // the claim that identifies a workload; default: sub
 }
 
 // PlatformResult is the answer to [PlatformsSet].
 type PlatformResult struct {
-	Audience   string `json:"audience"`
+	Audience   string `json:"audience"`              // what a JWT of this platform must have in aud
 	FetchError string `json:"fetch_error,omitempty"` // why the node could not fetch the keys of the stored platform
 }
 
 // PlatformList is the answer to [PlatformsList].
 type PlatformList struct {
-	Audience   string           `json:"audience"` // what a JWT must have in aud
+	Audience   string           `json:"audience"` // what a JWT must have in aud, unless its platform names another
 	Platforms  []PlatformStatus `json:"platforms"`
 	Refusals   []JWTRefusal     `json:"refusals,omitempty"`   // newest first
 	Unanswered []string         `json:"unanswered,omitempty"` // nodes whose refusals and failed fetches are missing

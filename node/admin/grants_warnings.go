@@ -36,7 +36,7 @@ func grantWarnings(view *directory.View, p *directory.Principal) (list []string)
 	warn((g.EraseDelaySec > 0 || has(actions.ScheduleErase)) && has(actions.Erase), "it can skip its delay, because it has the action erase: give it schedule-erase in its place")
 	warn(has(actions.SchemaWrite) && !has(actions.SchemaRead), "it cannot sync a schema, because it cannot read one: run %s --add --action schema-read`", update)
 	warn(view.Settings.Strict && view.MadeAlone(p) && g.Alters(), "it only adds people, because one person made it: run `cloakroom principals confirm %s`", p.Name)
-	return append(list, platformWarnings(view, p.Workload.Platform)...)
+	return append(list, bindingWarnings(view, p.Workload)...)
 }
 
 // grantFields describes how one grant relates to the fields that are not retired.

@@ -83,7 +83,7 @@ func handlePlatforms(mux *operator.Mux, service func() *Service) {
 		}
 		call.Target = req.Name
 		result, err := service().SetPlatform(ctx, call.Caller, &req)
-		call.NoteValue(req.Iss+" with "+keySource(&req), err)
+		call.NoteValue(auditedPlatform(&req), err)
 		return result, err
 	})
 	operator.Handle(mux, sysapi.PlatformsRemove, func(ctx context.Context, call *operator.Call, _ none) (none, error) {

@@ -24,10 +24,16 @@ const maxKeysURLBytes = 1024
 var errWorkloadLevel = cloakroom.Because(cloakroom.ErrState,
 	"platforms and workloads need level 9: update every node, then run 'cloakroom settings set level 9'")
 
+var errPlatformClaimsLevel = cloakroom.Because(cloakroom.ErrState,
+	"a platform's audience and claim need level 10: update every node, then run 'cloakroom settings set level 10'")
+
 // SetPlatform adds or changes a platform, fetches its keys, and returns when every node knows both.
 func (s *Service) SetPlatform(ctx context.Context, caller string, want *sysapi.Platform) (sysapi.PlatformResult, error) {
 	view := s.cluster.Directory()
 	result := sysapi.PlatformResult{Audience: view.Audience()}
+	if (want.Audience != "" || want.Claim != "") && !view.Features().PlatformClaims() {
+		return result, errPlatformClaimsLevel
+	}
 	if !view.Features().Workloads() {
 		return result, errWorkloadLevel
 	}
@@ -36,10 +42,13 @@ func (s *Service) SetPlatform(ctx context.Context, caller string, want *sysapi.P
 		return result, err
 	}
 	cmd := &directory.PutPlatform{Platform: p, By: caller}
+	if p.Claim != "" {
+		cmd.At = s.cluster.Now().Unix()
+	}
 	checked := view.CheckPlatform(cmd)
 	err = refusalOf(checked)
 	if checked.Code == directory.Done {
-		what := describePlatform(view, want, s.cluster.Now().Unix())
+		what := describePlatform(view, want, view.PlatformAfter(cmd), s.cluster.Now().Unix())
 		if view.KeepsKeys(cmd) {
 			what += "\nIts present keys stay valid until that address has answered."
 		}
@@ -59,6 +68,8 @@ func (s *Service) SetPlatform(ctx context.Context, caller string, want *sysapi.P
 	if err != nil {
 		return result, err
 	}
+	view = s.cluster.Directory()
+	result.Audience = view.AudienceOf(view.PlatformAfter(cmd))
 	if err := s.cfg.PlatformKeys.Refresh(ctx, p.Name); err != nil {
 		result.FetchError = err.Error()
 	}
@@ -66,7 +77,7 @@ func (s *Service) SetPlatform(ctx context.Context, caller string, want *sysapi.P
 }
 
 func platformFrom(want *sysapi.Platform) (p directory.Platform, err error) {
-	p = directory.Platform{Name: want.Name, Iss: want.Iss, KeysURL: want.KeysURL}
+	p = directory.Platform{Name: want.Name, Iss: want.Iss, KeysURL: want.KeysURL, Audience: want.Audience, Claim: want.Claim}
 	if want.KeysURL != "" && !validKeysURL(want.KeysURL) {
 		return p, malformedf("the address of the keys must be an https URL of at most %d ASCII characters, without a user or a password", maxKeysURLBytes)
 	}
@@ -108,15 +119,43 @@ func keySource(p *sysapi.Platform) string {
 	case p.KeysURL == "":
 		return "the keys in the file " + hashOf(p.Keys)
 	case p.CA == "":
-		return "the keys at " + p.KeysURL + ", verified by the CAs of the nodes' machines"
+		return "the keys at " + p.KeysURL + ", verified by the CAs of the nodes' machines, or else by public ones"
 	}
 	return "the keys at " + p.KeysURL + ", verified by the CA in the file " + hashOf(p.CA)
 }
 
-// describePlatform tells an approver who can act through a platform. now is in Unix seconds.
-func describePlatform(view *directory.View, p *sysapi.Platform, now int64) string {
+// auditedPlatform returns what the audit log records of a request.
+func auditedPlatform(p *sysapi.Platform) string {
+	text := p.Iss + " with " + keySource(p)
+	if p.Audience != "" {
+		text += fmt.Sprintf(", the audience %+q", p.Audience)
+	}
+	if p.Claim != "" {
+		text += fmt.Sprintf(", the claim %+q", p.Claim)
+	}
+	return text
+}
+
+// choiceLines tells an approver the audience and the claim of an entry, also if the request only keeps them.
+func choiceLines(view *directory.View, p *directory.Platform) string {
+	lines := fmt.Sprintf("\nIts JWTs need the audience %+q.", view.AudienceOf(p))
+	if p.Audience != "" {
+		lines += " That is not this cluster's own: any other service that gets such a JWT can use it here."
+	}
+	lines += fmt.Sprintf("\nThe claim %+q identifies a workload.", p.WorkloadClaim())
+	if p.Claim != "" {
+		lines += " Confirm that no stranger can get a JWT with a value of their choice in it."
+	}
+	return lines
+}
+
+// describePlatform tells an approver who can act through a platform. after is the entry that p would store, and now is in Unix seconds.
+func describePlatform(view *directory.View, p *sysapi.Platform, after *directory.Platform, now int64) string {
 	what := fmt.Sprintf("Trust the platform %s: JWTs with the iss %+q and %s.\n", p.Name, p.Iss, keySource(p)) +
 		"Confirm that with the platform's owner, who can act as every principal that is bound to it."
+	if view.Features().PlatformClaims() {
+		what += choiceLines(view, after)
+	}
 	// One person can bind any number of harmless principals, which must not push the others out of the text.
 	var approved, madeAlone []string
 	for _, name := range view.BoundTo(p.Name, now) {
@@ -169,7 +208,7 @@ func (s *Service) Platforms(ctx context.Context) sysapi.PlatformList {
 	list := sysapi.PlatformList{Audience: view.Audience(), Platforms: []sysapi.PlatformStatus{}}
 	for _, p := range view.Platforms {
 		status := sysapi.PlatformStatus{
-			Platform:   sysapi.Platform{Name: p.Name, Iss: p.Iss, KeysURL: p.KeysURL, CA: p.CA},
+			Platform:   sysapi.Platform{Name: p.Name, Iss: p.Iss, KeysURL: p.KeysURL, CA: p.CA, Audience: p.Audience, Claim: p.Claim},
 			Principals: view.BoundTo(p.Name, s.cluster.Now().Unix()),
 			Warnings:   platformWarnings(view, p.Name),
 		}

@@ -283,7 +283,7 @@ func (s *Service) Requests(context.Context) ([]sysapi.Request, error) {
 				grant.TokenHash, grant.Wrap = hashText(q.Token), wrapText(q.WrapSec)
 			} else {
 				grant.Workload = q.Workload.String()
-				warnings = append(warnings, describeBinding(q.Workload)) // an older command shows only this
+				warnings = append(warnings, describeBinding(view, q.Workload)) // an older command shows only this
 			}
 			list = append(list, sysapi.Request{
 				Principal: grant,

@@ -148,7 +148,25 @@ func (t *jwt) signer(p *directory.Platform) (directory.PlatformKey, error) {
 	return directory.PlatformKey{}, failure
 }
 
-// checkClaims checks everything but iss, sub, and whether exp has passed. now is in Unix seconds.
+// stringClaim returns the value of a claim at the top level, or "" if it is missing or no string.
+func (t *jwt) stringClaim(name string) string {
+	if name == directory.DefaultClaim {
+		return t.Sub
+	}
+	var members map[string]jsontext.Value
+	defer func() {
+		for _, value := range members {
+			clear(value)
+		}
+	}()
+	var text string
+	if json.Unmarshal(t.signed.UnsafePayloadWithoutVerification(), &members) != nil || json.Unmarshal(members[name], &text) != nil {
+		return ""
+	}
+	return text
+}
+
+// checkClaims checks everything but iss, the workload, and whether exp has passed. now is in Unix seconds.
 func (c *claims) checkClaims(audience string, now float64) error {
 	issued := now
 	if c.Iat != nil {

@@ -24,19 +24,20 @@ type Identity struct {
 	Workload directory.Workload
 	Expires  int64 // the first Unix second in which the JWT is refused
 
-	iss string
-	key directory.PlatformKey
+	// What the platform's entry had when the JWT was verified.
+	iss, audience, claim string
+	key                  directory.PlatformKey
 }
 
-// TrustedIn reports whether a view has the platform and the key that have issued the JWT.
+// TrustedIn reports whether a view has the platform and the key that have issued the JWT, with the same audience and claim.
 func (id *Identity) TrustedIn(view *directory.View) bool {
 	p := view.Platform(id.Workload.Platform)
-	return p != nil && p.Iss == id.iss && slices.Contains(p.Keys, id.key)
+	return p != nil && p.Iss == id.iss && p.Audience == id.audience && p.Claim == id.claim && slices.Contains(p.Keys, id.key)
 }
 
 // Verifier checks JWTs, and remembers why it has refused them. It is safe for concurrent use.
 type Verifier struct {
-	// RefreshSoon asks for a platform's key, and reports whether a fetch may still bring it. It must not wait.
+	// RefreshSoon asks for a platform's key, and reports whether no fetch has missed it yet. It must not wait.
 	RefreshSoon func(platform, kid string) bool
 	Uptime      func() time.Duration
 
@@ -105,49 +106,86 @@ type verdict struct {
 	checks        int // of the signature
 }
 
-// check tries each platform that has the token's iss.
+// check tries each platform that has the token's iss, in the order of their names.
 func check(r *Request) verdict {
 	t, err := parse(r.Token)
 	if err != nil {
 		return verdict{reason: err}
 	}
 	defer t.wipe()
-	result := verdict{reason: fmt.Errorf("no platform has the iss %.200q", t.Iss)}
+	result := verdict{reason: fmt.Errorf("no platform has the iss %.200q", t.Iss), kid: t.Kid}
+	var lacking []*directory.Platform // their addresses may have the key
+	var signerURLs []string
 	for i := range r.View.Platforms {
 		p := &r.View.Platforms[i]
 		if p.Iss != t.Iss {
 			continue
 		}
 		key, err := t.signer(p)
-		if err == nil {
-			result = checkSigned(r, t, p, key)
-		} else if !result.signed {
-			result.reason = err
-			if errors.Is(err, errUnknownKey) && p.KeysURL != "" {
-				result.mayHaveNewKey = append(result.mayHaveNewKey, p.Name)
-			}
+		if errors.Is(err, errUnknownKey) && p.KeysURL != "" {
+			lacking = append(lacking, p)
 		}
-		if result.identity != nil || result.expired {
-			break
+		if err != nil {
+			result.addUnsigned(err)
+			continue
+		}
+		signed := checkSigned(r, t, p, key)
+		if signed.identity != nil || signed.expired {
+			signed.checks = t.checks
+			return signed
+		}
+		result.addSigned(signed.reason)
+		signerURLs = append(signerURLs, p.KeysURL)
+	}
+	for _, p := range lacking {
+		// Two entries with one address fetch apart, so one of them has a new key first.
+		if !result.signed || slices.Contains(signerURLs, p.KeysURL) {
+			result.mayHaveNewKey = append(result.mayHaveNewKey, p.Name)
 		}
 	}
-	result.kid = t.Kid
 	result.checks = t.checks
 	return result
+}
+
+// addUnsigned notes why a platform's keys do not fit, unless those of another do.
+func (v *verdict) addUnsigned(reason error) {
+	if !v.signed {
+		v.reason = reason
+	}
+}
+
+// addSigned notes why a platform refuses a token that it has signed. Platforms with the same keys each give their reason.
+func (v *verdict) addSigned(reason error) {
+	if v.signed {
+		reason = fmt.Errorf("%w; %w", v.reason, reason)
+	}
+	v.reason = reason
+	v.signed = true
 }
 
 // checkSigned checks a token that a key of p has signed.
 func checkSigned(r *Request, t *jwt, p *directory.Platform, key directory.PlatformKey) verdict {
 	now := r.Now.Unix()
-	if err := t.checkClaims(r.View.Audience(), float64(now)); err != nil {
+	if err := t.checkClaims(r.View.AudienceOf(p), float64(now)); err != nil {
 		return verdict{signed: true, reason: fmt.Errorf("%s: %w", p.Name, err)}
 	}
-	id := &Identity{Workload: directory.Workload{Platform: p.Name, Sub: t.Sub}, Expires: int64(max(*t.Exp, 0)), iss: p.Iss, key: key}
+	claim := p.WorkloadClaim()
+	value := t.stringClaim(claim)
+	id := &Identity{
+		Workload: directory.Workload{Platform: p.Name, Sub: value},
+		Expires:  int64(max(*t.Exp, 0)),
+		iss:      p.Iss,
+		audience: p.Audience,
+		claim:    p.Claim,
+		key:      key,
+	}
 	switch {
+	case value == "":
+		return verdict{signed: true, reason: fmt.Errorf("%s: the claim %s is missing, empty or no string", p.Name, claim)}
 	case !r.IsBound(id.Workload):
-		return verdict{signed: true, reason: fmt.Errorf("%s: no live principal is bound to the sub %q", p.Name, t.Sub)}
+		return verdict{signed: true, reason: fmt.Errorf("%s: no live principal is bound to the %s %q", p.Name, claim, value)}
 	case now >= id.Expires:
-		return verdict{signed: true, expired: true, reason: fmt.Errorf("%s: the JWT of %q has expired", p.Name, t.Sub)}
+		return verdict{signed: true, expired: true, reason: fmt.Errorf("%s: the JWT of %q has expired", p.Name, value)}
 	}
 	return verdict{identity: id}
 }

@@ -144,6 +144,65 @@ func TestAPlatformCannotActAsAnotherWithTheSameIss(t *testing.T) {
 	}
 }
 
+func TestAPlatformsAudienceAndClaimReplaceTheDefaults(t *testing.T) {
+	f := newFixture(t)
+	f.view.Platforms[0].Audience = "api://a"
+	f.view.Platforms[0].Claim = "app"
+	with := func(members string) string { return f.withClaims(ours, `"api://a"`, `"sub":"web"`, members) }
+	for reason, tokens := range map[string][]string{
+		"<nil>":               {with(`"sub":"machine","app":"web"`), with(`"app":"w\u0065b"`)},
+		`and lacks "api://a"`: {f.withClaims("}", `,"app":"web"}`)},
+		"bound to the app":    {with(`"sub":"web","app":"web2"`), with(`"app":"*"`)},
+		"malformed":           {with(`"app":"other","app":"web"`)},
+		"app is missing, empty or no string": {with(`"sub":"web"`), with(`"App":"web"`), with(`"app":["web"]`), with(`"app":null`),
+			with(`"app":""`), with(`"app":1`), with(`"app":true`), with(`"app":{"app":"web"}`), with(`"a":{"app":"web"}`)},
+	} {
+		for i, token := range tokens {
+			if got := check(f.request(token, "")); !strings.Contains(fmt.Sprint(got.reason), reason) {
+				t.Errorf("%s, token %d: got %v", reason, i, got.reason)
+			}
+		}
+	}
+
+	id := check(f.request(with(`"app":"web"`), "")).identity
+	entry := f.view.Platforms[0]
+	for _, c := range []struct {
+		audience, claim string
+		want            bool
+	}{{"api://a", "app", true}, {"", "app", false}, {"api://a", "", false}} {
+		entry.Audience, entry.Claim = c.audience, c.claim
+		if id.TrustedIn(&directory.View{Platforms: []directory.Platform{entry}}) != c.want {
+			t.Errorf("a verified JWT under %+v", c)
+		}
+	}
+}
+
+func TestTwoPlatformsWithTheSameKeysEachApplyTheirOwnEntry(t *testing.T) {
+	f := newFixture(t)
+	f.trust(t, "other", f.key)
+	f.view.Platforms[1].Audience = "api://a"
+	for range 2 {
+		if got := check(f.request(f.withClaims(), "")); got.reason != nil {
+			t.Error(got.reason)
+		}
+		said := fmt.Sprint(check(f.request(f.withClaims(ours, `"api://a"`), "")).reason)
+		if !strings.Contains(said, "k8s: aud is") || !strings.Contains(said, "other: no live principal") {
+			t.Error(said)
+		}
+		slices.Reverse(f.view.Platforms)
+	}
+
+	// Only the other entry has fetched the key so far.
+	f.view.Platforms[0].Keys = nil
+	for url, want := range map[string]string{"https://a": "[k8s]", "https://b": "[]"} {
+		f.view.Platforms[0].KeysURL = url
+		f.view.Platforms[1].KeysURL = "https://a"
+		if got := check(f.request(f.withClaims(), "")).mayHaveNewKey; fmt.Sprint(got) != want {
+			t.Errorf("%s: fetches for %v, want %s", url, got, want)
+		}
+	}
+}
+
 func TestAFloodOfBadTokensIsLimitedAndHidesNoSignedRefusal(t *testing.T) {
 	f := newFixture(t)
 	f.Verify(f.request(f.withClaims("web", "misspelt"), "a"))
@@ -212,6 +271,20 @@ func FuzzSignedClaims(f *testing.F) {
 		forUs := strings.Contains(fmt.Sprintf("%q", read["aud"]), ours)
 		if !forUs || read["iss"] != "k8s" || read["sub"] != "web" || id.Expires <= now || id.Expires > now+maxLifetimeSeconds {
 			t.Fatalf("accepted %v until %d", read, id.Expires)
+		}
+	})
+}
+
+func FuzzNamedClaim(f *testing.F) {
+	cluster := newFixture(f)
+	cluster.view.Platforms[0].Claim = "app"
+	f.Add(strings.Replace(goodClaims, "sub", "app", 1))
+	f.Fuzz(func(t *testing.T, claims string) {
+		id := check(cluster.request(cluster.key.Sign(goodHeader, claims), "")).identity
+		var read map[string]any
+		json.Unmarshal([]byte(claims), &read) // it goes on after a number that is too large
+		if id != nil && read["app"] != "web" {
+			t.Fatalf("accepted %v", read)
 		}
 	})
 }

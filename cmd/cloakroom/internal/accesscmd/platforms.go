@@ -39,6 +39,8 @@ func platformsSetCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Short: "Add a platform, or replace its entry",
 		Long: `Set makes the cluster trust a platform, and prints the audience that its JWTs need. The
 nodes fetch the keys from a URL every minute. Keys from a file stay until you set others.
+The audience and the claim stay as they are unless you name them, which needs level 10.
+The claim cannot change while principals are bound to the platform.
 
 You need the action access. The platform's owner can act as every principal that is
 bound to it, so a second person must approve. Run the command again after that.`,
@@ -46,12 +48,20 @@ bound to it, so a second person must approve. Run the command again after that.`
 	}
 	iss := c.Flags().String("iss", "", "exact value of the claim iss in the platform's JWTs")
 	keys := c.Flags().String("keys", "", "https URL or file of the platform's JSON Web Key Set")
-	ca := c.Flags().String("keys-cacert", "", "file with the CA of that URL, in place of the CAs of the nodes' machines")
+	ca := c.Flags().String("keys-cacert", "", "file with the CA of that URL, in place of the CAs of the nodes' machines or the public ones")
+	audience := c.Flags().String("audience", "", "value that the JWTs must have in aud; at first cloakroom: and the cluster's id")
+	claim := c.Flags().String("claim", "", "name of the claim that identifies a workload; at first sub")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *iss == "" || *keys == "" {
 			return cli.Usagef("give --iss and --keys: the platform's /.well-known/openid-configuration has them as issuer and jwks_uri")
 		}
-		p := client.Platform{Name: args[0], Iss: *iss}
+		if c.Flags().Changed("audience") && *audience == "" {
+			return cli.Usagef("--audience: want a value; `cloakroom platforms list` shows the cluster's own")
+		}
+		if c.Flags().Changed("claim") && *claim == "" {
+			return cli.Usagef("--claim: want the name of a claim, such as sub")
+		}
+		p := client.Platform{Name: args[0], Iss: *iss, Audience: *audience, Claim: *claim}
 		if err := readKeys(env, &p, *keys); err != nil {
 			return err
 		}
@@ -148,10 +158,24 @@ refusing a JWT. You need the action access, operate, custody or audit.`,
 		if env.JSON {
 			return cli.PrintJSON(env.Out, list)
 		}
-		fmt.Fprintf(env.Out, "JWTs need the audience %s\n\n", cli.Printable(list.Audience))
+		printAudiences(env, &list)
 		return errors.Join(printPlatforms(env, list.Platforms), printRefusals(env, &list))
 	})
 	return env.JSONFlag(c)
+}
+
+// printAudiences prints the cluster's audience, and the platforms that have another audience or claim.
+func printAudiences(env *cli.Env, list *client.PlatformList) {
+	fmt.Fprintf(env.Out, "JWTs need the audience %s\n", cli.Printable(list.Audience))
+	for _, p := range list.Platforms {
+		if p.Audience != "" {
+			fmt.Fprintf(env.Out, "Those of %s need the audience %s instead\n", cli.Printable(p.Name), cli.Printable(p.Audience))
+		}
+		if p.Claim != "" {
+			fmt.Fprintf(env.Out, "The claim %s identifies the workloads of %s\n", cli.Printable(p.Claim), cli.Printable(p.Name))
+		}
+	}
+	fmt.Fprintln(env.Out)
 }
 
 func printPlatforms(env *cli.Env, list []client.PlatformStatus) error {

@@ -130,6 +130,9 @@ the command for the approver. Run it again after the approval.`,
 			if err != nil {
 				return err
 			}
+			if rotation.Workload != "" {
+				defer warnOfGrant(c.Context(), env, server, args[0])
+			}
 			return printRotated(env, args[0], tokens, *out)
 		})
 	}
