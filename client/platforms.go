@@ -31,7 +31,8 @@ func (c *Client) Platforms(ctx context.Context) (PlatformList, error) {
 func (c *Client) SetPlatform(ctx context.Context, p Platform) (PlatformResult, error) {
 	result, err := invoke(ctx, c, sysapi.PlatformsSet, p)
 	if (p.Audience != "" || p.Claim != "") && isUnknownMember(err) { // nodes up to 0.11.0
-		err = errors.New("the node that was asked runs an older program, and a platform's audience and claim need level 10: " +
+		err = errors.New("the node that was asked runs an older program, " +
+			"and a platform's audience and claim need level 10: " +
 			"update every node, then run 'cloakroom settings set level 10'")
 	}
 	return result, err

@@ -42,7 +42,8 @@ type PlatformKey struct {
 type PutPlatform struct {
 	Platform Platform `json:"platform"`
 	By       string   `json:"by"`
-	At       int64    `json:"at,omitzero"` // with a claim: the Unix second at which the bindings are counted; since cluster level 10
+	// At comes with a claim, and is the Unix second at which the bindings are counted. It needs cluster level 10.
+	At int64 `json:"at,omitzero"`
 }
 
 // RemovePlatform ends the trust in a platform. The principals keep their bindings.

@@ -41,7 +41,8 @@ func storedChoice(named, present, standard string) string {
 	return cmp.Or(named, present)
 }
 
-// checkClaimChange refuses another claim while principals are bound, because their bindings would then name other workloads.
+// checkClaimChange refuses another claim while principals are bound, because their bindings would then name
+// other workloads.
 func (v *View) checkClaimChange(cmd *PutPlatform) Result {
 	name := cmd.Platform.Name
 	last := v.LastEntry(name)
@@ -53,13 +54,15 @@ func (v *View) checkClaimChange(cmd *PutPlatform) Result {
 		return Result{}
 	}
 	return conflict(fmt.Sprintf("the claim of %s stays %+q while principals are bound to it, such as %s: "+
-		"set the platform under another name, and move them there with 'cloakroom principals rotate'", name, last.WorkloadClaim(), bound[0]))
+		"set the platform under another name, and move them there with 'cloakroom principals rotate'",
+		name, last.WorkloadClaim(), bound[0]))
 }
 
 // rememberRemoved keeps what [View.LastEntry] needs of a platform that has just been removed.
 func (v *View) rememberRemoved(p *Platform) {
 	if p.Audience != "" || p.Claim != "" {
-		v.RemovedPlatforms = append(slices.Clone(v.RemovedPlatforms), Platform{Name: p.Name, Audience: p.Audience, Claim: p.Claim})
+		kept := Platform{Name: p.Name, Audience: p.Audience, Claim: p.Claim}
+		v.RemovedPlatforms = append(slices.Clone(v.RemovedPlatforms), kept)
 	}
 	v.pruneRemovedPlatforms()
 }

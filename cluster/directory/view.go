@@ -24,7 +24,8 @@ type View struct {
 	Approvals  []*Approval  `json:"approvals,omitempty"` // approvals of actions, oldest first; some may have expired
 	Ended      []Ended      `json:"ended,omitempty"`     // why requests and approvals have ended early, oldest first; since level 10
 	Platforms  []Platform   `json:"platforms,omitempty"` // sorted by name
-	// RemovedPlatforms has the name, audience and claim of removed platforms to which principals were bound, unless both were the default.
+	// RemovedPlatforms has the name, audience and claim of removed platforms that had principals, unless both
+	// were the default.
 	RemovedPlatforms []Platform `json:"removed_platforms,omitempty"`
 
 	Nodes     []NodeInfo                          `json:"nodes"`     // sorted by name

@@ -76,7 +76,8 @@ func Parse(text []byte) (keys []Key, _ error) {
 // entry has the members of one key in a set.
 type entry map[string]jsontext.Value
 
-// has reports whether a member holds something. Some libraries write every member, with null, "" or [] in the unused ones.
+// has reports whether a member holds something. Some libraries write every member,
+// with null, "" or [] in the unused ones.
 func (e entry) has(name string) bool {
 	value := e[name].Clone()
 	return value.Compact() == nil && !slices.Contains([]string{"null", `""`, "[]"}, string(value))
@@ -93,8 +94,11 @@ func (e entry) verifies() bool {
 	if e.has("use") && e.text("use") != "sig" && e.text("use") != "jwt-svid" { // the last is SPIFFE's
 		return false
 	}
+	if !e.has("key_ops") {
+		return true
+	}
 	var operations []string
-	return !e.has("key_ops") || json.Unmarshal(e["key_ops"], &operations) == nil && slices.Contains(operations, "verify")
+	return json.Unmarshal(e["key_ops"], &operations) == nil && slices.Contains(operations, "verify")
 }
 
 // keyMembers lists, by kty, the members of which a public key consists (RFC 7518, 6).

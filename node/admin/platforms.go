@@ -77,7 +77,13 @@ func (s *Service) SetPlatform(ctx context.Context, caller string, want *sysapi.P
 }
 
 func platformFrom(want *sysapi.Platform) (p directory.Platform, err error) {
-	p = directory.Platform{Name: want.Name, Iss: want.Iss, KeysURL: want.KeysURL, Audience: want.Audience, Claim: want.Claim}
+	p = directory.Platform{
+		Name:     want.Name,
+		Iss:      want.Iss,
+		KeysURL:  want.KeysURL,
+		Audience: want.Audience,
+		Claim:    want.Claim,
+	}
 	if want.KeysURL != "" && !validKeysURL(want.KeysURL) {
 		return p, malformedf("the address of the keys must be an https URL of at most %d ASCII characters, without a user or a password", maxKeysURLBytes)
 	}
@@ -149,7 +155,8 @@ func choiceLines(view *directory.View, p *directory.Platform) string {
 	return lines
 }
 
-// describePlatform tells an approver who can act through a platform. after is the entry that p would store, and now is in Unix seconds.
+// describePlatform tells an approver who can act through a platform. after is the entry that p would store,
+// and now is in Unix seconds.
 func describePlatform(view *directory.View, p *sysapi.Platform, after *directory.Platform, now int64) string {
 	what := fmt.Sprintf("Trust the platform %s: JWTs with the iss %+q and %s.\n", p.Name, p.Iss, keySource(p)) +
 		"Confirm that with the platform's owner, who can act as every principal that is bound to it."
@@ -208,7 +215,14 @@ func (s *Service) Platforms(ctx context.Context) sysapi.PlatformList {
 	list := sysapi.PlatformList{Audience: view.Audience(), Platforms: []sysapi.PlatformStatus{}}
 	for _, p := range view.Platforms {
 		status := sysapi.PlatformStatus{
-			Platform:   sysapi.Platform{Name: p.Name, Iss: p.Iss, KeysURL: p.KeysURL, CA: p.CA, Audience: p.Audience, Claim: p.Claim},
+			Platform: sysapi.Platform{
+				Name:     p.Name,
+				Iss:      p.Iss,
+				KeysURL:  p.KeysURL,
+				CA:       p.CA,
+				Audience: p.Audience,
+				Claim:    p.Claim,
+			},
 			Principals: view.BoundTo(p.Name, s.cluster.Now().Unix()),
 			Warnings:   platformWarnings(view, p.Name),
 		}

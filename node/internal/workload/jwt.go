@@ -159,8 +159,11 @@ func (t *jwt) stringClaim(name string) string {
 			clear(value)
 		}
 	}()
+	if json.Unmarshal(t.signed.UnsafePayloadWithoutVerification(), &members) != nil {
+		return ""
+	}
 	var text string
-	if json.Unmarshal(t.signed.UnsafePayloadWithoutVerification(), &members) != nil || json.Unmarshal(members[name], &text) != nil {
+	if json.Unmarshal(members[name], &text) != nil {
 		return ""
 	}
 	return text

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// rootsFor returns the CAs that verify the address of a platform's keys. ca is that of its entry. nil stands for those of the machine.
+// rootsFor returns the CAs that verify the address of a platform's keys. ca is that of its entry.
+// nil stands for those of the machine.
 func rootsFor(ca string) *x509.CertPool {
 	if ca == "" {
 		return fallbackRoots()

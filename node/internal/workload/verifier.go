@@ -29,10 +29,15 @@ type Identity struct {
 	key                  directory.PlatformKey
 }
 
-// TrustedIn reports whether a view has the platform and the key that have issued the JWT, with the same audience and claim.
+// TrustedIn reports whether a view has the platform and the key that have issued the JWT,
+// with the same audience and claim.
 func (id *Identity) TrustedIn(view *directory.View) bool {
 	p := view.Platform(id.Workload.Platform)
-	return p != nil && p.Iss == id.iss && p.Audience == id.audience && p.Claim == id.claim && slices.Contains(p.Keys, id.key)
+	if p == nil {
+		return false
+	}
+	sameEntry := p.Iss == id.iss && p.Audience == id.audience && p.Claim == id.claim
+	return sameEntry && slices.Contains(p.Keys, id.key)
 }
 
 // Verifier checks JWTs, and remembers why it has refused them. It is safe for concurrent use.
@@ -154,7 +159,8 @@ func (v *verdict) addUnsigned(reason error) {
 	}
 }
 
-// addSigned notes why a platform refuses a token that it has signed. Platforms with the same keys each give their reason.
+// addSigned notes why a platform refuses a token that it has signed.
+// Platforms with the same keys each give their reason.
 func (v *verdict) addSigned(reason error) {
 	if v.signed {
 		reason = fmt.Errorf("%w; %w", v.reason, reason)
