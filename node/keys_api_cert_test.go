@@ -63,3 +63,19 @@ func TestTheAPIServesCallersWithoutEd25519OrTLS13(t *testing.T) {
 		return tls.Client(dial(t, strings.TrimPrefix(c.url, "http://")), &tls.Config{RootCAs: roots, ServerName: "localhost", MaxVersion: tls.VersionTLS12}).Handshake() == nil
 	})
 }
+
+// `kubectl port-forward` and `ssh -L` offer the operator port at these names.
+func TestANodesCertificateNamesLoopbackWhateverCertificateTheAPIUses(t *testing.T) {
+	t.Parallel()
+	s := newCluster(t, options{disk: "continuous"})
+	hello := &tls.ClientHelloInfo{SignatureSchemes: []tls.SignatureScheme{tls.Ed25519}}
+	got, err := s.nodes["n1"].node.Membership().APITLS().GetCertificate(hello)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, host := range []string{"localhost", "127.0.0.1", "::1"} {
+		if err := got.Leaf.VerifyHostname(host); err != nil {
+			t.Error(err)
+		}
+	}
+}
