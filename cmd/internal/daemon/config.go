@@ -30,7 +30,7 @@ func (s *server) config() (node.Config, error) {
 	}
 	cfg.Network.ZoneUnknown = f.ZoneUnknown
 	cfg.KeepConnections = f.API.KeepConnections
-	if inPod() && s.flags.wait {
+	if cli.InPod() && s.flags.wait {
 		cfg.RemovalDelay = podRemovalDelay
 	}
 	cfg.LimitCallers(f.Limits.Connections, f.Limits.Requests, f.Limits.Streams, f.Limits.StreamsEach)
@@ -230,8 +230,6 @@ func (o *Options) machine() *sysapi.Machine {
 	}
 	return &m
 }
-
-func inPod() bool { return os.Getenv("KUBERNETES_SERVICE_HOST") != "" }
 
 // podRemovalDelay covers the three probes, five seconds apart, after which a Service drops a pod that keeps running.
 const podRemovalDelay = 17 * time.Second

@@ -245,7 +245,7 @@ func (s *server) serve(ctx context.Context, hangup <-chan os.Signal, fingerprint
 	case <-s.node.Gone():
 		why := s.node.WhyGone() // ErrConflict means that the removal was refused
 		removed := !errors.Is(why, cloakroom.ErrConflict)
-		if s.flags.wait && inPod() && removed && !errors.Is(why, node.ErrSuperseded) {
+		if s.flags.wait && cli.InPod() && removed && !errors.Is(why, node.ErrSuperseded) {
 			s.noteRemoval()
 		}
 		return &nodeexit.Error{Err: why, Removed: removed}

@@ -10,6 +10,7 @@ import (
 	"cloakroom"
 	"cloakroom/internal/nodeexit"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/wait"
 	"cloakroom/node"
 	"cloakroom/securemem"
@@ -93,13 +94,13 @@ func (s *server) startNode(ctx context.Context) error {
 // needsToken reports whether a node has ended with err because it is in no cluster, and has no token that works.
 // Outside a pod, a refused token or the removal of a running node ends the process, because a script may wait for that.
 func (s *server) needsToken(err error) bool {
-	if s.wasReady && !inPod() {
+	if s.wasReady && !cli.InPod() {
 		return false
 	}
 	if exit, ok := errors.AsType[*nodeexit.Error](err); ok {
 		return exit.Removed || s.needsToken(exit.Err)
 	}
-	refused := errors.Is(err, cloakroom.ErrJoinToken) && s.hasTokenFile() && inPod()
+	refused := errors.Is(err, cloakroom.ErrJoinToken) && s.hasTokenFile() && cli.InPod()
 	return refused || errors.Is(err, errNewToken)
 }
 

@@ -90,9 +90,13 @@ func (k portKind) unreachableHint(e *client.UnreachableError) string {
 	if !HasPort(e.Host) {
 		return k.portHint(e.Host)
 	}
-	hint := "Is the server running there? Check it with `systemctl status cloakroom` on that machine, or name another address: --addr or CLOAKROOM_ADDR."
+	check := "Check it with `systemctl status cloakroom` on that machine"
+	if cli.InPod() {
+		check = "Check it with `kubectl get pods` and `kubectl logs`"
+	}
+	hint := "Is the server running there? " + check + ", or name another address: --addr or CLOAKROOM_ADDR."
 	if k != apiPort {
-		hint = "Is the node running there? Check it with `systemctl status cloakroom` on that machine, or name the operator listener of another node: --addr or CLOAKROOM_OPERATOR_ADDR."
+		hint = "Is the node running there? " + check + ", or name the operator listener of another node: --addr or CLOAKROOM_OPERATOR_ADDR."
 	}
 	if k == apiPort && IsLoopback(e.Host) {
 		hint += " To try Cloakroom without a cluster, start `cloakroom dev`."

@@ -13,6 +13,7 @@ import (
 
 // The hint for an unreachable server names the kind of port that the command needs.
 func TestHintForAnUnreachableServerNamesThePortTheCommandNeeds(t *testing.T) {
+	t.Setenv("KUBERNETES_SERVICE_HOST", "") // the tests may run in a pod
 	nobody := &net.OpError{Op: "dial", Err: errors.New("connection refused")}
 	for _, test := range []struct {
 		to         portKind
@@ -33,6 +34,16 @@ func TestHintForAnUnreachableServerNamesThePortTheCommandNeeds(t *testing.T) {
 			if !strings.Contains(hint, want) || strings.Contains(hint, test.lack) {
 				t.Errorf("%s at %q: %s", test.host, test.to, hint)
 			}
+		}
+	}
+}
+
+func TestHintForAnUnreachableServerInAPodNamesKubectl(t *testing.T) {
+	t.Setenv("KUBERNETES_SERVICE_HOST", "192.0.2.1")
+	nobody := &client.UnreachableError{Host: "127.0.0.1:8201", Err: &net.OpError{Op: "dial", Err: errors.New("connection refused")}}
+	for _, to := range []portKind{apiPort, operatorPort, operatorOrDevPort} {
+		if hint := to.unreachableHint(nobody); strings.Contains(hint, "systemctl") || !strings.Contains(hint, "kubectl logs") {
+			t.Errorf("%q: %s", to, hint)
 		}
 	}
 }

@@ -358,12 +358,20 @@ func (r *initReport) print(out io.Writer, config string) error {
 %s
 Any %d of %d shares bring the cluster back after all nodes have stopped; with fewer,
 everything is lost. The fingerprint is how this node is recognised at the first
-contact. Next, start the node, unless it already runs with --wait:
+contact. %s
+`, where, r.Threshold, r.Count, startAdvice(config))
+	return err
+}
+
+// startAdvice says how the node starts after `node init`.
+func startAdvice(config string) string {
+	if cli.InPod() {
+		return "A node that runs with --wait, as in the chart's pods, now starts by itself."
+	}
+	return fmt.Sprintf(`Next, start the node, unless it already runs with --wait:
 
   systemctl enable --now cloakroom      # with the Debian package
-  cloakroom node run --config %s      # without it
-`, where, r.Threshold, r.Count, cli.Printable(config))
-	return err
+  cloakroom node run --config %s      # without it`, cli.Printable(config))
 }
 
 // firstSchemaDocument reads the --schema of `node init`. It reads YAML like `schema sync`, and any other
