@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -62,8 +63,15 @@ func renderCustom(t *testing.T) map[string]any {
 	return all
 }
 
+// withSharedConfig makes a StatefulSet read config.yaml, which people without Helm edit.
+func withSharedConfig(set string) string {
+	set = regexp.MustCompile(`(?s) +# Each pod keeps the configuration .*?\n(    spec:\n)`).ReplaceAllString(set, "$1")
+	return regexp.MustCompile(`downwardAPI: .*`).ReplaceAllString(set, "configMap: { name: cloakroom }")
+}
+
 func TestTheManifestsAreTheRenderedChart(t *testing.T) {
 	files := render(t, everyPart)
+	files["statefulset.yaml"][0] = withSharedConfig(files["statefulset.yaml"][0])
 	for name, documents := range files {
 		const head = "# Rendered from the chart in deploy/helm.\n"
 		golden.Check(t, filepath.Join("kubernetes", name), []byte(head+strings.Join(documents, "---\n")))
@@ -125,7 +133,8 @@ func TestTheChartRefusesWrongValuesByName(t *testing.T) {
 	for value, want := range map[string]string{
 		"replica=4": "replica", "replicas=0": "replicas", "storage.size=20": "size", "image.repository=cloakroom:1": "repository",
 		"config.api.listen=:1": "listen", "resources.limits.memory=2m": "memory", "backup.nightly.to=/backups": "nightly",
-		"backup.nightly.to=s3://b/": "backup.fingerprint",
+		"backup.nightly.to=s3://b/":            "backup.fingerprint",
+		`podLabels.app\.kubernetes\.io/name=x`: "podLabels", "serviceAnnotations.api.a=b": "api", "updateStrategy.type=Recreate": "updateStrategy",
 	} {
 		if _, err := helm(t, "template", "helm", "--set", value); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error about %s", value, err, want)

@@ -2,6 +2,7 @@ package deploy_test
 
 import (
 	"encoding/json"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -73,7 +74,8 @@ func TestManifestsFitTheOldestSupportedKubernetes(t *testing.T) {
 	for _, m := range slices.Concat(documents(t, "kubernetes/*.yaml"), documents(t, "kubernetes/*backup/*.yaml"), documents(t, "kubernetes/restore/*.yaml"), documents(t, "kubernetes/gateway/*.yaml")) {
 		validate(t, c, "kubernetes.json#/definitions/"+byKind[[2]any{m["apiVersion"], m["kind"]}], m, "metadata")
 	}
-	for _, m := range renderCustom(t) {
+	changed := slices.Collect(maps.Values(renderCustom(t)))
+	for _, m := range slices.AppendSeq(changed, maps.Values(objects(t, "helm", everyPart, "--values=testdata/platform.yaml"))) {
 		if at(m, "apiVersion") != "monitoring.coreos.com/v1" {
 			validate(t, c, "kubernetes.json#/definitions/"+byKind[[2]any{at(m, "apiVersion"), at(m, "kind")}], m, "metadata")
 		}

@@ -24,14 +24,41 @@ storage:
   className: ""
 
 # Gives each node the zone of its machine. Turn it off if all machines are in one zone.
+# It needs Kubernetes 1.35, or 1.34 with the feature gate PodTopologyLabelsAdmission.
 zones: true
 
-# These three apply to all pods of the chart.
+updateStrategy:
+  # With OnDelete, a change restarts no node until you run restart_pods. That suits tools that apply the output of `helm template`.
+  type: RollingUpdate
+# Lets the release with this revision restart the nodes although a machine is dead. The refusal names the number.
+forceRevision: 0
+
+# These apply to all pods of the chart.
+podLabels: {}
+# The chart adds what the Pod Security level "restricted" needs. On OpenShift, which chooses the user, set these three to "".
+podSecurityContext:
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+containerSecurityContext: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 
-# These three apply to the nodes.
+# The account of the pods in the release's namespace. They get no token of it. With backup.audience, backups have their own.
+serviceAccount:
+  create: false
+  # By default "cloakroom" if the chart creates it, and otherwise the namespace's default.
+  name: ""
+  annotations: {}
+
+# Annotations under the name of a Service: cloakroom, cloakroom-api, cloakroom-nodes or gateway.
+serviceAnnotations: {}
+
+# These apply to the nodes.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
 podAnnotations: {}
 affinity:
   podAntiAffinity:
@@ -73,6 +100,7 @@ sharesSecret: ""
 
 networkPolicy: true
 # Where the nodes may fetch the keys of a platform, as in [{ cidr: 192.0.2.1/32, port: 6443 }]. See docs/govern/workloads.md.
+# On Cilium, the address of a machine of the cluster, such as the API server's, matches only with its value policyCIDRMatchMode=nodes.
 platformEgress: []
 
 # Adds the release's Namespace, for tools that apply the output of `helm template`.

@@ -1,5 +1,5 @@
 # Rendered from the chart in deploy/helm.
-# The configuration of all pods. docs/reference/configuration.md lists every key.
+# The configuration of the pods that mount it. docs/reference/configuration.md lists every key.
 apiVersion: v1
 kind: ConfigMap
 metadata:

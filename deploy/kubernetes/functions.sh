@@ -63,8 +63,33 @@ ck() (
   done
   keep_forwarding "$pod" "${ports[0]}:8200" "${ports[1]}:8201" <&3 >/dev/null 2>&1 &
   started=("$!" "${started[@]}")
-  [[ " $* " == *' --fingerprint'* ]] || export CLOAKROOM_CACERT=ca.pem
-  CLOAKROOM_ADDR=https://localhost:${ports[0]} CLOAKROOM_OPERATOR_ADDR=localhost:${ports[1]} cloakroom "${@:2}"
+  export CLOAKROOM_ADDR=https://localhost:${ports[0]} CLOAKROOM_OPERATOR_ADDR=localhost:${ports[1]}
+  if [[ " $* " == *' --fingerprint'* ]]; then
+    : # the caller says whom to trust
+  elif lacks_localhost && certified=$(certified_fingerprint "$pod" "localhost:${ports[1]}"); then
+    export CLOAKROOM_FINGERPRINT=$certified CLOAKROOM_CACERT=
+  else
+    export CLOAKROOM_CACERT=ca.pem
+  fi
+  cloakroom "${@:2}"
+)
+
+# lacks_localhost succeeds if the certificate of ck's operator port has only other names, as in release 0.11.0 with tlsSecret.
+lacks_localhost() { [[ $(command cloakroom health --node --cacert ca.pem --timeout 2s 2>&1 </dev/null) == *'not valid for localhost'* ]]; }
+
+# certified_fingerprint POD ADDRESS prints the fingerprint at a forwarded operator port, if ca.pem has certified it under the pod's name.
+certified_fingerprint() {
+  local shown name=$1.cloakroom-nodes.${CLOAKROOM_NAMESPACE:-cloakroom}.svc
+  shown=$(openssl s_client -connect "$2" -CAfile ca.pem -no-CApath -verify_hostname "$name" -verify_return_error 2>&1 </dev/null) ||
+    { echo "openssl cannot verify $name with ca.pem: $(grep -m 1 -E 'error|not found' <<<"$shown")" >&2 && return 1; }
+  key_fingerprint <<<"$shown"
+}
+
+# key_fingerprint prints the fingerprint of the first certificate in its input.
+key_fingerprint() (
+  set -o pipefail
+  hash=$(openssl x509 -noout -pubkey | openssl pkey -pubin -outform DER | openssl dgst -sha256 -binary | openssl base64) || exit
+  echo "sha256:$hash" | tr '+/' '-_' | tr -d =
 )
 
 has_secret() { [[ -f init/$1.age ]] || { echo "this folder has no init/$1.age: name a role, such as operator or custodian-1" >&2 && false; }; }
@@ -75,10 +100,29 @@ show() { has_secret "$1" && age -d -i keys.txt "init/$1.age"; }
 # by ROLE N ARG… is ck with the token of a role.
 by() { has_secret "$1.token" && show "$1.token" | ck "${@:2}" --token-file -; }
 
+# ready_pods prints the numbers of the pods that are ready. On a dead machine, only the condition shows that a pod is not.
+ready_pods() {
+  in_namespace get pods -l app.kubernetes.io/name=cloakroom -o 'jsonpath={range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}' |
+    sed -n 's/^cloakroom-\([0-9]*\) True$/\1/p'
+}
+
 # serving_pod prints the number of a pod that is ready.
-serving_pod() {
-  in_namespace get pods -l app.kubernetes.io/name=cloakroom -o 'jsonpath={range .items[*]}{.metadata.name} {.status.containerStatuses[0].ready}{"\n"}{end}' |
-    sed -n 's/^cloakroom-\([0-9]*\) true$/\1/p' | grep -m 1 . || { echo 'no pod is ready' >&2 && false; }
+serving_pod() { ready_pods | grep -m 1 . || { echo 'no pod is ready' >&2 && false; }; }
+
+# own_health POD prints what a pod says about itself. It sends no token, and needs no certificate, which a new pod lacks.
+own_health() { ck "$1" health --node --json --fingerprint= --cacert= --timeout 5s </dev/null; }
+
+# answering_pod prints the number of a ready pod that answers. Kubernetes notices a dead machine only after a minute.
+answering_pod() {
+  local number
+  for number in $(ready_pods); do
+    if own_health "$number" >/dev/null 2>&1; then
+      echo "$number"
+      return
+    fi
+  done
+  echo 'no pod is ready' >&2
+  false
 }
 
 # await_pods POD… fails unless the pods exist within a few seconds.
@@ -91,7 +135,7 @@ await_pods() {
 invite() (
   : "${1:?name the pods, as in: invite cloakroom-3}"
   await_pods "$@" || exit
-  at=$(await_command serving_pod) || exit
+  at=$(await_command answering_pod) || exit
   for pod; do
     token=$(by operator "$at" join-token create) || exit
     # With a manager for each key, the other keys stay.
@@ -102,15 +146,28 @@ invite() (
   in_namespace annotate --overwrite pod "$@" "cloakroom/invited=$(date +%s)" || true
 )
 
-# fingerprint POD prints the fingerprint that a node has logged at its start.
+# fingerprint POD prints the fingerprint of the key that the pod itself shows. Its log may lack it.
 fingerprint() {
-  in_namespace logs "$1" | grep 'node started' | tail -n 1 | grep -o 'sha256:[A-Za-z0-9_-]*' || { echo "the log of $1 has no fingerprint" >&2 && false; }
+  local nobody=sha256:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA # the refusal names the right one
+  if own_health "$1" 2>/dev/null | grep -E '"code": ?"empty"' >/dev/null; then
+    echo "$1 is in no cluster yet, and has no fingerprint" >&2
+    return 1
+  fi
+  { ck "$1" health --node --fingerprint "$nobody" --cacert= 2>&1 </dev/null || true; } | sed -n 's/.*: it shows \(sha256:[A-Za-z0-9_-]*\).*/\1/p' | grep -m 1 . ||
+    { echo "$1 does not answer: read its log" >&2 && false; }
 }
 
 # admission POD prints "admitted" if a node waits for that, or "ready" if it serves. Otherwise it fails.
 admission() {
-  in_namespace logs "$1" | grep -oE 'node started|node ready|this node was removed|this node waits to be admitted' | tail -n 1 | grep -oE 'admitted|ready' ||
-    { echo "$1 does not wait for a custodian: invite it, or read its log" >&2 && false; }
+  local health
+  if health=$(own_health "$1"); then
+    echo ready
+  elif [[ $health == *'"node-waits"'* ]]; then
+    echo admitted
+  else
+    echo "$1 does not wait for a custodian: invite it, or read its log" >&2
+    false
+  fi
 }
 
 # admit ROLE POD… admits each pod with a custodian's token, as soon as it asks for that.
@@ -124,7 +181,22 @@ admit() (
     if [[ $state == ready ]]; then
       echo "$pod has the keys already"
     else
-      by "$1" "$(serving_pod || echo 0)" nodes admit "$pod" "$(fingerprint "$pod")" || exit
+      key=$(fingerprint "$pod") || exit
+      at=$(answering_pod || serving_pod || echo 0)
+      by "$1" "$at" nodes admit "$pod" "$key" || exit
     fi
+  done
+)
+
+# restart_pods restarts one pod after the other, each while the cluster is well. It stops at the first fault.
+restart_pods() (
+  replicas=$(in_namespace get statefulset cloakroom -o 'jsonpath={.spec.replicas}') || exit
+  for ((number = replicas - 1; number >= 0; number--)); do
+    by operator "$number" health --wait || exit
+    in_namespace delete pod "cloakroom-$number" || exit
+    await_pods "cloakroom-$number" || exit
+    in_namespace wait --for=condition=Ready --timeout=30m "pod/cloakroom-$number" || exit
+    # A pod counts as available once DNS caches have had time to learn its address.
+    in_namespace wait --for="jsonpath={.status.availableReplicas}=$replicas" --timeout=5m statefulset/cloakroom || exit
   done
 )

@@ -23,18 +23,18 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: cloakroom }
       annotations:
-        checksum/config: 7580e875944b4ba96cade263eac13a8c2c51b378e1e0fb7a2584e5f5c40053b3
+        checksum/config: 78db16e3a01c9bd1dc1801bf3fdc6ab2499ba280c340626e1d4b433725b9c57a
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        # Otherwise each mount of a volume opens every file to the group.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+        seccompProfile:
+          type: RuntimeDefault
       # A node takes up to 150 seconds to hand over its data and finish its requests.
       terminationGracePeriodSeconds: 180
       affinity:
@@ -56,8 +56,10 @@ spec:
           image: cloakroom:VERSION
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
           # With an empty volume, a node waits for `node init`, or for a join token under its name in the Secret cloakroom-join.
           command: [/usr/bin/cloakroom-node]
           args: [--wait, --quiet, --config, /etc/cloakroom/node.yaml, --join-token-file, "/run/join/$(POD_NAME)"]

@@ -4,7 +4,9 @@ apiVersion: v1
 kind: Namespace
 metadata:
   name: {{ toYaml .Release.Namespace }}
-  annotations: { helm.sh/resource-policy: keep }
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
   labels:
     pod-security.kubernetes.io/enforce: restricted
     pod-security.kubernetes.io/warn: restricted

@@ -21,23 +21,57 @@ imagePullSecrets:
 {{ dict $key $value | toYaml }}
 {{- end }}
 {{- end }}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  # Otherwise each mount of a volume opens every file to the group.
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: { type: RuntimeDefault }
+{{- /* Without OnRootMismatch, each mount of a volume opens every file to the group. */}}
+{{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- $given := .Values.podSecurityContext }}
+{{- if not (kindIs "map" $given) }}
+{{- /* --reuse-values hides the defaults that an earlier chart lacked. */}}
+{{- $given = dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 }}
+{{- end }}
+{{ include "cloakroom.securityContext" (list $context $given) }}
 {{- end }}
 
 {{/* The members that all containers have. */}}
 {{- define "cloakroom.container" -}}
 image: {{ include "cloakroom.image" . }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: { drop: [ALL] }
+{{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+{{ include "cloakroom.securityContext" (list $context .Values.containerSecurityContext) }}
+{{- end }}
+
+{{/*
+Takes a list of the chart's members and the user's, which replace them.
+A null removes one. So does an empty string, because Helm ignores a null in the values.yaml of a parent chart.
+*/}}
+{{- define "cloakroom.securityContext" -}}
+{{- $context := first . }}
+{{- range $key, $value := last . }}
+{{- if or (kindIs "invalid" $value) (eq (toString $value) "") }}
+{{- $_ := unset $context $key }}
+{{- else }}
+{{- $_ := set $context $key $value }}
+{{- end }}
+{{- end }}
+{{- dict "securityContext" $context | toYaml }}
+{{- end }}
+
+{{/* Continues the labels of a pod, inside their braces. */}}
+{{- define "cloakroom.podLabels" -}}
+{{ range $key, $value := .Values.podLabels }}, {{ quote $key }}: {{ quote $value }}{{ end }}
+{{- end }}
+
+{{- define "cloakroom.serviceAccountName" -}}
+{{ with .Values.serviceAccount }}{{ if .name }}{{ .name }}{{ else if .create }}cloakroom{{ end }}{{ end }}
+{{- end }}
+
+{{/* A further line for the spec of a pod in the release's namespace, or nothing. */}}
+{{- define "cloakroom.serviceAccount" -}}
+{{- with include "cloakroom.serviceAccountName" . }}
+serviceAccountName: {{ quote . }}
+{{- end }}
+{{- end }}
+
+{{- define "cloakroom.updateStrategy" -}}
+{{ (.Values.updateStrategy).type | default "RollingUpdate" }}
 {{- end }}
 
 {{- define "cloakroom.fingerprint" -}}
@@ -65,6 +99,8 @@ securityContext:
 {{ include "cloakroom.pod" . }}
 {{- if .Values.backup.audience }}
 serviceAccountName: cloakroom-backup
+{{- else }}
+{{- include "cloakroom.serviceAccount" . }}
 {{- end }}
 volumes:
   {{- with .Values.backup.audience }}
@@ -90,40 +126,4 @@ containers:
       {{- end }}
       - { name: secret, mountPath: /run/backup, readOnly: true }
       - { name: tmp, mountPath: /tmp }
-{{- end }}
-
-{{/*
-Fails if the release would stop a member. A removed node is never ready.
-Where lookup finds nothing, as in `helm template`, this checks nothing.
-*/}}
-{{- define "cloakroom.checkReplicas" -}}
-{{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace "cloakroom" | dig "spec" "replicas" 0 | int }}
-{{- range $index := untilStep (int .Values.replicas) $present 1 }}
-{{- $pod := lookup "v1" "Pod" $.Release.Namespace (print "cloakroom-" $index) }}
-{{- range dig "status" "conditions" list $pod }}
-{{- if and (eq .type "Ready") (eq .status "True") }}
-{{- fail (printf "replicas=%v would stop cloakroom-%d, which still serves. To keep your earlier values, add --reset-then-reuse-values. Otherwise set replicas=%d, or drain and remove that node, and wait until its pod is not ready." $.Values.replicas $index $present) }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- end }}
-
-{{/* Prints why a pod cannot learn its zone, or nothing. The pods that have a machine show that better than the version does. */}}
-{{- define "cloakroom.whyNoZone" -}}
-{{- $scheduled := false }}
-{{- $unlabelled := list }}
-{{- range until (int .Values.replicas) }}
-{{- $pod := lookup "v1" "Pod" $.Release.Namespace (print "cloakroom-" .) }}
-{{- if dig "spec" "nodeName" "" $pod }}
-{{- $scheduled = true }}
-{{- if not (dig "metadata" "labels" "topology.kubernetes.io/zone" "" $pod) }}
-{{- $unlabelled = append $unlabelled $pod.metadata.name }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- if $unlabelled -}}
-The label topology.kubernetes.io/zone is missing on {{ join ", " $unlabelled }}.
-{{- else if and (not $scheduled) (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) -}}
-Before Kubernetes 1.35, a pod learns its zone only with the feature gate PodTopologyLabelsAdmission.
-{{- end }}
 {{- end }}

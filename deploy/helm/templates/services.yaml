@@ -5,6 +5,9 @@ metadata:
   name: cloakroom-api
   namespace: {{ toYaml .Release.Namespace }}
   labels: { app.kubernetes.io/name: cloakroom }
+  {{- with get (.Values.serviceAnnotations | default dict) "cloakroom-api" }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   clusterIP: None
   selector: { app.kubernetes.io/name: cloakroom }
@@ -18,6 +21,9 @@ metadata:
   name: cloakroom
   namespace: {{ toYaml .Release.Namespace }}
   labels: { app.kubernetes.io/name: cloakroom }
+  {{- with get (.Values.serviceAnnotations | default dict) "cloakroom" }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   selector: { app.kubernetes.io/name: cloakroom }
   ports:
@@ -30,6 +36,9 @@ metadata:
   name: cloakroom-nodes
   namespace: {{ toYaml .Release.Namespace }}
   labels: { app.kubernetes.io/name: cloakroom }
+  {{- with get (.Values.serviceAnnotations | default dict) "cloakroom-nodes" }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

@@ -1,4 +1,5 @@
 {{- include "cloakroom.checkReplicas" . -}}
+{{- include "cloakroom.checkMachines" . -}}
 # docs/operate/kubernetes.md explains the first start.
 apiVersion: apps/v1
 kind: StatefulSet
@@ -13,7 +14,7 @@ spec:
   persistentVolumeClaimRetentionPolicy: { whenDeleted: Retain, whenScaled: Retain }
   # After a power cut, no pod becomes ready alone. So all must start together.
   podManagementPolicy: Parallel
-  updateStrategy: { type: RollingUpdate }
+  updateStrategy: { type: {{ include "cloakroom.updateStrategy" . }} }
   # A margin for DNS caches. Safety rests on the readiness probe, because drains
   # ignore this value, and so do updates of parallel pods in Kubernetes 1.30.
   minReadySeconds: 30
@@ -21,86 +22,17 @@ spec:
     matchLabels: { app.kubernetes.io/name: cloakroom }
   template:
     metadata:
-      labels: { app.kubernetes.io/name: cloakroom }
+      labels: { app.kubernetes.io/name: cloakroom{{ include "cloakroom.podLabels" . }} }
       annotations:
-        checksum/config: {{ include (print .Template.BasePath "/config.yaml") . | sha256sum }}
+        checksum/config: {{ include "cloakroom.nodeChecksum" . }}
+        # Each pod keeps the configuration that it was created with, so a bad setting stops only the updated pod.
+        cloakroom/node.yaml: |
+          {{- include "cloakroom.config" . | nindent 10 | replace "\n          \n" "\n\n" }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
-      {{- include "cloakroom.pod" . | nindent 6 }}
-      # A node takes up to 150 seconds to hand over its data and finish its requests.
-      terminationGracePeriodSeconds: 180
-      affinity:
-        {{- toYaml .Values.affinity | nindent 8 }}
-      topologySpreadConstraints:
-        {{- toYaml .Values.topologySpreadConstraints | nindent 8 }}
-      containers:
-        - name: cloakroom
-          {{- include "cloakroom.container" . | nindent 10 }}
-          # With an empty volume, a node waits for `node init`, or for a join token under its name in the Secret cloakroom-join.
-          command: [/usr/bin/cloakroom-node]
-          args: [--wait, --quiet, --config, /etc/cloakroom/node.yaml, --join-token-file, "/run/join/$(POD_NAME)"
-            {{- if .Values.sharesSecret }}, --share-file, /run/shares/1, --share-file, /run/shares/2{{ end }}]
-          env:
-            - name: POD_NAME
-              valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            - name: POD_NAMESPACE
-              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
-            {{- if .Values.zones }}
-            # Kubernetes copies this label from the machine. Where it does not, the variable is empty.
-            - name: CLOAKROOM_NODE_ZONE
-              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
-            {{- end }}
-          ports:
-            - { name: api, containerPort: 8200 }
-            - { name: operator, containerPort: 8201 }
-            - { name: cluster, containerPort: 8202 }
-          # The node sizes itself by the memory limit. With an equal request, it gets no swap.
-          resources:
-            {{- toYaml .Values.resources | nindent 12 }}
-          # An empty or sealed node is alive. A restart would make it forget its shares.
-          livenessProbe:
-            httpGet: { scheme: HTTPS, port: operator, path: /livez }
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 12
-          # Kubernetes stops the next pod when this one is ready, so its replicas must vote and be indexed by then.
-          readinessProbe:
-            httpGet: { scheme: HTTPS, port: operator, path: "/readyz?caught-up" }
-            periodSeconds: 5
-            timeoutSeconds: 5
-            failureThreshold: 3
-          # The Service needs a moment to stop sending new connections.
-          lifecycle:
-            preStop: { sleep: { seconds: 5 } }
-          terminationMessagePolicy: FallbackToLogsOnError
-          volumeMounts:
-            - { name: data, mountPath: /var/lib/cloakroom }
-            - { name: config, mountPath: /etc/cloakroom, readOnly: true }
-            - { name: run, mountPath: /run/cloakroom }
-            - { name: join, mountPath: /run/join, readOnly: true }
-            {{- if .Values.sharesSecret }}
-            - { name: shares, mountPath: /run/shares, readOnly: true }
-            {{- end }}
-            {{- if .Values.tlsSecret }}
-            - { name: tls, mountPath: /run/tls, readOnly: true }
-            {{- end }}
-      volumes:
-        - name: config
-          configMap: { name: cloakroom }
-        - name: run
-          emptyDir: { medium: Memory, sizeLimit: 1Mi }
-        - name: join
-          secret: { secretName: cloakroom-join, optional: true, defaultMode: 288 } # 0440
-        {{- with .Values.sharesSecret }}
-        - name: shares
-          secret: { secretName: {{ quote . }}, defaultMode: 288 }
-        {{- end }}
-        {{- with .Values.tlsSecret }}
-        - name: tls
-          secret: { secretName: {{ quote . }}, defaultMode: 288 }
-        {{- end }}
+      {{- include "cloakroom.nodeSpec" . | nindent 6 }}
   # Kubernetes refuses any change here, so the claims get no label with a version.
   volumeClaimTemplates:
     - metadata:

@@ -21,13 +21,13 @@ spec:
           automountServiceAccountToken: false
           enableServiceLinks: false
           securityContext:
+            fsGroup: 65532
+            fsGroupChangePolicy: OnRootMismatch
+            runAsGroup: 65532
             runAsNonRoot: true
             runAsUser: 65532
-            runAsGroup: 65532
-            fsGroup: 65532
-            # Otherwise each mount of a volume opens every file to the group.
-            fsGroupChangePolicy: OnRootMismatch
-            seccompProfile: { type: RuntimeDefault }
+            seccompProfile:
+              type: RuntimeDefault
           volumes:
             - { name: secret, secret: { secretName: cloakroom-backup, defaultMode: 288 } } # 0440
             - { name: tmp, emptyDir: { medium: Memory, sizeLimit: 1Mi } }
@@ -36,8 +36,10 @@ spec:
               image: cloakroom:VERSION
               securityContext:
                 allowPrivilegeEscalation: false
+                capabilities:
+                  drop:
+                  - ALL
                 readOnlyRootFilesystem: true
-                capabilities: { drop: [ALL] }
               env:
                 # A pod's certificate always covers the pod's own name, whatever api.names says.
                 - { name: CLOAKROOM_OPERATOR_ADDR, value: "cloakroom-0.cloakroom-nodes.cloakroom.svc:8201,cloakroom-1.cloakroom-nodes.cloakroom.svc:8201,cloakroom-2.cloakroom-nodes.cloakroom.svc:8201" }

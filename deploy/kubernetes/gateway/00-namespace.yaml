@@ -4,7 +4,9 @@ apiVersion: v1
 kind: Namespace
 metadata:
   name: cloakroom-gateway
-  annotations: { helm.sh/resource-policy: keep }
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
   labels:
     cloakroom/api: allow
     pod-security.kubernetes.io/enforce: restricted

@@ -8,13 +8,13 @@ spec:
   automountServiceAccountToken: false
   enableServiceLinks: false
   securityContext:
+    fsGroup: 65532
+    fsGroupChangePolicy: OnRootMismatch
+    runAsGroup: 65532
     runAsNonRoot: true
     runAsUser: 65532
-    runAsGroup: 65532
-    fsGroup: 65532
-    # Otherwise each mount of a volume opens every file to the group.
-    fsGroupChangePolicy: OnRootMismatch
-    seccompProfile: { type: RuntimeDefault }
+    seccompProfile:
+      type: RuntimeDefault
   affinity:
     podAffinity: # only pods on one machine can share the volume
       requiredDuringSchedulingIgnoredDuringExecution:
@@ -24,8 +24,10 @@ spec:
       image: cloakroom:VERSION
       securityContext:
         allowPrivilegeEscalation: false
+        capabilities:
+          drop:
+          - ALL
         readOnlyRootFilesystem: true
-        capabilities: { drop: [ALL] }
       args:
         - backup
         - restore

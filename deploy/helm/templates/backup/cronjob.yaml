@@ -16,7 +16,7 @@ spec:
       template:
         metadata:
           # The label of the nodes would put this pod into their Services.
-          labels: { app.kubernetes.io/name: cloakroom-backup }
+          labels: { app.kubernetes.io/name: cloakroom-backup{{ include "cloakroom.podLabels" . }} }
         spec:
           restartPolicy: Never
           {{- include "cloakroom.backupPod" (merge (dict "Endpoint" $nightly.endpoint) .) | nindent 10 }}

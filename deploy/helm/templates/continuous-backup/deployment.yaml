@@ -10,7 +10,7 @@ spec:
     matchLabels: { app.kubernetes.io/name: cloakroom-continuous-backup }
   template:
     metadata:
-      labels: { app.kubernetes.io/name: cloakroom-continuous-backup }
+      labels: { app.kubernetes.io/name: cloakroom-continuous-backup{{ include "cloakroom.podLabels" . }} }
     spec:
       terminationGracePeriodSeconds: 60 # the last backup takes up to 50
       {{- include "cloakroom.backupPod" . | nindent 6 }}

@@ -13,7 +13,7 @@ spec:
     matchLabels: { app.kubernetes.io/name: cloakroom-gateway }
   template:
     metadata:
-      labels: { app.kubernetes.io/name: cloakroom-gateway }
+      labels: { app.kubernetes.io/name: cloakroom-gateway{{ include "cloakroom.podLabels" . }} }
       {{- with .Values.gateway.config }}
       annotations: { checksum/config: {{ sha256sum . | quote }} }
       {{- end }}

@@ -6,6 +6,9 @@ metadata:
   name: gateway
   namespace: {{ include "cloakroom.gatewayNamespace" . }}
   labels: { app.kubernetes.io/name: cloakroom-gateway }
+  {{- with get (.Values.serviceAnnotations | default dict) "gateway" }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   selector: { app.kubernetes.io/name: cloakroom-gateway }
   ports:

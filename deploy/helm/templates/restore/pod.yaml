@@ -2,10 +2,10 @@
 # Copies the newest backups and the audit logs from S3 to the empty volume of pod 0. A node cannot reach S3 itself.
 apiVersion: v1
 kind: Pod
-metadata: { name: cloakroom-restore, namespace: {{ toYaml .Release.Namespace }} }
+metadata: { name: cloakroom-restore, namespace: {{ toYaml .Release.Namespace }}{{ with .Values.podLabels }}, labels: {{ toJson . }}{{ end }} }
 spec:
   restartPolicy: Never
-  {{- include "cloakroom.pod" . | nindent 2 }}
+  {{- print (include "cloakroom.pod" .) (include "cloakroom.serviceAccount" .) | nindent 2 }}
   affinity:
     podAffinity: # only pods on one machine can share the volume
       requiredDuringSchedulingIgnoredDuringExecution:
