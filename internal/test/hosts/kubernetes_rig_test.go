@@ -24,22 +24,28 @@ type kubeCluster struct {
 	page      map[string][]string
 	functions string            // that the page has defined
 	copied    map[string]string // by placeholder
+	apiCA     string            // the file with which services verify the API
+	apiFlags  string            // that ck needs to reach the API
 	people    []string
 	traffic   *Process
 	checked   int // bytes of its output
 }
 
-// startKubernetes starts machines in the zones a, b, c, a and so on, with the image of `make dist`.
-func startKubernetes(t *testing.T, machines int, gates string) *kubeCluster {
+func needKubernetes(t *testing.T) {
 	if os.Getenv("KUBE_BIN") == "" {
 		t.Skip("`make kubernetes` runs this test")
 	}
+}
+
+// startKubernetes starts machines in the zones a, b, c, a and so on, with the image of `make dist` and any further ones.
+func startKubernetes(t *testing.T, machines int, gates string, images ...string) *kubeCluster {
+	needKubernetes(t)
 	image := imageArchive(t)
 	dir, err := os.MkdirTemp("/tmp", "kube") // the cluster's users must reach it, and its sockets need short paths
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	must(t, os.Chmod(dir, 0o755))
-	k := &kubeCluster{t: t, dir: dir, page: commandsByHeading(readText(t, "../../../docs/operate/kubernetes.md"))}
+	k := &kubeCluster{t: t, dir: dir, apiCA: "ca.pem", page: commandsByHeading(readText(t, "../../../docs/operate/kubernetes.md"))}
 	maps.Copy(k.page, commandsByHeading(readText(t, workloadsPage)))
 	if _, why, code := run(k.command(t.Context(), "check")); code != 0 {
 		t.Skip(why)
@@ -49,7 +55,7 @@ func startKubernetes(t *testing.T, machines int, gates string) *kubeCluster {
 	unpack := `mkdir "$1/home" && tar -C "$1/home" --strip-components=1 -xf "$0_linux_$(dpkg --print-architecture).tar.gz"`
 	mustRun(t, exec.Command("sh", "-c", unpack, release, dir))
 	up := k.command(t.Context(), "up", fmt.Sprint(machines))
-	up.Env = append(up.Env, "KUBE_IMAGES="+image, "KUBE_GATES="+gates)
+	up.Env = append(up.Env, "KUBE_IMAGES="+strings.Join(append(images, image), " "), "KUBE_GATES="+gates)
 	t.Cleanup(k.stop)
 	mustRun(t, up)
 	return k
@@ -172,7 +178,7 @@ func (k *kubeCluster) power(state string, machines ...string) {
 // deposit stores people who are very likely in every shard.
 func (k *kubeCluster) deposit() {
 	const loop = `cloakroom() { for i in $(seq 100); do echo '{"display_name":"Ada Lovelace"}' | command cloakroom "$@" || return; done; }`
-	k.people = append(k.people, pseudonym.FindAllString(k.enter(loop+"; ck 0 deposit --token-file trial.token"), -1)...)
+	k.people = append(k.people, pseudonym.FindAllString(k.enter(loop+"; ck 0 deposit --token-file trial.token"+k.apiFlags), -1)...)
 }
 
 // startTraffic starts clients that keep asking for all people at the page's address.
@@ -181,8 +187,8 @@ func (k *kubeCluster) startTraffic() {
 	k.await(`[ "$(getent ahostsv4 ` + name + ` | grep -c STREAM)" -ge 3 ]`)
 	source, _ := filepath.Abs("../../../client/python/src")
 	program, _ := filepath.Abs("testdata/traffic.py")
-	cmd := k.shell(k.t.Context(), fmt.Sprintf("PYTHONPATH=%q exec /usr/bin/python3 -uB %q https://%s:8200 ca.pem trial.token %s",
-		source, program, name, strings.Join(k.people, " ")))
+	cmd := k.shell(k.t.Context(), fmt.Sprintf("PYTHONPATH=%q exec /usr/bin/python3 -uB %q https://%s:8200 %s trial.token %s",
+		source, program, name, k.apiCA, strings.Join(k.people, " ")))
 	_, err := cmd.StdinPipe()
 	must(k.t, err)
 	k.traffic = start(k.t, cmd)
@@ -193,6 +199,14 @@ func (k *kubeCluster) startTraffic() {
 // wantNames waits for some more pages, and wants all since the last call to have had their names.
 func (k *kubeCluster) wantNames(when string) {
 	k.t.Helper()
+	if failed := k.failedPages(when); failed != "" {
+		k.t.Errorf("%s, pages lacked names:\n%.2000s", when, failed)
+	}
+}
+
+// failedPages waits for some more pages, and returns a line for each since the last call that lacked names.
+func (k *kubeCluster) failedPages(when string) string {
+	k.t.Helper()
 	before := strings.Count(k.traffic.Log(), "\n")
 	Await(k.t, defaultTimeout, func() error {
 		if log := k.traffic.Log(); strings.Count(log, "\n") < before+12 {
@@ -202,8 +216,7 @@ func (k *kubeCluster) wantNames(when string) {
 	})
 	pages := k.traffic.Log()[k.checked:]
 	k.checked += len(pages)
-	k.t.Logf("%s: %d pages", when, strings.Count(pages, "\n"))
-	if failed := strings.ReplaceAll(pages, "page\n", ""); failed != "" {
-		k.t.Errorf("%s, pages lacked names:\n%.2000s", when, failed)
-	}
+	failed := strings.ReplaceAll(pages, "page\n", "")
+	k.t.Logf("%s: %d pages, %d without names", when, strings.Count(pages, "\n"), strings.Count(failed, "\n"))
+	return failed
 }

@@ -30,7 +30,7 @@ func (k *kubeCluster) install(flags string) {
 }
 
 func (k *kubeCluster) serveFirstNames() {
-	if !strings.Contains(k.follow("Deposit and resolve"), "Ada Lovelace") {
+	if !strings.Contains(k.follow("Deposit and resolve", "--token-file trial.token", "--token-file trial.token"+k.apiFlags), "Ada Lovelace") {
 		k.t.Fatal("the resolve does not show the person")
 	}
 	k.enter("by operator 0 health --wait --nodes 3")
