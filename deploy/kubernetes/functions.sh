@@ -149,7 +149,7 @@ invite() (
 # fingerprint POD prints the fingerprint of the key that the pod itself shows. Its log may lack it.
 fingerprint() {
   local nobody=sha256:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA # the refusal names the right one
-  if own_health "$1" 2>/dev/null | grep -E '"code": ?"empty"' >/dev/null; then
+  if [[ $(own_health "$1" 2>/dev/null) == *'"empty"'* ]]; then
     echo "$1 is in no cluster yet, and has no fingerprint" >&2
     return 1
   fi

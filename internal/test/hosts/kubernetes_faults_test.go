@@ -3,10 +3,13 @@
 package hosts
 
 import (
+	"errors"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
+	"time"
 )
 
 const (
@@ -37,7 +40,16 @@ func (k *kubeCluster) rebootAfterMisspeltSetting() {
 	k.power("off", machine)
 	k.power("on", machine)
 	k.await("ck 1 health --node && in_namespace wait --for=condition=Ready --timeout=0s pod/cloakroom-1")
-	k.await("ck 0 resolve " + strings.Join(k.people, " ") + " --field display_name --token-file trial.token" + k.apiFlags)
+	ready := time.Now()
+	k.await(`getent ahostsv4 cloakroom-api.cloakroom.svc | grep -wF "$(in_namespace get pod cloakroom-1 -o jsonpath={.status.podIP})"`)
+	inDNS := time.Since(ready)
+	Await(k.t, defaultTimeout, func() error {
+		if !strings.HasSuffix(k.traffic.Log(), strings.Repeat("page\n", 12)) {
+			return errors.New("the names have not returned")
+		}
+		return nil
+	})
+	k.t.Logf("after the pod was ready, DNS knew it in %v, and the names were back in %v", inDNS.Round(time.Second), time.Since(ready).Round(time.Second))
 	k.failedPages("with two of three nodes down")
 	k.wantNames("after the reboot")
 }
@@ -113,7 +125,7 @@ func TestKubernetesWholeUpdateOnDelete(t *testing.T) {
 func buildReleasedDist(t *testing.T, commit string) string {
 	dir := t.TempDir()
 	mustRun(t, exec.Command("tar", "-C", dir, "-xf", releaseArchive(t, commit)))
-	mustRun(t, exec.Command("env", "-u", "VERSION", "-u", "MAKEFLAGS", "make", "-C", dir, "dist", "DIST=dist", "DESKTOPS="))
+	mustRun(t, exec.Command("env", "-u", "VERSION", "-u", "MAKEFLAGS", "make", "-C", dir, "dist", "DIST=dist", "DESKTOPS=", "ARCHES="+runtime.GOARCH))
 	images, _ := filepath.Glob(dir + "/dist/cloakroom_*_oci.tar")
 	if len(images) != 1 {
 		t.Fatalf("got the images %q, want one", images)

@@ -96,7 +96,8 @@ func (k portKind) unreachableHint(e *client.UnreachableError) string {
 	}
 	hint := "Is the server running there? " + check + ", or name another address: --addr or CLOAKROOM_ADDR."
 	if k != apiPort {
-		hint = "Is the node running there? " + check + ", or name the operator listener of another node: --addr or CLOAKROOM_OPERATOR_ADDR."
+		hint = "Is the node running there? " + check +
+			", or name the operator listener of another node: --addr or CLOAKROOM_OPERATOR_ADDR."
 	}
 	if k == apiPort && IsLoopback(e.Host) {
 		hint += " To try Cloakroom without a cluster, start `cloakroom dev`."

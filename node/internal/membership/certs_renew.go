@@ -54,7 +54,8 @@ func (m *Certificates) hosts() []string {
 		return nil
 	}
 	addresses := []string{m.node.Network.Advertise, m.node.Network.API, m.node.Network.Listen}
-	addresses = append(addresses, "localhost:0", "127.0.0.1:0", "[::1]:0") // a forwarded operator port has these names too
+	// A forwarded operator port has these names, whichever certificate the API uses.
+	addresses = append(addresses, "localhost:0", "127.0.0.1:0", "[::1]:0")
 	if m.cfg.OwnTLS {
 		for _, name := range m.cfg.APINames {
 			addresses = append(addresses, net.JoinHostPort(name, "0"))
