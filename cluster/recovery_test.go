@@ -148,8 +148,12 @@ func TestOnlyAShardInMemoryBeginsAnewByItself(t *testing.T) {
 		advance(time.Minute)
 		n := w.node("n2")
 		onDisk := n.Directory().Settings.RecoveryMode == directory.Continuous
-		if want := (Loss{Loss: directory.Loss{Had: 9}, Stopped: onDisk}); !slices.Equal(n.Losses(), []Loss{want}) || n.CanServe() == onDisk {
-			t.Fatalf("losses: got %+v, want %+v; it answers: %v", n.Losses(), want, n.CanServe())
+		losses := n.Losses()
+		if len(losses) != 1 || losses[0].InMemory() == onDisk {
+			t.Fatalf("losses: got %+v, want one that has a period only in memory", losses)
+		}
+		if want := (Loss{Loss: directory.Loss{Had: 9, Until: losses[0].Until}, Stopped: onDisk}); losses[0] != want || n.CanServe() == onDisk {
+			t.Fatalf("loss: got %+v, want %+v; it answers: %v", losses[0], want, n.CanServe())
 		}
 		w.acceptLoss("n2")
 		clear(w.living)

@@ -153,6 +153,35 @@ func TestAdviceOnBackupsThatAreLostWithTheirLoader(t *testing.T) {
 	})
 }
 
+func TestAdviceOnALoaderThatIsRemovedWhileTheClusterServes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it replaces one of four nodes")
+	}
+	bubble(t, func(t *testing.T) {
+		s, d := newLoadingCluster(t, 4)
+		n2 := s.nodes["n2"]
+		s.kill("n1")
+		n2.removeDead("n1")
+		follow(t, n2.node, "before all nodes stop, ", func() {
+			s.waitSettled()
+			s.restart(s.nodes["n3"], d.mountAt).waitReady()
+		})
+	})
+}
+
+func TestAdviceOnShardsThatWaitForARemovedLoader(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it restarts three nodes twice")
+	}
+	bubble(t, func(t *testing.T) {
+		s, d := newLoadingCluster(t, 3)
+		n2 := s.cutPowerAndStart("n2", "n3")
+		n2.removeDead("n1")
+		follow(t, n2.node, "give another node the backups or a copy", func() { s.restart(s.nodes["n3"], d.mountAt).waitReady() })
+		n2.awaitKept(1)
+	})
+}
+
 func TestAdviceOnALoaderThatIsGoneForGood(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: it restarts three nodes twice")
@@ -163,7 +192,7 @@ func TestAdviceOnALoaderThatIsGoneForGood(t *testing.T) {
 		if c := n2.clusterHealth(); !strings.Contains(c.LoaderWarning("n1"), "/backups") || c.LoaderWarning("n2") != "" {
 			t.Errorf("only the removal of n1 needs a warning, got %q", c.LoaderWarning("n1"))
 		}
-		follow(t, n2.node, "give another node the backups or a copy", func() {
+		follow(t, n2.node, "if its machine is gone for good", func() {
 			s.restart(s.nodes["n3"], d.mountAt).waitReady()
 			n2.removeDead("n1")
 		})

@@ -29,8 +29,9 @@ var memoryWays = []way{
 	{"only if all backups are lost for good, …", nil},
 
 	{"give another node the backups or a copy, and restart it with …", moveLoader},
+	{"before all nodes stop, give another node the backups or a copy, and restart it with …", moveLoader},
 	{"restart it only while `cloakroom nodes safe-to-stop` agrees, or after a new backup there", nil}, // see moveLoader
-	{"if it is gone for good, give another node the backups or a copy, and restart it with …, and run `cloakroom nodes remove … --dead`", replaceGoneLoader},
+	{"if its machine is gone for good, give another node the backups or a copy, and restart it with …, and run `cloakroom nodes remove … --dead`", replaceGoneLoader},
 
 	{"an auditor lists the people who were written then with …", nil},
 	{"repeat those writes if you can, then run `cloakroom shards accept-loss`", acceptInTheEnd},

@@ -102,15 +102,17 @@ func (c *Cluster) waitingAdvice() string {
 
 // loaderAdvice says how to mend a [Cluster.loaderFault].
 func (c *Cluster) loaderAdvice() string {
-	switch l := c.Loader; {
+	l := c.Loader
+	start := "start " + l.Node + ", and unseal it if it asks"
+	switch {
 	case l.Removed && len(l.Waiting) == 0:
-		return moveLoader + "; " + restartSafely
+		return "before all nodes stop, " + moveLoader + "; " + restartSafely
 	case l.Removed:
 		return moveLoader
 	case c.loaderIsDown() && len(l.Waiting) == 0 && slices.Contains(c.assess("").Start, l.Node):
-		return "start " + l.Node + ", and unseal it if it asks" // a shard needs it for its majority
+		return start // a shard needs it for its majority
 	case c.loaderIsDown():
-		return "start " + l.Node + ", and unseal it if it asks; if it is gone for good, " + moveLoader +
+		return start + "; if its machine is gone for good, " + moveLoader +
 			", and run `cloakroom nodes remove " + l.Node + " --dead`"
 	}
 	return "keep the nodes running; mount that folder or remove the cause, and save a backup there"
