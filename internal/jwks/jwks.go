@@ -42,7 +42,12 @@ func (k Key) Public() (any, error) {
 
 // Parse returns at least one key, sorted by ID. It leaves out the keys that it cannot use, as RFC 7517, 5 asks.
 // Its errors do not quote text.
-func Parse(text []byte) (keys []Key, _ error) {
+func Parse(text []byte) ([]Key, error) { return parse(text, false) }
+
+// ParseStrictly is like [Parse], but also leaves out a good key if another member of its entry has a fault.
+func ParseStrictly(text []byte) ([]Key, error) { return parse(text, true) }
+
+func parse(text []byte, strictly bool) (keys []Key, _ error) {
 	var set struct {
 		Keys      []jsontext.Value `json:"keys"`
 		Discovery string           `json:"jwks_uri"`
@@ -62,6 +67,9 @@ func Parse(text []byte) (keys []Key, _ error) {
 		if e.has("d") || e.has("k") {
 			return nil, errors.New("it holds a private or symmetric key, and must have only public ones")
 		}
+		if strictly && hasFault(member) {
+			continue
+		}
 		if key, usable := parseKey(e); usable && e.verifies() {
 			keys = append(keys, key)
 		}
@@ -71,6 +79,17 @@ func Parse(text []byte) (keys []Key, _ error) {
 	}
 	slices.SortFunc(keys, func(a, b Key) int { return cmp.Or(strings.Compare(a.ID, b.ID), strings.Compare(a.PKIX, b.PKIX)) })
 	return slices.Compact(keys), nil
+}
+
+// hasFault reports whether go-jose refuses an entry as it is, or its key_ops is an empty list or no list.
+func hasFault(text []byte) bool {
+	var about struct {
+		Operations []string `json:"key_ops"`
+	}
+	if json.Unmarshal(text, &about) != nil || about.Operations != nil && len(about.Operations) == 0 {
+		return true
+	}
+	return new(jose.JSONWebKey).UnmarshalJSON(text) != nil
 }
 
 // entry has the members of one key in a set.

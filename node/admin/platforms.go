@@ -14,6 +14,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/feature"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/approval"
 	"cloakroom/node/internal/workload"
@@ -37,7 +38,7 @@ func (s *Service) SetPlatform(ctx context.Context, caller string, want *sysapi.P
 	if !view.Features().Workloads() {
 		return result, errWorkloadLevel
 	}
-	p, err := platformFrom(want)
+	p, err := platformFrom(want, view.Features())
 	if err != nil {
 		return result, err
 	}
@@ -76,7 +77,7 @@ func (s *Service) SetPlatform(ctx context.Context, caller string, want *sysapi.P
 	return result, s.waitForViews(ctx)
 }
 
-func platformFrom(want *sysapi.Platform) (p directory.Platform, err error) {
+func platformFrom(want *sysapi.Platform, level feature.Level) (p directory.Platform, err error) {
 	p = directory.Platform{
 		Name:     want.Name,
 		Iss:      want.Iss,
@@ -88,7 +89,7 @@ func platformFrom(want *sysapi.Platform) (p directory.Platform, err error) {
 		return p, malformedf("the address of the keys must be an https URL of at most %d ASCII characters, without a user or a password", maxKeysURLBytes)
 	}
 	if want.Keys != "" {
-		if p.Keys, err = workload.ParseKeys([]byte(want.Keys)); err != nil {
+		if p.Keys, err = workload.ParseKeys([]byte(want.Keys), level); err != nil {
 			return p, malformedf("the file of keys is refused: %v", err)
 		}
 	}

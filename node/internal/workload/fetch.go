@@ -11,6 +11,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/feature"
 	"cloakroom/internal/jwks"
 )
 
@@ -21,10 +22,16 @@ const (
 )
 
 // ParseKeys reads a JSON Web Key Set.
-func ParseKeys(text []byte) ([]directory.PlatformKey, error) {
+func ParseKeys(text []byte, level feature.Level) ([]directory.PlatformKey, error) {
 	parsed, err := jwks.Parse(text)
 	if err != nil {
 		return nil, err
+	}
+	faultless, err := jwks.ParseStrictly(text)
+	// Nodes of release 0.11.0 read the stored keys too, and need a kid as soon as there are two.
+	keepsOneKey := len(faultless) == 1 && !level.KeysWithoutKid()
+	if err == nil && (keepsOneKey || len(parsed) > directory.MaxPlatformKeys) {
+		parsed = faultless
 	}
 	if len(parsed) > directory.MaxPlatformKeys {
 		return nil, fmt.Errorf("it has more than %d keys", directory.MaxPlatformKeys)
@@ -37,7 +44,7 @@ func ParseKeys(text []byte) ([]directory.PlatformKey, error) {
 }
 
 // fetchKeys gets the keys from a platform's address. carrier may be nil. The errors do not quote the answer's body.
-func fetchKeys(ctx context.Context, p *directory.Platform, carrier cluster.Carrier) ([]directory.PlatformKey, error) {
+func fetchKeys(ctx context.Context, p *directory.Platform, carrier cluster.Carrier, level feature.Level) ([]directory.PlatformKey, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	text, err := download(ctx, p, carrier)
@@ -47,7 +54,7 @@ func fetchKeys(ctx context.Context, p *directory.Platform, carrier cluster.Carri
 	if err != nil {
 		return nil, err
 	}
-	return ParseKeys(text)
+	return ParseKeys(text, level)
 }
 
 func download(ctx context.Context, p *directory.Platform, carrier cluster.Carrier) ([]byte, error) {

@@ -123,16 +123,23 @@ func (h *header) checkHeader() error {
 	return nil
 }
 
-var errUnknownKey = errors.New("has no key with the kid")
+var (
+	errUnknownKey = errors.New("has no key with the kid")
+	errNotTried   = errors.New("its keys were not all tried, because too many JWTs were refused in that second")
+)
 
-// signer returns the key of p that has signed t. Only with a single key may the token or the key lack a kid, so
-// that no token makes the node try them all.
-func (t *jwt) signer(p *directory.Platform) (directory.PlatformKey, error) {
+// signer returns the key of p that has signed t. If the token or a key lacks a kid, that key may be the one.
+// Among several keys, such a key is tried only with mayGuess.
+func (t *jwt) signer(p *directory.Platform, mayGuess bool) (directory.PlatformKey, error) {
 	failure := fmt.Errorf("%s %w %.100q", p.Name, errUnknownKey, t.Kid)
 	for _, key := range p.Keys {
 		named := t.Kid != "" && t.Kid == key.ID
-		onlyChoice := len(p.Keys) == 1 && (t.Kid == "" || key.ID == "")
-		if !named && !onlyChoice {
+		if !named && t.Kid != "" && key.ID != "" {
+			continue
+		}
+		isGuess := !named && len(p.Keys) > 1
+		if isGuess && !mayGuess {
+			failure = fmt.Errorf("%s: %w", p.Name, errNotTried)
 			continue
 		}
 		t.checks++
@@ -143,7 +150,9 @@ func (t *jwt) signer(p *directory.Platform) (directory.PlatformKey, error) {
 		if err == nil {
 			return key, nil
 		}
-		failure = fmt.Errorf("the signature does not match the key %q of %s", key.ID, p.Name)
+		if !isGuess { // after a wrong guess, the platform may still have a new key
+			failure = fmt.Errorf("the signature does not match the key %q of %s", key.ID, p.Name)
+		}
 	}
 	return directory.PlatformKey{}, failure
 }

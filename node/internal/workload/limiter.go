@@ -10,6 +10,7 @@ import (
 const (
 	maxFailuresPerSecond = 40 // BenchmarkBadSignature: 0.2 to 0.5 ms each
 	senderGroups         = 256
+	maxChecksForGuesses  = maxFailuresPerSecond + senderGroups
 )
 
 // attempt identifies a token under one view.
@@ -25,7 +26,7 @@ type failureLimiter struct {
 	ends     time.Duration // the uptime at which this second is over
 	seed     maphash.Seed  // changes each second, so that two senders do not stay in one group
 	verdicts map[attempt]*verdict
-	checks   int // a token can need one for each platform
+	checks   int // a token can need one for each key
 	failed   [senderGroups]bool
 }
 
@@ -40,6 +41,13 @@ func (l *failureLimiter) lookUp(a attempt, sender string, now time.Duration) (ea
 		return earlier, false
 	}
 	return nil, l.checks < maxFailuresPerSecond || !l.failed[l.groupOf(sender)]
+}
+
+// mayGuess reports whether a token may still be tried with several keys of a platform in this second.
+func (l *failureLimiter) mayGuess(now time.Duration) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return now >= l.ends || l.checks < maxChecksForGuesses
 }
 
 func (l *failureLimiter) add(a attempt, failure *verdict, sender string, now time.Duration) {

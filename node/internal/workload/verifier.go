@@ -67,7 +67,8 @@ func (v *Verifier) Verify(r *Request) (*Identity, error) {
 	result, mayCheck := v.failures.lookUp(key, r.From, v.Uptime())
 	if mayCheck {
 		result = new(verdict)
-		securemem.Do(func() { *result = check(r) })
+		mayGuess := v.failures.mayGuess(v.Uptime())
+		securemem.Do(func() { *result = checkAtPlatforms(r, mayGuess) })
 		if result.reason == nil {
 			return result.identity, nil
 		}
@@ -93,6 +94,9 @@ func (v *Verifier) refuse(r *Request, result *verdict) error {
 			answer = errKeyNotFetched
 		}
 	}
+	if result.incomplete {
+		answer = cloakroom.ErrOverloaded
+	}
 	if result.expired {
 		answer = ErrExpired
 	}
@@ -106,13 +110,14 @@ type verdict struct {
 
 	signed        bool     // by a platform
 	expired       bool     // and good otherwise
+	incomplete    bool     // a key that may have signed it was not tried
 	mayHaveNewKey []string // the platforms whose address may have the key kid
 	kid           string
 	checks        int // of the signature
 }
 
-// check tries each platform that has the token's iss, in the order of their names.
-func check(r *Request) verdict {
+// checkAtPlatforms tries each platform that has the token's iss, in the order of their names.
+func checkAtPlatforms(r *Request, mayGuess bool) verdict {
 	t, err := parse(r.Token)
 	if err != nil {
 		return verdict{reason: err}
@@ -126,7 +131,10 @@ func check(r *Request) verdict {
 		if p.Iss != t.Iss {
 			continue
 		}
-		key, err := t.signer(p)
+		key, err := t.signer(p, mayGuess)
+		if errors.Is(err, errNotTried) {
+			result.incomplete = true
+		}
 		if errors.Is(err, errUnknownKey) && p.KeysURL != "" {
 			lacking = append(lacking, p)
 		}

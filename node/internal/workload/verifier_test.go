@@ -17,6 +17,7 @@ import (
 )
 
 const (
+	level      = 10
 	now        = 1_000_000
 	ours       = `"cloakroom:00000000000000000000000000000000"`
 	goodHeader = `{"alg":"ES256","kid":"ec"}`
@@ -39,7 +40,7 @@ func newFixture(t testing.TB, more ...*jwttest.Key) *fixture {
 }
 
 func (f *fixture) trust(t testing.TB, name string, keys ...*jwttest.Key) {
-	parsed, err := ParseKeys([]byte(jwttest.Set(keys...)))
+	parsed, err := ParseKeys([]byte(jwttest.Set(keys...)), level)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,6 +51,8 @@ func (f *fixture) request(token, from string) *Request {
 	isBound := func(w directory.Workload) bool { return w == directory.Workload{Platform: "k8s", Sub: "web"} }
 	return &Request{Token: []byte(token), From: from, View: &f.view, Now: time.Unix(now, 0), IsBound: isBound}
 }
+
+func check(r *Request) verdict { return checkAtPlatforms(r, true) }
 
 func (f *fixture) withHeader(members string) string {
 	return f.key.Sign(strings.Replace(goodHeader, "}", ","+members+"}", 1), goodClaims)
@@ -96,7 +99,7 @@ func TestBadTokensAreRefusedAndOnlyTheOperatorLearnsWhy(t *testing.T) {
 			f.key.Sign(`{"ALG":"ES256","kid":"ec"}`, goodClaims), rsa.Sign(`{"alg":"PS256","kid":"rsa"}`, goodClaims)},
 		"signature does not match": {f.key.Sign(`{"alg":"RS256","kid":"ec"}`, goodClaims), rsa.Sign(`{"alg":"ES256","kid":"rsa"}`, goodClaims),
 			stranger.Sign(goodHeader, goodClaims), unsigned(goodHeader) + ".", unsigned(goodHeader) + "." + jwttest.Encode(make([]byte, 64))},
-		"has no key with the kid": {f.key.Sign(`{"alg":"ES256"}`, goodClaims), f.key.Sign(`{"alg":"ES256","kid":"../ec"}`, goodClaims)},
+		"has no key with the kid": {stranger.Sign(`{"alg":"ES256"}`, goodClaims), f.key.Sign(`{"alg":"ES256","kid":"../ec"}`, goodClaims)},
 		"crit or b64":             {f.withHeader(`"crit":["x"],"x":1`), f.withHeader(`"crit":[]`), f.withHeader(`"crit":null`), f.withHeader(`"b64":true`)},
 		"brings a key": {stranger.Sign(`{"alg":"ES256","jwk":`+strangersKey+`}`, goodClaims), f.withHeader(`"jku":"https://a.example"`),
 			f.withHeader(`"x5u":"https://a.example"`), f.withHeader(`"x5c":[]`)},
@@ -245,6 +248,86 @@ func TestATokenThatIsTriedAtManyPlatformsCountsForEach(t *testing.T) {
 	}
 	if !errors.Is(err, cloakroom.ErrOverloaded) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// Release 0.11.0 left out the second entry of these sets, so the first had the only key.
+func TestAKidMayBeMissingAmongSeveralKeys(t *testing.T) {
+	const withoutKid = `{"alg":"ES256"}`
+	for _, c := range []struct{ id, header string }{{"ec", withoutKid}, {"", withoutKid}, {"", goodHeader}, {"", `{"alg":"ES256","kid":"b"}`}} {
+		f := newFixture(t)
+		key := jwttest.NewKey(c.id)
+		set := strings.Replace(jwttest.Set(key, jwttest.NewKey("b")), `"kid":"b"`, `"kid":"b","x5t":"zz"`, 1)
+		if keys, err := ParseKeys([]byte(set), 9); len(keys) != 1 || keys[0].ID != c.id {
+			t.Errorf("while nodes of 0.11.0 may run, got %v and %v", keys, err)
+		}
+		keys, err := ParseKeys([]byte(set), level)
+		if len(keys) != 2 {
+			t.Fatal(keys, err)
+		}
+		f.view.Platforms[0].Keys = keys
+		if _, err := f.Verify(f.request(key.Sign(c.header, goodClaims), "")); err != nil {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestAKeyWithoutKidDoesNotKeepANewKeyFromBeingFetched(t *testing.T) {
+	f := newFixture(t, jwttest.NewKey(""))
+	f.view.Platforms[0].KeysURL = "https://a"
+	token := jwttest.NewKey("new").Sign(`{"alg":"ES256","kid":"new"}`, goodClaims)
+	if got := check(f.request(token, "")); len(got.mayHaveNewKey) != 1 {
+		t.Error(got.reason)
+	}
+}
+
+func TestAFloodWithoutKidIsLimitedAndDelaysNoTokenWithOne(t *testing.T) {
+	var more []*jwttest.Key
+	for i := range directory.MaxPlatformKeys - 1 {
+		more = append(more, jwttest.NewKey(fmt.Sprint(i)))
+	}
+	f := newFixture(t, more...)
+	stranger := jwttest.NewKey("")
+	const senders = 100
+	for i := range senders {
+		f.Verify(f.request(stranger.Sign(`{"alg":"ES256"}`, goodClaims), fmt.Sprint(i)))
+	}
+	if f.failures.checks > maxChecksForGuesses+directory.MaxPlatformKeys+senders {
+		t.Errorf("%d checks", f.failures.checks)
+	}
+	service := "service"
+	for f.failures.failed[f.failures.groupOf(service)] {
+		service += "!"
+	}
+	if _, err := f.Verify(f.request(f.withClaims(), service)); err != nil {
+		t.Errorf("with a kid: %v", err)
+	}
+	withoutKid := f.request(f.key.Sign(`{"alg":"ES256"}`, goodClaims), service)
+	if _, err := f.Verify(withoutKid); !errors.Is(err, cloakroom.ErrOverloaded) {
+		t.Errorf("without a kid: %v", err)
+	}
+	f.uptime += time.Second
+	if _, err := f.Verify(withoutKid); err != nil {
+		t.Errorf("after the flood: %v", err)
+	}
+}
+
+func TestFaultyEntriesAreLeftOutOfASetWithTooManyKeys(t *testing.T) {
+	keys := []*jwttest.Key{jwttest.NewKey("good")}
+	for range directory.MaxPlatformKeys {
+		keys = append(keys, jwttest.NewKey("other"))
+	}
+	set := jwttest.Set(keys...)
+	for _, fault := range []string{`"x5t":"zz"`, `"key_ops":[]`} {
+		got, err := ParseKeys([]byte(strings.ReplaceAll(set, `"kid":"other"`, `"kid":"other",`+fault)), level)
+		if len(got) != 1 || got[0].ID != "good" {
+			t.Errorf("%s: got %d keys and %v", fault, len(got), err)
+		}
+	}
+	for _, text := range []string{set, strings.ReplaceAll(set, `"kid"`, `"x5t":"zz","kid"`)} {
+		if _, err := ParseKeys([]byte(text), level); !strings.Contains(fmt.Sprint(err), "more than 32 keys") {
+			t.Errorf("got %v", err)
+		}
 	}
 }
 
