@@ -46,9 +46,15 @@ keep_forwarding() {
   done
 }
 
+# pod_name POD prints cloakroom-0 for 0, cloakroom-0 or pod/cloakroom-0.
+pod_name() {
+  local name=${1##*/}
+  echo "cloakroom-${name#cloakroom-}"
+}
+
 # ck N ARG… runs your own cloakroom against pod N, through ports that are forwarded for this command.
 ck() (
-  pod=cloakroom-${1#cloakroom-}
+  pod=$(pod_name "$1")
   exec 3< <(forward "$pod" :8200 :8201)
   started=("$!")
   trap 'kill "${started[@]}" 2>/dev/null || true' EXIT
@@ -66,13 +72,16 @@ ck() (
   export CLOAKROOM_ADDR=https://localhost:${ports[0]} CLOAKROOM_OPERATOR_ADDR=localhost:${ports[1]}
   if [[ " $* " == *' --fingerprint'* ]]; then
     : # the caller says whom to trust
-  elif lacks_localhost && certified=$(certified_fingerprint "$pod" "localhost:${ports[1]}"); then
+  elif calls_operator_port "${@:2}" && lacks_localhost && certified=$(certified_fingerprint "$pod" "localhost:${ports[1]}"); then
     export CLOAKROOM_FINGERPRINT=$certified CLOAKROOM_CACERT=
   else
     export CLOAKROOM_CACERT=ca.pem
   fi
   cloakroom "${@:2}"
 )
+
+# calls_operator_port ARG… succeeds if that command calls the operator port, and not the API, which may have another certificate.
+calls_operator_port() { [[ $(command cloakroom --help=true "$@" 2>&1 </dev/null | grep -E '^ +--addr ') == *CLOAKROOM_OPERATOR_ADDR* ]]; }
 
 # lacks_localhost succeeds if the certificate of ck's operator port has only other names, as in release 0.11.0 with tlsSecret.
 lacks_localhost() { [[ $(command cloakroom health --node --cacert ca.pem --timeout 2s 2>&1 </dev/null) == *'not valid for localhost'* ]]; }
@@ -146,25 +155,33 @@ invite() (
   in_namespace annotate --overwrite pod "$@" "cloakroom/invited=$(date +%s)" || true
 )
 
-# fingerprint POD prints the fingerprint of the key that the pod itself shows. Its log may lack it.
+# fingerprint POD prints the fingerprint of the key that the pod itself shows, or else the one in its log, which may lack it.
 fingerprint() {
   local nobody=sha256:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA # the refusal names the right one
-  if [[ $(own_health "$1" 2>/dev/null) == *'"empty"'* ]]; then
+  if [[ $(own_health "$1") == *'"empty"'* ]]; then
     echo "$1 is in no cluster yet, and has no fingerprint" >&2
     return 1
   fi
-  { ck "$1" health --node --fingerprint "$nobody" --cacert= 2>&1 </dev/null || true; } | sed -n 's/.*: it shows \(sha256:[A-Za-z0-9_-]*\).*/\1/p' | grep -m 1 . ||
-    { echo "$1 does not answer: read its log" >&2 && false; }
+  { ck "$1" health --node --fingerprint "$nobody" --cacert= --timeout 5s 2>&1 </dev/null || true; } | sed -n 's/.*: it shows \(sha256:[A-Za-z0-9_-]*\).*/\1/p' | grep -m 1 . ||
+    in_namespace logs "$(pod_name "$1")" | grep 'node started' | tail -n 1 | grep -o 'sha256:[A-Za-z0-9_-]*' ||
+    { echo "$1 cannot be asked, and no fingerprint was found in its log" >&2 && false; }
 }
 
-# admission POD prints "admitted" if a node waits for that, or "ready" if it serves. Otherwise it fails.
+# logged_admission POD is like admission, but reads the pod's log, which may lack the answer.
+logged_admission() {
+  in_namespace logs "$(pod_name "$1")" | grep -oE 'node started|node ready|this node was removed|this node waits to be admitted' | tail -n 1 | grep -oE 'admitted|ready'
+}
+
+# admission POD prints "admitted" if a node waits for that, or "ready" if it has the keys. Otherwise it fails.
 admission() {
   local health
   if health=$(own_health "$1"); then
     echo ready
   elif [[ $health == *'"node-waits"'* ]]; then
     echo admitted
-  else
+  elif [[ $health =~ \"(cut-off|audit-unavailable)\" ]]; then
+    echo ready
+  elif [[ $health =~ \"(empty|sealed|starting|removed)\" ]] || ! logged_admission "$1"; then
     echo "$1 does not wait for a custodian: invite it, or read its log" >&2
     false
   fi
@@ -174,8 +191,10 @@ admission() {
 admit() (
   : "${2:?name a custodian and the pods, as in: admit custodian-1 cloakroom-3}"
   has_secret "$1.token" || exit
-  await_pods "${@:2}" || exit
-  for pod in "${@:2}"; do
+  pods=("${@:2}")
+  pods=("${pods[@]##*/}")
+  await_pods "${pods[@]}" || exit
+  for pod in "${pods[@]}"; do
     echo "waiting until $pod asks for a custodian, which it does after invite" >&2
     state=$(await_command admission "$pod") || exit
     if [[ $state == ready ]]; then
