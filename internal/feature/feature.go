@@ -91,7 +91,7 @@ func (l Level) Workloads() bool      { return l >= 9 } // a principal can be bou
 
 func (l Level) ApprovalTargets() bool     { return l >= 10 } // an approval names what it is about, and ends when that changes
 func (l Level) BackupLoader() bool        { return l >= 10 } // the directory knows which node loads lost shards from backups, and the period of a loss
-func (l Level) KeysWithoutKid() bool      { return l >= 10 } // a JWT or its key may lack a kid, although the platform has several keys
+func (l Level) KeysWithoutKid() bool      { return l >= 10 } // every node accepts a JWT without kid among several keys
 func (l Level) MemoryOnlyMark() bool      { return l >= 10 } // the directory knows that a node runs with `up --memory-only`
 func (l Level) PlatformClaims() bool      { return l >= 10 } // a platform names its audience, and the claim that identifies a workload
 func (l Level) RestoreHistory() bool      { return l >= 10 } // a restore keeps the time of the restores before it

@@ -86,10 +86,11 @@ func hasFault(text []byte) bool {
 	var about struct {
 		Operations []string `json:"key_ops"`
 	}
-	if json.Unmarshal(text, &about) != nil || about.Operations != nil && len(about.Operations) == 0 {
+	if json.Unmarshal(text, &about) != nil {
 		return true
 	}
-	return new(jose.JSONWebKey).UnmarshalJSON(text) != nil
+	listsNothing := about.Operations != nil && len(about.Operations) == 0
+	return listsNothing || new(jose.JSONWebKey).UnmarshalJSON(text) != nil
 }
 
 // entry has the members of one key in a set.

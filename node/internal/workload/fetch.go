@@ -44,7 +44,9 @@ func ParseKeys(text []byte, level feature.Level) ([]directory.PlatformKey, error
 }
 
 // fetchKeys gets the keys from a platform's address. carrier may be nil. The errors do not quote the answer's body.
-func fetchKeys(ctx context.Context, p *directory.Platform, carrier cluster.Carrier, level feature.Level) ([]directory.PlatformKey, error) {
+func fetchKeys(
+	ctx context.Context, p *directory.Platform, carrier cluster.Carrier, level feature.Level,
+) ([]directory.PlatformKey, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	text, err := download(ctx, p, carrier)
