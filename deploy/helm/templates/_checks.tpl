@@ -34,7 +34,8 @@ Fails if a rolling update would stop the highest pod while a lower one is on a d
 the container's status, but Kubernetes turns the condition Ready off. A pod that is unready for another reason may need this update.
 */}}
 {{- define "cloakroom.checkMachines" -}}
-{{- $highest := sub (int .Values.replicas) 1 | int }}
+{{- $staying := min (include "cloakroom.presentReplicas" .) .Values.replicas }}
+{{- $highest := sub $staying 1 | int }}
 {{- $isForced := eq (int .Values.forceRevision) .Release.Revision }}
 {{- $serves := lookup "v1" "Pod" .Release.Namespace (print "cloakroom-" $highest) | include "cloakroom.isReady" }}
 {{- if and $serves (not $isForced) (include "cloakroom.restartsNodes" .) }}

@@ -79,6 +79,7 @@ func TestKubernetesWholeDeadMachineWithOwnCertificateAndQuietLog(t *testing.T) {
 
 	const change = helmUpgrade + "--set config.log.level=warn"
 	k.expect(change, "machine of cloakroom-0 does not answer.*forceRevision=2")
+	k.expect(change+",replicas=4", "machine of cloakroom-0 does not answer")
 	k.expect(change+" --dry-run=server --set forceRevision=2", "WARNING: .* not ready: cloakroom-0")
 	k.enter(change + " --dry-run=server --set updateStrategy.type=OnDelete")
 	k.enter(helmUpgrade + "--set serviceAnnotations.cloakroom.team=people,forceRevision=2")
