@@ -132,11 +132,18 @@ func (c *Cluster) removeSelf(ctx context.Context, cmd *directory.Command) error 
 		return err
 	}
 	result, err := c.dirClient.Change(ctx, cmd)
+	// The leader disconnects a removed node, sometimes before its answer has left.
+	if errors.Is(err, cloakroom.ErrOutcomeUnknown) && wait.Until(ctx, removalNoticeTimeout, c.Removed) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
 	return result.Err()
 }
+
+// removalNoticeTimeout is how long a node takes at most to learn that it was removed.
+const removalNoticeTimeout = 5 * time.Second
 
 // retireTimeout is how long a removal waits for a node to finish its requests. It fits into the 30 s of an operator's call.
 const retireTimeout = 20 * time.Second
