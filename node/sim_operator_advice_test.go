@@ -42,7 +42,7 @@ var ways = []way{
 	{"running nodes give it the keys", nil},
 	{"run `cloakroom nodes admit … FINGERPRINT` at another node, with the fingerprint from the log of …", admitIt},
 	{"if most nodes have stopped, run `cloakroom unseal`", nil},
-	{"it needs an unseal only if all other nodes are stopped or sealed", unsealIfNobodyHasKeys},
+	{"it needs an unseal only if all other nodes are stopped or sealed, or if none of them becomes ready", unsealIfNobodyHasKeys},
 	{"if `cloakroom nodes list` at a running node shows … as removed, stop it, or start it with a new join token", stopIfRemoved},
 	{"the present members must run and be reachable", startMembers},
 	{"stop it", stopIt},
@@ -153,9 +153,16 @@ func (o *obedientOperator) startAny(machines ...*siteMachine) func() {
 	return when(i >= 0, func() { o.startNode(machines[i]) })
 }
 
-func startIt(o *obedientOperator, m message) func()      { return o.startAny(o.it(m)) }
-func startNamed(o *obedientOperator, m message) func()   { return o.startAny(o.named(m.Text)...) }
-func startMembers(o *obedientOperator, _ message) func() { return o.startAny(o.members()...) }
+func startIt(o *obedientOperator, m message) func()    { return o.startAny(o.it(m)) }
+func startNamed(o *obedientOperator, m message) func() { return o.startAny(o.named(m.Text)...) }
+
+// startMembers begins with the node that was asked, because the first of the list may be one that has to stop again.
+func startMembers(o *obedientOperator, m message) func() {
+	if start := o.startAny(m.from); start != nil && !o.removed[m.from.name] {
+		return start
+	}
+	return o.startAny(o.members()...)
+}
 
 func stopIt(o *obedientOperator, m message) func() { return func() { o.stop(o.it(m)) } }
 
@@ -201,7 +208,9 @@ func admitIt(o *obedientOperator, m message) func() {
 
 func unsealIfNobodyHasKeys(o *obedientOperator, m message) func() {
 	unsealed := slices.ContainsFunc(o.members(), func(other *siteMachine) bool { return other.runs() && !o.isSealed(other) })
-	return when(!unsealed && !o.removed[m.from.name], unsealIt(o, m))
+	waitedLong := o.isSealed(m.from) && time.Since(m.from.run.began) > 2*time.Minute
+	stuck := waitedLong && !slices.ContainsFunc(o.members(), (*siteMachine).ready)
+	return when((!unsealed || stuck) && !o.removed[m.from.name], unsealIt(o, m))
 }
 
 func removeIfGone(o *obedientOperator, m message) func() {

@@ -96,7 +96,8 @@ func (m *Monitor) waitsForKeys(peers []contact) *sysapi.Warning {
 	return &sysapi.Warning{Kind: "unseal", Text: why, Action: "custodians must run `cloakroom unseal`"}
 }
 
-const unsealLast = "; it needs an unseal only if all other nodes are stopped or sealed"
+// A node that got its keys from a stopping one cannot pass them on until the directory has a majority again.
+const unsealLast = "; it needs an unseal only if all other nodes are stopped or sealed, or if none of them becomes ready"
 
 // reachesNobody returns the reason of a sealed node whose calls have all failed. If it was removed while it was down,
 // it does not know that, and the nodes that it knows may have been removed too.
