@@ -56,7 +56,9 @@ func (n *Node) waitForBackup(ctx context.Context, save func(context.Context)) (d
 		saved := n.nextLoad(context.WithoutCancel(ctx))
 		effect := n.cluster.StopEffect(context.WithoutCancel(ctx), saved.Indexes)
 		if len(saved.Indexes) > 0 && n.cluster.Directory().AwaitsAcceptance() {
-			effect.Unsaved, effect.LastCopy = nil, nil // such a cluster stores no value, and only rewraps its records
+			// Such a cluster stores no value, and only rewraps its records.
+			effect.Unsaved = nil
+			effect.LastCopy = nil
 		}
 		answered := requested > 0 && saved.Began >= requested
 		hasAll := len(effect.Unsaved) == 0 && (effect.HoldsAll || answered)

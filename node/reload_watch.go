@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -100,7 +99,10 @@ func (n *Node) findLoadable(ctx context.Context, mustExist bool) (*directory.Bac
 		return nil, err
 	}
 	view := n.cluster.Directory()
-	if err := cmp.Or(n.checkHistory(a, view), n.checkNoneIsNewer(a, view)); err != nil {
+	if err := n.checkHistory(a, view); err != nil {
+		return nil, err
+	}
+	if err := n.checkNoneIsNewer(a, view); err != nil {
 		return nil, err
 	}
 	found := new(describeBackup(a))

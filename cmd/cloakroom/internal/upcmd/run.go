@@ -38,7 +38,8 @@ type runner struct {
 // prepare applies the flags to the saved settings, and makes the folder hold a node. config is the text of a new node's
 // configuration file.
 func (r *runner) prepare(ctx context.Context, config []byte) error {
-	f, s := r.flags, &r.settings
+	f := r.flags
+	s := &r.settings
 	created, err := s.apply(ctx, f.settings, r.joined)
 	if err != nil {
 		return err
@@ -114,7 +115,8 @@ func (r *runner) saveCompleteBackup() {
 
 // options translates the flags and the saved settings.
 func (r *runner) options() daemon.Options {
-	f, s := r.flags, &r.settings
+	f := r.flags
+	s := &r.settings
 	o := daemon.Options{Config: s.folder.Config(), Shares: r.shareFiles(), ShareCommands: f.shareCommands,
 		Advertised: f.advertise != "", Restored: len(f.restore) > 0, Setup: s.setup(), Machine: s.machine()}
 	o.MemoryOnly = s.MemoryOnly
@@ -154,7 +156,8 @@ func (r *runner) shareFiles() []string {
 
 // ready does what needs a running node, and prints the banner.
 func (r *runner) ready(ctx context.Context, running *daemon.Running) error {
-	n, s := running.Node, &r.settings
+	n := running.Node
+	s := &r.settings
 	if err := checkRestore(ctx, n, r.flags.accept, &r.banner); err != nil {
 		return err
 	}
