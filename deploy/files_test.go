@@ -15,6 +15,8 @@ var runBy = map[string]string{
 	"compose/gateway.yaml":         "TestPackagedComposeFollowsItsPage",
 	"compose/node.yaml":            "TestPackagedComposeFollowsItsPage",
 
+	"haproxy/haproxy.cfg": "TestIntegrationSitesKeepTheirPagesBehindHAProxy",
+
 	"systemd/cloakroom-up.service": "TestPackagedSystemdUnitForUpInstallsAndRestoresAsDocumented",
 
 	"debian/cloakroom.service": "TestPackagedProduction",

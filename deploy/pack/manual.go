@@ -36,10 +36,10 @@ var (
 	firstPages = []string{"README.md", "SECURITY.md", "CHANGELOG.md", "LICENSE", "docs/*.md", "docs/*/*.md", "docs/*.yaml", "deploy/README.md", unitPath, backupUnit + ".*", configPath,
 		continuousUnitPath, gatewayUnitPath, gatewayConfigPath}
 
-	exampleFolders = []string{"compose", "grafana", "kubernetes", "prometheus"}
+	exampleFolders = []string{"compose", "grafana", "haproxy", "kubernetes", "prometheus"}
 
 	// Only these are packed. Trying an example can leave bearer tokens and shares in its folder.
-	exampleTypes = []string{".json", ".md", ".sh", ".yaml", ".yml"}
+	exampleTypes = []string{".cfg", ".json", ".md", ".sh", ".yaml", ".yml"}
 
 	relativeLink = regexp.MustCompile(`\]\(([^):#\s]+)[#)]`)
 )

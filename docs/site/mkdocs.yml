@@ -37,7 +37,7 @@ nav:
       docs/govern/scheduled-erasure.md, docs/govern/breach.md]
   - Operate:
       - Set up: [docs/operate/three-machines.md, docs/operate/production.md, docs/operate/containers.md, docs/operate/kubernetes.md,
-          docs/operate/gateway.md, docs/operate/tls.md]
+          docs/operate/gateway.md, docs/operate/haproxy.md, docs/operate/tls.md]
       - Run: [docs/operate/routine.md, docs/operate/console.md, docs/operate/keys.md, docs/operate/monitoring.md, docs/operate/alerts.md,
           docs/operate/upgrade.md, docs/operate/replace.md]
       - Save and recover: [docs/operate/backups.md, docs/operate/undo.md, docs/operate/recovery.md]

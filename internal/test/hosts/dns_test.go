@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// dnsServer is a name server in a [Network]. It resolves NODE.pods.test.
+// dnsServer is a name server that looks only at a name's first label, such as NODE in NODE.pods.test.
 type dnsServer struct {
 	mu      sync.Mutex
 	records map[string][]string
@@ -25,9 +25,17 @@ type dnsServer struct {
 
 // newDNSServer starts a name server, and makes it the only one of a fleet's processes.
 func newDNSServer(t *testing.T, network *Network, f *Fleet) *dnsServer {
-	z, host := &dnsServer{records: map[string][]string{}, asked: map[string]int{}}, network.Host("dns")
+	host := network.Host("dns")
 	var conn net.PacketConn
 	must(t, host.inside(func() (err error) { conn, err = net.ListenPacket("udp", host.IP+":53"); return err }))
+	network.resolver = filepath.Join(f.Dir, "resolv.conf")
+	must(t, os.WriteFile(network.resolver, []byte("nameserver "+host.IP+"\nsearch .\n"), 0o644))
+	return serveDNS(t, conn)
+}
+
+// serveDNS answers the questions that arrive at conn, until the test ends.
+func serveDNS(t *testing.T, conn net.PacketConn) *dnsServer {
+	z := &dnsServer{records: map[string][]string{}, asked: map[string]int{}}
 	var serving sync.WaitGroup
 	serving.Go(func() { // ends with conn
 		for query := make([]byte, 1500); ; {
@@ -39,8 +47,6 @@ func newDNSServer(t *testing.T, network *Network, f *Fleet) *dnsServer {
 		}
 	})
 	t.Cleanup(func() { conn.Close(); serving.Wait() })
-	network.resolver = filepath.Join(f.Dir, "resolv.conf")
-	must(t, os.WriteFile(network.resolver, []byte("nameserver "+host.IP+"\nsearch .\n"), 0o644))
 	return z
 }
 

@@ -30,6 +30,7 @@ type Fleet struct {
 	Memory      string // the section "memory" of those files
 	Mode        string // the setting recovery.mode
 	Shards      int    // the product's default is 16; fewer are balanced sooner
+	APIName     string // a name for all nodes' certificates; with it, the API has TLS on loopback too
 
 	Fingerprint string // fingerprint of the founder
 	founder     *Node
@@ -150,6 +151,9 @@ func (n *Node) Configure(more string) {
 	if strings.HasPrefix(n.URL(), "https") {
 		tls = ", tls: internal"
 	}
+	if n.fleet.APIName != "" {
+		tls += ", names: " + n.fleet.APIName
+	}
 	text := fmt.Sprintf("node: { name: %s, data: %s }\napi: { listen: %q%s }\noperator: { listen: %q }\ncluster: { listen: %q, shards: %d }\nrecovery: { mode: %s }\nmemory: { %s }\n%s\n%s\n",
 		n.Name, n.Name, n.Place.Address(API), tls, n.Place.Address(Operator), n.Place.Address(Cluster), n.fleet.Shards, n.fleet.Mode, n.fleet.Memory, strings.ReplaceAll(n.fleet.ExtraConfig, "%s", n.Name), more)
 	must(n.fleet.t, os.WriteFile(n.Config(), []byte(text), 0o600))
@@ -199,7 +203,7 @@ func (n *Node) Run(joinToken string) *Process {
 
 // URL returns the base URL of the node's API port.
 func (n *Node) URL() string {
-	if _, remote := n.Place.(*Host); remote {
+	if _, remote := n.Place.(*Host); remote || n.fleet.APIName != "" {
 		return "https://" + n.Place.Address(API)
 	}
 	return "http://" + n.Place.Address(API)
