@@ -167,7 +167,12 @@ func (r *guideReader) startProxy(t *testing.T) {
 	if _, err := exec.LookPath("nginx"); err != nil {
 		t.Skip(err)
 	}
-	r.startNginx(t, r.blocks(t, "use/integrate.md", "sh")["nginx"]) // merge.txtar in cmd/cloakroom runs the script
+	r.startNginx(t, r.proxyConfig(t))
+}
+
+// proxyConfig returns both nginx servers of integrate.md.
+func (r *guideReader) proxyConfig(t *testing.T) string {
+	return r.blocks(t, "use/integrate.md", "sh")["nginx"] // merge.txtar in cmd/cloakroom runs the script
 }
 
 // startNginx runs nginx with these lines in its http block, and its files in the folder.
