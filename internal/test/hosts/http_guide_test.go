@@ -4,7 +4,6 @@ package hosts
 
 import (
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -70,14 +69,30 @@ $ for i in 1 2; do
 $ call POST /v1/subjects/$LEAVING/erasure | jq -r .state; call DELETE /v1/subjects/$ADA | problem
 scheduled
 /problems/denied
-$ NODES="$DOWN $NODES" page $ADA; NODES=$DOWN page $ADA; NODES=$PROXY page $ADA; ROUNDS=1 NODES=$DOWN log_in ada@example.org
-Ada King
+$ NODES=$DOWN page $ADA; NODES=$PROXY page $ADA; DEADLINE=1 NODES=$DOWN log_in ada@example.org
 Customer …
 Customer …
 try again later
-$ SECONDS=0; NODES="$PROXY/frozen $NODES" page $ADA; echo $((SECONDS < 6))
+$ for failed in $DOWN $PROXY/frozen; do
+    for try in $(seq 20); do # on a stalled machine, a page rightly shows a label
+      name=$(NODES="$failed $NODES" page $ADA); [[ $name = Customer* ]] || break
+    done; echo $name
+  done
 Ada King
+Ada King
+$ SECONDS=0; NODES=$(seq -f "$PROXY/frozen/%g" 20) page $ADA; echo $((SECONDS < 20))
+Customer …
 1
+$ (call() { echo asked >> calls; false; }; page $(seq 1001) | wc -l; cat calls)
+1001
+asked
+$ SECONDS=0; DEADLINE=1 NODES=$PROXY/frozen call GET /v1/schema; echo $((SECONDS < 18))
+{"type":"unreachable"}
+1
+$ NODES=$PROXY call POST /busy-for-an-hour
+{"type":"unreachable"}
+$ test -n "$INDEX" && INDEX=nonsense page $ADA
+Customer …
 $ NODES=$PROXY call POST /busy-once
 served
 $ NODES=$DEV TOKEN=the-token-of-the-tests call DELETE /v1/subjects/$ADA | problem
@@ -163,15 +178,17 @@ func startLine(t *testing.T, r *guideReader, line, flags string) *Process {
 }
 
 // busyOnce answers the first request for /busy-once with 503, and fails the test if the second ignores Retry-After.
-// Paths under /frozen get no answer, and others get a proxy's error page.
+// /busy-for-an-hour always gets 503, paths under /frozen get no answer, and others get a proxy's error page.
 func busyOnce(t *testing.T) http.HandlerFunc {
 	var refused atomic.Pointer[time.Time]
 	return func(w http.ResponseWriter, req *http.Request) {
 		now := time.Now()
 		switch {
 		case strings.HasPrefix(req.URL.Path, "/frozen/"):
-			_, _ = io.Copy(io.Discard, req.Body) // only then does the server notice that the caller has left
-			<-req.Context().Done()
+			hang(w, req)
+		case req.URL.Path == "/busy-for-an-hour":
+			w.Header().Set("Retry-After", "3600")
+			w.WriteHeader(http.StatusServiceUnavailable)
 		case req.URL.Path != "/busy-once":
 			http.Error(w, "<html>", http.StatusForbidden)
 		case refused.CompareAndSwap(nil, &now):
