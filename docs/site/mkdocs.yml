@@ -24,7 +24,7 @@ nav:
       docs/start/django.md, docs/start/gitea.md,
       docs/start/nextjs.md, docs/start/move-in.md, docs/start/limits.md]
   - Use:
-      - Clients: [docs/use/node.md, docs/use/python.md, docs/use/go.md, docs/use/elixir.md, docs/use/http.md,
+      - Clients: [docs/use/node.md, docs/use/python.md, docs/use/go.md, docs/use/elixir.md, docs/use/php-ruby-java.md, docs/use/http.md,
           docs/use/django.md, docs/use/integrate.md, docs/use/clients.md]
       - Examples: [examples/node/README.md, examples/python/README.md, examples/go/README.md, examples/django/README.md]
       - Fields and people: [docs/use/schema.md, docs/use/protection.md, docs/use/sealed.md, docs/use/search.md, docs/use/import-export.md,
