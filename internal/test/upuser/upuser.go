@@ -4,6 +4,7 @@ package upuser
 
 import (
 	"context"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -63,7 +64,11 @@ type Buffer = server.Buffer
 
 // Background starts a program, which is killed when the test ends.
 func (u *User) Background(name string, args ...string) *Program {
-	p, cmd := new(Program), u.Command(name, args...)
+	return u.start(u.Command(name, args...))
+}
+
+func (u *User) start(cmd *exec.Cmd) *Program {
+	p := new(Program)
 	cmd.Stderr = &p.Log
 	p.Child = server.Background(u.T, cmd)
 	return p
@@ -71,7 +76,26 @@ func (u *User) Background(name string, args ...string) *Program {
 
 // Start starts `cloakroom up`. It locks no memory, because parallel tests share one lock limit.
 func (u *User) Start(args ...string) *Program {
-	return u.Background("cloakroom", append([]string{"up", "my shop", "--listen", u.Addrs[0], "--memory-lock", "off"}, args...)...)
+	cmd := u.Command("cloakroom", append([]string{"up", "my shop", "--listen", u.Addrs[0], "--memory-lock", "off"}, args...)...)
+	inherited := u.awaitChildrenAtCleanup()
+	defer inherited.Close()
+	cmd.ExtraFiles = []*os.File{inherited}
+	return u.start(cmd)
+}
+
+// awaitChildrenAtCleanup returns a file for a program and its children to inherit. The test's cleanup waits until all of them have
+// ended. The child that saves backups outlives a killed `up` for a moment, and must not write while its folder is removed.
+func (u *User) awaitChildrenAtCleanup() *os.File {
+	ended, inherited, err := os.Pipe()
+	server.Must(u.T, err)
+	u.Cleanup(func() {
+		defer ended.Close()
+		server.Must(u.T, ended.SetReadDeadline(time.Now().Add(time.Minute)))
+		if _, err := io.Copy(io.Discard, ended); err != nil {
+			u.Errorf("a child of up still runs: %v", err)
+		}
+	})
+	return inherited
 }
 
 // Await waits until the process has printed want on either stream.
