@@ -36,7 +36,7 @@ import javax.crypto.spec.SecretKeySpec;
 public final class Cloakroom {
     private static final Duration PAGE = Duration.ofSeconds(1);
     private static final Duration CALL = Duration.ofSeconds(13); // lets the proxy try a second node
-    private static final Duration ERASE = Duration.ofSeconds(40);
+    private static final Duration ERASE = Duration.ofSeconds(45);
     private static final Pattern PSEUDONYM = Pattern.compile("\\p{XDigit}{8}(-\\p{XDigit}{4}){3}-\\p{XDigit}{12}");
     private static final System.Logger LOG = System.getLogger(Cloakroom.class.getName());
     // Equal forms must give equal bytes.
@@ -64,7 +64,7 @@ public final class Cloakroom {
         try {
             for (int from = 0; from < valid.size(); from += 1000) {
                 List<String> chunk = valid.subList(from, Math.min(from + 1000, valid.size()));
-                String body = encode(Map.of("ids", chunk, "fields", List.of("display_name"), "purpose", "display", "partial", true));
+                String body = encode(Map.of("ids", chunk, "fields", List.of("display_name"), "partial", true));
                 JsonNode people = call("POST", "/v1/resolve", body, headers, deadline, 1).json().path("subjects");
                 chunk.forEach(id -> names.put(id, people.path(id).path("display_name").asText(names.get(id))));
             }
@@ -100,19 +100,23 @@ public final class Cloakroom {
         throw new Failure(lists.get("missing").contains(id) ? "not-found" : "unavailable", List.of(), id);
     }
 
-    /** Keeps 1 to 1,000 provisional people. Returns the lists claimed, value_taken, missing and unavailable. */
+    /** Keeps up to 1,000 provisional people. Returns the lists claimed, value_taken, missing and unavailable. */
     public Map<String, List<String>> claim(Collection<String> ids) {
+        if (ids.isEmpty()) {
+            return Map.of("claimed", List.of(), "value_taken", List.of(), "missing", List.of(), "unavailable", List.of());
+        }
         JsonNode lists = call("POST", "/v1/subjects/claim", encode(Map.of("ids", ids)), Map.of()).json();
         return JSON.convertValue(lists, new TypeReference<>() {});
     }
 
     /** Returns the pseudonym that has this address, or nothing if nobody has it. An outage throws. */
     public Optional<String> findByEmail(String email) {
-        if (email == null || email.isEmpty()) {
+        if (email == null || email.isBlank()) {
             return Optional.empty();
         }
-        String body = encode(Map.of("field", "email", "equals", email, "purpose", "login"));
-        JsonNode found = call("POST", "/v1/search", body, Map.of("Cloakroom-Consistency", "linearizable")).json();
+        String body = encode(Map.of("field", "email", "equals", email));
+        var headers = Map.of("Cloakroom-Purpose", "login", "Cloakroom-Consistency", "linearizable");
+        JsonNode found = call("POST", "/v1/search", body, headers).json();
         JsonNode ids = found.path("ids");
         if (ids.isEmpty() && !found.path("complete").asBoolean()) {
             throw new Failure("unavailable");
@@ -126,7 +130,7 @@ public final class Cloakroom {
     /** Reads a person for an edit form. An empty field is null. A withheld field is left out, because it may have a value. */
     public Person read(String id, List<String> fields) {
         String path = path(id) + "?fields=" + URLEncoder.encode(String.join(",", fields), UTF_8);
-        Answer answer = call("GET", path, "", Map.of("Cloakroom-Purpose", "display", "Cloakroom-Consistency", "linearizable"));
+        Answer answer = call("GET", path, "", Map.of("Cloakroom-Consistency", "linearizable"));
         List<String> withheld = List.of(answer.headers().firstValue("Cloakroom-Withheld").orElse("").split(","));
         Map<String, Object> values = JSON.convertValue(answer.json().get("fields"), new TypeReference<>() {});
         if (!withheld.contains("*")) {
@@ -153,12 +157,13 @@ public final class Cloakroom {
         return call(method, path, body, headers, after(CALL), 2);
     }
 
-    // Only a broken connection is tried again. After a 503, the proxy has tried the nodes, and waiting would hold a worker.
+    // Only a broken connection or a 504 is tried again. After a 503, the proxy has tried the nodes, and waiting would hold a worker.
     private Answer call(String method, String path, String body, Map<String, String> headers, long deadline, int attempts) {
         var request = HttpRequest.newBuilder(url.resolve(path)).method(method, HttpRequest.BodyPublishers.ofString(body));
         try {
             request.headers("Authorization", "Bearer " + token, "Content-Type", "application/json");
-            headers.forEach(request::header);
+            request.header("Cloakroom-Purpose", "display"); // under a grant with purposes, writes need one too
+            headers.forEach(request::setHeader);
         } catch (IllegalArgumentException quotesTheHeader) {
             throw new Failure("malformed");
         }
@@ -166,7 +171,10 @@ public final class Cloakroom {
             var pending = http.sendAsync(request.build(), HttpResponse.BodyHandlers.ofByteArray());
             try {
                 // The request's own timeout would not cover the answer's body.
-                return decode(pending.get(deadline - System.nanoTime(), TimeUnit.NANOSECONDS));
+                var response = pending.get(deadline - System.nanoTime(), TimeUnit.NANOSECONDS);
+                if (response.statusCode() != 504) {
+                    return decode(response);
+                }
             } catch (ExecutionException | TimeoutException broken) {
                 pending.cancel(true);
             } catch (InterruptedException interrupted) {

@@ -14,7 +14,7 @@ final class Cloakroom
 {
     private const PAGE_SECONDS = 1;
     private const CALL_SECONDS = 13; // lets the proxy try a second node
-    private const ERASE_SECONDS = 40;
+    private const ERASE_SECONDS = 45;
     private const PSEUDONYM = '/\A[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\z/i';
 
     private readonly SensitiveParameterValue $token;
@@ -36,7 +36,7 @@ final class Cloakroom
         $people = [];
         try {
             foreach (array_chunk(array_unique(preg_grep(self::PSEUDONYM, $ids)), 1000) as $chunk) {
-                $body = self::encode(['ids' => $chunk, 'fields' => ['display_name'], 'purpose' => 'display', 'partial' => true]);
+                $body = self::encode(['ids' => $chunk, 'fields' => ['display_name'], 'partial' => true]);
                 [$answer] = $this->call('POST', '/v1/resolve', $body, $headers, $deadline, attempts: 1);
                 $people += $answer['subjects'];
             }
@@ -84,23 +84,26 @@ final class Cloakroom
     }
 
     /**
-     * Keeps 1 to 1,000 provisional people. Returns the lists claimed, value_taken, missing and unavailable.
+     * Keeps up to 1,000 provisional people. Returns the lists claimed, value_taken, missing and unavailable.
      * @param array<string> $ids
      * @return array<string, list<string>>
      */
     public function claim(array $ids): array
     {
+        if ($ids === []) {
+            return ['claimed' => [], 'value_taken' => [], 'missing' => [], 'unavailable' => []];
+        }
         return $this->call('POST', '/v1/subjects/claim', self::encode(['ids' => array_values($ids)]))[0];
     }
 
     /** Returns the pseudonym that has this address, or null if nobody has it. An outage throws. */
     public function findByEmail(#[SensitiveParameter] string $email): ?string
     {
-        if ($email === '') {
+        if (trim($email) === '') {
             return null;
         }
-        $body = self::encode(['field' => 'email', 'equals' => $email, 'purpose' => 'login']);
-        [$found] = $this->call('POST', '/v1/search', $body, ['Cloakroom-Consistency' => 'linearizable']);
+        $body = self::encode(['field' => 'email', 'equals' => $email]);
+        [$found] = $this->call('POST', '/v1/search', $body, ['Cloakroom-Purpose' => 'login', 'Cloakroom-Consistency' => 'linearizable']);
         return match (count($found['ids'])) {
             0 => $found['complete'] ? null : throw new CloakroomError('unavailable'),
             1 => $found['ids'][0],
@@ -116,8 +119,7 @@ final class Cloakroom
     public function read(string $id, array $fields): array
     {
         $path = self::path($id) . '?fields=' . implode(',', array_map(rawurlencode(...), $fields));
-        $headers = ['Cloakroom-Purpose' => 'display', 'Cloakroom-Consistency' => 'linearizable'];
-        [$person, $received] = $this->call('GET', $path, null, $headers);
+        [$person, $received] = $this->call('GET', $path, null, ['Cloakroom-Consistency' => 'linearizable']);
         $withheld = explode(',', $received['cloakroom-withheld'] ?? '');
         $visible = in_array('*', $withheld, true) ? [] : array_diff($fields, $withheld);
         return ['version' => $person['version'], 'fields' => $person['fields'] + array_fill_keys($visible, null)];
@@ -144,7 +146,7 @@ final class Cloakroom
     }
 
     /**
-     * Only a broken connection is tried again. After a 503, the proxy has tried the nodes, and waiting would hold a worker.
+     * Only a broken connection or a 504 is tried again. After a 503, the proxy has tried the nodes, and waiting would hold a worker.
      * @param array<string, string> $headers
      * @return array{array<string, mixed>, array<string, string>} the answer and its headers
      */
@@ -158,6 +160,7 @@ final class Cloakroom
     ): array {
         $deadline ??= self::now() + self::CALL_SECONDS;
         $headers += ['Authorization' => 'Bearer ' . $this->token->getValue(), 'Content-Type' => 'application/json'];
+        $headers += ['Cloakroom-Purpose' => 'display']; // under a grant with purposes, writes need one too
         if (preg_grep('/[^ -~]/', $headers)) {
             throw new CloakroomError('malformed');
         }
@@ -181,8 +184,9 @@ final class Cloakroom
         for ($attempt = 0; $attempt < $attempts && ($left = $deadline - self::now()) > 0; $attempt++) {
             curl_setopt($curl, CURLOPT_TIMEOUT_MS, (int) ceil($left * 1000));
             $text = curl_exec($curl);
-            if ($text !== false) {
-                return [self::decode(curl_getinfo($curl, CURLINFO_RESPONSE_CODE), $text), $received];
+            $status = curl_getinfo($curl, CURLINFO_RESPONSE_CODE);
+            if ($text !== false && $status !== 504) {
+                return [self::decode($status, $text), $received];
             }
         }
         throw new CloakroomError('unavailable');

@@ -12,7 +12,7 @@ require 'timeout'
 class Cloakroom
   PAGE_SECONDS = 1
   CALL_SECONDS = 13 # lets the proxy try a second node
-  ERASE_SECONDS = 40
+  ERASE_SECONDS = 45
   BROKEN = [IOError, SystemCallError, SocketError, Timeout::Error, Net::HTTPBadResponse, OpenSSL::SSL::SSLError].freeze
 
   # A failed call. `fields` are those that the visitor must correct. It has a pseudonym if a sign-up failed after its row was committed.
@@ -56,15 +56,19 @@ class Cloakroom
     row
   end
 
-  # Keeps 1 to 1,000 provisional people. Returns the lists claimed, value_taken, missing and unavailable.
-  def claim(ids) = call('POST', '/v1/subjects/claim', encode(ids:)).first
+  # Keeps up to 1,000 provisional people. Returns the lists claimed, value_taken, missing and unavailable.
+  def claim(ids)
+    return %w[claimed value_taken missing unavailable].to_h { |list| [list, []] } if ids.empty?
+
+    call('POST', '/v1/subjects/claim', encode(ids:)).first
+  end
 
   # Returns the pseudonym that has this address, or nil if nobody has it. An outage raises.
   def find_by_email(email)
-    return if email.to_s.empty?
+    return if email.to_s.b.strip.empty?
 
-    body = encode(field: 'email', equals: email, purpose: 'login')
-    found, = call('POST', '/v1/search', body, { 'Cloakroom-Consistency' => 'linearizable' })
+    body = encode(field: 'email', equals: email)
+    found, = call('POST', '/v1/search', body, { 'Cloakroom-Purpose' => 'login', 'Cloakroom-Consistency' => 'linearizable' })
     raise Error, 'unavailable' if found['ids'].empty? && !found['complete']
     raise Error, 'ambiguous' if found['ids'].size > 1
 
@@ -73,7 +77,7 @@ class Cloakroom
 
   # Reads a person for an edit form. An empty field is nil. A withheld field is left out, because it may have a value.
   def read(id, fields)
-    headers = { 'Cloakroom-Purpose' => 'display', 'Cloakroom-Consistency' => 'linearizable' }
+    headers = { 'Cloakroom-Consistency' => 'linearizable' }
     person, response = call('GET', "#{path(id)}?#{URI.encode_www_form(fields: fields.join(','))}", nil, headers)
     withheld = response['Cloakroom-Withheld'].to_s.split(',')
     visible = withheld.include?('*') ? [] : fields.map(&:to_s) - withheld
@@ -102,7 +106,7 @@ class Cloakroom
     deadline = now + PAGE_SECONDS
     headers = { 'Cloakroom-Page' => 'true', 'Cloakroom-Index' => index.to_s }.reject { |_, value| value.empty? }
     ids.each_slice(1000) do |chunk|
-      body = encode(ids: chunk, fields: ['display_name'], purpose: 'display', partial: true)
+      body = encode(ids: chunk, fields: ['display_name'], partial: true)
       answer, = call('POST', '/v1/resolve', body, headers, deadline:, attempts: 1)
       people.update(answer['subjects'])
     end
@@ -121,14 +125,15 @@ class Cloakroom
     raise Error.new(e.type, e.fields, id)
   end
 
-  # Only a broken connection is tried again. After a 503, the proxy has tried the nodes, and waiting would hold a worker.
+  # Only a broken connection or a 504 is tried again. After a 503, the proxy has tried the nodes, and waiting would hold a worker.
   def call(method, path, body, headers = {}, deadline: now + CALL_SECONDS, attempts: 2)
+    headers = { 'Cloakroom-Purpose' => 'display' }.merge(headers) # under a grant with purposes, writes need one too
     headers = headers.merge('Authorization' => "Bearer #{@token}", 'Content-Type' => 'application/json')
     raise Error, 'malformed' if headers.values.any? { |value| value.b.match?(/[^ -~]/) }
 
     attempts.times do
       response = attempt(method, path, body, headers, deadline - now)
-      return [decode(response.code.to_i, response.body.to_s), response] if response
+      return [decode(response.code.to_i, response.body.to_s), response] if response && response.code != '504'
     end
     raise Error, 'unavailable'
   end

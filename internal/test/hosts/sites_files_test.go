@@ -212,7 +212,7 @@ func manyPseudonyms(n int) []string {
 
 func (c *siteChecks) checkLogin(t *testing.T) {
 	c.wantLogin(t, "NORA@example.org", c.shop.Objected)
-	for _, email := range []string{"ivo@example.org", "mia@example.org", "nonsense", ""} {
+	for _, email := range []string{"ivo@example.org", "mia@example.org", "nonsense", "", " "} {
 		c.wantLogin(t, email, "")
 	}
 	c.wantError(t, "/log-in", siteForm{"email": "INVALID"}, "invalid-utf8")
@@ -251,6 +251,10 @@ func (c *siteChecks) checkSignUp(t *testing.T) {
 
 // checkClaim lets a sign-up fail after its commit.
 func (c *siteChecks) checkClaim(t *testing.T) {
+	var empty map[string][]string
+	if err := c.page("/claim", siteForm{"ids": []string{}}, &empty); err != nil || len(empty) != 4 {
+		t.Errorf("a day without sign-ups: got %v, %v, want four empty lists", empty, err)
+	}
 	var winner atomic.Value
 	c.intercept(t, func(w http.ResponseWriter, req *http.Request) {
 		if c.requests.Load() == 2 { // the claim
@@ -336,6 +340,8 @@ func (c *siteChecks) checkOutage(t *testing.T) {
 	fails("status-403", 4)
 	c.intercept(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	fails("unavailable", 7) // only the page does not try twice
+	c.answer(t, http.StatusGatewayTimeout, `{"type":"/problems/outcome-unknown"}`)
+	fails("unavailable", 7) // after a node has died, the proxy's three attempts can end just before an erasure does
 }
 
 // checkDeadline sends answers that never end. The page has ten chunks, so a second for each chunk would fail too.
