@@ -19,8 +19,8 @@ import (
 	"time"
 )
 
-// stubNodes stand in for three nodes, so that an attempt can fail on demand. The header Fault says how the first
-// attempt of a call fails, and the header Call names the call.
+// stubNodes stand in for three nodes, so that an attempt can fail on demand. The header Fault lists how the first
+// attempts of a call fail, and the header Call names the call.
 type stubNodes struct {
 	*haproxy
 	client      *http.Client
@@ -66,11 +66,12 @@ func (s *stubNodes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	size, _ := io.Copy(io.Discard, r.Body) // a short body shows in size
-	if s.record(r, size) > 1 {
+	faults := strings.Fields(r.Header.Get("Fault"))
+	attempt := s.record(r, size)
+	if attempt > len(faults) {
 		return
 	}
-	switch fault := r.Header.Get("Fault"); fault {
-	case "":
+	switch fault := faults[attempt-1]; fault {
 	case "503":
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case "504":
@@ -193,6 +194,12 @@ func TestIntegrationHAProxyRepeatsOnlyWhatIsSafe(t *testing.T) {
 				t.Errorf("%s %v after %s: status %d after %v, want 200 from a second node", c.request, c.headers, fault, status, attempts)
 			}
 		}
+	}
+	if status, attempts := s.call(t, "POST /v1/resolve", "{}", "503 close"); status != http.StatusOK || len(attempts) != 3 {
+		t.Errorf("after two failures: status %d after %v, want 200 at the third attempt", status, attempts)
+	}
+	if status, attempts := s.call(t, "POST /v1/resolve", "{}", "20s 20s 20s 20s", asPage...); status != http.StatusGatewayTimeout || len(attempts) != 3 {
+		t.Errorf("a page at slow nodes: status %d after %v, want 504 after three attempts", status, attempts)
 	}
 	s.checkHoldsNone(t, stubID, stubToken, "Lovelace")
 }

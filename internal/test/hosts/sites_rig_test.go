@@ -65,7 +65,7 @@ type sitePerson struct {
 }
 
 // startSite starts the site of a language, which calls Cloakroom at addr. That is a URL, or a host and port for plain HTTP.
-func startSite(t *testing.T, language, addr, token string) *languageSite {
+func startSite(t *testing.T, language, addr, token string, env ...string) *languageSite {
 	t.Helper()
 	if !strings.Contains(addr, "://") {
 		addr = "http://" + addr
@@ -80,6 +80,7 @@ func startSite(t *testing.T, language, addr, token string) *languageSite {
 	r := &guideReader{folder: t.TempDir(), env: []string{
 		"CLOAKROOM_ADDR=" + addr, "CLOAKROOM_TOKEN=" + token, "LISTEN=" + addrs[0], "http_proxy=" + s.url, "no_proxy=", "NO_PROXY=", "LC_ALL=C",
 	}}
+	r.env = append(r.env, env...)
 	switch language {
 	case "php":
 		s.process = startPHPSite(t, r, sources, addrs[0], addrs[1])
