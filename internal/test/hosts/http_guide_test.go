@@ -91,7 +91,8 @@ $ SECONDS=0; DEADLINE=1 NODES=$PROXY/frozen call GET /v1/schema; echo $((SECONDS
 1
 $ NODES=$PROXY call POST /busy-for-an-hour
 {"type":"unreachable"}
-$ test -n "$INDEX" && INDEX=nonsense page $ADA
+$ VERSION=$(call GET "/v1/subjects/$ADA?fields=display_name" '' -H 'Cloakroom-Purpose: display' | jq -r .version)
+$ (edit $ADA $VERSION '{"display_name":"Ada King"}' > /dev/null && test -n "$INDEX" && INDEX=nonsense page $ADA)
 Customer …
 $ NODES=$PROXY call POST /busy-once
 served
