@@ -25,6 +25,7 @@ type reader struct {
 	quorum     quorum
 	agreedTime func() int64                         // the time on which the clocks agree, in Unix milliseconds
 	timedCopy  func(*readOp, partSet) time.Duration // copyThenReadClock; tests replace it
+	batchers   *[cloakroom.MaxShards]*batcher       // for their reservations
 
 	reads       readPool
 	servedReads *sync.Pool // a pointer for the same reason as writer.proposals
@@ -39,6 +40,7 @@ func newReader(c *Cluster) *reader {
 		quorum:      c.net.Monitor,
 		agreedTime:  c.writer.agreed.Load,
 		timedCopy:   (*readOp).copyThenReadClock,
+		batchers:    &c.writer.batchers,
 		reads:       readPool{new(sync.Pool)},
 		servedReads: new(sync.Pool),
 	}
@@ -290,6 +292,9 @@ func (r *readOp) readAsLeader(ctx context.Context, set partSet) {
 		}
 	}
 	r.copyOut(set)
+	if r.consistency == cloakroom.Linearizable {
+		r.showReservations(set)
+	}
 	for i := range set.each {
 		// A replica that was parked meanwhile may have stopped halfway through an entry.
 		if !r.shards[i].StillLeads(r.members[i], r.terms[i]) {
@@ -298,6 +303,15 @@ func (r *readOp) readAsLeader(ctx context.Context, set partSet) {
 		}
 	}
 	r.pending &^= set
+}
+
+// showReservations adds the reservations in the leader's memory to the records that were copied for the parts in set.
+func (r *readOp) showReservations(set partSet) {
+	for i := range set.each {
+		p := &r.parts[i]
+		from := r.done[i]
+		r.reader.batchers[p.Shard].reservations.show(leadership{r.members[i], r.terms[i]}, p.Tokens[from:], p.Spans[from:], r.dst)
+	}
 }
 
 // ledParts returns the parts in set whose shard this node leads and whose index it has applied. It does not wait for an

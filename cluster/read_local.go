@@ -58,9 +58,15 @@ func (l LocalReplica) Read(tokens []cloakroom.RecordToken, dst *command.Records)
 // such a read would see. Parts are as for [Cluster.ReadParts], but need no Tokens. Like another node's read,
 // it works while this node is still starting.
 func (c *Cluster) CheckLocal(ctx context.Context, consistency cloakroom.Consistency, parts []Part) {
+	c.ReadLocal(ctx, consistency, parts, new(command.Records))
+}
+
+// ReadLocal is [Cluster.CheckLocal], and also appends the records of the parts' Tokens to dst. At
+// [cloakroom.Linearizable], the Watcher has received every change that was applied before they were read.
+func (c *Cluster) ReadLocal(ctx context.Context, consistency cloakroom.Consistency, parts []Part, dst *command.Records) {
 	r := c.reader.reads.get()
 	defer c.reader.reads.put(r)
-	r.init(c.reader, c.groups.Shards.Load(), consistency, parts, new(command.Records))
+	r.init(c.reader, c.groups.Shards.Load(), consistency, parts, dst)
 	if consistency == cloakroom.Lease && !c.local.Alone() {
 		r.readLeased(r.pending)
 	}

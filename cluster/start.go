@@ -220,6 +220,7 @@ func (c *Cluster) tickLoop() {
 		case now := <-c.local.Config.Clock.After(local.TickInterval):
 			c.local.Tick()
 			c.writer.advanceTime(now)
+			c.writer.sweepReservations()
 			c.net.Monitor.CheckClock()
 			c.net.Monitor.CountStalls()
 			c.replicas.Transfers.Expire()

@@ -55,7 +55,8 @@ func newWriter(c *Cluster) *writer {
 // Propose applies commands to a shard. It returns one result per command, in order, and the index
 // that a read can wait for. Each command is atomic, but the call as a whole is not. The shard's
 // leader may be on any node. While there is no leader, Propose waits for one, unless the shard
-// has long been without a majority.
+// has long been without a majority. A call that only stores reservations of unique values commits nothing, and
+// returns the index 0: they last while the shard keeps its leader.
 //
 // [cloakroom.ErrOverloaded], [cloakroom.ErrMemoryFull], [cloakroom.ErrStarting] and
 // [cloakroom.ErrUnavailable] mean that no command was applied. [cloakroom.ErrOutcomeUnknown]
@@ -77,7 +78,7 @@ func (c *Cluster) Propose(ctx context.Context, shard cloakroom.ShardID,
 	p := c.writer.newProposal(commands)
 	defer c.writer.putProposal(p)
 	err = c.net.Router.SendToLeader(ctx, s.Group, &proposeRequest{c.writer, s, p})
-	c.writer.batchers[shard].noteOutcome(err, c.local.Ticks())
+	c.writer.batchers[shard].noteOutcome(p, err, c.local.Ticks())
 	if err != nil {
 		c.net.Tracker.NoteRefusal(err)
 		// All replicas apply the same erasures, so the full node compacts when this one does.
@@ -118,6 +119,10 @@ func (w *writer) proposeLocal(ctx context.Context, s *groups.Shard, p *proposal)
 	}
 	if err != nil {
 		return err
+	}
+	if list := p.asReservations(); list != nil {
+		p.claim.release() // it has shown that the write will find room
+		return w.reserve(s, p, list)
 	}
 	b := w.batchers[s.ShardID]
 	if m, _ := s.Lead(); m != nil {
@@ -194,7 +199,7 @@ func (w *writer) servePropose(ctx context.Context, body []byte) ([]byte, error) 
 		p.setItems(req.Items, req.Ends(p.ends))
 		err = w.proposeLocal(ctx, s, p)
 		if m := s.Member(); m != nil && m.Replica.Leads() { // a follower only sends the other node on
-			w.batchers[s.ShardID].noteOutcome(err, w.local.Ticks())
+			w.batchers[s.ShardID].noteOutcome(p, err, w.local.Ticks())
 		}
 		if err == nil {
 			reply.Index = p.index
@@ -272,8 +277,7 @@ func (w *writer) newProposal(commands []command.Command) *proposal {
 	}
 	p.items = slices.Grow(p.items, size)
 	for i := range commands {
-		p.items = command.AppendItem(p.items, &commands[i])
-		p.ends = append(p.ends, len(p.items))
+		p.add(&commands[i])
 	}
 	p.results = make([]command.Result, 0, len(commands))
 	return p

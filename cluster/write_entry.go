@@ -30,7 +30,8 @@ type batcher struct {
 	pace          pace          // detects jumps of the clock between proposed shard times
 	overrun       overrun
 
-	refusals atomic.Pointer[refusals] // nil after a write has succeeded
+	refusals     atomic.Pointer[refusals] // nil after a write has succeeded
+	reservations reservations
 }
 
 // propose queues p and waits for its results. Either propose or the batcher releases p's reserved memory.
@@ -76,14 +77,21 @@ func (b *batcher) run() {
 			b.failQueued(groups.RedirectIfDeposed(m, err))
 			continue
 		}
-		batch, parts = b.queue.fill(batch[:0], parts[:0])
+		batch, parts = b.queue.fill(batch[:0], parts[:0], b.reservations.entryLimit)
 		if len(parts) == 0 {
 			continue // the last proposal was withdrawn meanwhile
 		}
 		awaited := hasWaiter(parts)
+		shared := len(parts) > 1
+		term, _ := m.Replica.Lead() // after fill, so that no command names a reservation of a later term
+		onlyIn := replica.AnyTerm
+		if reserved := b.reservations.namedIn(leadership{m, term}, batch); len(reserved) > 0 {
+			batch, parts = b.prependReservations(reserved, batch, parts)
+			onlyIn = term
+		}
 		var err error
 		lost := new(replica.Undecided)
-		encrypted, err = b.send(m, batch, encrypted, parts)
+		encrypted, err = b.send(m, onlyIn, batch, encrypted, parts)
 		switch {
 		case errors.As(err, &lost):
 			b.resolveUndecided(slices.Clone(parts), lost)
@@ -91,7 +99,7 @@ func (b *batcher) run() {
 			b.fail(parts, err)
 		case awaited:
 			b.lastTimeIndex.Store(0) // a time command may have shared the entry
-			if b.queue.staysEmpty(len(parts) > 1) {
+			if b.queue.staysEmpty(shared) {
 				m.Replica.Announce()
 			}
 		}
@@ -103,14 +111,14 @@ func (b *batcher) run() {
 	}
 }
 
-// send encrypts and proposes one entry, and delivers its results. It returns the buffer for the
-// next encrypted entry. After an error that is nil, because Raft may still hold the buffer.
-func (b *batcher) send(m *groups.Member, batch, encrypted []byte, parts []entryPart) ([]byte, error) {
+// send encrypts one entry, proposes it for a term or [replica.AnyTerm], and delivers its results. It returns the
+// buffer for the next encrypted entry. After an error that is nil, because Raft may still hold the buffer.
+func (b *batcher) send(m *groups.Member, term uint64, batch, encrypted []byte, parts []entryPart) ([]byte, error) {
 	encrypted, err := b.cfg.SealBatch(encrypted[:0], uint32(b.shard), m.Generation, batch)
 	if err != nil {
 		return nil, fmt.Errorf("encrypt batch: %w: %w", cloakroom.ErrUnavailable, err)
 	}
-	index, answer, err := m.Replica.Apply(encrypted)
+	index, answer, err := m.Replica.ApplyIn(term, encrypted)
 	if err != nil {
 		return nil, groups.RedirectIfDeposed(m, err)
 	}

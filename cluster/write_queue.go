@@ -50,6 +50,12 @@ func (p *proposal) reset() {
 	p.results = p.results[:0]
 }
 
+// add appends a command.
+func (p *proposal) add(c *command.Command) {
+	p.items = command.AppendItem(p.items, c)
+	p.ends = append(p.ends, len(p.items))
+}
+
 // setItems copies the items that another node encoded; ends says where each one ends. The shard's
 // state machine validates their content.
 func (p *proposal) setItems(items []byte, ends []int) {
@@ -156,18 +162,19 @@ func (q *queue) await() bool {
 	}
 }
 
-// fill forms one entry from the queued items: up to [cloakroom.MaxEntryBytes], or a single larger
-// item. It appends to batch and parts.
-func (q *queue) fill(batch []byte, parts []entryPart) ([]byte, []entryPart) {
+// fill forms one entry from the queued items: up to limit bytes, or a single larger item. It asks for the
+// limit once no further proposal can arrive. It appends to batch and parts.
+func (q *queue) fill(batch []byte, parts []entryPart, limit func() int) ([]byte, []entryPart) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	size := limit()
 	batch = command.BeginBatch(batch)
 	items := 0
 	for len(q.waiting) > 0 {
 		p := q.waiting[0]
 		first := p.taken
 		n := 0 // how many items of p fit
-		free := cloakroom.MaxEntryBytes - len(batch)
+		free := size - len(batch)
 		for first+n < len(p.ends) && p.ends[first+n]-p.start(first) <= free {
 			n++
 		}

@@ -30,7 +30,10 @@ func (r *refusals) continues(m *groups.Member, now int64) bool {
 }
 
 // noteOutcome records how a write to the shard has ended. A lack of memory or disk space is reported by itself.
-func (b *batcher) noteOutcome(err error, now int64) {
+func (b *batcher) noteOutcome(p *proposal, err error, now int64) {
+	if err == nil && p.index == 0 {
+		return // a reservation is granted even if the log takes nothing
+	}
 	series := b.refusals.Load()
 	m := b.Member()
 	switch {

@@ -164,7 +164,7 @@ func (w *writer) proposeTime(b *batcher, target, moment time.Time) {
 	p := w.newProposal([]command.Command{{Kind: command.Time, Value: uint64(ms)}})
 	p.onDone = func() {
 		b.lastTimeIndex.Store(p.index)
-		b.noteOutcome(p.err, w.local.Ticks())
+		b.noteOutcome(p, p.err, w.local.Ticks())
 		b.timePending.Store(false)
 	}
 	if err := b.queue.push(p); err != nil {

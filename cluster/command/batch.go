@@ -15,6 +15,8 @@ import (
 //	5       …     items: 4 length, … command
 const (
 	formatBatch = 1
+	// BatchOverhead is the size of a batch's header.
+	BatchOverhead = 5
 	// ItemOverhead is how many bytes a batch needs for each command, besides the command itself.
 	ItemOverhead = 4
 )

@@ -21,6 +21,14 @@ func (r *Reservation) Command(kind Kind) Command {
 	return Command{Kind: kind, Links: []Link{{Kind: Handle, Token: r.Token, Record: r.ID[:]}}}
 }
 
+// Reservation returns the reservation that c stores or removes, if it is such a [Forward] or [Unforward].
+func (c *Command) Reservation() (r Reservation, ok bool) {
+	if c.Kind != Forward && c.Kind != Unforward || len(c.Links) != 1 || len(c.Links[0].Record) != len(r.ID) {
+		return r, false
+	}
+	return Reservation{c.Links[0].Token, [16]byte(c.Links[0].Record)}, true
+}
+
 // DecodeReservation decodes the record stored under a token, and reports whether it is a reservation.
 // The length tells it from the forward of a source, which is encrypted and therefore longer.
 func DecodeReservation(token cloakroom.RecordToken, stored []byte) (r Reservation, ok bool) {

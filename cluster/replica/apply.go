@@ -47,12 +47,22 @@ func (r *Replica) AwaitSpace(ctx context.Context) error {
 // be using it. [cloakroom.ErrUnavailable] means that the entry had no effect.
 // [cloakroom.ErrOutcomeUnknown] means that it may have been applied, or may be later. If the error is
 // an [*Undecided], the caller can wait for the outcome.
-func (r *Replica) Apply(data []byte) (uint64, any, error) {
+func (r *Replica) Apply(data []byte) (uint64, any, error) { return r.ApplyIn(AnyTerm, data) }
+
+// AnyTerm lets [Replica.ApplyIn] append an entry in whichever term the replica leads.
+const AnyTerm uint64 = 0
+
+// ErrTermEnded means that an entry was not appended, because the term for which it was proposed is over.
+var ErrTermEnded = fmt.Errorf("the entry's term has ended: %w", cloakroom.ErrUnavailable)
+
+// ApplyIn is [Replica.Apply] for an entry that may be appended to the log only in that term. A later leader may
+// still commit it.
+func (r *Replica) ApplyIn(term uint64, data []byte) (uint64, any, error) {
 	if err := r.beginRequest(context.Background()); err != nil {
 		return 0, nil, err
 	}
 	defer r.endRequest()
-	return r.applyEntry(data)
+	return r.applyEntry(term, data)
 }
 
 // Outcome holds the machine's result for one entry, or an error as [Replica.Apply] returns it.
@@ -74,21 +84,21 @@ func (r *Replica) ApplyAll(entries [][]byte) []Outcome {
 	defer r.endRequest()
 	var applying sync.WaitGroup
 	for i, data := range entries { // raft stores those entries together whose senders already wait
-		applying.Go(func() { _, outcomes[i].Result, outcomes[i].Err = r.applyEntry(data) }) // ends with raft's answer
+		applying.Go(func() { _, outcomes[i].Result, outcomes[i].Err = r.applyEntry(AnyTerm, data) }) // ends with raft's answer
 	}
 	applying.Wait()
 	return outcomes
 }
 
 // applyEntry proposes one entry and waits for its result. The caller must have called beginRequest.
-func (r *Replica) applyEntry(data []byte) (uint64, any, error) {
+func (r *Replica) applyEntry(term uint64, data []byte) (uint64, any, error) {
 	if !r.Leads() {
 		return 0, nil, fmt.Errorf("propose to %s: %w", r.cfg.Group, errNotLeader)
 	}
 	if r.cfg.Store != nil {
 		data = slices.Clone(data) // the log keeps it, and shares it with raft
 	}
-	proposal := r.proposals.propose(data)
+	proposal := r.proposals.propose(term, data)
 	future := r.raft.Apply(data, enqueueTimeout)
 	err := future.Error()
 	r.noteTransferError(err)
@@ -115,13 +125,13 @@ var errNotLeader = fmt.Errorf("not the leader: %w", cloakroom.ErrUnavailable)
 // condition is brief, whether or not the transfer succeeds.
 var ErrTransferring = fmt.Errorf("the lead is being handed over: %w", cloakroom.ErrUnavailable)
 
-// outcome maps an error of raft's Apply to one of ours. Only three of raft's errors guarantee that
+// outcome maps an error of raft's Apply to one of ours. Only three of raft's own errors guarantee that
 // nothing happened.
 func outcome(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return ErrTransferring
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout):
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, ErrTermEnded):
 		return cloakroom.ErrUnavailable
 	}
 	return cloakroom.ErrOutcomeUnknown

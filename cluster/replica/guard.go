@@ -81,6 +81,9 @@ func (s *guardedLog) StoreLogs(logs []*raft.Log) error {
 	if err != nil {
 		return err // the sender's fault, no reason to park
 	}
+	if s.proposals.outdated(logs) {
+		return ErrTermEnded // raft answers all these entries with it, and steps down
+	}
 	if s.before != nil {
 		s.before()
 	}

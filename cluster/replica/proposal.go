@@ -71,6 +71,7 @@ func (r *Replica) replaced(f *proposal) bool {
 type proposal struct {
 	data        []byte // the address of this slice identifies the entry when raft stores it
 	index, term uint64 // 0 until the entry is stored
+	onlyIn      uint64 // the term in which it may be stored, or AnyTerm
 	state       proposalState
 	result      any
 }
@@ -93,12 +94,27 @@ type proposals struct {
 }
 
 // propose registers data that is about to be proposed.
-func (f *proposals) propose(data []byte) *proposal {
+func (f *proposals) propose(term uint64, data []byte) *proposal {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	p := &proposal{data: data}
+	p := &proposal{data: data, onlyIn: term}
 	f.open = append(f.open, p)
 	return p
+}
+
+// outdated reports whether one of the entries was proposed for another term than raft has given it. The replica has
+// then lost and regained the lead while the entry waited.
+func (f *proposals) outdated(logs []*raft.Log) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, p := range f.open {
+		for _, log := range logs {
+			if p.onlyIn != AnyTerm && p.onlyIn != log.Term && sameSlice(p.data, log.Data) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // stored records index and term of the open proposals among entries that were just stored. It matches

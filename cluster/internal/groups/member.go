@@ -128,8 +128,8 @@ func (m *Member) Release() error {
 // RedirectIfDeposed wraps an error of m's replica in local.ErrNotLeader if the request had no effect
 // because m no longer leads or is transferring its leadership.
 func RedirectIfDeposed(m *Member, err error) error {
-	if errors.Is(err, replica.ErrTransferring) {
-		return fmt.Errorf("%w: %w", local.ErrNotLeader, err) // if the transfer fails, m accepts entries again
+	if errors.Is(err, replica.ErrTransferring) || errors.Is(err, replica.ErrTermEnded) {
+		return fmt.Errorf("%w: %w", local.ErrNotLeader, err) // m may accept entries again, and is then asked again
 	}
 	if !errors.Is(err, cloakroom.ErrUnavailable) || errors.Is(err, cloakroom.ErrOutcomeUnknown) || m.Replica.Leads() {
 		return err
