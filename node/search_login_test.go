@@ -17,11 +17,17 @@ import (
 type calls struct{ searches, reads int }
 
 // countedSearch requests one page, and counts the calls that the node makes meanwhile.
-func (h *testNode) countedSearch(members string, headers ...string) (hits, calls) {
+func (h *testNode) countedSearch(members string, headers ...string) (page hits, made calls) {
 	h.t.Helper()
+	made = h.countCalls(func() { page = h.search(members, headers...) })
+	return page, made
+}
+
+// countCalls counts the calls that the node makes while f runs.
+func (h *testNode) countCalls(f func()) calls {
 	searches, reads := h.node.Calls("search"), h.node.Calls("read")
-	page := h.search(members, headers...)
-	return page, calls{h.node.Calls("search") - searches, h.node.Calls("read") - reads}
+	f()
+	return calls{h.node.Calls("search") - searches, h.node.Calls("read") - reads}
 }
 
 // startLoginCluster starts nodes with a unique e-mail address, and waits until the leaders are spread and the indexes are ready.
@@ -81,10 +87,9 @@ func TestALoginAsksOnlyTheLeaderOfItsPerson(t *testing.T) {
 			if got := strings.Count(h.node.AuditLines(), `"action":"search"`) - audited; got != 2 {
 				t.Errorf("two logins have %d audit entries", got)
 			}
-			before := h.node.Calls("search")
-			h.call("POST", "/v1/subjects", ada).want(t, 409, "value-taken")
-			if got := h.node.Calls("search") - before; got != otherLeaders {
-				t.Errorf("the check of uniqueness asked %d other leaders, want %d", got, otherLeaders)
+			made := h.countCalls(func() { h.call("POST", "/v1/subjects", ada).want(t, 409, "value-taken") })
+			if made.searches != 2*otherLeaders || made.reads > 1 {
+				t.Errorf("a taken value made %+v, want two rounds at %d leaders, and at most one read of its holder", made, otherLeaders)
 			}
 
 			query := hasEmail("ada@example.org") + `,"limit":1,"fields":["display_name"]`

@@ -96,3 +96,4 @@ func (l Level) MemoryOnlyMark() bool      { return l >= 10 } // the directory kn
 func (l Level) PlatformClaims() bool      { return l >= 10 } // a platform names its audience, and the claim that identifies a workload
 func (l Level) RestoreHistory() bool      { return l >= 10 } // a restore keeps the time of the restores before it
 func (l Level) UndrainedRetirement() bool { return l >= 10 } // a program that knows this level can end its audit log without a drain
+func (l Level) UniqueChecks() bool        { return l >= 10 } // a search can also read the reservations of unique values

@@ -10,6 +10,9 @@
 // Of two writers, at least one sees the other's reservation in step 2. If that reservation ends with its write,
 // step 3 finds the value. If it is removed instead, its write can never succeed. So any node can remove a
 // reservation at any time, and correctness depends on no clock. [Acquire] does steps 1 to 3.
+//
+// A reservation and its write are in one shard. So steps 2 and 3 need their order only within each shard, and one
+// call to each shard does both, unless it finds a rival or a person.
 package unique
 
 import (
@@ -45,6 +48,9 @@ type Store interface {
 	// Reserve stores each claim's reservation, unless its shard already has one for the record token. It sets a
 	// claim's Err if that fails or the outcome is unknown.
 	Reserve(ctx context.Context, claims []*Claim)
+	// Check is Reservations, and may also look for the values. free reports that each shard, after it had read its
+	// reservations, had nobody with any of them. False says nothing.
+	Check(ctx context.Context, claims []*Claim) (found [][]Reservation, free bool, err error)
 	// Reservations returns, for each claim, the reservations of its token in all shards.
 	Reservations(ctx context.Context, claims []*Claim) ([][]Reservation, error)
 	// Remove removes those of the reservations that are still there.
@@ -64,8 +70,11 @@ func Acquire(ctx context.Context, store Store, claims []*Claim) {
 	if len(claims) == 0 {
 		return
 	}
-	err := endRivals(ctx, store, claims)
+	found, free, err := store.Check(ctx, claims)
 	if err == nil {
+		err = endRivals(ctx, store, claims, found)
+	}
+	if err == nil && !(free && uncontested(claims, found)) {
 		err = store.CheckHolders(ctx, claims) // also for lost claims: the winner may have written by now
 	}
 	for _, c := range claims {
@@ -79,15 +88,21 @@ func Acquire(ctx context.Context, store Store, claims []*Claim) {
 	}
 }
 
-// endRivals is step 2. It ignores reservations that appear after its first read, because their writers will see
-// the reservations of claims.
-func endRivals(ctx context.Context, store Store, claims []*Claim) error {
-	waiting := slices.Clone(claims)
-	for waited := time.Duration(0); len(waiting) > 0; {
-		found, err := store.Reservations(ctx, waiting)
-		if err != nil {
-			return err
+// uncontested reports whether each claim has found its own reservation, and no other.
+func uncontested(claims []*Claim, found [][]Reservation) bool {
+	for i, c := range claims {
+		if !slices.Equal(found[i], []Reservation{c.Reservation}) {
+			return false
 		}
+	}
+	return true
+}
+
+// endRivals is step 2, whose first read has returned found. It ignores reservations that appear later, because their
+// writers will see the reservations of claims.
+func endRivals(ctx context.Context, store Store, claims []*Claim, found [][]Reservation) (err error) {
+	waiting := slices.Clone(claims)
+	for waited := time.Duration(0); ; {
 		var remove []Reservation
 		for i, c := range waiting {
 			remove = c.updateRivals(remove, found[i], waited == 0, waited >= rivalTimeout)
@@ -97,14 +112,19 @@ func endRivals(ctx context.Context, store Store, claims []*Claim) error {
 				return err
 			}
 		}
-		if waiting = slices.DeleteFunc(waiting, func(c *Claim) bool { return len(c.rivals) == 0 }); len(waiting) > 0 {
-			pause := waited/2 + time.Millisecond
-			if waited += pause; wait.For(ctx, pause) != nil {
-				return ErrContended
-			}
+		waiting = slices.DeleteFunc(waiting, func(c *Claim) bool { return len(c.rivals) == 0 })
+		if len(waiting) == 0 {
+			return nil
+		}
+		pause := waited/2 + time.Millisecond
+		waited += pause
+		if wait.For(ctx, pause) != nil {
+			return ErrContended
+		}
+		if found, err = store.Reservations(ctx, waiting); err != nil {
+			return err
 		}
 	}
-	return nil
 }
 
 // updateRivals updates c from the reservations that were found, and appends the rivals that must be removed to the list remove.

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -112,12 +113,50 @@ func (w *writer) Reservations(_ context.Context, claims []*unique.Claim) ([][]un
 	found := make([][]unique.Reservation, 1)
 	for _, shard := range w.random.Perm(shards) {
 		w.pause()
-		r, there := command.DecodeReservation(claims[0].Token, w.read(shard, claims[0].Token))
-		if there && (w.defect != "rivals" || r == claims[0].Reservation.Reservation) {
-			found[0] = append(found[0], unique.Reservation{Shard: cloakroom.ShardID(shard), Reservation: r})
-		}
+		found[0] = w.appendReservation(found[0], shard, claims[0])
 	}
 	return found, nil
+}
+
+// Check reads and searches one shard after the other. One call in four only reads.
+func (w *writer) Check(ctx context.Context, claims []*unique.Claim) (found [][]unique.Reservation, free bool, err error) {
+	if w.random.IntN(4) == 0 {
+		found, err = w.Reservations(ctx, claims)
+		return found, false, err
+	}
+	found, free = make([][]unique.Reservation, 1), true
+	for _, shard := range w.random.Perm(shards) {
+		steps := []func(){
+			func() { found[0] = w.appendReservation(found[0], shard, claims[0]) },
+			func() { free = free && !w.taken(shard) },
+		}
+		if w.defect == "order" {
+			slices.Reverse(steps)
+		}
+		for _, step := range steps {
+			w.pause()
+			step()
+		}
+	}
+	return found, free, nil
+}
+
+func (w *writer) appendReservation(found []unique.Reservation, shard int, claim *unique.Claim) []unique.Reservation {
+	r, there := command.DecodeReservation(claim.Token, w.read(shard, claim.Token))
+	if there && (w.defect != "rivals" || r == claim.Reservation.Reservation) {
+		found = append(found, unique.Reservation{Shard: cloakroom.ShardID(shard), Reservation: r})
+	}
+	return found
+}
+
+// taken reports whether another person of the shard has the writer's value.
+func (w *writer) taken(shard int) bool {
+	for person := shard; person < people; person += shards {
+		if person != w.person && bytes.Equal(w.valueOf(person), w.value) {
+			return true
+		}
+	}
+	return false
 }
 
 func (w *writer) Remove(_ context.Context, list []unique.Reservation) (err error) {
@@ -130,10 +169,8 @@ func (w *writer) Remove(_ context.Context, list []unique.Reservation) (err error
 func (w *writer) CheckHolders(_ context.Context, claims []*unique.Claim) error {
 	for _, shard := range w.random.Perm(shards) {
 		w.pause()
-		for person := shard; person < people; person += shards {
-			if person != w.person && bytes.Equal(w.valueOf(person), w.value) {
-				claims[0].Err = cloakroom.ErrValueTaken
-			}
+		if w.taken(shard) {
+			claims[0].Err = cloakroom.ErrValueTaken
 		}
 	}
 	return nil
@@ -228,7 +265,7 @@ func TestNoScheduleGivesAValueToTwoPeople(t *testing.T) {
 }
 
 func TestTheSimulationNoticesEachMissingStep(t *testing.T) {
-	for _, defect := range []string{"rivals", "reservation", "version"} {
+	for _, defect := range []string{"rivals", "reservation", "version", "order"} {
 		if !simulate(t, defect).shared {
 			t.Errorf("without the check of the %s, nothing went wrong", defect)
 		}

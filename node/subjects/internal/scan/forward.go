@@ -40,6 +40,7 @@ type forwardedPart struct {
 // answers stays failed. The values of request must be encrypted.
 func (s *Searcher) forward(ctx context.Context, request searchRequest, parts []*searchPart) {
 	request.Forwarded = true
+	request.Reserved = nil
 	request.Level = cloakroom.Lease // for nodes up to 0.9.0
 	var open, answered []*forwardedPart
 	tries := 0 // enough to ask each follower once

@@ -8,6 +8,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"cloakroom"
+	"cloakroom/cluster/command"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/subjects/internal/access"
@@ -31,6 +32,9 @@ type searchRequest struct {
 
 	Visible *Visible `json:"visible,omitzero"` // nodes up to 0.9.0 ignore it
 
+	// Reserved asks each leader for the reservations of these tokens, before it searches. Since cluster level 10.
+	Reserved []cloakroom.RecordToken `json:"reserved,omitempty"`
+
 	// Forwarded says that the leader of the shards asks, and that the Index of each part is its confirmed position.
 	// Nodes up to 0.9.0 ignore it, and answer under their lease if they have applied that index.
 	Forwarded bool `json:"forwarded,omitzero"`
@@ -47,6 +51,9 @@ type searchPart struct {
 	Rows     []Row `json:"rows,omitempty"`    // the answer to an Order; they may be of any shard
 	// Applied answers a forwarded search: the replica is of that Generation, and has applied the Index.
 	Applied bool `json:"applied,omitzero"`
+	// Checked answers Reserved: the leader has read the Reservations.
+	Checked      bool                  `json:"checked,omitzero"`
+	Reservations []command.Reservation `json:"reservations,omitempty"`
 
 	silent   string           // the last node that has not answered
 	position *cloakroom.Index // set if this node has confirmed that it leads the shard
@@ -57,16 +64,22 @@ func (c *Scan) encryptValues() (err error) {
 	if c.request.Values != nil || c.request.Order != nil && c.request.Order.Everybody {
 		return nil
 	}
-	encrypted := make([][]byte, len(c.values))
+	c.request.Values, err = c.s.encrypt(c.request.Field, c.values)
+	return err
+}
+
+// encrypt returns values of a field as a searchRequest carries them.
+func (s *Searcher) encrypt(field cloakroom.FieldNumber, values [][]byte) (encrypted [][]byte, err error) {
+	encrypted = make([][]byte, len(values))
 	securemem.Do(func() {
 		for i := 0; i < len(encrypted) && err == nil; i++ {
-			encrypted[i], err = c.s.Records.Seal(nil, cloakroom.RecordToken{}, c.request.Field, 0, 0, false, c.values[i])
+			encrypted[i], err = s.Records.Seal(nil, cloakroom.RecordToken{}, field, 0, 0, false, values[i])
 		}
 	})
-	if err == nil {
-		c.request.Values = encrypted
+	if err != nil {
+		return nil, err
 	}
-	return err
+	return encrypted, nil
 }
 
 // quickTimeout limits the first try of a search for whole values under the lease. As for a read, a silent node then
@@ -111,6 +124,8 @@ func (s *Searcher) askNode(ctx context.Context, node string, request searchReque
 		p.Failed = answered[i].Failed
 		p.Building = answered[i].Building
 		p.Applied = answered[i].Applied
+		p.Checked = answered[i].Checked
+		p.Reservations = answered[i].Reservations
 		p.Rows = append(p.Rows, answered[i].Rows...)
 	}
 }
@@ -157,7 +172,7 @@ func (s *Searcher) answer(ctx context.Context, request *searchRequest) error {
 		return s.answerForwarded(ctx, request, query)
 	}
 	var local []*searchPart
-	for i, current := range s.checkLocal(ctx, request.Level, request.Parts) {
+	for i, current := range s.checkLocal(ctx, request, request.Parts) {
 		if current {
 			local = append(local, request.Parts[i])
 		}
@@ -168,7 +183,7 @@ func (s *Searcher) answer(ctx context.Context, request *searchRequest) error {
 func decodeSearchRequest(body []byte) (r searchRequest, err error) {
 	unknown := func(n cloakroom.FieldNumber) bool { return int(n) >= len(access.Rules{}.ByNumber) }
 	if json.Unmarshal(body, &r) != nil || unknown(r.Field) || r.Limit < 1 || r.Limit > MaxRound ||
-		len(r.Parts) > cloakroom.MaxShards || slices.Contains(r.Parts, nil) ||
+		len(r.Reserved) > MaxRound || len(r.Parts) > cloakroom.MaxShards || slices.Contains(r.Parts, nil) ||
 		len(r.More) >= search.MaxFields || len(r.More) > 0 && !r.Words || slices.ContainsFunc(r.More, unknown) ||
 		r.Order != nil && (len(r.Order.By) == 0 || len(r.Order.By) > search.MaxFields || slices.ContainsFunc(r.Order.By, unknown)) {
 		return r, cloakroom.ErrMalformed

@@ -9,6 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster"
+	"cloakroom/cluster/command"
 	"cloakroom/internal/wait"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/subjects/internal/store"
@@ -166,7 +167,7 @@ func (c *Scan) toRepeat(parts []searchPart, timed bool) (open []*searchPart) {
 
 // ask searches each part on this node or on another one. It asks all nodes in parallel.
 func (c *Scan) ask(ctx context.Context, parts []*searchPart, try int) {
-	current := c.s.checkLocal(ctx, c.request.Level, parts)
+	current := c.s.checkLocal(ctx, &c.request, parts)
 	local := make([]*searchPart, 0, len(parts))
 	remote := map[string][]*searchPart{}
 	for i, p := range parts {
@@ -207,25 +208,33 @@ func (c *Scan) nodeFor(p *searchPart, try int) string {
 	return c.s.Cluster.NodeFor(p.Shard, attempt)
 }
 
-// checkLocal reports for each part whether this node's replica is new enough to answer it.
-func (s *Searcher) checkLocal(ctx context.Context, consistency cloakroom.Consistency, parts []*searchPart) []bool {
+// checkLocal reports for each part whether this node's replica is new enough to answer it. Where this node leads,
+// it also reads the reservations that the request asks for.
+func (s *Searcher) checkLocal(ctx context.Context, request *searchRequest, parts []*searchPart) []bool {
+	var records command.Records
 	checks, current := make([]cluster.Part, len(parts)), make([]bool, len(parts))
 	for i, p := range parts {
 		checks[i] = cluster.Part{Shard: p.Shard, Index: p.Index, Generation: p.Generation}
+		checks[i].Tokens = request.Reserved
+		checks[i].Spans = make([]command.Span, len(request.Reserved))
 	}
 	// Try without waiting first. Leases usually suffice, and a timer wakes another thread.
 	over, cancel := context.WithCancel(context.Background())
 	cancel()
-	s.Cluster.CheckLocal(over, consistency, checks)
+	s.Cluster.ReadLocal(over, request.Level, checks, &records)
 	if slices.ContainsFunc(checks, func(p cluster.Part) bool { return p.Err != nil }) {
 		ctx, cancel := context.WithTimeout(ctx, findTimeout)
 		defer cancel()
-		s.Cluster.CheckLocal(ctx, consistency, checks)
+		s.Cluster.ReadLocal(ctx, request.Level, checks, &records)
 	}
 	for i := range checks {
 		current[i] = checks[i].Err == nil
-		if current[i] && consistency == cloakroom.Linearizable {
-			parts[i].position = &checks[i].Position
+		if !current[i] || request.Level != cloakroom.Linearizable {
+			continue
+		}
+		parts[i].position = &checks[i].Position
+		if len(request.Reserved) > 0 {
+			parts[i].noteReservations(&checks[i], records.Buf)
 		}
 	}
 	return current

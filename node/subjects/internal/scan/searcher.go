@@ -37,8 +37,9 @@ type Config struct {
 type Searcher struct {
 	Config
 	index   *search.Index
-	serving sync.RWMutex  // held for reading by the searches of other nodes
+	serving sync.RWMutex  // held for reading by the searches of other nodes, and by checks
 	sorting chan struct{} // holds a value while a request sorts this node's shards
+	checks  openChecks
 }
 
 // New returns a Searcher with an empty index. Run [Searcher.UpdateIndex] to fill it.
@@ -57,7 +58,9 @@ func New(cfg Config) (*Searcher, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Searcher{Config: cfg, index: index, sorting: make(chan struct{}, 1)}, nil
+	s := &Searcher{Config: cfg, index: index, sorting: make(chan struct{}, 1)}
+	s.checks.newest = map[search.Field]*Check{}
+	return s, nil
 }
 
 // Close waits for the searches of other nodes, and wipes the index. Call it once.

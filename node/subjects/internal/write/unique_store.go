@@ -135,10 +135,7 @@ func (x *reserver) CheckHolders(ctx context.Context, claims []*unique.Claim) err
 		}
 		return x.noteHolders(ctx, f, query, hits)
 	})
-	lost := false
-	for _, shard := range x.w.Cluster.Directory().Shards {
-		lost = lost || shard.Loss != nil
-	}
+	lost := x.hasLoss()
 	for _, c := range claims {
 		if v := x.claims[c.Token].value; x.taken(v) {
 			c.Err = cloakroom.ErrValueTaken
