@@ -71,12 +71,7 @@ func TestALoginAsksOnlyTheLeaderOfItsPerson(t *testing.T) {
 		d := nodes[0].deposit(ada)
 		awaitLeases()
 		for _, h := range nodes {
-			otherLeaders := 0
-			for _, other := range nodes {
-				if led, _ := other.node.LedShards(); led > 0 && other != h {
-					otherLeaders++
-				}
-			}
+			otherLeaders := h.otherLeaders(nodes)
 			audited := strings.Count(h.node.AuditLines(), `"action":"search"`)
 			if made := h.wantLogin(hasEmail("Ada@example.org"), d); made.searches > 0 || made.reads > 1 {
 				t.Errorf("a login made %+v, want at most one read", made)

@@ -9,8 +9,8 @@ import (
 // Reservation is a writer's claim on a unique value, kept in the shard of the writer's subject. The
 // shard stores it as a forward whose record is ID. Since cluster level 2.
 type Reservation struct {
-	Token cloakroom.RecordToken // a keyed hash of field and value
-	ID    [16]byte              // random, for one attempt of one writer
+	Token cloakroom.RecordToken `json:"token"` // a keyed hash of field and value
+	ID    [16]byte              `json:"id"`    // random, for one attempt of one writer
 }
 
 // reservationBytes is the size of a reservation in a command: token, then id.

@@ -13,7 +13,7 @@ import (
 
 // Nodes of different versions must be able to search together. A reply consists of the request's parts.
 func TestGoldenSearchRequestsDecodeAndEncodeToTheSameBytes(t *testing.T) {
-	names := []string{"search-1.json", "search-1-sorted.json", "search-1-login.json", "search-1-forwarded.json"}
+	names := []string{"search-1.json", "search-1-sorted.json", "search-1-login.json", "search-1-forwarded.json", "search-1-check.json"}
 	for _, name := range names {
 		golden, err := os.ReadFile("testdata/" + name)
 		if err != nil {
