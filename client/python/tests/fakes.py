@@ -76,10 +76,13 @@ class Handler(BaseHTTPRequestHandler):
 
 
 class Case(unittest.TestCase):
-    def fake(self, *answers):
+    def fake(self, *answers, tls=None):
         """Start a server that gives the answers in order, and repeats the last."""
         server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-        server.url, server.requests, server.answers = f"http://127.0.0.1:{server.server_port}", [], answers
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
+        server.url = f"{'https' if tls else 'http'}://127.0.0.1:{server.server_port}"
+        server.requests, server.answers = [], answers
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         self.addCleanup(server.server_close)
         self.addCleanup(server.shutdown)

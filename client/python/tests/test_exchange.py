@@ -4,6 +4,7 @@ import io
 import json
 import random
 import threading
+from dataclasses import replace
 from http.client import HTTPResponse
 from types import SimpleNamespace
 from unittest.mock import patch
@@ -12,7 +13,7 @@ from uuid import UUID
 from fakes import ID, Case, answer, everyone_is_ada, hang_up, problem, silent
 
 from cloakroom import CloakroomError, _exchange
-from cloakroom._call import Call, plain_names
+from cloakroom._call import Call, plain_names, read_answer
 from cloakroom._ids import canonical, canonical_all
 
 
@@ -95,16 +96,16 @@ class Exchange(Case):
             _exchange.Exchange(None, ""),
             Call("POST", "/", {}, expect="subjects"),
         )
-        good = whole(None, "Ada", request_id=exchange.request_id)
+        good = whole(None, "Ada", "Cloakroom-Index: aBc\r\n", request_id=exchange.request_id)
         for _ in range(20_000):
             text = bytearray(good)
             at = chance.randrange(len(text))
-            text[at : at + chance.randrange(3)] = chance.choice([b"", b"\r\n", b"\n", b" ", b":", b"0", b"\xff"])
+            text[at : at + chance.randrange(3)] = chance.choice([b"", b"\r\n", b"\n", b" ", b":", b"0", b"\t", b"\xff"])
             exchange._received = bytes(text)
             if (parsed := exchange._parse(call)) and parsed is not _exchange._MORE:
                 response = HTTPResponse(SimpleNamespace(makefile=lambda _, text=text: io.BytesIO(text)))
                 response.begin()
-                self.assertEqual(json.loads(response.read()), parsed.body)
+                self.assertEqual(read_answer(response, call, ""), replace(parsed, withheld=[]))
 
     def test_a_list_of_ids_is_checked_like_each(self):
         chance = random.Random(1)

@@ -149,7 +149,7 @@ class Cluster:
         self._addresses.refresh(plan.started, plan.timeout)
         nodes = self._nodes
         patience = self._patience(call, plan, plan.started)
-        begun = nodes[0].begin(call, min(plan.timeout / 2, patience)) if call.reads and not self._closed else None
+        begun = None if self._closed else nodes[0].begin(call, min(plan.timeout / 2, patience))
         if isinstance(begun, Answer):
             self._note_answer(call, plan.started)
             return begun
@@ -170,18 +170,30 @@ class Cluster:
         asked_at = {nodes[0]: started}
         next_start, deadline = started, started + timeout
         queue = deque((next_start, node) for node in nodes)  # with the earliest time to ask each
-        if begun:
-            attempts.start(queue.popleft()[1], call, timeout, timeout, timeout / len(nodes), begun)
-            next_start = started + self._patience(call, plan, started)
-        retries = 0
         hurried: set[Node] = set()  # they may only be slow to connect, so they get another turn
+
+        def ask_next(now: float, begun: Exchange | None) -> float:
+            """Return when the node after this one is due."""
+            patience = 0 if trial else self._patience(call, plan, now)
+            share = (deadline - now) / (1 if call.once else len(queue))
+            node, connect_timeout = queue.popleft()[1], patience if call.once else timeout
+            if node.ip and attempts.count + 1 < len(nodes) and patience > _CONNECT_TIMEOUT:
+                connect_timeout = _CONNECT_TIMEOUT
+                hurried.add(node)
+            asked_at[node] = now
+            attempts.start(node, call, connect_timeout, timeout, share, begun)
+            return deadline if call.once else now + patience
+
+        if begun:
+            next_start = ask_next(started, begun)
+        retries = 0
         failure = None
         early_probe_due = self._early_probe_due(call, plan)
         waited = False
         refused_in_part = False
         look_up_next = bool(begun) and self._addresses.has_names  # when the latest attempt fails or is silent
         while (queue or attempts.running or look_up_next) and (now := time.monotonic()) < deadline:
-            if self._closed:
+            if self._closed and not (begun and now < next_start):  # what was sent before still gets its answer
                 raise CloakroomError("closed", "the client is closed")
             if trial and trial.is_cancelled:
                 raise self._no_answer(now - started)
@@ -200,15 +212,7 @@ class Cluster:
             elif is_due:
                 look_up_next = self._addresses.has_names and not trial
                 self._avoid(plan, *attempts.running)
-                patience = 0 if trial else self._patience(call, plan, now)
-                share = (deadline - now) / (1 if call.once else len(queue))
-                node, connect_timeout = queue.popleft()[1], patience if call.once else timeout
-                if node.ip and attempts.count + 1 < len(nodes) and patience > _CONNECT_TIMEOUT:
-                    connect_timeout = _CONNECT_TIMEOUT
-                    hurried.add(node)
-                asked_at[node] = now
-                attempts.start(node, call, connect_timeout, timeout, share, None)
-                next_start = deadline if call.once else now + patience
+                next_start = ask_next(now, None)
             else:
                 wait = max(min(start, deadline, early_probe_due) - now, 0)
                 ended = attempts.next(min(wait, _TRIAL_STEP) if trial else wait)

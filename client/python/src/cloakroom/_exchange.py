@@ -1,6 +1,6 @@
-"""Makes a read on an open connection, in the caller's thread.
+"""Makes a request on an open connection, in the caller's thread.
 
-A thread and http.client take 400 µs for each request. So the caller itself sends a read, and takes the answer if it is
+A thread and http.client take 400 µs for each request. So the caller itself sends a call, and takes the answer if it is
 the usual one and comes soon. In every other case, a thread and http.client continue with the bytes so far.
 """
 
@@ -15,7 +15,10 @@ from ._response import OwnResponse, wait_for_data
 
 _MAX_REQUEST_BYTES = 8 << 10  # fits the socket's buffer, so sending does not wait
 _MAX_ANSWER_BYTES = 256 << 10
+_TIMER_ERROR = 0.01  # the timers of gevent and eventlet may end a little early
 _HEAD_END = b"\r\n\r\n"
+_PLAIN_HEAD = re.compile(rb"HTTP/1\.1 (20[0-2]) [ -~]*(?:\r\n[!-9;-~]+:[ -~]*)*")
+_INDEX = re.compile(rb"\r\ncloakroom-index: *([^\r]*)", re.IGNORECASE)
 _HEADERS = re.compile(
     rb"\r\n(content-length|cloakroom-request-id|cloakroom-withheld|transfer-encoding|connection|retry-after): *([^\r]*)"
 )
@@ -33,7 +36,8 @@ class Exchange:
         """Send the request, and return its answer. Return None if `response` must continue."""
         lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
         body = call.body or b""
-        head = f"{start}{lines}Accept-Encoding: identity\r\nContent-Length: {len(body)}\r\n\r\n"
+        length = "" if call.method in ("GET", "DELETE") and not body else f"Content-Length: {len(body)}\r\n"
+        head = f"{start}{lines}Accept-Encoding: identity\r\n{length}\r\n"
         self._unsent = head.encode("latin-1") + body
         if len(self._unsent) > _MAX_REQUEST_BYTES:
             return None
@@ -49,10 +53,12 @@ class Exchange:
                 self._received += chunk
                 if (answer := self._parse(call)) is not _MORE:
                     return answer
-        except TimeoutError as error:
-            self._error = error if self._unsent else None
         except OSError as error:
-            self._error = error
+            timed_out = isinstance(error, TimeoutError) and time.monotonic() >= deadline - _TIMER_ERROR
+            if error.errno is None and not timed_out and os.getpid() == pid:
+                raise  # not from the socket, but from a signal handler, such as that of the caller's alarm
+            if self._unsent or not timed_out:
+                self._error = error
         return None
 
     def response(self, call: Call) -> HTTPResponse:
@@ -74,7 +80,8 @@ class Exchange:
         if not end:
             return _MORE if len(head) < _MAX_REQUEST_BYTES else None
         headers = sorted(_HEADERS.findall(head.lower()))
-        if not head.startswith(b"HTTP/1.1 200 ") or len(headers) != 2 or head.count(b"\n") != head.count(b"\r\n"):
+        indexes: list[bytes] = [] if call.reads else _INDEX.findall(head)
+        if not (plain := _PLAIN_HEAD.fullmatch(head)) or len(headers) != 2 or len(indexes) > 1:
             return None
         name, length = headers[1]
         usual = headers[0] == (b"cloakroom-request-id", self.request_id.encode()) and name == b"content-length"
@@ -82,10 +89,11 @@ class Exchange:
             return None
         if len(body) < int(length):
             return _MORE
+        status, index = int(plain[1]), indexes[0].decode() if indexes else None
         if call.field and (names := plain_names(body, call.field, call.reads)):
-            return Answer(200, None, {}, 0, names)
+            return Answer(status, index, {}, 0, names)
         members = decode(body)
-        return None if members.get(call.expect) is None else Answer(200, None, members, 0)
+        return None if members.get(call.expect) is None else Answer(status, index, members, 0)
 
 
 _MORE = Answer(0, None, {}, 0)

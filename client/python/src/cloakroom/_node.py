@@ -41,6 +41,7 @@ class Node:
         # Random, so that each process prefers another node, however it has seeded `random`. IPv4 comes first.
         self.rank = random.SystemRandom().random() + (":" in ip)
         self._url = url
+        self._host = url.netloc.removesuffix(":443" if url.scheme == "https" else ":80")  # as http.client sends it
         self._token = token
         self._trust = trust
         self._pid = os.getpid()
@@ -54,15 +55,15 @@ class Node:
         return Node(self._url, self._token, self._trust, ip)
 
     def begin(self, call: Call, seconds: float) -> Answer | Exchange | None:
-        """Make a read in this thread, for at most `seconds`. Return its answer, or the exchange for `ask` to finish.
+        """Make a call in this thread, for at most `seconds`. Return its answer, or the exchange for `ask` to finish.
 
         Return None, having sent nothing, if something could block: a new connection, or the caller's token function.
         """
-        usual = os.getpid() == self._pid and time.monotonic() >= self._old[1]
+        usual = not call.once and os.getpid() == self._pid and time.monotonic() >= self._old[1]
         if not usual or (token := call.token or self._token.at_hand()) is None or not (connection := self._take()):
             return None
         exchange, answer = Exchange(connection, token), None
-        start = f"{call.method} {self._url.path}{call.path} HTTP/1.1\r\nHost: {self._url.netloc}\r\n"
+        start = f"{call.method} {self._url.path}{call.path} HTTP/1.1\r\nHost: {self._host}\r\n"
         try:
             answer = exchange.run(call, start, _headers(call, token, exchange.request_id), seconds)
         except BaseException:
@@ -127,7 +128,7 @@ class Node:
         """
         connection = begun.connection if begun else (None if call.once else self._take()) or self._new(connect_timeout)
         request_id = begun.request_id if begun else os.urandom(16).hex()  # `random` may repeat itself after a fork
-        sent = reusable = False
+        sent, reusable = bool(begun), False
         try:
             if not connection.sock:
                 self._connect(connection, abort)
