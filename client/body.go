@@ -12,6 +12,7 @@ type body struct {
 	left   []byte
 	closed sync.Once
 	inUse  *sync.WaitGroup
+	conn   *joiningConn // if not nil, it holds the header back until the first Read
 }
 
 func newBody(call *call, inUse *sync.WaitGroup) io.ReadCloser {
@@ -25,6 +26,9 @@ func newBody(call *call, inUse *sync.WaitGroup) io.ReadCloser {
 }
 
 func (b *body) Read(p []byte) (int, error) {
+	if b.conn != nil {
+		b.conn.inHeader.Store(false)
+	}
 	if len(b.left) == 0 {
 		return 0, io.EOF
 	}

@@ -231,7 +231,12 @@ func (e *endpoint) roundTrip(req *http.Request) (*http.Response, error) {
 	id := rand.Text() // not Config.Rand, which two clients may have seeded alike
 	req.Header.Set(httpspec.RequestIDHeader, id)
 	var conn net.Conn
-	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn }}
+	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
+		if b, ok := req.Body.(*body); ok && conn == nil { // on a second connection, net/http may send another body
+			b.joinHeader(got.Conn)
+		}
+		conn = got.Conn
+	}}
 	resp, err := e.transport.RoundTrip(req.WithContext(httptrace.WithClientTrace(req.Context(), trace)))
 	if err != nil {
 		if timedOut(req.Context()) {

@@ -244,7 +244,7 @@ func newTransport(cfg *Config, bases []*url.URL, socket string) (http.RoundTripp
 	}
 	return &http.Transport{
 		Proxy:                 proxy,
-		DialContext:           dial,
+		DialContext:           dialJoining(dial),
 		TLSClientConfig:       config,
 		TLSHandshakeTimeout:   5 * time.Second,
 		MaxIdleConns:          64,
