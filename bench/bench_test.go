@@ -68,6 +68,33 @@ func TestAWayThatAnswersWronglyGetsNoFigure(t *testing.T) {
 	}
 }
 
+func TestAServerThatTakesAnAddressTwiceGetsNoFigure(t *testing.T) {
+	r := testRun(t)
+	r.ClientRounds = 1
+	r.part.Ways = []Way{{Name: ours}}
+	careless := signUpServer{
+		way:     &way{name: ours, read: func(p *roster) ([]string, error) { return p.names, nil }},
+		signUp:  func(string, string) (id cloakroom.Pseudonym, _ error) { return id, nil },
+		isTaken: func(err error) bool { return err != nil },
+	}
+	err := r.compareSignUps([]signUpServer{careless}, page)
+	if err == nil || !strings.Contains(err.Error(), "taken address") || r.part.Ways[0].SignUp.Median != 0 {
+		t.Errorf("got %v and %+v", err, r.part.Ways)
+	}
+}
+
+func TestAClientWhoseWritesAreLostGetsNoFigure(t *testing.T) {
+	r := testRun(t)
+	r.ClientRounds, r.Repeats = 1, 1
+	ways := map[string]*way{"node": {
+		read:  func(p *roster) ([]string, error) { return make([]string, len(p.ids)), nil },
+		write: func(string) (id cloakroom.Pseudonym, _ error) { return id, nil },
+	}}
+	if err := r.timeWrites("Go", goWriter(ways), []string{"node"}, ways); !errors.Is(err, errWrongName) || r.part.ClientWrites != nil {
+		t.Errorf("got %v and %+v", err, r.part.ClientWrites)
+	}
+}
+
 func TestAServerMayCloseConnectionsBetweenSteps(t *testing.T) {
 	r := testRun(t)
 	c, s := mock(t, r, r.population.AppendName(nil, 0), 0)

@@ -48,8 +48,17 @@ type clientAddresses struct{ url, token, peer, postgres string }
 // clientShare divides People for the scenario "clients", and once more for the people who fit a default cache.
 const clientShare = 10
 
-// clients measures pages through the three clients, beside the peer and PostgreSQL through their usual ones.
+// clients measures pages and then writes. The writes get new servers, because the caches of the pages would keep asking for events.
 func (r *run) clients(ctx context.Context) error {
+	if err := r.clientPages(ctx); err != nil {
+		return err
+	}
+	r.stopServers()
+	return r.clientWrites(ctx)
+}
+
+// clientPages measures pages through the three clients, beside the peer and PostgreSQL through their usual ones.
+func (r *run) clientPages(ctx context.Context) error {
 	if r.Peer == "" {
 		return errors.New("this scenario needs valkey-server")
 	}
@@ -69,13 +78,13 @@ func (r *run) clients(ctx context.Context) error {
 	inScripts := inGo
 	if r.Postgres != "" {
 		inScripts = append(slices.Clone(inGo), "column")
-		if at.postgres, err = r.startPlainColumn(ctx, r.People/clientShare); err != nil {
+		if _, at.postgres, err = r.startPlainColumn(ctx, r.People/clientShare); err != nil {
 			return err
 		}
 	}
-	python, pythonErr := r.startScript(ctx, at, "python3", "pages.py")
-	node, nodeErr := r.startScript(ctx, at, "node", "pages.cjs")
-	undici, undiciErr := r.startScript(ctx, at, "node", "pages.cjs", "undici")
+	python, pythonErr := startScript[pageOrder, pageTimes](ctx, r, at, "python3", "pages.py")
+	node, nodeErr := startScript[pageOrder, pageTimes](ctx, r, at, "node", "pages.cjs")
+	undici, undiciErr := startScript[pageOrder, pageTimes](ctx, r, at, "node", "pages.cjs", "undici")
 	names, namesErr := r.goReader(ctx, at, false)
 	maps, mapsErr := r.goReader(ctx, at, true)
 	if err := errors.Join(pythonErr, nodeErr, undiciErr, namesErr, mapsErr); err != nil {
@@ -90,18 +99,29 @@ func (r *run) clients(ctx context.Context) error {
 	)
 }
 
-// timePages measures Repeats rounds, after one that only warms up. Within a round the sources take ClientRounds turns
-// each, so that they meet the same machine. A round's figure is the median of its turns.
+// timePages measures one client.
 func (r *run) timePages(language string, read pageReader, sources []string) error {
-	rounds := map[string][]float64{}
 	timer := pageTimer{run: r, read: read}
+	spreads, err := r.clientRounds(sources, timer.turn)
+	if err != nil {
+		return fmt.Errorf("%s, %w", language, err)
+	}
+	row := ClientPages{Language: language, Node: spreads["node"], Cache: spreads["cache"], Peer: spreads["peer"], Column: spreads["column"]}
+	r.part.Clients = append(r.part.Clients, row)
+	return nil
+}
+
+// clientRounds measures Repeats rounds, after one that only warms up. Within a round the sources take ClientRounds turns
+// each, so that they meet the same machine. A round's figure is the median of its turns.
+func (r *run) clientRounds(sources []string, turn func(through string) (mean float64, _ error)) (map[string]Spread, error) {
+	rounds := map[string][]float64{}
 	for range 1 + r.Repeats {
 		means := map[string][]float64{}
 		for _, i := range turns(r.ClientRounds, len(sources)) {
 			through := sources[i]
-			mean, err := timer.turn(through)
+			mean, err := turn(through)
 			if err != nil {
-				return fmt.Errorf("%s, %s: %w", language, through, err)
+				return nil, fmt.Errorf("%s: %w", through, err)
 			}
 			means[through] = append(means[through], mean)
 		}
@@ -113,9 +133,7 @@ func (r *run) timePages(language string, read pageReader, sources []string) erro
 	for through, medians := range rounds {
 		spreads[through] = *spreadOf(medians[1:])
 	}
-	row := ClientPages{Language: language, Node: spreads["node"], Cache: spreads["cache"], Peer: spreads["peer"], Column: spreads["column"]}
-	r.part.Clients = append(r.part.Clients, row)
-	return nil
+	return spreads, nil
 }
 
 // pageTimer times the turns of one client.
@@ -167,8 +185,8 @@ func (r *run) drawPages(g group, turn int) (pages [][]string, names []string) {
 	return pages, names
 }
 
-// startScript starts a script of bench/clients. It ends with the scenario.
-func (r *run) startScript(ctx context.Context, addresses clientAddresses, program, script string, args ...string) (pageReader, error) {
+// startScript starts a script of bench/clients. It ends with the scenario's servers.
+func startScript[Order, Times any](ctx context.Context, r *run, addresses clientAddresses, program, script string, args ...string) (func(Order) (Times, error), error) {
 	cmd := exec.CommandContext(ctx, program, append([]string{filepath.Join(r.Source, "bench/clients", script)}, args...)...)
 	cmd.Env = append(os.Environ(), "NODE_URL="+addresses.url, "NODE_TOKEN="+addresses.token, "PEER_ADDRESS="+addresses.peer,
 		"POSTGRES_URL="+addresses.postgres,
@@ -181,7 +199,7 @@ func (r *run) startScript(ctx context.Context, addresses clientAddresses, progra
 	}
 	r.cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 	orders, answers := json.NewEncoder(in), json.NewDecoder(out)
-	return func(order pageOrder) (times pageTimes, err error) {
+	return func(order Order) (times Times, err error) {
 		if orders.Encode(order) != nil || answers.Decode(&times) != nil {
 			err = fmt.Errorf("%s has ended: bench/README.md says what it needs", script)
 		}

@@ -61,9 +61,8 @@ func (r *run) postgresWays(ctx context.Context, people int) (ways []*way, _ erro
 	if _, err := admin.Exec(ctx, "CREATE EXTENSION pgcrypto"); err != nil {
 		return nil, err
 	}
-	version, _, _ := strings.Cut(admin.PgConn().ParameterStatus("server_version"), " ")
 	all := []column{
-		plainColumn(version),
+		plainColumn(admin),
 		gcmColumn(),
 		{name: "a column under pgcrypto", table: "pgp", kind: "bytea", key: []any{rand.Text()},
 			store: "pgp_sym_encrypt($2, $3, 's2k-mode=1')", load: "pgp_sym_decrypt(name, $2)"}, // a random key needs no stretching
@@ -85,20 +84,22 @@ func (r *run) postgresWays(ctx context.Context, people int) (ways []*way, _ erro
 	return ways, nil
 }
 
-func plainColumn(version string) column {
+func plainColumn(conn *pgx.Conn) column {
+	version, _, _ := strings.Cut(conn.PgConn().ParameterStatus("server_version"), " ")
 	return column{name: "a plain column in PostgreSQL " + version, table: "plain", kind: "text", store: "$2", load: "name"}
 }
 
-// startPlainColumn starts PostgreSQL with the people in a plain column, and returns its URL.
-func (r *run) startPlainColumn(ctx context.Context, people int) (url string, _ error) {
+// startPlainColumn starts PostgreSQL with the people in a plain column, and returns a way for one caller, and its URL.
+func (r *run) startPlainColumn(ctx context.Context, people int) (_ *way, url string, _ error) {
 	conns, err := r.startPostgres(ctx, "on", []string{genericPlan})
 	if err != nil {
-		return "", err
+		return nil, "", err
 	}
 	if _, err := conns[0].Exec(ctx, "ALTER DATABASE postgres "+genericPlan); err != nil {
-		return "", err
+		return nil, "", err
 	}
-	return conns[0].Config().ConnString(), r.fillColumn(ctx, plainColumn(""), &pool{conns: conns}, people)
+	c, idle := plainColumn(conns[0]), &pool{conns: conns}
+	return c.way(ctx, idle), conns[0].Config().ConnString(), r.fillColumn(ctx, c, idle, people)
 }
 
 // fillColumn creates the table of c, stores the people, and vacuums it.

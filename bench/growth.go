@@ -70,22 +70,11 @@ type growingCluster struct {
 
 // startGrowing starts one node whose people have unique addresses.
 func (r *run) startGrowing(ctx context.Context) (*growingCluster, error) {
-	t, err := r.startFilled(ctx, ours, options{email: true}, r.growthPeople())
+	n, err := r.startWithUniqueAddresses(ctx, r.growthPeople())
 	if err != nil {
 		return nil, err
 	}
-	admin, err := t.node.client(ctx, "admin", "--action", "schema-read,schema-write")
-	if err != nil {
-		return nil, err
-	}
-	_, err = r.buildIndex(ctx, t.node, admin, "email", func(f *client.SchemaField) {
-		f.Unique = true
-		f.Compare = "canonical"
-	})
-	if err != nil {
-		return nil, err
-	}
-	g := &growingCluster{cluster: t.node.cluster, unused: r.growthPeople()}
+	g := &growingCluster{cluster: n.cluster, unused: r.growthPeople()}
 	g.searcher, err = g.createPrincipal(ctx, "searcher", "--action", "search", "--purpose", "display", "--field", "email", "--budget", maxBudget)
 	return g, err
 }

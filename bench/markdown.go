@@ -43,6 +43,7 @@ func (p *Part) write(b *bytes.Buffer) {
 		fmt.Fprintf(b, "\n**Failed after %.0f s:**\n\n```\n%s\n```\n", p.Seconds, p.Failure)
 	}
 	p.clientsTable(b)
+	p.clientWritesTable(b)
 	p.costTable(b)
 	p.searchTable(b)
 	p.stepTables(b)
@@ -73,9 +74,9 @@ func (p *Part) figureTable(b *bytes.Buffer) {
 // headlineTable writes the medians of waysTable, without ranges and ratios.
 func (p *Part) headlineTable(b *bytes.Buffer) {
 	rate := fmt.Sprintf("pages a second for %d callers", p.Setting.Connections)
-	head(b, "where the names are", "ms for a page of 100", rate, "ms for a write")
+	head(b, "where the names are", "ms for a page of 100", rate, "ms for a write", "ms for a sign-up with a unique address")
 	for _, w := range p.Ways {
-		line(b, w.Name, figure(w.Page.Median), figure(w.Rate.Median), figure(w.Write.Median))
+		line(b, w.Name, figure(w.Page.Median), figure(w.Rate.Median), figure(w.Write.Median), figure(w.SignUp.Median))
 	}
 	fmt.Fprintf(b, "\nMeasured with build %s on %d cores of %s.\n", p.Setting.Build, p.Setting.Cores, p.Setting.CPU)
 }
@@ -84,12 +85,13 @@ func (p *Part) headlineTable(b *bytes.Buffer) {
 func (p *Part) waysTable(b *bytes.Buffer) {
 	if len(p.Ways) > 0 {
 		head(b, "where the names are", "ms for a page of 100; lower is better", "ratio",
-			fmt.Sprintf("pages a second for %d callers; higher is better", p.Setting.Connections), "ratio", "ms for a write; lower is better", "ratio")
+			fmt.Sprintf("pages a second for %d callers; higher is better", p.Setting.Connections), "ratio", "ms for a write; lower is better", "ratio",
+			"ms for a sign-up with a unique address; lower is better", "ratio")
 	}
 	for _, w := range p.Ways {
 		our := p.Ways[0]
 		line(b, w.Name, w.Page.String(), ratio(our.Page.Median, w.Page.Median), w.Rate.String(), ratio(our.Rate.Median, w.Rate.Median),
-			w.Write.String(), ratio(our.Write.Median, w.Write.Median))
+			w.Write.String(), ratio(our.Write.Median, w.Write.Median), w.SignUp.String(), ratio(our.SignUp.Median, w.SignUp.Median))
 	}
 }
 

@@ -27,13 +27,14 @@ type Part struct {
 	Figures     []Figure     `json:"figures,omitempty"`
 	Search      *Search      `json:"search,omitempty"`
 
-	Clients []ClientPages `json:"clients,omitempty"`
-	Busy    []Busy        `json:"busy,omitempty"`
-	Disks   []DiskRow     `json:"disks,omitempty"`
-	Growth  []GrowthCell  `json:"growth,omitempty"`
-	Steps   []Step        `json:"steps,omitempty"`
-	Costs   []Cost        `json:"costs,omitempty"`
-	Passes  []float64     `json:"passes,omitempty"` // of SHA-256 in the nodes, for each of the operations
+	Clients      []ClientPages  `json:"clients,omitempty"`
+	ClientWrites []ClientWrites `json:"client_writes,omitempty"`
+	Busy         []Busy         `json:"busy,omitempty"`
+	Disks        []DiskRow      `json:"disks,omitempty"`
+	Growth       []GrowthCell   `json:"growth,omitempty"`
+	Steps        []Step         `json:"steps,omitempty"`
+	Costs        []Cost         `json:"costs,omitempty"`
+	Passes       []float64      `json:"passes,omitempty"` // of SHA-256 in the nodes, for each of the operations
 }
 
 // Figure is a measurement that has no other server beside it.

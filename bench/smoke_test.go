@@ -60,6 +60,11 @@ func TestSmoke(t *testing.T) {
 			t.Errorf("a node that locks nothing shows %+v", p)
 		}
 	}
+	for _, w := range report.part("columns").Ways {
+		if want := w.Name == ours || strings.HasPrefix(w.Name, "a plain column"); want != (w.SignUp.Min > 0) {
+			t.Errorf("%s has the sign-up %+v", w.Name, w.SignUp)
+		}
+	}
 	if disk := report.part("recovery").Figures[1]; disk.Value.Min <= 1 {
 		t.Errorf("the disk holds less than the records: %+v", disk)
 	}
@@ -70,7 +75,7 @@ func TestSmoke(t *testing.T) {
 	if err := json.Unmarshal(mustContain(t, filepath.Join(cfg.Out, "bench.json")), &saved); err != nil || !bytes.Equal(saved.Markdown(), report.Markdown()) {
 		t.Errorf("bench.json holds another report: %v", err)
 	}
-	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| leases | on |", "steal, %", "writes a second for 4 callers", "| Cloakroom, only in memory |", "after erasing", "one slow value", "bytes a person after", "| seconds for a restart after a kill |")
+	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| leases | on |", "steal, %", "ms for a sign-up", "writes a second for 4 callers", "| Cloakroom, only in memory |", "after erasing", "one slow value", "bytes a person after", "| seconds for a restart after a kill |")
 	if page := saved.fill(mustContain(t, "../README.md")); !bytes.Contains(page, []byte("pages a second for 4 callers")) {
 		t.Errorf("the README did not get the headline:\n%s", page)
 	}
@@ -140,7 +145,13 @@ func TestClientsBesideThePeer(t *testing.T) {
 			t.Errorf("got no time for PostgreSQL: %+v", c)
 		}
 	}
-	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| Python, ", "| Node.js, ", "| Go, ")
+	for _, c := range report[0].ClientWrites {
+		if c.Node.Min <= 0 || c.Column.Min <= 0 {
+			t.Errorf("got %+v", c)
+		}
+	}
+	mustContain(t, filepath.Join(cfg.Out, "bench.md"), "| Python, ", "| Node.js, ", "| Go, ",
+		"| Python, beside psycopg |", "| Node.js, beside pg |", "| Go, beside pgx |")
 }
 
 func checkFigures(t *testing.T, p Part) {

@@ -25,6 +25,7 @@ type Way struct {
 	Rate      Spread `json:"pages_per_second"`
 	Write     Spread `json:"write_ms"`
 	WriteRate Spread `json:"writes_per_second"`
+	SignUp    Spread `json:"sign_up_ms,omitzero"` // only of the node and of the plain column
 }
 
 // way reads and writes names as an application in Go would.
@@ -119,7 +120,11 @@ func (r *run) columns(ctx context.Context) error {
 		r.cleanup(peer.Close)
 		ways = append(ways, peerWay(ctx, r.part.Setting.Peer, peer))
 	}
-	return r.compareWays(slices.Insert(ways, 0, first, second), r.rosters(people))
+	if err := r.compareWays(slices.Insert(ways, 0, first, second), r.rosters(people)); err != nil {
+		return err
+	}
+	r.stopServers()
+	return r.signUps(ctx, people)
 }
 
 func peerWay(ctx context.Context, name string, peer valkey.Client) *way {
@@ -219,7 +224,8 @@ func (r *run) compareWays(ways []*way, pages []*roster) error {
 		return failure
 	}
 	for i, w := range ways {
-		r.part.Ways = append(r.part.Ways, Way{w.name, *spreadOf(times[i]), *spreadOf(rates[i]), *spreadOf(writes[i]), *spreadOf(writeRates[i])})
+		r.part.Ways = append(r.part.Ways, Way{Name: w.name, Page: *spreadOf(times[i]), Rate: *spreadOf(rates[i]),
+			Write: *spreadOf(writes[i]), WriteRate: *spreadOf(writeRates[i])})
 	}
 	return nil
 }
