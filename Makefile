@@ -230,7 +230,7 @@ race: ## run the quick tests and those of `dev --nodes 3` under the race detecto
 	cd bench && $(RACE) $(QUICK_BENCH)
 
 chaos: ## simulate the cluster under SEEDS=1000 schedules of faults, FROM=1 on, then trouble real processes (needs root); TIME=30m at most, each
-	SIM_SEEDS=$(SEEDS) SIM_FROM=$(FROM) SIM_BUDGET=$(TIME) $(GO) test -run '^TestSimulation(WithDisks|WithReadReplicas|OfSlowness)?$$' -count 1 -timeout 0 ./cluster
+	SIM_SEEDS=$(SEEDS) SIM_FROM=$(FROM) SIM_BUDGET=$(TIME) $(GO) test -run '^TestSimulation(WithDisks|WithReadReplicas|OfSlowness|OfUniqueValues)?$$' -count 1 -timeout 0 ./cluster
 	CHAOS_TIME=$(TIME) $(GO) test -run '^TestChaos$$' -count 1 -timeout 0 -v ./internal/test/hosts
 
 histories: ## check MANY=500 histories of clients of real nodes that die and come back, without and with read replicas, and some of slow nodes

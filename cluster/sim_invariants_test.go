@@ -100,7 +100,7 @@ func (t *simInvariants) once(shard cloakroom.ShardID, index uint64, batch []byte
 	}
 	var c command.Command
 	for item, more := frame.Next(); more; item, more = frame.Next() {
-		if command.Decode(item, &c) != nil || c.Kind == command.Time || c.Kind == command.Level {
+		if command.Decode(item, &c) != nil || c.Version == (cloakroom.Version{}) {
 			continue
 		}
 		at := simEntry{shard, index}

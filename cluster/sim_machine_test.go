@@ -54,10 +54,14 @@ func (m *simMachine) Apply(index uint64, batch []byte, results []command.Result)
 	}
 	m.incarnation.world.truth.once(m.shard, index, batch)
 	results, err := m.stateMachine.Apply(index, batch, results)
-	if err == nil {
-		m.note()
+	if err != nil {
+		return results, err
 	}
-	return results, err
+	m.note()
+	if w := m.incarnation.world; w.owners != nil {
+		w.owners.note(w.truth, m.shard, index, batch, results)
+	}
+	return results, nil
 }
 
 // Read implements [Machine].

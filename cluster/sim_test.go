@@ -195,6 +195,9 @@ func simOrdinary(w *simWorld) {
 	for _, n := range w.nodes {
 		working.Go(func() { w.reader(n).run(clients.Done()) }) // stopped by stopClients
 	}
+	for i := 0; w.owners != nil && i < simRivals; i++ {
+		working.Go(func() { w.runRival(i, clients.Done()) }) // stopped by stopClients
+	}
 	w.injectFaults(drawFaults(d, w.kinds, len(w.nodes), 1+d.IntN(2+d.IntN(9)), w.within))
 	w.net.Heal()
 	w.tell("healed")

@@ -43,7 +43,8 @@ type simWorld struct {
 	kinds    []simFaultKind // that may happen
 	took     time.Duration  // in simulated time
 
-	readReplicas bool // the cluster is founded with cluster.read_replicas
+	readReplicas bool       // the cluster is founded with cluster.read_replicas
+	owners       *simOwners // set if writers compete for unique values
 
 	subjects atomic.Int64                       // handed out so far
 	latest   [cloakroom.MaxShards]atomic.Uint64 // index of a recent write of each shard
@@ -95,6 +96,7 @@ type simIncarnation struct {
 
 	stores [cloakroom.MaxShards]simUntil // blocks writes to each shard's log
 	desk   simUntil                      // blocks writes to the directory's log
+	stall  atomic.Pointer[simStall]
 
 	mu       sync.Mutex
 	machines map[cloakroom.ShardID]*simMachine // the newest of each shard
@@ -211,7 +213,7 @@ func (l *simIncarnation) config(found bool) nodeConfig {
 		Settings: directory.Settings{Replication: 3, RecoveryMode: "none", LeaseMillis: 3000, DeadAfterSec: simDeadAfter},
 		Rand:     &simRand{rand.New(rand.NewPCG(w.seed, hashed(l.String())))},
 		Logger:   w.log.logger(l.String()), Machine: l.machine, RecordMemory: n.recordMemory,
-		SealBatch:    seal,
+		SealBatch:    l.seal,
 		SealSnapshot: func(w io.Writer, _ SnapshotInfo) (io.WriteCloser, error) { return simSealed{w}, nil },
 		OpenSnapshot: func(r io.Reader, _ SnapshotInfo) (io.Reader, error) { return simOpened{r}, nil },
 		SnapshotSize: func(n int64) int64 { return n },
