@@ -19,7 +19,6 @@ import (
 const (
 	simUniqueSeeds = 24
 	simRivals      = 6
-	simValues      = 3
 	// simFirstOwner is the first subject of the rivals, far above those of other clients.
 	simFirstOwner = 1 << 20
 	// simValuePrefix begins the record of a unique value.
@@ -69,12 +68,15 @@ func (w *simWorld) addRivals() {
 		w.addDisks()
 		w.kinds = simDiskFaultKinds()
 	}
-	w.kinds = append(w.kinds, simFaultKind{25, drawLeadAwayAndBack}, simFaultKind{25, drawStalledUniqueWrite}, simFaultKind{10, drawSlowApply})
+	w.kinds = append(w.kinds, simFaultKind{25, drawStalledWriter}, simFaultKind{25, drawStalledEntry}, simFaultKind{10, drawSlowApply})
 }
 
 // simOwners knows who has which unique value, from the entries that the first replica of each shard applies.
 type simOwners struct {
 	subjects atomic.Int64 // handed out so far
+	wanted   atomic.Int64 // the number of the value that most writers ask for, until one finds it taken
+
+	stall atomic.Pointer[simStall] // holds a writer just before its write
 
 	mu      sync.Mutex
 	applied [cloakroom.MaxShards]uint64
@@ -129,23 +131,28 @@ type simRival struct {
 	subject int
 }
 
-// runRival takes values, keeps them for a while, and gives them up, until stop is closed.
+// runRival gives values to subjects, and changes, removes or erases some, until stop is closed.
 func (w *simWorld) runRival(i int, stop <-chan struct{}) {
 	r := &simRival{world: w, draw: rand.New(rand.NewPCG(w.seed, 300+uint64(i))), stop: stop}
 	r.newSubject()
 	for r.pause(200 * time.Millisecond) {
-		if !r.take(r.draw.IntN(simValues)) {
+		value := w.owners.wanted.Load()
+		if r.draw.IntN(8) == 0 {
+			value = max(0, value-1-r.draw.Int64N(3)) // most of these are taken, and some are free again
+		}
+		if !r.take(value) {
 			continue
 		}
-		r.pause(time.Second)
-		switch r.draw.IntN(4) {
+		switch r.draw.IntN(8) {
 		case 0: // the next value replaces this one
 		case 1:
 			if _, ok := r.propose(w.shardOf(r.subject), r.write(command.Erase, "")); ok {
 				r.newSubject()
 			}
-		default:
+		case 2:
 			r.propose(w.shardOf(r.subject), r.write(command.Put, "none"))
+		default:
+			r.newSubject()
 		}
 	}
 }
@@ -163,24 +170,25 @@ func (r *simRival) pause(limit time.Duration) bool {
 }
 
 // take tries to give the subject a value, and reports whether it has sent the write.
-func (r *simRival) take(value int) bool {
-	shard, text := r.world.shardOf(r.subject), fmt.Sprint(simValuePrefix, value)
-	own := command.Reservation{Token: cloakroom.RecordToken{0xff, byte(value)}}
+func (r *simRival) take(value int64) bool {
+	shard := r.world.shardOf(r.subject)
+	own := command.Reservation{Token: cloakroom.RecordToken{0xff, byte(value >> 8), byte(value)}}
 	_, _ = (&simRand{r.draw}).Read(own.ID[:])
 	if _, ok := r.propose(shard, own.Command(command.Forward)); !ok {
 		return false
 	}
-	if !r.endRivals(own) || !r.isFree(text) {
+	if !r.endRivals(own) || !r.isFree(value) {
 		r.propose(shard, own.Command(command.Unforward))
 		return false
 	}
 	switch dice := r.draw.IntN(10); {
 	case dice == 0:
 		return false // the writer dies
-	case dice < 5:
+	case dice < 3:
 		r.pause(time.Second)
 	}
-	write := r.write(command.Put, text)
+	awaitStall(&r.world.owners.stall, shard)
+	write := r.write(command.Put, simValueRecord(value))
 	write.Reserved = []command.Reservation{own}
 	code, ok := r.propose(shard, write)
 	return !ok || code != command.Unreserved
@@ -209,7 +217,7 @@ func (r *simRival) endRivals(own command.Reservation) (held bool) {
 }
 
 // isFree reports whether every shard says that nobody has the value.
-func (r *simRival) isFree(text string) bool {
+func (r *simRival) isFree(value int64) bool {
 	fields := make([][]cloakroom.RecordToken, r.world.shards)
 	for i := range int(r.world.owners.subjects.Load()) {
 		subject := simFirstOwner + 1 + i
@@ -218,12 +226,18 @@ func (r *simRival) isFree(text string) bool {
 	}
 	for shard, tokens := range fields {
 		records, ok := r.read(cloakroom.ShardID(shard), tokens...)
-		if !ok || bytes.Contains(records.Buf, []byte(text)) {
+		if !ok {
+			return false
+		}
+		if bytes.Contains(records.Buf, []byte(simValueRecord(value))) {
+			r.world.owners.wanted.CompareAndSwap(value, value+1)
 			return false
 		}
 	}
 	return true
 }
+
+func simValueRecord(value int64) string { return fmt.Sprintf("%s%05d", simValuePrefix, value) }
 
 // write returns a command for the only field of the subject.
 func (r *simRival) write(kind command.Kind, record string) command.Command {
@@ -261,41 +275,74 @@ func (r *simRival) read(shard cloakroom.ShardID, tokens ...cloakroom.RecordToken
 	return records, ok
 }
 
-// drawLeadAwayAndBack lets a node lead a shard in several terms, with another leader in between.
-func drawLeadAwayAndBack(d *rand.Rand, _ int) simFault {
-	return drawScene(d, "a lead that moves away and back", time.Millisecond, func(s *simScene) func() {
+// drawStalledWriter stalls writers that have found their value free, until their shard's leader leads in a later term.
+func drawStalledWriter(d *rand.Rand, _ int) simFault {
+	return drawScene(d, "writers that stall while a lead moves away and back", time.Millisecond, func(s *simScene) func() {
 		for range 4 {
-			s.lendLead()
-			<-time.After(between(s.d, 100*time.Millisecond, 500*time.Millisecond))
+			s.whileStalled(&s.w.owners.stall, s.lendLead)
 		}
 		return func() {}
 	})
 }
 
-// drawStalledUniqueWrite stalls a leader that has formed an entry with a unique value, until it leads in a later term.
-func drawStalledUniqueWrite(d *rand.Rand, _ int) simFault {
-	return drawScene(d, "a unique write that waits for a later term", time.Millisecond, func(s *simScene) func() {
+// drawStalledEntry stalls a leader that has formed an entry with a unique value, for a moment or until it leads in a
+// later term.
+func drawStalledEntry(d *rand.Rand, _ int) simFault {
+	return drawScene(d, "entries with unique values that stall", time.Millisecond, func(s *simScene) func() {
 		l := s.leader.alive()
 		if l == nil {
 			return nil
 		}
-		stall := &simStall{shard: s.shard, reached: make(chan struct{}), over: make(chan struct{})}
-		defer close(stall.over)
-		l.stall.Store(stall)
-		select {
-		case <-stall.reached:
-			s.lendLead()
-		case <-time.After(3 * time.Second):
+		for range 4 {
+			if s.d.IntN(3) == 0 {
+				s.whileStalled(&l.stall, func() { <-time.After(500 * time.Millisecond) })
+			} else {
+				s.whileStalled(&l.stall, s.lendLead)
+			}
 		}
 		return func() {}
 	})
+}
+
+// simStall holds the next unique write of a shard that comes by.
+type simStall struct {
+	shard         cloakroom.ShardID
+	reached, over chan struct{}
+}
+
+// whileStalled calls do while a write is held at a place, if one comes soon.
+func (s *simScene) whileStalled(place *atomic.Pointer[simStall], do func()) {
+	stall := &simStall{shard: s.shard, reached: make(chan struct{}), over: make(chan struct{})}
+	defer close(stall.over)
+	place.Store(stall)
+	select {
+	case <-stall.reached:
+		do()
+	case <-time.After(time.Second):
+	}
+}
+
+// awaitStall holds a write of a shard, if a stall waits for one at that place.
+func awaitStall(place *atomic.Pointer[simStall], shard cloakroom.ShardID) {
+	if s := place.Load(); s != nil && s.shard == shard && place.CompareAndSwap(s, nil) {
+		close(s.reached)
+		<-s.over
+	}
+}
+
+// seal is the incarnation's SealBatch, which runs between forming an entry and proposing it.
+func (l *simIncarnation) seal(dst []byte, shard, generation uint32, batch []byte) ([]byte, error) {
+	if l.stall.Load() != nil && bytes.Contains(batch, []byte(simValuePrefix)) {
+		awaitStall(&l.stall, cloakroom.ShardID(shard))
+	}
+	return seal(dst, shard, generation, batch)
 }
 
 // lendLead transfers the shard's lead to another voter, and after a while back. Other faults may prevent either.
 func (s *simScene) lendLead() {
 	other := s.others[s.d.IntN(2)]
 	s.transferLead(s.leader, other)
-	<-time.After(between(s.d, 100*time.Millisecond, 600*time.Millisecond))
+	<-time.After(between(s.d, 200*time.Millisecond, 900*time.Millisecond))
 	s.transferLead(other, s.leader)
 }
 
@@ -305,20 +352,4 @@ func (s *simScene) transferLead(from, to *simNode) {
 	if a, b := from.serves(), to.serves(); a != nil && b != nil {
 		_ = transferLead(ctx, s.shard, a, b)
 	}
-}
-
-// simStall holds the next entry of a shard that writes a unique value.
-type simStall struct {
-	shard         cloakroom.ShardID
-	reached, over chan struct{}
-}
-
-// seal is the incarnation's SealBatch, which runs between forming an entry and proposing it.
-func (l *simIncarnation) seal(dst []byte, shard, generation uint32, batch []byte) ([]byte, error) {
-	s := l.stall.Load()
-	if s != nil && uint32(s.shard) == shard && bytes.Contains(batch, []byte(simValuePrefix)) && l.stall.CompareAndSwap(s, nil) {
-		close(s.reached)
-		<-s.over
-	}
-	return seal(dst, shard, generation, batch)
 }

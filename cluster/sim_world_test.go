@@ -96,7 +96,7 @@ type simIncarnation struct {
 
 	stores [cloakroom.MaxShards]simUntil // blocks writes to each shard's log
 	desk   simUntil                      // blocks writes to the directory's log
-	stall  atomic.Pointer[simStall]
+	stall  atomic.Pointer[simStall]      // holds an entry before it is proposed
 
 	mu       sync.Mutex
 	machines map[cloakroom.ShardID]*simMachine // the newest of each shard
