@@ -34,7 +34,7 @@ func TestIntegrationNoUniqueValueIsHeldTwiceBesideOlderNodes(t *testing.T) {
 	defer stop()
 	awaitValues := func() {
 		t.Helper()
-		want := race.Given() + 30
+		want := race.Given() + 60
 		Await(t, time.Minute, func() error {
 			if given := race.Given(); given < want {
 				return fmt.Errorf("%d values are given, want %d", given, want)
@@ -84,7 +84,7 @@ func raceForBadges(t *testing.T, f *Fleet) *uniquetest.Race {
 		a := nodes[at%len(nodes)].send(client, worker, method, path, body, headers...)
 		return a.code, a.body
 	}
-	return &uniquetest.Race{Send: send, Field: "badge", Pause: 30 * time.Millisecond, Rand: rand.New(rand.NewPCG(1, 1))}
+	return &uniquetest.Race{Send: send, Field: "badge", Pause: 10 * time.Millisecond, Rand: rand.New(rand.NewPCG(1, 1))}
 }
 
 // ledByBoth returns the condition that one node leads some shards, and others the rest.
