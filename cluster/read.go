@@ -310,7 +310,8 @@ func (r *readOp) showReservations(set partSet) {
 	for i := range set.each {
 		p := &r.parts[i]
 		from := r.done[i]
-		r.reader.batchers[p.Shard].reservations.show(leadership{r.members[i], r.terms[i]}, p.Tokens[from:], p.Spans[from:], r.dst)
+		lead := leadership{r.members[i], r.terms[i]}
+		r.reader.batchers[p.Shard].reservations.show(lead, p.Tokens[from:], p.Spans[from:], r.dst)
 	}
 }
 

@@ -55,8 +55,8 @@ func newWriter(c *Cluster) *writer {
 // Propose applies commands to a shard. It returns one result per command, in order, and the index
 // that a read can wait for. Each command is atomic, but the call as a whole is not. The shard's
 // leader may be on any node. While there is no leader, Propose waits for one, unless the shard
-// has long been without a majority. A call that only stores reservations of unique values commits nothing, and
-// returns the index 0: they last while the shard keeps its leader.
+// has long been without a majority. Reservations of unique values need a call of their own. It commits nothing,
+// and returns the index 0: they last while the shard keeps its leader.
 //
 // [cloakroom.ErrOverloaded], [cloakroom.ErrMemoryFull], [cloakroom.ErrStarting] and
 // [cloakroom.ErrUnavailable] mean that no command was applied. [cloakroom.ErrOutcomeUnknown]

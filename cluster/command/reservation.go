@@ -23,7 +23,8 @@ func (r *Reservation) Command(kind Kind) Command {
 
 // Reservation returns the reservation that c stores or removes, if it is such a [Forward] or [Unforward].
 func (c *Command) Reservation() (r Reservation, ok bool) {
-	if c.Kind != Forward && c.Kind != Unforward || len(c.Links) != 1 || len(c.Links[0].Record) != len(r.ID) {
+	forwards := c.Kind == Forward || c.Kind == Unforward
+	if !forwards || len(c.Links) != 1 || len(c.Links[0].Record) != len(r.ID) {
 		return r, false
 	}
 	return Reservation{c.Links[0].Token, [16]byte(c.Links[0].Record)}, true
