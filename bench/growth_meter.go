@@ -123,9 +123,18 @@ func (m *meter) measureResident() error {
 	return nil
 }
 
-// measure calls send once for each run, and adds what a right answer costs beyond the idle cost.
-// send counts its answers in m.answers.
+// measure adds the cost of a request, and the capacity that follows from it.
 func (m *meter) measure(request string, send func(run int) error) error {
+	if err := m.measureCost(request, send); err != nil {
+		return err
+	}
+	m.add(capacityTable, request, m.capacity(request))
+	return nil
+}
+
+// measureCost calls send once for each run, and adds what a right answer costs beyond the idle cost.
+// send counts its answers in m.answers.
+func (m *meter) measureCost(request string, send func(run int) error) error {
 	var micros, calls []float64
 	for run := range m.run.Repeats {
 		before := m.answers.right
@@ -142,7 +151,6 @@ func (m *meter) measure(request string, send func(run int) error) error {
 		calls = append(calls, max(used.calls-m.idle.calls*used.seconds, 0)/right)
 	}
 	m.add(processorTable, request, micros...)
-	m.add(capacityTable, request, m.capacity(request))
 	if m.calls != nil {
 		m.add(callsTable, request, math.Round(10*spreadOf(calls).Median)/10)
 	}

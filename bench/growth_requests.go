@@ -190,6 +190,7 @@ func (g *growingCluster) showEverybody(ctx context.Context, answers *tally) erro
 }
 
 // measureNewPeople lets a new principal read everybody in each run. A run lasts until the directory has counted them all.
+// So it is mostly waiting, and its cost is too uncertain to give a capacity.
 func (g *growingCluster) measureNewPeople(ctx context.Context, m *meter) error {
 	var names []string
 	var runs []requests
@@ -203,7 +204,7 @@ func (g *growingCluster) measureNewPeople(ctx context.Context, m *meter) error {
 		names = append(names, name)
 		runs = append(runs, g.pagesOfEverybody(token))
 	}
-	err := m.measure("a page of new people under `"+asUsersRun.budget+"`", func(run int) error {
+	err := m.measureCost("a page of new people under `"+asUsersRun.budget+"`", func(run int) error {
 		before := m.answers.right
 		if err := g.spread(ctx, runs[run], &m.answers); err != nil {
 			return err
