@@ -11,7 +11,6 @@ import (
 	mathrand "math/rand/v2"
 	"net"
 	"net/http"
-	"net/http/httptrace"
 	"net/url"
 	"strings"
 	"sync"
@@ -231,13 +230,13 @@ func (e *endpoint) roundTrip(req *http.Request) (*http.Response, error) {
 	id := rand.Text() // not Config.Rand, which two clients may have seeded alike
 	req.Header.Set(httpspec.RequestIDHeader, id)
 	var conn net.Conn
-	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
+	ctx := withGotConn(req.Context(), func(got net.Conn) {
 		if b, ok := req.Body.(*body); ok && conn == nil { // on a second connection, net/http may send another body
-			b.joinHeader(got.Conn)
+			b.joinHeader(got)
 		}
-		conn = got.Conn
-	}}
-	resp, err := e.transport.RoundTrip(req.WithContext(httptrace.WithClientTrace(req.Context(), trace)))
+		conn = got
+	})
+	resp, err := e.transport.RoundTrip(req.WithContext(ctx))
 	if err != nil {
 		if timedOut(req.Context()) {
 			e.closeIdle() // if the machine is unreachable, each idle connection would make another call time out

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"net/http/httptrace"
 	"sync/atomic"
 )
 
@@ -26,6 +27,25 @@ func dialJoining(dial dialFunc) dialFunc {
 		}
 		return &joiningConn{Conn: conn}, nil
 	}
+}
+
+// withGotConn returns a context whose requests pass their connection to gotConn.
+// The caller's own trace gets the connection without the [joiningConn] around it.
+func withGotConn(ctx context.Context, gotConn func(net.Conn)) context.Context {
+	trace := new(httptrace.ClientTrace)
+	ctx = httptrace.WithClientTrace(ctx, trace) // copies the caller's hooks into trace
+	callersHook := trace.GotConn
+	trace.GotConn = func(got httptrace.GotConnInfo) {
+		gotConn(got.Conn)
+		if callersHook == nil {
+			return
+		}
+		if joining, ok := got.Conn.(*joiningConn); ok {
+			got.Conn = joining.Conn
+		}
+		callersHook(got)
+	}
+	return ctx
 }
 
 // joinHeader makes conn hold the header back until b is read. It does nothing for the caller's own transport.

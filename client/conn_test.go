@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"sync"
 	"syscall"
 	"testing"
@@ -41,6 +42,19 @@ func mustEcho(t *testing.T, c *Client, text string) {
 	answer, err := c.do(t.Context(), write)
 	if err != nil || string(answer.body) != text {
 		t.Fatalf("the body did not come back: %v", err)
+	}
+}
+
+func TestACallersTraceGetsTheTCPConnection(t *testing.T) {
+	c := clientOf(t, httptest.NewServer(http.HandlerFunc(echoBody)))
+	var conn net.Conn
+	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn }}
+	write := &call{verb: "write", method: http.MethodPatch, path: "/v1/subjects", body: []byte("text")}
+	if _, err := c.do(httptrace.WithClientTrace(t.Context(), trace), write); err != nil {
+		t.Fatal(err)
+	}
+	if _, ok := conn.(*net.TCPConn); !ok {
+		t.Errorf("the trace got a %T, want a *net.TCPConn", conn)
 	}
 }
 

@@ -1,6 +1,8 @@
 """A write on an open connection begins in the caller's thread. Nodes and caller must not notice that."""
 
 import asyncio
+import errno
+import functools
 import itertools
 import json
 import math
@@ -15,6 +17,7 @@ import tempfile
 import threading
 from contextlib import nullcontext
 from dataclasses import replace
+from http.client import HTTPConnection
 from unittest.mock import patch
 
 from fakes import ID, Case, hang_up, problem, silent
@@ -211,13 +214,14 @@ class QuickWrites(Case):
 
     def test_the_exception_of_a_signal_handler_reaches_the_caller(self):
         self.addCleanup(signal.signal, signal.SIGUSR1, signal.getsignal(signal.SIGUSR1))
-        for kind, is_quick in itertools.product((KeyboardInterrupt, TimeoutError, OSError), (False, True)):
+        errors = KeyboardInterrupt(), TimeoutError(), OSError(), TimeoutError(errno.ETIMEDOUT, "alarm")
+        for error, is_quick in itertools.product(errors, (False, True)):
             raised = threading.Event()
 
-            def on_signal(*_, kind=kind, raised=raised):
+            def on_signal(*_, error=error, raised=raised):
                 if not raised.is_set():
                     raised.set()
-                    raise kind
+                    raise error
 
             def interrupt(_, raised=raised):
                 for _ in range(1000):  # Python misses a signal that comes just before it begins to wait
@@ -228,10 +232,53 @@ class QuickWrites(Case):
             signal.signal(signal.SIGUSR1, on_signal)
             client = self.with_connection(interrupt, says())
             with nullcontext() if is_quick else patch.object(Node, "begin", return_value=None):
-                self.assertRaises(kind, deposit, client)
+                self.assertRaises(type(error), deposit, client)
             deposit(client)
             first, interrupted, later = (request.port for request in self.nodes[0].requests)
             self.assertEqual((interrupted == first, later == first), (True, False))
+
+    def test_an_alarm_at_the_end_of_the_wait_reaches_the_caller(self):
+        def wait_until_the_alarm(*args):
+            wait_for_data(*args)
+            raise TimeoutError("alarm")
+
+        client, wait_for_data = self.with_connection(silent, says()), _exchange.wait_for_data
+        cluster = client._session._cluster
+        cluster._limits = replace(cluster._limits, write_timeout=0.05)
+        with patch.object(_exchange, "wait_for_data", wait_until_the_alarm):
+            self.assertRaisesRegex(TimeoutError, "alarm", deposit, client)
+
+    def test_a_slow_answer_counts_although_the_client_was_closed(self):
+        def close_while_waiting(*args):
+            client.close()
+            return wait_for_data(*args)
+
+        def answer_when_waited_for(*args):
+            waiting.set()
+            return next_outcome(*args)
+
+        waiting, wait_for_data, next_outcome = threading.Event(), _exchange.wait_for_data, _cluster.Attempts.next
+        client = self.with_connection(lambda handler: (waiting.wait(60), says()(handler)))
+        self.addCleanup(waiting.set)
+        with (
+            patch.object(client._session._cluster, "_patience", return_value=0.01),
+            patch.object(_exchange, "wait_for_data", close_while_waiting),
+            patch.object(_cluster.Attempts, "next", answer_when_waited_for),
+        ):
+            self.assertTrue(deposit(client).created)
+
+    def test_a_tracer_of_http_client_sees_each_write(self):
+        putrequest = HTTPConnection.putrequest
+
+        @functools.wraps(putrequest)
+        def traced(connection, *args, **kwargs):
+            putrequest(connection, *args, **kwargs)
+            connection.putheader("Traceparent", "traced")
+
+        client = self.with_connection(says())
+        with patch.object(HTTPConnection, "putrequest", traced):
+            deposit(client)
+        self.assertEqual(self.nodes[0].requests[-1].headers.get("Traceparent"), "traced")
 
     def test_a_child_does_not_take_a_sent_write_for_unsent(self):
         def fork(*_):

@@ -193,7 +193,9 @@ class Cluster:
         refused_in_part = False
         look_up_next = bool(begun) and self._addresses.has_names  # when the latest attempt fails or is silent
         while (queue or attempts.running or look_up_next) and (now := time.monotonic()) < deadline:
-            if self._closed and not (begun and now < next_start):  # what was sent before still gets its answer
+            start = next_start if look_up_next else max(next_start, queue[0][0] if queue else deadline)
+            awaits_write = begun and not call.reads and attempts.running and now < start
+            if self._closed and not awaits_write:  # a write that was sent before still gets its answer
                 raise CloakroomError("closed", "the client is closed")
             if trial and trial.is_cancelled:
                 raise self._no_answer(now - started)
@@ -201,7 +203,6 @@ class Cluster:
                 early_probe_due = math.inf
                 if self.breaker.admit_early_probe():
                     self._send_probe(call)
-            start = next_start if look_up_next else max(next_start, queue[0][0] if queue else deadline)
             is_due = start <= now and not attempts.has_outcome
             if is_due and look_up_next:
                 look_up_next = False

@@ -4,11 +4,13 @@ A thread and http.client take 400 µs for each request. So the caller itself sen
 the usual one and comes soon. In every other case, a thread and http.client continue with the bytes so far.
 """
 
+import http.client
 import os
 import re
 import time
 from collections.abc import Mapping
 from http.client import HTTPConnection, HTTPResponse
+from types import FunctionType
 
 from ._call import Answer, Call, decode, plain_names
 from ._response import OwnResponse, wait_for_data
@@ -16,12 +18,22 @@ from ._response import OwnResponse, wait_for_data
 _MAX_REQUEST_BYTES = 8 << 10  # fits the socket's buffer, so sending does not wait
 _MAX_ANSWER_BYTES = 256 << 10
 _TIMER_ERROR = 0.01  # the timers of gevent and eventlet may end a little early
+_TRACED_METHODS = "request", "putrequest", "endheaders", "send", "getresponse"
 _HEAD_END = b"\r\n\r\n"
 _PLAIN_HEAD = re.compile(rb"HTTP/1\.1 (20[0-2]) [ -~]*(?:\r\n[!-9;-~]+:[ -~]*)*")
 _INDEX = re.compile(rb"\r\ncloakroom-index: *([^\r]*)", re.IGNORECASE)
 _HEADERS = re.compile(
     rb"\r\n(content-length|cloakroom-request-id|cloakroom-withheld|transfer-encoding|connection|retry-after): *([^\r]*)"
 )
+
+
+def is_traced() -> bool:
+    """Report whether a library such as Sentry's has wrapped http.client. It would not see an exchange."""
+    for name in _TRACED_METHODS:
+        method = getattr(HTTPConnection, name)
+        if type(method) is not FunctionType or method.__globals__ is not vars(http.client):
+            return True
+    return False
 
 
 class Exchange:
@@ -42,11 +54,16 @@ class Exchange:
         if len(self._unsent) > _MAX_REQUEST_BYTES:
             return None
         sock, pid, deadline = self.connection.sock, os.getpid(), time.monotonic() + seconds
+        waiting = False
         try:
             sock.settimeout(seconds)
             sock.sendall(self._unsent)
             self._unsent = b""
-            while (left := deadline - time.monotonic()) > 0 and wait_for_data(sock, left, pid):
+            while (left := deadline - time.monotonic()) > 0:
+                waiting = True
+                if not wait_for_data(sock, left, pid):
+                    break
+                waiting = False
                 sock.settimeout(left)  # TLS may wait for the rest of a record
                 if not (chunk := sock.recv(64 << 10)):
                     break
@@ -55,8 +72,9 @@ class Exchange:
                     return answer
         except OSError as error:
             timed_out = isinstance(error, TimeoutError) and time.monotonic() >= deadline - _TIMER_ERROR
-            if error.errno is None and not timed_out and os.getpid() == pid:
-                raise  # not from the socket, but from a signal handler, such as that of the caller's alarm
+            from_socket = not waiting and (timed_out or error.errno is not None)
+            if not from_socket and os.getpid() == pid:
+                raise  # it is from a signal handler, such as that of the caller's alarm
             if self._unsent or not timed_out:
                 self._error = error
         return None

@@ -18,7 +18,7 @@ from ._abort import Abort
 from ._call import Answer, Call, read_answer
 from ._dial import dial, shake_hands
 from ._errors import CloakroomError
-from ._exchange import Exchange
+from ._exchange import Exchange, is_traced
 from ._process import is_in_background
 from ._response import OwnResponse
 from ._tls import Trust
@@ -58,7 +58,10 @@ class Node:
         """Make a call in this thread, for at most `seconds`. Return its answer, or the exchange for `ask` to finish.
 
         Return None, having sent nothing, if something could block: a new connection, or the caller's token function.
+        Also return None for a write that the application traces.
         """
+        if not call.reads and is_traced():
+            return None
         usual = not call.once and os.getpid() == self._pid and time.monotonic() >= self._old[1]
         if not usual or (token := call.token or self._token.at_hand()) is None or not (connection := self._take()):
             return None
