@@ -186,7 +186,7 @@ func TestTheBackupDeploymentIsConfinedLikeTheCronJobAndSavesElsewhere(t *testing
 
 // Without a rule, a versioned bucket keeps erased people for good. S3 compares prefixes as plain text.
 func TestTheManualsLifecycleRulesCoverEveryShippedPrefix(t *testing.T) {
-	page, err := os.ReadFile("../docs/operate/backups.md")
+	page, err := os.ReadFile("../docs/operate/backups-s3.md")
 	must(t, err)
 	manifests := fmt.Sprint(documents(t, "kubernetes/*/*.yaml"))
 	destinations := regexp.MustCompile(`s3://[^/]+/(\S+/)`).FindAllStringSubmatch(manifests, -1)

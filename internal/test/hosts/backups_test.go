@@ -46,7 +46,18 @@ func startS3(t *testing.T) string {
 	return "http://" + addrs[0]
 }
 
-// backupsPage enters the commands of docs/operate/backups.md.
+// readBackupGuides returns the blocks of docs/operate/backups.md and of the pages on its further tasks.
+func readBackupGuides(t *testing.T) *Runbook {
+	paths, err := filepath.Glob("../../../docs/operate/backups*.md")
+	must(t, err)
+	all := &Runbook{}
+	for _, path := range paths {
+		all.blocks = append(all.blocks, ReadRunbook(t, path).blocks...)
+	}
+	return all
+}
+
+// backupsPage enters the commands of the guides on backups.
 type backupsPage struct {
 	*Fleet
 	page    *Runbook
@@ -102,25 +113,26 @@ func TestIntegrationTheBackupGuideWorksAsWritten(t *testing.T) {
 		must(t, os.WriteFile(filepath.Join(f.Dir, fmt.Sprint("share-", i+1)), []byte(share), 0o600))
 	}
 	new1 := f.Node("new1")
-	p := &backupsPage{Fleet: f, page: ReadRunbook(t, "../../../docs/operate/backups.md"),
-		words:   []string{"/var/backups/", f.Dir + "/backups/", "https://s3.example.org", s3, "new1.example.org:8201", new1.Place.Address(Operator)},
+	p := &backupsPage{Fleet: f, page: readBackupGuides(t),
+		words:   []string{"/var/backups/", f.Dir + "/backups/", "https://s3.example.org", s3, "127.0.0.1:8201", new1.Place.Address(Operator)},
 		exports: "unset AWS_ENDPOINT_URL_S3 AWS_SESSION_TOKEN AWS_REGION\nexport CLOAKROOM_OPERATOR_ADDR=" + n1.Place.Address(Operator) + " CLOAKROOM_TOKEN_FILE=operator.token\n"}
 	p.page.Take(t, "With the Debian package", 1) // TestPackagedProduction runs these three
 	p.page.Take(t, "Restore with the Debian package", 1)
 	p.page.Take(t, "Restore with the Debian package", 2)
 	p.page.Take(t, "End all older backups", 1) // TestTheManualsCommandsMakeAllOlderBackupsUnreadable runs it
 	p.page.Take(t, "Rehearse a restore", 1)    // TestARestoreRehearsalDoesNotDisturbTheRunningOriginal runs it
-	if !json.Valid([]byte(p.page.Take(t, "Save to S3", 2).Script)) {
+	p.page.Take(t, "Restore a cluster", 1)     // the fleet writes new1.yaml, with free ports
+	if !json.Valid([]byte(p.page.Take(t, "Delete old versions with a lifecycle rule", 1).Script)) {
 		t.Error("the lifecycle rule is not JSON")
 	}
 
 	p.words = append(p.words, " FINGERPRINT", " "+p.find(p.enter("Take a backup", 1), `cluster +(\S+)`))
 	p.find(n1.Do("operator", "status"), `backup +20`)
-	p.find(p.enter("Take a backup", 3), "the audit logs")
+	p.find(p.enter("Put the logs into one backup", 1), "the audit logs")
 	p.try("cloakroom backup save backups/cloakroom --incremental-audit") // the next block fails without it
-	p.find(p.enter("Keep the audit logs", 1), "The audit logs are in logs")
-	p.find(p.enter("Save to S3", 1), "is whole")
-	p.enter("Take one every night", 1)
+	p.find(p.enter("Put audit files back", 1), "The audit logs are in logs")
+	p.find(p.enter("Save backups to S3", 1), "is whole")
+	p.enter("With your own timer", 1)
 	if _, _, code := p.try("cloakroom nodes list --token-file backup.token"); code == 0 {
 		t.Error("the timer's token can do more")
 	}
@@ -139,7 +151,7 @@ func TestIntegrationTheBackupGuideWorksAsWritten(t *testing.T) {
 		t.Fatal(stdout, stderr)
 	}
 	n1.awaitStatus(token, "DELETE", erased, 200)
-	p.enter("Take a backup", 2)
+	p.enter("Save by hand", 1)
 	n1.Do("operator", "seal")
 	for _, name := range f.Names() {
 		f.Node(name).Process().Kill()
@@ -147,13 +159,13 @@ func TestIntegrationTheBackupGuideWorksAsWritten(t *testing.T) {
 	}
 
 	begun := time.Now()
-	p.words = append(p.words, "NODE-FINGERPRINT", p.find(p.enter("Restore a cluster", 1), `Its fingerprint is (\S+)\.`))
-	p.find(p.enter("Restore a cluster", 2), "serves again")
+	p.words = append(p.words, "NODE-FINGERPRINT", p.find(p.enter("Restore a cluster", 2), `Its fingerprint is (\S+)\.`))
+	p.find(p.enter("Restore a cluster", 3), "serves again")
 	served(new1)
 	t.Logf("from the file to the first answers: %v", time.Since(begun))
 	new1.awaitStatus(token, "GET", erased, 404)
 	f.Join(new1, "new2", "n2")
-	p.enter("Restore a cluster", 3)
+	p.enter("Restore a cluster", 4)
 	new1.awaitHealthy()
 	served(f.Node("n2"))
 	if left := p.page.Untaken(); len(left) > 0 {
