@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-const oldLogsHeading = "Get people back from old logs"
+const oldLogsPage = "recovery-old-logs.md"
 
 // stoppedShard is a cluster of five nodes, in which the two nodes with the last writes of shard 0 are off, and removed.
 type stoppedShard struct {
@@ -180,11 +180,9 @@ func (c *stoppedShard) importFromOldLogs(erased string, beforeImport func()) {
 	must(t, os.WriteFile(filepath.Join(c.Dir, "map.csv"), []byte(list), 0o600))
 	must(t, os.WriteFile(filepath.Join(c.Dir, "share"), []byte(c.Shares[0]), 0o600))
 
-	text, err := os.ReadFile("../../../docs/operate/recovery.md")
-	must(t, err)
-	page, spare := &recoveryPage{text: string(text)}, c.Node("spare")
+	spare := c.Node("spare")
 	var printed string
-	for _, block := range fenced.FindAllStringSubmatch(page.takeSection(oldLogsHeading), -1) {
+	for _, block := range fenced.FindAllStringSubmatch(readText(t, recoveryFolder+oldLogsPage), -1) {
 		for line := range strings.Lines(strings.TrimSpace(block[2])) {
 			if strings.Contains(line, "cloakroom import") {
 				beforeImport()

@@ -12,10 +12,12 @@ import (
 	"time"
 )
 
-// recoveryPage is docs/operate/recovery.md, whose commands are entered for n1 as they stand there.
+const recoveryFolder = "../../../docs/operate/"
+
+// recoveryPage enters the commands of the pages on recovery for n1, as they stand there.
 type recoveryPage struct {
 	*Fleet
-	text   string
+	unread map[string]string // the pages that were not followed yet, by file name
 	ticket string
 	token  string // of a caller
 }
@@ -30,23 +32,32 @@ func withoutRunbookBlocks(page string) string {
 	})
 }
 
-// follow enters the commands under a heading, and returns what they printed.
-func (p *recoveryPage) follow(heading string) (printed string) {
+// readRecoveryPages returns the guide on recovery and the pages of its further tasks, by file name.
+func readRecoveryPages(t *testing.T) map[string]string {
+	paths, err := filepath.Glob(recoveryFolder + "recovery*.md")
+	must(t, err)
+	paths = append(paths, recoveryFolder+"accept-loss.md", recoveryFolder+"copy-folder.md", recoveryFolder+"erased-data.md")
+	pages := map[string]string{}
+	for _, path := range paths {
+		pages[filepath.Base(path)] = withoutRunbookBlocks(readText(t, path))
+	}
+	return pages
+}
+
+// follow enters the commands of a page, and returns what they printed.
+func (p *recoveryPage) follow(name string) (printed string) {
 	p.t.Helper()
-	for _, block := range fenced.FindAllStringSubmatch(p.takeSection(heading), -1) {
+	blocks := fenced.FindAllStringSubmatch(p.unread[name], -1)
+	if len(blocks) == 0 {
+		p.t.Fatalf("%s has no commands", name)
+	}
+	delete(p.unread, name)
+	for _, block := range blocks {
 		for line := range strings.Lines(block[2]) {
 			printed += p.enter(line)
 		}
 	}
 	return printed
-}
-
-// takeSection returns the text under a heading, and removes it from the page.
-func (p *recoveryPage) takeSection(heading string) string {
-	before, section, _ := strings.Cut(p.text, "\n## "+heading+"\n")
-	section, after, _ := strings.Cut(section, "\n## ")
-	p.text = before + "\n## " + after
-	return section
 }
 
 func (p *recoveryPage) enter(line string) (printed string) {
@@ -108,12 +119,8 @@ func TestThePageOnRecovery(t *testing.T) {
 	t.Parallel()
 	const kept, erased, late = 1, 2, 3
 	f, n1 := startThreeNodes(t, nil)
-	text, err := os.ReadFile("../../../docs/operate/recovery.md")
-	if err == nil {
-		err = os.WriteFile(filepath.Join(f.Dir, "share"), []byte(f.Shares[0]+"\r\n"), 0o600)
-	}
-	must(t, err)
-	p := &recoveryPage{Fleet: f, text: withoutRunbookBlocks(string(text)), token: f.Principal(n1, "worker", workerGrant...)}
+	must(t, os.WriteFile(filepath.Join(f.Dir, "share"), []byte(f.Shares[0]+"\r\n"), 0o600))
+	p := &recoveryPage{Fleet: f, unread: readRecoveryPages(t), token: f.Principal(n1, "worker", workerGrant...)}
 	says := func(printed, want string) {
 		t.Helper()
 		if !strings.Contains(printed, want) {
@@ -124,13 +131,13 @@ func TestThePageOnRecovery(t *testing.T) {
 	p.awaitStatus("PUT", kept, "200 201")
 	p.awaitStatus("PUT", erased, "200 201")
 	p.awaitCopy(2)
-	p.follow("When erased data is deleted from the disks")
+	p.follow("erased-data.md")
 	must(t, n1.Process().Stop(defaultTimeout))
-	p.follow("Copy a folder")
+	p.follow("copy-folder.md")
 	n1.Run("")
 	f.AwaitSettled(3, time.Minute)
 	p.lose("", "n3")
-	says(p.follow("One machine is gone"), "wipe it")
+	says(p.follow("recovery.md"), "wipe it")
 	p.awaitStatus("DELETE", erased, "200") // with two nodes, both have every acknowledged write
 	p.awaitStatus("PUT", late, "200 201")
 	f.Join(n1, "n3")
@@ -138,7 +145,7 @@ func TestThePageOnRecovery(t *testing.T) {
 
 	p.lose("", "n2", "n3")
 	begun := time.Now()
-	says(p.follow("Two of three machines are gone"), "only cut off")
+	says(p.follow("recovery-two-machines.md"), "only cut off")
 	p.awaitStatus("GET", late, "200")
 	t.Logf("from the loss to the first answer: %v", time.Since(begun))
 	says(p.enter("cloakroom status"), "n2, n3: keep each")
@@ -148,23 +155,25 @@ func TestThePageOnRecovery(t *testing.T) {
 
 	p.lose("shards", "n1")
 	p.enter("cloakroom node run --config n1.yaml")
-	says(p.follow("A shard has stopped"), "in the backup")
+	says(p.follow("recovery-shard.md"), "in the backup")
 	p.awaitStatus("GET", kept, "200")
 	p.awaitStatus("PUT", erased, "409")
 	p.awaitStatus("GET", late, "503")
-	p.follow("Accept a loss")
+	p.follow("accept-loss.md")
 	p.awaitStatus("GET", late, "404")
 
 	p.lose("", "n1")
-	says(p.follow("All machines are gone"), "Later erasures and revocations may be missing")
+	says(p.follow("recovery-all-machines.md"), "Later erasures and revocations may be missing")
 	p.awaitStatus("GET", kept, "200")
 
 	must(t, os.Rename(n1.Data(), n1.Data()+".gone"))
 	n1.awaitOutput("were deleted or moved", "health")
-	says(p.follow("A disk has failed"), "the shares open every record")
-	p.takeSection(oldLogsHeading) // TestAdviceOnLogsThatWereSetAside enters it
-	if strings.Contains(p.text, "```") {
-		t.Error("the page has commands that were not entered")
+	says(p.follow("recovery-disk.md"), "the shares open every record")
+	delete(p.unread, oldLogsPage) // TestAdviceOnLogsThatWereSetAside enters it
+	for name, text := range p.unread {
+		if strings.Contains(text, "```") {
+			t.Errorf("%s has commands that were not entered", name)
+		}
 	}
 }
 
