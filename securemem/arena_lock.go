@@ -22,7 +22,8 @@ func lockStepFor(mode LockMode, lockable int64) int {
 	return groupBytes
 }
 
-// recordLocks belongs to the process, as RLIMIT_MEMLOCK does. So the records of one node make room for the keys of another.
+// recordLocks is global because RLIMIT_MEMLOCK is one limit for the whole process, and `cloakroom dev` runs several nodes
+// in one. With a table for each [Memory], the records of one node could use up the limit that another needs for its keys.
 var recordLocks = lockTable{locked: map[span]*lockStep{}, waiting: map[span]*lockStep{}}
 
 // lockTable has the steps that hold records. It is safe for concurrent use.
@@ -84,16 +85,18 @@ func (t *lockTable) removeArena(a *Arena) {
 	t.lockWaiting()
 }
 
-// makeRoom unlocks all steps while mapLocked runs, and then locks as many as still fit.
-func (t *lockTable) makeRoom(mapLocked func()) {
+// mapRegion calls the function [mapRegion]. A locked region gets its part of the limit before any step does:
+// all steps are unlocked while it is mapped, and as many as still fit are then locked again.
+func (t *lockTable) mapRegion(purpose string, n, align int, prot protection) (*region, error) {
+	if !prot.locked() {
+		return mapRegion(purpose, n, align, prot)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for mem, step := range t.locked {
-		t.forget(mem)
-		t.waiting[mem] = step
-	}
-	mapLocked()
+	t.unlockAll()
+	reg, err := mapRegion(purpose, n, align, prot)
 	t.lockWaiting()
+	return reg, err
 }
 
 // otherBytes subtracts the steps from the result of lockedByProcess.
@@ -139,6 +142,14 @@ func (t *lockTable) forget(mem span) {
 	}
 	delete(t.locked, mem)
 	delete(t.waiting, mem)
+}
+
+func (t *lockTable) unlockAll() {
+	for mem, step := range t.locked {
+		unlock(mem.bytes())
+		t.waiting[mem] = step
+	}
+	clear(t.locked)
 }
 
 func (t *lockTable) lockWaiting() {

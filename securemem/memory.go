@@ -116,13 +116,8 @@ func (m *Memory) logLimitations(p plan) {
 }
 
 // mapRegion maps a region and adds it to m.regions.
-func (m *Memory) mapRegion(purpose string, n, align int, prot protection) (reg *region, err error) {
-	mapIt := func() { reg, err = mapRegion(purpose, n, align, prot) }
-	if prot.locked() {
-		recordLocks.makeRoom(mapIt)
-	} else {
-		mapIt()
-	}
+func (m *Memory) mapRegion(purpose string, n, align int, prot protection) (*region, error) {
+	reg, err := recordLocks.mapRegion(purpose, n, align, prot)
 	if err != nil {
 		return nil, err
 	}
