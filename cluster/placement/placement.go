@@ -51,7 +51,7 @@ const (
 	Leave             // remove Replica from Group
 )
 
-// Reason is why a step is taken, for logs.
+// Reason is a text for operators that says why a step is taken. No decision depends on which text it is.
 type Reason string
 
 // The reasons, in order of priority.
@@ -79,6 +79,9 @@ type Step struct {
 
 	Node, Incarnation string // a node of the view and its incarnation; Add only
 	Replica           string // the Raft server ID of the replica that leaves, or of the read replica on Node
+
+	Failed  bool // the replica leaves because it has failed, or no longer fits
+	Missing bool // the replica is added because the group has too few, and not to replace another
 }
 
 const (
@@ -154,7 +157,9 @@ func (p *planner) giveUp(g *group) (Step, bool) {
 	}
 	for _, r := range g.staying {
 		if p.shouldGiveUp(g, r) {
-			return p.leave(g, r, Failed)
+			step, due := p.leave(g, r, Failed)
+			step.Failed = true
+			return step, due
 		}
 	}
 	return Step{}, false
@@ -231,11 +236,15 @@ func (p *planner) addMissing(g *group) (Step, bool) {
 	if len(g.staying) >= p.wanted || g.total >= p.v.ReplicaLimit() {
 		return Step{}, false
 	}
+	var on *nodeState
 	if p.bestTarget(g) != nil {
-		return p.add(g, p.target(g), Missing)
+		on = p.target(g)
+	} else {
+		on = p.pick(g, func(n *nodeState) bool { return n.alive && !p.atInstallLimit(g, n) })
 	}
-	available := func(n *nodeState) bool { return n.alive && !p.atInstallLimit(g, n) }
-	return p.add(g, p.pick(g, available), Missing)
+	step, due := p.add(g, on, Missing)
+	step.Missing = due
+	return step, due
 }
 
 // drain removes a replica from a draining node once the group has enough voters elsewhere, and adds replicas

@@ -329,6 +329,9 @@ func settleAs(t *testing.T, w *directorytest.Walk, s placement.Health) (taken []
 		if !more {
 			return taken
 		}
+		if step.Failed != (step.Why == placement.Failed) || step.Missing != (step.Why == placement.Missing) {
+			t.Fatalf("%+v: its flags and its reason disagree", step)
+		}
 		if got := take(w, v, step); got.Code != directory.Done {
 			t.Fatalf("%+v: %+v", step, got)
 		}

@@ -45,12 +45,7 @@ func (r *NodeRoom) Free(bytes int64) {
 	}
 }
 
-// FitsReadReplica reports whether the node has room for a further read replica of that size.
-func (r NodeRoom) FitsReadReplica(size int64) bool { return r.whyNotAdd(size) == "" }
-
-// MustDropReadReplica reports whether the node is too full to keep all its read replicas. size is that of a shard.
-func (r NodeRoom) MustDropReadReplica(size int64) bool { return r.whyDrop(size) != "" }
-
+// whyNotAdd returns "" if the node has room for a further read replica of that size.
 func (r NodeRoom) whyNotAdd(size int64) Reason {
 	switch {
 	case r.Usable > 0 && float64(r.Used+2*size) > addUpToFill*float64(r.Usable):
@@ -61,6 +56,7 @@ func (r NodeRoom) whyNotAdd(size int64) Reason {
 	return ""
 }
 
+// whyDrop returns "" if the node can keep all its read replicas. size is that of a shard.
 func (r NodeRoom) whyDrop(size int64) Reason {
 	switch {
 	case r.Usable > 0 && float64(r.Used) > dropAboveFill*float64(r.Usable):
@@ -112,6 +108,8 @@ type ReadReplicaPlan struct {
 	Add   *LocalReplica       // the read replica to start; without an ID, the directory does not list it yet
 	Ask   []directory.GroupID // the shards whose size is needed; the first that answers suffices
 	Why   Reason              // why the node adds no further read replica now; "" if it adds one, or lacks none
+
+	AwaitsLoading bool // the node may add the next one as soon as its replicas have loaded
 }
 
 // PlanReadReplicas decides which read replicas a node has room for. It drops as many as necessary at once, and adds one
@@ -130,7 +128,7 @@ func PlanReadReplicas(n *LocalNode) ReadReplicaPlan {
 	case n.OutOfMemory:
 		return ReadReplicaPlan{Why: LowMemory}
 	case n.IsLoading() && !n.Impatient:
-		return ReadReplicaPlan{Why: Loading}
+		return ReadReplicaPlan{AwaitsLoading: true, Why: Loading}
 	}
 	return n.planAddition(room, wanted)
 }

@@ -86,5 +86,8 @@ func TestPlanReadReplicas(t *testing.T) {
 		if got := describePlan(plan); got != c.steps || plan.Why != c.why {
 			t.Errorf("%s: got %q because %q, want %q because %q", c.name, got, plan.Why, c.steps, c.why)
 		}
+		if want := c.why == placement.Loading; plan.AwaitsLoading != want {
+			t.Errorf("%s: AwaitsLoading is %t", c.name, plan.AwaitsLoading)
+		}
 	}
 }

@@ -128,11 +128,13 @@ func (j *Joiner) checkRound(errs []error) error {
 	return err
 }
 
-// RequestJoinAt sends a join request to one address, and stores the reply's list of voters.
+// RequestJoinAt asks the node at addr to register this node, with self as its replica of the directory. If that node agrees,
+// it stores the reply's list of the directory's voters. isFinalRefusal tells whether asking again could help after an error.
 func (j *Joiner) RequestJoinAt(ctx context.Context, addr string, self replica.Identity) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	// After MaxLag, a view that lacks a change from before this start is stale, and its node refuses nothing for good.
+	// For MaxLag after this start, a member may not know yet that this node has joined or was admitted.
+	// Later, such a member knows that its view is stale, and gives no final refusal.
 	membersMayLag := j.local.Uptime() < j.started+local.MaxLag
 	req := j.joinRequest(self)
 	body, who, err := j.net.CallNew(ctx, addr, uint8(wire.Join), req.Append(nil))
@@ -142,6 +144,7 @@ func (j *Joiner) RequestJoinAt(ctx context.Context, addr string, self replica.Id
 	if who.Incarnation == j.local.Incarnation {
 		return fmt.Errorf("join at %s: it leads to this node itself: %w", addr, cloakroom.ErrUnavailable)
 	}
+	// An incarnation that the directory does not list may run from an old copy of its folder, so it must be compared first.
 	if err := j.comparer.CheckAnswerer(who, addr); err != nil {
 		return fmt.Errorf("join at %s: %w", who.Node, err)
 	}
@@ -151,14 +154,15 @@ func (j *Joiner) RequestJoinAt(ctx context.Context, addr string, self replica.Id
 	}
 	if refused := refusalIn(&reply, who.Node); refused != nil {
 		if membersMayLag && mayComeFromLag(&reply) {
-			return doubtedRefusal{refused}
+			return doubtedRefusal{refused} // not final, so the caller asks again
 		}
-		if reply.Reason != wire.NoReason {
+		if reply.Reason != wire.NoReason { // remember the boot number that the next request must exceed, and a removal
 			j.registeredBoot.Store(reply.Boot)
 			j.removed.Store(reply.Reason == wire.NodeRemoved)
 		}
 		return refused
 	}
+	// The directory's group gets a new generation when it starts over, and the voters of another generation are of no use.
 	if reply.Generation != j.groups.Dir.Generation.Load() {
 		return fmt.Errorf("join at %s: %w: the directory is of generation %d",
 			who.Node, cloakroom.ErrConflict, reply.Generation)

@@ -51,7 +51,7 @@ func (rec *Reconciler) reconcilePlacement(ctx context.Context) time.Duration {
 		pass.failed = !errors.Is(err, cloakroom.ErrConflict) // a conflict only means that the view was old
 		return onNextEvent
 	}
-	if step.Why == placement.Failed {
+	if step.Failed {
 		rec.history.noteFailure(view, step.Replica, rec.local.Ticks())
 	}
 	return immediately
@@ -107,7 +107,7 @@ func (rec *Reconciler) applyPlacement(ctx context.Context, step placement.Step) 
 		return rec.dirClient.OrderWithTimeout(ctx, &directory.Command{SetReplica: &directory.SetReplica{
 			Group: step.Group, ID: step.Replica, State: directory.Leaving, Seen: step.Seen}})
 	}
-	if step.Why != placement.Missing {
+	if !step.Missing {
 		rec.local.Logger.Info("replica is to be made", "group", step.Group.String(), "node", step.Node, "reason", string(step.Why))
 	}
 	if step.Replica != "" {

@@ -3,6 +3,7 @@ package reconcile
 import (
 	"errors"
 	"sync"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -22,21 +23,26 @@ type readReplicaLoop struct {
 	registering bool // it waits for the directory to list a new one
 
 	// One call to other nodes at a time runs in the background, because a drop must not wait for it.
-	calls    sync.WaitGroup
-	callDone chan struct{} // nil if there is no call
-	onAnswer func()        // the call sets it before it closes callDone
+	calls   sync.WaitGroup
+	calling bool
+	results chan callResult // capacity 1, so a call ends although the loop has stopped
+}
+
+// callResult is what a call in the background returns to the loop.
+type callResult struct {
+	sizes map[directory.GroupID]int64 // from ask
+	err   error                       // from register
 }
 
 // ReadReplicasLoop measures this node, and carries out what [placement.PlanReadReplicas] decides, until the cluster
 // closes.
 func (rec *Reconciler) ReadReplicasLoop() {
-	l := &readReplicaLoop{Reconciler: rec, lastAdded: rec.local.Ticks()}
+	l := &readReplicaLoop{Reconciler: rec, lastAdded: rec.local.Ticks(), results: make(chan callResult, 1)}
 	defer l.calls.Wait()
 	for {
 		grown := rec.groups.Grown.Wait()
 		views := rec.local.Views.Changed()
 		tick := rec.local.NextTick()
-		l.takeAnswer()
 		view := rec.local.Directory()
 		hasSome := view.ReadReplicasOn(rec.local.Name) > 0
 		if !hasSome {
@@ -44,7 +50,12 @@ func (rec *Reconciler) ReadReplicasLoop() {
 		}
 		if hasSome || view.Settings.ReadReplicas {
 			again := l.step(view)
-			if rec.local.Sleep(rec.local.Ctx, l.callDone, readReplicaInterval) != nil {
+			select {
+			case result := <-l.results:
+				l.finishCall(result)
+				continue
+			case <-time.After(readReplicaInterval):
+			case <-rec.local.Ctx.Done():
 				return
 			}
 			if again {
@@ -54,7 +65,8 @@ func (rec *Reconciler) ReadReplicasLoop() {
 			l.sizes = nil // they would become stale
 		}
 		select {
-		case <-l.callDone:
+		case result := <-l.results:
+			l.finishCall(result)
 		case <-grown:
 		case <-views:
 		case <-tick:
@@ -88,7 +100,7 @@ func (l *readReplicaLoop) step(view *directory.View) (again bool) {
 	case len(plan.Drop) > 0:
 		l.noteProgress()
 		return true
-	case l.callDone != nil:
+	case l.calling:
 	case plan.Add != nil && plan.Add.Waiting:
 		l.reads.set(plan.Add.Group, &readDecision{id: plan.Add.ID})
 		l.noteProgress()
@@ -99,9 +111,12 @@ func (l *readReplicaLoop) step(view *directory.View) (again bool) {
 		l.askAt = now + 1
 		l.ask(view, plan.Ask)
 	}
-	// A replica that loads can force a drop, and its end lets the node add the next.
+	if plan.AwaitsLoading {
+		return true
+	}
+	// A replica that loads can force a drop.
 	mayDrop := view.ReadReplicasOn(l.local.Name) > 0
-	return plan.Why == placement.Loading || mayDrop && node.IsLoading()
+	return mayDrop && node.IsLoading()
 }
 
 // whyBlocked returns why this node may add no read replica now, whatever its room; or "".
@@ -133,9 +148,9 @@ func (l *readReplicaLoop) noteProgress() {
 
 // ask asks the leaders of the shards for a size.
 func (l *readReplicaLoop) ask(view *directory.View, shards []directory.GroupID) {
-	l.call(func() func() {
-		sizes := l.firstShardSize(view, shards)
-		return func() { l.sizes = sizes }
+	l.calling = true
+	l.calls.Go(func() { // ends with the call's timeout, or when the cluster closes
+		l.results <- callResult{sizes: l.firstShardSize(view, shards)}
 	})
 }
 
@@ -155,34 +170,23 @@ func (l *readReplicaLoop) register(view *directory.View, g directory.GroupID) {
 	}
 	add := &directory.AddReplica{Group: g, Seen: view.Epoch, Replica: r}
 	l.registering = true
-	l.call(func() func() {
+	l.calling = true
+	l.calls.Go(func() { // ends with the call's timeout, or when the cluster closes
 		err := l.dirClient.OrderWithTimeout(l.local.Ctx, &directory.Command{AddReplica: add})
 		_ = l.local.Sleep(l.local.Ctx, nil, readReplicaInterval) // so that conflicts do not repeat without a pause
-		return func() {
-			l.registering = false
-			if err == nil || errors.Is(err, cloakroom.ErrConflict) {
-				l.noteProgress()
-			}
-		}
+		l.results <- callResult{err: err}
 	})
 }
 
-// call runs do in the background. The loop then runs the function that do returns, which may change the loop's state.
-func (l *readReplicaLoop) call(do func() (onAnswer func())) {
-	done := make(chan struct{})
-	l.callDone = done
-	l.calls.Go(func() { // ends with the call's timeout, or when the cluster closes
-		defer close(done)
-		l.onAnswer = do()
-	})
-}
-
-// takeAnswer uses the result of the call, if that has ended.
-func (l *readReplicaLoop) takeAnswer() {
-	select {
-	case <-l.callDone:
-		l.callDone = nil
-		l.onAnswer()
-	default:
+// finishCall uses the result of ask or register.
+func (l *readReplicaLoop) finishCall(result callResult) {
+	l.calling = false
+	if !l.registering {
+		l.sizes = result.sizes
+		return
+	}
+	l.registering = false
+	if result.err == nil || errors.Is(result.err, cloakroom.ErrConflict) {
+		l.noteProgress()
 	}
 }
