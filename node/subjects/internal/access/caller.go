@@ -22,16 +22,16 @@ type Caller struct {
 	LacksFields bool          // the caller has an action that erases, but not for all fields
 	Browser     *BrowserGrant // nil unless the call uses a browser grant
 	Rules       *Rules
-	withheld    actions.Set  // granted actions that wait until a restore is accepted
-	mintedFrom  uint64       // browser grants from earlier epochs have ended
-	jwt         *verifiedJWT // nil unless the call uses a JWT
+	withheld    actions.Set        // granted actions that wait until a restore is accepted
+	mintedFrom  uint64             // browser grants from earlier epochs have ended
+	jwt         *workload.Identity // nil unless the call uses a JWT
 }
 
 // Under returns the same caller under the rules r. It returns false if r does not know c's bearer token,
 // or if c's browser grant has ended.
 func (c *Caller) Under(r *Rules) (*Caller, bool) {
 	if c.jwt != nil {
-		updated := c.jwt.callerUnder(r)
+		updated := r.callerOf(c.jwt)
 		return updated, updated != nil && updated.Principal == c.Principal
 	}
 	updated, known := r.Callers[c.Credential]

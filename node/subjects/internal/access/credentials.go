@@ -10,6 +10,7 @@ import (
 	"github.com/dgraph-io/ristretto/v2"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/node/internal/workload"
 )
 
 // credentials caches the credential of each bearer token, because the HMAC under the guarded credential key
@@ -24,7 +25,7 @@ type credentials struct {
 type verified struct {
 	sum        [sha256.Size]byte
 	credential directory.Digest
-	jwt        *verifiedJWT
+	jwt        *workload.Identity
 }
 
 // callerUnder returns the token's caller under r, or nil. v may be nil.
@@ -33,7 +34,7 @@ func (v *verified) callerUnder(r *Rules) *Caller {
 	case v == nil:
 		return nil
 	case v.jwt != nil:
-		return v.jwt.callerUnder(r)
+		return r.callerOf(v.jwt)
 	}
 	return r.Callers[v.credential]
 }

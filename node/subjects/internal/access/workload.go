@@ -2,47 +2,32 @@ package access
 
 import (
 	"errors"
-	"sync/atomic"
-	"weak"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/node/internal/workload"
 )
 
-// verifiedJWT is what the cache knows about a JWT.
-type verifiedJWT struct {
-	*workload.Identity
-	// last is the caller of its last request. The pointer is weak, because a caller holds a whole view.
-	last atomic.Pointer[weak.Pointer[Caller]]
-}
-
-// callerUnder returns the JWT's caller under r, or nil. It does not check the time.
-func (j *verifiedJWT) callerUnder(r *Rules) *Caller {
-	if last := j.last.Load(); last != nil {
-		if c := last.Value(); c != nil && c.Rules == r {
-			return c
-		}
-	}
-	bound := r.workloads[j.Workload]
-	if bound == nil || !j.TrustedIn(r.View) {
+// callerOf returns the caller of a verified JWT, or nil. It does not check the time.
+func (r *Rules) callerOf(jwt *workload.Identity) *Caller {
+	bound := r.workloads[jwt.Workload]
+	if bound == nil || !jwt.TrustedIn(r.View) {
 		return nil
 	}
 	c := *bound
-	c.jwt = j
-	j.last.Store(new(weak.Make(&c)))
+	c.jwt = jwt
 	return &c
 }
 
 // verifyJWT checks a JWT that the cache does not vouch for.
-func (a *Control) verifyJWT(r *Rules, token []byte, from string) (*verifiedJWT, error) {
+func (a *Control) verifyJWT(r *Rules, token []byte, from string) (*workload.Identity, error) {
 	now := a.now()
 	isBound := func(w directory.Workload) bool {
 		return r.workloads[w] != nil && !r.workloads[w].hasExpired(now.Unix())
 	}
 	identity, err := a.verifier.Verify(&workload.Request{Token: token, From: from, View: r.View, Now: now, IsBound: isBound})
 	if err == nil {
-		return &verifiedJWT{Identity: identity}, nil
+		return identity, nil
 	}
 	if !errors.Is(err, workload.ErrExpired) && (a.Rules().View != r.View || a.CheckView(r, 0) != nil) {
 		return nil, cloakroom.ErrDirectoryStale // its key or its binding may be newer than the view
