@@ -191,4 +191,8 @@ func TestAnEditCountsBeyondTheListedFaults(t *testing.T) {
 	if !r.Edited() || r.Has(FaultUnprovenEnd) {
 		t.Errorf("with an edit: edited %t, unproven end %t", r.Edited(), r.Has(FaultUnprovenEnd))
 	}
+	r.addFault(FaultUnprovenEnd, 100, "unproven")
+	if !r.Has(FaultUnprovenEnd) || r.Unknown != 1 {
+		t.Errorf("with an unproven end: has it %t, counts %d", r.Has(FaultUnprovenEnd), r.Unknown)
+	}
 }

@@ -20,7 +20,11 @@ type Report struct {
 	Absent  []Head // heads kept outside the log that match no entry in the files
 	Faults  []Fault
 	More    int // faults beyond those listed
-	Between int // number of faults of the kind [FaultMissingFile]
+
+	// Between is the number of faults of the kind [FaultMissingFile].
+	//
+	// Deprecated: Use [Report.Has].
+	Between int
 
 	unlisted []FaultKind // the kinds of the faults beyond those listed
 
@@ -31,8 +35,12 @@ type Report struct {
 	Ignored []uint64
 
 	Lost    []Loss   // the losses that restores have recorded
-	Unknown int      // number of faults of the kind [FaultUnprovenEnd]
 	Trimmed []uint64 // the first entry of each later log whose oldest entries are gone
+
+	// Unknown is the number of faults of the kind [FaultUnprovenEnd].
+	//
+	// Deprecated: Use [Report.Has].
+	Unknown int
 
 	// Unclosed has the last entry of each removed node's log that neither an [ActionEnd] nor a [Loss] ends. The node may have
 	// answered later calls. That is no fault, because nothing shows that it has.

@@ -216,16 +216,21 @@ func (s *Search) Memory(ctx context.Context, lines []byte) {
 	}
 }
 
+// begin derives the search's working state from its exported fields. Call end afterwards, which closes the ciphers.
 func (s *Search) begin() {
+	// People and actors are encrypted under different keys. A line needs those that were in use when it was written.
 	s.key.keys = s.Keys
-	s.actorKey.keys = s.ActorKeys
-	s.chain = newChain(Head{})
-	s.buffer = make([]byte, 128<<10)
-	s.GapEnds = map[string]time.Time{}
 	replaceKeys(&s.key, s.Replaced)
+	s.actorKey.keys = s.ActorKeys
 	replaceActorKeys(&s.actorKey, s.Replaced)
+
+	// The query's principal and address are encoded as in a line, so that other lines can be skipped without parsing them.
 	s.by = appendMember(nil, `,"principal":`, s.Principal)
 	s.address = appendMember(nil, `,"address":`, s.Address)
+
+	s.chain = newChain(Head{})       // no line is checked yet
+	s.buffer = make([]byte, 128<<10) // for the scanner of each file
+	s.GapEnds = map[string]time.Time{}
 	if s.Progress == nil {
 		s.Progress = func(int64, int64) {}
 	}

@@ -95,8 +95,8 @@ func (a *account) runSender(ctx context.Context) {
 	}
 }
 
-// serve answers the requests that need no debit, and sends one debit for the others. It returns those that still wait.
-// If the directory refuses a shared debit, each request then asks alone, because some may still fit.
+// serve answers the requests that this node's allowance covers. For the first of the others, it sends one debit, which asks
+// the directory to count their people against the budgets. It returns the requests that still wait, and is then called again.
 func (a *account) serve(ctx context.Context, waiting []*request) []*request {
 	waiting = slices.DeleteFunc(waiting, a.answerLocally)
 	if len(waiting) == 0 {
@@ -106,26 +106,31 @@ func (a *account) serve(ctx context.Context, waiting []*request) []*request {
 	a.releaseOtherLeases(ctx, first.budgets)
 	sharing, people := shareDebit(waiting)
 	debit := a.names.debitFor(first.budgets, people)
-	switch answer, err := a.sendNames(ctx, &debit); {
-	case err != nil:
-		if !awaitRetry(ctx, err) {
-			for _, r := range waiting {
-				r.done <- cloakroom.ErrBudgetUnavailable
-			}
-			return nil
+	answer, err := a.sendNames(ctx, &debit)
+	if err != nil {
+		if awaitRetry(ctx, err) {
+			return waiting
 		}
-	case answer.Wait == 0:
+		for _, r := range waiting {
+			r.done <- cloakroom.ErrBudgetUnavailable
+		}
+		return nil
+	}
+	granted := answer.Wait == 0
+	switch {
+	case granted: // the allowance now covers the sharing requests, and perhaps others
 		return slices.DeleteFunc(waiting, a.answerLocally)
-	case len(sharing) > 1:
+	case len(sharing) > 1: // they do not fit together, but some may fit alone
 		for _, r := range sharing {
 			r.alone = true
 		}
-	case debit.Keep == 0: // with Keep > 0, the node's unused slice may be the cause, so retry
-		a.backoffUntil = a.limiter.uptime() + refusalBackoff
-		first.done <- refusal(answer)
-		return waiting[1:]
+		return waiting
+	case debit.Keep != 0: // the node has kept unused allowance, which may have caused the refusal, so it asks again
+		return waiting
 	}
-	return waiting
+	a.backoffUntil = a.limiter.uptime() + refusalBackoff
+	first.done <- refusal(answer)
+	return waiting[1:]
 }
 
 // answerLocally answers r if that needs no debit, and reports whether r is finished. Shortly after a refusal it trusts

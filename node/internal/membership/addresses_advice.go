@@ -3,6 +3,7 @@ package membership
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"cloakroom/cluster/directory"
@@ -12,24 +13,46 @@ import (
 // SetAddressCommand is the start of the command that names new addresses. NAME=HOST:PORT follows.
 const SetAddressCommand = "cloakroom nodes set-address "
 
-// Advice returns advice about nodes that are not at their registered addresses and need a person's
-// consent, or "".
+// Advice tells the operator which nodes seem to run at other addresses than the registered ones, and gives the command
+// with which people agree to the move. It returns "" if no move waits for that.
 func (b *AddressBook) Advice() string {
 	at := b.node.Stage.Get()
-	if at < stage.Sealed || at == stage.Removed {
+	if at < stage.Sealed || at == stage.Removed { // it has not joined yet, or is no longer a member
 		return ""
 	}
-	var facts, pairs []string
-	left, own := b.LeftAddress(), b.node.Cluster.Addr()
-	if left != "" {
-		facts = append(facts, fmt.Sprintf("this node is registered at %s and runs at %s", left, own))
-	}
-	if at < stage.Starting {
-		if left == "" {
+	registered := b.LeftAddress()
+	hasMoved := registered != ""
+	own := b.node.Cluster.Addr()
+	ownMove := fmt.Sprintf("this node is registered at %s and runs at %s", registered, own)
+
+	// Without its keys, a node cannot take the command, and reports only its own move.
+	if hasKeys := at >= stage.Starting; !hasKeys {
+		if !hasMoved {
 			return ""
 		}
-		return facts[0] + ". Put cluster.advertise back, or run this at a node that has the keys (unseal one if none has): " + SetAddressCommand + b.node.Name + "=" + own
+		command := SetAddressCommand + b.node.Name + "=" + own
+		return ownMove + ". Put cluster.advertise back, or run this at a node that has the keys (unseal one if none has): " + command
 	}
+
+	facts, args := b.otherMoves(hasMoved)
+	if len(args) == 0 {
+		return ""
+	}
+	if hasMoved {
+		facts = slices.Insert(facts, 0, ownMove)
+	}
+	who := "an operator and a custodian each run"
+	if b.node.Cluster.Known().Settings.SinglePerson {
+		who = "run"
+	}
+	command := SetAddressCommand + strings.Join(args, " ")
+	return fmt.Sprintf("%s. If you moved these nodes, %s this at %s: %s", strings.Join(facts, "; "), who, b.node.Name, command)
+}
+
+// otherMoves describes the other members that seem to have moved, and returns their arguments for [SetAddressCommand].
+// A member has moved if it asks for the keys from a new address. If this node has moved itself, a member
+// that it has not heard from may have moved too, to an address that only the operator knows.
+func (b *AddressBook) otherMoves(selfHasMoved bool) (facts, args []string) {
 	claimed := b.claimed()
 	for _, info := range b.members.Known() {
 		if info.Name == b.node.Name || !info.Joined() {
@@ -37,23 +60,20 @@ func (b *AddressBook) Advice() string {
 		}
 		if now := b.AsksFrom(&info); now != "" {
 			facts = append(facts, fmt.Sprintf("%s is registered at %s and asks for the keys from %s", info.Name, info.Address, now))
-			pairs = append(pairs, info.Name+"="+now)
+			args = append(args, info.Name+"="+now)
 			if needs := b.MoveNeeds(&info); needs != "" {
 				facts = append(facts, "only the "+needs+" has yet to agree")
 			}
-		} else if left != "" && claimed[info.Name] == "" && !b.hasContact(info.Name) {
-			facts = append(facts, fmt.Sprintf("%s is not found at %s", info.Name, cmp.Or(b.orderFor(&info).Address, info.Address)))
-			pairs = append(pairs, info.Name+"=HOST:PORT")
+			continue
+		}
+		heardFrom := claimed[info.Name] != "" || b.hasContact(info.Name)
+		if selfHasMoved && !heardFrom {
+			triedAt := cmp.Or(b.orderFor(&info).Address, info.Address)
+			facts = append(facts, fmt.Sprintf("%s is not found at %s", info.Name, triedAt))
+			args = append(args, info.Name+"=HOST:PORT")
 		}
 	}
-	if len(pairs) == 0 {
-		return ""
-	}
-	who := "an operator and a custodian each run"
-	if b.node.Cluster.Known().Settings.SinglePerson {
-		who = "run"
-	}
-	return fmt.Sprintf("%s. If you moved these nodes, %s this at %s: %s%s", strings.Join(facts, "; "), who, b.node.Name, SetAddressCommand, strings.Join(pairs, " "))
+	return facts, args
 }
 
 // AsksFrom returns the address from which a silent node asks for the keys. It returns "" if that address
