@@ -180,7 +180,7 @@ func (y *year) awaitFilesReceipt(id cloakroom.Pseudonym) json.RawMessage {
 	}
 }
 
-// checkAuditIndex checks what docs/govern/audit.md states: the index of a file goes with that file, and takes at most
+// checkAuditIndex checks what docs/govern/audit-disk.md states: the index of a file goes with that file, and takes at most
 // half its size.
 func (y *year) checkAuditIndex(h *testNode) {
 	const indexEvery = 30 * time.Second // as in package audittrail
