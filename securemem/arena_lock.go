@@ -22,8 +22,9 @@ func lockStepFor(mode LockMode, lockable int64) int {
 	return groupBytes
 }
 
-// recordLocks is global because RLIMIT_MEMLOCK is one limit for the whole process, and `cloakroom dev` runs several nodes
-// in one. With a table for each [Memory], the records of one node could use up the limit that another needs for its keys.
+// recordLocks is global because RLIMIT_MEMLOCK is one limit for the whole process, and `cloakroom dev` runs several
+// nodes in one. With a table for each [Memory], the records of one node could use up the limit that another needs
+// for its keys.
 var recordLocks = lockTable{locked: map[span]*lockStep{}, waiting: map[span]*lockStep{}}
 
 // lockTable has the steps that hold records. It is safe for concurrent use.

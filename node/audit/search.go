@@ -224,7 +224,7 @@ func (s *Search) begin() {
 	s.actorKey.keys = s.ActorKeys
 	replaceActorKeys(&s.actorKey, s.Replaced)
 
-	// The query's principal and address are encoded as in a line, so that other lines can be skipped without parsing them.
+	// The query's principal and address are encoded as in a line, so other lines are skipped without parsing.
 	s.by = appendMember(nil, `,"principal":`, s.Principal)
 	s.address = appendMember(nil, `,"address":`, s.Address)
 

@@ -95,8 +95,9 @@ func (a *account) runSender(ctx context.Context) {
 	}
 }
 
-// serve answers the requests that this node's allowance covers. For the first of the others, it sends one debit, which asks
-// the directory to count their people against the budgets. It returns the requests that still wait, and is then called again.
+// serve answers the requests that this node's allowance covers. For as many of the others as can share it, it sends
+// one debit, which asks the directory to count their people against the budgets. It returns the requests that still
+// wait, and is then called again with those.
 func (a *account) serve(ctx context.Context, waiting []*request) []*request {
 	waiting = slices.DeleteFunc(waiting, a.answerLocally)
 	if len(waiting) == 0 {

@@ -128,8 +128,9 @@ func (j *Joiner) checkRound(errs []error) error {
 	return err
 }
 
-// RequestJoinAt asks the node at addr to register this node, with self as its replica of the directory. If that node agrees,
-// it stores the reply's list of the directory's voters. isFinalRefusal tells whether asking again could help after an error.
+// RequestJoinAt asks the node at addr to register this node, with self as its replica of the directory.
+// If that node agrees, it stores the reply's list of the directory's voters.
+// After an error, isFinalRefusal tells whether asking again could help.
 func (j *Joiner) RequestJoinAt(ctx context.Context, addr string, self replica.Identity) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
@@ -144,7 +145,7 @@ func (j *Joiner) RequestJoinAt(ctx context.Context, addr string, self replica.Id
 	if who.Incarnation == j.local.Incarnation {
 		return fmt.Errorf("join at %s: it leads to this node itself: %w", addr, cloakroom.ErrUnavailable)
 	}
-	// An incarnation that the directory does not list may run from an old copy of its folder, so it must be compared first.
+	// An incarnation that the directory does not list may run from an old folder, so it must be compared first.
 	if err := j.comparer.CheckAnswerer(who, addr); err != nil {
 		return fmt.Errorf("join at %s: %w", who.Node, err)
 	}
@@ -162,7 +163,7 @@ func (j *Joiner) RequestJoinAt(ctx context.Context, addr string, self replica.Id
 		}
 		return refused
 	}
-	// The directory's group gets a new generation when it starts over, and the voters of another generation are of no use.
+	// The directory's group gets a new generation when it starts over. The voters of another one are of no use.
 	if reply.Generation != j.groups.Dir.Generation.Load() {
 		return fmt.Errorf("join at %s: %w: the directory is of generation %d",
 			who.Node, cloakroom.ErrConflict, reply.Generation)

@@ -50,11 +50,13 @@ func (rec *Reconciler) ReadReplicasLoop() {
 		}
 		if hasSome || view.Settings.ReadReplicas {
 			again := l.step(view)
+			pause := time.NewTimer(readReplicaInterval)
 			select {
 			case result := <-l.results:
+				pause.Stop()
 				l.finishCall(result)
 				continue
-			case <-time.After(readReplicaInterval):
+			case <-pause.C:
 			case <-rec.local.Ctx.Done():
 				return
 			}

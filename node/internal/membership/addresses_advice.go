@@ -31,7 +31,8 @@ func (b *AddressBook) Advice() string {
 			return ""
 		}
 		command := SetAddressCommand + b.node.Name + "=" + own
-		return ownMove + ". Put cluster.advertise back, or run this at a node that has the keys (unseal one if none has): " + command
+		return ownMove + ". Put cluster.advertise back, or run this at a node that has the keys " +
+			"(unseal one if none has): " + command
 	}
 
 	facts, args := b.otherMoves(hasMoved)
@@ -46,7 +47,8 @@ func (b *AddressBook) Advice() string {
 		who = "run"
 	}
 	command := SetAddressCommand + strings.Join(args, " ")
-	return fmt.Sprintf("%s. If you moved these nodes, %s this at %s: %s", strings.Join(facts, "; "), who, b.node.Name, command)
+	seen := strings.Join(facts, "; ")
+	return fmt.Sprintf("%s. If you moved these nodes, %s this at %s: %s", seen, who, b.node.Name, command)
 }
 
 // otherMoves describes the other members that seem to have moved, and returns their arguments for [SetAddressCommand].
