@@ -129,7 +129,7 @@ func (j *Joiner) checkRound(errs []error) error {
 }
 
 // RequestJoinAt asks the node at addr to register this node, with self as its replica of the directory.
-// If that node agrees, it stores the reply's list of the directory's voters.
+// On success, the Joiner stores the reply's list of the directory's voters.
 // After an error, isFinalRefusal tells whether asking again could help.
 func (j *Joiner) RequestJoinAt(ctx context.Context, addr string, self replica.Identity) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
