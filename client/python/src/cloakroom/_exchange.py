@@ -31,7 +31,7 @@ def is_traced() -> bool:
     """Report whether a library such as Sentry's has wrapped http.client. It would not see an exchange."""
     for name in _TRACED_METHODS:
         method = getattr(HTTPConnection, name)
-        if type(method) is not FunctionType or method.__globals__ is not vars(http.client):
+        if type(method) is not FunctionType or method.__globals__ is not http.client.__dict__:
             return True
     return False
 
