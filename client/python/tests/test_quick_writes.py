@@ -237,6 +237,22 @@ class QuickWrites(Case):
             first, interrupted, later = (request.port for request in self.nodes[0].requests)
             self.assertEqual((interrupted == first, later == first), (True, False))
 
+    def test_an_alarm_while_sending_reaches_the_caller(self):
+        def on_signal(*_):
+            raise TimeoutError(errno.ETIMEDOUT, "alarm")
+
+        def sendall(sock, data):
+            if sock is idle:
+                signal.raise_signal(signal.SIGUSR1)
+            return real_sendall(sock, data)
+
+        self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, on_signal))
+        client = self.with_connection(says())
+        idle = client._session._cluster._nodes[0]._idle[0][0].sock
+        real_sendall = type(idle).sendall
+        with patch.object(type(idle), "sendall", sendall):
+            self.assertRaisesRegex(TimeoutError, "alarm", deposit, client)
+
     def test_an_alarm_at_the_end_of_the_wait_reaches_the_caller(self):
         def wait_until_the_alarm(*args):
             wait_for_data(*args)

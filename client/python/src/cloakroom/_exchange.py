@@ -7,7 +7,9 @@ the usual one and comes soon. In every other case, a thread and http.client cont
 import http.client
 import os
 import re
+import signal
 import time
+import traceback
 from collections.abc import Mapping
 from http.client import HTTPConnection, HTTPResponse
 from types import FunctionType
@@ -34,6 +36,11 @@ def is_traced() -> bool:
         if type(method) is not FunctionType or method.__globals__ is not http.client.__dict__:
             return True
     return False
+
+
+def _is_from_signal_handler(error: OSError) -> bool:
+    handlers = {getattr(signal.getsignal(number), "__code__", None) for number in signal.valid_signals()}
+    return any(frame.f_code in handlers for frame, _ in traceback.walk_tb(error.__traceback__))
 
 
 class Exchange:
@@ -72,9 +79,10 @@ class Exchange:
                     return answer
         except OSError as error:
             timed_out = isinstance(error, TimeoutError) and time.monotonic() >= deadline - _TIMER_ERROR
-            from_socket = not waiting and (timed_out or error.errno is not None)
-            if not from_socket and os.getpid() == pid:
-                raise  # it is from a signal handler, such as that of the caller's alarm
+            looks_like_socket_error = timed_out or error.errno is not None
+            from_caller = waiting or not looks_like_socket_error or _is_from_signal_handler(error)
+            if from_caller and os.getpid() == pid:
+                raise  # the caller's own exception, from an alarm or a timeout of gevent
             if self._unsent or not timed_out:
                 self._error = error
         return None
