@@ -469,9 +469,8 @@ func TestUpOffersNoReplacedToken(t *testing.T) {
 }
 
 func TestUpNamesTheEarlierTimeUntilItHasAcceptedARehearsalsBackup(t *testing.T) {
-	t.Parallel()
 	const warning = "the backup is of a cluster that was itself restored"
-	u := newUpUser(t).withTwoShards()
+	u := longUpUser(t, testing.Short()).withTwoShards()
 	replaceByBackup := func(p *upuser.Program, file string) {
 		u.Shell("cloakroom backup save " + file + asOperator)
 		p.End(syscall.SIGTERM)
