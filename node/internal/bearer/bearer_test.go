@@ -30,6 +30,9 @@ func TestOnlyTheHandlerSeesTheToken(t *testing.T) {
 		head := "GET / HTTP/1.1\r\nHost: x\r\n" + lines
 		want, refusal := parse([]byte(head))
 		for cut := range len(head) {
+			if testing.Short() && min(cut, len(head)-cut) > 200 {
+				continue // only the long run cuts in the middle of the longest token, which takes seconds
+			}
 			for _, from := range []int{0, cut} {
 				var g Guard
 				text := []byte(head + behind)
