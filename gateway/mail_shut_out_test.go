@@ -20,6 +20,9 @@ mail:
 `
 
 func TestSomebodyWhoIsShutOutGetsNoNamesByMail(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it starts a real node and a gateway of its own")
+	}
 	t.Parallel()
 	m := &mailRig{address: freePort(t), url: gatewayURL, upstream: newTestUpstream(t), answers: new(upuser.Buffer)}
 	file := strings.Replace(gatewayFile, "applications:\n", "applications:\n  - { id: forum, secret_file: shop.secret }\n", 1)

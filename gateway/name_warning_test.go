@@ -6,6 +6,9 @@ import (
 )
 
 func TestAnAddressInTheNameFieldIsWarnedOfOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it starts a real node and a gateway of its own")
+	}
 	t.Parallel()
 	g := newGatewayRig(t)
 	warnings := func() int { return strings.Count(g.log.String(), "an e-mail address as the name") }

@@ -6,6 +6,9 @@ import (
 )
 
 func TestReturnToLeadsOnlyToTheOriginThatWasChecked(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long: it starts a real node and a gateway of its own")
+	}
 	t.Parallel()
 	g := newGatewayRig(t)
 	ada := g.visitor("Ada")

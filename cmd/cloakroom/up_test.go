@@ -277,8 +277,7 @@ func TestUpStartsFromACopyOfItsFolder(t *testing.T) {
 
 // The steps are those of docs/start/one-node.md.
 func TestUpRestoresABackup(t *testing.T) {
-	t.Parallel()
-	u := newUpUser(t).withTwoShards()
+	u := longUpUser(t, testing.Short()).withTwoShards()
 	p := u.Up()
 	u.Await(p, "another machine")
 	id, erased := u.deposit(), u.deposit()
