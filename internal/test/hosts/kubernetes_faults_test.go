@@ -41,7 +41,7 @@ func (k *kubeCluster) rebootAfterMisspeltSetting() {
 	k.power("on", machine)
 	k.await("ck 1 health --node && in_namespace wait --for=condition=Ready --timeout=0s pod/cloakroom-1")
 	ready := time.Now()
-	k.await(`getent ahostsv4 cloakroom-api.cloakroom.svc | grep -wF "$(in_namespace get pod cloakroom-1 -o jsonpath={.status.podIP})"`)
+	k.awaitDNS("cloakroom-1")
 	inDNS := time.Since(ready)
 	Await(k.t, defaultTimeout, func() error {
 		if !strings.HasSuffix(k.traffic.Log(), strings.Repeat("page\n", 12)) {

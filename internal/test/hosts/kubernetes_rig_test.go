@@ -175,6 +175,14 @@ func (k *kubeCluster) power(state string, machines ...string) {
 	}
 }
 
+// awaitDNS waits until the clients' DNS name returns the current address of a pod.
+func (k *kubeCluster) awaitDNS(pod string) {
+	k.t.Helper()
+	begun := time.Now()
+	k.await(`getent ahostsv4 cloakroom-api.cloakroom.svc | grep -wF "$(in_namespace get pod ` + pod + ` -o jsonpath={.status.podIP})"`)
+	k.t.Logf("DNS has the address of %s after %v", pod, time.Since(begun).Round(time.Second))
+}
+
 // deposit stores people who are very likely in every shard.
 func (k *kubeCluster) deposit() {
 	const loop = `cloakroom() { for i in $(seq 100); do echo '{"display_name":"Ada Lovelace"}' | command cloakroom "$@" || return; done; }`

@@ -120,8 +120,10 @@ func TestKubernetesWholeMaintenanceAndRestore(t *testing.T) {
 	k.enter("by operator 0 health")
 	k.wantNames("in an update")
 	k.wantQuietLogs()
+	k.awaitDNS("cloakroom-0") // the last pod of the update
 	k.follow("Drain a machine", "MACHINE", "machine-"+k.machineOf("cloakroom-2"))
 	k.wantNames("in a drain")
+	k.awaitDNS("cloakroom-2")
 	k.follow("Replace a volume")
 	k.wantNames("with a replaced volume")
 	k.serveS3()
