@@ -5,6 +5,7 @@ package feature
 // The levels that code needs as numbers.
 const (
 	Newest        = 10 // the newest that this program supports; to open the next level, add one
+	Floor         = 10 // the lowest at which a node serves; a start raises an older cluster to it
 	Recovered     = 1  // the lowest of a cluster after a recovery
 	FirstOfShards = 2  // the lowest that a shard stores
 	FirstOfExpiry = 8  // the lowest with [Level.ExpiredSlots]
@@ -12,6 +13,9 @@ const (
 
 // Level is the level of a cluster, or the newest that a program supports. Each method reports whether it has one feature.
 type Level uint32
+
+// Supported reports whether a node can serve at this level. Below it, only the directory runs.
+func (l Level) Supported() bool { return l >= Floor }
 
 func (l Level) Approvals() bool         { return l >= 1 }         // a second person approves an action, and access.strict demands that
 func (l Level) AuditQueries() bool      { return l >= 1 }         // nodes answer queries of their audit logs
