@@ -16,7 +16,7 @@ import (
 )
 
 // releasedLevel is the highest level that a release has. After a release, raise it and run the tests with -update.
-const releasedLevel = 9
+const releasedLevel = 10
 
 // useNextLevel is the advice for anything new.
 var useNextLevel = fmt.Sprintf("give it level %d, and set feature.Newest to that", releasedLevel+1)
