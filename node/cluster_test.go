@@ -120,7 +120,7 @@ func TestANodeThatComesBackIsSentSealedSnapshots(t *testing.T) {
 		nodes := mustStartCluster(t, 3, change)
 		const fresh = "\ncloakroom_snapshots_opened_total 0\n"
 		cut := func() bool {
-			return !strings.Contains(nodes[0].call("GET", "/metrics", "").body, "\ncloakroom_shard_snapshots_total{shard=\"0\"} 0\n")
+			return !strings.Contains(nodes[0].call("GET", "/metrics", "").body, "\ncloakroom_shard_compactions_total{shard=\"0\"} 0\n")
 		}
 		large := `{"fields":{"address":{"street":"` + strings.Repeat("Long Street ", 300) + `"}}}`
 		var ids []string

@@ -14,7 +14,6 @@ import (
 const (
 	gauge   = prometheus.GaugeValue
 	counter = prometheus.CounterValue
-	untyped = prometheus.UntypedValue // type of a gauge that was released with the name of a counter
 )
 
 // Page.Observe updates these two metrics at the end of each request.
@@ -145,8 +144,6 @@ var catalogue = []topic{
 			"Bytes of the log. With logs on disk, only the newest entries are in memory."},
 		{counter, "cloakroom_shard_compactions_total", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Compactions }),
 			"Snapshots taken to shorten the log."},
-		{untyped, "cloakroom_shard_snapshots_total", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Compactions }),
-			"The older name of cloakroom_shard_compactions_total."},
 		{counter, "cloakroom_snapshots_opened_total", one(func(s *Sample) uint64 { return s.SnapshotsOpened }),
 			"Encrypted snapshots that this node has opened and verified."},
 		{counter, "cloakroom_hashed_bytes_total", one(func(s *Sample) uint64 { return s.HashedBytes }),
@@ -235,10 +232,6 @@ var catalogue = []topic{
 			"When a certificate expires, in Unix time. node: the node renews it 30 days before. api: the one in api.tls.cert, which you must replace."},
 		{gauge, "cloakroom_certificate_lifetime_seconds", by("certificate", func(s *Sample) map[string]int64 { return s.CertificateLifetimes }),
 			"How long a certificate is valid, from its start to its expiry."},
-		{gauge, "cloakroom_certificate_expires_seconds", one(func(s *Sample) int64 { return s.Certificate }),
-			"The older name for the expiry of the node's certificate, in Unix time. 0: it has none."},
-		{gauge, "cloakroom_api_certificate_expires_seconds", one(func(s *Sample) int64 { return s.APICertificate }),
-			"The older name for the expiry of api.tls.cert, in Unix time. 0: there is none."},
 	}},
 	{"Retention", []metric{
 		{gauge, "cloakroom_expiring_values", by("field", func(s *Sample) map[string]int { return s.Expiring }),

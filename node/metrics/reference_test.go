@@ -20,7 +20,7 @@ const introduction = "# Metrics\n\n" +
 	"`go test ./node/metrics -update` generates this page from `node/metrics/catalogue.go`.\n"
 
 func reference() string {
-	kinds := map[prometheus.ValueType]string{gauge: "gauge", counter: "counter", untyped: "untyped", requestSeconds.kind: "histogram"}
+	kinds := map[prometheus.ValueType]string{gauge: "gauge", counter: "counter", requestSeconds.kind: "histogram"}
 	var page strings.Builder
 	page.WriteString(introduction)
 	for _, part := range append([]topic{{"Requests", []metric{requestSeconds, requestsTotal}}, {"Speed of the disk", []metric{fsyncSeconds}}}, catalogue...) {

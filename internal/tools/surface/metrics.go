@@ -13,12 +13,11 @@ var (
 
 // Metrics lists the metrics on a page in the text format of Prometheus, each
 // with its type and the names of its labels. It leaves out the standard metrics of the
-// client library, which vary with Go and the kernel. Prometheus treats an untyped metric
-// like a gauge, and so does this list.
+// client library, which vary with Go and the kernel.
 func Metrics(page string) []string {
 	kinds := map[string]string{}
 	for _, found := range metricType.FindAllStringSubmatch(page, -1) {
-		kinds[found[1]] = strings.Replace(found[2], "untyped", "gauge", 1)
+		kinds[found[1]] = found[2]
 	}
 	lines := map[string]bool{}
 	for _, sample := range sampleLine.FindAllStringSubmatch(page, -1) {
