@@ -95,6 +95,6 @@ func (m *Monitor) setAsideLogs() []cluster.Warning {
 		Kind: healthcode.SetAside.String(),
 		Text: m.cfg.Name + " keeps old logs in " + dir + ", which may hold writes that a shard lacks",
 		Action: "before you accept a loss, which deletes them, get the missing people back: restore a new backup as a second cluster, " +
-			"run `cloakroom recover --from` there with a copy of that folder, and export them (docs/operate/recovery.md has the steps)",
+			"run `cloakroom recover --from` there with a copy of that folder, and export them (docs/operate/recovery-old-logs.md has the steps)",
 	}}
 }

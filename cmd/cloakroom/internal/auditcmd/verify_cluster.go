@@ -124,7 +124,7 @@ func adviceOnLoss(node string, inBackups bool) string {
 	}
 	return "the backups have entries of " + node + " that no node has, so return them instead of accepting a loss: " +
 		"run `cloakroom backup verify FOLDER --share-file SHARE --audit-out logs`, " +
-		`and put them back as "Keep the audit logs" in docs/operate/backups.md says; ` +
+		`and put them back as "Put audit files back" in docs/operate/backups-audit-logs.md says; ` +
 		"accept only a loss that remains after that"
 }
 

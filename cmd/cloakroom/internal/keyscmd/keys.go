@@ -88,7 +88,7 @@ func warnOfRemovedDisks(ctx context.Context, env *cli.Env, server *client.Client
 	}
 	fmt.Fprintf(env.Err, "warning: the disks of removed nodes may hold writes that a shard has lost: %s. "+
 		"After the rotation, the cluster's keys no longer open their logs. "+
-		"To get those people back first, see \"Get people back from old logs\" in docs/operate/recovery.md.\n",
+		"To get those people back first, see docs/operate/recovery-old-logs.md.\n",
 		cli.Printable(strings.Join(s.RemovedDisks, ", ")))
 	return true, nil
 }
