@@ -122,7 +122,7 @@ func TestProposeDirectoryReportsARefusalInTheResultNotAsAnError(t *testing.T) {
 func TestBeforeStartShardWritesFailButTheDirectoryWorks(t *testing.T) {
 	r := open(t, nil)
 	cfg := r.local.Config
-	c, err := New(t.Context(), cfg)
+	c, err := openAndEnter(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +148,7 @@ func TestShardsThatCantStartLeaveNothingBehind(t *testing.T) {
 		}
 		return inner(id)
 	}
-	c, err := New(t.Context(), cfg)
+	c, err := openAndEnter(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +159,7 @@ func TestShardsThatCantStartLeaveNothingBehind(t *testing.T) {
 }
 
 func TestConfigReportsEveryFault(t *testing.T) {
-	_, err := New(t.Context(), Config{Shards: 65, LogBudget: 1, QueueBytes: 1, Network: &Network{}})
+	_, err := Open(Config{Shards: 65, LogBudget: 1, QueueBytes: 1, Network: &Network{}})
 	for _, want := range []string{"Node", "ClusterID", "Shards", "Clock", "Uptime", "Rand", "Machine", "SealBatch", "MapLog", "LogBudget", "QueueBytes"} {
 		if err == nil || !bytes.Contains([]byte(err.Error()), []byte(want)) {
 			t.Errorf("fault of %s is missing in: %v", want, err)

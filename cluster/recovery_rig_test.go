@@ -18,6 +18,7 @@ import (
 	"cloakroom/cluster/disk/disktest"
 	"cloakroom/cluster/internal/reconcile"
 	"cloakroom/cluster/replica"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/test/simnet"
 	"cloakroom/securemem"
 )
@@ -71,7 +72,7 @@ func newRecoveryCluster(t *testing.T, mode string) *recoveryCluster {
 	})
 	w.patience = time.Minute
 	w.order("n1", &directory.Command{SetSchema: &directory.SetSchema{Fields: []directory.Field{
-		{Name: "name", Type: directory.Text, Purposes: []string{"display"}, MaxBytes: 100}}}})
+		{Name: "name", Type: fieldtype.Text, Purposes: []string{"display"}, MaxBytes: 100}}}})
 	w.fill("n1", 10)
 	w.erase("n1", 1)
 	advance(2 * witnessTime)

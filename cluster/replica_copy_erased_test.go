@@ -8,6 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/fieldtype"
 )
 
 // All nodes die together, and lose their in-memory state. A subject that was erased before does not return when its old data is
@@ -20,7 +21,7 @@ func TestTheErasedStayErasedWhenAShardBeginsAnew(t *testing.T) {
 		f.settle(h)
 		n1 := h.node("n1")
 		h.order("n1", &directory.Command{SetSchema: &directory.SetSchema{Fields: []directory.Field{
-			{Name: "name", Type: directory.Text, Purposes: []string{"display"}, MaxBytes: 100}}}})
+			{Name: "name", Type: fieldtype.Text, Purposes: []string{"display"}, MaxBytes: 100}}}})
 		var recording sync.WaitGroup // together they take few commits
 		for serial := range uint64(people) {
 			e := directory.Erasure{Subject: subject(serial+1, "").Subject, Generation: 1, Index: 7 + serial}

@@ -186,9 +186,9 @@ func open(t testing.TB, change func(*Config, *rig)) *rig {
 	if change != nil {
 		change(&cfg, r)
 	}
-	c, err := New(t.Context(), cfg)
+	c, err := openAndEnter(t.Context(), cfg)
 	if err != nil {
-		t.Fatalf("New: %v", err)
+		t.Fatalf("open the cluster: %v", err)
 	}
 	r.Cluster = c
 	t.Cleanup(func() { c.Close() })
@@ -257,4 +257,17 @@ func (r *rig) awaitWaiting(t *testing.T, n int) {
 			t.Fatalf("%d proposals wait, want %d", r.waiting(), n)
 		}
 	}
+}
+
+// openAndEnter returns a cluster whose directory runs, and whose shards have not started.
+func openAndEnter(ctx context.Context, cfg Config) (*Cluster, error) {
+	c, err := Open(cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Enter(ctx); err != nil {
+		c.shutdown(true)
+		return nil, err
+	}
+	return c, nil
 }

@@ -12,7 +12,6 @@ import (
 	"cloakroom"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/test/jwttest"
-	"cloakroom/node/operator"
 )
 
 // keepApproval has an action approved, and does not perform it.
@@ -52,7 +51,7 @@ func TestApprovalsOfOneServiceEndWithItsChangeAndThoseOfAnotherStay(t *testing.T
 		runBubble(t, fmt.Sprint("asked at level ", level), func(t *testing.T) {
 			h := newCluster(t, options{disk: "continuous", custodians: true, level: new(level)})
 			for _, name := range []string{"web", "job"} {
-				h.createWithApprovals(2, operator.Grant{Name: name, Actions: []string{"resolve"}, Fields: []string{"display_name"}})
+				h.createWithApprovals(2, sysapi.Grant{Name: name, Actions: []string{"resolve"}, Fields: []string{"display_name"}})
 			}
 			widen := h.updateGrant("web", sysapi.GrantChange{AllFields: true})
 			unlimit := func() error {
@@ -76,7 +75,7 @@ func TestRepeatingARotationWithoutOverlapEndsTheOldToken(t *testing.T) {
 	for _, level := range []int{9, 10} {
 		runBubble(t, fmt.Sprint("level ", level), func(t *testing.T) {
 			h := newCluster(t, options{disk: "continuous", custodians: true, level: new(level)})
-			stolen := h.createWithApprovals(2, operator.Grant{Name: "web", Actions: []string{"schema-read", "resolve"}, AllFields: true})
+			stolen := h.createWithApprovals(2, sysapi.Grant{Name: "web", Actions: []string{"schema-read", "resolve"}, AllFields: true})
 			h.withApproval(h.rotateTo("web", "second"))
 			h.call("GET", "/v1/schema", "", stolen...).want(t, 200, "")
 			again := sysapi.Rotation{TokenHash: fmt.Sprintf("sha256:%x", sha256.Sum256([]byte("second"))), Overlap: "0"}
@@ -90,7 +89,7 @@ func TestRepeatingARotationWithoutOverlapEndsTheOldToken(t *testing.T) {
 func TestARotationKeepsTheWarningOfATokenThatOnePersonKnows(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators)
-		h.createWithApprovals(1, operator.Grant{Name: "web", Actions: []string{"deposit"}, AllFields: true})
+		h.createWithApprovals(1, sysapi.Grant{Name: "web", Actions: []string{"deposit"}, AllFields: true})
 		h.withApproval(func() error { return h.node.Operators().Confirm(t.Context(), "access-1", "web") })
 		h.withApproval(h.rotateTo("web", "honest"))
 		h.wantRequest(h.updateGrant("web", sysapi.GrantChange{Add: true, Actions: []string{"resolve"}}), "One person may know such a token")
@@ -103,7 +102,7 @@ func TestBindingsEndWithTheirPlatformAndItsApproverSeesTheRequests(t *testing.T)
 			h := newCluster(t, options{disk: "continuous", custodians: true, level: new(level)})
 			operators := h.node.Operators()
 			h.withApproval(h.setPlatform(platformWith("k8s", jwttest.NewKey("honest"))))
-			reader := operator.Grant{Name: "web", Actions: []string{"resolve"}, Fields: []string{"display_name"}}
+			reader := sysapi.Grant{Name: "web", Actions: []string{"resolve"}, Fields: []string{"display_name"}}
 			h.createWithApprovals(2, reader)
 			reader.Name, reader.Workload = "job", "k8s/job"
 			asked := must[sysapi.Asked](t)(operators.Ask(t.Context(), "access-2", reader))
@@ -153,7 +152,7 @@ func TestAnApprovalMovesALoginOnce(t *testing.T) {
 	for _, level := range []int{9, 10} {
 		runBubble(t, fmt.Sprint("level ", level), func(t *testing.T) {
 			h := newCluster(t, options{disk: "continuous", custodians: true, level: new(level)})
-			as := h.createWithApprovals(2, operator.Grant{Name: "officer", Actions: []string{"deposit", "erase", "rights"}, AllFields: true, AllIssuers: true})
+			as := h.createWithApprovals(2, sysapi.Grant{Name: "officer", Actions: []string{"deposit", "erase", "rights"}, AllFields: true, AllIssuers: true})
 			person := h.post("", 201, upsertBody("old", "", "Ada"), as...)
 			for _, login := range []string{"new", "old"} {
 				h.approveRefused(h.replace(person, login, as...).body)
@@ -174,7 +173,7 @@ func TestAnApprovalMovesALoginOnce(t *testing.T) {
 func TestAKeptApprovalEndsWhenAnotherHasMovedTheLogin(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newCluster(t, options{disk: "continuous", custodians: true})
-		as := h.createWithApprovals(2, operator.Grant{Name: "officer", Actions: []string{"deposit", "rights"}, AllFields: true, AllIssuers: true})
+		as := h.createWithApprovals(2, sysapi.Grant{Name: "officer", Actions: []string{"deposit", "rights"}, AllFields: true, AllIssuers: true})
 		person := h.post("", 201, upsertBody("old", "", "Ada"), as...)
 		other := h.post("", 201, upsertBody("bob", "", "Bob"), as...)
 		h.approveRefused(h.replace(person, "kept", as...).body)
@@ -201,7 +200,7 @@ func TestARevertShowsItsReachAndUndoesNothingAfterItsRequest(t *testing.T) {
 	for _, level := range []int{9, 10} {
 		runBubble(t, fmt.Sprint("level ", level), func(t *testing.T) {
 			b := &revertCluster{testCluster: newCluster(t, options{disk: "continuous", custodians: true, level: new(level), config: withAuditFile(t)})}
-			as := b.createWithApprovals(2, operator.Grant{Name: "script", Actions: []string{"deposit", "update", "erase"}, AllFields: true})
+			as := b.createWithApprovals(2, sysapi.Grant{Name: "script", Actions: []string{"deposit", "update", "erase"}, AllFields: true})
 			var people [3]deposited
 			for i := range people {
 				people[i] = b.deposit(withName("Ada"), as...)

@@ -13,7 +13,6 @@ import (
 	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/operator"
 )
 
 // withScript adds a caller of the domain shop with hourly budgets for changes and erasures.
@@ -147,7 +146,7 @@ func TestAnEraseBudgetHoldsOverNodesThatAreAskedAtOnce(t *testing.T) {
 func TestLooserWriteLimitsNeedASecondPerson(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h, limit := mustStart(t, withOperators), []string{"9/1h"}
-		h.createWithApprovals(2, operator.Grant{Name: "app", Actions: []string{"schedule-erase"}, EraseBudgets: limit, ChangeBudgets: limit})
+		h.createWithApprovals(2, sysapi.Grant{Name: "app", Actions: []string{"schedule-erase"}, EraseBudgets: limit, ChangeBudgets: limit})
 		h.wantRequest(h.updateGrant("app", sysapi.GrantChange{EraseDelay: "6d"}), "erase delay: 6d (was 7d)")
 		h.wantRequest(h.updateGrant("app", sysapi.GrantChange{EraseBudgets: []string{"9/1m"}}), "erase budgets: 9/1m (was 9/1h)")
 		h.wantRequest(h.updateGrant("app", sysapi.GrantChange{ChangeBudgets: []string{"none"}}), "change budgets: none (was 9/1h)")

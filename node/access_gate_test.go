@@ -8,11 +8,11 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
+	"cloakroom/internal/sysapi"
 	"cloakroom/internal/test/described"
 	"cloakroom/node"
 	"cloakroom/node/audit"
 	"cloakroom/node/internal/gate"
-	"cloakroom/node/operator"
 	"cloakroom/node/policy"
 )
 
@@ -151,7 +151,7 @@ func TestTheGateEnforcesDenialsAndBudgetsEvenIfAHandlerSkipsThem(t *testing.T) {
 func TestTheActionSearchNeedsLevelTwo(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "none", level: new(1)})
-		_, err := l.node.Operators().Ask(t.Context(), "access", operator.Grant{Name: "finder", Actions: []string{"search"}, AllFields: true})
+		_, err := l.node.Operators().Ask(t.Context(), "access", sysapi.Grant{Name: "finder", Actions: []string{"search"}, AllFields: true})
 		if !errors.Is(err, cloakroom.ErrSchema) || !strings.Contains(err.Error(), "the action search needs level 2") {
 			t.Errorf("at level 1: %v", err)
 		}

@@ -10,7 +10,6 @@ import (
 	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/operator"
 )
 
 func withShop(cfg *node.Config) { cfg.Domains = []string{"shop"} }
@@ -42,7 +41,7 @@ func TestEachRoleDoesItsJobAndNoOther(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators, withSearch, withShop)
 		for _, role := range actions.Roles() {
-			g := operator.Grant{Name: role.Name, AllFields: true, AllIssuers: role.AllIssuers}
+			g := sysapi.Grant{Name: role.Name, AllFields: true, AllIssuers: role.AllIssuers}
 			for _, a := range role.Actions {
 				g.Actions = append(g.Actions, string(a))
 			}
@@ -103,7 +102,7 @@ func TestAGrantUpdateKeepsTheTokenAndNeedsApprovalOnlyToWiden(t *testing.T) {
 func TestAnApprovalDoesNotCoverALaterGrantOrToken(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators, withSearch, withShop)
-		h.createWithApprovals(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, Fields: []string{"display_name"}})
+		h.createWithApprovals(1, sysapi.Grant{Name: "sign-up", Actions: []string{"deposit"}, Fields: []string{"display_name"}})
 		confirm := func() error { return h.node.Operators().Confirm(t.Context(), "access-1", "sign-up") }
 		widen := h.updateGrant("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"resolve"}})
 		if err := confirm(); !errors.Is(err, cloakroom.ErrApproval) {
@@ -146,7 +145,7 @@ func TestRefusalsAndWarningsNameWhatAGrantLacks(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators, withSearch, withShop)
 		id := h.deposit(ada).ID
-		as := h.createWithApprovals(2, operator.Grant{Name: "shop", Actions: []string{"resolve", "deposit", "erase", "search"}, Form: "masked",
+		as := h.createWithApprovals(2, sysapi.Grant{Name: "shop", Actions: []string{"resolve", "deposit", "erase", "search"}, Form: "masked",
 			Fields: []string{"display_name"}, Issuers: []string{issuer}})
 		for want, request := range map[string][3]string{
 			"the action read":                          {"GET", "/v1/subjects/" + id},
@@ -188,7 +187,7 @@ func (h *testNode) wantRequest(action func() error, says ...string) {
 func TestAnApproverLearnsWhatElseChangesAndWhoMayKnowTheToken(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators, withSearch, withShop)
-		h.createWithApprovals(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true})
+		h.createWithApprovals(1, sysapi.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true})
 		widen := h.updateGrant("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"delegate"}, Expires: "90d"})
 		h.wantRequest(widen, "can replace and change stored people", "90d after the command is repeated")
 		h.withApproval(widen)

@@ -19,7 +19,6 @@ import (
 	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/operator"
 )
 
 type exception struct {
@@ -224,7 +223,7 @@ func (p *clusterPair) start(t *testing.T, seed uint64) {
 		s.searchAll(contains("an"))
 		s.searchAll(hasEmail("nobody@example.org"))
 		if p.addsOnly {
-			s.createWithApprovals(1, operator.Grant{Name: "intake", Actions: []string{"deposit"}, AllFields: true, Domains: []string{"shop"}})
+			s.createWithApprovals(1, sysapi.Grant{Name: "intake", Actions: []string{"deposit"}, AllFields: true, Domains: []string{"shop"}})
 			p.callers = []string{"intake"}
 		}
 		for _, caller := range p.callers {

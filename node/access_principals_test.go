@@ -11,8 +11,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/operator"
 )
 
 // withOperators adds the first principals of a cluster that has several operators.
@@ -25,12 +25,12 @@ func withOperators(cfg *node.Config) {
 	}
 }
 
-func rendererGrant() operator.Grant {
-	return operator.Grant{Name: "renderer", Actions: []string{"resolve"}, Fields: []string{"display_name"}}
+func rendererGrant() sysapi.Grant {
+	return sysapi.Grant{Name: "renderer", Actions: []string{"resolve"}, Fields: []string{"display_name"}}
 }
 
 // withTokenHash returns the grant with the hash of token.
-func withTokenHash(g operator.Grant, token string) operator.Grant {
+func withTokenHash(g sysapi.Grant, token string) sysapi.Grant {
 	g.TokenHash = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(token)))
 	return g
 }
@@ -42,7 +42,7 @@ func TestNeitherRequesterNorApproverGetsTheToken(t *testing.T) {
 		h := mustStart(t, withOperators)
 		rights := h.node.Operators()
 		for _, action := range []string{"access", "custody", "audit", "operate", "read", "resolve", "schema-write"} {
-			grant := operator.Grant{Name: "new-" + action, Actions: []string{action}, AllFields: true}
+			grant := sysapi.Grant{Name: "new-" + action, Actions: []string{action}, AllFields: true}
 			asked, err := rights.Ask(t.Context(), "access-1", grant)
 			if !errors.Is(err, cloakroom.ErrSchema) || asked.Token != "" || !strings.Contains(err.Error(), "hash of its token is missing") {
 				t.Errorf("%s without a token of the new one's: %v", action, err)
@@ -57,7 +57,7 @@ func TestNeitherRequesterNorApproverGetsTheToken(t *testing.T) {
 				}
 			}
 		}
-		third := withTokenHash(operator.Grant{Name: "another", Actions: []string{"access"}}, "drawn-for-access")
+		third := withTokenHash(sysapi.Grant{Name: "another", Actions: []string{"access"}}, "drawn-for-access")
 		if _, err := rights.Ask(t.Context(), "access-1", third); !errors.Is(err, cloakroom.ErrConflict) {
 			t.Errorf("one token for two principals: %v", err)
 		}
@@ -120,7 +120,7 @@ func TestPrincipalIsRequestedAndApproved(t *testing.T) {
 		}
 		h.call("POST", "/v1/resolve", page, as...).want(t, 401, "unauthenticated")
 		all, err := rights.Principals(t.Context())
-		i := slices.IndexFunc(all, func(p operator.Principal) bool { return p.Name == "renderer" })
+		i := slices.IndexFunc(all, func(p sysapi.Principal) bool { return p.Name == "renderer" })
 		if err != nil || i < 0 || all[i].State != "revoked" {
 			t.Errorf("principals: %+v, %v", all, err)
 		}
@@ -134,7 +134,7 @@ func TestPrincipalIsRequestedAndApproved(t *testing.T) {
 func TestGrantWithoutApprovalAppliesAtOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators)
-		asked, err := h.node.Operators().Ask(t.Context(), "access-1", operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true, Expires: "24h"})
+		asked, err := h.node.Operators().Ask(t.Context(), "access-1", sysapi.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true, Expires: "24h"})
 		if err != nil || asked.Token == "" || asked.Hash != "" {
 			t.Fatalf("got %+v, %v", asked, err)
 		}
@@ -150,28 +150,28 @@ func TestGrantWithoutApprovalAppliesAtOnce(t *testing.T) {
 func TestInvalidGrantRequestsAreRefusedAndLeaveNothingPending(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators)
-		change := func(what func(*operator.Grant)) operator.Grant {
+		change := func(what func(*sysapi.Grant)) sysapi.Grant {
 			g := withTokenHash(rendererGrant(), "token")
 			what(&g)
 			return g
 		}
 		tests := map[string]struct {
-			want   operator.Grant
+			want   sysapi.Grant
 			kind   error
 			detail string
 		}{
-			"no action":        {operator.Grant{Name: "x"}, cloakroom.ErrSchema, "resolve"},
-			"unknown action":   {change(func(g *operator.Grant) { g.Actions = []string{"rule"} }), cloakroom.ErrSchema, "no action 'rule'"},
-			"not a name":       {change(func(g *operator.Grant) { g.Fields = []string{"Ada Lovelace"} }), cloakroom.ErrSchema, "no field of that name"},
-			"unknown field":    {change(func(g *operator.Grant) { g.Fields = []string{"shoe_size"} }), cloakroom.ErrSchema, "no field 'shoe_size'"},
-			"no field":         {change(func(g *operator.Grant) { g.Fields = nil }), cloakroom.ErrSchema, "no field is named"},
-			"unknown domain":   {change(func(g *operator.Grant) { g.Domains = []string{"moon"} }), cloakroom.ErrSchema, "no domain 'moon'"},
-			"unknown purpose":  {change(func(g *operator.Grant) { g.Purposes = []string{"fun"} }), cloakroom.ErrSchema, "purpose 'fun'"},
-			"unknown form":     {change(func(g *operator.Grant) { g.Form = "raw" }), cloakroom.ErrSchema, "plain or masked"},
-			"in the past":      {change(func(g *operator.Grant) { g.Expires = "2001-01-01T00:00:00Z" }), cloakroom.ErrSchema, "moment to come"},
-			"two duties":       {change(func(g *operator.Grant) { g.Actions = []string{"resolve", "operate"} }), cloakroom.ErrSchema, "never one principal's"},
-			"a malformed hash": {change(func(g *operator.Grant) { g.TokenHash = "token" }), cloakroom.ErrMalformed, "64 hex digits"},
-			"a taken name":     {change(func(g *operator.Grant) { g.Name = "operator" }), cloakroom.ErrConflict, "choose another"},
+			"no action":        {sysapi.Grant{Name: "x"}, cloakroom.ErrSchema, "resolve"},
+			"unknown action":   {change(func(g *sysapi.Grant) { g.Actions = []string{"rule"} }), cloakroom.ErrSchema, "no action 'rule'"},
+			"not a name":       {change(func(g *sysapi.Grant) { g.Fields = []string{"Ada Lovelace"} }), cloakroom.ErrSchema, "no field of that name"},
+			"unknown field":    {change(func(g *sysapi.Grant) { g.Fields = []string{"shoe_size"} }), cloakroom.ErrSchema, "no field 'shoe_size'"},
+			"no field":         {change(func(g *sysapi.Grant) { g.Fields = nil }), cloakroom.ErrSchema, "no field is named"},
+			"unknown domain":   {change(func(g *sysapi.Grant) { g.Domains = []string{"moon"} }), cloakroom.ErrSchema, "no domain 'moon'"},
+			"unknown purpose":  {change(func(g *sysapi.Grant) { g.Purposes = []string{"fun"} }), cloakroom.ErrSchema, "purpose 'fun'"},
+			"unknown form":     {change(func(g *sysapi.Grant) { g.Form = "raw" }), cloakroom.ErrSchema, "plain or masked"},
+			"in the past":      {change(func(g *sysapi.Grant) { g.Expires = "2001-01-01T00:00:00Z" }), cloakroom.ErrSchema, "moment to come"},
+			"two duties":       {change(func(g *sysapi.Grant) { g.Actions = []string{"resolve", "operate"} }), cloakroom.ErrSchema, "never one principal's"},
+			"a malformed hash": {change(func(g *sysapi.Grant) { g.TokenHash = "token" }), cloakroom.ErrMalformed, "64 hex digits"},
+			"a taken name":     {change(func(g *sysapi.Grant) { g.Name = "operator" }), cloakroom.ErrConflict, "choose another"},
 		}
 		for name, test := range tests {
 			_, err := h.node.Operators().Ask(t.Context(), "access-1", test.want)

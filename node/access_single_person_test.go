@@ -9,7 +9,6 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/operator"
 )
 
 // withApproval runs an action, which must need approval. It approves the action as access-2, and runs
@@ -37,7 +36,7 @@ func (h *testNode) approveNewest() {
 }
 
 // createWithApprovals creates a principal, which must take that many people, and returns its header.
-func (h *testNode) createWithApprovals(persons int, g operator.Grant) []string {
+func (h *testNode) createWithApprovals(persons int, g sysapi.Grant) []string {
 	h.t.Helper()
 	asked, err := h.node.Operators().Ask(h.t.Context(), "access-1", withTokenHash(g, "token-"+g.Name))
 	if err == nil && asked.Hash != "" {
@@ -71,7 +70,7 @@ func (h *testNode) accessStatus() sysapi.AccessStatus {
 func TestOnePersonCannotGiveAFieldAnotherPurpose(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators)
-		as := h.createWithApprovals(2, operator.Grant{Name: "pages", Actions: []string{"read"}, AllFields: true, Purposes: []string{"display"}})
+		as := h.createWithApprovals(2, sysapi.Grant{Name: "pages", Actions: []string{"read"}, AllFields: true, Purposes: []string{"display"}})
 		id := h.deposit(`{"fields":{"display_name":"Ada","national_id":"X-77"}}`).ID
 		shown := func() bool {
 			return strings.Contains(h.call("GET", "/v1/subjects/"+id, "", append(as, "Cloakroom-Purpose", "display")...).want(t, 200, "").body, "X-77")
@@ -99,7 +98,7 @@ func TestOnePersonCannotGiveAFieldAnotherPurpose(t *testing.T) {
 func TestADepositGrantWithoutASecondApproverCannotOverwritePeople(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators)
-		as := h.createWithApprovals(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true})
+		as := h.createWithApprovals(1, sysapi.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true})
 		const body, fresh = `{"fields":{"display_name":"Mallory"}}`, "/v1/subjects/7d1e6c52-3b0a-4f8e-9c47-5a2b1d0e8f63"
 		d := h.deposit(ada)
 		keyed := append([]string{"Idempotency-Key", newKey()}, as...)
@@ -121,10 +120,10 @@ func TestErasingAPersonNeedsAGrantForAllFields(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators)
 		path := "/v1/subjects/" + h.deposit(ada).ID
-		some := h.createWithApprovals(2, operator.Grant{Name: "mail", Actions: []string{"erase"}, Fields: []string{"email"}})
+		some := h.createWithApprovals(2, sysapi.Grant{Name: "mail", Actions: []string{"erase"}, Fields: []string{"email"}})
 		h.call("DELETE", path, "", some...).want(t, 403, "denied")
 		h.call("GET", path, "").want(t, 200, "")
-		h.call("DELETE", path, "", h.createWithApprovals(2, operator.Grant{Name: "office", Actions: []string{"erase"}})...).want(t, 200, "")
+		h.call("DELETE", path, "", h.createWithApprovals(2, sysapi.Grant{Name: "office", Actions: []string{"erase"}})...).want(t, 200, "")
 	})
 }
 
@@ -133,8 +132,8 @@ func TestEnablingStrictAccessBlocksWriteGrantsUntilTheyAreApproved(t *testing.T)
 		h := mustStart(t, withOperators)
 		operators := h.node.Operators()
 		h.withApproval(func() error { return operators.ChangeSetting(t.Context(), "operator", "access.strict", "false") })
-		sync := h.createWithApprovals(1, operator.Grant{Name: "sync", Actions: []string{"deposit", "update", "erase"}, AllFields: true, AllIssuers: true})
-		mail := h.createWithApprovals(1, operator.Grant{Name: "mail", Actions: []string{"erase"}, Fields: []string{"email"}})
+		sync := h.createWithApprovals(1, sysapi.Grant{Name: "sync", Actions: []string{"deposit", "update", "erase"}, AllFields: true, AllIssuers: true})
+		mail := h.createWithApprovals(1, sysapi.Grant{Name: "mail", Actions: []string{"erase"}, Fields: []string{"email"}})
 		works := func(want bool) {
 			t.Helper()
 			path := "/v1/subjects/" + h.deposit(ada).ID

@@ -21,7 +21,6 @@ import (
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node"
-	"cloakroom/node/operator"
 )
 
 // memoryCluster keeps its people only in memory. n1 loads them from disk.
@@ -179,16 +178,16 @@ func TestNewKeysLeaveAMemoryOnlyNodeABackupThatItCanLoad(t *testing.T) {
 		s.reconfigure("n1", func(cfg *node.Config) { cfg.Restart = func(order []byte) { stopped <- order } })
 		s.startSealed()
 		identity := must[*age.X25519Identity](t)(age.GenerateX25519Identity())
-		plan := func(from saved) (string, operator.RecoveryProgress) {
+		plan := func(from saved) (string, sysapi.RecoveryProgress) {
 			path := filepath.Join(t.TempDir(), "from.tar")
 			s.must(os.WriteFile(path, from.data, 0o600))
-			return s.planRecovery(operator.RecoveryOrder{From: path, NewKeys: &sysapi.Recipients{Custodians: []string{identity.Recipient().String()}}})
+			return s.planRecovery(sysapi.RecoveryOrder{From: path, NewKeys: &sysapi.Recipients{Custodians: []string{identity.Recipient().String()}}})
 		}
 		if _, p := plan(s.disk.backups[0]); !strings.Contains(p.Error, "is newer than") {
 			t.Fatalf("new keys from an older backup: got %+v", p)
 		}
 		ticket, p := plan(s.disk.backups[1])
-		must[operator.RecoveryProgress](t)(s.node.Operators().FollowRecovery(ticket, true))
+		must[sysapi.RecoveryProgress](t)(s.node.Operators().FollowRecovery(ticket, true))
 		<-stopped
 		at := slices.IndexFunc(p.Plan.NewKeys.Files, func(f sysapi.Delivery) bool { return f.Name == "custodian-1.share.age" })
 		share := must[[]byte](t)(io.ReadAll(must[io.Reader](t)(age.Decrypt(bytes.NewReader(p.Plan.NewKeys.Files[at].Data), identity))))

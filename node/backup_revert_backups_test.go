@@ -10,7 +10,6 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/operator"
 )
 
 // sendAll makes the next reverts send these backups, for the list as it is now.
@@ -163,7 +162,7 @@ func TestBackupsThatArriveAfterTheRequestNeedNoFurtherApproval(t *testing.T) {
 	for asked := 1; asked <= 2; asked++ {
 		runBubble(t, fmt.Sprint(asked, " backups at the request"), func(t *testing.T) {
 			b := &revertCluster{testCluster: newCluster(t, options{disk: "continuous", custodians: true, config: withAuditFile(t)})}
-			as := b.createWithApprovals(2, operator.Grant{Name: "script", Actions: []string{"deposit", "update"}, AllFields: true})
+			as := b.createWithApprovals(2, sysapi.Grant{Name: "script", Actions: []string{"deposit", "update"}, AllFields: true})
 			d := b.deposit(withName("Ada"), as...)
 			var backups []saved
 			save := func() { b.save(); backups = append(backups, b.backup) }

@@ -20,7 +20,6 @@ import (
 	"cloakroom/internal/backup"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/operator"
 )
 
 var writeGoldenBackup = flag.Bool("backup.golden", false, "write the golden file of the current format of backups")
@@ -109,18 +108,18 @@ func (l *testCluster) restore(backups ...saved) *testCluster {
 
 // accept gives the shares that accept a restore.
 func (l *testCluster) accept() *testCluster {
-	var given operator.RecoveryShares
+	var given sysapi.RecoveryShares
 	for k := 0; given.Ticket == ""; k++ {
 		var err error
-		given, err = l.node.Operators().OrderRecovery(l.t.Context(), operator.RecoveryOrder{AcceptUnknownErasures: true}, l.share(k))
+		given, err = l.node.Operators().OrderRecovery(l.t.Context(), sysapi.RecoveryOrder{AcceptUnknownErasures: true}, l.share(k))
 		l.must(err)
 	}
 	await(l.t, "the restore is accepted", func() bool {
 		p, err := l.node.Operators().FollowRecovery(given.Ticket, false)
-		if l.must(err); p.State == operator.Failed {
+		if l.must(err); p.State == sysapi.Failed {
 			l.t.Fatal(p.Error)
 		}
-		return p.State == operator.Recovered
+		return p.State == sysapi.Recovered
 	})
 	return l
 }
@@ -304,7 +303,7 @@ func TestAShardIsRecoveredFromABackupFile(t *testing.T) {
 		if l.must(err); !strings.Contains(l.recover(foreign).Error, "is of the cluster") {
 			t.Error("the backup of another cluster was not refused")
 		}
-		if p := l.recover(file); p.State != operator.Recovered {
+		if p := l.recover(file); p.State != sysapi.Recovered {
 			t.Fatalf("got %+v", p)
 		}
 		l.wantServed(true, kept, "")

@@ -11,7 +11,6 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/operator"
 )
 
 func TestBrowserGrantsThatHaveEndedStayEnded(t *testing.T) {
@@ -47,7 +46,7 @@ func TestBrowserGrantsThatHaveEndedStayEnded(t *testing.T) {
 		}
 		rotate := func(token string) {
 			do(func() error {
-				_, err := operators.Rotate(t.Context(), "access-1", name, sysapi.Rotation{TokenHash: withTokenHash(operator.Grant{}, token).TokenHash, Overlap: "0"})
+				_, err := operators.Rotate(t.Context(), "access-1", name, sysapi.Rotation{TokenHash: withTokenHash(sysapi.Grant{}, token).TokenHash, Overlap: "0"})
 				return err
 			})
 		}
@@ -57,7 +56,7 @@ func TestBrowserGrantsThatHaveEndedStayEnded(t *testing.T) {
 		}
 		create := func(called string) {
 			name = called
-			h.createWithApprovals(2, operator.Grant{Name: name, Actions: []string{"resolve", "delegate"}, Fields: []string{"display_name", "email"}, Purposes: []string{"display"}})
+			h.createWithApprovals(2, sysapi.Grant{Name: name, Actions: []string{"resolve", "delegate"}, Fields: []string{"display_name", "email"}, Purposes: []string{"display"}})
 		}
 		for _, way := range []struct {
 			name       string

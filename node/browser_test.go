@@ -13,7 +13,6 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/operator"
 )
 
 const shopOrigin = "https://shop.example"
@@ -64,7 +63,7 @@ func TestBrowserGrantResolvesAsItsIssuerAtEveryNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		nodes := mustStartCluster(t, 3, func(cfg *node.Config) { cfg.Shards, cfg.Domains = 2, []string{"shop"}; withOperators(cfg) })
 		h := nodes[0]
-		as := h.createWithApprovals(2, operator.Grant{Name: "pages", Actions: []string{"resolve", "delegate"}, AllFields: true, Budgets: []string{"5/1h"}, Purposes: []string{"display"}})
+		as := h.createWithApprovals(2, sysapi.Grant{Name: "pages", Actions: []string{"resolve", "delegate"}, AllFields: true, Budgets: []string{"5/1h"}, Purposes: []string{"display"}})
 		as = append(as, "Cloakroom-Purpose", "display", "Cloakroom-Actor", strings.Repeat("ü", 128), "Cloakroom-Consistency", "linearizable")
 		ids := h.depositAll([]string{ada, ada, ada, `{"domain":"shop",` + ada[1:]})
 		g := h.mint(toRead(append(ids, ids[0])...), as...)

@@ -11,28 +11,28 @@ import (
 	"testing"
 
 	"cloakroom"
-	"cloakroom/node/operator"
+	"cloakroom/internal/sysapi"
 )
 
 func (l *testCluster) loseShards() error { return os.RemoveAll(filepath.Join(l.cfg.Folder, "shards")) }
 
 // submitShare submits one share for a recovery from a backup.
-func (l *testCluster) submitShare(share int, from string, gone ...string) operator.RecoveryShares {
+func (l *testCluster) submitShare(share int, from string, gone ...string) sysapi.RecoveryShares {
 	l.t.Helper()
-	given, err := l.node.Operators().OrderRecovery(l.t.Context(), operator.RecoveryOrder{From: from, Gone: gone}, l.share(share))
+	given, err := l.node.Operators().OrderRecovery(l.t.Context(), sysapi.RecoveryOrder{From: from, Gone: gone}, l.share(share))
 	l.must(err)
 	return given
 }
 
 // recover runs a recovery to completion.
-func (l *testCluster) recover(from string, gone ...string) (p operator.RecoveryProgress) {
+func (l *testCluster) recover(from string, gone ...string) (p sysapi.RecoveryProgress) {
 	l.submitShare(0, from, gone...)
 	ticket := l.submitShare(1, from, gone...).Ticket
 	await(l.t, "the recovery ends", func() bool {
 		var err error
 		p, err = l.node.Operators().FollowRecovery(ticket, true)
 		l.must(err)
-		return p.State == operator.Recovered || p.State == operator.Failed
+		return p.State == sysapi.Recovered || p.State == sysapi.Failed
 	})
 	return p
 }
@@ -105,7 +105,7 @@ func TestRestoreFromAnOlderBackupKeepsLaterErasuresInEffect(t *testing.T) {
 				t.Errorf("got %+v, want %q", p, want)
 			}
 		}
-		if p := l.recover(backup); p.State != operator.Recovered {
+		if p := l.recover(backup); p.State != sysapi.Recovered {
 			t.Fatalf("got %+v", p)
 		}
 		if body := l.callByID("GET", kept, "").want(t, 200, "").body; strings.Contains(body, "email") || !strings.Contains(body, "display_name") {
@@ -128,7 +128,7 @@ func TestRecoveryNeedsEnoughSharesForOneRequest(t *testing.T) {
 			t.Errorf("one share: %+v", given)
 		}
 		for from, share := range map[string][]byte{"/a": l.share(0), "/b": []byte("cloakroom-share-1.none")} {
-			if _, err := l.node.Operators().OrderRecovery(t.Context(), operator.RecoveryOrder{From: from}, share); !errors.Is(err, cloakroom.ErrShare) {
+			if _, err := l.node.Operators().OrderRecovery(t.Context(), sysapi.RecoveryOrder{From: from}, share); !errors.Is(err, cloakroom.ErrShare) {
 				t.Errorf("the same share again, or none: %v", err)
 			}
 		}

@@ -22,18 +22,17 @@ import (
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 	"cloakroom/node/folder"
-	"cloakroom/node/operator"
 	"cloakroom/node/record"
 	"cloakroom/securemem/keyring"
 )
 
 // planNewKeys gives the old shares for new keys, and returns the ticket and the outcome of the planning.
-func (l *testCluster) planNewKeys(to *sysapi.Recipients) (ticket string, p operator.RecoveryProgress) {
+func (l *testCluster) planNewKeys(to *sysapi.Recipients) (ticket string, p sysapi.RecoveryProgress) {
 	l.t.Helper()
-	return l.planRecovery(operator.RecoveryOrder{NewKeys: to})
+	return l.planRecovery(sysapi.RecoveryOrder{NewKeys: to})
 }
 
-func (l *testCluster) planRecovery(order operator.RecoveryOrder) (ticket string, p operator.RecoveryProgress) {
+func (l *testCluster) planRecovery(order sysapi.RecoveryOrder) (ticket string, p sysapi.RecoveryProgress) {
 	l.t.Helper()
 	for k := range 2 {
 		given, err := l.node.Operators().OrderRecovery(l.t.Context(), order, l.share(k))
@@ -42,7 +41,7 @@ func (l *testCluster) planRecovery(order operator.RecoveryOrder) (ticket string,
 	}
 	await(l.t, "the plan is made", func() bool {
 		p, _ = l.node.Operators().FollowRecovery(ticket, false)
-		return p.State != operator.Planning
+		return p.State != sysapi.Planning
 	})
 	return ticket, p
 }
@@ -67,13 +66,13 @@ func (l *testCluster) replaceKeys(stopped <-chan []byte) (secrets map[string][]b
 	identity, err := age.GenerateX25519Identity()
 	l.must(err)
 	to := &sysapi.Recipients{Custodians: []string{identity.Recipient().String()}}
-	if _, err := l.node.Operators().OrderRecovery(t.Context(), operator.RecoveryOrder{NewKeys: to}, l.share(0)); !errors.Is(err, cloakroom.ErrState) {
+	if _, err := l.node.Operators().OrderRecovery(t.Context(), sysapi.RecoveryOrder{NewKeys: to}, l.share(0)); !errors.Is(err, cloakroom.ErrState) {
 		t.Errorf("new keys for a node that serves: %v", err)
 	}
 	l.kill("n1")
 	l.startSealed()
 	for _, wrong := range []sysapi.Recipients{{}, {Custodians: []string{"age1"}}, {Custodians: to.Custodians, Threshold: 2}, {Custodians: to.Custodians, Auditor: "x"}} {
-		if _, err := l.node.Operators().OrderRecovery(t.Context(), operator.RecoveryOrder{NewKeys: &wrong}, l.share(0)); !errors.Is(err, cloakroom.ErrMalformed) {
+		if _, err := l.node.Operators().OrderRecovery(t.Context(), sysapi.RecoveryOrder{NewKeys: &wrong}, l.share(0)); !errors.Is(err, cloakroom.ErrMalformed) {
 			t.Errorf("%+v: %v", wrong, err)
 		}
 	}
@@ -82,7 +81,7 @@ func (l *testCluster) replaceKeys(stopped <-chan []byte) (secrets map[string][]b
 	l.kill("n1")
 	l.startSealed()
 	ticket, p := l.planNewKeys(to)
-	if p.State != operator.Planned || l.node.Stage() != node.Sealed {
+	if p.State != sysapi.Planned || l.node.Stage() != node.Sealed {
 		t.Fatalf("got %+v, and the node is %s", p, l.node.Stage())
 	}
 	secrets = map[string][]byte{}
@@ -92,7 +91,7 @@ func (l *testCluster) replaceKeys(stopped <-chan []byte) (secrets map[string][]b
 		secrets[f.Name], err = io.ReadAll(stream)
 		l.must(err)
 	}
-	if p, err := l.node.Operators().FollowRecovery(ticket, true); err != nil || p.State != operator.Recovered {
+	if p, err := l.node.Operators().FollowRecovery(ticket, true); err != nil || p.State != sysapi.Recovered {
 		t.Fatalf("got %+v, %v", p, err)
 	}
 	<-stopped
@@ -266,7 +265,7 @@ func TestReplacingKeysIsRefusedUntilSetAsideShardLogsAreMovedAway(t *testing.T) 
 			t.Errorf("got %+v, want a refusal that names the logs", p)
 		}
 		l.must(os.Rename(aside, filepath.Join(t.TempDir(), "aside")))
-		if _, p := l.planNewKeys(to); p.State != operator.Planned {
+		if _, p := l.planNewKeys(to); p.State != sysapi.Planned {
 			t.Errorf("after the move: %+v", p)
 		}
 	})
@@ -283,7 +282,7 @@ func TestReplacingKeysUnderDualControlEncryptsEachSecretToItsHolderOnly(t *testi
 			t.Errorf("without recipients for the roles: %+v", p)
 		}
 		_, p := l.planNewKeys(&sysapi.Recipients{Custodians: keys[:2], Operator: keys[2], Access: keys[3:5], Auditor: keys[5]})
-		if p.State != operator.Planned {
+		if p.State != sysapi.Planned {
 			t.Fatalf("got %+v", p)
 		}
 		holders, opened := []string{"custodian-1", "custodian-2", "operator", "access-1", "access-2", "auditor"}, 0
@@ -306,7 +305,7 @@ func TestReplacingKeysUnderDualControlEncryptsEachSecretToItsHolderOnly(t *testi
 
 func TestAcceptingARestoreNeedsARestoreAndAValidShareAndIsRepeatable(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		l, order := newCluster(t, options{disk: "continuous"}), operator.RecoveryOrder{AcceptUnknownErasures: true}
+		l, order := newCluster(t, options{disk: "continuous"}), sysapi.RecoveryOrder{AcceptUnknownErasures: true}
 		_, err := l.node.Operators().OrderRecovery(t.Context(), order, l.share(0))
 		wantRefusal(t, "without a restore", err, cloakroom.ErrState, "not restored")
 		r := l.restore(takeBackup(t, l.node, full)).accept()

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/node/operator"
+	"cloakroom/internal/sysapi"
 )
 
 // loseTwoHolders returns a cluster whose shard has stopped, because two of its three nodes are dead and removed.
@@ -26,10 +26,10 @@ func loseTwoHolders(t *testing.T, wall *clock) (s *testCluster, removed []string
 	return s, removed
 }
 
-func (s *testCluster) mustRecover() operator.RecoveryProgress {
+func (s *testCluster) mustRecover() sysapi.RecoveryProgress {
 	s.t.Helper()
 	p := s.recover("")
-	if p.State != operator.Recovered {
+	if p.State != sysapi.Recovered {
 		s.t.Fatalf("got %+v", p)
 	}
 	return p

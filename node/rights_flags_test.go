@@ -15,8 +15,8 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/operator"
 )
 
 // callSubject makes a call about a person, and repeats it after a stall.
@@ -253,7 +253,7 @@ func TestFlagsOutliveALostShardAndAnOlderBackup(t *testing.T) {
 		}
 		receipt := l.callSubject("DELETE", erased, "?block_source=true", "").want(t, 200, "").body
 		l.powerCut("n1", l.loseShards)
-		if p := l.recover(backup); p.State != operator.Recovered {
+		if p := l.recover(backup); p.State != sysapi.Recovered {
 			t.Fatalf("got %+v", p)
 		}
 		l.callSubject("DELETE", lost, "", "").want(t, 409, "held")

@@ -16,7 +16,6 @@ import (
 	"cloakroom/internal/dates"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/operator"
 )
 
 const takeBackPath = "/cancel?take_back=true"
@@ -200,7 +199,7 @@ func TestAFormerHolderOfAnAddressIsNamedOnlyToPermittedCallersInItsDomain(t *tes
 func TestTakeBackNeedsAnApprovalAndLevel5(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newCluster(t, options{disk: "continuous", custodians: true, level: new(4)})
-		as := h.createWithApprovals(2, operator.Grant{Name: "officer", Actions: []string{"deposit", "erase", "rights"}, AllFields: true, AllIssuers: true})
+		as := h.createWithApprovals(2, sysapi.Grant{Name: "officer", Actions: []string{"deposit", "erase", "rights"}, AllFields: true, AllIssuers: true})
 		comeBack := func(who string) (first, second deposited) {
 			first = h.post("", 201, upsertBody(who, "", "Ada"), as...)
 			h.scheduleErasure(first, as...)

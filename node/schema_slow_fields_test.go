@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 	"cloakroom/node/api"
-	"cloakroom/node/operator"
 )
 
 const (
@@ -385,7 +385,7 @@ func TestProtectedFieldsNeedLevel2AndSurviveACrashAndARecovery(t *testing.T) {
 		l.callByID("DELETE", erased, "").want(t, 200, "")
 
 		l.powerCut("n1", l.loseShards)
-		if p := l.recover(backup); p.State != operator.Recovered {
+		if p := l.recover(backup); p.State != sysapi.Recovered {
 			t.Fatalf("got %+v", p)
 		}
 		await(t, "the shard answers", func() bool { return l.callByID("GET", kept, "").status == 200 })

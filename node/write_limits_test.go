@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/operator"
 )
 
 // These tests take the figures in docs/reference/limits.md literally.
@@ -229,7 +229,7 @@ func TestAClusterWorksWith1024DomainsAndRefusesMore(t *testing.T) {
 func TestGrantsAreAcceptedAtTheirLimitsAndRefusedAbove(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, withOperators)
-		ask := func(g operator.Grant) error {
+		ask := func(g sysapi.Grant) error {
 			g.Actions = []string{"deposit", "schedule-erase"}
 			g.AllFields = true
 			_, err := h.node.Operators().Ask(t.Context(), "access-1", withTokenHash(g, "token-"+g.Name))
@@ -237,12 +237,12 @@ func TestGrantsAreAcceptedAtTheirLimitsAndRefusedAbove(t *testing.T) {
 		}
 		for _, test := range []struct {
 			most  int
-			grant func(n int) operator.Grant
+			grant func(n int) sysapi.Grant
 		}{
-			{64, func(n int) operator.Grant { return operator.Grant{Name: letters(n)} }},
-			{64, func(n int) operator.Grant { return operator.Grant{Name: "issuers", Issuers: numbered("%0255d", n)} }},
-			{255, func(n int) operator.Grant { return operator.Grant{Name: "issuer", Issuers: []string{letters(n)}} }},
-			{365, func(n int) operator.Grant { return operator.Grant{Name: "delay", EraseDelay: fmt.Sprint(n, "d")} }},
+			{64, func(n int) sysapi.Grant { return sysapi.Grant{Name: letters(n)} }},
+			{64, func(n int) sysapi.Grant { return sysapi.Grant{Name: "issuers", Issuers: numbered("%0255d", n)} }},
+			{255, func(n int) sysapi.Grant { return sysapi.Grant{Name: "issuer", Issuers: []string{letters(n)}} }},
+			{365, func(n int) sysapi.Grant { return sysapi.Grant{Name: "delay", EraseDelay: fmt.Sprint(n, "d")} }},
 		} {
 			err := ask(test.grant(test.most + 1))
 			if err == nil || !strings.Contains(err.Error(), fmt.Sprint(test.most)) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/node"
 )
 
@@ -24,7 +25,7 @@ func TestAPutKeepsOnlyTheGatewaysField(t *testing.T) {
 		t.Run(fmt.Sprint(c.name, c.purposes), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				h := mustStart(t, func(cfg *node.Config) {
-					cfg.Schema = append(cfg.Schema, directory.Field{Name: c.name, Type: directory.Text, Purposes: c.purposes})
+					cfg.Schema = append(cfg.Schema, directory.Field{Name: c.name, Type: fieldtype.Text, Purposes: c.purposes})
 				})
 				login := `{"issuer":"` + issuer + `","subject":"s",`
 				field := `"fields":{"` + c.name + `":"stored"}}`

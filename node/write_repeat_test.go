@@ -10,7 +10,6 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/operator"
 )
 
 // withWritingReception lets reception write, and read that many people.
@@ -174,7 +173,7 @@ func TestARepeatConfirmsNoErasedValueAfterARestore(t *testing.T) {
 		l.powerCut("n1", func() error { return os.CopyFS(backup, os.DirFS(l.cfg.Folder)) })
 		l.callSubject("DELETE", d, "/fields?fields=birth_date", "").want(t, 200, "")
 		l.powerCut("n1", l.loseShards)
-		if p := l.recover(backup); p.State != operator.Recovered {
+		if p := l.recover(backup); p.State != sysapi.Recovered {
 			t.Fatalf("got %+v", p)
 		}
 		for day := 1; day <= 2; day++ {

@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/node"
 )
 
@@ -16,7 +17,7 @@ func TestNoWriteExceedsTheSubjectSizeLimit(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {
 			cfg.Schema, cfg.Domains = nil, []string{"shop"}
 			for _, name := range []string{"a", "b", "c"} {
-				cfg.Schema = append(cfg.Schema, directory.Field{Name: name, Type: directory.Text, Purposes: []string{"display"}, MaxBytes: most})
+				cfg.Schema = append(cfg.Schema, directory.Field{Name: name, Type: fieldtype.Text, Purposes: []string{"display"}, MaxBytes: most})
 			}
 			cfg.Principals = append(cfg.Principals, node.Principal{Name: "only-b", Token: []byte("token-b"), Grant: directory.Grant{
 				Actions: []directory.Action{directory.Deposit}, Fields: []cloakroom.FieldNumber{cloakroom.FirstField + 1},

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/node/operator"
+	"cloakroom/internal/sysapi"
 )
 
 func (h *testNode) replace(d deposited, subject string, headers ...string) response {
@@ -73,7 +73,7 @@ func TestReplacingASourceGivesTheNewLoginThePersonsPseudonyms(t *testing.T) {
 func TestReplacingASourceTakesAnApproval(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := newCluster(t, options{disk: "continuous", custodians: true})
-		as := h.createWithApprovals(2, operator.Grant{Name: "officer", Actions: []string{"deposit", "rights"}, AllFields: true, AllIssuers: true})
+		as := h.createWithApprovals(2, sysapi.Grant{Name: "officer", Actions: []string{"deposit", "rights"}, AllFields: true, AllIssuers: true})
 		person := h.post("", 201, upsertBody("old", "", "Ada"), as...)
 		refusal := h.replace(person, "new", as...).want(t, 409, "approval-needed")
 		h.post("/lookup", 200, sourceMember(issuer, "old"), as...)

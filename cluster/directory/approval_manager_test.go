@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/fieldtype"
 )
 
 // A dishonest manager, access-1, plays against the directory. He also has the tokens of the operator and of the schema's
@@ -85,7 +86,7 @@ const (
 func emptyGame(t *testing.T, level uint32, seed uint64) *game {
 	g := &game{feeder: foundedAt(t, level), random: rand.New(rand.NewPCG(seed, 0)), now: asked, gains: map[string]int{},
 		tokens: map[string][]Digest{}, grants: map[string][]Grant{}, shown: map[Digest]map[read]bool{}, consented: map[Digest]int64{}}
-	g.want(Done, schema(0, Field{Name: "name", Type: Text, Purposes: []string{"display"}}, Field{Name: "email", Type: Text, Purposes: []string{"display"}}))
+	g.want(Done, schema(0, Field{Name: "name", Type: fieldtype.Text, Purposes: []string{"display"}}, Field{Name: "email", Type: fieldtype.Text, Purposes: []string{"display"}}))
 	staff := map[string]Action{"access-1": Access, "access-2": Access, "operator": Operate, "dev": SchemaWrite}
 	for _, name := range slices.Sorted(maps.Keys(staff)) {
 		g.want(Done, &Command{PutPrincipal: &Principal{Name: name, Credential: credentialOf(name), Grant: Grant{Actions: []Action{staff[name]}, Form: FormMasked}}})

@@ -69,13 +69,6 @@ func hasNoRoom(stores []BackupStore, withMaxAge bool) bool {
 	return len(slices.DeleteFunc(slices.Clone(stores), func(s BackupStore) bool { return s.MaxAgeSec > 0 != withMaxAge })) >= maxBackupStores
 }
 
-// InBackups is [View.InBackupsAt] the time of the erasure.
-//
-// Deprecated: it misses a job that has stopped since. Use [View.InBackupsAt].
-func (v *View) InBackups(e *Erasure) (held bool, until time.Time) {
-	return v.InBackupsAt(e, time.UnixMilli(e.At))
-}
-
 // InBackupsAt reports whether a [BackupStore] has a backup from before an erasure. until is the time by which the
 // maximum age should have deleted those backups. It is zero if there is no such time, or if a job has stopped by now.
 func (v *View) InBackupsAt(e *Erasure, now time.Time) (held bool, until time.Time) {

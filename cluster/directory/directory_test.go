@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/fieldtype"
 )
 
 func initCommand(shards int) *Command {
@@ -88,7 +89,7 @@ func schema(epoch uint32, fields ...Field) *Command {
 	return &Command{SetSchema: &SetSchema{ExpectedEpoch: epoch, Fields: fields}}
 }
 
-func text(name string) Field { return Field{Name: name, Type: Text} }
+func text(name string) Field { return Field{Name: name, Type: fieldtype.Text} }
 
 func numbers(s *Schema) string {
 	var out []string
@@ -158,16 +159,16 @@ func TestInvalidSchemaChangesAreRejected(t *testing.T) {
 		"long name":          {text(strings.Repeat("a", 65))},
 		"dash":               {text("a-b")},
 		"unknown type":       {{Name: "a", Type: "blob"}},
-		"too long a value":   {{Name: "a", Type: Text, MaxBytes: cloakroom.MaxSubjectBytes + 1}},
-		"negative length":    {{Name: "a", Type: Text, MaxBytes: -1}},
-		"negative retention": {{Name: "a", Type: Text, MaxRetention: -1}},
-		"reserved number":    {{Name: "a", Type: Text, Number: 1}},
-		"unknown number":     {{Name: "a", Type: Text, Number: 77}},
-		"new and retired":    {{Name: "a", Type: Text, Retired: true}},
-		"type changed":       {{Name: "kept", Type: Email}},
-		"unretired":          {{Name: "old", Type: Text, Number: 3}},
-		"listed twice":       {text("kept"), {Name: "other", Type: Text, Number: 2}},
-		"malformed purpose":  {{Name: "a", Type: Text, Purposes: []string{"Big Deal"}}},
+		"too long a value":   {{Name: "a", Type: fieldtype.Text, MaxBytes: cloakroom.MaxSubjectBytes + 1}},
+		"negative length":    {{Name: "a", Type: fieldtype.Text, MaxBytes: -1}},
+		"negative retention": {{Name: "a", Type: fieldtype.Text, MaxRetention: -1}},
+		"reserved number":    {{Name: "a", Type: fieldtype.Text, Number: 1}},
+		"unknown number":     {{Name: "a", Type: fieldtype.Text, Number: 77}},
+		"new and retired":    {{Name: "a", Type: fieldtype.Text, Retired: true}},
+		"type changed":       {{Name: "kept", Type: fieldtype.Email}},
+		"unretired":          {{Name: "old", Type: fieldtype.Text, Number: 3}},
+		"listed twice":       {text("kept"), {Name: "other", Type: fieldtype.Text, Number: 2}},
+		"malformed purpose":  {{Name: "a", Type: fieldtype.Text, Purposes: []string{"Big Deal"}}},
 		"too many purposes":  {diskFull},
 		"too many fields":    many,
 	}
@@ -186,7 +187,7 @@ func TestInvalidSchemaChangesAreRejected(t *testing.T) {
 
 // A schema change that would strand stored values is refused, with a hint on how to proceed.
 func TestASchemaChangeThatWouldMakeStoredValuesUnusableIsRefused(t *testing.T) {
-	wide := Field{Name: "kept", Type: Text, MaxBytes: 2000, Purposes: []string{"mail", "login"}}
+	wide := Field{Name: "kept", Type: fieldtype.Text, MaxBytes: 2000, Purposes: []string{"mail", "login"}}
 	change := func(what func(*Field)) Field {
 		f := wide
 		what(&f)
@@ -201,18 +202,18 @@ func TestASchemaChangeThatWouldMakeStoredValuesUnusableIsRefused(t *testing.T) {
 		"a wider limit":     {[]Field{change(func(f *Field) { f.MaxBytes++ })}, ""},
 		"a narrower limit":  {[]Field{change(func(f *Field) { f.MaxBytes-- })}, "declare a new field"},
 		"narrower, retired": {[]Field{change(func(f *Field) { f.MaxBytes, f.Retired = 1, true })}, ""},
-		"another type":      {[]Field{change(func(f *Field) { f.Type = JSON })}, "declare a new field"},
-		"type, retired":     {[]Field{change(func(f *Field) { f.Type, f.Retired = JSON, true })}, "declare a new field"},
+		"another type":      {[]Field{change(func(f *Field) { f.Type = fieldtype.JSON })}, "declare a new field"},
+		"type, retired":     {[]Field{change(func(f *Field) { f.Type, f.Retired = fieldtype.JSON, true })}, "declare a new field"},
 		"fewer purposes":    {[]Field{change(func(f *Field) { f.Purposes = []string{"mail"} })}, ""},
 		"more purposes":     {[]Field{change(func(f *Field) { f.Purposes = []string{"mail", "ads"} })}, ""},
 		"other purposes":    {[]Field{change(func(f *Field) { f.Purposes = []string{"ads"} })}, "beside the old ones"},
 		"any purpose":       {[]Field{change(func(f *Field) { f.Purposes = nil })}, ""},
 		"a shorter stay":    {[]Field{change(func(f *Field) { f.MaxRetention = 1 })}, ""}, // may affect stored values too
 		"retired by name":   {nil, ""},
-		"a retired number":  {[]Field{wide, {Number: 3, Name: "anew", Type: Text}}, "without a number"},
-		"a retired name":    {[]Field{wide, {Name: "old", Type: Date}}, ""},
-		"a name taken over": {[]Field{{Number: 2, Name: "was_kept", Type: Text}, {Name: "kept", Type: Text}}, "in a change before"},
-		"names exchanged":   {[]Field{{Number: 2, Name: "other", Type: Text}, {Number: 4, Name: "kept", Type: Text}}, ""},
+		"a retired number":  {[]Field{wide, {Number: 3, Name: "anew", Type: fieldtype.Text}}, "without a number"},
+		"a retired name":    {[]Field{wide, {Name: "old", Type: fieldtype.Date}}, ""},
+		"a name taken over": {[]Field{{Number: 2, Name: "was_kept", Type: fieldtype.Text}, {Name: "kept", Type: fieldtype.Text}}, "in a change before"},
+		"names exchanged":   {[]Field{{Number: 2, Name: "other", Type: fieldtype.Text}, {Number: 4, Name: "kept", Type: fieldtype.Text}}, ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -440,7 +441,7 @@ func preparing(identity, on string, n int) ReplicaInfo {
 
 // history is a sequence of valid and invalid commands that touches every part of the state.
 func history(l *feeder) {
-	l.do(schema(0, text("name"), Field{Name: "email", Type: Email, Purposes: []string{"mail", "login"}}))
+	l.do(schema(0, text("name"), Field{Name: "email", Type: fieldtype.Email, Purposes: []string{"mail", "login"}}))
 	l.do(&Command{PutPrincipal: principal("renderer", 1)})
 	l.do(&Command{PutPrincipal: principal("auth", 2)})
 	l.do(&Command{PutPrincipal: principal("bad name", 2)})

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/test/golden"
 )
 
@@ -25,7 +26,7 @@ func samples() map[string]*Command {
 	slots := make([]cloakroom.ShardID, 3) // too few, so it would be refused, but it can be encoded
 	return map[string]*Command{
 		"init":              initCommand(2),
-		"set-schema":        schema(3, Field{Name: "email", Type: Email, Purposes: []string{"mail"}, MaxBytes: 99, MaxRetention: 5}),
+		"set-schema":        schema(3, Field{Name: "email", Type: fieldtype.Email, Purposes: []string{"mail"}, MaxBytes: 99, MaxRetention: 5}),
 		"put-principal":     {PutPrincipal: p},
 		"revoke-principal":  {RevokePrincipal: &RevokePrincipal{Name: "renderer"}},
 		"request-principal": {RequestPrincipal: request("renderer", "access-1", Deposit, Resolve)},

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"cloakroom/internal/feature"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/test/golden"
 )
 
@@ -139,7 +140,7 @@ func TestACommandNeedsTheLevelOfItsNewestMember(t *testing.T) {
 	}{
 		{&Command{NextSealing: &NextSealing{}}, 0},
 		{schema(0, text("name")), 0},
-		{schema(0, text("name"), Field{Name: "note", Type: Text, Lines: true}), 1},
+		{schema(0, text("name"), Field{Name: "note", Type: fieldtype.Text, Lines: true}), 1},
 		{budgeted("reader", Resolve, DefaultBudgets()...), 1},
 		{&Command{SetFlags: &SetFlags{}}, 1},
 	} {

@@ -33,19 +33,21 @@ var carriers = map[string]func(v *View, value string) []*Command{
 		return []*Command{put, {Debit: &Debit{Principal: "writer", Holder: "h", Seq: 1, Want: Persons{1, 2}, For: 1000, Leader: "l", Kind: BudgetKind(value)}}}
 	},
 	"Cost.Algorithm": func(_ *View, value string) []*Command {
-		return declaring(Field{Type: Text, Protection: Slow, KDF: kdf.Cost{Algorithm: value, MemoryMiB: 16, Passes: 1}})
+		return declaring(Field{Type: fieldtype.Text, Protection: Slow, KDF: kdf.Cost{Algorithm: value, MemoryMiB: 16, Passes: 1}})
 	},
 	"Field.Compare": func(_ *View, value string) []*Command {
-		return declaring(Field{Type: Text, Compare: Comparison(value)})
+		return declaring(Field{Type: fieldtype.Text, Compare: Comparison(value)})
 	},
 	"Field.Protection": func(_ *View, value string) []*Command {
-		return declaring(Field{Type: Text, Protection: Protection(value)})
+		return declaring(Field{Type: fieldtype.Text, Protection: Protection(value)})
 	},
 	"Field.RetentionFrom": func(_ *View, value string) []*Command {
-		return declaring(Field{Type: Text, RetentionFrom: RetentionFrom(value)})
+		return declaring(Field{Type: fieldtype.Text, RetentionFrom: RetentionFrom(value)})
 	},
-	"Field.Search": func(_ *View, value string) []*Command { return declaring(Field{Type: Text, Search: SearchKind(value)}) },
-	"Field.Type":   func(_ *View, value string) []*Command { return declaring(Field{Type: FieldType(value)}) },
+	"Field.Search": func(_ *View, value string) []*Command {
+		return declaring(Field{Type: fieldtype.Text, Search: SearchKind(value)})
+	},
+	"Field.Type": func(_ *View, value string) []*Command { return declaring(Field{Type: FieldType(value)}) },
 	"Flag.Kind": func(_ *View, value string) (cmds []*Command) {
 		for _, f := range []Flag{{}, {Purpose: "mail"}, {First: ID{2}}, {Due: 1}} {
 			f.Token, f.Kind = ID{1}, FlagKind(atoi(value))

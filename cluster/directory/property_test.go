@@ -16,6 +16,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/directory/directorytest"
+	"cloakroom/internal/fieldtype"
 )
 
 func walk(t *rapid.T) *directorytest.Walk {
@@ -399,7 +400,7 @@ func (b book) add(e *directory.Erasure) bool {
 func TestTheLedgerMatchesAMapModelAcrossErasuresAndRestores(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := walk(t)
-		fields := &directory.SetSchema{Fields: []directory.Field{{Name: "a", Type: directory.Text}, {Name: "b", Type: directory.Text}}}
+		fields := &directory.SetSchema{Fields: []directory.Field{{Name: "a", Type: fieldtype.Text}, {Name: "b", Type: fieldtype.Text}}}
 		if got := w.Apply(&directory.Command{SetSchema: fields}); got.Code != directory.Done {
 			t.Fatalf("schema: %+v", got)
 		}

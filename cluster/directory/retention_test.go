@@ -5,11 +5,13 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"cloakroom/internal/fieldtype"
 )
 
 func withRetention(v *View, hour, keep uint32, from RetentionFrom) *Field {
 	v.Schema = v.SchemaAfter(&SetSchema{At: hour * 3600, Fields: []Field{
-		{Name: "name", Type: Text, MaxRetention: time.Duration(keep) * time.Hour, RetentionFrom: from}}})
+		{Name: "name", Type: fieldtype.Text, MaxRetention: time.Duration(keep) * time.Hour, RetentionFrom: from}}})
 	return &v.Schema.Fields[0]
 }
 

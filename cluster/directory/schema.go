@@ -14,16 +14,6 @@ import (
 // FieldType says what shape the values of a field have.
 type FieldType = fieldtype.Type
 
-// Released names of field types, for programs that embed a node. Code in this module uses package fieldtype.
-const (
-	Text   = fieldtype.Text
-	Email  = fieldtype.Email
-	Phone  = fieldtype.Phone
-	Date   = fieldtype.Date
-	JSON   = fieldtype.JSON
-	Sealed = fieldtype.Sealed
-)
-
 // Field declares one kind of PII.
 type Field struct {
 	// Number identifies the field permanently. In a [SetSchema], 0 means the live field of this name,

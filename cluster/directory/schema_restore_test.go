@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"cloakroom/internal/fieldtype"
 )
 
 // editFirst returns a change of the first field at that time.
@@ -20,7 +22,7 @@ func restore(f *Field) { f.Retired = false }
 
 func atLevel(t *testing.T, level uint32, strict bool) *feeder {
 	l := raised(t)
-	l.want(Done, &Command{SetSchema: &SetSchema{ExpectedEpoch: l.Load().Schema.Epoch, Fields: []Field{{Name: "note", Type: Text}}}})
+	l.want(Done, &Command{SetSchema: &SetSchema{ExpectedEpoch: l.Load().Schema.Epoch, Fields: []Field{{Name: "note", Type: fieldtype.Text}}}})
 	if level > 1 {
 		l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: level, Incarnations: l.Load().ActiveIncarnations()}})
 	}
@@ -41,7 +43,7 @@ func TestARetiredFieldIsRestorableForAWeekUnlessItsNameWasReused(t *testing.T) {
 	l.want(Done, editFirst(l, retired+week-1, restore))
 
 	l.want(Done, editFirst(l, retired, retire))
-	namesake := Field{Name: l.Load().Schema.Fields[0].Name, Type: Text}
+	namesake := Field{Name: l.Load().Schema.Fields[0].Name, Type: fieldtype.Text}
 	l.want(Done, editFirst(l, retired, retire, namesake))
 	change := editFirst(l, retired, restore)
 	change.SetSchema.Fields[len(change.SetSchema.Fields)-1].Retired = true
@@ -94,7 +96,7 @@ func TestChangingARetiredFieldOrReusingItsNameNeedsAnApproval(t *testing.T) {
 		{"can never be restored", retired, true, func(*Field) {}},
 		{"had other rules", late, true, func(f *Field) { f.Purposes = []string{"ads"} }},
 		{"had other rules", late, true, func(f *Field) { f.MaxRetention *= 2 }},
-		{"had other rules", late, true, func(f *Field) { f.Type = Email }},
+		{"had other rules", late, true, func(f *Field) { f.Type = fieldtype.Email }},
 		{"", late, true, func(*Field) {}},
 	} {
 		for level := uint32(2); level <= 3; level++ {
@@ -125,7 +127,7 @@ func TestAnApprovalShowsTheWholeChangeOfTheSchema(t *testing.T) {
 	reader.Grant.Actions, reader.Grant.AllFields = []Action{Resolve}, true
 	l.want(Done, &Command{PutPrincipal: reader})
 	change := editFirst(l, at, func(f *Field) { f.Retired, f.Name, f.Lines, f.MaxBytes = false, "other", true, 4096 },
-		Field{Name: "tax_id", Type: Text, Protection: Slow, Purposes: []string{"bills"}})
+		Field{Name: "tax_id", Type: fieldtype.Text, Protection: Slow, Purposes: []string{"bills"}})
 	lines, _ := l.Load().Review(change.SetSchema)
 	for _, want := range []string{"(number 2) is restored", "kept for 1h0m0s from last_write", "unique", "read for: care", "readers are: pages",
 		"renamed to other", "takes 4096 bytes", "takes line breaks", "tax_id is new", "slow (argon2id"} {

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"cloakroom/internal/fieldtype"
 )
 
 // strictly returns the directory of two, with access.strict turned on.
@@ -86,7 +88,7 @@ func TestInStrictModeNewPurposesRetentionsRenamesAndRetiringNeedApproval(t *test
 		"":                func(f *Field) { f.Purposes, f.MaxBytes = []string{"care"}, 4096 },
 	} {
 		l := strictly(t)
-		fields := append(slices.Clone(l.Load().Schema.Fields), Field{Name: "note", Type: Text, Purposes: []string{"bills", "care"}, MaxRetention: time.Hour})
+		fields := append(slices.Clone(l.Load().Schema.Fields), Field{Name: "note", Type: fieldtype.Text, Purposes: []string{"bills", "care"}, MaxRetention: time.Hour})
 		l.want(Done, &Command{SetSchema: &SetSchema{ExpectedEpoch: l.Load().Schema.Epoch, Fields: fields}})
 		change := &SetSchema{ExpectedEpoch: l.Load().Schema.Epoch, Fields: slices.Clone(l.Load().Schema.Fields)}
 		edit(&change.Fields[len(fields)-1])

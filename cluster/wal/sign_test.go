@@ -9,8 +9,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/hashicorp/raft"
-
 	"cloakroom/cluster/disk/disktest"
 )
 
@@ -94,7 +92,6 @@ func TestSigningAFolderKeepsItsContentAfterACrashAtAnyPoint(t *testing.T) {
 	conf.Sign = signAs(1)
 	s, err := Open(conf)
 	must(t, err)
-	must(t, s.Replay(func(*raft.Log) error { return nil }))
 	begun := len(fsys.Ops())
 	must(t, s.Sign())
 	done := len(fsys.Ops())
@@ -156,7 +153,6 @@ func TestSignWaitsForAnotherSign(t *testing.T) {
 		s, err := Open(conf)
 		must(t, err)
 		defer s.Close()
-		must(t, s.Replay(func(*raft.Log) error { return nil }))
 		release := make(chan struct{})
 		fsys.Before(func(disktest.Op) error {
 			<-release

@@ -92,11 +92,11 @@ func (az *Authorizer) granted(call *operator.Call, view *directory.View) error {
 }
 
 // GrantOf returns the grant of an authenticated caller. Like the status, it answers even from a stale view.
-func (az *Authorizer) GrantOf(caller string) (operator.Grant, error) {
+func (az *Authorizer) GrantOf(caller string) (sysapi.Grant, error) {
 	view := az.cfg.Cluster.Directory()
 	p := view.PrincipalNamed(caller)
 	if p == nil || !p.Live() {
-		return operator.Grant{}, cloakroom.ErrUnauthenticated
+		return sysapi.Grant{}, cloakroom.ErrUnauthenticated
 	}
 	return namedGrant(view, p.Name, &p.Grant), nil
 }

@@ -184,15 +184,15 @@ func TestAnEditCountsBeyondTheListedFaults(t *testing.T) {
 	for line := range uint64(2 * maxFaults) {
 		r.addFault(FaultMissingFile, line+1, "missing")
 	}
-	if r.Edited() || r.Between != 2*maxFaults || r.More != maxFaults {
-		t.Fatalf("only missing files: edited %t, %d between files, %d more", r.Edited(), r.Between, r.More)
+	if r.Edited() || !r.Has(FaultMissingFile) || r.More != maxFaults {
+		t.Fatalf("only missing files: edited %t, has them %t, %d more", r.Edited(), r.Has(FaultMissingFile), r.More)
 	}
 	r.addFault(FaultEdit, 99, "changed")
 	if !r.Edited() || r.Has(FaultUnprovenEnd) {
 		t.Errorf("with an edit: edited %t, unproven end %t", r.Edited(), r.Has(FaultUnprovenEnd))
 	}
 	r.addFault(FaultUnprovenEnd, 100, "unproven")
-	if !r.Has(FaultUnprovenEnd) || r.Unknown != 1 {
-		t.Errorf("with an unproven end: has it %t, counts %d", r.Has(FaultUnprovenEnd), r.Unknown)
+	if !r.Has(FaultUnprovenEnd) {
+		t.Error("an unproven end beyond the listed faults does not count")
 	}
 }

@@ -21,11 +21,6 @@ type Report struct {
 	Faults  []Fault
 	More    int // faults beyond those listed
 
-	// Between is the number of faults of the kind [FaultMissingFile].
-	//
-	// Deprecated: Use [Report.Has].
-	Between int
-
 	unlisted []FaultKind // the kinds of the faults beyond those listed
 
 	// Unproven names every entry that is not among the proven ones, except those of accepted losses and those after the
@@ -36,11 +31,6 @@ type Report struct {
 
 	Lost    []Loss   // the losses that restores have recorded
 	Trimmed []uint64 // the first entry of each later log whose oldest entries are gone
-
-	// Unknown is the number of faults of the kind [FaultUnprovenEnd].
-	//
-	// Deprecated: Use [Report.Has].
-	Unknown int
 
 	// Unclosed has the last entry of each removed node's log that neither an [ActionEnd] nor a [Loss] ends. The node may have
 	// answered later calls. That is no fault, because nothing shows that it has.
@@ -109,13 +99,6 @@ const (
 )
 
 func (r *Report) addFault(kind FaultKind, line uint64, text string) {
-	switch kind {
-	case FaultMissingFile:
-		r.Between++
-	case FaultUnprovenEnd:
-		r.Unknown++
-	case FaultEdit:
-	}
 	if len(r.Faults) < maxFaults {
 		r.Faults = append(r.Faults, Fault{Line: line, Text: text, Kind: kind})
 		return

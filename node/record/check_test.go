@@ -225,19 +225,6 @@ func TestCheckKnowsEveryFieldType(t *testing.T) {
 	}
 }
 
-func TestParseTypeAcceptsOnlyTheNamesOfASchema(t *testing.T) {
-	for _, name := range fieldtype.Names() {
-		if got, err := ParseType(name); err != nil || got.String() != name || got.RawJSON() != (name == "json") {
-			t.Errorf("ParseType(%q) = %v, %v", name, got, err)
-		}
-	}
-	for _, name := range []string{"", "TEXT", "unknown", string(Lines)} {
-		if _, err := ParseType(name); !errors.Is(err, cloakroom.ErrSchema) {
-			t.Errorf("ParseType(%q) = %v, want ErrSchema", name, err)
-		}
-	}
-}
-
 func TestMaskHidesAllButAFewCharactersDependingOnTheFieldType(t *testing.T) {
 	for _, c := range []struct {
 		t           fieldtype.Type

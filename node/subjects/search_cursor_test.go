@@ -8,6 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/directory/directorytest"
+	"cloakroom/internal/fieldtype"
 	"cloakroom/node/api"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/opaque"
@@ -50,7 +51,7 @@ func TestTheGoldenSearchCursor(t *testing.T) {
 
 func rulesWithAName(t *testing.T) *access.Rules {
 	w := directorytest.New(1, 1, func(int) int { return 0 })
-	if got := w.Apply(&directory.Command{SetSchema: &directory.SetSchema{Fields: []directory.Field{{Name: "name", Type: directory.Text}}}}); got.Code != directory.Done {
+	if got := w.Apply(&directory.Command{SetSchema: &directory.SetSchema{Fields: []directory.Field{{Name: "name", Type: fieldtype.Text}}}}); got.Code != directory.Done {
 		t.Fatal(got)
 	}
 	rules, field := &access.Rules{View: w.View()}, w.View().Schema.Fields[0]

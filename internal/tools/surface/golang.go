@@ -12,7 +12,7 @@ const module = "cloakroom"
 // GoNames lists the exported names of packages with everything that a caller can see
 // of them: signatures, fields, methods and the values of constants.
 //
-// A type that has moved is listed under its old name if that is an alias now.
+// An alias is listed like the type that it names.
 func GoNames(paths []string, load func(path string) (*types.Package, error)) ([]string, error) {
 	l := &lister{lines: map[string]bool{}, aliases: map[*types.TypeName][]*types.TypeName{}}
 	var loaded []*types.Package

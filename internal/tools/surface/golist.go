@@ -12,10 +12,10 @@ import (
 	"strings"
 )
 
-// Loader returns a function that loads the program in root, or any package that it imports. The
-// function reads export data from the build cache, so it parses no source.
+// Loader returns a function that loads the program in root, package clienttest, or any package that they import.
+// The function reads export data from the build cache, so it parses no source.
 func Loader(root string) (func(path string) (*types.Package, error), error) {
-	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{if .Export}}{{.ImportPath}} {{.Export}}{{end}}", "./cmd/cloakroom")
+	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{if .Export}}{{.ImportPath}} {{.Export}}{{end}}", "./cmd/cloakroom", "./client/clienttest")
 	list.Dir = root
 	var faults bytes.Buffer
 	list.Stderr = &faults

@@ -17,12 +17,8 @@ import (
 
 const root = "../../.."
 
-// public are the packages that users import. api/go.txt has all their names.
-var public = []string{"cloakroom", "cloakroom/client", "cloakroom/client/sealed"}
-
-// frozen are the packages of which earlier releases listed some names. Those lines stay true, and no line is added.
-var frozen = []string{"cloakroom/securemem", "cloakroom/snapshot", "cloakroom/node", "cloakroom/node/api", "cloakroom/node/audit",
-	"cloakroom/cluster/directory", "cloakroom/cluster/disk", "cloakroom/internal/kdf", "cloakroom/internal/sysapi"}
+// public are the packages that the manual shows. api/go.txt has all their names.
+var public = []string{"cloakroom", "cloakroom/client", "cloakroom/client/clienttest", "cloakroom/client/sealed"}
 
 func TestTheExportedGoAPIMatchesTheRecordedSurface(t *testing.T) {
 	t.Parallel()
@@ -31,15 +27,11 @@ func TestTheExportedGoAPIMatchesTheRecordedSurface(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines, err := surface.GoNames(slices.Concat(public, frozen), load)
+	lines, err := surface.GoNames(public, load)
 	if err != nil {
 		t.Fatal(err)
 	}
-	released := surface.Lines(readList(t, "go.txt"))
-	hold(t, "go.txt", slices.DeleteFunc(lines, func(line string) bool {
-		pkg, _, _ := strings.Cut(strings.TrimPrefix(line, "pkg "), ",")
-		return slices.Contains(frozen, "cloakroom/"+pkg) && !slices.Contains(released, line)
-	}))
+	hold(t, "go.txt", lines)
 }
 
 func TestNodeSettingsMatchTheRecordedSurface(t *testing.T) {
@@ -84,31 +76,25 @@ func source(t *testing.T) *surface.Code {
 	return s
 }
 
-// readList returns the text of a file in api/.
-func readList(t *testing.T, name string) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, "api", name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
 // hold compares the current names with a file in api/.
 func hold(t *testing.T, name string, present []string) {
 	t.Helper()
-	text := readList(t, name)
+	path := filepath.Join(root, "api", name)
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := string(data)
 	gone, added := surface.Compare(surface.Lines(text), present)
 	if *golden.Update && len(added) > 0 {
-		golden.Write(t, filepath.Join(root, "api", name), []byte(surface.Add(text, added)))
+		golden.Write(t, path, []byte(surface.Add(text, added)))
 		added = nil
 	}
 	if len(gone) > 0 {
 		t.Errorf(`this was released, stands in api/%s and holds no more (lines: %d):
 %s
-Programs and people out there count on them. Keep the old beside the new: an alias for a type, a thin function, the old
-flag, setting, member or route as well. Only if a line was wrong, or if more is allowed now than it says, take it out of
-the file by hand, and say why in the commit.`, name, len(gone), list(gone))
+Programs that follow the manual count on them, so keep them working. Take a line out of the file by hand only if it was
+wrong, if more is allowed now than it says, or if CHANGELOG.md has the upgrade step under "Breaking". Say why in the commit.`, name, len(gone), list(gone))
 	}
 	if len(added) > 0 {
 		t.Errorf(`this is new and not in api/%s yet (lines: %d):

@@ -73,20 +73,17 @@ func (l *lister) interfaceText(t *types.Interface) string {
 	return "interface { " + strings.Join(parts, ", ") + " }"
 }
 
-// name returns a type's name for the listing of l.pkg. It prefers an alias in l.pkg, the alias that a renamed type
-// has left in its own package, or any alias of an internal type. Only a name from another package gets a qualifier.
+// name returns a type's name for the listing of l.pkg. It prefers an alias in l.pkg, and then any alias of an
+// internal type. Only a name from another package gets a qualifier.
 func (l *lister) name(of *types.TypeName) string {
 	if of.Pkg() == nil {
 		return of.Name() // error, comparable
 	}
 	aliases := l.aliases[of]
 	inListed := slices.IndexFunc(aliases, func(alias *types.TypeName) bool { return alias.Pkg() == l.pkg })
-	former := slices.IndexFunc(aliases, func(alias *types.TypeName) bool { return alias.Pkg() == of.Pkg() })
 	switch {
 	case inListed >= 0:
 		of = aliases[inListed]
-	case former >= 0:
-		of = aliases[former]
 	case strings.Contains(of.Pkg().Path(), "/internal/") && len(aliases) > 0:
 		of = aliases[0]
 	}

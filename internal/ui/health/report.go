@@ -79,11 +79,8 @@ func (r *Report) addWarning(f Finding) {
 }
 
 // HasProblem reports whether there is a problem with that code.
-func (r *Report) HasProblem(code healthcode.Code) bool { return r.Has(code.String()) }
-
-// Has is [Report.HasProblem] for the name of a code. Programs call it through the released package cmd/cloakroom/health.
-func (r *Report) Has(code string) bool {
-	return slices.ContainsFunc(r.Problems, func(f Finding) bool { return f.Code == code })
+func (r *Report) HasProblem(code healthcode.Code) bool {
+	return slices.ContainsFunc(r.Problems, func(f Finding) bool { return f.Code == code.String() })
 }
 
 // OnlyElecting reports whether a missing leader is the only problem. A healthy cluster has that

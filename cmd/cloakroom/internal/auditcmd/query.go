@@ -76,9 +76,6 @@ func queryCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 	c.Flags().BoolVar(&exact, "exact", false, "do not turn a marker in --actor into its pseudonym")
 	c.Flags().StringVar(&fromText, "from", "", "`time` at which the search starts")
 	c.Flags().StringVar(&toText, "to", "", "`time` at which the search ends")
-	c.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		return pflag.NormalizedName(cmp.Or(map[string]string{"since": "from", "until": "to"}[name], name))
-	})
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		first, badFrom := env.TimeFlag("from", fromText, -1)
 		last, badTo := env.TimeFlag("to", toText, -1)

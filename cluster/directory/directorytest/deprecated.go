@@ -1,4 +1,0 @@
-package directorytest
-
-// Deprecated: Use [Walk.Incarnation].
-func (w *Walk) Life() string { return w.Incarnation() }

@@ -1,4 +1,0 @@
-package gossip
-
-// Deprecated: Use [Gossip.Refresh].
-func (g *Gossip) Look() { g.Refresh() }

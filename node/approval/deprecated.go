@@ -1,4 +1,0 @@
-package approval
-
-// Deprecated: use [TTL].
-const Life = TTL
