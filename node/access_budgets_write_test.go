@@ -155,7 +155,7 @@ func TestLooserWriteLimitsNeedASecondPerson(t *testing.T) {
 		}
 		for _, err := range []error{
 			h.updateGrant("app", sysapi.GrantChange{EraseDelay: "8d", EraseBudgets: []string{"8/1h"}})(),
-			// An older command line sends only such changes.
+			// These changes leave the limits as they are.
 			h.updateGrant("app", sysapi.GrantChange{Form: "masked"})(),
 			h.node.Operators().SetBudgets(t.Context(), "access-1", "app", sysapi.BudgetChange{Budgets: limit}),
 		} {
@@ -166,7 +166,5 @@ func TestLooserWriteLimitsNeedASecondPerson(t *testing.T) {
 		if p := h.principal("app"); fmt.Sprint(p.EraseBudgets, p.ChangeBudgets, p.EraseDelay) != "[8/1h] [9/1h]8d" || !p.AllFields {
 			t.Errorf("got the grant %+v", p.Grant)
 		}
-		older := newCluster(t, options{disk: "none", level: new(3)})
-		wantRefusal(t, "level 3", older.updateGrant("shop", sysapi.GrantChange{EraseBudgets: limit})(), cloakroom.ErrSchema, "level 4")
 	})
 }

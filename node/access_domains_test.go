@@ -82,19 +82,6 @@ func TestConditionalRequestsMatchOnlyTheVersionOfTheirOwnDomain(t *testing.T) {
 	})
 }
 
-func TestDefaultDomainVersionsStayValidAfterRaisingTheLevelTo2(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{disk: "none", level: new(1)})
-		l.post("", 201, upsertBody("s", "shop", "Ada"))
-		d := l.post("", 201, upsertBody("s", "", "Ada"))
-		l.must(l.node.Operators().ChangeSetting(t.Context(), "operator", "level", "2"))
-		if l.post("", 200, upsertBody("s", "shop", "Ada")).Version == d.Version {
-			t.Error("the shop still sees the version of the default domain")
-		}
-		l.callSubject("PATCH", d, "", ada, ifMatch(d.Version)...).want(t, 200, "")
-	})
-}
-
 func TestSingleDomainReportShowsDaysInsteadOfTimes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t, func(cfg *node.Config) {

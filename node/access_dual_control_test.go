@@ -82,8 +82,7 @@ func TestWithDualControlAddingASuspendingCanaryNeedsAnApproval(t *testing.T) {
 
 func TestSharesReinstateAnApprover(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		// The operator, who could raise the level, is locked out too.
-		n := newCluster(t, options{disk: "continuous", custodians: true, level: new(1)})
+		n := newCluster(t, options{disk: "continuous", custodians: true})
 		made, ctx := n.made, t.Context()
 		operators := n.node.Operators()
 		for _, name := range []string{"custodian-1", "custodian-2", "custodian-3", "operator"} {

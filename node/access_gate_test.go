@@ -8,7 +8,6 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
-	"cloakroom/internal/sysapi"
 	"cloakroom/internal/test/described"
 	"cloakroom/node"
 	"cloakroom/node/audit"
@@ -144,16 +143,6 @@ func TestTheGateEnforcesDenialsAndBudgetsEvenIfAHandlerSkipsThem(t *testing.T) {
 		want("more hits than were charged", g.Record(ctx, e, hits, nil), cloakroom.ErrBudgetExceeded)
 		if ok, denied, over := entriesOf(h, "reception", "ok"), entriesOf(h, "reception", "denied"), entriesOf(h, "reception", "budget"); ok != 2 || denied != 2 || over != 3 {
 			t.Errorf("the log has %d answers, %d denials and %d refusals by the budget; want 2, 2 and 3", ok, denied, over)
-		}
-	})
-}
-
-func TestTheActionSearchNeedsLevelTwo(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{disk: "none", level: new(1)})
-		_, err := l.node.Operators().Ask(t.Context(), "access", sysapi.Grant{Name: "finder", Actions: []string{"search"}, AllFields: true})
-		if !errors.Is(err, cloakroom.ErrSchema) || !strings.Contains(err.Error(), "the action search needs level 2") {
-			t.Errorf("at level 1: %v", err)
 		}
 	})
 }

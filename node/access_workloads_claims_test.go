@@ -1,13 +1,11 @@
 package node_test
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
-	"cloakroom"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/test/jwttest"
 )
@@ -56,17 +54,11 @@ func TestAServiceMovesToAClaimThatAllItsMachinesShare(t *testing.T) {
 	})
 }
 
-func TestAnAudienceAndAClaimNeedLevel10AndOutlastARestore(t *testing.T) {
+func TestAnAudienceAndAClaimOutlastARestore(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		key := jwttest.NewKey("1")
 		p := platformWith("fly", key)
 		p.Audience, p.Claim = "api://a", "app_name"
-		old := newCluster(t, options{disk: "none", level: new(9)})
-		if err := old.setPlatform(p)(); !errors.Is(err, cloakroom.ErrState) || !strings.Contains(err.Error(), "settings set level 10") {
-			t.Errorf("at level 9: %v", err)
-		}
-		old.bindWeb(platformWith("fly", key))
-
 		s := newCluster(t, options{disk: "continuous"})
 		s.bindWeb(p)
 		id := s.deposit(ada).ID

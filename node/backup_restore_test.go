@@ -77,26 +77,6 @@ func TestARestoreFromARestoredClusterTellsTheCustodiansTheEarliestTime(t *testin
 	})
 }
 
-func TestARestoreBelowLevel10SaysThatItHasNotKeptAnEarlierTime(t *testing.T) {
-	if testing.Short() {
-		t.Skip("three restores")
-	}
-	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{disk: "continuous", level: new(9)})
-		first := takeBackup(t, l.node, full)
-		second := takeBackup(t, l.restore(first).accept().node, full)
-		r := l.restore(second)
-		r.wantEarlierRestore(&sysapi.EarlierRestore{UnknownSince: time.UnixMilli(first.Created).UTC()})
-		if got := r.node.DirectoryView().Restore.Earlier; got != nil {
-			t.Errorf("the directory has a member of level 10: %+v", got)
-		}
-		r.powerCut(r.first)
-		r.wantEarlierRestore(&sysapi.EarlierRestore{Incomplete: true})
-		r = l.restore(takeBackup(t, r.accept().node, full))
-		r.wantEarlierRestore(&sysapi.EarlierRestore{UnknownSince: time.UnixMilli(second.Created).UTC(), Incomplete: true})
-	})
-}
-
 // wantEarlierRestore checks what the status says, and the answer to a custodian's first share.
 func (l *testCluster) wantEarlierRestore(want *sysapi.EarlierRestore) {
 	l.t.Helper()

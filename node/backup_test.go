@@ -285,12 +285,6 @@ func TestUnusableBackupsAndSharesAreRefused(t *testing.T) {
 	})
 }
 
-func TestABackupNeedsLevel2(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		wantError(t, newCluster(t, options{disk: "continuous", level: new(1)}).node.Backups().CheckBackup(), "settings set level 2")
-	})
-}
-
 func TestAShardIsRecoveredFromABackupFile(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})

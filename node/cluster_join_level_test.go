@@ -16,6 +16,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 	"cloakroom/cluster/wire"
+	"cloakroom/internal/feature"
 	"cloakroom/node/folder"
 	"cloakroom/node/internal/membership"
 )
@@ -42,11 +43,11 @@ func TestAProgramThatIsTooOldIsRefusedBeforeItUsesItsToken(t *testing.T) {
 		cluster      int
 		stated, want string // want is empty if the program may join
 	}{
-		{8, "", "at level 8, and this node's program is 0.9.0 or older, which knows no level above 7: install "},
-		{8, "7", "at level 8, and this node's program knows no level above 7: install "},
-		{8, fmt.Sprint(directory.Level + 1), ""},
-		{7, "6", "at level 7, and this node's program knows no level above 6: install "},
-		{7, "", ""},
+		{feature.Floor, "", "at level 10, and this node's program is 0.9.0 or older, which knows no level above 7: install "},
+		{feature.Floor, "9", "at level 10, and this node's program knows no level above 9: install "},
+		{feature.Floor, "10", ""},
+		{directory.Level, fmt.Sprint(directory.Level - 1), fmt.Sprintf("this node's program knows no level above %d: install ", directory.Level-1)},
+		{directory.Level, fmt.Sprint(directory.Level + 1), ""},
 	} {
 		t.Run(fmt.Sprintf("level %d and %q", test.cluster, test.stated), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -74,14 +75,14 @@ func TestALaggingMemberLetsNoOldProgramJoinAfterTheLevelIsRaised(t *testing.T) {
 		t.Skip("three nodes on disk")
 	}
 	bubble(t, func(t *testing.T) {
-		s := newLaggingCluster(t, options{level: new(7)})
+		s := newLaggingCluster(t, options{level: new(directory.Level - 1)})
 		token := s.tokenAt("behind")
 		await(t, "the slow node has the token", func() bool {
 			return s.nodes["behind"].node.DirectoryView().Epoch >= s.node.DirectoryView().Epoch
 		})
 		s.lag(10 * time.Second)
-		s.must(s.node.OrderLevel(t.Context(), 8))
-		if reply := askToJoin(t, "n4", token, ""); reply.Verdict == wire.Granted {
+		s.must(s.node.OrderLevel(t.Context(), directory.Level))
+		if reply := askToJoin(t, "n4", token, fmt.Sprint(directory.Level-1)); reply.Verdict == wire.Granted {
 			t.Error("the request was granted")
 		}
 		if _, registered := s.node.DirectoryView().Node("n4"); registered {
@@ -108,13 +109,13 @@ func TestAFolderFromANewerReleaseFailsTheStartWithProgramTooOld(t *testing.T) {
 // A marked folder could no longer be rolled back.
 func TestALevelRequestFromANonMemberDoesNotRaiseTheFolderFormat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		s := newCluster(t, options{disk: "continuous", level: new(7)})
+		s := newCluster(t, options{disk: "continuous", level: new(directory.Level - 1)})
 		guest := openStolenPort(t, s.node, "n1", s.cfg.Folder, strings.Repeat("a", 32), nil)
-		prepare := (&wire.LevelRequest{Prepare: 8}).Append(nil)
+		prepare := (&wire.LevelRequest{Prepare: directory.Level}).Append(nil)
 		if _, _, err := guest.CallAt(t.Context(), s.node.ClusterAddr(), uint8(wire.Level), prepare); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := folder.Inspect(disk.OS(), s.cfg.Folder); err != nil || got.Format != folder.Format+7 {
+		if got, err := folder.Inspect(disk.OS(), s.cfg.Folder); err != nil || got.Format != folder.Format+directory.Level-1 {
 			t.Errorf("got format %d, %v", got.Format, err)
 		}
 	})

@@ -2,72 +2,58 @@ package node_test
 
 import (
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
+	"cloakroom/cluster/directory"
 	"cloakroom/cluster/wire"
 )
 
-// The 17th node used up its token, stayed a member that could never start, and then kept the level from being raised.
 func TestANodeBeyondTheLimitIsRefusedBeforeItUsesItsToken(t *testing.T) {
-	for _, test := range []struct {
-		level, most int
-		want        string
-		follow      func(s *testCluster) error
-	}{
-		{7, 16, "the cluster has 16 nodes, the most that level 7 allows: upgrade every node and run 'cloakroom settings set level ",
-			func(s *testCluster) error { return s.node.OrderLevel(s.t.Context(), 8) }},
-		{7, 16, "or remove a node", removeN2},
-		{8, 64, "the cluster has 64 nodes, the most that it can have: remove one", removeN2},
-	} {
-		t.Run(fmt.Sprint("level ", test.level), func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				s := newCluster(t, options{disk: "continuous", level: &test.level})
-				for i := 2; i <= test.most; i++ {
-					if reply := askToJoin(t, fmt.Sprint("n", i), s.token(), "8"); reply.Verdict != wire.Granted {
-						t.Fatalf("node %d: got %s: %s", i, reply.Verdict, reply.Text)
-					}
-				}
-				refused := s.join("last")
-				if err := refused.waitFailed(); !strings.Contains(err.Error(), test.want) {
-					t.Fatalf("got %q, want %q", err, test.want)
-				}
-				refused.close()
-				if _, registered := s.node.DirectoryView().Node("last"); registered {
-					t.Fatal("the node is registered")
-				}
-				s.must(test.follow(s))
-				s.start("last").waitReady()
-			})
-		})
-	}
+	bubble(t, func(t *testing.T) {
+		s := newCluster(t, options{disk: "continuous"})
+		s.registerUpTo(directory.MaxNodes)
+		refused := s.join("last")
+		wantError(t, refused.waitFailed(), "the cluster has 64 nodes, the most that it can have: remove one")
+		refused.close()
+		if _, registered := s.node.DirectoryView().Node("last"); registered {
+			t.Fatal("the node is registered")
+		}
+		s.must(s.node.RemoveDead(t.Context(), "n2"))
+		s.start("last").waitReady()
+	})
 }
 
-func removeN2(s *testCluster) error { return s.node.RemoveDead(s.t.Context(), "n2") }
+// registerUpTo lets nodes join that never start, until a cluster of one node has that many.
+func (s *testCluster) registerUpTo(nodes int) {
+	s.t.Helper()
+	for i := 2; i <= nodes; i++ {
+		if reply := askToJoin(s.t, fmt.Sprint("n", i), s.token(), fmt.Sprint(directory.Level)); reply.Verdict != wire.Granted {
+			s.t.Fatalf("node %d: got %s: %s", i, reply.Verdict, reply.Text)
+		}
+	}
+}
 
 func TestOneOfSeveralNodesThatJoinAtOnceGetsTheLastPlace(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: several nodes join at once")
 	}
 	bubble(t, func(t *testing.T) {
-		s := newCluster(t, options{disk: "continuous", level: new(7)})
-		for i := 2; i < 16; i++ {
-			askToJoin(t, fmt.Sprint("n", i), s.token(), "8")
-		}
+		s := newCluster(t, options{disk: "continuous"})
+		s.registerUpTo(directory.MaxNodes - 1)
 		var granted atomic.Int32
 		var asking sync.WaitGroup
 		for i, token := range [][]byte{s.token(), s.token(), s.token(), s.token()} {
 			asking.Go(func() {
-				if askToJoin(t, fmt.Sprint("late", i), token, "8").Verdict == wire.Granted {
+				if askToJoin(t, fmt.Sprint("late", i), token, fmt.Sprint(directory.Level)).Verdict == wire.Granted {
 					granted.Add(1)
 				}
 			})
 		}
 		asking.Wait()
-		if nodes := len(s.node.DirectoryView().Nodes); granted.Load() != 1 || nodes != 16 {
-			t.Errorf("%d requests were granted, and the cluster has %d nodes; want 1 and 16", granted.Load(), nodes)
+		if nodes := len(s.node.DirectoryView().Nodes); granted.Load() != 1 || nodes != directory.MaxNodes {
+			t.Errorf("%d requests were granted, and the cluster has %d nodes; want 1 and %d", granted.Load(), nodes, directory.MaxNodes)
 		}
 	})
 }

@@ -66,10 +66,10 @@ type Config struct {
 	// OwnRestore says that this process has called [PrepareRestore] for Folder, so that it trusts the new tokens there.
 	OwnRestore bool
 	// MemoryOnly is the flag --memory-only of `up`. Once a cluster with recovery.mode none has lost people, it then
-	// remembers the erasure of an unknown pseudonym. From level 10 on, all its nodes do.
+	// remembers the erasure of an unknown pseudonym, on all its nodes.
 	MemoryOnly bool
 	// FindBackup is for a node with a folder. Shards that were only in memory, and are lost, begin again with the backup that
-	// it returns. If it or its result is nil, they begin empty. Below level 10, the node alone must have had all shards.
+	// it returns. If it or its result is nil, they begin empty.
 	FindBackup func(context.Context, BackupQuery) (*StoredBackup, error)
 	// BackupFolder names the place where FindBackup looks. Without it, lost shards do not wait for this node.
 	BackupFolder string
@@ -77,8 +77,8 @@ type Config struct {
 	StoreBackup func(ctx context.Context, name string, write func(io.Writer) error) error
 	// BackupsWereOff says that the last run has saved no backups, so FindBackup need not find one.
 	BackupsWereOff bool
-	// CompleteBackup is the result of [Node.CurrentBackup] at the last stop. Loading that backup is no loss. From level 10 on,
-	// the directory knows it.
+	// CompleteBackup is the result of [Node.CurrentBackup] at the last stop. Loading that backup is no loss.
+	// The directory knows it too.
 	CompleteBackup string
 	// CertificateLife is the lifetime of the certificates that this node signs; default 90 days.
 	// A certificate is renewed after two thirds of its lifetime.

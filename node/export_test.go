@@ -269,6 +269,15 @@ func (n *Node) TakeUnsealedVersion() (uint64, error) {
 // EraseInShard erases a person in the shard only, as if the node died before it wrote to the ledger.
 // id is the person's first pseudonym.
 func (n *Node) EraseInShard(ctx context.Context, id string) error {
+	return n.eraseInShard(ctx, id, command.LinkTombstones)
+}
+
+// EraseWithoutLinks is like [Node.EraseInShard], but leaves the tombstones of level 0, which have no links.
+func (n *Node) EraseWithoutLinks(ctx context.Context, id string) error {
+	return n.eraseInShard(ctx, id, 0)
+}
+
+func (n *Node) eraseInShard(ctx context.Context, id string, flags command.Flags) error {
 	p, err := cloakroom.ParsePseudonym([]byte(id))
 	tokenOf := func(number cloakroom.FieldNumber) cloakroom.RecordToken {
 		token, failed := n.keys.Records().Token(number, p)
@@ -276,7 +285,7 @@ func (n *Node) EraseInShard(ctx context.Context, id string) error {
 		return token
 	}
 	schema := n.cluster.Directory().Schema
-	erase := command.Command{Kind: command.Erase, Flags: command.LinkTombstones, SchemaEpoch: schema.Epoch,
+	erase := command.Command{Kind: command.Erase, Flags: flags, SchemaEpoch: schema.Epoch,
 		Subject: tokenOf(cloakroom.SubjectField), Version: cloakroom.Version{1}}
 	for _, f := range schema.Fields {
 		erase.Fields = append(erase.Fields, command.Field{Token: tokenOf(f.Number)})
@@ -290,6 +299,35 @@ func (n *Node) EraseInShard(ctx context.Context, id string) error {
 		return err
 	}
 	return results[0].Err(command.Erase)
+}
+
+// CreateWithoutIssuer creates a person without values, whose source lacks its issuer as at level 0. It returns the pseudonym.
+func (n *Node) CreateWithoutIssuer(ctx context.Context, issuer, subject string) (string, error) {
+	records := n.keys.Records()
+	handle := records.Handle([]byte(issuer), []byte(subject))
+	id, drawErr := records.Draw(records.HandleSlot(handle), n.cfg.Random)
+	token, tokenErr := records.Token(cloakroom.SubjectField, id)
+	reference, sealErr := records.SealReference(nil, handle, record.Reference{ID: id})
+	if err := errors.Join(drawErr, tokenErr, sealErr); err != nil {
+		return "", err
+	}
+	bind := command.Command{
+		Kind:        command.Bind,
+		SchemaEpoch: n.DirectoryView().Schema.Epoch,
+		Subject:     token,
+		Version:     cloakroom.Version{1},
+		Links:       []command.Link{{Kind: command.Handle, Token: handle, Record: reference}},
+	}
+	results, _, err := n.cluster.Propose(ctx, n.ShardOf(id.String()), []command.Command{bind})
+	if err != nil {
+		return "", err
+	}
+	return id.String(), results[0].Err(command.Bind)
+}
+
+// SetFlags changes flags in the directory only.
+func (n *Node) SetFlags(ctx context.Context, change directory.SetFlags) error {
+	return n.cluster.Order(ctx, &directory.Command{SetFlags: &change})
 }
 
 // RemoveForward removes the forward of a tied source, as if the node had died before writing it.

@@ -69,14 +69,19 @@ func TestAdviceOnTheClockAndTheCAOfTheOnlyNode(t *testing.T) {
 	})
 }
 
-func TestAdviceOnTwoClocksThatDisagree(t *testing.T) {
+func TestAdviceOnClocksThatDisagree(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		var wall clock
-		s := newCluster(t, options{disk: "continuous", shards: 2, level: new(3)}) // both nodes vote
-		s.join("n2", withClock(&wall)).waitReady()
+		var second, third clock
+		s := newCluster(t, options{disk: "continuous", shards: 3})
+		s.join("n2", withClock(&second)).waitReady()
+		s.join("n3", withClock(&third)).waitReady()
 		s.waitSettled()
-		wall.set(2 * time.Hour)
-		follow(t, s.nodes["n1"].node, "synchronize them", func() { wall.set(0) }) // n1 keeps the lead of a shard
+		second.set(2 * time.Hour)
+		third.set(4 * time.Hour)
+		follow(t, s.nodes["n1"].node, "synchronize them", func() {
+			second.set(0)
+			third.set(0)
+		})
 	})
 }
 

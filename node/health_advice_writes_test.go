@@ -27,7 +27,7 @@ func (fs noSnapshotsFS) Create(name string) (disk.File, error) {
 func TestAShardThatHasRefusedWritesForAMinuteIsAProblem(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var refuses atomic.Bool
-		s := newCluster(t, options{nodes: 1, disk: "continuous", level: new(7), config: func(cfg *node.Config) {
+		s := newCluster(t, options{nodes: 1, disk: "continuous", config: func(cfg *node.Config) {
 			cfg.FS = noSnapshotsFS{unsyncedFS{disk.OS()}, &refuses}
 		}})
 		refuses.Store(true)

@@ -233,22 +233,19 @@ func (l *testCluster) wantClusterPortRefuses(oldFolder string, stolen *keyring.K
 	})
 }
 
-func TestReplacingKeysIsRefusedWithoutAShardCopyOrBelowLevel2(t *testing.T) {
-	t.Parallel()
+func TestReplacingKeysIsRefusedWithoutAShardCopy(t *testing.T) {
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for want, o := range map[string]options{"no copy of shard 0": {disk: "none"}, "level 2": {disk: "continuous", level: new(1)}} {
-		runBubble(t, want, func(t *testing.T) {
-			l := newCluster(t, o)
-			l.kill("n1")
-			l.startSealed()
-			if _, p := l.planNewKeys(&sysapi.Recipients{Custodians: []string{identity.Recipient().String()}}); !strings.Contains(p.Error, want) {
-				t.Errorf("got %+v", p)
-			}
-		})
-	}
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "none"})
+		l.kill("n1")
+		l.startSealed()
+		if _, p := l.planNewKeys(&sysapi.Recipients{Custodians: []string{identity.Recipient().String()}}); !strings.Contains(p.Error, "no copy of shard 0") {
+			t.Errorf("got %+v", p)
+		}
+	})
 }
 
 func TestReplacingKeysIsRefusedUntilSetAsideShardLogsAreMovedAway(t *testing.T) {

@@ -347,19 +347,6 @@ func TestASingleNodeRotatesItsKeyWhenTheConfiguredIntervalHasPassed(t *testing.T
 	})
 }
 
-func TestKeysChangeOnlyFromLevel2(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{disk: "continuous", level: new(1)})
-		_, rotating := l.node.Keys().Rotate(t.Context())
-		_, rekeying := l.node.Keys().OpenRekey(t.Context(), sysapi.RekeyOrder{})
-		for _, err := range []error{rotating, rekeying} {
-			if !errors.Is(err, cloakroom.ErrState) || !strings.Contains(err.Error(), "level 2") {
-				t.Errorf("at level 1: %v", err)
-			}
-		}
-	})
-}
-
 func TestBackupsFromBeforeAndDuringARotationCanBeRestored(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})

@@ -58,20 +58,16 @@ func (h *testNode) resolveLocally(fields string, people ...deposited) page {
 	return p
 }
 
-func TestReadReplicasNeedLevel8(t *testing.T) {
+func TestTheSettingForReadReplicasIsTrueOrFalse(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		s := newCluster(t, options{disk: "continuous", level: new(7)})
+		s := newCluster(t, options{disk: "continuous"})
 		change := func(value string) error {
 			return s.node.Operators().ChangeSetting(t.Context(), "operator", "cluster.read_replicas", value)
-		}
-		if err := change("true"); !errors.Is(err, cloakroom.ErrState) || !strings.Contains(err.Error(), "settings set level 8") {
-			t.Errorf("got %v", err)
 		}
 		if err := change("yes"); !errors.Is(err, cloakroom.ErrMalformed) {
 			t.Errorf("got %v", err)
 		}
 		s.must(change("false"))
-		s.must(s.node.Operators().ChangeSetting(t.Context(), "operator", "level", "8"))
 		s.must(change("true"))
 	})
 }

@@ -81,20 +81,18 @@ func TestTheETagOfARedactedAnswerIsTheVersionAndTheTagOf0100StillWorks(t *testin
 			if want := `"` + person.Version + `"`; full != want || narrow != want {
 				t.Errorf("got the ETags %s and %s, want %s", full, narrow, want)
 			}
-			redacted := `"` + person.Version + `-redacted"`
-			compressed := "W/" + strings.TrimSuffix(redacted, `"`) + `-gzip"`
+			compressed := "W/" + strings.TrimSuffix(full, `"`) + `-gzip"`
 
 			h.call("GET", path, "", "If-None-Match", full).want(t, 304, "")
-			h.call("GET", path, "", "If-None-Match", redacted).want(t, 200, "")
-			h.call("GET", path, "", "If-None-Match", compressed).want(t, 200, "")
-			h.call("GET", path, "", "If-None-Match", redacted+", "+full).want(t, 304, "")
+			h.call("GET", path, "", "If-None-Match", compressed).want(t, 304, "")
+			h.call("GET", path, "", "If-None-Match", `"other", `+full).want(t, 304, "")
 			h.call("GET", path, "", append(test.headers, "If-None-Match", full)...).want(t, 200, "")
 
 			changed := h.call("PATCH", subject, withName("Grace"), "If-Match", compressed).want(t, 200, "").header.Get("Etag")
 			if len(changed) != len(full) {
 				t.Errorf("a write has the ETag %s, want a bare version", changed)
 			}
-			h.call("PATCH", subject, withName("Joan"), "If-Match", redacted).want(t, 412, "version")
+			h.call("PATCH", subject, withName("Joan"), "If-Match", full).want(t, 412, "version")
 			current := h.call("GET", path, "", test.headers...).header.Get("Etag")
 			h.call("DELETE", subject, "", "If-Match", current).want(t, 200, "")
 		}

@@ -18,7 +18,6 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
-	"cloakroom/internal/actions"
 	"cloakroom/node"
 )
 
@@ -113,8 +112,6 @@ func (s *testCluster) foundOnDisk(o options) {
 	s.run(with(folderConfig(t, cfg.Name, cfg.Folder), o.config)).waitReady()
 	if !o.custodians {
 		callers := with(devConfig(), withTwoShops)
-		all, level := &callers.Principals[0].Grant, s.node.DirectoryView().Settings.Level
-		all.Actions = slices.DeleteFunc(all.Actions, func(a directory.Action) bool { return actions.Level(a) > level })
 		s.must(s.node.Declare(t.Context(), callers.Domains, callers.Principals))
 	}
 }

@@ -265,10 +265,8 @@ func TestAScheduledErasureCountsAgainstTheEraseBudget(t *testing.T) {
 
 func TestAScheduledErasureOutlivesARestoreAndALoss(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{disk: "continuous", level: new(3)})
+		l := newCluster(t, options{disk: "continuous"})
 		kept, gone := l.deposit(withName("Ada")), l.deposit(ada)
-		l.callSubject("POST", kept, "/erasure", "").want(t, 409, "conflict").wantText(t, "level 4")
-		l.must(l.node.Operators().ChangeSetting(t.Context(), "operator", "level", "4"))
 		people := takeBackup(t, l.node, full)
 		at := l.scheduleErasure(kept).EraseAt
 		l.scheduleErasure(gone)

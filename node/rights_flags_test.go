@@ -206,11 +206,15 @@ func TestABlockedSourceIsRefusedUntilItIsUnblocked(t *testing.T) {
 	})
 }
 
-func TestAtLevel2ARepeatedErasureWithBlockSourceSucceedsUntilAnUnblock(t *testing.T) {
+// A block from below level 3 names no person.
+func TestARepeatedErasureWithABlockThatNamesNobodySucceedsUntilAnUnblock(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{disk: "continuous", level: new(2)})
+		l := newCluster(t, options{disk: "continuous"})
 		d := l.post("", 201, upsertBody("s1", "", "Ada"))
 		l.callSubject("DELETE", d, "?block_source=true", "").want(t, 200, "")
+		blocks := l.liftFlags(directory.SourceBlock)
+		blocks[0].First = directory.ID{}
+		l.must(l.node.SetFlags(t.Context(), directory.SetFlags{Place: blocks}))
 		l.callSubject("DELETE", d, "?block_source=true", "").want(t, 200, "")
 		l.post("/unblock", 200, sourceMember(issuer, "s1"))
 		l.callSubject("DELETE", d, "?block_source=true", "").want(t, 409, "conflict")
@@ -329,4 +333,19 @@ func TestAChangedReceiptIsNotValid(t *testing.T) {
 			}
 		}
 	})
+}
+
+// liftFlags removes all flags of those kinds from the directory, and returns them. It fails the test if there is none.
+func (s *testCluster) liftFlags(kinds ...directory.FlagKind) (lifted []directory.Flag) {
+	s.t.Helper()
+	for f := range s.node.DirectoryView().Flags.All() {
+		if slices.Contains(kinds, f.Kind) {
+			lifted = append(lifted, f)
+		}
+	}
+	if len(lifted) == 0 {
+		s.t.Fatalf("the directory has no flag of the kinds %v", kinds)
+	}
+	s.must(s.node.SetFlags(s.t.Context(), directory.SetFlags{Lift: lifted}))
+	return lifted
 }

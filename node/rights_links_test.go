@@ -6,20 +6,21 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/cluster/directory"
 	"cloakroom/node"
 )
 
 func TestFlagsApplyToEveryPseudonymOfAPersonReimportedAfterAShardLoss(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{disk: "none", level: new(1)})
+		l := newCluster(t, options{disk: "none"})
 		pseudonyms := map[string]deposited{}
 		login := func(who, domain string) { pseudonyms[who+" "+domain] = l.post("", 201, upsertBody(who, domain, "Ada")) }
 		const flags = `{"hold":true,"restrictions":{"*":true}}`
-		// One person is flagged below level 2 and one at level 2. The second gets another pseudonym later.
+		// The first person is flagged without links, as below level 2. The second gets another pseudonym later.
 		login("old", "default")
 		login("old", "shop")
 		l.setFlags(pseudonyms["old shop"], flags)
-		l.must(l.node.Operators().ChangeSetting(t.Context(), "operator", "level", "2"))
+		l.liftFlags(directory.Link)
 		retryCommand(t, func() error { return l.node.SweepOnce(t.Context()) })
 		login("new", "default")
 		login("new", "shop")
@@ -93,10 +94,10 @@ func TestErasingAPersonWithSeveralPseudonymsLeavesNoFlagInTheDirectory(t *testin
 
 func TestAnAuditQueryReportsAGapIfALevel0ErasureDroppedPseudonymLinks(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{disk: "none", level: new(0)})
+		l := newCluster(t, options{disk: "none"})
 		first := l.post("", 201, upsertBody("s", "", "Ada"))
 		l.callSubject("GET", l.post("", 201, upsertBody("s", "shop", "Ada")), "", "", asShop...).want(t, 200, "")
-		l.callSubject("DELETE", first, "", "").want(t, 200, "")
+		l.must(l.node.EraseWithoutLinks(t.Context(), first.ID))
 		l.wantReaders(first.ID, "did not keep the links")
 	})
 }

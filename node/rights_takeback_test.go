@@ -196,9 +196,9 @@ func TestAFormerHolderOfAnAddressIsNamedOnlyToPermittedCallersInItsDomain(t *tes
 	})
 }
 
-func TestTakeBackNeedsAnApprovalAndLevel5(t *testing.T) {
+func TestTakeBackNeedsAnApprovalAndARecordOfTheTakeover(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		h := newCluster(t, options{disk: "continuous", custodians: true, level: new(4)})
+		h := newCluster(t, options{disk: "continuous", custodians: true})
 		as := h.createWithApprovals(2, sysapi.Grant{Name: "officer", Actions: []string{"deposit", "erase", "rights"}, AllFields: true, AllIssuers: true})
 		comeBack := func(who string) (first, second deposited) {
 			first = h.post("", 201, upsertBody(who, "", "Ada"), as...)
@@ -206,12 +206,7 @@ func TestTakeBackNeedsAnApprovalAndLevel5(t *testing.T) {
 			return first, h.post("", 201, upsertBody(who, "", "Ada"), as...)
 		}
 		old, _ := comeBack("old")
-		h.takeBack(old, as...).want(t, 409, "conflict").wantText(t, "level 5")
-		h.callSubject("POST", old, "/erasure?block_source=true", "", as...).want(t, 409, "conflict").wantText(t, "level 5")
-		if flags := h.node.DirectoryView().Flags.Len(); flags != 1 {
-			t.Errorf("got %d flags at level 4, want only the erasure", flags)
-		}
-		h.must(h.node.Operators().ChangeSetting(t.Context(), "operator", "level", "5"))
+		h.liftFlags(directory.TakenSource, directory.Successor, directory.FormerOwner) // levels below 5 recorded none of them
 		h.takeBack(old, as...).want(t, 409, "conflict").wantText(t, "sources replace")
 
 		first, second := comeBack("new")

@@ -368,13 +368,9 @@ func TestReplicasDoNotRepeatADerivation(t *testing.T) {
 	})
 }
 
-func TestProtectedFieldsNeedLevel2AndSurviveACrashAndARecovery(t *testing.T) {
+func TestProtectedFieldsSurviveACrashAndARecovery(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{disk: "continuous", level: new(1)})
-		for _, field := range []string{slowField, sealedField} {
-			l.addFields(field).want(t, 422, "schema").wantText(t, "needs level 2")
-		}
-		l.must(l.node.Operators().ChangeSetting(t.Context(), "operator", "level", "2"))
+		l := newCluster(t, options{disk: "continuous"})
 		l.addFields(slowField, sealedField).want(t, 200, "")
 		both := `{"fields":{"passport":"` + passport + `","diagnosis":"` + sealedValue + `"}}`
 		kept, erased := l.deposit(both), l.deposit(both)

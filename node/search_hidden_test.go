@@ -97,7 +97,7 @@ func TestTheListOfErasuresHasAnotherOrderInEachDomain(t *testing.T) {
 			return counts
 		}
 		if got := pages(secondaries, 0, asCaller("officer")...); slices.Min(got) != 16 {
-			t.Fatalf("the cursors of level 5 tell people apart, or skip them: %v", got)
+			t.Fatalf("the cursors before the first group tell people apart, or skip them: %v", got)
 		}
 		if got := pages(secondaries, 4097, asCaller("officer")...); slices.Equal(got, pages(firsts, 4097)) {
 			t.Errorf("both domains get the positions %v", got)

@@ -226,23 +226,3 @@ func TestChangingAUniqueFieldsComparisonWhileWritersRunStoresNoDuplicate(t *test
 		}
 	})
 }
-
-// Older nodes may serve at level 2, so every node must give the answers that they give.
-func TestCanonicalComparisonPhoneRegionsAndMultiFieldSearchNeedLevel3(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{disk: "none", level: new(2)})
-		for field, members := range map[string]map[string]any{"email": canonical, "phone": {"region": "DE"}} {
-			if a := l.changeField(field, members).want(t, 422, "schema"); !strings.Contains(a.body, "settings set level 3") {
-				t.Errorf("%s: %s", field, a.body)
-			}
-		}
-		for _, field := range []string{"display_name", "national_id"} {
-			l.changeField(field, map[string]any{"search": "partial"}).want(t, 200, "")
-		}
-		d := l.deposit(withName("Maeve O'Brien 王"))
-		l.wantFound(contains("o'bri maeve"), only(d))
-		l.wantFound(contains("王"), only(d))
-		l.wantFound(contains("obrien"), nil)
-		l.call("POST", "/v1/search", "{"+inBothNames("maeve")+"}").want(t, 409, "conflict")
-	})
-}

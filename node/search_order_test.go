@@ -237,13 +237,6 @@ func TestAProvisionalPersonIsListedUntilTheyVanish(t *testing.T) {
 	})
 }
 
-func TestAListNeedsLevel3(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{disk: "none", level: new(2)})
-		l.call("POST", "/v1/search", "{"+byName+"}").want(t, 409, "conflict").wantText(t, "settings set level 3")
-	})
-}
-
 func TestAListIsIncompleteAfterALoss(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "none"})

@@ -336,17 +336,6 @@ func TestSearchIsTurnedOnAndOffWhileRunning(t *testing.T) {
 	})
 }
 
-func TestSearchAndUniqueNeedLevel2(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{disk: "none", level: new(1)})
-		for member, value := range map[string]any{"search": "exact", "unique": true} {
-			if a := l.changeField("email", map[string]any{member: value}).want(t, 422, "schema"); !strings.Contains(a.body, "settings set level 2") {
-				t.Errorf("%s: %s", member, a.body)
-			}
-		}
-	})
-}
-
 func TestSearchAndUniquenessStillWorkAfterARestart(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})

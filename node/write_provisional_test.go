@@ -153,15 +153,6 @@ func TestASignUpGrantWritesUntilTheClaim(t *testing.T) {
 	})
 }
 
-func TestProvisionalPeopleNeedLevel3(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{disk: "continuous", level: new(2)})
-		l.call("POST", "/v1/subjects", signUp("a@example.org")).want(t, 409, "conflict")
-		l.call("POST", "/v1/browser-grants", mintBody(`"write":true,"provisional":true,"fields":["email"]`)).want(t, 409, "conflict")
-		l.wantClaim("claimed", l.deposit(ada))
-	})
-}
-
 func TestAClaimLostInARestoreCanBeMadeAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := newCluster(t, options{disk: "continuous"})

@@ -86,15 +86,6 @@ func TestReplacingASourceTakesAnApproval(t *testing.T) {
 	})
 }
 
-func TestReplacingASourceNeedsLevel4(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		h := newCluster(t, options{disk: "continuous", level: new(3)})
-		if got := h.replace(h.deposit(ada), "new").want(t, 409, "conflict"); !strings.Contains(got.body, "level 4") {
-			t.Errorf("got %s, want the level", got.body)
-		}
-	})
-}
-
 func TestARefusedReplacementIsInTheHistoryOfTheSourcesOwner(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		h := mustStart(t)

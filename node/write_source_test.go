@@ -251,28 +251,29 @@ func TestEveryAcknowledgedTieHoldsWhenTiesRaceWithALogin(t *testing.T) {
 	})
 }
 
-func TestTyingSourcesAndMultiLineTextNeedLevel1(t *testing.T) {
+func TestASourceFromLevel0MustBeTiedAgainBeforeAnotherIs(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		l := newCluster(t, options{disk: "none", level: new(0)})
-		schema := func(epoch int, kind string) string {
-			return fmt.Sprintf(`{"epoch":%d,"fields":[{"name":"display_name",%s,"purposes":["display"],"max_retention":"87600h"}]}`, epoch, kind)
+		l := newCluster(t, options{disk: "none"})
+		id := must[string](t)(l.node.CreateWithoutIssuer(t.Context(), issuer, "old"))
+		old := l.upsert(200, upsertBody("old", "", "Ada"))
+		if old.ID != id {
+			t.Fatal("the source leads to another person")
 		}
-		old := l.upsert(201, upsertBody("old", "", "Ada"))
-		for _, a := range []response{l.callSubject("DELETE", old, "?block_source=true", ""), l.callSubject("PATCH", old, "/flags", `{"hold":true}`)} {
-			if !strings.Contains(a.body, "level 1") {
-				t.Errorf("got status %d, want a refusal that names the level", a.status)
-			}
-		}
-		l.tie(l.deposit(ada), sourceMember(issuer, "s")).want(t, 409, "conflict")
-		l.call("PUT", "/v1/schema", schema(1, `"type":"text","lines":true`)).want(t, 422, "schema")
-		l.call("PUT", bySource, upsertBody("old", "", `a\nb`)).want(t, 422, "schema")
-		l.must(l.node.Operators().ChangeSetting(t.Context(), "operator", "level", "1"))
-
-		l.tie(old, sourceMember("second", "x")).want(t, 409, "conflict")
+		l.tie(old, sourceMember("second", "x")).want(t, 409, "conflict").wantText(t, "whose issuer is unknown")
 		l.tie(old, sourceMember(issuer, "old")).want(t, 200, "")
 		l.tie(old, sourceMember(issuer, "x")).want(t, 409, "conflict")
 		l.tie(old, sourceMember("second", "x")).want(t, 200, "")
+	})
+}
 
+func TestTextHasLineBreaksOnlyInAFieldWithLines(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		l := newCluster(t, options{disk: "none"})
+		schema := func(epoch int, kind string) string {
+			return fmt.Sprintf(`{"epoch":%d,"fields":[{"name":"display_name",%s,"purposes":["display"],"max_retention":"87600h"}]}`, epoch, kind)
+		}
+		l.upsert(201, upsertBody("old", "", "Ada"))
+		l.call("PUT", bySource, upsertBody("old", "", `a\nb`)).want(t, 422, "schema")
 		l.call("PUT", "/v1/schema", schema(1, `"type":"text","lines":true`)).want(t, 200, "")
 		l.wantValues(l.upsert(200, upsertBody("old", "", `a\nb\r\nc`)), `a\nb\r\nc`)
 		l.call("PUT", bySource, upsertBody("old", "", `a\rb`)).want(t, 422, "schema")

@@ -134,7 +134,7 @@ type SeenPerson struct {
 	// Actions is set in a query by actor or for changes. In the latter, "?" follows an action whose outcome is unknown.
 	Actions []string `json:"actions,omitempty"`
 
-	// Addresses has up to 16 IP addresses from which the calls came, and "" for calls without one. Nodes up to 0.7.0 give none.
+	// Addresses has up to 16 IP addresses from which the calls came, and "" for calls without one.
 	Addresses []string `json:"addresses,omitempty"`
 	// MoreAddresses says that Addresses may lack some.
 	MoreAddresses bool `json:"more_addresses,omitempty"`
@@ -145,7 +145,7 @@ type AuditExport struct {
 	Node   string `json:"node"`
 	File   string `json:"file,omitempty"`
 	Offset int64  `json:"offset,omitempty"`
-	// Log selects one of [AuditPiece.Kept] instead of the log of Node. Nodes up to 0.7.0 refuse it.
+	// Log selects one of [AuditPiece.Kept] instead of the log of Node.
 	Log string `json:"log,omitempty"`
 }
 
@@ -157,7 +157,7 @@ type AuditPiece struct {
 	Kept  []string `json:"kept,omitempty"`  // with Files: the former nodes whose logs the node keeps
 
 	// OnlyInBackups goes with Files. It lists the nodes with entries that only the backups have, as far as a backup job
-	// has told this node. Nodes up to 0.9.0 omit it.
+	// has told this node.
 	OnlyInBackups []string `json:"only_in_backups,omitempty"`
 }
 
@@ -177,9 +177,7 @@ type AuditHead struct {
 // AuditHeadList is the answer to [AuditHeads].
 type AuditHeadList struct {
 	Heads []AuditHead `json:"heads"`
-	Nodes []string    `json:"nodes,omitempty"` // the present nodes that have a log; nodes up to 0.7.0 omit it
-
-	// The members below need level 7.
+	Nodes []string    `json:"nodes,omitempty"` // the present nodes that have a log
 
 	Chains   []AuditChain        `json:"chains,omitempty"`
 	Accepted []AcceptedAuditLoss `json:"accepted,omitempty"`
@@ -193,7 +191,7 @@ type AuditChain struct {
 	Began time.Time `json:"began,omitzero"`
 	Seen  time.Time `json:"seen,omitzero"`
 	First uint64    `json:"first"` // the first entry that audit.keep has left
-	// FirstHash is the hash of that entry, once audit.keep has deleted a file. Nodes up to 0.9.0 omit it.
+	// FirstHash is the hash of that entry, once audit.keep has deleted a file.
 	FirstHash string `json:"first_hash,omitempty"`
 	// Saved and SavedHash identify the last entry that came back from the backups.
 	Saved     uint64    `json:"saved,omitempty"`

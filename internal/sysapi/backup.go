@@ -34,15 +34,13 @@ type AuditFileList struct {
 	Files []AuditFile     `json:"files,omitempty"` // those of each log oldest first
 	Gaps  []string        `json:"gaps,omitempty"`  // the nodes that did not list all their files, each with the reason
 
-	// Nodes up to 0.7.0 leave out the members below.
-
 	Node       string              `json:"node,omitempty"`       // the node that answers
 	Members    []string            `json:"members,omitempty"`    // the nodes that may have begun a log
 	Lowest     cloakroom.Epoch     `json:"lowest,omitempty"`     // the oldest epoch that is not retired
 	Unreadable int                 `json:"unreadable,omitempty"` // how many of Gaps are only about one file
 	Retired    map[string][]string `json:"retired,omitempty"`    // by node: the ids of the last files that audit.keep has deleted
 
-	// Chains has the outline of each log that a member writes. It needs level 7.
+	// Chains has the outline of each log that a member writes.
 	Chains []AuditChain `json:"chains,omitempty"`
 }
 
@@ -114,11 +112,9 @@ type BackupStore struct {
 	EverySec  uint32      `json:"every_s,omitempty"`
 	Oldest    [][2]uint64 `json:"oldest,omitempty"`    // by shard: generation and log index of the oldest snapshot
 	Unbounded bool        `json:"unbounded,omitempty"` // some backups will not be deleted when they reach MaxAgeSec
-	// UsableFrom is the time of the oldest backup that a revert can use, until UsableEpoch is retired. Nodes up to 0.5.0 refuse both.
+	// UsableFrom is the time of the oldest backup that a revert can use, until UsableEpoch is retired.
 	UsableFrom  time.Time `json:"usable_from,omitzero"`
 	UsableEpoch int       `json:"usable_epoch,omitempty"`
-
-	// Nodes up to 0.5.0 refuse the members below too. Below level 5, only the called node remembers them, until it stops.
 
 	Saved    time.Time `json:"saved,omitzero"`     // when the last backup in the folder began
 	By       string    `json:"by,omitempty"`       // the principal that saves there; by default the caller
@@ -128,12 +124,12 @@ type BackupStore struct {
 	// Predecessor is the fingerprint of another cluster that saved people there until this one began to.
 	Predecessor string `json:"predecessor,omitempty"`
 
-	// Nodes up to 0.6.0 refuse the members below. Only the called node remembers them, until it stops.
+	// Only the called node remembers the members below, until it stops.
 
 	Stuck    string   `json:"stuck,omitempty"`     // names a file that the command cannot read or delete, and says why
 	OnlyLogs []string `json:"only_logs,omitempty"` // the nodes with audit files that only the folder has
 
-	// The same holds for the members below, and nodes of 0.7.0 refuse them too.
+	// The same holds for the members below.
 
 	AuditGap        string `json:"audit_gap,omitempty"`         // a running node whose log is not all saved, with the reason
 	AuditNearlyFull bool   `json:"audit_nearly_full,omitempty"` // the audit logs take over 80 % of the room that the disk has for them

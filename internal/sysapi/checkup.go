@@ -10,9 +10,9 @@ type Checkup struct {
 	Replication int           `json:"replication"`
 	Nodes       []NodeCheckup `json:"nodes"`
 
-	DirectoryVoters int       `json:"directory_voters,omitempty"` // the intended number; earlier releases omit it
+	DirectoryVoters int       `json:"directory_voters,omitempty"` // the intended number
 	Shortage        *Shortage `json:"shortage,omitempty"`
-	// Rebalancing says that a replica is moving to another node, or is about to. Earlier releases omit it.
+	// Rebalancing says that a replica is moving to another node, or is about to.
 	Rebalancing bool `json:"rebalancing,omitempty"`
 }
 

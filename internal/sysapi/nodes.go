@@ -67,7 +67,7 @@ type Public struct {
 // KeptOut is the kind of a [Public.WaitsFor] that repeats [Public.Advice].
 const KeptOut = "kept-out"
 
-// LevelHeader, in the answer to /readyz, is the newest cluster level that the node's program knows. Programs below level 4 omit it.
+// LevelHeader, in the answer to /readyz, is the newest cluster level that the node's program knows.
 const LevelHeader = "Cloakroom-Level"
 
 // NoDirectory is the [Public.Reason] of a node that has no usable directory, and must be recovered from a backup.
@@ -117,10 +117,10 @@ type Node struct {
 	ReadReplicasReason string `json:"read_replicas_reason,omitempty"`
 
 	// RecentReads counts the requests that have read people at the node in the last minute.
-	// It is nil if the node did not answer, or runs 0.10.0 or earlier.
+	// It is nil if the node did not answer.
 	RecentReads *uint64 `json:"recent_reads,omitempty"`
 
-	Machine *Machine `json:"machine,omitempty"` // nil if the node did not answer, or runs 0.8.0 or earlier
+	Machine *Machine `json:"machine,omitempty"` // nil if the node did not answer
 }
 
 // Machine is what a node had on its machine at its start, apart from its data. A drain moves none of it.

@@ -20,7 +20,7 @@ type Platform struct {
 	KeysURL string `json:"keys_url,omitempty"`
 	CA      string `json:"ca,omitempty"` // PEM certificates for KeysURL; default: those of each node's machine, or else public ones
 
-	// These need level 10. A request that leaves one out keeps its present value, and an answer leaves out a default.
+	// A request that leaves one of these out keeps its present value, and an answer leaves out a default.
 	Audience string `json:"audience,omitempty"` // what a JWT must have in aud; default: [PlatformList.Audience]
 	Claim    string `json:"claim,omitempty"`    // the claim that identifies a workload; default: sub
 }

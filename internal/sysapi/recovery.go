@@ -96,7 +96,7 @@ type Loss struct {
 	Kept    int  `json:"kept"`    // subjects in the copy that the shard continued from
 	Stopped bool `json:"stopped"` // the shard has no majority, and answers nothing
 	// From and Until bound the writes that may be missing from a shard that was lost in memory. From is zero if any earlier
-	// write may be missing. Both are zero below level 10, and after a recovery or a restore.
+	// write may be missing. Both are zero for a loss below level 10, and after a recovery or a restore.
 	From  time.Time `json:"from,omitzero"`
 	Until time.Time `json:"until,omitzero"`
 }

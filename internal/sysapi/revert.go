@@ -28,7 +28,7 @@ type RevertOrder struct {
 	DryRun     bool `json:"dry_run,omitempty"`
 	Overwrite  bool `json:"overwrite,omitempty"`   // also revert fields that others have written since the backup
 	AcceptGaps bool `json:"accept_gaps,omitempty"` // go on although the audit logs may lack such writes
-	TakeBack   bool `json:"take_back,omitempty"`   // take logins back from the people whom they have created since; needs level 5
+	TakeBack   bool `json:"take_back,omitempty"`   // take logins back from the people whom they have created since
 }
 
 // RevertBackup names a backup that one part of a list needs.

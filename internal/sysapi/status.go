@@ -70,7 +70,7 @@ type ArenaStatus struct {
 	Used          int64   `json:"used"`
 	Free          int64   `json:"free"`
 	Fragmentation float64 `json:"fragmentation"` // the fraction of free cells in mapped chunks
-	// Unlocked is the part of Mapped that can reach swap. It is nil for a node of 0.10.0 or earlier.
+	// Unlocked is the part of Mapped that can reach swap.
 	Unlocked *int64 `json:"unlocked,omitempty"`
 }
 
@@ -139,7 +139,7 @@ type MemberStatus struct {
 	Alive bool   `json:"alive"`
 	// Complete says that a preparing replica has caught up, and only has no vote. Only the operator port sets it.
 	Complete bool `json:"complete,omitempty"`
-	// Lost says that the replica's log cannot be used again, even if its node joins again. Earlier releases omit it.
+	// Lost says that the replica's log cannot be used again, even if its node joins again.
 	Lost bool `json:"lost,omitempty"`
 	// NotWorking says that a voter on a live node is loading, is out of service, or has not answered in time.
 	NotWorking bool `json:"not_working,omitempty"`
@@ -181,7 +181,6 @@ type Condition struct {
 	MemoryRoom        int64 `json:"memory_room,omitempty"`        // bytes of record memory that deposits may fill in all; 0 if unknown
 	MemoryReclaimable int64 `json:"memory_reclaimable,omitempty"` // bytes that compaction is about to free
 
-	// Earlier releases do not report these.
 	Reads      uint64 `json:"reads,omitempty"`       // successful requests that have read people since the node started
 	Writes     uint64 `json:"writes,omitempty"`      // those that have changed people
 	People     int    `json:"people,omitempty"`      // subjects in the shards that it leads

@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 )
@@ -37,9 +36,6 @@ func (s *Service) Decide(ctx context.Context, caller, hash string, reject bool) 
 		return "", malformedf("the hash is sha256: and 64 hex digits, as the list of approvals shows it")
 	}
 	view := s.cluster.Directory()
-	if !view.Features().Approvals() {
-		return "", cloakroom.Because(cloakroom.ErrNoPrincipal, "the cluster is at level 0, which has no approvals of actions")
-	}
 	for _, a := range view.Approvals {
 		if view.ApprovalHash(a) == cmd.Hash {
 			target = a.Kind + "." + a.By + "." + strings.TrimPrefix(hashText(cmd.Hash), hashPrefix)[:16]

@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -13,8 +12,6 @@ import (
 	"cloakroom/node/approval"
 )
 
-const budgetsNeedLevel = "budgets need level 1, and the cluster is at level 0: update all nodes, then run 'cloakroom settings set level 1'"
-
 // SetBudgets changes the budgets of a principal, and waits until the change applies on every node.
 func (s *Service) SetBudgets(ctx context.Context, caller, name string, change sysapi.BudgetChange) error {
 	view := s.cluster.Directory()
@@ -23,8 +20,6 @@ func (s *Service) SetBudgets(ctx context.Context, caller, name string, change sy
 	switch {
 	case err != nil:
 		return cloakroom.Because(cloakroom.ErrSchema, err.Error())
-	case !view.Features().Budgets():
-		return cloakroom.Because(cloakroom.ErrState, budgetsNeedLevel)
 	case p == nil:
 		return cloakroom.ErrNoPrincipal
 	case len(change.Budgets) == 0:
@@ -67,11 +62,7 @@ func budgetsFrom(view *directory.View, g *directory.Grant, texts []string) ([]di
 	if len(texts) == 0 && view.Settings.Strict && g.ReadsValues() {
 		return directory.DefaultBudgets(), nil
 	}
-	budgets, err := directory.ParseBudgets(texts)
-	if len(budgets) > 0 && !view.Features().Budgets() {
-		return nil, errors.New(budgetsNeedLevel)
-	}
-	return budgets, err
+	return directory.ParseBudgets(texts)
 }
 
 // namedBudgets returns the budgets of a grant as text.

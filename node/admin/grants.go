@@ -58,10 +58,7 @@ func grantFrom(view *directory.View, now time.Time, want *sysapi.Grant) (directo
 		faults = append(faults, "for each actor: "+err.Error())
 	}
 	g.RequireActor = want.RequireActor || len(g.ActorBudgets) > 0
-	if g.RequireActor && !view.Features().Actors() {
-		faults = append(faults, "a grant that requires an actor needs level 2: update every node, then run 'cloakroom settings set level 2'")
-	}
-	faults = append(faults, setWriteLimits(view, &g, want)...)
+	faults = append(faults, setWriteLimits(&g, want)...)
 	if want.Expires != "" {
 		at, err := expiryFrom(now, want.Expires)
 		g.Expires = at
@@ -76,7 +73,7 @@ func grantFrom(view *directory.View, now time.Time, want *sysapi.Grant) (directo
 }
 
 // setWriteLimits gives g the requested budgets for erasures and changes, and the delay of erasures.
-func setWriteLimits(view *directory.View, g *directory.Grant, want *sysapi.Grant) (faults []string) {
+func setWriteLimits(g *directory.Grant, want *sysapi.Grant) (faults []string) {
 	var err error
 	if g.EraseBudgets, err = directory.ParseBudgets(want.EraseBudgets); err != nil {
 		faults = append(faults, "for erasures: "+err.Error())
@@ -90,9 +87,6 @@ func setWriteLimits(view *directory.View, g *directory.Grant, want *sysapi.Grant
 		faults = append(faults, "the delay of an erasure is 1s to 365d, such as 48h or 7d")
 	case delay != directory.DefaultEraseDelay: // the default is never stored explicitly, so that equal grants have equal hashes
 		g.EraseDelaySec = int64(delay / time.Second)
-	}
-	if !view.Features().WriteLimits() && (len(g.EraseBudgets) > 0 || len(g.ChangeBudgets) > 0 || want.EraseDelay != "") {
-		faults = append(faults, "budgets for erasures and changes, and the delay of an erasure, need level 4: update every node, then run 'cloakroom settings set level 4'")
 	}
 	return faults
 }

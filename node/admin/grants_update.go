@@ -18,10 +18,7 @@ import (
 func (s *Service) UpdateGrant(ctx context.Context, caller, name string, change sysapi.GrantChange) (update sysapi.GrantUpdate, err error) {
 	view := s.cluster.Directory()
 	p := view.PrincipalNamed(name)
-	switch {
-	case !view.Features().GrantUpdates():
-		return update, cloakroom.Because(cloakroom.ErrState, "changing a grant needs level 2: update every node, then run 'cloakroom settings set level 2'")
-	case p == nil:
+	if p == nil {
 		return update, cloakroom.ErrNoPrincipal
 	}
 	cmd := &directory.UpdateGrant{Name: name, Was: p.Grant.Hash(), By: caller}

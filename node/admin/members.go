@@ -144,7 +144,7 @@ func (s *Service) Remove(ctx context.Context, caller, name string, dead bool) er
 		if err := s.cluster.Retire(ctx, name); err != nil {
 			return fmt.Errorf("remove %s: %w", name, err)
 		}
-		// Copy once more, because a node of an earlier release does not send its last entries by itself.
+		// Copy once more, in case the node could not send its last entries by itself.
 		s.trail.HandOver(ctx, name, auditCopyTime)
 	}
 	return s.cluster.Remove(ctx, name, dead)

@@ -14,7 +14,6 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/feature"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/approval"
 	"cloakroom/node/internal/workload"
@@ -22,23 +21,11 @@ import (
 
 const maxKeysURLBytes = 1024
 
-var errWorkloadLevel = cloakroom.Because(cloakroom.ErrState,
-	"platforms and workloads need level 9: update every node, then run 'cloakroom settings set level 9'")
-
-var errPlatformClaimsLevel = cloakroom.Because(cloakroom.ErrState,
-	"a platform's audience and claim need level 10: update every node, then run 'cloakroom settings set level 10'")
-
 // SetPlatform adds or changes a platform, fetches its keys, and returns when every node knows both.
 func (s *Service) SetPlatform(ctx context.Context, caller string, want *sysapi.Platform) (sysapi.PlatformResult, error) {
 	view := s.cluster.Directory()
 	result := sysapi.PlatformResult{Audience: view.Audience()}
-	if (want.Audience != "" || want.Claim != "") && !view.Features().PlatformClaims() {
-		return result, errPlatformClaimsLevel
-	}
-	if !view.Features().Workloads() {
-		return result, errWorkloadLevel
-	}
-	p, err := platformFrom(want, view.Features())
+	p, err := platformFrom(want)
 	if err != nil {
 		return result, err
 	}
@@ -77,7 +64,7 @@ func (s *Service) SetPlatform(ctx context.Context, caller string, want *sysapi.P
 	return result, s.waitForViews(ctx)
 }
 
-func platformFrom(want *sysapi.Platform, level feature.Level) (p directory.Platform, err error) {
+func platformFrom(want *sysapi.Platform) (p directory.Platform, err error) {
 	p = directory.Platform{
 		Name:     want.Name,
 		Iss:      want.Iss,
@@ -89,7 +76,7 @@ func platformFrom(want *sysapi.Platform, level feature.Level) (p directory.Platf
 		return p, malformedf("the address of the keys must be an https URL of at most %d ASCII characters, without a user or a password", maxKeysURLBytes)
 	}
 	if want.Keys != "" {
-		if p.Keys, err = workload.ParseKeys([]byte(want.Keys), level); err != nil {
+		if p.Keys, err = workload.ParseKeys([]byte(want.Keys)); err != nil {
 			return p, malformedf("the file of keys is refused: %v", err)
 		}
 	}
@@ -161,9 +148,7 @@ func choiceLines(view *directory.View, p *directory.Platform) string {
 func describePlatform(view *directory.View, p *sysapi.Platform, after *directory.Platform, now int64) string {
 	what := fmt.Sprintf("Trust the platform %s: JWTs with the iss %+q and %s.\n", p.Name, p.Iss, keySource(p)) +
 		"Confirm that with the platform's owner, who can act as every principal that is bound to it."
-	if view.Features().PlatformClaims() {
-		what += choiceLines(view, after)
-	}
+	what += choiceLines(view, after)
 	// One person can bind any number of harmless principals, which must not push the others out of the text.
 	var approved, madeAlone []string
 	for _, name := range view.BoundTo(p.Name, now) {
@@ -199,9 +184,6 @@ func namesLine(label string, names []string, command string) string {
 // RemovePlatform returns when no node accepts the JWTs of a platform.
 func (s *Service) RemovePlatform(ctx context.Context, caller, name string) error {
 	view := s.cluster.Directory()
-	if !view.Features().Workloads() {
-		return errWorkloadLevel
-	}
 	mayBeRepeated := len(view.BoundTo(name, 0)) > 0 // a repeated call must wait for the nodes too
 	if view.Platform(name) == nil && !mayBeRepeated {
 		return cloakroom.Because(cloakroom.ErrState, "there is no such platform; 'cloakroom platforms list' shows them")

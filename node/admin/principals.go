@@ -42,7 +42,7 @@ func (s *Service) Ask(ctx context.Context, caller string, want sysapi.Grant) (sy
 	ask := directory.Request{Name: want.Name, Grant: grant, By: caller, At: now.Unix(), Expires: now.Add(requestTTL).Unix()}
 	var token string
 	if want.Workload != "" {
-		ask.Workload, ask.Credential, err = bindingFrom(view, want.Workload, want.TokenHash)
+		ask.Workload, ask.Credential, err = bindingFrom(want.Workload, want.TokenHash)
 	} else {
 		ask.Token, token, err = s.tokenOf(want.TokenHash, alone)
 		ask.Credential = s.subjects.CredentialOf(ask.Token)
@@ -50,7 +50,7 @@ func (s *Service) Ask(ctx context.Context, caller string, want sysapi.Grant) (sy
 	if err != nil {
 		return sysapi.Asked{}, err
 	}
-	if ask.WrapSec, err = wrapSeconds(view, want.Wrap, want.TokenHash); err != nil {
+	if ask.WrapSec, err = wrapSeconds(want.Wrap, want.TokenHash); err != nil {
 		return sysapi.Asked{}, err
 	}
 	if err := s.proposeWithRetry(ctx, &directory.Command{RequestPrincipal: &ask}); err != nil {
@@ -144,10 +144,6 @@ func (s *Service) Approve(ctx context.Context, caller, name, hash string) error 
 	var digest directory.Digest
 	if digest.UnmarshalText([]byte(strings.TrimPrefix(hash, hashPrefix))) != nil {
 		return cloakroom.Because(cloakroom.ErrMalformed, "the hash is sha256: and 64 hex digits, as the list of requests shows it")
-	}
-	// The directory refuses this too, but only from cluster level 1 on.
-	if view, now := s.cluster.Directory(), s.cluster.Now().Unix(); view.RequestNamed(name) != nil && !view.Accessor(caller, now) && view.Officers(now) >= 2 {
-		return cloakroom.Because(cloakroom.ErrDenied, "two principals have the action access, so one of them must approve")
 	}
 	return s.proposeWithRetry(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{
 		Name: name,
@@ -283,7 +279,7 @@ func (s *Service) Requests(context.Context) ([]sysapi.Request, error) {
 				grant.TokenHash, grant.Wrap = hashText(q.Token), wrapText(q.WrapSec)
 			} else {
 				grant.Workload = q.Workload.String()
-				warnings = append(warnings, describeBinding(view, q.Workload)) // an older command shows only this
+				warnings = append(warnings, describeBinding(view, q.Workload))
 			}
 			list = append(list, sysapi.Request{
 				Principal: grant,

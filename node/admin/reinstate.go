@@ -126,8 +126,7 @@ func (s *Service) reinstated(request *sysapi.Reinstatement) (*directory.Principa
 	return &p, nil
 }
 
-// reinstate changes the principals, with an audit entry before and after. It uses only commands of cluster
-// level 0, because the operator who could raise the level may be suspended too.
+// reinstate changes the principals, with an audit entry before and after.
 func (s *Service) reinstate(ctx context.Context, approver *directory.Principal, revoke []string) error {
 	target := strings.Join(append([]string{approver.Name}, revoke...), ".revoke.")
 	if err := s.cfg.RecordOwn("reinstate", target, "intent"); err != nil {

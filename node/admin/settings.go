@@ -8,10 +8,8 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
-	"cloakroom/internal/feature"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/approval"
@@ -98,11 +96,8 @@ func setDeadAfter(s *directory.Settings, value string) error {
 }
 
 func setRemoveDead(s *directory.Settings, value string) error {
-	switch {
-	case value != "true" && value != "false":
+	if value != "true" && value != "false" {
 		return malformedf("want true or false")
-	case value == "true" && !feature.Level(s.Level).RemoveDead():
-		return cloakroom.Because(cloakroom.ErrState, "this needs level 4: update every node, then run 'cloakroom settings set level 4'")
 	}
 	s.RemoveDead = value == "true"
 	return nil
@@ -111,11 +106,8 @@ func setRemoveDead(s *directory.Settings, value string) error {
 func readReplicas(v *directory.View) string { return strconv.FormatBool(v.Settings.ReadReplicas) }
 
 func setReadReplicas(s *directory.Settings, value string) error {
-	switch {
-	case value != "true" && value != "false":
+	if value != "true" && value != "false" {
 		return malformedf("want true or false")
-	case value == "true" && !feature.Level(s.Level).ReadReplicas():
-		return cloakroom.Because(cloakroom.ErrState, "this needs level 8: update every node, then run 'cloakroom settings set level 8'")
 	}
 	s.ReadReplicas = value == "true"
 	return nil
@@ -143,8 +135,6 @@ func setRecoveryMode(s *directory.Settings, value string) error {
 		return malformedf("want continuous or none")
 	case value == "none":
 		return cloakroom.Because(cloakroom.ErrState, "in this version there is no way back from logs on disk")
-	case !feature.Level(s.Level).ShardLogsOnDisk():
-		return cluster.ErrLevelFirst
 	}
 	s.RecoveryMode = value
 	return nil
@@ -154,9 +144,6 @@ func setForget(s *directory.Settings, value string) error {
 	d, err := dates.ParseDuration(value)
 	if err != nil || d < 10*time.Minute || d > 720*time.Hour {
 		return malformedf("want a time such as 6h, from 10m to 720h")
-	}
-	if !feature.Level(s.Level).ShardLogsOnDisk() {
-		return cluster.ErrLevelFirst
 	}
 	s.ForgetSec = uint32(d.Seconds())
 	return nil
@@ -177,8 +164,6 @@ func setRotateEvery(s *directory.Settings, value string) error {
 		d = 0
 	case err != nil || d < day || d > 3650*day:
 		return malformedf("want off, or a time such as 90d, from 1d to 3650d")
-	case !feature.Level(s.Level).KeyRotation():
-		return cloakroom.Because(cloakroom.ErrState, "this needs level 2: update every node, then run 'cloakroom settings set level 2'")
 	}
 	s.RotateSec = uint32(d.Seconds())
 	return nil
@@ -188,8 +173,6 @@ func setStrict(s *directory.Settings, value string) error {
 	switch {
 	case value != "true" && value != "false":
 		return malformedf("want true or false")
-	case value == "true" && !feature.Level(s.Level).Approvals():
-		return cluster.ErrLevelFirst
 	case value == "false" && s.DualControl:
 		return cloakroom.Because(cloakroom.ErrState, "access.dual_control needs it: turn that off first")
 	}
@@ -209,10 +192,7 @@ func setDualControl(s *directory.Settings, value string) error {
 	switch {
 	case value != "true" && value != "false":
 		return malformedf("want true or false")
-	case value == "false":
-	case !feature.Level(s.Level).DualControl():
-		return cloakroom.Because(cloakroom.ErrState, "this needs level 2: update every node, then run 'cloakroom settings set level 2'")
-	case !s.Strict:
+	case value == "true" && !s.Strict:
 		return cloakroom.Because(cloakroom.ErrState, "turn access.strict on first")
 	}
 	s.DualControl = value == "true"

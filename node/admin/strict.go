@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/approval"
 )
@@ -15,9 +13,6 @@ import (
 // Confirm adds a second person's approval to a principal that one person made.
 func (s *Service) Confirm(ctx context.Context, caller, name string) error {
 	view := s.cluster.Directory()
-	if !view.Features().Approvals() {
-		return cluster.ErrLevelFirst
-	}
 	if p := view.PrincipalNamed(name); p != nil && !p.Revoked && view.MadeAlone(p) {
 		action := s.actionOn(view, p, &p.Grant, directory.KindConfirm, caller, "Let "+name+" change stored people, as far as its grant allows.")
 		if err := approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
@@ -48,9 +43,6 @@ func (s *Service) actionOn(view *directory.View, p *directory.Principal, g *dire
 	}
 	if slices.ContainsFunc(p.Old, func(old directory.OldToken) bool { return old.Known && old.Ends > s.cluster.Now().Unix() }) {
 		what += "\nOne person may know such a token: end them first with 'cloakroom principals end-old-tokens'."
-	}
-	if !view.Features().BrowserGrantEpochs() && (kind == directory.KindResume || kind == directory.KindGrant) && slices.Contains(g.Actions, actions.Delegate) {
-		what += "\nBelow level 3, its browser grants of the last ten minutes get back the rights that this gives back."
 	}
 	return approval.Action{
 		Kind:        kind,

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/problem"
@@ -46,26 +45,18 @@ func (s *Service) Rotate(ctx context.Context, caller, name string, want sysapi.R
 		action.Target.Platform = cmd.Workload.Platform
 		err = approval.Require(ctx, s.cluster, s.cluster.LatestNow(), action)
 	}
-	change := &directory.Command{RotateToken: cmd}
-	if checked.Code == directory.Already && cmd.EndsOverlap(view) && !view.Features().ApprovalTargets() {
-		change = &directory.Command{EndOldTokens: &directory.EndOldTokens{Name: name, By: caller}} // the directory would ignore the repeat
-	}
 	if err == nil {
-		err = s.proposeAndWait(ctx, change)
+		err = s.proposeAndWait(ctx, &directory.Command{RotateToken: cmd})
 	}
 	return tokensOf(s.cluster.Directory().PrincipalNamed(name), cmd.At), err
 }
 
 func (s *Service) rotationFrom(caller, name string, want *sysapi.Rotation) (*directory.RotateToken, error) {
-	view := s.cluster.Directory()
-	if !view.Features().TokenRotation() {
-		return nil, cluster.ErrLevelFirst
-	}
 	var workload directory.Workload
 	var credential directory.Digest
 	var err error
 	if want.Workload != "" {
-		workload, credential, err = bindingFrom(view, want.Workload, want.TokenHash)
+		workload, credential, err = bindingFrom(want.Workload, want.TokenHash)
 	} else {
 		credential, err = s.credentialFrom(want.TokenHash)
 	}
@@ -76,7 +67,7 @@ func (s *Service) rotationFrom(caller, name string, want *sysapi.Rotation) (*dir
 	if err != nil || overlap < 0 {
 		return nil, malformedf("overlap is a time such as 24h, or 0")
 	}
-	wrap, err := wrapSeconds(view, want.Wrap, want.TokenHash)
+	wrap, err := wrapSeconds(want.Wrap, want.TokenHash)
 	return &directory.RotateToken{
 		Name:       name,
 		Credential: credential,
@@ -111,9 +102,6 @@ func describeRotation(view *directory.View, p *directory.Principal, cmd *directo
 
 // EndOld invalidates all tokens of a principal but the newest, and returns when no node accepts them.
 func (s *Service) EndOld(ctx context.Context, caller, name string) error {
-	if !s.cluster.Directory().Features().TokenRotation() {
-		return cluster.ErrLevelFirst
-	}
 	return s.proposeAndWait(ctx, &directory.Command{EndOldTokens: &directory.EndOldTokens{Name: name, By: caller}})
 }
 
@@ -184,15 +172,13 @@ func (s *Service) proposeExchange(ctx context.Context, cmd *directory.ExchangeCo
 }
 
 // wrapSeconds parses the lifetime of a single-use code. It returns 0 if no code is wanted.
-func wrapSeconds(view *directory.View, text, hash string) (int64, error) {
+func wrapSeconds(text, hash string) (int64, error) {
 	life, err := dates.ParseDuration(text)
 	switch {
 	case text == "":
 		return 0, nil
 	case err != nil || life < time.Second || hash == "":
 		return 0, malformedf("wrap is a time such as 24h, and needs the hash of the code in token_hash")
-	case !view.Features().TokenRotation():
-		return 0, cluster.ErrLevelFirst
 	}
 	return int64(life / time.Second), nil
 }

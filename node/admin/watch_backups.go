@@ -52,7 +52,7 @@ func (m *Monitor) checkOverdue(ctx context.Context, view *directory.View, every 
 		return
 	}
 	h.overdue.Store(&last.Hash)
-	if view.Backup != nil && !last.Overdue && view.Features().BackupWarnings() && c.Budgets().Leads() {
+	if view.Backup != nil && !last.Overdue && c.Budgets().Leads() {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		last.Overdue = true

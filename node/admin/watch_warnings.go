@@ -108,7 +108,7 @@ func (m *Monitor) manyFlags() []cluster.Warning {
 		return nil
 	}
 	return []cluster.Warning{{Kind: healthcode.FlagsNearlyFull.String(), Text: fmt.Sprintf("the cluster has %d of at most %d %s", count, limit, what),
-		Action: "lift those that you no longer need; below level 4, raise the level"}}
+		Action: "lift those that you no longer need"}}
 }
 
 // memoryWarnings reports what this node cannot do for lack of record memory.
@@ -155,15 +155,13 @@ func (m *Monitor) wrongTime() []sysapi.Warning {
 	if m.cfg.Stage.Get() != stage.Ready {
 		return nil
 	}
-	ahead, remedy := m.cfg.Cluster.TimeAhead(), "that time goes back within an hour, once all nodes are up and upgraded"
+	ahead := m.cfg.Cluster.TimeAhead()
 	if ahead == 0 {
 		return nil
 	}
-	if !m.cfg.Cluster.Directory().Features().ClockRewind() {
-		remedy = "raise the cluster's level to let that time go back"
-	}
-	return []sysapi.Warning{{Kind: healthcode.Clock.String(), Action: "check the clocks; if they are right, " + remedy,
-		Text: fmt.Sprintf("values on %s expire by a time that is %s the clocks", m.cfg.Name, dates.Offset(ahead))}}
+	return []sysapi.Warning{{Kind: healthcode.Clock.String(),
+		Action: "check the clocks; if they are right, that time goes back within an hour, once all nodes are up",
+		Text:   fmt.Sprintf("values on %s expire by a time that is %s the clocks", m.cfg.Name, dates.Offset(ahead))}}
 }
 
 func (m *Monitor) endingCertificates() []sysapi.Warning {

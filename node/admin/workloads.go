@@ -10,11 +10,9 @@ import (
 )
 
 // bindingFrom parses a workload, and draws a credential that no token has. tokenHash is that of the same request.
-func bindingFrom(view *directory.View, text, tokenHash string) (w directory.Workload, credential directory.Digest, _ error) {
+func bindingFrom(text, tokenHash string) (w directory.Workload, credential directory.Digest, _ error) {
 	w.Platform, w.Sub, _ = strings.Cut(text, "/")
 	switch {
-	case !view.Features().Workloads():
-		return w, credential, errWorkloadLevel
 	case !cloakroom.ValidName(w.Platform) || w.Sub == "":
 		return w, credential, malformedf("a workload is PLATFORM/SUB, such as k8s/system:serviceaccount:shop:web")
 	case tokenHash != "":

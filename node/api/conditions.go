@@ -9,10 +9,6 @@ import (
 	"cloakroom/securemem"
 )
 
-// redactedSuffix follows the version in the ETag that a node of 0.10.0 gives an answer with masked or withheld values.
-// Callers may still send such a tag.
-const redactedSuffix = "-redacted"
-
 // readConditions fills x.req from the preconditions of a write (RFC 9110, 13.1). It refuses a precondition that
 // the call cannot check, because ignoring it could lose a change.
 func (x *exchange) readConditions() error {
@@ -33,23 +29,22 @@ func (x *exchange) readConditions() error {
 	if tag == "*" && (x.r.Method == http.MethodPatch || x.r.Method == http.MethodDelete) {
 		return nil // PATCH and DELETE need an existing subject anyway, so "*" adds no condition
 	}
-	x.req.IfMatch, _, x.req.HasIfMatch = parseTag(tag)
+	x.req.IfMatch, x.req.HasIfMatch = parseTag(tag)
 	if !x.req.HasIfMatch {
 		return problem.Malformed("header If-Match must be one quoted version")
 	}
 	return nil
 }
 
-// parseTag returns the version in an entity tag, and whether the tag belongs to a redacted answer. It also accepts
-// a weak tag and an appended content coding, which a compressing proxy produces.
-func parseTag(tag string) (version cloakroom.Version, redacted, ok bool) {
+// parseTag returns the version in an entity tag. It also accepts a weak tag and an appended content coding,
+// which a compressing proxy produces.
+func parseTag(tag string) (version cloakroom.Version, ok bool) {
 	text, quoted := unquote(strings.TrimPrefix(tag, "W/"))
 	for _, coding := range [...]string{"-gzip", "-br", "-zstd"} {
 		text = strings.TrimSuffix(text, coding)
 	}
-	text, redacted = strings.CutSuffix(text, redactedSuffix)
 	version, err := cloakroom.ParseVersion(bytesOf(text))
-	return version, redacted, quoted && err == nil
+	return version, quoted && err == nil
 }
 
 // unchanged reports whether the If-None-Match header of a read matches reply.
@@ -58,15 +53,15 @@ func (x *exchange) unchanged(reply *SubjectReply) bool {
 		return false // the caller may have cached a wider answer with the same version
 	}
 	if reply.Lapsed || reply.values < len(x.query.Fields) {
-		return false // a value may have expired under the same version, which changes only at the wipe (never at cluster level 0)
+		return false // a value may have expired under the same version, which changes only at the wipe
 	}
 	for _, line := range x.r.Header["If-None-Match"] {
 		if line == "*" {
 			return true
 		}
 		for tag := range strings.SplitSeq(line, ",") {
-			version, redacted, ok := parseTag(strings.TrimSpace(tag))
-			if ok && !redacted && version == reply.version {
+			version, ok := parseTag(strings.TrimSpace(tag))
+			if ok && version == reply.version {
 				return true
 			}
 		}

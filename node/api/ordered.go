@@ -9,7 +9,6 @@ import (
 )
 
 // prefersOrder reports whether the header Prefer (RFC 7240) asks for the values in the order of the ids.
-// An older node ignores that header instead of refusing the request, so a client can always send it.
 func prefersOrder(h http.Header) bool {
 	for _, list := range h["Prefer"] {
 		for preference := range strings.SplitSeq(list, ",") {

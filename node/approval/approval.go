@@ -14,7 +14,6 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/feature"
 )
 
 // TTL is how long a request waits for its approval.
@@ -39,7 +38,7 @@ type Action struct {
 	// Description is the text that the approver reads, and may have several lines. The directory keeps the
 	// text of the first attempt. It must hold no value, pseudonym or token.
 	Description string
-	// Target names what the action is about. From cluster level 10 on, the approval ends when that changes.
+	// Target names what the action is about. The approval ends when that changes.
 	Target directory.Target
 	// View is the view from which Description was made. nil means that the description does not depend on one.
 	View *directory.View
@@ -49,10 +48,8 @@ type Action struct {
 func (a *Action) request(c Cluster, now time.Time) *directory.Approval {
 	ask := &directory.Approval{Kind: a.Kind, Description: a.Description, Content: a.Content,
 		By: a.By, At: now.Unix(), Expires: now.Add(TTL).Unix()}
-	if view := cmp.Or(a.View, c.Directory()); view.Features().ApprovalTargets() {
-		ask.Target = a.Target
-		ask.Seen = view.DependencyHash(ask)
-	}
+	ask.Target = a.Target
+	ask.Seen = cmp.Or(a.View, c.Directory()).DependencyHash(ask)
 	return ask
 }
 
@@ -63,13 +60,11 @@ func Find(c Cluster, now time.Time, action Action) *directory.Approval {
 
 // Require returns nil if a second person has approved the action, or if the cluster
 // has a single person. Otherwise it files a request and returns
-// [cloakroom.ErrApproval] with the next steps. At cluster level 0 it returns [cloakroom.ErrState].
+// [cloakroom.ErrApproval] with the next steps.
 func Require(ctx context.Context, c Cluster, now time.Time, action Action) error {
-	switch settings := c.Directory().Settings; {
-	case settings.SinglePerson:
+	switch {
+	case c.Directory().Settings.SinglePerson:
 		return nil
-	case !feature.Level(settings.Level).Approvals():
-		return cloakroom.Because(cloakroom.ErrState, "this needs a second person's approval, and approvals need level 1: update every node, then run 'cloakroom settings set level 1'")
 	case len(action.Description) > directory.MaxDescriptionBytes:
 		return cloakroom.Because(cloakroom.ErrTooLarge, "the change is too long for one approval: make it in several steps")
 	}
@@ -109,12 +104,8 @@ func Spend(ctx context.Context, c Cluster, now time.Time, action Action) error {
 	if a == nil {
 		return nil
 	}
-	view := c.Directory()
-	hash := view.ApprovalHash(a)
+	hash := c.Directory().ApprovalHash(a)
 	cmd := &directory.Command{SpendApproval: &directory.SpendApproval{Hash: hash}}
-	if !view.Features().ApprovalTargets() {
-		cmd = &directory.Command{DecideApproval: &directory.DecideApproval{Hash: hash, By: a.By, At: now.Unix(), Reject: true}}
-	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), spendTimeout)
 	defer cancel()
 	for {

@@ -84,7 +84,7 @@ func (t *Trail) addFiles(ctx context.Context, list *sysapi.AuditFileList, node s
 	return a
 }
 
-var errUndescribed = errors.New("it runs an older release, or keeps its log in memory")
+var errUndescribed = errors.New("it keeps its log in memory")
 
 // describe asks a node for the files of one log. With errUndescribed, the response has only their handles.
 func (t *Trail) describe(ctx context.Context, node string, req request) (*response, error) {

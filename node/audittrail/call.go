@@ -20,15 +20,15 @@ const callFormat = 1
 // of a log if Collect is, and otherwise for a search.
 type request struct {
 	Export   *sysapi.AuditExport
-	Removed  string `json:",omitempty"` // export the kept log of this removed node; since cluster level 2
-	Describe bool   `json:",omitempty"` // list the files with their sizes; 0.6.0 ignores it
-	Partial  bool   `json:",omitempty"` // with Describe: the caller reads response.Faults; 0.7.0 does not
+	Removed  string `json:",omitempty"` // export the kept log of this removed node
+	Describe bool   `json:",omitempty"` // list the files with their sizes
+	Partial  bool   `json:",omitempty"` // with Describe: without it, 0.12.0 refuses a list that has faults
 	Interim  bool   `json:",omitempty"` // with Describe: also list the file interimEnd
-	Collect  string `json:",omitempty"` // the node whose logs to copy; to an older release this is a malformed search
+	Collect  string `json:",omitempty"` // the node whose logs to copy
 
 	Query   audit.Query
 	Anchors []audit.Anchor
-	Heads   sysapi.AuditHeadList `json:",omitzero"` // for its outlines and accepted losses; up to 0.9.0, a node ignores it
+	Heads   sysapi.AuditHeadList `json:",omitzero"` // for its outlines and accepted losses
 	After   *cloakroom.Pseudonym // in a search by principal: only people after this one
 	Limit   int                  // the most rows in the response
 	Within  time.Duration
@@ -38,7 +38,7 @@ type request struct {
 	Addresses bool `json:",omitempty"` // list the addresses for each person
 
 	// Job names a search that goes on while the request is repeated. JobWithin then replaces Within, and 0 means no
-	// limit. Up to 0.7.0, a node ignores both.
+	// limit.
 	Job       string        `json:",omitempty"`
 	JobWithin time.Duration `json:",omitempty"`
 
@@ -84,12 +84,14 @@ type response struct {
 
 	Refused   []string `json:",omitempty"` // actors, sorted
 	MoreCalls bool
-	History   bool // the node supports Query.History and Query.Actor; an older release ignores them
-	Changes   bool `json:",omitempty"` // the node supports Query.Changes and has applied it
-	Timed     bool `json:",omitempty"` // the same for request.Timed
-	Addresses bool `json:",omitempty"` // the same for request.Addresses and Query.Address
 
-	// Unchanged answers Query.Refused: the principal has changed nobody. Nodes up to 0.8.0 cannot say that.
+	// These confirm the members of the request with the same names. Only 0.12.0 reads them, and drops rows without them.
+	History   bool
+	Changes   bool `json:",omitempty"`
+	Timed     bool `json:",omitempty"`
+	Addresses bool `json:",omitempty"`
+
+	// Unchanged answers Query.Refused: the principal has changed nobody.
 	Unchanged bool `json:",omitempty"`
 
 	Unfinished *sysapi.AuditProgress `json:",omitempty"` // the job goes on
@@ -105,7 +107,7 @@ type logResult struct {
 	Unnamed time.Time    `json:",omitzero"` // see [audit.Search.Unnamed]
 	Lost    []audit.Loss `json:",omitempty"`
 
-	// Nodes up to 0.8.0 leave out these members of [audit.Search].
+	// See [audit.Search].
 	GapEnds   map[string]time.Time  `json:",omitempty"`
 	FirstCall time.Time             `json:",omitzero"`
 	Fresh     []cloakroom.Pseudonym `json:",omitempty"`

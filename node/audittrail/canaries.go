@@ -67,10 +67,6 @@ func (t *Trail) RemoveCanary(ctx context.Context, name string) error {
 
 // changeCanaries commits cmd, and returns when the change is in effect on every node.
 func (t *Trail) changeCanaries(ctx context.Context, cmd *directory.Command) error {
-	if !t.cluster.Directory().Features().Canaries() {
-		return cloakroom.Because(cloakroom.ErrState,
-			"canaries need level 1: update every node, then run 'cloakroom settings set level 1'")
-	}
 	if err := t.cluster.Order(ctx, cmd); err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
@@ -116,7 +115,7 @@ func anchorsOf(heads []directory.AuditHead, state directory.AuditState) (anchors
 // noteTime dates the removals and the restarts of shards that have no time yet.
 func (t *Trail) noteTime(ctx context.Context) {
 	view := t.cluster.Directory()
-	if !view.Features().AuditChains() || !t.cluster.AuditState().LacksTime(view) {
+	if !t.cluster.AuditState().LacksTime(view) {
 		return
 	}
 	now := t.cfg.Now()
@@ -152,10 +151,6 @@ func (t *Trail) endsBeforeSaved(node string, last audit.Anchor) bool {
 
 // AcceptLoss records that entries are lost for good, once a second person has approved that.
 func (t *Trail) AcceptLoss(ctx context.Context, caller string, req sysapi.AuditLosses) error {
-	if !t.cluster.Directory().Features().AuditChains() {
-		return cloakroom.Because(cloakroom.ErrState,
-			"accepting a loss needs level 7: update every node, then run 'cloakroom settings set level 7'")
-	}
 	if len(req.Losses) == 0 || len(req.Losses) > directory.MaxAuditLosses {
 		return problem.Malformed(fmt.Sprintf("losses must have 1 to %d items", directory.MaxAuditLosses))
 	}

@@ -155,16 +155,14 @@ func (f *changeFinder) add(l *audit.Line, began time.Time, action string) {
 		s := seenPerson{ID: id, First: at, Last: at, Fields: fields, Actions: actions, Addresses: addresses}
 		times := Writes{Began: at, Ended: l.Time.UnixMicro()}
 		if onlyDamaged {
+			s.Fields = nil // Writes names them
 			switch damage := f.damage[id]; {
 			case damage == nil:
 				continue
 			case isDamage(damage, l.Principal, at):
-				s.Fields = nil
 				s.Actions = nil
 				times = Writes{Damage: []int64{at}}
-			case precedesDamage(damage, at):
-				s.Earlier = fields
-				s.Fields = nil
+			case precedesDamage(damage, at): // such a write counts, whatever its action
 			case l.Action == "unique-takeover": // this write was possible only because of the damage
 				continue
 			case l.Action == ActionRevert: // an interrupted revert must not keep the next one from finishing

@@ -3,11 +3,9 @@ package audittrail
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/audit"
 )
@@ -20,7 +18,6 @@ type coverage struct {
 	lost    []nodeLoss
 
 	historyGaps []sysapi.AuditGap // gaps that affect only the history and the actors, not the reads
-	untimed     bool              // a node has ignored request.Timed
 	changed     bool              // not every node has answered response.Unchanged
 
 	ends      map[sysapi.AuditGap]time.Time // after which each gap lacks nothing; zero if that is unknown
@@ -104,56 +101,12 @@ func (c *coverage) add(logs []logResult) {
 }
 
 // addUnanswered adds a gap for a node that did not answer.
-func (c *coverage) addUnanswered(node string, view *directory.View) {
-	c.gap(node, "%s", noAnswer(view))
+func (c *coverage) addUnanswered(node string) {
+	c.gap(node, didNotAnswer)
 	c.absent = slices.DeleteFunc(c.absent, func(a audit.Anchor) bool { return a.Node == node })
 }
 
 const didNotAnswer = "the node did not answer"
 
 // IsUnanswered reports whether a gap is that of a node that did not answer, so that it may be gone at the next try.
-func IsUnanswered(gap sysapi.AuditGap) bool { return strings.HasPrefix(gap.Detail, didNotAnswer) }
-
-func noAnswer(view *directory.View) string {
-	if !view.Features().AuditQueries() {
-		return didNotAnswer + "; the cluster is at level 0, so it may run an older program"
-	}
-	return didNotAnswer
-}
-
-// allowForOlder adds a gap for each part of req that an older node has ignored, and drops the rows of the response
-// that are therefore wrong.
-func (c *coverage) allowForOlder(node string, req *request, a *response) {
-	if req.Query.History && !a.History {
-		const older = "the node runs an older program, which records no actors and names nobody in changes"
-		c.historyGap(node, older)
-		if req.Query.Actor != "" {
-			c.gap(node, older)
-			a.Reads = nil // the node has ignored the actor filter
-			a.People = nil
-			a.More = false
-		}
-	}
-	if req.Query.Changes && !a.Changes {
-		c.gap(node, "the node runs an older program, which cannot list changes")
-		a.People = nil
-		a.More = false
-	}
-	if req.Timed && !a.Timed {
-		c.untimed = true
-		for i := range a.People {
-			a.People[i].guessWrites()
-		}
-	}
-	if req.Addresses && !a.Addresses {
-		if req.Query.Address != "" {
-			c.gap(node, "the node runs an older program, which cannot select an address")
-			a.People = nil
-			a.Refused = nil
-			a.More = false
-		}
-		for i := range a.People {
-			a.People[i].MoreAddresses = true
-		}
-	}
-}
+func IsUnanswered(gap sysapi.AuditGap) bool { return gap.Detail == didNotAnswer }

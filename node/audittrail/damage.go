@@ -3,7 +3,6 @@ package audittrail
 import (
 	"context"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -113,19 +112,6 @@ func mergeWrites(a, b map[string]Writes) map[string]Writes {
 	return all
 }
 
-// guessWrites fills in the times that a node of 0.5.0 does not report, so that every write counts as missing from each
-// backup.
-func (s *seenPerson) guessWrites() {
-	latest := Writes{Began: math.MaxInt64, Ended: math.MaxInt64}
-	earlier := Writes{Began: 1, Ended: math.MaxInt64}
-	s.Writes = mergeWrites(writesOf(s.Earlier, "", earlier), writesOf(s.Fields, "", latest))
-	for _, action := range s.Actions {
-		if erasureKey(action) == keyScheduled {
-			s.Writes[keyScheduled] = latest
-		}
-	}
-}
-
 // Histories returns what has happened to the damaged pseudonyms since a time. It includes every write that a shard had
 // applied before the call, unless there are gaps. It does not check permissions.
 func (t *Trail) Histories(
@@ -144,7 +130,7 @@ func (t *Trail) Histories(
 			all.gap(gap.Node, "%s", gap.Detail)
 		}
 		for _, p := range found.People {
-			h := History{Writes: p.Writes, Actions: p.Actions, Untimed: len(c.Gaps) > 0 || c.untimed}
+			h := History{Writes: p.Writes, Actions: p.Actions, Untimed: len(c.Gaps) > 0}
 			if h.Untimed {
 				for key, w := range h.Writes {
 					h.Writes[key] = Writes{Began: w.Began, Ended: w.Ended}

@@ -17,11 +17,8 @@ import (
 const actionExpiry = "expire-pseudonyms"
 
 // RecordExpiry writes the pseudonyms behind the record tokens to the audit log, before their people, who have several
-// pseudonyms, are wiped. Below cluster level 2 it does nothing, because an older node would list the line as a read.
+// pseudonyms, are wiped.
 func (t *Trail) RecordExpiry(tokens []cloakroom.RecordToken) error {
-	if len(tokens) == 0 || !t.cluster.Directory().Features().ExpiryAudit() {
-		return nil
-	}
 	ids := make([]cloakroom.Pseudonym, len(tokens))
 	defer clear(ids)
 	for i, token := range tokens {

@@ -175,7 +175,7 @@ func (t *Trail) export(ctx context.Context, req request) (*response, error) {
 	a, err := t.ask(ctx, req.Export.Node, &req)
 	switch {
 	case err != nil:
-		return nil, cloakroom.Because(cloakroom.ErrUnavailable, noAnswer(view))
+		return nil, cloakroom.Because(cloakroom.ErrUnavailable, didNotAnswer)
 	case a.Refusal != "":
 		return nil, cloakroom.Because(cloakroom.ErrConflict, a.Refusal)
 	}
@@ -206,9 +206,6 @@ func (t *Trail) piece(ctx context.Context, req *request) *response {
 		a.Removed = t.removedLogs()
 		a.Retired = files.Retired()
 		a.Unused = t.cfg.Log.Written().Seq == 0 && len(a.Faults) == 0
-		if len(a.Faults) > 0 && !req.Partial {
-			a.Refusal = a.Faults[0]
-		}
 	case want.File == "":
 		p.Files, err = files.Files(ctx)
 		p.OnlyInBackups = t.cfg.OnlyInBackups()

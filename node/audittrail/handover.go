@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 	"cloakroom/internal/sysapi"
@@ -65,12 +64,12 @@ func (t *Trail) handOverTo(
 ) sysapi.AuditHandOver {
 	result := sysapi.AuditHandOver{
 		State:  sysapi.HandOverSkipped,
-		Reason: "no other node has both an audit file and a program that can take it",
+		Reason: "no other node has an audit file and can take it",
 	}
 	down := !t.cluster.Alive(leaving)
 	if down {
 		result.Reason = leaving + " does not answer"
-		within /= 10 // an older node would spend that time calling it
+		within /= 10 // the receiver may spend that time calling it
 	}
 	for _, receiver := range receivers {
 		soon, cancel := context.WithTimeout(ctx, within+time.Second)
@@ -81,7 +80,7 @@ func (t *Trail) handOverTo(
 			continue
 		}
 		refuses := err == nil && a.Refusal != ""
-		if refuses || isUnknownCall(err) { // the node cannot store a copy
+		if refuses { // the node cannot store a copy
 			continue
 		}
 		switch {
@@ -94,11 +93,6 @@ func (t *Trail) handOverTo(
 		}
 	}
 	return result
-}
-
-// isUnknownCall reports whether err is how a node of an older release answers a call that it does not know.
-func isUnknownCall(err error) bool {
-	return errors.Is(err, cloakroom.ErrMalformed) || errors.Is(err, cloakroom.ErrDenied)
 }
 
 // collect is the receiving side of [Trail.HandOver]. A node whose own log has ended refuses, even if it has copied
@@ -182,8 +176,6 @@ type logCopy struct {
 func (c logCopy) export(ctx context.Context, want sysapi.AuditExport) (*response, error) {
 	a, err := c.ask(ctx, c.from, &request{Export: &want, Removed: c.removed, Within: searchTimeout})
 	switch {
-	case isUnknownCall(err): // the other node runs the first release
-		return nil, errNoFiles
 	case err != nil:
 		return nil, errInterrupted
 	case a.Refusal == noPath,

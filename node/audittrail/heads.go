@@ -62,12 +62,10 @@ func (t *Trail) ReportHeads(ctx context.Context) {
 func (t *Trail) reportHead(ctx context.Context, stored directory.PutAuditHead) (directory.PutAuditHead, error) {
 	head, _ := t.cfg.Log.Head()
 	report := directory.PutAuditHead{Head: directory.AuditHead{Seq: head.Seq, Hash: head.Hash}}
-	if t.cluster.Directory().Features().AuditChains() {
-		oldest, kept := t.cfg.Log.Start()
-		report.Oldest = t.entryOf(oldest)
-		if kept.Head.Seq <= t.cfg.Log.Written().Seq { // a forged number would excuse every later hole as a trim
-			report.Kept = t.entryOf(kept)
-		}
+	oldest, kept := t.cfg.Log.Start()
+	report.Oldest = t.entryOf(oldest)
+	if kept.Head.Seq <= t.cfg.Log.Written().Seq { // a forged number would excuse every later hole as a trim
+		report.Kept = t.entryOf(kept)
 	}
 	if report == stored || head.Seq == 0 {
 		return stored, nil

@@ -41,7 +41,6 @@ type seenPerson struct {
 	First, Last int64 // unix microseconds
 	Fields      []string
 	Actions     []string `json:",omitempty"` // set only in a search by actor or for changes
-	Earlier     []string `json:",omitempty"` // the fields that others wrote before the damage; only 0.5.0 reads this
 
 	Addresses     []string `json:",omitempty"`
 	MoreAddresses bool     `json:",omitempty"`
@@ -190,7 +189,6 @@ func (t *merger) addSeenPerson(s seenPerson) {
 		s.Last = max(old.Last, s.Last)
 		s.Fields = union(old.Fields, s.Fields)
 		s.Actions = union(old.Actions, s.Actions)
-		s.Earlier = union(old.Earlier, s.Earlier)
 		s.Writes = mergeWrites(old.Writes, s.Writes)
 		all := union(old.Addresses, s.Addresses)
 		s.Addresses = all[:min(len(all), maxAddresses)]

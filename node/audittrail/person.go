@@ -19,8 +19,8 @@ type person struct {
 	restarted bool // the shard was lost or restored, which can drop links
 }
 
-// personOf collects a person's pseudonyms by following the links between them. From cluster level 1 on,
-// an erasure keeps the links. After an error, the result holds the pseudonyms found so far.
+// personOf collects a person's pseudonyms by following the links between them. An erasure keeps the
+// links, unless it was at cluster level 0. After an error, the result holds the pseudonyms found so far.
 func (t *Trail) personOf(ctx context.Context, id cloakroom.Pseudonym) (person, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()

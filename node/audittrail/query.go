@@ -121,10 +121,9 @@ func (t *Trail) askAll(ctx context.Context, req *request) (*response, *coverage)
 				if ctx.Err() == nil {
 					t.cfg.Logger.Warn("a node did not answer an audit query", "node", n.Name, "error", err)
 				}
-				c.addUnanswered(n.Name, view)
+				c.addUnanswered(n.Name)
 				return
 			}
-			c.allowForOlder(n.Name, req, a)
 			found.addResponse(a)
 			c.add(a.Logs)
 			c.changed = c.changed || !a.Unchanged

@@ -111,14 +111,3 @@ func TestPagingListsEverybodyEvenIfLongAddressesShortenThePages(t *testing.T) {
 		t.Errorf("got %d people, want %d", listed, len(ids))
 	}
 }
-
-func TestANodeOfAnOlderReleaseIsAGapOnlyWhenFilteringByAddress(t *testing.T) {
-	for address, people := range map[string]int{"": 1, "192.0.2.1": 0} {
-		q, a := &request{Query: audit.Query{Address: address}, Addresses: true}, &response{People: make([]seenPerson, 1)}
-		c := newCoverage(q)
-		c.allowForOlder("n1", q, a)
-		if len(a.People) != people || c.Complete != (address == "") || people > 0 && !a.People[0].MoreAddresses {
-			t.Errorf("address %q: got %+v with the gaps %v", address, a.People, c.Gaps)
-		}
-	}
-}

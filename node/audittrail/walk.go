@@ -15,7 +15,7 @@ func RemovedDir(auditFile, node string) string {
 
 // Walk passes the audit logs of all nodes to visit, piece by piece, and also the logs of removed nodes that
 // they keep. Each node's files are numbered from 0. gaps names the nodes that did not give all their files.
-// The error is visit's. Walk needs cluster level 2, and does not check permissions.
+// The error is visit's. Walk does not check permissions.
 func (t *Trail) Walk(
 	ctx context.Context, visit func(node string, file, piece int, data []byte) error,
 ) (gaps []string, err error) {

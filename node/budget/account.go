@@ -10,7 +10,6 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/feature"
 	"cloakroom/internal/wait"
 )
 
@@ -57,7 +56,7 @@ func newAccount(lim *Limiter, principal string, kind directory.BudgetKind) *acco
 
 // charge counts all of the people, or none.
 func (a *account) charge(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
-	if directory.AllLarge(budgets) && feature.Level(a.limiter.directory.Level()).LargeBudgets() {
+	if directory.AllLarge(budgets) {
 		return a.chargeLarge(ctx, budgets, people)
 	}
 	return a.chargeByHash(ctx, budgets, people)

@@ -10,7 +10,6 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/feature"
 )
 
 // actors is a node's state for the per-actor budgets of one principal. Actors get no slices, so the node keeps
@@ -108,10 +107,9 @@ func (a *account) chargeActor(
 	return cloakroom.ErrBudgetUnavailable
 }
 
-// sendActor sends an actor's debit. From cluster level 3 on, debits that arrive while one is in flight are sent
-// together.
+// sendActor sends an actor's debit. Debits that arrive while one is in flight are sent together.
 func (a *account) sendActor(ctx context.Context, debit directory.Debit) (directory.Allowance, error) {
-	if !feature.Level(a.limiter.directory.Level()).PackedActors() || len(debit.Want) > cloakroom.MaxResolveIDs {
+	if len(debit.Want) > cloakroom.MaxResolveIDs {
 		return a.limiter.debit(ctx, debit)
 	}
 	own := &waitingDebit{Debit: debit, done: make(chan error, 1)}

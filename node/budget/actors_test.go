@@ -38,10 +38,8 @@ func TestPeopleChargedToAnActorCountEvenIfTheLocalDirectoryLags(t *testing.T) {
 	}
 }
 
-func (laggingDirectory) Level() uint32 { return 2 }
-
-func newActorsCluster(t *testing.T, seed uint64, level uint32, budgets ...string) *testCluster {
-	w := newTestCluster(t, seed, level, budgets...)
+func newActorsCluster(t *testing.T, seed uint64, budgets ...string) *testCluster {
+	w := newTestCluster(t, seed, budgets...)
 	w.locked(func() {
 		result := w.walk.Apply(&directory.Command{PutPrincipal: &directory.Principal{Name: "ward", Credential: directory.Digest{78},
 			Grant: directory.Grant{Actions: []directory.Action{directory.Resolve}, Form: directory.FormPlain, RequireActor: true, ActorBudgets: w.budgets}}})
@@ -65,7 +63,7 @@ func TestNoPeriodShowsAnActorMorePeopleThanTheirBudget(t *testing.T) {
 	runs, _ := strconv.Atoi(os.Getenv("RUNS"))
 	for seed := range uint64(cmp.Or(runs, 3)) {
 		synctest.Test(t, func(t *testing.T) {
-			w := newActorsCluster(t, seed, 3-uint32(seed%3/2), "20/1m", "40/3m")
+			w := newActorsCluster(t, seed, "20/1m", "40/3m")
 			w.locked(func() { w.lossy, w.delay = true, 20*time.Millisecond })
 			var callers sync.WaitGroup
 			end := time.Now().Add(4 * time.Minute)
@@ -104,29 +102,27 @@ func TestNoPeriodShowsAnActorMorePeopleThanTheirBudget(t *testing.T) {
 	}
 }
 
-func TestDebitsOfSeveralActorsAreBatchedFromLevel3On(t *testing.T) {
-	for level, most := range map[uint32]uint64{2: 200, 3: 12} {
-		synctest.Test(t, func(t *testing.T) {
-			w := newActorsCluster(t, 1, level, "1000/1h")
-			w.locked(func() { w.delay = time.Millisecond })
-			for actor := 0; actor < 200; actor += 2 {
-				if err := w.readAs(actor, 1, 5000, 999); err != nil {
-					t.Fatal(err)
+func TestDebitsOfSeveralActorsAreBatched(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newActorsCluster(t, 1, "1000/1h")
+		w.locked(func() { w.delay = time.Millisecond })
+		for actor := 0; actor < 200; actor += 2 {
+			if err := w.readAs(actor, 1, 5000, 999); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var callers sync.WaitGroup
+		for actor := range 200 {
+			callers.Go(func() {
+				over, refused := errors.AsType[*Exceeded](w.readAs(actor, 0, 0, 2+actor/180*998))
+				if refused != (actor%2 == 0) || refused && over.Room != 1 {
+					t.Errorf("actor %d: got %+v", actor, over)
 				}
-			}
-			var callers sync.WaitGroup
-			for actor := range 200 {
-				callers.Go(func() {
-					over, refused := errors.AsType[*Exceeded](w.readAs(actor, 0, 0, 2+actor/180*998))
-					if refused != (actor%2 == 0) || refused && over.Room != 1 {
-						t.Errorf("actor %d: got %+v", actor, over)
-					}
-				})
-			}
-			callers.Wait()
-			if debits := w.nodes[0].limiter.debits.Load(); debits > most {
-				t.Errorf("level %d: %d debits", level, debits)
-			}
-		})
-	}
+			})
+		}
+		callers.Wait()
+		if debits := w.nodes[0].limiter.debits.Load(); debits > 12 {
+			t.Errorf("got %d debits, want at most 12", debits)
+		}
+	})
 }

@@ -41,10 +41,10 @@ type incarnation struct {
 	kill    context.CancelFunc
 }
 
-func newTestCluster(t testing.TB, seed uint64, level uint32, budgets ...string) *testCluster {
+func newTestCluster(t testing.TB, seed uint64, budgets ...string) *testCluster {
 	w := &testCluster{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 	w.walk = directorytest.New(1, 1, w.random.IntN)
-	w.walk.Apply(&directory.Command{RaiseLevel: &directory.RaiseLevel{Level: level, Incarnations: w.walk.View().ActiveIncarnations()}})
+	w.walk.Apply(&directory.Command{RaiseLevel: &directory.RaiseLevel{Level: directory.Level, Incarnations: w.walk.View().ActiveIncarnations()}})
 	w.grant(budgets...)
 	for i := range w.nodes {
 		w.restart(i)
@@ -121,8 +121,6 @@ func (w *testCluster) read(node, first, count int) error {
 
 func (w *testCluster) Spending() *directory.Spending { return w.walk.Machine.Spending() }
 
-func (w *testCluster) Level() uint32 { return w.walk.View().Settings.Level }
-
 func (l *incarnation) Leads() (leads bool) {
 	l.locked(func() { leads = l.leader == l })
 	return leads
@@ -133,7 +131,7 @@ func (l *incarnation) Debit(_ context.Context, debit directory.Debit) (directory
 	defer l.networkDelay()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	debit.Holder, debit.Binary = l.name, l.Level() >= 2
+	debit.Holder, debit.Binary = l.name, true
 	switch fault := l.random.IntN(12); {
 	case l.noQuorum:
 	case !l.lossy || fault > 2:

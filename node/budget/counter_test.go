@@ -166,21 +166,6 @@ func TestANodeWithoutMemoryToRememberPeopleChargesThemAgain(t *testing.T) {
 	})
 }
 
-func TestLargeBudgetIsTrackedPerPersonUntilLevel2(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newTestCluster(t, 1, 1, "1000000000/1h")
-		w.want(nil, 0, 0, 100)
-		w.want(nil, 1, 0, 100)
-		w.wantUsed(100, 2*directory.MaxSlice)
-		w.locked(func() {
-			w.walk.Apply(&directory.Command{RaiseLevel: &directory.RaiseLevel{Level: 2, Incarnations: w.walk.View().ActiveIncarnations()}})
-		})
-		w.want(nil, 0, 100, 50)
-		w.advance(70 * time.Second)
-		w.wantUsed(150, 0)
-	})
-}
-
 func TestPeopleExpireInTimeHoweverTheClockJumps(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	r, expires, now := newRecent(time.Second, 0), map[uint64]time.Duration{}, time.Duration(0)
@@ -210,7 +195,7 @@ func TestNoPeriodShowsMorePeopleThanALargeBudget(t *testing.T) {
 	for seed := range uint64(cmp.Or(runs, 1)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newTestCluster(t, seed, 2, [][]string{{"1100000/30s"}, {"1050000/20s", "1300000/30s"}}[seed%2]...)
+				w := newTestCluster(t, seed, [][]string{{"1100000/30s"}, {"1050000/20s", "1300000/30s"}}[seed%2]...)
 				w.locked(func() { w.lossy = true })
 				shown, most := map[int]time.Time{}, make([]int, len(w.budgets))
 				var callers sync.WaitGroup

@@ -58,8 +58,8 @@ func (e *Exceeded) Detail() string {
 	}
 	switch {
 	case e.Full:
-		return fmt.Sprintf("this principal has reached its limit of %d actors who count against a budget "+
-			"(%d below level 3): try again in %v", directory.MaxPackedActors, directory.MaxActors, e.Wait)
+		return fmt.Sprintf("this principal has reached its limit of %d actors who count against a budget: "+
+			"try again in %v", directory.MaxPackedActors, e.Wait)
 	case e.Oversized:
 		return fmt.Sprintf("the request names more people than the whole budget %s allows: ask for fewer", budget)
 	}

@@ -33,7 +33,6 @@ type Directory interface {
 	// Spending returns the budget counts in this node's replica of the directory, which may be out of date.
 	Spending() *directory.Spending
 	Leads() bool
-	Level() uint32
 }
 
 // Limiter charges people to budgets. A node has one. It is safe for concurrent use.

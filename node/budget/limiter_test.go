@@ -16,7 +16,7 @@ import (
 )
 
 func withCluster(t *testing.T, budget string, test func(*testing.T, *testCluster)) {
-	synctest.Test(t, func(t *testing.T) { test(t, newTestCluster(t, 1, directory.Level, budget)) })
+	synctest.Test(t, func(t *testing.T) { test(t, newTestCluster(t, 1, budget)) })
 }
 
 func (w *testCluster) want(want error, node, first, count int) *Exceeded {
@@ -35,7 +35,7 @@ func TestCallersNeverReadMorePeopleInAPeriodThanTheBudget(t *testing.T) {
 	for seed := range uint64(cmp.Or(runs, 4)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				runRacingCallers(t, newTestCluster(t, seed, 1+uint32(seed/2%2), [][]string{{"100/1m", "250/3m"}, {"1000/2m", "1500/4m"}}[seed%2]...))
+				runRacingCallers(t, newTestCluster(t, seed, [][]string{{"100/1m", "250/3m"}, {"1000/2m", "1500/4m"}}[seed%2]...))
 			})
 		})
 	}

@@ -80,7 +80,7 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 func (s *Service) setEncryptedWords(r *read, query *search.Query, encrypted []byte) error {
 	words, _, err := s.records.Open(query.Scratch(), cloakroom.RecordToken{}, cloakroom.SubjectField, encrypted)
 	if err == nil {
-		setWords(query, r.caller.Rules, r.fields, words)
+		setWords(query, r.fields, words)
 	}
 	return err
 }

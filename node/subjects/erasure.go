@@ -207,9 +207,7 @@ func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
 // applyErase proposes the erase command c, which was built under rules.
 func (s *Service) applyErase(ctx context.Context, rules *access.Rules, base *flags.Person,
 	c command.Command) (erased, error) {
-	if rules.View.Features().LedgerTombstones() {
-		c.Flags |= command.LinkTombstones
-	}
+	c.Flags |= command.LinkTombstones
 	commands := []command.Command{c}
 	if base.Record.IsZero() {
 		commands = eraseUnknown(c, base.Domain)
@@ -249,13 +247,9 @@ func eraseUnknown(erase command.Command, domain cloakroom.Domain) []command.Comm
 }
 
 // ledgerRows returns the entries for the directory's ledger of erasures, one for each pseudonym of an erased subject.
-// It finds them through the links between their tombstones. Below cluster level 1 there are no such links, so it
-// returns only one.
+// It finds them through the links between their tombstones. A tombstone from cluster level 0 has no links.
 func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Erasure, error) {
 	rows := []directory.Erasure{{Subject: done.subject, At: int64(done.Expiry) * 1000}}
-	if !s.cluster.Directory().Features().LedgerTombstones() {
-		return rows, nil
-	}
 	for i := 0; i < len(rows); i++ { // rows grows as links are found
 		var records command.Records
 		tokens := []cloakroom.RecordToken{rows[i].Subject}

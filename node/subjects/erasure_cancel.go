@@ -57,9 +57,6 @@ func (r Rights) CancelErasure(ctx context.Context, req *api.Request, id cloakroo
 // returns the cancellations if flags may have been lifted.
 func (s *Service) cancelErasures(ctx context.Context, ids []cloakroom.Pseudonym) ([]store.Cancellation, error) {
 	view := s.cluster.Directory()
-	if !view.Features().ScheduledErasure() {
-		return nil, errScheduleLevel
-	}
 	done := make([]store.Cancellation, len(ids))
 	var lift []directory.Flag
 	var subjects []store.Position

@@ -32,8 +32,7 @@ func (r Rights) PendingErasures(ctx context.Context, req *api.Request, from int)
 	defer func() { clear(entry.Subjects) }()
 	view := r.s.cluster.Directory()
 	list := pendingList{Erasures: []erasureStatus{}}
-	hashed := view.Features().HashedErasurePages() || from > cloakroom.Slots
-	groups := r.groupErasures(view, c.Grant.Domains, hashed)
+	groups := r.groupErasures(view, c.Grant.Domains)
 	for at := from; at < len(groups); at++ {
 		if len(list.Erasures) >= maxListed { // counting hidden people too would reveal their number
 			list.Next = at
@@ -56,35 +55,31 @@ func (r Rights) PendingErasures(ctx context.Context, req *api.Request, from int)
 	return mustJSON(list), r.s.gate.Record(ctx, &entry, nil, nil)
 }
 
-// groupErasures sorts the scheduled erasures into groups, whose numbers are the cursors of the list. Without hashed,
-// the number is the person's slot, which is the same in all domains. With it, the number is a keyed hash of their token
-// and the domains, so that two domains cannot match their pages. The hashes are numbered after the slots, so a cursor
-// from a lower cluster level skips nobody.
-func (r Rights) groupErasures(view *directory.View, domains policy.Domains, hashed bool) [][]*directory.Flag {
+// groupErasures sorts the scheduled erasures into groups, whose numbers are the cursors of the list. The number is a
+// keyed hash of the person's token and the domains, so that two domains cannot match their pages. The numbers begin at
+// [cloakroom.Slots] in every release, so a cursor is valid at every node.
+func (r Rights) groupErasures(view *directory.View, domains policy.Domains) [][]*directory.Flag {
 	groups := make([][]*directory.Flag, 2*cloakroom.Slots)
 	salt := domains.Hash()
 	for slot := range cloakroom.Slot(cloakroom.Slots) {
+		var erasures []*directory.Flag
 		var inputs []cloakroom.Pseudonym
 		list := view.Flags.In(slot)
 		for i := range list {
 			if list[i].Kind == directory.ScheduledErasure {
 				var input cloakroom.Pseudonym
 				subtle.XORBytes(input[:], list[i].Token[:], salt[:])
-				groups[slot] = append(groups[slot], &list[i])
+				erasures = append(erasures, &list[i])
 				inputs = append(inputs, input)
 			}
 		}
-		if hashed && len(inputs) > 0 {
+		if len(inputs) > 0 {
 			hashes := make([]cloakroom.Slot, len(inputs))
 			r.s.records.Slots(inputs, hashes) // the slot function is a keyed hash that never changes, and takes a batch
 			for i, hash := range hashes {
-				groups[cloakroom.Slots+hash] = append(groups[cloakroom.Slots+hash], groups[slot][i])
+				groups[cloakroom.Slots+hash] = append(groups[cloakroom.Slots+hash], erasures[i])
 			}
-			groups[slot] = nil
 		}
-	}
-	if !hashed {
-		return groups[:cloakroom.Slots]
 	}
 	return groups
 }

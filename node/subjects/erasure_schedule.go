@@ -18,10 +18,6 @@ import (
 )
 
 var (
-	errScheduleLevel = cloakroom.Because(cloakroom.ErrConflict,
-		"a scheduled erasure needs level 4: an operator runs 'cloakroom settings set level 4'")
-	errBlockLevel = cloakroom.Because(cloakroom.ErrConflict,
-		"a scheduled erasure that blocks sources needs level 5: an operator runs 'cloakroom settings set level 5'")
 	errOnlySchedules = cloakroom.Because(cloakroom.ErrDenied,
 		"this token erases only with a delay: schedule the erasure, "+
 			"with POST /v1/subjects/{id}/erasure or 'cloakroom erase --schedule'")
@@ -68,8 +64,8 @@ func (r Rights) ScheduleErasure(ctx context.Context, req *api.Request, id cloakr
 	if req.BlockSource && c.OnlySchedules() {
 		entry.Denial = policy.Denial{}
 		err = errBlockNeedsErase
-	} else if err == nil {
-		err = checkCanSchedule(c, req.BlockSource)
+	} else if err == nil && c.LacksFields {
+		err = c.LacksFieldsError()
 	}
 	if err != nil {
 		return nil, s.access.Refuse(entry, err)
@@ -84,19 +80,6 @@ func (r Rights) ScheduleErasure(ctx context.Context, req *api.Request, id cloakr
 		err = flags.Unconfirmed(err)
 	}
 	return status, s.gate.Finish(&entry, err)
-}
-
-// checkCanSchedule refuses a scheduled erasure if the grant of c lacks fields, or the cluster level is too low.
-func checkCanSchedule(c *access.Caller, blockSource bool) error {
-	switch {
-	case c.LacksFields:
-		return c.LacksFieldsError()
-	case !c.Rules.View.Features().ScheduledErasure():
-		return errScheduleLevel
-	case blockSource && !c.Rules.View.Features().ScheduledBlocks():
-		return errBlockLevel
-	}
-	return nil
 }
 
 // schedule places the flag of a scheduled erasure, and the blocks that req asks for. If the person already awaits

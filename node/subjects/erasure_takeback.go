@@ -19,8 +19,6 @@ import (
 )
 
 var (
-	errTakeBackLevel = cloakroom.Because(cloakroom.ErrConflict,
-		"--take-back needs level 5: an operator runs 'cloakroom settings set level 5'")
 	errNothingTaken = cloakroom.Because(cloakroom.ErrNotFound,
 		"the person has lost no login, so there is nothing to take back, and nothing was changed")
 	errNotRecorded = cloakroom.Because(cloakroom.ErrConflict,
@@ -56,9 +54,6 @@ type allowedTakeBack struct {
 // approval and charges the erasure of the successors, but changes no person. The result is
 // zero if the call repeats one that has succeeded.
 func (s *Service) allowTakeBack(ctx context.Context, c *access.Caller, p *flags.Person) (allowed allowedTakeBack, _ error) {
-	if !s.cluster.Directory().Features().TakeBack() {
-		return allowed, errTakeBackLevel
-	}
 	if err := s.flags.CatchUp(ctx); err != nil {
 		return allowed, err
 	}

@@ -12,7 +12,6 @@ import (
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
 	"cloakroom/node/subjects/internal/access"
-	"cloakroom/node/subjects/internal/write"
 )
 
 var errGrantText = problem.Malformed(fmt.Sprintf("a browser grant has room for %d bytes of actor and purpose together, and 4 fewer if it is provisional", access.MaxText))
@@ -65,9 +64,6 @@ func (s *Service) authorizeMint(c *access.Caller, entry *gate.Entry, req *api.Re
 		g.Seconds = uint16(end - now) // otherwise extending the minter's grant would revive the browser grant
 	}
 	g.Provisional = uint32(want.Provisional / time.Second)
-	if g.Provisional != 0 && !c.Rules.View.Features().ProvisionalPeople() {
-		return g, write.ErrProvisionalLevel
-	}
 	if g.TextBytes() > access.MaxText {
 		return g, errGrantText
 	}

@@ -2,7 +2,6 @@ package subjects
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -27,9 +26,6 @@ func (r Rights) authorize(req *api.Request, call string, id cloakroom.Pseudonym)
 	c := req.Caller.(*access.Caller)
 	entry, err := r.s.access.AuthorizeAction(req, c, policy.Rights)
 	entry.Action, entry.Asked, entry.Subjects = call, 1, []cloakroom.Pseudonym{id}
-	if errors.Is(err, cloakroom.ErrDenied) && !c.Rules.View.Features().Rights() {
-		err = cloakroom.Because(cloakroom.ErrDenied, "it takes a grant with the action rights, which needs level 1")
-	}
 	return c, entry, err
 }
 

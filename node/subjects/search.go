@@ -81,7 +81,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	if err != nil {
 		return api.Found{}, err
 	}
-	query, text, err := s.newQuery(ctx, r.caller.Rules, searched, q)
+	query, text, err := s.newQuery(ctx, searched, q)
 	if err != nil {
 		return api.Found{}, err
 	}

@@ -3,15 +3,11 @@ package subjects
 import (
 	"context"
 
-	"cloakroom"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/search"
 	"cloakroom/node/subjects/internal/scan"
 	"cloakroom/node/subjects/internal/store"
 )
-
-// An older node would ignore the sort order when it is asked about its shards.
-var errOrderLevel = cloakroom.Because(cloakroom.ErrConflict, "a search with order needs level 3: an operator runs 'cloakroom settings set level 3'")
 
 // newOrder checks and returns the order of an authorized search, or nil if it has none.
 func newOrder(r *read, req *api.Request, q *api.Search) (*scan.Order, error) {
@@ -19,9 +15,6 @@ func newOrder(r *read, req *api.Request, q *api.Search) (*scan.Order, error) {
 		return nil, nil
 	}
 	rules := r.caller.Rules
-	if !rules.View.Features().SortedSearch() {
-		return nil, errOrderLevel
-	}
 	order := &scan.Order{Direction: q.Order, Locale: string(q.Locale), Everybody: q.Text == nil, Domain: r.domain, Purpose: req.Purpose}
 	if _, err := search.ParseLocale(order.Locale); err != nil {
 		return nil, err

@@ -29,7 +29,6 @@ const (
 var (
 	errFewCharacters = tooShort{problem.Malformed("contains needs at least 2 characters, not counting spaces and accents, or one such as 王 or 김")}
 	errPunctuation   = tooShort{problem.Malformed("contains has only punctuation")}
-	errFieldsLevel   = cloakroom.Because(cloakroom.ErrConflict, "a search in several fields needs level 3: an operator runs 'cloakroom settings set level 3'")
 )
 
 // tooShort refuses what a visitor has typed. Its fault lets a program tell that from its own mistakes.
@@ -54,7 +53,7 @@ func searchedFields(rules *access.Rules, q *api.Search) []*access.Field {
 
 // newQuery checks that the fields support the search, and builds the query. It also returns the text for other
 // nodes, which is valid until the query is closed.
-func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*access.Field, q *api.Search) (query *search.Query, text []byte, err error) {
+func (s *Service) newQuery(ctx context.Context, fields []*access.Field, q *api.Search) (query *search.Query, text []byte, err error) {
 	if !q.Contains && fields[0].Type != fieldtype.Text { // no stored value has spaces around it, but a typed one may
 		securemem.Do(func() { q.Text = bytes.TrimSpace(q.Text) })
 	}
@@ -78,9 +77,6 @@ func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*a
 		}
 		searched = append(searched, f.SearchField(q.Contains))
 	}
-	if len(fields) > 1 && !joinsWords(rules) {
-		return nil, nil, errFieldsLevel
-	}
 	if query, err = s.searcher.NewQuery(ctx, searched[0], 1, searched[1:]...); err != nil {
 		return nil, nil, err
 	}
@@ -91,7 +87,7 @@ func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*a
 		if !q.Contains {
 			text, err = setValue(query, fields[0], q.Text)
 		} else if _, long := query.Measure(q.Text); long {
-			text = setWords(query, rules, fields, q.Text)
+			text = setWords(query, fields, q.Text)
 		} else {
 			err = errFewCharacters
 		}
@@ -102,10 +98,6 @@ func (s *Service) newQuery(ctx context.Context, rules *access.Rules, fields []*a
 	}
 	return query, text, nil
 }
-
-// joinsWords reports whether a "contains" search ignores punctuation. That needs cluster level 3, because an older node would
-// miss such matches and still report its shards as fully searched.
-func joinsWords(rules *access.Rules) bool { return rules.View.Features().WordSearch() }
 
 // setValue makes query find a whole value, and returns that in its stored form. It runs inside securemem.Do.
 func setValue(query *search.Query, f *access.Field, text []byte) ([]byte, error) {
@@ -135,7 +127,7 @@ func phoneField(fields []*access.Field) *access.Field {
 
 // setWords makes query find words, and returns those that the indexes must look up. If one of the fields has phone
 // numbers, it reads digits as a number. It runs inside securemem.Do.
-func setWords(query *search.Query, rules *access.Rules, fields []*access.Field, text []byte) []byte {
+func setWords(query *search.Query, fields []*access.Field, text []byte) []byte {
 	meaningful, _ := query.Measure(text)
 	if f := phoneField(fields); !meaningful {
 		query.Unclear = errPunctuation
@@ -149,6 +141,6 @@ func setWords(query *search.Query, rules *access.Rules, fields []*access.Field, 
 			query.Unclear = fieldFault(f, reason)
 		}
 	}
-	query.SetWords(text, meaningful && joinsWords(rules))
+	query.SetWords(text, meaningful)
 	return text
 }

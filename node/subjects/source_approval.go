@@ -18,7 +18,7 @@ func loginDigest(id cloakroom.Pseudonym, issuer record.IssuerTag) directory.Dige
 }
 
 // spendApproval uses up the approval by which a login has been moved. A failure does not fail the call, because the
-// login has moved. From level 10 on, the next move of that login ends the approval anyway.
+// login has moved. The next move of that login ends the approval anyway.
 func (s *Service) spendApproval(ctx context.Context, action approval.Action) {
 	if err := approval.Spend(ctx, s.cluster, s.cluster.LatestNow(), action); err != nil {
 		s.log.Warn("an approval was used, but may still be valid", "error", err,

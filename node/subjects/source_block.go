@@ -94,13 +94,11 @@ func (s *Service) checkStillBlocked(done *erased, rows []directory.Erasure) erro
 	return nil
 }
 
-// ownBlocks returns a block for each source of a person, which names the person if the cluster's level allows that.
+// ownBlocks returns a block for each source of a person, which names the person.
 func (s *Service) ownBlocks(ctx context.Context, p *flags.Person) ([]directory.Flag, error) {
 	blocks, err := s.flags.BlocksOf(ctx, &p.Subject)
-	if s.cluster.Directory().Features().BlockOwners() {
-		for i := range blocks {
-			blocks[i].First = directory.ID(p.Token)
-		}
+	for i := range blocks {
+		blocks[i].First = directory.ID(p.Token)
 	}
 	return blocks, err
 }

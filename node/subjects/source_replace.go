@@ -18,7 +18,6 @@ import (
 )
 
 var (
-	errReplaceLevel = cloakroom.Because(cloakroom.ErrConflict, "replacing a source needs level 4: an operator runs 'cloakroom settings set level 4'")
 	errOtherSources = cloakroom.Because(cloakroom.ErrConflict, "the source belongs to another person, who has further sources")
 	errNotNamed     = cloakroom.Because(cloakroom.ErrConflict,
 		"the source belongs to another person, who would lose their login in every application: if that is right, --take-from must name exactly that person")

@@ -23,7 +23,6 @@ var (
 	errSourceTaken = cloakroom.Because(cloakroom.ErrConflict, "the source belongs to another person")
 	errHasIssuer   = cloakroom.Because(cloakroom.ErrConflict, "the person has another source of this issuer: 'cloakroom sources replace' changes it")
 	errOldSource   = cloakroom.Because(cloakroom.ErrConflict, "the person has a source from before level 1, whose issuer is unknown: tie that source first")
-	errTieLevel    = cloakroom.Because(cloakroom.ErrConflict, "tying a source needs level 1: an operator runs 'cloakroom settings set level 1'")
 )
 
 // tie is the state of one call of [Service.Tie] across its attempts.
@@ -57,11 +56,6 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	entry, _, err := s.authorizePerson(req, call, action, source)
 	entry.Subjects = []cloakroom.Pseudonym{id}
 	defer clear(entry.Subjects)
-	if has := s.cluster.Directory().Features(); err == nil && req.ReplaceSource && !has.SourceReplacement() {
-		err = errReplaceLevel
-	} else if err == nil && !has.SourceTies() {
-		err = errTieLevel
-	}
 	if err != nil {
 		return api.Deposited{}, s.access.Refuse(entry, err)
 	}

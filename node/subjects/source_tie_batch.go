@@ -36,9 +36,6 @@ func (r Rights) TieBatch(ctx context.Context, req *api.Request, batch *api.Check
 	for i := range batch.People {
 		entry.Subjects[i] = batch.People[i].ID
 	}
-	if err == nil && !s.cluster.Directory().Features().SourceTies() {
-		err = errTieLevel
-	}
 	if err != nil {
 		return nil, s.access.Refuse(entry, err)
 	}

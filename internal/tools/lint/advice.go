@@ -20,7 +20,7 @@ var notFollowed = map[string]string{
 	"if a node has just joined again with its folder, wait a minute; otherwise …":                   "it passes before a test can be sure to see it",
 	"ask again; the count needs every shard":                                                        "it passes before a test can be sure to see it",
 	"wait; if this lasts, check its disk and its log":                                               "it passes, or becomes a frozen disk, before a test can be sure to see it",
-	"lift those that you no longer need; below level 4, raise the level":                            "it takes 240,000 flags; package directory tests the limits",
+	"lift those that you no longer need":                                                            "it takes 240,000 flags; package directory tests the limits",
 	"see CloakroomLedgerNearlyFull in docs/operate/alerts.md":                                       "it takes 13 million erasures",
 	"wait; if this lasts, check that the other nodes can connect to …":                              "it passes before a test can be sure to see it",
 	"wait; if this lasts, check that most nodes run, and read its log":                              "it is for older nodes, and for the first second of a start",

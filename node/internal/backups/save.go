@@ -38,12 +38,8 @@ type Saver struct {
 
 // CheckBackup returns the reason why the cluster cannot give a backup, or nil.
 func (s *Saver) CheckBackup() error {
-	switch view := s.Node.Cluster.Directory(); {
-	case view.Recovery == nil:
+	if s.Node.Cluster.Directory().Recovery == nil {
 		return cloakroom.Because(cloakroom.ErrState, "this cluster has no shares, so nothing could open a backup")
-	case !view.Features().Backups():
-		return cloakroom.Because(cloakroom.ErrState, "a backup needs cluster level 2: upgrade every node, "+
-			"then run 'cloakroom settings set level 2'. Until then, copy the folder of a stopped node")
 	}
 	return s.Node.Stage.Get().Err()
 }
@@ -151,9 +147,6 @@ func (s *Saver) NoteBackup(ctx context.Context, saved sysapi.SavedBackup) error 
 	m, err := s.openManifest(saved)
 	if err != nil {
 		return err
-	}
-	if !s.Node.Cluster.Directory().Features().BackupReports() {
-		m.Indexes = nil
 	}
 	note := &directory.NoteBackup{
 		DirectoryOnly: m.Shards == 0,

@@ -22,12 +22,7 @@ func (s *Saver) ReportStore(ctx context.Context, report sysapi.BackupStore) erro
 	if l := view.Loader; l != nil && l.Backup != nil && !slices.Contains(names, l.Folder) { // a job may know it by another path
 		names = append(names, l.Folder)
 	}
-	switch {
-	case !view.Features().BackupReports():
-		return cloakroom.Because(cloakroom.ErrState,
-			"a report on a folder of backups needs level 4: update every node, "+
-				"then run 'cloakroom settings set level 4'")
-	case report.ID == "" && !slices.Contains(names, report.Name):
+	if report.ID == "" && !slices.Contains(names, report.Name) {
 		return cloakroom.Because(cloakroom.ErrState,
 			fmt.Sprintf("the cluster knows only these folders of backups: %q", names))
 	}
@@ -37,20 +32,18 @@ func (s *Saver) ReportStore(ctx context.Context, report sysapi.BackupStore) erro
 	report.OnlyLogs = report.OnlyLogs[:min(len(report.OnlyLogs), 8)]
 	report.OnlyLogs = slices.DeleteFunc(report.OnlyLogs, func(name string) bool { return !cloakroom.ValidName(name) })
 	store := directory.BackupStore{
-		ID:        report.ID,
-		Name:      report.Name,
-		MaxAgeSec: report.MaxAgeSec,
-		EverySec:  report.EverySec,
-		Oldest:    report.Oldest,
-		Unbounded: report.Unbounded,
-	}
-	if view.Features().BackupWarnings() {
-		store.Saved = max(report.Saved.UnixMilli(), 0)
-		store.By = report.By
-		store.Failure = report.Failure
-		store.Earlier = report.Earlier
-		store.Diverged = report.Diverged
-		store.Predecessor = report.Predecessor
+		ID:          report.ID,
+		Name:        report.Name,
+		MaxAgeSec:   report.MaxAgeSec,
+		EverySec:    report.EverySec,
+		Oldest:      report.Oldest,
+		Unbounded:   report.Unbounded,
+		Saved:       max(report.Saved.UnixMilli(), 0),
+		By:          report.By,
+		Failure:     report.Failure,
+		Earlier:     report.Earlier,
+		Diverged:    report.Diverged,
+		Predecessor: report.Predecessor,
 	}
 	err := s.Node.Cluster.Order(ctx, &directory.Command{PutBackupStore: &store})
 	if err == nil {
@@ -81,13 +74,11 @@ func (s *Saver) Stores() sysapi.BackupStores {
 		r.EverySec = store.EverySec
 		r.Oldest = store.Oldest
 		r.Unbounded = store.Unbounded
-		if view.Features().BackupWarnings() {
-			r.By = store.By
-			r.Failure = store.Failure
-			r.Earlier = store.Earlier
-			r.Diverged = store.Diverged
-			r.Predecessor = store.Predecessor
-		}
+		r.By = store.By
+		r.Failure = store.Failure
+		r.Earlier = store.Earlier
+		r.Diverged = store.Diverged
+		r.Predecessor = store.Predecessor
 		if store.Saved > max(r.Saved.UnixMilli(), 0) {
 			r.Stuck = ""
 			r.OnlyLogs = nil

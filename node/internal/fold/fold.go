@@ -35,8 +35,8 @@ func Exact(dst, text []byte) []byte { return appendForm(dst, text, false) }
 // Loose ignores case, accents, widths and the kinds of spaces, quotes and dashes.
 func Loose(dst, text []byte) []byte { return appendForm(dst, text, true) }
 
-// HasWords reports whether each of the words occurs in text. Both are [Loose] forms. It is the rule below
-// cluster level 3, where [Match] replaces it.
+// HasWords reports whether each of the words occurs in text. Both are [Loose] forms. It is the rule for
+// a query that has only punctuation, which [Match] would ignore.
 func HasWords(text, words []byte) bool {
 	for len(words) > 0 {
 		var word []byte

@@ -41,7 +41,7 @@ func TestAQueryMatchesANameDespiteDifferentSpacingAndPunctuation(t *testing.T) {
 	}
 }
 
-// FuzzMatch checks that Match finds whatever the rule of level 2 finds.
+// FuzzMatch checks that Match finds whatever HasWords finds.
 func FuzzMatch(f *testing.F) {
 	f.Add("Anne-Marie O'Brien, 森・川", uint8(2), uint8(16))
 	f.Fuzz(func(t *testing.T, value string, from, length uint8) {

@@ -35,14 +35,12 @@ type Taker struct {
 
 	refusal  atomic.Pointer[membership.Refusal] // why another node makes this one wait
 	rejoined bool                               // the node has used its join token after a removal
-	began    time.Duration                      // uptime at which the node began to ask, or asked anew after it had rejoined
 }
 
 // AwaitKeys waits until another node hands the keys over or this node is unsealed. byCustodians reports
 // an unseal. The caller owns the keys.
 func (t *Taker) AwaitKeys(ctx context.Context) (ring *keyring.Keyring, byCustodians bool, err error) {
 	t.node.Stage.Set(stage.Sealed)
-	t.began = t.node.Uptime()
 	t.book.LogMoves()
 	if own, err := t.certs.Certificate(nil); err == nil && own.Leaf.NotBefore.After(t.node.Now()) {
 		t.node.Logger.Warn("this node's certificate is from the future: check the clock. If it is right, unseal this node with shares", "begins", own.Leaf.NotBefore)
@@ -135,7 +133,6 @@ func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 	if len(t.unsealer.Unsealed()) > 0 {
 		return nil, nil
 	}
-	membersMayLag := t.joiner.Joining() && t.node.Uptime()-t.began < cluster.MaxLag
 	others := t.book.Others()
 	refusals := map[string]*membership.Refusal{}
 	givers := t.book.Givers(others)
@@ -152,7 +149,7 @@ func (t *Taker) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 			refusals[addr] = refusal
 		}
 	}
-	round := sortRefusals(givers, others, refusals, membersMayLag)
+	round := sortRefusals(givers, others, refusals)
 	t.refusal.Store(round.explained)
 	switch {
 	case round.final != nil && round.final.Verdict == wire.UnknownNode:
@@ -244,7 +241,6 @@ func (t *Taker) handleRemoval(ctx context.Context, why *membership.Refusal) erro
 	if err := t.joiner.PresentToken(ctx); err != nil {
 		return errors.Join(errRemoved, err)
 	}
-	t.began = t.node.Uptime()
 	return nil
 }
 

@@ -22,13 +22,7 @@ type round struct {
 
 // sortRefusals judges the refusals of the addresses that were asked. Only the addresses of members are trusted with a
 // final refusal, because a caller has merely claimed the others.
-//
-// If membersMayLag, a member that does not know this node may only lack its registration. The member that registered
-// the node has it, so that refusal is then final only if all members give it.
-func sortRefusals(asked, members []string, refusals map[string]*membership.Refusal, membersMayLag bool) (r round) {
-	mayKnowNode := func(addr string) bool { return refusals[addr] == nil || refusals[addr].Verdict != wire.UnknownNode }
-	inDoubt := membersMayLag && slices.ContainsFunc(members, mayKnowNode)
-	var doubted *membership.Refusal
+func sortRefusals(asked, members []string, refusals map[string]*membership.Refusal) (r round) {
 	askForAdmission := 0
 	for _, addr := range asked {
 		refusal := refusals[addr]
@@ -37,8 +31,6 @@ func sortRefusals(asked, members []string, refusals map[string]*membership.Refus
 		case refusal.Verdict == wire.Unadmitted:
 			r.pending = refusal
 			askForAdmission++
-		case refusal.Verdict == wire.UnknownNode && inDoubt:
-			doubted = refusal
 		case refusal.Verdict.Final() && refusal.Verdict != wire.Differs && slices.Contains(members, addr):
 			r.final = refusal // people can fix Differs
 		default:
@@ -48,9 +40,6 @@ func sortRefusals(asked, members []string, refusals map[string]*membership.Refus
 				r.renewAt = append(r.renewAt, addr)
 			}
 		}
-	}
-	if r.pending == nil {
-		r.explained = cmp.Or(r.explained, doubted)
 	}
 	if len(r.renewAt) <= askForAdmission {
 		r.renewAt = nil

@@ -27,7 +27,7 @@ const (
 
 // reading is the time that another node reported, and this node's uptime at that moment.
 type reading struct {
-	node string // "": the node runs a program that does not tell the time
+	node string // "": the node has not told the time
 	said time.Time
 	at   time.Duration
 }
@@ -100,20 +100,14 @@ func (c *ClockReader) Offsets() map[string]time.Duration {
 // Run reads the clocks of the nodes that stay silent for two rounds, until ctx ends.
 func (c *ClockReader) Run(ctx context.Context) {
 	var before []string // silent in the previous round
-	var mute sync.Map   // addresses of older programs, which log each question as a failed join
 	wait.Every(ctx, clockInterval, func() {
 		silent, pin := c.silent(), c.certs.Pin()
 		readings := make([]reading, len(silent))
 		var asking sync.WaitGroup
 		for i, addr := range silent {
-			if !slices.Contains(before, addr) {
-				mute.Delete(addr)
-			} else if _, older := mute.Load(addr); !older {
+			if slices.Contains(before, addr) {
 				asking.Go(func() { // ends with ctx, or after clockTimeout
-					var err error
-					if readings[i], err = ask(ctx, c.node, addr, pin); err == nil && readings[i].node == "" {
-						mute.Store(addr, true)
-					}
+					readings[i], _ = ask(ctx, c.node, addr, pin) // a failure leaves the reading empty
 				})
 			}
 		}

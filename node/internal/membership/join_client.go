@@ -152,10 +152,8 @@ func (c *JoinClient) PresentToken(ctx context.Context) error {
 	}
 	defer clear(request)
 	var logged string
-	began := c.node.Uptime()
 	for {
-		tokenMayBeNew := c.node.Uptime()-began < cluster.MaxLag && c.HasUnexpiredToken()
-		done, fault := c.joinRound(ctx, token, request, tokenMayBeNew)
+		done, fault := c.joinRound(ctx, token, request)
 		if done {
 			c.refusal.Store(nil)
 			c.accepted = fault == nil
@@ -171,9 +169,8 @@ func (c *JoinClient) PresentToken(ctx context.Context) error {
 	}
 }
 
-// joinRound sends the join request to each address once. done reports whether the result is final. tokenMayBeNew says
-// that a member may not have heard of the join token yet.
-func (c *JoinClient) joinRound(ctx context.Context, token *JoinToken, request []byte, tokenMayBeNew bool) (done bool, _ error) {
+// joinRound sends the join request to each address once. done reports whether the result is final.
+func (c *JoinClient) joinRound(ctx context.Context, token *JoinToken, request []byte) (done bool, _ error) {
 	var faults []Fault
 	for addr, err := range c.addresses(ctx, token) {
 		final := false
@@ -187,7 +184,7 @@ func (c *JoinClient) joinRound(ctx context.Context, token *JoinToken, request []
 	}
 	c.faults.Store(&faults)
 
-	refusal, final := chooseRefusal(faults, tokenMayBeNew)
+	refusal, final := chooseRefusal(faults)
 	if final {
 		return true, refusal
 	}
@@ -217,23 +214,19 @@ func restsOnView(err error) bool {
 
 // chooseRefusal returns the refusal that says most about a round of requests to join, or nil if nobody refused.
 // final reports whether it ends the join.
-func chooseRefusal(faults []Fault, tokenMayBeNew bool) (_ *Refusal, final bool) {
+func chooseRefusal(faults []Fault) (_ *Refusal, final bool) {
 	var differs, unknownToken, undecided *Refusal
-	allRefused := true
 	for _, fault := range faults {
 		refusal, refused := errors.AsType[*Refusal](fault.Err)
 		switch {
-		case !refused:
-			allRefused = false
+		case !refused: // the node was not reached
 		case refusal.Verdict == wire.Differs:
 			differs = refusal
 		case refusal.Verdict == wire.BadToken:
 			unknownToken = refusal
 		case refusal.Text == SealedText:
-			allRefused = false
 			undecided = cmp.Or(undecided, refusal)
 		case strings.HasPrefix(refusal.Text, Unconfirmed):
-			allRefused = false
 			undecided = refusal
 		default:
 			return refusal, false // this member has accepted the token and the settings
@@ -243,7 +236,7 @@ func chooseRefusal(faults []Fault, tokenMayBeNew bool) (_ *Refusal, final bool) 
 	case differs != nil:
 		return differs, true
 	case unknownToken != nil:
-		return unknownToken, allRefused || !tokenMayBeNew // the member that made the token knows it
+		return unknownToken, true
 	}
 	return undecided, false
 }

@@ -25,17 +25,10 @@ func statedLevel(csr *x509.Certificate) *uint32 {
 // checkLevel decides whether a program with the stated level, which may be nil, can run in this cluster.
 // upToDate says that this node's view has the cluster's present level.
 func (s *JoinServer) checkLevel(stated *uint32, upToDate bool) (wire.Verdict, string) {
-	view := s.node.Cluster.Directory()
-	tooOld := view.Features().JoinLevels()
-	knowsEveryLevel := false
-	if stated != nil {
-		tooOld = *stated < view.Settings.Level
-		knowsEveryLevel = *stated >= directory.Level // the cluster's level is never above that of a member
-	}
 	switch {
-	case tooOld:
+	case stated == nil || *stated < s.node.Cluster.Directory().Settings.Level:
 		return wire.Unreadable, s.node.Cluster.TooOldText(stated) + " with the same join token"
-	case !upToDate && !knowsEveryLevel:
+	case !upToDate && *stated < directory.Level: // the cluster's level is never above that of a member
 		return wire.NotNow, Unconfirmed + "the node may join, but most nodes must confirm the cluster's level: " +
 			"see 'cloakroom health'"
 	}

@@ -22,8 +22,6 @@ type JoinServer struct {
 	keys    *keys.Manager
 	members *List
 	certs   *Certificates
-
-	registering chan struct{} // holds a value while a node is registered, so that two do not take the last place
 }
 
 // Serve answers a caller without a certificate, which may ask to join or ask for the time.
@@ -114,7 +112,7 @@ func (s *JoinServer) decideJoin(
 		API:     req.API,
 		Key:     directory.Digest(cert.KeyDigest(csr)),
 	}
-	if verdict, text := s.register(ctx, hash, &newcomer, upToDate); verdict != wire.Granted {
+	if verdict, text := s.register(ctx, hash, &newcomer); verdict != wire.Granted {
 		return refuseJoin(verdict, text)
 	}
 	return s.certifyNew(s.asRegistered(newcomer), csr)
@@ -133,13 +131,11 @@ const unknownTokenText = "the join token is not known: it is of another cluster,
 
 // register consumes the join token and registers the node, atomically. If a member has the newcomer's name, it is
 // removed first, provided that [JoinServer.mayReplace] allows it.
-func (s *JoinServer) register(
-	ctx context.Context, hash directory.Digest, newcomer *directory.NodeInfo, upToDate bool,
-) (wire.Verdict, string) {
+func (s *JoinServer) register(ctx context.Context, hash directory.Digest, newcomer *directory.NodeInfo) (wire.Verdict, string) {
 	view := s.node.Cluster.Directory()
 	was, known := view.NodeWithKey(newcomer.Key)
 	if known && was.State == directory.Removed && LeftOut(view, &was) {
-		return wire.Taken, LeftOutText // an earlier release would use up the join token, and then exit
+		return wire.Taken, LeftOutText // before the join token is used up
 	}
 	if s.resumesJoin(hash, newcomer) {
 		return wire.Granted, ""
@@ -151,17 +147,6 @@ func (s *JoinServer) register(
 		}
 	}
 	const unavailable = "the directory cannot be changed now"
-	select {
-	case s.registering <- struct{}{}:
-		defer func() { <-s.registering }()
-	case <-ctx.Done():
-		return wire.NotNow, unavailable
-	}
-	view = s.node.Cluster.Directory()
-	if s.tokenValid(view, hash) && !fitsDirectory(view, newcomer.Name) {
-		refusal := refuseByView(upToDate, wire.Taken, view.NoRoomText()+tokenUnused)
-		return refusal.Verdict, refusal.Text
-	}
 	now := s.node.Cluster.Now().UnixMilli()
 	use := &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: hash, At: now, Node: *newcomer}}
 	result, err := s.node.Cluster.ProposeDirectory(ctx, use)

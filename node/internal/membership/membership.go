@@ -60,7 +60,7 @@ func New(cfg Config) (c Components, err error) {
 	c.Certs = &Certificates{cfg: cfg, node: cfg.Node, keys: cfg.Keys, members: c.List, book: c.Book}
 	c.Clocks = &ClockReader{node: cfg.Node, book: c.Book, certs: c.Certs}
 	c.JoinClient = &JoinClient{node: cfg.Node, members: c.List, certs: c.Certs, token: cfg.JoinToken, names: cfg.JoinNames, settings: cfg.JoinSettings}
-	c.JoinServer = &JoinServer{node: cfg.Node, keys: cfg.Keys, members: c.List, certs: c.Certs, registering: make(chan struct{}, 1)}
+	c.JoinServer = &JoinServer{node: cfg.Node, keys: cfg.Keys, members: c.List, certs: c.Certs}
 	if cfg.Node.Network == nil {
 		return c, nil
 	}

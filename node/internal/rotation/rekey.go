@@ -49,7 +49,7 @@ func (m *Rekeyer) view() (*directory.View, error) {
 	if view.Recovery == nil {
 		return nil, cloakroom.Because(cloakroom.ErrState, "this cluster keeps nothing on disk, and has no shares")
 	}
-	return view, CheckRekeyLevel(view)
+	return view, nil
 }
 
 // hashOf returns the id of a rekey order: a hash of its content and of the recipient of the current shares.

@@ -14,14 +14,6 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// CheckRekeyLevel returns an error unless the cluster's level allows its keys and shares to change.
-func CheckRekeyLevel(view *directory.View) error {
-	if !view.Features().KeyRotation() {
-		return cloakroom.Because(cloakroom.ErrState, "this needs level 2: update every node, then run 'cloakroom settings set level 2'")
-	}
-	return nil
-}
-
 // CheckRekey returns order in its normal form, with the default threshold. It applies the rules of `node init`.
 func CheckRekey(order sysapi.RekeyOrder, view *directory.View) (sysapi.RekeyOrder, error) {
 	refuse := func(format string, args ...any) (sysapi.RekeyOrder, error) {

@@ -111,7 +111,7 @@ func (r *Rotator) Run(ctx context.Context) {
 			done.Waits = err.Error()
 		}
 		r.report.Store(done)
-		if view.Features().KeyRotation() && r.node.Cluster.Budgets().Leads() {
+		if r.node.Cluster.Budgets().Leads() {
 			if err := r.drive(ctx, view); err != nil {
 				r.node.Logger.Debug("the key rotation does not go on yet", "error", err)
 			}

@@ -25,9 +25,6 @@ func (r *Rotator) Rotate(ctx context.Context) (sysapi.KeysStatus, error) {
 	if err := r.node.Stage.Get().Err(); err != nil {
 		return sysapi.KeysStatus{}, err
 	}
-	if err := CheckRekeyLevel(view); err != nil {
-		return sysapi.KeysStatus{}, err
-	}
 	err := cloakroom.ErrConflict
 	if view.Keys.Phase == directory.Idle {
 		err = r.step(ctx, view, directory.StepRotation{To: directory.Stage})

@@ -34,7 +34,7 @@ type wordQuery struct {
 func (q *Query) Measure(text []byte) (meaningful, long bool) { return fold.Measure(q.LooseForm(text)) }
 
 // SetWords makes a query of partial fields match the people whose values contain every word of text, which has at
-// most [MaxQueryBytes]. joined ignores punctuation and spaces, as nodes do from cluster level 3 on.
+// most [MaxQueryBytes]. joined ignores punctuation and spaces.
 func (q *Query) SetWords(text []byte, joined bool) {
 	space := q.extra[maxTerms*maxColumns:][:0]
 	q.words, q.joined, q.termCount = fold.Words(space, text), joined, 0

@@ -11,7 +11,6 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/feature"
 	"cloakroom/internal/jwks"
 )
 
@@ -22,15 +21,12 @@ const (
 )
 
 // ParseKeys reads a JSON Web Key Set.
-func ParseKeys(text []byte, level feature.Level) ([]directory.PlatformKey, error) {
+func ParseKeys(text []byte) ([]directory.PlatformKey, error) {
 	parsed, err := jwks.Parse(text)
 	if err != nil {
 		return nil, err
 	}
-	faultless, err := jwks.ParseStrictly(text)
-	// Nodes of release 0.11.0 read the stored keys too, and need a kid as soon as there are two.
-	keepsOneKey := len(faultless) == 1 && !level.KeysWithoutKid()
-	if err == nil && (keepsOneKey || len(parsed) > directory.MaxPlatformKeys) {
+	if faultless, err := jwks.ParseStrictly(text); err == nil && len(parsed) > directory.MaxPlatformKeys {
 		parsed = faultless
 	}
 	if len(parsed) > directory.MaxPlatformKeys {
@@ -44,9 +40,7 @@ func ParseKeys(text []byte, level feature.Level) ([]directory.PlatformKey, error
 }
 
 // fetchKeys gets the keys from a platform's address. carrier may be nil. The errors do not quote the answer's body.
-func fetchKeys(
-	ctx context.Context, p *directory.Platform, carrier cluster.Carrier, level feature.Level,
-) ([]directory.PlatformKey, error) {
+func fetchKeys(ctx context.Context, p *directory.Platform, carrier cluster.Carrier) ([]directory.PlatformKey, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	text, err := download(ctx, p, carrier)
@@ -56,7 +50,7 @@ func fetchKeys(
 	if err != nil {
 		return nil, err
 	}
-	return ParseKeys(text, level)
+	return ParseKeys(text)
 }
 
 func download(ctx context.Context, p *directory.Platform, carrier cluster.Carrier) ([]byte, error) {

@@ -44,7 +44,7 @@ func TestAFetchTakesOnlyAWholeKeySetFromTheApprovedAddress(t *testing.T) {
 		{"/short", ca, "unexpected EOF"},
 		{"/page", ca, "not a JSON Web Key Set"},
 	} {
-		got, err := fetchKeys(t.Context(), &directory.Platform{KeysURL: server.URL + c.path, CA: c.ca}, nil, level)
+		got, err := fetchKeys(t.Context(), &directory.Platform{KeysURL: server.URL + c.path, CA: c.ca}, nil)
 		if said := fmt.Sprint(len(got), err); !strings.Contains(said, c.want) || strings.Contains(said, "secret") {
 			t.Errorf("%s: got %s, want %s", c.path, said, c.want)
 		}

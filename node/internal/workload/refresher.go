@@ -166,7 +166,7 @@ func (r *Refresher) Refresh(ctx context.Context, platform string) error {
 	if p == nil || p.KeysURL == "" {
 		return nil
 	}
-	keys, err := fetchKeys(ctx, p, r.node.Carrier, r.node.Cluster.Directory().Features())
+	keys, err := fetchKeys(ctx, p, r.node.Carrier)
 	if err == nil && !slices.Equal(keys, p.Keys) {
 		err = r.store(ctx, p, keys)
 	}

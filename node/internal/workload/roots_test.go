@@ -24,7 +24,7 @@ import (
 // A process reads its machine's CAs once, so each case runs in a child.
 func TestPublicCAsCountOnlyForKeysAndOnlyWithoutOthers(t *testing.T) {
 	if url := os.Getenv("KEYS_URL"); url != "" {
-		_, err := fetchKeys(t.Context(), &directory.Platform{KeysURL: url}, nil, level)
+		_, err := fetchKeys(t.Context(), &directory.Platform{KeysURL: url}, nil)
 		rootsOf := func(ca string) *x509.CertPool { return newTransport(ca, nil).TLSClientConfig.RootCAs }
 		fmt.Printf("fetched %v; public CAs: fetch %v, entry with a CA %v, process %v\n",
 			err == nil, trustsPublicCA(rootsOf("")), trustsPublicCA(rootsOf(os.Getenv("KEYS_CA"))), trustsPublicCA(nil))

@@ -17,7 +17,6 @@ import (
 )
 
 const (
-	level      = 10
 	now        = 1_000_000
 	ours       = `"cloakroom:00000000000000000000000000000000"`
 	goodHeader = `{"alg":"ES256","kid":"ec"}`
@@ -40,7 +39,7 @@ func newFixture(t testing.TB, more ...*jwttest.Key) *fixture {
 }
 
 func (f *fixture) trust(t testing.TB, name string, keys ...*jwttest.Key) {
-	parsed, err := ParseKeys([]byte(jwttest.Set(keys...)), level)
+	parsed, err := ParseKeys([]byte(jwttest.Set(keys...)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -258,10 +257,7 @@ func TestAKidMayBeMissingAmongSeveralKeys(t *testing.T) {
 		f := newFixture(t)
 		key := jwttest.NewKey(c.id)
 		set := strings.Replace(jwttest.Set(key, jwttest.NewKey("b")), `"kid":"b"`, `"kid":"b","x5t":"zz"`, 1)
-		if keys, err := ParseKeys([]byte(set), 9); len(keys) != 1 || keys[0].ID != c.id {
-			t.Errorf("while nodes of 0.11.0 may run, got %v and %v", keys, err)
-		}
-		keys, err := ParseKeys([]byte(set), level)
+		keys, err := ParseKeys([]byte(set))
 		if len(keys) != 2 {
 			t.Fatal(keys, err)
 		}
@@ -319,13 +315,13 @@ func TestFaultyEntriesAreLeftOutOfASetWithTooManyKeys(t *testing.T) {
 	}
 	set := jwttest.Set(keys...)
 	for _, fault := range []string{`"x5t":"zz"`, `"key_ops":[]`} {
-		got, err := ParseKeys([]byte(strings.ReplaceAll(set, `"kid":"other"`, `"kid":"other",`+fault)), level)
+		got, err := ParseKeys([]byte(strings.ReplaceAll(set, `"kid":"other"`, `"kid":"other",`+fault)))
 		if len(got) != 1 || got[0].ID != "good" {
 			t.Errorf("%s: got %d keys and %v", fault, len(got), err)
 		}
 	}
 	for _, text := range []string{set, strings.ReplaceAll(set, `"kid"`, `"x5t":"zz","kid"`)} {
-		if _, err := ParseKeys([]byte(text), level); !strings.Contains(fmt.Sprint(err), "more than 32 keys") {
+		if _, err := ParseKeys([]byte(text)); !strings.Contains(fmt.Sprint(err), "more than 32 keys") {
 			t.Errorf("got %v", err)
 		}
 	}

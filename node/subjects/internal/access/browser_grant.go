@@ -31,7 +31,7 @@ import (
 //	70      1     n
 //	71      n     the purpose
 //	71+n    …     the actor
-//	        4     [only if the kind has bit 7 (level 3): seconds for which the new person is provisional]
+//	        4     [only if the kind has bit 7: seconds for which the new person is provisional]
 type BrowserGrant struct {
 	GrantHeader
 	Nonce          [16]byte // the nonce's first bytes identify the grant
@@ -73,12 +73,10 @@ func (g *BrowserGrant) TextBytes() int {
 	return len(g.Purpose) + len(g.Actor) + 4*int(min(g.Provisional, 1))
 }
 
-// MinterOf returns the Minter field for a browser grant that is minted in view: the first 16 bytes of credential. From cluster
-// level 3 on, the last 8 of them are XORed with the view's epoch, which [GrantHeader.Epoch] recovers.
+// MinterOf returns the Minter field for a browser grant that is minted in view: the first 16 bytes of credential.
+// The last 8 of them are XORed with the view's epoch, which [GrantHeader.Epoch] recovers.
 func MinterOf(credential directory.Digest, view *directory.View) [16]byte {
-	if view.Features().BrowserGrantEpochs() {
-		binary.BigEndian.PutUint64(credential[8:], binary.BigEndian.Uint64(credential[8:])^view.Epoch)
-	}
+	binary.BigEndian.PutUint64(credential[8:], binary.BigEndian.Uint64(credential[8:])^view.Epoch)
 	return [16]byte(credential[:])
 }
 

@@ -19,7 +19,7 @@ const (
 )
 
 // Announcer emits an event for each expiry. An expiry changes nothing in a shard, since reads simply hide
-// the value. So the leader proposes a Touch command, which causes the event. It needs cluster level 1.
+// the value. So the leader proposes a Touch command, which causes the event.
 type Announcer struct {
 	Config
 	Schedules *[cloakroom.MaxShards]Schedule
@@ -39,7 +39,7 @@ func (a *Announcer) Run(ctx context.Context) {
 	wait.Every(ctx, announceEvery, func() {
 		a.batch = store.Batch{Rules: a.Access.Rules()}
 		for _, shard := range a.batch.Rules.View.Shards {
-			if !a.Cluster.Leads(shard.ID) || !a.batch.Rules.View.Features().ExpiryEvents() {
+			if !a.Cluster.Leads(shard.ID) {
 				a.Schedules[shard.ID].Drop()
 				a.walks[shard.ID] = shardWalk{}
 			} else if err := a.round(ctx, shard.ID); err != nil && ctx.Err() == nil && !errors.Is(err, cloakroom.ErrUnavailable) {

@@ -175,7 +175,7 @@ const linkEvery = time.Hour
 // that undone. It works only on the shard's leader, and at most once per linkEvery.
 func (s *Sweeper) LinkShard(ctx context.Context, shard cloakroom.ShardID) error {
 	view, now := s.Cluster.Directory(), s.Uptime()
-	if !flags.LinksAllowed(view) || !s.Cluster.Leads(shard) || now < time.Duration(s.linkDue[shard].Load()) {
+	if !flags.NeedsLinks(view) || !s.Cluster.Leads(shard) || now < time.Duration(s.linkDue[shard].Load()) {
 		return nil
 	}
 	var people []flags.Person

@@ -122,11 +122,9 @@ func (s *Sweeper) scrubOne(w *wipeBatch, batch *store.Batch, i int, before uint3
 	if len(fields) == 0 || batch.Held(i, &head) {
 		return nil
 	}
-	if batch.Rules.View.Features().ExpiryEvents() { // a new version, or a conditional read would not notice the change
-		c.Value = command.NewVersion
-		if _, err := io.ReadFull(s.Random, c.Version[:]); err != nil {
-			return err
-		}
+	c.Value = command.NewVersion // or a conditional read would not notice the change
+	if _, err := io.ReadFull(s.Random, c.Version[:]); err != nil {
+		return err
 	}
 	c.SortFields()
 	w.add(c, fields)

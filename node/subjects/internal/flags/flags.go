@@ -30,9 +30,6 @@ type Manager struct {
 	Now     func() time.Time
 }
 
-var errFlagLevel = cloakroom.Because(cloakroom.ErrConflict,
-	"restrictions, objections, holds and blocked sources need level 1: an operator runs 'cloakroom settings set level 1'")
-
 // Person is a person with the slot and record token under which the directory stores their flags. All pseudonyms of
 // a person share these flags.
 type Person struct {
@@ -130,9 +127,6 @@ func (m *Manager) Commit(ctx context.Context, cmd directory.SetFlags) error {
 
 // propose changes flags in the directory, and returns the epoch of a view that has them.
 func (m *Manager) propose(ctx context.Context, cmd directory.SetFlags) (uint64, error) {
-	if !m.Cluster.Directory().Features().Rights() {
-		return 0, errFlagLevel
-	}
 	result, err := m.Cluster.ProposeDirectory(ctx, &directory.Command{SetFlags: &cmd})
 	if err == nil {
 		err = result.Err()

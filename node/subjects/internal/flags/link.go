@@ -11,14 +11,13 @@ import (
 )
 
 // The directory stores a person's flags, such as restrictions and legal holds, under the pseudonym that the person got first.
-// Only the shard knows the person's pseudonyms in other domains (the secondary pseudonyms). From cluster level 2 on, the
+// Only the shard knows the person's pseudonyms in other domains (the secondary pseudonyms). The
 // directory also links each secondary pseudonym of a flagged person to the first pseudonym, so that the flags still cover the
 // secondary pseudonym after the shard is lost.
 
-// LinksAllowed reports whether the cluster level is high enough for the directory to link secondary
-// pseudonyms to a first pseudonym.
-func LinksAllowed(view *directory.View) bool {
-	return view.Features().FlagLinks() && len(view.Domains) > 1
+// NeedsLinks reports whether a person can have secondary pseudonyms.
+func NeedsLinks(view *directory.View) bool {
+	return len(view.Domains) > 1
 }
 
 // Link adds the missing links of those flagged people, who all belong to one shard.
@@ -55,7 +54,7 @@ func (m *Manager) Link(ctx context.Context, people ...Person) error {
 
 // LinkIfFlagged links p's secondary pseudonyms to p's first pseudonym in the directory, if p has flags.
 func (m *Manager) LinkIfFlagged(ctx context.Context, p *Person) error {
-	if !LinksAllowed(m.Cluster.Directory()) || len(m.Of(p)) == 0 {
+	if !NeedsLinks(m.Cluster.Directory()) || len(m.Of(p)) == 0 {
 		return nil
 	}
 	return m.Link(ctx, *p)

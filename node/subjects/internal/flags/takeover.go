@@ -12,7 +12,7 @@ import (
 	"cloakroom/node/subjects/internal/store"
 )
 
-// From level 5 on, the directory records what a person loses while they await erasure. The records are flags of that person,
+// The directory records what a person loses while they await erasure. The records are flags of that person,
 // so they go when the person is erased.
 
 // OfKind returns a person's flags of these kinds, in a new list.
@@ -51,9 +51,6 @@ func (m *Manager) ForgetTakeover(ctx context.Context, p *Person, successors []Pe
 
 // RecordTakeover records the sources of a person who is about to lose them, in place of an earlier takeover.
 func (m *Manager) RecordTakeover(ctx context.Context, p *Person) error {
-	if !m.Cluster.Directory().Features().TakeBack() {
-		return nil
-	}
 	// Read before the sources, so that the list cannot have a successor that a concurrent call has recorded.
 	earlier := m.WithFormerOwners(m.OfKind(p, directory.Successor, directory.TakenSource))
 	sources, err := m.Store.SourcesOf(ctx, &p.Subject)
@@ -89,7 +86,7 @@ func (m *Manager) RecordSuccessor(ctx context.Context, handle, successor cloakro
 // Record gives the person with that record token a flag that names another, unless they have it.
 func (m *Manager) Record(ctx context.Context, person cloakroom.RecordToken, kind directory.FlagKind, other cloakroom.RecordToken) error {
 	id, err := m.Records.IDOf(cloakroom.SubjectField, person)
-	if err != nil || !m.Cluster.Directory().Features().TakeBack() {
+	if err != nil {
 		return err
 	}
 	p := Person{Slot: m.Records.Slot(id), Token: person}

@@ -115,13 +115,8 @@ func (c *call) readOrder(body *bufio.Reader) error {
 	if err != nil || decoder.Decode(&c.order) != nil || len(c.order.People) == 0 || len(c.order.People) > sysapi.MaxReverted {
 		return problem.Malformed("the body must begin with one line of JSON that lists 1 to 20,000 people")
 	}
-	switch view := c.rules.View; {
-	case !view.Features().Revert():
-		return cloakroom.Because(cloakroom.ErrState, "a revert needs level 4: update every node, then run 'cloakroom settings set level 4'")
-	case view.AwaitsAcceptance():
+	if c.rules.View.AwaitsAcceptance() {
 		return cloakroom.Because(cloakroom.ErrState, "the cluster stores no value until its restore is accepted")
-	case c.order.TakeBack && !view.Features().TakeBack():
-		return cloakroom.Because(cloakroom.ErrState, "--take-back needs level 5: update every node, then run 'cloakroom settings set level 5'")
 	}
 	return nil
 }

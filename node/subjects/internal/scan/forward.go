@@ -15,7 +15,7 @@ import (
 const (
 	// applyTimeout is how long a forwarded search waits for a replica to apply what is committed.
 	applyTimeout = 200 * time.Millisecond
-	// forwardPause is the pause before followers are asked again. Those of 0.9.0 do not wait for a position.
+	// forwardPause is the pause before followers are asked again.
 	forwardPause = 5 * time.Millisecond
 )
 
@@ -41,7 +41,7 @@ type forwardedPart struct {
 func (s *Searcher) forward(ctx context.Context, request searchRequest, parts []*searchPart) {
 	request.Forwarded = true
 	request.Reserved = nil
-	request.Level = cloakroom.Lease // for nodes up to 0.9.0
+	request.Level = cloakroom.Lease // for the short timeout, which leaves time to ask another follower
 	var open, answered []*forwardedPart
 	tries := 0 // enough to ask each follower once
 	for _, p := range parts {
@@ -63,7 +63,7 @@ func (s *Searcher) forward(ctx context.Context, request searchRequest, parts []*
 		s.askFollowers(ctx, request, open, try)
 		var left []*forwardedPart
 		for _, f := range open {
-			if f.isAnswered() {
+			if !f.attempt.Failed {
 				answered = append(answered, f)
 			} else if f.nextFollower() {
 				left = append(left, f)
@@ -95,18 +95,12 @@ func (s *Searcher) askFollowers(ctx context.Context, request searchRequest, part
 	}
 }
 
-// isAnswered reports whether the last attempt has searched a replica that had the leader's position. A node up to 0.9.0
-// does not say so, and ignores an index of a generation that it does not know yet. So only its voters count.
-func (f *forwardedPart) isAnswered() bool {
-	return !f.attempt.Failed && (f.attempt.Applied || f.followers[0].Voter)
-}
-
 // nextFollower moves on after a failed attempt, and reports whether a follower is left. Only one that was behind is
 // asked again.
 func (f *forwardedPart) nextFollower() bool {
 	asked := f.followers[0]
 	f.followers = f.followers[1:]
-	wasBehind := f.attempt.Failed && !f.attempt.Building && f.attempt.silent == ""
+	wasBehind := !f.attempt.Building && f.attempt.silent == ""
 	if wasBehind {
 		f.followers = append(f.followers, asked)
 	}

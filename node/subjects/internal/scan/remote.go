@@ -24,19 +24,18 @@ type searchRequest struct {
 	Limit  int                   `json:"limit"`
 	Parts  []*searchPart         `json:"parts"` // one part for each shard, in ascending order
 
-	// Since cluster level 3. The asking node says how to match values, because the two nodes' schemas and levels may differ.
+	// The asking node says how to match values, because the two nodes' schemas may differ.
 	Canonical bool                    `json:"canonical,omitzero"`
 	Joined    bool                    `json:"joined,omitzero"`
 	More      []cloakroom.FieldNumber `json:"more,omitzero"` // more fields for words
 	Order     *Order                  `json:"order,omitzero"`
 
-	Visible *Visible `json:"visible,omitzero"` // nodes up to 0.9.0 ignore it
+	Visible *Visible `json:"visible,omitzero"`
 
-	// Reserved asks each leader for the reservations of these tokens, before it searches. Since cluster level 10.
+	// Reserved asks each leader for the reservations of these tokens, before it searches.
 	Reserved []cloakroom.RecordToken `json:"reserved,omitempty"`
 
 	// Forwarded says that the leader of the shards asks, and that the Index of each part is its confirmed position.
-	// Nodes up to 0.9.0 ignore it, and answer under their lease if they have applied that index.
 	Forwarded bool `json:"forwarded,omitzero"`
 }
 
@@ -50,6 +49,7 @@ type searchPart struct {
 	Building bool  `json:"building,omitzero"` // the search failed because the index is still being built
 	Rows     []Row `json:"rows,omitempty"`    // the answer to an Order; they may be of any shard
 	// Applied answers a forwarded search: the replica is of that Generation, and has applied the Index.
+	// Only a leader of 0.12.0 reads it, and ignores the answer of a read replica without it.
 	Applied bool `json:"applied,omitzero"`
 	// Checked answers Reserved: the leader has read the Reservations.
 	Checked      bool                  `json:"checked,omitzero"`
@@ -123,7 +123,6 @@ func (s *Searcher) askNode(ctx context.Context, node string, request searchReque
 		p.Page = answered[i].Page
 		p.Failed = answered[i].Failed
 		p.Building = answered[i].Building
-		p.Applied = answered[i].Applied
 		p.Checked = answered[i].Checked
 		p.Reservations = answered[i].Reservations
 		p.Rows = append(p.Rows, answered[i].Rows...)

@@ -15,7 +15,7 @@ type Visible struct {
 }
 
 // LeaveOutHidden makes a scan for one value leave out the people whom its caller may not see, so that they cause
-// no further call. The caller must still read each hit, because an older node leaves out nobody.
+// no further call. The caller must still read and check each hit.
 func (c *Scan) LeaveOutHidden(v Visible) { c.request.Visible = &v }
 
 // restricted reports whether the scan leaves out a subject because of its flags.

@@ -18,8 +18,6 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/dates"
-	"cloakroom/internal/fieldtype"
-	"cloakroom/internal/kdf"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/api"
 	"cloakroom/node/approval"
@@ -118,26 +116,6 @@ func (s *Manager) applySchema(ctx context.Context, change *directory.SetSchema) 
 // node is not at the epoch that the change builds on.
 func (s *Manager) schemaFaults(change *directory.SetSchema) error {
 	view := s.Cluster.Directory()
-	if at := slices.IndexFunc(change.Fields, directory.HasLines); at >= 0 && !view.Features().MultilineText() {
-		return cloakroom.Faults{{Item: at, Reason: "has lines, which needs level 1: an operator runs 'cloakroom settings set level 1'"}}
-	}
-	if at := slices.IndexFunc(change.Fields, fromCollection); at >= 0 && !view.Features().RetentionDates() {
-		return cloakroom.Faults{{Item: at, Reason: "counts from collection, which needs level 1: an operator runs 'cloakroom settings set level 1'"}}
-	}
-	searched := func(f directory.Field) bool { return f.Search != "" || f.Unique }
-	if at := slices.IndexFunc(change.Fields, searched); at >= 0 && !view.Features().Search() {
-		return cloakroom.Faults{{Item: at, Reason: "has search or unique, which need level 2: an operator runs 'cloakroom settings set level 2'"}}
-	}
-	protected := func(f directory.Field) bool {
-		return f.Type == fieldtype.Sealed || f.Protection != "" || f.KDF != kdf.Cost{}
-	}
-	if at := slices.IndexFunc(change.Fields, protected); at >= 0 && !view.Features().ProtectedFields() {
-		return cloakroom.Faults{{Item: at, Reason: "is slow or sealed, which needs level 2: an operator runs 'cloakroom settings set level 2'"}}
-	}
-	matched := func(f directory.Field) bool { return f.Compare != "" || f.Region != "" }
-	if at := slices.IndexFunc(change.Fields, matched); at >= 0 && !view.Features().FieldComparison() {
-		return cloakroom.Faults{{Item: at, Reason: "has compare or region, which need level 3: an operator runs 'cloakroom settings set level 3'"}}
-	}
 	for at, f := range change.Fields {
 		if level := f.Type.Level(); level > view.Settings.Level {
 			reason := fmt.Sprintf("has the type %s, which needs level %d: an operator runs 'cloakroom settings set level %[2]d'", f.Type, level)
@@ -222,16 +200,9 @@ func (s *Manager) notifyShard(ctx context.Context, shard cloakroom.ShardID, epoc
 	return s.Cluster.Settle(ctx, at)
 }
 
-// timestamp sets the times of a schema change. At cluster level 0, which has no such times, it clears
-// RetentionFrom instead.
+// timestamp sets the times of a schema change.
 func (s *Manager) timestamp(change *directory.SetSchema) {
 	view := s.Cluster.Directory()
-	if !view.Features().RetentionDates() {
-		for i := range change.Fields {
-			change.Fields[i].RetentionFrom = "" // means last_write, the only kind at level 0
-		}
-		return
-	}
 	var agreed uint64 // the latest shard time, which follows the clocks of a majority; 0 if this node knows none
 	for _, shard := range view.Shards {
 		agreed = max(agreed, s.Cluster.ReadTime(shard.ID))
@@ -240,16 +211,11 @@ func (s *Manager) timestamp(change *directory.SetSchema) {
 	change.At = cmp.Or(uint32(agreed/1000), change.Clock)
 }
 
-func fromCollection(f directory.Field) bool { return f.RetentionFrom == directory.Collection }
-
 // approveSchema returns an error if the change needs an approval that it lacks. The directory checks this
 // again.
 func (s *Manager) approveSchema(ctx context.Context, c *access.Caller, change *directory.SetSchema) error {
 	s.Access.AwaitEpoch(ctx, change.ExpectedEpoch)
 	view := s.Cluster.Directory()
-	if view.Settings.Strict && !view.Features().RetiredFieldReview() && change.ExpectedEpoch != view.Schema.Epoch {
-		return errOtherEpoch // this node cannot review the change, and the directory would check only a part
-	}
 	lines, content := view.Review(change)
 	if len(lines) == 0 {
 		return nil

@@ -6,15 +6,14 @@ import "cloakroom"
 // pseudonyms on it. So only the default domain sees the stored version, and each other
 // domain sees a keyed hash of it.
 
-// HashesVersions reports whether a domain sees hashed versions. It does from cluster level 2 on,
-// because an older node would refuse them in If-Match.
-func (s *Store) HashesVersions(domain cloakroom.Domain) bool {
-	return domain != cloakroom.DefaultDomain && s.Cluster.Directory().Features().HashedVersions()
+// HashesVersions reports whether a domain sees hashed versions.
+func HashesVersions(domain cloakroom.Domain) bool {
+	return domain != cloakroom.DefaultDomain
 }
 
 // VersionIn returns a stored version as a domain sees it.
 func (s *Store) VersionIn(domain cloakroom.Domain, stored cloakroom.Version) cloakroom.Version {
-	if !s.HashesVersions(domain) {
+	if !HashesVersions(domain) {
 		return stored
 	}
 	return s.Records.DomainVersion(domain, stored)
@@ -24,7 +23,7 @@ func (s *Store) VersionIn(domain cloakroom.Domain, stored cloakroom.Version) clo
 // that was just read. On a mismatch it returns a wrong version instead of an error, because the shard must
 // first check whether the write is a retry.
 func (s *Store) ExpectedVersion(domain cloakroom.Domain, ifMatch, stored cloakroom.Version) cloakroom.Version {
-	if !s.HashesVersions(domain) {
+	if !HashesVersions(domain) {
 		return ifMatch
 	}
 	if s.VersionIn(domain, stored) != ifMatch {

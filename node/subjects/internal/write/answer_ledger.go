@@ -16,9 +16,7 @@ func (w *write) confirmErasure(ctx context.Context, e directory.Erasure) error {
 		e.Version = directory.ReceiptVersion
 		return w.Store.ConfirmErasure(ctx, at, e)
 	}
-	if w.rules.View.Features().SharedLedgerRows() {
-		e.Empty = directory.FieldSetOf(e.Fields...) | w.emptyFields(ctx)
-	}
+	e.Empty = directory.FieldSetOf(e.Fields...) | w.emptyFields(ctx)
 	if !w.base.IsProvisional() {
 		return w.Store.ConfirmErasure(ctx, at, e)
 	}

@@ -19,7 +19,7 @@ const renewTimeout = 2 * time.Second
 // The login succeeds even if this fails, and the next login tries again.
 func (w *write) renew(ctx context.Context) {
 	p := w.person
-	if p == nil || !p.now.Lives || w.req.IfAbsent || !w.rules.View.Features().RetentionDates() {
+	if p == nil || !p.now.Lives || w.req.IfAbsent {
 		return
 	}
 	c, err := w.renewal()

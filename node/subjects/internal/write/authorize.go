@@ -43,9 +43,6 @@ func (w *write) authorizeItems() error {
 		if !known {
 			return access.ErrNoDomain
 		}
-		if w.items[i].Provisional != 0 && !w.rules.View.Features().ProvisionalPeople() {
-			return ErrProvisionalLevel
-		}
 		request := policy.Request{
 			Action:  w.Action,
 			Fields:  w.lookUpFields(i),

@@ -15,10 +15,6 @@ import (
 	"cloakroom/node/subjects/internal/store"
 )
 
-// ErrProvisionalLevel refuses a provisional person below cluster level 3.
-var ErrProvisionalLevel = cloakroom.Because(cloakroom.ErrConflict,
-	"a provisional person needs level 3: an operator runs 'cloakroom settings set level 3'")
-
 // claimant is one person of a claim.
 type claimant struct {
 	store.Position

@@ -198,10 +198,8 @@ func (w *write) headerOf(item *api.Deposit, v *value, now time.Time) (h record.H
 		h.Expiry = dates.UnixAfter(now, keep)
 		h.Fine = asked || keep < 2*dates.Day
 	}
-	if w.rules.View.Features().RetentionDates() { // the first release cannot read records with dates
-		h.Written = dates.UnixAfter(now, 0)
-		h.Collected = h.Written
-	}
+	h.Written = dates.UnixAfter(now, 0)
+	h.Collected = h.Written
 	if v.replaces {
 		v.field.Inherit(&h, &v.header, asked)
 	}

@@ -118,7 +118,7 @@ func (w *write) readExpected(ctx context.Context) error {
 	}
 	domain := w.drafts[0].domain
 	stored := w.base.Version
-	if w.Action != policy.Update && w.Store.HashesVersions(domain) {
+	if w.Action != policy.Update && store.HashesVersions(domain) {
 		id := w.items[0].ID
 		if w.person != nil {
 			id = w.person.ID

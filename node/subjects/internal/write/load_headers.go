@@ -35,9 +35,6 @@ func (w *write) replaces(i int) bool {
 // In a batch, a shard that does not answer fails only its own items.
 func (w *write) readOldHeaders(ctx context.Context) error {
 	w.unread = nil
-	if !w.rules.View.Features().RetentionDates() {
-		return nil
-	}
 	m, _ := w.workspaces.headers.Get().(*headerScratch)
 	if m == nil {
 		m = new(headerScratch)

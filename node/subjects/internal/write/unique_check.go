@@ -6,7 +6,6 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/feature"
 	"cloakroom/node/internal/unique"
 	"cloakroom/node/subjects/internal/access"
 	"cloakroom/node/subjects/internal/scan"
@@ -15,7 +14,7 @@ import (
 // Check implements [unique.Store]. If one call to each leader cannot tell, it reads only the reservations.
 func (x *reserver) Check(ctx context.Context, claims []*unique.Claim) (found [][]unique.Reservation, free bool, err error) {
 	view := x.w.rules.View
-	if len(view.Nodes) > 1 && len(claims) <= scan.MaxChecked && feature.Level(view.Settings.Level).UniqueChecks() {
+	if len(view.Nodes) > 1 && len(claims) <= scan.MaxChecked {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, uniqueTimeout) // a failed check leaves less time for the read
 		defer cancel()

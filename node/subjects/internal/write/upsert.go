@@ -84,9 +84,7 @@ func (w *write) drawPerson(ctx context.Context) (err error) {
 	p.ID, err = w.Records.Draw(w.Records.HandleSlot(p.Handle), w.Random)
 	p.Domain = p.domain
 	p.callerID = p.ID
-	if w.rules.View.Features().SourceTies() { // the first release cannot read a reference with an issuer
-		securemem.Do(func() { p.Issuer = w.Records.IssuerTag(p.ID, w.Source.Issuer) })
-	}
+	securemem.Do(func() { p.Issuer = w.Records.IssuerTag(p.ID, w.Source.Issuer) })
 	return err
 }
 
