@@ -26,7 +26,7 @@ type (
 )
 
 // OpenSnapshot takes a snapshot of a group with every write that was acknowledged before. When it returns,
-// this node's view is at least as new as the snapshot. The caller must close it. It needs cluster level 2.
+// this node's view is at least as new as the snapshot. The caller must close it.
 func (c *Cluster) OpenSnapshot(ctx context.Context, g directory.GroupID) (*Snapshot, error) {
 	return c.replicas.Transfers.Open(ctx, g)
 }
@@ -68,13 +68,11 @@ func (c *Cluster) ChangedSince(indexes []uint64) bool {
 }
 
 // AnnounceUndo tells all nodes that a revert or a cancellation has ended, so that timed backups need not wait for their interval.
-// It uses a command that changes nothing, and that older nodes accept too. If it fails, the backup only comes at its usual time.
+// It uses a command that changes nothing. If it fails, the backup only comes at its usual time.
 func (c *Cluster) AnnounceUndo(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second) // an interrupted undo may have changed people too
 	defer cancel()
-	if c.Directory().Features().Revert() {
-		_ = c.Order(ctx, &directory.Command{SetFlags: &directory.SetFlags{}})
-	}
+	_ = c.Order(ctx, &directory.Command{SetFlags: &directory.SetFlags{}})
 }
 
 // UndoneSince reports whether an undo was announced after a backup with those [directory.Backup.Indexes] began.

@@ -233,8 +233,6 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 		return c.dirClient.ServeLevel(from, body)
 	case wire.State:
 		return c.net.Monitor.ServeState(body)
-	case wire.Usage:
-		return c.net.Monitor.ServeUsage(body)
 	case wire.Generic:
 		return c.net.ServeQuestion(ctx, body)
 	case wire.Ready:

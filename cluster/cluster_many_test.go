@@ -154,10 +154,10 @@ func TestCloseTransfersLeadershipSoWritesNeedNoElection(t *testing.T) {
 }
 
 // With more nodes than voters, the other nodes forward requests and still receive the directory.
-func TestFiveNodesAllServeReadsAndWritesWithThreeVotersPerGroup(t *testing.T) {
+func TestFiveNodesAllServeReadsAndWritesWithThreeVotersPerShard(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 5, 3, nil)
-		h.await("three voters for each group", func() (bool, string) { // one that moves has a fourth for a moment
+		h.await("five voters for the directory, and three for each shard", func() (bool, string) { // one that moves has a fourth for a moment
 			view := h.node("n5").Directory()
 			for g := range view.Groups() {
 				info, _ := view.Group(g)
@@ -167,7 +167,11 @@ func TestFiveNodesAllServeReadsAndWritesWithThreeVotersPerGroup(t *testing.T) {
 						voters++
 					}
 				}
-				if voters != 3 {
+				want := 3
+				if g == directory.DirectoryGroup {
+					want = 5
+				}
+				if voters != want {
 					return false, fmt.Sprintf("%s has %d: %+v", g, voters, info.Replicas)
 				}
 			}

@@ -8,7 +8,6 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/internal/feature"
 )
 
 // LeasedView is an immutable view of the directory, together with its lease.
@@ -148,7 +147,7 @@ func (c *Cluster) Budgets() Budgets { return Budgets{c} }
 // It fails at once with [cloakroom.ErrBudgetUnavailable] if the directory has long been without a majority.
 func (b Budgets) Debit(ctx context.Context, debit directory.Debit) (directory.Allowance, error) {
 	debit.Holder = b.c.local.Incarnation
-	debit.Binary = feature.Level(b.Level()).LargeBudgets() && debit.Actor == ""
+	debit.Binary = debit.Actor == ""
 	result, err := b.c.dirClient.Debit(ctx, &debit)
 	if err != nil {
 		return directory.Allowance{}, err

@@ -23,7 +23,7 @@ func (n *testNode) timeDebit(t *testing.T) (time.Duration, error) {
 
 func TestADebitWaitsForAnElectionButNotForALostMajority(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newTestCluster(t, 3, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level = 2 })
+		h := newTestCluster(t, 3, 1, nil)
 		h.awaitDirectoryVoters(3)
 		advance(10 * time.Second)
 		leader := h.directoryLeader()
@@ -67,7 +67,7 @@ func TestNoRequestWaitsForAShardThatHasLongLostItsMajority(t *testing.T) {
 
 func TestADebitTakesOneEntryAndFollowersApplyItAtOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newTestCluster(t, 3, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level = 2 })
+		h := newTestCluster(t, 3, 1, nil)
 		h.awaitDirectoryVoters(3)
 		advance(2 * time.Second)
 		synctest.Wait()

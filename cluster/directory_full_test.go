@@ -41,9 +41,6 @@ func TestOnANearlyFullDiskTheDirectoryAcceptsOnlyUrgentCommands(t *testing.T) {
 		h, fsys := newLimitedCluster(t, 1, 2)
 		n1 := h.node("n1")
 		n1.addDomain(t, "before")
-		if err := n1.RaiseLevel(t.Context(), directory.Level); err != nil {
-			t.Fatal(err)
-		}
 		fsys.free.Store(100 << 20)
 		h.await("the disk is full", func() (bool, string) {
 			return n1.groups.Dir.Member().Replica.Full(), "it has room"

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk/disktest"
 )
 
@@ -123,36 +122,6 @@ func TestKillingANodeWhileLogsMoveToDiskLosesNoSubject(t *testing.T) {
 		h.startAll("n1", "n2", "n3")
 		if !t.Failed() {
 			h.wants("n3", said)
-		}
-	})
-}
-
-// All nodes lose power at some disk operation while the level is raised. They restart at the old or the new level, and raising it
-// again works.
-func TestTheClusterSurvivesAPowerCutWhileTheLevelIsRaised(t *testing.T) {
-	atMoments(t, 50, func(t *testing.T, at int64, rng *rand.Rand) {
-		c, h := inMemoryFirst(t, 3, 1)
-		h.node("n1").addDomain(t, "research")
-		come := instant(c.disks["n2"], at, func(disktest.Op) bool { return true })
-		raised := make(chan error, 1)
-		n1 := h.node("n1")
-		go func() { raised <- n1.RaiseLevel(t.Context(), 1) }() // ends with the node
-		h.awaitMoment(come)
-		c.cut(h, rng.IntN)
-		t.Logf("raising the level: %v", <-raised)
-		h.startAll("n1", "n2", "n3")
-		if t.Failed() {
-			return
-		}
-		h.awaitTolerance(1)
-		if !h.node("n2").hasDomain("research") {
-			t.Error("the directory forgot")
-		}
-		t.Logf("after the power cut: level %d", h.node("n2").Directory().Settings.Level)
-		h.continuous()
-		h.awaitDurable()
-		if got := h.node("n3").Directory().Settings; got.Level != 1 || got.RecoveryMode != directory.Continuous {
-			t.Errorf("the settings are %+v", got)
 		}
 	})
 }

@@ -12,7 +12,6 @@ import (
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/placement"
 	"cloakroom/cluster/wire"
-	"cloakroom/internal/feature"
 	"cloakroom/internal/topology"
 	"cloakroom/internal/wait"
 )
@@ -149,8 +148,7 @@ const removalNoticeTimeout = 5 * time.Second
 const retireTimeout = 20 * time.Second
 
 // Retire waits until an empty node has finished its callers' requests, and has handed its audit log over. It ignores most
-// errors: a stopped node has no callers, and the first release does not know the RPC. It does nothing
-// for a node that holds replicas.
+// errors, because a stopped node has no callers. It does nothing for a node that holds replicas.
 func (c *Cluster) Retire(ctx context.Context, node string) (err error) {
 	info, _ := c.Directory().Node(node)
 	if c.local.Alone() || !info.Active() || c.Directory().Holds(node) > 0 {
@@ -172,16 +170,16 @@ func (c *Cluster) Retire(ctx context.Context, node string) (err error) {
 	return nil
 }
 
-// retiresUndrained reports whether Retire concerns a node that is empty without a drain. An older program would make
-// the removal wait for its callers, and would exit if it got a replica meanwhile.
+// retiresUndrained reports whether Retire concerns a node that is empty without a drain. The node must answer, and
+// the directory must be able to remove it afterwards.
 func (c *Cluster) retiresUndrained(ctx context.Context, node string) bool {
 	if !c.Alive(node) || c.checkMajority() != nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
 	defer cancel()
-	state, ok := c.net.Monitor.State(ctx, node)
-	return ok && feature.Level(state.Level).UndrainedRetirement()
+	_, answers := c.net.Monitor.State(ctx, node)
+	return answers
 }
 
 // serveRetire returns [cloakroom.ErrOverloaded] if this node still has callers when ctx ends.

@@ -163,7 +163,8 @@ func TestAllReplicasRejectUndecodableCommandsAndApplyTheRestOfTheBatch(t *testin
 			c := h.node(name).Cluster
 			good := subject(uint64(len(name)), "good")
 			p := c.writer.newProposal([]command.Command{good})
-			for _, junk := range [][]byte{{}, {0xff}, make([]byte, 300), []byte("not a command at all")} {
+			head := good.Append(nil)[:2:2] // a known format and kind, because a replica stops at an unknown one
+			for _, junk := range [][]byte{{}, {0xff}, append(head, make([]byte, 300)...), append(head, "not a command at all"...)} {
 				p.items = commandtest.AppendEncoded(p.items, junk)
 				p.ends = append(p.ends, len(p.items))
 			}
@@ -176,7 +177,7 @@ func TestAllReplicasRejectUndecodableCommandsAndApplyTheRestOfTheBatch(t *testin
 					t.Errorf("%s: result %d: %v", name, i, r.Code)
 				}
 			}
-			if result, err := c.dirClient.ChangeEncoded(t.Context(), []byte("\x01{\"poison\":1}")); err != nil || !errors.Is(result.Err(), cloakroom.ErrMalformed) {
+			if result, err := c.dirClient.ChangeEncoded(t.Context(), []byte("\x01{\"poison\":")); err != nil || !errors.Is(result.Err(), cloakroom.ErrMalformed) {
 				t.Errorf("%s: directory: %+v, %v", name, result, err)
 			}
 		}

@@ -28,7 +28,7 @@ func (h *testCluster) awaitDirectoryVoters(count int) {
 }
 
 func newFiveNodes(t *testing.T) *testCluster {
-	h := newTestCluster(t, 5, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level, cfg.Settings.DeadAfterSec = 2, 10 })
+	h := newTestCluster(t, 5, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.DeadAfterSec = 10 })
 	h.awaitDirectoryVoters(5)
 	return h
 }

@@ -78,7 +78,7 @@ func TestARegisteredIncarnationCountsAsHeardOnlyAfterContact(t *testing.T) {
 		h := newTestCluster(t, 1, 1, nil)
 		n1 := h.node("n1")
 		gone := directory.NodeInfo{Name: "n2", Incarnation: strings.Repeat("2", 32), Address: "127.0.0.1:1"}
-		result, err := n1.ProposeDirectory(t.Context(), &directory.Command{PutNode: &directory.PutNode{Node: gone}})
+		result, err := n1.ProposeDirectory(t.Context(), &directory.Command{PutNode: &directory.PutNode{Node: gone, Level: directory.Level}})
 		if err = errors.Join(err, result.Err()); err != nil {
 			t.Fatal(err)
 		}

@@ -9,7 +9,6 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// The tests of upgrades show that the report of an earlier release still arrives.
 func TestANodeReportUsesTheGenericCallAndToleratesUnknownFields(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newTestCluster(t, 3, 1, func(name string, cfg *nodeConfig) {
@@ -25,7 +24,7 @@ func TestANodeReportUsesTheGenericCallAndToleratesUnknownFields(t *testing.T) {
 			t.Errorf("got %+v", states)
 		}
 		if n1.net.Calls(wire.State) != before {
-			t.Error("a node of this release was also asked with the earlier call")
+			t.Error("the node was also asked with the call State")
 		}
 
 		reply, err := n1.net.Ask(t.Context(), "n2", wire.Generic, []byte(`{"name":"report","request":{"later":1},"later":2}`))

@@ -13,7 +13,7 @@ import (
 )
 
 // ListLiving returns the next record tokens of a shard's living subjects. It asks the shard's leader, on this node or
-// another, and retries until ctx ends. It needs cluster level 1.
+// another, and retries until ctx ends.
 func (c *Cluster) ListLiving(ctx context.Context, id cloakroom.ShardID,
 	after cloakroom.RecordToken) ([]cloakroom.RecordToken, error) {
 	const pause = 20 * time.Millisecond

@@ -422,7 +422,6 @@ func TestAReadReplicaIsDroppedToLeaveMemoryForAnUnbuiltSearchIndex(t *testing.T)
 	inBubble(t, func(t *testing.T) {
 		var indexBytes atomic.Int64
 		h := newTestCluster(t, 4, 1, func(_ string, cfg *nodeConfig) {
-			cfg.Settings.Level = directory.Level
 			cfg.IndexBytes = func(*directory.Schema) int64 { return indexBytes.Load() }
 			cfg.IndexSize = func() int64 { return 0 }
 		})
@@ -442,7 +441,7 @@ func TestReadReplicasAreDroppedBeforeADepositIsRefusedForMemory(t *testing.T) {
 		t.Skip("long: it fills six nodes")
 	}
 	inBubble(t, func(t *testing.T) {
-		h := newTestCluster(t, 6, 4, func(_ string, cfg *nodeConfig) { cfg.Settings.Level = directory.Level })
+		h := newTestCluster(t, 6, 4, nil)
 		names := h.names()
 		slices.Sort(names)
 		h.await("the replicas are spread", func() (bool, string) { return h.placed(names) })

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// At level 0, nodes do not report nearly full disks. If all disks are nearly full, the directory's leader must keep its leadership,
+// If all disks are nearly full, the directory's leader must keep its leadership,
 // because a transfer would not help.
-func TestTheDirectoryLeaderStaysIfAllDisksAreNearlyFullAtLevelZero(t *testing.T) {
+func TestTheDirectoryLeaderStaysIfAllDisksAreNearlyFull(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h, fsys := newLimitedCluster(t, 3, 1)
 		fsys.free.Store(100 << 20)

@@ -12,13 +12,13 @@ import (
 	"cloakroom/cluster/disk/disktest"
 )
 
-// inMemoryFirst founds a cluster as the first release did: its nodes have disks, but keep their shards in memory.
+// inMemoryFirst founds a cluster whose nodes have disks, but keep their shards in memory.
 func inMemoryFirst(t *testing.T, nodes, shards int) (*crashDisks, *testCluster) {
 	t.Helper()
 	c := newCrashDisks(t)
 	h := newTestCluster(t, nodes, shards, func(name string, cfg *nodeConfig) {
 		c.change(name, cfg)
-		cfg.Settings.Level, cfg.Settings.RecoveryMode = 0, "none"
+		cfg.Settings.RecoveryMode = "none"
 	})
 	c.settle(h)
 	return c, h
@@ -27,11 +27,7 @@ func inMemoryFirst(t *testing.T, nodes, shards int) (*crashDisks, *testCluster) 
 // continuous switches the cluster to keeping its logs on disk.
 func (h *testCluster) continuous() {
 	h.t.Helper()
-	n1 := h.node("n1")
-	if err := n1.RaiseLevel(h.t.Context(), 1); err != nil {
-		h.t.Fatal(err)
-	}
-	settings := n1.Directory().Settings
+	settings := h.node("n1").Directory().Settings
 	settings.RecoveryMode = directory.Continuous
 	h.order("n1", &directory.Command{SetSettings: &settings})
 }
@@ -120,7 +116,7 @@ func TestAShardAcceptsWritesAfterAPowerCutWhileItsLogsMoveToDisk(t *testing.T) {
 	})
 }
 
-// A cluster of the first release moves its shards' logs from memory to disk under load, without creating a replica. A power cut
+// A cluster moves its shards' logs from memory to disk under load, without creating a replica. A power cut
 // afterwards shows that no subject was lost.
 func TestAClusterGetsItsLogsOntoTheDisks(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -259,30 +259,20 @@ func TestLaggingReportsANodeWithAFullDiskUntilItCatchesUp(t *testing.T) {
 	})
 }
 
-// An older program would read the whole log into memory, and the folder admits it until the level is raised.
-func TestAShardsLogExceedsItsBudgetOnlyFromLevel8(t *testing.T) {
+func TestAShardsLogGrowsBeyondItsBudgetWithItsState(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCrashDisks(t)
-		h := newTestCluster(t, 1, 1, c.fixedLogs)
+		h := newTestCluster(t, 1, 1, c.change)
 		c.settle(h)
 		n := h.node("n1")
-		logAfterDeposits := func(from uint64) int {
-			for serial := from; serial < from+80; serial++ {
-				if err := n.depositWithRetry(t.Context(), 0, serial, strings.Repeat("x", 16<<10)); err != nil {
-					t.Fatal(err)
-				}
+		for serial := range uint64(160) {
+			if err := n.depositWithRetry(t.Context(), 0, serial, strings.Repeat("x", 16<<10)); err != nil {
+				t.Fatal(err)
 			}
-			return n.groups.Group(1).Member().Replica.Status().LogBytes
 		}
 		budget := n.local.Config.LogBudget
-		if got := logAfterDeposits(0); got > budget {
-			t.Errorf("at level 7: a log of %d bytes, want at most %d", got, budget)
-		}
-		if err := n.RaiseLevel(t.Context(), 8); err != nil {
-			t.Fatal(err)
-		}
-		if got := logAfterDeposits(100); got <= budget {
-			t.Errorf("at level 8: a log of %d bytes, want more than %d", got, budget)
+		if got := n.groups.Group(1).Member().Replica.Status().LogBytes; got <= budget {
+			t.Errorf("a log of %d bytes, want more than %d", got, budget)
 		}
 	})
 }

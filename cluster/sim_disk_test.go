@@ -120,7 +120,7 @@ func (d *simDisk) into(cfg *Config, n *simNode, found bool) {
 	cfg.Disk.Check = func() error { return fs.SyncDir("/") }
 	d.founded = d.founded || found
 	cfg.Disk.SegmentSize = simSegment
-	cfg.Settings.Level, cfg.Settings.RecoveryMode = directory.Level, directory.Continuous
+	cfg.Settings.RecoveryMode = directory.Continuous
 }
 
 // cut applies a process crash or a power cut to the disk. Later writes of the dead incarnation are not visible to anybody.

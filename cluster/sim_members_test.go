@@ -257,7 +257,6 @@ func TestTwoVotersThatWereDroppedTogetherRejoinTheDirectory(t *testing.T) {
 	memory := simMemory(t)
 	w, broken := simBubble(t, 1, func(t *testing.T) *simWorld {
 		w := newSimWorld(t, 1, 5, 1, memory)
-		w.readReplicas = true // for the level that has five voters
 		w.alone(func(*rand.Rand, int) simFault { return simFault{what: t.Name(), begin: cutOffTwoVoters} })
 		return w
 	})

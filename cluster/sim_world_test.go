@@ -210,7 +210,7 @@ func (l *simIncarnation) config(found bool) nodeConfig {
 	left.beforeStore = l.store
 	cfg := Config{
 		Node: n.name, ClusterID: directory.ID{9}, Shards: w.shards, Clock: n.clock, Uptime: n.uptime().now,
-		Settings: directory.Settings{Replication: 3, RecoveryMode: "none", LeaseMillis: 3000, DeadAfterSec: simDeadAfter},
+		Settings: directory.Settings{Replication: 3, RecoveryMode: "none", LeaseMillis: 3000, DeadAfterSec: simDeadAfter, Level: directory.Level},
 		Rand:     &simRand{rand.New(rand.NewPCG(w.seed, hashed(l.String())))},
 		Logger:   w.log.logger(l.String()), Machine: l.machine, RecordMemory: n.recordMemory,
 		SealBatch:    l.seal,
@@ -224,9 +224,7 @@ func (l *simIncarnation) config(found bool) nodeConfig {
 	if w.disks {
 		n.disk.into(&cfg, n, found)
 	}
-	if w.readReplicas {
-		cfg.Settings.Level, cfg.Settings.ReadReplicas = directory.Level, true
-	}
+	cfg.Settings.ReadReplicas = w.readReplicas
 	if !found {
 		for _, other := range w.nodes {
 			if other != n {

@@ -204,7 +204,6 @@ func (c *Cluster) startShard(ctx context.Context, s *groups.Shard, self replica.
 func (c *Cluster) tickLoop() {
 	var listening sync.WaitGroup
 	defer listening.Wait()
-	defer c.writer.rewinding.Wait()
 	var busy atomic.Bool // a poll is running; it runs in the background, so that a silent node does not delay the next tick
 	listen := func() {
 		if !c.local.Alone() && busy.CompareAndSwap(false, true) {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 	"cloakroom/cluster/disk/disktest"
@@ -95,7 +96,7 @@ func newCrashDisks(t testing.TB) *crashDisks {
 	return c
 }
 
-// directoryOnly gives a node its disk, in a cluster at level 0 with its shards in memory.
+// directoryOnly gives a node its disk, in a cluster with its shards in memory.
 func (c *crashDisks) directoryOnly(name string, cfg *nodeConfig) {
 	c.folders.change(name, cfg)
 	cfg.Disk.FS, cfg.Disk.Dir, cfg.Disk.Shards = c.disks[name], "/directory", "/shards"
@@ -105,15 +106,27 @@ func (c *crashDisks) directoryOnly(name string, cfg *nodeConfig) {
 // change gives a node its disk, in a cluster that keeps all logs there.
 func (c *crashDisks) change(name string, cfg *nodeConfig) {
 	c.directoryOnly(name, cfg)
-	cfg.Settings.Level, cfg.Settings.RecoveryMode = directory.Level, directory.Continuous
+	cfg.Settings.RecoveryMode = directory.Continuous
 	cfg.SignLog = func(sum [32]byte) [32]byte { return sha256.Sum256(append([]byte("key"), sum[:]...)) }
 }
 
-// fixedLogs is like change, but at a level where logs keep to their budget. So deposits alone cause snapshots.
+// fixedLogs is like change, but the shards' logs keep to their budget. So a few deposits cause snapshots.
 func (c *crashDisks) fixedLogs(name string, cfg *nodeConfig) {
 	c.change(name, cfg)
-	cfg.Settings.Level = 7
+	newMachine := cfg.Machine
+	cfg.Machine = func(id cloakroom.ShardID) (Machine, error) {
+		m, err := newMachine(id)
+		if err != nil {
+			return nil, err
+		}
+		return sizelessMachine{m.(stateMachine)}, nil
+	}
 }
+
+// sizelessMachine reports an empty state, so that its log does not grow with it.
+type sizelessMachine struct{ stateMachine }
+
+func (sizelessMachine) Size() int64 { return 0 }
 
 // cut cuts the power of all nodes. A random draw decides which unsynced writes each disk keeps.
 func (c *crashDisks) cut(h *testCluster, draw func(n int) int) {

@@ -107,7 +107,7 @@ func (h *testCluster) certificate(name string) tls.Certificate {
 // config is what a node of the cluster is made from.
 func (h *testCluster) config(name string, memory *securemem.Memory) nodeConfig {
 	cfg := nodeConfig{Config: Config{Node: name, ClusterID: h.id, Shards: h.shards, Clock: wallClock{}, Uptime: uptime(), Rand: rand.Reader,
-		Settings:  directory.Settings{Replication: 3, RecoveryMode: "none", LeaseMillis: 3000},
+		Settings:  directory.Settings{Replication: 3, RecoveryMode: "none", LeaseMillis: 3000, Level: directory.Level},
 		LogBudget: 1 << 20,
 		MapLog:    func(n int) ([]byte, error) { return memory.MapPlain("log", n) }, UnmapLog: memory.UnmapPlain,
 		SealBatch:    seal,

@@ -64,8 +64,7 @@ func (c *Cluster) Stale(s *LeasedView, checkedAt time.Duration) bool {
 	return true
 }
 
-// MaxLag is how long a member can lack a change of the directory before its view is stale. Members up to 0.9.0 refuse
-// a joining node without a [Cluster.CatchUp], so that node doubts their refusals for this long.
+// MaxLag is how long a member can lack a change of the directory before its view is stale.
 const MaxLag = local.MaxLag
 
 // CatchUp waits until this node's view has every change that the directory had committed before the call, and reports

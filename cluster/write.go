@@ -15,7 +15,6 @@ import (
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/wire"
-	"cloakroom/internal/feature"
 )
 
 // writer sends commands to the leader of their shard. For the shards that this node leads, it
@@ -36,8 +35,6 @@ type writer struct {
 
 	skewed atomic.Bool  // clocks disagree in a shard that this node leads
 	agreed atomic.Int64 // the time on which the nodes' clocks agree, in Unix milliseconds
-
-	rewinding sync.WaitGroup // tickLoop starts these goroutines and waits for them
 }
 
 func newWriter(c *Cluster) *writer {
@@ -329,7 +326,7 @@ func (w *writer) flush(shards []*groups.Shard) {
 func (w *writer) raiseShardLevel(b *batcher, m *groups.Member) {
 	level := w.local.Directory().Settings.Level
 	machine, has := m.Machine.(interface{ Level() uint32 })
-	if !has || !feature.Level(level).ShardLevels() || machine.Level() >= level {
+	if !has || machine.Level() >= level {
 		return
 	}
 	if !b.levelPending.CompareAndSwap(false, true) {

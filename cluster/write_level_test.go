@@ -4,19 +4,17 @@ import (
 	"testing"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/feature"
 )
 
 func TestEveryReplicaOfAShardLearnsTheLevel(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		h := newTestCluster(t, 3, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level = 1 })
+		h := newTestCluster(t, 3, 1, func(_ string, cfg *nodeConfig) { cfg.Settings.Level = feature.Floor })
 		levelAt := func(name string) uint32 {
 			if m := h.node(name).groups.Group(1).Member(); m != nil {
 				return m.Machine.(interface{ Level() uint32 }).Level()
 			}
 			return 0
-		}
-		if err := h.node("n1").depositWithRetry(t.Context(), 0, 1, "before"); err != nil || levelAt("n1") != 0 {
-			t.Fatalf("at level 1, an older node could not read the shard's snapshot: level %d, %v", levelAt("n1"), err)
 		}
 		if err := h.node("n1").RaiseLevel(t.Context(), directory.Level); err != nil {
 			t.Fatal(err)

@@ -66,7 +66,7 @@ func (w *writer) reserve(s *groups.Shard, p *proposal, list []command.Reservatio
 	for i := range list {
 		tokens[i] = list[i].Token
 	}
-	var stored command.Records // by a leader of an older release
+	var stored command.Records // the reservations that are already in the log
 	if (LocalReplica{w.groups, s, m}).Read(tokens, &stored) != nil {
 		return local.ErrNotLeader
 	}

@@ -200,7 +200,7 @@ func TestAHeldOrStoredReservationRefusesAnotherUntilItIsRemoved(t *testing.T) {
 		n := h.leader
 		held, stored := reservation(1, 1), reservation(2, 1)
 		n.wantCode(t, reserve(held), command.Done)
-		// A leader of an older release queues a reservation like any other command.
+		// A log can hold a reservation without its write.
 		if err := n.writer.batchers[0].propose(t.Context(), n.writer.newProposal([]command.Command{reserve(stored)})); err != nil {
 			t.Fatal(err)
 		}

@@ -1,14 +1,12 @@
 package cluster
 
 import (
-	"context"
 	"sync/atomic"
 	"time"
 
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/wire"
 	"cloakroom/internal/dates"
 )
 
@@ -62,7 +60,7 @@ func (w *writer) rewindTime(s *groups.Shard, m *groups.Member, target, moment ti
 		return
 	}
 	o.ahead.Store(int64(ahead))
-	if target.Before(dates.Earliest()) || !w.local.Directory().Features().ClockRewind() {
+	if target.Before(dates.Earliest()) {
 		o.lasted = 0
 		return
 	}
@@ -75,27 +73,12 @@ func (w *writer) rewindTime(s *groups.Shard, m *groups.Member, target, moment ti
 	b.lastTime.Store(target.UnixMilli())
 	b.pace.record(target, moment)
 	if lead, _ := s.Lead(); lead == m {
-		w.rewinding.Go(func() { w.proposeRewind(b, target, ahead) }) // ends when its RPCs time out
+		w.proposeRewind(b, target, ahead)
 	}
 }
 
-// proposeRewind queues a Rewind if every node knows the command. Earlier programs of cluster level 1 would skip it,
-// and then decide writes differently from the other replicas. Those programs also lack the RPC wire.Ready, so
-// proposeRewind calls it on every other active node, and gives up if a call fails.
+// proposeRewind queues a Rewind, and does not wait for it.
 func (w *writer) proposeRewind(b *batcher, target time.Time, ahead time.Duration) {
-	for _, n := range w.local.Directory().Nodes {
-		if !n.Active() || n.Name == w.local.Name || w.local.Alone() {
-			continue
-		}
-		ctx, cancel := context.WithTimeout(w.local.Ctx, local.StateTimeout)
-		err := w.net.Invoke(ctx, n.Name, wire.Ready, new(wire.Empty).Append(nil), new(wire.ReadyReply))
-		cancel()
-		if err != nil {
-			w.local.Logger.Warn("the time of a shard cannot go back while a node is down or runs an older program",
-				"group", b.ID.String(), "node", n.Name)
-			return
-		}
-	}
 	w.local.Logger.Info("the time of a shard is set back to what the clocks show",
 		"group", b.ID.String(), "by", dates.Amount(ahead))
 	p := w.newProposal([]command.Command{{Kind: command.Rewind, Value: uint64(target.UnixMilli())}})

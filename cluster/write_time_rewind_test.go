@@ -16,15 +16,13 @@ func (c *setClock) After(d time.Duration) <-chan time.Time { return time.After(d
 func TestShardTimeIsRewoundOnceAMajorityOfFutureClocksIsCorrected(t *testing.T) {
 	const today = 30 * year // a bubble begins in 2000
 	for name, test := range map[string]struct {
-		level  uint32
 		clocks []time.Duration // after the founding
 		want   time.Duration
 	}{
-		"the only clock is corrected": {1, []time.Duration{today}, today},
-		"two of three are corrected":  {1, []time.Duration{today + year, today, today}, today},
-		"one of three is set back":    {1, []time.Duration{today, today + year, today + year}, today + year},
-		"the clock was never set":     {1, []time.Duration{0}, today + year},
-		"older programs may follow":   {0, []time.Duration{today}, today + year},
+		"the only clock is corrected": {[]time.Duration{today}, today},
+		"two of three are corrected":  {[]time.Duration{today + year, today, today}, today},
+		"one of three is set back":    {[]time.Duration{today, today + year, today + year}, today + year},
+		"the clock was never set":     {[]time.Duration{0}, today + year},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -33,7 +31,7 @@ func TestShardTimeIsRewoundOnceAMajorityOfFutureClocksIsCorrected(t *testing.T) 
 					c.change(name, cfg)
 					clock := &clocks[name[1]-'1']
 					clock.ahead.Store(int64(today + year))
-					cfg.Clock, cfg.Settings.Level = clock, test.level
+					cfg.Clock = clock
 				})
 				c.settle(h)
 				for i, ahead := range test.clocks {
@@ -57,8 +55,7 @@ func TestShardTimeIsRewoundOnceAMajorityOfFutureClocksIsCorrected(t *testing.T) 
 	}
 }
 
-// Earlier programs of level 1 skip a Rewind, and then decide writes by another time.
-func TestShardTimeIsRewoundOnlyOnceEveryNodeIsKnownToSupportIt(t *testing.T) {
+func TestShardTimeIsRewoundWhileANodeIsDown(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long: a further case of TestShardTimeIsRewoundOnceAMajorityOfFutureClocksIsCorrected")
 	}
@@ -67,14 +64,14 @@ func TestShardTimeIsRewoundOnlyOnceEveryNodeIsKnownToSupportIt(t *testing.T) {
 		clock.ahead.Store(int64(31 * year))
 		h := newTestCluster(t, 3, 1, func(name string, cfg *nodeConfig) {
 			c.change(name, cfg)
-			cfg.Clock, cfg.Settings.Level = clock, 1
+			cfg.Clock = clock
 		})
 		c.settle(h)
 		h.end("n3", (*Cluster).Close)
 		clock.ahead.Store(int64(30 * year))
 		advance(rewindAfter * 3 / 2)
-		if h.node("n1").TimeAhead() == 0 {
-			t.Fatal("the time went back, and nobody knows which program n3 runs")
+		if h.node("n1").TimeAhead() > 0 {
+			t.Fatal("the time did not go back without n3")
 		}
 		h.startAll("n3")
 		advance(2 * rewindAfter)

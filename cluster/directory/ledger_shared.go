@@ -92,13 +92,10 @@ func (l *ledger) putOrShare(r *row, empty FieldSet) {
 	}
 }
 
-// ErasureLimit returns the [Machine.ErasureCount] at which the ledger is full. From cluster level 4 on, each erased subject
+// ErasureLimit returns the [Machine.ErasureCount] at which the ledger is full. Each erased subject
 // raises the limit by one, and a full ledger refuses only erasures of fields. It is safe for concurrent use.
 func (m *Machine) ErasureLimit() int {
 	v := m.Load()
-	if !v.Features().SharedLedgerRows() {
-		return v.LedgerLimit()
-	}
 	m.ledger.mu.Lock()
 	defer m.ledger.mu.Unlock()
 	return v.LedgerLimit() + m.ledger.whole

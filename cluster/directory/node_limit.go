@@ -1,6 +1,10 @@
 package directory
 
-import "fmt"
+import (
+	"fmt"
+
+	"cloakroom/internal/feature"
+)
 
 // RoomInDirectory returns how many more nodes can get a replica of the directory, which every node needs. It does not
 // count a replica of the named node. Nor does it count leaving replicas, which go soon.
@@ -14,10 +18,10 @@ func (v *View) RoomInDirectory(node string) int {
 	return room
 }
 
-// NoRoomText tells a node what to do if the directory has no room for it. That happens only at the levels without
-// large groups.
+// NoRoomText tells a node what to do if the directory has no room for it. That happens only while an old cluster
+// waits for the raise to [feature.Floor].
 func (v *View) NoRoomText() string {
 	const format = "the cluster has %d nodes, the most that level %d allows: " +
-		"upgrade every node and run 'cloakroom settings set level %d', or remove a node"
-	return fmt.Sprintf(format, v.ReplicaLimit(), v.Settings.Level, Level)
+		"start this node again once the cluster is at level %d"
+	return fmt.Sprintf(format, v.ReplicaLimit(), v.Settings.Level, feature.Floor)
 }

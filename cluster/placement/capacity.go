@@ -23,7 +23,6 @@ type Usage struct {
 	// Disk is what can be written before the disk is nearly full. It is negative if the disk already is.
 	Disk       int64
 	Replicas   map[string]ReplicaUsage // the replicas of shards, by ID
-	Estimated  bool                    // the node's release reports only Used and Limit
 	Compacting bool                    `json:",omitzero"` // Used and the sizes of the replicas are about to fall
 	// Silent has the last Limit that the node has heard from each node that is silent now.
 	Silent map[string]int64 `json:",omitempty"`
@@ -99,9 +98,9 @@ func (p *planner) readUsage(n *nodeState) {
 	switch {
 	case p.s.DiskFull[n.Name]:
 		n.disk = -1
-	case reported && !u.Estimated && u.Disk < 0:
+	case reported && u.Disk < 0:
 		n.disk = u.Disk
-	case reported && !u.Estimated:
+	case reported:
 		n.disk = u.Disk + min(readBytes, math.MaxInt64-u.Disk)
 	}
 }
@@ -125,17 +124,13 @@ func (p *planner) measure(g *group) {
 		return
 	}
 	for _, r := range g.staying {
-		node := p.s.Usage[r.Node]
-		u := node.Replicas[r.ID]
+		u := p.s.Usage[r.Node].Replicas[r.ID]
 		if u.Leads {
 			g.size = u.Bytes
 			g.sized = true
 			break
 		}
 		g.size = max(g.size, u.Bytes)
-		if node.Estimated && r.State == directory.Voter {
-			g.sized = true
-		}
 	}
 	for _, r := range g.staying {
 		if n := p.nodeOf(r); n != nil {

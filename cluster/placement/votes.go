@@ -13,9 +13,9 @@ const (
 )
 
 // Voters returns how many voters a group should have. The directory has five if five nodes
-// can hold one. That needs cluster level 2, because an older leader would remove two again.
+// can hold one.
 func Voters(v *directory.View, g directory.GroupID) int {
-	if g != directory.DirectoryGroup || !v.Features().FiveVoters() || v.Settings.Replication == 1 {
+	if g != directory.DirectoryGroup || v.Settings.Replication == 1 {
 		return v.Wanted()
 	}
 	zoned := countZones(v) >= zonesNeeded
@@ -40,7 +40,7 @@ func Voters(v *directory.View, g directory.GroupID) int {
 // replica votes at once, because otherwise the shard would lose its data when its only voter stops.
 func DefersSecondVote(v *directory.View) bool {
 	logsOnDisk := v.Settings.RecoveryMode == directory.Continuous
-	return v.Features().DeferredSecondVote() && v.Settings.Replication > 1 && logsOnDisk
+	return v.Settings.Replication > 1 && logsOnDisk
 }
 
 // AwaitsThirdNode reports whether g keeps its single voter until a third node joins.

@@ -18,11 +18,6 @@ func mustApply(t *testing.T, w *directorytest.Walk, cmd *directory.Command) {
 	}
 }
 
-func raise(t *testing.T, w *directorytest.Walk) {
-	t.Helper()
-	mustApply(t, w, &directory.Command{RaiseLevel: &directory.RaiseLevel{Level: 2, Incarnations: w.View().ActiveIncarnations()}})
-}
-
 // join adds a node whose zone is the first letter of its name. The letter n means no zone.
 func join(t *testing.T, w *directorytest.Walk, name string) {
 	t.Helper()
@@ -77,8 +72,6 @@ func TestTheDirectoryHasFiveVotersFromFiveNodesOn(t *testing.T) {
 			t.Fatalf("%s: shard 0 is on %v", when, on)
 		}
 	}
-	want("before level 2", 3)
-	raise(t, w)
 	want("five nodes", 5)
 	want("one is dead", 4, "n2")
 	want("two are dead", 3, "n2", "n3")
@@ -112,7 +105,6 @@ func TestNoZoneHasThreeOfFiveVoters(t *testing.T) {
 		"a1 a2 a3 a4 b1 b2 c1",
 	} {
 		w := zonedCluster(t, 1)
-		raise(t, w)
 		var voters []string
 		for name := range strings.FieldsSeq(nodes) {
 			join(t, w, name)
@@ -130,7 +122,6 @@ func TestNoZoneHasThreeOfFiveVoters(t *testing.T) {
 
 func TestTheDirectoryKeepsThreeVotersIfAZoneWouldHoldThreeOfFive(t *testing.T) {
 	w := zonedCluster(t, 1, "a1", "b1", "c1", "a2", "a3")
-	raise(t, w)
 	directoryVoters(t, w)
 	mustApply(t, w, &directory.Command{DrainNode: &directory.DrainNode{Name: "n1"}})
 	if got := directoryVoters(t, w); len(got) != 3 || got[1] != "b1" || got[2] != "c1" {
@@ -140,7 +131,6 @@ func TestTheDirectoryKeepsThreeVotersIfAZoneWouldHoldThreeOfFive(t *testing.T) {
 
 func TestWithReplicationOneTheDirectoryKeepsOneVoter(t *testing.T) {
 	w := directorytest.New(1, 1, func(int) int { return 0 })
-	raise(t, w)
 	for _, name := range []string{"n2", "n3", "n4", "n5"} {
 		join(t, w, name)
 	}

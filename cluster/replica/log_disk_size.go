@@ -22,7 +22,7 @@ func (l *diskLog) due() chan struct{} { return l.full }
 func (l *diskLog) pressure() pressure {
 	applied := l.owner.fsm.lastApplied()
 	snapshot := l.snapshot()
-	u := logUsage{grows: l.owner.cfg.GrowLog()}
+	u := logUsage{grows: l.owner.cfg.GrowLog}
 	u.fixed, u.grown = l.bounds(snapshot)
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -91,7 +91,7 @@ func (l *diskLog) checkRoom(size int) error {
 	defer l.mu.RUnlock()
 	used := l.bytesFrom(l.first)
 	counted := used + size
-	if l.owner.cfg.GrowLog() {
+	if l.owner.cfg.GrowLog {
 		// A follower that catches up receives entries before they add to its state. raft's queue for the machine bounds
 		// those.
 		counted = used - l.bytesFrom(applied+1)
@@ -107,7 +107,7 @@ func (l *diskLog) checkRoom(size int) error {
 func (l *diskLog) bounds(snapshot raft.SnapshotMeta) (fixed, b bounds) {
 	state := l.stateSize(snapshot)
 	fixed = diskBounds(l.owner.cfg.LogBudget, state, snapshot.Size)
-	if !l.owner.cfg.GrowLog() {
+	if !l.owner.cfg.GrowLog {
 		return fixed, fixed
 	}
 	return fixed, grownBounds(fixed, state, snapshot.Size, state-l.owner.fsm.snapshotState.Load())

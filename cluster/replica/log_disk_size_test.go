@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,7 +19,7 @@ func growing(t *testing.T, records int, names ...string) *durable {
 		const record = growingEntry * 3 / 4
 		machine := c.Machine.(*ledger)
 		c.LogBudget = growingBudget
-		c.GrowLog = func() bool { return true }
+		c.GrowLog = true
 		c.StateSize = func() int64 {
 			machine.mu.Lock()
 			defer machine.mu.Unlock()
@@ -102,26 +101,6 @@ func TestWritesToAGrowingLogWaitOnlyAtTwiceTheState(t *testing.T) {
 		}
 		<-turn
 		d.write(a, growingEntry)
-	})
-}
-
-func TestALogGrowsOnlyOnceThatIsAllowed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := growing(t, 1000, "a")
-		d.kill("a")
-		var allowed atomic.Bool
-		a := d.start("a", func(c *Config) { c.GrowLog = allowed.Load })
-		for range 50 {
-			d.fill(1, growingEntry)
-			if used := a.Status().LogBytes; used > growingBudget {
-				t.Fatalf("a log of %d bytes", used)
-			}
-		}
-		allowed.Store(true)
-		d.fill(50, growingEntry)
-		if used := a.Status().LogBytes; used < 50*growingEntry {
-			t.Errorf("a log of only %d bytes", used)
-		}
 	})
 }
 

@@ -92,9 +92,8 @@ type Config struct {
 	// to it. It is called for each entry, concurrently with Machine.Apply. The default is the size of
 	// the newest snapshot.
 	StateSize func() int64
-	// GrowLog reports whether a log on disk may exceed LogBudget, in proportion to StateSize. It is called for each
-	// entry, and must not block. By default it returns false.
-	GrowLog func() bool
+	// GrowLog lets a log on disk exceed LogBudget, in proportion to StateSize.
+	GrowLog bool
 	// SnapshotSlots is a semaphore that replicas can share. Its capacity limits how many of them write a
 	// snapshot to disk at the same time. nil means no limit.
 	SnapshotSlots chan struct{}
@@ -135,9 +134,6 @@ func (c *Config) check() error {
 	}
 	if c.Uptime == nil {
 		c.Uptime = func() time.Duration { return 0 }
-	}
-	if c.GrowLog == nil {
-		c.GrowLog = func() bool { return false }
 	}
 	if c.SyncTime == nil {
 		c.SyncTime = func(string) time.Duration { return 0 }

@@ -3,7 +3,7 @@ package wire
 import "encoding/binary"
 
 // BackupRequest asks for a piece of an encrypted snapshot of a group. The request for offset 0 takes the
-// snapshot, and goes to the group's leader. The other pieces must follow in order. It needs cluster level 2.
+// snapshot, and goes to the group's leader. The other pieces must follow in order.
 //
 //	offset  size  content
 //	0       1     format, 1

@@ -5,8 +5,7 @@ import "encoding/binary"
 // clockTag distinguishes the clock messages from an [EnterRequest] and its reply.
 const clockTag = "clock"
 
-// ClockRequest asks a node for its time. It needs no authentication. Earlier releases answer with an
-// [EnterReply].
+// ClockRequest asks a node for its time. It needs no authentication.
 //
 //	offset  size  content
 //	0       1     format, 1

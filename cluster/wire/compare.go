@@ -34,7 +34,7 @@ func (r *Rollback) String() string {
 }
 
 // Comparison is the request and the reply of [Compare], with which two nodes detect a rolled-back data
-// folder. Earlier releases refuse the call.
+// folder.
 //
 //	offset  size  content
 //	0       1     format, 1

@@ -87,8 +87,7 @@ func (q *Questions) Next() (Question, bool) {
 //	1       8     wall clock of the node, unix milliseconds
 //	9       8     free record memory of the node, bytes
 //	17      8     limit of its record memory, bytes; the highest bit means that
-//	              its disk is nearly full. The first release rejects that bit,
-//	              so it is never set below cluster level 1
+//	              its disk is nearly full
 //	25      4     number of answers, at most MaxQuestions
 //	29      1 ×   answers: 1 yes, 0 no
 //	…       4     number of groups that the node leads, at most MaxGroups

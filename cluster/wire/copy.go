@@ -2,7 +2,7 @@ package wire
 
 import "encoding/binary"
 
-// CopyRequest asks a node for its best copy of a shard that has stopped working. It needs cluster level 1.
+// CopyRequest asks a node for its best copy of a shard that has stopped working.
 //
 //	offset  size  content
 //	0       1     format, 1

@@ -89,7 +89,7 @@ const (
 //	        2     shards of its configuration; 0: not set
 //	        2     replication of its configuration; 0: not set
 //	        4+…   PKCS #10 request in DER, at most MaxDER. The serialNumber of its subject is the highest
-//	              level of the sender's program, in decimal; releases up to 0.9.0 neither set nor read it
+//	              level of the sender's program, in decimal; absent up to 0.9.0, which is refused
 //	        32    proof of the token's secret (node/internal/membership); it covers the preceding
 //	              bytes, and is valid only on this connection
 type EnterRequest struct {

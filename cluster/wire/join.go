@@ -61,7 +61,7 @@ func (m *JoinRequest) Decode(b []byte) error {
 //	3       8     boot number that is registered for the node
 //	11      2+…   text for the operator
 //	        4     generation of the directory group
-//	        8     epoch of the view that the answer is taken from; up to 0.9.0, 0 in a refusal
+//	        8     epoch of the view that the answer is taken from
 //	        4     number of members, at most MaxMembers
 //	        …     members, each: 2+… replica ID, 2+… its virtual address,
 //	              2+… node, 2+… incarnation, 2+… address of the node

@@ -2,7 +2,7 @@ package wire
 
 import "encoding/binary"
 
-// StateRequest asks a node for its version, free disk space and warnings. Earlier releases answer malformed.
+// StateRequest asks a node for its version, free disk space and warnings.
 //
 //	offset  size  content
 //	0       1     format, 1

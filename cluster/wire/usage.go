@@ -2,8 +2,7 @@ package wire
 
 import "encoding/binary"
 
-// UsageReply answers the call [Usage]. Its fields are not added to [StateReply], because earlier releases would refuse a longer
-// StateReply.
+// UsageReply has a node's counts of requests, subjects and memory.
 //
 //	offset  size  content
 //	0       1     format, 1

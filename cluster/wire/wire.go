@@ -81,20 +81,20 @@ const (
 	// Compare exchanges a [Comparison] between two nodes that have the keys.
 	Compare Method = 28
 	// Search asks a node for the subjects of its replicas that have a value. Package
-	// node/subjects defines the messages. Since cluster level 2.
+	// node/subjects defines the messages.
 	Search Method = 29
-	// Backup asks the leader of a group for a piece of an encrypted snapshot. Since cluster level 2.
+	// Backup asks the leader of a group for a piece of an encrypted snapshot.
 	Backup Method = 30
 	// Rotation asks a node how far it is in a rotation of the data key. The request is empty, and package
-	// node/internal/rotation defines the reply. Since cluster level 2.
+	// node/internal/rotation defines the reply.
 	Rotation Method = 32
-	// NewKeys asks for another version of the keyring. A node that has the keys calls it. Since cluster level 2.
+	// NewKeys asks for another version of the keyring. A node that has the keys calls it.
 	NewKeys Method = 33
 	// Seal sends a node the order to seal the cluster, or asks the node for that order. Package node/internal/seal defines the
 	// messages.
 	Seal Method = 35
-	// Usage asks a node for its counts of requests, subjects and memory. The request is [Empty].
-	Usage Method = 36
+	// The number 36 is reserved.
+
 	// Generic carries a named question and its reply as JSON. Package cluster/internal/network defines
 	// the messages. A new question to a member uses it, and needs no method of its own.
 	Generic Method = 37
@@ -113,7 +113,7 @@ var methodNames = [...]string{
 	Keys: "keys", Renew: "renew", GiveLead: "give-lead", Audit: "audit", Living: "living",
 	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state", Copy: "copy",
 	ExchangeAddresses: "meet", OfferKeys: "beckon", Retire: "retire", Compare: "compare", Search: "search",
-	Backup: "backup", Rotation: "rotation", NewKeys: "new-keys", Usage: "usage", Generic: "generic", Stall: "stall",
+	Backup: "backup", Rotation: "rotation", NewKeys: "new-keys", Generic: "generic", Stall: "stall",
 }
 
 // String returns the method's name, for logs and metrics.

@@ -1,7 +1,7 @@
 // Package topology decides which nodes and replicas count, and what a cluster would lose without one of its nodes.
 //
 // Describe the cluster as a [Cluster], and call [Assess]. A node builds that description from its view of the directory,
-// and the command line from a node's status, which may come from an older release. So a drain, a removal, a join,
+// and the command line from a node's status. So a drain, a removal, a join,
 // safe-to-stop, health, status and the choice of leaders all follow the same rules. The package does no I/O.
 package topology
 
@@ -41,7 +41,7 @@ const (
 	DrainAll
 )
 
-// Node is one node. What an older node cannot report is false.
+// Node is one node.
 type Node struct {
 	Name  string
 	State NodeState

@@ -34,8 +34,6 @@ type Joiner struct {
 	listedID      atomic.Pointer[string]
 	diskReplicaID string // ID of the directory replica found on disk; set before the first join request
 
-	started time.Duration // uptime at which the directory replica started; set before the first join request
-
 	noDirectoryLog atomic.Bool   // this start found no usable log of the directory, or discarded it
 	registeredBoot atomic.Uint64 // boot number that the cluster has for this node; the next one must exceed it
 	removed        atomic.Bool   // another node said that this one was removed
@@ -110,22 +108,10 @@ func (j *Joiner) requestJoin(ctx context.Context, self replica.Identity) error {
 			}
 			errs = append(errs, err)
 		}
-		if err := j.checkRound(errs); err != nil {
-			return err
-		}
 		if err := wait.For(ctx, joinRetryDelay); err != nil {
 			return errors.Join(append(errs, err)...)
 		}
 	}
-}
-
-// checkRound returns a final refusal if the errors from all known addresses add up to one, and otherwise nil.
-func (j *Joiner) checkRound(errs []error) error {
-	err := unanimousRefusal(errs)
-	if errors.Is(err, ErrRemoved) {
-		j.removed.Store(true)
-	}
-	return err
 }
 
 // RequestJoinAt asks the node at addr to register this node, with self as its replica of the directory.
@@ -134,9 +120,6 @@ func (j *Joiner) checkRound(errs []error) error {
 func (j *Joiner) RequestJoinAt(ctx context.Context, addr string, self replica.Identity) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	// For MaxLag after this start, a member may not know yet that this node has joined or was admitted.
-	// Later, such a member knows that its view is stale, and gives no final refusal.
-	membersMayLag := j.local.Uptime() < j.started+local.MaxLag
 	req := j.joinRequest(self)
 	body, who, err := j.net.CallNew(ctx, addr, uint8(wire.Join), req.Append(nil))
 	if err != nil {
@@ -154,9 +137,6 @@ func (j *Joiner) RequestJoinAt(ctx context.Context, addr string, self replica.Id
 		return fmt.Errorf("join at %s: %w", addr, err)
 	}
 	if refused := refusalIn(&reply, who.Node); refused != nil {
-		if membersMayLag && mayComeFromLag(&reply) {
-			return doubtedRefusal{refused} // not final, so the caller asks again
-		}
 		if reply.Reason != wire.NoReason { // remember the boot number that the next request must exceed, and a removal
 			j.registeredBoot.Store(reply.Boot)
 			j.removed.Store(reply.Reason == wire.NodeRemoved)

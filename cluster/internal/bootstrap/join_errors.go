@@ -69,34 +69,6 @@ func withoutSentinels(text string) string {
 	return strings.ReplaceAll(text, ": "+cloakroom.ErrDenied.Error(), "")
 }
 
-// mayComeFromLag reports whether a member may have refused only because its view lacks the node's join or admission.
-// Releases up to 0.9.0 refuse without catching up, and are recognised by sending no epoch with a refusal.
-func mayComeFromLag(reply *wire.JoinReply) bool {
-	aboutMembership := reply.Reason == wire.NoReason || reply.Reason == wire.NodeRemoved
-	return reply.Code == wire.Refused && aboutMembership && reply.Epoch == 0
-}
-
-// doubtedRefusal is a refusal that is not final by itself; see mayComeFromLag.
-type doubtedRefusal struct{ *refusal }
-
-func (doubtedRefusal) Unwrap() error { return cloakroom.ErrUnavailable }
-
-// unanimousRefusal returns the first of the errors of a round of requests, as a final refusal, if all are doubted
-// refusals. Otherwise it returns nil. The member that registered or admitted a node knows of that, so not all can lag.
-func unanimousRefusal(round []error) error {
-	var first error
-	for _, err := range round {
-		doubted, ok := errors.AsType[doubtedRefusal](err)
-		if !ok {
-			return nil
-		}
-		if first == nil {
-			first = doubted.refusal
-		}
-	}
-	return first
-}
-
 // isFinalRefusal reports whether a joining node should stop asking after err.
 func isFinalRefusal(err error) bool {
 	return errors.Is(err, cloakroom.ErrConflict) || errors.Is(err, ErrRemoved)

@@ -84,9 +84,6 @@ func (rc *Recoverer) checkNoCopyLeft(ctx context.Context, view *directory.View, 
 	if !l.Stopped {
 		return nil
 	}
-	if !view.Features().ShardRecovery() {
-		return ErrLevelFirst
-	}
 	waitsForBackup := view.LoadsBackups() && view.Shards[l.Shard].OnlyInMemory()
 	if waitsForBackup && view.Lost(directory.ShardGroup(l.Shard)) {
 		return awaitsBackupError(view, l.Shard)

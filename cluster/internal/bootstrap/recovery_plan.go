@@ -59,7 +59,8 @@ func (rc *Recoverer) Plan(ctx context.Context, order Order) (*Plan, error) {
 	p.view = p.dirState.Load()
 	p.Schema = p.view.Schema.Epoch
 	if !p.Alone && !p.view.Features().ShardRecovery() {
-		return nil, ErrLevelFirst
+		return nil, stateError("the directory has a majority, and at level 0 no shard has a copy on disk: " +
+			"'cloakroom nodes remove --dead' takes out a node that is gone")
 	}
 	if err := rc.checkGone(ctx, p); err != nil {
 		return nil, err

@@ -218,7 +218,7 @@ func (cp *Comparer) compareAt(addr string) *comparison {
 	case who.Node == "" || who.Node == cp.local.Name:
 		return nil
 	case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrDenied):
-		return r // an earlier release keeps no history, so only its boot number counts
+		return r // an old member lacks the call; this node must still register, to find that out and exit
 	case err != nil || r.Decode(body) != nil:
 		return nil
 	}

@@ -46,8 +46,8 @@ type DiskReporter struct {
 func (r *DiskReporter) Run() {
 	for failures := 0; r.local.AwaitTick(); {
 		r.local.SaveExpiredMembers()
-		if !r.local.Directory().Features().PositionReports() {
-			continue // the first release knows neither NotePositions nor RaiseBoot
+		if !r.local.Directory().Features().Supported() {
+			continue // the level, or another member's program, may lack the commands
 		}
 		err := errors.Join(r.reportPositions(r.local.Ctx), r.raiseBootIfDue(r.local.Ctx))
 		if err == nil {

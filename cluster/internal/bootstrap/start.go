@@ -18,7 +18,6 @@ import (
 
 // StartDirectory starts the local directory replica. kept means that it resumes from a log on disk.
 func (j *Joiner) StartDirectory() (m *groups.Member, kept bool, err error) {
-	j.started = j.local.Uptime()
 	m, kept, err = j.replicas.StartDirectory()
 	if err != nil {
 		return nil, false, err
@@ -192,9 +191,6 @@ func (j *Joiner) registerOnce(ctx context.Context, self replica.Identity) error 
 			return err
 		}
 		errs = append(errs, err)
-	}
-	if err := j.checkRound(errs); err != nil {
-		return err
 	}
 	return errors.Join(errs...)
 }

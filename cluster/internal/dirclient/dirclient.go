@@ -178,7 +178,7 @@ func (dc *Client) RetryOnConflict(ctx context.Context, next func() (*directory.C
 }
 
 // checkLeaderDisk is called after the directory's leader, node, has refused a change. It returns
-// errDiskFull if that node's disk is nearly full. An earlier release does not report its free space.
+// errDiskFull if that node's disk is nearly full.
 func (dc *Client) checkLeaderDisk(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
 	defer cancel()

@@ -125,7 +125,7 @@ func (dc *Client) CheckJoinerLevel(ctx context.Context, node, addr string, level
 	if node == dc.local.Name && level > directory.Level {
 		return fmt.Errorf("this cluster is at level %d, and this program knows %d: upgrade it: %w", level, directory.Level, cloakroom.ErrConflict)
 	}
-	if !feature.Level(level).LevelChecks() || node == dc.local.Name {
+	if node == dc.local.Name {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, local.PingTimeout)
@@ -145,10 +145,10 @@ func (dc *Client) CheckJoinerLevel(ctx context.Context, node, addr string, level
 }
 
 // CheckSealedLevel asks the sealed node who, at addr, for its program's level. refusal is not empty if that is too low.
-// Programs up to 0.9.0 tell their level only once they have the keys, so a cluster of their levels does not ask.
+// Below [feature.Floor] it refuses nobody: an old member that stayed sealed would count as silent, and not as old.
 func (dc *Client) CheckSealedLevel(ctx context.Context, who peer.Peer, addr string) (refusal string, _ error) {
 	view := dc.local.Directory()
-	if !view.Features().JoinLevels() {
+	if !view.Features().Supported() {
 		return "", nil
 	}
 	body, _, err := dc.net.AskAt(ctx, addr, wire.Level, (&wire.LevelRequest{}).Append(nil))

@@ -30,7 +30,7 @@ type Config struct {
 	Refusal    func() string      // the problem type with which the node refuses callers, or ""; may be nil
 	Shards     int                // data shards, 1 to 64; default 16; fixed when the cluster is founded
 	Generation uint32             // generation of all groups; default 1
-	Settings   directory.Settings // default: one voter, recovery mode none, lease 3 s
+	Settings   directory.Settings // default: one voter, recovery mode none, lease 3 s, the newest level
 
 	// Network connects this node to others. If it is nil, the cluster is this process alone.
 	// Shards and Settings apply only then and on a founder; a joiner takes them from the directory.
@@ -118,7 +118,7 @@ type Config struct {
 	MapLog   func(n int) ([]byte, error)
 	UnmapLog func(mem []byte)
 	// LogBudget and DirectoryLogBudget bound the log of one group, in memory or on disk,
-	// in bytes; defaults 64 MiB and a quarter of LogBudget, at least 1 MiB. From level 8, a large shard's log on disk
+	// in bytes; defaults 64 MiB and a quarter of LogBudget, at least 1 MiB. A large shard's log on disk
 	// may exceed it.
 	LogBudget, DirectoryLogBudget int
 
@@ -187,7 +187,7 @@ func (c *Config) setDefaults() {
 		c.Generation = 1
 	}
 	if c.Settings == (directory.Settings{}) {
-		c.Settings = directory.Settings{Replication: 1, RecoveryMode: "none", LeaseMillis: 3000}
+		c.Settings = directory.Settings{Replication: 1, RecoveryMode: "none", LeaseMillis: 3000, Level: directory.Level}
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

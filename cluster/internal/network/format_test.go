@@ -8,7 +8,7 @@ import (
 	"cloakroom/internal/test/golden"
 )
 
-// Release 0.9.0 wrote the golden files. Its nodes read these names, so a new member needs omitzero.
+// Nodes of the last release read these names, so a new member needs omitzero.
 func TestQuestionsAboutSlowNodesKeepTheirFormats(t *testing.T) {
 	checkMessage(t, "speed-request-1", questionRequest[struct{}]{Name: "speed"})
 	checkMessage(t, "speed-reply-1", speed{Sync: 1200 * time.Millisecond, Stalls: 3})

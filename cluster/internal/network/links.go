@@ -114,15 +114,15 @@ func (tr *Tracker) dialFails(from, to string, slow bool) bool {
 type (
 	linksRequest struct {
 		DialBack  string // the asking node, if the other one is to test a new connection to it
-		From      string `json:",omitempty"` // the asking node; up to 0.9.0 only DialBack names it
-		KnowsSlow bool   // the asking node reads Slow; up to 0.8.0 it does not
+		From      string `json:",omitempty"` // the asking node
+		KnowsSlow bool   // always true; without it, a slow node of 0.12.0 reports one link less
 	}
 	linksReply struct {
 		Links      int
 		Slow       bool // it is slow or draining, so that no slow node yields to it; see [Monitor.Slow]
-		Linked     bool // Links includes the asking node; releases up to 0.8.0 do not say
+		Linked     bool // Links includes the asking node
 		DialFailed bool
-		DialSlow   bool // it timed out at an open port; earlier releases do not say
+		DialSlow   bool // it timed out at an open port
 	}
 )
 
@@ -132,13 +132,9 @@ func (mo *Monitor) serveLinks(ctx context.Context, req linksRequest) (reply link
 		mo.tracker.updateLink(info.Name, func(l *link) { l.dialFailed, l.dialSlow = reply.DialFailed, reply.DialSlow })
 	}
 	reply.Links = mo.tracker.Links()
-	reply.Linked = mo.tracker.linkedWith(cmp.Or(req.From, req.DialBack))
+	reply.Linked = mo.tracker.linkedWith(req.From)
 	self, _ := mo.local.Directory().Node(mo.local.Name)
-	slow := mo.Slow()
-	reply.Slow = slow || self.State == directory.Draining
-	if slow && !req.KnowsSlow {
-		reply.Links-- // so that the older node hands nothing back
-	}
+	reply.Slow = mo.Slow() || self.State == directory.Draining
 	return reply, nil
 }
 
@@ -188,8 +184,7 @@ func (tr *Tracker) takeLinksToTest(all bool) (due []string) {
 
 // TestLinks has a few nodes open a new connection to this one: those whose last test is old. With rankAll any may be
 // among them, and it also asks all others that answer. It returns the rank of each node that it has asked, and
-// whether any node cannot connect. A node of an earlier release neither dials nor reports, and is assumed to be
-// linked with all others that answer this node.
+// whether any node cannot connect.
 func (mo *Monitor) TestLinks(ctx context.Context, rankAll bool) (ranks map[string]Rank, failed bool) {
 	tr := mo.tracker
 	toTest := tr.takeLinksToTest(rankAll)
@@ -198,7 +193,6 @@ func (mo *Monitor) TestLinks(ctx context.Context, rankAll bool) (ranks map[strin
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*local.PingTimeout)
 	defer cancel()
-	answering := tr.countLinks(func(_ string, l *link) bool { return tr.recent(l.answeredAt) })
 	ranks = askAll(mo.local.Directory(), func(node string) (Rank, bool) {
 		tests := slices.Contains(toTest, node)
 		wanted := tests || rankAll
@@ -210,9 +204,6 @@ func (mo *Monitor) TestLinks(ctx context.Context, rankAll bool) (ranks map[strin
 			request.DialBack = mo.local.Name
 		}
 		reply, err := mo.links.Ask(ctx, node, request)
-		if unknownCall(err) {
-			return rankOf(answering-1, false), true
-		}
 		if err == nil {
 			tr.updateLink(node, func(l *link) {
 				l.nodeSlow = reply.Slow
@@ -237,7 +228,7 @@ func (mo *Monitor) CompareAsLeader(ctx context.Context, node string) (linked, sl
 	defer cancel()
 	reply, err := mo.links.Ask(ctx, node, linksRequest{KnowsSlow: true})
 	if err != nil {
-		return unknownCall(err), false
+		return false, false
 	}
 	mo.tracker.updateLink(node, func(l *link) { l.nodeSlow = reply.Slow })
 	return reply.Links >= mo.tracker.Links(), reply.Slow && !mo.Slow()

@@ -152,7 +152,7 @@ func (mo *Monitor) ServeConfirm(from string, body []byte) ([]byte, error) {
 		Yes:      make([]bool, 0, questions.Len()),
 		Free:     max(free, 0),
 		Limit:    max(limit, 0),
-		DiskFull: mo.groups.DiskNearlyFull() && mo.local.Directory().Features().FullDiskReports(),
+		DiskFull: mo.groups.DiskNearlyFull(),
 	}
 	for q, more := questions.Next(); more; q, more = questions.Next() {
 		reply.Yes = append(reply.Yes, mo.replicaInTerm(q.Group, q.Replica, q.Term))

@@ -2,12 +2,10 @@ package network
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
 
-	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/placement"
@@ -18,9 +16,9 @@ import (
 
 // Checkup is the current health of a node and its replicas.
 type Checkup struct {
-	wire.ReadyReply                     // empty for a node of an earlier release
-	Behind          int                 // number of its voters that are out of service or have not caught up
-	Complete        []directory.GroupID // groups whose replica on the node has caught up, and has no vote
+	wire.ReadyReply
+	Behind   int                 // number of its voters that are out of service or have not caught up
+	Complete []directory.GroupID // groups whose replica on the node has caught up, and has no vote
 }
 
 // catchUpTimeout is how long a replica gets to apply the entries committed before a checkup.
@@ -68,7 +66,7 @@ func (mo *Monitor) askReady(ctx context.Context, node string) (reply wire.ReadyR
 		return reply, false
 	}
 	err := mo.net.Invoke(ctx, node, wire.Ready, new(wire.Empty).Append(nil), &reply)
-	return reply, err == nil || errors.Is(err, cloakroom.ErrMalformed) // an earlier release lacks the call
+	return reply, err == nil
 }
 
 func (mo *Monitor) ServeReady(body []byte) ([]byte, error) {

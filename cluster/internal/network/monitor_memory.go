@@ -19,9 +19,6 @@ func (mo *Monitor) MemoryUsage(ctx context.Context, view *directory.View, alive 
 			return placement.Usage{}, false
 		}
 		usage, err := mo.sizes.Ask(ctx, node, struct{}{})
-		if unknownCall(err) && mo.Ping(ctx, node) {
-			return mo.estimateUsage(view, node), true
-		}
 		return usage, err == nil
 	})
 }
@@ -62,23 +59,4 @@ func (mo *Monitor) ownUsage(context.Context, struct{}) (placement.Usage, error) 
 		}
 	}
 	return u, nil
-}
-
-// estimateUsage returns the usage of a node of an earlier release, which reports only its free memory. Subjects are spread at
-// random, so its replicas are about equally large.
-func (mo *Monitor) estimateUsage(view *directory.View, node string) placement.Usage {
-	free, limit := mo.tracker.reportedMemory(node)
-	u := placement.Usage{Used: limit - free, Limit: limit, Estimated: true, Replicas: map[string]placement.ReplicaUsage{}}
-	var ids []string
-	for i := range view.Shards {
-		for _, r := range view.Shards[i].Replicas {
-			if r.Node == node && view.LogSurvives(&r) && !view.Shards[i].InBackup() {
-				ids = append(ids, r.ID)
-			}
-		}
-	}
-	for _, id := range ids {
-		u.Replicas[id] = placement.ReplicaUsage{Bytes: u.Used / int64(len(ids))}
-	}
-	return u
 }

@@ -13,12 +13,11 @@ import (
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/wire"
-	"cloakroom/internal/feature"
 	"cloakroom/internal/healthcode"
 )
 
 // State is a node's report about itself. It travels as JSON under these field names, so a new fact about
-// a node is a new field here, which is zero for an earlier release.
+// a node is a new field here, which is zero in the report of the last release.
 type State struct {
 	Version  string // version of the node's program
 	Level    uint32 // the highest cluster level that its program knows
@@ -26,7 +25,7 @@ type State struct {
 	// Memory is the record memory that deposits may still use on the node, and Limit is its total
 	// record memory, in bytes. Both are 0 if unknown.
 	Memory, Limit int64
-	Reclaimable   int64 // record memory that compaction is about to free; earlier releases do not compact
+	Reclaimable   int64 // record memory that compaction is about to free
 	Warnings      []wire.Warning
 	Usage         wire.UsageReply // only States fills it; zero if unknown
 	Machine       *wire.Machine   // only States fills it; nil if unknown
@@ -65,9 +64,6 @@ func (mo *Monitor) States(ctx context.Context, skip ...string) map[string]State 
 			return State{}, false
 		}
 		state, err := mo.report.Ask(ctx, node, struct{}{})
-		if unknownCall(err) {
-			return mo.earlierReport(ctx, node)
-		}
 		return state, err == nil
 	})
 }
@@ -101,15 +97,6 @@ func (mo *Monitor) ownReport(ctx context.Context, _ struct{}) (State, error) {
 	return state, nil
 }
 
-// earlierReport builds the report of a node of an earlier release, from the older calls that the node supports.
-func (mo *Monitor) earlierReport(ctx context.Context, node string) (State, bool) {
-	state, ok := mo.State(ctx, node)
-	if ok && feature.Level(state.Level).UsageReports() { // the level of the node's program, not of the cluster
-		state.Usage = mo.usageOf(ctx, node)
-	}
-	return state, ok
-}
-
 // Readiness asks a node why it refuses requests, and how much disk space it has left.
 func (mo *Monitor) Readiness(ctx context.Context, node string) (refusal string, freeDisk uint64) {
 	ready, _ := mo.askReady(ctx, node)
@@ -140,12 +127,7 @@ func (mo *Monitor) State(ctx context.Context, node string) (s State, ok bool) {
 		return s, false
 	}
 	var reply wire.StateReply
-	err := mo.net.Invoke(ctx, node, wire.State, (&wire.StateRequest{}).Append(nil), &reply)
-	if unknownCall(err) {
-		level, unknown := DecodeLevelReply(mo.net.Call(ctx, node, uint8(wire.Level), (&wire.LevelRequest{}).Append(nil)))
-		reply, err = wire.StateReply{Level: level.Level, Version: level.Version, FreeDisk: math.MaxUint64}, unknown
-	}
-	if err != nil {
+	if mo.net.Invoke(ctx, node, wire.State, (&wire.StateRequest{}).Append(nil), &reply) != nil {
 		return s, false
 	}
 	s = State{Version: reply.Version, Level: reply.Level, FreeDisk: reply.FreeDisk, Warnings: reply.Warnings}
@@ -163,13 +145,13 @@ func (mo *Monitor) ServeState(body []byte) ([]byte, error) {
 }
 
 // DecodeLevelReply decodes the result of a wire.Level call. The first release refuses that call,
-// which counts as cluster level 0.
+// which counts as cluster level 0, so that a start can tell such a member from a silent one.
 func DecodeLevelReply(body []byte, err error) (wire.LevelReply, error) {
 	var reply wire.LevelReply
 	switch {
 	case err == nil:
 		err = reply.Decode(body)
-	case unknownCall(err):
+	case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrDenied):
 		return wire.LevelReply{Version: "the first release"}, nil
 	}
 	return reply, err

@@ -11,7 +11,7 @@ func (mo *Monitor) PlatformReports(ctx context.Context) map[string]local.Platfor
 	ctx, cancel := context.WithTimeout(ctx, local.StateTimeout)
 	defer cancel()
 	return askAll(mo.local.Directory(), func(node string) (local.PlatformReport, bool) {
-		report, err := mo.platforms.AskIfKnown(ctx, node, struct{}{})
+		report, err := mo.platforms.Ask(ctx, node, struct{}{})
 		return report, err == nil
 	})
 }

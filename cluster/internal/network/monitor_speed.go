@@ -40,28 +40,19 @@ const (
 type speed struct {
 	Sync   time.Duration // how long an fsync takes
 	Stalls int           // within stallWindow
-
-	unknown bool // the node's release cannot tell
 }
 
 // slowDisk and unsteady report whether a node is slow by itself, whatever the others do.
 func (s speed) slowDisk() bool { return s.Sync >= slowSync }
 func (s speed) unsteady() bool { return s.Stalls >= 2*manyStalls }
 
-// slowerThan reports whether the disk of s is much slower than that of other. Beside a node that cannot tell, and may be
-// just as slow, that holds only for a disk that is slow by itself.
+// slowerThan reports whether the disk of s is much slower than that of other.
 func (s speed) slowerThan(other speed) bool {
-	if other.unknown {
-		return s.slowDisk()
-	}
 	return s.Sync > max(quickSync, slowFactor*other.Sync)
 }
 
 // stallsMoreThan is slowerThan for stalls.
 func (s speed) stallsMoreThan(other speed) bool {
-	if other.unknown {
-		return s.unsteady()
-	}
 	return s.Stalls >= manyStalls+2*other.Stalls
 }
 
@@ -111,8 +102,7 @@ func (mo *Monitor) speedOf(node string) (_ speed, answered bool) {
 	ctx, cancel := context.WithTimeout(mo.local.Ctx, speedTimeout)
 	defer cancel()
 	reply, err := mo.speed.Ask(ctx, node, struct{}{})
-	reply.unknown = unknownCall(err)
-	return reply, err == nil || reply.unknown
+	return reply, err == nil
 }
 
 // SyncTimeOf asks a node how long an fsync now takes there. It returns 0 if the node does not say.

@@ -1,28 +1,8 @@
 package network
 
-import (
-	"context"
+import "cloakroom/cluster/wire"
 
-	"cloakroom/cluster/wire"
-)
-
-// usageOf returns another node's request counts and record memory, or zeros if it does not answer.
-func (mo *Monitor) usageOf(ctx context.Context, node string) (reply wire.UsageReply) {
-	if mo.net.Invoke(ctx, node, wire.Usage, new(wire.Empty).Append(nil), &reply) != nil {
-		return wire.UsageReply{}
-	}
-	return reply
-}
-
-// ServeUsage returns this node's request counts and record memory to another node.
-func (mo *Monitor) ServeUsage(body []byte) ([]byte, error) {
-	if err := new(wire.Empty).Decode(body); err != nil {
-		return nil, err
-	}
-	reply := mo.localUsage()
-	return reply.Append(nil), nil
-}
-
+// localUsage returns this node's request counts and record memory.
 func (mo *Monitor) localUsage() (reply wire.UsageReply) {
 	if mo.local.Config.Usage != nil {
 		reply.Reads, reply.Writes, reply.Memory = mo.local.Config.Usage()

@@ -3,7 +3,6 @@ package network
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"sync"
 
@@ -38,8 +37,8 @@ func NewQuestion[Req, Resp any](net *Network, name string, answer func(context.C
 	return &Question[Req, Resp]{net: net, name: name, answer: answer}
 }
 
-// Ask asks a member, which may be this node. If the member's release lacks the question, the error
-// satisfies unknownCall.
+// Ask asks a member, which may be this node. A member whose program lacks the question answers
+// [cloakroom.ErrMalformed].
 func (q *Question[Req, Resp]) Ask(ctx context.Context, node string, req Req) (resp Resp, err error) {
 	if node == q.net.local.Name {
 		return q.answer(ctx, req)
@@ -60,15 +59,6 @@ func (q *Question[Req, Resp]) Ask(ctx context.Context, node string, req Req) (re
 	return resp, nil
 }
 
-// AskIfKnown is [Question.Ask], but takes the zero answer from a member whose release lacks the question.
-func (q *Question[Req, Resp]) AskIfKnown(ctx context.Context, node string, req Req) (Resp, error) {
-	resp, err := q.Ask(ctx, node, req)
-	if unknownCall(err) {
-		return resp, nil
-	}
-	return resp, err
-}
-
 // ServeQuestion answers another node's [Question].
 func (n *Network) ServeQuestion(ctx context.Context, body []byte) ([]byte, error) {
 	var question questionRequest[json.RawMessage]
@@ -80,11 +70,6 @@ func (n *Network) ServeQuestion(ctx context.Context, body []byte) ([]byte, error
 		return nil, err
 	}
 	return json.Marshal(resp)
-}
-
-// unknownCall reports whether err is how an earlier release refuses a method or a question that it lacks.
-func unknownCall(err error) bool {
-	return errors.Is(err, cloakroom.ErrMalformed) || errors.Is(err, cloakroom.ErrDenied)
 }
 
 // askAll calls ask for all active nodes at once, and returns the answers by node name.

@@ -197,7 +197,7 @@ func (tr *Tracker) AddLeaders(view *directory.View, known map[directory.GroupID]
 func (tr *Tracker) Liveness(view *directory.View, since int64, deadAfter func(*directory.NodeInfo, int64) int64) placement.Health {
 	s := placement.Health{Alive: make(map[string]bool), Dead: make(map[string]bool), DiskFull: make(map[string]bool), Slow: make(map[string]bool)}
 	limit, now := int64(view.Settings.DeadAfter()/local.TickInterval), tr.local.Ticks()
-	own := tr.groups.DiskNearlyFull() && view.Features().FullDiskReports() // at cluster level 0 the other nodes do not report a full disk
+	own := tr.groups.DiskNearlyFull()
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for i := range view.Nodes {

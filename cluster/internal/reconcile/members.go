@@ -103,6 +103,9 @@ func (rec *Reconciler) reconcileMembers(ctx context.Context, g *groups.Group) ti
 	committed := m.Replica.Progress().Commit >= prev
 	again := onNextEvent
 	limit, fits := rec.Policy.Votes(view, rec.livenessForVotes(view, g), g.ID)
+	if !view.Features().Supported() {
+		limit = 0 // no new votes, because an old member may want fewer; a returning node still needs its replica added
+	}
 	moves := rec.Policy.Moves(&info, members, committed, limit, fits)
 	if placement.DefersSecondVote(view) && !slices.ContainsFunc(members, func(o replica.Member) bool { return o.Voter && o.ID != m.Self.ID }) {
 		moves, again = rec.promoteInPairs(ctx, g, m, moves)

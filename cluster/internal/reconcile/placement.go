@@ -31,6 +31,9 @@ func (rec *Reconciler) reconcilePlacement(ctx context.Context) time.Duration {
 		rec.ledTerm, rec.ledSince = term, rec.local.Ticks()
 		rec.net.Tracker.BecameLeader(view, rec.ledSince)
 	}
+	if !view.Features().Supported() {
+		return onNextEvent // this node runs no shards yet, and other members may place replicas by older rules
+	}
 	health := rec.liveness(view, rec.ledSince)
 	again := rec.findBuilt(ctx, view)
 	health.Built, health.Usage = rec.built, rec.net.Monitor.MemoryUsage(ctx, view, health.Alive)

@@ -17,7 +17,6 @@ type placementPass struct {
 
 // Rebalancing reports whether a replica is moving, or placement is about to move one. A view cannot tell that between two
 // moves, because there is no stored plan. So it asks the directory's leader, and decides itself only if that does not answer.
-// It returns false if the leader's release lacks the question, because that release may place replicas differently.
 func (rec *Reconciler) Rebalancing(ctx context.Context) bool {
 	leader := rec.net.Router.CurrentLeader(rec.groups.Dir)
 	if rec.local.Alone() || leader == "" {
@@ -25,7 +24,7 @@ func (rec *Reconciler) Rebalancing(ctx context.Context) bool {
 	}
 	asking, cancel := context.WithTimeout(ctx, local.StateTimeout)
 	defer cancel()
-	rebalancing, err := rec.rebalancing.AskIfKnown(asking, leader, struct{}{})
+	rebalancing, err := rec.rebalancing.Ask(asking, leader, struct{}{})
 	if err != nil {
 		rebalancing, _ = rec.serveRebalancing(ctx, struct{}{})
 	}

@@ -85,9 +85,9 @@ func (rs *Manager) CheckNoneSetAside() error {
 }
 
 // KeptLogs asks a member for the folder in which it keeps unlisted logs of shards that may still be needed. It returns
-// "" if the member has none, or runs a release that keeps none.
+// "" if the member has none.
 func (rs *Manager) KeptLogs(ctx context.Context, node string) (dir string, err error) {
-	return rs.kept.AskIfKnown(ctx, node, struct{}{})
+	return rs.kept.Ask(ctx, node, struct{}{})
 }
 
 // serveKeptLogs answers [Manager.KeptLogs]. It reads the disk, since a node that has just started has set nothing aside

@@ -30,7 +30,7 @@ func (rs *Manager) RunCleanup() {
 	var cleanedEpoch uint64 // the last epoch at which no unlisted log was left
 	for warned := false; rs.local.AwaitTick(); {
 		view, shards, now := rs.local.Directory(), rs.groups.Shards.Load(), rs.local.Ticks()
-		if shards == nil || !view.Features().ShardLogsOnDisk() || rs.local.Superseded() {
+		if shards == nil || rs.local.Superseded() {
 			continue
 		}
 		if now%NoopTicks == 0 {

@@ -14,7 +14,6 @@ import (
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wal"
-	"cloakroom/internal/feature"
 )
 
 // ErrDamaged means that this node's log of the directory cannot be trusted, and that no other node
@@ -103,11 +102,7 @@ func (rs *Manager) openDirectoryStore(conf wal.Config) (*wal.Store, error) {
 	conf.Check, conf.CheckSnapshot, conf.Seen = past.entry, past.snapshot, rs.local.Config.Disk.Seen
 	conf.Reached = rs.local.History().MinPosition(conf.Identity.ID)
 	if _, _, err := wal.Inspect(conf.FS, conf.Dir); errors.Is(err, wal.ErrNone) {
-		level := rs.local.LatestView().Settings.Level
-		if rs.local.IsFounder() {
-			level = rs.local.Config.Settings.Level
-		}
-		conf.Signed = conf.Sign != nil && feature.Level(level).SignedLog() // at cluster level 0, a downgrade to the first release must work
+		conf.Signed = conf.Sign != nil
 	}
 	store, err := openOrCreate(conf)
 	if err != nil {

@@ -131,7 +131,7 @@ func (rs *Manager) replicaConfig(g *groups.Group, self replica.Identity, machine
 	if shard, ok := machine.(*decryptingMachine); ok {
 		if state, ok := shard.Machine.(interface{ Size() int64 }); ok {
 			conf.StateSize = state.Size
-			conf.GrowLog = func() bool { return rs.local.LatestView().Features().LargeLogs() }
+			conf.GrowLog = true
 		}
 	}
 	if g.ID == directory.DirectoryGroup {
