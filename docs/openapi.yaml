@@ -5,7 +5,6 @@ info:
   summary: Deposit personal data, get a pseudonym; resolve pseudonyms to values.
   description: |
     The API is JSON over HTTP/1.1. use/http-api.md has examples, and start/concepts.md explains the words.
-    After an upgrade, some calls need a higher cluster level, as operate/upgrade.md says.
 
     Values travel only in bodies, never in a URL. A body must be UTF-8, with no duplicate or unknown member and
     nothing after the JSON text. It may nest 32 levels deep, with up to 128 members in an object. If a body arrives
@@ -253,7 +252,6 @@ paths:
       summary: "Check the state of ids and sources before a deposit"
       description: |
         Changes nothing and reads no value. The grant needs the action `deposit`, and the issuer if one is named.
-        Nodes up to version 0.2.0 answer 405.
       parameters:
         - name: known
           in: query
@@ -298,7 +296,7 @@ paths:
       summary: "Claim up to 1,000 provisional subjects, so that they are kept"
       description: |
         Claimed subjects get the schema's retention, keep their unique values, and accept no more writes from a sign-up grant.
-        Versions do not change. Repeating the call is safe. The grant needs the action `deposit`. Nodes up to version 0.3.0 answer 405.
+        Versions do not change. Repeating the call is safe. The grant needs the action `deposit`.
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Actor" }
@@ -335,7 +333,6 @@ paths:
         The call links unused sources to subjects that have none, and recognises links
         that already exist. For an item that gets `false`, `PUT /v1/subjects/{id}/source` completes the link or says why
         it cannot. Repeating the call is safe. The grant needs the action `update` and the issuer.
-        Nodes up to version 0.2.0 answer 405.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -1137,7 +1134,7 @@ paths:
           in: header
           description: |
             `ordered` asks for `values` in place of `subjects`, which is quicker to write and to parse. Be ready for both
-            forms. A node answers with `subjects` if an id is repeated, invalid or over the budget, and so do nodes up to 0.3.0.
+            forms. A node answers with `subjects` if an id is repeated, invalid or over the budget.
           schema: { type: string }
       requestBody:
         required: true
@@ -1666,7 +1663,7 @@ components:
     ActorEncoded:
       name: Cloakroom-Actor-Encoded
       in: header
-      description: "The actor in ASCII, encoded like a parameter of a URL: `j%C3%BCrgen`, with `+` for a space. It must not differ from Cloakroom-Actor. Nodes up to version 0.5.0 ignore it. `%%` is reserved for the gateway, which adds the name under which the actor's budgets count."
+      description: "The actor in ASCII, encoded like a parameter of a URL: `j%C3%BCrgen`, with `+` for a space. It must not differ from Cloakroom-Actor. `%%` is reserved for the gateway, which adds the name under which the actor's budgets count."
       schema: { type: string, minLength: 1, maxLength: 768 }
     Index:
       name: Cloakroom-Index
@@ -1693,7 +1690,7 @@ components:
       in: header
       description: |
         A random id for this request. The answer repeats it in the same header, also if it is an error or a stream.
-        If an answer repeats another id, discard it and close the connection. Nodes up to 0.2.0 do not repeat the id.
+        If an answer repeats another id, discard it and close the connection.
       schema: { type: string, pattern: '^[!-~]{1,64}$' }
     IdempotencyKey:
       name: Idempotency-Key
@@ -1725,7 +1722,6 @@ components:
         anyOf:
           - { type: string, pattern: '^"[0-9a-fA-F]{16}"$' }
           - { type: string, pattern: '^(W/)?"[0-9a-fA-F]{16}(-gzip|-br|-zstd)?"$', description: "The ETag as a compressing proxy rewrites it." }
-          - { type: string, pattern: '^(W/)?"[0-9a-fA-F]{16}-redacted(-gzip|-br|-zstd)?"$', description: "The ETag that a node of 0.10.0 gives an answer with masked or withheld values." }
           - { type: string, pattern: '^\*$', description: "Any version. Only for PATCH and DELETE." }
     IfAbsent:
       name: If-None-Match
@@ -1876,7 +1872,7 @@ components:
         fields: { $ref: "#/components/schemas/Values" }
     TakeOver:
       type: boolean
-      description: "With `false`, a unique value that a provisional person has gets `value-taken` too. Nodes up to version 0.5.0 answer 400."
+      description: "With `false`, a unique value that a provisional person has gets `value-taken` too."
     Provisional:
       description: |
         The new person expires unless `POST /v1/subjects/claim` names them in time: within seven days for `true`, or within a
@@ -2001,7 +1997,7 @@ components:
           description: |
             A provisional person who has these values. The node writes them first, unique ones too, and then removes these fields
             from that person. After a 504 both may have them, so repeat the call, and do not claim that person meanwhile. The
-            node ignores anybody who is not provisional. A browser grant gets 403, and nodes up to version 0.5.0 answer 400.
+            node ignores anybody who is not provisional. A browser grant gets 403.
           $ref: "#/components/schemas/Pseudonym"
     Check:
       type: object
@@ -2063,7 +2059,7 @@ components:
       properties:
         if_absent:
           type: boolean
-          description: "Only create. An item whose id has a subject gets the problem `version`. Nodes up to version 0.2.0 answer 400."
+          description: "Only create. An item whose id has a subject gets the problem `version`."
         subjects:
           type: array
           minItems: 1
@@ -2201,7 +2197,7 @@ components:
           description: |
             Also find people who have objected, are restricted or await erasure. Needs `equals` and the action `rights`, and takes
             neither `fields` nor `order`. Without `domain`, it returns one pseudonym for each person of the grant's domains. It is
-            audited as `search-hidden`. Nodes up to 0.6.0 answer 400.
+            audited as `search-hidden`.
         cursor: { type: string, description: "From the previous page of the same search by the same caller. It works at any node." }
         domain: { $ref: "#/components/schemas/Name" }
         purpose: { $ref: "#/components/schemas/Name" }
@@ -2455,7 +2451,7 @@ components:
         kept: { type: integer, description: "The number of subjects in the copy that the shard recovered from." }
         stopped: { type: boolean, description: "The shard has permanently lost its majority and serves nothing." }
         from: { type: string, format: date-time, description: "With `until`: earlier writes are not missing. Absent if any write may be." }
-        until: { type: string, format: date-time, description: "Later writes are not missing. Only for a shard that was lost in memory, from level 10 on." }
+        until: { type: string, format: date-time, description: "Later writes are not missing. Only for a shard that was lost in memory." }
     SchemaPreview:
       type: object
       required: [fields, estimated]
@@ -2608,7 +2604,7 @@ components:
               address: { type: string, description: "The address of its cluster port; absent for a standalone node." }
               alive: { type: boolean, description: "The node was heard from recently." }
               version: { type: string, description: "Its program's version. This and the following members appear only at the operator port, for nodes that answer." }
-              level: { type: integer, description: "The highest level that its program supports; absent for 0." }
+              level: { type: integer, description: "The highest level that its program supports." }
               disk_free: { type: integer, description: "Bytes that are free in its folder." }
               memory_free: { type: integer, description: "Bytes of record memory left for deposits." }
               memory_used: { type: integer, description: "Bytes of record memory in use." }
@@ -2886,7 +2882,7 @@ components:
         title: { type: string }
         status: { type: integer, minimum: 400, maximum: 599 }
         detail: { type: string, description: "What is wrong and where. It never quotes the request." }
-        instance: { type: string, pattern: '^(/requests/)?[0-9a-f]{32}$', description: "The request id as a URI. Nodes of the first release send the bare id." }
+        instance: { type: string, pattern: '^(/requests/)?[0-9a-f]{32}$', description: "The request id as a URI." }
         request: { type: string, pattern: '^[0-9a-f]{32}$', description: "The request id, as in the logs." }
         faults:
           type: array

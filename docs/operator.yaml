@@ -6,7 +6,7 @@ info:
   description: |
     The API is JSON over HTTP/1.1 on `operator.listen`. That is a TLS port with a certificate from the cluster's own
     CA, or a unix socket that only the node's user can open. No call reads a value or takes a pseudonym:
-    openapi.yaml describes those calls. After an upgrade, some calls need a higher cluster level, as operate/upgrade.md says.
+    openapi.yaml describes those calls.
 
     Duplicate and unknown members are refused. Errors are `application/problem+json` (RFC 9457). 503 means that
     nothing was done. 504 (`outcome-unknown`) means that it may have been done, so check the current state. The
@@ -155,7 +155,7 @@ paths:
       tags: [keys]
       summary: "Start a rotation of the data key"
       description: |
-        Needs the action `operate`. 409 means that a rotation is under way, or that the level is too low.
+        Needs the action `operate`. 409 means that a rotation is under way.
         The rotation does not wait for the `removed_disks` that `GET /v1/sys/keys` names.
       responses:
         "200":
@@ -494,7 +494,7 @@ paths:
                   members: { type: array, items: { type: string }, description: "The nodes that may have begun a log." }
                   lowest: { type: integer, description: "The oldest epoch that is not retired." }
                   retired: { type: object, additionalProperties: { type: array, items: { type: string } }, description: "By node, the ids of the last files that `audit.keep` has deleted." }
-                  chains: { type: array, items: { $ref: "#/components/schemas/AuditChain" }, description: "The hash chains that members write. It needs level 7." }
+                  chains: { type: array, items: { $ref: "#/components/schemas/AuditChain" }, description: "The hash chains that members write." }
         default: { $ref: "#/components/responses/Problem" }
     put:
       operationId: returnAuditBackup
@@ -1098,7 +1098,7 @@ paths:
       tags: [principals]
       summary: "Add or change a platform whose JWTs the cluster accepts"
       description: |
-        Needs the action `access`, level 9, and a second person's approval. The call returns when the change applies on every node.
+        Needs the action `access` and a second person's approval. The call returns when the change applies on every node.
       requestBody:
         required: true
         content:
@@ -1172,8 +1172,7 @@ paths:
       tags: [nodes]
       summary: "Change a setting on all nodes"
       description: |
-        Needs the action `operate`. A `level` below the one at which the cluster was founded changes nothing, and the
-        answer has the present level. Any other lower level gets 409.
+        Needs the action `operate`. A `level` below the present one changes nothing, and the answer has the present level.
       parameters:
         - { $ref: "#/components/parameters/Name" }
       requestBody:
@@ -1302,7 +1301,7 @@ paths:
       tags: [audit]
       summary: "Accept that audit entries are lost"
       description: |
-        Needs the action `audit`. It also needs level 7, and gets 409 `approval-needed` until a second person has approved it.
+        Needs the action `audit`. It gets 409 `approval-needed` until a second person has approved it.
         `cloakroom audit verify --json` lists the losses as `unaccepted`. The call is safe to repeat.
       requestBody:
         required: true
@@ -1631,7 +1630,7 @@ components:
         waits: { type: boolean, description: "The node waits for a custodian to admit it." }
         machine:
           type: object
-          description: "What the node had on its machine at its start, and no drain moves. Absent if it did not answer, or runs 0.8.0 or earlier."
+          description: "What the node had on its machine at its start, and no drain moves. Absent if it did not answer."
           additionalProperties: false
           properties:
             share_files: { type: array, items: { type: string }, description: "The paths of its shares." }
@@ -1667,7 +1666,7 @@ components:
                 to: { type: string }
                 reason: { type: string, description: "Why it was skipped, or has failed." }
         version: { type: string, description: "Its program's version. This and the following members are absent if the node does not answer." }
-        level: { type: integer, description: "The highest level that its program supports; absent for 0." }
+        level: { type: integer, description: "The highest level that its program supports." }
         disk_free: { type: integer, description: "Bytes that are free in its folder." }
         memory_free: { type: integer, description: "Bytes of record memory left for deposits." }
         disk_low: { type: boolean, description: "Its disk is nearly full." }
@@ -1677,7 +1676,7 @@ components:
         read_replicas: { type: integer, description: "Its read replicas, which do not count in `replicas`." }
         read_replicas_ready: { type: integer, description: "Those of them that answer reads." }
         read_replicas_reason: { type: string, description: "Why it lacks read replicas of some shards, although they are turned on. The text is for people, and may change." }
-        recent_reads: { type: integer, description: "The requests that have read people at the node in the last minute. Absent if the node did not answer, or runs 0.10.0 or earlier." }
+        recent_reads: { type: integer, description: "The requests that have read people at the node in the last minute. Absent if the node did not answer." }
     Addresses:
       type: object
       additionalProperties: false
@@ -1835,8 +1834,8 @@ components:
         keys: { type: string, writeOnly: true, description: "The text of a JSON Web Key Set. Give this or keys_url." }
         keys_url: { type: string, description: "The https URL of a JSON Web Key Set." }
         ca: { type: string, description: "PEM certificates for keys_url. The default is the CAs of each node's machine, or public ones if it has none." }
-        audience: { type: string, description: "What a JWT must have in aud. Needs level 10. A request without it keeps the present one, and an answer leaves out the cluster's own." }
-        claim: { type: string, description: "The claim that identifies a workload. Needs level 10, and cannot change while principals are bound. A request without it keeps the present one, and an answer leaves out sub." }
+        audience: { type: string, description: "What a JWT must have in aud. A request without it keeps the present one, and an answer leaves out the cluster's own." }
+        claim: { type: string, description: "The claim that identifies a workload. It cannot change while principals are bound. A request without it keeps the present one, and an answer leaves out sub." }
         key_ids: { type: array, readOnly: true, items: { type: string } }
         principals: { type: array, readOnly: true, items: { type: string } }
         warnings: { type: array, readOnly: true, items: { type: string } }
@@ -2065,7 +2064,7 @@ components:
         last: { type: string, format: date-time, description: "More reads may have followed in that hour." }
         fields: { type: array, items: { type: string } }
         actions: { type: array, items: { type: string }, description: "Present in a query by actor or for changes. In the latter, `?` follows an action whose outcome is unknown." }
-        addresses: { type: array, maxItems: 16, items: { type: string }, description: "The IP addresses from which the calls came, and an empty text for calls without one. Nodes up to 0.7.0 give none." }
+        addresses: { type: array, maxItems: 16, items: { type: string }, description: "The IP addresses from which the calls came, and an empty text for calls without one." }
         more_addresses: { type: boolean, description: "`addresses` may lack some." }
     AuditGap:
       type: object
@@ -2167,7 +2166,7 @@ components:
       required: [heads]
       properties:
         nodes: { type: array, items: { type: string }, description: "The present nodes that have a log." }
-        chains: { type: array, items: { $ref: "#/components/schemas/AuditChain" }, description: "One for each hash chain, from level 7 on." }
+        chains: { type: array, items: { $ref: "#/components/schemas/AuditChain" }, description: "One for each hash chain." }
         accepted: { type: array, items: { $ref: "#/components/schemas/AcceptedAuditLoss" } }
         heads:
           type: array
@@ -2217,5 +2216,5 @@ components:
         title: { type: string }
         status: { type: integer, minimum: 400, maximum: 599 }
         detail: { type: string, description: "What to do next." }
-        instance: { type: string, pattern: '^(/requests/)?[0-9a-f]{32}$', description: "The request id as a URI. Nodes of the first release send the bare id." }
+        instance: { type: string, pattern: '^(/requests/)?[0-9a-f]{32}$', description: "The request id as a URI." }
         request: { type: string, pattern: '^[0-9a-f]{32}$', description: "The request id, as in the logs." }

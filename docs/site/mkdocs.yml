@@ -53,7 +53,7 @@ nav:
           docs/operate/recovery-damaged-log.md, docs/operate/recovery-old-logs.md, docs/operate/accept-loss.md, docs/operate/undo.md]
   - Reference: [docs/reference/commands.md, docs/reference/configuration.md, docs/reference/health.md, docs/reference/metrics.md,
       docs/reference/limits.md, docs/reference/sizing.md, docs/reference/client-rules.md, docs/reference/audit-log.md,
-      docs/reference/backup-rules.md, docs/reference/recovery-rules.md, docs/reference/releases-and-levels.md,
+      docs/reference/backup-rules.md, docs/reference/recovery-rules.md, docs/reference/older-data.md,
       HTTP reference: docs/openapi.html, docs/reference/operator-api.md, HTTP reference for operators: docs/operator.html,
       docs/reference/storage-format.md, docs/reference/sealed-format.md, docs/reference/go-versions.md, bench/README.md, deploy/README.md]
   - SECURITY.md

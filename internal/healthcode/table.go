@@ -112,7 +112,7 @@ var table = [count]row{
 		"[Give the pods their zones](../operate/kubernetes.md#zones). If all machines are in one zone, set the chart's value `zones` to `false`."},
 	MemoryOnly: {"memory-only", note, members,
 		"`recovery.mode` is `none`, so no person is stored on a disk. If all nodes stop, everybody is lost who is in no [backup](../start/memory-only.md).",
-		"[Memory only](../start/memory-only.md) says how to stop without a loss. Only if people may be stored on disks, [put the logs there](../operate/upgrade.md#3-put-the-logs-on-disk)."},
+		"[Memory only](../start/memory-only.md) says how to stop without a loss. Only if people may be stored on disks, [put the logs there](../operate/upgrade.md#put-the-logs-on-disk)."},
 	Draining: {"draining", warning, members,
 		"A node was told to give its replicas or its leaderships to other nodes.",
 		"[Remove the node](../operate/routine.md#remove-a-node) once it is empty, or run `nodes drain NAME --cancel`."},

@@ -366,7 +366,7 @@ func upgradeByPackage(s *site) {
 		s.t.Error("the new package has restarted a node")
 	}
 	s.follow("Rolling restart", 1)
-	s.follow("3. Put the logs on disk", 1)
+	s.follow("Put the logs on disk", 1)
 	s.await("operator", "cloakroom settings show | grep 'there is no way back from logs on disk'")
 	s.do("operator", "cloakroom health --wait=2m")
 	s.finish(load)
