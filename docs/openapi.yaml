@@ -1733,7 +1733,7 @@ components:
       in: header
       description: |
         ETags of earlier answers. The answer is not 304 if a value has expired since, if one of the named `fields`
-        has no value, or if the grant or the purpose withholds or masks a field. An ETag that ends with `-redacted` never matches.
+        has no value, or if the grant or the purpose withholds or masks a field.
       schema: { type: string }
   headers:
     Cache-Control: { description: "The answer must not be cached.", required: true, schema: { type: string, const: no-store } }
