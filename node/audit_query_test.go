@@ -183,3 +183,14 @@ func TestTheHistoryListsTheFieldsThatAWriteClears(t *testing.T) {
 		want("email phone")
 	})
 }
+
+// A node of 0.12.0 drops the rows of a response that does not confirm what it has asked for.
+func TestTheResponseToAnotherNodeConfirmsEachPartOfItsRequest(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const request = `{"Query":{"History":true,"Changes":true},"Limit":1,"Within":1000000000,"Timed":true,"Addresses":true}`
+		got := must[[]byte](t)(mustStart(t).node.Trail().Serve(t.Context(), []byte("\x01"+request)))
+		if want := `"History":true,"Changes":true,"Timed":true,"Addresses":true`; !strings.Contains(string(got), want) {
+			t.Errorf("got %s, want %s in it", got, want)
+		}
+	})
+}

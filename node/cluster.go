@@ -70,7 +70,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		Installs:       n.cfg.Installs,
 	}
 	cfg.Settings = directory.Settings{Replication: 1, RecoveryMode: "none", LeaseMillis: leaseMillis, SinglePerson: !n.cfg.Approvals}
-	if n.folder == nil { // all nodes share one process, so none runs an older release
+	if n.folder == nil {
 		cfg.Settings.Level, cfg.Settings.Strict = directory.Level, true
 	}
 	if n.cfg.Network != nil {

@@ -32,7 +32,11 @@ func TestAShardThatHasRefusedWritesForAMinuteIsAProblem(t *testing.T) {
 		}})
 		refuses.Store(true)
 		large := `{"fields":{"address":{"street":"` + strings.Repeat("x", 900) + `"}}}`
-		batch := `{"subjects":[` + strings.Repeat(large+",", 199) + large + `]}`
+		var people []string // each batch replaces the same people, because the log's limit grows with the state
+		for range 200 {
+			people = append(people, `{"id":"`+newID()+`",`+large[1:])
+		}
+		batch := `{"subjects":[` + strings.Join(people, ",") + `]}`
 		await(t, "the log is full", func() bool {
 			s.call("POST", "/v1/subjects/batch", batch)
 			return s.call("POST", "/v1/subjects", large).status != 201

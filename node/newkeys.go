@@ -38,7 +38,7 @@ func (n *Node) stageNewKeys(ctx context.Context, from cluster.Recovery, to *sysa
 	}
 	view := copies.Directory().Load()
 	if !view.Features().KeyRotation() {
-		return nil, nil, errors.New("new keys need cluster level 2: unseal the cluster, remove the compromised node, upgrade the others and run 'cloakroom settings set level 2'")
+		return nil, nil, errors.New("new keys need cluster level 2: upgrade and unseal the other nodes, remove the compromised node, and wait until the cluster serves, which raises its level")
 	}
 	if view.LoadsBackups() && n.cfg.StoreBackup == nil {
 		return nil, nil, fmt.Errorf("the people are only in memory, and no backup has the new keys, so this node's next stop would lose them: "+

@@ -17,7 +17,7 @@ func TestConditionOfFlagsLowDiskSpaceAndLowMemory(t *testing.T) {
 		{cluster.State{FreeDisk: 1 << 40, Memory: 500 << 20, Limit: 1 << 30}, false, false},
 		{cluster.State{FreeDisk: 2*wal.DefaultFloor - 1, Memory: 500 << 20, Limit: 1 << 30}, true, false},
 		{cluster.State{Memory: 10 << 20, Limit: 1 << 30}, true, true},
-		{cluster.State{FreeDisk: math.MaxUint64}, false, false}, // an earlier release does not report it
+		{cluster.State{FreeDisk: math.MaxUint64}, false, false}, // the free space is unknown
 	} {
 		if c := conditionOf(&test.state, 4); c.DiskLow != test.disk || c.MemoryLow != test.memory {
 			t.Errorf("%+v: %+v", test.state, c)

@@ -13,6 +13,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/directory/directorytest"
+	"cloakroom/internal/feature"
 	"cloakroom/internal/grants"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/test/golden"
@@ -75,7 +76,7 @@ func randomChange(r *rand.Rand) sysapi.GrantChange {
 func randomUpdate(seed uint64, views []*directory.View) golden.Case {
 	r := rand.New(rand.NewPCG(seed, 0))
 	view := *oneOf(r, views...)
-	view.Settings = directory.Settings{Level: oneOf[uint32](r, 2, 4, 6, 6), Strict: oneOf(r, false, true), SinglePerson: rarely(r, true)}
+	view.Settings = directory.Settings{Level: feature.Floor, Strict: oneOf(r, false, true), SinglePerson: rarely(r, true)}
 	p := &directory.Principal{Name: "app", Grant: randomGrant(r), Request: directory.Digest{1}, Seconded: oneOf(r, false, true)}
 	change := randomChange(r)
 	grantJSON, _ := json.Marshal(namedGrant(&view, p.Name, &p.Grant))

@@ -18,8 +18,8 @@ import (
 // laggingDirectory grants every debit, and its replica has applied none of them yet.
 type laggingDirectory struct{ Directory }
 
-func (laggingDirectory) Debit(context.Context, directory.Debit) (directory.Allowance, error) {
-	return directory.Allowance{}, nil
+func (laggingDirectory) Debit(_ context.Context, debit directory.Debit) (directory.Allowance, error) {
+	return directory.Allowance{Actors: make([]directory.Allowance, len(debit.Actors))}, nil
 }
 
 func (laggingDirectory) Spending() *directory.Spending { return new(directory.Spending) }

@@ -3,7 +3,7 @@ package record
 import "encoding/binary"
 
 // Formats 2 and 3 record when a value was collected and written. They are format 1 with dates
-// between expiry and nonce (docs/reference/storage-format.md#a-record), and need cluster level 1.
+// between expiry and nonce (docs/reference/storage-format.md#a-record). Records of cluster level 0 lack them.
 //
 // A date is in days unless the expiry is in seconds, because headers are not encrypted, and equal seconds
 // would show which records belong to one person.
