@@ -7,8 +7,10 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
+	"cloakroom/internal/feature"
 	"cloakroom/internal/sysapi"
 )
 
@@ -51,6 +53,9 @@ func operatorCall[Req, Resp any](endpoint sysapi.Endpoint[Req, Resp], req Req) (
 		c.body, err = io.ReadAll(req)
 	case sysapi.Share:
 		c.body = slices.Concat([]byte(`{"share":"`), req, []byte(`"}`)) // encoding/json would keep a copy
+	case sysapi.SavedBackup: // a cluster does not rise to a level whose backups this program cannot read
+		c.header = [][2]string{{sysapi.LevelHeader, strconv.Itoa(feature.Newest)}}
+		c.body, err = json.Marshal(req)
 	default:
 		c.body, err = json.Marshal(req)
 	}

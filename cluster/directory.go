@@ -56,13 +56,6 @@ func (c *Cluster) RecordErasure(ctx context.Context, e directory.Erasure) error 
 // if the ledger is half full, if too many offers are queued, or if the node stops first.
 func (c *Cluster) OfferErasure(e directory.Erasure) { c.dirClient.OfferErasure(e) }
 
-// RaiseLevel raises the cluster level. Every active node must answer and know that level.
-// RaiseLevel asks all nodes first, and only if all agree does it prepare their folders, which
-// older programs then refuse. It does nothing if the cluster is at that level, or was founded above it.
-func (c *Cluster) RaiseLevel(ctx context.Context, level uint32) error {
-	return c.dirClient.RaiseLevel(ctx, level)
-}
-
 // Known returns this node's view or, if that is newer, the directory as replayed from the log on
 // disk. The result may include uncommitted changes.
 func (c *Cluster) Known() *directory.View { return c.local.LatestView() }

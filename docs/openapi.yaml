@@ -2677,6 +2677,7 @@ components:
             replication: { type: integer, description: "The setting cluster.replication." }
             directory_voters: { type: integer, description: "How many voters the directory should have." }
             rebalancing: { type: boolean, description: "A replica is moving to another node, or is about to." }
+            level_holds: { type: array, items: { type: string }, description: "What keeps the level from rising by itself." }
             shortage:
               type: object
               description: "The room for replicas that the cluster lacks now, or would lack after the loss of one node."

@@ -83,7 +83,7 @@ func (s *memoryCluster) mustStop(names ...string) {
 	}
 }
 
-func (s *memoryCluster) pause(d time.Duration) { s.must(wait.For(s.t.Context(), d)) }
+func (s *testCluster) pause(d time.Duration) { s.must(wait.For(s.t.Context(), d)) }
 
 func (h *testNode) acceptLoss() error {
 	_, err := h.node.Operators().AcceptLoss(h.t.Context(), "operator", nil, true)

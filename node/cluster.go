@@ -53,6 +53,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		RecentReads:    n.recentReads,
 		CaughtUp:       n.monitor.HasCaughtUp,
 		PlatformReport: n.platformReport,
+		Upgrade:        n.upgrader.State,
 		Audit:          n.serveAudit,
 		Search:         n.serveSearch,
 		Index:          n.monitor.OwnIndex,

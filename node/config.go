@@ -149,6 +149,7 @@ type Config struct {
 	// Only tests set these.
 	changeCluster func(*cluster.Config)
 	beforeIndex   func(context.Context) // delays the build of the search index
+	beforeLoad    func(context.Context) // delays the load of lost shards
 }
 
 // Principal is a caller with its bearer token in clear.

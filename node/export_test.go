@@ -12,6 +12,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
+	"cloakroom/internal/wait"
 	"cloakroom/node/admin"
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
@@ -22,6 +23,7 @@ import (
 	"cloakroom/node/internal/membership"
 	"cloakroom/node/internal/rotation"
 	"cloakroom/node/internal/seal"
+	"cloakroom/node/internal/upgrade"
 	"cloakroom/node/record"
 	"cloakroom/node/subjects"
 	"cloakroom/securemem"
@@ -42,6 +44,11 @@ func (cfg *Config) DelayIndex(release <-chan struct{}) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// DelayLoader makes the node's start pause for that long before it looks for lost shards.
+func (cfg *Config) DelayLoader(d time.Duration) {
+	cfg.beforeLoad = func(ctx context.Context) { _ = wait.For(ctx, d) }
 }
 
 // APIService returns the service behind the API server.
@@ -418,6 +425,9 @@ func (n *Node) StoredRecords(ctx context.Context, field cloakroom.FieldNumber) (
 func (n *Node) SlowStats() (waiting int, derived, refused uint64) {
 	return n.unsealed.Load().subjects.SlowStats()
 }
+
+// Upgrader returns the part that raises the cluster's level.
+func (n *Node) Upgrader() *upgrade.Upgrader { return n.upgrader }
 
 // Backups returns the service behind the operator port's calls for backups.
 func (n *Node) Backups() *backups.Saver { return n.unsealed.Load().backups }

@@ -31,6 +31,7 @@
 //	handover    passing the keys to a node that starts
 //	rotation    a new data key, and new shares
 //	backups     taking, checking and restoring backups
+//	upgrade     raising the cluster's level
 package node
 
 import (
@@ -52,6 +53,7 @@ import (
 	"cloakroom/node/internal/rotation"
 	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/self"
+	"cloakroom/node/internal/upgrade"
 	"cloakroom/node/internal/workload"
 	"cloakroom/node/metrics"
 	"cloakroom/node/operator"
@@ -89,6 +91,7 @@ type Node struct {
 	authorizer *admin.Authorizer
 	monitor    *admin.Monitor
 	recoverer  *admin.Recoverer
+	upgrader   *upgrade.Upgrader
 
 	platformKeys *workload.Refresher
 	verifier     *workload.Verifier

@@ -19,6 +19,7 @@ import (
 	"cloakroom/node/internal/rotation"
 	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/self"
+	"cloakroom/node/internal/upgrade"
 	"cloakroom/node/internal/workload"
 	"cloakroom/node/metrics"
 	"cloakroom/securemem"
@@ -167,6 +168,7 @@ func (n *Node) openMembership() (err error) {
 
 // openAdmin builds the parts that answer operators while the node is sealed.
 func (n *Node) openAdmin() error {
+	n.upgrader = upgrade.New(n.local)
 	n.platformKeys = workload.NewRefresher(n.local)
 	n.verifier = &workload.Verifier{RefreshSoon: n.platformKeys.RefreshSoon, Uptime: n.local.Uptime}
 	cfg := admin.Config{
@@ -188,6 +190,7 @@ func (n *Node) openAdmin() error {
 		Giver:          n.giver,
 		Taker:          n.taker,
 		Rotator:        n.rotator,
+		Upgrader:       n.upgrader,
 		Ready:          n.CheckReady,
 		Unaccepted:     n.UnacceptedRestore,
 		EarlierRestore: n.EarlierRestore,

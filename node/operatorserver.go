@@ -30,6 +30,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 		Listener:      listener,
 		Limits:        operator.Limits{Connections: n.openFiles.forPort()},
 		Development:   n.cfg.Development,
+		Refusal:       n.monitor.RefusalBelowFloor,
 		Logger:        n.cfg.Logger,
 		PublicMetrics: n.publicMetrics,
 		Shed:          &n.shed,
@@ -58,7 +59,7 @@ func (n *Node) operatorCalls() (mux operator.Mux) {
 	n.membership.JoinServer.Register(&mux)
 	n.rotator.Register(&mux)
 	n.rekeyer.Register(&mux)
-	backups.Register(&mux, func() *backups.Saver { return n.unsealed.Load().backups })
+	backups.Register(&mux, func() *backups.Saver { return n.unsealed.Load().backups }, n.upgrader.NoteBackupJob)
 	operator.Handle(&mux, sysapi.BackupsRevert, func(ctx context.Context, call *operator.Call, body sysapi.Upload) (sysapi.Reverted, error) {
 		return n.unsealed.Load().subjects.Revert(ctx, call.Entry.Entry, body)
 	})

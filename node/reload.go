@@ -78,13 +78,7 @@ func (n *Node) LoadedBackup() (began time.Time, people uint64) {
 
 // isLoader reports whether this node loads the shards that the cluster loses.
 func (n *Node) isLoader(view *directory.View) bool {
-	if n.cfg.FindBackup == nil || !view.KeepsShardsInMemory() {
-		return false
-	}
-	if view.Features().BackupLoader() {
-		return view.MayBeLoader(n.cfg.Name)
-	}
-	return n.OnlyMember()
+	return n.cfg.FindBackup != nil && view.KeepsShardsInMemory() && view.MayBeLoader(n.cfg.Name)
 }
 
 // startLoader loads the shards if this node alone had them, before any caller can see them empty. It then starts the loop
@@ -93,14 +87,22 @@ func (n *Node) startLoader(ctx context.Context) error {
 	if n.folder == nil {
 		return nil
 	}
+	if n.cfg.beforeLoad != nil {
+		n.cfg.beforeLoad(ctx)
+	}
 	view := n.cluster.Directory()
 	if n.cfg.FindBackup == nil {
 		return n.resignAsLoader(ctx, view)
 	}
 	restores := n.restoring != nil || n.folder.RestoreIsSpread()
+	if !restores && view.MayLackLoader() && n.isLoader(view) { // lost shards wait for this record
+		if err := n.setLoader(ctx, n.loaderRecord()); err != nil {
+			n.cfg.Logger.Warn("this node is not yet recorded as the one that loads backups, and tries again", "error", err)
+		}
+	}
 	if !restores && n.cluster.LostHere() && view.MayBeLoader(n.cfg.Name) {
 		err := n.reload(ctx)
-		triesAgain := view.Features().BackupLoader() && !n.OnlyMember() // the directory may need this node's vote
+		triesAgain := !n.OnlyMember() // the directory may need this node's vote
 		if err != nil && !triesAgain {
 			return err
 		}

@@ -36,7 +36,7 @@ func (n *Node) watchBackups(ctx context.Context) {
 		now := n.cfg.Uptime()
 		var err error
 		switch {
-		case !view.Features().BackupLoader() || view.Restoring() || now < nextLoad:
+		case view.Restoring() || now < nextLoad:
 		case !n.isLoader(view):
 			err = n.resignAsLoader(ctx, view)
 		case len(n.cluster.LostShards(ctx)) > 0:
@@ -169,8 +169,7 @@ func (n *Node) loaderRecord() directory.Loader {
 }
 
 func (n *Node) setLoader(ctx context.Context, record directory.Loader) error {
-	view := n.cluster.Directory()
-	if !view.Features().BackupLoader() || reflect.DeepEqual(view.Loader, &record) {
+	if reflect.DeepEqual(n.cluster.Directory().Loader, &record) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)

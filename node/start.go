@@ -36,7 +36,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.folder != nil {
 		n.running.Go(func() { n.monitor.WatchStart(ctx) }) // ends when Run returns
 	}
-	for _, step := range append(n.firstSteps(), n.startShards, n.finishRestore, n.registerAsLoader, n.finish) {
+	for _, step := range append(n.firstSteps(), n.upgrader.ReachFloor, n.startShards, n.finishRestore, n.registerAsLoader, n.finish) {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("start node: %w", err)
 		}
@@ -133,7 +133,7 @@ func (n *Node) finish(context.Context) error {
 	u.background(u.trail.ReportHeads, n.monitor.WatchIndex)
 	u.trail.StartIndexing()
 	if n.folder != nil {
-		u.background(n.monitor.WatchLosses)
+		u.background(n.monitor.WatchLosses, n.upgrader.Run)
 		n.background(n.monitor.WatchDisk, n.watchMembership)
 	}
 	return nil

@@ -48,7 +48,7 @@ func TestASnapshotOfLevel9(t *testing.T) {
 		t.Fatal(err)
 	}
 	v := l.Load()
-	if !v.FoundedAbove(8) || v.FoundedAbove(9) {
+	if v.FoundingLevel != 9 {
 		t.Errorf("founded at level %d, want 9", v.FoundingLevel)
 	}
 	if !reflect.DeepEqual(v.Platforms, platforms) {

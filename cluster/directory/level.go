@@ -17,15 +17,6 @@ const Level = feature.Newest
 // Features tells which features the cluster's level has.
 func (v *View) Features() feature.Level { return feature.Level(v.Settings.Level) }
 
-// FoundedAbove reports whether the cluster is known to have begun at a higher level than that. Nothing tells the first
-// level of a cluster that was founded below level 8.
-func (v *View) FoundedAbove(level uint32) bool {
-	if v.ExpiredSlots == nil {
-		return false
-	}
-	return level < max(v.FoundingLevel, feature.FirstOfExpiry)
-}
-
 // Continuous is the recovery mode in which shards keep their logs on disk.
 const Continuous = "continuous"
 

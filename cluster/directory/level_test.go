@@ -142,18 +142,16 @@ func TestRaiseBootIncreasesTheBootNumberButNotTheCountOfStarts(t *testing.T) {
 	}
 }
 
-func TestTheFirstLevelIsKnownFromLevel8OnAndSurvivesARaiseAndASnapshot(t *testing.T) {
-	for first, known := range map[uint32]uint32{0: 0, 7: 0, 8: 8, 9: 9, 10: 10} {
+func TestTheFirstLevelIsKnownFromLevel9OnAndSurvivesARaiseAndASnapshot(t *testing.T) {
+	for first, known := range map[uint32]uint32{0: 0, 8: 0, 9: 9, 10: 10} {
 		l := foundedAt(t, first)
 		l.do(&Command{RaiseLevel: &RaiseLevel{Level: Level, Incarnations: l.Load().ActiveIncarnations()}})
 		restored := New()
 		if err := restored.Restore(bytes.NewReader(image(t, l.Machine))); err != nil {
 			t.Fatal(err)
 		}
-		for level := range uint32(Level + 1) {
-			if got, want := restored.Load().FoundedAbove(level), level < known; got != want {
-				t.Errorf("founded at %d, above %d: got %t, want %t", first, level, got, want)
-			}
+		if got := restored.Load().FoundingLevel; got != known {
+			t.Errorf("founded at %d: got %d, want %d", first, got, known)
 		}
 	}
 }

@@ -1,6 +1,10 @@
 package directory
 
-import "reflect"
+import (
+	"reflect"
+
+	"cloakroom/internal/feature"
+)
 
 // Loader names the node that loads lost shards from backups, in a cluster that keeps them only in memory. Lost shards wait
 // for that node, and do not restart empty. It needs level 10.
@@ -72,6 +76,11 @@ func (v *View) LoadsBackups() bool {
 		return false
 	}
 	return v.LoaderIsMember() || len(v.BackupStores) > 0
+}
+
+// MayLackLoader reports whether the cluster has a backup and no loader, and began at a level that could not record one.
+func (v *View) MayLackLoader() bool {
+	return v.Loader == nil && v.Backup != nil && !feature.Level(v.FoundingLevel).BackupLoader()
 }
 
 // KeepsShardsInMemory reports whether the cluster has a shard that no disk has.

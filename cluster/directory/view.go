@@ -64,7 +64,7 @@ type View struct {
 	// ExpiredSlots has a bit for each slot in which a subject has expired. It is nil, for unknown, unless the cluster
 	// was founded at level 8 or above.
 	ExpiredSlots []byte `json:"expired_slots,omitempty"`
-	// FoundingLevel is the cluster's first level, if that was 9 or above. Use [View.FoundedAbove].
+	// FoundingLevel is the cluster's first level, if that was 9 or above.
 	FoundingLevel uint32 `json:"founding_level,omitempty"`
 
 	byCredential map[Digest]*Principal

@@ -4,12 +4,15 @@ package feature
 
 // The levels that code needs as numbers.
 const (
-	Newest        = 10 // the newest that this program supports; to open the next level, add one
+	Newest        = 11 // the newest that this program supports; to open the next level, add one
 	Floor         = 10 // the lowest at which a node serves; a start raises an older cluster to it
 	Recovered     = 1  // the lowest of a cluster after a recovery
 	FirstOfShards = 2  // the lowest that a shard stores
 	FirstOfExpiry = 8  // the lowest with [Level.ExpiredSlots]
 )
+
+// FloorRelease is the first release that supports [Floor].
+const FloorRelease = "0.12.0"
 
 // Level is the level of a cluster, or the newest that a program supports. Each method reports whether it has one feature.
 type Level uint32

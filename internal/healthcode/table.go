@@ -272,6 +272,6 @@ var table = [count]row{
 		"A member has tried to start with a program that is too old for the cluster's level.",
 		"[Replace the program](../operate/upgrade.md#1-replace-the-program) on that node, and start it. A node without replicas can be removed instead."},
 	OldLevel: {"old-level", warning, upgrades,
-		"The nodes run a newer version, but the cluster's level is still the old one, so it lacks the newer fixes and features.",
-		"Once you will not go back, [raise the level](../operate/upgrade.md#2-raise-the-level)."},
+		"The cluster's level is still that of the last release, so it lacks the newer fixes and features. The finding says what holds the level.",
+		"Upgrade the nodes and backup jobs that it names. The level then [rises by itself](../operate/upgrade.md#2-raise-the-level)."},
 }

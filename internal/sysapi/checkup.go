@@ -14,6 +14,8 @@ type Checkup struct {
 	Shortage        *Shortage `json:"shortage,omitempty"`
 	// Rebalancing says that a replica is moving to another node, or is about to.
 	Rebalancing bool `json:"rebalancing,omitempty"`
+	// LevelHolds says what keeps the cluster's level from rising by itself.
+	LevelHolds []string `json:"level_holds,omitempty"`
 }
 
 // Shortage is the room for replicas that the cluster lacks now, or would lack after the loss of one node.

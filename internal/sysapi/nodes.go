@@ -67,7 +67,8 @@ type Public struct {
 // KeptOut is the kind of a [Public.WaitsFor] that repeats [Public.Advice].
 const KeptOut = "kept-out"
 
-// LevelHeader, in the answer to /readyz, is the newest cluster level that the node's program knows.
+// LevelHeader is the newest cluster level that the sender's program knows. A node sends it in the answer to /readyz, and
+// the Go client with each [SavedBackup].
 const LevelHeader = "Cloakroom-Level"
 
 // NoDirectory is the [Public.Reason] of a node that has no usable directory, and must be recovered from a backup.

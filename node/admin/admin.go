@@ -34,6 +34,7 @@ import (
 	"cloakroom/node/internal/rotation"
 	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/self"
+	"cloakroom/node/internal/upgrade"
 	"cloakroom/node/internal/workload"
 	"cloakroom/securemem/keyring"
 )
@@ -58,6 +59,7 @@ type Config struct {
 	Giver     *handover.Giver
 	Taker     *handover.Taker
 	Rotator   *rotation.Rotator
+	Upgrader  *upgrade.Upgrader
 
 	PlatformKeys *workload.Refresher
 

@@ -58,8 +58,11 @@ func (h nodeHandlers) drain(ctx context.Context, call *operator.Call, req sysapi
 	return none{}, operator.NodeError(err)
 }
 
+// deadQuery asks for the removal of a node that will not come back.
+const deadQuery = "dead=true"
+
 func (h nodeHandlers) remove(ctx context.Context, call *operator.Call, _ none) (none, error) {
-	dead := call.RawQuery == "dead=true"
+	dead := call.RawQuery == deadQuery
 	if !dead && call.RawQuery != "" && call.RawQuery != "dead=false" {
 		return none{}, problem.Malformed("the query must be dead=true, or none")
 	}

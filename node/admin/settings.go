@@ -276,13 +276,10 @@ func (s *Service) ChangeSetting(ctx context.Context, caller, name, value string)
 	return malformedf("there is no setting called %s; 'cloakroom settings show' lists them", name)
 }
 
-// settingAfter returns a setting that was successfully set to value. The level stays higher in a cluster that was
-// founded above that value.
+// settingAfter returns a setting that was successfully set to value. The level can be higher than that.
 func (s *Service) settingAfter(name, value string) sysapi.Setting {
-	view := s.cluster.Directory()
-	level, err := strconv.ParseUint(value, 10, 32)
-	if name == levelSetting && err == nil && view.FoundedAbove(uint32(level)) {
-		value = levelText(view)
+	if name == levelSetting {
+		value = levelText(s.cluster.Directory())
 	}
 	return sysapi.Setting{Name: name, Value: value}
 }

@@ -42,6 +42,8 @@ func (m *Monitor) waitsFor() *sysapi.Warning {
 	case seen.removed && at != stage.Pending && !m.cfg.Restoring && !slices.ContainsFunc(seen.peers, func(c contact) bool { return c.HasKeys || c.older }):
 		return &sysapi.Warning{Kind: "removed", Text: "it was removed from the cluster, and reaches no member",
 			Action: "stop it; to bring it back, start it with a new token from `cloakroom join-token create`"}
+	case m.belowFloor():
+		return m.waitsForFloor(seen.peers)
 	case m.cfg.Keys.Present():
 		return m.waitsWithKeys(seen.peers)
 	}
@@ -138,14 +140,22 @@ func (m *Monitor) waitsWithKeys(peers []contact) *sysapi.Warning {
 		w.Text = step + ", and " + w.Text
 		return &w
 	}
+	if w := sealedPeer(step, peers); w != nil {
+		return w
+	}
+	free, limit := m.cfg.Memory.Arena().Free()
+	return &sysapi.Warning{Kind: "loading", Text: step + loadedText(limit-free),
+		Action: "wait; if this lasts, check that the other nodes can connect to " + m.cfg.Cluster.Addr()}
+}
+
+// sealedPeer adds to step what the first sealed node waits for. It returns nil if there is none.
+func sealedPeer(step string, peers []contact) *sysapi.Warning {
 	for _, c := range peers {
 		if w := c.WaitsFor; w != nil && !c.HasKeys && w.Kind != "unseal" { // "unseal" is outdated, now that this node has the keys
 			return &sysapi.Warning{Kind: w.Kind, Text: step + ", but " + c.name + " is sealed, and " + w.Text, Action: w.Action}
 		}
 	}
-	free, limit := m.cfg.Memory.Arena().Free()
-	return &sysapi.Warning{Kind: "loading", Text: step + loadedText(limit-free),
-		Action: "wait; if this lasts, check that the other nodes can connect to " + m.cfg.Cluster.Addr()}
+	return nil
 }
 
 // awaitsNames reports whether DNS caches explain all failed calls of a node that has just started, and reaches another

@@ -16,6 +16,7 @@ import (
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/upgrade"
 	"cloakroom/node/stage"
 )
 
@@ -163,6 +164,7 @@ func (m *Monitor) FullStatus(ctx context.Context) ([]byte, error) {
 	s.Checkup, s.Duplicates, s.Unclaimed = checkup, duplicates, s.Expiring.Unclaimed
 	s.Checkup.Shortage = shortage
 	s.Checkup.Rebalancing = rebalancing
+	s.Checkup.LevelHolds = upgrade.Holds(m.cfg.Cluster.Directory(), states, m.cfg.Cluster.Now())
 	for i, n := range checkup.Nodes {
 		checkup.Nodes[i].NeedsLimit = mebibytes(outgrown[n.Name]) << 20
 		checkup.Nodes[i].Indexing = awaitedIndex(states[n.Name].Index)

@@ -35,6 +35,7 @@ const (
 	countFile       = "count"
 	historyFile     = "history"
 	formerFile      = "former"
+	upgradeFile     = "upgrade.json"
 	lockFile        = "lock"
 	directoryDir    = "directory"
 	shardsDir       = "shards"
@@ -253,6 +254,12 @@ func (f *Folder) Seal() ([]byte, error) { return f.read(sealFile) }
 
 // SaveSeal replaces seal.json.
 func (f *Folder) SaveSeal(data []byte) error { return f.write(sealFile, data) }
+
+// Upgrade returns the content of upgrade.json, which says for how much longer this node holds the cluster's level.
+func (f *Folder) Upgrade() ([]byte, error) { return f.read(upgradeFile) }
+
+// SaveUpgrade replaces upgrade.json.
+func (f *Folder) SaveUpgrade(data []byte) error { return f.write(upgradeFile, data) }
 
 // Founding returns the content of founding.json, which 'node init' writes for the first start.
 func (f *Folder) Founding() ([]byte, error) { return f.read(foundingFile) }

@@ -51,6 +51,8 @@ type Call struct {
 	Value    string                // the new value of a setting or a budget, once it is known to be valid
 	Subjects []cloakroom.Pseudonym // the people whom an auditor's call is about
 
+	Level uint32 // the newest cluster level that the caller's program knows; 0 if it does not say
+
 	RawQuery string     // of the URL; it is not audited
 	Entry    gate.Entry // only the Authorizer uses it
 }

@@ -33,6 +33,8 @@ type Config struct {
 	Open bool
 	// Development refuses the changes that a cluster in one process cannot make.
 	Development bool
+	// Refusal returns why the node cannot take an authorized call now, or nil. The field may be nil.
+	Refusal func(*Call) error
 	// PublicMetrics returns the page to serve instead of a refusal at /metrics, or nil to keep the refusal.
 	// The field may be nil.
 	PublicMetrics func(refusal error) http.Handler

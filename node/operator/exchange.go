@@ -77,6 +77,8 @@ func (x *exchange) wipe() {
 func (x *exchange) run(found *route, name string) {
 	x.call.Name, x.call.Any, x.call.Target, x.call.RawQuery = found.Name, found.Needs, name, x.r.URL.RawQuery
 	x.call.Address, _, _ = net.SplitHostPort(x.r.RemoteAddr)
+	level, _ := strconv.ParseUint(x.r.Header.Get(sysapi.LevelHeader), 10, 32)
+	x.call.Level = uint32(level)
 	x.route = found
 	defer x.uncount()
 	answer, err := x.serve(found)
@@ -102,6 +104,11 @@ func (x *exchange) serve(found *route) (any, error) {
 	}
 	if x.server.cfg.Development {
 		if err := found.developmentRefusal(); err != nil {
+			return nil, err
+		}
+	}
+	if refusal := x.server.cfg.Refusal; refusal != nil {
+		if err := refusal(&x.call); err != nil {
 			return nil, err
 		}
 	}

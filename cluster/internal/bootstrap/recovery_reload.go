@@ -84,7 +84,7 @@ func (rc *Recoverer) Reload(ctx context.Context, from Reload) error {
 	return rc.reviveAll(p, view, func(cmd *directory.Command) error {
 		r := cmd.ReviveGroup
 		shard, _ := r.Group.Shard()
-		rc.setPeriod(r.Loss, view, &view.Shards[shard], from.Began)
+		rc.setPeriod(r.Loss, &view.Shards[shard], from.Began)
 		if from.Complete {
 			r.Loss = nil // an earlier loss stays
 		}
@@ -93,10 +93,7 @@ func (rc *Recoverer) Reload(ctx context.Context, from Reload) error {
 }
 
 // setPeriod records that a shard may lack the writes from a time until now, and those of its earlier loss.
-func (rc *Recoverer) setPeriod(loss *directory.Loss, view *directory.View, s *directory.ShardInfo, from int64) {
-	if !view.Features().BackupLoader() {
-		return
-	}
+func (rc *Recoverer) setPeriod(loss *directory.Loss, s *directory.ShardInfo, from int64) {
 	if s.Loss != nil {
 		from = min(from, s.Loss.From)
 	}

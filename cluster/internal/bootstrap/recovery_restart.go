@@ -2,7 +2,6 @@ package bootstrap
 
 import (
 	"context"
-	"log/slog"
 	"math"
 	"slices"
 
@@ -28,6 +27,9 @@ func (rc *Recoverer) RestartLostShards(ctx context.Context) bool {
 		return false // until the shards start, a backup may give them their states
 	}
 	view := rc.local.Directory()
+	if !view.Features().Supported() {
+		return false
+	}
 	rc.recoverStuckRemovals(ctx, view)
 	if view.Restoring() || view.LoadsBackups() {
 		return false // a backup has these shards
@@ -38,6 +40,9 @@ func (rc *Recoverer) RestartLostShards(ctx context.Context) bool {
 		g := directory.ShardGroup(view.Shards[i].ID)
 		if !isLostInMemory(view, &view.Shards[i]) || rc.MayServe(m, term, view, g) || rc.mayHaveCopy(asking, view, g) {
 			continue
+		}
+		if rc.mayGetLoader(asking, view) {
+			return false
 		}
 		node, ok := rc.leastLoaded(view)
 		if !ok {
@@ -50,6 +55,22 @@ func (rc *Recoverer) RestartLostShards(ctx context.Context) bool {
 		return true
 	}
 	return false
+}
+
+// mayGetLoader reports whether a member may yet record itself as the loader of a cluster that was raised to the floor. A
+// member that does not answer may be that one.
+func (rc *Recoverer) mayGetLoader(ctx context.Context, view *directory.View) bool {
+	if !view.MayLackLoader() {
+		return false
+	}
+	if rc.local.Config.MayReload {
+		return true
+	}
+	states := rc.net.Monitor.States(ctx, rc.local.Name)
+	return slices.ContainsFunc(view.Nodes, func(n directory.NodeInfo) bool {
+		state, answers := states[n.Name]
+		return n.Active() && n.Name != rc.local.Name && (!answers || state.MayReload)
+	})
 }
 
 // RestartEmpty restarts the [Recoverer.LostShards] empty on this node, which has found that no backup was ever saved. It does
@@ -89,23 +110,17 @@ func (rc *Recoverer) Refounded() uint64 { return rc.refounded.Load() }
 // restartShardOn restarts a shard empty, with its only voter on node.
 func (rc *Recoverer) restartShardOn(ctx context.Context, view *directory.View, s *directory.ShardInfo, node *directory.NodeInfo) error {
 	loss := &directory.Loss{Had: subjectsBeforeLoss(rc.groups.DirState(), s)}
-	rc.setPeriod(loss, view, s, 0)
+	rc.setPeriod(loss, s, 0)
 	cmd, err := rc.reviveCommand(view, &Finding{Shard: s.ID, Node: node.Name}, loss)
 	if err != nil {
 		return err
-	}
-	if r := cmd.ReviveGroup; !view.Features().ShardRecovery() {
-		cmd = &directory.Command{RefoundGroup: &directory.RefoundGroup{Group: r.Group, Seen: r.Seen, Replica: r.Replica}}
 	}
 	if err := rc.dirClient.OrderWithTimeout(ctx, cmd); err != nil {
 		return err
 	}
 	rc.refounded.Add(1)
-	level := slog.LevelError
-	if view.Features().ShardRecovery() {
-		level = slog.LevelDebug // the directory has the loss, and each node logs all losses in one line
-	}
-	rc.local.Logger.Log(ctx, level, "all voters of a shard are gone, and what it held with them: it begins anew, empty",
+	// The directory has the loss, and each node logs all losses in one line.
+	rc.local.Logger.Debug("all voters of a shard are gone, and what it held with them: it begins anew, empty",
 		"group", directory.ShardGroup(s.ID).String(), "generation", s.Generation+1, "node", node.Name)
 	if rc.local.Config.Refounded != nil {
 		rc.local.Config.Refounded(s.ID, s.Generation+1)
@@ -170,7 +185,7 @@ const stuckTicks = 10
 // acknowledged write, and nothing can be committed without them.
 func (rc *Recoverer) recoverStuckRemovals(ctx context.Context, view *directory.View) {
 	now := rc.local.Ticks()
-	if !view.Features().ShardRecovery() || now < rc.stuckCheckedAt+stuckTicks {
+	if now < rc.stuckCheckedAt+stuckTicks {
 		return
 	}
 	rc.stuckCheckedAt = now

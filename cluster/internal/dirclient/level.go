@@ -52,20 +52,18 @@ func (dc *Client) PrepareLevel(level uint32) error {
 }
 
 // RaiseLevel asks all active nodes whether they know level, has them prepare their folders, and
-// then raises the cluster level. It does nothing if the cluster is at that level, or was founded above it.
+// then raises the cluster level. It does nothing if the cluster is at that level or above.
 func (dc *Client) RaiseLevel(ctx context.Context, level uint32) error {
 	view := dc.local.Directory()
-	switch now := view.Settings.Level; {
-	case level == now, view.FoundedAbove(level):
+	if level <= view.Settings.Level {
 		return nil
-	case level < now:
-		return cloakroom.Because(cloakroom.ErrConflict, fmt.Sprintf("the cluster is at level %d, and there is no way back", now))
-	case level > directory.Level:
+	}
+	if level > directory.Level {
 		return cloakroom.Because(cloakroom.ErrMalformed, fmt.Sprintf("this program knows levels up to %d", directory.Level))
 	}
 	for _, prepare := range []uint32{0, level} {
 		if err := dc.askLevels(ctx, view, level, prepare); err != nil {
-			return err
+			return cloakroom.Because(cloakroom.ErrConflict, err.Error())
 		}
 	}
 	if err := dc.Order(ctx, &directory.Command{RaiseLevel: &directory.RaiseLevel{Level: level, Incarnations: view.ActiveIncarnations()}}); err != nil {
@@ -75,49 +73,71 @@ func (dc *Client) RaiseLevel(ctx context.Context, level uint32) error {
 	return nil
 }
 
+// CheckLevel returns a [LevelError] unless all active nodes know level. It changes nothing.
+func (dc *Client) CheckLevel(ctx context.Context, level uint32) error {
+	return dc.askLevels(ctx, dc.local.Directory(), level, 0)
+}
+
+// LevelError names the members that keep the cluster from rising to a level.
+type LevelError struct {
+	Old    []OldMember
+	Silent []string // they do not answer, or cannot prepare their folders
+}
+
+// OldMember is a member whose program lacks a level.
+type OldMember struct {
+	Name    string
+	Version string
+	Level   uint32 // the highest that its program knows
+}
+
+func (e *LevelError) Error() string {
+	var reasons []string
+	for _, m := range e.Old {
+		reasons = append(reasons, fmt.Sprintf("%s runs a program that knows no level above %d (%s): update it first", m.Name, m.Level, m.Version))
+	}
+	for _, name := range e.Silent {
+		reasons = append(reasons, name+" does not answer, or cannot write its folder: start it, or remove it")
+	}
+	return strings.Join(reasons, "; ")
+}
+
 // askLevels checks that all active nodes know level. Unless prepare is 0, they also prepare
 // their folders for it.
 func (dc *Client) askLevels(ctx context.Context, view *directory.View, level, prepare uint32) error {
+	if err := dc.PrepareLevel(prepare); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, local.StepTimeout)
 	defer cancel()
-	reasons := make([]string, len(view.Nodes))
-	var asked sync.WaitGroup
+	var others []string
 	for i := range view.Nodes {
-		n := &view.Nodes[i]
-		switch {
-		case n.Name == dc.local.Name:
-			if err := dc.PrepareLevel(prepare); err != nil {
-				reasons[i] = err.Error()
-			}
-		case n.Active():
-			asked.Go(func() { // ends with ctx
-				reasons[i] = dc.askLevel(ctx, n.Name, level, prepare)
-			})
+		if n := &view.Nodes[i]; n.Active() && n.Name != dc.local.Name {
+			others = append(others, n.Name)
 		}
+	}
+	request := (&wire.LevelRequest{Prepare: prepare}).Append(nil)
+	replies := make([]wire.LevelReply, len(others))
+	failures := make([]error, len(others))
+	var asked sync.WaitGroup
+	for i, name := range others {
+		asked.Go(func() { // ends with ctx
+			replies[i], failures[i] = network.DecodeLevelReply(dc.net.Ask(ctx, name, wire.Level, request))
+		})
 	}
 	asked.Wait()
-	var against []string
-	for _, fault := range reasons {
-		if fault != "" {
-			against = append(against, fault)
+	var lacking LevelError
+	for i, name := range others {
+		if failures[i] != nil {
+			lacking.Silent = append(lacking.Silent, name)
+		} else if replies[i].Level < level {
+			lacking.Old = append(lacking.Old, OldMember{Name: name, Version: replies[i].Version, Level: replies[i].Level})
 		}
 	}
-	if len(against) > 0 {
-		return cloakroom.Because(cloakroom.ErrConflict, strings.Join(against, "; "))
+	if len(lacking.Old) > 0 || len(lacking.Silent) > 0 {
+		return &lacking
 	}
 	return nil
-}
-
-// askLevel returns the reason why a node cannot use level, or "".
-func (dc *Client) askLevel(ctx context.Context, node string, level, prepare uint32) string {
-	reply, err := network.DecodeLevelReply(dc.net.Ask(ctx, node, wire.Level, (&wire.LevelRequest{Prepare: prepare}).Append(nil)))
-	switch {
-	case err != nil:
-		return fmt.Sprintf("%s does not answer, or cannot write its folder: start it, or remove it", node)
-	case reply.Level < level:
-		return fmt.Sprintf("%s runs a program that knows no level above %d (%s): update it first", node, reply.Level, reply.Version)
-	}
-	return ""
 }
 
 // CheckJoinerLevel returns an error unless the program of a joining node knows the cluster level.

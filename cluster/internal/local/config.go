@@ -105,7 +105,10 @@ type Config struct {
 	// effect, and at each start. It may be nil.
 	PrepareLevel func(level uint32) error
 
-	// MayReload keeps lost shards from restarting empty before the shards start, so that a backup can give them their states.
+	// Upgrade returns why the node holds the cluster's level, for its report to other nodes. It may be nil.
+	Upgrade func() UpgradeState
+
+	// MayReload says that the node can load lost shards from backups. They then do not restart empty before it has had the chance.
 	MayReload bool
 	// Refounded is called when this node, as the directory's leader, has restarted a shard empty
 	// because all its voters were lost. It may be nil.

@@ -42,6 +42,9 @@ type State struct {
 
 	RecentReads *uint64 `json:",omitempty"` // in the last minute; only States fills it; nil if unknown
 	CaughtUp    bool    `json:",omitzero"`  // it has passed that readiness probe; only States fills it
+
+	Upgrade   local.UpgradeState `json:",omitzero"` // only States fills it
+	MayReload bool               `json:",omitzero"` // see [local.Config]; only States fills it
 }
 
 func (mo *Monitor) warnings() []wire.Warning {
@@ -80,6 +83,10 @@ func (mo *Monitor) ownReport(ctx context.Context, _ struct{}) (State, error) {
 		state.RecentReads = new(mo.local.Config.RecentReads())
 	}
 	state.CaughtUp = mo.local.Config.CaughtUp != nil && mo.local.Config.CaughtUp()
+	if mo.local.Config.Upgrade != nil {
+		state.Upgrade = mo.local.Config.Upgrade()
+	}
+	state.MayReload = mo.local.Config.MayReload
 	state.OldPrograms = mo.oldPrograms.current(mo.local.Directory())
 	if why := mo.groups.ReadReplicasReason.Load(); why != nil && mo.local.Directory().Settings.ReadReplicas {
 		state.ReadReplicasReason = *why

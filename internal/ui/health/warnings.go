@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"cloakroom/internal/feature"
 	"cloakroom/internal/healthcode"
 	"cloakroom/internal/sysapi"
 )
@@ -93,13 +92,13 @@ func (c *Cluster) warnOfVersions(r *Report) {
 	}
 	if len(others) > 0 {
 		r.addFinding(healthcode.MixedVersions, "", c.Node+" runs "+c.Version+", but "+strings.Join(others, ", "), "finish the upgrade")
-	} else if c.Level < c.NewestLevel {
-		text := fmt.Sprintf("the upgrade is not finished: the cluster is at level %d, so it lacks the newer fixes and features", c.Level)
-		severalPeople := c.Access != nil && c.Access.DualControl != nil
-		if severalPeople && !feature.Level(c.Level).ApprovalTargets() && feature.Level(c.NewestLevel).ApprovalTargets() {
-			text += ". Below level 10, one access manager can keep an approval until it allows more than it showed"
+	}
+	if c.Level < c.NewestLevel {
+		text := fmt.Sprintf("the cluster is still at level %d, so it lacks the newer fixes and features", c.Level)
+		if c.Checkup != nil && len(c.Checkup.LevelHolds) > 0 {
+			text += ". The level rises by itself, but " + strings.Join(c.Checkup.LevelHolds, ", and ")
 		}
 		r.addFinding(healthcode.OldLevel, "", text,
-			"once every node is upgraded and you will not go back, run `cloakroom settings set level "+fmt.Sprint(c.NewestLevel)+"`")
+			"upgrade every node and backup job, and wait; to give up the way back now, run `cloakroom settings set level "+fmt.Sprint(c.NewestLevel)+"`")
 	}
 }

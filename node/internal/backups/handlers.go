@@ -12,19 +12,21 @@ import (
 )
 
 // Register adds the operator's calls about backups. They need a bearer token, so they call saver only on an unsealed
-// node.
-func Register(mux *operator.Mux, saver func() *Saver) {
+// node. noteJob learns of each call that only a program makes which reads backups, and of that program's newest level.
+func Register(mux *operator.Mux, saver func() *Saver, noteJob func(principal string, level uint32)) {
 	operator.Handle(mux, sysapi.BackupsTake,
 		func(_ context.Context, _ *operator.Call, order sysapi.BackupOrder) (sysapi.Archive, error) {
 			write := func(ctx context.Context, w io.Writer) error { return saver().WriteBackup(ctx, w, order) }
 			return write, saver().CheckBackup()
 		})
 	operator.Handle(mux, sysapi.BackupsNote,
-		func(ctx context.Context, _ *operator.Call, req sysapi.SavedBackup) (sysapi.None, error) {
+		func(ctx context.Context, call *operator.Call, req sysapi.SavedBackup) (sysapi.None, error) {
+			noteJob(call.Caller, call.Level)
 			return sysapi.None{}, saver().NoteBackup(ctx, req)
 		})
 	operator.Handle(mux, sysapi.BackupsCompare,
-		func(_ context.Context, _ *operator.Call, req sysapi.SavedBackup) (sysapi.BackupComparison, error) {
+		func(_ context.Context, call *operator.Call, req sysapi.SavedBackup) (sysapi.BackupComparison, error) {
+			noteJob(call.Caller, call.Level)
 			return saver().Compare(req)
 		})
 	operator.Handle(mux, sysapi.BackupsReport,

@@ -61,9 +61,9 @@ func settingsSetCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Short: "Change a setting of the running cluster",
 		Long: `Set changes a setting on all nodes, without a restart.
 
-"settings set level N" turns on the features of a newer version. Every node must
-run that version. You cannot undo this: the cluster then refuses older programs.
-In a cluster that was founded at a higher level, it changes nothing, and exits with 0.
+"settings set level N" turns on the rules of a newer version now. Otherwise the level
+rises by itself after a day. Every node must run that version. You cannot undo this: the
+cluster then refuses older programs. A lower number changes nothing, and exits with 0.
 
 "settings set recovery.mode continuous" moves the logs of all shards to disk while
 the cluster keeps serving. "settings show" shows the progress. Until it is done,
@@ -137,7 +137,7 @@ func setSetting(ctx context.Context, env *cli.Env, server *client.Client, to cli
 		fmt.Fprintln(env.Err, "Note: single-person mode has ended for good, but all shares and tokens still work. `cloakroom status` and docs/govern/access.md say what is left to do.")
 	}
 	if was := list[at]; lowersLevel(was, to) {
-		fmt.Fprintln(env.Err, "Note: nothing changed, because the cluster was founded at a higher level.")
+		fmt.Fprintln(env.Err, "Note: nothing changed, because the cluster is already at a higher level.")
 		to.Value = was.Value
 	}
 	if env.JSON {
