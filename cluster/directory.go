@@ -156,9 +156,6 @@ func (b Budgets) Spending() *directory.Spending {
 	return new(directory.Spending)
 }
 
-// Level returns the cluster's level, as far as this node's replica knows.
-func (b Budgets) Level() uint32 { return b.c.Directory().Settings.Level }
-
 // Leads reports whether this node leads the directory.
 func (b Budgets) Leads() bool {
 	m, _ := b.c.groups.Dir.Lead()

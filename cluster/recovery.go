@@ -30,8 +30,6 @@ var (
 	// ErrDamaged means that this node's log of the directory cannot be trusted, and that no other node
 	// is known to have one.
 	ErrDamaged = replicas.ErrDamaged
-	// ErrLevelFirst refuses an operation that needs cluster level 1.
-	ErrLevelFirst = bootstrap.ErrLevelFirst
 )
 
 // PlanRecovery finds the remaining copies, and changes nothing. It fails if a node in order.Gone

@@ -64,9 +64,6 @@ func (c *Cluster) Stale(s *LeasedView, checkedAt time.Duration) bool {
 	return true
 }
 
-// MaxLag is how long a member can lack a change of the directory before its view is stale.
-const MaxLag = local.MaxLag
-
 // CatchUp waits until this node's view has every change that the directory had committed before the call, and reports
 // whether it has. A lease alone does not show that, because a view with a lease may be a whole lease behind.
 // CatchUp gives up after local.AttemptTimeout, and at once if the view is stale.

@@ -184,7 +184,7 @@ func (g *game) play() (fault string) {
 		{30, g.tryNewStep}, {22, g.repeatStep}, {14, g.decide}, {6, g.requestPrincipal}, {5, g.approveRequest},
 		{2, g.rotateNineTimes}, {2, g.stealToken}, {3, g.wait}, {2, g.backUp}, {1, g.restore}, {1, g.fetchKeys},
 	}
-	if g.Load().Features().PlatformClaims() {
+	if g.Load().Features().Supported() {
 		moves = append(moves, move{5, g.chooseAudienceAndClaim}, move{1, g.removeAndSetAgain})
 	}
 	var weighted []func() string

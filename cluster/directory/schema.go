@@ -66,9 +66,6 @@ const (
 	Partial SearchKind = "partial" // a search also matches parts of the value
 )
 
-// HasLines reports whether the values of a field may hold line breaks.
-func HasLines(f Field) bool { return f.Lines }
-
 // Schema is the list of all fields ever declared.
 type Schema struct {
 	Epoch  uint32  `json:"epoch"`  // counted from 1, starting with the first SetSchema

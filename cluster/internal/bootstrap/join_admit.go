@@ -50,7 +50,7 @@ func (ad *Admitter) ServeJoin(ctx context.Context, from peer.Peer, body []byte) 
 		reply.Text = withoutSentinels(err.Error())
 		reply.Reason = reasonOf(err)
 		reply.Boot = info.Boot
-		reply.Epoch = view.Epoch
+		reply.Epoch = view.Epoch // without it, a node of 0.12.0 doubts the refusal
 	} else {
 		reply.Epoch, reply.Members = directoryVoters(view)
 	}

@@ -189,6 +189,3 @@ func subjectsBeforeLoss(dirState *directory.Machine, s *directory.ShardInfo) int
 func stateError(format string, args ...any) error {
 	return cloakroom.Because(cloakroom.ErrState, fmt.Sprintf(format, args...))
 }
-
-// ErrLevelFirst refuses an operation that needs cluster level 1.
-var ErrLevelFirst = stateError("the cluster is at level 0: update every node, then say 'cloakroom settings set level 1'")

@@ -130,10 +130,6 @@ const ViewLeaseFactor = 10
 // ViewLength returns the length of a view lease.
 func (lo *Node) ViewLength() time.Duration { return ViewLeaseFactor * lo.LeaseLength() }
 
-// MaxLag is how long a member can lack a change of the directory before its view is stale. It is the ViewLength of a
-// real cluster, for nodes that have no view yet.
-const MaxLag = 30 * time.Second
-
 // NewIdentity returns a random replica ID and virtual address.
 func NewIdentity(rand io.Reader) (replica.Identity, error) {
 	name, err := randomHex(rand)
