@@ -26,6 +26,7 @@ func TestHistoriesOfEarlierReleasesReplayToTheSameState(t *testing.T) {
 	t.Run("96e21171", func(t *testing.T) { replay(t, "history-7.golden.gz") })
 	t.Run("e4f86baa", func(t *testing.T) { replay(t, "history-8.golden.gz") })
 	t.Run("95b5d737", func(t *testing.T) { replay(t, "history-9.golden.gz") })
+	t.Run("bc4a2949", func(t *testing.T) { replay(t, "history-10.golden.gz") })
 }
 
 // replay reads four histories. A line is a command in hexadecimal, the state at that point after "~ ", or the last state after "= ".
