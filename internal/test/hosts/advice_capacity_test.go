@@ -153,25 +153,3 @@ func TestAdviceForARemovedNodeWhosePeersAreGone(t *testing.T) {
 	f.Node("n2").followStanding("as removed, stop it, or start it with a new join token", rejoin(f.Node("n2")))
 	old.Do("operator", "health", "--wait", "--nodes", "3")
 }
-
-// The sixth release builds the replicas of a dead node where they do not fit, and keeps them when that node returns.
-func TestIntegrationAnOverfilledClusterHealsAfterTheUpgrade(t *testing.T) {
-	integration(t)
-	t.Parallel()
-	f := newFleet(t, nil)
-	today := f.Program
-	f.Program = buildRelease(t, sixthRelease)
-	n1, token := f.startFilled("48MiB", 3<<20)
-	f.Node("n4").Process().Kill()
-	n1.awaitOutput("out of service", "health")
-	f.Program = today
-	for _, name := range []string{"n4", "n3", "n2", "n1"} {
-		f.Node(name).Process().Kill()
-		f.Node(name).Start("").AwaitLine(t, "took the keys over", defaultTimeout)
-		Await(t, defaultTimeout, func() error { _, err := f.Node(name).ListNodes(); return err })
-	}
-	n1.Do("operator", "health", "--wait=50s")
-	if n1.depositIsRefused(token, 20) {
-		t.Error("deposits are refused")
-	}
-}

@@ -46,19 +46,10 @@ var clientGrant = []string{"--action", "deposit,update,read,resolve,erase,events
 // Each language runs its tests and the examples of its page against three nodes of its own.
 func TestClients(t *testing.T) {
 	needsClients(t)
-	var old []string
-	// The subtest skips without the old source. The node belongs to t, and outlives it.
-	t.Run("start a node of the first release", func(sub *testing.T) {
-		f := newFleet(t, nil)
-		f.Program, f.Mode = buildRelease(sub, firstRelease), "none"
-		n := f.Bootstrap("old")
-		old = []string{"OLD_ADDR=" + n.URL(), "OLD_TOKEN=" + f.Principal(n, "app", clientGrant...)}
-	})
 	for _, language := range clientLanguages {
 		t.Run(language.name, func(t *testing.T) {
 			t.Parallel()
 			app := newClientApp(t)
-			app.env = append(app.env, old...)
 			examples := language.examples(t, "../../../docs/use/"+language.name+".md", "testdata/"+language.name+"_examples.md")
 			const dies, down = "A node that dies", "Nothing reachable"
 			for heading, code := range examples {

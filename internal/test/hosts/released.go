@@ -11,19 +11,11 @@ import (
 	"testing"
 )
 
-// The commits of the releases that run beside the current program in upgrade tests.
+// The commits of the releases whose programs run beside the current one in upgrade tests.
 const (
-	firstRelease    = "ddb4a28"  // cluster level 0
-	secondRelease   = "e43c20e"  // cluster level 1
-	thirdRelease    = "00dea4a8" // cluster level 2
-	fourthRelease   = "891a5037" // cluster level 3
-	fifthRelease    = "f42c6efb" // cluster level 4
-	sixthRelease    = "b2196e02" // cluster level 5
-	seventhRelease  = "d6e24556" // cluster level 6
-	eighthRelease   = "7b6084f1" // cluster level 6
-	ninthRelease    = "96e21171" // cluster level 7
-	tenthRelease    = "e4f86baa" // cluster level 8
-	eleventhRelease = "95b5d737" // cluster level 9
+	lastRelease   = "bc4a2949" // 0.12.0
+	lastLevel     = 10         // the highest level of lastRelease
+	tooOldRelease = "95b5d737" // 0.11.0, beside which no current node serves
 )
 
 // releaseArchive returns the path of a tar file with a release's source. That is COMMIT.tar in the folder that RELEASES
@@ -44,10 +36,7 @@ func releaseArchive(t testing.TB, commit string) string {
 func buildRelease(t testing.TB, commit string) string {
 	t.Helper()
 	archive := releaseArchive(t, commit)
-	toolchain := regexp.MustCompile(`^go1\.26\.\d+`).FindString(runtime.Version())
-	if toolchain == "" {
-		toolchain = "go1.26.8" // the releases up to 0.4.0 work only with Go 1.26
-	}
+	toolchain := regexp.MustCompile(`^go\d+\.\d+\.\d+`).FindString(runtime.Version())
 	// With the Makefile's flags, the libraries are compiled already. GOGC makes the compiler faster.
 	folder := cached(t, "release-"+commit, archive, "--", "env", "GOTOOLCHAIN="+toolchain, "GOROOT=", "GOWORK=off",
 		"GOEXPERIMENT=runtimesecret", "CGO_ENABLED=0", "GOFLAGS=-trimpath -buildvcs=false -gcflags=all=-dwarf=false", "GOGC=400",

@@ -35,7 +35,7 @@ func (c *currentCode) clientSuites(t *testing.T, r release) []oldSuite {
 		if jsInternals.MatchString(text) || !jsClient.MatchString(text) {
 			suites = append(suites, oldSuite{part: "new-js", file: name})
 		} else {
-			suites = append(suites, oldSuite{part: "new-js", file: name, text: text, run: c.tapSuite(newApp, text, args...)})
+			suites = append(suites, oldSuite{part: "new-js", file: name, run: c.tapSuite(newApp, text, args...)})
 		}
 	}
 	runner := filepath.Join(c.tree, "internal/test/hosts/testdata/released/python_tests.py")
@@ -46,7 +46,7 @@ func (c *currentCode) clientSuites(t *testing.T, r release) []oldSuite {
 			suites = append(suites, oldSuite{part: "old-python", file: name, run: run})
 		}
 		run := c.tapSuite(newApp, text, "python3", runner, "public", "tests/"+name)
-		suites = append(suites, oldSuite{part: "new-python", file: name, text: text, run: run})
+		suites = append(suites, oldSuite{part: "new-python", file: name, run: run})
 	}
 	// These need browsers and databases, and take many minutes.
 	for _, file := range r.glob(t, "client/js/test/browser/*.test.js") {

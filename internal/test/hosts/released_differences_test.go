@@ -12,7 +12,7 @@ import (
 
 const differencesFile = ".ci/released/differences"
 
-var differenceReason = regexp.MustCompile(`^\s+(corrected|wording|taken back): \S`)
+var differenceReason = regexp.MustCompile(`^\s+(corrected|wording|taken back|breaking): \S`)
 
 // parseDifferences returns the tests that are expected to fail, by their suite.
 func parseDifferences(text string) (map[string][]string, error) {
@@ -55,10 +55,11 @@ func compareFailures(suite string, failed, listed []string) (surprises []string)
 func TestEachExpectedDifferenceNeedsAPermittedReason(t *testing.T) {
 	for text, want := range map[string]string{
 		"# a: b\n\n1/a: one: two\n1/a: three\n  wording: why\n": "map[1/a:[one: two three]] <nil>",
-		"1/a: one\n":                             "no reason follows 1/a: one",
-		"1/a: one\n  corrected: why\n1/b: two\n": "no reason follows 1/b: two",
-		"1/a: one\n  stricter: why\n":            "neither a test nor a reason",
-		"1/a: one\n  taken back: \n":             "neither a test nor a reason",
+		"1/a: one\n  breaking: why\n":                           "map[1/a:[one]] <nil>",
+		"1/a: one\n":                                            "no reason follows 1/a: one",
+		"1/a: one\n  corrected: why\n1/b: two\n":                "no reason follows 1/b: two",
+		"1/a: one\n  stricter: why\n":                           "neither a test nor a reason",
+		"1/a: one\n  taken back: \n":                            "neither a test nor a reason",
 	} {
 		tests, err := parseDifferences(text)
 		if got := fmt.Sprint(tests, " ", err); !strings.Contains(got, want) {

@@ -15,7 +15,7 @@ import (
 	"cloakroom/internal/test/described"
 )
 
-// currentCode is what the tests of the releases run against.
+// currentCode is what the tests of the release run against.
 type currentCode struct {
 	tree, work string
 

@@ -23,7 +23,6 @@ type release struct{ version, tree string }
 type oldSuite struct {
 	part, file string
 	run        func(t *testing.T) suiteResult // nil if the file is left out
-	text       string                         // of a file that tests the current client, and so need not run for both releases
 }
 
 // suiteResult is what a run of an [oldSuite] has found.
@@ -34,7 +33,7 @@ type suiteResult struct {
 	output                   string
 }
 
-// TestReleased runs the black-box tests of the last two releases against the current code. CONTRIBUTING.md says which.
+// TestReleased runs the black-box tests of the last release against the current code. CONTRIBUTING.md says which.
 // They run in processes whose results only this test reads, so they cannot count for a current test of the same name.
 func TestReleased(t *testing.T) {
 	work := os.Getenv("RELEASED")
@@ -47,29 +46,22 @@ func TestReleased(t *testing.T) {
 	counts := &suiteCounts{byPart: map[string]*partCounts{}}
 	t.Cleanup(func() { must(t, os.WriteFile(filepath.Join(work, "counts"), []byte(counts.String()), 0o600)) })
 
-	seen := map[string]bool{} // texts of suites
-	for _, r := range lastTwoReleases(t, work) {
-		for _, suite := range slices.Concat(today.programSuites(r), today.clientSuites(t, r)) {
-			part := r.version + "/" + suite.part
-			name := part + "/" + suite.file
-			if suite.run == nil {
-				t.Log("left out:", name)
-				counts.update(part, func(c *partCounts) { c.filesLeftOut++ })
-				continue
-			}
-			if suite.text != "" && seen[suite.text] {
-				counts.update(part, func(c *partCounts) { c.filesRepeated++ })
-				continue
-			}
-			seen[suite.text] = true
-			listed := expected[name]
-			delete(expected, name)
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				result := suite.check(t, name, listed)
-				counts.update(part, func(c *partCounts) { c.add(result) })
-			})
+	r := unpackLastRelease(t, work)
+	for _, suite := range slices.Concat(today.programSuites(r), today.clientSuites(t, r)) {
+		part := r.version + "/" + suite.part
+		name := part + "/" + suite.file
+		if suite.run == nil {
+			t.Log("left out:", name)
+			counts.update(part, func(c *partCounts) { c.filesLeftOut++ })
+			continue
 		}
+		listed := expected[name]
+		delete(expected, name)
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			result := suite.check(t, name, listed)
+			counts.update(part, func(c *partCounts) { c.add(result) })
+		})
 	}
 	for name := range expected {
 		t.Errorf("%s names %s, which does not run: remove it", differencesFile, name)
@@ -93,19 +85,19 @@ func (s oldSuite) check(t *testing.T, name string, listed []string) suiteResult 
 	return result
 }
 
-// lastTwoReleases unpacks the newest two releases of CHANGELOG.md in the folder work.
-func lastTwoReleases(t *testing.T, work string) (releases []release) {
-	heading := regexp.MustCompile(`(?m)^## ([0-9.]+) \(.*, ([0-9a-f]+)\)$`)
-	for _, match := range heading.FindAllStringSubmatch(readText(t, sourceTree+"/CHANGELOG.md"), 2) {
-		r := release{version: match[1], tree: filepath.Join(work, match[1])}
-		must(t, os.Mkdir(r.tree, 0o700))
-		mustRun(t, exec.Command("tar", "-xf", releaseArchive(t, match[2]), "-C", r.tree))
-		releases = append(releases, r)
+// releaseHeading matches a release's heading in CHANGELOG.md, with its version and its commit.
+var releaseHeading = regexp.MustCompile(`(?m)^## ([0-9.]+) \(.*, ([0-9a-f]+)\)$`)
+
+// unpackLastRelease unpacks the newest release of CHANGELOG.md in the folder work.
+func unpackLastRelease(t *testing.T, work string) release {
+	heading := releaseHeading.FindStringSubmatch(readText(t, sourceTree+"/CHANGELOG.md"))
+	if heading == nil || heading[2] != lastRelease {
+		t.Fatalf("the newest release in CHANGELOG.md is %q, but lastRelease is %s", heading, lastRelease)
 	}
-	if len(releases) != 2 {
-		t.Fatalf("CHANGELOG.md has the headings of %d releases, want two", len(releases))
-	}
-	return releases
+	r := release{version: heading[1], tree: filepath.Join(work, heading[1])}
+	must(t, os.Mkdir(r.tree, 0o700))
+	mustRun(t, exec.Command("tar", "-xf", releaseArchive(t, lastRelease), "-C", r.tree))
+	return r
 }
 
 // glob returns the files of the release that match a pattern. There must be some.
@@ -126,7 +118,7 @@ type suiteCounts struct {
 
 type partCounts struct {
 	passed, failed, skipped, testsLeftOut int
-	filesLeftOut, filesRepeated           int
+	filesLeftOut                          int
 	onlyAtFirst                           []string
 }
 
@@ -153,10 +145,10 @@ func (s *suiteCounts) String() string {
 	var text strings.Builder
 	var onlyAtFirst []string
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "part\tpassed\tdiffer\tskipped\ttests left out\tfiles left out\tfiles as in the newer")
+	fmt.Fprintln(table, "part\tpassed\tdiffer\tskipped\ttests left out\tfiles left out")
 	for _, part := range slices.Sorted(maps.Keys(s.byPart)) {
 		c := s.byPart[part]
-		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\t%d\t%d\n", part, c.passed, c.failed, c.skipped, c.testsLeftOut, c.filesLeftOut, c.filesRepeated)
+		fmt.Fprintf(table, "%s\t%d\t%d\t%d\t%d\t%d\n", part, c.passed, c.failed, c.skipped, c.testsLeftOut, c.filesLeftOut)
 		onlyAtFirst = append(onlyAtFirst, c.onlyAtFirst...)
 	}
 	table.Flush()

@@ -100,22 +100,6 @@ func TestIntegrationSealReachesEveryNodeAndReportsAnUnresponsiveOne(t *testing.T
 	unseal(2)
 }
 
-func TestIntegrationStatusNamesAnOlderNodeThatRefusesToSeal(t *testing.T) {
-	integration(t)
-	t.Parallel()
-	f := newFleet(t, nil)
-	current := f.Program
-	f.Program, f.Mode = buildRelease(t, firstRelease), "none"
-	n1 := f.BootstrapThree()
-	f.Program = current
-	n1.Process().Kill()
-	n1.Run("")
-	n1.As("operator", "seal", "--destroy-data")
-	n1.awaitCount(sealedByOrder, 1)
-	n1.awaitOutput("n2: it refuses the order, as a node of an older release does", "status")
-	n1.awaitOutput("the cluster was sealed since", "status") // and it gives n1 no keys
-}
-
 // sharesInHardware follows a recipe of the page on keys, with the software that env names in place of the device.
 // fail makes the device fail. Before that, it may check that the device still gives the share.
 func sharesInHardware(t *testing.T, heading string, env []string, fail func(check func())) {

@@ -18,22 +18,6 @@ func writeKeys(t *testing.T, key *jwttest.Key) string {
 	return path
 }
 
-// refuseWorkloads wants no node to make a principal with a static token when it is asked for a binding.
-func refuseWorkloads(t *testing.T, older, upgraded *Node) {
-	for _, args := range [][]string{
-		{"platforms", "set", "k8s", "--iss", jwttest.Iss, "--keys", writeKeys(t, jwttest.NewKey("1"))},
-		{"principals", "create", "web", "--action", "status", "--workload", "k8s/web"},
-		{"principals", "rotate", "worker", "--workload", "k8s/web"},
-	} {
-		for n, want := range map[*Node]string{older: "older", upgraded: "need level 9"} {
-			if _, stderr, code := n.As("access", args...); code == 0 || !strings.Contains(stderr, want) {
-				t.Errorf("%v: exit code %d, and %s", args, code, stderr)
-			}
-		}
-	}
-	upgraded.Do("operator", "platforms", "list")
-}
-
 // bindWorker binds a principal that the older release has stored, and returns a check of its JWT.
 func bindWorker(t *testing.T, f *Fleet, also func()) func() {
 	key, n1 := jwttest.NewKey("1"), f.Node("n1")
