@@ -73,15 +73,15 @@ install: ## build the same program, and cloakroom-node, into GOBIN, by default ~
 PACK         = $(GO) -C deploy/pack run . -go '$(GO)'
 DIST_PATH    = $(if $(filter /%,$(firstword $(DIST))),,$(CURDIR)/)$(or $(DIST),dist)
 KEY_PATH     = $(if $(SIGNING_KEY),$(if $(filter /%,$(firstword $(SIGNING_KEY))),,$(CURDIR)/)$(SIGNING_KEY))
-RELEASED_DEB = bin/cloakroom_first-release.deb
+RELEASED_DEB = bin/cloakroom_last-release.deb
 
 dist: ## build packages, archives, the image, the clients and SBOMs into DIST=dist; ARCHES=amd64 DESKTOPS= builds fewer, VERSION=1.2.3 names them, SIGNING_KEY=FILE signs them
 	$(PACK) -out '$(DIST_PATH)' -arches '$(ARCHES)' -desktops '$(DESKTOPS)' -key '$(KEY_PATH)'
 
-# The first release as a package, for tests of upgrades. There is none without its source.
+# The last release as a package, for tests of upgrades. There is none without its source.
 released-deb:
 	@mkdir -p bin && rm -f $(RELEASED_DEB)
-	$(PACK) -first-release '$(CURDIR)/$(RELEASED_DEB)'
+	$(PACK) -last-release '$(CURDIR)/$(RELEASED_DEB)'
 
 PACKAGED = DIST='$(DIST_PATH)' RELEASED_DEB="$$(ls '$(CURDIR)/$(RELEASED_DEB)' 2>/dev/null)" $(GOTEST) -count=1 -vet=off
 
@@ -149,8 +149,7 @@ race-compile:
 	CGO_ENABLED=1 $(GO) list -race -export -test -deps ./securemem ./cmd/cloakroom $(RACED_LIST) >/dev/null
 
 # For CI: test-long and test-simulated run the part of test-all that `make test` and `make dumps` have left.
-# With ALL=1 and an empty cache, the tests of hosts compile the program ten times: each release, and two other builds.
-# On two slow cores, that alone takes over 25 minutes.
+# With ALL=1 and an empty cache, the tests of hosts compile the program four more times: two releases, and two other builds.
 test-long:
 	$(TEST) ./securemem
 	.ci/long others $(TEST) -timeout 50m ./node ./internal/test/hosts ./cmd/cloakroom
@@ -165,7 +164,7 @@ clients: bin/gotestsum ## lint, install and test client/js, client/python and th
 	GO='$(GO)' .ci/clients/run $(ARGS)
 
 .PHONY: released
-released: bin/gotestsum ## run the last two releases' own tests of commands, clients and answers against this code (needs Node.js, jq and micromamba)
+released: bin/gotestsum ## run the last release's own tests of commands, clients and answers against this code (needs Node.js, jq and micromamba)
 	.ci/released/run $(ARGS)
 
 .PHONY: elements

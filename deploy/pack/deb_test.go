@@ -60,14 +60,14 @@ func TestInstallingWorksWithoutSystemdOnAPreparedMachine(t *testing.T) {
 func TestUpgradesAndDowngradesLeaveTheNodeAlone(t *testing.T) {
 	d := built(t)
 	if os.Getenv("RELEASED_DEB") == "" {
-		t.Skip("the source of the first release is not here")
+		t.Skip("the source of the last release is not here")
 	}
 	root := machine(t, d)
 	root(`dpkg --compare-versions $(dpkg-deb -f /old.deb Version) lt $(dpkg-deb -f /new.deb Version)`)
 	root(`dpkg -i /old.deb;` + fillIn + `;` + found + `; systemctl enable cloakroom; touch /run/active;` + takeOrders)
 	before := root(config + `;` + data)
-	for _, to := range []struct{ file, version string }{{"/new.deb", d.version}, {"/old.deb", firstRelease.version}} {
-		// The two templates of node.yaml differ. A question would fail, because there is no input.
+	for _, to := range []struct{ file, version string }{{"/new.deb", d.version}, {"/old.deb", lastRelease.version}} {
+		// A question about node.yaml would fail, because there is no input.
 		contains(t, root(`dpkg -i `+to.file), "not restarted", "safe-to-stop")
 		equal(t, root(takeOrders), "daemon-reload")
 		equal(t, root(config+`;`+data), before)

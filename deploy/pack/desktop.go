@@ -25,7 +25,7 @@ func parseDesktops(list string) ([]string, error) {
 // desktop returns the archive with the command line for macOS or Windows, and its name.
 func (r *release) desktop(target string, m *manual) (name string, data []byte, err error) {
 	system, arch, _ := strings.Cut(target, "/")
-	p, err := r.program(r.tree, system, arch)
+	p, err := r.program(system, arch)
 	if err != nil {
 		return "", nil, err
 	}

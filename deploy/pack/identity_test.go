@@ -93,7 +93,7 @@ func TestThisTreeSortsAfterTheReleases(t *testing.T) {
 	built(t) // needs dpkg, npm and pip
 	id, err := identify("../..", noEnvironment)
 	check(t, err)
-	checkOrder(t, firstRelease, identity{version: "0.1.0"}, identity{version: "0.5.0"}, id)
+	checkOrder(t, identity{version: "0.1.0"}, identity{version: "0.5.0"}, lastRelease, id)
 }
 
 func TestEveryVersionHasASpellingForPython(t *testing.T) {

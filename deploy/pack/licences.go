@@ -29,8 +29,8 @@ var licenceName = regexp.MustCompile(`(?i)^((un)?licen[cs]e|copying|copyright|no
 
 // libraries returns Go's standard library, the modules that the binary names, and the scripts that it
 // embeds. It fails if one of them has no known licence.
-func (r *release) libraries(source, system, arch string, info *debug.BuildInfo) ([]library, error) {
-	list, err := output(source, buildEnvironment(system, arch), r.goCommand, "list", "-deps",
+func (r *release) libraries(system, arch string, info *debug.BuildInfo) ([]library, error) {
+	list, err := output(r.tree, buildEnvironment(system, arch), r.goCommand, "list", "-deps",
 		"-f", "{{if .Module}}{{.ImportPath}} {{.Module.Path}} {{.Module.Dir}}{{end}}", mainPackage)
 	if err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func (r *release) libraries(source, system, arch string, info *debug.BuildInfo) 
 	for _, module := range info.Deps {
 		libraries = append(libraries, library{Module: *cmp.Or(module.Replace, module), texts: texts[module.Path]})
 	}
-	scripts, err := embeddedScripts(os.DirFS(source))
+	scripts, err := embeddedScripts(os.DirFS(r.tree))
 	if err != nil {
 		return nil, err
 	}

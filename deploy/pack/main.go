@@ -41,7 +41,7 @@ func run() (err error) {
 	out := flag.String("out", "../../dist", "the folder for the files")
 	list := flag.String("arches", "amd64 arm64", "the architectures")
 	desktopList := flag.String("desktops", strings.Join(allDesktops, " "), "the other systems that get the command line")
-	first := flag.String("first-release", "", "write only the package of the first release, to this `file`")
+	last := flag.String("last-release", "", "write only the package of the last release, to this `file`")
 	key := flag.String("key", "", "the `file` of the SSH key that signs the checksums")
 	flag.Parse()
 
@@ -57,8 +57,8 @@ func run() (err error) {
 		return err
 	}
 	defer os.RemoveAll(r.work)
-	if *first != "" {
-		return r.packFirstRelease(*first)
+	if *last != "" {
+		return r.packLastRelease(*last)
 	}
 	if r.identity, err = identify(r.tree, os.Getenv); err != nil {
 		return err
@@ -84,7 +84,7 @@ func parseArches(list string) ([]string, error) {
 
 // pack returns the files of the release by name.
 func (r *release) pack(arches, desktops []string) (map[string][]byte, error) {
-	m, err := r.manual(r.tree)
+	m, err := r.manual()
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func (r *release) pack(arches, desktops []string) (map[string][]byte, error) {
 	}
 	var programs []*program
 	for _, arch := range arches {
-		p, err := r.program(r.tree, "linux", arch)
+		p, err := r.program("linux", arch)
 		if err != nil {
 			return nil, err
 		}

@@ -44,13 +44,13 @@ var (
 	relativeLink = regexp.MustCompile(`\]\(([^):#\s]+)[#)]`)
 )
 
-// manual reads the tree's pages and examples. It builds and runs the program in source to get man pages and completions.
-func (r *release) manual(source string) (*manual, error) {
+// manual reads the tree's pages and examples. It builds and runs the program to get man pages and completions.
+func (r *release) manual() (*manual, error) {
 	m := &manual{pages: folder{}, examples: folder{}, man: folder{}, completions: folder{}}
 	if err := m.read(os.DirFS(r.tree)); err != nil {
 		return nil, err
 	}
-	native, err := r.compile(source, mainPackage, runtime.GOOS, runtime.GOARCH)
+	native, err := r.compile(mainPackage, runtime.GOOS, runtime.GOARCH)
 	if err != nil {
 		return nil, err
 	}

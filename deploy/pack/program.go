@@ -18,7 +18,7 @@ const (
 type program struct {
 	arch    string
 	binary  []byte
-	node    []byte // cloakroom-node; nil for other systems than Linux, and for the first release
+	node    []byte // cloakroom-node; nil for other systems than Linux
 	sbom    []byte
 	notices []byte // the licences of what is linked in
 }
@@ -37,9 +37,9 @@ func (p *program) legalFiles() folder {
 	return folder{"THIRD-PARTY-NOTICES": {data: p.notices}, "sbom.cdx.json": {data: p.sbom}}
 }
 
-// program builds the program from the folder source, with its notices and SBOM.
-func (r *release) program(source, system, arch string) (*program, error) {
-	path, err := r.compile(source, mainPackage, system, arch)
+// program builds the program, with its notices and SBOM.
+func (r *release) program(system, arch string) (*program, error) {
+	path, err := r.compile(mainPackage, system, arch)
 	if err != nil {
 		return nil, err
 	}
@@ -47,8 +47,8 @@ func (r *release) program(source, system, arch string) (*program, error) {
 	if p.binary, err = os.ReadFile(path); err != nil {
 		return nil, err
 	}
-	if system == "linux" && source == r.tree {
-		if path, err = r.compile(source, nodePackage, system, arch); err == nil {
+	if system == "linux" {
+		if path, err = r.compile(nodePackage, system, arch); err == nil {
 			p.node, err = os.ReadFile(path)
 		}
 		if err != nil {
@@ -59,7 +59,7 @@ func (r *release) program(source, system, arch string) (*program, error) {
 	if err != nil {
 		return nil, err
 	}
-	libraries, err := r.libraries(source, system, arch, info)
+	libraries, err := r.libraries(system, arch, info)
 	if err != nil {
 		return nil, err
 	}
@@ -70,9 +70,9 @@ func (r *release) program(source, system, arch string) (*program, error) {
 
 // compile returns the path of the binary. It has no debug information, but stack
 // traces and profiles still name functions and lines.
-func (r *release) compile(source, pkg, system, arch string) (string, error) {
+func (r *release) compile(pkg, system, arch string) (string, error) {
 	path := filepath.Join(r.work, filepath.Base(pkg)+"-"+system+"-"+arch)
-	_, err := output(source, buildEnvironment(system, arch), r.goCommand,
+	_, err := output(r.tree, buildEnvironment(system, arch), r.goCommand,
 		"build", "-ldflags", "-s -w -X cloakroom/node.stamp="+r.version, "-o", path, pkg)
 	return path, err
 }

@@ -357,7 +357,7 @@ func (s *site) replaceMachine() {
 }
 
 func upgradeByPackage(s *site) {
-	s.startFirstRelease()
+	s.startLastRelease()
 	load := s.startLoad()
 	const processes = "for n in n1 n2 n3; do ssh -q $n.example.org systemctl show -P MainPID cloakroom; done"
 	before := s.do("operator", processes)
@@ -377,27 +377,24 @@ func upgradeByPackage(s *site) {
 	report(s.t, "wrong after a power cut", load.Verify())
 }
 
-// startFirstRelease brings up three nodes from a package of the first release.
-func (s *site) startFirstRelease() {
+// startLastRelease brings up three nodes from the package of the last release. They keep no log on disk.
+func (s *site) startLastRelease() {
 	old := os.Getenv("RELEASED_DEB")
 	if old == "" {
-		s.t.Skip("the source of the first release is not here")
+		s.t.Skip("the source of the last release is not here")
 	}
 	for _, server := range s.nodes() {
 		server.Receive(old, "old.deb")
-		server.Do("dpkg -i old.deb; sed -i '/# names:/d' /etc/cloakroom/node.yaml") // that release lacks the key
+		server.Do("dpkg -i old.deb; echo 'recovery: { mode: none }' >>/etc/cloakroom/node.yaml")
 	}
 	s.follow("Install", 2)
-	// That program's init must run as the service's user, and its founder does not start if the unit names a join token.
-	s.placeholders["FINGERPRINT"] = s.find(s.do("n1", `sudo -u cloakroom cloakroom node init --config /etc/cloakroom/node.yaml --single-person --print-secrets --out /tmp/init
-		mv /tmp/init .
-		sed -i 's/ --join-token-file .*//' "$(systemctl show -P FragmentPath cloakroom)"
+	s.placeholders["FINGERPRINT"] = s.find(s.do("n1", `cloakroom node init --config /etc/cloakroom/node.yaml --single-person --print-secrets --out init
 		systemctl enable --now cloakroom`), "fingerprint "+printedHash)
 	s.do("n1", "cloakroom join-token create --fingerprint FINGERPRINT --token-file init/operator.token --count 2 --out join.token")
 	s.copyJoinTokens()
 	s.do("n2", "systemctl enable --now cloakroom")
 	s.do("n3", "systemctl enable --now cloakroom")
-	s.do("n1", "cloakroom principals create worker --token-file init/access.token --out worker.token "+strings.Join(workerGrant, " "))
+	s.do("n1", "cloakroom principals create worker --budget none --token-file init/access.token --out worker.token "+strings.Join(workerGrant, " "))
 	s.send("n1", "worker.token", "operator")
 	s.send("n1", "init/operator.token", "operator")
 	s.do("operator", `export CLOAKROOM_TOKEN_FILE=~/operator.token CLOAKROOM_OPERATOR_ADDR=n1.example.org:8201
