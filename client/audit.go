@@ -3,12 +3,10 @@ package client
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"io"
 	"slices"
 	"strings"
 
-	"cloakroom"
 	"cloakroom/internal/sysapi"
 )
 
@@ -84,14 +82,7 @@ func (c *Client) AuditSeen(ctx context.Context, q SeenQuery) (Seen, error) {
 	}
 	for {
 		seen, err := invoke(ctx, c, sysapi.AuditSeen, q)
-		older := isUnknownMember(err) // nodes up to 0.7.0 know neither Search nor Address
-		switch {
-		case older && q.Address != "":
-			gap := AuditGap{Detail: "the node that was asked runs an older program, which cannot select an address: ask an updated node"}
-			return Seen{People: []SeenPerson{}, AuditCoverage: AuditCoverage{Logs: []string{}, Gaps: []AuditGap{gap}}}, nil
-		case older && q.Search != "":
-			q.Search = ""
-		case err != nil || seen.Progress == nil || !wait:
+		if err != nil || seen.Progress == nil || !wait {
 			return seen, err
 		}
 	}
@@ -130,9 +121,6 @@ type AuditLog struct {
 // AuditLogs returns all audit logs of the cluster, the copies first. If a node's own log has an Err, the copies that it keeps are not listed.
 func (c *Client) AuditLogs(ctx context.Context) ([]AuditLog, error) {
 	heads, err := invoke(ctx, c, sysapi.AuditHeads, none)
-	if err == nil && heads.Nodes == nil {
-		err = errors.New("the node that was asked runs an older program, which cannot list all audit logs: ask an updated node")
-	}
 	var copies, own []AuditLog
 	for _, node := range heads.Nodes {
 		want := sysapi.AuditExport{Node: node}
@@ -177,9 +165,4 @@ func (f *auditFile) Read(p []byte) (int, error) {
 	n := copy(p, f.rest)
 	f.rest = f.rest[n:]
 	return n, nil
-}
-
-// isUnknownMember reports whether the operator port has refused a body, as it does for a member that it does not know.
-func isUnknownMember(err error) bool {
-	return errors.Is(err, cloakroom.ErrMalformed) && strings.Contains(err.Error(), "not valid JSON for this call")
 }

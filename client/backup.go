@@ -121,19 +121,19 @@ func (c *Client) ChangedSinceBackup(ctx context.Context, saved SavedBackup) (boo
 	return answer.Changed, err
 }
 
-// UndoneSinceBackup reports whether a backup may lack a revert or a cancelled erasure. Nodes up to 0.5.0 answer false.
+// UndoneSinceBackup reports whether a backup may lack a revert or a cancelled erasure.
 func (c *Client) UndoneSinceBackup(ctx context.Context, saved SavedBackup) (bool, error) {
 	answer, err := c.CompareBackup(ctx, saved)
 	return answer.Undone, err
 }
 
 // ReportBackupStore tells the cluster which backups a folder holds, so that [Client.FilesReceipt] can mention
-// them. It needs level 4.
+// them.
 func (c *Client) ReportBackupStore(ctx context.Context, store BackupStore) error {
 	return invokeOnly(ctx, c, sysapi.BackupsReport, store)
 }
 
-// BackupStores returns the last report on each folder of backups. Nodes up to 0.5.0 have no such call.
+// BackupStores returns the last report on each folder of backups.
 func (c *Client) BackupStores(ctx context.Context) (BackupStores, error) {
 	return invoke(ctx, c, sysapi.BackupsStores, none)
 }
@@ -143,7 +143,7 @@ func (c *Client) CompareBackup(ctx context.Context, saved SavedBackup) (BackupCo
 	return invoke(ctx, c, sysapi.BackupsCompare, saved)
 }
 
-// BackupAuditFiles lists the files of all audit logs. Nodes up to 0.6.0 have no such call.
+// BackupAuditFiles lists the files of all audit logs.
 func (c *Client) BackupAuditFiles(ctx context.Context) (AuditFileList, error) {
 	return invoke(ctx, c, sysapi.BackupsListAudit, none)
 }
@@ -154,7 +154,7 @@ func (c *Client) BackupAuditPiece(ctx context.Context, order AuditPieceOrder) (E
 }
 
 // ReturnAuditPiece gives the node a saved piece of a lost node's log, with the name that it has in the folder. last says that no
-// further piece of that log follows. Nodes up to 0.7.0 have no such call.
+// further piece of that log follows.
 func (c *Client) ReturnAuditPiece(ctx context.Context, name string, data []byte, last bool) error {
 	query := url.Values{"piece": {name}, "last": {strconv.FormatBool(last)}}
 	return invokeOnly(ctx, c, sysapi.BackupsReturnAudit.With(query), sysapi.Upload{Reader: bytes.NewReader(data)})

@@ -30,7 +30,7 @@ func (c *Client) Check(ctx context.Context, issuer string, candidates []Candidat
 const StateKnown cloakroom.State = "known"
 
 // CheckKnown is like [Client.Check], but returns [StateKnown] for a source that already leads to a person. It also needs the
-// action "update". Nodes up to version 0.4.0 refuse it.
+// action "update".
 func (c *Client) CheckKnown(ctx context.Context, issuer string, candidates []Candidate) ([]cloakroom.State, error) {
 	return postCandidates[cloakroom.State](ctx, c, "check subjects", "/v1/subjects/check?known=true", "states", checkPage, issuer, candidates)
 }

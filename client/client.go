@@ -112,8 +112,7 @@ type call struct {
 	repeat bool // the call is idempotent, so a 504 may be retried
 	long   bool // the node may check every stored value before it answers
 
-	resolve *resolveRequest // the body before encoding; nil for other calls
-	page    bool            // a read of up to pageIDs people
+	page bool // a read of up to pageIDs people
 
 	about    []cloakroom.Pseudonym // a read must see this client's writes of these people
 	aboutAll bool                  // a read must see all of this client's writes
@@ -136,10 +135,9 @@ func (c *call) isSmall() bool { return c.page || len(c.about) == 1 }
 
 // reply is the answer to a call.
 type reply struct {
-	status  int
-	header  http.Header
-	body    []byte
-	leftOut []InvalidID // the invalid ids of a resolve, which sendStrict did not send
+	status int
+	header http.Header
+	body   []byte
 }
 
 // newKey returns a random Idempotency-Key.
@@ -162,14 +160,10 @@ func (c *Client) drawnNow(ctx context.Context) context.Context {
 }
 
 // send makes one attempt at one node.
-func (c *Client) send(ctx context.Context, to *endpoint, call *call) (answer *reply, err error) {
+func (c *Client) send(ctx context.Context, to *endpoint, call *call) (*reply, error) {
 	begun := time.Now()
 	limit := c.timeLeft(ctx, call)
-	if call.resolve != nil {
-		answer, err = c.sendResolve(ctx, to, call)
-	} else {
-		answer, err = c.exchange(ctx, to, call)
-	}
+	answer, err := c.exchange(ctx, to, call)
 	if err != nil && call.failed != nil {
 		call.failed.add(err, time.Since(begun), limit)
 	}
@@ -225,7 +219,7 @@ func (c *Client) open(ctx context.Context, to *endpoint, call *call, inUse *sync
 }
 
 // roundTrip sends req with a new request id, and refuses an answer that echoes a different id.
-// It accepts an answer without an id, as older nodes and the error pages of proxies send.
+// It accepts an answer without an id, as the error pages of proxies have none.
 func (e *endpoint) roundTrip(req *http.Request) (*http.Response, error) {
 	id := rand.Text() // not Config.Rand, which two clients may have seeded alike
 	req.Header.Set(httpspec.RequestIDHeader, id)

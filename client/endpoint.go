@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 )
 
@@ -20,12 +19,10 @@ const (
 
 // endpoint is one address of the cluster.
 type endpoint struct {
-	base           *url.URL
-	ip             string // one address of the name in base; "" leaves the choice to the transport
-	transport      http.RoundTripper
-	rank           float64                   // the client prefers the lowest; random, so that clients spread
-	noPartialSince atomic.Pointer[time.Time] // when the node last refused "partial", or nil
-	noBudgetSince  atomic.Pointer[time.Time] // when the node last refused "partial_budget", or nil
+	base      *url.URL
+	ip        string // one address of the name in base; "" leaves the choice to the transport
+	transport http.RoundTripper
+	rank      float64 // the client prefers the lowest; random, so that clients spread
 }
 
 func (e *endpoint) closeIdle() {

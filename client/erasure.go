@@ -54,7 +54,7 @@ func (c *Client) ScheduleErasure(ctx context.Context, id cloakroom.Pseudonym, pu
 }
 
 // ScheduleErasureAndBlock is [Client.ScheduleErasure] that also keeps the person's sources from creating a new person, unless the
-// erasure is cancelled. It needs the action "erase" and cluster level 5.
+// erasure is cancelled. It needs the action "erase".
 func (c *Client) ScheduleErasureAndBlock(ctx context.Context, id cloakroom.Pseudonym, purpose string) (ErasureStatus, error) {
 	defer c.invalidate(id)
 	return c.callErasure(ctx, "schedule erasure", http.MethodPost, subjectPath(id)+"/erasure?block_source=true", purpose)
@@ -74,7 +74,7 @@ func (c *Client) CancelErasure(ctx context.Context, id cloakroom.Pseudonym) (Era
 
 // TakeBack is [Client.CancelErasure] that also gives the person the logins and unique values back that a second person has
 // taken, and schedules that person's erasure. If no login was taken, it changes nothing and returns [cloakroom.ErrNotFound]. It
-// also needs a grant for the issuer, cluster level 5, and an approval unless one person runs the cluster.
+// also needs a grant for the issuer, and an approval unless one person runs the cluster.
 func (c *Client) TakeBack(ctx context.Context, id cloakroom.Pseudonym) (ErasureStatus, error) {
 	defer c.invalidate(id)
 	status, err := c.callErasure(ctx, "take back", http.MethodPost, subjectPath(id)+"/erasure/cancel?take_back=true", "")

@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -25,7 +24,6 @@ const ms = time.Millisecond
 type fakeNode struct {
 	delay  time.Duration
 	status int
-	old    bool // it does not know "partial"
 }
 
 var vanished = fakeNode{delay: time.Hour}
@@ -62,9 +60,6 @@ func (f *fakeCluster) RoundTrip(req *http.Request) (*http.Response, error) {
 		} else {
 			subjects[id] = Fields{"name": Text("Ada")}
 		}
-	}
-	if n.old && (q.Partial || len(invalid) > 0 || len(q.IDs) == 0) {
-		n.status = 400
 	}
 	body, _ := json.Marshal(map[string]any{"id": adaID, "subjects": subjects, "invalid": invalid})
 	return &http.Response{StatusCode: max(n.status, 200), Header: http.Header{"Retry-After": {"1"}},
@@ -233,32 +228,6 @@ func TestAPutMovesOnOnlyIfItGotNoConnection(t *testing.T) {
 				t.Errorf("got %v after %d dials, want %d", err, len(dialed), want)
 			}
 			cancel()
-		}
-	})
-}
-
-func TestANodeOfAnOlderReleaseIsRememberedAsSuchForAMinute(t *testing.T) {
-	withCluster(t, Config{}, [3]fakeNode{{old: true}, {old: true}}, func(t *testing.T, c *Client, f *fakeCluster) {
-		ids := []cloakroom.Pseudonym{{}, {6: 0x70, 8: 0x80}, parse(t, adaID)}
-		for i, step := range []struct {
-			after     time.Duration
-			node, ids int
-			want      string
-		}{{0, 0, 3, "aa"}, {59 * time.Second, 0, 3, "a"}, {0, 0, 2, ""}, {0, 1, 3, "bb"}, {0, 2, 3, "c"}, {time.Second, 0, 3, "aa"}} {
-			<-time.After(step.after)
-			c.current.Store(&c.nodes[step.node])
-			got, err := c.Resolve(t.Context(), ids[:step.ids], nameQuery)
-			if asked := f.requests(); err != nil || asked != step.want || len(got.Subjects) != step.ids-2 || !slices.Equal(got.Missing, ids[:2]) {
-				t.Errorf("step %d: asked %q, want %q; got %v, %v", i, asked, step.want, got, err)
-			}
-		}
-	})
-}
-
-func TestABadRequestDoesNotMarkANodeAsAnOlderRelease(t *testing.T) {
-	withCluster(t, Config{}, [3]fakeNode{{status: 400}}, func(t *testing.T, c *Client, _ *fakeCluster) {
-		if err := resolveOf(1)(t.Context(), c); !errors.Is(err, cloakroom.ErrMalformed) || c.nodes[0].noPartialSince.Load() != nil {
-			t.Errorf("got %v", err)
 		}
 	})
 }

@@ -28,7 +28,7 @@ type Asked struct {
 // CreatePrincipal requests a new principal. The request may need a second person's approval.
 func (c *Client) CreatePrincipal(ctx context.Context, grant Grant) (Asked, error) {
 	a, err := invoke(ctx, c, sysapi.PrincipalsCreate, grant)
-	return Asked{a.Name, []byte(a.Token), a.Hash, a.Expires}, explainWorkloadRefusal(grant.Workload, err)
+	return Asked{a.Name, []byte(a.Token), a.Hash, a.Expires}, err
 }
 
 // GrantChange names the parts of a grant that change.

@@ -109,9 +109,8 @@ var ErrTooShort = errors.New("the query is too short")
 
 // Is reports whether target is [ErrTooManySlow] or [ErrTooShort], and the problem says so.
 func (p *Problem) Is(target error) bool {
-	if target == ErrTooShort { // nodes up to 0.5.0 send no fault
-		return slices.Contains(p.Faults, Fault{Item: -1, Reason: "too short"}) ||
-			strings.HasPrefix(p.Detail, "contains needs at least") || p.Detail == "contains has only punctuation"
+	if target == ErrTooShort {
+		return slices.Contains(p.Faults, Fault{Item: -1, Reason: "too short"})
 	}
 	return target == ErrTooManySlow && slices.ContainsFunc(p.Faults, func(f Fault) bool {
 		return strings.HasPrefix(f.Reason, "is slow, and one call takes at most")

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -21,7 +22,7 @@ type Resolved struct {
 	RetryAfter  time.Duration                  // the wait until the ids in OverBudget fit the budget; 0 if that many never fit
 
 	// Withheld names the requested fields that the grant or the purpose does not cover. People may have values there, so do
-	// not take these fields for empty. The name "*" says that the list was cut. Nodes up to 0.7.0 name none.
+	// not take these fields for empty. The name "*" says that the list was cut.
 	Withheld []string
 }
 
@@ -80,11 +81,6 @@ func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Quer
 		case errors.Is(err, cloakroom.ErrUnavailable):
 			unavailable = err
 			result.Unavailable = append(result.Unavailable, part...)
-		case c.cfg.PartialBudget && errors.Is(err, cloakroom.ErrBudgetExceeded): // an older node refuses the whole request
-			result.OverBudget = append(result.OverBudget, part...)
-			if p, ok := errors.AsType[*Problem](err); ok {
-				result.RetryAfter = p.RetryAfter
-			}
 		default:
 			return people, err
 		}
@@ -108,6 +104,31 @@ func distinct(ids []cloakroom.Pseudonym) []cloakroom.Pseudonym {
 	return kept
 }
 
+// resolveRequest is the body of a resolve.
+type resolveRequest struct {
+	ids     []cloakroom.Pseudonym
+	Fields  []string `json:"fields"`
+	Form    string   `json:"form,omitempty"`
+	Purpose string   `json:"purpose,omitempty"`
+	Partial bool     `json:"partial"`
+
+	PartialBudget bool `json:"partial_budget,omitempty"`
+}
+
+// encode returns the JSON body. It writes the ids without encoding/json, because they need no escapes.
+func (r *resolveRequest) encode() []byte {
+	rest, _ := json.Marshal(r) // cannot fail
+	body := make([]byte, 0, len(`{"ids":[]`)+len(r.ids)*(cloakroom.PseudonymTextLen+len(`"",`))+len(rest))
+	body = append(body, `{"ids":[`...)
+	for i, id := range r.ids {
+		if i > 0 {
+			body = append(body, ',')
+		}
+		body = append(id.AppendText(append(body, '"')), '"')
+	}
+	return append(append(body, "],"...), rest[len("{"):]...)
+}
+
 // resolvePart requests at most MaxResolveIDs ids, and reads the answer with [Resolved.add].
 func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved) (people []fieldList, withheld string, err error) {
 	const verb = "resolve"
@@ -116,7 +137,7 @@ func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *
 	headers[0] = [2]string{"Prefer", "ordered"} // in place of the purpose, which is in the body
 	answer, err := c.do(ctx, &call{
 		verb: verb, method: http.MethodPost, path: "/v1/resolve", body: request.encode(), header: headers, repeat: true,
-		resolve: request, page: len(ids) <= pageIDs, about: ids,
+		page: len(ids) <= pageIDs, about: ids,
 	})
 	if err != nil {
 		return nil, "", err
@@ -136,7 +157,7 @@ func texts(ids []cloakroom.Pseudonym) []string {
 // add returns the fields that an answer has for each id asked for, and adds the other ids to the lists of r.
 // It checks that the answer accounts for every id.
 func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym) ([]fieldList, error) {
-	if people := plainValues(answer.body, len(asked)); people != nil && answer.leftOut == nil {
+	if people := plainValues(answer.body, len(asked)); people != nil {
 		return people, nil
 	}
 	var wire struct {
@@ -159,13 +180,13 @@ func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym) 
 			people[i] = pack(fields)
 		}
 	}
-	for _, invalid := range append(wire.Invalid, answer.leftOut...) {
+	for _, invalid := range wire.Invalid {
 		if invalid.Position < 0 || invalid.Position >= len(asked) {
 			return nil, fmt.Errorf("%s: %w", verb, errReply)
 		}
 		r.Missing = append(r.Missing, asked[invalid.Position])
 	}
-	others := len(wire.Missing) + len(wire.Unavailable) + len(wire.OverBudget) + len(wire.Invalid) + len(answer.leftOut)
+	others := len(wire.Missing) + len(wire.Unavailable) + len(wire.OverBudget) + len(wire.Invalid)
 	if found+others != len(asked) || wire.Values != nil && len(wire.Values) != len(asked) {
 		return nil, fmt.Errorf("%s: %w", verb, errReply)
 	}

@@ -15,8 +15,7 @@ type Tokens = sysapi.Tokens
 // RotateToken gives a principal a new token. If its grant needs two people, the call
 // returns [cloakroom.ErrApproval]: repeat it after the approval.
 func (c *Client) RotateToken(ctx context.Context, name string, r Rotation) (Tokens, error) {
-	tokens, err := invoke(ctx, c, sysapi.TokensRotate.For(name), r)
-	return tokens, explainWorkloadRefusal(r.Workload, err)
+	return invoke(ctx, c, sysapi.TokensRotate.For(name), r)
 }
 
 // EndOldTokens ends all tokens of a principal but the newest.

@@ -55,8 +55,8 @@ func (c *Client) TieSource(ctx context.Context, id cloakroom.Pseudonym, source S
 }
 
 // ReplaceSource is like [Client.TieSource], but also unlinks the subject's old source of that issuer. takeFrom is
-// the person who currently has the new source, or zero if nobody has it. The call needs the action "rights" and
-// cluster level 4. It returns [cloakroom.ErrApproval] until a second person has approved. Calling it again is safe.
+// the person who currently has the new source, or zero if nobody has it. The call needs the action "rights".
+// It returns [cloakroom.ErrApproval] until a second person has approved. Calling it again is safe.
 func (c *Client) ReplaceSource(ctx context.Context, id, takeFrom cloakroom.Pseudonym, source Source, purpose string) (Deposited, error) {
 	query := "replace=true"
 	if takeFrom != (cloakroom.Pseudonym{}) {

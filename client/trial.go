@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 )
@@ -113,11 +112,6 @@ func (c *call) asTrial(t *trial) *call {
 	copied := *c
 	copied.trial = t
 	copied.oneRound = true
-	if c.resolve != nil {
-		request := *c.resolve
-		request.Fields = slices.Clone(request.Fields) // the caller may change its own
-		copied.resolve = &request
-	}
 	return &copied
 }
 

@@ -24,6 +24,7 @@ func (s *Server) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/subjects", s.post)
 	mux.HandleFunc("POST /v1/subjects/batch", s.batch)
+	mux.HandleFunc("POST /v1/subjects/check", s.check)
 	mux.HandleFunc("POST /v1/subjects/claim", s.claim)
 	mux.HandleFunc("PUT /v1/subjects/{id}", s.put)
 	mux.HandleFunc("PUT /v1/subjects/by-source", s.upsert)
@@ -363,6 +364,34 @@ func (s *Server) erase(w http.ResponseWriter, r *http.Request) {
 	answer(w, http.StatusOK, map[string]any{"id": id.String(), "erased_at": "2026-01-01T00:00:00Z"})
 }
 
+// check tells the state of each pseudonym. It takes every source for absent.
+func (s *Server) check(w http.ResponseWriter, r *http.Request) {
+	var q struct {
+		Issuer   string
+		Subjects []struct {
+			ID      cloakroom.Pseudonym
+			Subject string
+		}
+	}
+	if !decode(w, r, &q) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	states := make([]cloakroom.State, len(q.Subjects))
+	for i, candidate := range q.Subjects {
+		switch subject := s.subjects[candidate.ID]; {
+		case subject == nil:
+			states[i] = cloakroom.StateAbsent
+		case subject.Erased:
+			states[i] = cloakroom.StateErased
+		default:
+			states[i] = cloakroom.StateStored
+		}
+	}
+	answer(w, http.StatusOK, map[string]any{"states": states})
+}
+
 func (s *Server) claim(w http.ResponseWriter, r *http.Request) {
 	var q struct{ IDs []cloakroom.Pseudonym }
 	if !decode(w, r, &q) {
@@ -388,6 +417,8 @@ func (s *Server) resolve(w http.ResponseWriter, r *http.Request) {
 		Form    string   `json:"form"`
 		Purpose string   `json:"purpose"`
 		Partial bool     `json:"partial"`
+
+		PartialBudget bool `json:"partial_budget"` // it has no effect
 	}
 	if !decode(w, r, &q) {
 		return

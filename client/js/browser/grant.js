@@ -102,7 +102,7 @@ export async function tryNodes(nodes, token, timeout, [method, path, body]) {
       const json = await response.json();
       // An answer that is neither a success nor a problem throws here, and the next node gets its turn.
       answer = response.ok
-        ? { deposit: response.status === 201, ...json } // older nodes lack the member
+        ? json
         : {
             error: { code: json.type.split("/").pop(), message: json.detail ?? json.title, faults: json.faults },
             retryAfter: Number(response.headers.get("Retry-After")) * 1000,

@@ -72,10 +72,8 @@ function problem(response, body, address) {
     retryAfter: retryAfter(response),
     instance: body.instance,
     faults,
-    // Older nodes say this only in the detail.
-    tooShort:
-      faults.some(({ reason }) => reason === "too short") ||
-      /contains (needs at least|has only punct|is empty)/.test(body.detail),
+    // An empty text gets no fault.
+    tooShort: faults.some(({ reason }) => reason === "too short") || /contains is empty/.test(body.detail),
     field: faults[0]?.field ?? /the field (\S+) is unique/.exec(body.detail)?.[1],
   });
 }

@@ -10,7 +10,6 @@ const { UndiciPool } = require("./undici.js");
  * @property {string} path
  * @property {Record<string, string | undefined>} [headers]
  * @property {string} [body]
- * @property {string[]} [olderBodies] The bodies for nodes that refuse a member of `body`, newest first.
  * @property {string} [actor]
  * @property {string} [token] The caller's token, if it has been read already.
  * @property {string[]} [about] The people whose recent writes a read must see. Without it, it must see everybody's.
@@ -46,8 +45,6 @@ class Node {
   /** @type {import("node:https").AgentOptions} */
   #socket = {};
   #pool;
-  /** How many of the oldest bodies this node takes, if it has refused a newer one. */
-  #old = { bodies: 0, until: 0 };
 
   /**
    * @param {URL} url
@@ -85,19 +82,8 @@ class Node {
    * @param {number} connectTimeout
    */
   async ask(call, abort, connectTimeout) {
-    const all = [call.body, ...(call.olderBodies ?? [])];
-    const bodies = performance.now() < this.#old.until ? all.slice(-this.#old.bodies) : all;
-    for (let i = 0; ; i++) {
-      try {
-        const sent = bodies[i] === call.body ? call : { ...call, body: bodies[i] };
-        const { response, token } = await this.open(sent, abort, connectTimeout);
-        const answer = await read(response, this.address, call.expect, token);
-        if (i) this.#old = { bodies: bodies.length - i, until: performance.now() + 60_000 };
-        return answer;
-      } catch (error) {
-        if (i === bodies.length - 1 || !(error instanceof CloakroomError && error.status === 400)) throw error;
-      }
-    }
+    const { response, token } = await this.open(call, abort, connectTimeout);
+    return read(response, this.address, call.expect, token);
   }
 
   /**
@@ -196,7 +182,7 @@ class Node {
       };
       request.on("error", (/** @type {NodeJS.ErrnoException} */ { code = "ETIMEDOUT" }) => fail(code));
       request.on("response", (response) => {
-        // Older nodes repeat no id.
+        // A proxy's error page repeats no id.
         if ((response.headers[REQUEST_ID] ?? id) === id) resolve(response);
         else fail(WRONG_ANSWER);
       });

@@ -171,8 +171,7 @@ class Resolver {
         for (const id of body.over_budget) overBudget.set(id, refusal);
       } catch (error) {
         if (!(error instanceof CloakroomError)) throw error;
-        if (!query.partialBudget || error.code !== "budget") return { people, overBudget, error };
-        for (const id of part) overBudget.set(id, error); // an older node refuses the whole request
+        return { people, overBudget, error };
       }
     }
     if (ids.every((id) => people.has(id) || overBudget.has(id))) return { people, overBudget };
@@ -249,10 +248,9 @@ function refusedForSize(error) {
  * @param {Query} query
  */
 function resolveCall(ids, { fields, form, purpose, after, linearizable, partialBudget, actor, token, hasLabels }) {
-  const ends = [',"partial":true,"partial_budget":true}', ',"partial":true}', "}"].slice(partialBudget ? 0 : 1);
+  const end = partialBudget ? ',"partial":true,"partial_budget":true}' : ',"partial":true}';
   const start = `{"ids":["${ids.join('","')}"],`; // they need no escapes
   const query = JSON.stringify({ fields, form, purpose }).slice(1, -1);
-  const bodies = ends.map((end) => start + query + end);
   /** @type {Record<string, string | undefined>} */
   const headers = readHeaders({ after, linearizable });
   headers.Prefer = "ordered";
@@ -260,8 +258,7 @@ function resolveCall(ids, { fields, form, purpose, after, linearizable, partialB
     method: "POST",
     path: "/v1/resolve",
     headers,
-    body: bodies[0],
-    olderBodies: bodies.slice(1),
+    body: start + query + end,
     actor,
     token,
     about: ids,

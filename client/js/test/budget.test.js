@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
-import { randomUUID } from "node:crypto";
 import { test } from "node:test";
 import { label } from "cloakroom-client";
 import { startNode } from "cloakroom-client/testing";
-import { connect, everyoneIsAda, fake, ID, problem } from "./fakes.js";
+import { connect } from "./fakes.js";
 
 test("over the budget, the people who count keep their names", async (t) => {
   const { address, token, client: strict, stop } = await startNode({ budget: "2/1h" });
@@ -27,17 +26,4 @@ test("over the budget, the people who count keep their names", async (t) => {
   assert.deepEqual(rest, { missing: [], unavailable: [], invalid: [], overBudget: [cy.toUpperCase()] });
   assert.ok(subjects.has(ada) && retryAfter > 0);
   await assert.rejects(strict.resolve([ada, cy], ["display_name"]), { code: "budget" });
-});
-
-test("an older node is asked without partial_budget, and its refusal is over the budget", async (t) => {
-  const node = await fake(t, problem(400, "malformed"), everyoneIsAda, problem(429, "budget", { "Retry-After": "9" }));
-  const client = connect(t, [node], { partialBudget: true });
-  assert.equal(await client.name(ID), "Ada");
-  const id = randomUUID();
-  const { overBudget, retryAfter } = await client.resolve([id], ["display_name"]);
-  assert.deepEqual([overBudget, retryAfter], [[id], 9000]);
-  assert.deepEqual(
-    node.requests.map(({ body }) => `${body.partial} ${body.partial_budget}`),
-    ["true true", "true undefined", "true undefined"],
-  );
 });

@@ -64,12 +64,8 @@ test("a taken value is refused, and every page of a search comes", async (t) => 
   assert.deepEqual(listed, ids);
 });
 
-for (const [kind, options] of Object.entries({
-  new: {},
-  undici: { undici },
-  old: { addresses: env.OLD_ADDR, token: env.OLD_TOKEN },
-})) {
-  test(`odd ids take no name off a page at ${kind} nodes`, { skip: kind === "old" && !env.OLD_ADDR }, async (t) => {
+for (const [kind, options] of Object.entries({ "node:http": {}, undici: { undici } })) {
+  test(`odd ids take no name off a page with ${kind}`, async (t) => {
     const client = real(t, options);
     const { id, index } = await client.deposit({ display_name: "Ada" });
     const invalid = [null, 4711, "", "01890a5d-ac96-774b-bcce-b302099a8057"];

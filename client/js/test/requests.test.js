@@ -48,18 +48,6 @@ test("a long list goes in parts on one connection, and an outage keeps what was 
   assert.equal(node.requests[0].port, node.requests[1].port);
 });
 
-test("an old node is asked without partial for a minute", async (t) => {
-  let now = 0;
-  t.mock.method(performance, "now", () => now);
-  const node = await fake(t, problem(400, "malformed"), everyoneIsAda);
-  const client = connect(t, [node]);
-  for (now of [0, 59_000, 61_000]) assert.equal(await client.name(ID), "Ada");
-  assert.deepEqual(
-    node.requests.map(({ body }) => body.partial),
-    [true, undefined, undefined, true],
-  );
-});
-
 test("a slow node's answer counts after the next node was asked", async (t) => {
   const second = await fake(t, silent);
   const slow = await fake(t, (...request) => until(() => second.requests.length).then(() => everyoneIsAda(...request)));

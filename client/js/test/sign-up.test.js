@@ -116,11 +116,8 @@ test("a safe node refuses to erase at once", async () => {
   await assert.rejects(client.erase(await client.signUp(...newForm(), same)), { code: "denied" });
 });
 
-test("a query that is too short differs from a mistake", async (t) => {
-  const detail = "contains needs at least 2 characters";
-  const older = connect(t, [await fake(t, json(400, { type: "/problems/malformed", detail }))]);
+test("a query that is too short differs from a mistake", async () => {
   const short = { code: "malformed", tooShort: true };
   for (const contains of ["v", "--"]) await assert.rejects(client.search("display_name", { contains }), short);
-  await assert.rejects(older.search("display_name", { contains: "v" }), short);
   await assert.rejects(client.search("display_name", { contains: "voss", cursor: "x" }), { ...short, tooShort: false });
 });

@@ -1,7 +1,6 @@
 import asyncio
-from uuid import uuid4
 
-from fakes import ID, Case, everyone_is_ada, problem
+from fakes import Case
 
 from cloakroom import AsyncCloakroom, label
 from cloakroom.testing import start_node
@@ -29,12 +28,3 @@ class PartialBudget(Case):
         self.assertEqual(result.over_budget, [cy.upper()])
         self.assertGreater(result.retry_after, 0)
         self.assertEqual(self.failure(client.resolve, [ada, cy], ["email"], partial_budget=False).code, "budget")
-
-    def test_an_older_node_is_asked_without_the_member_and_its_refusal_is_over_the_budget(self):
-        node = self.fake(problem(400, "malformed"), everyone_is_ada, problem(429, "budget", "Retry-After: 9\r\n"))
-        client, id = self.connect(node, partial_budget=True), uuid4()
-        self.assertEqual(client.name(ID), "Ada")
-        result = client.resolve([id], ["display_name"])
-        self.assertEqual((result.over_budget, result.retry_after), ([id], 9))
-        members = [(request.body["partial"], request.body.get("partial_budget")) for request in node.requests]
-        self.assertEqual(members, [(True, True), (True, None), (True, None)])

@@ -2,7 +2,6 @@
 
 import os
 import signal
-import unittest
 from os import environ
 from uuid import UUID, uuid4
 
@@ -70,20 +69,14 @@ class RealNodes(Case):
         result = zoe.resolve([ada, bo], ["display_name"])
         self.assertEqual((list(result.subjects), result.over_budget), ([ada], [bo]))
 
-    def check_odd_ids(self, client):
+    def test_odd_ids_take_no_name_off_a_page(self):
+        client = self.real()
         ada = client.deposit({"display_name": "Ada"})
         subjects = {id: {"display_name": "Ada"} for id in (ada.id.upper(), UUID(ada.id))}
         invalid = [None, 4711, "", "01890a5d-ac96-774b-bcce-b302099a8057"]
         want = Resolved(subjects, [ID], [], invalid)
         until(lambda: client.resolve([*subjects, ID, ID, *invalid], ["display_name"], after=ada.index) == want)
         self.assertEqual(client.names([]), {})
-
-    def test_odd_ids_take_no_name_off_a_page(self):
-        self.check_odd_ids(self.real())
-
-    @unittest.skipUnless("OLD_ADDR" in environ, "the first release is not here")
-    def test_odd_ids_take_no_name_off_a_page_at_an_old_node(self):
-        self.check_odd_ids(self.real(addresses=environ["OLD_ADDR"], token=environ["OLD_TOKEN"]))
 
     def test_a_nodes_certificate_is_refused_without_its_ca(self):
         client = self.real(addresses=ADDRESSES[0], ca_file=None)

@@ -40,14 +40,6 @@ class Reads(Case):
         result = self.connect(node).resolve((uuid4() for _ in range(2500)), ["display_name"])
         self.assertEqual((len(result.subjects), len(result.unavailable), len(node.requests)), (1000, 1500, 2))
 
-    def test_an_old_node_is_asked_without_partial_for_a_minute(self):
-        node = self.fake(problem(400, "malformed"), everyone_is_ada)
-        client = self.connect(node)
-        for now in 0, 59, 61:
-            with patch("time.monotonic", return_value=now):
-                self.assertEqual(client.name(ID), "Ada")
-        self.assertEqual([request.body.get("partial") for request in node.requests], [True, None, None, True])
-
     def test_a_slow_nodes_answer_counts_after_the_next_node_was_asked(self):
         second = self.fake(silent)
         slow = self.fake(lambda handler: until(lambda: second.requests) and everyone_is_ada(handler))

@@ -142,7 +142,3 @@ class WithFaults(Case):
             with patch("time.sleep"):
                 error = self.failure(self.connect(node).sign_up, {"a": "b"}, token_urlsafe(), str)
             self.assertEqual((error.code, error.pseudonym, len(node.requests)), (code, ID, requests))
-
-    def test_an_older_node_says_too_short_only_in_the_detail(self):
-        node = self.fake(answer(400, {"type": "/problems/malformed", "detail": "contains needs at least 2 characters"}))
-        self.assertTrue(self.failure(self.connect(node).search, "display_name", contains="v").too_short)

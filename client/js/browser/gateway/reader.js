@@ -181,8 +181,7 @@ class Reader {
     for (const view of this.views) view.paint();
     offerSignIn(false);
     if (refused.length) {
-      // An older node takes all new people of a request or none, so half of them may fit.
-      left.room = Math.min(left.room, refused.length >> 1);
+      left.room = 0;
       report(document.documentElement, { code: "budget", message: "some people are over the reader's budget" });
     }
     emit(document.documentElement, "cloak-load");

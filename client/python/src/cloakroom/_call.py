@@ -35,8 +35,6 @@ class Call:
     path: str
     headers: Mapping[str, str | None]
     body: bytes | None = None
-    older_bodies: Sequence[bytes] = ()
-    """The bodies for nodes that refuse a member of `body`, newest first."""
     actor: str | None = None
     about: Sequence[str] = ()
     """The people whose recent writes a read must see. Without any, it must see everybody's."""

@@ -43,9 +43,8 @@ class CloakroomError(Exception):
     @property
     def too_short(self) -> bool:
         """The text of a search is too short, or only punctuation. The code is "malformed"."""
-        # Older nodes send no fault, and an empty text gets none.
-        said = re.search("contains (needs at least|has only punctuation|is empty)", self.message)
-        return self.code == "malformed" and (bool(said) or any(one.get("reason") == "too short" for one in self.faults))
+        empty = "contains is empty" in self.message  # an empty text gets no fault
+        return self.code == "malformed" and (empty or any(one.get("reason") == "too short" for one in self.faults))
 
     def __str__(self) -> str:
         return self.message

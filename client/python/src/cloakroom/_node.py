@@ -1,7 +1,6 @@
 """Speaks HTTP to one address, and keeps its connections."""
 
 import codecs
-import math
 import os
 import random
 import re
@@ -10,7 +9,6 @@ import threading
 import time
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
-from dataclasses import replace
 from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
 from urllib.parse import SplitResult
 
@@ -45,7 +43,6 @@ class Node:
         self._token = token
         self._trust = trust
         self._pid = os.getpid()
-        self._old = 0, -math.inf  # how many of the oldest bodies this node takes, and until when
         self._lock = threading.Lock()
         self._idle: list[tuple[HTTPConnection, float]] = []  # with the time of the last use, newest last
         self._closed = False
@@ -62,7 +59,7 @@ class Node:
         """
         if not call.reads and is_traced():
             return None
-        usual = not call.once and os.getpid() == self._pid and time.monotonic() >= self._old[1]
+        usual = not call.once and os.getpid() == self._pid
         if not usual or (token := call.token or self._token.at_hand()) is None or not (connection := self._take()):
             return None
         exchange, answer = Exchange(connection, token), None
@@ -77,28 +74,8 @@ class Node:
         return answer or exchange
 
     def ask(self, call: Call, abort: Abort, connect_timeout: float, timeout: float, begun: Exchange | None) -> Answer:
-        def send(body: bytes | None) -> Answer:
-            nonlocal begun
-            first, begun = begun, None
-            with self.open(replace(call, body=body), abort, connect_timeout, timeout, first) as response:
-                return read_answer(response, call, self.address)
-
-        bodies = [call.body, *call.older_bodies]
-        taken, until = self._old
-        if time.monotonic() < until and not begun:
-            bodies = bodies[-taken:]
-        refused = 0
-        while True:
-            try:
-                answer = send(bodies[refused])
-                break
-            except CloakroomError as error:
-                refused += 1
-                if refused == len(bodies) or error.status != 400:
-                    raise
-        if refused:
-            self._old = len(bodies) - refused, time.monotonic() + 60
-        return answer
+        with self.open(call, abort, connect_timeout, timeout, begun) as response:
+            return read_answer(response, call, self.address)
 
     @contextmanager
     def open(
@@ -145,7 +122,7 @@ class Node:
                         call.method, self._url.path + call.path, call.body, _headers(call, token, request_id)
                     )
                 with begun.response(call) if begun else connection.getresponse() as response:
-                    if response.getheader(_REQUEST_ID, request_id) != request_id:  # older nodes repeat none
+                    if response.getheader(_REQUEST_ID, request_id) != request_id:  # a proxy's error page has none
                         raise ConnectionError("the answer belongs to another request")
                     try:
                         yield response

@@ -158,10 +158,7 @@ def fetch(
         try:
             answer = send(_resolve_call(part, query, field))
         except CloakroomError as error:
-            if not query.partial_budget or error.code != "budget":
-                return replace(fetched, error=error)
-            over_budget.update(dict.fromkeys(part, error))  # an older node refuses the whole request
-            continue
+            return replace(fetched, error=error)
         if answer.names:
             return Fetched({}, {}, in_order=answer.names)
         body = answer.body
@@ -220,14 +217,12 @@ def _members(fields: tuple[str, ...], form: Form | None, purpose: str | None) ->
 def _resolve_call(ids: list[str], query: Query, field: str | None) -> Call:
     # The ids need no escapes, and the encoder would take 10 µs for each body.
     start = b'{"ids":["%b"],%b' % ('","'.join(ids).encode(), _members(query.fields, query.form, query.purpose))
-    ends = [b',"partial":true,"partial_budget":true}'] if query.partial_budget else []
-    bodies = [start + end for end in (*ends, b',"partial":true}', b"}")]
+    end = b',"partial":true,"partial_budget":true}' if query.partial_budget else b',"partial":true}'
     return Call(
         "POST",
         "/v1/resolve",
         {**read_headers(None, query.after, query.linearizable), "Prefer": "ordered"},
-        body=bodies[0],
-        older_bodies=bodies[1:],
+        body=start + end,
         actor=query.actor,
         token=query.token,
         about=ids,

@@ -1,6 +1,5 @@
 import io
 import os
-import re
 from contextlib import contextmanager
 from unittest import mock
 
@@ -8,10 +7,9 @@ from django.core.management import CommandError, call_command
 from django.db import transaction
 from django.test import override_settings
 
-from cloakroom import CloakroomError
 from cloakroom._call import Call, encode
 from cloakroom._cluster import Cluster
-from cloakroom.django._connection import TEST_NODE, _refused, client
+from cloakroom.django._connection import TEST_NODE, client
 from cloakroom.testing import start_node
 
 from .models import Customer
@@ -59,20 +57,6 @@ def requests():
     calls, send = [], Cluster.send
     with mock.patch.object(Cluster, "send", lambda self, call: calls.append(call) or send(self, call)):
         yield calls
-
-
-@contextmanager
-def older_node():
-    """Refuse the members that release 0.5.0 does not know, as it does."""
-
-    def refuse(self, call):
-        if re.search(b'"(from|take_over)":', call.body or b""):
-            raise CloakroomError("malformed", "the request is malformed: unknown member at byte 1", 400)
-        return send(self, call)
-
-    send = Cluster.send
-    with mock.patch.object(Cluster, "send", refuse), mock.patch.dict(_refused):
-        yield
 
 
 @contextmanager

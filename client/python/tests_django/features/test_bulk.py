@@ -9,7 +9,7 @@ from django.test import TransactionTestCase, skipUnlessDBFeature
 from cloakroom import CloakroomError
 from cloakroom.django import _order, _save, client
 
-from .helpers import OwnNode, customer, fresh, older_node, requests, rolled_back, sync, usernames
+from .helpers import OwnNode, customer, fresh, requests, rolled_back, sync, usernames
 from .models import Customer, Guest
 
 
@@ -49,8 +49,6 @@ class Bulk(OwnNode, TransactionTestCase):
         for numbers in [1, 2, 1], [1, 2, 1], [3, 9]:
             for size in None, 1:
                 self.assertRaisesRegex(IntegrityError, "email|username", import_people, numbers, batch_size=size)
-        with older_node():
-            self.assertRaises(IntegrityError, import_people, [5, 5])
         import_people(range(6))
         self.assertEqual(usernames(Customer.objects.order_by("pk")), [f"user{n}" for n in (9, *range(6))])
         self.assertEqual((fresh(ada).email, sync()), ("user9@example.org", "ok"))

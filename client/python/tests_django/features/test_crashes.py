@@ -19,7 +19,7 @@ from cloakroom.django import client
 from cloakroom.django._connection import TEST_NODE
 from cloakroom.django._pending import PendingWrite
 
-from .helpers import OwnNode, crash_after_commit, customer, fresh, older_node, requests, sync
+from .helpers import OwnNode, crash_after_commit, customer, fresh, requests, sync
 from .models import Customer
 
 
@@ -101,12 +101,6 @@ class OfTheProcess(Whole, OwnNode, TransactionTestCase):
             client().update(ada.pseudonym, {"phone": "+493012345678"})
         stored = {"username": "ada", "first_name": "Ada", "last_name": "King", "phone": "+493012345678"}
         self.assertEqual((client().get(ada.pseudonym).fields, PendingWrite.objects.count()), (stored, 0))
-
-    def test_an_older_node_gets_the_change_in_more_requests(self):
-        with older_node():
-            change(ada := customer("ada"), 1)
-            self.assertRaisesRegex(Exception, "another person", customer, "bob", email="new1@example.org")
-        self.assert_whole(ada)
 
     def test_a_lost_value_fails_the_command_until_it_is_saved_again(self):
         rows = [customer(name) for name in ("taken", "gone", "deleted", "discarded")]

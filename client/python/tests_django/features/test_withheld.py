@@ -21,7 +21,7 @@ from .test_moves import NAMES, Pupils
 
 
 def header(*names):
-    """Replace the lists of withheld fields. Release 0.7.0 sends none."""
+    """Replace the lists of withheld fields."""
 
     def send(self, call):
         answer = original(self, call)
@@ -68,7 +68,7 @@ class RaiseOnWithheld(Grants, TransactionTestCase):
         for name, value in ("narrow", ""), ("masked", "V***"):
             row = fresh(self.ada)
             row.last_name = value
-            with self.grant(name), header(), self.refused():
+            with self.grant(name), self.refused():
                 row.save()
 
 
@@ -92,21 +92,19 @@ class Withheld(Grants, Pupils, TransactionTestCase):
                 row.save()
 
     def test_sync_keeps_a_pending_value(self):
-        for node, name in (nullcontext(), "Berg"), (header(), "Lind"):
-            with crash_after_commit():
-                self.ada.first_name = self.ada.last_name = name
-                self.ada.save()
-            with self.grant("narrow"), node, self.assertLogs("cloakroom"):
-                self.assertRegex(sync(), "grant.*last_name")
-            self.assertEqual(sync("--without-rows", "ignore"), "ok")
-            self.assertEqual(client().get(self.ada.pseudonym).fields["last_name"], name)
+        with crash_after_commit():
+            self.ada.first_name = self.ada.last_name = "Berg"
+            self.ada.save()
+        with self.grant("narrow"), self.assertLogs("cloakroom"):
+            self.assertRegex(sync(), "grant.*last_name")
+        self.assertEqual(sync("--without-rows", "ignore"), "ok")
+        self.assertEqual(client().get(self.ada.pseudonym).fields["last_name"], "Berg")
 
     def test_a_default_replaces_no_withheld_value(self):
         added = migrations.AddField("customer", "last_name", PersonalField("last_name"))
         editor = mock.Mock(connection=connection)
         with (
             self.grant("narrow"),
-            header(),
             mock.patch.multiple(PersonalField, has_default=lambda _: True, get_default=lambda _: "New"),
         ):
             with mock.patch.object(Customer, "save") as save, self.refused():
@@ -115,8 +113,8 @@ class Withheld(Grants, Pupils, TransactionTestCase):
 
     def test_moves_stop(self):
         for personal in NAMES, ():
-            for name, node in ("narrow", nullcontext()), ("narrow", header()), ("masked", nullcontext()):
-                with self.grant(name), node:
+            for name in "narrow", "masked":
+                with self.grant(name):
                     self.assertRaisesRegex(CommandError, "Nothing was moved.*(last_name|masked)", self.move, *personal)
             self.move(*personal)
         self.assertEqual(self.values(), self.plain)

@@ -3,7 +3,7 @@
 import functools
 import os
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Any, TypeVar
 from uuid import UUID
@@ -27,7 +27,7 @@ WITHHELD = frozenset[str]()
 
 _OWN_SETTINGS = "domain", "database", "raise_on_withheld"
 _T = TypeVar("_T")
-_refused: dict[tuple[Cloakroom, str], float] = {}  # when to try a member or an action again
+_refused: dict[Cloakroom, float] = {}  # when to try the action "read" again
 
 
 class BadInputError(CloakroomError, BadRequest):
@@ -127,9 +127,6 @@ def read(people: Iterable[UUID], fields: Collection[str], partly: bool = False) 
         return mark_withheld(result.subjects, fields, result.withheld)
     if result.withheld:
         raise CloakroomError("denied", f"the grant or the purpose withholds {', '.join(result.withheld)}", 403)
-    for name in fields if len(fields) > 1 else ():
-        if not any(name in values for values in result.subjects.values()):
-            read(islice(result.subjects, 1), [name])  # an older node names no withheld field, but refuses it alone
     return result.subjects
 
 
@@ -159,9 +156,20 @@ def _whole_list(person: str, fields: Sequence[str], withheld: Sequence[str]) -> 
 
 
 def get(person: UUID, fields: Iterable[str]) -> dict[str, Any] | None:
-    """Return a person's `fields` and `version`, or {} if there is no such person, or None if the token may not ask."""
+    """Return a person's `fields` and `version`, or {} if there is no such person, or None if the token may not ask.
+
+    After a refusal, do not ask again for a minute.
+    """
+    if time.monotonic() < _refused.get(client(), 0):
+        return None
     path, headers = f"/v1/subjects/{person}?fields={','.join(fields)}", read_headers(client()._purpose, None, True)
-    return _unless_refused("read", "denied", lambda: client()._find(Call("GET", path, headers, reads=1)) or {})
+    try:
+        return client()._find(Call("GET", path, headers, reads=1)) or {}
+    except CloakroomError as error:
+        if error.code != "denied":
+            raise
+        _refused[client()] = time.monotonic() + 60
+        return None
 
 
 def patch(person: UUID, values: Fields, version: str | None, draft: UUID | None) -> str | None:
@@ -172,9 +180,7 @@ def patch(person: UUID, values: Fields, version: str | None, draft: UUID | None)
     headers = {**client()._keyed(None), "If-Match": version and f'"{version}"'}
     body = encode(fields=values, **{"from": draft and str(draft)})
     call = Call("PATCH", f"/v1/subjects/{person}", headers, body, once=not version)
-    if not (written := _unless_refused("from", "malformed", lambda: client()._store(call, str(person)))):
-        written = client().update(person, values, version=version)
-        clear(draft, [name for name, value in values.items() if value is not None])
+    written = client()._store(call, str(person))
     return version and written.version
 
 
@@ -207,17 +213,6 @@ def clear(draft: UUID | None, fields: Iterable[str]) -> None:
             raise
 
 
-def _unless_refused(what: str, code: str, send: Callable[[], _T]) -> _T | None:
-    """Return None if an older node or a narrow token cannot do this. Do not ask again for a minute."""
-    try:
-        return send() if _refused.get((client(), what), 0) <= time.monotonic() else None
-    except CloakroomError as error:
-        if error.code != code or (code == "malformed" and "unknown member" not in error.message):
-            raise
-        _refused[client(), what] = time.monotonic() + 60
-        return None
-
-
 def check_answered(unavailable: Sequence[UUID | str]) -> None:
     if unavailable:
         raise CloakroomError("unavailable", "a shard did not answer", 503)
@@ -243,9 +238,9 @@ def deposit_all(people: Iterable[Fields], **members: Any) -> list[dict[str, Any]
     return client()._send(call).body["results"]
 
 
-def deposit_unless_taken(people: Sequence[Fields]) -> list[dict[str, Any]] | None:
-    """Like `deposit_all`, but take no unique value from a provisional person. Return None if the node is too old."""
-    return _unless_refused("take_over", "malformed", lambda: deposit_all(people, take_over=False))
+def deposit_unless_taken(people: Sequence[Fields]) -> list[dict[str, Any]]:
+    """Like `deposit_all`, but take no unique value from a provisional person."""
+    return deposit_all(people, take_over=False)
 
 
 @hides_variables

@@ -146,7 +146,7 @@ class PersonalLookup(models.Lookup):
             try:
                 hidden = [p for p, state in states(people).items() if state in ("restricted", "erasure-scheduled")]
             except CloakroomError as error:
-                if error.code not in ("malformed", "denied"):  # an older node, or a token that only reads
+                if error.code != "denied":  # a token that only reads
                     raise
                 hidden = {*people} - read(people, [field.cloakroom_field]).keys()
             if hidden:

@@ -6,7 +6,6 @@ Until a write is finished, every reader takes the value from its draft.
 """
 
 import logging
-import time
 from collections.abc import Callable, Collection, Sequence
 from datetime import datetime, timedelta
 from typing import Any, TypeVar
@@ -33,8 +32,6 @@ log = logging.getLogger("cloakroom")
 
 Drafts = dict[tuple[UUID, str], UUID | None]
 """The draft for a person and a field. None clears the field."""
-
-_awaited: set[UUID | None] = set()  # the empty drafts whose rows have stayed
 
 
 def next_try() -> datetime:
@@ -121,7 +118,6 @@ def with_drafts(
             for row in rows:
                 values.setdefault(row.person, {})[row.field] = row.draft and found[row.draft][row.field]
             return answer, values
-        _await_finish(db, empty)
         finished.update((row.draft, row.field) for row in empty)
     raise CloakroomError("unavailable", "the people changed during every attempt to read them", 503)
 
@@ -131,16 +127,3 @@ def read_current(db: str, people: Sequence[UUID], fields: Sequence[str], partly:
     found, pending = with_drafts(db, fields, people, lambda _: read(people, fields, partly))
     found.update({person: {**found[person], **values} for person, values in pending.items() if person in found})
     return found
-
-
-def _await_finish(db: str, empty: Sequence[PendingWrite]) -> None:
-    """Wait until these rows are gone, because an older node takes a unique value from its draft before it writes it.
-
-    A process that dies leaves its rows behind, so each draft is waited for only once, and briefly.
-    """
-    drafts, end = {row.draft for row in empty} - _awaited, time.monotonic() + 2
-    while PendingWrite.objects.using(db).filter(pk__in=[row.pk for row in empty], draft__in=drafts).exists():
-        if time.monotonic() > end:
-            _awaited.update(drafts)
-            return
-        time.sleep(0.002)

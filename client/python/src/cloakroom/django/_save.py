@@ -43,7 +43,7 @@ def has_expired(person: UUID) -> bool:
     try:
         return states([person])[person] in ("absent", "stored")  # the node wipes an expired person a little later
     except CloakroomError as error:
-        if error.code not in ("denied", "malformed"):  # a narrow token, or an older node
+        if error.code != "denied":  # a narrow token
             raise
         return False
 
@@ -151,7 +151,7 @@ def _deposit(
 
 
 def _send(model: Any, people: _People, take_over: bool) -> dict[int, UUID]:
-    """Without `take_over`, the result leaves out the people whose value is taken, or everybody if the node is older."""
+    """Without `take_over`, the result leaves out the people whose value is taken."""
     try:
         results = (deposit_all if take_over else deposit_unless_taken)(list(people.values()))
     except CloakroomError as error:
@@ -163,7 +163,7 @@ def _send(model: Any, people: _People, take_over: bool) -> dict[int, UUID]:
             raise BadInputError(**{**vars(error), "message": error.message + _unique.where(position)}) from None
         raise
     stored: dict[int, UUID] = {}
-    for i, result in zip(people, results or (), strict=False):
+    for i, result in zip(people, results, strict=True):
         if "problem" not in result:
             stored[i] = UUID(result["id"])
         elif (error := problem(result["problem"]["status"], 0, result["problem"])).code != "value-taken":

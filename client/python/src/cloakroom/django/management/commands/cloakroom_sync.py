@@ -32,7 +32,7 @@ _MISSING = {
 }
 _LOST = "is erased, has expired or was lost in a restore: keep the pseudonym, under which a backup can bring them back"
 _NEEDS_SEARCH = "Finding people without a row takes a field with search: partial, and schema-read."
-_CANNOT_CHECK = "denied", "malformed", "purpose", "budget"  # a narrow token, or an older node
+_CANNOT_CHECK = "denied", "purpose", "budget"  # a narrow token
 
 
 def _check_node(people: set[UUID]) -> None:
