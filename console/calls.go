@@ -213,10 +213,7 @@ func find(ctx context.Context, c *client.Client, r *request) (found, error) {
 	all := found{Hits: []hit{}, Complete: true, Hidden: r.IncludeHidden}
 	for _, domain := range r.Domains {
 		hits, err := c.Search(ctx, client.Search{Field: r.Field, Equals: r.Text, Domain: domain, Purpose: r.Purpose, Level: cloakroom.Linearizable, IncludeHidden: r.IncludeHidden})
-		if r.IncludeHidden && errors.Is(err, cloakroom.ErrMalformed) { // nodes up to 0.6.0 lack that search
-			r.IncludeHidden = false
-			return find(ctx, c, r)
-		} else if err != nil {
+		if err != nil {
 			return all, err
 		}
 		for i, id := range hits.IDs {

@@ -207,13 +207,11 @@ func (s *Server) askCallers(ctx context.Context, address int, now bool) {
 		}
 		grant, err := c.Caller(ctx)
 		known.next = time.Now().Add(callerInterval)
-		switch p, _ := errors.AsType[*client.Problem](err); {
+		switch {
 		case err == nil:
 			known.Grant, known.Refused = &grant, ""
 		case errors.Is(err, cloakroom.ErrUnauthenticated):
 			known.Refused, known.next = "it is revoked, suspended, expired, or of another cluster", time.Now().Add(refusedInterval)
-		case p != nil && p.Name() == "no-route":
-			known.Refused, known.next = "the node is older than the console, so update it first", time.Now().Add(refusedInterval)
 		}
 	}
 }

@@ -219,11 +219,7 @@ func (s *mailSession) checkRecipient(person cloakroom.Pseudonym) (budgetKey stri
 
 // resolve defers the mail unless every shard has answered, because a mail with a wrong label cannot be corrected.
 func (s *mailSession) resolve(role, actor, budgetKey string, ids []cloakroom.Pseudonym, query client.Query) (*client.Resolved, *smtp.SMTPError) {
-	var result *client.Resolved
-	err := s.relay.readers.do(context.Background(), actor, budgetKey, func(ctx context.Context) (err error) {
-		result, err = s.relay.cluster(role, s.app).Resolve(ctx, ids, query)
-		return err
-	})
+	result, err := s.relay.cluster(role, s.app).Resolve(asReader(context.Background(), actor, budgetKey), ids, query)
 	if err == nil && len(result.Unavailable) > 0 {
 		err = cloakroom.ErrUnavailable
 	} else if address := s.relay.cfg.Mail.AddressField; err == nil && slices.Contains(result.Withheld, address) {

@@ -9,15 +9,10 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"strings"
-	"sync/atomic"
-	"time"
 
 	"golang.org/x/crypto/chacha20poly1305"
 
-	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/budgetkey"
 )
@@ -54,32 +49,11 @@ func budgetCipher(secret []byte) cipher.AEAD {
 	return must(chacha20poly1305.NewX(key))
 }
 
-// olderNodePause is how long the gateway sends no budget keys after a node has refused one.
-const olderNodePause = time.Minute
-
-// readerCalls makes calls on behalf of readers. It is safe for concurrent use.
-type readerCalls struct {
-	refused atomic.Pointer[time.Time] // when a node last refused a budget key
-}
-
-// do runs call for an actor, with their budget key unless that is "". A node up to 0.11.0 refuses
-// the key, so do then repeats the call without it.
-func (c *readerCalls) do(ctx context.Context, actor, key string, call func(context.Context) error) error {
+// asReader returns the context for calls on behalf of an actor, with their budget key unless that is "".
+func asReader(ctx context.Context, actor, key string) context.Context {
 	ctx = client.WithActor(ctx, actor)
-	refused := c.refused.Load()
-	paused := refused != nil && time.Since(*refused) < olderNodePause
-	if key == "" || paused {
-		return call(ctx)
+	if key == "" {
+		return ctx
 	}
-	err := call(budgetkey.With(ctx, key))
-	if !refusesBudgetKey(err) {
-		return err
-	}
-	c.refused.Store(new(time.Now()))
-	return call(ctx)
-}
-
-func refusesBudgetKey(err error) bool {
-	problem, answered := errors.AsType[*client.Problem](err)
-	return answered && errors.Is(err, cloakroom.ErrMalformed) && strings.HasPrefix(problem.Detail, "header Cloakroom-Actor-Encoded")
+	return budgetkey.With(ctx, key)
 }

@@ -182,11 +182,8 @@ func (s *Server) read(ctx context.Context, session *session, people *readings, r
 		if len(ids) == 0 {
 			continue
 		}
-		var result *client.Resolved
-		err := s.readers.do(ctx, session.Person.String(), session.budgetKey, func(ctx context.Context) (err error) {
-			result, err = s.cluster(rule.Name+suffix, s.cfg.application(session.App)).Resolve(ctx, ids, query)
-			return err
-		})
+		reader := asReader(ctx, session.Person.String(), session.budgetKey)
+		result, err := s.cluster(rule.Name+suffix, s.cfg.application(session.App)).Resolve(reader, ids, query)
 		if p, ok := errors.AsType[*client.Problem](err); ok && errors.Is(err, cloakroom.ErrBudgetExceeded) {
 			result, err = &client.Resolved{OverBudget: ids, RetryAfter: p.RetryAfter}, nil
 		} else if err != nil {

@@ -73,10 +73,10 @@ func (s *Server) search(w http.ResponseWriter, r *http.Request, app *Application
 	}
 	answer := &searchAnswer{People: []*hit{}}
 	var failure error
+	reader := asReader(r.Context(), session.Person.String(), session.budgetKey)
 	for _, rule := range rules {
 		query := client.Search{In: rule.searched(), Contains: q.Contains, Fields: union(rule.Fields), Domain: app.Domain, Limit: maxHits}
-		collect := func(ctx context.Context) error { return answer.collect(ctx, s.cluster(rule.Name, app), query) }
-		if err := s.readers.do(r.Context(), session.Person.String(), session.budgetKey, collect); err != nil {
+		if err := answer.collect(reader, s.cluster(rule.Name, app), query); err != nil {
 			answer.More, failure = true, s.searchFailed(w, rule, err)
 		}
 	}

@@ -39,7 +39,6 @@ type Server struct {
 	providers map[string]*provider
 	metrics   *metrics
 	pending   pendingSignOuts
-	readers   readerCalls
 	stop      context.CancelFunc
 	retrying  sync.WaitGroup
 

@@ -3,12 +3,8 @@ package gateway_test
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"regexp"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"cloakroom/internal/test/upuser"
@@ -93,29 +89,6 @@ func putKeepsSignOuts(g *gatewayRig) {
 
 	g.write("PATCH", bob, `{"fields":{"sign_in":null}}`)
 	g.equal("a person without the field", bob.sees(ada.id, "display_name"), "Ada King")
-}
-
-// The proxy refuses a budget key as 0.11.0 does.
-func readersAtAnOlderNode(g *gatewayRig) {
-	var refused atomic.Int32
-	node := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: g.Addrs[0]})
-	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, err := url.QueryUnescape(r.Header.Get("Cloakroom-Actor-Encoded")); err != nil {
-			refused.Add(1)
-			r.Header.Set("Cloakroom-Actor-Encoded", "%")
-		}
-		node.ServeHTTP(w, r)
-	}))
-	g.Cleanup(older.Close)
-	cfg := g.config("gateway.yaml")
-	cfg.Cloakroom.Addresses = []string{older.URL}
-	g.start(0, cfg)
-
-	ada, bob, eve := g.visitor("Ada").signIn(), g.visitor("Bob").signIn(), g.visitor("Eve").signIn()
-	g.equal("a name", eve.sees(ada.id, "display_name"), "Ada Quillfeather")
-	g.equal("the first call had a key", refused.Swap(0) > 0, true)
-	eve.resolve("display_name", invented(4)...)
-	g.equal("the budget, and further refusals", []any{eve.sees(bob.id, "display_name"), refused.Load()}, "[over_budget 0]")
 }
 
 func changedSessionTTL(g *gatewayRig) {

@@ -191,7 +191,6 @@ function shardMap(status) {
  * @param {Status} status
  */
 function lockedRecords({ node, arena: { mapped, unlocked } }) {
-  if (unlocked === undefined) return ""; // an older node does not report it
   if (unlocked === 0) return html`<p>On ${node}, all ${bytes(mapped)} of records are locked in memory.</p>`;
   return html`<p>On ${node}, ${bytes(Math.max(mapped - unlocked, 0))} of ${bytes(mapped)} of records are locked in memory.
     To lock the rest, start it with <code>memory.lock: auto</code>, and with <code>ulimit -l unlimited</code> or
@@ -209,7 +208,7 @@ function mapRow(status, node, groups) {
   const roles = groups.map((g) => roleIn(g, node.name));
   const summary = `${count(roles.filter(Boolean).length, "replica")}, leads ${roles.filter((r) => r === "leader").length}`;
   const [used, free] = [node.memory_used ?? 0, node.memory_free ?? 0];
-  const room = node.memory_room ?? used + free; // an older node does not report it
+  const room = node.memory_room ?? 0;
   return html`<tr>
     <th scope="row">${node.name}</th>
     <td>${listed?.waits ? badge("waits", "warn") : !up ? badge("down", "bad") : listed?.drain ? badge("draining", "warn") : badge("up", "good")}</td>

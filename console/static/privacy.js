@@ -139,7 +139,7 @@ function hitList() {
   return html`<p>${hits.length === 0 ? "Nobody was found" : `${count(hits.length, "pseudonym was", "pseudonyms were")} found`}. The search covered ${found.scope}${found.everywhere ? "" : ", and no other"}.
       ${hidden ? "It included people who have objected, are restricted or await erasure." : ""}
       ${hits.length === 0 && hidden ? "The person may be erased, or stored with another address." : ""}
-      ${hits.length === 0 && !hidden ? html`<b>That does not prove that nothing is stored:</b> this search leaves out people who have objected, are restricted or await erasure. A token with both search and rights finds them, unless the node runs 0.6.0 or earlier.` : ""}
+      ${hits.length === 0 && !hidden ? html`<b>That does not prove that nothing is stored:</b> this search leaves out people who have objected, are restricted or await erasure. A token with both search and rights finds them.` : ""}
       ${new Set(hits.map((h) => h.domain)).size > 1 ? "One person has another pseudonym in each domain." : ""}
       ${complete ? "" : html`<b>The search was incomplete, so more people may have that address.</b>`}</p>
     ${hits.length > 1 ? html`<ul>${links}</ul>` : ""}`;

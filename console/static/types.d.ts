@@ -94,7 +94,7 @@ export interface Status {
   directory: Group;
   shards: Group[];
   ledger: number;
-  arena: { mapped: number; unlocked?: number };
+  arena: { mapped: number; unlocked: number };
   expiring?: { counted?: string; fields?: { field: string; values: number; first: string }[] };
   unwiped?: string[];
   backup?: { time: string };
