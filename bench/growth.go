@@ -156,7 +156,7 @@ func (c *cluster) shards(ctx context.Context) ([]sysapi.ShardStatus, error) {
 	return list.Shards, err
 }
 
-// stableShards returns the shards if no replica or leader moves during a round. Up to 0.9.0, `health --wait` can return between two moves.
+// stableShards returns the shards if no replica or leader moves during a round.
 func (c *cluster) stableShards(ctx context.Context) ([]sysapi.ShardStatus, error) {
 	before, err := c.shards(ctx)
 	if err != nil {

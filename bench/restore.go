@@ -211,7 +211,7 @@ func (c *cluster) joinAndCopy(ctx context.Context) error {
 	}
 }
 
-// hashedBytes returns how many bytes the nodes have hashed since they started. Releases up to 0.6.0 do not tell, and count as 0.
+// hashedBytes returns how many bytes the nodes have hashed since they started.
 func hashedBytes(ctx context.Context, nodes ...*node) (float64, error) {
 	return sumMetric(ctx, "cloakroom_hashed_bytes_total", nodes)
 }

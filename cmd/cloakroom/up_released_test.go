@@ -147,7 +147,6 @@ func TestUpRestoresTheBackupsOfRelease050(t *testing.T) {
 	u.wantReleasedLimits()
 }
 
-// At level 4, the directory keeps none of the new members of a report.
 func TestARestoreOfRelease050GoesOnInTheSameFolder(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it restores twice")
@@ -320,7 +319,6 @@ func TestUpLoadsTheMemoryOnlyNodeOfRelease0110(t *testing.T) {
 	u.Await(p, "which has 2")
 	u.resolves(u.Shell("cat ada.id"), "")
 	u.Shell(`echo '{"email":"cem@example.org"}' | cloakroom deposit`) // after a loss, a new unique value would get 503
-	u.Shell(fmt.Sprint("cloakroom settings set level ", directory.Level, asOperator))
 	p.End(syscall.SIGTERM)
 
 	p = u.Start()
@@ -335,7 +333,6 @@ func TestAnUpgradedNodeAdvisesTheCommandThatFinishesTheUpgrade(t *testing.T) {
 	u := newReleasedUser(t, "0.5.0")
 	u.Shell("mv 'my shop' lost")
 	p := u.Up(restoreFlags()...)
-	u.Await(p, "the upgrade is not finished")
 	u.Await(p, "kept for 45d") // as on the lost node, although its backups do not record its set-up
 	u.followBackups("once every node is upgraded and you will not go back", func(command string) { u.Shell(command + asOperator) })
 }

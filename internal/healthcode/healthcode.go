@@ -89,7 +89,6 @@ const (
 	Certificate
 
 	MixedVersions
-	OlderNode
 	OldProgram
 	OldLevel
 

@@ -230,7 +230,7 @@ var table = [count]row{
 		"Follow the steps for [the same alert](../operate/alerts.md#cloakroomledgernearlyfull)."},
 	FlagsNearlyFull: {"flags-nearly-full", warning, space,
 		"The number of objections, restrictions, holds or flags of another kind is near [its limit](../start/limits.md#two-million-objections).",
-		"Lift those that you no longer need. If the cluster was upgraded, [finish the upgrade](../operate/upgrade.md#2-raise-the-level)."},
+		"Lift those that you no longer need."},
 
 	AuditUnavailable: {"audit-unavailable", problem, auditLog,
 		"A node refuses requests, because it cannot write its audit log.",
@@ -265,9 +265,6 @@ var table = [count]row{
 	MixedVersions: {"mixed-versions", warning, upgrades,
 		"The nodes run different versions.",
 		"[Replace the program](../operate/upgrade.md#1-replace-the-program) on the remaining nodes."},
-	OlderNode: {"older-node", warning, upgrades,
-		"The node that you asked runs an old release, which knows less about the other nodes.",
-		"Ask a node that is already upgraded."},
 	OldProgram: {"old-program", problem, upgrades,
 		"A member has tried to start with a program that is too old for the cluster's level.",
 		"[Replace the program](../operate/upgrade.md#1-replace-the-program) on that node, and start it. A node without replicas can be removed instead."},

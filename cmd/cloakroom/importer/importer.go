@@ -164,9 +164,6 @@ type Importer struct {
 	limit atomic.Int64 // current size limit of a body, in bytes
 	fail  context.CancelCauseFunc
 
-	createOnly              atomic.Bool // send "if_absent", so that the node replaces no subject
-	noteOlder, noteUnlinked sync.Once
-
 	read, deposited, skipped, rejected, inFlight    atomic.Int64
 	restored, erased, leftOut, tied, untied, linked atomic.Int64
 	begun                                           atomic.Bool // a batch was sent
@@ -231,10 +228,6 @@ func New(cfg Config) (*Importer, error) {
 	imp.mapped = sync.OnceValue(imp.peopleOfMap)
 	imp.fileHasMask = sync.OnceValue(imp.findMask)
 	imp.limit.Store(int64(cfg.BatchBytes))
-	// A pseudonym from the map or from an earlier seed may belong to a stored person, who must not be
-	// replaced. For a new pseudonym, "if_absent" saves the node from reading old values and from
-	// listing the other fields for removal.
-	imp.createOnly.Store(cfg.Journal != nil)
 	for i, f := range cfg.Fields {
 		if f.Slow {
 			imp.slowFields |= 1 << i

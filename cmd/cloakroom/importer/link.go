@@ -19,13 +19,7 @@ var errInMap = errors.New("the map has this person")
 // person (item.mayLink), check also asks which sources already belong to someone.
 func (imp *Importer) check(ctx context.Context, b *batch, candidates []client.Candidate) ([]cloakroom.State, error) {
 	if slices.ContainsFunc(b.items, func(entry item) bool { return entry.mayLink }) {
-		states, err := imp.cfg.Server.CheckKnown(ctx, imp.cfg.Issuer, candidates)
-		if !errors.Is(err, cloakroom.ErrMalformed) {
-			return states, err
-		}
-		imp.noteUnlinked.Do(func() {
-			imp.cfg.Note("The node is older than this command, so a row of a person who is already stored becomes a copy.")
-		})
+		return imp.cfg.Server.CheckKnown(ctx, imp.cfg.Issuer, candidates)
 	}
 	return imp.cfg.Server.Check(ctx, imp.cfg.Issuer, candidates)
 }

@@ -138,17 +138,6 @@ func TestRestoreOverwritesNobodyWhoIsWronglyReportedMissing(t *testing.T) {
 	b.wantNoOverwrite()
 }
 
-// The test server has no check call, like a released node.
-func TestRestoreRefusesAnOlderNode(t *testing.T) {
-	b := newFixture(t)
-	b.mustRun(people(3))
-	b.change = func(cfg *importer.Config) { cfg.Restore = true }
-	if _, err := b.run(t.Context(), people(3), "key no"); !errors.Is(err, importer.ErrOlderNode) {
-		t.Errorf("got %v", err)
-	}
-	b.wantNoOverwrite()
-}
-
 func TestResumedImportOverwritesNobody(t *testing.T) {
 	b := newFixture(t)
 	for range 2 { // the second run finds the seed and no map, as after a power cut

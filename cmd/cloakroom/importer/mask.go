@@ -92,9 +92,7 @@ func (imp *Importer) rejectMasked(ctx context.Context, items []item) ([]item, er
 		return items, nil
 	}
 	states, err := imp.cfg.Server.Check(ctx, "", candidates)
-	if isOlderNode(err) { // it cannot tell who is new
-		states = slices.Repeat([]cloakroom.State{cloakroom.StateStored}, len(candidates))
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	var others []item

@@ -3,24 +3,12 @@ package importer
 import (
 	"context"
 	"errors"
-	"net/http"
 	"slices"
-	"strings"
 
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/rows"
 )
-
-// ErrOlderNode means that the node is too old to restore people without overwriting others.
-var ErrOlderNode = errors.New("the node is older than this command, and cannot restore people without overwriting others")
-
-// isOlderNode reports whether a node has refused the check, or "if_absent", as unknown.
-func isOlderNode(err error) bool {
-	var p *client.Problem
-	return errors.As(err, &p) && (p.Status == http.StatusMethodNotAllowed ||
-		p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, "unknown member"))
-}
 
 // refusedStates gives the reasons for which a new person is not stored.
 var refusedStates = map[cloakroom.State]string{
@@ -50,15 +38,7 @@ func (s *sender) screen(ctx context.Context, b *batch) ([]item, error) {
 		}
 	}
 	states, err := imp.check(ctx, b, candidates)
-	switch {
-	case isOlderNode(err) && imp.cfg.Restore:
-		return nil, ErrOlderNode
-	case isOlderNode(err):
-		imp.noteOlder.Do(func() {
-			imp.cfg.Note("The node is older than this command, so a blocked source shows only after its row is stored.")
-		})
-		return unscreened, nil
-	case err != nil:
+	if err != nil {
 		return nil, err
 	}
 	var items, known []item
@@ -102,7 +82,7 @@ func (imp *Importer) dropKnown(ctx context.Context, got *client.Resolved) error 
 			candidates = append(candidates, client.Candidate{ID: id})
 		}
 		states, err := imp.cfg.Server.Check(ctx, "", candidates)
-		if isOlderNode(err) || errors.Is(err, cloakroom.ErrDenied) {
+		if errors.Is(err, cloakroom.ErrDenied) {
 			return nil
 		} else if err != nil {
 			return err

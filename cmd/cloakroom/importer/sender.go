@@ -69,19 +69,15 @@ func (s *sender) send(ctx context.Context, b *batch, items []item) error {
 		return err
 	}
 	var body []byte
-	createOnly := s.imp.createOnly.Load()
+	// A pseudonym from the map or from an earlier seed may belong to a stored person, who must not be
+	// replaced. For a new pseudonym, "if_absent" saves the node from reading old values and from
+	// listing the other fields for removal.
+	createOnly := s.imp.cfg.Journal != nil
 	body, s.scratch = b.assemble(items, s.scratch, createOnly)
 	s.size = len(body)
 	err = s.post(s.withDrawn(ctx, items), key, body, b, items)
-	switch {
-	case err == nil || slices.ContainsFunc(items, func(entry item) bool { return entry.settled }):
+	if err == nil || slices.ContainsFunc(items, func(entry item) bool { return entry.settled }) {
 		return err
-	case createOnly && isOlderNode(err) && s.imp.cfg.Restore:
-		s.imp.inFlight.Add(-int64(len(items)))
-		return ErrOlderNode
-	case createOnly && isOlderNode(err):
-		s.imp.createOnly.Store(false)
-		return s.send(ctx, b, items)
 	}
 	return s.handleRefusal(ctx, b, items, err)
 }

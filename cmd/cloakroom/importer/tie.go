@@ -57,7 +57,7 @@ func (imp *Importer) tie(ctx context.Context, items []item) error {
 }
 
 // tieTogether ties sources with one batch call, and returns the items that were not tied. After an
-// error, as from an older node, it returns all items, and the single calls then report the cause.
+// error, it returns all items, and the single calls then report the cause.
 func (imp *Importer) tieTogether(ctx context.Context, items []item) (rest []item) {
 	if len(items) == 0 {
 		return nil

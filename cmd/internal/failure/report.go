@@ -118,7 +118,6 @@ var hints = []struct {
 		"If a source belongs to another person, as when two rows have it, the row may now be a copy that survives their erasure: " +
 		"erase the copy by its pseudonym in the map."},
 	{importer.ErrLost, "Nothing was imported. Check that --addr is the right cluster. After a loss, add --restore to put the people back under their pseudonyms. If they have expired, add --trust-map."},
-	{importer.ErrOlderNode, "Name an updated node with --addr, or update that one first (docs/operate/upgrade.md)."},
 	{importer.ErrResaved, "Nothing was imported, because people would get a second pseudonym. Use the original files. If the similar keys really are different people, add --trust-map."},
 	{importer.ErrStrict, "Correct the row and import the file again, or leave --strict out to import the good rows."},
 	{cloakroom.ErrUnauthenticated, "Name a file with a valid token of this cluster: --token-file FILE or CLOAKROOM_TOKEN_FILE."},

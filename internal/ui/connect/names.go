@@ -68,7 +68,7 @@ func orderedAddresses(ctx context.Context, host, port string, first int) ([]stri
 }
 
 // These are the ranks of nodes that cannot serve. The rank of a ready node is the highest level that its
-// program supports, because a newer program does more for a command, such as handing over an audit log.
+// program supports, because a newer program knows more calls.
 const (
 	notReady    = -1
 	unreachable = -2
@@ -93,6 +93,6 @@ func probe(ctx context.Context, host, addr string) int {
 	if resp.StatusCode != http.StatusOK {
 		return notReady
 	}
-	level, _ := strconv.Atoi(resp.Header.Get(sysapi.LevelHeader)) // 0 for an earlier release
+	level, _ := strconv.Atoi(resp.Header.Get(sysapi.LevelHeader)) // 0 without the header
 	return level
 }

@@ -8,7 +8,6 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// A drain that was sent to an older node used to leave the audit log behind.
 func TestANewerNodeIsAskedBeforeAnOlderOne(t *testing.T) {
 	rank := func(level string, status int) int {
 		server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -23,7 +22,7 @@ func TestANewerNodeIsAskedBeforeAnOlderOne(t *testing.T) {
 		}
 		return unreachable
 	}
-	if newer, older, sealed := rank("4", 200), rank("", 200), rank("4", 503); newer <= older || older <= sealed {
+	if newer, older, sealed := rank("11", 200), rank("10", 200), rank("11", 503); newer <= older || older <= sealed {
 		t.Errorf("got the ranks %d, %d and %d, want them to descend", newer, older, sealed)
 	}
 }

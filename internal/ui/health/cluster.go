@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 
+	"cloakroom/internal/feature"
 	"cloakroom/internal/sysapi"
 )
 
@@ -53,11 +54,11 @@ func (c *Cluster) Judge() Report {
 }
 
 // Certain reports whether a single status is enough to call the cluster well. A status from the API port may not be, because the
-// node asks no other node for it. Nor is one from a node of the first release that shows one replica per shard: such a node does
-// not report whether that is the configured number or replicas are missing.
-func (c *Cluster) Certain() bool {
-	return len(c.Nodes) == 1 || c.Checkup != nil || c.Stage != "" && c.replication() > 1
-}
+// node asks no other node for it.
+func (c *Cluster) Certain() bool { return len(c.Nodes) == 1 || c.Checkup != nil }
+
+// belowFloor reports whether the cluster has yet to be raised to [feature.Floor]. It may then lack what a finding describes.
+func (c *Cluster) belowFloor() bool { return !feature.Level(c.Level).Supported() }
 
 // Down reports whether a node belongs to the cluster and does not answer.
 func (c *Cluster) Down(name string) bool {
@@ -85,7 +86,7 @@ func (c *Cluster) listed(name string) sysapi.Node {
 	return sysapi.Node{}
 }
 
-// replication returns the number of replicas per shard, 1 or 3. An older node does not report it, so
+// replication returns the number of replicas per shard, 1 or 3. A status from the API port lacks it, so
 // it is then guessed from the voters.
 func (c *Cluster) replication() int {
 	if c.Checkup != nil {

@@ -20,7 +20,7 @@ func (c *Cluster) judgeGroups(r *Report) {
 			stuck.add(shard)
 		case status.Role == "parked":
 			parked.add(shard)
-		case g.Leader == "" && (status.Role != "absent" || c.Checkup != nil): // an older node without a replica may not know the leader
+		case g.Leader == "" && (status.Role != "absent" || c.Checkup != nil): // at the API port, a node without a replica may not know the leader
 			if c.canElect(g) && !c.DiskFailed(c.Node) { // otherwise the findings about the group's nodes give the advice
 				leaderless.add(shard)
 			}
@@ -35,7 +35,7 @@ func (c *Cluster) judgeGroups(r *Report) {
 	if stuck.some() {
 		r.addFinding(healthcode.NoMajority, "", c.Node+" reaches no majority of "+stuck.String(), noMajorityAdvice(&a))
 	}
-	if parked.some() && !r.HasProblem(healthcode.ReplicaStopped) { // the API port and older nodes give no reason
+	if parked.some() && !r.HasProblem(healthcode.ReplicaStopped) { // the API port gives no reason
 		r.addFinding(healthcode.ReplicaStopped, c.Node, c.Node+" has taken its replica of "+parked.String()+" out of service",
 			"`cloakroom shards list` says why")
 	}

@@ -91,7 +91,7 @@ func TestEachClusterStateYieldsItsProblemAndWarningCodes(t *testing.T) {
 		{"two nodes", "/no-redundancy", func(c *Cluster) { *c = *healthyCluster(2, 3) }},
 		{"two nodes, of which one votes", "/no-redundancy", func(c *Cluster) {
 			*c = *healthyCluster(2, 3)
-			c.Level, c.Directory.Members[1].State, c.Shards[0].Members[1].State = 4, "preparing", "preparing"
+			c.Directory.Members[1].State, c.Shards[0].Members[1].State = "preparing", "preparing"
 		}},
 		{"one replica", "/no-redundancy", func(c *Cluster) { *c = *healthyCluster(3, 1) }},
 		{"just killed", "node-down/", func(c *Cluster) { c.Checkup.Nodes[2].Answers = false }},
@@ -116,8 +116,8 @@ func TestEachClusterStateYieldsItsProblemAndWarningCodes(t *testing.T) {
 		{"between two moves", "catching-up/", func(c *Cluster) { c.Checkup.Rebalancing = true }},
 		{"a late voter", "catching-up/", func(c *Cluster) { c.Checkup.Nodes[1].Behind = 1 }},
 		{"a new replica", "catching-up/", func(c *Cluster) { c.Shards[0].Members[2].State = "preparing" }},
-		{"a replica of an old process", "catching-up/older-node", func(c *Cluster) { c.Checkup, c.Shards[0].Members[2].Alive = nil, false }},
-		{"an old node that refuses", "cut-off/older-node", func(c *Cluster) { c.Checkup, c.Ready, c.Refusal = nil, false, "directory-stale" }},
+		{"a replica of an old process", "catching-up/", func(c *Cluster) { c.Checkup, c.Shards[0].Members[2].Alive = nil, false }},
+		{"a refusal at the API port", "cut-off/", func(c *Cluster) { c.Checkup, c.Ready, c.Refusal = nil, false, "directory-stale" }},
 		{"two replicas", "replicas-missing/", func(c *Cluster) { c.Shards[0].Members = c.Shards[0].Members[:2] }},
 		{"parked", "replica-stopped/", func(c *Cluster) { c.Shards[0].Role = "parked" }},
 		{"an election", "no-leader/", func(c *Cluster) { c.Directory.Leader = "" }},
@@ -138,7 +138,6 @@ func TestEachClusterStateYieldsItsProblemAndWarningCodes(t *testing.T) {
 		{"an upgrade", "/mixed-versions", func(c *Cluster) { c.Nodes[1].Version = "v2" }},
 		{"a ledger with room", "/", func(c *Cluster) { c.Ledger, c.LedgerLimit = 80, 100 }},
 		{"a ledger that is nearly full", "/ledger", func(c *Cluster) { c.Ledger, c.LedgerLimit = 81, 100 }},
-		{"the ledger of an older node", "/", func(c *Cluster) { c.Ledger = 81 }},
 		{"clocks", "/clock", func(c *Cluster) { c.ClockSkew = true }},
 		{"a node's own warnings", "/certificate audit", func(c *Cluster) {
 			c.Nodes[1].Warnings = []sysapi.Warning{{Kind: healthcode.Certificate.String(), Action: "renew"}, {Kind: healthcode.Audit.String(), Action: "repair"}}
@@ -203,10 +202,10 @@ func TestEachStageOfANodeYieldsItsProblemCode(t *testing.T) {
 }
 
 func TestAStatusThatMayBeOldIsNotCertain(t *testing.T) {
-	api, joined := healthyCluster(3, 3), healthyCluster(2, 1)
-	api.Checkup, api.Stage, joined.Checkup = nil, "", nil
-	if api.Certain() || joined.Certain() || !healthyCluster(2, 1).Certain() {
-		t.Error("only a checkup makes these certain")
+	api := healthyCluster(3, 3)
+	api.Checkup = nil
+	if api.Certain() || !healthyCluster(2, 1).Certain() {
+		t.Error("only a checkup makes the status of several nodes certain")
 	}
 }
 

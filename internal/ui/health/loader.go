@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"cloakroom/internal/feature"
 	"cloakroom/internal/healthcode"
 )
 
@@ -120,7 +119,7 @@ func (c *Cluster) loaderAdvice() string {
 
 // warnOfNoLoader warns a restored cluster, which has not inherited the loader of its original.
 func (c *Cluster) warnOfNoLoader(r *Report) {
-	if c.Recovery == "none" && c.Restore != nil && c.Restore.Accepted && feature.Level(c.Level).BackupLoader() {
+	if c.Recovery == "none" && c.Restore != nil && c.Restore.Accepted && !c.belowFloor() {
 		r.addFinding(healthcode.NoLoader, "", "no node loads the backups since the restore, so the cluster starts without people if all nodes stop",
 			"name their folder in recovery.backups of one node (for `up`, with --memory-only --backup-to FOLDER); "+
 				restartSafely)

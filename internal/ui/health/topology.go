@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/feature"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/topology"
 )
@@ -16,7 +15,7 @@ func (c *Cluster) assess(name string) topology.Assessment { return topology.Asse
 func (c *Cluster) topology() *topology.Cluster {
 	t := &topology.Cluster{
 		Replication:      c.replication(),
-		DefersSecondVote: feature.Level(c.Level).DeferredSecondVote() && c.Recovery == "continuous",
+		DefersSecondVote: c.Recovery == "continuous",
 	}
 	for i := range c.Nodes {
 		t.Nodes = append(t.Nodes, c.topologyNode(&c.Nodes[i]))
@@ -66,7 +65,7 @@ func (c *Cluster) topologyNode(status *sysapi.NodeStatus) *topology.Node {
 }
 
 func (c *Cluster) topologyReplica(m sysapi.MemberStatus, node *topology.Node) topology.Replica {
-	// An older node does not set m.Lost, and no node sets it for a damaged log.
+	// m.Lost is not set for a damaged log.
 	wasInMemory := node.State == topology.Removed && c.Recovery == "none"
 	unusable := !m.Alive && node.Up() && !node.DiskFailed
 	return topology.Replica{

@@ -3,7 +3,6 @@ package health
 import (
 	"time"
 
-	"cloakroom/internal/feature"
 	"cloakroom/internal/sysapi"
 )
 
@@ -14,7 +13,7 @@ type Undo struct {
 }
 
 func (c *Cluster) undo() *Undo {
-	if !feature.Level(c.Level).Revert() {
+	if c.belowFloor() {
 		return nil
 	}
 	if c.Backup == nil || c.Backup.Time.Before(c.AuditFrom) || c.Restore != nil && c.Backup.Time.Before(c.Restore.Time) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/internal/feature"
 	"cloakroom/internal/sysapi"
 )
 
@@ -23,7 +24,7 @@ func TestTheReportGivesTheEarliestTimeFromWhichChangesCanBeUndone(t *testing.T) 
 		"only for changes a": {func(c *Cluster) { c.Restore = &sysapi.Restore{Time: at(10), Accepted: true} }, time.Time{}},
 	} {
 		c := healthyCluster(3, 3)
-		c.Level, c.OldestBackup, c.Backup = 4, at(1), &sysapi.LastBackup{Time: at(9)}
+		c.Level, c.OldestBackup, c.Backup = feature.Floor, at(1), &sysapi.LastBackup{Time: at(9)}
 		tt.change(c)
 		r := c.Judge()
 		check(t, want, r, "/")

@@ -80,10 +80,6 @@ func UnclaimedText(u sysapi.Unclaimed) string {
 }
 
 func (c *Cluster) warnOfVersions(r *Report) {
-	if c.Checkup == nil && c.Stage != "" {
-		r.addFinding(healthcode.OlderNode, c.Node, c.Node+" runs an older release, which knows less about the other nodes",
-			"ask an upgraded node for a full answer")
-	}
 	var others []string
 	for _, n := range c.Nodes {
 		if n.Version != "" && n.Version != c.Version {

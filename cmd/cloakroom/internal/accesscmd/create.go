@@ -105,7 +105,7 @@ func readExpiry(env *cli.Env, text *string) error {
 		return nil
 	}
 	if life, err := dates.ParseDuration(*text); err == nil { // a timestamp would differ when an approved command is repeated
-		*text = life.String() // converted to hours, because an older node cannot parse days
+		*text = life.String()
 		return nil
 	}
 	end, err := env.TimeFlag("expires", *text, 1)

@@ -12,7 +12,7 @@ import (
 )
 
 // copyGrant fills the parts of g that the command line left out with those of the principal called name.
-// given reports whether a flag was set. The command makes the copy, so that it works with older nodes.
+// given reports whether a flag was set.
 func copyGrant(ctx context.Context, env *cli.Env, server *client.Client, name string, g *client.Grant, given func(flag string) bool) error {
 	list, err := server.Principals(ctx)
 	if err != nil {

@@ -39,7 +39,7 @@ func platformsSetCommand(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Short: "Add a platform, or replace its entry",
 		Long: `Set makes the cluster trust a platform, and prints the audience that its JWTs need. The
 nodes fetch the keys from a URL every minute. Keys from a file stay until you set others.
-The audience and the claim stay as they are unless you name them, which needs level 10.
+The audience and the claim stay as they are unless you name them.
 The claim cannot change while principals are bound to the platform.
 
 You need the action access. The platform's owner can act as every principal that is

@@ -100,8 +100,8 @@ verify then neither contacts nor trusts the cluster.
 
 --accept-loss records that the entries which one node's logs lack are gone for good, and
 that the entries before them, back to the last head, may have been changed. Verify then
-lists them and passes. It needs level 7 and a second person's approval, unless one person
-runs the cluster. It refuses a log that contradicts a head or its own hashes.`,
+lists them and passes. It needs a second person's approval, unless one person runs the
+cluster. It refuses a log that contradicts a head or its own hashes.`,
 		Args: cobra.ArbitraryArgs,
 	}
 	c.Flags().StringVar(&node, "node", "", "`name` of the node whose log it is")

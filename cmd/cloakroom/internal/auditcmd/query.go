@@ -232,8 +232,6 @@ func showSeen(ctx context.Context, env *cli.Env, server *client.Client, q client
 		page, err := awaitPage(ctx, env, server, q)
 		if err == nil {
 			err = printSeen(env, &page, &q)
-		} else if q.Changes && errors.Is(err, cloakroom.ErrMalformed) {
-			err = cli.WithHint(err, "A node of version 0.4 or older does not know --changes.")
 		}
 		if err != nil {
 			return err

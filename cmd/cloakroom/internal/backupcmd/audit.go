@@ -40,8 +40,6 @@ func (r *series) saveAudit(ctx context.Context, server *client.Client, all bool)
 	switch {
 	case errors.Is(err, backupstore.ErrUnfinished):
 		r.audit.unfinished = true
-	case isNoRoute(err):
-		r.audit.warnings = []string{"the audit logs are not saved, because the node runs an older release"}
 	case err != nil:
 		r.audit.failure = errors.New("the people are saved, but not all audit logs: " + cli.ErrorText(err))
 	}

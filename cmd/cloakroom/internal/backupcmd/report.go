@@ -13,11 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/internal/backup"
-	"cloakroom/internal/feature"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
@@ -45,8 +43,6 @@ type reports struct {
 	known    []client.BackupStore
 	jobs     []client.BackupStore // the folders of any name to which a job saves with --max-age
 	id       string               // of the folder at hand; "" until it is identified
-	old      bool                 // the node runs 0.5.0 or earlier, and lists no folders
-	level    feature.Level
 }
 
 // loadReports asks the cluster about the folders with that name. The result is usable even with an error.
@@ -62,17 +58,12 @@ func (r *series) loadReports(ctx context.Context, server *client.Client, name st
 	p := &reports{
 		server: server,
 		jobs:   jobs,
-		level:  feature.Level(all.Level),
 		schedule: client.BackupStore{
 			Name:      name,
 			MaxAgeSec: uint32(r.folder.MaxAge.Seconds()),
 			EverySec:  uint32(r.every.Seconds()),
 		},
 		known: slices.DeleteFunc(all.Stores, func(s client.BackupStore) bool { return s.Name != name }),
-	}
-	if isNoRoute(err) {
-		p.old = true
-		return p, nil
 	}
 	return p, err
 }
@@ -105,12 +96,6 @@ func (p *reports) jobOf(found backupstore.Identity) (longest client.BackupStore)
 	return longest
 }
 
-// isNoRoute reports whether the node is too old for a call.
-func isNoRoute(err error) bool {
-	refusal, ok := errors.AsType[*client.Problem](err)
-	return ok && (refusal.Status == 404 || refusal.Status == 405)
-}
-
 // identify finds the folder's ID, and makes the folder known before a backup is written to it.
 // It returns the folder's listing.
 func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
@@ -132,9 +117,6 @@ func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
 		return nil, err
 	case (found.Empty || uncovered) && loopKnowsFolder && len(ids) > 0:
 		return nil, errors.New(notMounted(p.schedule.Name))
-	case found.Empty && loopKnowsFolder && !p.level.BackupReports():
-		return nil, fmt.Errorf("%s has lost its files, so its disk may not be mounted. "+
-			"If the folder is right, save one backup there by hand, with --max-age", r.target)
 	}
 	// Without --keep or --max-age, another program may move each backup away.
 	mayBeEmpty := !r.deletes() && slices.ContainsFunc(p.known, func(s client.BackupStore) bool {
@@ -168,12 +150,12 @@ func (r *series) identify(ctx context.Context, p *reports) ([]string, error) {
 
 // register reports the folder at hand, if the cluster does not know it yet.
 func (p *reports) register(ctx context.Context) {
-	if p.old || p.own() != nil {
+	if p.own() != nil {
 		return
 	}
 	store := p.schedule
 	store.ID = p.id
-	if err := p.put(ctx, store); err == nil { // otherwise the report after the backup fails too, and says why
+	if err := p.server.ReportBackupStore(ctx, store); err == nil { // otherwise the report after the backup fails too, and says why
 		p.known = append(p.known, store)
 	}
 }
@@ -183,7 +165,7 @@ func (p *reports) reportHidden(ctx context.Context, id string) {
 	for _, s := range p.known {
 		if s.ID != id && backupstore.IsLocalSubstitute(s.ID) && !isHidden(s) && !isNotMounted(s.Failure) {
 			s.Failure = sysapi.FailureHidden + ": backups lie beneath the mount point"
-			_ = p.put(ctx, s) // the next round tries again
+			_ = p.server.ReportBackupStore(ctx, s) // the next round tries again
 		}
 	}
 }
@@ -198,9 +180,6 @@ func (p *reports) own() *client.BackupStore {
 
 // isCurrent reports whether the cluster still has a loop's last report.
 func (p *reports) isCurrent() bool {
-	if p.old || !p.level.BackupReports() {
-		return true // there is no report to compare with
-	}
 	s := p.own()
 	return s != nil && s.Failure == "" && s.EverySec > 0 && !s.Saved.IsZero()
 }
@@ -244,7 +223,7 @@ func (p *reports) fail(ctx context.Context, why string) {
 	}
 	if s != nil && s.Failure != why && (isNotMounted(why) || !p.isGuest(s)) {
 		s.Failure = why
-		_ = p.put(ctx, *s) // without it, the cluster still notices that no backup comes
+		_ = p.server.ReportBackupStore(ctx, *s) // without it, the cluster still notices that no backup comes
 	}
 }
 
@@ -303,37 +282,7 @@ func (p *reports) saved(
 			s.Predecessor = t.Predecessor.Fingerprint()
 		}
 	}
-	return p.put(ctx, s)
-}
-
-// put sends a report, without the fields that an older node does not know.
-func (p *reports) put(ctx context.Context, s client.BackupStore) error {
-	if s.MaxAgeSec == 0 && !p.level.BackupWarnings() {
-		return nil
-	}
-	if p.old {
-		s = client.BackupStore{
-			ID:        s.ID,
-			Name:      s.Name,
-			MaxAgeSec: s.MaxAgeSec,
-			EverySec:  s.EverySec,
-			Oldest:    s.Oldest,
-			Unbounded: s.Unbounded,
-		}
-	}
-	err := p.server.ReportBackupStore(ctx, s)
-	hasAuditWarning := s.AuditGap != "" || s.AuditNearlyFull
-	if errors.Is(err, cloakroom.ErrMalformed) && hasAuditWarning { // the node runs 0.7.0 or earlier
-		s.AuditGap = ""
-		s.AuditNearlyFull = false
-		err = p.server.ReportBackupStore(ctx, s)
-	}
-	if errors.Is(err, cloakroom.ErrMalformed) && (s.Stuck != "" || len(s.OnlyLogs) > 0) { // the node runs 0.6.0
-		s.Stuck = ""
-		s.OnlyLogs = nil
-		err = p.server.ReportBackupStore(ctx, s)
-	}
-	return err
+	return p.server.ReportBackupStore(ctx, s)
 }
 
 // forgetCommand returns 'backup forget'. It sends a report that is empty except for the folder's name. A report

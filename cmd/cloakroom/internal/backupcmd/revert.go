@@ -8,13 +8,11 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/cmd/cloakroom/internal/changelist"
@@ -176,7 +174,7 @@ func (r *reverter) split(files []backupstore.File) (parts []part) {
 		parts = append(parts, p)
 		r.order.Parts = append(r.order.Parts, hash)
 	}
-	// If one backup serves every row, the order has the form that a node of 0.5.0 knows too.
+	// If one backup serves every row, the order needs no list of backups.
 	if used := usedFiles(parts); len(used) == 1 && used[0].Archive.Completed().Before(r.firstChange()) {
 		r.order.Backups = nil
 	}
@@ -221,13 +219,6 @@ func (r *reverter) run(ctx context.Context, server *client.Client, source backup
 	parts := r.split(files)
 	r.printBackups(usedFiles(parts))
 	err = r.sendAll(ctx, server, parts)
-	if isOlderNode(err) && len(r.done.People) == 0 {
-		if r.order.TakeBack {
-			return cli.WithHint(err, "A node of version 0.5 or older does not know --take-back.")
-		}
-		Warner(r.env)("this node takes only one backup, so the revert uses the oldest of them: update it")
-		err = r.sendAll(ctx, server, r.split(usedFiles(parts)[:1]))
-	}
 	if len(r.done.People) > 0 {
 		printErr := r.print() // also after a failure, to show what was done
 		if err == nil {
@@ -241,11 +232,6 @@ func (r *reverter) run(ctx context.Context, server *client.Client, source backup
 		return &cli.PartialError{Err: fmt.Errorf("%w; run the same command again to finish", err)}
 	}
 	return err
-}
-
-// isOlderNode reports whether err is how a node refuses an order with a member that it does not know.
-func isOlderNode(err error) bool {
-	return errors.Is(err, cloakroom.ErrMalformed) && strings.Contains(err.Error(), "must begin with one line of JSON")
 }
 
 func (r *reverter) sendAll(ctx context.Context, server *client.Client, parts []part) error {

@@ -14,7 +14,6 @@ import (
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/internal/backup"
 	"cloakroom/internal/dates"
-	"cloakroom/internal/feature"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wait"
@@ -373,11 +372,6 @@ func (r *series) thin(ctx context.Context, reports *reports, d *description) err
 		}
 	}
 	err := reports.saved(ctx, d.archive, contents, &r.audit)
-	if r.folder.MaxAge > 0 && !feature.Level(d.archive.Level).BackupReports() {
-		d.Warnings = append(d.Warnings,
-			"below cluster level 4, receipts and `cloakroom health` know nothing of this folder")
-		return nil
-	}
 	if err != nil && r.folder.MaxAge == 0 {
 		d.Warnings = append(d.Warnings,
 			"receipts and `cloakroom health` know nothing of this backup's folder: "+cli.ErrorText(err))

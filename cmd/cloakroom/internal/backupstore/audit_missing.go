@@ -229,9 +229,6 @@ func (s *AuditLogs) toReturn(r *AuditRound) (list []backup.Piece) {
 // Return gives the called node the logs of lost nodes, each file up to its first hole.
 // If it has sent a piece, the list in r is out of date.
 func (s *AuditLogs) Return(ctx context.Context, r AuditRound) (sent bool, err error) {
-	if r.Node == "" {
-		return false, nil // the node runs 0.7.0
-	}
 	list := s.toReturn(&r) // before the next check, because Save needs s.returning
 	if !r.reachedAll() {
 		return false, nil // the node that is down may have them

@@ -294,7 +294,6 @@ func TestOnlyPiecesOfLostLogsThatTheNodeLacksAreReturned(t *testing.T) {
 		"member":          {list: sysapi.AuditFileList{Node: "n1", Members: []string{"n3"}}},
 		"node down":       {list: sysapi.AuditFileList{Node: "n1", Gaps: []string{"n2"}}},
 		"retired key":     {list: sysapi.AuditFileList{Node: "n1", Lowest: 2}},
-		"older node":      {},
 	} {
 		got := ""
 		_, err := l.open().Return(t.Context(), AuditRound{AuditFileList: c.list, Return: func(_ context.Context, name string, _ []byte, last bool) error {

@@ -9,7 +9,7 @@ import (
 )
 
 // mergeFindings returns each finding once for all nodes that share it. It keeps the text about the first node, and
-// adds the names of the others. Nodes of any release write these texts, so their grammar is left alone.
+// adds the names of the others. The nodes write these texts, so their grammar is left alone.
 func mergeFindings(findings []health.Finding) (merged []health.Finding) {
 	others := map[int][]string{} // :: index in merged → further nodes
 	for _, f := range findings {

@@ -59,7 +59,7 @@ func printCA(env *cli.Env, text []byte, p256 bool) error {
 	case len(roots) == 0:
 		return errCA
 	case p256 && len(roots) == 1:
-		return errors.New("this node has no P-256 authority yet: ask one that is upgraded and unsealed")
+		return errors.New("this node has no P-256 authority yet: ask one that is unsealed")
 	case p256:
 		roots = roots[1:]
 	}

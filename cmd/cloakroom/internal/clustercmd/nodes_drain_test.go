@@ -67,7 +67,7 @@ func TestDrainExitsWithZeroOnlyIfTheRequestedDrainHasFinished(t *testing.T) {
 		{"changed to a full drain", true, drainingNode{n1: always(`"drain":{"left":2}`)}, 0, "leads nothing", "warning", 0},
 		{"nobody else may lead", true, drainingNode{n1: always(`"leads":2,"drain":{"leaders_only":true,"done":true,"left":2}`)},
 			0, "still leads 2 of the groups", "leads nothing", 0},
-		{"an older leader refuses a slow node", true, drainingNode{n1: always(leading), n2: slowDisk}, 3, "the disk of n2 is slow", "leads nothing", 35 * time.Second},
+		{"a leader refuses a slow node", true, drainingNode{n1: always(leading), n2: slowDisk}, 3, "the disk of n2 is slow", "leads nothing", 35 * time.Second},
 		{"so does a full drain with nowhere to go", false, drainingNode{n1: always(`"leads":2,"drain":{"left":2,"nowhere":true}`), n2: slowDisk},
 			3, "the disk of n2 is slow", "is drained", 35 * time.Second},
 		{"a slow node hands the leaders back", true, drainingNode{n2: slowDisk, n1: func(since time.Duration) string {

@@ -1,7 +1,6 @@
 package clustercmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -221,8 +220,6 @@ func printDrained(ctx context.Context, env *cli.Env, server *client.Client, n cl
 		next = "," + next
 	}
 	fmt.Fprintf(env.Out, "%s is drained: it holds %s but its audit log%s\n", n.Name, holds, next)
-	reason := cmp.Or(audit.Reason,
-		"the node that was asked runs an older program: drain and remove it at an upgraded node, with --addr")
-	fmt.Fprintf(env.Err, "Its audit log was not copied now, because %s. %s\n", cli.Printable(reason), saveAuditLog(n.Name))
+	fmt.Fprintf(env.Err, "Its audit log was not copied now, because %s. %s\n", cli.Printable(audit.Reason), saveAuditLog(n.Name))
 	return nil
 }

@@ -37,7 +37,7 @@ func warnOfLoader(ctx context.Context, env *cli.Env, server *client.Client, name
 func machineAdvice(m *client.Machine) (advice []string) {
 	if m == nil {
 		return []string{"Look there for a share, token files and a backup job, which the first node of `up` has. " +
-			"The node cannot say, because it does not answer or runs an older program."}
+			"The node cannot say, because it does not answer."}
 	}
 	const shareUse = "Without enough shares, no backup opens, and the cluster stays sealed once all nodes have stopped."
 	if len(m.ShareFiles) > 0 {

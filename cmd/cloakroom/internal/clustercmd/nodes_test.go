@@ -86,7 +86,7 @@ func TestTheShareOfReadsIsShownOnlyIfEveryNodeThatAnswersCountsThem(t *testing.T
 	for want, list := range map[string][]client.Node{
 		"25%,75%,0%,": {with(1), with(3), with(0), {}},
 		",":           {with(0), with(0)},
-		",,":          {with(1), with(3), {Version: "0.10.0"}},
+		",,":          {with(1), with(3), {Version: "new"}},
 	} {
 		var shares []string
 		for _, n := range list {

@@ -234,7 +234,7 @@ func backupRows(s *sysapi.BackupStatus) (rows [][]string) {
 	return rows
 }
 
-// expiringRows returns a row for each field with values that expire soon. e is nil for an older node.
+// expiringRows returns a row for each field with values that expire soon. e is nil if the status has no count.
 func expiringRows(e *sysapi.Expiring) (rows [][]string) {
 	if e == nil {
 		return nil
@@ -517,7 +517,7 @@ func accessRows(s *sysapi.AccessStatus) (rows [][]string) {
 	} else if s.DualControl != nil && *s.DualControl {
 		rows = append(rows, []string{"dual control", "on"})
 	} else if s.DualControl != nil {
-		rows = append(rows, []string{"dual control", "off, so one person can act as two: at level 2, run `cloakroom settings set access.dual_control true`"})
+		rows = append(rows, []string{"dual control", "off, so one person can act as two: run `cloakroom settings set access.dual_control true`"})
 	}
 	if s.NoCustodian {
 		rows = append(rows, []string{"custodians", "none, so no node can be admitted: create a principal with the action custody"})

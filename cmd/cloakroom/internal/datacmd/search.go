@@ -129,8 +129,6 @@ func runSearch(ctx context.Context, env *cli.Env, server *client.Client, s clien
 		fmt.Fprintf(env.Err, "The state of %s is: %s\n", hits.IDs[i], cli.Printable(hits.States[i]))
 	}
 	switch {
-	case s.IncludeHidden && errors.Is(err, cloakroom.ErrMalformed):
-		return cli.WithHint(err, "Nodes up to 0.6.0 do not know --include-hidden.")
 	case err != nil && len(hits.IDs) == 0:
 		return err
 	case err != nil:

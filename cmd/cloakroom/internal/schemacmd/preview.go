@@ -2,7 +2,6 @@ package schemacmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -49,7 +48,7 @@ func runPreview(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path 
 	case env.JSON:
 		return cli.PrintJSON(env.Out, preview)
 	case len(preview.Fields) == 0 && len(preview.Retired) == 0:
-		fmt.Fprintln(env.Out, "No stored value expires earlier. A shorter retention would reach them only from level 1 on, and with access.strict.")
+		fmt.Fprintln(env.Out, "No stored value expires earlier. A shorter retention would reach them only with access.strict.")
 	}
 	if preview.Index.Bytes > 0 {
 		fmt.Fprintf(env.Out, "The search index grows by at least %s of record memory on the node with the most replicas.\n", cli.FormatBytes(preview.Index.Bytes))
@@ -58,22 +57,12 @@ func runPreview(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path 
 	return nil
 }
 
-// previewSchema returns the preview for a change that is about to be made. It is empty if
-// the node is too old to have one.
-func previewSchema(ctx context.Context, server *client.Client, document []byte) (client.SchemaPreview, error) {
-	preview, err := server.PreviewSchema(ctx, document)
-	if p, ok := errors.AsType[*client.Problem](err); ok && p.Name() == "no-route" {
-		return preview, nil
-	}
-	return preview, err
-}
-
 func printPreview(w io.Writer, preview client.SchemaPreview) {
 	if nodes := preview.Index.NoRoom; len(nodes) > 0 {
 		fmt.Fprintf(w, "The new search index does not fit on %s: searches would be incomplete until you raise memory.limit there.\n", cli.Printable(strings.Join(nodes, ", ")))
 	}
 	for _, f := range preview.Retired {
-		undo := "This cannot be undone: an undo needs level 2, and a name that no other field takes."
+		undo := "This cannot be undone: an undo needs a name that no other field takes."
 		if !f.RestoreUntil.IsZero() {
 			undo = fmt.Sprintf("`cloakroom schema restore %s` undoes that until %s.", f.Name, f.RestoreUntil.Format(time.RFC3339))
 		}

@@ -73,7 +73,7 @@ func runApply(ctx context.Context, env *cli.Env, dialer *connect.Dialer, path st
 	counting, cancel := context.WithTimeout(ctx, 10*time.Second) // a shard that is down must not hold up the change
 	defer cancel()
 	warnOfSealedRenames(counting, env.Err, server, document)
-	preview, uncounted := previewSchema(counting, server, document)
+	preview, uncounted := server.PreviewSchema(counting, document)
 	document, err = server.SetSchema(ctx, document)
 	if err != nil {
 		return err

@@ -114,7 +114,7 @@ func syncOnce(ctx context.Context, server *client.Client, file *schemafile.File,
 		return result, err
 	}
 	if len(plan.Changes) > 0 {
-		result.Preview, err = previewSchema(ctx, server, plan.Document)
+		result.Preview, err = server.PreviewSchema(ctx, plan.Document)
 	}
 	// Only the preview says which retired fields can still be restored.
 	var restorable []uint16
@@ -125,7 +125,7 @@ func syncOnce(ctx context.Context, server *client.Client, file *schemafile.File,
 	}
 	if err == nil && len(restorable) > 0 {
 		if plan, err = file.Merge(current, options.retire, restorable...); err == nil {
-			result.Preview, err = previewSchema(ctx, server, plan.Document)
+			result.Preview, err = server.PreviewSchema(ctx, plan.Document)
 		}
 	}
 	result.Changes, result.Unlisted = append([]string{}, plan.Changes...), append([]string{}, plan.Unlisted...)
@@ -156,9 +156,6 @@ func locateFaults(file *schemafile.File, err error) error {
 func printSync(env *cli.Env, result syncResult, options syncOptions, err error) {
 	for _, change := range result.Changes {
 		fmt.Fprintln(env.Out, change)
-		if strings.HasPrefix(change, "retire ") && len(result.Preview.Retired) == 0 && err == nil {
-			fmt.Fprintln(env.Out, "This node is older than the command: it does not count the values, and retiring cannot be undone.")
-		}
 	}
 	printPreview(env.Out, result.Preview)
 	if len(result.Unlisted) > 0 {

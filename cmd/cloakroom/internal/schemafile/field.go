@@ -55,7 +55,7 @@ func readField(node ast.Node) (f client.SchemaField, err error) {
 	if err := CheckMinutes(scalar(retention)); err != nil {
 		return f, errorAt(retention, "max_retention of %s: %w", f.Name, err)
 	}
-	f.MaxRetention = mustJSON(keep.String()) // older nodes do not accept days
+	f.MaxRetention = mustJSON(keep.String())
 	if f.Unique && f.Search == "" {
 		f.Search = "exact"
 	}

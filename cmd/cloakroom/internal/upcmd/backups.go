@@ -16,7 +16,6 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/cmd/internal/daemon"
-	"cloakroom/internal/feature"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wait"
@@ -101,7 +100,7 @@ func (j *backupJob) start(ctx context.Context, env *cli.Env, node *daemon.Runnin
 	if s.hasSchedule() {
 		j.args = s.childArgs(dialer)
 	}
-	if j.isSaving() && j.first && node.Node.UnacceptedRestore().IsZero() && feature.Level(node.Node.Level()).BackupWarnings() {
+	if j.isSaving() && j.first && node.Node.UnacceptedRestore().IsZero() {
 		s.awaitBackup(ctx, env, dialer, began)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"cloakroom/internal/feature"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
@@ -13,7 +12,6 @@ import (
 type memoryNotice struct {
 	New, OnlyMember bool
 	OnDisk          bool // recovery.mode is continuous
-	LoadsForOthers  bool // the cluster's level lets one of several nodes load a backup
 
 	Loaded       time.Time // when the backup began from which this run has loaded shards; zero if there is none
 	LoadedPeople uint64
@@ -23,8 +21,7 @@ type memoryNotice struct {
 }
 
 func newMemoryNotice(n *node.Node, isNew bool) *memoryNotice {
-	m := &memoryNotice{New: isNew, OnlyMember: n.OnlyMember(), OnDisk: !n.MemoryOnly(),
-		LoadsForOthers: feature.Level(n.Level()).BackupLoader()}
+	m := &memoryNotice{New: isNew, OnlyMember: n.OnlyMember(), OnDisk: !n.MemoryOnly()}
 	m.Loaded, m.LoadedPeople = n.LoadedBackup()
 	losses := n.Losses()
 	m.Lost = sysapi.SummarizeLosses(losses)
@@ -46,7 +43,7 @@ func (m *memoryNotice) text(s *settings, acceptCommand string) (text string) {
 	case s.savesBackups() && m.OnlyMember:
 		text = "People are only in memory, and in the backups. The next start loads the newest backup, so a crash\n" +
 			"or a power cut loses the writes since then. Ctrl-C and SIGTERM save a last backup first.\n"
-	case s.savesBackups() && m.LoadsForOthers:
+	case s.savesBackups():
 		text = "People are only in memory, and in the backups. If all nodes stop, their next start loads the newest backup,\n" +
 			"so a power cut loses the writes since then. To lose nothing, stop your applications first, and this node last.\n"
 	case !m.OnlyMember:

@@ -99,8 +99,8 @@ func (s *settings) backupSource() (*backupload.Source, error) {
 }
 
 // saveBackupsKey makes the configuration file of a memory-only node name the folder of --backup-to, so that `node run` loads
-// it too. It adds the key only if mayAdd is set, because a program that knows only level 9 would refuse the file.
-func (s *settings) saveBackupsKey(mayAdd bool) error {
+// it too.
+func (s *settings) saveBackupsKey() error {
 	if !s.decidesBackups() {
 		return nil
 	}
@@ -112,8 +112,7 @@ func (s *settings) saveBackupsKey(mayAdd bool) error {
 	if s.savesBackups() {
 		want = s.BackupTo
 	}
-	mayWrite := mayAdd || file.Recovery.Backups != ""
-	if file.Recovery.Backups == want || !mayWrite {
+	if file.Recovery.Backups == want {
 		return nil
 	}
 	if info, err := os.Lstat(s.folder.Config()); err == nil && (!info.Mode().IsRegular() || info.Mode()&0o200 == 0) {

@@ -11,7 +11,6 @@ import (
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/cmd/cloakroom/internal/nodecmd"
 	"cloakroom/cmd/internal/daemon"
-	"cloakroom/internal/feature"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
@@ -27,7 +26,6 @@ type runner struct {
 	joined bool // the folder has no tokens of its own
 
 	backupsWereOff bool // in the previous run
-	hasLoaderLevel bool // see [feature.Level.BackupLoader]
 
 	settings settings
 	job      backupJob
@@ -78,7 +76,6 @@ func (r *runner) run(ctx context.Context) (err error) {
 		r.job.children.Wait()
 	}
 	err = daemon.Run(ctx, r.env, options)
-	r.saveCompleteBackup()
 	return errors.Join(err, shutErr)
 }
 
@@ -87,30 +84,10 @@ func (r *runner) prepareStop() error {
 	if r.node == nil || !r.settings.loadsBackups() {
 		return nil
 	}
-	if !r.hasLoaderLevel { // it may have been raised since the start
-		r.addBackupsKey()
-	}
 	if !r.node.MemoryOnly() || !r.node.OnlyMember() {
 		return nil
 	}
 	return r.node.Shut()
-}
-
-// addBackupsKey writes recovery.backups, once the cluster's level allows that.
-func (r *runner) addBackupsKey() {
-	r.hasLoaderLevel = feature.Level(r.node.Level()).BackupLoader()
-	if err := r.settings.saveBackupsKey(r.hasLoaderLevel); err != nil {
-		backupcmd.Warner(r.env)(backupsKey + " was not changed to follow --backup-to, which matters only if you start this node with `node run`: " + cli.ErrorText(err))
-	}
-}
-
-// saveCompleteBackup notes that the last backup has every write, unless the directory knows it.
-func (r *runner) saveCompleteBackup() {
-	if r.node == nil || r.hasLoaderLevel || r.node.CurrentBackup() == "" {
-		return
-	}
-	r.settings.CompleteBackup = r.node.CurrentBackup()
-	_ = r.settings.save() // without the note, the next start reports a loss
 }
 
 // options translates the flags and the saved settings.
@@ -167,12 +144,10 @@ func (r *runner) ready(ctx context.Context, running *daemon.Running) error {
 	dialer.Fingerprint = n.Fingerprint()
 	dialer.TokenFile = s.folder.Token("access")
 	dialer.Timeout = time.Minute
-	if level := n.Level(); level < uint32(feature.Newest) && running.File.Cluster.Advertise == "" { // of several nodes, only `health` knows the versions
-		backupcmd.Warner(r.env)(fmt.Sprintf("the upgrade is not finished: the cluster is at level %d, so it lacks the newer fixes and features. Once you will not go back to an older release, run `cloakroom settings set level %d --addr %s --token-file %s`",
-			level, feature.Newest, quote(dialer.Addr), quote(s.folder.Token("operator"))))
-	}
 	s.applySafe(ctx, r.env, running, dialer, r.joined)
-	r.addBackupsKey()
+	if err := s.saveBackupsKey(); err != nil {
+		backupcmd.Warner(r.env)(backupsKey + " was not changed to follow --backup-to, which matters only if you start this node with `node run`: " + cli.ErrorText(err))
+	}
 	r.job.start(ctx, r.env, running, dialer)
 	r.banner.Saving = r.job.isSaving()
 	if s.MemoryOnly {

@@ -14,7 +14,6 @@ import (
 	"cloakroom/cluster/disk"
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/cmd/internal/daemon"
-	"cloakroom/internal/feature"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
 	"cloakroom/internal/wholefile"
@@ -58,9 +57,6 @@ func (s *settings) applySafe(ctx context.Context, env *cli.Env, node *daemon.Run
 			flags += " --backup-to FOLDER"
 		}
 		warn("this node runs without --safe, so one mistake with app.token may overwrite or erase everybody for good: add " + flags)
-	case !feature.Level(node.Node.Level()).WriteLimits():
-		warn(fmt.Sprintf("--safe has not limited app.token, because that needs cluster level 4. After the raise, older releases cannot run this node, and it cannot be undone. "+
-			"To go on, run `cloakroom settings set level 4 --addr %s --token-file %s`, and start the node again", quote(dialer.Addr), quote(s.folder.Token("operator"))))
 	default:
 		if err := dialer.WithOperator(ctx, func(c *client.Client) error { return s.limitApp(ctx, env, c) }); err != nil {
 			warn("--safe has not limited app.token, and tries again at the next start: " + cli.ErrorText(err))

@@ -35,7 +35,8 @@ type settings struct {
 	AuditLimited bool `json:"audit_limited,omitempty"`
 	// Path is where the folder was at its last start, which tells a copy from the original.
 	Path string `json:"path,omitempty"`
-	// MemoryOnly makes a start load the newest backup. CompleteBackup is that of [node.Config].
+	// MemoryOnly makes a start load the newest backup. CompleteBackup is that of [node.Config], and only
+	// a node below level 10 has stored it.
 	MemoryOnly     bool   `json:"memory_only,omitempty"`
 	CompleteBackup string `json:"complete_backup,omitempty"`
 
