@@ -119,14 +119,18 @@ func TestTheChartWorksAsASubchart(t *testing.T) {
 	}
 }
 
-// With --reuse-values, Helm gives the templates the earlier chart's defaults in place of their own.
-func TestTheChartRendersTheSameWithTheDefaultsOfRelease0110(t *testing.T) {
-	chart := t.TempDir()
-	copyChart(t, chart)
-	released, err := os.ReadFile("testdata/0.11.0/defaults.yaml")
-	must(t, err)
-	writeFile(t, chart+"/values.yaml", string(released))
-	if got, want := fmt.Sprint(objects(t, chart, everyPart)), fmt.Sprint(objects(t, "helm", everyPart)); got != want {
-		t.Errorf("got %s\nwant %s", got, want)
+// With --reuse-values, Helm gives the templates the earlier chart's defaults in place of their own, and stores them for the
+// next upgrade. So a release of chart 0.12.0 can still have those of 0.11.0.
+func TestTheChartRendersTheSameWithTheDefaultsOfEarlierReleases(t *testing.T) {
+	want := fmt.Sprint(objects(t, "helm", everyPart))
+	for _, release := range []string{"0.11.0", "0.12.0"} {
+		chart := t.TempDir()
+		copyChart(t, chart)
+		released, err := os.ReadFile("testdata/" + release + "/defaults.yaml")
+		must(t, err)
+		writeFile(t, chart+"/values.yaml", string(released))
+		if got := fmt.Sprint(objects(t, chart, everyPart)); got != want {
+			t.Errorf("%s: got %s\nwant %s", release, got, want)
+		}
 	}
 }

@@ -39,9 +39,9 @@ func lastingLines(t *testing.T, flags ...string) (lines []string) {
 	return lines
 }
 
-// The chart of release 0.11.0 wrote the golden files, and defaults.yaml is its values.yaml. A later chart may add objects and ports.
-func TestTheChartKeepsTheValuesNamesAndSelectorsOfRelease0110(t *testing.T) {
-	const folder = "testdata/0.11.0/"
+// The chart of release 0.12.0 wrote the golden files, and defaults.yaml is its values.yaml. A later chart may add objects and ports.
+func TestTheChartKeepsTheValuesNamesAndSelectorsOfRelease0120(t *testing.T) {
+	const folder = "testdata/0.12.0/"
 	for file, flags := range map[string][]string{
 		"defaults.golden": {"--values=" + folder + "defaults.yaml"},
 		"changed.golden":  {"--values=" + folder + "changed.yaml", "--namespace=people", everyPart},

@@ -21,14 +21,11 @@ case "$*" in
 esac
 `
 
-// mockCloakroom asks a node with the problem $PROBLEM, whose operator port lacks the name localhost.
+// mockCloakroom asks a node with the problem $PROBLEM.
 const mockCloakroom = `#!/bin/sh
 case "$*" in
-'--help=true resolve') echo '      --addr string   address of the server (CLOAKROOM_ADDR)';;
---help=true*) echo '      --addr string   (CLOAKROOM_OPERATOR_ADDR)';;
 *--json*) echo "{\"code\": \"$PROBLEM\"}"; [ -z "$PROBLEM" ];;
 *'--fingerprint sha256:'*) [ "$PROBLEM" = unreachable ] || echo 'refused: it shows sha256:shown'; exit 1;;
-*'--cacert ca.pem'*) touch probed; echo 'its certificate is not valid for localhost'; exit 1;;
 *) echo "$* trusts $CLOAKROOM_CACERT$CLOAKROOM_FINGERPRINT";;
 esac
 `
@@ -40,7 +37,7 @@ func runFunctions(t *testing.T, line string) string {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "kubectl"), []byte(mockKubectl), 0o700))
 	must(t, os.WriteFile(filepath.Join(dir, "cloakroom"), []byte(mockCloakroom), 0o700))
-	const setUp = `source "$0"; attempts=0; set -o pipefail; has_secret() { :; }; show() { :; }; certified_fingerprint() { echo sha256:certified; }; `
+	const setUp = `source "$0"; attempts=0; set -o pipefail; has_secret() { :; }; show() { :; }; `
 	cmd := exec.CommandContext(t.Context(), "bash", "-c", setUp+"{ "+line+"; echo $?; } >out 2>&1; cat out", functions)
 	cmd.Dir = dir
 	cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH")}
@@ -57,8 +54,7 @@ func TestTheFunctionsForKubernetesOnBadDays(t *testing.T) {
 		waiting    = "waiting until cloakroom-0 asks for a custodian, which it does after invite\n"
 	)
 	for _, c := range []struct{ line, want string }{
-		{"ck 0 resolve && test ! -e probed", "resolve trusts ca.pem\n0"},
-		{"ck 0 status", "status trusts sha256:certified\n0"},
+		{"ck 0 status", "status trusts ca.pem\n0"},
 
 		{"PROBLEM=cut-off admit custodian-1 cloakroom-0", waiting + "cloakroom-0 has the keys already\n0"},
 		{logged + "PROBLEM=disk-failed admission cloakroom-0", "ready\n0"},
@@ -67,7 +63,7 @@ func TestTheFunctionsForKubernetesOnBadDays(t *testing.T) {
 		{logged + "fingerprint pod/cloakroom-0", "sha256:shown\n0"},
 		{"admission pod/cloakroom-0", "ready\n0"},
 		{"PROBLEM=node-waits admit custodian-1 pod/cloakroom-0 2>/dev/null",
-			"nodes admit cloakroom-0 sha256:shown --token-file - trusts sha256:certified\n0"},
+			"nodes admit cloakroom-0 sha256:shown --token-file - trusts ca.pem\n0"},
 
 		{logged + "PROBLEM=unreachable fingerprint cloakroom-0", "sha256:logged\n0"},
 		{logged + "PROBLEM=unreachable admission cloakroom-0", "ready\n0"},

@@ -30,7 +30,7 @@ zones: true
 updateStrategy:
   # With OnDelete, a change restarts no node until you run restart_pods. That suits tools that apply the output of `helm template`.
   type: RollingUpdate
-# Lets the release with this revision restart the nodes although a machine is dead. The refusal names the number.
+# Lets the release with this revision restart the nodes although a machine is dead, or an image seems too old. The refusal names the number.
 forceRevision: 0
 
 # These apply to all pods of the chart.

@@ -70,29 +70,11 @@ ck() (
   keep_forwarding "$pod" "${ports[0]}:8200" "${ports[1]}:8201" <&3 >/dev/null 2>&1 &
   started=("$!" "${started[@]}")
   export CLOAKROOM_ADDR=https://localhost:${ports[0]} CLOAKROOM_OPERATOR_ADDR=localhost:${ports[1]}
-  if [[ " $* " == *' --fingerprint'* ]]; then
-    : # the caller says whom to trust
-  elif calls_operator_port "${@:2}" && lacks_localhost && certified=$(certified_fingerprint "$pod" "localhost:${ports[1]}"); then
-    export CLOAKROOM_FINGERPRINT=$certified CLOAKROOM_CACERT=
-  else
+  if [[ " $* " != *' --fingerprint'* ]]; then # otherwise the caller says whom to trust
     export CLOAKROOM_CACERT=ca.pem
   fi
   cloakroom "${@:2}"
 )
-
-# calls_operator_port ARG… succeeds if that command calls the operator port, and not the API, which may have another certificate.
-calls_operator_port() { [[ $(command cloakroom --help=true "$@" 2>&1 </dev/null | grep -E '^ +--addr ') == *CLOAKROOM_OPERATOR_ADDR* ]]; }
-
-# lacks_localhost succeeds if the certificate of ck's operator port has only other names, as in release 0.11.0 with tlsSecret.
-lacks_localhost() { [[ $(command cloakroom health --node --cacert ca.pem --timeout 2s 2>&1 </dev/null) == *'not valid for localhost'* ]]; }
-
-# certified_fingerprint POD ADDRESS prints the fingerprint at a forwarded operator port, if ca.pem has certified it under the pod's name.
-certified_fingerprint() {
-  local shown name=$1.cloakroom-nodes.${CLOAKROOM_NAMESPACE:-cloakroom}.svc
-  shown=$(openssl s_client -connect "$2" -CAfile ca.pem -no-CApath -verify_hostname "$name" -verify_return_error 2>&1 </dev/null) ||
-    { echo "openssl cannot verify $name with ca.pem: $(grep -m 1 -E 'error|not found' <<<"$shown")" >&2 && return 1; }
-  key_fingerprint <<<"$shown"
-}
 
 # key_fingerprint prints the fingerprint of the first certificate in its input.
 key_fingerprint() (

@@ -240,26 +240,18 @@ tests:
     input_series:
       - series: cloakroom_disk_free_bytes{job="cloakroom", cluster="a", instance="n1"}
         values: 3e9x15 1e9x15
-      - series: cloakroom_arena_available_bytes{job="cloakroom", cluster="a", instance="n1"}
-        values: 11x15 9x15
-      - series: cloakroom_arena_limit_bytes{job="cloakroom", cluster="a", instance="n1"}
-        values: 100x30
       - series: cloakroom_arena_available_bytes{job="cloakroom", cluster="a", instance="filling"}
         values: 21x15 19x15
       - series: cloakroom_arena_reclaimable_bytes{job="cloakroom", cluster="a", instance="filling"}
         values: 0x30
       - series: cloakroom_arena_room_bytes{job="cloakroom", cluster="a", instance="filling"}
         values: 100x30
-      - series: cloakroom_arena_limit_bytes{job="cloakroom", cluster="a", instance="filling"}
-        values: 110x30
       - series: cloakroom_arena_available_bytes{job="cloakroom", cluster="a", instance="compacting"}
         values: 0x30
       - series: cloakroom_arena_reclaimable_bytes{job="cloakroom", cluster="a", instance="compacting"}
         values: 50x30
       - series: cloakroom_arena_room_bytes{job="cloakroom", cluster="a", instance="compacting"}
         values: 100x30
-      - series: cloakroom_arena_limit_bytes{job="cloakroom", cluster="a", instance="compacting"}
-        values: 110x30
       - series: cloakroom_capacity_shortage_bytes{job="cloakroom", cluster="a", instance="n1"}
         values: 0x15 1e6x15
       - series: cloakroom_flags_used_ratio{job="cloakroom", cluster="a", instance="n1"}
@@ -276,8 +268,6 @@ tests:
         eval_time: 30m
         exp_samples:
           - labels: '{alertname="CloakroomDiskLow", cluster="a", instance="n1"}'
-            value: 1
-          - labels: '{alertname="CloakroomMemoryLow", cluster="a", instance="n1"}'
             value: 1
           - labels: '{alertname="CloakroomMemoryLow", cluster="a", instance="filling"}'
             value: 1

@@ -158,11 +158,8 @@ groups:
           summary: "{{ $labels.instance }} has less than 2 GiB of free disk space."
           runbook: docs/operate/alerts.md#cloakroomdisklow
 
-      # The second line is for nodes of 0.7.0 and earlier, which do not report their room.
       - alert: CloakroomMemoryLow
-        expr: |
-          (cloakroom_arena_available_bytes + cloakroom_arena_reclaimable_bytes) / cloakroom_arena_room_bytes <= 0.2
-          or (cloakroom_arena_available_bytes / cloakroom_arena_limit_bytes < 0.1 unless cloakroom_arena_room_bytes)
+        expr: (cloakroom_arena_available_bytes + cloakroom_arena_reclaimable_bytes) / cloakroom_arena_room_bytes <= 0.2
         for: 10m
         labels:
           severity: warning

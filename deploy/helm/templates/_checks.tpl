@@ -21,6 +21,27 @@
 {{- end }}
 {{- end }}
 
+{{/*
+Fails if a node runs a release before 0.12.0, beside which the first updated node would exit. The tag of its image decides.
+If that is no version, an upgrade goes by the annotation that the chart has given its pods since 0.12.0.
+*/}}
+{{- define "cloakroom.checkVersions" -}}
+{{- $isForced := eq (int .Values.forceRevision) .Release.Revision }}
+{{- range until (max (include "cloakroom.presentReplicas" .) .Values.replicas | int) }}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (print "cloakroom-" .) }}
+{{- range dig "spec" "containers" list $pod }}
+{{- if and (eq .name "cloakroom") (not $isForced) }}
+{{- $version := regexFind `:v?[0-9]+\.[0-9]+\.[0-9]+([-@][^/]*)?$` .image }}
+{{- $hasOldImage := regexMatch `^:v?0\.([0-9]|1[01])\.` $version }}
+{{- $hasOldChart := and $.Release.IsUpgrade (not (dig "metadata" "annotations" "cloakroom/node.yaml" "" $pod)) }}
+{{- if or $hasOldImage (and (not $version) $hasOldChart) }}
+{{- fail (printf "%s (%s) is from a release before 0.12.0, and newer nodes cannot serve beside it. Upgrade to the chart and the image of 0.12.0 first, and wait until every pod runs that image. If they all run 0.12.0 or later already, add --set forceRevision=%d." $pod.metadata.name .image $.Release.Revision) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* Prints something if the release starts a rolling update of the nodes. */}}
 {{- define "cloakroom.restartsNodes" -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "cloakroom" }}

@@ -49,8 +49,8 @@ operator:
 {{- end }}
 
 {{/*
-The text of node.yaml in the ConfigMap. It stays as it is while a node's pod mounts it, as those of chart 0.11.0 and of
-the plain manifests do. Such a pod could not restart with a bad setting.
+The text of node.yaml in the ConfigMap. It stays as it is while a node's pod mounts it, as those of the plain
+manifests do. Such a pod could not restart with a bad setting.
 */}}
 {{- define "cloakroom.sharedConfig" -}}
 {{- $text := include "cloakroom.config" . }}

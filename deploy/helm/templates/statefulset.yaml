@@ -1,3 +1,4 @@
+{{- include "cloakroom.checkVersions" . -}}
 {{- include "cloakroom.checkReplicas" . -}}
 {{- include "cloakroom.checkMachines" . -}}
 # docs/operate/kubernetes.md explains the first start.

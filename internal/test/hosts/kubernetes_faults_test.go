@@ -95,19 +95,11 @@ func TestKubernetesWholeUpgradeFromTheReleasedChart(t *testing.T) {
 	released := buildReleasedDist(t, tooOldRelease)
 	k := startKubernetes(t, 3, withZones, released+"_oci.tar")
 	k.installWithOwnCertificate("--set config.log.level=error", "cloakroom_VERSION", released)
-	k.expect("in_namespace get pod cloakroom-0 -o 'jsonpath={.spec.containers[0].image}'", `:0\.11\.0`)
-	k.expect("mkdir other && cp tls.crt other/ca.pem && cd other && ck 0 status", "cannot verify")
-
-	// These pods read the ConfigMap, so a bad setting must not reach it.
-	k.enter(helmUpgrade + "--set updateStrategy.type=OnDelete " + misspelt)
-	if strings.Contains(k.enter("in_namespace get configmap cloakroom -o yaml"), "levl") {
-		t.Error("the released pods would restart with the bad setting")
-	}
-	k.enter(helmRollback)
+	k.expect("in_namespace get pod cloakroom-0 -o 'jsonpath={.spec.containers[0].image}'", `:0\.12\.0`)
 
 	k.follow("Update")
 	k.enter("by operator 0 health")
-	k.expect("in_namespace get pods -o 'jsonpath={..spec.containers[0].image}' | grep -c :0.11.0", "^0\n$")
+	k.expect("in_namespace get pods -o 'jsonpath={..spec.containers[0].image}' | grep -c :0.12.0", "^0\n$")
 	k.wantNames("in the upgrade")
 }
 

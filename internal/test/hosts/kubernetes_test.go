@@ -200,7 +200,7 @@ func TestKubernetesWholeScalingAndTheLossOfAZone(t *testing.T) {
 // These machines do not pass their zones on.
 func TestKubernetesWholeMoveFromTheReleasedManifests(t *testing.T) {
 	k := startKubernetes(t, 4, "")
-	const released = "e4f86baa"
+	const released = "bc4a2949"
 	unpack := `{ cat "$RELEASES/$0.tar" 2>/dev/null || git -C ../../.. archive "$0"; } | tar -C "$1" --strip-components=1 -xf - deploy/kubernetes`
 	if _, why, code := run(exec.Command("sh", "-c", unpack, released, k.dir+"/home")); code != 0 {
 		t.Skip("the history lacks the release: ", why)
@@ -209,10 +209,7 @@ func TestKubernetesWholeMoveFromTheReleasedManifests(t *testing.T) {
 	k.enter(`version=$(helm show chart cloakroom_VERSION_helm.tgz | sed -n 's/^version: //p')
 		sed -i "s/:VERSION/:$version/" kubernetes/statefulset.yaml && kubectl apply -f kubernetes`)
 	k.follow("Found the cluster")
-	for _, pod := range []string{"cloakroom-1", "cloakroom-2"} {
-		k.await("by operator 0 join-token create | in_namespace exec -i " + pod + " -- cloakroom node join --config /etc/cloakroom/node.yaml")
-		k.enter("admit custodian-1 " + pod)
-	}
+	k.follow("Join the other pods")
 	k.serveFirstNames()
 	k.follow("Move to the chart")
 	if out := k.grow(4); !strings.Contains(out, "WARNING: The label") || !strings.Contains(out, "does not know its zone") {

@@ -12,7 +12,7 @@ func (s *site) refuseReload(name string) {
 	}
 	s.find(s.do(name, "systemctl show -p ActiveState -p NRestarts cloakroom | sort"), `ActiveState=active\nNRestarts=0`)
 	s.do(name, "cp good.yaml /etc/cloakroom/node.yaml; systemctl reload cloakroom")
-	s.do(name, "rm /run/cloakroom/reloaded; systemctl reload cloakroom") // like a node of an older version
+	s.do(name, "rm /run/cloakroom/reloaded; systemctl reload cloakroom") // as early in a start
 }
 
 // followUnitAdvice gives a node what its unit forbids. It wants the same advice from check-config and

@@ -18,3 +18,16 @@ gateway:
 prometheus: { enabled: true, labels: { release: monitoring } }
 platformEgress: [{ cidr: 192.0.2.1/32, port: 6443 }]
 backup: { audience: "cloakroom:0123456789abcdef0123456789abcdef", nightly: { endpoint: "https://second.example.org" } }
+podLabels: { team: "007" }
+podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null }
+containerSecurityContext: { readOnlyRootFilesystem: false }
+serviceAccount: { create: true, annotations: { role: people } }
+serviceAnnotations:
+  cloakroom: { of: cloakroom }
+  cloakroom-api: { of: cloakroom-api }
+  cloakroom-nodes: { of: cloakroom-nodes }
+  gateway: { of: gateway }
+extraEnv: [{ name: HTTPS_PROXY, value: "http://proxy.example.org:3128" }]
+extraVolumes: [{ name: more, emptyDir: {} }]
+extraVolumeMounts: [{ name: more, mountPath: /run/more }]
+updateStrategy: { type: OnDelete }
