@@ -33,7 +33,7 @@ var notFollowed = map[string]string{
 	"keep the node running; `cloakroom health` says what to do": "health puts its own advice in that place",
 	"guard the gateway's folder as you would guard app.token":   "it is a note, which stays",
 	"guard that machine as you would guard the shares":          "it is a note, which stays",
-	"check the clocks; if they are right, …":                    "it takes up to an hour; package cluster tests the rewind with a fake clock",
+	"check the clocks; if they are right, that time goes back within an hour, once all nodes are up": "it takes up to an hour; package cluster tests the rewind with a fake clock",
 
 	"build the program with `make install`, for Linux on amd64 or arm64": "TestIntegrationOtherBuildWithoutWiping " +
 		"compares the two builds",
