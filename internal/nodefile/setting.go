@@ -80,7 +80,7 @@ func clusterSettings(f *File) []setting {
 		{key: "cluster.dead_after", value: timeSpan(&f.Cluster.DeadAfter, 5*time.Second, 24*time.Hour), defaultText: "60s", shared: true,
 			doc: "How long a node may be unreachable before other nodes rebuild its replicas."},
 		{key: "cluster.read_replicas", value: boolean(&f.Cluster.ReadReplicas), defaultText: "false", shared: true,
-			doc: "Each node keeps a replica of every shard, as far as it has room, so that more nodes serve more pages. The further replicas have no vote. Needs level 8."},
+			doc: "Each node keeps a replica of every shard, as far as it has room, so that more nodes serve more pages. The further replicas have no vote."},
 		{key: "cluster.handover_window", value: timeSpan(&f.Cluster.HandoverWindow, time.Second, 24*time.Hour), defaultText: "10m", shared: true,
 			doc: "How long a node may be down and still get the keys automatically when it restarts. After that a custodian must admit it. Once the cluster is founded, it can only be lowered."},
 		{key: "cluster.installs", value: number(&f.Cluster.Installs, 1, 64), defaultText: "2",
