@@ -89,7 +89,7 @@ func clusterSettings(f *File) []setting {
 		{key: "recovery.mode", value: mode(&f.Recovery.Mode), defaultText: "continuous", shared: true,
 			doc: "`continuous`: every acknowledged write is encrypted on the disks of a majority and survives a power cut. `none`: subjects are in memory only and are lost when all nodes have stopped. A cluster can change only from `none` to `continuous`."},
 		{key: "recovery.backups", value: path(&f.Recovery.Backups),
-			doc: "With `recovery.mode: none`: the folder, or `s3://BUCKET/PREFIX/`, from whose newest backup this node [loads the people](../start/memory-only.md) after all nodes have stopped. Set it on one node, and save backups there. `cloakroom-node` loads only from a folder. Several nodes need level 10."},
+			doc: "With `recovery.mode: none`: the folder, or `s3://BUCKET/PREFIX/`, from whose newest backup this node [loads the people](../start/memory-only.md) after all nodes have stopped. Set it on one node, and save backups there. `cloakroom-node` loads only from a folder."},
 	}
 }
 
