@@ -77,8 +77,8 @@ type Config struct {
 	StoreBackup func(ctx context.Context, name string, write func(io.Writer) error) error
 	// BackupsWereOff says that the last run has saved no backups, so FindBackup need not find one.
 	BackupsWereOff bool
-	// CompleteBackup is the result of [Node.CurrentBackup] at the last stop. Loading that backup is no loss.
-	// The directory knows it too.
+	// CompleteBackup is the hash of a backup with every write, as `up` has stored it at a stop below level 10. Loading that
+	// backup is no loss.
 	CompleteBackup string
 	// CertificateLife is the lifetime of the certificates that this node signs; default 90 days.
 	// A certificate is renewed after two thirds of its lifetime.

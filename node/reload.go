@@ -41,9 +41,8 @@ type BackupQuery struct {
 
 // backupLoader is the state of a node that loads lost shards.
 type backupLoader struct {
-	mu       sync.Mutex // held from a look at the folder until the directory has the result
-	failure  string     // the last one that was logged
-	complete string     // see [Node.CurrentBackup]
+	mu      sync.Mutex // held from a look at the folder until the directory has the result
+	failure string     // the last one that was logged
 
 	loaded         atomic.Pointer[loadedBackup] // nil until this run has loaded a shard
 	storedOnlyCopy atomic.Bool

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -133,17 +132,9 @@ func unsavedError(saved directory.Backup, lost, shards int) error {
 func (n *Node) noteComplete(ctx context.Context, hash directory.Digest) {
 	n.loader.mu.Lock()
 	defer n.loader.mu.Unlock()
-	n.loader.complete = hex.EncodeToString(hash[:])
 	record := n.loaderRecord()
 	record.Complete = hash
 	if err := n.setLoader(ctx, record); err != nil {
 		n.cfg.Logger.Warn("the last backup has every write, but the next start will report a loss", "error", err)
 	}
-}
-
-// CurrentBackup returns the hash of the backup in which [Node.AwaitBackup] has found every write of a cluster's only node, or "".
-func (n *Node) CurrentBackup() string {
-	n.loader.mu.Lock()
-	defer n.loader.mu.Unlock()
-	return n.loader.complete
 }

@@ -113,10 +113,10 @@ func TestUpOpensTheFolderOfRelease050(t *testing.T) {
 	u.wantOutput("cloakroom erase --yes "+releasedID+"1 2>&1 || true", "only with a delay")
 	u.wantOutput("cloakroom erase --yes --schedule "+releasedID+"1 2>&1 || true", "erase budget 1/24h")
 
-	// The node saves a backup at its start. Its report replaces the old one, because the folder's marker is the same.
+	// The node saves a backup at its start. The report on the old path stays, because the new folder may be a copy.
 	u.Await(p, "every 12h to "+backups+", and kept for 45d")
-	u.poll("the report names only the new path", func() bool {
-		return strings.Contains(u.Shell("cloakroom backup forget /unknown"+asOperator+" 2>&1 || true"), fmt.Sprintf("[%q]", backups))
+	u.poll("the cluster knows both paths", func() bool {
+		return strings.Contains(u.Shell("cloakroom backup forget /unknown"+asOperator+" 2>&1 || true"), fmt.Sprintf("%q", []string{"/tmp/up-0.5.0/backups/", backups}))
 	})
 	if got := u.inBackups(fullBackups); len(got) != 3 {
 		t.Errorf("got %q, want the two old backups and a new one", got)
@@ -334,5 +334,5 @@ func TestAnUpgradedNodeAdvisesTheCommandThatFinishesTheUpgrade(t *testing.T) {
 	u.Shell("mv 'my shop' lost")
 	p := u.Up(restoreFlags()...)
 	u.Await(p, "kept for 45d") // as on the lost node, although its backups do not record its set-up
-	u.followBackups("once every node is upgraded and you will not go back", func(command string) { u.Shell(command + asOperator) })
+	u.followBackups("to give up the way back now", func(command string) { u.Shell(command + asOperator) })
 }
