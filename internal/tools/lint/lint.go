@@ -137,6 +137,7 @@ func All() []Rule {
 	return []Rule{
 		{"layers", checkLayers},
 		{"level-number", levelNumber},
+		{"replay-gate", replayGate},
 		{"secret-hash", secretHash},
 		{"seed-corpus", seedCorpus},
 		{"machine", noMachine},
