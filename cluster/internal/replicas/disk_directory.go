@@ -14,6 +14,7 @@ import (
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wal"
+	"cloakroom/internal/feature"
 )
 
 // ErrDamaged means that this node's log of the directory cannot be trusted, and that no other node
@@ -102,7 +103,11 @@ func (rs *Manager) openDirectoryStore(conf wal.Config) (*wal.Store, error) {
 	conf.Check, conf.CheckSnapshot, conf.Seen = past.entry, past.snapshot, rs.local.Config.Disk.Seen
 	conf.Reached = rs.local.History().MinPosition(conf.Identity.ID)
 	if _, _, err := wal.Inspect(conf.FS, conf.Dir); errors.Is(err, wal.ErrNone) {
-		conf.Signed = conf.Sign != nil
+		level := rs.local.LatestView().Settings.Level
+		if rs.local.IsFounder() {
+			level = rs.local.Config.Settings.Level
+		}
+		conf.Signed = conf.Sign != nil && feature.Level(level).SignedLog() // if this node exits beside the first release, that must open the folder
 	}
 	store, err := openOrCreate(conf)
 	if err != nil {
