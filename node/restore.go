@@ -307,11 +307,8 @@ func (n *Node) AcceptRestore(ctx context.Context) error {
 }
 
 // lossesOfRestore lists the shards that have the loss which a restore gives them. A shard that was lost in memory since then
-// may lack more, which the operator has not seen. Below level 10, only the run in which it restarted empty can tell.
+// may lack more, which the operator has not seen.
 func (n *Node) lossesOfRestore() (shards []cloakroom.ShardID) {
-	if n.cluster.Refounded() > 0 {
-		return nil
-	}
 	for _, l := range n.cluster.Losses() {
 		if !l.InMemory() {
 			shards = append(shards, l.Shard)

@@ -111,7 +111,6 @@ var kinds = []func() message{
 	func() message { return &Addresses{} },
 	func() message { return &Comparison{} },
 	func() message { return &NewKeysRequest{} },
-	func() message { return &UsageReply{} },
 }
 
 func token(first byte) (t cloakroom.RecordToken) {
@@ -234,7 +233,6 @@ func laterSamples() []message {
 		&BackupRequest{Group: 3, Transfer: 1 << 60, Offset: 1 << 20},
 		&BackupReply{Code: OK, Size: 1 << 33, Epoch: 7, Data: []byte("piece")},
 		&NewKeysRequest{Version: 3, Hash: [32]byte{5}, Key: bytes.Repeat([]byte{9}, SealKeyBytes)},
-		&UsageReply{Reads: 1 << 40, Writes: 2, Subjects: 3, Memory: 4 << 30},
 	}
 }
 

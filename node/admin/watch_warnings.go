@@ -160,7 +160,7 @@ func (m *Monitor) wrongTime() []sysapi.Warning {
 		return nil
 	}
 	return []sysapi.Warning{{Kind: healthcode.Clock.String(),
-		Action: "check the clocks; if they are right, that time goes back within an hour, once all nodes are up",
+		Action: "check the clocks; if they are right, that time goes back within an hour",
 		Text:   fmt.Sprintf("values on %s expire by a time that is %s the clocks", m.cfg.Name, dates.Offset(ahead))}}
 }
 

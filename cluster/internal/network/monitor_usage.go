@@ -3,7 +3,7 @@ package network
 import "cloakroom/cluster/wire"
 
 // localUsage returns this node's request counts and record memory.
-func (mo *Monitor) localUsage() (reply wire.UsageReply) {
+func (mo *Monitor) localUsage() (reply wire.Usage) {
 	if mo.local.Config.Usage != nil {
 		reply.Reads, reply.Writes, reply.Memory = mo.local.Config.Usage()
 	}
