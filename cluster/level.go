@@ -8,8 +8,8 @@ import (
 )
 
 type (
-	// LevelError names the members that keep the cluster from rising to a level.
-	LevelError = dirclient.LevelError
+	// Lagging names the members that keep the cluster from rising to a level.
+	Lagging = dirclient.Lagging
 	// OldMember is a member whose program lacks a level.
 	OldMember = dirclient.OldMember
 	// UpgradeState says why a node holds the cluster's level.
@@ -23,7 +23,7 @@ func (c *Cluster) RaiseLevel(ctx context.Context, level uint32) error {
 	return c.dirClient.RaiseLevel(ctx, level)
 }
 
-// CheckLevel returns a [LevelError] unless every active node answers and knows level. It changes nothing.
-func (c *Cluster) CheckLevel(ctx context.Context, level uint32) error {
-	return c.dirClient.CheckLevel(ctx, level)
+// LaggingMembers asks the other active nodes whether they know level. It changes nothing.
+func (c *Cluster) LaggingMembers(ctx context.Context, level uint32) Lagging {
+	return c.dirClient.LaggingMembers(ctx, level)
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"slices"
+	"strings"
 
 	"cloakroom"
 	"cloakroom/internal/sysapi"
@@ -37,20 +38,21 @@ func (m *Monitor) RefusalBelowFloor(call *operator.Call) error {
 	return cloakroom.Because(cloakroom.ErrStarting, "the upgrade of this cluster waits for a member: `cloakroom health` names it")
 }
 
-// waitsForFloor names the member that keeps the level from rising.
+// waitsForFloor names the members that keep the level from rising, with the remedy for the first.
 func (m *Monitor) waitsForFloor(peers []contact) *sysapi.Warning {
-	const step = "it waits for every member, to raise the cluster's level"
-	const ifGone = "; if it is gone for good, run `cloakroom nodes remove NAME --dead`"
-	if w := unreached(peers, ifGone); w != nil {
+	silent := m.cfg.Upgrader.Silent()
+	if len(silent) == 0 {
+		return &sysapi.Warning{Kind: "upgrade", Text: "it raises the cluster's level", Action: "wait; if this lasts, read the log of " + m.cfg.Name}
+	}
+	step := "it needs an answer from " + strings.Join(silent, " and ") + " to raise the cluster's level"
+	ifGone := "; if it is gone for good, run `cloakroom nodes remove " + silent[0] + " --dead`"
+	first := slices.DeleteFunc(slices.Clone(peers), func(c contact) bool { return !strings.HasPrefix(c.name, silent[0]+" at ") })
+	if w := unreached(first, ifGone); w != nil {
 		w.Text = step + ", but " + w.Text
 		return w
 	}
-	if w := sealedPeer(step, peers); w != nil {
+	if w := sealedPeer(step, first); w != nil {
 		return w
 	}
-	w := &sysapi.Warning{Kind: "upgrade", Text: step, Action: "wait; if this lasts, read the logs of the nodes"}
-	if obstacle := m.cfg.Upgrader.Obstacle(); obstacle != "" {
-		w.Text += ", but " + obstacle
-	}
-	return w
+	return &sysapi.Warning{Kind: "upgrade", Text: step, Action: "wait; if this lasts, read the log of " + silent[0]}
 }

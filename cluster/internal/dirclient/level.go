@@ -62,8 +62,11 @@ func (dc *Client) RaiseLevel(ctx context.Context, level uint32) error {
 		return cloakroom.Because(cloakroom.ErrMalformed, fmt.Sprintf("this program knows levels up to %d", directory.Level))
 	}
 	for _, prepare := range []uint32{0, level} {
-		if err := dc.askLevels(ctx, view, level, prepare); err != nil {
+		if err := dc.PrepareLevel(prepare); err != nil {
 			return cloakroom.Because(cloakroom.ErrConflict, err.Error())
+		}
+		if reasons := dc.askLevels(ctx, view, level, prepare).reasons(); len(reasons) > 0 {
+			return cloakroom.Because(cloakroom.ErrConflict, strings.Join(reasons, "; "))
 		}
 	}
 	if err := dc.Order(ctx, &directory.Command{RaiseLevel: &directory.RaiseLevel{Level: level, Incarnations: view.ActiveIncarnations()}}); err != nil {
@@ -73,13 +76,13 @@ func (dc *Client) RaiseLevel(ctx context.Context, level uint32) error {
 	return nil
 }
 
-// CheckLevel returns a [LevelError] unless all active nodes know level. It changes nothing.
-func (dc *Client) CheckLevel(ctx context.Context, level uint32) error {
+// LaggingMembers asks the other active nodes whether they know level. It changes nothing.
+func (dc *Client) LaggingMembers(ctx context.Context, level uint32) Lagging {
 	return dc.askLevels(ctx, dc.local.Directory(), level, 0)
 }
 
-// LevelError names the members that keep the cluster from rising to a level.
-type LevelError struct {
+// Lagging names the members that keep the cluster from rising to a level.
+type Lagging struct {
 	Old    []OldMember
 	Silent []string // they do not answer, or cannot prepare their folders
 }
@@ -91,23 +94,19 @@ type OldMember struct {
 	Level   uint32 // the highest that its program knows
 }
 
-func (e *LevelError) Error() string {
-	var reasons []string
-	for _, m := range e.Old {
+func (l Lagging) reasons() (reasons []string) {
+	for _, m := range l.Old {
 		reasons = append(reasons, fmt.Sprintf("%s runs a program that knows no level above %d (%s): update it first", m.Name, m.Level, m.Version))
 	}
-	for _, name := range e.Silent {
+	for _, name := range l.Silent {
 		reasons = append(reasons, name+" does not answer, or cannot write its folder: start it, or remove it")
 	}
-	return strings.Join(reasons, "; ")
+	return reasons
 }
 
-// askLevels checks that all active nodes know level. Unless prepare is 0, they also prepare
+// askLevels asks the other active nodes whether they know level. Unless prepare is 0, they also prepare
 // their folders for it.
-func (dc *Client) askLevels(ctx context.Context, view *directory.View, level, prepare uint32) error {
-	if err := dc.PrepareLevel(prepare); err != nil {
-		return err
-	}
+func (dc *Client) askLevels(ctx context.Context, view *directory.View, level, prepare uint32) Lagging {
 	ctx, cancel := context.WithTimeout(ctx, local.StepTimeout)
 	defer cancel()
 	var others []string
@@ -126,18 +125,15 @@ func (dc *Client) askLevels(ctx context.Context, view *directory.View, level, pr
 		})
 	}
 	asked.Wait()
-	var lacking LevelError
+	var lagging Lagging
 	for i, name := range others {
 		if failures[i] != nil {
-			lacking.Silent = append(lacking.Silent, name)
+			lagging.Silent = append(lagging.Silent, name)
 		} else if replies[i].Level < level {
-			lacking.Old = append(lacking.Old, OldMember{Name: name, Version: replies[i].Version, Level: replies[i].Level})
+			lagging.Old = append(lagging.Old, OldMember{Name: name, Version: replies[i].Version, Level: replies[i].Level})
 		}
 	}
-	if len(lacking.Old) > 0 || len(lacking.Silent) > 0 {
-		return &lacking
-	}
-	return nil
+	return lagging
 }
 
 // CheckJoinerLevel returns an error unless the program of a joining node knows the cluster level.

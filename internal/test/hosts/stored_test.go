@@ -115,8 +115,16 @@ func (c *storedCluster) moved() string {
 	return strings.Join(pairs, " ")
 }
 
-// startFolders starts the three nodes on free ports, and unseals one of them.
+// startFolders starts the three nodes, and waits until they serve.
 func (c *storedCluster) startFolders() {
+	c.startUnsealed(threeNames...)
+	for _, name := range threeNames {
+		c.Node(name).Process().AwaitLine(c.t, readyLine, defaultTimeout)
+	}
+}
+
+// startUnsealed gives the three nodes free ports, starts those that are named, and unseals n1.
+func (c *storedCluster) startUnsealed(names ...string) {
 	c.Shards = 2
 	if c.minor == 1 {
 		c.Mode = "none"
@@ -128,15 +136,14 @@ func (c *storedCluster) startFolders() {
 		n := c.Node(name)
 		config := strings.Replace(readText(c.t, n.Config()), "shards:", fmt.Sprintf("moved: %q, shards:", c.moved()), 1)
 		must(c.t, os.WriteFile(n.Config(), []byte(config), 0o600))
-		n.Start("")
 	}
-	for _, name := range threeNames {
+	for _, name := range names {
+		c.Node(name).Start("")
+	}
+	for _, name := range names {
 		c.Node(name).Process().AwaitLine(c.t, "stage=sealed", defaultTimeout)
 	}
 	c.Do("unseal", "--share-file", c.token("share"), "--addr", c.founder.Place.Address(Operator), "--fingerprint", c.Fingerprint)
-	for _, name := range threeNames {
-		c.Node(name).Process().AwaitLine(c.t, readyLine, defaultTimeout)
-	}
 }
 
 // startUpFolders is startFolders for the folders of `up`.

@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -26,18 +25,18 @@ func (u *Upgrader) ReachFloor(ctx context.Context) error {
 	c := u.node.Cluster
 	raisePause := askInterval
 	for !c.Directory().Features().Supported() {
-		pause := askInterval
-		err := c.CheckLevel(ctx, feature.Floor)
-		if lacking, ok := errors.AsType[*cluster.LevelError](err); ok && len(lacking.Old) > 0 {
-			return oldMembersError(c.Directory(), lacking.Old)
+		lagging := c.LaggingMembers(ctx, feature.Floor)
+		if len(lagging.Old) > 0 {
+			return oldMembersError(c.Directory(), lagging.Old)
 		}
-		if err != nil {
-			u.setObstacle(err.Error())
-		} else if err = u.raise(ctx, feature.Floor); err == nil {
-			return nil
-		} else {
-			u.node.Logger.Warn("the cluster's level was not raised, so the node tries again", "error", err)
-			u.setObstacle("the last attempt has failed")
+		u.setSilent(lagging.Silent)
+		pause := askInterval
+		if len(lagging.Silent) == 0 {
+			err := u.raise(ctx, feature.Floor)
+			if err == nil {
+				return nil
+			}
+			u.node.Logger.Warn(raiseFailed, "error", err)
 			pause = raisePause
 			raisePause = min(2*raisePause, maxRaisePause)
 		}
@@ -48,17 +47,17 @@ func (u *Upgrader) ReachFloor(ctx context.Context) error {
 	return nil
 }
 
-func (u *Upgrader) setObstacle(text string) {
+func (u *Upgrader) setSilent(names []string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.obstacle = text
+	u.silent = names
 }
 
-// Obstacle says why [Upgrader.ReachFloor] has not raised the level so far, or "". It quotes no error of the network or a disk.
-func (u *Upgrader) Obstacle() string {
+// Silent returns the members that [Upgrader.ReachFloor] waits for.
+func (u *Upgrader) Silent() []string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.obstacle
+	return u.silent
 }
 
 // oldMembersError names the way on. It advises a full stop only if that loses nobody.

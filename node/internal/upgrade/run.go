@@ -51,7 +51,7 @@ func (u *Upgrader) raiseUnlessHeld(ctx context.Context) {
 		return
 	}
 	if err := u.raise(ctx, directory.Level); err != nil {
-		u.node.Logger.Warn("the cluster's level was not raised, so the node tries again", "error", err)
+		u.node.Logger.Warn(raiseFailed, "error", err)
 	}
 }
 

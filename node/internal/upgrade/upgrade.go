@@ -21,14 +21,16 @@ type Upgrader struct {
 
 	mu        sync.Mutex
 	countdown countdown
-	jobCalled bool   // a backup job has called this run of the node, with any program
-	obstacle  string // why the last attempt to reach the floor has failed
+	jobCalled bool     // a backup job has called this run of the node, with any program
+	silent    []string // the members that ReachFloor waits for
 }
 
 // New returns the Upgrader of a node. Call it before the node opens its log of the directory.
 func New(node *self.Node) *Upgrader {
 	return &Upgrader{node: node, changed: make(chan struct{}, 1), countdown: loadCountdown(node.Folder)}
 }
+
+const raiseFailed = "the cluster's level was not raised, so the node tries again"
 
 // raise raises the level, between two entries of the audit log.
 func (u *Upgrader) raise(ctx context.Context, level uint32) error {
