@@ -92,7 +92,7 @@ func TestKubernetesWholeDeadMachineWithOwnCertificateAndQuietLog(t *testing.T) {
 
 func TestKubernetesWholeUpgradeFromTheReleasedChart(t *testing.T) {
 	needKubernetes(t)
-	released := buildReleasedDist(t, tooOldRelease)
+	released := buildReleasedDist(t, lastRelease)
 	k := startKubernetes(t, 3, withZones, released+"_oci.tar")
 	k.installWithOwnCertificate("--set config.log.level=error", "cloakroom_VERSION", released)
 	k.expect("in_namespace get pod cloakroom-0 -o 'jsonpath={.spec.containers[0].image}'", `:0\.12\.0`)

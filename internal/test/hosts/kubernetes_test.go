@@ -200,11 +200,7 @@ func TestKubernetesWholeScalingAndTheLossOfAZone(t *testing.T) {
 // These machines do not pass their zones on.
 func TestKubernetesWholeMoveFromTheReleasedManifests(t *testing.T) {
 	k := startKubernetes(t, 4, "")
-	const released = "bc4a2949"
-	unpack := `{ cat "$RELEASES/$0.tar" 2>/dev/null || git -C ../../.. archive "$0"; } | tar -C "$1" --strip-components=1 -xf - deploy/kubernetes`
-	if _, why, code := run(exec.Command("sh", "-c", unpack, released, k.dir+"/home")); code != 0 {
-		t.Skip("the history lacks the release: ", why)
-	}
+	mustRun(t, exec.Command("tar", "-C", k.dir+"/home", "--strip-components=1", "-xf", releaseArchive(t, lastRelease), "deploy/kubernetes"))
 	k.functions = "source deploy/kubernetes/functions.sh\n"
 	k.enter(`version=$(helm show chart cloakroom_VERSION_helm.tgz | sed -n 's/^version: //p')
 		sed -i "s/:VERSION/:$version/" kubernetes/statefulset.yaml && kubectl apply -f kubernetes`)

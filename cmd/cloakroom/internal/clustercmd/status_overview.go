@@ -371,7 +371,7 @@ func fillText(free, room, reclaimable int64) string {
 	return text
 }
 
-// recordMemory describes the record memory of this node. An older node reports only the size of its records.
+// recordMemory describes the record memory of this node. Until its room is known, it gives only the size of its records.
 func (s *nodeStatus) recordMemory() string {
 	for _, n := range s.Nodes {
 		if n.Name == s.Node && n.MemoryRoom > 0 {
@@ -502,7 +502,7 @@ func adviceRows(status *client.Public) (rows [][]string) {
 	return rows
 }
 
-// accessRows returns the status rows about access control. s is nil for an older node.
+// accessRows returns the status rows about access control. s is nil if the status lacks that part.
 func accessRows(s *sysapi.AccessStatus) (rows [][]string) {
 	if s == nil {
 		return nil
