@@ -3,7 +3,7 @@ package daemon
 import (
 	"log/slog"
 
-	"cloakroom/cmd/cloakroom/systemd"
+	"cloakroom/cmd/internal/systemd"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/ui/cli"
 )

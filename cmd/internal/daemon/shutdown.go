@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"cloakroom/cmd/cloakroom/systemd"
+	"cloakroom/cmd/internal/systemd"
 	"cloakroom/internal/ui/connect"
 	"cloakroom/node"
 )

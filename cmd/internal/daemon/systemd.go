@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/cmd/cloakroom/systemd"
 	"cloakroom/cmd/internal/failure"
+	"cloakroom/cmd/internal/systemd"
 	"cloakroom/internal/nodeexit"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"

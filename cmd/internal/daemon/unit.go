@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"cloakroom/cmd/cloakroom/systemd"
 	"cloakroom/cmd/internal/failure"
+	"cloakroom/cmd/internal/systemd"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"

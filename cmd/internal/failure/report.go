@@ -15,7 +15,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/importer"
+	"cloakroom/cmd/internal/importer"
 	"cloakroom/internal/nodeexit"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/problem"

@@ -12,7 +12,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/importer"
+	"cloakroom/cmd/internal/importer"
 	"cloakroom/internal/nodeexit"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"

@@ -11,7 +11,7 @@ import (
 
 var (
 	// mayHashDirectly matches the packages that see only ciphertext, and those that do not promise to guard their memory.
-	mayHashDirectly = regexp.MustCompile(`^(cluster|snapshot|internal/(backup|sysapi|test|tools)|client|gateway|bench|deploy|examples|cmd/cloakroom/(importer|internal/backupstore))(/|$)`)
+	mayHashDirectly = regexp.MustCompile(`^(cluster|snapshot|internal/(backup|sysapi|test|tools)|client|gateway|bench|deploy|examples|cmd/internal/importer|cmd/cloakroom/internal/backupstore)(/|$)`)
 	hashPackage     = regexp.MustCompile(`crypto/(sha\d+|md5|blake2.)"$`)
 	hashReason      = regexp.MustCompile(`// (not secret|wiped): `)
 )

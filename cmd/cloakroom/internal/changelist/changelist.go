@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 )
 
 // Header names the columns. A time comes last, so that a row that is cut short is malformed.

@@ -17,7 +17,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/exporter"
+	"cloakroom/cmd/internal/exporter"
 	"cloakroom/internal/charset"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/ui/cli"

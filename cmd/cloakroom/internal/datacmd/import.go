@@ -16,9 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/importer"
 	"cloakroom/cmd/cloakroom/internal/schemacmd"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/importer"
+	"cloakroom/cmd/internal/rows"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/signin"
 	"cloakroom/internal/ui/cli"

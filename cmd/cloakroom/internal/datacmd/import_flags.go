@@ -16,7 +16,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 	"cloakroom/internal/charset"
 	"cloakroom/internal/fieldtype"
 	"cloakroom/internal/values"

@@ -14,8 +14,8 @@ import (
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
 
-	"cloakroom/cmd/cloakroom/importer"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/importer"
+	"cloakroom/cmd/internal/rows"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/wholefile"
 )

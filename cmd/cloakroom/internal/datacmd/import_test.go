@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 )
 
 func TestDayMonthOrderIsInferredOnlyFromDatesWithTheSameSeparator(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 	"cloakroom/internal/ui/cli"
 )
 

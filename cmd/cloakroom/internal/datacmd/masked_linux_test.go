@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 	"cloakroom/internal/test/golden"
 	"cloakroom/internal/test/terminal"
 	"cloakroom/internal/ui/cli"

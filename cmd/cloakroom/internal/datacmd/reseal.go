@@ -17,7 +17,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/client/sealed"
-	"cloakroom/cmd/cloakroom/exporter"
+	"cloakroom/cmd/internal/exporter"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"
 )

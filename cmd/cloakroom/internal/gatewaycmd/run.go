@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"cloakroom/cmd/cloakroom/systemd"
 	"cloakroom/cmd/internal/daemon"
+	"cloakroom/cmd/internal/systemd"
 	"cloakroom/gateway"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/internal/ui/connect"

@@ -10,7 +10,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client/sealed"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 	"cloakroom/internal/jsonscan"
 )
 

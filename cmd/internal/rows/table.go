@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"cloakroom/cmd/cloakroom/internal/xlsx"
+	"cloakroom/cmd/internal/xlsx"
 )
 
 // records is a table: a [CSV], a sheet of a workbook, or a list of `audit query`.

@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"cloakroom/cmd/cloakroom/internal/xlsx"
+	"cloakroom/cmd/internal/xlsx"
 )
 
 // MaxWorkbook bounds an unpacked xlsx file, in bytes.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/importer"
+	"cloakroom/cmd/internal/importer"
 )
 
 // bodyWatcher shows every body to see before it is sent.

@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"cloakroom"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 )
 
 // List reads the people to export. Its input has one pseudonym or marker on each line, or is a table with a

@@ -7,7 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 )
 
 // These reasons propose no flag, because --id without --update deletes a value that is left out.

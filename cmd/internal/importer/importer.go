@@ -29,7 +29,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/client/sealed"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/values"
 	"cloakroom/internal/wait"

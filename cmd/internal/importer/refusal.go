@@ -9,7 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 )
 
 // handleRefusal finds the items that made the server refuse a whole body. It rejects them and sends

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 )
 
 // ErrResaved means that a spreadsheet has changed the keys of the map or the file.

@@ -9,7 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 )
 
 // format writes people as CSV or NDJSON that import can read back.

@@ -20,8 +20,8 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/client/clienttest"
-	"cloakroom/cmd/cloakroom/importer"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/importer"
+	"cloakroom/cmd/internal/rows"
 	"cloakroom/internal/problem"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 )
 
 func TestTextLikeNullOrAFormulaIsEscapedAndImportsUnchanged(t *testing.T) {

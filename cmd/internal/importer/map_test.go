@@ -11,7 +11,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/importer"
+	"cloakroom/cmd/internal/importer"
 )
 
 func (b *fixture) mustRun(file string) {

@@ -16,7 +16,7 @@ import (
 	"unicode/utf8"
 
 	"cloakroom"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 	"cloakroom/internal/osfile"
 	"cloakroom/internal/wholefile"
 )

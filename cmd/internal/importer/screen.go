@@ -7,7 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 )
 
 // refusedStates gives the reasons for which a new person is not stored.

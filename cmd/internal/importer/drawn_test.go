@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"cloakroom/client/clienttest"
-	"cloakroom/cmd/cloakroom/importer"
+	"cloakroom/cmd/internal/importer"
 	"cloakroom/internal/drawn"
 )
 

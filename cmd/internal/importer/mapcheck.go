@@ -10,7 +10,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 )
 
 // ErrLost means that the map has people whom the cluster does not know.

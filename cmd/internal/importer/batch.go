@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"cloakroom"
-	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/internal/rows"
 )
 
 const (

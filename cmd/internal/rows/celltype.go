@@ -1,7 +1,7 @@
 package rows
 
 import (
-	"cloakroom/cmd/cloakroom/internal/xlsx"
+	"cloakroom/cmd/internal/xlsx"
 	"cloakroom/internal/fieldtype"
 )
 
