@@ -111,7 +111,7 @@ AT_ONCE = $(shell expr $$(getconf _NPROCESSORS_ONLN) \* 3 / 2)
 TEST    = $(if $(TEST_RESULTS),'$(CURDIR)/.ci/gotest',$(GO) test) -p $(AT_ONCE) -vet=off -timeout 15m
 
 # The slowest packages begin first, so that the end does not wait for one of them alone.
-SLOWEST = ./node ./cmd/cloakroom ./gateway ./cluster ./node/api ./internal/test/hosts
+SLOWEST = ./node ./cmd/cloakroom ./gateway ./cluster ./node/internal/api ./internal/test/hosts
 
 QUICK = $$($(GO) list -e -find ./... | grep -vx cloakroom/securemem)
 

@@ -12,7 +12,7 @@ import (
 	"cloakroom/node"
 	"cloakroom/node/audit"
 	"cloakroom/node/internal/gate"
-	"cloakroom/node/policy"
+	"cloakroom/node/internal/policy"
 )
 
 // gateRequests has a well-formed request for each operation of the API that needs more than

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"cloakroom/node"
-	"cloakroom/node/api"
+	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/membership"
 	"cloakroom/securemem"
 )

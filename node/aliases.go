@@ -7,8 +7,8 @@ import (
 	"cloakroom/node/internal/membership"
 	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/self"
-	"cloakroom/node/stage"
-	"cloakroom/node/subjects"
+	"cloakroom/node/internal/stage"
+	"cloakroom/node/internal/subjects"
 )
 
 // These aliases spare a program that runs a node from importing the subpackages.

@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"slices"
 
-	"cloakroom/node/api"
-	"cloakroom/node/policy"
-	"cloakroom/node/subjects"
+	"cloakroom/node/internal/api"
+	"cloakroom/node/internal/policy"
+	"cloakroom/node/internal/subjects"
 )
 
 // Serve starts the API server on listener and returns immediately. The node takes ownership of the

@@ -13,7 +13,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/audittrail"
+	"cloakroom/node/internal/audittrail"
 )
 
 // withShortLog makes a node delete its oldest audit entries after 128 KiB.

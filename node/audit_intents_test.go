@@ -12,10 +12,10 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/actions"
-	"cloakroom/node/api"
 	"cloakroom/node/audit"
+	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/gate"
-	"cloakroom/node/policy"
+	"cloakroom/node/internal/policy"
 )
 
 // wantOutcomes fails the test for each intent in the node's audit log that no outcome follows. It waits only for the steps of a

@@ -18,7 +18,7 @@ import (
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 	"cloakroom/node/audit"
-	"cloakroom/node/audittrail"
+	"cloakroom/node/internal/audittrail"
 )
 
 // leavingCluster has two nodes with audit files, and one replica of each group. The node n2 is empty.

@@ -10,7 +10,7 @@ import (
 
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/audittrail"
+	"cloakroom/node/internal/audittrail"
 )
 
 func TestARestoreDropsASavedAuditFileOnlyIfItsEntriesHaveSurvived(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"cloakroom/internal/elements"
-	"cloakroom/node/api"
+	"cloakroom/node/internal/api"
 )
 
 // Browser configures the browser listener.

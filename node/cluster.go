@@ -10,7 +10,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/wire"
 	"cloakroom/node/internal/search"
-	"cloakroom/node/subjects"
+	"cloakroom/node/internal/subjects"
 	"cloakroom/snapshot"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/node"
-	"cloakroom/node/admin"
+	"cloakroom/node/internal/admin"
 	"cloakroom/node/operator"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/node"
-	"cloakroom/node/api"
+	"cloakroom/node/internal/api"
 )
 
 func TestWritesAndErasuresAtOneNodeAreSeenAtTheOthers(t *testing.T) {

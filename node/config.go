@@ -16,11 +16,11 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/membership"
-	"cloakroom/node/subjects"
+	"cloakroom/node/internal/subjects"
 	"cloakroom/securemem"
 )
 

@@ -10,7 +10,7 @@ import (
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/test/described"
 	"cloakroom/internal/test/golden"
-	"cloakroom/node/admin"
+	"cloakroom/node/internal/admin"
 )
 
 const referenceHead = "# The operator API\n\n" +

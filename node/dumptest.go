@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"cloakroom"
-	"cloakroom/node/api"
+	"cloakroom/node/internal/api"
 )
 
 // TellKeys writes the node's current raw keys to out, one per line, as

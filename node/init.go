@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"cloakroom/node/admin"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/admin"
 	"cloakroom/node/internal/membership"
 	"cloakroom/securemem"
 	"cloakroom/securemem/recovery"

@@ -14,7 +14,7 @@ import (
 	"cloakroom/cluster/disk"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/admin"
+	"cloakroom/node/internal/admin"
 	"cloakroom/node/operator"
 )
 

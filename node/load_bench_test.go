@@ -7,7 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/node"
-	"cloakroom/node/api"
+	"cloakroom/node/internal/api"
 )
 
 // benchNode is a node that is called directly, without the HTTP server.

@@ -12,7 +12,7 @@
 // [New] combines Open and Run for a node without a folder. [Node.Gone] signals that the cluster has
 // removed the node. Apart from the order above, a [Node] is safe for concurrent use.
 //
-// These packages serve callers:
+// These packages serve callers, and all but operator are in node/internal:
 //
 //	api         the HTTP server for services
 //	subjects    the request path: reads, writes, searches, erasures, events, expiry
@@ -21,7 +21,7 @@
 //	audittrail  queries for who has read which subject
 //
 // Their calls pass internal/gate, which applies policy and budget and writes the audit log.
-// These packages in node/internal get a node into its cluster and manage its keys.
+// These further packages there get a node into its cluster and manage its keys.
 // Each imports only those above it:
 //
 //	self        the name, cluster and resources of this node
@@ -42,10 +42,10 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
-	"cloakroom/node/admin"
-	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/admin"
+	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/backups"
 	"cloakroom/node/internal/handover"
 	"cloakroom/node/internal/keys"
@@ -53,12 +53,12 @@ import (
 	"cloakroom/node/internal/rotation"
 	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/self"
+	"cloakroom/node/internal/stage"
+	"cloakroom/node/internal/subjects"
 	"cloakroom/node/internal/upgrade"
 	"cloakroom/node/internal/workload"
 	"cloakroom/node/metrics"
 	"cloakroom/node/operator"
-	"cloakroom/node/stage"
-	"cloakroom/node/subjects"
 	"cloakroom/securemem"
 )
 

@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/node/admin"
-	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/folder"
+	"cloakroom/node/internal/admin"
+	"cloakroom/node/internal/api"
 	"cloakroom/node/internal/backups"
 	"cloakroom/node/internal/handover"
 	"cloakroom/node/internal/keys"

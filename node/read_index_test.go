@@ -9,7 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/node"
-	"cloakroom/node/api"
+	"cloakroom/node/internal/api"
 )
 
 const indexHeader = "Cloakroom-Index"

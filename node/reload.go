@@ -17,7 +17,7 @@ import (
 	"cloakroom/internal/backup"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/admin"
+	"cloakroom/node/internal/admin"
 )
 
 // With recovery.mode none, a shard is lost when all its nodes have stopped. A node with Config.FindBackup then loads it from

@@ -15,7 +15,7 @@ import (
 	"cloakroom"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
-	"cloakroom/node/api"
+	"cloakroom/node/internal/api"
 )
 
 const (

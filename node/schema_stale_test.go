@@ -7,7 +7,7 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/node"
-	"cloakroom/node/api"
+	"cloakroom/node/internal/api"
 )
 
 // newerSchema gives the dev schema's display_name other purposes, so that requests that were

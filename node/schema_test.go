@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/node/api"
+	"cloakroom/node/internal/api"
 	"cloakroom/securemem"
 )
 

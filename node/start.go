@@ -8,7 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/internal/collector"
-	"cloakroom/node/subjects"
+	"cloakroom/node/internal/subjects"
 )
 
 // New calls [Open] and [Node.Run]. It is meant for a node without a folder, which founds a cluster or

@@ -6,7 +6,7 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/wait"
-	"cloakroom/node/api"
+	"cloakroom/node/internal/api"
 )
 
 // mayRebalance reports whether a caller's old connection should end. A large budget counts a person once at each node,

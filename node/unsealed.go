@@ -6,12 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"cloakroom/node/admin"
-	"cloakroom/node/api"
-	"cloakroom/node/audittrail"
-	"cloakroom/node/budget"
+	"cloakroom/node/internal/admin"
+	"cloakroom/node/internal/api"
+	"cloakroom/node/internal/audittrail"
 	"cloakroom/node/internal/backups"
-	"cloakroom/node/subjects"
+	"cloakroom/node/internal/budget"
+	"cloakroom/node/internal/subjects"
 )
 
 // unsealed holds everything that needs the keys, apart from the cluster's replicas. newUnsealed builds all of it,

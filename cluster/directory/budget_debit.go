@@ -22,7 +22,7 @@ const (
 
 // Debit charges people to the budgets of a principal, and renews a node's slice: the
 // number of further people that the node may show without asking. A debit without a
-// principal only advances the budget clock. node/budget/DESIGN.md explains the protocol.
+// principal only advances the budget clock. node/internal/budget/DESIGN.md explains the protocol.
 type Debit struct {
 	Principal string  `json:"principal,omitempty"`
 	Holder    string  `json:"holder,omitempty"` // the incarnation of the node that sends it

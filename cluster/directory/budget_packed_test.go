@@ -174,7 +174,7 @@ func TestSnapshotFormat4MatchesGoldenFileAndDamageIsNotMisread(t *testing.T) {
 	}
 }
 
-// TestPackedFigures measures what node/budget/DESIGN.md says about packed accounts.
+// TestPackedFigures measures what node/internal/budget/DESIGN.md says about packed accounts.
 func TestPackedFigures(t *testing.T) {
 	readers, _ := strconv.Atoi(os.Getenv("READERS"))
 	if readers == 0 {

@@ -57,7 +57,7 @@ type SubjectChange struct {
 	Index  uint64 // index of the log entry that made the change
 	Token  cloakroom.RecordToken
 	Domain cloakroom.Domain
-	Kind   uint8 // kind of change, as numbered in package node/events
+	Kind   uint8 // kind of change, as numbered in package node/internal/events
 }
 
 // ChangesReply answers a [ChangesRequest], its parts in the same order.

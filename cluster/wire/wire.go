@@ -63,7 +63,7 @@ const (
 	State Method = 19
 	// Copy asks a node for its best copy of a shard that has stopped working.
 	Copy Method = 20
-	// Audit asks a node about its audit log. Package node/audittrail defines the messages.
+	// Audit asks a node about its audit log. Package node/internal/audittrail defines the messages.
 	Audit Method = 21
 	// Living asks the leader of a shard for the record tokens of its subjects.
 	Living Method = 22
@@ -81,7 +81,7 @@ const (
 	// Compare exchanges a [Comparison] between two nodes that have the keys.
 	Compare Method = 28
 	// Search asks a node for the subjects of its replicas that have a value. Package
-	// node/subjects defines the messages.
+	// node/internal/subjects defines the messages.
 	Search Method = 29
 	// Backup asks the leader of a group for a piece of an encrypted snapshot.
 	Backup Method = 30
@@ -98,7 +98,7 @@ const (
 	// Generic carries a named question and its reply as JSON. Package cluster/internal/network defines
 	// the messages. A new question to a member uses it, and needs no method of its own.
 	Generic Method = 37
-	// Stall asks a node what its start waits for. The request is empty, and package node/admin defines the reply.
+	// Stall asks a node what its start waits for. The request is empty, and package node/internal/admin defines the reply.
 	Stall Method = 38
 
 	// Last is the highest method number.

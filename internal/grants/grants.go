@@ -1,5 +1,5 @@
 // Package grants says how each setting of a grant is copied, changed and shown. It works on names and decides nothing:
-// node/admin checks the result, and cluster/directory decides whether it is wider.
+// node/internal/admin checks the result, and cluster/directory decides whether it is wider.
 package grants
 
 import (

@@ -7,7 +7,7 @@
 // member, nothing after the text. It keeps positions, never bytes, and no error quotes the input.
 // Other libraries copy member names to the heap to find duplicates, and a name can be personal data.
 //
-// The fuzz tests of node/api and node/record compare it with jsontext.
+// The fuzz tests of node/internal/api and node/record compare it with jsontext.
 package jsonscan
 
 import (

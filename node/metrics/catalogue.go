@@ -8,7 +8,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/stage"
+	"cloakroom/node/internal/stage"
 )
 
 const (

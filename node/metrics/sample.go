@@ -14,10 +14,10 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/api"
 	"cloakroom/node/audit"
-	"cloakroom/node/budget"
-	"cloakroom/node/stage"
+	"cloakroom/node/internal/api"
+	"cloakroom/node/internal/budget"
+	"cloakroom/node/internal/stage"
 	"cloakroom/securemem"
 )
 

@@ -46,7 +46,7 @@ func newCurrentCode(t *testing.T, work string) *currentCode {
 			return runner, goTest(nil, "-c", "-o", runner, "./cmd/cloakroom")
 		}),
 		exchanges: sync.OnceValues(func() (string, error) {
-			return exchanges, goTest([]string{described.RecordVariable + "=" + exchanges}, "-run", "OpenAPI", "./node", "./node/api")
+			return exchanges, goTest([]string{described.RecordVariable + "=" + exchanges}, "-run", "OpenAPI", "./node", "./node/internal/api")
 		}),
 	}
 }

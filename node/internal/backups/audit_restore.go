@@ -16,7 +16,7 @@ import (
 	"cloakroom/cluster/disk"
 	"cloakroom/internal/backup"
 	"cloakroom/node/audit"
-	"cloakroom/node/audittrail"
+	"cloakroom/node/internal/audittrail"
 	"cloakroom/securemem/keyring"
 	"cloakroom/snapshot"
 )

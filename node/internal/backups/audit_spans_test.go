@@ -7,7 +7,7 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/backup"
-	"cloakroom/node/audittrail"
+	"cloakroom/node/internal/audittrail"
 )
 
 func TestEntriesMissingFromTheMiddleOrEndOfASavedLogAreReported(t *testing.T) {

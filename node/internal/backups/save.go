@@ -18,7 +18,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/backup"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/audittrail"
+	"cloakroom/node/internal/audittrail"
 	"cloakroom/node/internal/keys"
 	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/self"

@@ -14,7 +14,7 @@ import (
 	"cloakroom/cluster/state"
 	"cloakroom/internal/backup"
 	"cloakroom/internal/sysapi"
-	"cloakroom/node/audittrail"
+	"cloakroom/node/internal/audittrail"
 	"cloakroom/node/internal/seal"
 	"cloakroom/node/record"
 	"cloakroom/securemem"

@@ -7,7 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/node/budget"
+	"cloakroom/node/internal/budget"
 )
 
 // chargeScratch is the working memory of one charge.

@@ -16,9 +16,9 @@ import (
 	"cloakroom/internal/actions"
 	"cloakroom/internal/problem"
 	"cloakroom/node/audit"
-	"cloakroom/node/audittrail"
-	"cloakroom/node/budget"
-	"cloakroom/node/policy"
+	"cloakroom/node/internal/audittrail"
+	"cloakroom/node/internal/budget"
+	"cloakroom/node/internal/policy"
 	"cloakroom/node/record"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"cloakroom"
-	"cloakroom/node/budget"
+	"cloakroom/node/internal/budget"
 )
 
 // A query finds people by a value or a source. If only its hits were charged, a refusal would tell the caller

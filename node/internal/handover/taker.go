@@ -14,7 +14,7 @@ import (
 	"cloakroom/node/internal/membership"
 	"cloakroom/node/internal/seal"
 	"cloakroom/node/internal/self"
-	"cloakroom/node/stage"
+	"cloakroom/node/internal/stage"
 	"cloakroom/securemem/keyring"
 )
 

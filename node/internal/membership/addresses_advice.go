@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/node/stage"
+	"cloakroom/node/internal/stage"
 )
 
 // SetAddressCommand is the start of the command that names new addresses. NAME=HOST:PORT follows.

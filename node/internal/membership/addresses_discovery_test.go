@@ -8,7 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/node/internal/self"
-	"cloakroom/node/stage"
+	"cloakroom/node/internal/stage"
 )
 
 // A node has its keys a moment before its stage says so. The port warns about an error

@@ -20,7 +20,7 @@ import (
 	"cloakroom/internal/wait"
 	"cloakroom/node/folder"
 	"cloakroom/node/internal/self"
-	"cloakroom/node/stage"
+	"cloakroom/node/internal/stage"
 )
 
 // ErrNotJoined is returned by [JoinClient.Join] if an earlier start created the folder but did not join a

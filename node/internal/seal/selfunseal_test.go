@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"cloakroom/node/internal/self"
-	"cloakroom/node/stage"
+	"cloakroom/node/internal/stage"
 	"cloakroom/securemem"
 	"cloakroom/securemem/recovery"
 )

@@ -9,7 +9,7 @@ import (
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/internal/keys"
 	"cloakroom/node/internal/self"
-	"cloakroom/node/stage"
+	"cloakroom/node/internal/stage"
 	"cloakroom/securemem"
 	"cloakroom/securemem/keyring"
 	"cloakroom/securemem/recovery"

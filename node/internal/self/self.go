@@ -19,7 +19,7 @@ import (
 	"cloakroom/internal/wait"
 	"cloakroom/node/audit"
 	"cloakroom/node/folder"
-	"cloakroom/node/stage"
+	"cloakroom/node/internal/stage"
 	"cloakroom/securemem"
 )
 

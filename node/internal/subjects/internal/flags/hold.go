@@ -1,0 +1,51 @@
+package flags
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/internal/subjects/internal/store"
+)
+
+// A legal hold is stored twice. The directory's flag outlives the loss of a shard. The bit in the subject
+// record stops writes, including those that were in flight when the hold was placed.
+
+func changesHold(cmd directory.SetFlags) bool {
+	return slices.ContainsFunc(slices.Concat(cmd.Lift, cmd.Place), func(f directory.Flag) bool { return f.Kind == directory.LegalHold })
+}
+
+// Held reports whether the directory has a hold for a person.
+func (m *Manager) Held(p *Person) bool {
+	return m.Cluster.Directory().Flags.Has(p.Slot, p.Token, directory.LegalHold)
+}
+
+// SharedHold returns the hold that a replaced person shares, or nil. Only the directory has it.
+func (m *Manager) SharedHold(p *Person) *directory.Flag {
+	return m.Store.SharedHold(m.Cluster.Directory(), p.Slot, p.Token)
+}
+
+// HeldOrSharesHold reports whether a hold in the directory protects a person.
+func (m *Manager) HeldOrSharesHold(p *Person) bool { return m.Held(p) || m.SharedHold(p) != nil }
+
+// CopyHold copies the person's hold from the directory to the shard. It then checks the directory again,
+// because a concurrent call may have changed the hold.
+func (m *Manager) CopyHold(ctx context.Context, p *Person) (command.Result, error) {
+	for range store.MaxRetries {
+		c := command.Command{Kind: command.Hold}
+		p.Record.Held = m.Held(p)
+		if p.Record.Held {
+			c.Value = 1
+		}
+		result, err := m.proposeToAll(ctx, p, c)
+		if err == nil {
+			err = m.Access.CheckView(m.Access.Rules(), 0)
+		}
+		if err != nil || p.Record.Held == m.Held(p) {
+			return result, err
+		}
+	}
+	return command.Result{}, errors.New("the hold keeps changing")
+}

@@ -1,0 +1,292 @@
+package subjects
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/internal/problem"
+	"cloakroom/node/internal/api"
+	"cloakroom/node/internal/approval"
+	"cloakroom/node/internal/gate"
+	"cloakroom/node/internal/policy"
+	"cloakroom/node/internal/subjects/internal/access"
+	"cloakroom/node/internal/subjects/internal/store"
+	"cloakroom/node/record"
+	"cloakroom/securemem"
+)
+
+var (
+	errSourceTaken = cloakroom.Because(cloakroom.ErrConflict, "the source belongs to another person")
+	errHasIssuer   = cloakroom.Because(cloakroom.ErrConflict, "the person has another source of this issuer: 'cloakroom sources replace' changes it")
+	errOldSource   = cloakroom.Because(cloakroom.ErrConflict, "the person has a source from before level 1, whose issuer is unknown: tie that source first")
+)
+
+// tie is the state of one call of [Service.Tie] across its attempts.
+type tie struct {
+	req    *api.Request
+	entry  *gate.Entry
+	id     cloakroom.Pseudonym
+	source *api.Source // nil if a source is taken back, of which only handle and issuer are known
+	handle cloakroom.RecordToken
+	issuer record.IssuerTag
+
+	version cloakroom.Version // the person's version, as the domain of id sees it
+	bound   bool              // this call has changed the person
+	at      []cloakroom.Index
+	kept    []store.SourceReference // sources of other issuers, which a replacement has released and must bind again
+	action  approval.Action         // of a replacement
+	owners  []cloakroom.Pseudonym   // the other person to whom the source leads, if any
+
+	secondErased bool // the person who has lost the source awaits erasure
+}
+
+// Tie makes a source lead to an existing person. It writes to two shards: first a
+// handle of the person, then the forward to it. The tie holds once the forward is
+// there, and a repeated call does whichever step is missing. With req.ReplaceSource,
+// the source takes the place of the person's old one.
+func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, source *api.Source) (api.Deposited, error) {
+	call, action := "tie", policy.Update
+	if req.ReplaceSource {
+		call, action = "replace-source", policy.Rights
+	}
+	entry, _, err := s.authorizePerson(req, call, action, source)
+	entry.Subjects = []cloakroom.Pseudonym{id}
+	defer clear(entry.Subjects)
+	if err != nil {
+		return api.Deposited{}, s.access.Refuse(entry, err)
+	}
+	if err := s.gate.Intent(ctx, &entry); err != nil {
+		return api.Deposited{}, err
+	}
+	t := &tie{req: req, entry: &entry, id: id, source: source, handle: s.store.HandleOf(source)}
+	err = s.tieOnce(ctx, t)
+	for try := 0; try < store.MaxRetries && store.Retryable(err); try++ {
+		err = s.tieOnce(ctx, t)
+	}
+	if err != nil && t.bound && (store.Retryable(err) || ctx.Err() != nil || problem.Temporary(err)) {
+		err = fmt.Errorf("%w: the tie is half done: %v", cloakroom.ErrOutcomeUnknown, err)
+	}
+	if err == nil && req.ReplaceSource {
+		s.spendApproval(ctx, t.action)
+		t.secondErased = s.secondErased(ctx, t)
+	}
+	defer clear(t.owners)
+	if err != nil {
+		if auditErr := s.auditSourceOwners(entry, t.owners); auditErr != nil && !t.bound {
+			err = auditErr
+		}
+	}
+	s.opaque.SetReplyIndex(req, t.at)
+	return api.Deposited{ID: id, Version: t.version, SecondErased: t.secondErased && err == nil}, s.gate.Finish(&entry, err)
+}
+
+// tieHandle makes one attempt to tie a source, given by its handle and the tag of its issuer. It neither authorizes nor audits.
+func (s *Service) tieHandle(ctx context.Context, id cloakroom.Pseudonym, handle cloakroom.RecordToken, issuer record.IssuerTag) error {
+	c := &access.Caller{Rules: s.access.Rules(), Grant: policy.Grant{Domains: policy.AllDomains()}}
+	return s.tieOnce(ctx, &tie{req: &api.Request{Caller: c}, id: id, handle: handle, issuer: issuer})
+}
+
+func (s *Service) tieOnce(ctx context.Context, t *tie) error {
+	if t.req.ReplaceSource {
+		if err := s.clearForTie(ctx, t); err != nil {
+			return err
+		}
+	}
+	person, err := s.store.FindLiving(ctx, t.req.Caller.(*access.Caller), nil, t.id)
+	if err != nil {
+		return err
+	}
+	t.version = s.store.VersionIn(person.Domain, person.Record.Version)
+	now, err := s.store.Follow(ctx, store.Linearizable, t.handle)
+	t.noteOwner(&now, person.ID)
+	if err == nil {
+		err = s.flags.CheckNotBlocked(&now)
+	}
+	switch {
+	case err != nil:
+		return err
+	case now.Known && now.ID != person.ID, now.AwaitsErasure && t.source == nil:
+		return errSourceTaken
+	case now.Known && now.Issuer != record.IssuerTag{}:
+		return nil
+	}
+	second, err := s.secondHandle(ctx, t, &person, &now)
+	if err != nil || now.Known { // if the source is known, only its issuer tag was missing
+		return err
+	}
+	if now.AwaitsErasure {
+		if err := s.writer.FreeSource(ctx, *t.entry, &now); err != nil {
+			return err
+		}
+		return store.ErrChanged // the source is free now, so the tie is retried
+	}
+	if now.DeadEnd() {
+		if err := s.store.Unforward(ctx, &now); err != nil {
+			return err
+		}
+	}
+	result, at, err := s.proposeReference(ctx, command.Command{Kind: command.Forward}, now.Handle, record.Reference{ID: cloakroom.Pseudonym(second)})
+	switch {
+	case err != nil:
+		return err
+	case result.Code == command.Bound:
+		return store.ErrChanged
+	}
+	t.at = []cloakroom.Index{at} // one index is enough: a reader that sees the forward finds the second handle too
+	return result.Err(command.Forward)
+}
+
+// secondHandle returns the handle for the source in the person's shard, and binds it
+// if it is new.
+func (s *Service) secondHandle(ctx context.Context, t *tie, person *store.Subject, now *store.SourcePath) (second cloakroom.RecordToken, err error) {
+	refs, err := s.store.ReferencesOf(ctx, person)
+	if err != nil {
+		return second, err
+	}
+	if len(t.kept) > 0 && len(refs) > 0 {
+		return second, errConcurrentTie
+	}
+	refs = append(refs, t.kept...)
+	ref := record.Reference{ID: person.ID, Domain: person.Record.Domain, Issuer: t.issuer, From: now.Handle, Root: cloakroom.RecordToken(person.ID)}
+	if t.source != nil {
+		securemem.Do(func() { ref.Issuer = s.records.IssuerTag(person.ID, t.source.Issuer) })
+	}
+	for _, other := range refs {
+		if !other.Tied() {
+			ref.Root = other.Handle
+		}
+		if other.From == now.Handle {
+			second = other.Handle
+		} else if other.Handle != now.Handle {
+			if err := s.allows(ctx, &other, refs, ref.Issuer); err != nil {
+				return second, err
+			}
+		}
+	}
+	if second != (cloakroom.RecordToken{}) {
+		return second, nil
+	}
+	return s.bindSecond(ctx, t, person, ref)
+}
+
+// allows returns an error if ref, one of a person's references, rules out adding a source of the given issuer: a person has at
+// most one source per issuer.
+func (s *Service) allows(ctx context.Context, ref *store.SourceReference, all []store.SourceReference, issuer record.IssuerTag) error {
+	explains := func(other store.SourceReference) bool { return other.From == ref.Handle }
+	switch {
+	case ref.Issuer == record.IssuerTag{} && !slices.ContainsFunc(all, explains):
+		return errOldSource
+	case ref.Issuer != issuer:
+		return nil
+	case !ref.Tied():
+		return errHasIssuer
+	}
+	// The tie that made this reference may have lost its source to another person between its two steps.
+	t, err := s.store.Follow(ctx, store.Linearizable, ref.From)
+	if err != nil || (t.Known || t.AwaitsErasure) && t.ID != ref.ID {
+		return err
+	}
+	return errHasIssuer
+}
+
+// bindSecond adds a random handle to a person. It expects the person's version, so that the later of two
+// concurrent ties sees the earlier one.
+func (s *Service) bindSecond(ctx context.Context, t *tie, person *store.Subject, ref record.Reference) (second cloakroom.RecordToken, err error) {
+	if t.req.HasIfMatch && t.req.IfMatch != t.version {
+		return second, cloakroom.ErrVersion
+	}
+	rules := s.access.Rules()
+	subject, err := s.records.Token(cloakroom.SubjectField, person.ID)
+	if err != nil {
+		return second, err
+	}
+	c := bindCommand(subject, &person.Record, rules.View.Schema.Epoch)
+	if _, err := io.ReadFull(s.random, c.Version[:]); err != nil {
+		return second, err
+	}
+	drawn, err := s.records.Draw(s.records.Slot(person.ID), s.random)
+	if err != nil {
+		return second, err
+	}
+	if person.Record.SignUp&command.SourcesTaken != 0 {
+		if c.Links, err = s.secondaryHandles(ctx, person, ref.Root); err != nil {
+			return second, err
+		}
+	}
+	for _, kept := range t.kept {
+		link, memory := command.Link{Kind: command.Handle, Token: kept.Handle}, make([]byte, 0, command.MaxLinkRecordBytes)
+		kept.Root = ref.Root
+		securemem.Do(func() { _, err = s.store.EncryptLink(&link, kept.Reference, memory) })
+		if err != nil {
+			return second, err
+		}
+		c.Links = append(c.Links, link)
+	}
+	second = cloakroom.RecordToken(drawn)
+	result, _, err := s.proposeReference(ctx, c, second, ref)
+	if err != nil {
+		return second, err
+	}
+	switch result.Code {
+	case command.Replaced:
+		t.bound, t.kept, t.version = true, nil, s.store.VersionIn(person.Domain, result.Version)
+	case command.VersionMismatch:
+		return second, store.ErrChanged
+	case command.TooManyLinks:
+		return second, cloakroom.Faults{{Item: -1, Reason: "names a person with too many sources and pseudonyms"}}
+	case command.StaleSchema:
+		s.access.AwaitSchema(ctx, rules)
+	}
+	return second, result.Err(command.Bind)
+}
+
+// secondaryHandles returns new handles for the secondary pseudonyms of a person who has released all handles. A login in a
+// further domain then finds the same pseudonym as before.
+func (s *Service) secondaryHandles(ctx context.Context, person *store.Subject, root cloakroom.RecordToken) (links []command.Link, _ error) {
+	for _, token := range person.Record.Links.Secondaries() {
+		id, err := s.records.IDOf(cloakroom.SubjectField, token)
+		if err != nil {
+			return nil, err
+		}
+		secondary, err := s.store.Find(ctx, s.access.Rules(), nil, id)
+		if err != nil {
+			return nil, err
+		}
+		if secondary.ID != person.ID {
+			return nil, store.ErrChanged
+		}
+		link := command.Link{Kind: command.Handle, Token: s.records.DomainHandle(root, secondary.Domain)}
+		memory := make([]byte, 0, command.MaxLinkRecordBytes)
+		securemem.Do(func() {
+			_, err = s.store.EncryptLink(&link, record.Reference{ID: id, Domain: secondary.Domain}, memory)
+		})
+		if err != nil {
+			return nil, err
+		}
+		links = append(links, link)
+	}
+	return links, nil
+}
+
+// bindCommand returns a command, still without links, that adds a handle if the person has head's version. A
+// renewal keeps the version, so the command must keep a later expiry.
+func bindCommand(subject cloakroom.RecordToken, head *command.SubjectRecord, epoch uint32) command.Command {
+	return command.Command{Kind: command.Bind, Flags: command.ReplaceOnly | command.HasExpected | command.LaterExpiry, Expected: head.Version,
+		Subject: subject, Domain: head.Domain, Expiry: head.Expiry, SchemaEpoch: epoch}
+}
+
+// proposeReference proposes a command that puts a reference under a handle.
+func (s *Service) proposeReference(ctx context.Context, c command.Command, handle cloakroom.RecordToken, ref record.Reference) (result command.Result, at cloakroom.Index, err error) {
+	encrypted := make([]byte, 0, command.MaxLinkRecordBytes)
+	securemem.Do(func() { encrypted, err = s.records.SealReference(encrypted, handle, ref) })
+	if err != nil {
+		return result, at, err
+	}
+	c.Links = append(c.Links, command.Link{Kind: command.Handle, Token: handle, Record: encrypted})
+	c.SortFields()
+	return s.store.ProposeOne(ctx, s.records.HandleSlot(handle), c)
+}
