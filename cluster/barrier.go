@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/lease"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/internal/notify"
-	"cloakroom/cluster/lease"
 	"cloakroom/cluster/wire"
 )
 

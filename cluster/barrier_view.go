@@ -8,8 +8,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/lease"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/lease"
 	"cloakroom/cluster/wire"
 )
 

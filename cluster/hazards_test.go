@@ -7,13 +7,13 @@ import (
 	"sync"
 	"time"
 
-	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/confirm"
 	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/lease"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/internal/reconcile"
-	"cloakroom/cluster/lease"
 	"cloakroom/cluster/placement"
 	"cloakroom/cluster/replica"
 )

@@ -6,13 +6,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/confirm"
 	"cloakroom/cluster/internal/groups"
+	"cloakroom/cluster/internal/lease"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/network"
 	"cloakroom/cluster/internal/notify"
-	"cloakroom/cluster/lease"
 	"cloakroom/cluster/wire"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
-	"cloakroom/cluster/lease"
+	"cloakroom/cluster/internal/lease"
 	"cloakroom/cluster/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/command"
-	"cloakroom/cluster/confirm"
+	"cloakroom/cluster/internal/confirm"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/network"

@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 	}
 	collector.DisableForTest() // internal/test/dumptest checks what stays in memory
 
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")) // see cluster/gossip
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")) // see cluster/internal/gossip
 }
 
 // newID returns an unused pseudonym.

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 
 	"cloakroom"
-	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/confirm"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/notify"
 )

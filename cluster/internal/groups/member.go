@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/confirm"
+	"cloakroom/cluster/internal/lease"
 	"cloakroom/cluster/internal/local"
-	"cloakroom/cluster/lease"
 	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wal"
 )

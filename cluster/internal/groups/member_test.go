@@ -3,7 +3,7 @@ package groups
 import (
 	"testing"
 
-	"cloakroom/cluster/confirm"
+	"cloakroom/cluster/internal/confirm"
 	"cloakroom/cluster/replica"
 )
 

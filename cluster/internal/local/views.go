@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/lease"
 	"cloakroom/cluster/internal/notify"
-	"cloakroom/cluster/lease"
 )
 
 // LeasedView is a view of the directory together with its lease. The view is immutable. Until grows as

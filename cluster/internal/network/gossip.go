@@ -5,7 +5,7 @@ import (
 	"net"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/gossip"
+	"cloakroom/cluster/internal/gossip"
 	"cloakroom/cluster/peer"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/confirm"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/placement"

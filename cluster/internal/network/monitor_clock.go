@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"cloakroom/cluster/confirm"
+	"cloakroom/cluster/internal/confirm"
 	"cloakroom/cluster/internal/local"
 )
 

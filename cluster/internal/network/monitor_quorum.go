@@ -3,7 +3,7 @@ package network
 import (
 	"context"
 
-	"cloakroom/cluster/confirm"
+	"cloakroom/cluster/internal/confirm"
 	"cloakroom/cluster/internal/groups"
 )
 
@@ -15,7 +15,7 @@ type Vote struct {
 }
 
 // HasMajority reports whether m, which leads in term, and the vote v are a majority of m's group.
-// The proof is that of a confirm round (cluster/confirm): if two of three voters were in no later
+// The proof is that of a confirm round (cluster/internal/confirm): if two of three voters were in no later
 // term after the read began, no majority can have elected a newer leader before it. A read checks
 // the leader's own term again before and after its copy.
 func (mo *Monitor) HasMajority(m *groups.Member, term uint64, v Vote) bool {

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 
 	"cloakroom"
-	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/gossip"
+	"cloakroom/cluster/internal/confirm"
+	"cloakroom/cluster/internal/gossip"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/peer"

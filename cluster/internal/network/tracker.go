@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/gossip"
+	"cloakroom/cluster/internal/confirm"
+	"cloakroom/cluster/internal/gossip"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/placement"

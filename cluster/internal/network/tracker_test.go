@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/gossip"
+	"cloakroom/cluster/internal/gossip"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
 )

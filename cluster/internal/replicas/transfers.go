@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"cloakroom"
-	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/internal/confirm"
 	"cloakroom/cluster/internal/groups"
 	"cloakroom/cluster/internal/local"
 	"cloakroom/cluster/internal/network"

@@ -63,7 +63,7 @@ var owners = []struct {
 }{
 	{"cmd", []string{"cmd"}, "shared code belongs in internal"},
 	{"github.com/awnumar/memguard", []string{"securemem"}, "one failed mlock purges every secret of the process"},
-	{"github.com/hashicorp/memberlist", []string{"cluster/gossip"}, "gossip gives only hints"},
+	{"github.com/hashicorp/memberlist", []string{"cluster/internal/gossip"}, "gossip gives only hints"},
 	{"github.com/hashicorp/raft", []string{"cluster/replica", "cluster/wal"}, "only replica and wal know how replicas agree"},
 }
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"cloakroom/cluster/lease"
+	"cloakroom/cluster/internal/lease"
 )
 
 // settles runs an erasure's barrier on a replica that believes that it leads, and on another one if that takes long.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"cloakroom/cluster/lease"
+	"cloakroom/cluster/internal/lease"
 )
 
 const nodes = 4

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"cloakroom/cluster/lease"
+	"cloakroom/cluster/internal/lease"
 )
 
 // event is scheduled for a moment in a process. It runs later if the process is paused then, and never if it is dead.
