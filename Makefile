@@ -118,7 +118,7 @@ QUICK = $$($(GO) list -e -find ./... | grep -vx cloakroom/securemem)
 # bench is a module of its own. Its go.work joins it with this one, so that both share compiled packages.
 # The quick tests leave out its top package, because the clients of Valkey and PostgreSQL take long to compile.
 WITH_BENCH  = GOWORK='$(CURDIR)/bench/go.work'
-QUICK_BENCH = ./load ./server
+QUICK_BENCH = ./internal/load ./internal/server
 
 # Most features are tested from another package, so every test counts for every package.
 cover = $(if $(COVER),$(shell mkdir -p bin)-coverpkg=./... -coverprofile bin/cover-$(1).out)

@@ -18,7 +18,7 @@ import (
 	"sync"
 	"time"
 
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/server"
 	"cloakroom/internal/people"
 )
 

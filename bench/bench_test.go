@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/bench/load"
+	"cloakroom/bench/internal/load"
 	"cloakroom/internal/wait"
 )
 

@@ -9,7 +9,7 @@ import (
 	"os/exec"
 	"slices"
 
-	"cloakroom/bench/load"
+	"cloakroom/bench/internal/load"
 )
 
 const (

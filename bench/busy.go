@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"cloakroom/bench/load"
+	"cloakroom/bench/internal/load"
 	"cloakroom/client"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"

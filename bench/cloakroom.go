@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"cloakroom"
-	"cloakroom/bench/load"
+	"cloakroom/bench/internal/load"
 	"cloakroom/internal/people"
 )
 

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"cloakroom/bench/load"
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/load"
+	"cloakroom/bench/internal/server"
 	"cloakroom/internal/test/ports"
 )
 

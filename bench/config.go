@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/server"
 )
 
 // Config says what to measure, and for how long.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/server"
 	"cloakroom/client"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"cloakroom/bench/load"
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/load"
+	"cloakroom/bench/internal/server"
 	"cloakroom/internal/wait"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"cloakroom/bench/load"
+	"cloakroom/bench/internal/load"
 	"cloakroom/internal/wait"
 )
 

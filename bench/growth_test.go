@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"cloakroom/bench/load"
+	"cloakroom/bench/internal/load"
 	"cloakroom/internal/test/server"
 )
 

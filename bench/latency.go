@@ -8,8 +8,8 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"cloakroom/bench/load"
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/load"
+	"cloakroom/bench/internal/server"
 	"cloakroom/client"
 	"cloakroom/internal/wait"
 )

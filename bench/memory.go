@@ -3,7 +3,7 @@ package bench
 import (
 	"context"
 
-	"cloakroom/bench/load"
+	"cloakroom/bench/internal/load"
 	"cloakroom/internal/wait"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/server"
 	"cloakroom/internal/wait"
 )
 

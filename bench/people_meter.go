@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/server"
 	"cloakroom/internal/wait"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/server"
 	"cloakroom/internal/wait"
 )
 

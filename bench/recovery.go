@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/server"
 )
 
 // reimports is how often all people are imported again while the disk is watched. By then

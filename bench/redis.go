@@ -15,8 +15,8 @@ import (
 	"strconv"
 	"time"
 
-	"cloakroom/bench/load"
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/load"
+	"cloakroom/bench/internal/server"
 	"cloakroom/internal/people"
 	"cloakroom/internal/test/ports"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/valkey-io/valkey-go"
 
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/server"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/test/ports"
 	"cloakroom/internal/wait"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"cloakroom/bench/load"
+	"cloakroom/bench/internal/load"
 	"cloakroom/internal/kdf"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"cloakroom/bench/load"
+	"cloakroom/bench/internal/load"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 )

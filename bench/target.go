@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"cloakroom/bench/load"
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/load"
+	"cloakroom/bench/internal/server"
 	"cloakroom/internal/wait"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/server"
 	"cloakroom/internal/wait"
 )
 

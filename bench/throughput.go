@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"cloakroom/bench/load"
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/load"
+	"cloakroom/bench/internal/server"
 )
 
 // job is a target with the requests that it gets in one row of a table.

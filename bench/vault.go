@@ -12,7 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/server"
 	"cloakroom/internal/test/ports"
 )
 

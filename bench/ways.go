@@ -14,7 +14,7 @@ import (
 	"github.com/valkey-io/valkey-go"
 
 	"cloakroom"
-	"cloakroom/bench/server"
+	"cloakroom/bench/internal/server"
 	"cloakroom/client"
 )
 

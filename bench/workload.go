@@ -5,7 +5,7 @@ import (
 	"math/bits"
 	"math/rand/v2"
 
-	"cloakroom/bench/load"
+	"cloakroom/bench/internal/load"
 )
 
 // workload says which people each request asks for.
