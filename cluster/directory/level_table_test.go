@@ -114,6 +114,9 @@ func TestEveryMemberOfACommandHasALevel(t *testing.T) {
 func featureLevels(t *testing.T) map[string]uint32 {
 	levels := map[string]uint32{}
 	for method := range reflect.TypeFor[feature.Level]().Methods() {
+		if method.Name == "Supported" { // no feature: it rises with the floor
+			continue
+		}
 		has := method.Func.Interface().(func(feature.Level) bool)
 		first := feature.Level(0)
 		for first <= Level && !has(first) {
