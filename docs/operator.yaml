@@ -423,7 +423,7 @@ paths:
       description: |
         Needs the action `backup` or `operate`. The status and the metrics then show the backup, unless a later one is recorded.
         Send the newest cluster level whose backups your program reads in the header `Cloakroom-Level`, here and when you compare a backup.
-        A call without the node's newest level [holds an upgraded cluster's level](operate/upgrade.md#2-raise-the-level) for two days.
+        A call without the node's newest level keeps an upgraded cluster's level from rising for two days.
       requestBody:
         required: true
         content:

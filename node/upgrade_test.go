@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"cloakroom/client"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/feature"
 	"cloakroom/internal/sysapi"
@@ -138,11 +139,13 @@ func TestABackupJobWithAnOlderProgramHoldsTheLevelForTwoDays(t *testing.T) {
 func TestOnlyAJobThatDoesNotStateTheNewestLevelCountsAsOld(t *testing.T) {
 	t.Parallel()
 	h := mustStart(t, func(cfg *node.Config) { grantTo(cfg, "job", directory.Operate) })
-	_, _ = h.operatorClients()("token-job").CompareBackup(t.Context(), sysapi.SavedBackup{}) // the manifest does not matter
+	transport := h.operatorTransport()
+	job := h.clientWith("token-job", func(cfg *client.Config) { cfg.Transport = transport })
+	_, _ = job.CompareBackup(t.Context(), sysapi.SavedBackup{}) // the manifest does not matter
 	if got := h.node.Upgrader().State(); !got.JobCalled || got.OldJob != "" {
 		t.Errorf("after a call of this program: got %+v", got)
 	}
-	exchangeWith(t, h.operatorTransport(), "token-job", "POST", "/v1/sys/backups/compare", `{"manifest":"","signature":""}`)
+	exchangeWith(t, transport, "token-job", "POST", "/v1/sys/backups/compare", `{"manifest":"","signature":""}`)
 	if got := h.node.Upgrader().State(); got.OldJob != "job" {
 		t.Errorf("after a call without a level: got %+v", got)
 	}

@@ -7,7 +7,7 @@ package budgetkey
 
 import "context"
 
-// Separator stands between the encoded actor and the key. No encoder writes it, and nodes up to 0.11.0 answer it with 400.
+// Separator stands between the encoded actor and the key. No encoder writes it.
 const Separator = "%%"
 
 type contextKey struct{}

@@ -275,7 +275,7 @@ func (rc *Recoverer) planDirectory(p *Plan) error {
 		// Generations and indexes from different lineages cannot be compared.
 		return stateError("the backup and this node went on from different recoveries, so erasures cannot be applied to it")
 	case !view.Features().ShardRecovery():
-		p.Warnings = append(p.Warnings, "the cluster goes to level 1, with no way back. Nodes of the first release cannot be told to stop: see to that yourself")
+		p.Warnings = append(p.Warnings, "the cluster leaves level 0, with no way back. Nodes of the first release cannot be told to stop: see to that yourself")
 	}
 	if count := missingErasures(chosen.Machine, other.Machine); count > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the directory that goes on lacks %d erasures that the other copy has: repeat them, or begin again from that copy", count))

@@ -53,7 +53,9 @@ func levelNumber(t *Tree, report func(string, int, string)) {
 			var found bool
 			switch n := n.(type) {
 			case *ast.BinaryExpr:
-				found = n.Op.Precedence() == token.EQL.Precedence() && (isLevel(n.X) && isNumber(n.Y) || isNumber(n.X) && isLevel(n.Y))
+				levelFirst := isLevel(n.X) && isNumber(n.Y)
+				numberFirst := isNumber(n.X) && isLevel(n.Y)
+				found = n.Op.Precedence() == token.EQL.Precedence() && (levelFirst || numberFirst)
 			case *ast.SwitchStmt:
 				found = n.Tag != nil && isLevel(n.Tag) && slices.ContainsFunc(n.Body.List, func(s ast.Stmt) bool { return slices.ContainsFunc(s.(*ast.CaseClause).List, isNumber) })
 			case *ast.CallExpr:
