@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"os"
@@ -51,7 +52,12 @@ func TestDevServesTheOperatorAPIAfterANodeIsKilledAndRestarted(t *testing.T) {
 	})
 	wantReaders := func(gaps int) {
 		t.Helper()
-		got, err := second.AuditReaders(ctx, client.ReadersQuery{Subject: ada.ID.String()})
+		var got client.Readers
+		var err error
+		upuser.Until(t, "her shard answers within the three seconds that a query gives it", func() bool {
+			got, err = second.AuditReaders(ctx, client.ReadersQuery{Subject: ada.ID.String()})
+			return !strings.Contains(fmt.Sprint(got.Gaps), "the person's shard did not answer")
+		})
 		if err != nil || len(got.Reads) == 0 || got.Reads[0].Principal != "dev" || len(got.Gaps) < gaps || got.Complete != (gaps == 0) {
 			t.Errorf("got %+v, %v; want a read by dev and %d gaps", got, err, gaps)
 		}
