@@ -71,25 +71,48 @@ func TestAStoppedMemoryOnlyClusterOfAnOlderReleaseLoadsItsWholeBackup(t *testing
 	t.Parallel()
 	c := unpackStored(t, "0.11.0-memory-only")
 	n1 := c.Node("n1")
-	c.startUpFolders()
-	var ids []string
-	for i := 10; i < 50; i++ {
-		ids = append(ids, fmt.Sprintf("00000000-0000-4000-8000-%012d", i))
-	}
-	request := `{"ids":["` + strings.Join(ids, `","`) + `"],"fields":["name"]}`
-	Await(t, defaultTimeout, func() error {
-		a := n1.send(c.operators, c.text("app.token"), "POST", "/v1/resolve", request)
-		if got := strings.Count(string(a.body), `"Person `); got != len(ids) {
-			return fmt.Errorf("got %d people, want %d: %v", got, len(ids), a)
-		}
-		return nil
-	})
+	c.startUpFolders(threeNames...)
+	c.awaitFortyPeople(n1)
 	c.AwaitSettled(3, defaultTimeout)
 	n1.Do("operator", "shards", "accept-loss", "--yes")
 	if got := n1.Do("operator", "backup", "save", "after.tar"); !strings.Contains(got, " 40 people") {
 		t.Errorf("the next backup:\n%s", got)
 	}
 	must(t, n1.Process().Stop(defaultTimeout)) // so that its backup job has ended before the folder is removed
+}
+
+// 0.12.0 does not say whether it loads backups, and restarts lost shards empty if it leads the directory.
+func TestIntegrationAnOlderMemoryOnlyClusterLoadsNothingWhileAMemberRunsTheLastRelease(t *testing.T) {
+	integration(t)
+	t.Parallel()
+	old := buildRelease(t, lastRelease)
+	c := unpackStored(t, "0.11.0-memory-only")
+	n1, n3 := c.Node("n1"), c.Node("n3")
+	c.startUpFolders("n1", "n2")
+	n1.awaitFinding("it needs an answer from n3")
+	n3.startUp(old)
+	n1.followStanding("and restart there", func(string) {
+		n3.Process().Kill()
+		n3.startUp(c.Program)
+	})
+	c.awaitFortyPeople(n1)
+	c.AwaitSettled(3, defaultTimeout)
+	n1.Process().Kill() // so that its backup job has ended before the folder is removed
+}
+
+func (c *storedCluster) awaitFortyPeople(n *Node) {
+	var ids []string
+	for i := 10; i < 50; i++ {
+		ids = append(ids, fmt.Sprintf("00000000-0000-4000-8000-%012d", i))
+	}
+	request := `{"ids":["` + strings.Join(ids, `","`) + `"],"fields":["name"]}`
+	Await(c.t, defaultTimeout, func() error {
+		a := n.send(c.operators, c.text("app.token"), "POST", "/v1/resolve", request)
+		if got := strings.Count(string(a.body), `"Person `); got != len(ids) {
+			return fmt.Errorf("got %d people, want %d: %v", got, len(ids), a)
+		}
+		return nil
+	})
 }
 
 // unpackStored unpacks the archive of a version, which may have a suffix.
@@ -146,8 +169,12 @@ func (c *storedCluster) startUnsealed(names ...string) {
 	c.Do("unseal", "--share-file", c.token("share"), "--addr", c.founder.Place.Address(Operator), "--fingerprint", c.Fingerprint)
 }
 
-// startUpFolders is startFolders for the folders of `up`.
-func (c *storedCluster) startUpFolders() {
+func (n *Node) startUp(program string) {
+	n.start(n.Place.Command(context.Background(), program, "up", n.Name))
+}
+
+// startUpFolders is startUnsealed for the folders of `up`.
+func (c *storedCluster) startUpFolders(names ...string) {
 	edit := func(n *Node, file string, pairs ...string) {
 		path := filepath.Join(n.Data(), file)
 		must(c.t, os.WriteFile(path, []byte(strings.NewReplacer(pairs...).Replace(readText(c.t, path))), 0o600))
@@ -157,9 +184,11 @@ func (c *storedCluster) startUpFolders() {
 		edit(n, "up.json", "/tmp/cloakroom-released", c.Dir)
 		edit(n, "node.yaml", old+"0", n.Place.Address(API), old+"1", n.Place.Address(Operator), old+"2", n.Place.Address(Cluster),
 			"cluster: {", fmt.Sprintf("cluster: {moved: %q, ", c.moved()), "level: warn", "level: info")
-		n.start(n.Place.Command(context.Background(), c.Program, "up", name))
 	}
-	for _, name := range threeNames {
+	for _, name := range names {
+		c.Node(name).startUp(c.Program)
+	}
+	for _, name := range names {
 		c.Node(name).Process().AwaitLine(c.t, "stage=sealed", defaultTimeout)
 	}
 	n1 := c.Node("n1")

@@ -40,7 +40,13 @@ func (m *Monitor) RefusalBelowFloor(call *operator.Call) error {
 
 // waitsForFloor names the members that keep the level from rising, with the remedy for the first.
 func (m *Monitor) waitsForFloor(peers []contact) *sysapi.Warning {
-	silent := m.cfg.Upgrader.Silent()
+	awaited := m.cfg.Upgrader.Awaited()
+	silent := awaited.Silent
+	if len(silent) == 0 && len(awaited.Outdated) > 0 {
+		names := strings.Join(awaited.Outdated, " and ")
+		return &sysapi.Warning{Kind: "upgrade", Text: "the people can be loaded from their backup only once this program runs on " + names + " too",
+			Action: "install it on " + names + ", and restart there"}
+	}
 	if len(silent) == 0 {
 		return &sysapi.Warning{Kind: "upgrade", Text: "it raises the cluster's level", Action: "wait; if this lasts, read the log of " + m.cfg.Name}
 	}

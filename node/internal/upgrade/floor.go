@@ -3,6 +3,7 @@ package upgrade
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,13 +26,15 @@ func (u *Upgrader) ReachFloor(ctx context.Context) error {
 	c := u.node.Cluster
 	raisePause := askInterval
 	for !c.Directory().Features().Supported() {
-		lagging := c.LaggingMembers(ctx, feature.Floor)
-		if len(lagging.Old) > 0 {
-			return oldMembersError(c.Directory(), lagging.Old)
+		asked := c.Directory().ActiveIncarnations()
+		awaited, err := u.askMembers(ctx)
+		if err != nil {
+			return err
 		}
-		u.setSilent(lagging.Silent)
+		u.setAwaited(awaited)
 		pause := askInterval
-		if len(lagging.Silent) == 0 {
+		sameMembers := slices.Equal(asked, c.Known().ActiveIncarnations()) // one that has restarted may have lost shards
+		if sameMembers && len(awaited.Silent) == 0 && len(awaited.Outdated) == 0 {
 			err := u.raise(ctx, feature.Floor)
 			if err == nil {
 				return nil
@@ -47,17 +50,61 @@ func (u *Upgrader) ReachFloor(ctx context.Context) error {
 	return nil
 }
 
-func (u *Upgrader) setSilent(names []string) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.silent = names
+// Awaited names the members that [Upgrader.ReachFloor] waits for.
+type Awaited struct {
+	Silent []string
+	// Outdated members run the last release while lost shards wait for a backup. After a raise, they
+	// would let some of those shards restart empty while others are loaded.
+	Outdated []string
 }
 
-// Silent returns the members that [Upgrader.ReachFloor] waits for.
-func (u *Upgrader) Silent() []string {
+// askMembers returns an error if a member's program lacks the floor.
+func (u *Upgrader) askMembers(ctx context.Context) (Awaited, error) {
+	c := u.node.Cluster
+	lagging := c.LaggingMembers(ctx, directory.Level)
+	awaited := Awaited{Silent: lagging.Silent}
+	var tooOld []cluster.OldMember
+	for _, member := range lagging.Old {
+		if feature.Level(member.Level).Supported() {
+			awaited.Outdated = append(awaited.Outdated, member.Name)
+		} else {
+			tooOld = append(tooOld, member)
+		}
+	}
+	if len(tooOld) > 0 {
+		return Awaited{}, oldMembersError(c.Directory(), tooOld)
+	}
+	if len(awaited.Outdated) > 0 && !u.mayLoadAPart(ctx) {
+		awaited.Outdated = nil
+	}
+	return awaited, nil
+}
+
+// mayLoadAPart reports whether a raise beside the last release could begin a load of only a part of a backup.
+func (u *Upgrader) mayLoadAPart(ctx context.Context) bool {
+	c := u.node.Cluster
+	view := c.Directory()
+	if !view.MayLackLoader() {
+		return false
+	}
+	lost := len(c.LostShards(ctx))
+	if c.Budgets().Leads() {
+		return lost == len(view.Shards) // otherwise, restarting the others would lose the shards that they still have
+	}
+	return lost > 0 // a leader of the last release may be restarting them empty right now
+}
+
+func (u *Upgrader) setAwaited(awaited Awaited) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.silent
+	u.awaited = awaited
+}
+
+// Awaited returns the members that [Upgrader.ReachFloor] waits for.
+func (u *Upgrader) Awaited() Awaited {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.awaited
 }
 
 // oldMembersError names the way on. It advises a full stop only if that loses nobody.

@@ -21,8 +21,8 @@ type Upgrader struct {
 
 	mu        sync.Mutex
 	countdown countdown
-	jobCalled bool     // a backup job has called this run of the node, with any program
-	silent    []string // the members that ReachFloor waits for
+	jobCalled bool // a backup job has called this run of the node, with any program
+	awaited   Awaited
 }
 
 // New returns the Upgrader of a node. Call it before the node opens its log of the directory.
