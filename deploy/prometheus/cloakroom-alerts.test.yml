@@ -147,7 +147,7 @@ tests:
               summary: n1 is sealed, and no other node gives it the keys.
               runbook: docs/operate/alerts.md#cloakroomsealed
 
-  - name: the token is refused, beside a cluster of the first release
+  - name: the token is refused, beside a cluster that gives no metrics
     interval: 1m
     input_series:
       - series: up{job="cloakroom", cluster="a", instance="n1"}

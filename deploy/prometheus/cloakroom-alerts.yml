@@ -26,7 +26,7 @@ groups:
           summary: "{{ $labels.instance }} is running but does not serve requests."
           runbook: docs/operate/alerts.md#cloakroomnodenotready
 
-      # "up" stands in for nodes that are down or run the first release.
+      # "up" stands in for nodes that are down, or give no metrics.
       - alert: CloakroomNoNodeReady
         expr: max by (job, cluster) (cloakroom_ready or up{job=~"cloakroom.*"}) == 0
         for: 2m

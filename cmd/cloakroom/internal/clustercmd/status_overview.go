@@ -83,7 +83,7 @@ func (s *nodeStatus) stateGroup(public *client.Public, cluster *health.Cluster) 
 		rows = append(rows, []string{"clocks", "no majority agrees: nothing expires"})
 	}
 	if s.Level < s.NewestLevel {
-		const format = "%d, which lacks the fixes of level %d: `cloakroom health` says what holds it"
+		const format = "%d, which lacks the fixes of level %d: `cloakroom health` says what to do"
 		rows = append(rows, []string{"level", fmt.Sprintf(format, s.Level, s.NewestLevel)})
 	}
 	for _, n := range s.Nodes {
