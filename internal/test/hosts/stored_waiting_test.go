@@ -3,6 +3,7 @@
 package hosts
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -40,5 +41,33 @@ func TestAnOlderClusterWaitsForASilentMemberUntilAnOperatorActs(t *testing.T) {
 			c.call(n1, "PATCH", "subjects/"+storedID+"1", `{"fields":{"name":"Ada"}}`, 200, "version")
 			c.call(n1, "PUT", "subjects/"+storedID+"3", `{"fields":{"name":"Cem"}}`, 409, "erased")
 		})
+	}
+}
+
+func TestIntegrationALateMemberIsAdmittedWhileTheOthersWaitForIt(t *testing.T) {
+	integration(t)
+	t.Parallel()
+	f := newFleet(t, nil)
+	f.withProgram(buildRelease(t, tooOldRelease), func() {
+		f.BootstrapThree().Do("operator", "settings", "set", "cluster.handover_window", "1s")
+		f.AwaitSettled(3, defaultTimeout)
+	})
+	for _, name := range threeNames {
+		f.Node(name).Process().Kill()
+	}
+	n1, n2, n3 := f.Node("n1"), f.Node("n2"), f.Node("n3")
+	f.write("share", f.Shares[0])
+	for _, n := range []*Node{n1, n2} {
+		n.Start("").AwaitLine(t, "stage=sealed", defaultTimeout)
+		f.Do("unseal", "--share-file", f.token("share"), "--addr", n.Place.Address(Operator))
+	}
+	n1.Process().AwaitLine(t, "it needs an answer from n3", defaultTimeout) // it is logged long after the window has ended
+	n3.Start("").AwaitLine(t, "stage=pending", defaultTimeout)
+	n1.followStanding("run `cloakroom nodes admit n3 FINGERPRINT` at another node", func(string) {
+		fingerprint := regexp.MustCompile(` fingerprint=(\S+)`).FindStringSubmatch(n3.Process().Log())[1]
+		n1.Do("operator", "nodes", "admit", "n3", fingerprint)
+	})
+	for _, name := range threeNames {
+		f.Node(name).Process().AwaitLine(t, readyLine, defaultTimeout)
 	}
 }

@@ -114,10 +114,13 @@ func (s *JoinServer) Admit(ctx context.Context, caller, name, fingerprint string
 	return nil
 }
 
-// checkReady returns nil if this node is ready. It also does so if the node is unsealed and a restore is under way,
-// because the restore may need further nodes to join.
+// checkReady returns nil if this node is ready. It also does so if the node is unsealed and its start may need further
+// nodes: for a restore, or for the raise of an old cluster's level.
 func (s *JoinServer) checkReady() error {
-	if s.node.Stage.Unsealed() == nil && s.node.Cluster.Directory().Restoring() {
+	if err := s.node.Stage.Unsealed(); err != nil {
+		return err
+	}
+	if view := s.node.Cluster.Directory(); view.Restoring() || !view.Features().Supported() {
 		return nil
 	}
 	return s.node.Stage.Get().Err()
