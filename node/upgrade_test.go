@@ -102,7 +102,7 @@ func TestTheLevelRisesOnceEveryMemberHasRunForADay(t *testing.T) {
 		s.pass(0)
 		s.wantHeld("less than a day on n3 (up to 4 h left)")
 
-		follow(t, s.node, "upgrade every node and backup job, and wait", func() { s.pass(4 * time.Hour) })
+		follow(t, s.node, "upgrade any node or backup job that runs an older program", func() { s.pass(4 * time.Hour) })
 		raises := 0
 		for _, h := range s.nodes {
 			if got := h.level(); got != directory.Level {

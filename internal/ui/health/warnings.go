@@ -95,6 +95,6 @@ func (c *Cluster) warnOfVersions(r *Report) {
 			text += ". The level rises by itself, but " + strings.Join(c.Checkup.LevelHolds, ", and ")
 		}
 		r.addFinding(healthcode.OldLevel, "", text,
-			"upgrade every node and backup job, and wait; to give up the way back now, run `cloakroom settings set level "+fmt.Sprint(c.NewestLevel)+"`")
+			"upgrade any node or backup job that runs an older program, and wait; if there is none, to give up the way back now, run `cloakroom settings set level "+fmt.Sprint(c.NewestLevel)+"`")
 	}
 }

@@ -317,6 +317,9 @@ const roleAbsent = "absent"
 
 // subjects counts the people on this node, and says so if the cluster has others.
 func (s *nodeStatus) subjects() string {
+	if len(s.Shards) == 0 {
+		return "not counted until the shards have started"
+	}
 	text, held := fmt.Sprintf("%d, and %d erased", s.Subjects, s.Erased), 0
 	for i := range s.Shards {
 		if s.holds(&s.Shards[i]) {
@@ -383,6 +386,9 @@ func (s *nodeStatus) recordMemory() string {
 
 // shards summarizes the shards in one line.
 func (s *nodeStatus) shards() string {
+	if len(s.Shards) == 0 {
+		return "not started yet"
+	}
 	if n := s.Unloaded(); n > 0 {
 		return fmt.Sprintf("%d, of which the restore has loaded %d", len(s.Shards), len(s.Shards)-n)
 	}
