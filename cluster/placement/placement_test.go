@@ -194,8 +194,8 @@ func balanced(t *rapid.T, v *directory.View) {
 				t.Fatalf("%s: left over: %+v", g, r)
 			}
 		}
-		if len(voters) != v.Wanted() {
-			t.Fatalf("%s votes on %v, want %d", g, voters, v.Wanted())
+		if want := placement.Voters(v, g); len(voters) != want {
+			t.Fatalf("%s votes on %v, want %d", g, voters, want)
 		}
 		for _, name := range voters {
 			if !slices.Contains(open(v), name) && len(open(v)) >= v.Wanted() {
