@@ -27,8 +27,8 @@ type State struct {
 	Memory, Limit int64
 	Reclaimable   int64 // record memory that compaction is about to free
 	Warnings      []wire.Warning
-	Usage         wire.Usage // only States fills it; zero if unknown
-	Machine       *wire.Machine   // only States fills it; nil if unknown
+	Usage         wire.Usage    // only States fills it; zero if unknown
+	Machine       *wire.Machine // only States fills it; nil if unknown
 
 	OldPrograms map[string]OldProgram `json:",omitempty"` // the other nodes that it has refused for their level; only States fills it
 
