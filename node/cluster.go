@@ -70,15 +70,8 @@ func (n *Node) openCluster(context.Context) (err error) {
 		IndexSize:      func() int64 { return search.Size(arena) },
 		Installs:       n.cfg.Installs,
 	}
-	cfg.Settings = directory.Settings{Replication: 1, RecoveryMode: "none", LeaseMillis: leaseMillis, SinglePerson: !n.cfg.Approvals}
-	if n.folder == nil {
-		cfg.Settings.Level, cfg.Settings.Strict = directory.Level, true
-	}
+	cfg.Settings, cfg.Shards = n.foundingSettings()
 	if n.cfg.Network != nil {
-		cfg.Settings.Replication = replication
-		if n.founding != nil {
-			cfg.Settings, cfg.Shards = n.founding.Settings, n.founding.Shards
-		}
 		if cfg.Network, err = n.port(); err != nil {
 			return err
 		}
@@ -106,6 +99,23 @@ func (n *Node) openCluster(context.Context) (err error) {
 	}
 	n.startWatchers(cfg.Network != nil)
 	return nil
+}
+
+// foundingSettings returns the settings and the number of shards with which this node would found a cluster.
+func (n *Node) foundingSettings() (directory.Settings, int) {
+	settings := directory.Settings{Replication: 1, RecoveryMode: "none", LeaseMillis: leaseMillis, SinglePerson: !n.cfg.Approvals}
+	if n.folder == nil {
+		settings.Level = directory.Level
+		settings.Strict = true
+	}
+	if n.cfg.Network == nil {
+		return settings, n.cfg.Shards
+	}
+	if n.founding != nil {
+		return n.founding.Settings, n.founding.Shards
+	}
+	settings.Replication = replication
+	return settings, n.cfg.Shards
 }
 
 // startWatchers starts the background work that needs the cluster, but no keys.
