@@ -38,7 +38,7 @@ type InitConfig struct {
 	// It needs SinglePerson, because nobody approves it.
 	AppBudgets []string
 	// Operator, Access and Auditor are the age recipients of those roles' bearer tokens. The token of
-	// a role without a recipient goes to a custodian, who passes it on.
+	// a role without a recipient goes to a custodian, who passes it on. Settings.DualControl refuses that.
 	Operator, Auditor string
 	Access            []string // two, or one for a single person
 
@@ -248,14 +248,37 @@ func (cfg *InitConfig) SharedRoles() (shared []string) {
 	return shared
 }
 
-func (cfg *InitConfig) dualControlFaults() (faults []error) {
-	if shared := cfg.SharedRoles(); len(shared) > 0 {
-		faults = append(faults, fmt.Errorf("%s: --dual-control needs a different recipient for each of --operator, --access (twice) and --auditor", strings.Join(shared, "; ")))
-	}
+// dualControlFaults reports why the recipients cannot check each other.
+func (cfg *InitConfig) dualControlFaults() []error {
 	if cfg.SinglePerson {
-		faults = append(faults, errors.New("--dual-control and --single-person: choose one"))
+		return []error{errors.New("--dual-control and --single-person: choose one")}
 	}
-	return faults
+	shared := cfg.SharedRoles()
+	if len(shared) == 0 {
+		return nil
+	}
+	if missing := cfg.missingRecipients(); len(missing) > 0 {
+		return []error{fmt.Errorf("dual control needs a person for each role, besides the custodians: add %s, each with that person's age recipient. "+
+			"If one person holds every role, say --single-person", strings.Join(missing, ", "))}
+	}
+	return []error{fmt.Errorf("%s: dual control needs a different recipient for each of --custodian, --operator, --access (twice) and --auditor", strings.Join(shared, "; "))}
+}
+
+// missingRecipients returns the flags of the roles that have no recipient.
+func (cfg *InitConfig) missingRecipients() (flags []string) {
+	if cfg.Operator == "" {
+		flags = append(flags, "--operator")
+	}
+	switch len(cfg.Access) {
+	case 0:
+		flags = append(flags, "--access (twice)")
+	case 1:
+		flags = append(flags, "a second --access")
+	}
+	if cfg.Auditor == "" {
+		flags = append(flags, "--auditor")
+	}
+	return flags
 }
 
 // rolesOf returns the first principals. Custodians get principals of their own, except in a

@@ -51,15 +51,16 @@ change to continuous.
 
 Each share and each token is encrypted to one person (age, age-encryption.org):
 
-  cloakroom node init --config n1.yaml --dual-control --threshold 2 --out init/ \
+  cloakroom node init --config n1.yaml --threshold 2 --out init/ \
     --custodian age1… --custodian age1… --custodian age1… \
     --access age1… --access age1… --operator age1… --auditor age1…
 
 A custodian decrypts a share with 'age -d -i KEY FILE' and passes it to 'cloakroom
 unseal'. --operator, --access (twice) and --auditor name the recipients of the
-tokens operator, access-1, access-2 and auditor. Without these flags, each token
-goes to a custodian, who can then act as two people. --dual-control refuses that,
-and turns the setting access.dual_control on.
+tokens operator, access-1, access-2 and auditor. Each role needs a different person,
+and the cluster starts with the setting access.dual_control on. With
+--dual-control=false, a token without a recipient goes to a custodian, who can then
+act as two people.
 
 For a trial, one person can hold every role; status then shows that:
 
@@ -71,7 +72,12 @@ own command, whose output is logged:
 
   mkdir init && kubectl exec cloakroom-0 -- cloakroom node init … --tar | tar -xf - -C init`,
 		Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error { return runInit(env, &f) },
+		RunE: func(c *cobra.Command, _ []string) error {
+			if f.singlePerson && !c.Flags().Changed("dual-control") {
+				f.dualControl = false
+			}
+			return runInit(env, &f)
+		},
 	}
 	flags := c.Flags()
 	flags.StringArrayVar(&f.custodians, "custodian", nil, "age recipient of a share; once for each custodian")
@@ -83,7 +89,7 @@ own command, whose output is logged:
 	flags.StringVar(&f.auditor, "auditor", "", "age recipient of the auditor's token")
 	flags.StringVar(&f.schema, "schema", "", "file with the initial fields, in JSON as for 'schema apply', or in a .yaml file as for 'schema sync'; display_name, email and others if not given")
 	flags.BoolVar(&f.singlePerson, "single-person", false, "one person may do everything, without a second approval")
-	flags.BoolVar(&f.dualControl, "dual-control", false, "refuse one recipient for two roles, and turn access.dual_control on")
+	flags.BoolVar(&f.dualControl, "dual-control", true, "refuse one recipient for two roles, and turn access.dual_control on; off with --single-person")
 	flags.BoolVar(&f.printing, "print-secrets", false, "print shares and tokens in clear instead, or with --out write them into files")
 	flags.IntVar(&f.shares, "shares", 0, "how many shares to print; 3 if not given, 1 for a single person")
 	flags.BoolVar(&f.ifNotExists, "if-not-exists", false, "succeed without a change if an earlier init with the same number of shares has finished; needs --out")
