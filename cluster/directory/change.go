@@ -112,6 +112,8 @@ func changeMembership(next *View, cmd *Command) Result {
 		return drainNode(next, cmd.DrainNode)
 	case cmd.RemoveNode != nil:
 		return removeNode(next, cmd.RemoveNode)
+	case cmd.SetStops != nil:
+		return setStops(next, cmd.SetStops)
 	case cmd.PutJoinToken != nil:
 		return putJoinToken(next, cmd.PutJoinToken)
 	case cmd.UseJoinToken != nil:

@@ -35,6 +35,7 @@ type Command struct {
 	AdmitNode       *AdmitNode       `json:"admit_node,omitempty"`
 	DrainNode       *DrainNode       `json:"drain_node,omitempty"`
 	RemoveNode      *RemoveNode      `json:"remove_node,omitempty"`
+	SetStops        *SetStops        `json:"set_stops,omitempty"`
 	PutJoinToken    *PutJoinToken    `json:"put_join_token,omitempty"`
 	UseJoinToken    *UseJoinToken    `json:"use_join_token,omitempty"`
 	AddReplica      *AddReplica      `json:"add_replica,omitempty"`
@@ -210,7 +211,7 @@ func (c *Command) members() int {
 		c.NoteExpiry != nil, c.NoteMemoryOnly != nil, c.StepRotation != nil, c.BeginRekey != nil, c.ConfirmShare != nil,
 		c.RotateToken != nil, c.EndOldTokens != nil, c.ExchangeCode != nil,
 		c.PutPlatform != nil, c.RemovePlatform != nil, c.SetPlatformKeys != nil,
-		c.PutJoinToken != nil, c.UseJoinToken != nil, c.AddReplica != nil, c.SetReplica != nil,
+		c.SetStops != nil, c.PutJoinToken != nil, c.UseJoinToken != nil, c.AddReplica != nil, c.SetReplica != nil,
 		c.DropReplica != nil, c.RefoundGroup != nil, c.SetKeyring != nil, c.SetRecovery != nil, c.NextSealing != nil,
 		c.RecordErasures != nil, c.PutAuditHead != nil, c.RaiseLevel != nil, c.KeepReplica != nil, c.RaiseBoot != nil,
 		c.NotePositions != nil, c.NoteWiped != nil, c.ReviveGroup != nil, c.Seeded != nil, c.AcceptLoss != nil} {

@@ -93,7 +93,7 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 		m.decisions.Add(1)
 		if f := cmd.SetFlags; f != nil && len(f.Lift) == 0 && len(f.Place) == 0 {
 			m.undone.Store(index)
-		} else if cmd.NoteBackup == nil && cmd.PutBackupStore == nil && cmd.SetLoader == nil && cmd.NextSealing == nil {
+		} else if cmd.NoteBackup == nil && cmd.PutBackupStore == nil && cmd.SetLoader == nil && cmd.SetStops == nil && cmd.NextSealing == nil {
 			m.changed.Store(index)
 		}
 		if cmd.RecordErasures != nil || cmd.SetFlags != nil && len(cmd.SetFlags.Place) > 0 || cmd.UpdateGrant != nil || cmd.SetBudgets != nil ||
@@ -130,6 +130,7 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 		return result.withEpochs(old)
 	}
 	next.endOutdated(old)
+	next.endJoinTokens(old)
 	if cmd.SetBudgets != nil {
 		m.spending.applyBudgetChange(&next, cmd.SetBudgets)
 	} else if u := cmd.UpdateGrant; u != nil {

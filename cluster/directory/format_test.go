@@ -74,6 +74,7 @@ func samples() map[string]*Command {
 			Grant: Grant{Actions: []Action{Resolve}, Form: FormPlain, RequireActor: true, ActorBudgets: []Budget{{People: 10, Seconds: 60}}}}},
 		"put-backup-store":  {PutBackupStore: &BackupStore{ID: "a", Name: "/b/", MaxAgeSec: 3600, EverySec: 240, Oldest: [][2]uint64{{1, 2}}, Unbounded: true}},
 		"note-backup":       {NoteBackup: &NoteBackup{Backup: Backup{At: 5, Began: 9, Hash: Digest{1}, KeyringVersion: 2, Epoch: 3}, DirectoryOnly: true, Lineage: ID{4}}},
+		"set-stops":         {SetStops: &SetStops{Old: []Stop{{Node: "n1", Incarnation: "life", At: 5}}, New: []Stop{{Node: "n2", Incarnation: "life", At: 6}}}},
 		"set-loader":        {SetLoader: &SetLoader{Incarnation: "life", Loader: Loader{Node: "n1", Folder: "/b/", Backup: &Backup{At: 5, Began: 9, Hash: Digest{1}, Indexes: []uint64{3, 4}}, Complete: Digest{1}, Failure: "away"}}},
 		"note-memory-only":  {NoteMemoryOnly: &NoteMemoryOnly{}},
 		"note-expiry":       {NoteExpiry: &NoteExpiry{Slots: []cloakroom.Slot{7, 4095}}},

@@ -21,6 +21,8 @@ type JoinToken struct {
 	Expires int64  `json:"expires_ms"`        // unix milliseconds
 	By      string `json:"by"`                // the principal that made it
 	UsedBy  string `json:"used_by,omitempty"` // the node that it registered
+	// Epoch is that of the view that added it. The directory sets it, from level 11 on.
+	Epoch uint64 `json:"epoch,omitempty"`
 }
 
 // PutJoinToken adds a join token, and drops those that expired more than a week ago.
@@ -45,6 +47,31 @@ func (v *View) JoinToken(hash Digest) (JoinToken, bool) {
 	return JoinToken{}, false
 }
 
+// Usable reports whether t can let a node join at a time in Unix milliseconds: it is unused and unexpired, and
+// its maker may still operate the cluster.
+func (t *JoinToken) Usable(v *View, at int64) bool {
+	return t.UsedBy == "" && t.Expires > at && v.Operator(t.By, at/1000)
+}
+
+// endJoinTokens drops the unused join tokens of the principals that have lost their access. old is the view before the command.
+func (v *View) endJoinTokens(old *View) {
+	ended := func(t JoinToken) bool {
+		return t.UsedBy == "" && lostOperatorAccess(old.PrincipalNamed(t.By), v.PrincipalNamed(t.By))
+	}
+	if v.Features().JoinTokenEnd() && slices.ContainsFunc(v.JoinTokens, ended) {
+		v.JoinTokens = slices.DeleteFunc(slices.Clone(v.JoinTokens), ended)
+	}
+}
+
+// lostOperatorAccess reports whether a change of a principal shuts out somebody who could operate the cluster with it.
+func lostOperatorAccess(before, after *Principal) bool {
+	if before == nil || before == after {
+		return false
+	}
+	tokenEnded := after.OldEnds() == 0 && (before.Credential != after.Credential || before.OldEnds() != 0)
+	return tokenEnded || !after.Live() || !after.Grant.has(Operate)
+}
+
 func (v *View) tokenAt(hash Digest) int {
 	return slices.IndexFunc(v.JoinTokens, func(t JoinToken) bool { return t.Hash == hash })
 }
@@ -54,11 +81,12 @@ func putJoinToken(next *View, cmd *PutJoinToken) Result {
 	if fault := token.fault(); fault != "" {
 		return invalid(fault)
 	}
-	if token.UsedBy != "" || cmd.At <= 0 || token.Expires <= cmd.At {
+	if token.UsedBy != "" || token.Epoch != 0 || cmd.At <= 0 || token.Expires <= cmd.At {
 		return invalid("join token: a new one is unused and ends in the future")
 	}
 	if known, there := next.JoinToken(token.Hash); there {
 		token.UsedBy = known.UsedBy
+		token.Epoch = known.Epoch
 		if token == known {
 			return already()
 		}
@@ -69,6 +97,9 @@ func putJoinToken(next *View, cmd *PutJoinToken) Result {
 	if len(tokens) >= MaxJoinTokens {
 		detail := "more than " + strconv.Itoa(MaxJoinTokens) + " join tokens that are valid or ended lately"
 		return Result{Code: Exhausted, Detail: detail}
+	}
+	if next.Features().JoinTokenEnd() {
+		token.Epoch = next.Epoch
 	}
 	next.JoinTokens = append(tokens, token)
 	return Result{}
@@ -82,7 +113,7 @@ func useJoinToken(next *View, cmd *UseJoinToken) Result {
 	}
 	at := next.tokenAt(cmd.Hash)
 	if at < 0 || cmd.At <= 0 {
-		return notFound("no such join token: it is of another cluster, or ended long ago")
+		return notFound("no such join token: it is of another cluster, or has ended")
 	}
 	token := next.JoinTokens[at]
 	old, nameKnown := next.Node(n.Name)
@@ -95,6 +126,8 @@ func useJoinToken(next *View, cmd *UseJoinToken) Result {
 		return Result{Code: Used, Detail: "the join token was used for " + token.UsedBy + " before"}
 	case token.Expires <= cmd.At:
 		return Result{Code: Expired, Detail: "the join token has expired"}
+	case next.Features().JoinTokenEnd() && holder.State == Removed && holder.Removed > token.Epoch:
+		return Result{Code: Expired, Detail: "the join token is from before this node's removal"}
 	case nameKnown && old.Joined():
 		return conflict("the name is taken: choose another, or remove the node that has it")
 	case keyKnown && holder.Name != n.Name && holder.State != Removed:

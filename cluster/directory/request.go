@@ -100,6 +100,9 @@ func (v *View) requestAt(name string) (int, bool) {
 // Accessor reports whether the named principal may request principals at the given time, in Unix seconds.
 func (v *View) Accessor(name string, at int64) bool { return v.hasAction(name, Access, at) }
 
+// Operator reports whether the named principal may operate the cluster at the given time, in Unix seconds.
+func (v *View) Operator(name string, at int64) bool { return v.hasAction(name, Operate, at) }
+
 // Approver reports whether the named principal may approve requests at the given time, in Unix seconds.
 // That takes the action access. If fewer than two principals have it, for example after a theft, the
 // action custody is enough, unless the cluster has [Settings.DualControl].

@@ -34,6 +34,7 @@ type View struct {
 	SlotTable *[cloakroom.Slots]cloakroom.ShardID `json:"slot_table"`
 
 	JoinTokens []JoinToken `json:"join_tokens,omitempty"` // tokens in the order they were made
+	Stops      []Stop      `json:"stops,omitempty"`       // some may have ended; since cluster level 11
 	Canaries   []*Canary   `json:"canaries,omitempty"`
 
 	Flags Flags `json:"flags,omitzero"` // restrictions, holds and blocked sources; since cluster level 1

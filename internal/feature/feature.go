@@ -18,3 +18,9 @@ type Level uint32
 
 // Supported reports whether a node can serve at this level. Below it, only the directory runs.
 func (l Level) Supported() bool { return l >= Floor }
+
+// JoinTokenEnd reports whether a join token ends with its maker's access, and readmits no node that was removed after it was made.
+func (l Level) JoinTokenEnd() bool { return l >= 11 }
+
+// PlannedStops reports whether the directory records the nodes that were reported as safe to stop.
+func (l Level) PlannedStops() bool { return l >= 11 }
