@@ -37,8 +37,9 @@ func (s *JoinServer) handleAdmit(ctx context.Context, call *operator.Call, req s
 func (s *JoinServer) handleListTokens(context.Context, *operator.Call, sysapi.None) (sysapi.UnusedJoinTokens, error) {
 	secondsLeft := map[string]int64{}
 	now := s.node.Cluster.Now().UnixMilli()
-	for _, token := range s.node.Cluster.Directory().JoinTokens {
-		if token.UsedBy == "" && token.Expires > now {
+	view := s.node.Cluster.Directory()
+	for _, token := range view.JoinTokens {
+		if token.Usable(view, now) {
 			secondsLeft[hex.EncodeToString(token.Hash[:])] = (token.Expires - now) / 1000
 		}
 	}

@@ -92,8 +92,13 @@ func (s *JoinServer) decideJoin(
 	}
 	upToDate := s.node.Cluster.CatchUp()
 	hash := directory.Digest(securemem.SHA256(secret[:]))
-	if _, known := s.node.Cluster.Directory().JoinToken(hash); !known { // so a void token causes no commit
+	token, known := s.node.Cluster.Directory().JoinToken(hash)
+	if !known { // so a void token causes no commit
 		return refuseByView(upToDate, wire.BadToken, unknownTokenText)
+	}
+	if token.UsedBy == "" && !s.node.Cluster.Directory().Operator(token.By, s.node.Cluster.Now().Unix()) {
+		return refuseByView(upToDate, wire.OldToken, "the join token has ended, because "+token.By+
+			", who made it, is no longer an operator. Make a new one with 'cloakroom join-token create'")
 	}
 	if err := s.checkSettings(req); err != nil {
 		return refuseByView(upToDate, wire.Differs, err.Error())
@@ -126,7 +131,7 @@ func refuseByView(upToDate bool, verdict wire.Verdict, text string) wire.EnterRe
 	return refuseJoin(verdict, text)
 }
 
-const unknownTokenText = "the join token is not known: it is of another cluster, or ended long ago. " +
+const unknownTokenText = "the join token is not known: it is of another cluster, expired long ago, or has ended with its maker's access. " +
 	"Make a new one with 'cloakroom join-token create'"
 
 // register consumes the join token and registers the node, atomically. If a member has the newcomer's name, it is
@@ -174,10 +179,10 @@ func (s *JoinServer) resumesJoin(hash directory.Digest, newcomer *directory.Node
 	return neverStarted && member.Key == newcomer.Key && s.tokenValid(view, hash)
 }
 
-// tokenValid reports whether the join token with that hash is unused, and has not expired.
+// tokenValid reports whether the join token with that hash can let a node join now.
 func (s *JoinServer) tokenValid(view *directory.View, hash directory.Digest) bool {
 	token, _ := view.JoinToken(hash)
-	return token.UsedBy == "" && token.Expires > s.node.Cluster.Now().UnixMilli()
+	return token.Usable(view, s.node.Cluster.Now().UnixMilli())
 }
 
 // verdictOf translates the result of a [directory.UseJoinToken] to the verdict and text for the newcomer.
