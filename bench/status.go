@@ -106,7 +106,7 @@ func (c *cluster) awaitPlacement(ctx context.Context) error {
 }
 
 // checkPlacement returns nil if every shard has all its replicas, spread evenly. With three nodes or
-// more, the leaders must be spread too, and it must be safe to stop any node.
+// more, the leaders must be spread too, and it must be safe to stop the first node.
 func (c *cluster) checkPlacement(ctx context.Context) error {
 	s, err := c.nodes[0].status(ctx)
 	if err != nil {
@@ -129,12 +129,8 @@ func (c *cluster) checkPlacement(ctx context.Context) error {
 			return fmt.Errorf("the replicas are spread as %v", held)
 		}
 	}
-	for _, n := range c.nodes {
-		if copies == defaultNodes {
-			if _, err := n.cliAs(ctx, "operator", "nodes", "safe-to-stop", n.name); err != nil {
-				return err
-			}
-		}
+	if copies == defaultNodes {
+		_, err = c.nodes[0].cliAs(ctx, "operator", "nodes", "safe-to-stop", c.nodes[0].name)
 	}
-	return nil
+	return err
 }

@@ -759,6 +759,8 @@ paths:
       tags: [nodes]
       summary: "Check whether a node can stop now"
       description: |
+        From level 11 on, answers about other nodes count this one as stopped after a yes, until it has restarted or for a minute.
+
         Needs one of the actions `status`, `operate`.
       parameters:
         - { $ref: "#/components/parameters/Name" }

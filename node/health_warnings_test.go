@@ -134,8 +134,8 @@ func TestANodeWithAFailingAuditLogIsSafeToStopEvenIfAnotherHasOneToo(t *testing.
 		}
 		operators := s.nodes["n1"].node.Operators()
 		await(t, "n2 may stop, and n1 may not", func() bool {
-			_, why, _ := operators.SafeToStop(t.Context(), "n1")
 			safe, _, _ := operators.SafeToStop(t.Context(), "n2")
+			_, why, _ := operators.SafeToStop(t.Context(), "n1")
 			return safe && strings.Count(strings.Join(why, ""), "audit log") == 2
 		})
 	})

@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
 	"cloakroom/node"
 )
 
@@ -45,6 +46,7 @@ func TestARollingRestartWaitsForTheIndex(t *testing.T) {
 			t.Errorf("reasons not to stop a node without an index: %q", got)
 		}
 		early.awaitIndex()
+		<-time.After(directory.StopWindow) // the last yes ends
 		if got := early.reasonsNotToStop(done.cfg.Name); got != "" {
 			t.Errorf("reasons not to stop one of two indexes: %q", got)
 		}

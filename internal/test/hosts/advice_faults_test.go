@@ -167,8 +167,8 @@ func TestAdviceForACutLinkADownNodeAndAnUnfinishedUpgrade(t *testing.T) {
 			f.Node(name).Run("")
 		}
 	}
-	upgrade("n3")
-	n1.follow("finish the upgrade", func(string) { upgrade("n2", "n1") })
+	upgrade("n2")
+	n1.follow("finish the upgrade", func(string) { upgrade("n3", "n1") })
 }
 
 func TestAdviceForAClosedPort(t *testing.T) {

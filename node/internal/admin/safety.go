@@ -14,9 +14,9 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// SafeToStop reports whether the cluster can go on without a node, and if not, why. Another node counts
+// canDoWithout reports whether the cluster can go on without a node now, and if not, why. Another node counts
 // only if it serves requests and can write. The last search index of a shard must stay while another is being built.
-func (s *Service) SafeToStop(ctx context.Context, name string) (safe bool, reasons []string, err error) {
+func (s *Service) canDoWithout(ctx context.Context, name string) (safe bool, reasons []string, err error) {
 	safe, reasons, err = s.keepsMajorities(ctx, name)
 	if !safe {
 		return false, reasons, err

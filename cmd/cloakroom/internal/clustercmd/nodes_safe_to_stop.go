@@ -51,6 +51,8 @@ healthy, use "cloakroom health". In a rolling restart, run for each node:
   (restart n2)
   cloakroom health --wait
 
+After a yes, the node counts as stopped until it has restarted, or for a minute. So
+two operators cannot stop a majority. Stop the node within that minute, or ask again.
 If waiting cannot help, as in a cluster of two nodes, --wait ends immediately and says
 what you must do.`,
 	}
