@@ -132,6 +132,8 @@ type Config struct {
 	Setup map[string]string
 	// Machine is shown to an operator who drains or removes the node. It may be nil.
 	Machine *sysapi.Machine
+	// ShareInFolder is the path of a share in the folder of `cloakroom up`, or "". The node warns while that file exists.
+	ShareInFolder string
 
 	// KeepDumpable skips the process-wide hardening (RLIMIT_CORE, PR_SET_DUMPABLE). It is for tests,
 	// which share their process.

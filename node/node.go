@@ -159,6 +159,12 @@ func (n *Node) Authority() ([]byte, error) { return n.membership.Certs.Authority
 // ClusterFingerprint returns the fingerprint of the cluster's CA key, or "" before it is known.
 func (n *Node) ClusterFingerprint() string { return n.membership.Certs.ClusterFingerprint() }
 
+// HasOwnShares reports whether the node has a share file or command that is not known to be of other shares than the current ones.
+func (n *Node) HasOwnShares() bool {
+	have, _ := n.unsealer.OwnShares()
+	return have > 0
+}
+
 // background runs each job in a goroutine until the node stops.
 func (n *Node) background(jobs ...func(context.Context)) {
 	for _, job := range jobs {

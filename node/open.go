@@ -199,6 +199,7 @@ func (n *Node) openAdmin() error {
 		Restart:        n.restartForNewKeys,
 		APIChain:       n.cfg.apiChain,
 		Exposed:        n.cfg.exposures,
+		ShareInFolder:  n.cfg.ShareInFolder,
 		Metrics:        n.metrics,
 		Service: func() *admin.Service {
 			if u := n.unsealed.Load(); u != nil {

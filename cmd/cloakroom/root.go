@@ -53,7 +53,7 @@ To try it out:
 
 To run one node that keeps its data:
 
-  cloakroom up ./cloakroom-data --safe --backup-to /mnt/backups --init-once
+  cloakroom up ./cloakroom-data --share-file /mnt/keys/share --backup-to /mnt/backups
 
 Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 (try again later).`,

@@ -220,10 +220,13 @@ func (s *Set) EarlierRestores() directory.RestoreHistory {
 	}
 }
 
-// CheckCluster returns an error unless the cluster with that fingerprint has signed a. "" accepts any.
+// ErrOtherCluster says that a backup has another signer than the expected one.
+var ErrOtherCluster = errors.New("it is of another cluster")
+
+// CheckCluster returns [ErrOtherCluster] unless the cluster with that fingerprint has signed a. "" accepts any.
 func (a *Archive) CheckCluster(fingerprint string) error {
 	if fingerprint != "" && a.Fingerprint() != fingerprint {
-		return fmt.Errorf("it is of another cluster, whose fingerprint begins with %.15s; --cluster wants the cluster's fingerprint that you noted, and not a node's", a.Fingerprint())
+		return fmt.Errorf("%w, whose fingerprint begins with %.15s; --cluster wants the cluster's fingerprint that you noted, and not a node's", ErrOtherCluster, a.Fingerprint())
 	}
 	return nil
 }

@@ -55,6 +55,7 @@ func (s *server) config() (node.Config, error) {
 	cfg.ShareFiles, cfg.SecretFiles = s.flags.Shares, []string{f.API.Key, f.Browser.Key, s.flags.JoinToken}
 	cfg.ShareCommands = s.flags.ShareCommands
 	cfg.Machine = s.flags.machine()
+	cfg.ShareInFolder = s.flags.ShareInFolder
 	if err := s.configureBackups(&cfg); err != nil {
 		return cfg, err
 	}

@@ -36,6 +36,7 @@ type Options struct {
 	Advertised, Restored bool                                  // it was given --advertise, or --restore
 	Setup                map[string]string                     // see [node.Config]
 	Machine              sysapi.Machine                        // without Shares and ShareCommands
+	ShareInFolder        string                                // see [node.Config]
 
 	Backups    *backupload.Source    // overrides recovery.backups
 	SaveBackup func(context.Context) // see [node.Node.AwaitBackup]

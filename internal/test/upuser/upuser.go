@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -32,11 +33,15 @@ type User struct {
 	Exports   string   // the export lines that up printed at its last start
 }
 
-// New returns a user with an empty home folder and three free ports.
+// Share is where the first run writes the share, relative to the home folder.
+const Share = "keys/share"
+
+// New returns a user with a home folder, which has only the empty folder for [Share], and three free ports.
 func New(t *testing.T) *User {
 	addrs, err := ports.Free(3)
 	server.Must(t, err)
 	home := t.TempDir()
+	server.Must(t, os.Mkdir(filepath.Join(home, filepath.Dir(Share)), 0o700))
 	return &User{T: t, Home: home, Dir: filepath.Join(home, "my shop"), Addrs: addrs}
 }
 
@@ -74,8 +79,17 @@ func (u *User) start(cmd *exec.Cmd) *Program {
 	return p
 }
 
-// Start starts `cloakroom up`. It locks no memory, because parallel tests share one lock limit.
+// Start is [User.StartExactly], but gives a first run the share file [Share] and no backups, unless args decide otherwise.
 func (u *User) Start(args ...string) *Program {
+	_, err := os.Stat(filepath.Join(u.Dir, "data"))
+	if err != nil && !slices.Contains(args, "--restore") && !slices.Contains(args, "--join-token-file") {
+		args = append([]string{"--share-file", Share, "--backup-to", "none"}, args...)
+	}
+	return u.StartExactly(args...)
+}
+
+// StartExactly starts `cloakroom up`. It locks no memory, because parallel tests share one lock limit.
+func (u *User) StartExactly(args ...string) *Program {
 	cmd := u.Command("cloakroom", append([]string{"up", "my shop", "--listen", u.Addrs[0], "--memory-lock", "off"}, args...)...)
 	inherited := u.awaitChildrenAtCleanup()
 	defer inherited.Close()

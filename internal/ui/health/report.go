@@ -44,7 +44,7 @@ func (f Finding) isChosen() bool {
 	case f.Is(healthcode.NoRedundancy):
 		return f.Text != twoNodes
 	case f.Is(healthcode.ShareFiles):
-		return strings.HasPrefix(f.Action, "guard that machine") // and not the warning of outdated shares
+		return strings.HasPrefix(f.Action, "guard that machine") // and not the warnings of outdated or misplaced shares
 	case f.Is(healthcode.UnsafeTokens):
 		return strings.HasPrefix(f.Text, sysapi.GatewayTokens)
 	}

@@ -80,7 +80,9 @@ type Config struct {
 	// APIChain returns the operator's own certificate for the API and its issuers, in DER.
 	APIChain func() [][]byte
 	Exposed  func() []folder.Exposure // files that other users have access to
-	Metrics  http.Handler             // serves the page of metrics
+
+	ShareInFolder string       // the path of a share that must not stay where it is, or ""
+	Metrics       http.Handler // serves the page of metrics
 }
 
 // Callers identifies principals by their bearer tokens.

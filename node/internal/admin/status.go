@@ -33,6 +33,7 @@ type Monitor struct {
 
 	// What a status reads from a disk, which may hang.
 	exposed   wait.Latest[[]folder.Exposure]
+	inFolder  wait.Latest[bool] // there is a file at cfg.ShareInFolder
 	auditFrom wait.Latest[time.Time]
 }
 

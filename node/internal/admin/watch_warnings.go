@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"time"
 
@@ -206,6 +207,11 @@ func (r *reminder) update(log *slog.Logger, uptime time.Duration, reasons []sysa
 	r.reasons = len(reasons)
 }
 
+func (m *Monitor) hasShareInFolder() bool {
+	_, err := os.Stat(m.cfg.ShareInFolder)
+	return err == nil
+}
+
 // fileWarnings warns about share files on this machine, and secret files that other users can read.
 func (m *Monitor) fileWarnings() (list []cluster.Warning) {
 	if have, needed := m.cfg.Unsealer.OwnShares(); have > 0 {
@@ -219,6 +225,11 @@ func (m *Monitor) fileWarnings() (list []cluster.Warning) {
 		list = append(list, cluster.Warning{Kind: healthcode.ShareFiles.String(),
 			Text:   m.cfg.Name + " was started with share files or commands of other shares than the current ones",
 			Action: "give it the current shares, and restart it"})
+	}
+	if m.cfg.ShareInFolder != "" && m.inFolder.Get(m.hasShareInFolder) {
+		list = append(list, cluster.Warning{Kind: healthcode.ShareFiles.String(),
+			Text:   "on " + m.cfg.Name + ", the share " + m.cfg.ShareInFolder + " lies beside the data, so a copy of that folder shows everybody, and a lost disk takes the share with it",
+			Action: "move the file to another disk, and start `up` once with --share-file and its new path"})
 	}
 	for _, e := range m.exposed.Get(m.cfg.Exposed) {
 		list = append(list, cluster.Warning{Kind: healthcode.Permissions.String(), Text: "on " + m.cfg.Name + ", " + e.Text, Action: e.Action})

@@ -38,7 +38,7 @@ func replaceShareFile(ctx context.Context, env *cli.Env, server *client.Client, 
 	}
 	told, err := confirmShare(ctx, env, server, pending)
 	if errors.Is(err, cloakroom.ErrShare) {
-		return cli.WithHint(err, pending+" is left from an earlier attempt. Remove it, and repeat the command.")
+		return cli.WithHint(err, pending+" is left from an earlier attempt. Move it away, and repeat the command.")
 	}
 	if err != nil {
 		return err

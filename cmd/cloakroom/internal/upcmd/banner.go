@@ -2,7 +2,6 @@ package upcmd
 
 import (
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
@@ -14,20 +13,21 @@ import (
 // banner is the text that `cloakroom up` prints when its node is ready. The first line is for programs
 // that wait for it. Each indented line is a command that the user can paste.
 type banner struct {
-	Folder          *upFolder
-	Settings        *settings
-	Saving          bool         // the backups have been started
-	Program         string       // the program's name, as in os.Args[0]
-	API, Operator   string       // addresses
-	Browser         string       // the URL for browsers, or ""
-	Fingerprint     string       // of the cluster
-	CACert          string       // the file with which callers verify the API, if they need one
-	Joined          bool         // the node has joined a cluster, so its folder has no tokens
-	HasShare        bool         // the share is still in the folder
-	HasShareCommand bool         // the node was given --share-command
-	HasShareCopy    bool         // or --share-file, with another file than the folder's
-	NoApp           bool         // the folder has no app.token
-	Example         *bannerField // a field for the example commands; nil unless the cluster is new
+	Folder        *upFolder
+	Settings      *settings
+	Saving        bool         // the backups have been started
+	API, Operator string       // addresses
+	Browser       string       // the URL for browsers, or ""
+	Fingerprint   string       // of the cluster
+	CACert        string       // the file with which callers verify the API, if they need one
+	Joined        bool         // the node has joined a cluster, so its folder has no tokens
+	NoApp         bool         // the folder has no app.token
+	Example       *bannerField // a field for the example commands; nil unless the cluster is new
+
+	Share              string // the path of the share, or ""
+	HasFingerprintFile bool   // the fingerprint is beside it
+	ShareInFolder      string // the path of a share that lies in the folder, or ""
+	HasShareCommand    bool   // the node was given --share-command
 
 	Stale map[string]string // by role: why its token file is not offered
 
@@ -48,11 +48,7 @@ type bannerField struct{ Name, Type string }
 func (b *banner) Text() string {
 	var text strings.Builder
 	say := func(format string, args ...any) { fmt.Fprintf(&text, format+"\n", args...) }
-	program := b.Program
-	if abs, err := filepath.Abs(program); err == nil && strings.Contains(program, "/") {
-		program = abs
-	}
-	program = quote(program)
+	program := programName()
 	token := func(role string) string {
 		if b.Stale[role] != "" {
 			return "FILE"
@@ -77,23 +73,7 @@ func (b *banner) Text() string {
 	if b.Browser != "" {
 		say("Browsers send their grants to %s\n", b.Browser)
 	}
-	if b.HasShare {
-		say("The share is the secret that unlocks the data. It is in the file %s,", b.Folder.Share())
-		say("so anybody who can read this folder or a copy of it can read everybody.")
-		switch {
-		case b.HasShareCommand:
-			say("Later starts ask --share-command instead. Store the share where that finds it, and then delete the file: see docs/operate/keys.md.")
-		case b.HasShareCopy:
-			say("This run uses the share of --share-file, so you can delete the one in the folder.")
-		default:
-			say("To prevent that, move the file to another disk and name it with --share-file, or give it to `cloakroom unseal` at each start.")
-		}
-		say("A backup opens only with that file, so keep a copy of it on another machine.\n")
-	}
-	if b.Example != nil {
-		say("The cluster's fingerprint is %s", b.Fingerprint)
-		say("Keep it with your copy of the share, so that a restore can refuse a forged backup.\n")
-	}
+	text.WriteString(b.shareAdvice())
 	text.WriteString(b.restoreAdvice())
 	if b.RevokedOld {
 		say("The lost folder's tokens no longer work, but those that you created do.")
@@ -131,9 +111,33 @@ func (b *banner) Text() string {
 		text.WriteString("\n" + b.Memory.text(b.Settings, accept))
 	}
 	if b.LostDisk != "" { // last, so that it stays on the screen
-		say("\nWARNING: THIS IS A NEW CLUSTER WITHOUT PEOPLE.\n%s\nStop this node first. With --init-once, it would not have started.", b.LostDisk)
+		say("\nWARNING: THIS IS A NEW CLUSTER WITHOUT PEOPLE.\n%s\nStop this node first. Without --init-once=false, it would not have started.", b.LostDisk)
 	}
 	return text.String()
+}
+
+// shareAdvice says what to do with a new share, or with one that lies in the folder.
+func (b *banner) shareAdvice() string {
+	const what = "The share is the secret that unlocks the data and the backups. It is in "
+	if b.ShareInFolder != "" {
+		return what + b.ShareInFolder + ",\nso anybody who can read this folder or a copy of it can read everybody. Move the file to another disk\n" +
+			"and name it once with --share-file. Keep a copy of it on another machine.\n\n"
+	}
+	if b.Example == nil {
+		return ""
+	}
+	text := what + b.Share + ".\nThe cluster's fingerprint is " + b.Fingerprint + "\n"
+	if b.HasFingerprintFile {
+		text += "It is in " + b.Share + fingerprintSuffix + ", so that a restore can refuse a forged backup.\n"
+	}
+	text += "Copy both to another machine now. WITHOUT THE SHARE, EVERYBODY IS LOST.\n"
+	if b.HasShareCommand {
+		text += "Starts with --share-command do not read the file, so store the share where that command finds it.\n"
+	}
+	if b.Saving {
+		text += "If this folder is lost, repeat the command of this run. It then says how to restore the backups.\n"
+	}
+	return text + "\n"
 }
 
 // restoreAdvice says from when a restored node lacks erasures, and what to do about it.

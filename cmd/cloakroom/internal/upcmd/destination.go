@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"strings"
 
 	"cloakroom/cmd/cloakroom/internal/backupstore"
 	"cloakroom/internal/wholefile"
@@ -15,17 +14,20 @@ import (
 // createdPaths lists the files, and then the folder, that a run has created for --backup-to.
 type createdPaths []string
 
-// setDestination makes the backups go to a folder, and marks that folder if it is new.
-func (s *settings) setDestination(ctx context.Context, text string) (created createdPaths, _ error) {
+// setDestination makes the backups go to a folder, and marks that folder if it is new. share is the path of the node's share.
+func (s *settings) setDestination(ctx context.Context, text, share string) (created createdPaths, _ error) {
 	to, err := backupstore.ParseFolder(text)
 	if err != nil || to.String() == s.BackupTo {
 		return created, err
 	}
 	s.BackupTo = to.String()
-	if strings.HasPrefix(s.BackupTo, s.folder.dir+"/") {
-		return nil, errors.New("the backups would be lost with the node's folder: name one outside it")
-	}
-	if !strings.HasPrefix(text, "s3://") {
+	if !isBucket(text) {
+		if isWithin(s.BackupTo, s.folder.dir) {
+			return nil, errors.New("the backups would be lost with the node's folder: name one outside it")
+		}
+		if share != "" && isWithin(share, s.BackupTo) {
+			return nil, errors.New("the share lies in that folder, so a copy of the backups would show everybody: name a --share-file outside it")
+		}
 		if err = os.Mkdir(s.BackupTo, 0o700); err == nil {
 			created = createdPaths{s.BackupTo}
 			err = wholefile.Replace(s.BackupTo+".gitignore", 0o600, []byte("*\n")) // git would keep erased people for good

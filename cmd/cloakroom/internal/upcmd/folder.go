@@ -65,7 +65,7 @@ func (f *upFolder) Close() error { return f.lock.Close() }
 // Config returns the path of the node's configuration file.
 func (f *upFolder) Config() string { return f.path(configFile) }
 
-// Share returns the default path of the share. Its owner may have moved the file elsewhere.
+// Share returns where releases up to 0.12.0 wrote the share. Its owner may have moved the file elsewhere.
 func (f *upFolder) Share() string { return f.path(shareFile) }
 
 // Token returns the path of the token of app, operator, access or auditor.
@@ -82,7 +82,7 @@ func (f *upFolder) path(name string) string { return filepath.Join(f.dir, name) 
 // It returns an error for a folder that holds something else.
 func (f *upFolder) Founded() (bool, error) {
 	entries, err := os.ReadDir(f.dir)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, fmt.Errorf("read folder: %w", err)
 	}
 	var names []string
@@ -101,15 +101,16 @@ func (f *upFolder) Founded() (bool, error) {
 	return false, fmt.Errorf("%s holds other files, such as %s: name a new or empty folder", f.dir, names[0])
 }
 
-// HasJoined reports whether the folder has a node that has no tokens and no share of its own.
+// HasJoined reports whether the folder has a node that has no tokens, and no share beside them.
 func (f *upFolder) HasJoined() bool {
 	own := []string{f.Token("app"), f.Token("access"), f.Token("operator"), f.Share()}
 	return exists(f.Config()) && !slices.ContainsFunc(own, exists)
 }
 
 // Found founds a single-person cluster. [upFolder.Founded] must have reported false. config is the
-// text of the configuration file, and cfg names the node and its first schema.
-func (f *upFolder) Found(config []byte, cfg node.InitConfig) error {
+// text of the configuration file, and cfg names the node and its first schema. Found saves s, and writes the share
+// to a new file at s.ShareFile. That comes last, so [upFolder.resumeFounding] can complete every attempt that has written one.
+func (f *upFolder) Found(config []byte, cfg node.InitConfig, s settings) error {
 	cfg.Folder, cfg.SinglePerson, cfg.AppBudgets = f.path(foundingDir), true, []string{AppBudget}
 	cfg.KeepDumpable = true // the node hardens this process next, and its self-tests need /proc/self
 	if err := f.resetFounding(); err != nil {
@@ -120,14 +121,38 @@ func (f *upFolder) Found(config []byte, cfg node.InitConfig) error {
 		return err
 	}
 	defer made.Close() // it only wipes memory
-	errs := []error{writeSecret(f.Share(), made.Shares[0])}
+	s.Founding = made.Recovery
+	errs := []error{s.save(), f.writeConfig(config)}
 	for _, t := range made.Tokens {
 		errs = append(errs, writeSecret(f.Token(t.Principal), t.Token))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	return f.finish(config)
+	share, err := wholefile.Create(s.ShareFile)
+	if err != nil {
+		return err
+	}
+	if err := commitSecret(share, made.Shares[0]); err != nil {
+		return err
+	}
+	return f.commit()
+}
+
+// resumeFounding completes the folder if an interrupted [upFolder.Found] has written the share at that path. Its owner may have
+// copied the file since, so another attempt must not replace it.
+func (f *upFolder) resumeFounding(share string) error {
+	s, err := f.readSettings()
+	if err != nil || s.Founding == "" {
+		return err
+	}
+	if founded, err := f.Founded(); founded || err != nil || !exists(f.path(foundingDir)) {
+		return nil // a later step reports err
+	}
+	if !isShareOf(share, s.Founding) {
+		return nil
+	}
+	return f.commit()
 }
 
 // Restore is like [upFolder.Found], but builds the node from backups. The folder gets new tokens, and no share. Restore replaces
@@ -164,7 +189,7 @@ func (f *upFolder) Restore(config []byte, cfg node.RestoreConfig) (*node.Prepare
 
 // discard removes the files of a refused restore. If that fails, the next attempt overwrites them.
 func (f *upFolder) discard(tokens []string) {
-	for _, path := range append(tokens, f.Config(), f.path(".gitignore"), f.path(settingsFile)) {
+	for _, path := range append(tokens, f.Config(), f.path(".gitignore")) {
 		_ = os.Remove(path)
 	}
 	_ = f.resetFounding()
@@ -189,21 +214,35 @@ func (f *upFolder) Join(ctx context.Context, config []byte, cfg node.Config) err
 	return f.finish(config)
 }
 
-// finish writes the configuration and renames foundingDir to dataDir, which marks the folder as complete.
+// finish writes the configuration, and marks the folder as complete.
 func (f *upFolder) finish(config []byte) error {
-	ignore := wholefile.Replace(f.path(".gitignore"), 0o600, []byte("*\n")) // the folder is often in an application's repository
-	if err := errors.Join(ignore, wholefile.Replace(f.Config(), 0o600, config)); err != nil {
+	if err := f.writeConfig(config); err != nil {
 		return err
 	}
+	return f.commit()
+}
+
+func (f *upFolder) writeConfig(config []byte) error {
+	ignore := wholefile.Replace(f.path(".gitignore"), 0o600, []byte("*\n")) // the folder is often in an application's repository
+	return errors.Join(ignore, wholefile.Replace(f.Config(), 0o600, config))
+}
+
+// commit renames foundingDir to dataDir, which marks the folder as complete.
+func (f *upFolder) commit() error {
 	if err := os.Rename(f.path(foundingDir), f.path(dataDir)); err != nil {
 		return err
 	}
 	return osfile.SyncFolder(f.lock)
 }
 
-// resetFounding removes the files of an interrupted attempt from foundingDir. That folder itself stays: it tells
+// resetFounding removes the settings of an interrupted attempt, and its files in foundingDir. That folder itself stays: it tells
 // [upFolder.Founded] that the files beside it are leftovers, which may be overwritten.
 func (f *upFolder) resetFounding() error {
+	if os.Remove(f.path(settingsFile)) == nil { // first, so that nothing resumes a half removed attempt
+		if err := osfile.SyncFolder(f.lock); err != nil {
+			return err
+		}
+	}
 	entries, err := os.ReadDir(f.path(foundingDir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -214,12 +253,17 @@ func (f *upFolder) resetFounding() error {
 	return err
 }
 
-// writeSecret writes a line straight from guarded memory, so that the node's heap gets no copy.
+// writeSecret writes a secret to path, and replaces any file there.
 func writeSecret(path string, secret *securemem.Secret) error {
 	file, err := wholefile.Overwrite(path, 0o600)
 	if err != nil {
 		return err
 	}
+	return commitSecret(file, secret)
+}
+
+// commitSecret writes a line straight from guarded memory, so that the node's heap gets no copy.
+func commitSecret(file *wholefile.File, secret *securemem.Secret) (err error) {
 	secret.Use(func(text []byte) { err = file.CommitWith(text, []byte("\n")) })
 	return err
 }

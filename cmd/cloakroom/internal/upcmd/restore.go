@@ -1,14 +1,15 @@
 package upcmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"cloakroom/cmd/cloakroom/internal/backupcmd"
 	"cloakroom/cmd/cloakroom/internal/backupstore"
+	"cloakroom/internal/backup"
 	"cloakroom/internal/nodefile"
 	"cloakroom/internal/ui/cli"
 	"cloakroom/node"
@@ -17,33 +18,64 @@ import (
 // restoreStandalone fills the folder from backups.
 func restoreStandalone(ctx context.Context, env *cli.Env, job *backupJob, config []byte, f upFlags) error {
 	s := job.settings
-	if f.share == "" && len(f.shareCommands) == 0 {
-		return cli.Usagef("--restore: a backup opens only with the share of its cluster: name it with --share-file or --share-command")
-	}
 	first, err := standaloneConfig(env, s.folder, config)
 	if err != nil {
 		return err
 	}
 	cfg := node.RestoreConfig{Name: first.Name, Memory: first.Memory, Cluster: f.cluster, RevokeOldTokens: f.revokeOld, OldDisksWiped: f.oldWiped}
+	unknown := errors.New("--share-command has no file beside it")
+	if cfg.Cluster == "" && f.share != "" {
+		cfg.Cluster, unknown = readFingerprint(f.share)
+	}
 	if err := backupcmd.ChooseSources(ctx, env, &cfg, f.restore, f.before); err != nil {
 		return err
+	}
+	if cfg.Cluster == "" {
+		return f.refuseUnknownSigner(cfg.Backups[0], unknown)
 	}
 	backupcmd.PrintShards(env, cfg.Backups, first.Shards)
 	made, err := s.folder.Restore(config, cfg)
 	if errors.Is(err, node.ErrNotEmpty) {
 		return cli.Usagef("--restore: %w; if the restore has finished, leave out --restore and the flags that belong to it", err)
-	} else if err != nil {
+	}
+	if errors.Is(err, backup.ErrOtherCluster) && f.cluster == "" {
+		return cli.WithHint(err, "The backup does not match "+f.share+fingerprintSuffix+", so it may be forged.\n"+
+			"If it is from before `recover --new-keys`, name the share of that time, at another path.")
+	}
+	if err != nil {
 		return err
 	}
 	made.EarlierRestore = nil // the banner has this warning
 	backupcmd.PrintRestore(env.Err, made, &nodefile.File{})
-	if f.share != "" {
-		fmt.Fprintln(env.Err, "The new folder has no share, so later starts need --share-file too.")
-	}
-	if f.expireOld {
+	if f.expireOld && s.savesBackups() {
 		job.expireOld = made.Cluster
 	}
+	if !f.line.names("safe") {
+		s.Safe = made.Setup["--safe"] == "true"
+		s.AppLimited = s.Safe // the backup has the grant, with the operator's changes
+	}
+	if isFilePath(f.share) {
+		s.ShareFile = f.share
+	}
 	return s.continueSetup(env, made.Setup)
+}
+
+// refuseUnknownSigner refuses a restore that has no fingerprint to check, and shows that of the backup. why is the reason
+// that there is none.
+func (f upFlags) refuseUnknownSigner(source node.BackupSource, why error) error {
+	file, err := source.Open()
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	archive, err := backup.Read(file, nil)
+	if err != nil {
+		return fmt.Errorf("%s: %w", source.Name, err)
+	}
+	return cli.WithHint(cli.Usagef("--restore needs the cluster's fingerprint, to detect a forged backup: %s", cli.ErrorText(why)),
+		"Nothing was restored. The backup is signed by "+archive.Fingerprint()+"\n"+
+			"If that is the fingerprint that `up` or `status` printed, or if nobody else could write to the backups, run:"+
+			strings.TrimRight(f.line.with("cluster", archive.Fingerprint()).String(), "\n"))
 }
 
 // checkRestore accepts a restore if accept is set, and gives the banner the times from which erasures are unknown.
@@ -73,7 +105,7 @@ func (s *settings) expireOldBackups(ctx context.Context, env *cli.Env, cluster s
 	}
 }
 
-// checkLostDisk returns a warning if this run creates a cluster beside the backups of another. With --init-once, that is an error.
+// checkLostDisk returns a warning if this run creates a cluster beside the backups of another. That is an error, unless --init-once is off.
 func (s *settings) checkLostDisk(ctx context.Context, f upFlags) (warning string, _ error) {
 	if founded, err := s.folder.Founded(); founded || err != nil || len(f.restore) > 0 || f.joinToken != "" || !s.savesBackups() {
 		return "", nil // a later step reports err
@@ -90,50 +122,26 @@ func (s *settings) checkLostDisk(ctx context.Context, f upFlags) (warning string
 		return "", nil
 	default:
 		warning = fmt.Sprintf("%s is empty, but %s has a backup of another cluster with %d people, from %s.\n"+
-			"The data disk may be lost, or not mounted. Mount it, or restore the people:\n\n%s\n\n"+
+			"The data disk may be lost, or not mounted. Mount it, or restore the people:%s"+
 			"People who were erased after the backup reappear, and later revocations and restrictions are lost. To repeat those before the node\n"+
-			"serves, leave out --accept-unknown-erasures. Add --revoke-old-tokens to end the lost folder's tokens and keep their names.",
+			"serves, leave out --accept-unknown-erasures.",
 			s.folder.dir, to, old.Subjects, old.Completed().Format(time.RFC3339), s.restoreCommand(f))
 	}
 	if f.initOnce {
-		return "", cli.WithHint(errors.New("--init-once: no cluster was created"), warning+"\nTo begin anew, name another folder with --backup-to.")
+		return "", cli.WithHint(errors.New("no cluster was created, because of --init-once"), warning+"\nTo begin anew, name other places with --share-file and --backup-to.")
 	}
 	return warning, nil
 }
 
-// restoreCommand returns an indented command that restores the lost cluster, with the flags of this run. It leaves the
-// fingerprint to the user, because a forged backup would pass a check against its own.
+// restoreCommand returns a paragraph with the command that restores the lost cluster, with the flags of this run.
 func (s *settings) restoreCommand(f upFlags) string {
-	dir := s.folder.dir
+	line := f.line.without("init-once", "memory-only").with("restore", f.settings.BackupTo).with("accept-unknown-erasures")
 	if !f.initOnce { // this run fills that folder
-		dir += "-restored"
+		line.dir = s.folder.dir + "-restored"
 	}
-	line := "    cloakroom up " + quote(dir)
-	add := func(flag string, values ...string) {
-		for _, value := range values {
-			if value != "" {
-				line += " " + flag + " " + quote(value)
-			}
-		}
+	hasShare := exists(f.share) || len(f.shareCommands) > 0
+	if !hasShare || !f.initOnce {
+		return line.with("share-file", "SHARE").String() + sharePlaceholder + "\n"
 	}
-	add("--restore", s.BackupTo)
-	add("--cluster", "FINGERPRINT")
-	add("--share-command", f.shareCommands...)
-	if len(f.shareCommands) == 0 {
-		add("--share-file", cmp.Or(f.share, "SHARE"))
-	}
-	line += " --accept-unknown-erasures"
-	if s.Safe {
-		line += " --safe"
-	}
-	for _, flag := range [][2]string{{"--backup-to", s.BackupTo}, {"--backup-every", s.Every}, {"--backup-max-age", s.MaxAge}, {"--name", f.name}, {"--advertise", f.advertise},
-		{"--listen", f.listen}, {"--browser-listen", f.browserListen}, {"--memory-lock", f.memoryLock}, {"--schema", f.schema}} {
-		add(flag[0], flag[1])
-	}
-	add("--api-name", f.apiNames...)
-	line += "\n\nFINGERPRINT stands for the lost cluster's fingerprint, as you noted it. Without --cluster, a forged backup is not detected."
-	if f.share == "" && len(f.shareCommands) == 0 {
-		line += "\nSHARE stands for the path of your copy of the file share."
-	}
-	return line
+	return line.String()
 }

@@ -1,7 +1,6 @@
 package upcmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +22,8 @@ type runner struct {
 	dialer *connect.Dialer
 	flags  upFlags
 	schema *nodecmd.Schema
-	joined bool // the folder has no tokens of its own
+	joined bool   // the folder has no tokens of its own
+	share  string // the path of the share, which may be missing; "" if there is none
 
 	backupsWereOff bool // in the previous run
 
@@ -42,8 +42,8 @@ func (r *runner) prepare(ctx context.Context, config []byte) error {
 	if err != nil {
 		return err
 	}
-	r.banner = banner{Folder: s.folder, Program: os.Args[0], Settings: s, Restored: len(f.restore) > 0, RevokedOld: f.revokeOld,
-		HasShareCopy: f.share != "" && !sameFile(f.share, s.folder.Share())}
+	r.banner = banner{Folder: s.folder, Settings: s, Restored: len(f.restore) > 0}
+	r.banner.RevokedOld = r.banner.Restored && f.revokeOld
 	r.banner.LostDisk, err = s.checkLostDisk(ctx, f)
 	if err == nil {
 		r.banner.Example, err = prepareUpFolder(ctx, r.env, &r.job, config, r.schema, f)
@@ -53,7 +53,9 @@ func (r *runner) prepare(ctx context.Context, config []byte) error {
 		return err
 	}
 	r.job.first = r.banner.Restored || r.banner.Example != nil
-	r.banner.HasShare = exists(s.folder.Share())
+	r.share = s.sharePath(f.share)
+	r.banner.Share = r.share
+	r.banner.ShareInFolder = s.folder.shareInFolder(r.share)
 	r.banner.HasShareCommand = len(f.shareCommands) > 0
 	return s.prepare(r.env)
 }
@@ -95,7 +97,8 @@ func (r *runner) options() daemon.Options {
 	f := r.flags
 	s := &r.settings
 	o := daemon.Options{Config: s.folder.Config(), Shares: r.shareFiles(), ShareCommands: f.shareCommands,
-		Advertised: f.advertise != "", Restored: len(f.restore) > 0, Setup: s.setup(), Machine: s.machine()}
+		Advertised: f.advertise != "", Restored: len(f.restore) > 0, Setup: s.setup(), Machine: s.machine(r.share)}
+	o.ShareInFolder = r.banner.ShareInFolder
 	o.MemoryOnly = s.MemoryOnly
 	o.BackupsWereOff = r.backupsWereOff
 	o.CompleteBackup = s.CompleteBackup
@@ -105,7 +108,12 @@ func (r *runner) options() daemon.Options {
 	hasNoShare := len(o.Shares) == 0 && len(f.shareCommands) == 0
 	o.Adjust = func(file *nodefile.File) error {
 		if hasNoShare && f.joinToken == "" {
-			fmt.Fprintf(r.env.Err, "The folder has no share. To start with your copy, add --share-file. Unless other nodes have the keys, this one waits for: cloakroom unseal --addr %s\n", connect.LocalAddress(file.Operator.Listen))
+			missing := "The folder has no share."
+			if r.share != "" {
+				missing = "The share is not in " + r.share + "."
+			}
+			fmt.Fprintf(r.env.Err, "%s To start with your copy, add --share-file. Unless other nodes have the keys, this one waits for: cloakroom unseal --addr %s\n",
+				missing, connect.LocalAddress(file.Operator.Listen))
 		}
 		if s.decidesBackups() {
 			file.Recovery.Backups = ""
@@ -116,19 +124,30 @@ func (r *runner) options() daemon.Options {
 	return o
 }
 
-// shareFiles returns the files with which the node unseals itself.
+// shareFiles returns the files with which the node unseals itself. It leaves out a saved path at which the share is
+// missing, so that the node waits for `unseal`.
 func (r *runner) shareFiles() []string {
-	share := r.flags.share
-	if r.banner.HasShare && !r.banner.HasShareCommand {
-		share = cmp.Or(share, r.settings.folder.Share())
-	}
-	if share == "" {
+	share := r.share
+	if len(r.flags.shareCommands) > 0 || (r.flags.share == "" && !exists(share)) {
 		return nil
 	}
 	if _, err := os.Stat(share + cli.NewShareSuffix); err == nil { // `keys rekey --replace` was interrupted
 		return []string{share, share + cli.NewShareSuffix}
 	}
 	return []string{share}
+}
+
+// rememberShare saves the path of the share, and the fingerprint beside it. It passes over a share that does not open this
+// cluster, because the fingerprint beside that one is needed for its own backups.
+func (r *runner) rememberShare(n *node.Node) {
+	if !isFilePath(r.share) || (len(r.shareFiles()) > 0 && !n.HasOwnShares()) {
+		return
+	}
+	err := r.settings.rememberShare(r.share, n.ClusterFingerprint())
+	if err != nil && exists(r.share+fingerprintSuffix) {
+		backupcmd.Warner(r.env)(fmt.Sprintf("%s is out of date, and cannot be renewed (%s): put %s into it", r.share+fingerprintSuffix, cli.ErrorText(err), n.ClusterFingerprint()))
+	}
+	r.banner.HasFingerprintFile = err == nil
 }
 
 // ready does what needs a running node, and prints the banner.
@@ -139,6 +158,7 @@ func (r *runner) ready(ctx context.Context, running *daemon.Running) error {
 		return err
 	}
 	r.node = n
+	r.rememberShare(n)
 	dialer := connect.NewDialer(r.env)
 	dialer.Addr = connect.LocalAddress(running.File.Operator.Listen)
 	dialer.Fingerprint = n.Fingerprint()

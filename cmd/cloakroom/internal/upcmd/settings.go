@@ -22,7 +22,7 @@ const (
 	noBackups    = "none"
 )
 
-// settings are those of --safe, --memory-only and the backup flags. They are saved in the folder's settingsFile.
+// settings are those of --safe, --share-file, --memory-only and the backup flags. They are saved in the folder's settingsFile.
 type settings struct {
 	Safe     bool   `json:"safe,omitempty"`
 	BackupTo string `json:"backup_to,omitempty"`
@@ -39,6 +39,10 @@ type settings struct {
 	// a node below level 10 has stored it.
 	MemoryOnly     bool   `json:"memory_only,omitempty"`
 	CompleteBackup string `json:"complete_backup,omitempty"`
+	// ShareFile is the absolute path of the share.
+	ShareFile string `json:"share_file,omitempty"`
+	// Founding is the fingerprint of the shares, until the run that founds the cluster has completed the folder.
+	Founding string `json:"founding,omitempty"`
 
 	folder *upFolder
 }
@@ -53,7 +57,7 @@ func (f *upFolder) readSettings() (settings, error) {
 		err = json.Unmarshal(charset.Decode(text), &s)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return s, fmt.Errorf("%s: %w; delete it, and give --safe, --memory-only and --backup-to again, as before", f.path(settingsFile), err)
+		return s, fmt.Errorf("%s: %w; delete it, and give --share-file, --safe, --memory-only and --backup-to again, as before", f.path(settingsFile), err)
 	}
 	return s, nil
 }
@@ -61,7 +65,8 @@ func (f *upFolder) readSettings() (settings, error) {
 // apply changes s as the flags in asked say. It tests a new destination for backups, but not the saved one, because
 // the node must also start while that destination is unreachable. It returns what it has created there.
 func (s *settings) apply(ctx context.Context, asked settings, joined bool) (created createdPaths, _ error) {
-	s.Safe = s.Safe || asked.Safe
+	s.Safe = asked.Safe
+	s.Founding = ""
 	s.Every = cmp.Or(asked.Every, s.Every)
 	s.MaxAge = cmp.Or(asked.MaxAge, s.MaxAge)
 	s.MemoryOnly = s.MemoryOnly || asked.MemoryOnly
@@ -74,7 +79,7 @@ func (s *settings) apply(ctx context.Context, asked settings, joined bool) (crea
 	case asked.BackupTo == "" || asked.BackupTo == noBackups:
 		s.BackupTo = cmp.Or(asked.BackupTo, s.BackupTo)
 	default:
-		if created, err = s.setDestination(ctx, asked.BackupTo); err != nil {
+		if created, err = s.setDestination(ctx, asked.BackupTo, s.sharePath(asked.ShareFile)); err != nil {
 			return nil, cli.Usagef("--backup-to: %v", err) // not wrapped: the hints for a failed request do not fit
 		}
 	}
@@ -119,7 +124,9 @@ func sameFile(a, b string) bool {
 // save writes the settings only if they have changed, so that a node can start on a full disk.
 func (s *settings) save() error {
 	text, _ := json.MarshalIndent(s, "", "  ") // these types cannot fail
-	if before, _ := os.ReadFile(s.folder.path(settingsFile)); slices.Equal(before, text) || !s.Safe && !s.MemoryOnly && s.BackupTo == "" {
+	before, _ := os.ReadFile(s.folder.path(settingsFile))
+	isBlank := !s.Safe && !s.MemoryOnly && s.BackupTo == "" && s.ShareFile == ""
+	if slices.Equal(before, text) || (isBlank && before == nil) {
 		return nil
 	}
 	return wholefile.Replace(s.folder.path(settingsFile), 0o600, text)

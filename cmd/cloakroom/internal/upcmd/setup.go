@@ -39,10 +39,12 @@ func (s *settings) setup() map[string]string {
 	return setup
 }
 
-// machine returns what an operator must move before this machine is given up.
-func (s *settings) machine() (m sysapi.Machine) {
-	if exists(s.folder.Share()) {
-		m.ShareFiles = []string{s.folder.Share()}
+// machine returns what an operator must move before this machine is given up. share is the path of the node's share.
+func (s *settings) machine(share string) (m sysapi.Machine) {
+	for _, path := range slices.Compact([]string{s.folder.Share(), share}) {
+		if exists(path) {
+			m.ShareFiles = append(m.ShareFiles, path)
+		}
 	}
 	for _, role := range tokenRoles() {
 		pending := role == "backup" && s.savesBackups() // it is created once the node is ready

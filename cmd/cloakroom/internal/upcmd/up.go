@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -42,6 +43,7 @@ type upFlags struct {
 	initOnce                       bool
 
 	settings settings
+	line     commandLine // the whole command, as it was given
 }
 
 // Command returns the command `up`.
@@ -53,28 +55,30 @@ func Command(env *cli.Env, dialer *connect.Dialer) *cobra.Command {
 		Long: `Up creates a cluster of one node in a new or empty folder, and runs it. Later runs start
 it again with its data. It stays in the foreground, as 'node run' does.
 
+The first run needs two places, and later runs remember both:
+
+  cloakroom up cloakroom-data --share-file /mnt/keys/share --backup-to /mnt/backups
+
+It writes the share, the secret that unlocks the data and the backups, to a new file
+outside both, and the cluster's fingerprint beside it. Keep copies of the two files on
+another machine. If the folder is lost, the same command creates no new cluster beside
+the backups, and prints the command that restores them. The folder holds:
+
   app.token       does all that an application needs, within the budget ` + AppBudget + `
   operator.token  for status, health, nodes and join-token
   access.token    for principals
-  auditor.token   for audit and for changes to the schema; it can erase anybody
-  share           the secret that unlocks the data at each start
+  auditor.token   for audit and for changes to the schema
   node.yaml       the configuration; data/ is the node's own folder
-
-Anybody who can read the folder can read all data, until you move the share out of it.
-A backup opens only with the share, so keep a copy of it on another machine. With
-both, --restore brings the node back in a new folder.
-
-For real people, add --safe and --backup-to. Later runs remember both. Keep --backup-to
-and --init-once in a service unit, so that a lost disk does not become a new cluster.
-
-  cloakroom up cloakroom-data --safe --backup-to /mnt/backups --init-once
 
 --backup-to saves a backup every few minutes if something has changed, and also after
 an undo and before the node stops. It keeps the audit log too, and saves an erasure
-within seconds. With --safe, an erasure by app.token takes effect only after seven days,
-and app.token has budgets for erasures and changes. The node also deletes the oldest
-files of its audit log once the log takes a quarter of the free disk space. The first
-run and a restore wait up to 20 seconds for their first backup before they print "ready".
+within seconds. The first run and a restore wait up to 20 seconds for their first backup
+before they print "ready".
+
+--safe is on for a new node. An existing or restored one keeps what it had, unless you
+name the flag. An erasure by app.token then takes effect only after seven days, and
+app.token has budgets for erasures and changes. The node also deletes the oldest files
+of its audit log once the log takes a quarter of the free disk space.
 
 --memory-only founds a node that writes no person to its folder, as recovery.mode: none.
 Each start then loads the people from the newest backup in --backup-to, and starts empty
@@ -89,33 +93,39 @@ node then needs only its own host name and a token from 'join-token create':
 docs/start/one-node.md shows a backup and a restore.`,
 		Args: cli.WantArgs(1, "want the folder for the node's data, such as ./cloakroom-data"),
 		RunE: func(c *cobra.Command, args []string) error {
+			f.line = newCommandLine(args[0], c.Flags())
 			return daemon.NotifyFailure(dialer, runUp(c.Context(), env, dialer, args[0], f))
 		},
 	}
+	f.define(c)
+	return c
+}
+
+// define gives c the flags of up.
+func (f *upFlags) define(c *cobra.Command) {
 	c.Flags().StringVar(&f.listen, "listen", "", "address of the API; the first run saves it, and the node also uses the next two ports (default "+connect.DefaultAddress+")")
 	c.Flags().StringVar(&f.browserListen, "browser-listen", "", "address for browsers with a grant, as browser.listen; applies to this run only (default none)")
 	c.Flags().StringVar(&f.memoryLock, "memory-lock", "", "auto, required or off, as memory.lock; the first run saves it (default auto)")
 	c.Flags().StringVar(&f.schema, "schema", "", "YAML or JSON file with the fields, applied at each start as 'schema sync' does")
-	c.Flags().StringVar(&f.share, "share-file", "", "the share, if you have moved it out of the folder")
-	c.Flags().StringArrayVar(&f.shareCommands, "share-command", nil, "program, with its arguments, that prints the share, in place of a file; once for each share")
+	c.Flags().StringVar(&f.share, "share-file", "", "file with the share, outside the folder and the backups; the first run writes it; saved for later runs")
+	c.Flags().StringArrayVar(&f.shareCommands, "share-command", nil, "program, with its arguments, that prints the share, so that the node does not read --share-file; once for each share")
 	c.Flags().StringVar(&f.advertise, "advertise", "", "DNS name or IP address at which other machines reach this node; saved for later runs")
 	c.Flags().StringSliceVar(&f.apiNames, "api-name", nil, "DNS name that covers all nodes, for the API's certificate and for joining; saved as api.names")
 	c.Flags().StringVar(&f.joinToken, "join-token-file", "", "join a cluster with the token in this file, - for standard input, instead of creating one")
 	c.Flags().StringVar(&f.name, "name", "", "name of a new node (default n1, or after the host of --advertise for a node that joins)")
 	c.Flags().StringArrayVar(&f.restore, "restore", nil, "make the node from this backup, or the newest in this folder; needs the share; may be given several times")
-	c.Flags().StringVar(&f.cluster, "cluster", "", "with --restore: fingerprint of the cluster that must have signed the backup")
+	c.Flags().StringVar(&f.cluster, "cluster", "", "with --restore: fingerprint of the cluster that must have signed the backup (default: the one beside --share-file)")
 	c.Flags().BoolVar(&f.accept, "accept-unknown-erasures", false, "let a restored node serve, although it lacks the erasures and the new people from after its backup")
 	c.Flags().StringVar(&f.before, "before", "", "with --restore: take the people from the newest backup before this time; later erasures still apply")
-	c.Flags().BoolVar(&f.revokeOld, "revoke-old-tokens", false, "with --restore: end the tokens of the lost folder, app.token too, and give their principals the new ones")
+	c.Flags().BoolVar(&f.revokeOld, "revoke-old-tokens", true, "with --restore: end the tokens of the lost folder, app.token too, and give their principals the new ones")
 	c.Flags().BoolVar(&f.oldWiped, "old-disks-wiped", false, "with --restore: "+backupcmd.OldDisksUsage)
-	c.Flags().BoolVar(&f.expireOld, "expire-old-backups", false, "with --restore: let the backups in --backup-to from before the restore be deleted at their maximum age")
-	c.Flags().BoolVar(&f.initOnce, "init-once", false, "refuse to create a cluster if --backup-to has backups with people, as after the loss of a disk")
-	c.Flags().BoolVar(&f.settings.Safe, "safe", false, "delay erasures by app.token, limit its erasures and changes, and limit the audit log's size; needs --backup-to; saved for later runs")
+	c.Flags().BoolVar(&f.expireOld, "expire-old-backups", true, "with --restore: let the backups in --backup-to from before the restore be deleted at their maximum age")
+	c.Flags().BoolVar(&f.initOnce, "init-once", true, "refuse to create a cluster if --backup-to has backups with people, as after the loss of a disk")
+	c.Flags().BoolVar(&f.settings.Safe, "safe", true, "delay erasures by app.token, limit its erasures and changes, and limit the audit log's size; an existing node keeps what it has, unless you name this flag")
 	c.Flags().BoolVar(&f.settings.MemoryOnly, "memory-only", false, "found a node that writes no person to its folder, and loads the newest backup at each start; saved for later runs")
 	c.Flags().StringVar(&f.settings.BackupTo, "backup-to", "", "folder on another disk, or s3://BUCKET/PREFIX/, for backups; none turns backups off; saved for later runs")
 	c.Flags().StringVar(&f.settings.Every, "backup-every", "", "how often to look for changes to back up; saved for later runs (default "+defaultBackupEvery+")")
 	c.Flags().StringVar(&f.settings.MaxAge, "backup-max-age", "", "how long backups are kept; saved for later runs (default "+backupcmd.DefaultMaxAge+")")
-	return c
 }
 
 func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string, f upFlags) error {
@@ -139,11 +149,25 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	if err != nil {
 		return err
 	}
+	if err := f.checkDecisions(dir); err != nil {
+		return err
+	}
+	if isFilePath(f.share) {
+		if f.share, err = filepath.Abs(f.share); err != nil { // later runs may start in another folder
+			return err
+		}
+	}
+	f.settings.ShareFile = f.share
 	folder, err := openUpFolder(dir)
 	if err != nil {
 		return err
 	}
 	defer folder.Close()
+	if len(f.restore) == 0 && f.joinToken == "" {
+		if err := folder.resumeFounding(f.share); err != nil {
+			return err
+		}
+	}
 	saved, err := folder.readSettings()
 	if err != nil {
 		return err
@@ -151,7 +175,14 @@ func runUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, dir string
 	if err := saved.checkMissing(f.settings); err != nil {
 		return err
 	}
-	if founded, _ := folder.Founded(); founded && f.settings.MemoryOnly && !saved.MemoryOnly { // a later step reports an error
+	founded, _ := folder.Founded() // a later step reports an error
+	if !founded {
+		saved = settings{folder: folder} // those of an interrupted attempt do not count
+	}
+	if !f.line.names("safe") && (founded || len(f.restore) > 0) {
+		f.settings.Safe = saved.Safe // a restore takes it from the backup
+	}
+	if founded && f.settings.MemoryOnly && !saved.MemoryOnly {
 		if err := checkMemoryOnly(folder); err != nil {
 			return cli.UsageError(err)
 		}
@@ -175,6 +206,8 @@ func exists(path string) bool {
 func (f upFlags) check() error {
 	invalid := func(host string) bool { return !nodefile.ValidHost(strings.ToLower(host)) }
 	local := []string{"127.0.0.1", "::1", "localhost"}
+	revokes := f.revokeOld && f.line.names("revoke-old-tokens")
+	expires := f.expireOld && f.line.names("expire-old-backups")
 	switch listen, _, _ := net.SplitHostPort(f.listen); {
 	case f.advertise != "" && invalid(f.advertise):
 		return cli.Usagef("--advertise: want this machine's DNS name or IP address, without a port; --listen chooses the ports")
@@ -184,15 +217,11 @@ func (f upFlags) check() error {
 		return cli.Usagef("--advertise: other machines cannot reach --listen %s: leave that out, or give it the host 0.0.0.0", f.listen)
 	case f.before != "" && len(f.restore) == 0:
 		return cli.Usagef("--before: name the backups with --restore")
-	case (f.revokeOld || f.oldWiped || f.expireOld) && len(f.restore) == 0:
+	case (revokes || f.oldWiped || expires) && len(f.restore) == 0:
 		return cli.Usagef("--revoke-old-tokens, --old-disks-wiped and --expire-old-backups belong to --restore; after a restore, `cloakroom health` names a command for each")
-	case (f.initOnce || f.expireOld) && (f.settings.BackupTo == "" || f.settings.BackupTo == noBackups):
-		return cli.Usagef("--init-once and --expire-old-backups: name the folder of the backups with --backup-to")
 	case f.settings.MemoryOnly && len(f.restore) > 0:
 		return cli.Usagef("--memory-only and --restore: a restored node keeps the mode of its backup, so leave out the first; " +
 			"a node that still has its folder loads the newest backup without the second")
-	case f.share != "" && len(f.shareCommands) > 0:
-		return cli.Usagef("--share-file and --share-command: choose one")
 	case f.joinToken != "" && (len(f.restore) > 0 || f.schema != ""):
 		return cli.Usagef("a node that joins gets its data and its schema from the cluster: leave out --restore and --schema")
 	}
@@ -220,10 +249,8 @@ func prepareUpFolder(ctx context.Context, env *cli.Env, job *backupJob, config [
 		return nil, cli.Usagef("--join-token-file: name the host at which the other nodes reach this one, with --advertise")
 	case f.joinToken != "":
 		return nil, joinStandalone(ctx, env, folder, config, f.joinToken)
-	case f.share != "":
-		return nil, cli.Usagef("--share-file: %s holds no node yet, and a new one gets a new share", folder.dir)
 	}
-	return foundStandalone(env, folder, config, schema)
+	return foundStandalone(env, job.settings, config, schema, f.share)
 }
 
 // adjust lets the flags override the configuration file for one run.
@@ -282,9 +309,17 @@ func joinStandalone(ctx context.Context, env *cli.Env, folder *upFolder, config 
 	return nil
 }
 
-// foundStandalone founds the cluster, and returns its first field for the banner's example.
-func foundStandalone(env *cli.Env, folder *upFolder, config []byte, schema *nodecmd.Schema) (*bannerField, error) {
-	cfg, err := standaloneConfig(env, folder, config)
+// foundStandalone founds the cluster, and returns its first field for the banner's example. The share goes to a new file at share.
+func foundStandalone(env *cli.Env, s *settings, config []byte, schema *nodecmd.Schema, share string) (*bannerField, error) {
+	if err := s.checkNewShare(share); err != nil {
+		return nil, err
+	}
+	if s.savesBackups() && !isBucket(s.BackupTo) {
+		if err := checkDurable(s.BackupTo, s.folder.dir); err != nil {
+			return nil, cli.Usagef("--backup-to: %w", err)
+		}
+	}
+	cfg, err := standaloneConfig(env, s.folder, config)
 	if err != nil {
 		return nil, err
 	}
@@ -293,7 +328,8 @@ func foundStandalone(env *cli.Env, folder *upFolder, config []byte, schema *node
 		return nil, err
 	}
 	cfg.Schema = first.Schema
-	if err = folder.Found(config, cfg); errors.Is(err, cloakroom.ErrSchema) {
+	s.ShareFile = share
+	if err = s.folder.Found(config, cfg, *s); errors.Is(err, cloakroom.ErrSchema) {
 		err = cli.UsageError(err)
 	}
 	return &bannerField{Name: cfg.Schema[0].Name, Type: string(cfg.Schema[0].Type)}, err
@@ -317,7 +353,7 @@ func finishUp(ctx context.Context, env *cli.Env, dialer *connect.Dialer, s *daem
 	}
 	banner.NoApp = !exists(banner.Folder.Token("app"))
 	banner.Stale = banner.Folder.staleTokens(s.Node)
-	banner.Joined = s.File.Cluster.Advertise != "" && banner.NoApp && !exists(banner.Folder.Token("access")) && !banner.HasShare && banner.UnknownSince.IsZero()
+	banner.Joined = s.File.Cluster.Advertise != "" && banner.NoApp && !exists(banner.Folder.Token("access")) && banner.ShareInFolder == "" && banner.UnknownSince.IsZero()
 	banner.Browser, banner.Fingerprint = s.BrowserURL, s.Node.ClusterFingerprint()
 	if schema != nil {
 		dialer.Addr, dialer.TokenFile, dialer.Fingerprint = banner.API, banner.Folder.Token("auditor"), ""
